@@ -46,7 +46,7 @@ impl ClusterExecutor {
     pub fn new(wiring: &Wiring, cluster: &Cluster) -> anyhow::Result<Self> {
         let name = ClusterName::from(cluster.name.as_str());
         let direct = executor(cluster)?;
-        let route = match side_files::gitops(&wiring.config, cluster)? {
+        let route = match side_files::read_gitops_settings(&wiring.config, cluster)? {
             None => ClusterRoute::Direct(direct),
             Some(settings) => {
                 let git = GitOpsExecutor::open(
@@ -62,7 +62,7 @@ impl ClusterExecutor {
                 )))
             }
         };
-        let clouds = side_files::clouds(&wiring.config, cluster)?
+        let clouds = side_files::read_cloud_settings(&wiring.config, cluster)?
             .map(|settings| CloudExecutor::new(&name, &settings))
             .transpose()?;
         Ok(Self {
@@ -71,9 +71,9 @@ impl ClusterExecutor {
         })
     }
 
-    /// Returns a watch on the delivery from git to the cluster. `None` if no namespace is changed
-    /// by commits.
-    pub fn deliveries(&self) -> Option<DeliveryWatch> {
+    /// Returns a monitor for the GitOps controllers that sync commits to the cluster. `None` if no
+    /// namespace is changed by commits.
+    pub fn delivery_watch(&self) -> Option<DeliveryWatch> {
         match &self.cluster {
             ClusterRoute::Direct(_) => None,
             ClusterRoute::Routed(routed) => Some(routed.git().deliveries()),
@@ -123,7 +123,8 @@ impl RemediationExecutor for ClusterExecutor {
         dispatch!(self, work, executor => executor.abandon(work).await)
     }
 
-    /// Raises the fences of all executors. The cluster is fenced even if the clouds fail.
+    /// Makes all executors reject writes with an older fencing token. The cluster is fenced even if
+    /// a cloud API fails.
     async fn fence_all(&self, token: FencingToken) -> PortResult<Vec<String>> {
         let in_clouds = match &self.clouds {
             Some(clouds) => clouds.fence_all(token).await,

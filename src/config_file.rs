@@ -16,7 +16,7 @@ pub fn load(path: &Path) -> anyhow::Result<Config> {
     let config = parse(path)?;
     let problems = config.problems();
     if let Some(first) = problems.first() {
-        let line = line_of(&picket_files::read_text(path)?, &first.key)
+        let line = line_of_key(&picket_files::read_text(path)?, &first.key)
             .map(|n| format!(" line {n}:"))
             .unwrap_or_default();
         let more = if problems.len() > 1 {
@@ -37,7 +37,7 @@ pub fn load(path: &Path) -> anyhow::Result<Config> {
 /// # Errors
 /// Returns an error if the file cannot be read, is not YAML, or contains an unknown key.
 pub fn parse(path: &Path) -> anyhow::Result<Config> {
-    parse_text(&text_of(path)?).with_context(|| path.display().to_string())
+    parse_text(&read_text_with_limit(path)?).with_context(|| path.display().to_string())
 }
 
 /// Reads a file that the configuration refers to, by the same rules.
@@ -45,7 +45,9 @@ pub fn parse(path: &Path) -> anyhow::Result<Config> {
 /// # Errors
 /// Returns an error if the file cannot be read, is not YAML, or contains an unknown key.
 pub fn parse_side_file<T: serde::de::DeserializeOwned>(path: &Path) -> anyhow::Result<T> {
-    let text = substitute(&text_of(path)?, |name| std::env::var(name).ok());
+    let text = substitute_variables(&read_text_with_limit(path)?, |name| {
+        std::env::var(name).ok()
+    });
     // The parser's message also quotes the lines around the error, which may contain secrets.
     let explained =
         |error: serde_saphyr::Error| anyhow::anyhow!("{}", first_line(&error.to_string()));
@@ -62,7 +64,7 @@ fn first_line(error: &str) -> &str {
         .trim_start_matches("error: ")
 }
 
-fn text_of(path: &Path) -> anyhow::Result<String> {
+fn read_text_with_limit(path: &Path) -> anyhow::Result<String> {
     let size = std::fs::metadata(path)
         .with_context(|| format!("{}: cannot be read", path.display()))?
         .len();
@@ -76,14 +78,14 @@ fn text_of(path: &Path) -> anyhow::Result<String> {
 }
 
 fn parse_text(text: &str) -> anyhow::Result<Config> {
-    let text = substitute(text, |name| std::env::var(name).ok());
+    let text = substitute_variables(text, |name| std::env::var(name).ok());
     serde_saphyr::from_str(&text)
-        .map_err(|error| anyhow::anyhow!("{}", explain(&error.to_string(), &text)))
+        .map_err(|error| anyhow::anyhow!("{}", explain_parse_error(&error.to_string(), &text)))
 }
 
 /// Replaces `${NAME}` by the variable's value. An unset variable becomes empty text, which switches
 /// the feature off.
-fn substitute(text: &str, variable: impl Fn(&str) -> Option<String>) -> String {
+fn substitute_variables(text: &str, variable: impl Fn(&str) -> Option<String>) -> String {
     let mut out = String::with_capacity(text.len());
     let mut rest = text;
     while let Some((before, after)) = rest.split_once("${") {
@@ -109,7 +111,7 @@ fn substitute(text: &str, variable: impl Fn(&str) -> Option<String>) -> String {
 }
 
 /// Maps the parser's messages, which use Rust terms, to messages for users.
-const MEANINGS: [(&str, &str); 2] = [
+const FRIENDLY_MESSAGES: [(&str, &str); 2] = [
     (
         "cannot deserialize null into string; use Option<String>",
         "the key has no value; write \"\" for an empty text",
@@ -122,9 +124,9 @@ const MEANINGS: [(&str, &str); 2] = [
 ];
 
 /// Explains an error. For an unknown key, it gives the line and the most similar known key.
-fn explain(error: &str, text: &str) -> String {
+fn explain_parse_error(error: &str, text: &str) -> String {
     let first = first_line(error);
-    let first = MEANINGS
+    let first = FRIENDLY_MESSAGES
         .iter()
         .fold(first.to_owned(), |message, (parser, meaning)| {
             message.replace(parser, meaning)
@@ -144,14 +146,16 @@ fn explain(error: &str, text: &str) -> String {
         .skip(1)
         .step_by(2)
         .map(ToOwned::to_owned);
-    let at = line_of_unknown(&first, text, unknown)
+    let at = line_of_unknown_key(&first, text, unknown)
         .map(|n| format!("line {n}: "))
         .unwrap_or_default();
     let everywhere = known_keys();
-    let nearest =
-        |keys: &mut dyn Iterator<Item = String>| keys.min_by_key(|known| distance(unknown, known));
+    let nearest = |keys: &mut dyn Iterator<Item = String>| {
+        keys.min_by_key(|known| edit_distance(unknown, known))
+    };
     let hint =
-        match nearest(&mut here.filter(|known| distance(unknown, known) <= unknown.len() / 3)) {
+        match nearest(&mut here.filter(|known| edit_distance(unknown, known) <= unknown.len() / 3))
+        {
             Some(known) => format!("; the nearest known key is `{known}`"),
             None if everywhere.iter().any(|known| known == unknown) => {
                 "; that key belongs elsewhere (`picket config schema`)".to_owned()
@@ -165,7 +169,7 @@ fn explain(error: &str, text: &str) -> String {
 
 /// Returns the line of an unknown key. The parser reports the position of the key, or of the
 /// mapping that contains it.
-fn line_of_unknown(error: &str, text: &str, unknown: &str) -> Option<usize> {
+fn line_of_unknown_key(error: &str, text: &str, unknown: &str) -> Option<usize> {
     let digits = error
         .split("line ")
         .nth(1)?
@@ -188,27 +192,29 @@ fn line_of_unknown(error: &str, text: &str, unknown: &str) -> Option<usize> {
 
 /// Returns all keys of the configuration, taken from its schema.
 fn known_keys() -> Vec<String> {
-    fn walk(value: &serde_json::Value, keys: &mut Vec<String>) {
+    fn collect_schema_keys(value: &serde_json::Value, keys: &mut Vec<String>) {
         match value {
             serde_json::Value::Object(map) => {
                 if let Some(serde_json::Value::Object(properties)) = map.get("properties") {
                     keys.extend(properties.keys().cloned());
                 }
-                map.values().for_each(|v| walk(v, keys));
+                map.values().for_each(|v| collect_schema_keys(v, keys));
             }
-            serde_json::Value::Array(list) => list.iter().for_each(|v| walk(v, keys)),
+            serde_json::Value::Array(list) => {
+                list.iter().for_each(|v| collect_schema_keys(v, keys))
+            }
             _ => {}
         }
     }
     let mut keys = Vec::new();
-    walk(schemars::schema_for!(Config).as_value(), &mut keys);
+    collect_schema_keys(schemars::schema_for!(Config).as_value(), &mut keys);
     keys.sort();
     keys.dedup();
     keys
 }
 
 /// Returns the Levenshtein distance.
-fn distance(a: &str, b: &str) -> usize {
+fn edit_distance(a: &str, b: &str) -> usize {
     let b: Vec<char> = b.chars().collect();
     let mut row: Vec<usize> = (0..=b.len()).collect();
     for (i, x) in a.chars().enumerate() {
@@ -224,7 +230,7 @@ fn distance(a: &str, b: &str) -> usize {
 }
 
 /// Returns the line of a key that is given as a dotted path. Ignores list indexes in the path.
-pub fn line_of(text: &str, key: &str) -> Option<usize> {
+pub fn line_of_key(text: &str, key: &str) -> Option<usize> {
     let mut parts = key.split('.').filter(|part| part.parse::<usize>().is_err());
     let mut wanted = parts.next()?;
     for (number, line) in text.lines().enumerate() {
@@ -297,7 +303,7 @@ mod tests {
 
     #[test]
     fn substitutes_and_escapes_variables() {
-        let text = substitute("a: \"${X}\"\nb: \"${Y}\"", |name| {
+        let text = substitute_variables("a: \"${X}\"\nb: \"${Y}\"", |name| {
             (name == "X").then(|| "1\"\nc: 2".to_owned())
         });
         assert_eq!(text, "a: \"1\\\"\\nc: 2\"\nb: \"\"");
@@ -305,9 +311,9 @@ mod tests {
 
     #[test]
     fn finds_line_of_key() {
-        assert_eq!(line_of("a:\n  c: 1\nb:\n  c: 2\n", "b.c"), Some(4));
+        assert_eq!(line_of_key("a:\n  c: 1\nb:\n  c: 2\n", "b.c"), Some(4));
         assert_eq!(
-            line_of("{\n \"caps\": [\n  {\n   \"spaces\": 1\n", "caps.0.spaces"),
+            line_of_key("{\n \"caps\": [\n  {\n   \"spaces\": 1\n", "caps.0.spaces"),
             Some(4)
         );
     }

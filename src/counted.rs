@@ -11,17 +11,17 @@ use picket_core::ports::{Coordinator, DiagnosisContext, DiagnosticEngine, Notifi
 use picket_otlp::export::{FinishedSpan, TracePosition};
 use std::time::SystemTime;
 
-const INCIDENT: &str = "picket.incident";
-const ENTRY: &str = "picket.entry";
+const INCIDENT_ATTRIBUTE: &str = "picket.incident";
+const ENTRY_ATTRIBUTE: &str = "picket.entry";
 
 /// Wraps a port and counts its calls.
 #[derive(Clone, Debug)]
-pub struct Counted<P>(pub P);
+pub struct InstrumentedPort<P>(pub P);
 
-impl<C: Coordinator> Coordinator for Counted<C> {
+impl<C: Coordinator> Coordinator for InstrumentedPort<C> {
     async fn submit(&self, request_id: RequestId, command: Command) -> PortResult<Answer> {
-        let (name, detail) = labels(&command);
-        let (subject, started) = (Subject::of(&command), SystemTime::now());
+        let (name, detail) = command_metric_labels(&command);
+        let (subject, started) = (TraceSubject::of(&command), SystemTime::now());
         let answer = self.0.submit(request_id, command).await;
         let result = match &answer {
             Ok(Answer::Decided { decision, .. }) => decision.as_str(),
@@ -31,7 +31,7 @@ impl<C: Coordinator> Coordinator for Counted<C> {
         };
         let labels = [("command", name), ("detail", detail), ("answer", result)];
         metrics::counter!("picket_commands_total", &labels).increment(1);
-        own_telemetry::record(|telemetry| {
+        own_telemetry::record_span(|telemetry| {
             let (position, mut attributes) = subject?.describe(&answer, telemetry);
             attributes.push(("picket.answer", result.to_owned()));
             attributes.extend((!detail.is_empty()).then(|| ("picket.detail", detail.to_owned())));
@@ -64,12 +64,12 @@ impl<C: Coordinator> Coordinator for Counted<C> {
 }
 
 /// What a traced command is about. Periodic commands, such as posting facts, are not traced.
-enum Subject {
+enum TraceSubject {
     Proposal(IncidentId),
     Entry(EntryId),
 }
 
-impl Subject {
+impl TraceSubject {
     fn of(command: &Command) -> Option<Self> {
         Some(match command {
             Command::Propose { proposal } | Command::ProposeRuled { proposal, .. } => {
@@ -96,16 +96,20 @@ impl Subject {
                 TracePosition::Root {
                     key: telemetry.trace_key(entry),
                 },
-                vec![(INCIDENT, incident.to_string()), (ENTRY, entry.to_string())],
+                vec![
+                    (INCIDENT_ATTRIBUTE, incident.to_string()),
+                    (ENTRY_ATTRIBUTE, entry.to_string()),
+                ],
             ),
-            (Self::Proposal(incident), _) => {
-                (TracePosition::Alone, vec![(INCIDENT, incident.to_string())])
-            }
+            (Self::Proposal(incident), _) => (
+                TracePosition::Alone,
+                vec![(INCIDENT_ATTRIBUTE, incident.to_string())],
+            ),
             (Self::Entry(entry), _) => (
                 TracePosition::Child {
                     key: telemetry.trace_key(&entry),
                 },
-                vec![(ENTRY, entry.to_string())],
+                vec![(ENTRY_ATTRIBUTE, entry.to_string())],
             ),
         }
     }
@@ -117,7 +121,7 @@ fn count_read(call: &'static str) {
 
 /// Returns the labels for a command: its name, and a detail that is useful to operators. Only
 /// commands of roles have labels, because the coordinator counts those of people.
-fn labels(command: &Command) -> (&'static str, &'static str) {
+fn command_metric_labels(command: &Command) -> (&'static str, &'static str) {
     match command {
         Command::Propose { .. } | Command::ProposeRuled { .. } => ("propose", ""),
         Command::Refresh { .. } => ("refresh", ""),
@@ -152,7 +156,7 @@ fn labels(command: &Command) -> (&'static str, &'static str) {
     }
 }
 
-impl<E: DiagnosticEngine> DiagnosticEngine for Counted<E> {
+impl<E: DiagnosticEngine> DiagnosticEngine for InstrumentedPort<E> {
     async fn diagnose(
         &self,
         incident: &Incident,
@@ -167,7 +171,7 @@ impl<E: DiagnosticEngine> DiagnosticEngine for Counted<E> {
             Err(_) => "failed",
         };
         metrics::counter!("picket_diagnoses_total", "verdict" => verdict).increment(1);
-        own_telemetry::record(|_| {
+        own_telemetry::record_span(|_| {
             let ended = SystemTime::now();
             Some(FinishedSpan {
                 name: "diagnose",
@@ -175,7 +179,7 @@ impl<E: DiagnosticEngine> DiagnosticEngine for Counted<E> {
                 started: ended - started.elapsed(),
                 ended,
                 attributes: vec![
-                    (INCIDENT, incident.id.to_string()),
+                    (INCIDENT_ATTRIBUTE, incident.id.to_string()),
                     ("picket.service", incident.service.to_string()),
                     ("picket.verdict", verdict.to_owned()),
                 ],
@@ -186,7 +190,7 @@ impl<E: DiagnosticEngine> DiagnosticEngine for Counted<E> {
     }
 }
 
-impl<N: Notifier> Notifier for Counted<N> {
+impl<N: Notifier> Notifier for InstrumentedPort<N> {
     async fn notify(&self, key: &str, text: &str) -> PortResult<()> {
         let sent = self.0.notify(key, text).await;
         let result = if sent.is_ok() { "sent" } else { "failed" };
@@ -252,12 +256,12 @@ mod tests {
                     observer_epoch: 1,
                     outcome,
                 };
-                let answer = Counted(RefusingCoordinator)
+                let answer = InstrumentedPort(RefusingCoordinator)
                     .submit("r-1".into(), grade)
                     .await;
                 assert!(matches!(answer, Ok(Answer::Refused { .. })));
                 assert!(
-                    Counted(UnavailablePager)
+                    InstrumentedPort(UnavailablePager)
                         .notify("key", "text")
                         .await
                         .is_err()

@@ -39,7 +39,7 @@ pub struct Arguments {
 /// Returns true if the arguments ask for help on a command of `picket-lab`, as `picket help demo`
 /// does.
 #[must_use]
-pub fn is_help(arguments: &[OsString]) -> bool {
+pub fn asks_for_lab_help(arguments: &[OsString]) -> bool {
     let [help, command, ..] = arguments else {
         return false;
     };
@@ -49,7 +49,7 @@ pub fn is_help(arguments: &[OsString]) -> bool {
 /// Replaces this process with `picket-lab`, which gets all arguments of this one. Returns only if
 /// that fails, with the reason.
 #[must_use]
-pub fn start() -> anyhow::Error {
+pub fn exec_picket_lab() -> anyhow::Error {
     let program = match PICKET_LAB.find() {
         Ok(program) => program,
         Err(missing) => return missing,
@@ -67,8 +67,9 @@ mod tests {
 
     #[test]
     fn forwards_help_only_for_lab_commands() {
-        let is_help =
-            |words: &str| is_help(&words.split(' ').map(OsString::from).collect::<Vec<_>>());
+        let is_help = |words: &str| {
+            asks_for_lab_help(&words.split(' ').map(OsString::from).collect::<Vec<_>>())
+        };
         assert!(is_help("help demo") && is_help("help eval scenarios"));
         assert!(!is_help("help") && !is_help("help doctor") && !is_help("demo help"));
     }

@@ -10,10 +10,10 @@ use tracing::{Level, Metadata};
 use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::fmt::writer::OptionalWriter;
 
-/// Maximum number of lines from one place in a library's code within [`WINDOW`].
-const LINES_MAX: u32 = 5;
+/// Maximum number of lines from one place in a library's code within [`RATE_LIMIT_WINDOW`].
+const LINES_PER_WINDOW_MAX: u32 = 5;
 /// Length of the period in which lines are counted.
-const WINDOW: Duration = Duration::from_secs(60);
+const RATE_LIMIT_WINDOW: Duration = Duration::from_secs(60);
 
 /// Counts the lines from one place in the code.
 struct LineCounter {
@@ -25,11 +25,11 @@ struct LineCounter {
 impl LineCounter {
     /// Returns `None` if the next line must be left out, and otherwise how many lines were left out
     /// before it.
-    fn next(&mut self, now: Instant) -> Option<u64> {
-        if now.duration_since(self.since) >= WINDOW {
+    fn admit_line(&mut self, now: Instant) -> Option<u64> {
+        if now.duration_since(self.since) >= RATE_LIMIT_WINDOW {
             (self.since, self.written) = (now, 0);
         }
-        if self.written >= LINES_MAX {
+        if self.written >= LINES_PER_WINDOW_MAX {
             self.left_out += 1;
             return None;
         }
@@ -42,7 +42,7 @@ impl LineCounter {
 /// All other lines are always written.
 pub struct LogLimit<M> {
     inner: M,
-    /// One entry for each such place, so its size is limited.
+    /// One counter per log statement, so the map cannot grow without bound.
     lines: Mutex<HashMap<Identifier, LineCounter>>,
 }
 
@@ -83,7 +83,7 @@ impl<'a, M: MakeWriter<'a>> MakeWriter<'a> for LogLimit<M> {
                 written: 0,
                 left_out: 0,
             })
-            .next(now);
+            .admit_line(now);
         drop(lines);
         match next {
             None => OptionalWriter::none(),
@@ -133,7 +133,7 @@ mod tests {
         let count = |what: &str| text.lines().filter(|line| line.contains(what)).count();
         assert_eq!(
             [count("unreachable"), count("page"), count("progress")],
-            [LINES_MAX as usize, 1000, 1000]
+            [LINES_PER_WINDOW_MAX as usize, 1000, 1000]
         );
     }
 
@@ -145,9 +145,14 @@ mod tests {
             written: 0,
             left_out: 0,
         };
-        let heard = (0..100).filter(|_| lines.next(began).is_some()).count();
-        assert_eq!(heard, LINES_MAX as usize);
-        assert_eq!(lines.next(began + WINDOW), Some(100 - u64::from(LINES_MAX)));
-        assert_eq!(lines.next(began + WINDOW), Some(0));
+        let heard = (0..100)
+            .filter(|_| lines.admit_line(began).is_some())
+            .count();
+        assert_eq!(heard, LINES_PER_WINDOW_MAX as usize);
+        assert_eq!(
+            lines.admit_line(began + RATE_LIMIT_WINDOW),
+            Some(100 - u64::from(LINES_PER_WINDOW_MAX))
+        );
+        assert_eq!(lines.admit_line(began + RATE_LIMIT_WINDOW), Some(0));
     }
 }

@@ -176,8 +176,9 @@ impl Command {
         })
     }
 
-    /// Returns true for commands that print an answer and exit. The others write to pipes of child
-    /// processes, such as git, and need an error when one closes.
+    /// Returns true for commands that print an answer and exit. Only these may be killed by
+    /// SIGPIPE. The others write to child processes, such as git, and must handle a closed pipe as
+    /// an error.
     const fn prints_and_exits(&self) -> bool {
         match self {
             Self::Config(_)
@@ -209,8 +210,8 @@ impl Command {
 
 fn main() -> ExitCode {
     let arguments: Vec<_> = std::env::args_os().skip(1).collect();
-    if lab::is_help(&arguments) {
-        eprintln!("picket: {:#}", lab::start());
+    if lab::asks_for_lab_help(&arguments) {
+        eprintln!("picket: {:#}", lab::exec_picket_lab());
         return ExitCode::FAILURE;
     }
     let cli = Cli::parse();
@@ -272,8 +273,8 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
         Command::Completion { shell } => {
             clap_complete::generate(shell, &mut Cli::command(), "picket", &mut std::io::stdout())
         }
-        Command::Reference => print!("{}", reference::markdown(Cli::command())),
-        Command::Lab(_) => return Err(lab::start()),
+        Command::Reference => print!("{}", reference::render_markdown(Cli::command())),
+        Command::Lab(_) => return Err(lab::exec_picket_lab()),
     }
     Ok(ExitCode::SUCCESS)
 }

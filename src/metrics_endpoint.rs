@@ -9,7 +9,7 @@ use std::time::Duration;
 
 /// How often recorded values are aggregated. Otherwise histograms would keep growing while no
 /// server scrapes them.
-const UPKEEP: Duration = Duration::from_secs(5);
+const UPKEEP_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Returns a recorder whose metrics are served until the process exits.
 ///
@@ -27,7 +27,7 @@ pub async fn serve(listen: SocketAddr) -> anyhow::Result<PrometheusRecorder> {
     let scraped = handle.clone();
     let router = Router::new().route("/metrics", get(async move || scraped.render()));
     tokio::spawn(async move {
-        let mut beats = tokio::time::interval(UPKEEP);
+        let mut beats = tokio::time::interval(UPKEEP_INTERVAL);
         let server = axum::serve(listener, router).into_future();
         tokio::pin!(server);
         loop {

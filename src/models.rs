@@ -4,7 +4,7 @@ use anyhow::Context as _;
 use picket_core::config::{Compression, Config, ReasonerProvider, provider_of};
 use picket_core::ports::PortError;
 use picket_diagnosis::compress::{self, Compressor};
-use picket_diagnosis::model::{Caps, Panel, Price, price_of};
+use picket_diagnosis::model::{ModelPanel, Price, SpendingLimits, price_of};
 use picket_embedding::{TokenCounter, model};
 use picket_models::{ApiKey, HttpModel, ModelSettings};
 use std::sync::{Arc, OnceLock};
@@ -20,11 +20,11 @@ const BYTES_PER_TOKEN: usize = 4;
 ///
 /// # Errors
 /// Returns an error if the file of a key or CA cannot be read, or if an address cannot be used.
-pub fn panel(
+pub fn build_model_panel(
     config: &Config,
     interval_ms: u64,
     variable: impl Fn(&str) -> Option<String>,
-) -> anyhow::Result<Panel<HttpModel>> {
+) -> anyhow::Result<ModelPanel<HttpModel>> {
     let settings = &config.diagnostics.models;
     let configured = || {
         settings.prices.iter().map(|(name, p)| {
@@ -83,12 +83,12 @@ pub fn panel(
         models.push((client, price_of(model, configured())));
     }
     let micro = |usd: f64| (usd * 1e6) as u64;
-    let caps = Caps {
+    let caps = SpendingLimits {
         hour_micro_usd: micro(settings.hour_cap_usd),
         incident_micro_usd: micro(settings.incident_cap_usd),
     };
     // The agent does not wait for a model. It checks for answers in its next step.
-    Ok(Panel {
+    Ok(ModelPanel {
         models,
         output_tokens_max: settings.max_output_tokens,
         caps,
@@ -102,23 +102,23 @@ pub fn panel(
 ///
 /// # Errors
 /// Returns an error if that tokenizer is damaged.
-pub fn compressor(config: &Config) -> anyhow::Result<Option<Compressor>> {
+pub fn build_compressor(config: &Config) -> anyhow::Result<Option<Compressor>> {
     let rag = &config.diagnostics.rag;
     if rag.context_compression == Compression::None {
         return Ok(None);
     }
     // All agents of a process share the tokenizer, because loading it verifies the whole model.
-    static COUNTER: OnceLock<Option<TokenCounter>> = OnceLock::new();
-    if COUNTER.get().is_none() {
+    static SHARED_TOKEN_COUNTER: OnceLock<Option<TokenCounter>> = OnceLock::new();
+    if SHARED_TOKEN_COUNTER.get().is_none() {
         if let Some(note) = compress::note(rag.context_compression) {
             tracing::warn!("{note}");
         }
-        _ = COUNTER.set(match model::locate() {
+        _ = SHARED_TOKEN_COUNTER.set(match model::locate() {
             Err(PortError::NotFound { .. }) => None,
             folder => Some(TokenCounter::load(&folder?)?),
         });
     }
-    let counter = COUNTER.get().and_then(Option::as_ref);
+    let counter = SHARED_TOKEN_COUNTER.get().and_then(Option::as_ref);
     Ok(Some(Compressor {
         target_tokens: rag.target_tokens as usize,
         count: Arc::new(move |text| match counter {
@@ -159,11 +159,11 @@ mod tests {
     use super::*;
     use picket_core::ports::ModelClient as _;
 
-    fn reference() -> Config {
+    fn reference_config() -> Config {
         serde_saphyr::from_str(include_str!("../tests/fixtures/sre-agent-config.yaml")).unwrap()
     }
 
-    fn names(panel: &Panel<HttpModel>) -> Vec<&str> {
+    fn model_names(panel: &ModelPanel<HttpModel>) -> Vec<&str> {
         panel
             .models
             .iter()
@@ -174,15 +174,15 @@ mod tests {
     #[test]
     fn uses_only_models_with_keys() {
         drop(rustls::crypto::ring::default_provider().install_default());
-        let config = reference();
-        assert!(names(&panel(&config, 5000, |_| None).unwrap()).is_empty());
-        let one = panel(&config, 5000, |name| {
+        let config = reference_config();
+        assert!(model_names(&build_model_panel(&config, 5000, |_| None).unwrap()).is_empty());
+        let one = build_model_panel(&config, 5000, |name| {
             (name == "OPENAI_API_KEY").then(|| "k".to_owned())
         })
         .unwrap();
-        assert_eq!(names(&one), ["gpt-4o"]);
-        let both = panel(&config, 5000, |_| Some("k".to_owned())).unwrap();
-        assert_eq!(names(&both), ["claude-3-5-sonnet", "gpt-4o"]);
+        assert_eq!(model_names(&one), ["gpt-4o"]);
+        let both = build_model_panel(&config, 5000, |_| Some("k".to_owned())).unwrap();
+        assert_eq!(model_names(&both), ["claude-3-5-sonnet", "gpt-4o"]);
         assert_eq!(
             (both.wait_ms, both.models[1].1),
             (
@@ -194,7 +194,10 @@ mod tests {
             )
         );
         assert!(
-            names(&panel(&Config::default(), 5000, |_| Some("k".to_owned())).unwrap()).is_empty(),
+            model_names(
+                &build_model_panel(&Config::default(), 5000, |_| Some("k".to_owned())).unwrap()
+            )
+            .is_empty(),
             "the default costs nothing"
         );
     }
@@ -202,8 +205,11 @@ mod tests {
     #[test]
     fn a_local_server_needs_no_key() {
         drop(rustls::crypto::ring::default_provider().install_default());
-        let mut config = reference();
+        let mut config = reference_config();
         config.diagnostics.models.openai.base_url = "http://127.0.0.1:8080/v1".to_owned();
-        assert_eq!(names(&panel(&config, 5000, |_| None).unwrap()), ["gpt-4o"]);
+        assert_eq!(
+            model_names(&build_model_panel(&config, 5000, |_| None).unwrap()),
+            ["gpt-4o"]
+        );
     }
 }

@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 /// Real time for which the observer waits for a configured Prometheus at startup. The baselines
 /// must learn from its history first, because they ignore samples that are older than those they
 /// already have.
-const PROMETHEUS_WAIT: Duration = Duration::from_secs(120);
+const PROMETHEUS_STARTUP_WAIT: Duration = Duration::from_secs(120);
 
 /// Combines all readers of a cluster.
 pub struct ObserverReader {
@@ -33,10 +33,10 @@ pub struct ObserverReader {
 
 /// Reads a cluster's API.
 pub enum Kubernetes {
-    /// Reads by watches.
+    /// Keeps its copy of the objects up to date with Kubernetes watches.
     Followed(Box<FollowedReader>),
-    /// Reads by lists. Used if the run's clock is faster than real time: facts age by that clock,
-    /// and would expire before a watch confirms that they are complete.
+    /// Lists the objects on every read. Used if a demo speeds up the mesh's clock, because the data
+    /// would then expire before a watch confirms that they are complete.
     Listed(Box<KubernetesReader>),
 }
 
@@ -47,9 +47,9 @@ impl ObserverReader {
     /// Returns an error if a file cannot be read or the settings are invalid.
     pub async fn new(wiring: &Wiring, cluster: &Cluster) -> anyhow::Result<Self> {
         let usage_from =
-            (!cluster.prometheus_url.is_empty()).then(|| Instant::now() + PROMETHEUS_WAIT);
+            (!cluster.prometheus_url.is_empty()).then(|| Instant::now() + PROMETHEUS_STARTUP_WAIT);
         let name = ClusterName::from(cluster.name.as_str());
-        let clouds = side_files::clouds(&wiring.config, cluster)?
+        let clouds = side_files::read_cloud_settings(&wiring.config, cluster)?
             .map(|settings| CloudReader::new(&name, &settings))
             .transpose()?;
         let lists = reader(cluster)

@@ -48,9 +48,8 @@ pub fn from_config(config: &Config) -> anyhow::Result<Option<OuterLocking<Config
                 settings,
             )?)
         }
-        LockProvider::Redis => {
-            redis(config, settings).context("orchestration.distributed_locks.provider: redis")?
-        }
+        LockProvider::Redis => build_redis_lock(config, settings)
+            .context("orchestration.distributed_locks.provider: redis")?,
     };
     Ok(Some(OuterLocking {
         lock,
@@ -59,7 +58,7 @@ pub fn from_config(config: &Config) -> anyhow::Result<Option<OuterLocking<Config
 }
 
 #[cfg(feature = "redis")]
-fn redis(config: &Config, settings: LockSettings) -> anyhow::Result<ConfiguredLock> {
+fn build_redis_lock(config: &Config, settings: LockSettings) -> anyhow::Result<ConfiguredLock> {
     let locks = &config.orchestration.distributed_locks;
     tracing::info!(
         url = locks.redis.url,
@@ -75,7 +74,7 @@ fn redis(config: &Config, settings: LockSettings) -> anyhow::Result<ConfiguredLo
 }
 
 #[cfg(not(feature = "redis"))]
-fn redis(_: &Config, _: LockSettings) -> anyhow::Result<ConfiguredLock> {
+fn build_redis_lock(_: &Config, _: LockSettings) -> anyhow::Result<ConfiguredLock> {
     anyhow::bail!(
         "this binary was built without the feature `redis`; use `raft` or `etcd`, or build with it"
     )
@@ -124,7 +123,9 @@ impl OuterLock for ConfiguredLock {
 mod tests {
     use super::*;
 
-    fn built(change: fn(&mut Config)) -> anyhow::Result<Option<OuterLocking<ConfiguredLock>>> {
+    fn build_lock_with(
+        change: fn(&mut Config),
+    ) -> anyhow::Result<Option<OuterLocking<ConfiguredLock>>> {
         drop(rustls::crypto::ring::default_provider().install_default());
         let mut config = Config::default();
         change(&mut config);
@@ -134,12 +135,14 @@ mod tests {
 
     #[test]
     fn builds_configured_lock() {
-        assert!(built(|_| {}).unwrap().is_none());
-        let etcd = built(|c| c.orchestration.distributed_locks.provider = LockProvider::Etcd)
-            .unwrap()
-            .unwrap();
+        assert!(build_lock_with(|_| {}).unwrap().is_none());
+        let etcd =
+            build_lock_with(|c| c.orchestration.distributed_locks.provider = LockProvider::Etcd)
+                .unwrap()
+                .unwrap();
         assert!(matches!(etcd.lock, ConfiguredLock::Etcd(_)) && etcd.ttl_ms == 60_000);
-        let redis = built(|c| c.orchestration.distributed_locks.provider = LockProvider::Redis);
+        let redis =
+            build_lock_with(|c| c.orchestration.distributed_locks.provider = LockProvider::Redis);
         if cfg!(feature = "redis") {
             assert!(format!("{:?}", redis.unwrap().unwrap().lock).contains("127.0.0.1:6379"));
         } else {
@@ -149,7 +152,7 @@ mod tests {
 
     #[test]
     fn reports_unreadable_file_at_startup() {
-        let error = built(|c| {
+        let error = build_lock_with(|c| {
             c.orchestration.distributed_locks.provider = LockProvider::Etcd;
             c.orchestration.distributed_locks.etcd.access.ca_file = "/nonexistent/ca.pem".into();
         });

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 const EXPORT_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Global, as the recorder of metrics and the subscriber of logs are.
+/// One instance per process, like the global metrics recorder and log subscriber.
 static TELEMETRY: OnceLock<OwnTelemetry> = OnceLock::new();
 
 pub struct OwnTelemetry {
@@ -78,7 +78,7 @@ impl OwnTelemetry {
 }
 
 /// Records the span that `describe` returns. Without a collector, `describe` is not called.
-pub fn record(describe: impl FnOnce(&OwnTelemetry) -> Option<FinishedSpan>) {
+pub fn record_span(describe: impl FnOnce(&OwnTelemetry) -> Option<FinishedSpan>) {
     if let Some(telemetry) = TELEMETRY.get()
         && let Some(span) = describe(telemetry)
     {

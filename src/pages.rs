@@ -1,4 +1,4 @@
-//! Pages people about problems that only the cluster's API shows.
+//! Pages people about workload problems that the observer finds through the Kubernetes API.
 
 use picket_chatops::bridge::problems::{Problem, ProblemsView};
 use picket_core::ids::ClusterName;
@@ -14,13 +14,13 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Sends the pages about one cluster to the pager until the future is dropped. It runs beside the
 /// observer, so that a pager that is down does not delay facts.
-pub async fn send<B: Bus>(bus: B, cluster: ClusterName, pager: impl Notifier) {
+pub async fn forward_pages<B: Bus>(bus: B, cluster: ClusterName, pager: impl Notifier) {
     let mut ticks = tokio::time::interval(POLL_INTERVAL);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut is_failing = false;
     loop {
         ticks.tick().await;
-        let sent = send_new(&bus, &cluster, &pager).await;
+        let sent = send_unsent_pages(&bus, &cluster, &pager).await;
         if let Err(error) = &sent
             && !is_failing
         {
@@ -31,7 +31,7 @@ pub async fn send<B: Bus>(bus: B, cluster: ClusterName, pager: impl Notifier) {
 }
 
 /// Sends the pages that are not yet marked as sent.
-async fn send_new<B: Bus, N: Notifier>(
+async fn send_unsent_pages<B: Bus, N: Notifier>(
     bus: &B,
     cluster: &ClusterName,
     pager: &N,
@@ -46,7 +46,7 @@ async fn send_new<B: Bus, N: Notifier>(
 /// Follows the pages about all clusters for the chat channels, until the returned view is dropped.
 /// The view keeps pages that the bus has deleted.
 #[must_use]
-pub fn listen<B: Bus + 'static>(bus: B) -> ProblemsView {
+pub fn watch_pages<B: Bus + 'static>(bus: B) -> ProblemsView {
     let (sender, receiver) = watch::channel(Vec::new());
     tokio::spawn(async move {
         let (mut revision, mut pages) = (0, BTreeMap::new());
@@ -62,7 +62,7 @@ pub fn listen<B: Bus + 'static>(bus: B) -> ProblemsView {
             {
                 revision = revision.max(update.revision);
                 if let Ok(page) = serde_json::from_slice::<ProblemPage>(&update.value) {
-                    pages.insert(update.topic, problem(page));
+                    pages.insert(update.topic, page_to_problem(page));
                 }
             }
             sender.send_replace(pages.values().cloned().collect());
@@ -71,7 +71,7 @@ pub fn listen<B: Bus + 'static>(bus: B) -> ProblemsView {
     Arc::new(move || receiver.borrow().clone())
 }
 
-fn problem(page: ProblemPage) -> Problem {
+fn page_to_problem(page: ProblemPage) -> Problem {
     let ProblemPage {
         workload,
         incident,
@@ -105,12 +105,12 @@ mod tests {
 
     /// A pager that is down until `is_up` is set.
     #[derive(Default)]
-    struct Recording {
+    struct RecordingPager {
         is_up: bool,
         sent: Mutex<Vec<(String, String)>>,
     }
 
-    impl Notifier for Recording {
+    impl Notifier for RecordingPager {
         async fn notify(&self, key: &str, text: &str) -> PortResult<()> {
             if !self.is_up {
                 return Err(PortError::Timeout {
@@ -149,11 +149,11 @@ mod tests {
         for page in [page("cart"), over, known] {
             page.publish(&bus).await.unwrap();
         }
-        let mut pager = Recording::default();
-        assert!(send_new(&bus, &cluster, &pager).await.is_err());
+        let mut pager = RecordingPager::default();
+        assert!(send_unsent_pages(&bus, &cluster, &pager).await.is_err());
         pager.is_up = true;
         for _ in 0..2 {
-            send_new(&bus, &cluster, &pager).await.unwrap();
+            send_unsent_pages(&bus, &cluster, &pager).await.unwrap();
         }
         let expected = (
             "api-1|east/shop/cart".to_owned(),

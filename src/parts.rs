@@ -23,7 +23,7 @@ const CALL_DEADLINE: Duration = Duration::from_secs(4);
 /// Returns the components that should run. A cluster without a token for its observer or actuator
 /// has no such component.
 #[must_use]
-pub fn expected(config: &Config) -> BTreeSet<Part> {
+pub fn expected_components(config: &Config) -> BTreeSet<Part> {
     let mesh = &config.mesh;
     let mut parts = BTreeSet::from([Part::Gateway, Part::Dashboard]);
     parts.extend(mesh.agents.iter().map(|kind| Part::Agent { kind: *kind }));
@@ -46,7 +46,7 @@ pub fn expected(config: &Config) -> BTreeSet<Part> {
     let is_named = !chatops.channels_file.is_empty() || !chatops.slack_webhook.is_empty();
     // Only the dashboard's machine has the file with the channels, and the file may switch all of
     // them off.
-    if side_files::channels(config).map_or(is_named, |settings| !settings.is_off()) {
+    if side_files::read_chat_settings(config).map_or(is_named, |settings| !settings.is_off()) {
         parts.insert(Part::Chat);
     }
     parts
@@ -55,9 +55,9 @@ pub fn expected(config: &Config) -> BTreeSet<Part> {
 /// Returns a reporter for the component `part`. It uses the given connection to the bus. Without
 /// one, it connects by itself, and the component's work does not wait for that.
 #[must_use]
-pub fn reporter(wiring: &Wiring, part: Part, bus: Option<JetStreamBus>) -> BusReporter {
+pub fn health_reporter(wiring: &Wiring, part: Part, bus: Option<JetStreamBus>) -> BusReporter {
     let url = wiring.config.mesh.nats_url.clone();
-    BusReporter::start(part, instance(), move || {
+    BusReporter::start(part, process_instance_id(), move || {
         let (bus, url) = (bus.clone(), url.clone());
         async move {
             match bus {
@@ -69,17 +69,21 @@ pub fn reporter(wiring: &Wiring, part: Part, bus: Option<JetStreamBus>) -> BusRe
 }
 
 /// Returns `host:pid`.
-fn instance() -> String {
+fn process_instance_id() -> String {
     let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     format!("{}:{}", host.trim(), std::process::id())
 }
 
-/// Receives the reports of all components, until the returned view is dropped. Times in the view
-/// are on the run clock.
+/// Receives the reports of all components, until the returned view is dropped. Timestamps in the
+/// view use the mesh's clock, which a demo may speed up.
 #[must_use]
-pub fn listen(wiring: &Wiring, bus: JetStreamBus, coordinator: CoordinatorClient) -> PartsView {
+pub fn watch_health_reports(
+    wiring: &Wiring,
+    bus: JetStreamBus,
+    coordinator: CoordinatorClient,
+) -> PartsView {
     let clock = wiring.clock;
-    let mut roll = HealthTracker::new(expected(&wiring.config), wall_clock());
+    let mut roll = HealthTracker::new(expected_components(&wiring.config), wall_clock());
     let (sender, receiver) = watch::channel(Vec::new());
     tokio::spawn(async move {
         let mut ticks = tokio::time::interval(POLL_INTERVAL);
@@ -96,7 +100,7 @@ pub fn listen(wiring: &Wiring, bus: JetStreamBus, coordinator: CoordinatorClient
                 roll.record_members(&members, now);
             }
             let states = roll.states(now);
-            states.iter().for_each(publish);
+            states.iter().for_each(update_health_metrics);
             sender.send_replace(
                 states
                     .into_iter()
@@ -109,7 +113,7 @@ pub fn listen(wiring: &Wiring, bus: JetStreamBus, coordinator: CoordinatorClient
 }
 
 /// Updates the metrics of a component. While its health is unknown, the last value stays.
-fn publish(state: &PartState) {
+fn update_health_metrics(state: &PartState) {
     if let Some(at) = state.succeeded_at {
         measure(&state.part, at);
     }
@@ -157,7 +161,10 @@ mod tests {
                 ..watched
             },
         ];
-        let names: Vec<_> = expected(&config).iter().map(ToString::to_string).collect();
+        let names: Vec<_> = expected_components(&config)
+            .iter()
+            .map(ToString::to_string)
+            .collect();
         assert_eq!(
             names,
             [
@@ -171,9 +178,9 @@ mod tests {
             ]
         );
         config.orchestration.chatops.channels_file = "/on/another/machine.yaml".into();
-        assert!(expected(&config).contains(&Part::Chat));
+        assert!(expected_components(&config).contains(&Part::Chat));
         assert_eq!(
-            expected(&Config::default())
+            expected_components(&Config::default())
                 .iter()
                 .filter(|part| matches!(part, Part::Agent { .. }))
                 .count(),

@@ -13,7 +13,7 @@ const ANSWER_BYTES_MAX: usize = 64 << 20;
 /// Real time for one query.
 const QUERY_TIMEOUT_MS: u64 = 15_000;
 /// Maximum length of a line in the `remote_write` configuration.
-const LINE_CHARS: usize = 110;
+const CONFIG_LINE_CHARS_MAX: usize = 110;
 
 /// The connection to a Prometheus server.
 pub enum PrometheusConnection {
@@ -63,13 +63,13 @@ pub fn remote_write_stanza(address: &str, token: &str) -> String {
     format!(
         "remote_write:\n  - url: http://{address}/api/v1/write\n    authorization:\n      credentials: {token}\n    write_relabel_configs:\n\
          \x20     - source_labels: [__name__]\n        regex: \"\\\n{}\"\n        action: keep\n",
-        regular_expression()
+        series_name_regex()
     )
 }
 
 /// Returns one regular expression for all series. Each line ends with a backslash, which joins the
 /// lines of a quoted string in YAML.
-fn regular_expression() -> String {
+fn series_name_regex() -> String {
     const INDENT: &str = "          ";
     let mut lines = vec![INDENT.to_owned()];
     for (number, series) in series_read().into_iter().enumerate() {
@@ -79,7 +79,7 @@ fn regular_expression() -> String {
             format!("|{series}")
         };
         match lines.last_mut() {
-            Some(line) if line.len() + part.len() <= LINE_CHARS => line.push_str(&part),
+            Some(line) if line.len() + part.len() <= CONFIG_LINE_CHARS_MAX => line.push_str(&part),
             _ => lines.push(format!("{INDENT}{part}")),
         }
     }

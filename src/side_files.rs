@@ -16,7 +16,10 @@ use std::path::Path;
 ///
 /// # Errors
 /// Returns an error if the file cannot be read, or if it contradicts the configuration.
-pub fn gitops(config: &Config, cluster: &Cluster) -> anyhow::Result<Option<GitOpsSettings>> {
+pub fn read_gitops_settings(
+    config: &Config,
+    cluster: &Cluster,
+) -> anyhow::Result<Option<GitOpsSettings>> {
     let fallback = config.safety.remediation.gitops_fallback;
     let file = cluster.gitops_file.as_str();
     if file.is_empty() {
@@ -58,7 +61,10 @@ pub fn gitops(config: &Config, cluster: &Cluster) -> anyhow::Result<Option<GitOp
 ///
 /// # Errors
 /// Returns an error if the file cannot be read, or if it contradicts the configuration.
-pub fn clouds(config: &Config, cluster: &Cluster) -> anyhow::Result<Option<CloudSettings>> {
+pub fn read_cloud_settings(
+    config: &Config,
+    cluster: &Cluster,
+) -> anyhow::Result<Option<CloudSettings>> {
     let file = cluster.clouds_file.as_str();
     if file.is_empty() {
         return Ok(None);
@@ -81,7 +87,7 @@ pub fn clouds(config: &Config, cluster: &Cluster) -> anyhow::Result<Option<Cloud
 ///
 /// # Errors
 /// Returns an error if the file cannot be read, or if a value in it is wrong.
-pub fn channels(config: &Config) -> anyhow::Result<ChatOpsSettings> {
+pub fn read_chat_settings(config: &Config) -> anyhow::Result<ChatOpsSettings> {
     let chatops = &config.orchestration.chatops;
     let file = chatops.channels_file.as_str();
     let mut settings: ChatOpsSettings = if file.is_empty() {
@@ -131,27 +137,31 @@ pub fn channels(config: &Config) -> anyhow::Result<ChatOpsSettings> {
 /// Returns the problems in all of these files, for `picket config validate`. A file that does not
 /// exist on this machine belongs to a role on another machine and is skipped.
 #[must_use]
-pub fn problems(config: &Config) -> Vec<String> {
+pub fn find_problems(config: &Config) -> Vec<String> {
     let here = |file: &str| !file.is_empty() && Path::new(file).exists();
     let mut found = Vec::new();
     for cluster in &config.mesh.clusters {
         if here(&cluster.gitops_file) {
             found.extend(
-                gitops(config, cluster)
+                read_gitops_settings(config, cluster)
                     .err()
                     .map(|error| format!("{error:#}")),
             );
         }
         if here(&cluster.clouds_file) {
             found.extend(
-                clouds(config, cluster)
+                read_cloud_settings(config, cluster)
                     .err()
                     .map(|error| format!("{error:#}")),
             );
         }
     }
     if here(&config.orchestration.chatops.channels_file) {
-        found.extend(channels(config).err().map(|error| format!("{error:#}")));
+        found.extend(
+            read_chat_settings(config)
+                .err()
+                .map(|error| format!("{error:#}")),
+        );
     }
     found
 }
@@ -161,10 +171,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_fallback_without_repositories_changes_nothing() {
+    fn gitops_fallback_without_repositories_has_no_effect() {
         let text = include_str!("../tests/fixtures/sre-agent-config.yaml");
         let config: Config = serde_saphyr::from_str(text).unwrap();
         assert_eq!(config.safety.remediation.gitops_fallback, GitOps::Argocd);
-        assert!(gitops(&config, &Cluster::default()).unwrap().is_none());
+        assert!(
+            read_gitops_settings(&config, &Cluster::default())
+                .unwrap()
+                .is_none()
+        );
     }
 }

@@ -36,7 +36,9 @@ impl GlobalOptions {
     /// Returns the path of the configuration file.
     #[must_use]
     pub fn config_file(&self) -> PathBuf {
-        self.config.clone().unwrap_or_else(local_mesh::current)
+        self.config
+            .clone()
+            .unwrap_or_else(local_mesh::current_config_file)
     }
 
     /// Reads the configuration.

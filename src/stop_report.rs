@@ -14,7 +14,7 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Publishes each new report of a cluster's actuator, until the sender is dropped.
-pub async fn publish(
+pub async fn publish_reports(
     wiring: &Wiring,
     cluster: &str,
     mut reports: watch::Receiver<Option<StopReport>>,
@@ -31,12 +31,16 @@ pub async fn publish(
 }
 
 /// Prints the read-only namespaces of the clusters that have confirmed a STOP.
-pub async fn print(wiring: &Wiring, clusters: &[ClusterName], stop_epoch: u64) {
+pub async fn print_read_only_namespaces(
+    wiring: &Wiring,
+    clusters: &[ClusterName],
+    stop_epoch: u64,
+) {
     let deadline = Instant::now() + REPORT_TIMEOUT;
     let bus = timeout_at(deadline, wiring.bus()).await;
     let reports = futures::future::join_all(clusters.iter().map(async |cluster| {
         let Ok(Ok(bus)) = &bus else { return None };
-        timeout_at(deadline, wait_for(bus, cluster, stop_epoch))
+        timeout_at(deadline, wait_for_report(bus, cluster, stop_epoch))
             .await
             .ok()
     }));
@@ -47,7 +51,7 @@ pub async fn print(wiring: &Wiring, clusters: &[ClusterName], stop_epoch: u64) {
     }
 }
 
-async fn wait_for(bus: &impl Bus, cluster: &ClusterName, stop_epoch: u64) -> StopReport {
+async fn wait_for_report(bus: &impl Bus, cluster: &ClusterName, stop_epoch: u64) -> StopReport {
     let mut polls = tokio::time::interval(POLL_INTERVAL);
     loop {
         polls.tick().await;
@@ -87,11 +91,11 @@ mod tests {
             .await
             .unwrap();
         assert_eq!(
-            describe(Some(&wait_for(&bus, &east, 2).await)).unwrap(),
+            describe(Some(&wait_for_report(&bus, &east, 2).await)).unwrap(),
             "no fence in default, openshift, where Picket may not write"
         );
         assert!(
-            timeout(POLL_INTERVAL, wait_for(&bus, &east, 3))
+            timeout(POLL_INTERVAL, wait_for_report(&bus, &east, 3))
                 .await
                 .is_err()
         );

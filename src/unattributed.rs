@@ -15,7 +15,7 @@ const TOPIC_PREFIX: &str = "unattributed.";
 const PUBLISH_INTERVAL: Duration = Duration::from_secs(60);
 /// A sender is considered fixed if it has sent no such telemetry for this long. Some senders report
 /// only every five minutes.
-const FIXED_AFTER_MS: i64 = 15 * 60_000;
+const SENDER_EXPIRY_MS: i64 = 15 * 60_000;
 
 /// Unattributed signals of one sender. The dashboard parses the same JSON.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,13 +28,13 @@ pub struct Sender {
 }
 
 /// Publishes the counts of one agent.
-pub struct Publisher {
+pub struct UnattributedPublisher {
     clusters: Vec<ClusterName>,
     published: BTreeMap<ClusterName, Vec<Sender>>,
     at: Option<Instant>,
 }
 
-impl Publisher {
+impl UnattributedPublisher {
     /// Creates a publisher for these clusters. Its first call replaces what an earlier process
     /// published.
     #[must_use]
@@ -60,7 +60,7 @@ impl Publisher {
             return Ok(());
         }
         self.at = Some(Instant::now());
-        let mut by_cluster = by_cluster(lost, now);
+        let mut by_cluster = senders_by_cluster(lost, now);
         for cluster in &self.clusters {
             let senders = by_cluster.remove(cluster).unwrap_or_default();
             if self.published.get(cluster) != Some(&senders) {
@@ -77,7 +77,7 @@ impl Publisher {
     }
 }
 
-fn by_cluster<'a>(
+fn senders_by_cluster<'a>(
     lost: impl Iterator<Item = (&'a ClusterName, UnattributedSignals)>,
     now: Timestamp,
 ) -> BTreeMap<ClusterName, Vec<Sender>> {
@@ -99,7 +99,7 @@ fn by_cluster<'a>(
         ];
         metrics::counter!("picket_unattributed_signals_total", &labels).absolute(signals);
         // Metrics of nodes belong to no workload by design, so they need no fix.
-        if reason != Unattributed::Node && now.since_ms(last) < FIXED_AFTER_MS {
+        if reason != Unattributed::Node && now.since_ms(last) < SENDER_EXPIRY_MS {
             let (reason, fix) = (reason.as_str().to_owned(), reason.fix().to_owned());
             clusters.entry(cluster.clone()).or_default().push(Sender {
                 cluster: cluster.clone(),
@@ -120,7 +120,7 @@ fn by_cluster<'a>(
 ///
 /// # Errors
 /// Returns an error if the bus does not answer.
-pub async fn read(bus: &JetStreamBus) -> PortResult<Vec<Sender>> {
+pub async fn read_published_senders(bus: &JetStreamBus) -> PortResult<Vec<Sender>> {
     let values = bus.latest(TOPIC_PREFIX, 0).await?;
     Ok(values
         .iter()
@@ -133,14 +133,18 @@ pub async fn read(bus: &JetStreamBus) -> PortResult<Vec<Sender>> {
 mod tests {
     use super::*;
 
-    fn senders(all: Vec<UnattributedSignals>, now: Timestamp) -> Vec<Sender> {
+    fn listed_senders(all: Vec<UnattributedSignals>, now: Timestamp) -> Vec<Sender> {
         let east = ClusterName::from("east");
-        by_cluster(all.into_iter().map(|lost| (&east, lost)), now)
+        senders_by_cluster(all.into_iter().map(|lost| (&east, lost)), now)
             .remove(&east)
             .unwrap_or_default()
     }
 
-    fn lost(sender: &str, reason: Unattributed, signals: u64) -> UnattributedSignals {
+    fn unattributed_signals(
+        sender: &str,
+        reason: Unattributed,
+        signals: u64,
+    ) -> UnattributedSignals {
         UnattributedSignals {
             sender: sender.to_owned(),
             reason,
@@ -153,12 +157,12 @@ mod tests {
     fn lists_unfixed_senders_except_nodes() {
         let all = || {
             vec![
-                lost("a", Unattributed::Nameless, 3),
-                lost("b", Unattributed::SharedName, 9),
-                lost("c", Unattributed::Node, 99),
+                unattributed_signals("a", Unattributed::Nameless, 3),
+                unattributed_signals("b", Unattributed::SharedName, 9),
+                unattributed_signals("c", Unattributed::Node, 99),
             ]
         };
-        let found = senders(all(), Timestamp(FIXED_AFTER_MS - 1));
+        let found = listed_senders(all(), Timestamp(SENDER_EXPIRY_MS - 1));
         assert_eq!(
             found
                 .iter()
@@ -167,13 +171,13 @@ mod tests {
             [("b", 9), ("a", 3)]
         );
         assert!(found.iter().all(|sender| !sender.fix.is_empty()));
-        assert!(senders(all(), Timestamp(FIXED_AFTER_MS)).is_empty());
+        assert!(listed_senders(all(), Timestamp(SENDER_EXPIRY_MS)).is_empty());
     }
 
     #[test]
     fn dashboard_parses_published_counts() {
-        let published = serde_json::to_value(senders(
-            vec![lost("a", Unattributed::Nameless, 3)],
+        let published = serde_json::to_value(listed_senders(
+            vec![unattributed_signals("a", Unattributed::Nameless, 3)],
             Timestamp(0),
         ))
         .unwrap();

@@ -15,7 +15,8 @@ use picket_nats::{JetStreamBus, StreamSettings};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// Environment variable that carries a run's clock to all its processes.
+/// Environment variable with the start time and speed of the mesh's clock. A demo sets it so that
+/// all its processes speed up time in the same way.
 pub const CLOCK_VARIABLE: &str = "PICKET_CLOCK";
 
 /// The configuration and clock from which each role builds its adapters.
@@ -168,7 +169,7 @@ const WRITE_TIMEOUT_MS: u64 = 2000;
 /// server.
 const READ_TIMEOUT_MS: u64 = 10_000;
 
-fn api(cluster: &Cluster, token_file: &str, timeout_ms: u64) -> anyhow::Result<ApiObjects> {
+fn api_client(cluster: &Cluster, token_file: &str, timeout_ms: u64) -> anyhow::Result<ApiObjects> {
     let ca_pem = match cluster.api_ca_file.as_str() {
         "" => None,
         file => {
@@ -200,7 +201,7 @@ pub async fn reader(cluster: &Cluster) -> anyhow::Result<KubernetesReader> {
 /// Returns an error if a file cannot be read.
 pub async fn read_access(cluster: &Cluster, timeout_ms: u64) -> anyhow::Result<ApiObjects> {
     if !cluster.has_kubeconfig() {
-        return api(cluster, &cluster.read_token_file, timeout_ms);
+        return api_client(cluster, &cluster.read_token_file, timeout_ms);
     }
     let named = |text: &str| Some(text.to_owned()).filter(|text| !text.is_empty());
     let access = Kubeconfig {
@@ -215,7 +216,7 @@ pub async fn read_access(cluster: &Cluster, timeout_ms: u64) -> anyhow::Result<A
 /// # Errors
 /// Returns an error if a file cannot be read.
 pub fn executor(cluster: &Cluster) -> anyhow::Result<KubernetesExecutor> {
-    let objects = api(cluster, &cluster.write_token_file, WRITE_TIMEOUT_MS)?;
+    let objects = api_client(cluster, &cluster.write_token_file, WRITE_TIMEOUT_MS)?;
     Ok(KubernetesExecutor::new(objects).within(cluster.namespaces.clone()))
 }
 

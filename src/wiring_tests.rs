@@ -9,31 +9,33 @@ use std::time::{Duration, SystemTime};
 
 /// An API server that accepts one token and records the tokens of all requests.
 #[derive(Clone, Default)]
-struct Api {
+struct MockApiServer {
     takes: Arc<Mutex<String>>,
     shown: Arc<Mutex<Vec<String>>>,
 }
 
-impl Api {
+impl MockApiServer {
     async fn start(&self) -> String {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
-        let router = Router::new().fallback(answer).with_state(self.clone());
+        let router = Router::new()
+            .fallback(handle_request)
+            .with_state(self.clone());
         tokio::spawn(async move { axum::serve(listener, router).await });
         url
     }
 
-    fn takes(&self, token: &str) {
+    fn accept_token(&self, token: &str) {
         token.clone_into(&mut self.takes.lock().unwrap_or_else(PoisonError::into_inner));
     }
 
     /// Returns the tokens of all requests since the last call.
-    fn shown(&self) -> Vec<String> {
+    fn take_received_tokens(&self) -> Vec<String> {
         std::mem::take(&mut *self.shown.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
 
-async fn answer(State(api): State<Api>, headers: HeaderMap) -> Response {
+async fn handle_request(State(api): State<MockApiServer>, headers: HeaderMap) -> Response {
     let shown = headers
         .get("authorization")
         .and_then(|v| v.to_str().ok())
@@ -52,7 +54,7 @@ async fn answer(State(api): State<Api>, headers: HeaderMap) -> Response {
 }
 
 /// Writes a token with an old modification time, so that the file counts as complete.
-fn write(path: &Path, token: &str) {
+fn write_backdated_token(path: &Path, token: &str) {
     std::fs::write(path, token).unwrap();
     let file = std::fs::File::options().write(true).open(path).unwrap();
     file.set_modified(SystemTime::now() - Duration::from_secs(60))
@@ -62,10 +64,10 @@ fn write(path: &Path, token: &str) {
 #[tokio::test]
 async fn uses_renewed_token_without_restart() {
     drop(rustls::crypto::ring::default_provider().install_default());
-    let (api, folder) = (Api::default(), tempfile::tempdir().unwrap());
+    let (api, folder) = (MockApiServer::default(), tempfile::tempdir().unwrap());
     let path = folder.path().join("token");
-    write(&path, "of-the-first-hour");
-    api.takes("of-the-first-hour");
+    write_backdated_token(&path, "of-the-first-hour");
+    api.accept_token("of-the-first-hour");
     let file = path.display().to_string();
     let cluster = Cluster {
         name: "east".into(),
@@ -79,12 +81,16 @@ async fn uses_renewed_token_without_restart() {
         .read(&Default::default(), &Default::default())
         .await
         .unwrap();
-    let requests = api.shown().len();
+    let requests = api.take_received_tokens().len();
     actuator.rights().await.unwrap();
-    assert!(api.shown().iter().all(|token| token == "of-the-first-hour"));
+    assert!(
+        api.take_received_tokens()
+            .iter()
+            .all(|token| token == "of-the-first-hour")
+    );
 
     // The old token has expired and there is no new one. No request may be sent twice.
-    api.takes("of-the-second-hour");
+    api.accept_token("of-the-second-hour");
     let refused = observer
         .read(&Default::default(), &Default::default())
         .await;
@@ -92,18 +98,21 @@ async fn uses_renewed_token_without_restart() {
         matches!(&refused, Err(PortError::Unavailable { why, .. }) if why.contains("refuses the token")),
         "{refused:?}"
     );
-    let shown = api.shown();
+    let shown = api.take_received_tokens();
     assert!(
         (1..=requests).contains(&shown.len())
             && shown.iter().all(|token| token == "of-the-first-hour"),
         "{shown:?}"
     );
 
-    write(&path, "of-the-second-hour");
+    write_backdated_token(&path, "of-the-second-hour");
     observer
         .read(&Default::default(), &Default::default())
         .await
         .unwrap();
     actuator.rights().await.unwrap();
-    assert_eq!(api.shown().last().unwrap(), "of-the-second-hour");
+    assert_eq!(
+        api.take_received_tokens().last().unwrap(),
+        "of-the-second-hour"
+    );
 }

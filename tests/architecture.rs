@@ -6,15 +6,15 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The crates that an adapter for one external system may depend on.
-const ADAPTER: &[&str] = &[
+const ADAPTER_DEPENDENCIES: &[&str] = &[
     "picket-core",
     "picket-files",
     "picket-http",
     "picket-adapters",
 ];
 
-/// For each crate, the other picket crates that it may depend on (docs/architecture.md).
-const ALLOWED: &[(&str, &[&str])] = &[
+/// For each crate, the other Picket crates that it may depend on (docs/architecture.md).
+const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("picket-core", &[]),
     ("picket-detection", &["picket-core"]),
     ("picket-diagnosis", &["picket-core", "picket-detection"]),
@@ -36,12 +36,12 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("picket-files", &[]),
     ("picket-adapters", &["picket-core", "picket-files"]),
     ("picket-http", &[]),
-    ("picket-etcd", ADAPTER),
-    ("picket-models", ADAPTER),
-    ("picket-nats", ADAPTER),
-    ("picket-otlp", ADAPTER),
-    ("picket-redis", ADAPTER),
-    ("picket-sqlite", ADAPTER),
+    ("picket-etcd", ADAPTER_DEPENDENCIES),
+    ("picket-models", ADAPTER_DEPENDENCIES),
+    ("picket-nats", ADAPTER_DEPENDENCIES),
+    ("picket-otlp", ADAPTER_DEPENDENCIES),
+    ("picket-redis", ADAPTER_DEPENDENCIES),
+    ("picket-sqlite", ADAPTER_DEPENDENCIES),
     (
         "picket-prometheus",
         &[
@@ -172,9 +172,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("xtask", &[]),
 ];
 
-/// External crates that the pure crates may use. They only process data and do
-/// not read clocks or files.
-const PURE: &[&str] = &[
+/// The pure crates, which only process data and do not read clocks or files.
+const PURE_CRATES: &[&str] = &[
     "picket-core",
     "picket-detection",
     "picket-diagnosis",
@@ -184,7 +183,8 @@ const PURE: &[&str] = &[
     "picket-cluster-control",
     "picket-rules",
 ];
-const PURE_OUTSIDE: &[&str] = &[
+/// The external crates that the pure crates may use.
+const PURE_EXTERNAL_DEPENDENCIES: &[&str] = &[
     "cedar-policy",
     "ed25519-dalek",
     "futures",
@@ -203,18 +203,18 @@ const PURE_OUTSIDE: &[&str] = &[
     "tracing",
 ];
 
-const LINES_MAX: usize = 600;
+const FILE_LINES_MAX: usize = 600;
 const BANNED_NAMES: &[&str] = &["utils", "util", "common", "helpers", "helper", "misc"];
 
-fn root() -> PathBuf {
+fn workspace_root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
 }
 
-fn metadata() -> serde_json::Value {
+fn cargo_metadata() -> serde_json::Value {
     let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".into());
     let out = Command::new(cargo)
         .args(["metadata", "--no-deps", "--format-version", "1"])
-        .current_dir(root())
+        .current_dir(workspace_root())
         .output()
         .expect("cargo runs");
     assert!(
@@ -226,10 +226,10 @@ fn metadata() -> serde_json::Value {
 }
 
 /// Returns the normal dependencies of every crate in the workspace.
-fn dependencies() -> BTreeMap<String, BTreeSet<String>> {
+fn dependencies_by_crate() -> BTreeMap<String, BTreeSet<String>> {
     let text = |value: &serde_json::Value| value.as_str().unwrap_or_default().to_owned();
     let list = |value: &serde_json::Value| value.as_array().cloned().unwrap_or_default();
-    list(&metadata()["packages"])
+    list(&cargo_metadata()["packages"])
         .iter()
         .map(|package| {
             let normal = list(&package["dependencies"])
@@ -244,11 +244,11 @@ fn dependencies() -> BTreeMap<String, BTreeSet<String>> {
 
 #[test]
 fn crates_depend_only_on_what_the_architecture_allows() {
-    let allowed: BTreeMap<_, BTreeSet<_>> = ALLOWED
+    let allowed: BTreeMap<_, BTreeSet<_>> = ALLOWED_DEPENDENCIES
         .iter()
         .map(|(name, list)| (*name, list.iter().copied().collect()))
         .collect();
-    for (name, dependencies) in dependencies() {
+    for (name, dependencies) in dependencies_by_crate() {
         // These two programs connect all the others.
         if name == "picket" || name == "picket-lab" {
             continue;
@@ -268,8 +268,8 @@ fn crates_depend_only_on_what_the_architecture_allows() {
 /// The product must not contain code that simulates clusters or injects faults.
 #[test]
 fn product_links_no_test_crates() {
-    let folders = ["loadtest", "tests"].map(|name| root().join(name));
-    let packages = metadata()["packages"]
+    let folders = ["loadtest", "tests"].map(|name| workspace_root().join(name));
+    let packages = cargo_metadata()["packages"]
         .as_array()
         .cloned()
         .unwrap_or_default();
@@ -290,7 +290,7 @@ fn product_links_no_test_crates() {
         outside.contains("picket-lab") && outside.contains("picket-loadtest"),
         "{outside:?}"
     );
-    let dependencies = dependencies();
+    let dependencies = dependencies_by_crate();
     let (mut linked, mut open) = (BTreeSet::new(), vec!["picket".to_owned()]);
     while let Some(name) = open.pop() {
         open.extend(
@@ -311,7 +311,7 @@ fn product_links_no_test_crates() {
 /// The model only checks the protocol and must not be part of a release.
 #[test]
 fn nothing_depends_on_the_protocol_model() {
-    for (name, dependencies) in dependencies() {
+    for (name, dependencies) in dependencies_by_crate() {
         assert!(
             !dependencies.contains("picket-protocol-model"),
             "{name} may not depend on the model"
@@ -321,11 +321,11 @@ fn nothing_depends_on_the_protocol_model() {
 
 #[test]
 fn pure_crates_have_only_pure_dependencies() {
-    let all = dependencies();
-    for name in PURE {
+    let all = dependencies_by_crate();
+    for name in PURE_CRATES {
         for outside in all[*name].iter().filter(|d| !d.starts_with("picket")) {
             assert!(
-                PURE_OUTSIDE.contains(&outside.as_str()),
+                PURE_EXTERNAL_DEPENDENCIES.contains(&outside.as_str()),
                 "{name} is pure and may not depend on {outside}"
             );
         }
@@ -343,7 +343,7 @@ fn no_crate_turns_planted_faults_on() {
     };
     let list = |value: &serde_json::Value| value.as_array().cloned().unwrap_or_default();
     let mut declared = 0;
-    for package in list(&metadata()["packages"]) {
+    for package in list(&cargo_metadata()["packages"]) {
         let features = package["features"].as_object().cloned().unwrap_or_default();
         declared += features
             .keys()
@@ -376,7 +376,7 @@ fn no_crate_turns_planted_faults_on() {
 
 /// Returns every Rust file of the repository without build output.
 fn rust_files() -> Vec<PathBuf> {
-    fn walk(folder: &Path, found: &mut Vec<PathBuf>) {
+    fn collect_rust_files(folder: &Path, found: &mut Vec<PathBuf>) {
         for entry in std::fs::read_dir(folder)
             .expect("readable")
             .filter_map(Result::ok)
@@ -391,7 +391,7 @@ fn rust_files() -> Vec<PathBuf> {
                     && name != "node_modules"
                     && name != "dist"
                 {
-                    walk(&path, found);
+                    collect_rust_files(&path, found);
                 }
             } else if name.ends_with(".rs") {
                 found.push(path);
@@ -399,7 +399,7 @@ fn rust_files() -> Vec<PathBuf> {
         }
     }
     let mut found = Vec::new();
-    walk(&root(), &mut found);
+    collect_rust_files(&workspace_root(), &mut found);
     assert!(
         found.len() > 100,
         "the walk found only {} files",
@@ -418,7 +418,7 @@ fn files_respect_line_limit() {
             .next()
             .is_some_and(|first| first.contains("Long because"));
         assert!(
-            lines <= LINES_MAX || reason_given,
+            lines <= FILE_LINES_MAX || reason_given,
             "{} has {lines} lines",
             path.display()
         );
@@ -507,7 +507,7 @@ fn modules_of(file: &Path, is_root: bool) -> Vec<PathBuf> {
 #[test]
 fn every_file_belongs_to_a_module() {
     let list = |value: &serde_json::Value| value.as_array().cloned().unwrap_or_default();
-    let mut open: Vec<(PathBuf, bool)> = list(&metadata()["packages"])
+    let mut open: Vec<(PathBuf, bool)> = list(&cargo_metadata()["packages"])
         .iter()
         .flat_map(|package| list(&package["targets"]))
         .map(|target| {
@@ -531,7 +531,9 @@ fn every_file_belongs_to_a_module() {
             );
         }
     }
-    let root = root().canonicalize().expect("the repository exists");
+    let root = workspace_root()
+        .canonicalize()
+        .expect("the repository exists");
     let dead: Vec<_> = rust_files()
         .iter()
         .filter_map(|f| f.canonicalize().ok())
@@ -548,9 +550,9 @@ fn every_file_belongs_to_a_module() {
 
 #[test]
 fn only_shared_cluster_has_clients_that_can_write_to_a_cluster() {
-    let dependencies = dependencies();
+    let dependencies = dependencies_by_crate();
     let mut writers = 0;
-    for package in metadata()["packages"].as_array().expect("a list") {
+    for package in cargo_metadata()["packages"].as_array().expect("a list") {
         let name = package["name"].as_str().expect("a name");
         if ["kube", "aws-sigv4"]
             .iter()
@@ -558,7 +560,7 @@ fn only_shared_cluster_has_clients_that_can_write_to_a_cluster() {
         {
             let manifest = Path::new(package["manifest_path"].as_str().expect("a path"));
             assert!(
-                manifest.starts_with(root().join("shared/cluster")),
+                manifest.starts_with(workspace_root().join("shared/cluster")),
                 "{name} has a client for a cluster"
             );
             writers += 1;
@@ -570,8 +572,8 @@ fn only_shared_cluster_has_clients_that_can_write_to_a_cluster() {
 /// A crate's own `clippy.toml` replaces the workspace's, so each pure crate needs the bans.
 #[test]
 fn pure_crates_ban_clocks() {
-    let metadata = metadata();
-    for name in PURE {
+    let metadata = cargo_metadata();
+    for name in PURE_CRATES {
         let package = metadata["packages"]
             .as_array()
             .expect("a list")

@@ -45,7 +45,7 @@ async fn the_python_sdks_telemetry_is_found_in_jetstream() {
         ("http", gateway.http_addr, "gzip"),
     ] {
         let service = format!("{protocol}-{compression}");
-        send(
+        send_telemetry_with_sdk(
             &python,
             &[
                 protocol,
@@ -64,7 +64,7 @@ async fn the_python_sdks_telemetry_is_found_in_jetstream() {
         let signals = deliveries
             .into_iter()
             .flat_map(|delivery| delivery.batch.expect("a batch").signals.clone());
-        check(
+        assert_signals_arrived(
             &signals
                 .filter(|signal| signal.resource().service.name == service)
                 .collect::<Vec<_>>(),
@@ -79,7 +79,7 @@ async fn the_python_sdks_telemetry_is_found_in_jetstream() {
     gateway.shutdown().await;
 }
 
-fn check(signals: &[Signal], service: &str) {
+fn assert_signals_arrived(signals: &[Signal], service: &str) {
     let metric = |name: &str| -> &MetricPoint {
         signals
             .iter()
@@ -187,7 +187,7 @@ fn check(signals: &[Signal], service: &str) {
     );
 }
 
-async fn send(python: &Path, arguments: &[&str]) {
+async fn send_telemetry_with_sdk(python: &Path, arguments: &[&str]) {
     let mut command = tokio::process::Command::new(python);
     command
         .arg(format!("{HERE}/send_otlp.py"))

@@ -3,10 +3,10 @@
 
 use serde_json::{Map, Value};
 
-const MANUAL: &str = include_str!("../docs/telemetry.md");
+const TELEMETRY_MANUAL: &str = include_str!("../docs/telemetry.md");
 
 /// Settings of the exporter `otlphttp`, which is called `otlp_http` since version 0.144.
-const EXPORTER: &[&str] = &[
+const OTLP_EXPORTER_KEYS: &[&str] = &[
     "auth",
     "compression",
     "compression_params",
@@ -22,7 +22,7 @@ const EXPORTER: &[&str] = &[
     "tls",
     "traces_endpoint",
 ];
-const TLS: &[&str] = &[
+const TLS_KEYS: &[&str] = &[
     "ca_file",
     "ca_pem",
     "cert_file",
@@ -34,15 +34,15 @@ const TLS: &[&str] = &[
     "server_name_override",
 ];
 /// Settings of the processor `batch`, from `processor/batchprocessor/config.go` of Collector 0.156.
-const BATCH: &[&str] = &[
+const BATCH_PROCESSOR_KEYS: &[&str] = &[
     "metadata_cardinality_limit",
     "metadata_keys",
     "send_batch_max_size",
     "send_batch_size",
     "timeout",
 ];
-const PIPELINE: &[&str] = &["exporters", "processors", "receivers"];
-const CHART: &[&str] = &[
+const PIPELINE_KEYS: &[&str] = &["exporters", "processors", "receivers"];
+const HELM_CHART_KEYS: &[&str] = &[
     "command",
     "config",
     "extraEnvs",
@@ -54,7 +54,7 @@ const CHART: &[&str] = &[
     "replicaCount",
     "resources",
 ];
-const PRESETS: &[&str] = &[
+const HELM_PRESET_KEYS: &[&str] = &[
     "clusterMetrics",
     "hostMetrics",
     "kubeletMetrics",
@@ -66,8 +66,8 @@ const PRESETS: &[&str] = &[
 /// Pipelines that the chart configures by default.
 const CHART_PIPELINES: &[&str] = &["logs", "metrics", "traces"];
 
-fn recipes() -> Vec<Map<String, Value>> {
-    let blocks = MANUAL
+fn configs_in_manual() -> Vec<Map<String, Value>> {
+    let blocks = TELEMETRY_MANUAL
         .split("```yaml\n")
         .skip(1)
         .filter_map(|rest| rest.split_once("```"));
@@ -79,7 +79,7 @@ fn recipes() -> Vec<Map<String, Value>> {
 }
 
 /// Returns the fields of an object. Panics if a key is unknown.
-fn known<'a>(value: &'a Value, keys: &[&str], what: &str) -> &'a Map<String, Value> {
+fn checked_fields<'a>(value: &'a Value, keys: &[&str], what: &str) -> &'a Map<String, Value> {
     let fields = value
         .as_object()
         .unwrap_or_else(|| panic!("{what} is no object: {value}"));
@@ -95,8 +95,8 @@ fn known<'a>(value: &'a Value, keys: &[&str], what: &str) -> &'a Map<String, Val
 }
 
 /// Checks a Collector configuration and returns the names of its pipelines.
-fn check(config: &Value) -> Vec<&str> {
-    let sections = known(
+fn check_collector_config(config: &Value) -> Vec<&str> {
+    let sections = checked_fields(
         config,
         &["exporters", "processors", "service"],
         "the configuration",
@@ -112,7 +112,7 @@ fn check(config: &Value) -> Vec<&str> {
             Some("batch"),
             "{name} is another processor"
         );
-        known(processor, BATCH, name);
+        checked_fields(processor, BATCH_PROCESSOR_KEYS, name);
     }
     let exporters = sections["exporters"]
         .as_object()
@@ -122,7 +122,7 @@ fn check(config: &Value) -> Vec<&str> {
             ["otlphttp", "otlp_http"].contains(&name.split('/').next().unwrap()),
             "{name} is another exporter"
         );
-        let exporter = known(exporter, EXPORTER, name);
+        let exporter = checked_fields(exporter, OTLP_EXPORTER_KEYS, name);
         let endpoint = exporter["endpoint"].as_str().unwrap();
         assert!(
             endpoint.starts_with("http") && !endpoint.contains("/v1/"),
@@ -135,10 +135,10 @@ fn check(config: &Value) -> Vec<&str> {
                 .starts_with("Bearer ")
         );
         if let Some(tls) = exporter.get("tls") {
-            known(tls, TLS, "tls");
+            checked_fields(tls, TLS_KEYS, "tls");
         }
     }
-    let pipelines = known(&sections["service"], &["pipelines"], "service")["pipelines"]
+    let pipelines = checked_fields(&sections["service"], &["pipelines"], "service")["pipelines"]
         .as_object()
         .unwrap();
     for (name, pipeline) in pipelines {
@@ -146,7 +146,7 @@ fn check(config: &Value) -> Vec<&str> {
             CHART_PIPELINES.contains(&name.split('/').next().unwrap()),
             "{name} is no signal"
         );
-        let pipeline = known(pipeline, PIPELINE, name);
+        let pipeline = checked_fields(pipeline, PIPELINE_KEYS, name);
         for (part, defined) in [("exporters", exporters), ("processors", &processors)] {
             let used = pipeline
                 .get(part)
@@ -168,7 +168,7 @@ fn check(config: &Value) -> Vec<&str> {
 
 #[test]
 fn the_collector_accepts_every_recipe() {
-    let (charts, configurations): (Vec<_>, Vec<_>) = recipes()
+    let (charts, configurations): (Vec<_>, Vec<_>) = configs_in_manual()
         .into_iter()
         .partition(|recipe| recipe.contains_key("mode"));
     assert_eq!(
@@ -177,9 +177,9 @@ fn the_collector_accepts_every_recipe() {
         "the manual has other recipes: check them too"
     );
     for chart in charts.into_iter().map(Value::Object) {
-        let values = known(&chart, CHART, "the chart's values");
+        let values = checked_fields(&chart, HELM_CHART_KEYS, "the chart's values");
         assert!(["daemonset", "deployment"].contains(&values["mode"].as_str().unwrap()));
-        let presets = known(&values["presets"], PRESETS, "presets");
+        let presets = checked_fields(&values["presets"], HELM_PRESET_KEYS, "presets");
         assert!(
             presets
                 .values()
@@ -188,7 +188,7 @@ fn the_collector_accepts_every_recipe() {
         // The second Helm release reads its configuration from the file of the first one.
         if let Some(config) = values.get("config") {
             assert!(
-                check(config)
+                check_collector_config(config)
                     .iter()
                     .all(|pipeline| CHART_PIPELINES.contains(pipeline)),
                 "the chart gives other pipelines no receiver"
@@ -197,15 +197,15 @@ fn the_collector_accepts_every_recipe() {
     }
     for configuration in configurations {
         let configuration = Value::Object(configuration);
-        for pipeline in check(&configuration) {
+        for pipeline in check_collector_config(&configuration) {
             assert!(
                 !CHART_PIPELINES.contains(&pipeline),
                 "{pipeline} would replace the user's own pipeline"
             );
             let pipeline = &configuration["service"]["pipelines"][pipeline];
             assert!(pipeline["receivers"].is_array(), "{pipeline} gets nothing");
-            // Without it, a full queue makes the receivers refuse what the user's own pipelines
-            // have taken.
+            // The last processor must be `batch`. Otherwise a full exporter queue makes the
+            // receivers reject data that the user's own pipelines have already accepted.
             let last = pipeline["processors"]
                 .as_array()
                 .and_then(|processors| processors.last())

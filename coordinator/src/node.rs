@@ -225,7 +225,7 @@ async fn follow_membership(raft: Raft, addresses: AddressBook) {
     let mut metrics = raft.server_metrics();
     loop {
         let membership = metrics.borrow_and_update().membership_config.clone();
-        addresses.learn(membership.membership());
+        addresses.update_from_membership(membership.membership());
         if metrics.changed().await.is_err() {
             return;
         }

@@ -12,8 +12,8 @@ use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
-const DEMONSTRATION_NAME: &str = "picket demonstration CA";
-const PRODUCTION_NAME: &str = "picket CA";
+const DEMO_CA_NAME: &str = "picket demonstration CA";
+const PRODUCTION_CA_NAME: &str = "picket CA";
 
 /// Why the files cannot be created or read.
 #[derive(Debug, thiserror::Error)]
@@ -47,7 +47,7 @@ pub enum PkiError {
 /// # Errors
 /// Same as [`init`].
 pub fn init_demo(dir: &Path, principals: &[Principal], hosts: &[String]) -> Result<(), PkiError> {
-    make(dir, DEMONSTRATION_NAME, principals, hosts)
+    create_ca_and_certificates(dir, DEMO_CA_NAME, principals, hosts)
 }
 
 /// Creates a CA in `dir`, a certificate and a key for each principal, and the permit-signing key.
@@ -59,10 +59,10 @@ pub fn init_demo(dir: &Path, principals: &[Principal], hosts: &[String]) -> Resu
 /// # Errors
 /// `Exists` if the directory already holds a CA.
 pub fn init(dir: &Path, principals: &[Principal], hosts: &[String]) -> Result<(), PkiError> {
-    make(dir, PRODUCTION_NAME, principals, hosts)
+    create_ca_and_certificates(dir, PRODUCTION_CA_NAME, principals, hosts)
 }
 
-fn make(
+fn create_ca_and_certificates(
     dir: &Path,
     ca_name: &str,
     principals: &[Principal],
@@ -90,18 +90,18 @@ fn make(
         KeyUsagePurpose::DigitalSignature,
     ];
     let ca_certificate = ca.self_signed(&ca_key).map_err(failed)?;
-    write(
+    write_with_mode(
         &dir.join("ca.key"),
         ca_key.serialize_pem().as_bytes(),
         0o600,
     )?;
     let issuer = Issuer::new(ca, ca_key);
     for principal in principals {
-        certify(dir, &issuer, principal, hosts)?;
+        issue_certificate(dir, &issuer, principal, hosts)?;
     }
     new_signing_key(dir)?;
     // Written last: if this file exists, all others do.
-    write(&ca_path, ca_certificate.pem().as_bytes(), 0o644)
+    write_with_mode(&ca_path, ca_certificate.pem().as_bytes(), 0o644)
 }
 
 /// Creates certificates for more principals with the CA in `dir`, which must contain `ca.key`.
@@ -117,10 +117,10 @@ pub fn issue(dir: &Path, principals: &[Principal], hosts: &[String]) -> Result<(
     if let Some(path) = taken {
         return Err(PkiError::Exists(path));
     }
-    let issuer = issuer(dir)?;
+    let issuer = load_ca(dir)?;
     principals
         .iter()
-        .try_for_each(|principal| certify(dir, &issuer, principal, hosts))
+        .try_for_each(|principal| issue_certificate(dir, &issuer, principal, hosts))
 }
 
 /// File stem of the certificate that the gateway presents to senders of telemetry.
@@ -134,7 +134,7 @@ pub const GATEWAY_TLS: &str = "gateway-tls";
 /// Returns an error if `dir` does not contain `ca.pem` and `ca.key`, or a host is not a valid name
 /// or address.
 pub fn issue_gateway_tls(dir: &Path, hosts: &[String]) -> Result<(), PkiError> {
-    let issuer = issuer(dir)?;
+    let issuer = load_ca(dir)?;
     let failed = |error| PkiError::Certificate {
         who: GATEWAY_TLS.to_owned(),
         error,
@@ -146,19 +146,19 @@ pub fn issue_gateway_tls(dir: &Path, hosts: &[String]) -> Result<(), PkiError> {
     params.use_authority_key_identifier_extension = true;
     let key = KeyPair::generate().map_err(failed)?;
     let certificate = params.signed_by(&key, &issuer).map_err(failed)?;
-    write(
+    write_with_mode(
         &dir.join(format!("{GATEWAY_TLS}.key")),
         key.serialize_pem().as_bytes(),
         0o600,
     )?;
-    write(
+    write_with_mode(
         &dir.join(format!("{GATEWAY_TLS}.pem")),
         certificate.pem().as_bytes(),
         0o644,
     )
 }
 
-fn issuer(dir: &Path) -> Result<Issuer<'static, KeyPair>, PkiError> {
+fn load_ca(dir: &Path) -> Result<Issuer<'static, KeyPair>, PkiError> {
     let read = |name: &str| {
         let path = dir.join(name);
         picket_files::read_text(&path).map_err(|error| PkiError::Io { path, error })
@@ -171,7 +171,7 @@ fn issuer(dir: &Path) -> Result<Issuer<'static, KeyPair>, PkiError> {
     Issuer::from_ca_cert_pem(&read("ca.pem")?, key).map_err(failed)
 }
 
-fn certify(
+fn issue_certificate(
     dir: &Path,
     issuer: &Issuer<'_, KeyPair>,
     principal: &Principal,
@@ -182,16 +182,16 @@ fn certify(
         error,
     };
     let key = KeyPair::generate().map_err(failed)?;
-    let certificate = params_of(principal, hosts)
+    let certificate = certificate_params(principal, hosts)
         .and_then(|p| p.signed_by(&key, issuer))
         .map_err(failed)?;
     let stem = principal.file_stem();
-    write(
+    write_with_mode(
         &dir.join(format!("{stem}.key")),
         key.serialize_pem().as_bytes(),
         0o600,
     )?;
-    write(
+    write_with_mode(
         &dir.join(format!("{stem}.pem")),
         certificate.pem().as_bytes(),
         0o644,
@@ -226,12 +226,12 @@ fn new_signing_key(dir: &Path) -> Result<(), PkiError> {
         .fill(&mut seed)
         .map_err(|_| PkiError::Randomness)?;
     let signing = SigningKey::from_bytes(&seed);
-    write(
+    write_with_mode(
         &dir.join("permit-signing.key"),
         hex::encode(seed).as_bytes(),
         0o600,
     )?;
-    write(
+    write_with_mode(
         &dir.join("permit-verify.pub"),
         hex::encode(signing.verifying_key().to_bytes()).as_bytes(),
         0o644,
@@ -244,7 +244,10 @@ fn common_name(name: &str) -> DistinguishedName {
     whole
 }
 
-fn params_of(principal: &Principal, hosts: &[String]) -> Result<CertificateParams, rcgen::Error> {
+fn certificate_params(
+    principal: &Principal,
+    hosts: &[String],
+) -> Result<CertificateParams, rcgen::Error> {
     // Only the certificates of nodes are valid for servers.
     let mut params = if let Principal::Node(id) = principal {
         let mut names = vec![
@@ -278,7 +281,7 @@ pub fn node_host(id: u64) -> String {
     format!("node-{id}.picket")
 }
 
-fn write(path: &Path, bytes: &[u8], mode: u32) -> Result<(), PkiError> {
+fn write_with_mode(path: &Path, bytes: &[u8], mode: u32) -> Result<(), PkiError> {
     OpenOptions::new()
         .write(true)
         .create(true)
@@ -307,10 +310,10 @@ pub fn is_demonstration(ca_pem: &str) -> Result<bool, PkiError> {
         .iter_common_name()
         .next()
         .and_then(|n| n.as_str().ok());
-    Ok(name == Some(DEMONSTRATION_NAME))
+    Ok(name == Some(DEMO_CA_NAME))
 }
 
-fn hex_key(path: &Path) -> Result<[u8; 32], PkiError> {
+fn read_hex_key(path: &Path) -> Result<[u8; 32], PkiError> {
     let text = picket_files::read_text(path).map_err(|error| PkiError::Io {
         path: path.to_owned(),
         error,
@@ -324,7 +327,7 @@ fn hex_key(path: &Path) -> Result<[u8; 32], PkiError> {
 /// # Errors
 /// Returns an error if `permit-signing.key` is missing or invalid.
 pub fn signing_key(dir: &Path) -> Result<SigningKey, PkiError> {
-    Ok(SigningKey::from_bytes(&hex_key(
+    Ok(SigningKey::from_bytes(&read_hex_key(
         &dir.join("permit-signing.key"),
     )?))
 }
@@ -335,7 +338,7 @@ pub fn signing_key(dir: &Path) -> Result<SigningKey, PkiError> {
 /// Returns an error if `permit-verify.pub` is missing or invalid.
 pub fn verifying_key(dir: &Path) -> Result<VerifyingKey, PkiError> {
     let path = dir.join("permit-verify.pub");
-    VerifyingKey::from_bytes(&hex_key(&path)?).map_err(|_| PkiError::Key(path))
+    VerifyingKey::from_bytes(&read_hex_key(&path)?).map_err(|_| PkiError::Key(path))
 }
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
-//! Faults that tests plant in this crate, to prove that the simulation finds them. Without the
-//! feature `planted-faults`, `is_planted` is false at compile time.
+//! Faults that tests inject ("plant") into this crate, to prove that the simulation finds them.
+//! Without the feature `planted-faults`, `is_planted` is false at compile time.
 
 use std::cell::Cell;
 
@@ -56,26 +56,26 @@ impl Fault {
 }
 
 thread_local! {
-    static PLANTED: Cell<Option<Fault>> = const { Cell::new(None) };
-    static COUNTER: Cell<u64> = const { Cell::new(0) };
+    static PLANTED_FAULT: Cell<Option<Fault>> = const { Cell::new(None) };
+    static LOCAL_COUNTER: Cell<u64> = const { Cell::new(0) };
 }
 
 /// Plants a fault on this thread, or removes it.
 #[cfg(feature = "planted-faults")]
 pub fn plant(fault: Option<Fault>) {
-    PLANTED.set(fault);
-    COUNTER.set(0);
+    PLANTED_FAULT.set(fault);
+    LOCAL_COUNTER.set(0);
 }
 
 #[must_use]
 #[inline]
 pub fn is_planted(fault: Fault) -> bool {
-    cfg!(feature = "planted-faults") && PLANTED.get() == Some(fault)
+    cfg!(feature = "planted-faults") && PLANTED_FAULT.get() == Some(fault)
 }
 
 /// Returns the next number of a counter that is not replicated.
 #[must_use]
-pub fn local_number() -> u64 {
-    COUNTER.set(COUNTER.get() + 1);
-    COUNTER.get()
+pub fn next_local_number() -> u64 {
+    LOCAL_COUNTER.set(LOCAL_COUNTER.get() + 1);
+    LOCAL_COUNTER.get()
 }

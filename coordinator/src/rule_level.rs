@@ -25,7 +25,10 @@ pub async fn raise_when_supported<C: Host>(node: Arc<Node<C>>, boot: String) {
         if now >= RuleLevel::NEWEST || !node.raft.is_leader() {
             continue;
         }
-        let Some(level) = supported_by_all(&node).await.filter(|level| *level > now) else {
+        let Some(level) = newest_common_level(&node)
+            .await
+            .filter(|level| *level > now)
+        else {
             continue;
         };
         let request = Request {
@@ -60,7 +63,7 @@ fn log_result(RuleLevel(level): RuleLevel, effect: &Effect) {
 }
 
 /// Returns the newest level that every member supports. `None` if one of them does not answer.
-async fn supported_by_all<C: Host>(node: &Node<C>) -> Option<RuleLevel> {
+async fn newest_common_level<C: Host>(node: &Node<C>) -> Option<RuleLevel> {
     let membership = node
         .raft
         .server_metrics()

@@ -11,13 +11,13 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 
 /// Maximum length of a signature. Chains of certificates are much shorter.
-const TEXT_MAX: usize = 64 << 10;
+const SIGNATURE_MAX_BYTES: usize = 64 << 10;
 
-fn provider() -> CryptoProvider {
+fn crypto_provider() -> CryptoProvider {
     rustls::crypto::ring::default_provider()
 }
 
-fn unusable(why: impl std::fmt::Display) -> TlsError {
+fn unusable_certificate_error(why: impl std::fmt::Display) -> TlsError {
     TlsError::Unusable(why.to_string())
 }
 
@@ -28,20 +28,20 @@ impl Identity {
     /// # Errors
     /// Returns an error if the key cannot sign.
     pub fn sign(&self, statement: &[u8]) -> Result<String, TlsError> {
-        let provider = provider();
+        let provider = crypto_provider();
         let key = provider
             .key_provider
             .load_private_key(self.key().clone_key())
-            .map_err(unusable)?;
+            .map_err(unusable_certificate_error)?;
         let signer = key.choose_scheme(
             &provider
                 .signature_verification_algorithms
                 .supported_schemes(),
         );
         let signature = signer
-            .ok_or_else(|| unusable("the key has an unknown type"))?
+            .ok_or_else(|| unusable_certificate_error("the key has an unknown type"))?
             .sign(statement)
-            .map_err(unusable)?;
+            .map_err(unusable_certificate_error)?;
         let parts: Vec<_> = self
             .chain()
             .iter()
@@ -58,38 +58,43 @@ impl Identity {
     /// Returns an error if the certificate is not valid now, or the signature does not match the
     /// statement.
     pub fn signer_of(&self, statement: &[u8], signature: &str) -> Result<Principal, TlsError> {
-        if signature.len() > TEXT_MAX {
-            return Err(unusable("the signature is too long"));
+        if signature.len() > SIGNATURE_MAX_BYTES {
+            return Err(unusable_certificate_error("the signature is too long"));
         }
         let parts: Vec<Vec<u8>> = signature
             .split('.')
             .map(hex::decode)
             .collect::<Result<_, _>>()
-            .map_err(unusable)?;
+            .map_err(unusable_certificate_error)?;
         let [certificate, others @ .., signature] = parts.as_slice() else {
-            return Err(unusable("the signature has no certificate"));
+            return Err(unusable_certificate_error(
+                "the signature has no certificate",
+            ));
         };
         let certificate = CertificateDer::from(certificate.as_slice());
         let others: Vec<_> = others
             .iter()
             .map(|other| CertificateDer::from(other.as_slice()))
             .collect();
-        let provider = provider();
+        let provider = crypto_provider();
         let algorithms = provider.signature_verification_algorithms;
         let verifier = WebPkiClientVerifier::builder_with_provider(self.roots(), provider.into())
             .build()
-            .map_err(unusable)?;
+            .map_err(unusable_certificate_error)?;
         verifier
             .verify_client_cert(&certificate, &others, UnixTime::now())
-            .map_err(unusable)?;
-        let (_, parsed) = x509_parser::parse_x509_certificate(&certificate).map_err(unusable)?;
+            .map_err(unusable_certificate_error)?;
+        let (_, parsed) = x509_parser::parse_x509_certificate(&certificate)
+            .map_err(unusable_certificate_error)?;
         let key = parsed.public_key().subject_public_key.data.as_ref();
         if !algorithms.all.iter().any(|algorithm| {
             algorithm
                 .verify_signature(key, statement, signature)
                 .is_ok()
         }) {
-            return Err(unusable("the signature does not match the statement"));
+            return Err(unusable_certificate_error(
+                "the signature does not match the statement",
+            ));
         }
         principal_of(&certificate)
     }
@@ -128,7 +133,7 @@ mod tests {
             "",
             ".",
             "x.y",
-            &"ab.".repeat(TEXT_MAX),
+            &"ab.".repeat(SIGNATURE_MAX_BYTES),
         ] {
             assert!(reader.signer_of(b"silence inc-1", wrong).is_err());
         }

@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A snapshot is started after this many bytes of commands, however few commands they are.
-const SNAPSHOT_BYTES: u64 = 64 << 20;
+/// A snapshot is started after this many bytes of commands, regardless of the number of entries.
+const SNAPSHOT_THRESHOLD_BYTES: u64 = 64 << 20;
 
 /// While this node leads, proposes a `Tick` periodically, which advances the replicated clock. Runs
 /// until dropped. A failed tick is not repeated, because the next one carries a later time.
@@ -26,10 +26,10 @@ pub async fn propose_ticks<C: Host>(node: Arc<Node<C>>, every_ms: u64, boot: Str
         next = (next + every).max(C::now());
         C::sleep_until(next).await;
         node.machine
-            .read(|state| count_violations(state.violations()));
+            .read(|state| export_violation_counts(state.violations()));
         // Commands can be large. With `snapshot_every` alone, a restart might have to apply
         // gigabytes.
-        if node.machine.bytes_since_snapshot() > SNAPSHOT_BYTES
+        if node.machine.bytes_since_snapshot() > SNAPSHOT_THRESHOLD_BYTES
             && let Err(error) = node.raft.trigger().snapshot().await
         {
             tracing::debug!(%error, "failed to start a snapshot");
@@ -61,7 +61,7 @@ pub async fn propose_ticks<C: Host>(node: Arc<Node<C>>, every_ms: u64, boot: Str
 }
 
 /// Every node exports the replicated counters, so that any of them can be scraped.
-fn count_violations(violations: &BTreeMap<Invariant, u64>) {
+fn export_violation_counts(violations: &BTreeMap<Invariant, u64>) {
     for invariant in Invariant::ALL {
         let count = violations.get(&invariant).copied().unwrap_or(0);
         metrics::counter!("picket_invariant_violations_total", "id" => invariant.as_str())

@@ -1,7 +1,8 @@
 use crate::planted::{Fault, is_planted};
 use openraft::{Config, ConfigError, SnapshotPolicy};
 
-/// Timers and limits of Raft. Times are real time.
+/// Timers and limits of Raft. Durations are wall-clock time, even when a demo speeds up the
+/// replicated clock.
 #[derive(Clone, Debug)]
 pub struct RaftTimers {
     /// Interval of the leader's heartbeats.

@@ -10,7 +10,7 @@ use picket_core::ports::Coordinator as _;
 use std::time::Duration;
 
 /// Number of ended entries that are searched in addition to the open ones.
-const SETTLED_MAX: usize = 50;
+const SETTLED_ENTRIES_MAX: usize = 50;
 /// How long `picket stop` reports progress.
 const STOP_PROGRESS_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum time for which `picket approve` waits for the action to start or end. It covers the
@@ -85,7 +85,7 @@ pub async fn run(wiring: &Wiring, command: &ActCommand) -> anyhow::Result<()> {
     let (command, message, json) = match command {
         ActCommand::Approve { id, json } => {
             let client = user_client(wiring)?;
-            let entries = client.entries(SETTLED_MAX).await?;
+            let entries = client.entries(SETTLED_ENTRIES_MAX).await?;
             let entry = entries
                 .into_iter()
                 .find(|e| e.id.as_str() == id)
@@ -205,7 +205,10 @@ async fn wait_for_start(wiring: &Wiring, id: &EntryId) -> anyhow::Result<String>
     while tokio::time::Instant::now() < until {
         // Ignore errors, because the approval is already recorded and the coordinator may be
         // unavailable only briefly.
-        let entries = client.entries(SETTLED_MAX).await.unwrap_or_default();
+        let entries = client
+            .entries(SETTLED_ENTRIES_MAX)
+            .await
+            .unwrap_or_default();
         if let Some(message) = entries
             .iter()
             .find(|entry| entry.id == *id)
@@ -260,7 +263,12 @@ async fn print_stop_progress(wiring: &Wiring, keep_undos: bool) -> anyhow::Resul
             message = now;
         }
         if !stop.stopping {
-            crate::stop_report::print(wiring, &stop.fences_confirmed, stop.epoch).await;
+            crate::stop_report::print_read_only_namespaces(
+                wiring,
+                &stop.fences_confirmed,
+                stop.epoch,
+            )
+            .await;
             return Ok(());
         }
         if tokio::time::Instant::now() > until {

@@ -7,7 +7,7 @@ use picket_sqlite::SqliteAuditLog;
 use std::path::PathBuf;
 
 /// Number of records that are read at a time.
-const PAGE: usize = 1000;
+const RECORDS_PER_PAGE: usize = 1000;
 
 /// Verify and export the audit log.
 #[derive(Clone, Debug, clap::Subcommand)]
@@ -26,7 +26,7 @@ pub enum AuditCommand {
     },
 }
 
-fn files(wiring: &Wiring) -> anyhow::Result<Vec<PathBuf>> {
+fn audit_log_files(wiring: &Wiring) -> anyhow::Result<Vec<PathBuf>> {
     let folder = wiring.data("audit")?;
     let listing = std::fs::read_dir(&folder)
         .with_context(|| format!("{}: cannot be read", folder.display()))?;
@@ -51,7 +51,7 @@ fn files(wiring: &Wiring) -> anyhow::Result<Vec<PathBuf>> {
 /// Returns an error if a chain is broken or a file cannot be read.
 pub async fn run(wiring: &Wiring, command: &AuditCommand) -> anyhow::Result<()> {
     let mut verified = Vec::new();
-    for file in files(wiring)? {
+    for file in audit_log_files(wiring)? {
         let log = SqliteAuditLog::open(&file).await?;
         match command {
             AuditCommand::Verify { json } => {
@@ -65,7 +65,7 @@ pub async fn run(wiring: &Wiring, command: &AuditCommand) -> anyhow::Result<()> 
                 verified
                     .push(serde_json::json!({ "file": file, "records": records, "head": head }));
             }
-            AuditCommand::Export { .. } => export(&log).await?,
+            AuditCommand::Export { .. } => print_records_as_json_lines(&log).await?,
         }
     }
     if matches!(command, AuditCommand::Verify { json: true }) {
@@ -74,10 +74,10 @@ pub async fn run(wiring: &Wiring, command: &AuditCommand) -> anyhow::Result<()> 
     Ok(())
 }
 
-async fn export(log: &SqliteAuditLog) -> anyhow::Result<()> {
+async fn print_records_as_json_lines(log: &SqliteAuditLog) -> anyhow::Result<()> {
     let mut next = 1;
     loop {
-        let records = log.read(next, PAGE).await?;
+        let records = log.read(next, RECORDS_PER_PAGE).await?;
         let Some(last) = records.last() else {
             return Ok(());
         };

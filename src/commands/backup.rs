@@ -130,17 +130,17 @@ pub async fn restore(wiring: &Wiring, options: &RestoreOptions) -> anyhow::Resul
             .await?;
             print_status(&user_client(wiring)?.status().await?, options.json)
         }
-        None => begin(wiring, options),
+        None => start_restore(wiring, options),
     }
 }
 
-fn begin(wiring: &Wiring, options: &RestoreOptions) -> anyhow::Result<()> {
+fn start_restore(wiring: &Wiring, options: &RestoreOptions) -> anyhow::Result<()> {
     let (Some(file), Some(id)) = (&options.file, options.id) else {
         bail!("a backup file and --id are required")
     };
     let by = person();
-    // The command runs on the coordinator's own machine, so nothing enforces this. The person who
-    // is recorded as responsible must still belong to this mesh.
+    // The command writes local files, so no server authenticates the user. Check here that the
+    // person who is recorded as responsible has a certificate of this mesh.
     Identity::read(wiring.pki(), &by)
         .with_context(|| format!("{by} needs a certificate to restore a backup"))?;
     let address = wiring

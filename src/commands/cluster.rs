@@ -48,7 +48,7 @@ pub enum ClusterCommand {
 /// Returns an error if the coordinator does not answer or refuses.
 pub async fn run(wiring: &Wiring, command: &ClusterCommand) -> anyhow::Result<()> {
     let (request, key, cluster, json, done) = match command {
-        ClusterCommand::Ls { json } => return list(wiring, *json).await,
+        ClusterCommand::Ls { json } => return print_clusters(wiring, *json).await,
         ClusterCommand::Retire { cluster, why, json } => {
             let request = Command::RetireCluster {
                 cluster: cluster.as_str().into(),
@@ -78,7 +78,7 @@ pub async fn run(wiring: &Wiring, command: &ClusterCommand) -> anyhow::Result<()
     Ok(())
 }
 
-async fn list(wiring: &Wiring, json: bool) -> anyhow::Result<()> {
+async fn print_clusters(wiring: &Wiring, json: bool) -> anyhow::Result<()> {
     let status = super::user_client(wiring)?.status().await?;
     if json {
         return super::print_json(

@@ -52,9 +52,9 @@ fn validate(file: &PathBuf, json: bool) -> anyhow::Result<ExitCode> {
     let problems = config.problems();
     let rows: Vec<_> = problems
         .iter()
-        .map(|p| (config_file::line_of(&text, &p.key), p))
+        .map(|p| (config_file::line_of_key(&text, &p.key), p))
         .collect();
-    let beside = side_files::problems(&config);
+    let beside = side_files::find_problems(&config);
     let valid = rows.is_empty() && beside.is_empty();
     if json {
         let rows: Vec<_> = rows

@@ -63,11 +63,11 @@ pub enum DbCommand {
 
 /// Sends a question to the process that owns the store and returns its answer.
 pub async fn ask(wiring: &Wiring, question: &Question) -> anyhow::Result<Answer> {
-    store::client::ask(&wiring.bus().await?, question).await
+    store::client::query_store(&wiring.bus().await?, question).await
 }
 
 /// Returns the error for an answer of the wrong type.
-pub fn unexpected<T>() -> anyhow::Result<T> {
+pub fn unexpected_answer<T>() -> anyhow::Result<T> {
     bail!("unexpected response from the dashboard")
 }
 
@@ -79,12 +79,12 @@ pub async fn run(wiring: &Wiring, command: &DbCommand) -> anyhow::Result<()> {
     match command {
         DbCommand::Status { json } => {
             let Answer::Status { status } = ask(wiring, &Question::Status).await? else {
-                return unexpected();
+                return unexpected_answer();
             };
             if *json {
                 super::print_json(&status)
             } else {
-                show(&status)
+                print_store_status(&status)
             }
         }
         DbCommand::Migrate {
@@ -96,14 +96,16 @@ pub async fn run(wiring: &Wiring, command: &DbCommand) -> anyhow::Result<()> {
             let writers = writer.iter().map(|role| (role.as_str(), Access::Write));
             let readers = reader.iter().map(|role| (role.as_str(), Access::Read));
             let grants: Vec<_> = writers.chain(readers).collect();
-            migrate(wiring, to.unwrap_or(NEWEST), &grants, *json).await
+            migrate_schema(wiring, to.unwrap_or(NEWEST), &grants, *json).await
         }
-        DbCommand::Measures(args) => history::measures(wiring, args).await,
-        DbCommand::Audit(args) => history::audit(wiring, args).await,
-        DbCommand::Copy { from, json } => copy(wiring, from.as_deref(), *json).await,
+        DbCommand::Measures(args) => history::print_measures(wiring, args).await,
+        DbCommand::Audit(args) => history::print_audit_records(wiring, args).await,
+        DbCommand::Copy { from, json } => {
+            copy_sqlite_to_postgres(wiring, from.as_deref(), *json).await
+        }
         DbCommand::Prune { json } => {
             let Answer::Pruned { pruned } = ask(wiring, &Question::Prune).await? else {
-                return unexpected();
+                return unexpected_answer();
             };
             if *json {
                 return super::print_json(&pruned);
@@ -123,13 +125,13 @@ pub async fn run(wiring: &Wiring, command: &DbCommand) -> anyhow::Result<()> {
     }
 }
 
-async fn migrate(
+async fn migrate_schema(
     wiring: &Wiring,
     to: i64,
     grants: &[(&str, Access)],
     json: bool,
 ) -> anyhow::Result<()> {
-    let place = store::place(wiring)?;
+    let place = store::resolve_location(wiring)?;
     if matches!(place, StoreLocation::File(_)) && !grants.is_empty() {
         bail!("--writer and --reader need a PostgreSQL database in store.url");
     }
@@ -168,11 +170,15 @@ async fn migrate(
     Ok(())
 }
 
-async fn copy(wiring: &Wiring, from: Option<&Path>, json: bool) -> anyhow::Result<()> {
-    let StoreLocation::Server(settings) = store::place(wiring)? else {
+async fn copy_sqlite_to_postgres(
+    wiring: &Wiring,
+    from: Option<&Path>,
+    json: bool,
+) -> anyhow::Result<()> {
+    let StoreLocation::Server(settings) = store::resolve_location(wiring)? else {
         bail!("store.url names no PostgreSQL database to copy to")
     };
-    let from = from.map_or_else(|| store::file(wiring), Path::to_path_buf);
+    let from = from.map_or_else(|| store::sqlite_file_path(wiring), Path::to_path_buf);
     if !from.exists() {
         bail!("{}: there is no store", from.display());
     }
@@ -205,16 +211,16 @@ async fn copy(wiring: &Wiring, from: Option<&Path>, json: bool) -> anyhow::Resul
     Ok(())
 }
 
-fn show(status: &OwnerStatus) -> anyhow::Result<()> {
+fn print_store_status(status: &OwnerStatus) -> anyhow::Result<()> {
     println!("{}", status.place);
     if let Some(store) = &status.store {
         println!(
             "schema version {} of {}, {}",
             store.schema,
             status.schema_newest,
-            size(store.size_bytes)
+            format_mib(store.size_bytes)
         );
-        show_tables(status, store);
+        print_table_stats(status, store);
     }
     if status.store.as_ref().is_some_and(|store| store.hypertables) {
         println!("measures are in hypertables of TimescaleDB");
@@ -225,8 +231,8 @@ fn show(status: &OwnerStatus) -> anyhow::Result<()> {
     if status.waiting_bytes > 0 {
         println!(
             "{} of {} wait in the journal for the database",
-            size(status.waiting_bytes),
-            size(status.waiting_bytes_max)
+            format_mib(status.waiting_bytes),
+            format_mib(status.waiting_bytes_max)
         );
     }
     match &status.trouble {
@@ -235,7 +241,7 @@ fn show(status: &OwnerStatus) -> anyhow::Result<()> {
     }
 }
 
-fn show_tables(status: &OwnerStatus, store: &StoreStatus) {
+fn print_table_stats(status: &OwnerStatus, store: &StoreStatus) {
     let span = |ms| Span::from_ms(ms).to_string();
     let tables = [
         (
@@ -272,6 +278,6 @@ fn show_tables(status: &OwnerStatus, store: &StoreStatus) {
     table::print(header, &tables.map(row), "");
 }
 
-fn size(bytes: u64) -> String {
+fn format_mib(bytes: u64) -> String {
     format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20))
 }

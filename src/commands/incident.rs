@@ -1,8 +1,8 @@
 //! `picket incident ls | show | silence | adjudicate`.
 
-use super::db::unexpected;
+use super::db::unexpected_answer;
 use super::table;
-use crate::roles::store::client::ask;
+use crate::roles::store::client::query_store;
 use crate::wiring::Wiring;
 use anyhow::Context as _;
 use picket_core::cause::Cause;
@@ -81,7 +81,7 @@ fn parse_cause(text: &str) -> Result<Cause, String> {
         .ok_or_else(|| format!("`{text}` is not in the catalogue; there are: {}", known()))
 }
 
-async fn records(wiring: &Wiring) -> anyhow::Result<Vec<IncidentRecord>> {
+async fn read_from_bus(wiring: &Wiring) -> anyhow::Result<Vec<IncidentRecord>> {
     let values = wiring
         .bus()
         .await?
@@ -97,7 +97,7 @@ async fn records(wiring: &Wiring) -> anyhow::Result<Vec<IncidentRecord>> {
 
 /// Returns the incidents that changed in the last `since_ms` milliseconds, or only the one with the
 /// given id.
-async fn stored(
+async fn read_from_store(
     wiring: &Wiring,
     since_ms: i64,
     id: Option<IncidentId>,
@@ -106,7 +106,7 @@ async fn stored(
     let bus = wiring.bus().await?;
     let (mut all, mut after) = (Vec::new(), None);
     loop {
-        let Answer::Incidents { records, next } = ask(
+        let Answer::Incidents { records, next } = query_store(
             &bus,
             &Question::Incidents {
                 since_ms,
@@ -117,7 +117,7 @@ async fn stored(
         )
         .await?
         else {
-            return unexpected();
+            return unexpected_answer();
         };
         all.extend(records);
         after = next;
@@ -129,8 +129,8 @@ async fn stored(
 
 /// Returns an incident. Reads the bus first, which keeps the newest state for a week, and then the
 /// store, which keeps it longer.
-async fn record(wiring: &Wiring, id: &str) -> anyhow::Result<IncidentRecord> {
-    if let Some(found) = records(wiring)
+async fn find_incident(wiring: &Wiring, id: &str) -> anyhow::Result<IncidentRecord> {
+    if let Some(found) = read_from_bus(wiring)
         .await?
         .into_iter()
         .find(|r| r.incident.id.as_str() == id)
@@ -138,7 +138,7 @@ async fn record(wiring: &Wiring, id: &str) -> anyhow::Result<IncidentRecord> {
         return Ok(found);
     }
     // Without a store, only incidents on the bus are found.
-    let stored = stored(wiring, i64::MAX, Some(id.into()), "")
+    let stored = read_from_store(wiring, i64::MAX, Some(id.into()), "")
         .await
         .unwrap_or_default();
     stored.into_iter().next().with_context(|| {
@@ -146,7 +146,7 @@ async fn record(wiring: &Wiring, id: &str) -> anyhow::Result<IncidentRecord> {
     })
 }
 
-fn finding(record: &IncidentRecord) -> String {
+fn cause_label(record: &IncidentRecord) -> String {
     match record.diagnosis.as_ref().map(|d| &d.verdict) {
         None => "-".to_owned(),
         Some(Verdict::Cause { cause, .. }) => cause.to_string(),
@@ -154,7 +154,7 @@ fn finding(record: &IncidentRecord) -> String {
     }
 }
 
-const fn state(record: &IncidentRecord) -> &'static str {
+const fn state_label(record: &IncidentRecord) -> &'static str {
     match (record.incident.status, record.needs_person_since) {
         (IncidentStatus::Open, Some(_)) => "needs a person",
         (IncidentStatus::Open, None) => "open",
@@ -175,21 +175,21 @@ pub async fn run(wiring: &Wiring, command: &IncidentCommand) -> anyhow::Result<(
         } => {
             let words = search.as_deref().unwrap_or_default();
             let mut records = match since {
-                Some(since) => stored(wiring, since.ms(), None, words).await?,
-                None => records(wiring).await?,
+                Some(since) => read_from_store(wiring, since.ms(), None, words).await?,
+                None => read_from_bus(wiring).await?,
             };
             records.retain(|record| mentions(record, words));
             if *json {
                 return super::print_json(&records);
             }
             let row = |r: &IncidentRecord| {
-                let state = state(r);
+                let state = state_label(r);
                 [
                     r.incident.id.to_string(),
                     r.incident.severity.to_string(),
                     state.to_owned(),
                     r.incident.service.to_string(),
-                    finding(r),
+                    cause_label(r),
                     r.decision.clone().unwrap_or_default(),
                 ]
             };
@@ -207,9 +207,11 @@ pub async fn run(wiring: &Wiring, command: &IncidentCommand) -> anyhow::Result<(
             );
             Ok(())
         }
-        IncidentCommand::Show { id, json: true } => super::print_json(&record(wiring, id).await?),
+        IncidentCommand::Show { id, json: true } => {
+            super::print_json(&find_incident(wiring, id).await?)
+        }
         IncidentCommand::Show { id, json: false } => {
-            show(&record(wiring, id).await?);
+            print_incident(&find_incident(wiring, id).await?);
             Ok(())
         }
         IncidentCommand::Silence { id, json } => super::silence::run(wiring, id, *json).await,
@@ -220,8 +222,8 @@ pub async fn run(wiring: &Wiring, command: &IncidentCommand) -> anyhow::Result<(
             json,
             ..
         } => {
-            let record = record(wiring, id).await?;
-            let cause = cause.map_or_else(|| finding(&record), |cause| cause.to_string());
+            let record = find_incident(wiring, id).await?;
+            let cause = cause.map_or_else(|| cause_label(&record), |cause| cause.to_string());
             let adjudication = Adjudication {
                 incident: record.incident.id.clone(),
                 agent: record.incident.agent,
@@ -261,14 +263,14 @@ async fn publish_grade(wiring: &Wiring, mut grade: Adjudication) -> anyhow::Resu
     Ok(wiring.bus().await?.put(&topic, value).await?)
 }
 
-fn show(record: &IncidentRecord) {
+fn print_incident(record: &IncidentRecord) {
     let incident = &record.incident;
     println!(
         "{} {} {}: {}",
         incident.id,
         incident.severity,
         incident.service,
-        state(record)
+        state_label(record)
     );
     if let Some(diagnosis) = &record.diagnosis {
         println!("{}\n", diagnosis.sentence);

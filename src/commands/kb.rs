@@ -4,7 +4,7 @@ mod add;
 mod download;
 mod files;
 
-use super::db::{ask, unexpected};
+use super::db::{ask, unexpected_answer};
 use super::table;
 use crate::roles::agent::load_retriever_with_fallback;
 use crate::team_library::StoredLibrary;
@@ -92,19 +92,24 @@ pub async fn run(
 ) -> anyhow::Result<()> {
     match command {
         KbCommand::Search { text, top, json } => {
-            search(wiring().ok(), &text.join(" "), *top, *json).await
+            search_documents(wiring().ok(), &text.join(" "), *top, *json).await
         }
-        KbCommand::Ls { json } => list(wiring().ok(), *json).await,
-        KbCommand::Add { paths, json } => add::add(&wiring()?, paths).await?.print(*json),
-        KbCommand::Confirm { ids, json } => confirm(&wiring()?, ids, *json).await,
-        KbCommand::Rm { ids, json } => remove(&wiring()?, ids, *json).await,
-        KbCommand::Sync { repository, json } => {
-            add::sync(&wiring()?, repository).await?.print(*json)
-        }
+        KbCommand::Ls { json } => list_documents(wiring().ok(), *json).await,
+        KbCommand::Add { paths, json } => add::add_runbooks(&wiring()?, paths).await?.print(*json),
+        KbCommand::Confirm { ids, json } => confirm_documents(&wiring()?, ids, *json).await,
+        KbCommand::Rm { ids, json } => remove_documents(&wiring()?, ids, *json).await,
+        KbCommand::Sync { repository, json } => add::sync_repository(&wiring()?, repository)
+            .await?
+            .print(*json),
     }
 }
 
-async fn search(wiring: Option<Wiring>, text: &str, top: usize, json: bool) -> anyhow::Result<()> {
+async fn search_documents(
+    wiring: Option<Wiring>,
+    text: &str,
+    top: usize,
+    json: bool,
+) -> anyhow::Result<()> {
     let mut retriever = tokio::task::block_in_place(load_retriever_with_fallback)?;
     if let Some(wiring) = wiring {
         match wiring.bus().await {
@@ -137,10 +142,10 @@ async fn search(wiring: Option<Wiring>, text: &str, top: usize, json: bool) -> a
     Ok(())
 }
 
-async fn list(wiring: Option<Wiring>, json: bool) -> anyhow::Result<()> {
+async fn list_documents(wiring: Option<Wiring>, json: bool) -> anyhow::Result<()> {
     let shipped = picket_diagnosis::shipped();
     let team = match &wiring {
-        Some(wiring) => documents(wiring).await.unwrap_or_else(|error| {
+        Some(wiring) => fetch_documents(wiring).await.unwrap_or_else(|error| {
             eprintln!("only the built-in runbooks are listed: {error:#}");
             Vec::new()
         }),
@@ -161,7 +166,7 @@ async fn list(wiring: Option<Wiring>, json: bool) -> anyhow::Result<()> {
             .collect();
         [
             d.id.to_string(),
-            supported(&supports),
+            describe_supported_causes(&supports),
             "built in".to_owned(),
             d.title.clone(),
         ]
@@ -169,8 +174,8 @@ async fn list(wiring: Option<Wiring>, json: bool) -> anyhow::Result<()> {
     let own = team.iter().map(|d| {
         [
             d.id.to_string(),
-            supported(&d.supports),
-            state(d),
+            describe_supported_causes(&d.supports),
+            confirmation_label(d),
             d.title.clone(),
         ]
     });
@@ -182,7 +187,7 @@ async fn list(wiring: Option<Wiring>, json: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn state(document: &TeamDocument) -> String {
+fn confirmation_label(document: &TeamDocument) -> String {
     match &document.confirmed_by {
         _ if document.supports.is_empty() => "only cited".to_owned(),
         Some(person) => format!("confirmed by {person}"),
@@ -191,7 +196,7 @@ fn state(document: &TeamDocument) -> String {
 }
 
 /// Describes what a document supports: `memory_leak (rollout_restart, set_memory_limit)`.
-fn supported(supports: &[(Cause, Vec<RemediationKind>)]) -> String {
+fn describe_supported_causes(supports: &[(Cause, Vec<RemediationKind>)]) -> String {
     let one = |(cause, remedies): &(Cause, Vec<RemediationKind>)| {
         let remedies: Vec<_> = remedies.iter().map(|kind| kind.as_str()).collect();
         if remedies.is_empty() {
@@ -208,13 +213,13 @@ fn supported(supports: &[(Cause, Vec<RemediationKind>)]) -> String {
 }
 
 /// Returns all documents of the team.
-async fn documents(wiring: &Wiring) -> anyhow::Result<Vec<TeamDocument>> {
+async fn fetch_documents(wiring: &Wiring) -> anyhow::Result<Vec<TeamDocument>> {
     let (mut all, mut after) = (Vec::new(), DocumentId::default());
     loop {
         let Answer::Documents { documents, next } =
             ask(wiring, &Question::Documents { after }).await?
         else {
-            return unexpected();
+            return unexpected_answer();
         };
         all.extend(documents);
         match next {
@@ -224,11 +229,11 @@ async fn documents(wiring: &Wiring) -> anyhow::Result<Vec<TeamDocument>> {
     }
 }
 
-async fn confirm(wiring: &Wiring, ids: &[String], json: bool) -> anyhow::Result<()> {
+async fn confirm_documents(wiring: &Wiring, ids: &[String], json: bool) -> anyhow::Result<()> {
     // Every client of the bus can send requests to the store, so it accepts only confirmations that
     // a person has signed.
     let identity = Identity::read(wiring.pki(), &super::person())?;
-    let known = documents(wiring).await?;
+    let known = fetch_documents(wiring).await?;
     let mut confirmed = Vec::new();
     for id in ids {
         let document = known.iter().find(|document| document.id.as_str() == id);
@@ -244,13 +249,13 @@ async fn confirm(wiring: &Wiring, ids: &[String], json: bool) -> anyhow::Result<
         )
         .await?
         else {
-            return unexpected();
+            return unexpected_answer();
         };
         if !json {
             println!(
                 "{id} supports {}: {}",
-                supported(&document.supports),
-                state(&document)
+                describe_supported_causes(&document.supports),
+                confirmation_label(&document)
             );
         }
         confirmed.push(document);
@@ -262,11 +267,11 @@ async fn confirm(wiring: &Wiring, ids: &[String], json: bool) -> anyhow::Result<
 }
 
 /// Removes nothing if one of the ids is unknown.
-async fn remove(wiring: &Wiring, ids: &[String], json: bool) -> anyhow::Result<()> {
+async fn remove_documents(wiring: &Wiring, ids: &[String], json: bool) -> anyhow::Result<()> {
     let matches = |document: &DocumentId, id: &str| {
         document.as_str() == id || (id.ends_with('/') && document.as_str().starts_with(id))
     };
-    let known = documents(wiring)
+    let known = fetch_documents(wiring)
         .await?
         .into_iter()
         .map(|document| document.id);

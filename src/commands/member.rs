@@ -1,10 +1,10 @@
 //! `picket member ls | add | promote | remove | replace | transfer`: manages the coordinator's
 //! nodes.
 
-use super::{person, request_id, table, user_client};
+use super::{new_request_id, person, table, user_client};
 use crate::wiring::Wiring;
 use anyhow::{Context as _, bail};
-use picket_coordinator::membership::BEHIND_MAX;
+use picket_coordinator::membership::LAG_ENTRIES_MAX;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::membership::{MemberChange, MemberRole, MembersView};
 use std::time::Duration;
@@ -69,12 +69,12 @@ enum MemberCommand {
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The connection for a change, with the deadline of the whole command.
-struct Session<'a> {
+struct MembershipSession<'a> {
     wiring: &'a Wiring,
     deadline: Instant,
 }
 
-impl Session<'_> {
+impl MembershipSession<'_> {
     /// Returns a client that knows all nodes, because the leader may not be in the configuration.
     async fn client(&self) -> anyhow::Result<(CoordinatorClient, MembersView)> {
         let first = user_client(self.wiring)?;
@@ -99,18 +99,20 @@ impl Session<'_> {
     async fn change(&self, change: MemberChange) -> anyhow::Result<MembersView> {
         let (client, _) = self.client().await?;
         let what = change.to_string();
-        let done =
-            tokio::time::timeout_at(self.deadline, client.change_members(request_id(), change))
-                .await;
+        let done = tokio::time::timeout_at(
+            self.deadline,
+            client.change_members(new_request_id(), change),
+        )
+        .await;
         done.with_context(|| format!("{what}: timed out"))?
             .with_context(|| what)
     }
 
-    async fn caught_up(&self, id: u64) -> anyhow::Result<MembersView> {
+    async fn wait_until_caught_up(&self, id: u64) -> anyhow::Result<MembersView> {
         let (client, _) = self.client().await?;
         loop {
             let view = client.members().await?;
-            let Some(why) = why_behind(&view, id)? else {
+            let Some(why) = reason_not_caught_up(&view, id)? else {
                 return Ok(view);
             };
             if Instant::now() >= self.deadline {
@@ -125,7 +127,7 @@ impl Session<'_> {
 }
 
 /// Returns why a new node has not caught up yet, or `None` if it has.
-fn why_behind(view: &MembersView, id: u64) -> anyhow::Result<Option<String>> {
+fn reason_not_caught_up(view: &MembersView, id: u64) -> anyhow::Result<Option<String>> {
     if view.removed.contains(&id) {
         bail!("node {id} is no longer a member");
     }
@@ -138,7 +140,7 @@ fn why_behind(view: &MembersView, id: u64) -> anyhow::Result<Option<String>> {
             "it never answered: check that it was started with --join and is reachable at {}",
             member.address
         )),
-        (Some(_), Some(behind)) if behind <= BEHIND_MAX => None,
+        (Some(_), Some(behind)) if behind <= LAG_ENTRIES_MAX => None,
         (Some(_), Some(behind)) => Some(format!("it is {behind} entries behind")),
         (Some(_), None) => Some("its replication lag is unknown".to_owned()),
     })
@@ -149,7 +151,7 @@ fn why_behind(view: &MembersView, id: u64) -> anyhow::Result<Option<String>> {
 /// # Errors
 /// Returns an error if the coordinator does not answer or refuses, or if the command times out.
 pub async fn run(wiring: &Wiring, options: &MemberOptions) -> anyhow::Result<()> {
-    let session = Session {
+    let session = MembershipSession {
         wiring,
         deadline: Instant::now() + Duration::from_secs(options.timeout_s),
     };
@@ -163,7 +165,7 @@ pub async fn run(wiring: &Wiring, options: &MemberOptions) -> anyhow::Result<()>
                 })
                 .await?;
             (
-                session.caught_up(*id).await?,
+                session.wait_until_caught_up(*id).await?,
                 Some(format!(
                     "node {id} added as a learner; run `picket member promote {id}` to make it a \
                      voter"
@@ -185,7 +187,7 @@ pub async fn run(wiring: &Wiring, options: &MemberOptions) -> anyhow::Result<()>
                     address: address.clone(),
                 })
                 .await?;
-            session.caught_up(*new).await?;
+            session.wait_until_caught_up(*new).await?;
             let view = session
                 .change(MemberChange::Replace {
                     old: *old,
@@ -213,12 +215,12 @@ pub async fn run(wiring: &Wiring, options: &MemberOptions) -> anyhow::Result<()>
     }
     match message {
         Some(message) => println!("{message}"),
-        None => print(&view),
+        None => print_members(&view),
     }
     Ok(())
 }
 
-fn print(view: &MembersView) {
+fn print_members(view: &MembersView) {
     let rows: Vec<_> = view
         .members
         .iter()
@@ -282,8 +284,8 @@ mod tests {
             removed: Vec::new(),
             changes: Vec::new(),
         };
-        assert!(why_behind(&view, 4).unwrap().is_some());
+        assert!(reason_not_caught_up(&view, 4).unwrap().is_some());
         view.removed.push(4);
-        assert!(why_behind(&view, 4).is_err());
+        assert!(reason_not_caught_up(&view, 4).is_err());
     }
 }

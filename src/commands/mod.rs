@@ -52,26 +52,26 @@ fn user_client(wiring: &Wiring) -> anyhow::Result<CoordinatorClient> {
     wiring.coordinator(&person())
 }
 
-fn request_id() -> RequestId {
+fn new_request_id() -> RequestId {
     RequestId(format!("cli-{:016x}", rand::random::<u64>()))
 }
 
 /// Submits a command in this person's name. A refusal becomes an error with its reasons.
 async fn submit(wiring: &Wiring, command: Command) -> anyhow::Result<Answer> {
-    submit_with(&user_client(wiring)?, command).await
+    submit_with_client(&user_client(wiring)?, command).await
 }
 
-pub(crate) async fn submit_with(
+pub(crate) async fn submit_with_client(
     client: &CoordinatorClient,
     command: Command,
 ) -> anyhow::Result<Answer> {
-    match client.submit(request_id(), command).await? {
-        Answer::Refused { violations } => Err(refusal(&violations)),
+    match client.submit(new_request_id(), command).await? {
+        Answer::Refused { violations } => Err(refusal_error(&violations)),
         answer => Ok(answer),
     }
 }
 
-fn refusal(violations: &[Violation]) -> anyhow::Error {
+fn refusal_error(violations: &[Violation]) -> anyhow::Error {
     let reasons: Vec<_> = violations.iter().map(|v| v.reason.as_str()).collect();
     anyhow::anyhow!("refused: {}", reasons.join("; "))
 }

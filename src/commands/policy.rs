@@ -57,7 +57,7 @@ pub enum PolicyCommand {
         #[arg(long)]
         namespace: Option<String>,
         /// Kind of action to allow during the freeze, such as `quarantine`. Can be repeated.
-        #[arg(long, value_name = "KIND", value_parser = kind)]
+        #[arg(long, value_name = "KIND", value_parser = parse_action_kind)]
         except: Vec<RemediationKind>,
         /// Reason to show when the freeze blocks an action.
         #[arg(long)]
@@ -89,7 +89,7 @@ pub enum PolicyCommand {
         /// Id of a ledger entry, or a JSON file with a ledger entry or a rule query.
         action: String,
         /// Evaluate the rules in FILE instead of the current rules. Can be repeated.
-        #[arg(long, value_name = "AGENT=FILE", value_parser = agent_file)]
+        #[arg(long, value_name = "AGENT=FILE", value_parser = parse_agent_and_file)]
         rules: Vec<(AgentKind, PathBuf)>,
         /// Print JSON.
         #[arg(long)]
@@ -101,7 +101,7 @@ pub enum PolicyCommand {
         #[arg(long, value_name = "TIME")]
         since: Span,
         /// Evaluate the rules in FILE instead of the current rules. Can be repeated.
-        #[arg(long, value_name = "AGENT=FILE", value_parser = agent_file)]
+        #[arg(long, value_name = "AGENT=FILE", value_parser = parse_agent_and_file)]
         rules: Vec<(AgentKind, PathBuf)>,
         /// Print JSON.
         #[arg(long)]
@@ -115,14 +115,14 @@ pub enum PolicyCommand {
     },
 }
 
-fn agent_file(text: &str) -> anyhow::Result<(AgentKind, PathBuf)> {
+fn parse_agent_and_file(text: &str) -> anyhow::Result<(AgentKind, PathBuf)> {
     let (name, file) = text
         .split_once('=')
         .context("expected AGENT=FILE, such as sre=sre.cedar")?;
     Ok((parse_agent(name)?, file.into()))
 }
 
-fn kind(text: &str) -> Result<RemediationKind, String> {
+fn parse_action_kind(text: &str) -> Result<RemediationKind, String> {
     let known = || RemediationKind::ALL.map(RemediationKind::as_str).join(", ");
     RemediationKind::ALL
         .into_iter()
@@ -144,7 +144,7 @@ pub async fn run(
             super::print_json(&super::user_client(&wiring()?)?.policy().await?)
         }
         PolicyCommand::Check { file, json } if rules::is_rules_file(file) => {
-            rules::check(file, *json)
+            rules::check_rules_file(file, *json)
         }
         PolicyCommand::Rules {
             agent,
@@ -171,12 +171,12 @@ pub async fn run(
             ..
         } if *none || file.is_some() => {
             let wiring = wiring()?;
-            let policy = rules::with(
+            let policy = rules::replace_agent_rules(
                 super::user_client(&wiring)?.policy().await?,
                 *agent,
                 file.as_deref(),
             )?;
-            let version = put(&wiring, policy, *json).await?;
+            let version = submit_policy(&wiring, policy, *json).await?;
             if !json {
                 println!(
                     "policy version {version} is in force; permits that {agent} received under \
@@ -230,7 +230,7 @@ pub async fn run(
             Ok(())
         }
         PolicyCommand::Set { file, json } => {
-            let version = put(&wiring()?, read(file)?, *json).await?;
+            let version = submit_policy(&wiring()?, read(file)?, *json).await?;
             if !json {
                 println!("policy version {version} is in force");
             }
@@ -263,7 +263,7 @@ pub async fn run(
                 except: except.clone(),
                 why: why.clone(),
             });
-            put(&wiring, policy, *json).await?;
+            submit_policy(&wiring, policy, *json).await?;
             if !json {
                 println!(
                     "changes are frozen for {lasts}; `picket policy thaw` ends the freeze early"
@@ -279,7 +279,7 @@ pub async fn run(
                 .freezes
                 .retain(|freeze| !matches!(freeze.when, FreezeTime::Between { .. }));
             let ended = before - policy.freezes.len();
-            put(&wiring, policy, *json).await?;
+            submit_policy(&wiring, policy, *json).await?;
             if !json {
                 println!("freezes ended: {ended}");
             }
@@ -288,9 +288,9 @@ pub async fn run(
     }
 }
 
-/// Puts a policy in force, if the version that it was made from is still current. Prints the new
-/// policy if `json` is set.
-async fn put(wiring: &Wiring, seen: Policy, json: bool) -> anyhow::Result<u64> {
+/// Submits a policy as the next version. The coordinator refuses it if the policy has changed since
+/// `seen` was read. Prints the new policy if `json` is set.
+async fn submit_policy(wiring: &Wiring, seen: Policy, json: bool) -> anyhow::Result<u64> {
     let policy = Policy {
         version: seen.version + 1,
         ..seen

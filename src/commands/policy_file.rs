@@ -1,6 +1,6 @@
 //! Reads a policy file and reports entries that would have no effect.
 
-use crate::config_file::line_of;
+use crate::config_file::line_of_key;
 use anyhow::{Context as _, bail};
 use picket_core::policy::Policy;
 use picket_rules::RuleSet;
@@ -32,8 +32,8 @@ pub fn read(path: &Path) -> anyhow::Result<Policy> {
             .map_or_else(|| error.to_string(), |error| first_line(&error));
         anyhow::anyhow!("{name}: not a policy (`picket policy show` prints one): {why}")
     })?;
-    if let Some(key) = unknown_key(&value, &serde_json::to_value(&policy)?) {
-        let line = line_of(&text, &key)
+    if let Some(key) = find_unknown_key(&value, &serde_json::to_value(&policy)?) {
+        let line = line_of_key(&text, &key)
             .map(|line| format!("line {line}: "))
             .unwrap_or_default();
         bail!("{name}: {line}`{key}` is not a policy key; remove it or correct its name");
@@ -75,15 +75,15 @@ fn first_line(error: &serde_saphyr::Error) -> String {
         .to_owned()
 }
 
-type Keys = BTreeMap<String, Spanned<Value>>;
+type SpannedYamlMap = BTreeMap<String, Spanned<Value>>;
 
 /// The parts of a policy that select clusters and namespaces, with their line numbers.
 #[derive(Deserialize)]
 struct PolicySelectors {
     #[serde(default)]
-    caps: Vec<Keys>,
+    caps: Vec<SpannedYamlMap>,
     #[serde(default)]
-    freezes: Vec<Keys>,
+    freezes: Vec<SpannedYamlMap>,
 }
 
 #[derive(Deserialize)]
@@ -94,7 +94,7 @@ struct FreezeSchedules {
 
 #[derive(Deserialize)]
 struct FreezeSchedule {
-    when: Keys,
+    when: SpannedYamlMap,
 }
 
 /// Returns the first invalid selector or time that `Policy` would accept, or reject without an
@@ -130,9 +130,9 @@ fn find_selector_problem(text: &str) -> Option<String> {
     })
 }
 
-const DAY_MINUTES: i64 = 24 * 60;
+const MINUTES_PER_DAY: i64 = 24 * 60;
 
-fn find_schedule_problem(when: &Keys) -> Option<String> {
+fn find_schedule_problem(when: &SpannedYamlMap) -> Option<String> {
     let (known, takes): (&[&str], _) = match when.get("kind")?.value.as_str()? {
         "weekly" => (
             &["kind", "days", "from_minute", "minutes"],
@@ -160,7 +160,7 @@ fn find_schedule_problem(when: &Keys) -> Option<String> {
     let is_outside = from
         .value
         .as_i64()
-        .is_some_and(|minute| !(0..DAY_MINUTES).contains(&minute));
+        .is_some_and(|minute| !(0..MINUTES_PER_DAY).contains(&minute));
     if is_outside {
         return Some(format!(
             "line {}: `from_minute` must be 0 to 1439, a minute of the day in UTC",
@@ -179,7 +179,7 @@ fn find_schedule_problem(when: &Keys) -> Option<String> {
 
 /// Returns the first key that the policy does not have. An ignored misspelt key would be dangerous:
 /// a cap without its condition applies to all actions.
-fn unknown_key(given: &Value, understood: &Value) -> Option<String> {
+fn find_unknown_key(given: &Value, understood: &Value) -> Option<String> {
     let within = |key: String, rest: Option<String>| rest.map(|rest| format!("{key}.{rest}"));
     match (given, understood) {
         (Value::Object(given), Value::Object(understood)) => {
@@ -187,14 +187,14 @@ fn unknown_key(given: &Value, understood: &Value) -> Option<String> {
                 .iter()
                 .find_map(|(key, value)| match understood.get(key) {
                     None => Some(key.clone()),
-                    Some(known) => within(key.clone(), unknown_key(value, known)),
+                    Some(known) => within(key.clone(), find_unknown_key(value, known)),
                 })
         }
         (Value::Array(given), Value::Array(understood)) => given
             .iter()
             .zip(understood)
             .enumerate()
-            .find_map(|(i, (value, known))| within(i.to_string(), unknown_key(value, known))),
+            .find_map(|(i, (value, known))| within(i.to_string(), find_unknown_key(value, known))),
         _ => None,
     }
 }
@@ -204,14 +204,14 @@ mod tests {
     use super::*;
     use picket_core::limits::LimitRules;
 
-    fn written(text: &str) -> anyhow::Result<Policy> {
+    fn read_from_text(text: &str) -> anyhow::Result<Policy> {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("policy.yaml");
         std::fs::write(&file, text).unwrap();
         read(&file)
     }
 
-    fn policy() -> Value {
+    fn sample_policy() -> Value {
         let policy = Policy {
             version: 3,
             limits: LimitRules::default(),
@@ -226,9 +226,9 @@ mod tests {
 
     #[test]
     fn set_accepts_output_of_show() {
-        let mut value = policy();
+        let mut value = sample_policy();
         value["caps"] = serde_json::json!([{ "namespace": "pay", "at_most": "observe" }]);
-        let policy = written(&value.to_string()).unwrap();
+        let policy = read_from_text(&value.to_string()).unwrap();
         assert_eq!((policy.version, policy.caps.len()), (3, 1));
         assert_eq!(policy.caps[0].namespace.as_deref(), Some("pay"));
     }
@@ -240,26 +240,26 @@ mod tests {
             ("", "namespaces"),
             ("/limits", "limits.namespaces"),
         ] {
-            let mut value = policy();
+            let mut value = sample_policy();
             value["caps"] = serde_json::json!([{ "at_most": "observe" }]);
             value.pointer_mut(pointer).unwrap()["namespaces"] = "pay".into();
-            let error = written(&value.to_string()).unwrap_err().to_string();
+            let error = read_from_text(&value.to_string()).unwrap_err().to_string();
             assert!(error.contains(&format!("`{key}`")), "{error}");
         }
     }
 
     #[test]
     fn rejects_invalid_policy() {
-        let mut value = policy();
+        let mut value = sample_policy();
         value["limits"]["max_fleet_restart_ratio"] = 0.9.into();
         assert!(
-            format!("{:#}", written(&value.to_string()).unwrap_err())
+            format!("{:#}", read_from_text(&value.to_string()).unwrap_err())
                 .contains("max_fleet_restart_ratio")
         );
-        assert!(written("version: [").is_err() && written("version: 1").is_err());
+        assert!(read_from_text("version: [").is_err() && read_from_text("version: 1").is_err());
     }
 
-    const HEAD: &str = "version: 1
+    const POLICY_YAML_PREFIX: &str = "version: 1
 limits: { max_fleet_restart_ratio: 0.1, cooldown_ms: 300000, blast_radius: service_namespace, min_confidence: 0.85, min_confidence_irreversible: 0.9, evidence_ttl_ms: 120000, facts_ttl_ms: 10000, max_open_actions: 8 }
 approval_severities: [1, 2]
 caps: []
@@ -268,8 +268,8 @@ caps: []
     #[test]
     fn rejects_ineffective_freeze_or_cap_with_line() {
         let freeze = |namespace: &str, when: &str| {
-            written(&format!(
-                "{HEAD}freezes:\n  - why: release night\n    namespace: {namespace}\n    when: {{ {when} }}\n"
+            read_from_text(&format!(
+                "{POLICY_YAML_PREFIX}freezes:\n  - why: release night\n    namespace: {namespace}\n    when: {{ {when} }}\n"
             ))
         };
         let weekly = "kind: weekly, days: [friday], from_minute: 1320, minutes: 480";
@@ -303,16 +303,17 @@ caps: []
         ] {
             assert!(local.contains(named), "{local}");
         }
-        let capped =
-            written(&HEAD.replace("caps: []", "caps: [{ namespace: '', at_most: observe }]"))
-                .unwrap_err()
-                .to_string();
+        let capped = read_from_text(
+            &POLICY_YAML_PREFIX.replace("caps: []", "caps: [{ namespace: '', at_most: observe }]"),
+        )
+        .unwrap_err()
+        .to_string();
         assert!(capped.contains("line 4: `namespace` in `caps`"), "{capped}");
     }
 
     #[test]
     fn reports_line_of_wrong_type() {
-        let message = written(&format!("{HEAD}freezes: 7\n"))
+        let message = read_from_text(&format!("{POLICY_YAML_PREFIX}freezes: 7\n"))
             .unwrap_err()
             .to_string();
         assert!(message.contains("line 5"), "{message}");

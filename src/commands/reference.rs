@@ -12,14 +12,14 @@ failure and 2 for wrong usage. `PICKET_AS` names the user whose certificate a co
 ";
 
 #[must_use]
-pub fn markdown(mut root: Command) -> String {
+pub fn render_markdown(mut root: Command) -> String {
     root.build();
     let mut page = format!("{INTRODUCTION}\n| command | description |\n|---|---|\n");
-    for command in subcommands(&root) {
+    for command in visible_subcommands(&root) {
         let (name, about) = (command.get_name(), command.get_about().unwrap_or_default());
         page += &format!(
             "| [`{name}`](#picket-{name}) | {} |\n",
-            cell(&sentence(about))
+            escape_table_cell(&with_final_period(about))
         );
     }
     page += "\n## Global options\n";
@@ -27,23 +27,29 @@ pub fn markdown(mut root: Command) -> String {
         root.get_arguments()
             .filter(|argument| argument.is_global_set()),
     );
-    page.extend(subcommands(&root).map(|command| section(&root, command, 2)));
+    page.extend(
+        visible_subcommands(&root).map(|command| render_command_section(&root, command, 2)),
+    );
     page
 }
 
-fn subcommands(command: &Command) -> impl Iterator<Item = &Command> {
+fn visible_subcommands(command: &Command) -> impl Iterator<Item = &Command> {
     command
         .get_subcommands()
         .filter(|command| !command.is_hide_set() && command.get_name() != "help")
 }
 
-fn section(root: &Command, command: &Command, depth: usize) -> String {
+fn render_command_section(root: &Command, command: &Command, depth: usize) -> String {
     let name = command.get_bin_name().unwrap_or_default();
     let about = command
         .get_long_about()
         .or(command.get_about())
         .unwrap_or_default();
-    let mut text = format!("\n{} {name}\n\n{}\n", "#".repeat(depth), sentence(about));
+    let mut text = format!(
+        "\n{} {name}\n\n{}\n",
+        "#".repeat(depth),
+        with_final_period(about)
+    );
     if !command.is_subcommand_required_set() {
         let usage = command.clone().help_template("{usage}").render_help();
         text += &format!("\n    {}\n", usage.to_string().trim());
@@ -53,7 +59,10 @@ fn section(root: &Command, command: &Command, depth: usize) -> String {
             .get_arguments()
             .filter(|argument| !is_global(root, argument)),
     );
-    text.extend(subcommands(command).map(|command| section(root, command, depth + 1)));
+    text.extend(
+        visible_subcommands(command)
+            .map(|command| render_command_section(root, command, depth + 1)),
+    );
     text
 }
 
@@ -69,7 +78,12 @@ fn is_global(root: &Command, argument: &Arg) -> bool {
 fn argument_table<'a>(arguments: impl Iterator<Item = &'a Arg>) -> String {
     let rows: String = arguments
         .filter(|argument| !argument.is_hide_set() && argument.get_id() != "help")
-        .map(|argument| format!("| `{argument}` | {} |\n", cell(&describe(argument))))
+        .map(|argument| {
+            format!(
+                "| `{argument}` | {} |\n",
+                escape_table_cell(&describe(argument))
+            )
+        })
         .collect();
     if rows.is_empty() {
         rows
@@ -79,7 +93,7 @@ fn argument_table<'a>(arguments: impl Iterator<Item = &'a Arg>) -> String {
 }
 
 fn describe(argument: &Arg) -> String {
-    let mut text = sentence(
+    let mut text = with_final_period(
         argument
             .get_long_help()
             .or(argument.get_help())
@@ -108,11 +122,11 @@ fn describe(argument: &Arg) -> String {
 }
 
 /// Restores the final period, which clap removes from short help texts.
-fn sentence(help: &clap::builder::StyledStr) -> String {
+fn with_final_period(help: &clap::builder::StyledStr) -> String {
     format!("{}.", help.to_string().trim_end_matches('.'))
 }
 
-fn cell(text: &str) -> String {
+fn escape_table_cell(text: &str) -> String {
     text.split_whitespace()
         .collect::<Vec<_>>()
         .join(" ")

@@ -39,22 +39,22 @@ pub struct ReplayOptions {
 }
 
 /// Cluster name for recorded telemetry. No real cluster has this name.
-const CLUSTER: &str = "recorded";
+const REPLAY_CLUSTER_NAME: &str = "recorded";
 /// Interval between two measurements in NAB and PetShop.
-const STEP_MS: i64 = 300_000;
+const TABLE_SAMPLE_INTERVAL_MS: i64 = 300_000;
 /// Event time between two steps of an agent that reads live telemetry.
-const LIVE_STEP_MS: i64 = 5_000;
+const LIVE_STEP_INTERVAL_MS: i64 = 5_000;
 /// Maximum size of a replayed request. A file may contain larger requests than a Collector would
 /// send.
 const BODY_BYTES_MAX: usize = 64 << 20;
 /// Default speed for NAB, PetShop and other tables.
-const TABLE_SPEED: f64 = 3600.0;
+const DEFAULT_TABLE_REPLAY_SPEED: f64 = 3600.0;
 /// Default speed for OTLP requests, which are more frequent than the rows of tables.
-const REQUEST_SPEED: f64 = 60.0;
+const DEFAULT_OTLP_REPLAY_SPEED: f64 = 60.0;
 /// Real time between two steps of the agent.
-const PAUSE: Duration = Duration::from_millis(50);
+const PAUSE_BETWEEN_STEPS: Duration = Duration::from_millis(50);
 /// Maximum number of batches that the gateway buffers.
-const BUFFER_BATCHES: u32 = 1024;
+const BUFFERED_BATCHES_MAX: u32 = 1024;
 
 /// The results of a replay.
 #[derive(Debug, Default, serde::Serialize)]
@@ -83,21 +83,21 @@ pub async fn run(options: &ReplayOptions) -> anyhow::Result<()> {
         .iter()
         .any(|recording| !recording.points.is_empty());
     let speed = options.speed.unwrap_or(if has_tables {
-        TABLE_SPEED
+        DEFAULT_TABLE_REPLAY_SPEED
     } else {
-        REQUEST_SPEED
+        DEFAULT_OTLP_REPLAY_SPEED
     });
     let clock = RunClock::new(start, speed);
     let token = hex::encode(rand::random::<[u8; 16]>());
     let tokens = [(
         token.clone(),
         TokenGrant {
-            cluster: CLUSTER.into(),
+            cluster: REPLAY_CLUSTER_NAME.into(),
             replay: true,
         },
     )]
     .into();
-    let ingestor = BusIngestor::new(Arc::new(bus.clone()), BUFFER_BATCHES);
+    let ingestor = BusIngestor::new(Arc::new(bus.clone()), BUFFERED_BATCHES_MAX);
     let config = GatewayConfig {
         body_max_bytes: BODY_BYTES_MAX,
         ..GatewayConfig::local(tokens, clock)
@@ -123,7 +123,7 @@ pub async fn run(options: &ReplayOptions) -> anyhow::Result<()> {
     };
     let mut agent = AgentGroup::new(
         [(profile(AgentKind::Sre), ports)],
-        agent_settings(step_ms(&recordings, speed)),
+        agent_settings(step_interval_ms(&recordings, speed)),
         0,
     );
 
@@ -156,7 +156,7 @@ pub async fn run(options: &ReplayOptions) -> anyhow::Result<()> {
         while in_time() {
             tokio::select! {
                 done = &mut playing => { found.moments += done?.moments; break }
-                () = tokio::time::sleep(PAUSE) => {}
+                () = tokio::time::sleep(PAUSE_BETWEEN_STEPS) => {}
             }
             agent.step(clock.now()).await?;
             incidents.extend(
@@ -206,21 +206,22 @@ pub async fn run(options: &ReplayOptions) -> anyhow::Result<()> {
 
 /// Returns the event time between two steps. For OTLP requests, it matches the agent's real step at
 /// this speed, but is never shorter than with live telemetry.
-fn step_ms(recordings: &[Recording], speed: f64) -> i64 {
+fn step_interval_ms(recordings: &[Recording], speed: f64) -> i64 {
     if recordings
         .iter()
         .any(|recording| !recording.points.is_empty())
     {
-        return STEP_MS;
+        return TABLE_SAMPLE_INTERVAL_MS;
     }
-    ((PAUSE.as_millis() as f64 * speed) as i64).clamp(LIVE_STEP_MS, STEP_MS)
+    ((PAUSE_BETWEEN_STEPS.as_millis() as f64 * speed) as i64)
+        .clamp(LIVE_STEP_INTERVAL_MS, TABLE_SAMPLE_INTERVAL_MS)
 }
 
 fn agent_settings(step_ms: i64) -> AgentSettings {
     let started = Instant::now();
     AgentSettings {
         name: "replay".to_owned(),
-        clusters: vec![ClusterName::from(CLUSTER)],
+        clusters: vec![ClusterName::from(REPLAY_CLUSTER_NAME)],
         replay: true,
         tick_ms: step_ms,
         settle_ms: step_ms,

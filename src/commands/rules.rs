@@ -22,8 +22,8 @@ const ENTRIES_MAX: usize = 100_000;
 ///
 /// # Errors
 /// Returns an error with the position if the file contains no valid rules.
-pub fn check(file: &Path, json: bool) -> anyhow::Result<()> {
-    let names = read(file)?.1.names();
+pub fn check_rules_file(file: &Path, json: bool) -> anyhow::Result<()> {
+    let names = read_rules_file(file)?.1.names();
     if json {
         return super::print_json(&json!({ "rules": names }));
     }
@@ -43,7 +43,7 @@ pub fn is_rules_file(file: &Path) -> bool {
         .is_some_and(|extension| extension.eq_ignore_ascii_case("cedar"))
 }
 
-fn read(file: &Path) -> anyhow::Result<(String, RuleSet)> {
+fn read_rules_file(file: &Path) -> anyhow::Result<(String, RuleSet)> {
     let text = picket_files::read_text(file)
         .with_context(|| format!("{}: cannot be read", file.display()))?;
     let set = RuleSet::read(&text, 0).with_context(|| file.display().to_string())?;
@@ -54,10 +54,14 @@ fn read(file: &Path) -> anyhow::Result<(String, RuleSet)> {
 ///
 /// # Errors
 /// Returns an error if the file contains no valid rules.
-pub fn with(policy: Policy, agent: AgentKind, file: Option<&Path>) -> anyhow::Result<Policy> {
+pub fn replace_agent_rules(
+    policy: Policy,
+    agent: AgentKind,
+    file: Option<&Path>,
+) -> anyhow::Result<Policy> {
     let mut rules = policy.rules.clone();
     match file {
-        Some(file) => drop(rules.insert(agent, read(file)?.0)),
+        Some(file) => drop(rules.insert(agent, read_rules_file(file)?.0)),
         None => drop(rules.remove(&agent)),
     }
     Ok(Policy { rules, ..policy })
@@ -74,7 +78,7 @@ impl AgentRules {
         if !files.is_empty() {
             return files
                 .iter()
-                .map(|(agent, file)| Ok((*agent, read(file)?.1)))
+                .map(|(agent, file)| Ok((*agent, read_rules_file(file)?.1)))
                 .collect::<anyhow::Result<_>>()
                 .map(Self);
         }
@@ -86,8 +90,8 @@ impl AgentRules {
         sets.collect::<anyhow::Result<_>>().map(Self)
     }
 
-    /// Evaluates the rules for a question. Only the limits apply to an agent without rules.
-    fn ask(&self, question: &RuleQuestion) -> RuleAnswer {
+    /// Evaluates the rules for a proposed action. Only the limits apply to an agent without rules.
+    fn evaluate_rules(&self, question: &RuleQuestion) -> RuleAnswer {
         let free = || RuleAnswer {
             policy_version: 0,
             allowed: true,
@@ -101,7 +105,7 @@ impl AgentRules {
 
     fn explain(&self, question: &RuleQuestion) -> String {
         if self.0.contains_key(&question.agent) {
-            self.ask(question).why()
+            self.evaluate_rules(question).why()
         } else {
             format!(
                 "there are no rules for {}: only the limits apply",
@@ -123,7 +127,7 @@ pub async fn explain(
     json: bool,
 ) -> anyhow::Result<()> {
     let question = match picket_files::read_text(question) {
-        Ok(text) => question_in(&text)
+        Ok(text) => parse_question(&text)
             .with_context(|| format!("{question}: neither a rule query nor a ledger entry"))?,
         Err(_) => {
             let entries = super::user_client(wiring)?.entries(ENTRIES_MAX).await?;
@@ -140,7 +144,9 @@ pub async fn explain(
     };
     let asked = AgentRules::new(wiring, files).await?;
     if json {
-        return super::print_json(&json!({ "question": question, "answer": asked.ask(&question) }));
+        return super::print_json(
+            &json!({ "question": question, "answer": asked.evaluate_rules(&question) }),
+        );
     }
     println!(
         "{} on {} by {}: {}",
@@ -152,7 +158,7 @@ pub async fn explain(
     Ok(())
 }
 
-fn question_in(text: &str) -> anyhow::Result<RuleQuestion> {
+fn parse_question(text: &str) -> anyhow::Result<RuleQuestion> {
     match serde_json::from_str::<LedgerEntry>(text) {
         Ok(LedgerEntry {
             asked: Some(question),
@@ -176,7 +182,7 @@ pub async fn replay(
     let asked = AgentRules::new(wiring, files).await?;
     let person = super::user_client(wiring)?;
     let since = person.status().await?.now.plus_ms(-since_ms);
-    let replayed = replayed(&person.entries(ENTRIES_MAX).await?, since, &asked);
+    let replayed = replay_entries(&person.entries(ENTRIES_MAX).await?, since, &asked);
     if json {
         return super::print_json(&json!({
             "asked": replayed.asked, "refused_then": replayed.refused_then, "refused_now": replayed.refused_now, "changes": replayed.changes,
@@ -226,14 +232,14 @@ struct ReplaySummary {
     changes: Vec<Change>,
 }
 
-fn replayed(entries: &[LedgerEntry], since: Timestamp, asked: &AgentRules) -> ReplaySummary {
+fn replay_entries(entries: &[LedgerEntry], since: Timestamp, asked: &AgentRules) -> ReplaySummary {
     use picket_core::limits::LimitRule;
     let mut replayed = ReplaySummary::default();
     for entry in entries {
         let Some(question) = entry.asked.as_ref().filter(|question| question.at >= since) else {
             continue;
         };
-        let now = asked.ask(question);
+        let now = asked.evaluate_rules(question);
         let refused = entry
             .violations
             .iter()

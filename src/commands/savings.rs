@@ -6,8 +6,9 @@ use crate::wiring::Wiring;
 use picket_core::ids::{AgentKind, IncidentId, ServiceId};
 use std::collections::BTreeSet;
 
-/// All ended entries that the ledger keeps. A proposal in Observe ends at once.
-const ENDED_MAX: usize = 1024;
+/// Large enough to read all ended entries in the ledger. They are needed because the proposals of
+/// an agent in the Observe phase end immediately.
+const ENDED_ENTRIES_MAX: usize = 1024;
 
 #[derive(serde::Serialize)]
 struct Finding {
@@ -26,10 +27,10 @@ struct Finding {
 pub async fn run(wiring: &Wiring, json: bool) -> anyhow::Result<()> {
     let overview = OverviewReader::connect(wiring)
         .await?
-        .read(ENDED_MAX)
+        .read(ENDED_ENTRIES_MAX)
         .await?;
-    let findings = largest_per_service(findings(&overview));
-    let total = total(&findings);
+    let findings = largest_per_service(collect_waste_findings(&overview));
+    let total = total_monthly_saving_usd(&findings);
     if json {
         let report = serde_json::json!({ "monthly_saving_usd": total, "findings": findings });
         return super::print_json(&report);
@@ -57,7 +58,7 @@ pub async fn run(wiring: &Wiring, json: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn findings(overview: &Overview) -> Vec<Finding> {
+fn collect_waste_findings(overview: &Overview) -> Vec<Finding> {
     let records = overview.incidents.iter();
     records
         .filter(|record| record.incident.agent == AgentKind::FinOps)
@@ -87,7 +88,7 @@ fn largest_per_service(mut findings: Vec<Finding>) -> Vec<Finding> {
 }
 
 /// Returns `None` if no saving is known.
-fn total(findings: &[Finding]) -> Option<f64> {
+fn total_monthly_saving_usd(findings: &[Finding]) -> Option<f64> {
     findings
         .iter()
         .filter_map(|finding| finding.monthly_saving_usd)
@@ -99,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn counts_each_service_once_and_unknown_savings_not_at_all() {
+    fn total_counts_each_service_once_and_skips_unknown_savings() {
         let savings = [
             ("a", None),
             ("b", Some(5.0)),
@@ -114,7 +115,10 @@ mod tests {
             decision: None,
         });
         let findings = largest_per_service(findings.into());
-        assert_eq!((findings.len(), total(&findings)), (3, Some(27.0)));
-        assert_eq!(total(&findings[2..]), None);
+        assert_eq!(
+            (findings.len(), total_monthly_saving_usd(&findings)),
+            (3, Some(27.0))
+        );
+        assert_eq!(total_monthly_saving_usd(&findings[2..]), None);
     }
 }

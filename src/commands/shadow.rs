@@ -1,8 +1,8 @@
 //! `picket shadow report`.
 
-use super::db::unexpected;
+use super::db::unexpected_answer;
 use super::table;
-use crate::roles::store::client::ask;
+use crate::roles::store::client::query_store;
 use crate::wiring::Wiring;
 use picket_core::config::Span;
 use picket_core::ids::AgentKind;
@@ -58,13 +58,13 @@ pub async fn run(wiring: &Wiring, command: &ShadowCommand) -> anyhow::Result<()>
         html: as_html,
     } = command;
     let bus = wiring.bus().await?;
-    let acts = acts(&bus, since.ms(), *agent).await?;
+    let acts = fetch_shadowed_acts(&bus, since.ms(), *agent).await?;
     if *as_csv {
         print!("{}", csv(&acts));
         return Ok(());
     }
-    let Answer::Status { status } = ask(&bus, &Question::Status).await? else {
-        return unexpected();
+    let Answer::Status { status } = query_store(&bus, &Question::Status).await? else {
+        return unexpected_answer();
     };
     let known_since = status.store.and_then(|store| store.since);
     let agents = summary(&acts);
@@ -73,24 +73,24 @@ pub async fn run(wiring: &Wiring, command: &ShadowCommand) -> anyhow::Result<()>
             &json!({ "since": since, "known_since": known_since, "agents": agents, "acts": acts }),
         );
     }
-    let period = period(status.now.plus_ms(-since.ms()), status.now, known_since);
+    let period = describe_period(status.now.plus_ms(-since.ms()), status.now, known_since);
     if *as_html {
         print!("{}", html(&acts, &period));
     } else {
-        show(&acts, &agents);
+        print_shadow_report(&acts, &agents);
         println!("{period}");
     }
     Ok(())
 }
 
-async fn acts(
+async fn fetch_shadowed_acts(
     bus: &JetStreamBus,
     since_ms: i64,
     agent: Option<AgentKind>,
 ) -> anyhow::Result<Vec<ShadowedAct>> {
     let (mut all, mut after) = (Vec::new(), None);
     loop {
-        let Answer::ShadowedActs { acts, next } = ask(
+        let Answer::ShadowedActs { acts, next } = query_store(
             bus,
             &Question::ShadowedActs {
                 since_ms,
@@ -100,7 +100,7 @@ async fn acts(
         )
         .await?
         else {
-            return unexpected();
+            return unexpected_answer();
         };
         all.extend(acts);
         after = next;
@@ -110,7 +110,7 @@ async fn acts(
     }
 }
 
-fn show(acts: &[ShadowedAct], agents: &BTreeMap<AgentKind, AgentSummary>) {
+fn print_shadow_report(acts: &[ShadowedAct], agents: &BTreeMap<AgentKind, AgentSummary>) {
     let row = |act: &ShadowedAct| {
         [
             utc(act.at),
@@ -141,16 +141,17 @@ fn show(acts: &[ShadowedAct], agents: &BTreeMap<AgentKind, AgentSummary>) {
         println!();
     }
     for (agent, summary) in agents {
-        println!("{agent} {}", sentence(summary));
+        println!("{agent} {}", describe_summary(summary));
         for (text, entries) in summary.figures() {
-            println!("  {text}{}", sources(entries));
+            println!("  {text}{}", describe_source_entries(entries));
         }
     }
 }
 
-fn period(from: Timestamp, until: Timestamp, known_since: Option<Timestamp>) -> String {
+fn describe_period(from: Timestamp, until: Timestamp, known_since: Option<Timestamp>) -> String {
     let period = format!("From {} to {}.", utc(from), utc(until));
-    // For the time before the store was created, it has only what the ledger still contained.
+    // The store's history is incomplete before its creation: it imported only the entries that the
+    // ledger still held.
     match known_since.filter(|at| *at > from).map(utc) {
         Some(at) => format!(
             "{period} The store was created at {at}; most of what happened before is not known."
@@ -159,7 +160,7 @@ fn period(from: Timestamp, until: Timestamp, known_since: Option<Timestamp>) -> 
     }
 }
 
-fn sources(entries: &[Term]) -> String {
+fn describe_source_entries(entries: &[Term]) -> String {
     let ids: Vec<_> = entries.iter().map(|term| term.id.as_str()).collect();
     match ids.len() {
         0 => String::new(),
@@ -168,7 +169,7 @@ fn sources(entries: &[Term]) -> String {
     }
 }
 
-fn sentence(summary: &AgentSummary) -> String {
+fn describe_summary(summary: &AgentSummary) -> String {
     let acted = format!("would have acted {}", times(summary.acts));
     if summary.same + summary.other == 0 {
         return acted;

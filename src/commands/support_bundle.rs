@@ -15,8 +15,9 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::PathBuf;
 
 const ENDED_ACTIONS_MAX: usize = 100;
-/// Keys whose values Picket generates. Redaction would take their digits for telephone numbers.
-const ID_KEYS: [&str; 3] = ["id", "entry", "incident"];
+/// Keys whose values Picket generates. They are not redacted, because their digits could be
+/// mistaken for phone numbers.
+const UNREDACTED_ID_KEYS: [&str; 3] = ["id", "entry", "incident"];
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct SupportBundleOptions {
@@ -39,8 +40,8 @@ pub async fn run(wiring: &Wiring, options: &SupportBundleOptions) -> anyhow::Res
         .mode(0o600)
         .open(&options.file)
         .with_context(|| format!("{name}: cannot be created"))?;
-    let mut bundle = collect(wiring).await;
-    remove_secrets(&mut bundle, &addresses(&wiring.config));
+    let mut bundle = collect_bundle(wiring).await;
+    remove_secrets(&mut bundle, &url_redactions(&wiring.config));
     file.write_all(&serde_json::to_vec_pretty(&bundle)?)
         .with_context(|| format!("{name}: cannot be written"))?;
     if options.json {
@@ -50,12 +51,12 @@ pub async fn run(wiring: &Wiring, options: &SupportBundleOptions) -> anyhow::Res
     Ok(())
 }
 
-async fn collect(wiring: &Wiring) -> Value {
+async fn collect_bundle(wiring: &Wiring) -> Value {
     let coordinator = async {
         let client = user_client(wiring)?;
         let entries = client.entries(ENDED_ACTIONS_MAX).await?;
         let (status, policy) = (client.status().await?, client.policy().await?);
-        let actions = Vec::from_iter(entries.iter().map(action));
+        let actions = Vec::from_iter(entries.iter().map(action_summary));
         Ok(json!({ "status": status, "policy": policy, "actions": actions }))
     };
     let incidents = async { Ok(json!(open_incidents(&wiring.bus().await?).await?)) };
@@ -76,7 +77,7 @@ async fn collect(wiring: &Wiring) -> Value {
 }
 
 /// Omits the contents of changed objects, which may hold secrets.
-fn action(entry: &LedgerEntry) -> Value {
+fn action_summary(entry: &LedgerEntry) -> Value {
     json!({
         "id": entry.id,
         "is_undo": entry.parent.is_some(),
@@ -89,7 +90,7 @@ fn action(entry: &LedgerEntry) -> Value {
 
 /// Returns each URL in the configuration with its replacement, the longest first. The replacement
 /// keeps only scheme, host and port, because any other part may be a secret.
-fn addresses(config: &Config) -> Vec<(String, String)> {
+fn url_redactions(config: &Config) -> Vec<(String, String)> {
     let mut found = Vec::new();
     visit_texts(&mut json!(config), &mut |text| {
         if text.contains("://") || text.contains('@') {
@@ -125,7 +126,9 @@ fn visit_texts(value: &mut Value, visit: &mut impl FnMut(&mut String)) {
         Value::Array(items) => items.iter_mut().for_each(|item| visit_texts(item, visit)),
         Value::Object(fields) => fields
             .iter_mut()
-            .filter(|(key, value)| !(value.is_string() && ID_KEYS.contains(&key.as_str())))
+            .filter(|(key, value)| {
+                !(value.is_string() && UNREDACTED_ID_KEYS.contains(&key.as_str()))
+            })
             .for_each(|(_, value)| visit_texts(value, visit)),
         _ => {}
     }

@@ -32,14 +32,14 @@ pub async fn run(wiring: &Wiring, options: &TopOptions) -> anyhow::Result<()> {
         return super::print_json(&first);
     }
     if options.once || !std::io::stdout().is_terminal() {
-        print(&first, usize::MAX);
+        print_overview(&first, usize::MAX);
         return Ok(());
     }
     let mut newest = anyhow::Ok(first);
     loop {
         print!("{CLEAR_SCREEN}");
         match newest {
-            Ok(overview) => print(&overview, LIVE_ROWS_MAX),
+            Ok(overview) => print_overview(&overview, LIVE_ROWS_MAX),
             Err(error) => println!("{error:#}; retrying"),
         }
         tokio::time::sleep(REFRESH_INTERVAL).await;
@@ -47,7 +47,7 @@ pub async fn run(wiring: &Wiring, options: &TopOptions) -> anyhow::Result<()> {
     }
 }
 
-fn print(overview: &Overview, rows_max: usize) {
+fn print_overview(overview: &Overview, rows_max: usize) {
     print_status(overview);
     let incidents = overview.incidents.iter().take(rows_max).map(|record| {
         let incident = &record.incident;

@@ -32,7 +32,7 @@ pub fn runs() -> PathBuf {
 
 /// Returns the default configuration file, which belongs to the most recently started mesh.
 #[must_use]
-pub fn current() -> PathBuf {
+pub fn current_config_file() -> PathBuf {
     runs().join("current").join("picket.yaml")
 }
 
@@ -60,7 +60,7 @@ impl Ports {
     /// # Errors
     /// Returns an error if no port is free.
     pub fn address(&mut self) -> anyhow::Result<String> {
-        self.hold(listen_anywhere()?)
+        self.reserve_port(bind_free_port()?)
     }
 
     /// Returns `wanted` if it is free, and another address otherwise.
@@ -69,12 +69,12 @@ impl Ports {
     /// Returns an error if no port is free.
     pub fn preferred_address(&mut self, wanted: &str) -> anyhow::Result<String> {
         match TcpListener::bind(wanted) {
-            Ok(listener) => self.hold(listener),
+            Ok(listener) => self.reserve_port(listener),
             Err(_) => self.address(),
         }
     }
 
-    fn hold(&mut self, listener: TcpListener) -> anyhow::Result<String> {
+    fn reserve_port(&mut self, listener: TcpListener) -> anyhow::Result<String> {
         let address = listener.local_addr()?.to_string();
         self.0.push(listener);
         Ok(address)
@@ -86,7 +86,7 @@ impl Ports {
 ///
 /// # Errors
 /// Returns an error if no port is free.
-pub fn listen_anywhere() -> anyhow::Result<TcpListener> {
+pub fn bind_free_port() -> anyhow::Result<TcpListener> {
     let below = (0..100).find_map(|_| {
         TcpListener::bind(("127.0.0.1", rand::random_range(10_000_u16..32_768))).ok()
     });

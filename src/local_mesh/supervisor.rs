@@ -14,7 +14,7 @@ const RESTARTS_MAX: u32 = 20;
 /// Time that a process has to exit before it is killed.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
-struct Process {
+struct SupervisedProcess {
     name: String,
     program: PathBuf,
     args: Vec<String>,
@@ -29,7 +29,7 @@ pub struct Supervisor {
     /// The program that runs the roles.
     program: PathBuf,
     bus: Option<NatsChild>,
-    parts: Vec<Process>,
+    parts: Vec<SupervisedProcess>,
 }
 
 impl Supervisor {
@@ -94,7 +94,7 @@ impl Supervisor {
     ) -> anyhow::Result<()> {
         let args: Vec<String> = args.iter().map(ToString::to_string).collect();
         let child = self.spawn(&program, name, &args)?;
-        self.parts.push(Process {
+        self.parts.push(SupervisedProcess {
             name: name.to_owned(),
             program,
             args,

@@ -1,9 +1,9 @@
 //! `picket actuator`: carries out permitted actions in one cluster. It is the only role with write
 //! credentials.
 
-use super::write_access::WithWriteAccess;
+use super::write_access::WriteAccessReporter;
 use crate::cluster_executor::ClusterExecutor;
-use crate::counted::Counted;
+use crate::counted::InstrumentedPort;
 use crate::outer_lock;
 use crate::parts;
 use crate::wiring::{Wiring, executor};
@@ -20,12 +20,12 @@ use picket_sqlite::SqliteAuditLog;
 use std::time::Duration;
 
 /// How long one query to the ledger waits for a change, in real time.
-const WATCH_MS: u64 = 500;
+const LEDGER_WATCH_TIMEOUT_MS: u64 = 500;
 /// Real time between two steps. It is short, because the query already waits.
-const STEP_MS: u64 = 20;
+const STEP_INTERVAL_MS: u64 = 20;
 
 /// Real time between two checks of the GitOps controllers that deliver the branches.
-const POLL_INTERVAL: Duration = Duration::from_secs(20);
+const GITOPS_POLL_INTERVAL: Duration = Duration::from_secs(20);
 /// Maximum number of actions in the journal, which a restore needs. This is some megabytes on disk,
 /// and weeks of actions in one cluster.
 const JOURNAL_ENTRIES_MAX: usize = 4096;
@@ -37,8 +37,12 @@ pub fn audit_file(cluster: &str) -> String {
 }
 
 /// The ports of a cluster's actuator.
-pub type Ports =
-    ActuatorPorts<Counted<CoordinatorClient>, ClusterExecutor, SqliteAuditLog, FileJournal>;
+pub type Ports = ActuatorPorts<
+    InstrumentedPort<CoordinatorClient>,
+    ClusterExecutor,
+    SqliteAuditLog,
+    FileJournal,
+>;
 
 /// Runs the actuator until it should exit.
 ///
@@ -71,17 +75,17 @@ pub async fn run_with<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Jo
     };
     let cluster_executor = ClusterExecutor::new(wiring, known)?;
     let clock = wiring.now();
-    if let Some(deliveries) = cluster_executor.deliveries() {
-        tokio::spawn(follow(deliveries, clock.clone()));
+    if let Some(deliveries) = cluster_executor.delivery_watch() {
+        tokio::spawn(log_delivery_problems(deliveries, clock.clone()));
     }
     let ports = wrap(ActuatorPorts {
-        coordinator: Counted(wiring.coordinator(&Principal::Actuator(cluster.into()))?),
+        coordinator: InstrumentedPort(wiring.coordinator(&Principal::Actuator(cluster.into()))?),
         executor: cluster_executor,
         audit: SqliteAuditLog::open(wiring.data("audit")?.join(audit_file(cluster))).await?,
         journal: FileJournal::open(wiring.data(&format!("actuator-{cluster}"))?)?,
     });
     let mut actuator = Actuator::new(settings, ports, outer_lock::from_config(&wiring.config)?);
-    let reporter = WithWriteAccess::new(parts::reporter(
+    let reporter = WriteAccessReporter::new(parts::health_reporter(
         wiring,
         Part::Actuator {
             cluster: cluster.into(),
@@ -92,15 +96,15 @@ pub async fn run_with<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Jo
     tracing::info!(cluster, "actuator is up");
     let (stop_reports, to_publish) = tokio::sync::watch::channel(None);
     let step = async || {
-        let result = actuator.step(&*clock, WATCH_MS).await;
+        let result = actuator.step(&*clock, LEDGER_WATCH_TIMEOUT_MS).await;
         if let Some(report) = actuator.take_stop_report() {
             stop_reports.send_replace(Some(report));
         }
         result
     };
     tokio::select! {
-        () = super::drive(STEP_MS, &reporter, step) => {}
-        () = crate::stop_report::publish(wiring, cluster, to_publish) => {}
+        () = super::run_steps_until_shutdown(STEP_INTERVAL_MS, &reporter, step) => {}
+        () = crate::stop_report::publish_reports(wiring, cluster, to_publish) => {}
         () = reporter.poll_credentials(&credentials) => {}
         () = super::store::copy_audit_log(wiring, cluster) => {}
     }
@@ -108,8 +112,8 @@ pub async fn run_with<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Jo
 }
 
 /// Logs problems of the delivery from git to the cluster, as long as the process runs.
-async fn follow(mut deliveries: DeliveryWatch, clock: Clock) {
-    let mut ticks = tokio::time::interval(POLL_INTERVAL);
+async fn log_delivery_problems(mut deliveries: DeliveryWatch, clock: Clock) {
+    let mut ticks = tokio::time::interval(GITOPS_POLL_INTERVAL);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;

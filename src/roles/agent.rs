@@ -4,10 +4,10 @@
 mod history;
 
 use super::pager::Pager;
-use crate::counted::Counted;
+use crate::counted::InstrumentedPort;
 use crate::parts;
 use crate::team_library::{self, StoredLibrary};
-use crate::unattributed::Publisher;
+use crate::unattributed::UnattributedPublisher;
 use crate::wiring::Wiring;
 use anyhow::Context as _;
 use picket_agent_runtime::EarlyPolicy;
@@ -18,7 +18,7 @@ use picket_core::parts::Part;
 use picket_core::phase::Phase;
 use picket_core::policy::Policy;
 use picket_core::ports::{Coordinator as _, PortError};
-use picket_diagnosis::model::{AdvisedEngine, Panel};
+use picket_diagnosis::model::{AdvisedEngine, ModelPanel};
 use picket_diagnosis::{EvidenceEngine, Retriever, Settings, shipped};
 use picket_embedding::{CachedEmbedder, CrossEncoder, MiniLm, model};
 use picket_models::HttpModel;
@@ -28,9 +28,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Real time between two checks for new rules.
-const RULES_EVERY: Duration = Duration::from_secs(5);
+const RULES_REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 /// Real time between two steps.
-const STEP_MS: u64 = 250;
+const STEP_INTERVAL_MS: u64 = 250;
 
 /// Returns the profile of an agent.
 #[must_use]
@@ -62,7 +62,7 @@ pub fn load_retriever() -> anyhow::Result<Retriever> {
     Ok(retriever)
 }
 
-/// Returns the local embedding model. It stores the embeddings until it is sealed.
+/// Returns the local embedding model. It caches new embeddings until the caller seals the cache.
 ///
 /// # Errors
 /// Returns an error if the model is missing.
@@ -136,8 +136,8 @@ pub fn engine_settings(wiring: &Wiring) -> Settings {
     }
 }
 
-/// Keeps the rules for early checks up to date. If they are out of date, the agent only sends a
-/// proposal that the coordinator then refuses.
+/// Refreshes the copy of the policy rules that the agent checks before it proposes an action. A
+/// stale copy is safe, because the coordinator checks each proposal again.
 async fn refresh_rules(
     early: EarlyRules<EarlyPolicy>,
     coordinator: CoordinatorClient,
@@ -163,7 +163,7 @@ async fn refresh_rules(
                 );
             }
         }
-        tokio::time::sleep(RULES_EVERY).await;
+        tokio::time::sleep(RULES_REFRESH_INTERVAL).await;
     }
 }
 
@@ -193,10 +193,10 @@ pub async fn run(wiring: &Wiring, kinds: &[AgentKind], replay: bool) -> anyhow::
         rule_updates.push(refresh_rules(policy.clone(), coordinator.clone(), kind));
         let ports = AgentPorts {
             bus: bus.clone(),
-            coordinator: Counted(coordinator),
-            engine: Counted(AdvisedEngine::new(evidence, panel)),
+            coordinator: InstrumentedPort(coordinator),
+            engine: InstrumentedPort(AdvisedEngine::new(evidence, panel)),
             policy,
-            notifier: Counted(Pager::new(&wiring.config.mesh.page_url)),
+            notifier: InstrumentedPort(Pager::new(&wiring.config.mesh.page_url)),
         };
         members.push((profile(kind), ports));
         tracing::info!(%kind, replay, "agent is up");
@@ -206,7 +206,7 @@ pub async fn run(wiring: &Wiring, kinds: &[AgentKind], replay: bool) -> anyhow::
     let live_kinds = if replay { &[] } else { kinds };
     let reporters: Vec<_> = live_kinds
         .iter()
-        .map(|&kind| parts::reporter(wiring, Part::Agent { kind }, Some(bus.clone())))
+        .map(|&kind| parts::health_reporter(wiring, Part::Agent { kind }, Some(bus.clone())))
         .collect();
     // Each process uses a new name, so that it reads the stream from the oldest message and learns
     // the baselines again.
@@ -219,8 +219,8 @@ pub async fn run(wiring: &Wiring, kinds: &[AgentKind], replay: bool) -> anyhow::
     // All agents read the same telemetry, so only one counts unattributed signals.
     let mut unattributed = live_kinds
         .contains(&AgentKind::Sre)
-        .then(|| Publisher::new(wiring.cluster_names()));
-    let mut history = history::History::start(bus.clone(), live_kinds);
+        .then(|| UnattributedPublisher::new(wiring.cluster_names()));
+    let mut history = history::HistorySync::start(bus.clone(), live_kinds);
     let step = async || {
         agents.step(wiring.clock.now()).await?;
         if let Some(history) = &mut history {
@@ -236,19 +236,20 @@ pub async fn run(wiring: &Wiring, kinds: &[AgentKind], replay: bool) -> anyhow::
         }
     };
     tokio::select! {
-        () = super::drive(STEP_MS, &reporters, step) => {}
+        () = super::run_steps_until_shutdown(STEP_INTERVAL_MS, &reporters, step) => {}
         _ = futures::future::join_all(rule_updates) => {}
     }
     Ok(())
 }
 
-fn model_panel(wiring: &Wiring) -> anyhow::Result<Panel<HttpModel>> {
+fn model_panel(wiring: &Wiring) -> anyhow::Result<ModelPanel<HttpModel>> {
     // Calls to models take real time, so convert the interval.
     let interval_ms = (wiring.config.mesh.look_interval.ms() as f64 / wiring.clock.speed()) as u64;
-    let mut panel =
-        crate::models::panel(&wiring.config, interval_ms, |name| std::env::var(name).ok())?;
+    let mut panel = crate::models::build_model_panel(&wiring.config, interval_ms, |name| {
+        std::env::var(name).ok()
+    })?;
     if !panel.models.is_empty() {
-        panel.compressor = crate::models::compressor(&wiring.config)?;
+        panel.compressor = crate::models::build_compressor(&wiring.config)?;
     }
     Ok(panel)
 }

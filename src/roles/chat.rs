@@ -4,8 +4,8 @@ use crate::wiring::Wiring;
 use crate::{pages, parts, side_files};
 use anyhow::Context as _;
 use picket_adapters::clock::wall_clock;
-use picket_chatops::answers::answerer::Pace;
-use picket_chatops::approver::PerPerson;
+use picket_chatops::answers::answerer::AnswerDelays;
+use picket_chatops::approver::ClientsByPerson;
 use picket_chatops::people::PersonName;
 use picket_chatops::service::{AnswerContext, ChatOps, Clocks};
 use picket_chatops::settings::ChatOpsSettings;
@@ -23,7 +23,7 @@ use std::time::Duration;
 const FAILURE_GRACE_PERIOD: Duration = Duration::from_secs(90);
 
 /// The chat channels, with a coordinator client for each person who may decide in them.
-pub type Chat = ChatOps<PerPerson<CoordinatorClient>>;
+pub type Chat = ChatOps<ClientsByPerson<CoordinatorClient>>;
 
 /// Opens the configured channels. `None` if there are none.
 ///
@@ -31,7 +31,7 @@ pub type Chat = ChatOps<PerPerson<CoordinatorClient>>;
 /// Returns an error if a setting is wrong, a secret cannot be read, or a person who may approve has
 /// no certificate here.
 pub async fn start(wiring: &Wiring) -> anyhow::Result<Option<Chat>> {
-    let settings = side_files::channels(&wiring.config)?;
+    let settings = side_files::read_chat_settings(&wiring.config)?;
     if settings.is_off() {
         return Ok(None);
     }
@@ -42,7 +42,7 @@ pub async fn start(wiring: &Wiring) -> anyhow::Result<Option<Chat>> {
     let chat = ChatOps::start(
         &settings,
         &wiring.data("chatops")?,
-        approvers(wiring, &settings)?,
+        approver_clients(wiring, &settings)?,
         clocks,
     )
     .await?;
@@ -63,7 +63,7 @@ pub fn connect_to_bus(
     parts: PartsView,
     bus: JetStreamBus,
 ) -> anyhow::Result<Chat> {
-    let reporter = parts::reporter(wiring, Part::Chat, Some(bus.clone()));
+    let reporter = parts::health_reporter(wiring, Part::Chat, Some(bus.clone()));
     let identity = Identity::read(wiring.pki(), &Principal::Dashboard)?;
     let answering = AnswerContext {
         bus: bus.clone(),
@@ -73,19 +73,19 @@ pub fn connect_to_bus(
                 .signer_of(statement, signature)
                 .map_err(|error| error.to_string())
         }),
-        pace: Pace::default(),
+        pace: AnswerDelays::default(),
     };
     let chat = chat
         .with_parts(parts, FAILURE_GRACE_PERIOD)
-        .with_problems(pages::listen(bus))
-        .reporting(Arc::new(reporter));
-    Ok(chat.answering(answering))
+        .with_problems(pages::watch_pages(bus))
+        .with_reporter(Arc::new(reporter));
+    Ok(chat.with_answers(answering))
 }
 
-fn approvers(
+fn approver_clients(
     wiring: &Wiring,
     settings: &ChatOpsSettings,
-) -> anyhow::Result<PerPerson<CoordinatorClient>> {
+) -> anyhow::Result<ClientsByPerson<CoordinatorClient>> {
     let names = settings.slack.directory().approvers();
     let client = |name: PersonName| {
         let human = Principal::Human(name.as_str().to_owned());
@@ -94,7 +94,7 @@ fn approvers(
             .context("chatops: every chat approver needs a certificate on this machine")?;
         anyhow::Ok((name.as_str().to_owned(), client))
     };
-    Ok(PerPerson::new(
+    Ok(ClientsByPerson::new(
         names
             .into_iter()
             .map(client)

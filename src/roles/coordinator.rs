@@ -31,10 +31,10 @@ pub fn settings(config: &Config, demonstration: bool) -> Settings {
             .chatops
             .two_persons_for_severity
             .clone(),
-        caps: Vec::from_iter(current_phase.and_then(super::site_phase::cap)),
+        caps: Vec::from_iter(current_phase.and_then(super::site_phase::global_phase_cap)),
         demonstration,
-        // New actions on the same target wait for the grade, but other actions in the namespace
-        // need not (docs/protocol.md, "Succession").
+        // Release the namespace's lease while the observer grades an action. Only new actions on
+        // the same target have to wait for the grade (docs/protocol.md, "Succession").
         lease_through_observing: false,
         permit_ttl_ms: timing.permit_ttl.ms(),
         act_deadline_ms: timing.act_deadline.ms(),
@@ -51,19 +51,19 @@ pub fn settings(config: &Config, demonstration: bool) -> Settings {
 }
 
 /// Length of a normal day.
-const DAY_S: f64 = 86_400.0;
+const SECONDS_PER_DAY: f64 = 86_400.0;
 
 /// Shortens a day to `day_s` seconds and an hour to a 24th of that, for runs in which agents earn
 /// their phases.
 pub fn compress_days(settings: &mut Settings, day_s: f64) {
-    settings.gate.days_min *= day_s / DAY_S;
+    settings.gate.days_min *= day_s / SECONDS_PER_DAY;
     settings.episode_ms = (day_s * 1000.0) as i64;
     settings.hour_ms = settings.episode_ms / 24;
 }
 
-/// Updates the node's metrics while it is awaited. Other components learn the node's state from the
-/// leader, so it sends no reports itself.
-async fn measure_work(node: &NodeHandle) {
+/// Updates the node's health metrics until the future is dropped. Other components learn the node's
+/// state from the leader, so it sends no reports itself.
+async fn update_health_metrics(node: &NodeHandle) {
     let mut ticks = tokio::time::interval(POLL_INTERVAL);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
@@ -118,7 +118,7 @@ pub async fn run(
             node.shutdown().await;
             Ok(())
         }
-        () = measure_work(&node) => Ok(()),
+        () = update_health_metrics(&node) => Ok(()),
         why = node.ended() => anyhow::bail!("node {id} stopped serving: {why}; check its disk and restart it"),
     }
 }

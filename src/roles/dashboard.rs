@@ -28,24 +28,31 @@ pub async fn run(wiring: &Wiring, person: &str) -> anyhow::Result<()> {
         sandbox: crate::sandbox::is_sandbox(wiring)?,
         ..DashboardConfig::default()
     };
-    let place = store::place(wiring)?;
+    let place = store::resolve_location(wiring)?;
     let chat = chat::start(wiring).await?;
     let dashboard = Dashboard::bind(config).await?;
     tracing::info!(address = %dashboard.address(), "dashboard is up");
     let identity = Identity::read(wiring.pki(), &Principal::Dashboard)?;
     let reader = wiring.coordinator(&Principal::Dashboard)?;
     let human = wiring.coordinator(&human)?;
-    tokio::spawn(site_phase::apply(wiring.clone(), human.clone()));
+    tokio::spawn(site_phase::apply_configured_phase(
+        wiring.clone(),
+        human.clone(),
+    ));
     let human = Arc::new(human);
     let bus = wiring.bus().await?;
-    let health = parts::listen(wiring, bus.clone(), reader.clone());
+    let health = parts::watch_health_reports(wiring, bus.clone(), reader.clone());
     let (store_bus, ledger) = (bus.clone(), reader.clone());
     let chat = chat
         .map(|chat| chat::connect_to_bus(wiring, chat, health.clone(), bus.clone()))
         .transpose()?;
     let dashboard = dashboard.with_parts(
         health,
-        Arc::new(parts::reporter(wiring, Part::Dashboard, Some(bus.clone()))),
+        Arc::new(parts::health_reporter(
+            wiring,
+            Part::Dashboard,
+            Some(bus.clone()),
+        )),
     );
     let page = dashboard.run(
         Arc::new(reader),

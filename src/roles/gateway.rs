@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// Maximum number of requests at the same time. Further clients are told to retry later.
-const REQUESTS_MAX: usize = 64;
+const CONCURRENT_REQUESTS_MAX: usize = 64;
 /// Real time between two checks whether telemetry arrives.
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Suffix of the file with the token for recorded telemetry. It lies next to the file with the
@@ -46,7 +46,7 @@ pub struct GatewayOptions {
 }
 
 impl GatewayOptions {
-    fn certificate(&self) -> anyhow::Result<Option<Arc<ServerCertificate>>> {
+    fn load_certificate(&self) -> anyhow::Result<Option<Arc<ServerCertificate>>> {
         let files = self.tls_cert.as_ref().zip(self.tls_key.as_ref());
         let certificate = files
             .map(|(certificate, key)| ServerCertificate::open(certificate, key))
@@ -88,12 +88,12 @@ pub async fn run(wiring: &Wiring, options: &GatewayOptions) -> anyhow::Result<()
         tokens: BTreeMap::new(),
         token_files,
         body_max_bytes: usize::try_from(wiring.config.gateway.body_max_bytes)?,
-        requests_max: REQUESTS_MAX,
-        tls: options.certificate()?,
+        requests_max: CONCURRENT_REQUESTS_MAX,
+        tls: options.load_certificate()?,
         clock: wiring.clock,
     };
     let bus = wiring.bus().await?;
-    let reporter = parts::reporter(wiring, Part::Gateway, Some(bus.clone()));
+    let reporter = parts::health_reporter(wiring, Part::Gateway, Some(bus.clone()));
     let ingestor = BusIngestor::new(Arc::new(bus), wiring.config.gateway.buffer_batches_max);
     let reported = Arc::new(ReportingIngestor {
         ingestor,
@@ -110,7 +110,7 @@ pub async fn run(wiring: &Wiring, options: &GatewayOptions) -> anyhow::Result<()
     tracing::info!(grpc = %gateway.grpc_addr, http = %gateway.http_addr, tls = options.tls_cert.is_some(), "gateway is up");
     tokio::select! {
         () = super::shutdown_signal() => {}
-        () = reported.idle(|| gateway.is_serving()) => {}
+        () = reported.report_health_while_idle(|| gateway.is_serving()) => {}
     }
     gateway.shutdown().await;
     Ok(())
@@ -134,8 +134,8 @@ impl<I: TelemetryIngestor, R: WorkReporter> TelemetryIngestor for ReportingInges
 }
 
 impl<I, R: WorkReporter> ReportingIngestor<I, R> {
-    /// Checks every few seconds, while it is awaited.
-    async fn idle(&self, is_serving: impl Fn() -> bool) {
+    /// Calls [`Self::report_health`] every few seconds until the future is dropped.
+    async fn report_health_while_idle(&self, is_serving: impl Fn() -> bool) {
         let mut before = 0;
         loop {
             tokio::time::sleep(IDLE_CHECK_INTERVAL).await;
@@ -143,8 +143,8 @@ impl<I, R: WorkReporter> ReportingIngestor<I, R> {
         }
     }
 
-    /// Reports success if no request arrived since the last check, when there were `before`
-    /// requests. Newer requests have reported their own result.
+    /// Reports success if the gateway is serving but idle. `before` is the request count at the
+    /// last check; if it has changed, the new requests have reported their own results.
     fn report_health(&self, before: u64, is_serving: bool) -> u64 {
         let requests = self.requests.load(Ordering::Relaxed);
         if !is_serving {
@@ -174,9 +174,9 @@ mod tests {
     }
 
     /// A bus that accepts nothing.
-    struct Full;
+    struct FullBus;
 
-    impl TelemetryIngestor for Full {
+    impl TelemetryIngestor for FullBus {
         async fn ingest(&self, _: Vec<SignalBatch>) -> PortResult<()> {
             Err(PortError::Full {
                 what: "the bus".into(),
@@ -188,7 +188,7 @@ mod tests {
     #[tokio::test]
     async fn idle_is_healthy_and_failed_publish_is_not() {
         let gateway = ReportingIngestor {
-            ingestor: Full,
+            ingestor: FullBus,
             reporter: RecordingReporter::default(),
             requests: AtomicU64::new(0),
         };

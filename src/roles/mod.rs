@@ -48,7 +48,7 @@ pub async fn shutdown_signal() {
 }
 
 /// Runs steps until the process should exit, and reports the result of each.
-pub async fn drive(
+pub async fn run_steps_until_shutdown(
     every_ms: u64,
     reporter: &dyn WorkReporter,
     mut step: impl AsyncFnMut() -> Result<(), PortError>,
@@ -63,7 +63,7 @@ pub async fn drive(
                 let result = if done.is_ok() { "ok" } else { "failed" };
                 metrics::counter!("picket_steps_total", "result" => result).increment(1);
                 reporter.record_step(done.as_ref().copied());
-                backoff.after(done)
+                backoff.pause_after(done)
             }
         };
         tokio::select! {
@@ -93,7 +93,7 @@ impl RetryState {
     }
 
     /// Returns the pause after a step. Logs only the first of several consecutive failures.
-    fn after(&mut self, outcome: Result<(), PortError>) -> Duration {
+    fn pause_after(&mut self, outcome: Result<(), PortError>) -> Duration {
         match outcome {
             Ok(()) => {
                 if self.failures > 0 {

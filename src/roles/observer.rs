@@ -2,7 +2,7 @@
 //! there.
 
 use super::pager::Pager;
-use crate::counted::Counted;
+use crate::counted::InstrumentedPort;
 use crate::observer_reader::ObserverReader;
 use crate::prometheus::PrometheusConnection;
 use crate::wiring::Wiring;
@@ -13,7 +13,7 @@ use picket_core::parts::Part;
 use picket_detection::exporters::sampled_by_query;
 
 /// Real time between two steps.
-const STEP_MS: u64 = 250;
+const STEP_INTERVAL_MS: u64 = 250;
 
 /// Runs the observer until it should exit.
 ///
@@ -34,9 +34,9 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
         monitor_window_ms: config.safety.remediation.post_action_monitor_window.ms(),
         detection: wiring.detection(),
     };
-    let coordinator = Counted(wiring.coordinator(&Principal::Observer(cluster.into()))?);
+    let coordinator = InstrumentedPort(wiring.coordinator(&Principal::Observer(cluster.into()))?);
     let bus = wiring.bus().await?;
-    let reporter = parts::reporter(
+    let reporter = parts::health_reporter(
         wiring,
         Part::Observer {
             cluster: cluster.into(),
@@ -59,11 +59,11 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
             wiring.clock,
         ))
     });
-    let pager = Counted(Pager::new(&config.mesh.page_url));
-    let paging = tokio::spawn(pages::send(bus.clone(), cluster.into(), pager));
+    let pager = InstrumentedPort(Pager::new(&config.mesh.page_url));
+    let paging = tokio::spawn(pages::forward_pages(bus.clone(), cluster.into(), pager));
     let mut observer = Observer::new(settings, bus, coordinator, reader);
     tracing::info!(cluster, "observer is up");
-    super::drive(STEP_MS, &reporter, async || {
+    super::run_steps_until_shutdown(STEP_INTERVAL_MS, &reporter, async || {
         observer.step(wiring.clock.now()).await
     })
     .await;

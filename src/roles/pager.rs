@@ -13,7 +13,7 @@ pub struct Pager {
 }
 
 /// Timeout for a page.
-const TIMEOUT: Duration = Duration::from_secs(3);
+const PAGE_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Pager {
     /// Creates a pager. With an empty `url`, pages only go to the log.
@@ -21,7 +21,7 @@ impl Pager {
     pub fn new(url: &str) -> Self {
         let receiver = (!url.is_empty()).then(|| {
             let url = Url::parse(url).map_err(|error| error.to_string())?;
-            let client = picket_http::client_for(&url).timeout(TIMEOUT).build();
+            let client = picket_http::client_for(&url).timeout(PAGE_TIMEOUT).build();
             Ok((client.map_err(picket_http::describe)?, url))
         });
         Self { receiver }

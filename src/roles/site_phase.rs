@@ -14,7 +14,7 @@ const BACKOFF: Backoff = Backoff {
 };
 
 /// Returns the cap that limits all actions to a phase. The highest phase needs none.
-pub(super) fn cap(at_most: Phase) -> Option<PhaseCap> {
+pub(super) fn global_phase_cap(at_most: Phase) -> Option<PhaseCap> {
     (at_most < Phase::Autonomous).then_some(PhaseCap {
         agent: None,
         kind: None,
@@ -24,32 +24,34 @@ pub(super) fn cap(at_most: Phase) -> Option<PhaseCap> {
     })
 }
 
-/// Replaces the cap of the key's `previous` value with that of the `wanted` one. All other caps
-/// stay, so that a restart never lifts a cap that a person has set.
+/// Removes the cap for the `previous` value of `current_phase`, and adds the cap for `wanted`. All
+/// other caps stay, so that a restart never lifts a cap that a person has set.
 fn replace_cap(mut caps: Vec<PhaseCap>, previous: Option<Phase>, wanted: Phase) -> Vec<PhaseCap> {
-    let outdated = previous.filter(|phase| *phase != wanted).and_then(cap);
+    let outdated = previous
+        .filter(|phase| *phase != wanted)
+        .and_then(global_phase_cap);
     if let Some(index) = caps.iter().position(|cap| Some(cap) == outdated.as_ref()) {
         caps.remove(index);
     }
-    let missing = cap(wanted).filter(|cap| !caps.contains(cap));
+    let missing = global_phase_cap(wanted).filter(|cap| !caps.contains(cap));
     caps.extend(missing);
     caps
 }
 
 /// Retries until the policy has the configured cap. Does nothing if the key is not set.
-pub(super) async fn apply(wiring: Wiring, person: CoordinatorClient) {
+pub(super) async fn apply_configured_phase(wiring: Wiring, person: CoordinatorClient) {
     let Some(wanted) = wiring.config.orchestration.phased_rollout.current_phase else {
         return;
     };
     let mut failures = 0;
-    while let Err(error) = try_apply(&wiring, &person, wanted).await {
+    while let Err(error) = try_apply_phase(&wiring, &person, wanted).await {
         tracing::warn!("cannot apply current_phase; retrying: {error:#}");
         failures = (failures + 1).min(16);
         tokio::time::sleep(BACKOFF.delay(failures, rand::random())).await;
     }
 }
 
-async fn try_apply(
+async fn try_apply_phase(
     wiring: &Wiring,
     person: &CoordinatorClient,
     wanted: Phase,
@@ -67,7 +69,7 @@ async fn try_apply(
             caps,
             ..current
         });
-        crate::commands::submit_with(person, Command::SetPolicy { policy }).await?;
+        crate::commands::submit_with_client(person, Command::SetPolicy { policy }).await?;
         tracing::info!(current_phase = %wanted, "changed the policy's cap for all agents");
     }
     std::fs::write(&file, serde_json::to_vec(&wanted)?)
@@ -79,17 +81,21 @@ mod tests {
     use super::*;
     use Phase::{Assist, Autonomous, Observe};
 
-    fn caps(phases: &[Phase]) -> Vec<PhaseCap> {
-        phases.iter().copied().filter_map(cap).collect()
+    fn caps_for_phases(phases: &[Phase]) -> Vec<PhaseCap> {
+        phases
+            .iter()
+            .copied()
+            .filter_map(global_phase_cap)
+            .collect()
     }
 
     #[test]
-    fn new_value_replaces_previous_one() {
+    fn new_phase_setting_replaces_previous_cap() {
         for previous in [Observe, Assist, Autonomous] {
             for wanted in [Observe, Assist, Autonomous] {
                 assert_eq!(
-                    replace_cap(caps(&[previous]), Some(previous), wanted),
-                    caps(&[wanted])
+                    replace_cap(caps_for_phases(&[previous]), Some(previous), wanted),
+                    caps_for_phases(&[wanted])
                 );
             }
         }
@@ -99,8 +105,8 @@ mod tests {
     fn keeps_cap_that_a_person_has_set() {
         for previous in [None, Some(Assist), Some(Autonomous)] {
             assert_eq!(
-                replace_cap(caps(&[Observe]), previous, Assist),
-                caps(&[Observe, Assist])
+                replace_cap(caps_for_phases(&[Observe]), previous, Assist),
+                caps_for_phases(&[Observe, Assist])
             );
         }
     }

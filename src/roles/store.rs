@@ -24,14 +24,14 @@ use std::time::Duration;
 /// The environment variable that usually contains the address of a PostgreSQL database.
 const DATABASE_VARIABLE: &str = "DATABASE_URL";
 /// Real time between two reads of the ledger and the bus.
-const STEP_MS: u64 = 1_000;
-/// Real time between two checks for measures to sum up.
-const ROLL_UP_MS: u64 = 10_000;
+const POLL_INTERVAL_MS: u64 = 1_000;
+/// Real time between two attempts to aggregate measures into longer intervals.
+const ROLL_UP_INTERVAL_MS: u64 = 10_000;
 /// Enough for tens of thousands of decisions or ten thousand incidents.
 const JOURNAL_BYTES_MAX: u64 = 64 << 20;
 /// Maximum number of questions that are answered concurrently.
-const ANSWERS_AT_ONCE: usize = 8;
-const PRUNE_EVERY: Duration = Duration::from_secs(3_600);
+const CONCURRENT_QUERIES_MAX: usize = 8;
+const PRUNE_INTERVAL: Duration = Duration::from_secs(3_600);
 /// Delay before the store subscribes again after the bus has closed the subscription.
 const RESUBSCRIBE_DELAY: Duration = Duration::from_secs(5);
 
@@ -39,9 +39,9 @@ const RESUBSCRIBE_DELAY: Duration = Duration::from_secs(5);
 ///
 /// # Errors
 /// Returns an error if `store.url`, its password file or its CA file cannot be used.
-pub fn place(wiring: &Wiring) -> anyhow::Result<StoreLocation> {
+pub fn resolve_location(wiring: &Wiring) -> anyhow::Result<StoreLocation> {
     let settings = &wiring.config.store;
-    let file = || Ok(StoreLocation::File(file(wiring)));
+    let file = || Ok(StoreLocation::File(sqlite_file_path(wiring)));
     let with_vectors = |server: PostgresSettings| match wiring.config.diagnostics.rag.vector_db {
         VectorDb::Pgvector => server.creating_pgvector(),
         VectorDb::Memory => server,
@@ -86,11 +86,11 @@ pub fn place(wiring: &Wiring) -> anyhow::Result<StoreLocation> {
 
 /// Returns the path of the store if it is a file.
 #[must_use]
-pub fn file(wiring: &Wiring) -> PathBuf {
-    folder(wiring).join("picket.db")
+pub fn sqlite_file_path(wiring: &Wiring) -> PathBuf {
+    store_directory(wiring).join("picket.db")
 }
 
-fn folder(wiring: &Wiring) -> PathBuf {
+fn store_directory(wiring: &Wiring) -> PathBuf {
     Path::new(&wiring.config.mesh.data_dir).join("store")
 }
 
@@ -105,7 +105,10 @@ pub async fn run(
     ledger: &impl Coordinator,
 ) {
     let retention = Retention::from(&wiring.config.store);
-    let journal = Journal::new(folder(wiring).join("waiting.jsonl"), JOURNAL_BYTES_MAX);
+    let journal = Journal::new(
+        store_directory(wiring).join("waiting.jsonl"),
+        JOURNAL_BYTES_MAX,
+    );
     tracing::info!(%place, "the store keeps decisions, incidents and runbooks");
     if wiring.config.diagnostics.rag.vector_db == VectorDb::Pgvector
         && matches!(place, StoreLocation::File(_))
@@ -131,14 +134,14 @@ pub async fn run(
     );
     let mut follower = Follower::default();
     tokio::select! {
-        () = super::drive(STEP_MS, &(), async || follower.step(ledger, bus, &owner).await) => {}
-        () = answer_all(&owner, bus) => {}
-        () = prune(&owner) => {}
-        () = super::drive(ROLL_UP_MS, &(), async || owner.roll_up().await) => {}
+        () = super::run_steps_until_shutdown(POLL_INTERVAL_MS, &(), async || follower.step(ledger, bus, &owner).await) => {}
+        () = serve_queries(&owner, bus) => {}
+        () = prune_periodically(&owner) => {}
+        () = super::run_steps_until_shutdown(ROLL_UP_INTERVAL_MS, &(), async || owner.roll_up().await) => {}
     }
 }
 
-async fn answer_all(owner: &StoreOwner<AnyStore>, bus: &JetStreamBus) {
+async fn serve_queries(owner: &StoreOwner<AnyStore>, bus: &JetStreamBus) {
     loop {
         match bus.questions(SUBJECT).await {
             Ok(questions) => {
@@ -146,7 +149,7 @@ async fn answer_all(owner: &StoreOwner<AnyStore>, bus: &JetStreamBus) {
                     Some((questions.next().await?, questions))
                 });
                 asked
-                    .for_each_concurrent(ANSWERS_AT_ONCE, |asked| answer(owner, asked))
+                    .for_each_concurrent(CONCURRENT_QUERIES_MAX, |asked| answer_query(owner, asked))
                     .await;
             }
             Err(error) => tracing::warn!(%error, "failed to subscribe to store requests"),
@@ -155,7 +158,7 @@ async fn answer_all(owner: &StoreOwner<AnyStore>, bus: &JetStreamBus) {
     }
 }
 
-async fn answer(owner: &StoreOwner<AnyStore>, asked: IncomingQuestion) {
+async fn answer_query(owner: &StoreOwner<AnyStore>, asked: IncomingQuestion) {
     let answer = match serde_json::from_slice::<Question>(&asked.text) {
         Ok(question) => owner.answer(&question).await,
         Err(error) => Answer::Failed {
@@ -168,8 +171,8 @@ async fn answer(owner: &StoreOwner<AnyStore>, asked: IncomingQuestion) {
     }
 }
 
-async fn prune(owner: &StoreOwner<AnyStore>) {
-    let mut hours = tokio::time::interval(PRUNE_EVERY);
+async fn prune_periodically(owner: &StoreOwner<AnyStore>) {
+    let mut hours = tokio::time::interval(PRUNE_INTERVAL);
     hours.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         hours.tick().await;

@@ -10,12 +10,12 @@ use std::time::Duration;
 const POLL_INTERVAL: Duration = Duration::from_secs(20);
 
 /// Forwards reports. A step only counts as successful while the cluster accepts the credentials.
-pub struct WithWriteAccess<R> {
+pub struct WriteAccessReporter<R> {
     reporter: R,
     last_error: Mutex<Option<PortError>>,
 }
 
-impl<R: WorkReporter> WithWriteAccess<R> {
+impl<R: WorkReporter> WriteAccessReporter<R> {
     /// Creates a reporter that assumes valid credentials until the first check.
     pub const fn new(reporter: R) -> Self {
         Self {
@@ -24,17 +24,17 @@ impl<R: WorkReporter> WithWriteAccess<R> {
         }
     }
 
-    /// Checks the credentials regularly, while it is awaited.
+    /// Checks the credentials regularly until the future is dropped.
     pub async fn poll_credentials(&self, cluster: &KubernetesExecutor) {
         let mut questions = tokio::time::interval(POLL_INTERVAL);
         questions.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             questions.tick().await;
-            self.note(cluster.check_credentials().await);
+            self.record_check(cluster.check_credentials().await);
         }
     }
 
-    fn note(&self, answer: PortResult<()>) {
+    fn record_check(&self, answer: PortResult<()>) {
         *self
             .last_error
             .lock()
@@ -42,7 +42,7 @@ impl<R: WorkReporter> WithWriteAccess<R> {
     }
 }
 
-impl<R: WorkReporter> WorkReporter for WithWriteAccess<R> {
+impl<R: WorkReporter> WorkReporter for WriteAccessReporter<R> {
     fn record_step(&self, outcome: Result<(), &PortError>) {
         let last_error = self
             .last_error
@@ -70,14 +70,14 @@ mod tests {
     #[test]
     fn reports_failure_while_token_is_refused() {
         let heard = RecordingReporter::default();
-        let reporter = WithWriteAccess::new(&heard);
+        let reporter = WriteAccessReporter::new(&heard);
         reporter.record_step(Ok(()));
-        reporter.note(Err(PortError::Unavailable {
+        reporter.record_check(Err(PortError::Unavailable {
             what: "access review".into(),
             why: "the API server refuses the token".into(),
         }));
         reporter.record_step(Ok(()));
-        reporter.note(Ok(()));
+        reporter.record_check(Ok(()));
         reporter.record_step(Ok(()));
         reporter.record_step(Err(&PortError::Timeout {
             what: "a step".into(),

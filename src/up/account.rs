@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// Tokens expire after at most one day.
-const RENEW_EVERY: Duration = Duration::from_secs(3600);
+const TOKEN_RENEWAL_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// Creates the account, and returns the access that uses it. Its token is renewed while this
 /// process runs.
@@ -24,27 +24,31 @@ pub async fn create(
         .await
         .context("the account for Picket cannot be created")?;
     let token_file = folder.join("observer.token");
-    renew(&account, &server, &token_file).await?;
+    renew_token(&account, &server, &token_file).await?;
     let file = folder.join("observer.kubeconfig");
     std::fs::write(&file, access.with_token_file(&token_file)?)
         .with_context(|| format!("{}: cannot be written", file.display()))?;
-    tokio::spawn(keep_renewing(account, server, token_file));
+    tokio::spawn(renew_token_periodically(account, server, token_file));
     Ok(Kubeconfig {
         file: Some(file),
         context: access.context.clone(),
     })
 }
 
-async fn renew(account: &ObserverAccount, server: &ApiObjects, file: &Path) -> anyhow::Result<()> {
+async fn renew_token(
+    account: &ObserverAccount,
+    server: &ApiObjects,
+    file: &Path,
+) -> anyhow::Result<()> {
     write_secret(file, &account.token(server).await?)
 }
 
-async fn keep_renewing(account: ObserverAccount, server: ApiObjects, file: PathBuf) {
-    let mut ticks = tokio::time::interval(RENEW_EVERY);
+async fn renew_token_periodically(account: ObserverAccount, server: ApiObjects, file: PathBuf) {
+    let mut ticks = tokio::time::interval(TOKEN_RENEWAL_INTERVAL);
     ticks.tick().await;
     loop {
         ticks.tick().await;
-        if let Err(error) = renew(&account, &server, &file).await {
+        if let Err(error) = renew_token(&account, &server, &file).await {
             tracing::warn!("failed to renew the service account token: {error:#}");
         }
     }

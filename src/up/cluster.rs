@@ -2,7 +2,7 @@
 
 use anyhow::bail;
 use picket_core::time::Timestamp;
-use picket_inventory::{Inventory, Kind, Listing, Update, View};
+use picket_inventory::{Inventory, Kind, ProblemTracker, Update, View};
 use picket_kubernetes::{ApiObjects, Follower, LastLines};
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 /// Capacity of the update queue. A page of a list counts as one update.
-const UPDATES_MAX: usize = 64;
+const QUEUED_UPDATES_MAX: usize = 64;
 /// Timeout for the initial sync. It is enough for the largest clusters.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(60);
 /// Changes within this period are shown together.
@@ -20,7 +20,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 pub struct WatchedCluster {
     pub view: View,
-    pub listing: Listing,
+    pub listing: ProblemTracker,
     pub last_lines: LastLines,
     objects: ApiObjects,
     namespaces: usize,
@@ -31,12 +31,12 @@ pub struct WatchedCluster {
 impl WatchedCluster {
     /// Starts watching `namespaces`, or all namespaces if the list is empty.
     pub fn start(objects: ApiObjects, namespaces: &[String]) -> Self {
-        let (sender, updates) = mpsc::channel(UPDATES_MAX);
+        let (sender, updates) = mpsc::channel(QUEUED_UPDATES_MAX);
         let tasks =
             Follower::new(objects.clone(), namespaces.to_vec()).start(&Inventory::KINDS, &sender);
         Self {
             view: View::default(),
-            listing: Listing::default(),
+            listing: ProblemTracker::default(),
             last_lines: LastLines::default(),
             objects,
             namespaces: namespaces.len(),

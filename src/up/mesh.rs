@@ -2,7 +2,7 @@
 //! because there is no actuator.
 
 use super::UpOptions;
-use super::prometheus::{Search, find};
+use super::prometheus::{SearchResult, find};
 use crate::config_file;
 use crate::local_mesh::{Ports, Supervisor, make_current, token, wait_for_leader, write_secret};
 use crate::prometheus::remote_write_stanza;
@@ -20,8 +20,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// The person in whose name the dashboard submits commands.
-const PERSON: &str = "operator";
-const INGEST_TOKEN: &str = "ingest.token";
+const DASHBOARD_USER: &str = "operator";
+const INGEST_TOKEN_FILE: &str = "ingest.token";
 /// Timeout of one call in the search for a Prometheus, in real time.
 const PROMETHEUS_TIMEOUT_MS: u64 = 5_000;
 /// Time in which the bus must start. It reads its files first.
@@ -45,7 +45,7 @@ pub struct Mesh {
 }
 
 /// Returns the folder with the data about the cluster of this context.
-pub fn folder(context: &str) -> anyhow::Result<PathBuf> {
+pub fn data_folder_for_context(context: &str) -> anyhow::Result<PathBuf> {
     let set = |name: &str| {
         std::env::var_os(name)
             .filter(|value| !value.is_empty())
@@ -69,7 +69,7 @@ fn cluster_name(context: &str) -> String {
 
 /// Returns the configuration for the first start. It avoids the default OTLP ports, because a
 /// Collector on this machine may need them.
-fn first_configuration() -> Config {
+fn initial_config() -> Config {
     let mut config = Config::default();
     config.mesh.otlp_grpc_listen = "127.0.0.1:14317".to_owned();
     config.mesh.otlp_http_listen = "127.0.0.1:14318".to_owned();
@@ -77,12 +77,12 @@ fn first_configuration() -> Config {
 }
 
 /// Returns the configuration of the last start, with ports that are currently free.
-fn configuration(folder: &Path, cluster: Cluster, listen: &str) -> anyhow::Result<Config> {
+fn config_with_free_ports(folder: &Path, cluster: Cluster, listen: &str) -> anyhow::Result<Config> {
     let file = folder.join("picket.yaml");
     let mut config = if file.exists() {
         config_file::load(&file)?
     } else {
-        first_configuration()
+        initial_config()
     };
     // Older releases wrote this value into every file, although the user had not chosen it.
     if config.observability.otel_endpoint == "127.0.0.1:4317" {
@@ -107,13 +107,13 @@ fn configuration(folder: &Path, cluster: Cluster, listen: &str) -> anyhow::Resul
 
 /// Creates the certificates and the token for telemetry at the first start. Returns the path of the
 /// token's file.
-fn credentials(folder: &Path, cluster: &str) -> anyhow::Result<PathBuf> {
+fn ensure_credentials(folder: &Path, cluster: &str) -> anyhow::Result<PathBuf> {
     let pki_dir = folder.join("pki");
     if !pki_dir.join("ca.pem").exists() {
         let mut principals = vec![Principal::Node(1), Principal::Observer(cluster.into())];
         principals.extend(AgentKind::ALL.map(Principal::Agent));
         principals.extend([
-            Principal::Human(PERSON.into()),
+            Principal::Human(DASHBOARD_USER.into()),
             Principal::Dashboard,
             Principal::Gateway,
         ]);
@@ -123,7 +123,7 @@ fn credentials(folder: &Path, cluster: &str) -> anyhow::Result<PathBuf> {
             &["127.0.0.1".to_owned(), "localhost".to_owned()],
         )?;
     }
-    let ingest = folder.join(INGEST_TOKEN);
+    let ingest = folder.join(INGEST_TOKEN_FILE);
     if !ingest.exists() {
         write_secret(&ingest, &token())?;
     }
@@ -166,10 +166,10 @@ fn sdk_variables(address: &str, token: &str) -> String {
 }
 
 /// Returns the Prometheus from the options, or searches the cluster for one.
-async fn prometheus(context: &str, options: &UpOptions) -> Search {
+async fn choose_prometheus(context: &str, options: &UpOptions) -> SearchResult {
     match options.prometheus.as_deref() {
-        Some("off") => Search::default(),
-        Some(url) => Search {
+        Some("off") => SearchResult::default(),
+        Some(url) => SearchResult {
             url: Some(url.to_owned()),
             message: String::new(),
         },
@@ -189,13 +189,13 @@ async fn prometheus(context: &str, options: &UpOptions) -> Search {
             }
             // Ignore the error, because the observer uses the same credentials and reports the
             // problem.
-            Err(_) => Search::default(),
+            Err(_) => SearchResult::default(),
         },
     }
 }
 
 /// Locks the folder, so that no other process uses it.
-fn lock(folder: &Path) -> anyhow::Result<File> {
+fn lock_folder(folder: &Path) -> anyhow::Result<File> {
     let file = File::create(folder.join("lock"))?;
     match file.try_lock() {
         Ok(()) => Ok(file),
@@ -214,14 +214,14 @@ impl Mesh {
     pub async fn start(context: &str, options: &UpOptions) -> anyhow::Result<Self> {
         server::installed()?;
         let name = cluster_name(context);
-        let folder = folder(context)?;
+        let folder = data_folder_for_context(context)?;
         for part in ["data", "logs", "pids"] {
             std::fs::create_dir_all(folder.join(part))
                 .with_context(|| format!("{}: cannot be created", folder.display()))?;
         }
-        let lock = lock(&folder)?;
-        let ingest_token_file = credentials(&folder, &name)?.display().to_string();
-        let prometheus = prometheus(context, options).await;
+        let lock = lock_folder(&folder)?;
+        let ingest_token_file = ensure_credentials(&folder, &name)?.display().to_string();
+        let prometheus = choose_prometheus(context, options).await;
         let kubeconfig = options
             .kubeconfig
             .as_deref()
@@ -239,7 +239,7 @@ impl Mesh {
             ..Cluster::default()
         };
         let wiring = Wiring {
-            config: configuration(&folder, cluster, &options.listen.to_string())?,
+            config: config_with_free_ports(&folder, cluster, &options.listen.to_string())?,
             clock: RunClock::real(),
         };
         let mut supervisor =
@@ -263,15 +263,15 @@ impl Mesh {
             ],
         )?;
         supervisor.start("coordinator-1", &["coordinator", "--id", "1"])?;
-        wait_for_leader(&wiring.coordinator(&Principal::Human(PERSON.into()))?).await?;
+        wait_for_leader(&wiring.coordinator(&Principal::Human(DASHBOARD_USER.into()))?).await?;
         wait_for_bus(&wiring).await?;
         supervisor.start("observer", &["observer", "--cluster", &name])?;
-        supervisor.start("dashboard", &["dashboard", "--person", PERSON])?;
+        supervisor.start("dashboard", &["dashboard", "--person", DASHBOARD_USER])?;
         supervisor.start("gateway", &["gateway"])?;
         supervisor.start("agents", &["agent"])?;
         make_current(&folder)?;
         let (collector_file, sdk_file) = (folder.join("collector.yaml"), folder.join("sdk.env"));
-        let ingest_token = picket_files::read_text(folder.join(INGEST_TOKEN))?;
+        let ingest_token = picket_files::read_text(folder.join(INGEST_TOKEN_FILE))?;
         let (gateway, ingest_token) = (&wiring.config.mesh.otlp_http_listen, ingest_token.trim());
         write_secret(&collector_file, &collector_stanza(gateway, ingest_token))?;
         write_secret(&sdk_file, &sdk_variables(gateway, ingest_token))?;
@@ -344,7 +344,7 @@ mod tests {
             context: "shop".into(),
             ..Cluster::default()
         };
-        let mut first = configuration(folder.path(), cluster(), "127.0.0.1:0").unwrap();
+        let mut first = config_with_free_ports(folder.path(), cluster(), "127.0.0.1:0").unwrap();
         first.mesh.page_url = "https://pager.example/hook".into();
         std::fs::write(
             folder.path().join("picket.yaml"),
@@ -352,7 +352,7 @@ mod tests {
         )
         .unwrap();
         let taken = std::net::TcpListener::bind(&first.mesh.coordinators[&1]).unwrap();
-        let second = configuration(folder.path(), cluster(), "127.0.0.1:0").unwrap();
+        let second = config_with_free_ports(folder.path(), cluster(), "127.0.0.1:0").unwrap();
         assert_eq!(
             (&second.mesh.page_url, &second.mesh.nats_url),
             (&first.mesh.page_url, &first.mesh.nats_url)
@@ -378,9 +378,9 @@ mod tests {
     #[test]
     fn folder_lock_is_exclusive() {
         let folder = tempfile::tempdir().unwrap();
-        let held = lock(folder.path()).unwrap();
-        assert!(lock(folder.path()).is_err());
+        let held = lock_folder(folder.path()).unwrap();
+        assert!(lock_folder(folder.path()).is_err());
         drop(held);
-        lock(folder.path()).unwrap();
+        lock_folder(folder.path()).unwrap();
     }
 }

@@ -71,7 +71,12 @@ pub async fn run(options: &UpOptions) -> anyhow::Result<()> {
     let context = own.context_name()?;
     let (access, written) = if options.apply {
         (
-            account::create(&own, &options.namespace, &mesh::folder(&context)?).await?,
+            account::create(
+                &own,
+                &options.namespace,
+                &mesh::data_folder_for_context(&context)?,
+            )
+            .await?,
             "nothing but an account for Picket is written to it",
         )
     } else {
@@ -96,7 +101,7 @@ pub async fn run(options: &UpOptions) -> anyhow::Result<()> {
         std::io::stdout().write_all(text.as_bytes())?;
         return Ok(());
     }
-    let mut page = Page::start(
+    let mut page = DashboardState::start(
         &context,
         &UpOptions {
             kubeconfig: access.file,
@@ -105,15 +110,19 @@ pub async fn run(options: &UpOptions) -> anyhow::Result<()> {
     );
     let end = crate::roles::shutdown_signal();
     tokio::pin!(end);
-    let mut screen = Screen::default();
+    let mut screen = ReportPrinter::default();
     loop {
         cluster.refresh(clock.now()).await;
         page.supervise();
-        screen.show(&Report::new(&context, &cluster), &page.line(), clock.now())?;
+        screen.show(
+            &Report::new(&context, &cluster),
+            &page.status_text(),
+            clock.now(),
+        )?;
         tokio::select! {
             () = &mut end => break,
             () = cluster.changed() => {}
-            () = page.has_started() => {}
+            () = page.wait_for_start() => {}
         }
     }
     page.stop().await;
@@ -121,14 +130,14 @@ pub async fn run(options: &UpOptions) -> anyhow::Result<()> {
 }
 
 /// The state of the dashboard. The terminal report does not wait for it.
-enum Page {
+enum DashboardState {
     Disabled,
     Starting(JoinHandle<anyhow::Result<Mesh>>),
     Running(Box<Mesh>),
     Failed(String),
 }
 
-impl Page {
+impl DashboardState {
     fn start(context: &str, options: &UpOptions) -> Self {
         if options.no_page {
             return Self::Disabled;
@@ -140,7 +149,7 @@ impl Page {
     }
 
     /// Completes when the dashboard has started or failed to start. Later calls never complete.
-    async fn has_started(&mut self) {
+    async fn wait_for_start(&mut self) {
         let Self::Starting(start) = self else {
             return std::future::pending().await;
         };
@@ -159,7 +168,7 @@ impl Page {
         }
     }
 
-    fn line(&self) -> String {
+    fn status_text(&self) -> String {
         match self {
             Self::Disabled => String::new(),
             Self::Starting(_) => "The page is starting.".to_owned(),
@@ -195,13 +204,13 @@ impl Page {
 /// Redraws the report on a terminal. For a file or pipe, prints one line for each new or resolved
 /// problem.
 #[derive(Default)]
-struct Screen {
+struct ReportPrinter {
     shown: String,
     known: BTreeSet<String>,
     page: String,
 }
 
-impl Screen {
+impl ReportPrinter {
     fn show(
         &mut self,
         report: &Report<'_>,

@@ -12,38 +12,39 @@ const SEARCH_TIMEOUT: Duration = Duration::from_secs(15);
 /// Maximum number of Services that the search queries.
 const CANDIDATES_MAX: usize = 5;
 /// Labels that the Prometheus Operator, the Helm charts and kube-prometheus set.
-const LABELS: [(&str, &str); 4] = [
+const SERVICE_LABELS: [(&str, &str); 4] = [
     ("operated-prometheus", "true"),
     ("app", "kube-prometheus-stack-prometheus"),
     ("app.kubernetes.io/name", "prometheus"),
     ("app", "prometheus"),
 ];
 /// Names that the same installations use, for Services without these labels.
-const NAMES: [&str; 4] = [
+const SERVICE_NAMES: [&str; 4] = [
     "prometheus-operated",
     "prometheus-k8s",
     "prometheus-server",
     "prometheus",
 ];
 /// Names of the Service port, the most specific first.
-const PORTS: [&str; 4] = ["web", "http-web", "http", "prometheus"];
-/// Shows whether the server scrapes any target, and whether it scrapes kube-state-metrics.
-const QUERY: &str = r#"count by (__name__) ({__name__=~"up|kube_node_info"})"#;
+const SERVICE_PORT_NAMES: [&str; 4] = ["web", "http-web", "http", "prometheus"];
+/// A PromQL query that shows whether the server scrapes any target, and whether it scrapes
+/// kube-state-metrics.
+const PROBE_QUERY: &str = r#"count by (__name__) ({__name__=~"up|kube_node_info"})"#;
 
 /// The result of the search.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Search {
+pub struct SearchResult {
     /// The URL of the server, if one was found.
     pub url: Option<String>,
     /// A message for the user: the result, and how to turn the server off or name another one.
     pub message: String,
 }
 
-/// Searches for a server that answers. Returns a `Search` without a URL if the search fails.
-pub async fn find(objects: ApiObjects, namespaces: &[String]) -> Search {
-    tokio::time::timeout(SEARCH_TIMEOUT, search(objects, namespaces))
+/// Searches for a server that answers. Returns a `SearchResult` without a URL if the search fails.
+pub async fn find(objects: ApiObjects, namespaces: &[String]) -> SearchResult {
+    tokio::time::timeout(SEARCH_TIMEOUT, probe_candidates(objects, namespaces))
         .await
-        .unwrap_or_else(|_| Search {
+        .unwrap_or_else(|_| SearchResult {
             url: None,
             message: format!(
                 "The search for a Prometheus timed out after {} s; name it with \
@@ -53,7 +54,7 @@ pub async fn find(objects: ApiObjects, namespaces: &[String]) -> Search {
         })
 }
 
-async fn search(objects: ApiObjects, namespaces: &[String]) -> Search {
+async fn probe_candidates(objects: ApiObjects, namespaces: &[String]) -> SearchResult {
     let mut services = Vec::new();
     let everywhere: Vec<Option<&str>> = if namespaces.is_empty() {
         vec![None]
@@ -74,12 +75,12 @@ async fn search(objects: ApiObjects, namespaces: &[String]) -> Search {
     }
     let mut without_state = None;
     let mut refused = None;
-    for at in candidates(&services) {
+    for at in candidate_services(&services) {
         let server = Prometheus::new(PrometheusConnection::Service(
             Box::new(objects.clone()),
             at.clone(),
         ));
-        match server.at(QUERY, None).await {
+        match server.at(PROBE_QUERY, None).await {
             Ok(series)
                 if series.iter().any(|one| {
                     one.labels
@@ -87,7 +88,7 @@ async fn search(objects: ApiObjects, namespaces: &[String]) -> Search {
                         .is_some_and(|name| name == "kube_node_info")
                 }) =>
             {
-                return found(&at);
+                return search_result_for(&at);
             }
             Ok(series) if !series.is_empty() => _ = without_state.get_or_insert(at),
             Ok(_) => {}
@@ -95,24 +96,24 @@ async fn search(objects: ApiObjects, namespaces: &[String]) -> Search {
         }
     }
     match (without_state, refused) {
-        (Some(at), _) => found(&at),
-        (None, Some((at, error))) => Search {
+        (Some(at), _) => search_result_for(&at),
+        (None, Some((at, error))) => SearchResult {
             url: None,
             message: format!(
                 "{at} looks like a Prometheus and cannot be read ({error}); name one with \
                  --prometheus URL."
             ),
         },
-        (None, None) => Search::default(),
+        (None, None) => SearchResult::default(),
     }
 }
 
-fn found(at: &ServiceAddress) -> Search {
+fn search_result_for(at: &ServiceAddress) -> SearchResult {
     let message = format!(
         "Metrics come from the Prometheus at {at}, through the API server (--prometheus off \
          leaves it out)"
     );
-    Search {
+    SearchResult {
         url: Some(at.to_string()),
         message,
     }
@@ -120,10 +121,10 @@ fn found(at: &ServiceAddress) -> Search {
 
 /// Returns the Services that may be a Prometheus, the most likely first. Excludes `ExternalName`
 /// Services, which point to other hosts.
-fn candidates(services: &[Value]) -> Vec<ServiceAddress> {
+fn candidate_services(services: &[Value]) -> Vec<ServiceAddress> {
     let mut ranked: Vec<_> = services
         .iter()
-        .filter_map(|service| Some((rank(service)?, address(service)?)))
+        .filter_map(|service| Some((rank_service(service)?, service_address(service)?)))
         .collect();
     ranked.sort_by_key(|(rank, at)| (*rank, at.to_string()));
     ranked
@@ -133,7 +134,7 @@ fn candidates(services: &[Value]) -> Vec<ServiceAddress> {
         .collect()
 }
 
-fn rank(service: &Value) -> Option<usize> {
+fn rank_service(service: &Value) -> Option<usize> {
     let label = |name: &str| service["metadata"]["labels"][name].as_str();
     // Charts put their name on all components that they install, so the component label must match
     // too.
@@ -145,21 +146,21 @@ fn rank(service: &Value) -> Option<usize> {
     {
         return None;
     }
-    let by_label = LABELS
+    let by_label = SERVICE_LABELS
         .iter()
         .position(|(name, value)| label(name) == Some(value));
     let name = service["metadata"]["name"].as_str()?;
     by_label.or_else(|| {
-        NAMES
+        SERVICE_NAMES
             .iter()
             .position(|known| *known == name)
-            .map(|place| LABELS.len() + place)
+            .map(|place| SERVICE_LABELS.len() + place)
     })
 }
 
-fn address(service: &Value) -> Option<ServiceAddress> {
+fn service_address(service: &Value) -> Option<ServiceAddress> {
     let ports = service["spec"]["ports"].as_array()?;
-    let named = PORTS
+    let named = SERVICE_PORT_NAMES
         .iter()
         .find_map(|name| ports.iter().find(|port| port["name"] == *name));
     let port = named
@@ -184,29 +185,29 @@ mod tests {
     use picket_kubernetes::client_from_router;
     use serde_json::json;
 
-    fn service(name: &str, labels: &Value, ports: &Value) -> Value {
+    fn sample_service(name: &str, labels: &Value, ports: &Value) -> Value {
         json!({"metadata": {"namespace": "monitoring", "name": name, "labels": labels}, "spec": {"ports": ports}})
     }
 
-    fn all() -> Vec<Value> {
+    fn sample_services() -> Vec<Value> {
         let web =
             json!([{"name": "reloader-web", "port": 8080}, {"name": "http-web", "port": 9090}]);
-        let mut outside = service("prometheus", &json!({}), &json!([{"port": 9090}]));
+        let mut outside = sample_service("prometheus", &json!({}), &json!([{"port": 9090}]));
         outside["spec"]["type"] = json!("ExternalName");
         vec![
-            service("cart", &json!({"app": "cart"}), &json!([{"port": 80}])),
-            service("prometheus-server", &json!({}), &json!([{"port": 80}])),
-            service(
+            sample_service("cart", &json!({"app": "cart"}), &json!([{"port": 80}])),
+            sample_service("prometheus-server", &json!({}), &json!([{"port": 80}])),
+            sample_service(
                 "stack-prometheus",
                 &json!({"app": "kube-prometheus-stack-prometheus"}),
                 &web,
             ),
-            service(
+            sample_service(
                 "prometheus-operated",
                 &json!({"operated-prometheus": "true"}),
                 &json!([{"name": "web", "port": 9090}]),
             ),
-            service(
+            sample_service(
                 "prometheus-pushgateway",
                 &json!({"app.kubernetes.io/name": "prometheus", "app.kubernetes.io/component": "pushgateway"}),
                 &json!([{"port": 9091}]),
@@ -217,7 +218,10 @@ mod tests {
 
     #[test]
     fn selects_services_by_label_or_name() {
-        let found: Vec<_> = candidates(&all()).iter().map(ToString::to_string).collect();
+        let found: Vec<_> = candidate_services(&sample_services())
+            .iter()
+            .map(ToString::to_string)
+            .collect();
         let expected = [
             "prometheus-operated:9090",
             "stack-prometheus:9090",
@@ -231,9 +235,10 @@ mod tests {
 
     /// Runs the search in a cluster where `answer` returns the series names for each Service.
     /// `None` means that the Service is unavailable.
-    async fn search_among(answer: fn(&str) -> Option<&'static str>) -> Search {
-        let list =
-            async || axum::Json(json!({"metadata": {"resourceVersion": "1"}, "items": all()}));
+    async fn search_among(answer: fn(&str) -> Option<&'static str>) -> SearchResult {
+        let list = async || {
+            axum::Json(json!({"metadata": {"resourceVersion": "1"}, "items": sample_services()}))
+        };
         let answer_of = move |service: &str| match answer(service) {
             None => (
                 axum::http::StatusCode::SERVICE_UNAVAILABLE,
@@ -294,6 +299,6 @@ mod tests {
             "{}",
             away.message
         );
-        assert_eq!(search_among(|_| Some("")).await, Search::default());
+        assert_eq!(search_among(|_| Some("")).await, SearchResult::default());
     }
 }

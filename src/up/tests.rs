@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex};
 const NOW: Timestamp = Timestamp(1_767_603_600_000);
 
 /// Returns a standalone pod with one container in the namespace `lab`.
-fn pod(name: &str, container: Value, is_ready: bool) -> Value {
+fn standalone_pod(name: &str, container: Value, is_ready: bool) -> Value {
     let ready = if is_ready { "True" } else { "False" };
     json!({
         "apiVersion": "v1", "kind": "Pod", "metadata": {"namespace": "lab", "name": name},
@@ -24,15 +24,18 @@ fn pod(name: &str, container: Value, is_ready: bool) -> Value {
     })
 }
 
-async fn followed(namespaces: &[String], token: &str) -> WatchedCluster {
+async fn watch_simulated_cluster(namespaces: &[String], token: &str) -> WatchedCluster {
     let mut cluster = SimCluster::new("east", 1, NOW, SimParameters::default());
     let healthy = json!({"name": "app", "ready": true, "state": {"running": {"startedAt": "2026-01-05T08:00:00Z"}}});
     let crashing = json!({"name": "app", "ready": false, "restartCount": 7, "state": {"waiting": {"reason": "CrashLoopBackOff"}},
         "lastState": {"terminated": {"exitCode": 1, "message": "no such table: orders", "finishedAt": "2026-01-05T08:59:00Z"}}});
-    cluster.store.create(pod("fine", healthy, true)).unwrap();
     cluster
         .store
-        .create(pod("broken", crashing, false))
+        .create(standalone_pod("fine", healthy, true))
+        .unwrap();
+    cluster
+        .store
+        .create(standalone_pod("broken", crashing, false))
         .unwrap();
     let tokens = ApiTokens {
         read: "reads".into(),
@@ -50,7 +53,7 @@ async fn followed(namespaces: &[String], token: &str) -> WatchedCluster {
 
 #[tokio::test]
 async fn reports_problem_with_reason() {
-    let cluster = followed(&["lab".to_owned()], "admin").await;
+    let cluster = watch_simulated_cluster(&["lab".to_owned()], "admin").await;
     let report = Report::new("test", &cluster);
     let json = serde_json::to_value(&report).unwrap();
     assert_eq!(
@@ -87,7 +90,7 @@ async fn reports_problem_with_reason() {
 
 #[tokio::test]
 async fn reports_inaccessible_kinds() {
-    let mut cluster = followed(&[], "reads").await;
+    let mut cluster = watch_simulated_cluster(&[], "reads").await;
     cluster.view.take(Update::Access {
         kind: Kind::Node,
         namespace: None,

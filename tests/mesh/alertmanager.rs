@@ -11,7 +11,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 /// Allows for a slow machine. The whole test takes about seventy seconds.
-const TIMEOUT: Duration = Duration::from_secs(100);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(100);
 
 struct Alertmanager {
     folder: tempfile::TempDir,
@@ -99,7 +99,7 @@ impl Drop for Alertmanager {
     }
 }
 
-fn time(offset: &str) -> String {
+fn timestamp_from_now(offset: &str) -> String {
     let printed = Command::new("date")
         .args(["-u", "-d", offset, "+%Y-%m-%dT%H:%M:%SZ"])
         .output()
@@ -108,7 +108,7 @@ fn time(offset: &str) -> String {
 }
 
 /// Returns the ids of the incidents with this status on the alert's workload.
-fn on_cart(run: &UpRun, status: &str) -> Vec<String> {
+fn cart_incident_ids(run: &UpRun, status: &str) -> Vec<String> {
     let is_meant = |found: &Value| {
         found["incident"]["service"] == "lab/shop/cart" && found["incident"]["status"] == status
     };
@@ -123,52 +123,64 @@ fn on_cart(run: &UpRun, status: &str) -> Vec<String> {
 async fn alert_incident_survives_restarts() {
     let run = UpRun::start(Vec::new()).await;
     let config = run
-        .until("the gateway runs", TIMEOUT, async || {
-            run.process("gateway").and(run.config())
+        .wait_until("the gateway runs", WAIT_TIMEOUT, async || {
+            run.process_id("gateway").and(run.config())
         })
         .await;
     let mut alertmanager = Alertmanager::start(
         &config.mesh.otlp_http_listen,
         &config.mesh.clusters[0].ingest_token_file,
     );
-    let (starts, ends) = (time("now"), time("+10 minutes"));
-    run.until("the alert is taken", TIMEOUT, async || {
+    let (starts, ends) = (timestamp_from_now("now"), timestamp_from_now("+10 minutes"));
+    run.wait_until("the alert is taken", WAIT_TIMEOUT, async || {
         alertmanager.send_alert(&starts, &ends).await
     })
     .await;
-    let open = async || Some(on_cart(&run, "open")).filter(|ids| !ids.is_empty());
+    let open = async || Some(cart_incident_ids(&run, "open")).filter(|ids| !ids.is_empty());
     let first = run
-        .until("the alert opens an incident", TIMEOUT, open)
+        .wait_until("the alert opens an incident", WAIT_TIMEOUT, open)
         .await;
     assert_eq!(first.len(), 1, "{first:?}");
 
     alertmanager.restart();
-    run.until("the alert is taken again", TIMEOUT, async || {
+    run.wait_until("the alert is taken again", WAIT_TIMEOUT, async || {
         alertmanager.send_alert(&starts, &ends).await
     })
     .await;
     for part in ["gateway", "agents"] {
-        kill(Pid::from_raw(run.process(part).unwrap()), Signal::SIGKILL).unwrap();
+        kill(
+            Pid::from_raw(run.process_id(part).unwrap()),
+            Signal::SIGKILL,
+        )
+        .unwrap();
     }
     // A new agent assigns new incident ids.
     let again = async || {
-        on_cart(&run, "open")
+        cart_incident_ids(&run, "open")
             .into_iter()
             .find(|id| !first.contains(id))
     };
     let second = run
-        .until("the new agent knows of the alert", TIMEOUT, again)
+        .wait_until("the new agent knows of the alert", WAIT_TIMEOUT, again)
         .await;
 
     alertmanager
-        .send_alert(&starts, &time("now"))
+        .send_alert(&starts, &timestamp_from_now("now"))
         .await
         .unwrap();
-    let is_over = async || on_cart(&run, "resolved").contains(&second).then_some(());
-    run.until("the resolved alert ends the incident", TIMEOUT, is_over)
-        .await;
+    let is_over = async || {
+        cart_incident_ids(&run, "resolved")
+            .contains(&second)
+            .then_some(())
+    };
+    run.wait_until(
+        "the resolved alert ends the incident",
+        WAIT_TIMEOUT,
+        is_over,
+    )
+    .await;
     assert_eq!(
-        on_cart(&run, "open")
+        cart_incident_ids(&run, "open")
             .iter()
             .filter(|id| !first.contains(id))
             .count(),

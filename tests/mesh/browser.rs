@@ -10,7 +10,7 @@ use std::process::Command;
 #[tokio::test(flavor = "multi_thread")]
 async fn shows_incident_and_applies_stop() {
     let run = DemoRun::start("one-oom", 31);
-    let operator = run.operator().await;
+    let operator = run.operator_client().await;
     // Set PICKET_PICTURES to a folder to keep the screenshots.
     let folder = tempfile::tempdir().unwrap();
     let out = std::env::var_os("PICKET_PICTURES")

@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
-fn reference() -> PathBuf {
+fn reference_config_path() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/sre-agent-config.yaml")
 }
 
-fn validate(text: &str) -> Output {
+fn run_config_validate(text: &str) -> Output {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("picket.yaml");
     std::fs::write(&file, text).unwrap();
@@ -21,7 +21,7 @@ fn validate(text: &str) -> Output {
         .unwrap()
 }
 
-fn error(out: &Output) -> String {
+fn stderr_text(out: &Output) -> String {
     String::from_utf8_lossy(&out.stderr).into_owned()
 }
 
@@ -29,15 +29,15 @@ fn error(out: &Output) -> String {
 fn reference_configuration_is_valid() {
     let out = picket()
         .args(["config", "validate"])
-        .arg(reference())
+        .arg(reference_config_path())
         .output()
         .unwrap();
-    assert!(out.status.success(), "{}", error(&out));
+    assert!(out.status.success(), "{}", stderr_text(&out));
 }
 
 #[test]
 fn rejects_config_that_violates_invariant() {
-    let text = std::fs::read_to_string(reference()).unwrap();
+    let text = std::fs::read_to_string(reference_config_path()).unwrap();
     for (right, wrong, key) in [
         (
             "auto_rollback_on_degradation: true",
@@ -62,8 +62,8 @@ fn rejects_config_that_violates_invariant() {
         ),
     ] {
         assert!(text.contains(right));
-        let out = validate(&text.replace(right, wrong));
-        let printed = error(&out);
+        let out = run_config_validate(&text.replace(right, wrong));
+        let printed = stderr_text(&out);
         assert_eq!(out.status.code(), Some(1), "{wrong}");
         let expected = text.lines().position(|l| l.contains(right)).unwrap() + 1;
         assert!(
@@ -75,10 +75,10 @@ fn rejects_config_that_violates_invariant() {
 
 #[test]
 fn unknown_key_reports_line_and_suggestion() {
-    let text = std::fs::read_to_string(reference())
+    let text = std::fs::read_to_string(reference_config_path())
         .unwrap()
         .replace("idempotency", "idempotencey");
-    let out = validate(&text);
+    let out = run_config_validate(&text);
     assert_eq!(out.status.code(), Some(1));
     let line = text
         .lines()
@@ -86,10 +86,10 @@ fn unknown_key_reports_line_and_suggestion() {
         .unwrap()
         + 1;
     assert!(
-        error(&out).contains(&format!("line {line}"))
-            && error(&out).contains("nearest known key is `idempotency`"),
+        stderr_text(&out).contains(&format!("line {line}"))
+            && stderr_text(&out).contains("nearest known key is `idempotency`"),
         "{}",
-        error(&out)
+        stderr_text(&out)
     );
 }
 
@@ -104,7 +104,11 @@ fn bad_usage_exits_with_two_and_a_missing_file_with_one() {
         .output()
         .unwrap();
     assert_eq!(out.status.code(), Some(1));
-    assert!(error(&out).contains("/nonexistent.yaml"), "{}", error(&out));
+    assert!(
+        stderr_text(&out).contains("/nonexistent.yaml"),
+        "{}",
+        stderr_text(&out)
+    );
 }
 
 #[test]
@@ -123,7 +127,7 @@ fn searches_knowledge_base() {
         ])
         .output()
         .unwrap();
-    assert!(out.status.success(), "{}", error(&out));
+    assert!(out.status.success(), "{}", stderr_text(&out));
     let found: serde_json::Value = serde_json::from_slice(&out.stdout).unwrap();
     let causes: Vec<_> = found
         .as_array()
@@ -143,7 +147,7 @@ fn compose_file_matches_binary() {
         .arg(deploy.join("picket.yaml"))
         .output()
         .unwrap();
-    assert!(out.status.success(), "{}", error(&out));
+    assert!(out.status.success(), "{}", stderr_text(&out));
     let config: Config =
         serde_saphyr::from_str(&std::fs::read_to_string(deploy.join("picket.yaml")).unwrap())
             .unwrap();
@@ -170,9 +174,9 @@ fn compose_file_matches_binary() {
             .output()
             .unwrap();
         assert!(
-            out.status.code() == Some(1) && error(&out).contains("/nonexistent.yaml"),
+            out.status.code() == Some(1) && stderr_text(&out).contains("/nonexistent.yaml"),
             "{name}: {}",
-            error(&out)
+            stderr_text(&out)
         );
         match args[..] {
             ["coordinator", "--id", id] => {
@@ -220,7 +224,7 @@ fn compose_file_matches_binary() {
         .args(["--clusters", "main", "--hosts", &hosts.join(",")])
         .output()
         .unwrap();
-    assert!(out.status.success(), "{}", error(&out));
+    assert!(out.status.success(), "{}", stderr_text(&out));
     for name in [
         "ca",
         "node-1",
@@ -245,9 +249,9 @@ fn unknown_scenario_lists_valid_ones() {
             .unwrap();
         assert_eq!(out.status.code(), Some(2));
         assert!(
-            error(&out).contains("chaos") && error(&out).contains("earn"),
+            stderr_text(&out).contains("chaos") && stderr_text(&out).contains("earn"),
             "{}",
-            error(&out)
+            stderr_text(&out)
         );
     }
 }
@@ -268,7 +272,7 @@ fn lab_commands_have_help() {
         assert!(
             printed.contains("Usage: picket demo") && printed.contains("--scenario"),
             "{args:?}: {printed}{}",
-            error(&out)
+            stderr_text(&out)
         );
     }
 }
@@ -286,9 +290,9 @@ fn missing_lab_binary_prints_install_hint() {
         .unwrap();
     assert_eq!(out.status.code(), Some(1));
     assert!(
-        error(&out).contains("`cargo install --path loadtest/lab` installs it"),
+        stderr_text(&out).contains("`cargo install --path loadtest/lab` installs it"),
         "{}",
-        error(&out)
+        stderr_text(&out)
     );
 }
 
@@ -308,7 +312,7 @@ fn doctor_reports_failures_with_advice() {
         .args(["doctor", "--json"])
         .output()
         .unwrap();
-    assert_eq!(out.status.code(), Some(1), "{}", error(&out));
+    assert_eq!(out.status.code(), Some(1), "{}", stderr_text(&out));
     let report: serde_json::Value = serde_json::from_slice(&out.stdout).unwrap();
     assert_eq!(report["ok"], false);
     for (name, advice) in [
@@ -350,12 +354,12 @@ fn closed_pipe_is_not_an_error() {
         .unwrap();
     drop(child.stdout.take());
     let out = child.wait_with_output().unwrap();
-    assert_eq!(error(&out), "");
+    assert_eq!(stderr_text(&out), "");
 }
 
 /// Runs a command on a test case in the folder that `PICKET_DATA` names. The case's `note.txt`
 /// describes the correct result.
-fn on_case(args: &[&str], case: &str) -> Output {
+fn run_on_test_case(args: &[&str], case: &str) -> Output {
     let folder = std::env::var_os("PICKET_DATA").expect("PICKET_DATA names the folder of the data");
     let file = PathBuf::from(folder).join("cases").join(case);
     assert!(file.exists(), "{}", file.display());
@@ -375,12 +379,12 @@ fn rejects_invalid_freeze_with_line() {
             &["line 7: `timezone`", "line 7: `from`", "in UTC"],
         ),
     ] {
-        let out = on_case(&["policy", "check"], case);
+        let out = run_on_test_case(&["policy", "check"], case);
         assert_eq!(out.status.code(), Some(1));
         assert!(
-            named.iter().all(|named| error(&out).contains(named)),
+            named.iter().all(|named| stderr_text(&out).contains(named)),
             "{case}: {}",
-            error(&out)
+            stderr_text(&out)
         );
     }
 }
@@ -398,11 +402,11 @@ fn reads_policies_and_rules_in_any_encoding() {
             "1 valid rules: may-act",
         ),
     ] {
-        let out = on_case(&["policy", "check"], case);
+        let out = run_on_test_case(&["policy", "check"], case);
         assert!(
             String::from_utf8_lossy(&out.stdout).contains(shown),
             "{case}: {}",
-            error(&out)
+            stderr_text(&out)
         );
     }
 }
@@ -410,12 +414,12 @@ fn reads_policies_and_rules_in_any_encoding() {
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn replays_spreadsheet_export() {
-    let out = on_case(
+    let out = run_on_test_case(
         &["replay", "--json"],
         "15-measurements-from-a-spreadsheet/queue.csv",
     );
     let found: serde_json::Value =
-        serde_json::from_slice(&out.stdout).unwrap_or_else(|_| panic!("{}", error(&out)));
+        serde_json::from_slice(&out.stdout).unwrap_or_else(|_| panic!("{}", stderr_text(&out)));
     assert_eq!(
         (&found["recordings"], &found["points"]),
         (&1.into(), &2.into()),

@@ -7,16 +7,16 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Output, Stdio};
 use std::time::{Duration, Instant};
 
-const DEADLINE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Coordinator nodes as processes, which end when this value is dropped.
-struct Nodes {
+struct NodeProcesses {
     folder: tempfile::TempDir,
     ports: BTreeMap<u64, u16>,
     running: BTreeMap<u64, Child>,
 }
 
-impl Nodes {
+impl NodeProcesses {
     fn new() -> Self {
         let nodes = Self {
             folder: tempfile::tempdir().unwrap(),
@@ -28,7 +28,7 @@ impl Nodes {
             .arg(nodes.path("pki"))
             .output()
             .unwrap();
-        assert!(made.status.success(), "{}", error(&made));
+        assert!(made.status.success(), "{}", stderr_text(&made));
         nodes
     }
 
@@ -44,7 +44,7 @@ impl Nodes {
     }
 
     /// Writes a configuration with these nodes.
-    fn config(&mut self, ids: &[u64]) -> PathBuf {
+    fn write_config(&mut self, ids: &[u64]) -> PathBuf {
         let list: Vec<_> = ids
             .iter()
             .map(|id| format!("{id}: \"{}\"", self.address(*id)))
@@ -88,7 +88,7 @@ impl Nodes {
     }
 }
 
-impl Drop for Nodes {
+impl Drop for NodeProcesses {
     fn drop(&mut self) {
         for child in self.running.values_mut() {
             // This fails only if the process has already ended.
@@ -105,11 +105,11 @@ impl Drop for Nodes {
     }
 }
 
-fn error(out: &Output) -> String {
+fn stderr_text(out: &Output) -> String {
     String::from_utf8_lossy(&out.stderr).into_owned()
 }
 
-fn run(config: &Path, args: &[&str]) -> Output {
+fn run_command(config: &Path, args: &[&str]) -> Output {
     picket()
         .arg("--config")
         .arg(config)
@@ -119,26 +119,26 @@ fn run(config: &Path, args: &[&str]) -> Output {
 }
 
 fn stdout_of(config: &Path, args: &[&str]) -> String {
-    let out = run(config, args);
-    assert!(out.status.success(), "{args:?}: {}", error(&out));
+    let out = run_command(config, args);
+    assert!(out.status.success(), "{args:?}: {}", stderr_text(&out));
     String::from_utf8(out.stdout).unwrap()
 }
 
-fn json(config: &Path, args: &[&str]) -> Value {
+fn json_output_of(config: &Path, args: &[&str]) -> Value {
     let printed = stdout_of(config, args);
     serde_json::from_str(&printed).unwrap_or_else(|e| panic!("{args:?}: {e}: {printed}"))
 }
 
 /// Returns the error message of a command that must fail.
-fn refused(config: &Path, args: &[&str]) -> String {
-    let out = run(config, args);
+fn error_of(config: &Path, args: &[&str]) -> String {
+    let out = run_command(config, args);
     assert_eq!(
         out.status.code(),
         Some(1),
         "{args:?}: {}",
         String::from_utf8_lossy(&out.stdout)
     );
-    let printed = error(&out);
+    let printed = stderr_text(&out);
     assert_eq!(
         printed
             .lines()
@@ -151,12 +151,15 @@ fn refused(config: &Path, args: &[&str]) -> String {
 }
 
 fn eventually<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + DEADLINE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         if let Some(answer) = ask() {
             return answer;
         }
-        assert!(Instant::now() < deadline, "not within {DEADLINE:?}: {what}");
+        assert!(
+            Instant::now() < deadline,
+            "not within {WAIT_TIMEOUT:?}: {what}"
+        );
         std::thread::sleep(Duration::from_millis(100));
     }
 }
@@ -170,7 +173,7 @@ fn voters(view: &Value) -> Vec<u64> {
         .collect()
 }
 
-fn token(held: &Value, scope: &str) -> u64 {
+fn fencing_token_of(held: &Value, scope: &str) -> u64 {
     held["tokens"][scope]
         .as_u64()
         .unwrap_or_else(|| panic!("no token of {scope} in {held}"))
@@ -178,20 +181,20 @@ fn token(held: &Value, scope: &str) -> u64 {
 
 #[test]
 fn manages_backs_up_and_restores_group() {
-    let mut nodes = Nodes::new();
-    let config = nodes.config(&[1, 2, 3]);
+    let mut nodes = NodeProcesses::new();
+    let config = nodes.write_config(&[1, 2, 3]);
     for id in 1..=3 {
         nodes.start(&config, id, &[]);
     }
     let view = eventually("the nodes have a leader", || {
-        let out = run(&config, &["member", "ls", "--json"]);
+        let out = run_command(&config, &["member", "ls", "--json"]);
         let view: Value = serde_json::from_slice(&out.stdout).ok()?;
         view["leader"].as_u64().map(|_| view)
     });
     assert_eq!(voters(&view), [1, 2, 3]);
 
     // Leases for other automation.
-    let held = json(
+    let held = json_output_of(
         &config,
         &[
             "lease",
@@ -203,16 +206,16 @@ fn manages_backs_up_and_restores_group() {
             "--json",
         ],
     );
-    let first = token(&held, "ext:repository/site");
-    assert!(refused(&config, &["lease", "acquire", "ns:east/shop"]).contains("is held by"));
+    let first = fencing_token_of(&held, "ext:repository/site");
+    assert!(error_of(&config, &["lease", "acquire", "ns:east/shop"]).contains("is held by"));
     assert!(
-        refused(
+        error_of(
             &config,
             &["lease", "queue", "ns:east/shop", "--timeout", "1s"]
         )
         .contains("requests ahead")
     );
-    json(
+    json_output_of(
         &config,
         &[
             "lease",
@@ -226,13 +229,13 @@ fn manages_backs_up_and_restores_group() {
         ],
     );
     assert!(
-        refused(
+        error_of(
             &config,
             &["lease", "release", "ns:east/shop", "--token", "0"]
         )
         .contains("does not hold")
     );
-    json(
+    json_output_of(
         &config,
         &[
             "lease",
@@ -243,7 +246,7 @@ fn manages_backs_up_and_restores_group() {
             "--json",
         ],
     );
-    let again = json(
+    let again = json_output_of(
         &config,
         &[
             "lease",
@@ -258,7 +261,7 @@ fn manages_backs_up_and_restores_group() {
             "--json",
         ],
     );
-    let second = token(&again, "ns:east/shop");
+    let second = fencing_token_of(&again, "ns:east/shop");
     assert!(second > first);
 
     // A policy can be shown, checked and set, but not overwritten if it has changed meanwhile.
@@ -269,10 +272,10 @@ fn manages_backs_up_and_restores_group() {
     std::fs::write(&file, policy.to_string()).unwrap();
     let file = file.to_str().unwrap();
     assert_eq!(
-        json(&config, &["policy", "check", file, "--json"])["caps"][0]["at_most"],
+        json_output_of(&config, &["policy", "check", file, "--json"])["caps"][0]["at_most"],
         "observe"
     );
-    let set = json(&config, &["policy", "set", file, "--json"]);
+    let set = json_output_of(&config, &["policy", "set", file, "--json"]);
     assert_eq!(
         (
             set["version"].as_u64(),
@@ -280,11 +283,11 @@ fn manages_backs_up_and_restores_group() {
         ),
         (Some(1), Some("pay"))
     );
-    assert!(refused(&config, &["policy", "set", file]).contains("does not follow"));
+    assert!(error_of(&config, &["policy", "set", file]).contains("does not follow"));
 
     // Restarting the evidence, and retiring a cluster.
     assert_eq!(
-        json(
+        json_output_of(
             &config,
             &[
                 "phase",
@@ -298,7 +301,7 @@ fn manages_backs_up_and_restores_group() {
         "sre"
     );
     assert!(
-        refused(&config, &["cluster", "retire", "west", "--why", "sold"]).contains("not known")
+        error_of(&config, &["cluster", "retire", "west", "--why", "sold"]).contains("not known")
     );
 
     // A new node gets a certificate of the same CA and replaces another node.
@@ -309,7 +312,7 @@ fn manages_backs_up_and_restores_group() {
         .arg("node:4")
         .output()
         .unwrap();
-    assert!(issued.status.success(), "{}", error(&issued));
+    assert!(issued.status.success(), "{}", stderr_text(&issued));
     let issued = picket()
         .args(["pki", "issue"])
         .arg(&pki)
@@ -317,23 +320,23 @@ fn manages_backs_up_and_restores_group() {
         .output()
         .unwrap();
     assert!(
-        error(&issued).contains("exists already"),
+        stderr_text(&issued).contains("exists already"),
         "{}",
-        error(&issued)
+        stderr_text(&issued)
     );
-    let later = nodes.config(&[1, 2, 4]);
+    let later = nodes.write_config(&[1, 2, 4]);
     nodes.start(&later, 4, &["--join"]);
     let at = nodes.address(4);
-    assert!(refused(&config, &["member", "promote", "4"]).contains("no member"));
-    let view = json(&config, &["member", "replace", "3", "4", &at, "--json"]);
+    assert!(error_of(&config, &["member", "promote", "4"]).contains("no member"));
+    let view = json_output_of(&config, &["member", "replace", "3", "4", &at, "--json"]);
     assert_eq!(
         (voters(&view), view["removed"].clone()),
         (vec![1, 2, 4], serde_json::json!([3]))
     );
     nodes.kill(3);
     let at = nodes.address(3);
-    assert!(refused(&later, &["member", "add", "3", &at]).contains("never used twice"));
-    let view = json(&later, &["member", "transfer", "4", "--json"]);
+    assert!(error_of(&later, &["member", "add", "3", &at]).contains("never used twice"));
+    let view = json_output_of(&later, &["member", "transfer", "4", "--json"]);
     assert_eq!(view["leader"], 4);
     let listed = stdout_of(&later, &["member", "ls"]);
     assert!(
@@ -347,10 +350,10 @@ fn manages_backs_up_and_restores_group() {
     // then all nodes are killed.
     let backup = nodes.path("state.backup");
     let backup = backup.to_str().unwrap();
-    let kept = json(&later, &["backup", backup, "--json"]);
+    let kept = json_output_of(&later, &["backup", backup, "--json"]);
     assert_eq!(kept["head"]["taken_by"], "human:operator");
-    let third = token(
-        &json(
+    let third = fencing_token_of(
+        &json_output_of(
             &later,
             &["lease", "acquire", "ext:repository/late", "--json"],
         ),
@@ -361,10 +364,10 @@ fn manages_backs_up_and_restores_group() {
     }
 
     // The backup is restored to a single node with a new id.
-    let restored = nodes.config(&[5]);
+    let restored = nodes.write_config(&[5]);
     let fresh = nodes.path("fresh");
     assert!(
-        refused(
+        error_of(
             &later,
             &[
                 "restore",
@@ -383,11 +386,11 @@ fn manages_backs_up_and_restores_group() {
         .arg("node:5")
         .output()
         .unwrap();
-    assert!(issued.status.success(), "{}", error(&issued));
+    assert!(issued.status.success(), "{}", stderr_text(&issued));
     let key_before = std::fs::read_to_string(pki.join("permit-verify.pub")).unwrap();
     let damaged = nodes.path("damaged.backup");
     std::fs::write(&damaged, &std::fs::read(backup).unwrap()[..1000]).unwrap();
-    let printed = refused(
+    let printed = error_of(
         &restored,
         &["restore", damaged.to_str().unwrap(), "--id", "5"],
     );
@@ -395,9 +398,9 @@ fn manages_backs_up_and_restores_group() {
         printed.contains("damaged at byte") && printed.contains("use another backup"),
         "{printed}"
     );
-    let foreign = refused(&restored, &["restore", file, "--id", "5"]);
+    let foreign = error_of(&restored, &["restore", file, "--id", "5"]);
     assert!(foreign.contains("is not a backup"), "{foreign}");
-    let founded = json(&restored, &["restore", backup, "--id", "5", "--json"]);
+    let founded = json_output_of(&restored, &["restore", backup, "--id", "5", "--json"]);
     assert_eq!(
         (
             founded["restore_epoch"].as_u64(),
@@ -409,32 +412,32 @@ fn manages_backs_up_and_restores_group() {
         std::fs::read_to_string(pki.join("permit-verify.pub")).unwrap(),
         key_before
     );
-    assert!(refused(&restored, &["restore", backup, "--id", "5"]).contains("not empty"));
+    assert!(error_of(&restored, &["restore", backup, "--id", "5"]).contains("not empty"));
     nodes.start(&restored, 5, &[]);
     let status = eventually("the restored node answers", || {
-        let out = run(&restored, &["restore", "status", "--json"]);
+        let out = run_command(&restored, &["restore", "status", "--json"]);
         serde_json::from_slice::<Value>(&out.stdout).ok()
     });
     assert_eq!(status["restore_epoch"], 1);
     assert!(stdout_of(&restored, &["restore", "status"]).contains("restored by human:operator"));
     assert!(
-        refused(&restored, &["resume"]).contains("may last until"),
+        error_of(&restored, &["resume"]).contains("may last until"),
         "the wait is not over"
     );
     assert!(
-        refused(&restored, &["restore", "waive", "east", "--why", "lost"]).contains("not known"),
+        error_of(&restored, &["restore", "waive", "east", "--why", "lost"]).contains("not known"),
         "no actuator ever registered"
     );
     assert!(
-        refused(&restored, &["lease", "acquire", "ext:repository/new"])
+        error_of(&restored, &["lease", "acquire", "ext:repository/new"])
             .contains("restored from a backup")
     );
     assert_eq!(
-        json(&restored, &["policy", "show"])["version"],
+        json_output_of(&restored, &["policy", "show"])["version"],
         1,
         "the policy is restored"
     );
-    let leases = json(&restored, &["lease", "ls", "--json"]);
+    let leases = json_output_of(&restored, &["lease", "ls", "--json"]);
     let shop = leases
         .as_array()
         .unwrap()

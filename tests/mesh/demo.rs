@@ -6,22 +6,22 @@
 use crate::run::{free_port, picket};
 
 /// Maximum number of runs until the test fails.
-const RUNS_MAX: usize = 2;
+const ATTEMPTS_MAX: usize = 2;
 /// The target for the p95 of the time to recovery. The p95 of one run is its slowest fault, which
 /// may be among the slowest 5 % of all. `loadtest/lab/tests/scenarios/targets.rs` checks the p95.
-const RECOVERY_S: f64 = 120.0;
+const RECOVERY_TIME_TARGET_S: f64 = 120.0;
 
 /// The test takes about three and a half minutes per run, and no other mesh runs meanwhile.
 #[test]
 fn demo_meets_its_targets() {
-    for draw in 1..=RUNS_MAX {
-        let missed = missed(&run_demo());
+    for draw in 1..=ATTEMPTS_MAX {
+        let missed = missed_targets(&run_demo());
         if missed.is_empty() {
             return;
         }
         println!("draw {draw} missed: {}", missed.join("; "));
     }
-    panic!("{RUNS_MAX} draws in a row missed what the demo promises");
+    panic!("{ATTEMPTS_MAX} draws in a row missed what the demo promises");
 }
 
 /// Runs the demo, checks the invariants and returns the report.
@@ -59,16 +59,17 @@ fn run_demo() -> serde_json::Value {
 }
 
 /// Returns the targets that the run missed.
-fn missed(report: &serde_json::Value) -> Vec<String> {
+fn missed_targets(report: &serde_json::Value) -> Vec<String> {
     // JSON has no infinity, so an infinite p95 is `null`.
     let number = |key: &str| report[key].as_f64().unwrap_or(f64::INFINITY);
     let kinds = report["by_kind"].as_object().unwrap().values();
     let slow: Vec<f64> = kinds
         .flat_map(|kind| kind["ttr_s"].as_array().unwrap())
         .map(|seconds| seconds.as_f64().unwrap_or(f64::INFINITY))
-        .filter(|seconds| *seconds >= RECOVERY_S)
+        .filter(|seconds| *seconds >= RECOVERY_TIME_TARGET_S)
         .collect();
-    let recovery = format!("at most one recovery takes {RECOVERY_S} s or more, not {slow:?}");
+    let recovery =
+        format!("at most one recovery takes {RECOVERY_TIME_TARGET_S} s or more, not {slow:?}");
     let checks = [
         (
             "at least 10 incidents and 4 traps are injected",

@@ -10,29 +10,32 @@ use std::time::Duration;
 
 /// Maximum number of runs until the test fails. If the object changes between the claim and the
 /// write, the write may have no effect. Such a run does not test the killed process.
-const RUNS_MAX: u64 = 3;
+const ATTEMPTS_MAX: u64 = 3;
 
-/// Runs an OOM kill until its action has ended. `victim` names the process to kill once the action
-/// is permitted. The mesh keeps running afterwards.
-async fn survive(seed: u64, victim: impl AsyncFn(&DemoRun) -> String) -> DemoRun {
-    for draw in 0..RUNS_MAX {
-        if let Some(run) = survived(seed + 100 * draw, &victim).await {
+/// Runs the `one-oom` scenario until its action has ended. `victim` names the process to kill once
+/// the action is permitted. The mesh keeps running afterwards.
+async fn run_with_crash(seed: u64, victim: impl AsyncFn(&DemoRun) -> String) -> DemoRun {
+    for draw in 0..ATTEMPTS_MAX {
+        if let Some(run) = try_run_with_crash(seed + 100 * draw, &victim).await {
             return run;
         }
     }
-    panic!("{RUNS_MAX} writes in a row were turned away");
+    panic!("{ATTEMPTS_MAX} writes in a row were turned away");
 }
 
 /// Returns the run after its action has settled, or `None` if the action's write was rejected.
-async fn survived(seed: u64, victim: &impl AsyncFn(&DemoRun) -> String) -> Option<DemoRun> {
+async fn try_run_with_crash(
+    seed: u64,
+    victim: &impl AsyncFn(&DemoRun) -> String,
+) -> Option<DemoRun> {
     let run = DemoRun::start("one-oom", seed);
-    let operator = run.operator().await;
+    let operator = run.operator_client().await;
     let permitted = run
-        .until(
+        .wait_until(
             "an act is permitted",
             Duration::from_secs(120),
             async || {
-                run.act(&operator).await.filter(|e| {
+                run.first_action_entry(&operator).await.filter(|e| {
                     e.history
                         .iter()
                         .any(|(_, state)| *state == EntryState::Permitted)
@@ -43,8 +46,8 @@ async fn survived(seed: u64, victim: &impl AsyncFn(&DemoRun) -> String) -> Optio
     let victim = victim(&run).await;
     run.kill_nine(&victim);
     let ended = run
-        .until("the act ends", Duration::from_secs(120), async || {
-            run.act(&operator)
+        .wait_until("the act ends", Duration::from_secs(120), async || {
+            run.first_action_entry(&operator)
                 .await
                 .filter(|e| e.state.is_terminal() || e.paging)
         })
@@ -81,7 +84,9 @@ async fn survived(seed: u64, victim: &impl AsyncFn(&DemoRun) -> String) -> Optio
         "/apis/apps/v1/namespaces/{}/deployments/{}",
         service.namespace, service.name
     );
-    let deployment = run.object(service.cluster.as_str(), &path).await;
+    let deployment = run
+        .read_cluster_object(service.cluster.as_str(), &path)
+        .await;
     assert_eq!(
         deployment["metadata"]["annotations"]["picket.dev/action-id"],
         ended.id.as_str()
@@ -116,21 +121,21 @@ async fn survived(seed: u64, victim: &impl AsyncFn(&DemoRun) -> String) -> Optio
 
 #[tokio::test(flavor = "multi_thread")]
 async fn survives_agent_crash() {
-    survive(21, async |_| "agents".to_owned()).await;
+    run_with_crash(21, async |_| "agents".to_owned()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn survives_observer_crash() {
-    survive(22, async |run| {
-        format!("observer-{}", cluster_of(run).await)
+    run_with_crash(22, async |run| {
+        format!("observer-{}", cluster_of_action(run).await)
     })
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn survives_actuator_crash() {
-    let run = survive(23, async |run| {
-        format!("actuator-{}", cluster_of(run).await)
+    let run = run_with_crash(23, async |run| {
+        format!("actuator-{}", cluster_of_action(run).await)
     })
     .await;
     stop_raises_the_fences(&run).await;
@@ -139,9 +144,9 @@ async fn survives_actuator_crash() {
 /// Sets STOP right after an actuator was killed. The restarted actuator must raise the fences, and
 /// only then may the status be "stopped".
 async fn stop_raises_the_fences(run: &DemoRun) {
-    let operator = run.operator().await;
+    let operator = run.operator_client().await;
     let service = run
-        .act(&operator)
+        .first_action_entry(&operator)
         .await
         .expect("an act was permitted")
         .work
@@ -170,7 +175,7 @@ async fn stop_raises_the_fences(run: &DemoRun) {
         "{stop:?}"
     );
     let namespace = run
-        .object(
+        .read_cluster_object(
             service.cluster.as_str(),
             &format!("/api/v1/namespaces/{}", service.namespace),
         )
@@ -211,14 +216,14 @@ fn assert_doctor_passes(run: &DemoRun) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn survives_gateway_crash() {
-    let run = survive(24, async |_| "gateway".to_owned()).await;
+    let run = run_with_crash(24, async |_| "gateway".to_owned()).await;
     assert_doctor_passes(&run);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn survives_leader_crash() {
-    survive(25, async |run| {
-        let operator = run.operator().await;
+    run_with_crash(25, async |run| {
+        let operator = run.operator_client().await;
         let leader = operator
             .status()
             .await
@@ -232,12 +237,12 @@ async fn survives_leader_crash() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn survives_bus_crash() {
-    survive(26, async |_| "nats-server".to_owned()).await;
+    run_with_crash(26, async |_| "nats-server".to_owned()).await;
 }
 
-async fn cluster_of(run: &DemoRun) -> String {
-    let operator = run.operator().await;
-    run.act(&operator)
+async fn cluster_of_action(run: &DemoRun) -> String {
+    let operator = run.operator_client().await;
+    run.first_action_entry(&operator)
         .await
         .expect("an act was permitted")
         .work

@@ -18,9 +18,9 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 /// Environment variable with the path of the previous release's program.
-const OLD: &str = "PICKET_OLD_BINARY";
-const NODES: [u64; 3] = [1, 2, 3];
-const DEADLINE: Duration = Duration::from_secs(60);
+const OLD_BINARY_VARIABLE: &str = "PICKET_OLD_BINARY";
+const NODE_IDS: [u64; 3] = [1, 2, 3];
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Three nodes, and all requests that they have accepted.
 struct Group {
@@ -33,7 +33,7 @@ struct Group {
 
 /// The data that all nodes must return identically.
 #[derive(Debug, PartialEq)]
-struct Answers {
+struct ReplicatedData {
     entries: BTreeMap<EntryId, LedgerEntry>,
     leases: BTreeMap<Scope, (String, FencingToken)>,
     phases: BTreeMap<AgentKind, Phase>,
@@ -43,11 +43,11 @@ struct Answers {
 impl Group {
     fn new() -> Self {
         let folder = tempfile::tempdir().unwrap();
-        let everybody: Vec<_> = NODES
+        let everybody: Vec<_> = NODE_IDS
             .map(Principal::Node)
             .into_iter()
             .chain([
-                person(),
+                user_principal(),
                 Principal::Agent(AgentKind::Sre),
                 Principal::Observer(fleet::cluster()),
             ])
@@ -58,7 +58,7 @@ impl Group {
             &["127.0.0.1".to_owned()],
         )
         .unwrap();
-        let addresses: BTreeMap<_, _> = NODES
+        let addresses: BTreeMap<_, _> = NODE_IDS
             .iter()
             .map(|id| (*id, format!("127.0.0.1:{}", free_port())))
             .collect();
@@ -83,12 +83,12 @@ impl Group {
         }
     }
 
-    fn log(&self, id: u64) -> PathBuf {
+    fn log_path(&self, id: u64) -> PathBuf {
         self.folder.path().join(format!("node-{id}.log"))
     }
 
     /// Starts a node with this program on its existing data.
-    fn run(&mut self, id: u64, program: &OsStr) {
+    fn start_node(&mut self, id: u64, program: &OsStr) {
         if let Some(mut before) = self.running.remove(&id) {
             let pid = nix::unistd::Pid::from_raw(i32::try_from(before.id()).unwrap());
             nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGTERM).unwrap();
@@ -97,7 +97,7 @@ impl Group {
         let log = std::fs::OpenOptions::new()
             .create(true)
             .append(true)
-            .open(self.log(id))
+            .open(self.log_path(id))
             .unwrap();
         let mut node = Command::new(program);
         node.arg("--config")
@@ -122,7 +122,7 @@ impl Group {
     /// Sends a request until it is answered. All attempts have the same id, so the request is
     /// applied only once.
     async fn submit(&self, principal: &Principal, id: &str, command: Ask) -> Answer {
-        let client = self.client(principal, &NODES);
+        let client = self.client(principal, &NODE_IDS);
         eventually(id, async || {
             client.submit(id.into(), command.clone()).await.ok()
         })
@@ -131,7 +131,7 @@ impl Group {
 
     /// Sends the requests of an observer, an agent and a person to the current leader. Returns true
     /// if the group accepts a command that only the newer version supports.
-    async fn work(&mut self, turn: usize) -> bool {
+    async fn send_requests(&mut self, turn: usize) -> bool {
         let (observer, agent) = (
             Principal::Observer(fleet::cluster()),
             Principal::Agent(AgentKind::Sre),
@@ -142,7 +142,12 @@ impl Group {
         else {
             panic!("an epoch")
         };
-        let echo = self.client(&observer, &NODES).status().await.unwrap().now;
+        let echo = self
+            .client(&observer, &NODE_IDS)
+            .status()
+            .await
+            .unwrap()
+            .now;
         let facts = ClusterFacts {
             observer_epoch: epoch,
             seq: 1,
@@ -169,7 +174,7 @@ impl Group {
             since: 1,
             gone: BTreeSet::new(),
         };
-        let client = self.client(&observer, &NODES);
+        let client = self.client(&observer, &NODE_IDS);
         let takes_changes = eventually("an answer to changes", async || {
             match client
                 .submit(format!("changes-{turn}").into(), changes.clone())
@@ -205,7 +210,7 @@ impl Group {
             ttl_ms: 3_600_000,
         };
         match self
-            .submit(&person(), &format!("lease-{turn}"), lease)
+            .submit(&user_principal(), &format!("lease-{turn}"), lease)
             .await
         {
             Answer::Leased { tokens, .. } => {
@@ -222,10 +227,10 @@ impl Group {
         takes_changes
     }
 
-    async fn answers(&self, id: u64) -> PortResult<Answers> {
-        let client = self.client(&person(), &[id]);
+    async fn read_replicated_data(&self, id: u64) -> PortResult<ReplicatedData> {
+        let client = self.client(&user_principal(), &[id]);
         let (entries, status) = (client.entries(1000).await?, client.status().await?);
-        Ok(Answers {
+        Ok(ReplicatedData {
             entries: entries
                 .into_iter()
                 .map(|entry| (entry.id.clone(), entry))
@@ -248,9 +253,10 @@ impl Group {
     /// lost.
     async fn wait_for_agreement(&self) {
         let answers = eventually("all nodes agree", async || {
-            let all = futures::future::try_join_all(NODES.map(|id| self.answers(id)))
-                .await
-                .ok()?;
+            let all =
+                futures::future::try_join_all(NODE_IDS.map(|id| self.read_replicated_data(id)))
+                    .await
+                    .ok()?;
             all.windows(2).all(|pair| pair[0] == pair[1]).then_some(all)
         });
         let answers = answers.await.remove(0);
@@ -272,7 +278,7 @@ impl Group {
     }
 
     async fn transfer_leadership(&self, id: u64) {
-        let person = self.client(&person(), &NODES);
+        let person = self.client(&user_principal(), &NODE_IDS);
         let mut attempt = 0;
         eventually("another node leads", async || {
             attempt += 1;
@@ -300,17 +306,17 @@ impl Drop for Group {
             _ = node.wait();
         }
         if std::thread::panicking() {
-            for id in NODES {
+            for id in NODE_IDS {
                 eprintln!(
                     "node {id}:\n{}",
-                    std::fs::read_to_string(self.log(id)).unwrap_or_default()
+                    std::fs::read_to_string(self.log_path(id)).unwrap_or_default()
                 );
             }
         }
     }
 }
 
-fn person() -> Principal {
+fn user_principal() -> Principal {
     Principal::Human("operator".into())
 }
 
@@ -323,21 +329,21 @@ async fn eventually<T>(what: &str, mut ask: impl AsyncFnMut() -> Option<T>) -> T
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     };
-    tokio::time::timeout(DEADLINE, asking)
+    tokio::time::timeout(WAIT_TIMEOUT, asking)
         .await
-        .unwrap_or_else(|_| panic!("not within {DEADLINE:?}: {what}"))
+        .unwrap_or_else(|_| panic!("not within {WAIT_TIMEOUT:?}: {what}"))
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the program of an earlier release: PICKET_OLD_BINARY=FILE"]
 async fn rolling_upgrade_loses_nothing() {
     _ = rustls::crypto::ring::default_provider().install_default();
-    let old: OsString = std::env::var_os(OLD)
-        .unwrap_or_else(|| panic!("{OLD} names the program of an earlier release"));
+    let old: OsString = std::env::var_os(OLD_BINARY_VARIABLE)
+        .unwrap_or_else(|| panic!("{OLD_BINARY_VARIABLE} names the program of an earlier release"));
     let new = OsStr::new(env!("CARGO_BIN_EXE_picket"));
     let mut group = Group::new();
-    for id in NODES {
-        group.run(id, &old);
+    for id in NODE_IDS {
+        group.start_node(id, &old);
     }
     let grant = Ask::SetPhase {
         agent: AgentKind::Sre,
@@ -345,38 +351,41 @@ async fn rolling_upgrade_loses_nothing() {
         stop_epoch: 0,
         why: "a test".into(),
     };
-    assert_eq!(group.submit(&person(), "grant", grant).await, Answer::Done);
-    assert!(!group.work(0).await);
+    assert_eq!(
+        group.submit(&user_principal(), "grant", grant).await,
+        Answer::Done
+    );
+    assert!(!group.send_requests(0).await);
     group.wait_for_agreement().await;
 
     // While both versions run, each of them leads once.
-    group.run(1, new);
+    group.start_node(1, new);
     group.wait_for_agreement().await;
     group.transfer_leadership(1).await;
-    assert!(!group.work(1).await);
+    assert!(!group.send_requests(1).await);
     group.wait_for_agreement().await;
-    group.run(2, new);
+    group.start_node(2, new);
     group.wait_for_agreement().await;
     group.transfer_leadership(3).await;
-    assert!(!group.work(2).await);
+    assert!(!group.send_requests(2).await);
     group.wait_for_agreement().await;
     group.transfer_leadership(2).await;
-    assert!(!group.work(3).await);
+    assert!(!group.send_requests(3).await);
     group.wait_for_agreement().await;
     let newer_rules = |group: &Group| {
-        NODES.iter().any(|id| {
-            std::fs::read_to_string(group.log(*id))
+        NODE_IDS.iter().any(|id| {
+            std::fs::read_to_string(group.log_path(*id))
                 .unwrap()
                 .contains("newer rules")
         })
     };
     assert!(!newer_rules(&group), "one node does not know them");
 
-    group.run(3, new);
+    group.start_node(3, new);
     eventually("the newer rules are in force", async || {
         newer_rules(&group).then_some(())
     })
     .await;
-    assert!(group.work(4).await);
+    assert!(group.send_requests(4).await);
     group.wait_for_agreement().await;
 }

@@ -34,7 +34,7 @@ fn refuses_own_gateway_and_malformed_addresses() {
     }
 }
 
-fn record(exporter: &Exporter, spans: usize) {
+fn record_metric_and_spans(exporter: &Exporter, spans: usize) {
     metrics::with_local_recorder(&exporter.recorder, || {
         metrics::histogram!("picket_diagnosis_seconds").record(0.25);
         for _ in 0..spans {
@@ -55,9 +55,9 @@ async fn outage_loses_only_spans_beyond_the_bound() {
     let (servers, address) = ScriptedServers::start().await;
     let exporter = Exporter::new(&address.to_string(), "picket-agent").unwrap();
     servers.script().is_collector_down = true;
-    record(&exporter, 10);
+    record_metric_and_spans(&exporter, 10);
     exporter.export().await.unwrap_err();
-    record(&exporter, 2041);
+    record_metric_and_spans(&exporter, 2041);
     servers.script().is_collector_down = false;
     exporter.export().await.unwrap();
     exporter.export().await.unwrap();
@@ -86,7 +86,7 @@ async fn outage_loses_only_spans_beyond_the_bound() {
 async fn gateway_ignores_own_telemetry_that_a_collector_forwards() {
     let (servers, address) = ScriptedServers::start().await;
     let exporter = Exporter::new(&address.to_string(), "picket-agent").unwrap();
-    record(&exporter, 1);
+    record_metric_and_spans(&exporter, 1);
     exporter.export().await.unwrap();
     let batches = || {
         let (script, cluster) = (servers.script(), "east".into());

@@ -21,10 +21,10 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// Length of the history that Prometheus has at the start, in seconds.
-const PAST_S: i64 = 720;
+const HISTORY_LENGTH_S: i64 = 720;
 /// Time from the start to the first fault, in seconds. Picket reads the history in this time.
-const ONSET_AFTER_S: i64 = 40;
-const SCRAPE_S: i64 = 5;
+const FIRST_FAULT_AFTER_S: i64 = 40;
+const SCRAPE_INTERVAL_S: i64 = 5;
 /// Time from the start in which every fault must be reported.
 const DETECTION_TIMEOUT: Duration = Duration::from_secs(240);
 
@@ -63,13 +63,13 @@ fn now() -> Timestamp {
     )
 }
 
-fn fault((kind, service, _): &(FaultKind, &str, &[&str])) -> FaultPlan {
+fn fault_plan((kind, service, _): &(FaultKind, &str, &[&str])) -> FaultPlan {
     FaultPlan {
         id: format!("{kind:?}"),
         kind: *kind,
         cluster: "lab".into(),
         service: service.rsplit('/').next().unwrap().to_owned(),
-        onset_s: (PAST_S + ONSET_AFTER_S) as f64,
+        onset_s: (HISTORY_LENGTH_S + FIRST_FAULT_AFTER_S) as f64,
         natural_s: 3_600.0,
         luck: RemedyOutcome::Works,
         slow_s: 0.0,
@@ -95,10 +95,10 @@ impl Drop for KillOnDrop {
 }
 
 /// Simulates the cluster's history and returns it in the format that Prometheus imports.
-fn past(cluster: &mut SimCluster, until: Timestamp, target: &str) -> String {
+fn simulate_history(cluster: &mut SimCluster, until: Timestamp, target: &str) -> String {
     let mut text = String::new();
     while cluster.now() < until {
-        let next = cluster.now().plus_ms(SCRAPE_S * 1_000);
+        let next = cluster.now().plus_ms(SCRAPE_INTERVAL_S * 1_000);
         cluster.advance(next);
         for (series, value) in cluster.exposition() {
             let series = series.replacen('{', &format!("{{{target},"), 1);
@@ -147,7 +147,7 @@ fn service_of_prometheus() -> Value {
 }
 
 /// Returns the services whose fault was reported by the SRE agent, which reads only telemetry.
-fn reported_services(config: &std::path::Path) -> Vec<&'static str> {
+fn services_with_detected_fault(config: &std::path::Path) -> Vec<&'static str> {
     let listed = picket()
         .arg("--config")
         .arg(config)
@@ -200,11 +200,11 @@ async fn detects_faults_through_discovered_prometheus() {
         |name: &str| std::fs::read_to_string(folder.path().join(name)).unwrap_or_default();
 
     let start = Timestamp(now().0 / 5_000 * 5_000);
-    let plans = FAULTS.map(|planned| fault(&planned));
+    let plans = FAULTS.map(|planned| fault_plan(&planned));
     let mut cluster = SimCluster::new(
         "lab",
         7,
-        start.plus_ms(-PAST_S * 1_000),
+        start.plus_ms(-HISTORY_LENGTH_S * 1_000),
         SimParameters::default(),
     )
     .with_faults(&plans);
@@ -229,7 +229,7 @@ async fn detects_faults_through_discovered_prometheus() {
     let target = format!("instance=\"{exporter}\",job=\"lab\"");
     std::fs::write(
         file("past"),
-        past(&mut cluster.lock().unwrap(), start, &target),
+        simulate_history(&mut cluster.lock().unwrap(), start, &target),
     )
     .unwrap();
     let import = ["tsdb", "create-blocks-from", "openmetrics", "past", "data"];
@@ -244,7 +244,7 @@ async fn detects_faults_through_discovered_prometheus() {
         String::from_utf8_lossy(&imported.stderr)
     );
     let settings = format!(
-        "scrape_configs:\n- job_name: lab\n  honor_labels: true\n  scrape_interval: {SCRAPE_S}s\n  static_configs: [{{targets: ['{exporter}']}}]\n"
+        "scrape_configs:\n- job_name: lab\n  honor_labels: true\n  scrape_interval: {SCRAPE_INTERVAL_S}s\n  static_configs: [{{targets: ['{exporter}']}}]\n"
     );
     std::fs::write(file("settings"), settings).unwrap();
     let port = free_port();
@@ -304,11 +304,11 @@ async fn detects_faults_through_discovered_prometheus() {
         .spawn()
         .unwrap();
     let config = file("state/picket/up/lab/picket.yaml");
-    let onset = start.plus_ms(ONSET_AFTER_S * 1_000);
+    let onset = start.plus_ms(FIRST_FAULT_AFTER_S * 1_000);
     let mut after_s = BTreeMap::new();
     while after_s.len() < FAULTS.len() {
         beat.tick().await;
-        for service in reported_services(&config) {
+        for service in services_with_detected_fault(&config) {
             after_s
                 .entry(service)
                 .or_insert_with(|| now().since_ms(onset) / 1_000);

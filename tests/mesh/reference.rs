@@ -1,7 +1,7 @@
-//! Plays one fault through a mesh that has the reference configuration.
+//! Tests how a mesh with the reference configuration handles one fault.
 
-use crate::reference_run::{REFERENCE, ReferenceRun};
-use crate::run::{assert_fails, succeed};
+use crate::reference_run::{REFERENCE_CONFIG, ReferenceRun};
+use crate::run::{assert_fails, run_successfully};
 use picket_core::coordination::{self, Answer, LedgerEntry};
 use picket_core::ids::{AgentKind, Principal};
 use picket_core::incident::IncidentStatus;
@@ -15,11 +15,11 @@ use std::process::Command;
 
 #[test]
 fn table_of_keys_explains_every_key() {
-    fn check(table: &str, key: &str, value: &Value) {
+    fn assert_documented(table: &str, key: &str, value: &Value) {
         if let Some(section) = value.as_object() {
-            return section
-                .iter()
-                .for_each(|(name, value)| check(table, &format!("{key}.{name}"), value));
+            return section.iter().for_each(|(name, value)| {
+                assert_documented(table, &format!("{key}.{name}"), value)
+            });
         }
         let start = format!("| `{}` |", &key[1..]);
         assert!(
@@ -29,15 +29,15 @@ fn table_of_keys_explains_every_key() {
             "{key}"
         );
     }
-    check(
+    assert_documented(
         &picket_core::config::reference(),
         "",
-        &serde_saphyr::from_str(REFERENCE).unwrap(),
+        &serde_saphyr::from_str(REFERENCE_CONFIG).unwrap(),
     );
 }
 
 /// Starts a mesh, and a cluster in which a service soon runs out of memory.
-async fn play_fault(reference: &str) -> ReferenceRun {
+async fn start_with_oom_fault(reference: &str) -> ReferenceRun {
     let mut run = ReferenceRun::start_with(reference).await;
     run.start_role(&["agent"]);
     // By default, Picket watches a new cluster for five minutes before it accepts a proposal.
@@ -45,7 +45,7 @@ async fn play_fault(reference: &str) -> ReferenceRun {
     policy["limits"]["warmup_ms"] = 0.into();
     run.write("policy.json", &policy.to_string());
     run.json(&["policy", "set", "policy.json"]);
-    // From here on, only `current_phase` holds the agent back.
+    // After two promotions, only `current_phase` in the configuration limits the agent's phase.
     run.json(&["phase", "promote", "sre"]);
     run.json(&["phase", "promote", "sre"]);
     let runbook = "# Recommendations is OOMKilled\nIf its container runs out of memory, ask Ann.\n";
@@ -57,15 +57,15 @@ async fn play_fault(reference: &str) -> ReferenceRun {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn observe_records_the_decision() {
-    let mut run = play_fault(REFERENCE).await;
-    let shadowed = store_has_the_decision(&run).await;
+    let mut run = start_with_oom_fault(REFERENCE_CONFIG).await;
+    let shadowed = assert_decision_is_stored(&run).await;
     dashboard_applies_new_phase(&mut run).await;
     savings_show_the_estimate(&run, &shadowed).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn assist_acts_after_approval_despite_a_retired_model() {
-    let run = play_fault(&in_assist(REFERENCE)).await;
+    let run = start_with_oom_fault(&with_assist_phase(REFERENCE_CONFIG)).await;
     run.servers.script().is_claude_retired = true;
     let waiting = assist_asks_for_approval(&run).await;
     approval_leads_to_the_change(&run, &waiting).await;
@@ -80,7 +80,8 @@ async fn assist_acts_after_approval_despite_a_retired_model() {
     );
 }
 
-/// The FinOps agent needs a day for a finding, so the test makes one in its name.
+/// The FinOps agent needs a day of data for a finding, so the test submits a proposal with its
+/// identity.
 async fn savings_show_the_estimate(run: &ReferenceRun, template: &LedgerEntry) {
     let mut record = incident_of(run, template).await;
     let mut proposal = Box::new(template.proposal.clone());
@@ -109,8 +110,8 @@ async fn savings_show_the_estimate(run: &ReferenceRun, template: &LedgerEntry) {
 }
 
 /// Waits for an entry of the SRE agent that has been in this state.
-async fn entry_in(run: &ReferenceRun, state: EntryState) -> LedgerEntry {
-    run.until(&format!("an entry is {state:?}"), async || {
+async fn wait_for_entry_in_state(run: &ReferenceRun, state: EntryState) -> LedgerEntry {
+    run.wait_until(&format!("an entry is {state:?}"), async || {
         let mut entries = run.operator.entries(50).await.ok()?.into_iter();
         entries.find(|entry| {
             entry.proposal.agent == AgentKind::Sre
@@ -121,15 +122,15 @@ async fn entry_in(run: &ReferenceRun, state: EntryState) -> LedgerEntry {
 }
 
 async fn incident_of(run: &ReferenceRun, entry: &LedgerEntry) -> IncidentRecord {
-    run.until("the incident names its entry", async || {
+    run.wait_until("the incident names its entry", async || {
         let mut records = run.incidents().await.into_iter();
         records.find(|record| record.entry.as_ref() == Some(&entry.id))
     })
     .await
 }
 
-async fn store_has_the_decision(run: &ReferenceRun) -> LedgerEntry {
-    let entry = entry_in(run, EntryState::Shadowed).await;
+async fn assert_decision_is_stored(run: &ReferenceRun) -> LedgerEntry {
+    let entry = wait_for_entry_in_state(run, EntryState::Shadowed).await;
     let diagnosis = incident_of(run, &entry).await.diagnosis.unwrap();
     let opinions = diagnosis
         .opinions
@@ -149,7 +150,7 @@ async fn store_has_the_decision(run: &ReferenceRun) -> LedgerEntry {
             .any(|one| one.text == "Recommendations is OOMKilled"),
         "{evidence:?}"
     );
-    run.until("PostgreSQL has the decision", async || {
+    run.wait_until("PostgreSQL has the decision", async || {
         let report = run.json(&["shadow", "report", "--since", "1d"]);
         report["acts"]
             .as_array()?
@@ -161,15 +162,15 @@ async fn store_has_the_decision(run: &ReferenceRun) -> LedgerEntry {
     entry
 }
 
-fn in_assist(config: &str) -> String {
+fn with_assist_phase(config: &str) -> String {
     config.replace("\"observe\"", "\"assist\"")
 }
 
 async fn dashboard_applies_new_phase(run: &mut ReferenceRun) {
     let config = std::fs::read_to_string(run.path("picket.yaml")).unwrap();
-    run.write("picket.yaml", &in_assist(&config));
+    run.write("picket.yaml", &with_assist_phase(&config));
     run.restart("dashboard").await;
-    run.until("the policy has the new cap", async || {
+    run.wait_until("the policy has the new cap", async || {
         let highest = run
             .operator
             .policy()
@@ -184,20 +185,20 @@ async fn dashboard_applies_new_phase(run: &mut ReferenceRun) {
 }
 
 async fn assist_asks_for_approval(run: &ReferenceRun) -> LedgerEntry {
-    let entry = entry_in(run, EntryState::AwaitingApproval).await;
+    let entry = wait_for_entry_in_state(run, EntryState::AwaitingApproval).await;
     let retired = format!(
         "{:?}",
         incident_of(run, &entry).await.diagnosis.unwrap().opinions[0]
     );
     assert!(retired.contains("it serves claude-sonnet-4-5"), "{retired}");
-    let question = run.until("Slack has the question", async || {
+    let question = run.wait_until("Slack has the question", async || {
         let messages = run.servers.script().slack.clone();
         messages
             .into_iter()
             .find(|message| message.contains(entry.id.as_str()))
     });
     assert!(question.await.contains("sandbox-east"));
-    let top = succeed(&mut run.command(&["top"]));
+    let top = run_successfully(&mut run.command(&["top"]));
     for expected in [
         "sre in assist",
         entry.id.as_str(),
@@ -210,14 +211,18 @@ async fn assist_asks_for_approval(run: &ReferenceRun) -> LedgerEntry {
 
 async fn approval_leads_to_the_change(run: &ReferenceRun, entry: &LedgerEntry) {
     run.json(&["approve", entry.id.as_str()]);
-    assert_eq!(entry_in(run, EntryState::Observing).await.id, entry.id);
+    assert_eq!(
+        wait_for_entry_in_state(run, EntryState::Observing).await.id,
+        entry.id
+    );
     let port = run.redis.port(0).to_string();
-    let calls = succeed(Command::new("redis-cli").args(["-p", &port, "info", "commandstats"]));
+    let calls =
+        run_successfully(Command::new("redis-cli").args(["-p", &port, "info", "commandstats"]));
     assert!(calls.contains("cmdstat_set:"), "no lock was taken: {calls}");
 }
 
 async fn collector_has_the_trace_and_metrics(run: &ReferenceRun) {
-    run.until(
+    run.wait_until(
         "the actuator's span is a child of the agent's",
         async || {
             let spans = run.servers.spans();

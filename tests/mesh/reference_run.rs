@@ -3,7 +3,7 @@
 //! The mesh is a sandbox, so that a test can promote an agent.
 
 use crate::postgres::PostgresServer;
-use crate::run::{picket, succeed};
+use crate::run::{picket, run_successfully};
 use crate::scripted::ScriptedServers;
 use nix::sys::signal::{Signal, kill};
 use picket::local_mesh::{Ports, Supervisor, wait_for_leader};
@@ -26,14 +26,14 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-pub const REFERENCE: &str = include_str!("../fixtures/sre-agent-config.yaml");
+pub const REFERENCE_CONFIG: &str = include_str!("../fixtures/sre-agent-config.yaml");
 const CLUSTER: &str = "sandbox-east";
 const SEED: u64 = 31;
 /// The highest speed that the default timing allows.
-const SPEED: f64 = 3.0;
+const CLOCK_SPEEDUP: f64 = 3.0;
 /// Event time before the first fault.
-const QUIET_S: f64 = 20.0;
-const TIMEOUT: Duration = Duration::from_secs(120);
+const FIRST_FAULT_AFTER_S: f64 = 20.0;
+const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 
 const REDIS: ServerProgram = ServerProgram {
     program: "redis-server",
@@ -58,7 +58,7 @@ pub struct ReferenceRun {
 }
 
 /// Returns the reference configuration with the addresses of this run.
-fn configuration(
+fn config_with_test_addresses(
     reference: &str,
     folder: &Path,
     scripted: SocketAddr,
@@ -103,7 +103,7 @@ fn configuration(
 impl ReferenceRun {
     /// Starts the roles that need no cluster, except the agents.
     pub async fn start() -> Self {
-        Self::start_with(REFERENCE).await
+        Self::start_with(REFERENCE_CONFIG).await
     }
 
     /// Same as [`Self::start`], with a variant of the reference configuration.
@@ -115,13 +115,13 @@ impl ReferenceRun {
             std::fs::create_dir(path.join(part)).unwrap();
         }
         let init = ["pki", "init", "pki", "--sandbox", "--clusters", CLUSTER];
-        succeed(picket().current_dir(path).args(init));
+        run_successfully(picket().current_dir(path).args(init));
         let postgres = PostgresServer::with_pgvector();
         let listens =
             async |ports: &[u16]| std::net::TcpStream::connect(("127.0.0.1", ports[0])).is_ok();
         let redis = ServerChild::start(&REDIS, &[], listens).await;
         let (servers, scripted) = ScriptedServers::start().await;
-        let config = configuration(
+        let config = config_with_test_addresses(
             reference,
             path,
             scripted,
@@ -131,7 +131,7 @@ impl ReferenceRun {
         std::fs::write(path.join("picket.yaml"), format!("{config:#}")).unwrap();
         let wiring = Wiring {
             config: picket::config_file::load(&path.join("picket.yaml")).unwrap(),
-            clock: RunClock::new(wall_clock(), SPEED),
+            clock: RunClock::new(wall_clock(), CLOCK_SPEEDUP),
         };
         let clock = (CLOCK_VARIABLE, wiring.clock.to_env_string());
         let mut supervisor = Supervisor::with_program(picket().get_program().into(), path, clock);
@@ -152,7 +152,7 @@ impl ReferenceRun {
         wait_for_leader(&run.operator).await.unwrap();
         run.start_role(&["gateway"]);
         run.start_role(&["dashboard"]);
-        run.until("the store uses pgvector", async || {
+        run.wait_until("the store uses pgvector", async || {
             let printed = run.command(&["db", "status", "--json"]).output().unwrap();
             let status: Value = serde_json::from_slice(&printed.stdout).ok()?;
             (status["store"]["pgvector"] == true).then_some(())
@@ -187,7 +187,13 @@ impl ReferenceRun {
             },
             control_listen: ([127, 0, 0, 1], 0).into(),
             truth_path: self.path("truth.jsonl"),
-            plans: schedule(Scenario::OneOom, SEED, &[CLUSTER.into()], 900.0, QUIET_S),
+            plans: schedule(
+                Scenario::OneOom,
+                SEED,
+                &[CLUSTER.into()],
+                900.0,
+                FIRST_FAULT_AFTER_S,
+            ),
             parameters: SimParameters {
                 // Little telemetry, so that a busy machine keeps up with the fast clock.
                 metric_interval_s: 15,
@@ -204,7 +210,7 @@ impl ReferenceRun {
     pub async fn restart(&mut self, role: &str) {
         let file = self.path("pids").join(role);
         let pid = || std::fs::read_to_string(&file).unwrap().parse().unwrap();
-        let (old, end) = (pid(), Instant::now() + TIMEOUT);
+        let (old, end) = (pid(), Instant::now() + WAIT_TIMEOUT);
         kill(nix::unistd::Pid::from_raw(old), Signal::SIGKILL).unwrap();
         let mut beat = tokio::time::interval(Duration::from_millis(20));
         while pid() == old {
@@ -235,7 +241,7 @@ impl ReferenceRun {
 
     /// Runs a command with `--json`. It must succeed.
     pub fn json(&self, arguments: &[&str]) -> Value {
-        serde_json::from_str(&succeed(self.command(arguments).arg("--json"))).unwrap()
+        serde_json::from_str(&run_successfully(self.command(arguments).arg("--json"))).unwrap()
     }
 
     pub async fn incidents(&self) -> Vec<IncidentRecord> {
@@ -251,9 +257,9 @@ impl ReferenceRun {
     }
 
     /// Polls until `poll` returns a value. After the timeout, it prints incidents and logs.
-    pub async fn until<T>(&self, what: &str, mut poll: impl AsyncFnMut() -> Option<T>) -> T {
+    pub async fn wait_until<T>(&self, what: &str, mut poll: impl AsyncFnMut() -> Option<T>) -> T {
         let started = Instant::now();
-        while started.elapsed() < TIMEOUT {
+        while started.elapsed() < WAIT_TIMEOUT {
             if let Some(found) = poll().await {
                 println!("{what}: after {:.1?}", started.elapsed());
                 return found;
@@ -272,7 +278,7 @@ impl ReferenceRun {
                 entry.why_not_done()
             );
         }
-        let incidents = succeed(&mut self.command(&["incident", "ls"]));
+        let incidents = run_successfully(&mut self.command(&["incident", "ls"]));
         panic!("still not so: {what}\n{incidents}");
     }
 }

@@ -4,7 +4,7 @@ use crate::run::picket;
 use serde_json::{Value, json};
 use std::path::Path;
 
-fn replay(set: &str) {
+fn assert_data_set_replays(set: &str) {
     let data = Path::new(&std::env::var_os("PICKET_DATA").expect("PICKET_DATA is set")).join(set);
     let out = picket()
         .arg("replay")
@@ -73,12 +73,12 @@ fn replays_otlp_file_and_reports_damaged_line() {
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
-fn nab_plays() {
-    replay("nab/nab-dev.tar.xz");
+fn replays_nab_data_set() {
+    assert_data_set_replays("nab/nab-dev.tar.xz");
 }
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
-fn petshop_plays() {
-    replay("petshop/dataset.tar.xz");
+fn replays_petshop_data_set() {
+    assert_data_set_replays("petshop/dataset.tar.xz");
 }

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 /// Returns the path of one of Picket's programs. They are in the folder above that of the test
 /// programs. Cargo builds only those whose packages are tested.
-fn program(name: &str) -> PathBuf {
+fn program_path(name: &str) -> PathBuf {
     let own = std::env::current_exe().unwrap();
     let program = own.ancestors().nth(2).unwrap().join(name);
     assert!(
@@ -24,11 +24,11 @@ fn program(name: &str) -> PathBuf {
 }
 
 pub fn picket() -> Command {
-    Command::new(program("picket"))
+    Command::new(program_path("picket"))
 }
 
 /// Runs a command that must succeed, and returns what it printed.
-pub fn succeed(command: &mut Command) -> String {
+pub fn run_successfully(command: &mut Command) -> String {
     let output = command.output().unwrap();
     let error = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{command:?}: {error}");
@@ -69,7 +69,7 @@ impl DemoRun {
     /// Same as [`Self::start`], with additional environment variables for every process.
     pub fn start_with(scenario: &str, seed: u64, variables: &[(&str, &std::ffi::OsStr)]) -> Self {
         // `picket demo` starts this program.
-        program("picket-lab");
+        program_path("picket-lab");
         _ = rustls::crypto::ring::default_provider().install_default();
         let folder = tempfile::tempdir().unwrap();
         let dashboard = format!("127.0.0.1:{}", free_port());
@@ -128,10 +128,10 @@ impl DemoRun {
     }
 
     /// Returns a client that acts as the operator. Waits until the coordinator answers.
-    pub async fn operator(&self) -> CoordinatorClient {
+    pub async fn operator_client(&self) -> CoordinatorClient {
         let config = self.dir().join("picket.yaml");
         let client = self
-            .until(
+            .wait_until(
                 "the configuration is written",
                 Duration::from_secs(90),
                 async || {
@@ -146,7 +146,7 @@ impl DemoRun {
                 },
             )
             .await;
-        self.until(
+        self.wait_until(
             "the coordinator answers",
             Duration::from_secs(60),
             async || client.status().await.ok(),
@@ -156,7 +156,7 @@ impl DemoRun {
     }
 
     /// Polls until `poll` returns a value, with a timeout.
-    pub async fn until<T>(
+    pub async fn wait_until<T>(
         &self,
         what: &str,
         within: Duration,
@@ -179,7 +179,7 @@ impl DemoRun {
     }
 
     /// Returns the current entry of the only action in the ledger, if there is one.
-    pub async fn act(&self, operator: &CoordinatorClient) -> Option<LedgerEntry> {
+    pub async fn first_action_entry(&self, operator: &CoordinatorClient) -> Option<LedgerEntry> {
         operator
             .entries(10)
             .await
@@ -200,7 +200,7 @@ impl DemoRun {
         nix::sys::signal::kill(nix::unistd::Pid::from_raw(pid.parse().unwrap()), signal).unwrap();
     }
 
-    /// Runs a picket command with this run's configuration.
+    /// Runs a Picket command with this run's configuration.
     pub fn command(&self, args: &[&str]) -> Output {
         picket()
             .arg("--config")
@@ -212,7 +212,7 @@ impl DemoRun {
 
     /// Reads an object of a simulated cluster. It uses the actuator's credentials, because the
     /// observer's only allow lists.
-    pub async fn object(&self, cluster: &str, path: &str) -> serde_json::Value {
+    pub async fn read_cluster_object(&self, cluster: &str, path: &str) -> serde_json::Value {
         let wiring = Wiring::load(&self.dir().join("picket.yaml")).unwrap();
         let cluster = wiring.cluster(cluster).unwrap();
         let token = std::fs::read_to_string(Path::new(&cluster.write_token_file)).unwrap();

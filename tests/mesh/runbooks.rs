@@ -1,7 +1,7 @@
 //! Tests `picket kb` on a running mesh.
 
 use crate::reference_run::ReferenceRun;
-use crate::run::{assert_fails, succeed};
+use crate::run::{assert_fails, run_successfully};
 use axum::response::Html;
 use axum::routing::get;
 use picket_core::diagnosis::Verdict;
@@ -20,7 +20,7 @@ fn kb_without_model(run: &ReferenceRun, arguments: &[&str]) -> Command {
 }
 
 fn kb(run: &ReferenceRun, arguments: &[&str]) -> Value {
-    serde_json::from_str(&succeed(&mut kb_without_model(run, arguments))).unwrap()
+    serde_json::from_str(&run_successfully(&mut kb_without_model(run, arguments))).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -38,7 +38,8 @@ async fn cites_public_runbooks_with_embeddings() {
 async fn cites_public_runbooks(kb: fn(&ReferenceRun, &[&str]) -> Value) {
     let data = PathBuf::from(std::env::var_os("PICKET_DATA").unwrap());
     let mut run = ReferenceRun::start().await;
-    let corpus = succeed(Command::new("xzcat").arg(data.join("runbooks/documents.jsonl.xz")));
+    let corpus =
+        run_successfully(Command::new("xzcat").arg(data.join("runbooks/documents.jsonl.xz")));
     for line in corpus.lines() {
         let document: Value = serde_json::from_str(line).unwrap();
         let name = document["id"].as_str().unwrap().replace(':', "/");
@@ -68,7 +69,7 @@ async fn cites_public_runbooks(kb: fn(&ReferenceRun, &[&str]) -> Value) {
         ),
     ] {
         send_alert(&run, alert).await;
-        let diagnosis = run.until("an incident cites the runbook", async || {
+        let diagnosis = run.wait_until("an incident cites the runbook", async || {
             let mut diagnoses = run
                 .incidents()
                 .await
@@ -80,7 +81,7 @@ async fn cites_public_runbooks(kb: fn(&ReferenceRun, &[&str]) -> Value) {
     }
 }
 
-/// Sends an alert about a workload of its own, so that it opens an incident of its own.
+/// Sends an alert for a separate workload, so that it opens a new incident.
 async fn send_alert(run: &ReferenceRun, name: &str) {
     let labels = json!({
         "alertname": name,
@@ -178,7 +179,7 @@ fn follows_repository(run: &ReferenceRun) {
             "commit --no-gpg-sign --message=runbooks",
         ] {
             let author = ["-c", "user.name=Kim", "-c", "user.email=kim@example.org"];
-            succeed(
+            run_successfully(
                 Command::new("git")
                     .current_dir(run.path("ops"))
                     .args(author)

@@ -1,6 +1,6 @@
 //! Tests that sandboxes and production cannot be mixed.
 
-use crate::run::{assert_fails, free_port, picket, succeed};
+use crate::run::{assert_fails, free_port, picket, run_successfully};
 
 #[test]
 fn observer_and_actuator_refuse_to_mix_sandbox_and_production() {
@@ -10,8 +10,8 @@ fn observer_and_actuator_refuse_to_mix_sandbox_and_production() {
         command.current_dir(&folder).args(arguments.split(' '));
         command
     };
-    succeed(&mut command("pki init trial --sandbox --clusters sandbox"));
-    succeed(&mut command("pki init real --clusters sandbox"));
+    run_successfully(&mut command("pki init trial --sandbox --clusters sandbox"));
+    run_successfully(&mut command("pki init real --clusters sandbox"));
     assert_fails(
         &mut command("pki init other --sandbox --clusters main"),
         "must begin with",

@@ -50,8 +50,8 @@ impl ScriptedServers {
             "ok"
         };
         let routes = Router::new()
-            .route("/v1/messages", post(anthropic))
-            .route("/v1/chat/completions", post(openai))
+            .route("/v1/messages", post(handle_anthropic_request))
+            .route("/v1/chat/completions", post(handle_openai_request))
             .route("/v1/models", get(served))
             .route("/slack", post(slack))
             .with_state(servers.clone());
@@ -74,14 +74,15 @@ impl ScriptedServers {
             .collect()
     }
 
-    fn collector(&self) -> Result<MutexGuard<'_, Script>, Status> {
+    fn script_if_collector_is_up(&self) -> Result<MutexGuard<'_, Script>, Status> {
         let script = Some(self.script()).filter(|script| !script.is_collector_down);
         script.ok_or_else(|| Status::unavailable("down"))
     }
 }
 
-/// Answers that `recommendations` needs more memory, and cites all that the prompt offers.
-fn diagnosis(request: &Value) -> Value {
+/// Builds a model response that says `recommendations` needs more memory, and cites all evidence
+/// and runbooks in the prompt.
+fn scripted_diagnosis(request: &Value) -> Value {
     let prompt = &request["messages"].as_array().unwrap().last().unwrap()["content"];
     let data: Value = serde_json::from_str(prompt.as_str().unwrap()).unwrap();
     let list = |name: &str| data[name].as_array().into_iter().flatten();
@@ -101,21 +102,22 @@ fn diagnosis(request: &Value) -> Value {
     })
 }
 
-async fn anthropic(
+async fn handle_anthropic_request(
     State(servers): State<ScriptedServers>,
     Json(request): Json<Value>,
 ) -> Result<Json<Value>, StatusCode> {
     if servers.script().is_claude_retired {
         return Err(StatusCode::NOT_FOUND);
     }
-    let call = json!({ "type": "tool_use", "name": "answer", "input": diagnosis(&request) });
+    let call =
+        json!({ "type": "tool_use", "name": "answer", "input": scripted_diagnosis(&request) });
     Ok(Json(
         json!({ "content": [call], "stop_reason": "tool_use" }),
     ))
 }
 
-async fn openai(Json(request): Json<Value>) -> Json<Value> {
-    let message = json!({ "content": diagnosis(&request).to_string() });
+async fn handle_openai_request(Json(request): Json<Value>) -> Json<Value> {
+    let message = json!({ "content": scripted_diagnosis(&request).to_string() });
     Json(json!({ "choices": [{ "message": message, "finish_reason": "stop" }] }))
 }
 
@@ -126,7 +128,10 @@ impl TraceService for ScriptedServers {
         request: Request<ExportTraceServiceRequest>,
     ) -> Result<Response<ExportTraceServiceResponse>, Status> {
         let sent = request.into_inner().resource_spans;
-        self.collector()?.traces.resource_spans.extend(sent);
+        self.script_if_collector_is_up()?
+            .traces
+            .resource_spans
+            .extend(sent);
         Ok(Response::new(ExportTraceServiceResponse::default()))
     }
 }
@@ -138,7 +143,10 @@ impl MetricsService for ScriptedServers {
         request: Request<ExportMetricsServiceRequest>,
     ) -> Result<Response<ExportMetricsServiceResponse>, Status> {
         let sent = request.into_inner().resource_metrics;
-        self.collector()?.metrics.resource_metrics.extend(sent);
+        self.script_if_collector_is_up()?
+            .metrics
+            .resource_metrics
+            .extend(sent);
         Ok(Response::new(ExportMetricsServiceResponse::default()))
     }
 }

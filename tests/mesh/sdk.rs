@@ -13,18 +13,18 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// Pause between two requests. Requests do not wait for earlier ones.
-const REQUEST_EVERY: Duration = Duration::from_millis(60);
+const REQUEST_INTERVAL: Duration = Duration::from_millis(60);
 /// Number of answered requests before a fault begins. They take a little more than a minute.
-const REQUESTS_BEFORE: u64 = 1_150;
+const REQUESTS_BEFORE_FAULT: u64 = 1_150;
 /// Response time of the called services during the fault.
-const SLOW_MS: u64 = 600;
+const FAULT_RESPONSE_TIME_MS: u64 = 600;
 /// Time in which the dashboard must name the cause.
 const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Kills its process when it is dropped.
-struct Program(Child);
+struct KillOnDrop(Child);
 
-impl Drop for Program {
+impl Drop for KillOnDrop {
     fn drop(&mut self) {
         // Use SIGKILL, because the SDKs catch SIGTERM and continue.
         _ = self.0.kill();
@@ -33,7 +33,7 @@ impl Drop for Program {
 }
 
 /// Returns the folder with the Node.js packages, which are installed once.
-fn node_modules() -> PathBuf {
+fn install_node_modules_once() -> PathBuf {
     let here = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/node/package.json");
     let wanted = std::fs::read(&here).unwrap();
     let folder = cache().join("node-otlp");
@@ -63,7 +63,12 @@ fn node_modules() -> PathBuf {
 
 /// Starts a program with the variables in `sdk.env`, but with a shorter export interval, so that
 /// the test does not take ten minutes.
-fn start(mut command: Command, variables: &str, name: &str, log: &Path) -> Program {
+fn start_instrumented_program(
+    mut command: Command,
+    variables: &str,
+    name: &str,
+    log: &Path,
+) -> KillOnDrop {
     let variables = variables
         .lines()
         .filter(|line| !line.starts_with('#'))
@@ -83,7 +88,7 @@ fn start(mut command: Command, variables: &str, name: &str, log: &Path) -> Progr
         .stdout(log.try_clone().unwrap())
         .stderr(log)
         .spawn();
-    Program(child.unwrap())
+    KillOnDrop(child.unwrap())
 }
 
 /// Serves the called workloads, which send no telemetry. `takes_ms` is their response time.
@@ -111,7 +116,7 @@ fn send_requests(port: u16) -> Arc<AtomicU64> {
             .timeout(Duration::from_secs(10))
             .build()
             .unwrap();
-        let mut beat = tokio::time::interval(REQUEST_EVERY);
+        let mut beat = tokio::time::interval(REQUEST_INTERVAL);
         loop {
             beat.tick().await;
             let (request, counter) = (
@@ -133,7 +138,7 @@ fn send_requests(port: u16) -> Arc<AtomicU64> {
 }
 
 /// Returns the dashboard's text about each incident.
-async fn shown(page: &str) -> Vec<String> {
+async fn incident_summaries(page: &str) -> Vec<String> {
     let Ok(answer) = reqwest::get(format!("http://{page}/api/snapshot")).await else {
         return Vec::new();
     };
@@ -148,12 +153,13 @@ async fn shown(page: &str) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn diagnoses_slow_services_from_sdk_telemetry() {
-    let (python, modules) = tokio::task::spawn_blocking(|| (environment::python(), node_modules()))
-        .await
-        .unwrap();
+    let (python, modules) =
+        tokio::task::spawn_blocking(|| (environment::python(), install_node_modules_once()))
+            .await
+            .unwrap();
     let up = UpRun::start(Vec::new()).await;
     let variables = up
-        .until("sdk.env is written", Duration::from_secs(60), async || {
+        .wait_until("sdk.env is written", Duration::from_secs(60), async || {
             std::fs::read_to_string(up.data_dir().join("sdk.env")).ok()
         })
         .await;
@@ -176,33 +182,33 @@ async fn diagnoses_slow_services_from_sdk_telemetry() {
         .args([&of_python.to_string(), &callees]);
     let logs = up.data_dir().join("logs");
     let _programs = [
-        start(
+        start_instrumented_program(
             storefront,
             &variables,
             "storefront",
             &logs.join("storefront"),
         ),
-        start(shipping, &variables, "shipping", &logs.join("shipping")),
+        start_instrumented_program(shipping, &variables, "shipping", &logs.join("shipping")),
     ];
 
     let answered = [send_requests(of_node), send_requests(of_python)];
-    up.until(
+    up.wait_until(
         "both have served for a while",
         Duration::from_secs(120),
         async || {
             answered
                 .iter()
-                .all(|answered| answered.load(Ordering::Relaxed) >= REQUESTS_BEFORE)
+                .all(|answered| answered.load(Ordering::Relaxed) >= REQUESTS_BEFORE_FAULT)
                 .then_some(())
         },
     )
     .await;
-    takes_ms.store(SLOW_MS, Ordering::Relaxed);
+    takes_ms.store(FAULT_RESPONSE_TIME_MS, Ordering::Relaxed);
 
     for (service, callee) in [("storefront", "search"), ("shipping", "routes-db")] {
         let named = format!("{service} slowed because {callee}, which it depends on, is slow");
-        up.until(&named, DIAGNOSIS_TIMEOUT, async || {
-            shown(&up.listen)
+        up.wait_until(&named, DIAGNOSIS_TIMEOUT, async || {
+            incident_summaries(&up.listen)
                 .await
                 .into_iter()
                 .find(|sentence| sentence.contains(&named))

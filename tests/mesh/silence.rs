@@ -9,7 +9,7 @@ use std::time::Duration;
 /// A silent process is noticed after half a minute; the rest allows for a slow machine.
 const DETECTION_TIMEOUT: Duration = Duration::from_secs(90);
 
-async fn page(run: &DemoRun) -> Option<Value> {
+async fn dashboard_snapshot(run: &DemoRun) -> Option<Value> {
     let answer = reqwest::Client::new()
         .get(format!("http://{}/api/snapshot", run.dashboard))
         .timeout(Duration::from_secs(5))
@@ -22,7 +22,7 @@ fn headline(page: &Value) -> &str {
 }
 
 /// Returns the status of the doctor's checks with these names.
-fn doctor(run: &DemoRun, names: &[&str]) -> Vec<String> {
+fn doctor_check_statuses(run: &DemoRun, names: &[&str]) -> Vec<String> {
     let printed = run.command(&["doctor", "--json"]);
     let report: Value = serde_json::from_slice(&printed.stdout).unwrap();
     let checks = report["checks"].as_array().unwrap();
@@ -57,16 +57,16 @@ async fn reports_hung_components_until_they_resume() {
         41,
         &[("PICKET_DEMO_SEPARATE_AGENTS", "true".as_ref())],
     );
-    run.operator().await;
+    run.operator_client().await;
     let is_whole = |page: &Value| page["safety"]["outage"] == "";
-    run.until(
+    run.wait_until(
         "the page knows everything",
         Duration::from_secs(120),
-        async || page(&run).await.filter(is_whole),
+        async || dashboard_snapshot(&run).await.filter(is_whole),
     )
     .await;
-    run.until("every role has reported", DETECTION_TIMEOUT, async || {
-        (doctor(&run, &ROLES) == ["ok"; 9]).then_some(())
+    run.wait_until("every role has reported", DETECTION_TIMEOUT, async || {
+        (doctor_check_statuses(&run, &ROLES) == ["ok"; 9]).then_some(())
     })
     .await;
 
@@ -75,11 +75,11 @@ async fn reports_hung_components_until_they_resume() {
     }
     let says = "2 parts of Picket do not work: gateway, SRE agent.";
     let seen = run
-        .until(
+        .wait_until(
             "the page says who is silent",
             DETECTION_TIMEOUT,
             async || {
-                page(&run)
+                dashboard_snapshot(&run)
                     .await
                     .filter(|page| headline(page).starts_with(says))
             },
@@ -101,17 +101,17 @@ async fn reports_hung_components_until_they_resume() {
         "{silent}"
     );
     assert_eq!(
-        doctor(&run, &["SRE agent", "gateway", "FinOps agent"]),
+        doctor_check_statuses(&run, &["SRE agent", "gateway", "FinOps agent"]),
         ["failed", "failed", "ok"]
     );
 
     for part in ["agent-sre", "gateway"] {
         run.signal(part, Signal::SIGCONT);
     }
-    run.until(
+    run.wait_until(
         "the page knows everything again",
         DETECTION_TIMEOUT,
-        async || page(&run).await.filter(is_whole),
+        async || dashboard_snapshot(&run).await.filter(is_whole),
     )
     .await;
 }

@@ -19,24 +19,24 @@ use std::time::Duration;
 const MINUTE: Duration = Duration::from_secs(60);
 const DAY_MS: i64 = 86_400_000;
 
-fn text(run: &DemoRun, args: &[&str]) -> String {
+fn stdout_of(run: &DemoRun, args: &[&str]) -> String {
     let printed = run.command(args);
     assert!(printed.status.success(), "{args:?}: {printed:?}");
     String::from_utf8(printed.stdout).unwrap()
 }
 
 /// Repeats a command until it prints `wanted`.
-async fn shows(run: &DemoRun, args: &[&str], wanted: &str) {
+async fn wait_for_output(run: &DemoRun, args: &[&str], wanted: &str) {
     let has_it = async || String::from_utf8_lossy(&run.command(args).stdout).find(wanted);
-    run.until(&format!("{args:?} prints {wanted}"), MINUTE, has_it)
+    run.wait_until(&format!("{args:?} prints {wanted}"), MINUTE, has_it)
         .await;
 }
 
-fn wiring(run: &DemoRun) -> Wiring {
+fn load_wiring(run: &DemoRun) -> Wiring {
     Wiring::load(&run.dir().join("picket.yaml")).unwrap()
 }
 
-fn json(run: &DemoRun, args: &[&str]) -> Option<Value> {
+fn json_output_of(run: &DemoRun, args: &[&str]) -> Option<Value> {
     let printed = run.command(args);
     printed
         .status
@@ -44,8 +44,8 @@ fn json(run: &DemoRun, args: &[&str]) -> Option<Value> {
         .then(|| serde_json::from_slice(&printed.stdout).unwrap())
 }
 
-fn acts(run: &DemoRun) -> Option<Vec<Value>> {
-    let report = json(run, &["shadow", "report", "--since", "30d", "--json"])?;
+fn shadowed_actions(run: &DemoRun) -> Option<Vec<Value>> {
+    let report = json_output_of(run, &["shadow", "report", "--since", "30d", "--json"])?;
     report["acts"]
         .as_array()
         .filter(|acts| !acts.is_empty())
@@ -53,30 +53,30 @@ fn acts(run: &DemoRun) -> Option<Vec<Value>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn on_sqlite() {
-    fills_and_uses_the_store(&start_in_observe().await, "SQLite").await;
+async fn fills_and_uses_sqlite_store() {
+    fills_and_uses_the_store(&start_demo_in_observe_phase().await, "SQLite").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn on_postgresql() {
+async fn fills_and_uses_postgresql_store() {
     let server = PostgresServer::with_pgvector();
     let address = server.database("mesh");
     server.sql("mesh", "CREATE EXTENSION vector; CREATE USER writer");
-    let run = start_in_observe().await;
-    // A demo starts on SQLite, so it moves as docs/store.md describes.
-    let has_baselines = async || baselines(&run, None).await;
-    run.until("baselines are stored", 3 * MINUTE, has_baselines)
+    let run = start_demo_in_observe_phase().await;
+    // A demo always starts on SQLite, so migrate it to PostgreSQL as docs/store.md describes.
+    let has_baselines = async || stored_baselines(&run, None).await;
+    run.wait_until("baselines are stored", 3 * MINUTE, has_baselines)
         .await;
-    set_url(&run, &address);
-    text(&run, &["db", "migrate", "--writer", "writer"]);
-    set_url(&run, &address.replace("picket@", "writer@"));
+    set_store_url(&run, &address);
+    stdout_of(&run, &["db", "migrate", "--writer", "writer"]);
+    set_store_url(&run, &address.replace("picket@", "writer@"));
     run.kill_nine("dashboard");
-    shows(&run, &["db", "status"], "searched with pgvector").await;
-    text(&run, &["db", "copy"]);
+    wait_for_output(&run, &["db", "status"], "searched with pgvector").await;
+    stdout_of(&run, &["db", "copy"]);
     fills_and_uses_the_store(&run, "PostgreSQL").await;
 }
 
-fn set_url(run: &DemoRun, url: &str) {
+fn set_store_url(run: &DemoRun, url: &str) {
     let (file, new) = (run.dir().join("picket.yaml"), run.dir().join("new.yaml"));
     let mut config: Value =
         serde_saphyr::from_str(&std::fs::read_to_string(&file).unwrap()).unwrap();
@@ -88,17 +88,17 @@ fn set_url(run: &DemoRun, url: &str) {
 async fn fills_and_uses_the_store(run: &DemoRun, database: &str) {
     let record = reports_shadowed_actions(run, database).await;
     let service = record.incident.service.to_string();
-    shows(run, &["db", "measures", &service], "container.memory").await;
+    wait_for_output(run, &["db", "measures", &service], "container.memory").await;
     reports_grades(run, record.incident.id.as_str()).await;
     copies_audit_records(run, &record).await;
     finds_earlier_incidents(run, record.incident.id.as_str()).await;
     restarted_agents_use_baselines(run).await;
-    keeps_runbooks(run).await;
+    assert_store_keeps_runbooks(run).await;
 }
 
-async fn start_in_observe() -> DemoRun {
+async fn start_demo_in_observe_phase() -> DemoRun {
     let run = DemoRun::start("one-oom", 31);
-    let operator = run.operator().await;
+    let operator = run.operator_client().await;
     let phase = async || {
         Some(
             operator
@@ -111,7 +111,7 @@ async fn start_in_observe() -> DemoRun {
                 .phase,
         )
     };
-    run.until(
+    run.wait_until(
         "the demo has granted a phase",
         Duration::from_secs(120),
         async || phase().await.filter(|phase| *phase != Phase::Observe),
@@ -130,10 +130,10 @@ async fn start_in_observe() -> DemoRun {
 /// Returns the incident of an action.
 async fn reports_shadowed_actions(run: &DemoRun, database: &str) -> IncidentRecord {
     let acts_before = run
-        .until(
+        .wait_until(
             "the store has an action",
             Duration::from_secs(200),
-            async || acts(run),
+            async || shadowed_actions(run),
         )
         .await;
     let act = &acts_before[0];
@@ -151,13 +151,13 @@ async fn reports_shadowed_actions(run: &DemoRun, database: &str) -> IncidentReco
                 .is_some_and(|evidence| !evidence.is_empty())
         })
     };
-    run.until(
+    run.wait_until(
         "the evidence is there",
         Duration::from_secs(30),
-        async || acts(run).filter(has_evidence),
+        async || shadowed_actions(run).filter(has_evidence),
     )
     .await;
-    let incidents = json(run, &["incident", "ls", "--since", "1d", "--json"]).unwrap();
+    let incidents = json_output_of(run, &["incident", "ls", "--since", "1d", "--json"]).unwrap();
     assert!(
         incidents
             .as_array()
@@ -169,10 +169,10 @@ async fn reports_shadowed_actions(run: &DemoRun, database: &str) -> IncidentReco
 
     run.kill_nine("dashboard");
     let kept = run
-        .until(
+        .wait_until(
             "the dashboard is back",
             Duration::from_secs(60),
-            async || acts(run),
+            async || shadowed_actions(run),
         )
         .await;
     assert!(
@@ -184,20 +184,21 @@ async fn reports_shadowed_actions(run: &DemoRun, database: &str) -> IncidentReco
     let csv = run.command(&["shadow", "report", "--csv"]).stdout;
     assert_eq!(
         String::from_utf8(csv).unwrap().lines().count(),
-        acts(run).unwrap().len() + 1
+        shadowed_actions(run).unwrap().len() + 1
     );
-    let status = json(run, &["db", "status", "--json"]).unwrap();
+    let status = json_output_of(run, &["db", "status", "--json"]).unwrap();
     assert!(
         status["place"].as_str().unwrap().starts_with(database) && status["trouble"].is_null(),
         "{status:#}"
     );
-    serde_json::from_value(json(run, &["incident", "show", incident, "--json"]).unwrap()).unwrap()
+    serde_json::from_value(json_output_of(run, &["incident", "show", incident, "--json"]).unwrap())
+        .unwrap()
 }
 
 async fn reports_grades(run: &DemoRun, incident: &str) {
-    assert!(text(run, &["shadow", "report"]).contains("precision: not known"));
-    text(run, &["incident", "adjudicate", incident, "--correct"]);
-    shows(
+    assert!(stdout_of(run, &["shadow", "report"]).contains("precision: not known"));
+    stdout_of(run, &["incident", "adjudicate", incident, "--correct"]);
+    wait_for_output(
         run,
         &["shadow", "report", "--html"],
         "precision: 100 % (95 % interval: 21 to 100 %)",
@@ -208,7 +209,7 @@ async fn reports_grades(run: &DemoRun, incident: &str) {
 async fn copies_audit_records(run: &DemoRun, record: &IncidentRecord) {
     // No action runs in Observe, so the test adds the record.
     let file = audit_file(record.incident.service.cluster.as_str());
-    let log = SqliteAuditLog::open(wiring(run).data("audit").unwrap().join(file)).await;
+    let log = SqliteAuditLog::open(load_wiring(run).data("audit").unwrap().join(file)).await;
     let entry = AuditEntry {
         at: record.incident.opened_at,
         actor: "test".into(),
@@ -217,14 +218,14 @@ async fn copies_audit_records(run: &DemoRun, record: &IncidentRecord) {
         detail: Value::Null,
     };
     let added = log.unwrap().append(entry).await.unwrap();
-    shows(run, &["db", "audit", "--json"], &added.hash.0).await;
+    wait_for_output(run, &["db", "audit", "--json"], &added.hash.0).await;
 }
 
 /// Returns the stored baselines of this service, or of any.
-async fn baselines(run: &DemoRun, service: Option<&ServiceId>) -> Option<Baselines> {
+async fn stored_baselines(run: &DemoRun, service: Option<&ServiceId>) -> Option<Baselines> {
     let (agent, mut after) = (AgentKind::FinOps, None);
     loop {
-        let answer = ask(&wiring(run), &Question::Baselines { agent, after }).await;
+        let answer = ask(&load_wiring(run), &Question::Baselines { agent, after }).await;
         let Answer::Baselines { services, next } = answer.ok()? else {
             return None;
         };
@@ -239,7 +240,7 @@ async fn baselines(run: &DemoRun, service: Option<&ServiceId>) -> Option<Baselin
 /// Publishes yesterday's incidents of the workload that is about to fail, one for each symptom that
 /// may come first.
 async fn add_earlier_incidents(run: &DemoRun) {
-    let bus = wiring(run).bus().await.unwrap();
+    let bus = load_wiring(run).bus().await.unwrap();
     for symptom in ["oom_killed", "memory_high", "restarts"] {
         let sample = include_str!("../fixtures/stored/incident.json");
         let mut record: IncidentRecord = serde_json::from_str(sample).unwrap();
@@ -257,8 +258,8 @@ async fn add_earlier_incidents(run: &DemoRun) {
 }
 
 async fn finds_earlier_incidents(run: &DemoRun, incident: &str) {
-    shows(run, &["incident", "show", incident], "seen before: once").await;
-    let found = text(
+    wait_for_output(run, &["incident", "show", incident], "seen before: once").await;
+    let found = stdout_of(
         run,
         &["incident", "ls", "--since=30d", "--search=yesterday"],
     );
@@ -268,31 +269,34 @@ async fn finds_earlier_incidents(run: &DemoRun, incident: &str) {
     );
 }
 
-/// Stores a pause between requests that no telemetry shows, so new agents can know it only from the
-/// store.
+/// Stores a baseline value that telemetry cannot produce (99 idle days), and restarts the agents.
+/// If they save that value again, they have loaded it from the store.
 async fn restarted_agents_use_baselines(run: &DemoRun) {
     run.signal("agents", Signal::SIGSTOP);
-    let mut stored = baselines(run, None).await.unwrap();
-    stored.at = run.operator().await.status().await.unwrap().now;
+    let mut stored = stored_baselines(run, None).await.unwrap();
+    stored.at = run.operator_client().await.status().await.unwrap().now;
     stored.learned["idle"]["longest_pause_ms"] = (99 * DAY_MS).into();
     let (agent, services) = (AgentKind::FinOps, vec![stored.clone()]);
-    ask(&wiring(run), &Question::PutBaselines { agent, services })
-        .await
-        .unwrap();
+    ask(
+        &load_wiring(run),
+        &Question::PutBaselines { agent, services },
+    )
+    .await
+    .unwrap();
     run.kill_nine("agents");
 
     let newer = async || {
-        baselines(run, Some(&stored.service))
+        stored_baselines(run, Some(&stored.service))
             .await
             .filter(|new| new.at > stored.at)
     };
     let saved = run
-        .until("the new agents have saved", 3 * MINUTE, newer)
+        .wait_until("the new agents have saved", 3 * MINUTE, newer)
         .await;
     assert_eq!(saved.learned["idle"]["longest_pause_ms"], 99 * DAY_MS);
 }
 
-async fn keeps_runbooks(run: &DemoRun) {
+async fn assert_store_keeps_runbooks(run: &DemoRun) {
     let folder = tempfile::tempdir().unwrap();
     let runbook = folder.path().join("team/oom.md");
     std::fs::create_dir(folder.path().join("team")).unwrap();
@@ -302,7 +306,7 @@ async fn keeps_runbooks(run: &DemoRun) {
          limit.\n",
     )
     .unwrap();
-    let added = run.until(
+    let added = run.wait_until(
         "the store takes a runbook",
         Duration::from_secs(60),
         async || {
@@ -321,7 +325,7 @@ async fn keeps_runbooks(run: &DemoRun) {
         "{}",
         String::from_utf8_lossy(&confirmed.stderr)
     );
-    let documents = json(run, &["kb", "ls", "--json"]).unwrap();
+    let documents = json_output_of(run, &["kb", "ls", "--json"]).unwrap();
     let document = documents
         .as_array()
         .unwrap()
@@ -329,7 +333,7 @@ async fn keeps_runbooks(run: &DemoRun) {
         .find(|document| document["id"] == "team/oom")
         .unwrap();
     assert_eq!(document["confirmed_by"], "operator", "{document:#}");
-    let found = json(
+    let found = json_output_of(
         run,
         &[
             "kb",

@@ -1,6 +1,6 @@
 //! Tests `picket support-bundle`.
 
-use crate::run::{assert_fails, free_port, picket, succeed};
+use crate::run::{assert_fails, free_port, picket, run_successfully};
 use serde_json::{Value, json};
 
 #[test]
@@ -21,7 +21,7 @@ fn describes_a_mesh_that_is_down_without_secrets() {
     command
         .current_dir(&folder)
         .args(["support-bundle", "bundle.json", "--config", "picket.yaml"]);
-    succeed(&mut command);
+    run_successfully(&mut command);
     assert_fails(&mut command, "cannot be created");
     let text = std::fs::read_to_string(folder.path().join("bundle.json")).unwrap();
     assert!(!text.contains("hush"), "{text}");

@@ -40,7 +40,7 @@ async fn up_shows_the_problems_of_a_cluster_on_its_page() {
     )])
     .await;
     let incident = up
-        .until(
+        .wait_until(
             "the broken pod is an incident",
             Duration::from_secs(90),
             async || {
@@ -64,11 +64,11 @@ async fn up_shows_the_problems_of_a_cluster_on_its_page() {
         "{incident:#}"
     );
     let id = &incident["incident"]["id"];
-    up.until(
+    up.wait_until(
         "the store has the incident",
         Duration::from_secs(30),
         async || {
-            up.listed(&["--since", "1d"])
+            up.list_incidents(&["--since", "1d"])
                 .into_iter()
                 .find(|kept| kept["incident"]["id"] == *id)
         },
@@ -85,7 +85,7 @@ async fn up_shows_the_problems_of_a_cluster_on_its_page() {
         .for_each(|object| up.create(object));
     let log = up.data_dir().join("logs/observer.log");
     let pages = up
-        .until("a person is paged", Duration::from_secs(90), async || {
+        .wait_until("a person is paged", Duration::from_secs(90), async || {
             let text = std::fs::read_to_string(&log).unwrap();
             let pages: Vec<String> = text
                 .lines()

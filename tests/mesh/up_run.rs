@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Serves a simulated cluster with additional objects. Returns the cluster and a kubeconfig.
-async fn cluster(objects: Vec<Value>) -> (Arc<Mutex<SimCluster>>, String) {
+async fn serve_simulated_cluster(objects: Vec<Value>) -> (Arc<Mutex<SimCluster>>, String) {
     let mut cluster = SimCluster::new(
         "east",
         1,
@@ -55,10 +55,12 @@ impl UpRun {
     /// Starts `picket up` on a simulated cluster with additional objects.
     pub async fn start(objects: Vec<Value>) -> Self {
         _ = rustls::crypto::ring::default_provider().install_default();
-        let (cluster, access) = cluster(objects).await;
+        let (cluster, access) = serve_simulated_cluster(objects).await;
         // Two runs would compete for the ports that `picket up` prefers.
-        static PORTS: Mutex<()> = Mutex::new(());
-        let guard = PORTS.lock().unwrap_or_else(PoisonError::into_inner);
+        static PREFERRED_PORTS_LOCK: Mutex<()> = Mutex::new(());
+        let guard = PREFERRED_PORTS_LOCK
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         let folder = tempfile::tempdir().unwrap();
         let kubeconfig = folder.path().join("config");
         std::fs::write(&kubeconfig, access).unwrap();
@@ -103,11 +105,11 @@ impl UpRun {
 
     /// Returns the output of `picket incident ls`. It is empty until the mesh runs.
     pub fn incidents(&self) -> Vec<Value> {
-        self.listed(&[])
+        self.list_incidents(&[])
     }
 
     /// Returns the output of `picket incident ls` with additional arguments.
-    pub fn listed(&self, arguments: &[&str]) -> Vec<Value> {
+    pub fn list_incidents(&self, arguments: &[&str]) -> Vec<Value> {
         let config = self.data_dir().join("picket.yaml");
         let listed = picket()
             .arg("--config")
@@ -126,7 +128,7 @@ impl UpRun {
     }
 
     /// Returns the process id of a component.
-    pub fn process(&self, part: &str) -> Option<i32> {
+    pub fn process_id(&self, part: &str) -> Option<i32> {
         std::fs::read_to_string(self.data_dir().join("pids").join(part))
             .ok()?
             .parse()
@@ -134,7 +136,7 @@ impl UpRun {
     }
 
     /// Polls twice a second until `poll` returns a value, with a timeout.
-    pub async fn until<T>(
+    pub async fn wait_until<T>(
         &self,
         what: &str,
         within: Duration,

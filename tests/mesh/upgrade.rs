@@ -12,12 +12,12 @@ use std::time::{Duration, Instant};
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The processes of a mesh, which are stopped on drop.
-struct Mesh {
+struct MeshProcesses {
     parts: Vec<Child>,
     folder: tempfile::TempDir,
 }
 
-impl Mesh {
+impl MeshProcesses {
     fn start(&mut self, args: &[&str]) {
         let log =
             std::fs::File::create(self.folder.path().join(format!("{}.log", self.parts.len())))
@@ -36,7 +36,7 @@ impl Mesh {
         self.parts.push(part);
     }
 
-    fn ask(&self, args: &[&str]) -> Output {
+    fn run_command(&self, args: &[&str]) -> Output {
         picket()
             .arg("--config")
             .arg(self.folder.path().join("picket.yaml"))
@@ -46,7 +46,7 @@ impl Mesh {
     }
 }
 
-impl Drop for Mesh {
+impl Drop for MeshProcesses {
     fn drop(&mut self) {
         self.parts
             .iter_mut()
@@ -56,7 +56,7 @@ impl Drop for Mesh {
 }
 
 /// Reads the stored configuration, and moves it into this folder and to free ports.
-fn moved(folder: &Path) -> Config {
+fn relocate_config(folder: &Path) -> Config {
     let file = folder.join("picket.yaml");
     let text = std::fs::read_to_string(&file).unwrap();
     let before = text
@@ -101,7 +101,7 @@ fn stored_topics(blocks: &Path) -> Vec<(String, Vec<u8>)> {
 
 /// The sample is older than the week for which the bus keeps topics, so the server drops them when it opens the stream. This stores the same bytes again.
 #[tokio::main(flavor = "current_thread")]
-async fn republish(config: &Path, topics: Vec<(String, Vec<u8>)>) {
+async fn republish_topics(config: &Path, topics: Vec<(String, Vec<u8>)>) {
     let bus = Wiring::load(config).unwrap().bus().await.unwrap();
     for (topic, value) in topics {
         bus.put(&topic, value).await.unwrap();
@@ -113,7 +113,7 @@ async fn republish(config: &Path, topics: Vec<(String, Vec<u8>)>) {
 fn resumes_from_first_release_data() {
     let archive =
         Path::new(&std::env::var_os("PICKET_DATA").unwrap()).join("compat/a9c6639.tar.xz");
-    let mut mesh = Mesh {
+    let mut mesh = MeshProcesses {
         parts: Vec::new(),
         folder: tempfile::tempdir().unwrap(),
     };
@@ -127,7 +127,7 @@ fn resumes_from_first_release_data() {
             .unwrap()
             .success()
     );
-    let config = moved(mesh.folder.path());
+    let config = relocate_config(mesh.folder.path());
     let data = mesh.folder.path().join("data/nats").display().to_string();
     let topics =
         stored_topics(&Path::new(&data).join("jetstream/jetstream/$G/streams/PICKET_TOPICS/msgs"));
@@ -143,7 +143,7 @@ fn resumes_from_first_release_data() {
     }
     let end = Instant::now() + STARTUP_TIMEOUT;
     let phases = loop {
-        let answer = mesh.ask(&["phase", "show", "--json"]);
+        let answer = mesh.run_command(&["phase", "show", "--json"]);
         if answer.status.success() {
             break serde_json::from_slice::<Value>(&answer.stdout).unwrap();
         }
@@ -161,9 +161,9 @@ fn resumes_from_first_release_data() {
         (&"autonomous".into(), &12.into()),
         "{phases:#}"
     );
-    republish(&mesh.folder.path().join("picket.yaml"), topics);
+    republish_topics(&mesh.folder.path().join("picket.yaml"), topics);
     let incidents: Vec<Value> =
-        serde_json::from_slice(&mesh.ask(&["incident", "ls", "--json"]).stdout).unwrap();
+        serde_json::from_slice(&mesh.run_command(&["incident", "ls", "--json"]).stdout).unwrap();
     assert!(
         incidents
             .iter()
@@ -171,7 +171,7 @@ fn resumes_from_first_release_data() {
         "{} incidents",
         incidents.len()
     );
-    let audit = mesh.ask(&["audit", "verify"]);
+    let audit = mesh.run_command(&["audit", "verify"]);
     assert!(
         audit.status.success(),
         "{}",

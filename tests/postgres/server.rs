@@ -10,9 +10,9 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 /// Maximum time until the server answers.
-const READY: Duration = Duration::from_secs(60);
-/// `nobody`. PostgreSQL refuses to run as root.
-const UNPRIVILEGED: u32 = 65_534;
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
+/// PostgreSQL refuses to run as root, so root starts it as the user `nobody`.
+const NOBODY_UID: u32 = 65_534;
 
 pub struct PostgresServer {
     child: Option<Child>,
@@ -25,7 +25,7 @@ pub struct PostgresServer {
 
 /// Returns the folder with the programs of a PostgreSQL that has this extension. It looks in
 /// `PICKET_POSTGRES`, in the system's folders, and where `cargo xtask test` installs one.
-fn programs_with(extension: &str) -> PathBuf {
+fn find_bin_dir_with_extension(extension: &str) -> PathBuf {
     let variable = |name| std::env::var_os(name).map(PathBuf::from);
     let debian = std::fs::read_dir("/usr/lib/postgresql").into_iter();
     let prefixes = variable("PICKET_POSTGRES")
@@ -67,16 +67,16 @@ impl PostgresServer {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let mut server = Self {
             child: None,
-            programs: programs_with(extension),
+            programs: find_bin_dir_with_extension(extension),
             folder: tempfile::tempdir().unwrap(),
             settings: settings.iter().map(ToString::to_string).collect(),
             port: listener.local_addr().unwrap().port(),
         };
-        Self::hand_over(server.folder(), 0o700);
+        Self::chown_to_server_user(server.folder(), 0o700);
         for (name, contents) in files {
             let file = server.folder().join(name);
             std::fs::write(&file, contents).unwrap();
-            Self::hand_over(&file, 0o600);
+            Self::chown_to_server_user(&file, 0o600);
         }
         output_of(
             server
@@ -90,9 +90,9 @@ impl PostgresServer {
     }
 
     /// Gives a file or folder to the user that servers run as.
-    pub fn hand_over(path: &Path, mode: u32) {
+    pub fn chown_to_server_user(path: &Path, mode: u32) {
         if path.metadata().unwrap().uid() == 0 {
-            chown(path, Some(UNPRIVILEGED), Some(UNPRIVILEGED)).unwrap();
+            chown(path, Some(NOBODY_UID), Some(NOBODY_UID)).unwrap();
         }
         std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode)).unwrap();
     }
@@ -100,15 +100,15 @@ impl PostgresServer {
     fn command(&self, program: &str) -> Command {
         let mut command = Command::new(self.programs.join(program));
         command.current_dir(self.folder()).stdin(Stdio::null());
-        if self.folder().metadata().unwrap().uid() == UNPRIVILEGED {
-            command.uid(UNPRIVILEGED).gid(UNPRIVILEGED);
+        if self.folder().metadata().unwrap().uid() == NOBODY_UID {
+            command.uid(NOBODY_UID).gid(NOBODY_UID);
         }
         command
     }
 
     /// Starts the server after [`Self::kill`], and waits until it answers.
     pub fn restart(&mut self) {
-        let end = Instant::now() + READY;
+        let end = Instant::now() + READY_TIMEOUT;
         let mut probe = self.command("pg_isready");
         probe.args(["--quiet", "--dbname", &self.address("postgres")]);
         while !probe.status().unwrap().success() {

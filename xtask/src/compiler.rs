@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Test programs that spend their time in their own code, by crate name.
-const OPTIMISED: &[&str] = &[
+const OPTIMISED_TEST_CRATES: &[&str] = &[
     "cluster",
     "fuzz_requests",
     "gate",
@@ -23,7 +23,7 @@ const OPTIMISED: &[&str] = &[
     "seeds",
 ];
 /// Large test programs for which level 1 gives the shortest sum of build time and run time.
-const LIGHTLY_OPTIMISED: &[&str] = &[
+const LIGHTLY_OPTIMISED_TEST_CRATES: &[&str] = &[
     "picket_detection",
     "picket_loadtest",
     "picket_state_machine",
@@ -54,9 +54,9 @@ pub fn run_if_wrapper() -> std::io::Result<()> {
 fn optimisation_options(arguments: &[OsString]) -> &'static [&'static str] {
     let name = arguments.iter().skip_while(|a| *a != "--crate-name").nth(1);
     let name = name.and_then(|name| name.to_str()).unwrap_or_default();
-    if arguments.iter().all(|a| a != "--test") || OPTIMISED.contains(&name) {
+    if arguments.iter().all(|a| a != "--test") || OPTIMISED_TEST_CRATES.contains(&name) {
         &[]
-    } else if LIGHTLY_OPTIMISED.contains(&name) {
+    } else if LIGHTLY_OPTIMISED_TEST_CRATES.contains(&name) {
         &["-Copt-level=1", "-Ccodegen-units=16"]
     } else {
         // Level 0 alone would turn debug assertions on.
@@ -67,11 +67,12 @@ fn optimisation_options(arguments: &[OsString]) -> &'static [&'static str] {
 /// Returns the driver beside cargo, where rustup installs it, or else its name
 /// for a search on the PATH.
 fn clippy_driver() -> PathBuf {
-    const NAME: &str = "clippy-driver";
-    let beside = std::env::var_os("CARGO").map(|cargo| Path::new(&cargo).with_file_name(NAME));
+    const DRIVER_NAME: &str = "clippy-driver";
+    let beside =
+        std::env::var_os("CARGO").map(|cargo| Path::new(&cargo).with_file_name(DRIVER_NAME));
     beside
         .filter(|path| path.exists())
-        .unwrap_or_else(|| PathBuf::from(NAME))
+        .unwrap_or_else(|| PathBuf::from(DRIVER_NAME))
 }
 
 #[cfg(test)]

@@ -14,18 +14,18 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use step::Step;
 
-const CRATE: &str = "picket-dashboard-ui";
-const STEM: &str = "picket_dashboard_ui";
-const TARGET: &str = "wasm32-unknown-unknown";
+const UI_PACKAGE: &str = "picket-dashboard-ui";
+const WASM_FILE_STEM: &str = "picket_dashboard_ui";
+const WASM_TARGET: &str = "wasm32-unknown-unknown";
 /// The lock file is not among the sources, because most of its changes do not concern the page.
-const SOURCES: [&str; 4] = [
+const UI_SOURCE_PATHS: [&str; 4] = [
     "dashboard/ui/src",
     "dashboard/ui/page",
     "dashboard/ui/Cargo.toml",
     "dashboard/server/src/wire.rs",
 ];
 /// A file with the digest of the sources that `dist` was built from. It is written last.
-const STAMP: &str = "sources.sha256";
+const SOURCE_DIGEST_FILE: &str = "sources.sha256";
 
 /// Builds the page unless it is up to date, and returns its folder.
 ///
@@ -34,9 +34,9 @@ const STAMP: &str = "sources.sha256";
 pub fn build() -> Result<PathBuf> {
     let root = workspace();
     let dist = root.join("dashboard/page/dist");
-    let wanted = fingerprint(&root)?;
-    if fs::read_to_string(dist.join(STAMP)).is_ok_and(|made_from| made_from == wanted)
-        && dist.join(format!("{STEM}_bg.wasm")).exists()
+    let wanted = digest_of_sources(&root)?;
+    if fs::read_to_string(dist.join(SOURCE_DIGEST_FILE)).is_ok_and(|made_from| made_from == wanted)
+        && dist.join(format!("{WASM_FILE_STEM}_bg.wasm")).exists()
     {
         Step::begin("dashboard page").done("up to date");
         return Ok(dist);
@@ -48,12 +48,12 @@ pub fn build() -> Result<PathBuf> {
     );
     compile(&root, &target_dir, &toolchain)?;
     let module = target_dir
-        .join(TARGET)
+        .join(WASM_TARGET)
         .join("wasm")
-        .join(format!("{STEM}.wasm"));
+        .join(format!("{WASM_FILE_STEM}.wasm"));
     ensure!(
         module.exists(),
-        "cargo built {CRATE}, but {} is missing",
+        "cargo built {UI_PACKAGE}, but {} is missing",
         module.display()
     );
 
@@ -61,14 +61,14 @@ pub fn build() -> Result<PathBuf> {
     // the old page or the new one, never a part of it.
     let fresh = root.join("dashboard/page/dist.new");
     reset_folder(&fresh)?;
-    bind(&module, &fresh)?;
-    shrink(&fresh.join(format!("{STEM}_bg.wasm")))?;
+    generate_bindings(&module, &fresh)?;
+    shrink_wasm_module(&fresh.join(format!("{WASM_FILE_STEM}_bg.wasm")))?;
     for file in read_dir(&root.join("dashboard/ui/page"))? {
         let name = file.file_name().context("a file of the page has no name")?;
         fs::copy(&file, fresh.join(name))
             .with_context(|| format!("cannot copy {}", file.display()))?;
     }
-    fs::write(fresh.join(STAMP), wanted)?;
+    fs::write(fresh.join(SOURCE_DIGEST_FILE), wanted)?;
     if dist.exists() {
         fs::remove_dir_all(&dist).with_context(|| format!("cannot replace {}", dist.display()))?;
     }
@@ -107,9 +107,9 @@ fn compile(root: &Path, target_dir: &Path, toolchain: &toolchain::Toolchain) -> 
             "--profile",
             "wasm",
             "--target",
-            TARGET,
+            WASM_TARGET,
             "-p",
-            CRATE,
+            UI_PACKAGE,
         ])
         .arg("--target-dir")
         .arg(target_dir);
@@ -119,7 +119,7 @@ fn compile(root: &Path, target_dir: &Path, toolchain: &toolchain::Toolchain) -> 
     )
 }
 
-fn bind(module: &Path, out: &Path) -> Result<()> {
+fn generate_bindings(module: &Path, out: &Path) -> Result<()> {
     let step = Step::begin("generate JavaScript bindings");
     wasm_bindgen_cli_support::Bindgen::new()
         .input_path(module)
@@ -139,7 +139,7 @@ fn bind(module: &Path, out: &Path) -> Result<()> {
 }
 
 /// Shrinks the module with `wasm-opt` if it is installed; the page also works without this step.
-fn shrink(module: &Path) -> Result<()> {
+fn shrink_wasm_module(module: &Path) -> Result<()> {
     let step = Step::begin("shrink the page");
     if Command::new("wasm-opt")
         .arg("--version")
@@ -173,10 +173,10 @@ fn shrink(module: &Path) -> Result<()> {
 }
 
 /// Returns a digest of the page's sources.
-fn fingerprint(root: &Path) -> Result<String> {
+fn digest_of_sources(root: &Path) -> Result<String> {
     let (mut files, mut pending) = (
         Vec::new(),
-        Vec::from(SOURCES.map(|source| root.join(source))),
+        Vec::from(UI_SOURCE_PATHS.map(|source| root.join(source))),
     );
     while let Some(path) = pending.pop() {
         if path.is_dir() {
@@ -243,10 +243,11 @@ mod tests {
     #[test]
     fn committed_page_is_built_from_the_current_sources() {
         let root = workspace();
-        let built_from = fs::read_to_string(root.join("dashboard/page/dist").join(STAMP)).unwrap();
+        let built_from =
+            fs::read_to_string(root.join("dashboard/page/dist").join(SOURCE_DIGEST_FILE)).unwrap();
         assert_eq!(
             built_from,
-            fingerprint(&root).unwrap(),
+            digest_of_sources(&root).unwrap(),
             "run `cargo xtask dashboard` and commit the result"
         );
     }

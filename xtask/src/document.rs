@@ -10,11 +10,11 @@ use std::path::Path;
 pub fn replace(file: &Path, name: &str, text: &str) -> anyhow::Result<()> {
     let at = || file.display().to_string();
     let document = std::fs::read_to_string(file).with_context(at)?;
-    let replaced = replaced(&document, name, text).with_context(at)?;
+    let replaced = replace_between_markers(&document, name, text).with_context(at)?;
     std::fs::write(file, replaced).with_context(at)
 }
 
-fn replaced(document: &str, name: &str, text: &str) -> anyhow::Result<String> {
+fn replace_between_markers(document: &str, name: &str, text: &str) -> anyhow::Result<String> {
     let (begin, end) = (
         format!("<!-- begin: {name} -->"),
         format!("<!-- end: {name} -->"),
@@ -35,11 +35,11 @@ mod tests {
     #[test]
     fn replaces_only_text_between_markers() {
         let document = "a\n<!-- begin: x -->\nold\n<!-- end: x -->\n<!-- begin: y -->\nkept\n<!-- end: y -->\nb\n";
-        let new = replaced(document, "x", "new\n").unwrap();
+        let new = replace_between_markers(document, "x", "new\n").unwrap();
         assert_eq!(
             new,
             "a\n<!-- begin: x -->\nnew\n<!-- end: x -->\n<!-- begin: y -->\nkept\n<!-- end: y -->\nb\n"
         );
-        assert!(replaced(document, "z", "").is_err());
+        assert!(replace_between_markers(document, "z", "").is_err());
     }
 }

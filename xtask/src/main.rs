@@ -1,4 +1,4 @@
-//! `cargo xtask`: sets up, builds, tests and measures picket.
+//! `cargo xtask`: sets up, builds, tests and measures Picket.
 
 mod bench;
 mod cargo;

@@ -1,4 +1,4 @@
-//! Installs the system packages that picket needs, if that is possible without asking the user.
+//! Installs the system packages that Picket needs, if that is possible without asking the user.
 
 mod pgvector;
 
@@ -114,7 +114,7 @@ pub const IPROUTE: Package = Package {
 };
 
 /// Folders with programs that may not be on the user's PATH.
-const MORE_FOLDERS: [&str; 3] = ["/usr/local/bin", "/usr/bin", "/usr/sbin"];
+const EXTRA_BIN_DIRS: [&str; 3] = ["/usr/local/bin", "/usr/bin", "/usr/sbin"];
 
 /// Returns the path of a program.
 pub fn find(program: &str) -> Option<PathBuf> {
@@ -124,7 +124,7 @@ pub fn find(program: &str) -> Option<PathBuf> {
         .flatten()
         .filter_map(Result::ok);
     let folders = std::env::split_paths(&path)
-        .chain(MORE_FOLDERS.map(PathBuf::from))
+        .chain(EXTRA_BIN_DIRS.map(PathBuf::from))
         .chain(versions.map(|v| v.path().join("bin")));
     folders
         .map(|folder| folder.join(program))
@@ -204,8 +204,8 @@ fn install(names: &[&str], list: &str) -> anyhow::Result<()> {
         ),
     };
     println!("installing {list}");
-    apt(sudo, &["update", "-q"])?;
-    apt(
+    run_apt(sudo, &["update", "-q"])?;
+    run_apt(
         sudo,
         &[&["install", "-y", "-q", "--no-install-recommends"], names].concat(),
     )
@@ -218,7 +218,7 @@ fn is_root() -> bool {
         .is_ok_and(|out| out.stdout.trim_ascii() == b"0")
 }
 
-fn apt(sudo: &[&str], args: &[&str]) -> anyhow::Result<()> {
+fn run_apt(sudo: &[&str], args: &[&str]) -> anyhow::Result<()> {
     let all: Vec<_> = sudo
         .iter()
         .chain(&["apt-get"])

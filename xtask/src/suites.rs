@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 /// Every package except the dashboard page and this one. The build includes planted faults, which
 /// stay off until a test turns one on. A second build without them would take as long as the first,
 /// because almost everything depends on the packages that contain them.
-const PRODUCT: &[&str] = &[
+const PRODUCT_SELECTION_ARGS: &[&str] = &[
     "--workspace",
     "--exclude",
     "picket-dashboard-ui",
@@ -23,9 +23,10 @@ const PRODUCT: &[&str] = &[
 ];
 /// xtask is built separately, so that its dependencies have the same features as in the build of
 /// `cargo xtask` and are not compiled again.
-const XTASK: &[&str] = &["--package", "xtask"];
-/// Lints the packages that compile other code without planted faults, as they are released.
-const WITHOUT_PLANTED_FAULTS: &[&str] = &[
+const XTASK_SELECTION_ARGS: &[&str] = &["--package", "xtask"];
+/// Lints the packages whose code differs without planted faults, in the form in which they are
+/// released.
+const LINT_WITHOUT_PLANTED_FAULTS_ARGS: &[&str] = &[
     "clippy",
     "--locked",
     "--package",
@@ -36,13 +37,13 @@ const WITHOUT_PLANTED_FAULTS: &[&str] = &[
     "--deny",
     "warnings",
 ];
-const DOCTESTS: &[&str] = &["test", "--locked", "--doc", "--quiet"];
-const FORMAT: &[&str] = &["fmt", "--all", "--check"];
+const DOCTEST_ARGS: &[&str] = &["test", "--locked", "--doc", "--quiet"];
+const FORMAT_CHECK_ARGS: &[&str] = &["fmt", "--all", "--check"];
 /// Incremental compilation slows a first build down, so only `check` uses it.
-const INCREMENTAL: &str = "--config=build.incremental=true";
-const LINTS: &[&str] = &[
+const INCREMENTAL_BUILD_ARG: &str = "--config=build.incremental=true";
+const LINT_ARGS: &[&str] = &[
     "clippy",
-    INCREMENTAL,
+    INCREMENTAL_BUILD_ARG,
     "--locked",
     "--all-targets",
     "--",
@@ -51,7 +52,7 @@ const LINTS: &[&str] = &[
 ];
 
 /// Test programs that only compute and do not depend on real time, the longest first.
-const CPU_BOUND: &[&str] = &[
+const CPU_BOUND_TESTS: &[&str] = &[
     "lints as shipped",
     "loadtest/simulation/mesh/tests/planted_faults.rs",
     "loadtest/lab/tests/scenarios/main.rs",
@@ -75,7 +76,7 @@ const CPU_BOUND: &[&str] = &[
 ];
 
 /// Randomised tests that run longer with `--thorough`: source, variable and value.
-const THOROUGH: &[(&str, &str, &str)] = &[
+const THOROUGH_TEST_SETTINGS: &[(&str, &str, &str)] = &[
     (
         "loadtest/simulation/mesh/tests/mesh_seeds.rs",
         "PICKET_SIM_SEEDS",
@@ -95,20 +96,20 @@ const THOROUGH: &[(&str, &str, &str)] = &[
 ];
 
 /// The test program that contains the tests for a real cluster.
-const REAL_CLUSTER: &str = "shared/cluster/kubernetes/src/lib.rs";
+const REAL_CLUSTER_TEST_SOURCE: &str = "shared/cluster/kubernetes/src/lib.rs";
 
 /// Longest time that a test program may take.
-const LIMIT: Duration = Duration::from_secs(30 * 60);
+const TEST_PROGRAM_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 /// The same limit with `--thorough`.
-const THOROUGH_LIMIT: Duration = Duration::from_secs(4 * 60 * 60);
+const THOROUGH_TEST_PROGRAM_TIMEOUT: Duration = Duration::from_secs(4 * 60 * 60);
 
 /// Measures how long each stage takes.
-struct Stages {
+struct StageTimer {
     begun: Instant,
     times: Vec<(&'static str, Duration)>,
 }
 
-impl Stages {
+impl StageTimer {
     fn new() -> Self {
         Self {
             begun: Instant::now(),
@@ -117,14 +118,14 @@ impl Stages {
     }
 
     /// Ends the current stage and starts the next one.
-    fn end(&mut self, name: &'static str) {
+    fn end_stage(&mut self, name: &'static str) {
         let total: Duration = self.times.iter().map(|(_, took)| *took).sum();
         self.times
             .push((name, self.begun.elapsed().saturating_sub(total)));
     }
 }
 
-impl Drop for Stages {
+impl Drop for StageTimer {
     /// Prints the times, also after a failure.
     fn drop(&mut self) {
         println!();
@@ -144,7 +145,7 @@ impl Drop for Stages {
 /// # Errors
 /// Returns an error that names what failed.
 pub fn test(thorough: bool) -> Result<()> {
-    let mut stages = Stages::new();
+    let mut stages = StageTimer::new();
     packages::ensure(&[
         packages::NATS,
         packages::ETCD,
@@ -165,30 +166,41 @@ pub fn test(thorough: bool) -> Result<()> {
     ])?;
     packages::ensure_venv()?;
     packages::ensure_pgvector()?;
-    stages.end("set-up");
-    run("format", FORMAT, &mut stages)?;
+    stages.end_stage("set-up");
+    run("format", FORMAT_CHECK_ARGS, &mut stages)?;
 
-    heading("tests");
-    let mut programs = test_programs::build(XTASK)?;
-    programs.extend(test_programs::build(PRODUCT)?);
-    stages.end("compiling, lints");
+    print_heading("tests");
+    let mut programs = test_programs::build(XTASK_SELECTION_ARGS)?;
+    programs.extend(test_programs::build(PRODUCT_SELECTION_ARGS)?);
+    stages.end_stage("compiling, lints");
     let model = model::ensure(&target_directory()?.join("debug/picket"))?;
     programs.push(cargo_command(
         "documentation",
-        &[DOCTESTS, PRODUCT].concat(),
+        &[DOCTEST_ARGS, PRODUCT_SELECTION_ARGS].concat(),
     ));
-    programs.push(cargo_command("lints as shipped", WITHOUT_PLANTED_FAULTS));
+    programs.push(cargo_command(
+        "lints as shipped",
+        LINT_WITHOUT_PLANTED_FAULTS_ARGS,
+    ));
     let tally = test_programs::run(
         programs,
         &Options {
-            cpu_bound: CPU_BOUND,
+            cpu_bound: CPU_BOUND_TESTS,
             environment: vec![("PICKET_MODEL_DIR", model)],
-            settings: if thorough { THOROUGH } else { &[] },
-            limit: if thorough { THOROUGH_LIMIT } else { LIMIT },
+            settings: if thorough {
+                THOROUGH_TEST_SETTINGS
+            } else {
+                &[]
+            },
+            limit: if thorough {
+                THOROUGH_TEST_PROGRAM_TIMEOUT
+            } else {
+                TEST_PROGRAM_TIMEOUT
+            },
             workers: std::thread::available_parallelism().map_or(2, usize::from),
         },
     )?;
-    stages.end("running tests");
+    stages.end_stage("running tests");
     drop(stages);
     println!(
         "{} passed, {} failed, {} ignored",
@@ -203,35 +215,36 @@ pub fn test(thorough: bool) -> Result<()> {
 /// # Errors
 /// Returns an error if the kubeconfig is missing or a test fails.
 pub fn real_cluster() -> Result<()> {
-    const VARIABLE: &str = "PICKET_TEST_KUBECONFIG";
-    let given = std::env::var(VARIABLE)
-        .with_context(|| format!("set {VARIABLE} to the kubeconfig of a disposable cluster"))?;
+    const KUBECONFIG_VARIABLE: &str = "PICKET_TEST_KUBECONFIG";
+    let given = std::env::var(KUBECONFIG_VARIABLE).with_context(|| {
+        format!("set {KUBECONFIG_VARIABLE} to the kubeconfig of a disposable cluster")
+    })?;
     // The tests run in the folder of their package.
     let kubeconfig = std::fs::canonicalize(&given)
-        .with_context(|| format!("{VARIABLE}: cannot open {given}"))?;
+        .with_context(|| format!("{KUBECONFIG_VARIABLE}: cannot open {given}"))?;
     packages::ensure(&[packages::PROTOC, packages::PROTO_FILES])?;
     // With a smaller selection, cargo would compile the dependencies again with other features.
-    let programs = test_programs::build(PRODUCT)?;
+    let programs = test_programs::build(PRODUCT_SELECTION_ARGS)?;
     let program = programs
         .into_iter()
-        .find(|program| program.source == REAL_CLUSTER)
-        .with_context(|| format!("no test program is built from {REAL_CLUSTER}"))?;
+        .find(|program| program.source == REAL_CLUSTER_TEST_SOURCE)
+        .with_context(|| format!("no test program is built from {REAL_CLUSTER_TEST_SOURCE}"))?;
     // The tests mostly wait for pods, so their number need not match the cores.
     let arguments = ["in_a_real_cluster", "--ignored", "--test-threads=6"];
     let tally = test_programs::run(
         vec![program.with_arguments(&arguments)],
         &Options {
             cpu_bound: &[],
-            environment: vec![(VARIABLE, kubeconfig)],
+            environment: vec![(KUBECONFIG_VARIABLE, kubeconfig)],
             settings: &[],
-            limit: LIMIT,
+            limit: TEST_PROGRAM_TIMEOUT,
             workers: 1,
         },
     )?;
     ensure!(tally.failed == 0, "tests failed; each is named above");
     ensure!(
         tally.passed > 0,
-        "{REAL_CLUSTER} has no test for a real cluster"
+        "{REAL_CLUSTER_TEST_SOURCE} has no test for a real cluster"
     );
     Ok(())
 }
@@ -242,12 +255,12 @@ pub fn real_cluster() -> Result<()> {
 /// # Errors
 /// Returns an error that names what failed.
 pub fn check(base: Option<&str>) -> Result<()> {
-    let mut stages = Stages::new();
+    let mut stages = StageTimer::new();
     dashboard::build()?;
-    stages.end("page");
-    run("format", FORMAT, &mut stages)?;
-    run("lints", LINTS, &mut stages)?;
-    heading("unit tests");
+    stages.end_stage("page");
+    run("format", FORMAT_CHECK_ARGS, &mut stages)?;
+    run("lints", LINT_ARGS, &mut stages)?;
+    print_heading("unit tests");
     let changed = changed_packages(base)?;
     if changed.is_empty() {
         println!("no package has changed");
@@ -257,7 +270,7 @@ pub fn check(base: Option<&str>) -> Result<()> {
     let selection: Vec<&str> = changed
         .iter()
         .flat_map(|name| ["--package", name.as_str()])
-        .chain(["--lib", "--bins", INCREMENTAL])
+        .chain(["--lib", "--bins", INCREMENTAL_BUILD_ARG])
         .collect();
     let programs = test_programs::build(&selection)?;
     let workers = std::thread::available_parallelism().map_or(2, usize::from);
@@ -267,11 +280,11 @@ pub fn check(base: Option<&str>) -> Result<()> {
             cpu_bound: &[],
             environment: Vec::new(),
             settings: &[],
-            limit: LIMIT,
+            limit: TEST_PROGRAM_TIMEOUT,
             workers,
         },
     )?;
-    stages.end("unit tests");
+    stages.end_stage("unit tests");
     drop(stages);
     println!(
         "{} passed, {} failed, {} ignored",
@@ -282,8 +295,8 @@ pub fn check(base: Option<&str>) -> Result<()> {
 }
 
 /// Runs cargo for one stage.
-fn run(name: &'static str, arguments: &[&str], stages: &mut Stages) -> Result<()> {
-    heading(name);
+fn run(name: &'static str, arguments: &[&str], stages: &mut StageTimer) -> Result<()> {
+    print_heading(name);
     let status = cargo()
         .args(arguments)
         .status()
@@ -293,11 +306,11 @@ fn run(name: &'static str, arguments: &[&str], stages: &mut Stages) -> Result<()
         "{name}: cargo {} failed",
         arguments.join(" ")
     );
-    stages.end(name);
+    stages.end_stage(name);
     Ok(())
 }
 
-fn heading(name: &str) {
+fn print_heading(name: &str) {
     println!("\n== {name} ==");
 }
 
@@ -339,14 +352,20 @@ fn changed_packages(base: Option<&str>) -> Result<Vec<String>> {
             name.context("a package has no name")?.to_owned(),
         ));
     }
-    Ok(owners(tracked.lines().chain(new.lines()), &packages))
+    Ok(owning_packages(
+        tracked.lines().chain(new.lines()),
+        &packages,
+    ))
 }
 
 /// Returns the packages that the files belong to; `packages` contains folders and names. If folders
 /// are nested, the innermost one counts.
-fn owners<'a>(files: impl Iterator<Item = &'a str>, packages: &[(String, String)]) -> Vec<String> {
+fn owning_packages<'a>(
+    files: impl Iterator<Item = &'a str>,
+    packages: &[(String, String)],
+) -> Vec<String> {
     // The page can only be compiled for browsers.
-    const NOT_TESTED: &str = "picket-dashboard-ui";
+    const BROWSER_ONLY_PACKAGE: &str = "picket-dashboard-ui";
     let mut found: Vec<String> = files
         .filter(|file| {
             file.ends_with(".rs")
@@ -362,7 +381,7 @@ fn owners<'a>(files: impl Iterator<Item = &'a str>, packages: &[(String, String)
                 .max_by_key(|(folder, _)| folder.len())
                 .map(|(_, name)| name.clone())
         })
-        .filter(|name| name != NOT_TESTED)
+        .filter(|name| name != BROWSER_ONLY_PACKAGE)
         .collect();
     found.sort();
     found.dedup();
@@ -404,19 +423,22 @@ mod tests {
             "README.md",
         ];
         assert_eq!(
-            owners(files.into_iter(), &packages),
+            owning_packages(files.into_iter(), &packages),
             ["picket-coordinator", "picket-coordinator-client"]
         );
-        assert_eq!(owners(["src/main.rs"].into_iter(), &packages), ["picket"]);
+        assert_eq!(
+            owning_packages(["src/main.rs"].into_iter(), &packages),
+            ["picket"]
+        );
     }
 
     #[test]
     fn listed_test_sources_exist() {
-        let sources = CPU_BOUND
+        let sources = CPU_BOUND_TESTS
             .iter()
             .copied()
-            .chain(THOROUGH.iter().map(|(source, ..)| *source))
-            .chain([REAL_CLUSTER])
+            .chain(THOROUGH_TEST_SETTINGS.iter().map(|(source, ..)| *source))
+            .chain([REAL_CLUSTER_TEST_SOURCE])
             .filter(|source| source.ends_with(".rs"));
         for source in sources {
             assert!(workspace().join(source).exists(), "{source} does not exist");

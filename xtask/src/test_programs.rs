@@ -37,7 +37,7 @@ impl TestProgram {
 }
 
 /// The environment variable that makes cargo compile the workspace through another program.
-const WRAPPER: &str = "RUSTC_WORKSPACE_WRAPPER";
+const RUSTC_WRAPPER_VARIABLE: &str = "RUSTC_WORKSPACE_WRAPPER";
 
 /// A message that cargo prints while it builds. The fields depend on `reason`.
 #[derive(Deserialize)]
@@ -76,7 +76,7 @@ pub fn build(selection: &[&str]) -> Result<Vec<TestProgram>> {
     let mut child = cargo()
         .args(["test", "--locked", "--no-run", "--message-format=json"])
         .args(selection)
-        .env(WRAPPER, compiler::wrapper())
+        .env(RUSTC_WRAPPER_VARIABLE, compiler::wrapper())
         .stdout(Stdio::piped())
         .spawn()
         .context("cargo cannot be run")?;
@@ -96,7 +96,8 @@ pub fn build(selection: &[&str]) -> Result<Vec<TestProgram>> {
             warnings += u32::from(level == "warning");
         }
         programs.extend(
-            program(message, &root).with_context(|| format!("unexpected cargo message: {line}"))?,
+            test_program_from_message(message, &root)
+                .with_context(|| format!("unexpected cargo message: {line}"))?,
         );
     }
     ensure!(
@@ -109,7 +110,7 @@ pub fn build(selection: &[&str]) -> Result<Vec<TestProgram>> {
 }
 
 /// Returns the test program that a message announces, or `None` if it announces none.
-fn program(message: Message, root: &Path) -> Result<Option<TestProgram>> {
+fn test_program_from_message(message: Message, root: &Path) -> Result<Option<TestProgram>> {
     if message.reason != "compiler-artifact" || !message.profile.is_some_and(|profile| profile.test)
     {
         return Ok(None);
@@ -149,8 +150,8 @@ pub fn cargo_command(name: &str, arguments: &[&str]) -> TestProgram {
             .chain(arguments.iter().map(PathBuf::from))
             .collect(),
         folder: workspace(),
-        // With another compiler than that of the tests, cargo would compile the workspace again.
-        environment: vec![(WRAPPER, compiler::wrapper())],
+        // Use the same compiler wrapper as the tests, or cargo would compile the workspace again.
+        environment: vec![(RUSTC_WRAPPER_VARIABLE, compiler::wrapper())],
     }
 }
 
@@ -171,14 +172,14 @@ pub struct Options<'a> {
 
 /// Numbers of tests by result.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Tally {
+pub struct TestCounts {
     pub passed: u64,
     /// Tests that failed, plus programs that ended with an error but reported no failed test.
     pub failed: u64,
     pub ignored: u64,
 }
 
-impl Tally {
+impl TestCounts {
     fn add(&mut self, other: &Self) {
         self.passed += other.passed;
         self.failed += other.failed;
@@ -228,7 +229,7 @@ impl ProgramQueue {
 ///
 /// # Errors
 /// Returns an error if a program cannot be started, or if `cpu_bound` names one that was not built.
-pub fn run(programs: Vec<TestProgram>, options: &Options<'_>) -> Result<Tally> {
+pub fn run(programs: Vec<TestProgram>, options: &Options<'_>) -> Result<TestCounts> {
     for source in options.cpu_bound {
         ensure!(
             programs.iter().any(|program| program.source == *source),
@@ -236,10 +237,10 @@ pub fn run(programs: Vec<TestProgram>, options: &Options<'_>) -> Result<Tally> {
         );
     }
     let waiting = Mutex::new(ProgramQueue::new(programs, options.cpu_bound));
-    let total = Mutex::new(Tally::default());
+    let total = Mutex::new(TestCounts::default());
     std::thread::scope(|scope| {
         let workers: Vec<_> = (0..options.workers)
-            .map(|_| scope.spawn(|| worker(&waiting, &total, options)))
+            .map(|_| scope.spawn(|| run_queued_programs(&waiting, &total, options)))
             .collect();
         workers.into_iter().try_for_each(|worker| {
             worker
@@ -250,9 +251,9 @@ pub fn run(programs: Vec<TestProgram>, options: &Options<'_>) -> Result<Tally> {
     Ok(total.into_inner().unwrap_or_else(PoisonError::into_inner))
 }
 
-fn worker(
+fn run_queued_programs(
     waiting: &Mutex<ProgramQueue>,
-    total: &Mutex<Tally>,
+    total: &Mutex<TestCounts>,
     options: &Options<'_>,
 ) -> Result<()> {
     let lock = || waiting.lock().unwrap_or_else(PoisonError::into_inner);
@@ -269,13 +270,13 @@ fn worker(
         }
         let (success, output) =
             ended.with_context(|| format!("cannot run the tests of {}", program.source))?;
-        let mut tally = tally(&output);
+        let mut tally = parse_test_counts(&output);
         if !success && tally.failed == 0 {
             tally.failed = 1;
         }
         let mut total = total.lock().unwrap_or_else(PoisonError::into_inner);
         total.add(&tally);
-        let Tally { passed, failed, .. } = tally;
+        let TestCounts { passed, failed, .. } = tally;
         println!(
             "{:>7.1} s  {passed:>4} passed  {failed} failed  {}",
             begun.elapsed().as_secs_f64(),
@@ -345,8 +346,8 @@ fn run_one(program: &TestProgram, computes: bool, options: &Options<'_>) -> Resu
 }
 
 /// Adds up the result lines: `test result: ok. 3 passed; 0 failed; 1 ignored; …`.
-fn tally(output: &str) -> Tally {
-    let mut total = Tally::default();
+fn parse_test_counts(output: &str) -> TestCounts {
+    let mut total = TestCounts::default();
     for line in output
         .lines()
         .filter_map(|line| line.strip_prefix("test result: "))
@@ -359,7 +360,7 @@ fn tally(output: &str) -> Tally {
             let at = words.iter().position(|word| *word == what)?;
             words.get(at.checked_sub(1)?)?.parse::<u64>().ok()
         };
-        total.add(&Tally {
+        total.add(&TestCounts {
             passed: count("passed").unwrap_or(0),
             failed: count("failed").unwrap_or(0),
             ignored: count("ignored").unwrap_or(0),
@@ -381,7 +382,7 @@ fn failure_output(output: &str) -> String {
 mod tests {
     use super::*;
 
-    fn script(source: &str, text: &str) -> TestProgram {
+    fn shell_test_program(source: &str, text: &str) -> TestProgram {
         TestProgram {
             source: source.to_owned(),
             command: ["sh", "-c", text].map(PathBuf::from).into(),
@@ -408,8 +409,10 @@ mod tests {
                 r#"{{"reason":"compiler-artifact","package_id":"path+file:///w/a#0.1.0","manifest_path":"/w/a/Cargo.toml","target":{{"kind":["test"],"name":"b","src_path":"/w/a/tests/b.rs"}},"profile":{{"opt_level":"1","test":{test}}},"executable":{executable},"fresh":true}}"#
             )
         };
-        let program = |line: &str| program(serde_json::from_str(line).unwrap(), root).unwrap();
-        let found = program(&artifact(true, r#""/t/b-12""#)).unwrap();
+        let parse_line = |line: &str| {
+            test_program_from_message(serde_json::from_str(line).unwrap(), root).unwrap()
+        };
+        let found = parse_line(&artifact(true, r#""/t/b-12""#)).unwrap();
         assert_eq!(
             found,
             TestProgram {
@@ -419,10 +422,10 @@ mod tests {
                 environment: vec![("CARGO_MANIFEST_DIR", "/w/a".into())]
             }
         );
-        assert_eq!(program(&artifact(false, r#""/t/b""#)), None);
-        assert_eq!(program(&artifact(false, "null")), None);
+        assert_eq!(parse_line(&artifact(false, r#""/t/b""#)), None);
+        assert_eq!(parse_line(&artifact(false, "null")), None);
         assert_eq!(
-            program(r#"{"reason":"build-finished","success":true}"#),
+            parse_line(r#"{"reason":"build-finished","success":true}"#),
             None
         );
     }
@@ -432,19 +435,23 @@ mod tests {
         let output = "running 2 tests\n\ntest result: ok. 2 passed; 0 failed; 1 ignored; 0 measured; 0 filtered out; finished in 0.00s\n\
                       test result: FAILED. 3 passed; 4 failed; 0 ignored; 0 measured; 0 filtered out; finished in 0.00s\n";
         assert_eq!(
-            tally(output),
-            Tally {
+            parse_test_counts(output),
+            TestCounts {
                 passed: 5,
                 failed: 4,
                 ignored: 1
             }
         );
-        assert_eq!(tally("Segmentation fault"), Tally::default());
+        assert_eq!(
+            parse_test_counts("Segmentation fault"),
+            TestCounts::default()
+        );
     }
 
     #[test]
     fn schedules_timed_programs_serially_and_longest_first() {
-        let [a, b, short, long] = ["a", "b", "short", "long"].map(|source| script(source, ""));
+        let [a, b, short, long] =
+            ["a", "b", "short", "long"].map(|source| shell_test_program(source, ""));
         let mut waiting = ProgramQueue::new(
             vec![a.clone(), b.clone(), short.clone(), long.clone()],
             &["long", "short"],
@@ -459,15 +466,15 @@ mod tests {
 
     #[test]
     fn counts_crash_as_failure() {
-        let passes = script(
+        let passes = shell_test_program(
             "passes",
             "echo 'test result: ok. 7 passed; 0 failed; 0 ignored'",
         );
-        let crashes = script("crashes", "exit 3");
+        let crashes = shell_test_program("crashes", "exit 3");
         let tally = run(vec![passes.clone(), crashes], &options(&["passes"])).unwrap();
         assert_eq!(
             tally,
-            Tally {
+            TestCounts {
                 passed: 7,
                 failed: 1,
                 ignored: 0
@@ -478,7 +485,7 @@ mod tests {
 
     #[test]
     fn kills_program_after_timeout() {
-        let hangs = script("hangs", "exec cat /dev/zero > /dev/null");
+        let hangs = shell_test_program("hangs", "exec cat /dev/zero > /dev/null");
         let tally = run(
             vec![hangs],
             &Options {
@@ -489,7 +496,7 @@ mod tests {
         .unwrap();
         assert_eq!(
             tally,
-            Tally {
+            TestCounts {
                 passed: 0,
                 failed: 1,
                 ignored: 0

@@ -4,9 +4,9 @@ use crate::terms::terms;
 use std::collections::BTreeMap;
 
 /// How quickly repeated terms stop counting; the usual value.
-const K1: f64 = 1.2;
+const TERM_SATURATION_K1: f64 = 1.2;
 /// How much a passage's length counts; the usual value.
-const B: f64 = 0.75;
+const LENGTH_NORMALISATION_B: f64 = 0.75;
 
 /// An index over texts.
 #[derive(Clone, Debug, Default)]
@@ -45,13 +45,14 @@ impl Bm25 {
     #[must_use]
     pub fn scores(&self, query: &str) -> Vec<f64> {
         let mut scores = vec![0.0; self.lengths.len()];
-        for word in distinct(query) {
+        for word in distinct_terms(query) {
             let Some(found) = self.postings.get(&word) else {
                 continue;
             };
-            let rarity = self.rarity(found.len());
+            let inverse_document_frequency = self.inverse_document_frequency(found.len());
             for (number, count) in found {
-                scores[*number] += rarity * self.weight(*count, self.lengths[*number]);
+                scores[*number] += inverse_document_frequency
+                    * self.term_frequency_weight(*count, self.lengths[*number]);
             }
         }
         scores
@@ -63,25 +64,29 @@ impl Bm25 {
         let words = terms(text);
         let score = |word: String| {
             let count = words.iter().filter(|other| **other == word).count() as u32;
-            self.rarity(self.postings.get(&word).map_or(0, Vec::len))
-                * self.weight(count, words.len())
+            self.inverse_document_frequency(self.postings.get(&word).map_or(0, Vec::len))
+                * self.term_frequency_weight(count, words.len())
         };
-        distinct(query).into_iter().map(score).sum()
+        distinct_terms(query).into_iter().map(score).sum()
     }
 
     /// Returns the inverse document frequency of a term that `found` passages contain.
-    fn rarity(&self, found: usize) -> f64 {
+    fn inverse_document_frequency(&self, found: usize) -> f64 {
         let (n, df) = (self.lengths.len() as f64, found as f64);
         (1.0 + (n - df + 0.5) / (df + 0.5)).ln()
     }
 
-    fn weight(&self, count: u32, length: usize) -> f64 {
+    fn term_frequency_weight(&self, count: u32, length: usize) -> f64 {
         let tf = f64::from(count);
-        tf * (K1 + 1.0) / (tf + K1 * (1.0 - B + B * length as f64 / self.mean_length))
+        tf * (TERM_SATURATION_K1 + 1.0)
+            / (tf
+                + TERM_SATURATION_K1
+                    * (1.0 - LENGTH_NORMALISATION_B
+                        + LENGTH_NORMALISATION_B * length as f64 / self.mean_length))
     }
 }
 
-fn distinct(query: &str) -> Vec<String> {
+fn distinct_terms(query: &str) -> Vec<String> {
     let mut words = terms(query);
     words.sort_unstable();
     words.dedup();

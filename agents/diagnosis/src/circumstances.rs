@@ -41,7 +41,7 @@ pub(crate) fn reason_to_wait(action: &Action, context: &DiagnosisContext) -> Opt
 }
 
 /// Returns what the approver should know about the action, as sentences that follow the diagnosis.
-pub(crate) fn warnings(action: &Action, context: &DiagnosisContext) -> String {
+pub(crate) fn warnings_for_approver(action: &Action, context: &DiagnosisContext) -> String {
     let Some(readings) = context.readings.get(&action.service) else {
         return String::new();
     };

@@ -79,7 +79,7 @@ pub fn embedder(embedder: &dyn Embedder) {
             "token vectors must not depend on the batch: {kept:?}"
         );
     }
-    tokens(&embedded);
+    assert_token_vectors(&embedded);
     let (near, far) = (
         cosine(&vectors[0], &vectors[3]),
         cosine(&vectors[0], &vectors[2]),
@@ -99,7 +99,7 @@ pub fn embedder(embedder: &dyn Embedder) {
 
 /// Checks the vectors of the tokens: they have length 1 and the stated dimension, an empty text has
 /// none, and similar texts have closer ones.
-fn tokens(embedded: &[Embedding]) {
+fn assert_token_vectors(embedded: &[Embedding]) {
     for embedding in embedded {
         let tokens = &embedding.tokens;
         assert_eq!(

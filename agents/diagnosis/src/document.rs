@@ -7,7 +7,7 @@ use picket_core::knowledge::Document;
 
 /// Longest document that is accepted.
 pub const DOCUMENT_MAX_BYTES: usize = 256 * 1024;
-const KEYS: &str = "title, kind, cause, remedies";
+const FRONT_MATTER_KEYS: &str = "title, kind, cause, remedies";
 
 /// Why a document could not be parsed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -66,7 +66,7 @@ pub fn parse_document(id: &str, text: &str) -> Result<Document, KnowledgeError> 
         let (key, value) = line
             .split_once(':')
             .ok_or_else(|| wrong(number, format!("expected `key: value`, found `{line}`")))?;
-        let (key, value) = (key.trim(), unquoted(value.trim()));
+        let (key, value) = (key.trim(), strip_quotes(value.trim()));
         if seen.contains(&key) {
             return Err(wrong(number, format!("`{key}` is given twice")));
         }
@@ -84,13 +84,16 @@ pub fn parse_document(id: &str, text: &str) -> Result<Document, KnowledgeError> 
                 ));
             }
             "cause" => {
-                cause = Some(named_cause(value).ok_or_else(|| wrong(number, unknown_cause(value)))?)
+                cause = Some(
+                    parse_cause(value)
+                        .ok_or_else(|| wrong(number, unknown_cause_message(value)))?,
+                )
             }
-            "remedies" => remedies = named_remedies(value).map_err(|why| wrong(number, why))?,
+            "remedies" => remedies = parse_remedies(value).map_err(|why| wrong(number, why))?,
             _ => {
                 return Err(wrong(
                     number,
-                    format!("unknown key `{key}`; expected one of {KEYS}"),
+                    format!("unknown key `{key}`; expected one of {FRONT_MATTER_KEYS}"),
                 ));
             }
         }
@@ -120,18 +123,18 @@ pub fn parse_document(id: &str, text: &str) -> Result<Document, KnowledgeError> 
     })
 }
 
-fn unquoted(value: &str) -> &str {
+fn strip_quotes(value: &str) -> &str {
     value
         .strip_prefix('"')
         .and_then(|v| v.strip_suffix('"'))
         .unwrap_or(value)
 }
 
-fn named_cause(value: &str) -> Option<Cause> {
+fn parse_cause(value: &str) -> Option<Cause> {
     Cause::ALL.into_iter().find(|c| c.as_str() == value)
 }
 
-fn unknown_cause(value: &str) -> String {
+fn unknown_cause_message(value: &str) -> String {
     let known: Vec<_> = Cause::ALL.iter().map(|c| c.as_str()).collect();
     format!(
         "`{value}` is not in the catalogue of causes ({}); omit the key for any other cause",
@@ -139,7 +142,7 @@ fn unknown_cause(value: &str) -> String {
     )
 }
 
-fn named_remedies(value: &str) -> Result<Vec<RemediationKind>, String> {
+fn parse_remedies(value: &str) -> Result<Vec<RemediationKind>, String> {
     let inner = value
         .strip_prefix('[')
         .and_then(|v| v.strip_suffix(']'))

@@ -54,7 +54,7 @@ fn fnv1a(bytes: &[u8]) -> u64 {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn it_conforms() {
+    fn passes_embedder_conformance_tests() {
         crate::conformance::embedder(&super::HashEmbedder);
     }
 }

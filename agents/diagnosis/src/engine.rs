@@ -3,18 +3,18 @@
 //! abstention with its reason.
 
 use crate::calibration::Calibrator;
-use crate::circumstances::{manual_kind_reason, reason_to_wait, warnings};
+use crate::circumstances::{manual_kind_reason, reason_to_wait, warnings_for_approver};
 use crate::experience::{describe_post_mortem, find_post_mortem, reject_repeated_failure};
 use crate::intervals::window_ms;
-use crate::obstacle::{obstacle, takes_all_pods};
+use crate::obstacle::{may_stop_all_pods, why_remedy_would_fail};
 use crate::rank::rank;
-use crate::reason::{ScoredCause, cause_words, weigh};
+use crate::reason::{ScoredCause, cause_description, score_all_causes};
 use crate::remedy::remedy_of;
 use crate::retrieve::Retriever;
 use crate::self_healing::{manual_rollback_reason, self_healing_reason};
 use crate::sentence;
-use crate::signs::{describe_idle_time, figures, words};
-use crate::validate::{Rejection, check_no_rival, supports, validate};
+use crate::signs::{describe_idle_time, describe_measured_and_usual, symptom_description};
+use crate::validate::{Rejection, check_no_rival, passage_supports_remedy, validate};
 use picket_core::action::{Action, RemediationKind, Reversibility};
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::cause::Cause;
@@ -27,38 +27,38 @@ use picket_core::ports::{DiagnosisContext, DiagnosticEngine, PortResult};
 use std::sync::Arc;
 
 /// Maximum number of candidates listed in a diagnosis.
-const RANKING_MAX: usize = 5;
+const RANKED_CANDIDATES_MAX: usize = 5;
 /// Maximum number of candidates that are validated.
-const TRIED_MAX: usize = 3;
+const VALIDATED_CANDIDATES_MAX: usize = 3;
 /// Maximum number of pieces of evidence in a diagnosis.
 const EVIDENCE_MAX: usize = 24;
 /// Maximum number of passages cited in a diagnosis.
-const PASSAGES_CITED: usize = 3;
-/// Maximum number of alerts whose text is searched for in the knowledge base.
+const CITED_PASSAGES_MAX: usize = 3;
+/// Maximum number of alerts whose text is included in a query to the knowledge base.
 const QUERY_ALERTS_MAX: usize = 2;
 /// If the best candidate is less probable than this, the cause counts as unknown.
-const UNKNOWN_BELOW: f64 = 0.5;
+const KNOWN_CAUSE_PROBABILITY_MIN: f64 = 0.5;
 /// Two candidates are ambiguous if the second is at least this probable and both together
-/// reach `AMBIGUOUS_TOGETHER`.
-const AMBIGUOUS_SECOND: f64 = 0.2;
-const AMBIGUOUS_TOGETHER: f64 = 0.75;
+/// reach `AMBIGUOUS_PAIR_PROBABILITY_MIN`.
+const AMBIGUOUS_RUNNER_UP_PROBABILITY_MIN: f64 = 0.2;
+const AMBIGUOUS_PAIR_PROBABILITY_MIN: f64 = 0.75;
 
 /// Thresholds for naming a cause.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Settings {
     /// Calibrated confidence needed to name a cause, 0 to 1.
     pub min_confidence: f64,
-    /// The same for a cause whose remedy cannot be undone.
+    /// Replaces `min_confidence` for a cause whose remedy cannot be undone.
     pub min_confidence_irreversible: f64,
     /// Maximum age of evidence, in ms. For a service that reports rarely, it is extended to three
     /// of its reporting intervals.
     pub evidence_ttl_ms: i64,
-    /// If the measurements of this period show no harm, the incident counts as fading. The default
+    /// An incident counts as fading if its measurements show no impact for this long. The default
     /// covers slightly more than two measurement windows.
     pub fading_ms: i64,
     /// A rollout younger than this is not blamed yet.
     pub rollout_grace_ms: i64,
-    /// The same while the rollout is still replacing pods.
+    /// Replaces `rollout_grace_ms` while the rollout is still replacing pods.
     pub rollout_settles_ms: i64,
     /// Number of passages to request from the knowledge base.
     pub top_k: usize,
@@ -112,12 +112,12 @@ impl EvidenceEngine {
         incident: &Incident,
         context: &DiagnosisContext,
     ) -> PortResult<Diagnosis> {
-        self.examine(incident, context)
+        self.analyse_incident(incident, context)
             .map(|analysis| analysis.diagnosis)
     }
 
     /// Same as [`Self::diagnose_now`], but also returns all candidates.
-    pub(crate) fn examine(
+    pub(crate) fn analyse_incident(
         &self,
         incident: &Incident,
         context: &DiagnosisContext,
@@ -155,9 +155,10 @@ impl EvidenceEngine {
         // The calibrator is fitted to the judged incidents. Without any, it does not
         // change the probabilities.
         let calibrator = Calibrator::fit(&context.reliability.judged());
-        let mut weighed = weigh(&fresh, context, &rank(&fresh, context));
-        let mut diagnosis = self.conclude(&fresh, context, &calibrator, &mut weighed)?;
-        crate::team::cite(&self.retriever, &fresh, &mut diagnosis)?;
+        let mut weighed = score_all_causes(&fresh, context, &rank(&fresh, context));
+        let mut diagnosis =
+            self.choose_cause_or_abstain(&fresh, context, &calibrator, &mut weighed)?;
+        crate::team::cite_team_runbooks(&self.retriever, &fresh, &mut diagnosis)?;
         Ok(Analysis {
             diagnosis,
             weighed,
@@ -165,7 +166,7 @@ impl EvidenceEngine {
         })
     }
 
-    fn conclude(
+    fn choose_cause_or_abstain(
         &self,
         incident: &Incident,
         context: &DiagnosisContext,
@@ -200,8 +201,8 @@ impl EvidenceEngine {
             ));
         }
         let mut against = None;
-        for index in sure.into_iter().take(TRIED_MAX) {
-            assign_ids(&mut weighed[index].evidence);
+        for index in sure.into_iter().take(VALIDATED_CANDIDATES_MAX) {
+            assign_evidence_ids(&mut weighed[index].evidence);
             let chosen = &weighed[index];
             let protected = context
                 .facts
@@ -213,7 +214,7 @@ impl EvidenceEngine {
             } else {
                 remedy_of(chosen, incident, context)
             };
-            let passages = self.passages(incident, chosen, action.as_ref())?;
+            let passages = self.search_passages(incident, chosen, action.as_ref())?;
             let checked = check_no_rival(chosen)
                 .and_then(|()| reject_repeated_failure(chosen, action.as_ref(), context))
                 .and_then(|()| {
@@ -253,25 +254,26 @@ impl EvidenceEngine {
     }
 
     /// Searches the knowledge base for passages about a candidate and its remedy.
-    pub(crate) fn passages(
+    pub(crate) fn search_passages(
         &self,
         incident: &Incident,
         chosen: &ScoredCause,
         action: Option<&Action>,
     ) -> PortResult<Vec<Passage>> {
-        let mut found = self
-            .retriever
-            .search(&query(incident, chosen, action), self.settings.top_k)?;
+        let mut found = self.retriever.search(
+            &knowledge_base_query(incident, chosen, action),
+            self.settings.top_k,
+        )?;
         if !found
             .iter()
-            .any(|passage| supports(passage, chosen.cause, action))
+            .any(|passage| passage_supports_remedy(passage, chosen.cause, action))
         {
             // With many symptoms, their words can outweigh those of the cause, so search
             // for the cause alone too.
-            found.extend(
-                self.retriever
-                    .search(&cause_terms(chosen, action).join(". "), self.settings.top_k)?,
-            );
+            found.extend(self.retriever.search(
+                &search_terms_for_cause(chosen, action).join(". "),
+                self.settings.top_k,
+            )?);
         }
         Ok(found)
     }
@@ -323,18 +325,18 @@ impl EvidenceEngine {
         };
         if let Some(second) = weighed.get(1) {
             let together = best.probability + second.probability;
-            // Causes that do not exclude each other can add up to more than 1. Then there are two
-            // weak findings and not a choice between two.
+            // The probabilities of compatible causes can add up to more than 1. In that case both
+            // are reported as uncertain, not as ambiguous.
             if calibrator.apply(best.probability) < self.required_confidence(best.cause)
-                && second.probability >= AMBIGUOUS_SECOND
-                && (AMBIGUOUS_TOGETHER..=1.0).contains(&together)
+                && second.probability >= AMBIGUOUS_RUNNER_UP_PROBABILITY_MIN
+                && (AMBIGUOUS_PAIR_PROBABILITY_MIN..=1.0).contains(&together)
             {
                 return Abstention::Ambiguous {
                     between: [best.cause, second.cause],
                 };
             }
         }
-        if best.probability < UNKNOWN_BELOW {
+        if best.probability < KNOWN_CAUSE_PROBABILITY_MIN {
             return Abstention::UnknownCause;
         }
         Abstention::LowConfidence {
@@ -361,22 +363,27 @@ impl EvidenceEngine {
                 .map(|a| Evidence {
                     id: String::new(),
                     source: EvidenceSource::Anomaly,
-                    text: format!("{}: {} ({})", a.service.name, words(a.symptom), figures(a)),
+                    text: format!(
+                        "{}: {} ({})",
+                        a.service.name,
+                        symptom_description(a.symptom),
+                        describe_measured_and_usual(a)
+                    ),
                     weight: 0.0,
                     at: a.last_seen,
                 }),
         );
-        assign_ids(&mut evidence);
+        assign_evidence_ids(&mut evidence);
         Diagnosis {
             incident: incident.id.clone(),
             at: context.now,
-            sentence: sentence::abstained(incident, &why, best),
+            sentence: sentence::describe_abstention(incident, &why, best),
             verdict: Verdict::Abstained { why },
             confidence: best.map_or(0.0, |b| calibrator.apply(b.probability)),
             evidence,
             ranking: weighed
                 .iter()
-                .take(RANKING_MAX)
+                .take(RANKED_CANDIDATES_MAX)
                 .map(ScoredCause::candidate)
                 .collect(),
             documents: Vec::new(),
@@ -423,10 +430,9 @@ fn build_diagnosis(
     passages: &[Passage],
 ) -> Diagnosis {
     let chosen = &weighed[index];
-    let why_not = context
-        .readings
-        .get(&chosen.service)
-        .and_then(|readings| obstacle(chosen.cause, readings, object(incident, chosen)));
+    let why_not = context.readings.get(&chosen.service).and_then(|readings| {
+        why_remedy_would_fail(chosen.cause, readings, affected_object(incident, chosen))
+    });
     let why_not = why_not
         .or_else(|| manual_rollback_reason(chosen.cause, &chosen.service, incident, context));
     let wait = action
@@ -436,21 +442,21 @@ fn build_diagnosis(
     let why_not = manual_kind_reason(&chosen.service).or(why_not).or(wait);
     let warnings = action
         .as_ref()
-        .map(|action| warnings(action, context))
+        .map(|action| warnings_for_approver(action, context))
         .unwrap_or_default();
     let takes_all = action
         .as_ref()
-        .is_some_and(|action| takes_all_pods(action, context));
+        .is_some_and(|action| may_stop_all_pods(action, context));
     let mut evidence: Vec<_> = chosen
         .evidence
         .iter()
-        .take(EVIDENCE_MAX - PASSAGES_CITED - 1)
+        .take(EVIDENCE_MAX - CITED_PASSAGES_MAX - 1)
         .cloned()
         .collect();
     let supporting = passages
         .iter()
         .filter(|p| documents.contains(&p.document))
-        .take(PASSAGES_CITED);
+        .take(CITED_PASSAGES_MAX);
     evidence.extend(
         find_post_mortem(chosen, action.as_ref(), context).map(|post_mortem| Evidence {
             id: format!("e{}", evidence.len() + 1),
@@ -464,7 +470,7 @@ fn build_diagnosis(
         evidence.push(Evidence {
             id: format!("e{}", evidence.len() + 1),
             source: EvidenceSource::Knowledge,
-            text: crate::team::cited(passage),
+            text: crate::team::citation_text(passage),
             weight: 0.0,
             at: context.now,
         });
@@ -476,12 +482,12 @@ fn build_diagnosis(
             .enumerate()
             .filter(|(i, _)| *i != index)
             .map(|(_, w)| w.candidate())
-            .take(RANKING_MAX - 1),
+            .take(RANKED_CANDIDATES_MAX - 1),
     );
     Diagnosis {
         incident: incident.id.clone(),
         at: context.now,
-        sentence: sentence::found(
+        sentence: sentence::describe_cause(
             incident,
             chosen,
             action.as_ref(),
@@ -505,14 +511,14 @@ fn build_diagnosis(
     }
 }
 
-fn assign_ids(evidence: &mut [Evidence]) {
+fn assign_evidence_ids(evidence: &mut [Evidence]) {
     for (index, one) in evidence.iter_mut().enumerate() {
         one.id = format!("e{}", index + 1);
     }
 }
 
 /// Returns the volume claim, certificate or container that the symptom names.
-pub(crate) fn object<'a>(incident: &'a Incident, chosen: &ScoredCause) -> Option<&'a str> {
+pub(crate) fn affected_object<'a>(incident: &'a Incident, chosen: &ScoredCause) -> Option<&'a str> {
     let symptom = match chosen.cause {
         Cause::DiskFilling => Symptom::DiskFilling,
         Cause::CertificateExpiring => Symptom::CertificateExpiring,
@@ -527,23 +533,27 @@ pub(crate) fn object<'a>(incident: &'a Incident, chosen: &ScoredCause) -> Option
 }
 
 /// Returns search terms for the cause and its remedy.
-fn cause_terms(chosen: &ScoredCause, action: Option<&Action>) -> Vec<String> {
+fn search_terms_for_cause(chosen: &ScoredCause, action: Option<&Action>) -> Vec<String> {
     let mut parts = vec![
         chosen.cause.as_str().replace('_', " "),
-        cause_words(chosen.cause).to_owned(),
+        cause_description(chosen.cause).to_owned(),
     ];
     parts.extend(action.map(|a| a.kind().as_str().replace('_', " ")));
     parts
 }
 
 /// Returns the query for the knowledge base: the cause, its remedy and the symptoms.
-pub(crate) fn query(incident: &Incident, chosen: &ScoredCause, action: Option<&Action>) -> String {
-    let mut parts = cause_terms(chosen, action);
+pub(crate) fn knowledge_base_query(
+    incident: &Incident,
+    chosen: &ScoredCause,
+    action: Option<&Action>,
+) -> String {
+    let mut parts = search_terms_for_cause(chosen, action);
     parts.extend(
         incident
             .symptoms_of(&chosen.service)
             .into_iter()
-            .map(|s| words(s).to_owned()),
+            .map(|s| symptom_description(s).to_owned()),
     );
     // The text of an alert contains the description of its rule and the name of its runbook.
     let alerts = incident

@@ -1,14 +1,14 @@
-//! Uses picket's own post-mortems: cites them as evidence, and rejects a remedy
+//! Uses Picket's own post-mortems: cites them as evidence, and rejects a remedy
 //! that has repeatedly failed.
 
-use crate::reason::{ScoredCause, cause_words};
+use crate::reason::{ScoredCause, cause_description};
 use crate::validate::Rejection;
 use picket_core::action::Action;
 use picket_core::ports::DiagnosisContext;
 use picket_core::post_mortem::PostMortem;
 
 /// After this many failures in a row, the remedy is not proposed again.
-const FAILURES_MAX: u32 = 2;
+const CONSECUTIVE_REMEDY_FAILURES_MAX: u32 = 2;
 /// Older failures are ignored, because the service or the remedy may have changed since.
 const FAILURE_TTL_MS: i64 = 86_400_000;
 
@@ -33,10 +33,10 @@ pub(crate) fn reject_repeated_failure(
 ) -> Result<(), Rejection> {
     match find_post_mortem(chosen, action, context) {
         Some(p)
-            if p.failures_in_a_row >= FAILURES_MAX
+            if p.failures_in_a_row >= CONSECUTIVE_REMEDY_FAILURES_MAX
                 && context.now.since_ms(p.at) <= FAILURE_TTL_MS =>
         {
-            let (remedy, cause, service) = (p.remedy, cause_words(p.cause), &p.service.name);
+            let (remedy, cause, service) = (p.remedy, cause_description(p.cause), &p.service.name);
             let (failures, incident) = (p.failures_in_a_row, &p.incident);
             Err(Rejection::Contradicted(format!(
                 "{remedy} did not help against {cause} on {service} the last {failures} times \

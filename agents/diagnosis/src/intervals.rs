@@ -4,9 +4,9 @@
 use picket_core::ids::ServiceId;
 use picket_core::ports::DiagnosisContext;
 
-/// Collectors read the usage of containers at least this often by default, however rarely programs
-/// report.
-const CONTAINERS_EVERY_MS: i64 = 20_000;
+/// By default, Collectors sample container usage at least this often, regardless of how often the
+/// application reports.
+const CONTAINER_SAMPLE_INTERVAL_MS: i64 = 20_000;
 
 /// Returns `least_ms`, or the duration of `reports` readings of the service's containers if that is
 /// longer.
@@ -21,7 +21,7 @@ pub(crate) fn container_window_ms(
         .get(service)
         .and_then(|readings| readings.requests_reported);
     reported.map_or(least_ms, |(_, every_ms)| {
-        least_ms.max(every_ms.min(CONTAINERS_EVERY_MS) * reports)
+        least_ms.max(every_ms.min(CONTAINER_SAMPLE_INTERVAL_MS) * reports)
     })
 }
 
@@ -33,14 +33,17 @@ pub(crate) fn window_ms(
     service: &ServiceId,
     context: &DiagnosisContext,
 ) -> i64 {
-    every_ms(service, context).map_or(least_ms, |every_ms| {
+    reporting_interval_ms(service, context).map_or(least_ms, |every_ms| {
         least_ms.max(every_ms.saturating_mul(reports))
     })
 }
 
 /// Returns the reporting interval of the service. If it does not report its requests, returns the
 /// longest interval of its callers.
-pub(crate) fn every_ms(service: &ServiceId, context: &DiagnosisContext) -> Option<i64> {
+pub(crate) fn reporting_interval_ms(
+    service: &ServiceId,
+    context: &DiagnosisContext,
+) -> Option<i64> {
     let own = |service: &ServiceId| Some(context.readings.get(service)?.requests_reported?.1);
     own(service).or_else(|| context.graph.callers(service).iter().filter_map(own).max())
 }

@@ -36,7 +36,7 @@ impl LateInteraction {
     }
 
     /// Returns the inverse document frequency, as in BM25.
-    fn rarity(&self, token: u32) -> f32 {
+    fn inverse_document_frequency(&self, token: u32) -> f32 {
         let (n, df) = (
             self.passages.len() as f32,
             self.passages_with.get(&token).copied().unwrap_or(0) as f32,
@@ -49,7 +49,7 @@ impl LateInteraction {
         let mut rarest: Vec<(f32, usize)> = question
             .tokens()
             .iter()
-            .map(|token| self.rarity(*token))
+            .map(|token| self.inverse_document_frequency(*token))
             .zip(0..)
             .collect();
         rarest.sort_by(|a, b| b.0.total_cmp(&a.0).then(a.1.cmp(&b.1)));
@@ -65,7 +65,7 @@ impl LateInteraction {
 
     /// Returns for each token of the query the cosine (-1 to 1) of the most similar token in a
     /// passage. For a passage without tokens, all values are -1.
-    pub fn nearest(&self, query: &WeightedQuery, passage: usize) -> Vec<f32> {
+    pub fn best_cosine_per_query_token(&self, query: &WeightedQuery, passage: usize) -> Vec<f32> {
         let nearest = self
             .passages
             .get(passage)
@@ -112,7 +112,7 @@ mod tests {
                 .to_vec(),
         );
         let query = late.prepare_query(&tokens("pod disk")).unwrap();
-        let score = |passage| query.score(&late.nearest(&query, passage));
+        let score = |passage| query.score(&late.best_cosine_per_query_token(&query, passage));
         assert!((score(1) - 1.0).abs() < 0.01, "{}", score(1));
         assert!(score(0) < 0.5 && score(0) > 0.0, "{}", score(0));
         assert!(

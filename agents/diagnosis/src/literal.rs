@@ -1,7 +1,7 @@
 //! Recognises words that must not be changed: numbers and identifiers.
 
 /// Returns true for punctuation around a word that is not part of it.
-fn is_edge(c: char) -> bool {
+fn is_surrounding_punctuation(c: char) -> bool {
     matches!(
         c,
         ',' | ';' | '!' | '?' | '"' | '\'' | '(' | ')' | '[' | ']' | '{' | '}' | '`' | '*'
@@ -11,7 +11,10 @@ fn is_edge(c: char) -> bool {
 /// Returns the words of a text without the punctuation around them.
 pub(crate) fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split_whitespace()
-        .map(|word| word.trim_matches(is_edge).trim_matches(['.', ':']))
+        .map(|word| {
+            word.trim_matches(is_surrounding_punctuation)
+                .trim_matches(['.', ':'])
+        })
         .filter(|word| !word.is_empty())
 }
 

@@ -30,7 +30,11 @@ pub(crate) fn killed_container<'a>(
 
 /// Returns why the remedy for this cause would not work, or `None` if nothing is known against it.
 /// The diagnosis appends "so I change nothing" to the text.
-pub(crate) fn obstacle(cause: Cause, readings: &Readings, named: Option<&str>) -> Option<String> {
+pub(crate) fn why_remedy_would_fail(
+    cause: Cause,
+    readings: &Readings,
+    named: Option<&str>,
+) -> Option<String> {
     match cause {
         Cause::MemoryLimitTooLow
             if !readings.containers.is_empty() && killed_container(readings, named).is_none() =>
@@ -47,11 +51,11 @@ pub(crate) fn obstacle(cause: Cause, readings: &Readings, named: Option<&str>) -
                     container.memory_limit_bytes
                 })
                 .filter(|limit| *limit > 0.0)?;
-            mistyped_limit(limit).or_else(|| {
+            describe_mistyped_limit(limit).or_else(|| {
                 readings
                     .memory_limit_in_pods_bytes
                     .filter(|_| killed.is_none())
-                    .and_then(|given| rewritten(limit, given))
+                    .and_then(|given| describe_overridden_limit(limit, given))
             })
         }
         _ => None,
@@ -60,7 +64,7 @@ pub(crate) fn obstacle(cause: Cause, readings: &Readings, named: Option<&str>) -
 
 /// Describes a memory limit that is too small for any container to start, which suggests a mistyped
 /// unit.
-fn mistyped_limit(limit: f64) -> Option<String> {
+fn describe_mistyped_limit(limit: f64) -> Option<String> {
     if limit >= MEMORY_MIN_BYTES as f64 {
         return None;
     }
@@ -79,7 +83,7 @@ fn mistyped_limit(limit: f64) -> Option<String> {
     ))
 }
 
-fn rewritten(limit: f64, given: f64) -> Option<String> {
+fn describe_overridden_limit(limit: f64, given: f64) -> Option<String> {
     ((given - limit).abs() > LIMIT_TOLERANCE * limit).then(|| {
         let (given, limit) = (given / MIB, limit / MIB);
         format!(
@@ -90,7 +94,7 @@ fn rewritten(limit: f64, given: f64) -> Option<String> {
 }
 
 /// Returns true if the action replaces pods and may stop all of them at the same time.
-pub(crate) fn takes_all_pods(action: &Action, context: &DiagnosisContext) -> bool {
+pub(crate) fn may_stop_all_pods(action: &Action, context: &DiagnosisContext) -> bool {
     let replaces = action.kind().replaces_pods();
     let known = context
         .facts
@@ -105,7 +109,7 @@ mod tests {
     use picket_core::ports::ContainerRole;
 
     fn obstacle_text(readings: &Readings, named: Option<&str>) -> String {
-        obstacle(Cause::MemoryLimitTooLow, readings, named).unwrap_or_default()
+        why_remedy_would_fail(Cause::MemoryLimitTooLow, readings, named).unwrap_or_default()
     }
 
     #[test]

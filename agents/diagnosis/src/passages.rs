@@ -26,11 +26,11 @@ impl Chunk {
 
 /// Returns the passages of a document in order. `number` is its index.
 #[must_use]
-pub fn cut(number: usize, document: &Document) -> Vec<Chunk> {
+pub fn split_into_passages(number: usize, document: &Document) -> Vec<Chunk> {
     let mut chunks = Vec::new();
     let (mut heading, mut text, mut in_code) = (document.title.clone(), String::new(), false);
     let mut close = |heading: &str, text: &mut String| {
-        for part in parts(text.trim()) {
+        for part in split_at_paragraphs(text.trim()) {
             chunks.push(Chunk {
                 document: number,
                 heading: heading.to_owned(),
@@ -56,7 +56,7 @@ pub fn cut(number: usize, document: &Document) -> Vec<Chunk> {
     chunks
 }
 
-fn parts(text: &str) -> Vec<String> {
+fn split_at_paragraphs(text: &str) -> Vec<String> {
     let (mut parts, mut part) = (Vec::new(), String::new());
     for paragraph in text.split("\n\n").filter(|p| !p.trim().is_empty()) {
         if !part.is_empty() && part.len() + paragraph.len() > PASSAGE_MAX_CHARS {
@@ -90,7 +90,7 @@ mod tests {
             remedies: Vec::new(),
             text,
         };
-        let chunks = cut(3, &document);
+        let chunks = split_into_passages(3, &document);
         let headings: Vec<_> = chunks.iter().map(|c| c.heading.as_str()).collect();
         assert_eq!(headings, ["Title", "First", "Second", "Second"]);
         assert_eq!(chunks[1].text, "One.\n\n```sh\n# a comment\nls\n```");

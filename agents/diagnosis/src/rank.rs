@@ -15,22 +15,22 @@ use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Share of a service's score that is passed on to its callees in each round.
-const DAMPING: f64 = 0.7;
+const SCORE_SHARE_PASSED_TO_CALLEES: f64 = 0.7;
 /// Number of rounds; longer than any realistic chain of calls.
-const ROUNDS: usize = 12;
-/// Higher scores, in standard deviations, are cut to this value.
-const SCORE_CAP: f64 = 10.0;
+const PROPAGATION_ROUNDS: usize = 12;
+/// Anomaly scores are capped at this many standard deviations.
+const ANOMALY_SCORE_MAX: f64 = 10.0;
 /// Weight of symptoms that come from calling another service. They say more about the
 /// callee than about the caller.
-const VICTIM_WEIGHT: f64 = 0.2;
+const DEPENDENCY_SYMPTOM_WEIGHT: f64 = 0.2;
 /// Weight of latency, errors and traffic, which may come from the service or from its callees.
-const SHARED_WEIGHT: f64 = 0.6;
+const REQUEST_SYMPTOM_WEIGHT: f64 = 0.6;
 /// Bonus for the service that deviated first. It decreases linearly to 0 for services that deviated
-/// [`ONSET_SPAN_MS`] later.
-const ONSET_BONUS: f64 = 0.5;
-const ONSET_SPAN_MS: i64 = 120_000;
+/// [`ONSET_BONUS_DECAY_MS`] later.
+const EARLIEST_ONSET_BONUS: f64 = 0.5;
+const ONSET_BONUS_DECAY_MS: i64 = 120_000;
 /// Bonus for a service that was changed within [`CHANGE_WINDOW_MS`] before its first symptom.
-const CHANGE_BONUS: f64 = 0.5;
+const RECENT_CHANGE_BONUS: f64 = 0.5;
 const CHANGE_WINDOW_MS: i64 = 600_000;
 
 /// A service with its rank as the root of the incident.
@@ -52,14 +52,14 @@ pub fn rank(incident: &Incident, context: &DiagnosisContext) -> Vec<RankedServic
     let mut worst: BTreeMap<&ServiceId, (f64, &str)> = BTreeMap::new();
     for anomaly in &incident.anomalies {
         let score = if anomaly.score.is_finite() {
-            anomaly.score.abs().min(SCORE_CAP) / SCORE_CAP
+            anomaly.score.abs().min(ANOMALY_SCORE_MAX) / ANOMALY_SCORE_MAX
         } else {
             1.0
         };
-        let weight = weight(anomaly.symptom) * score;
+        let weight = symptom_weight(anomaly.symptom) * score;
         *own.entry(&anomaly.service).or_default() += weight;
         if let Some(peer) = &anomaly.peer {
-            *own.entry(peer).or_default() += SHARED_WEIGHT * score;
+            *own.entry(peer).or_default() += REQUEST_SYMPTOM_WEIGHT * score;
         }
         let first = onset.entry(&anomaly.service).or_insert(anomaly.onset);
         *first = (*first).min(anomaly.onset);
@@ -72,7 +72,7 @@ pub fn rank(incident: &Incident, context: &DiagnosisContext) -> Vec<RankedServic
     }
     let callees = callees_among(&own, incident, context);
     let mut scores = own.clone();
-    for _ in 0..ROUNDS {
+    for _ in 0..PROPAGATION_ROUNDS {
         let mut next = own.clone();
         for (caller, targets) in &callees {
             let total: f64 = targets.iter().map(|t| own[t]).sum();
@@ -80,7 +80,8 @@ pub fn rank(incident: &Incident, context: &DiagnosisContext) -> Vec<RankedServic
                 continue;
             }
             for target in targets {
-                *next.entry(target).or_default() += DAMPING * scores[caller] * own[target] / total;
+                *next.entry(target).or_default() +=
+                    SCORE_SHARE_PASSED_TO_CALLEES * scores[caller] * own[target] / total;
             }
         }
         // In a cycle of calls, the scores feed each other, but they stay
@@ -102,8 +103,8 @@ pub fn rank(incident: &Incident, context: &DiagnosisContext) -> Vec<RankedServic
             }
             if let (Some(first), Some(earliest)) = (onset.get(service), earliest) {
                 let late = first.since_ms(earliest) as f64
-                    / window_ms(ONSET_SPAN_MS, 3, service, context) as f64;
-                score += ONSET_BONUS * (1.0 - late).max(0.0);
+                    / window_ms(ONSET_BONUS_DECAY_MS, 3, service, context) as f64;
+                score += EARLIEST_ONSET_BONUS * (1.0 - late).max(0.0);
                 if late <= 0.0 {
                     reasons.push("it was the first to deviate".to_owned());
                 }
@@ -114,7 +115,7 @@ pub fn rank(incident: &Incident, context: &DiagnosisContext) -> Vec<RankedServic
                     CHANGE_WINDOW_MS,
                     context,
                 ) {
-                    score += CHANGE_BONUS;
+                    score += RECENT_CHANGE_BONUS;
                     reasons.push(format!("it was changed shortly before: {}", change.what));
                 }
             }
@@ -137,14 +138,14 @@ pub fn rank(incident: &Incident, context: &DiagnosisContext) -> Vec<RankedServic
     ranked
 }
 
-fn weight(symptom: Symptom) -> f64 {
+fn symptom_weight(symptom: Symptom) -> f64 {
     match symptom {
         Symptom::DependencyLatencyHigh
         | Symptom::DependencyErrorsHigh
         | Symptom::TrafficLow
-        | Symptom::ErrorLogsHigh => VICTIM_WEIGHT,
+        | Symptom::ErrorLogsHigh => DEPENDENCY_SYMPTOM_WEIGHT,
         _ if is_local_symptom(symptom) => 1.0,
-        _ => SHARED_WEIGHT,
+        _ => REQUEST_SYMPTOM_WEIGHT,
     }
 }
 

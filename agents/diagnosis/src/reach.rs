@@ -15,7 +15,7 @@ pub fn callers_of(
     context: &DiagnosisContext,
 ) -> BTreeSet<ServiceId> {
     let mut found: BTreeSet<_> = context.graph.dependants(service).into_keys().collect();
-    found.extend(closure(service, incident, false));
+    found.extend(reachable_from(service, incident, false));
     found
 }
 
@@ -27,11 +27,11 @@ pub fn callees_of(
     context: &DiagnosisContext,
 ) -> BTreeSet<ServiceId> {
     let mut found: BTreeSet<_> = context.graph.dependencies(service).into_keys().collect();
-    found.extend(closure(service, incident, true));
+    found.extend(reachable_from(service, incident, true));
     found
 }
 
-fn closure(start: &ServiceId, incident: &Incident, down: bool) -> BTreeSet<ServiceId> {
+fn reachable_from(start: &ServiceId, incident: &Incident, down: bool) -> BTreeSet<ServiceId> {
     let pointed = incident
         .anomalies
         .iter()

@@ -2,8 +2,11 @@
 //! catalogue against an unknown cause.
 
 use crate::rank::RankedService;
-use crate::signs::{Observation, Observer, Sign, callees_of, callers_of, is_standalone, words};
-use crate::weights::{self, Profile, profile};
+use crate::signs::{
+    Observation, Sign, SignEvaluator, callees_of, callers_of, is_independent_of_request_metrics,
+    symptom_description,
+};
+use crate::weights::{self, CauseProfile, cause_profile};
 use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
 use picket_core::diagnosis::{Candidate, Hypothesis};
@@ -26,7 +29,8 @@ pub struct ScoredCause {
     pub service: ServiceId,
     /// Log-odds against an unknown cause.
     pub score: f64,
-    /// Probability among its rivals and the unknown cause, tempered and limited.
+    /// Probability relative to the rival causes and the unknown cause, after applying
+    /// [`weights::SOFTMAX_TEMPERATURE`] and [`weights::CONFIDENCE_MAX`].
     pub probability: f64,
     /// The strongest cause that cannot be true at the same time, with its share of the odds.
     pub rival: Option<(Cause, f64)>,
@@ -72,7 +76,7 @@ impl ScoredCause {
 /// Weighs every cause on every ranked service and returns them, most probable first. Causes that
 /// are far less probable than an unknown one are left out.
 #[must_use]
-pub fn weigh(
+pub fn score_all_causes(
     incident: &Incident,
     context: &DiagnosisContext,
     ranked: &[RankedService],
@@ -86,15 +90,15 @@ pub fn weigh(
     let mut reach = BTreeMap::new();
     for place in ranked.iter().take(SERVICES_MAX) {
         let service = &place.service;
-        let observer = Observer::new(service, incident, context);
+        let observer = SignEvaluator::new(service, incident, context);
         let mut answers: BTreeMap<Sign, Observation> = BTreeMap::new();
-        let near = Reach {
+        let near = ServiceNeighbourhood {
             callers: callers_of(service, incident, context),
             callees: callees_of(service, incident, context),
             failed_node: failed_node(service, incident),
         };
         for cause in Cause::ALL {
-            if let Some(one) = weigh_one(
+            if let Some(one) = score_cause_on_service(
                 cause,
                 place,
                 &observer,
@@ -109,7 +113,7 @@ pub fn weigh(
         reach.insert(service.clone(), near);
     }
     let shares: Vec<_> = (0..weighed.len())
-        .map(|i| shares(i, &weighed, &reach))
+        .map(|i| shares_of_odds(i, &weighed, &reach))
         .collect();
     for (one, (probability, rival)) in weighed.iter_mut().zip(shares) {
         (one.probability, one.rival) = (probability, rival);
@@ -123,7 +127,7 @@ pub fn weigh(
     weighed
 }
 
-struct Reach {
+struct ServiceNeighbourhood {
     callers: BTreeSet<ServiceId>,
     callees: BTreeSet<ServiceId>,
     /// The failed node on which the service ran, if there is one.
@@ -147,17 +151,17 @@ fn failed_node(service: &ServiceId, incident: &Incident) -> Option<String> {
 }
 
 #[allow(clippy::too_many_arguments, reason = "one call, in the loop above")]
-fn weigh_one<'a>(
+fn score_cause_on_service<'a>(
     cause: Cause,
     place: &'a RankedService,
-    observer: &Observer<'a>,
+    observer: &SignEvaluator<'a>,
     answers: &mut BTreeMap<Sign, Observation>,
     shown: &BTreeSet<(&ServiceId, Symptom)>,
-    near: &Reach,
+    near: &ServiceNeighbourhood,
     context: &DiagnosisContext,
 ) -> Option<ScoredCause> {
     let service = &place.service;
-    let profile = profile(cause);
+    let profile = cause_profile(cause);
     let mut answer = |sign: Sign| {
         answers
             .entry(sign)
@@ -189,7 +193,7 @@ fn weigh_one<'a>(
     if !profile.standalone {
         if let Some(node) = &near.failed_node {
             add(
-                -weights::PROOF,
+                -weights::DECISIVE_WEIGHT,
                 format!("{node} failed, and {} ran on it", service.name),
                 EvidenceSource::Graph,
                 context.now,
@@ -203,12 +207,12 @@ fn weigh_one<'a>(
             if why.is_empty() { "" } else { ": " }
         );
         add(
-            weights::RANK * place.score,
+            weights::TOP_RANK_WEIGHT * place.score,
             text,
             EvidenceSource::Graph,
             context.now,
         );
-        for (weight, text) in unexplained(cause, profile, service, shown, near) {
+        for (weight, text) in unexplained_symptoms(cause, profile, service, shown, near) {
             add(weight, text, EvidenceSource::Graph, context.now);
         }
     }
@@ -232,7 +236,7 @@ fn weigh_one<'a>(
 
 /// Returns the summary of the strongest sign in favour that was measured and not inferred from the
 /// graph. Of equally strong signs, the first one counts.
-fn main_reason(profile: &Profile, answers: &BTreeMap<Sign, Observation>) -> Option<String> {
+fn main_reason(profile: &CauseProfile, answers: &BTreeMap<Sign, Observation>) -> Option<String> {
     use EvidenceSource::{Anomaly, Change, Facts};
     profile
         .rows
@@ -247,7 +251,7 @@ fn main_reason(profile: &Profile, answers: &BTreeMap<Sign, Observation>) -> Opti
 }
 
 fn key_symptoms(
-    profile: &Profile,
+    profile: &CauseProfile,
     service: &ServiceId,
     shown: &BTreeSet<(&ServiceId, Symptom)>,
 ) -> BTreeSet<(ServiceId, Symptom)> {
@@ -271,20 +275,20 @@ fn key_symptoms(
 }
 
 /// Returns true if a cause on `service` can lead to `symptom` on `at`.
-fn explains(
+fn cause_explains_symptom(
     cause: Cause,
     service: &ServiceId,
-    near: &Reach,
+    near: &ServiceNeighbourhood,
     at: &ServiceId,
     symptom: Symptom,
 ) -> bool {
     if at == service {
-        return profile(cause).explains.contains(&symptom)
-            || weights::FOLLOWS_HERE.contains(&symptom);
+        return cause_profile(cause).explains.contains(&symptom)
+            || weights::EFFECTS_ON_SERVICE.contains(&symptom);
     }
-    (near.callers.contains(at) && weights::FOLLOWS_AT_CALLERS.contains(&symptom))
+    (near.callers.contains(at) && weights::EFFECTS_ON_CALLERS.contains(&symptom))
         || (near.callees.contains(at)
-            && (weights::FOLLOWS_AT_CALLEES.contains(&symptom) || (cause == Cause::LoadSurge && weights::SURGE_AT_CALLEES.contains(&symptom))))
+            && (weights::EFFECTS_ON_CALLEES.contains(&symptom) || (cause == Cause::LoadSurge && weights::SURGE_EFFECTS_ON_CALLEES.contains(&symptom))))
         // A callee does not cause higher load on its caller, but such load does not
         // contradict a load surge either.
         || (cause == Cause::LoadSurge && near.callers.contains(at) && symptom == Symptom::TrafficHigh)
@@ -292,29 +296,33 @@ fn explains(
 
 /// Returns the symptoms that the cause does not explain, as evidence against it. Their
 /// total weight is limited.
-fn unexplained(
+fn unexplained_symptoms(
     cause: Cause,
-    profile: &Profile,
+    profile: &CauseProfile,
     service: &ServiceId,
     shown: &BTreeSet<(&ServiceId, Symptom)>,
-    near: &Reach,
+    near: &ServiceNeighbourhood,
 ) -> Vec<(f64, String)> {
     assert!(
         !profile.standalone,
         "a cause with its own sensor is not weighed against others' symptoms"
     );
-    let mut left = weights::UNEXPLAINED_MAX;
+    let mut left = weights::UNEXPLAINED_PENALTY_CAP;
     let mut found = Vec::new();
     let mut services = BTreeSet::new();
-    for (at, symptom) in shown.iter().filter(|(_, s)| !is_standalone(*s)) {
-        if explains(cause, service, near, at, *symptom) || (*at != service && !services.insert(*at))
+    for (at, symptom) in shown
+        .iter()
+        .filter(|(_, s)| !is_independent_of_request_metrics(*s))
+    {
+        if cause_explains_symptom(cause, service, near, at, *symptom)
+            || (*at != service && !services.insert(*at))
         {
             continue;
         }
         let weight = if *at == service {
-            weights::UNEXPLAINED_SYMPTOM
+            weights::UNEXPLAINED_SYMPTOM_PENALTY
         } else {
-            weights::UNEXPLAINED_SERVICE
+            weights::UNEXPLAINED_SERVICE_PENALTY
         }
         .max(left);
         left -= weight;
@@ -323,10 +331,10 @@ fn unexplained(
                 weight,
                 format!(
                     "{} on {} would not explain: {} shows {}",
-                    cause_words(cause),
+                    cause_description(cause),
                     service.name,
                     at.name,
-                    words(*symptom)
+                    symptom_description(*symptom)
                 ),
             ));
         }
@@ -336,8 +344,12 @@ fn unexplained(
 
 /// Returns true if the two causes exclude each other. Faults may overlap, and causes with different
 /// symptoms can both be true, so only rivals share the odds.
-fn rivals(a: &ScoredCause, b: &ScoredCause, reach: &BTreeMap<ServiceId, Reach>) -> bool {
-    if profile(a.cause).standalone || profile(b.cause).standalone {
+fn are_rivals(
+    a: &ScoredCause,
+    b: &ScoredCause,
+    reach: &BTreeMap<ServiceId, ServiceNeighbourhood>,
+) -> bool {
+    if cause_profile(a.cause).standalone || cause_profile(b.cause).standalone {
         return false;
     }
     if a.service == b.service {
@@ -350,9 +362,9 @@ fn rivals(a: &ScoredCause, b: &ScoredCause, reach: &BTreeMap<ServiceId, Reach>) 
     let covers = |x: &ScoredCause, y: &ScoredCause| {
         reach.get(&x.service).is_some_and(|near| {
             !y.key.is_empty()
-                && y.key
-                    .iter()
-                    .all(|(at, symptom)| explains(x.cause, &x.service, near, at, *symptom))
+                && y.key.iter().all(|(at, symptom)| {
+                    cause_explains_symptom(x.cause, &x.service, near, at, *symptom)
+                })
         })
     };
     covers(a, b) || covers(b, a) || a.key.is_empty() || b.key.is_empty()
@@ -360,19 +372,19 @@ fn rivals(a: &ScoredCause, b: &ScoredCause, reach: &BTreeMap<ServiceId, Reach>) 
 
 /// Returns a cause's share of the odds among its rivals and the unknown cause, and the
 /// share of its strongest rival.
-fn shares(
+fn shares_of_odds(
     index: usize,
     all: &[ScoredCause],
-    reach: &BTreeMap<ServiceId, Reach>,
+    reach: &BTreeMap<ServiceId, ServiceNeighbourhood>,
 ) -> (f64, Option<(Cause, f64)>) {
-    let odds = |score: f64| (score / weights::TEMPERATURE).exp();
+    let odds = |score: f64| (score / weights::SOFTMAX_TEMPERATURE).exp();
     let own = &all[index];
     let mut others = 0.0;
     let mut strongest: Option<(Cause, f64)> = None;
     for other in all
         .iter()
         .enumerate()
-        .filter(|(i, other)| *i != index && rivals(own, other, reach))
+        .filter(|(i, other)| *i != index && are_rivals(own, other, reach))
         .map(|(_, other)| other)
     {
         let theirs = odds(other.score);
@@ -391,7 +403,7 @@ fn shares(
 
 /// Describes a cause so that "on SERVICE" can follow.
 #[must_use]
-pub const fn cause_words(cause: Cause) -> &'static str {
+pub const fn cause_description(cause: Cause) -> &'static str {
     match cause {
         Cause::MemoryLimitTooLow => "a memory limit that is too low",
         Cause::MemoryLeak => "a memory leak",

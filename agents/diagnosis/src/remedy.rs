@@ -1,6 +1,6 @@
 //! Chooses the remedy for a weighed cause. If the evidence is too weak to act on, there is none.
 
-use crate::engine::object;
+use crate::engine::affected_object;
 use crate::reason::ScoredCause;
 use crate::self_healing::manual_rollback_reason;
 use crate::signs::SERIOUS_FINDING_SCORE;
@@ -24,7 +24,7 @@ pub(crate) fn remedy_of(
     ) {
         return None;
     }
-    let object = object(incident, chosen);
+    let object = affected_object(incident, chosen);
     let shown = |symptom| {
         incident
             .anomalies

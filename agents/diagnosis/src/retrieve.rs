@@ -3,8 +3,8 @@
 //! the best passages again.
 
 use crate::bm25::Bm25;
-use crate::passages::{Chunk, cut};
-use crate::semantic_index::{Owners, SemanticIndex, normalised_some};
+use crate::passages::{Chunk, split_into_passages};
+use crate::semantic_index::{PassageDocuments, SemanticIndex, z_scores_with_missing_lowest};
 use crate::team::{FoundPassage, ShortVector, TeamLibrary};
 use picket_core::ids::DocumentId;
 use picket_core::knowledge::{Document, Passage};
@@ -18,7 +18,7 @@ const QUERY_MAX_CHARS: usize = 1000;
 /// result and hide others that support a remedy.
 const PASSAGES_PER_DOCUMENT_MAX: usize = 2;
 /// Number of passages that the pair scorer reads. Each takes some milliseconds.
-const RERANKED_MAX: usize = 24;
+const RERANKED_PASSAGES_MAX: usize = 24;
 
 /// Compares the query with single passages.
 enum PassageIndex {
@@ -74,7 +74,7 @@ impl Retriever {
         let chunks: Vec<_> = documents
             .iter()
             .enumerate()
-            .flat_map(|(number, document)| cut(number, document))
+            .flat_map(|(number, document)| split_into_passages(number, document))
             .collect();
         let texts: Vec<_> = chunks
             .iter()
@@ -148,23 +148,23 @@ impl Retriever {
             return Ok(Vec::new());
         }
         let of_documents = self.words.scores(&query);
-        let words = normalised(&of_documents);
+        let words = z_scores(&of_documents);
         let (mut scores, embedding, near) = match &self.passage_index {
             PassageIndex::Semantic(semantic_index) => {
                 let asked = semantic_index.embed_query(&query)?;
-                let owners = Owners {
+                let owners = PassageDocuments {
                     of: &self.owners,
                     documents: self.documents.len(),
                 };
                 (
                     semantic_index.scores(&asked, &words, &owners),
                     Some(ShortVector::of(&asked.whole)),
-                    semantic_index.scale(&asked),
+                    semantic_index.cosine_mean_and_deviation(&asked),
                 )
             }
             PassageIndex::Words(passages) => {
                 let of_passages = passages.scores(&query);
-                let near = normalised(&of_passages);
+                let near = z_scores(&of_passages);
                 (
                     self.owners
                         .iter()
@@ -172,7 +172,7 @@ impl Retriever {
                         .map(|(document, near)| words[*document] + near)
                         .collect(),
                     None,
-                    scale(&of_passages),
+                    mean_and_deviation(&of_passages),
                 )
             }
         };
@@ -181,18 +181,18 @@ impl Retriever {
             .as_ref()
             .map_or_else(Vec::new, |team| team.find(&query, embedding.as_ref()));
         scores.extend(team.iter().map(|found| {
-            self.score_of(
+            self.score_team_passage(
                 found,
                 &query,
                 embedding.as_ref(),
-                scale(&of_documents),
+                mean_and_deviation(&of_documents),
                 near,
             )
         }));
-        let mut order = best_first(&scores);
+        let mut order = indices_by_score(&scores);
         if let Some(scorer) = &self.scorer {
             self.rerank(scorer.as_ref(), &query, &order, &team, &mut scores)?;
-            order = best_first(&scores);
+            order = indices_by_score(&scores);
         }
         let mut shown = BTreeMap::new();
         order.retain(|number| {
@@ -207,7 +207,7 @@ impl Retriever {
         Ok(order
             .into_iter()
             .take(top_k)
-            .map(|number| self.passage(number, &team, scores[number]))
+            .map(|number| self.build_passage(number, &team, scores[number]))
             .collect())
     }
 
@@ -215,7 +215,7 @@ impl Retriever {
     /// both can be ranked together. `of_documents` and `near` are the scales of the built-in
     /// documents' and passages' scores. The team's passages have no token embeddings, so the cosine
     /// of the whole passage replaces them.
-    fn score_of(
+    fn score_team_passage(
         &self,
         found: &FoundPassage,
         query: &str,
@@ -227,7 +227,7 @@ impl Retriever {
         let score = self.words.score_of(query, &text);
         // There is no scale if no built-in document contains a word of the query.
         let words = if of_documents.1 > 0.0 {
-            on_scale(score, of_documents)
+            z_score(score, of_documents)
         } else {
             score
         };
@@ -236,10 +236,10 @@ impl Retriever {
             asked.zip(found.passage.embedding.as_ref()),
         ) {
             (PassageIndex::Words(passages), _) => {
-                words + on_scale(passages.score_of(query, &text), near)
+                words + z_score(passages.score_of(query, &text), near)
             }
             (PassageIndex::Semantic(_), Some((asked, own))) => {
-                words + 2.0 * on_scale(own.cosine(asked), near)
+                words + 2.0 * z_score(own.cosine(asked), near)
             }
             (PassageIndex::Semantic(_), None) => words,
         }
@@ -255,7 +255,7 @@ impl Retriever {
         team: &[FoundPassage],
         scores: &mut [f64],
     ) -> PortResult<()> {
-        let read = &order[..order.len().min(RERANKED_MAX)];
+        let read = &order[..order.len().min(RERANKED_PASSAGES_MAX)];
         let text = |number: &usize| match self.chunks.get(*number) {
             Some(chunk) => chunk.indexed(&self.documents[chunk.document]),
             None => team[*number - self.chunks.len()]
@@ -282,12 +282,12 @@ impl Retriever {
             .for_each(|(number, score)| reranked[*number] = Some(f64::from(score)));
         scores
             .iter_mut()
-            .zip(normalised_some(&reranked))
+            .zip(z_scores_with_missing_lowest(&reranked))
             .for_each(|(score, bonus)| *score += bonus);
         Ok(())
     }
 
-    fn passage(&self, number: usize, team: &[FoundPassage], score: f64) -> Passage {
+    fn build_passage(&self, number: usize, team: &[FoundPassage], score: f64) -> Passage {
         let Some(chunk) = self.chunks.get(number) else {
             let FoundPassage {
                 document,
@@ -319,7 +319,7 @@ impl Retriever {
 }
 
 /// Returns the indices by descending score; equal scores keep their order.
-fn best_first(scores: &[f64]) -> Vec<usize> {
+fn indices_by_score(scores: &[f64]) -> Vec<usize> {
     let mut order: Vec<_> = (0..scores.len()).collect();
     order.sort_by(|a, b| scores[*b].total_cmp(&scores[*a]).then(a.cmp(b)));
     order
@@ -327,13 +327,13 @@ fn best_first(scores: &[f64]) -> Vec<usize> {
 
 /// Scales scores to mean 0 and standard deviation 1, so that different kinds can be added. If all
 /// are equal, returns zeros.
-pub(crate) fn normalised(scores: &[f64]) -> Vec<f64> {
-    let scale = scale(scores);
-    scores.iter().map(|score| on_scale(*score, scale)).collect()
+pub(crate) fn z_scores(scores: &[f64]) -> Vec<f64> {
+    let scale = mean_and_deviation(scores);
+    scores.iter().map(|score| z_score(*score, scale)).collect()
 }
 
 /// Returns the mean and the standard deviation of scores.
-pub(crate) fn scale(scores: &[f64]) -> (f64, f64) {
+pub(crate) fn mean_and_deviation(scores: &[f64]) -> (f64, f64) {
     let n = scores.len().max(1) as f64;
     let mean = scores.iter().sum::<f64>() / n;
     (
@@ -342,7 +342,7 @@ pub(crate) fn scale(scores: &[f64]) -> (f64, f64) {
     )
 }
 
-fn on_scale(score: f64, (mean, deviation): (f64, f64)) -> f64 {
+fn z_score(score: f64, (mean, deviation): (f64, f64)) -> f64 {
     if deviation > 1e-9 {
         (score - mean) / deviation
     } else {
@@ -357,13 +357,13 @@ mod tests {
     use std::sync::Mutex;
 
     /// Prefers passages with a certain word and records how many it was asked about.
-    struct Scripted {
+    struct MockScorer {
         word: &'static str,
         nan: bool,
         asked: Mutex<Vec<usize>>,
     }
 
-    impl PairScorer for Scripted {
+    impl PairScorer for MockScorer {
         fn score(&self, _: &str, passages: &[&str]) -> PortResult<Vec<f32>> {
             self.asked.lock().unwrap().push(passages.len());
             Ok(passages
@@ -379,7 +379,7 @@ mod tests {
         }
     }
 
-    fn reranked(scorer: &Arc<Scripted>) -> Retriever {
+    fn retriever_with_scorer(scorer: &Arc<MockScorer>) -> Retriever {
         Retriever::new(shipped(), None)
             .unwrap()
             .reranked_by(scorer.clone())
@@ -404,12 +404,12 @@ mod tests {
             .filter(|word| word.len() > 4)
             .find(|word| !plain[0].text.contains(word))
             .unwrap();
-        let scorer = Arc::new(Scripted {
+        let scorer = Arc::new(MockScorer {
             word: word.to_owned().leak(),
             nan: false,
             asked: Mutex::default(),
         });
-        let moved = reranked(&scorer).search(query, 5).unwrap();
+        let moved = retriever_with_scorer(&scorer).search(query, 5).unwrap();
         let place = |found: &[Passage]| {
             found
                 .iter()
@@ -422,7 +422,7 @@ mod tests {
             place(&moved)
         );
         assert!(moved.windows(2).all(|pair| pair[0].score >= pair[1].score));
-        assert_eq!(*scorer.asked.lock().unwrap(), [RERANKED_MAX]);
+        assert_eq!(*scorer.asked.lock().unwrap(), [RERANKED_PASSAGES_MAX]);
     }
 
     #[test]
@@ -433,15 +433,20 @@ mod tests {
             .search(query, 8)
             .unwrap();
         let scorer = |nan| {
-            Arc::new(Scripted {
+            Arc::new(MockScorer {
                 word: "\u{1}",
                 nan,
                 asked: Mutex::default(),
             })
         };
-        assert_eq!(reranked(&scorer(false)).search(query, 8).unwrap(), plain);
+        assert_eq!(
+            retriever_with_scorer(&scorer(false))
+                .search(query, 8)
+                .unwrap(),
+            plain
+        );
         assert!(matches!(
-            reranked(&scorer(true)).search(query, 8),
+            retriever_with_scorer(&scorer(true)).search(query, 8),
             Err(PortError::Damaged { .. })
         ));
     }

@@ -1,8 +1,11 @@
 //! Recognises self-healing incidents. Picket must not act on these, even if their cause is clear.
 
 use crate::engine::Settings;
-use crate::intervals::{every_ms, window_ms};
-use crate::signs::{SUSTAINED_MS, SUSTAINED_REPORTS, change_before, is_standalone};
+use crate::intervals::{reporting_interval_ms, window_ms};
+use crate::signs::{
+    SUSTAINED_TRAFFIC_MIN_MS, SUSTAINED_TRAFFIC_MIN_REPORTS, change_before,
+    is_independent_of_request_metrics,
+};
 use crate::size::remedy;
 use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
@@ -13,33 +16,34 @@ use picket_core::revisions::RollbackRisk;
 use picket_core::severity::has_impact;
 
 /// Errors and latency below this share of the last minute's peak count as receding.
-const RECEDED: f64 = 0.65;
-/// The same for the errors of a service that reports every `RARE_MS` or less often. They are
-/// compared over at least three minutes, so they vary less by chance.
-const RECEDED_RARE: f64 = 0.75;
-const RARE_MS: i64 = 10_000;
+const RECEDING_SHARE_OF_PEAK: f64 = 0.65;
+/// Replaces `RECEDING_SHARE_OF_PEAK` for the errors of a service with a long reporting interval.
+/// They are compared over at least three minutes, so they are less noisy.
+const RECEDING_SHARE_OF_PEAK_LONG_INTERVAL: f64 = 0.75;
+/// A reporting interval of at least this length counts as long.
+const LONG_REPORTING_INTERVAL_MS: i64 = 10_000;
 /// Load below this share of the last minute's peak counts as falling.
 const LOAD_FALLING_SHARE: f64 = 0.9;
 /// Time after a rollout in which a crash loop may still end by itself.
 const CRASH_GRACE_MS: i64 = 30_000;
-/// A rollout older than this, or than this many reports, gets no more time, even if its problems
-/// recede. Caches may take ten minutes to fill, and the incident ends only some reports after the
-/// last harm.
-const RECEDES_MAX_MS: i64 = 90_000;
-/// The same for a service that reports every `RARE_MS` or less often.
-const RECEDES_MAX_RARE_MS: i64 = 1_000_000;
-const RECEDES_REPORTS: i64 = 20;
-/// Without harm in this many reports, an incident has ended.
-const ENDED_REPORTS: i64 = 2;
-/// A rollout is not blamed before this many reports. The last two are compared with earlier ones,
-/// and the first of these still describe old pods too.
-const GRACE_REPORTS: i64 = 7;
-/// Nor is it blamed before this time if the service reports every `RARE_MS` or less often. Slowly
-/// filling caches show no trend earlier.
-const GRACE_RARE_MS: i64 = 180_000;
-/// Higher load is not blamed before this time if the service reports every `RARE_MS` or less often.
-/// A peak of load takes minutes to pass, however often it is reported.
-const SUSTAINED_RARE_MS: i64 = 400_000;
+/// Picket waits for a receding impact only while the rollout is younger than this, or than
+/// `RECEDING_WAIT_REPORTS` reporting intervals. Caches may take ten minutes to fill, and the
+/// incident closes only a few reports after the impact ends.
+const RECEDING_WAIT_MAX_MS: i64 = 90_000;
+/// Replaces `RECEDING_WAIT_MAX_MS` for a service with a long reporting interval.
+const RECEDING_WAIT_MAX_LONG_INTERVAL_MS: i64 = 1_000_000;
+const RECEDING_WAIT_REPORTS: i64 = 20;
+/// An incident counts as ended after this many reports without impact.
+const HEALTHY_REPORTS_TO_END_INCIDENT: i64 = 2;
+/// Minimum number of reports before a rollout can be blamed. The trend compares the last two
+/// reports with earlier ones, the first of which still include the old pods.
+const ROLLOUT_GRACE_REPORTS: i64 = 7;
+/// Minimum age of a rollout before it can be blamed, for a service with a long reporting interval.
+/// A cache that fills slowly shows no trend before then.
+const ROLLOUT_GRACE_LONG_INTERVAL_MS: i64 = 180_000;
+/// Minimum duration of high load before it can be blamed, for a service with a long reporting
+/// interval. A load peak takes minutes to pass, however often the service reports.
+const SUSTAINED_LOAD_LONG_INTERVAL_MS: i64 = 400_000;
 /// Load below this multiple of the usual load no longer counts as a surge.
 const SURGE_RATIO_MIN: f64 = 1.2;
 
@@ -52,22 +56,26 @@ pub fn self_healing_reason(
     leading: Option<Cause>,
     settings: &Settings,
 ) -> Option<String> {
-    if leading.is_some_and(|cause| crate::weights::profile(cause).standalone) {
+    if leading.is_some_and(|cause| crate::weights::cause_profile(cause).standalone) {
         return None;
     }
-    ended(incident, context, settings)
-        .or_else(|| transient_load(incident, context, leading))
-        .or_else(|| settling(incident, context, leading, settings))
-        .or_else(|| receding(incident, context, leading))
+    ended_reason(incident, context, settings)
+        .or_else(|| transient_load_reason(incident, context, leading))
+        .or_else(|| settling_rollout_reason(incident, context, leading, settings))
+        .or_else(|| receding_impact_reason(incident, context, leading))
 }
 
 /// Checks whether no harm was seen recently. Container kills and crash loops are excluded, because
 /// it is always quiet between two of these events. Alerts are excluded, because they are sent once.
 /// A service that has not reported since the last harm may be down, so its silence does not count
 /// as recovery.
-fn ended(incident: &Incident, context: &DiagnosisContext, settings: &Settings) -> Option<String> {
+fn ended_reason(
+    incident: &Incident,
+    context: &DiagnosisContext,
+    settings: &Settings,
+) -> Option<String> {
     let lasting = |s: Symptom| {
-        is_standalone(s)
+        is_independent_of_request_metrics(s)
             || matches!(
                 s,
                 Symptom::OomKilled | Symptom::CrashLoop | Symptom::Restarts
@@ -93,12 +101,18 @@ fn ended(incident: &Incident, context: &DiagnosisContext, settings: &Settings) -
     let has_reported = reported.is_none_or(|(at, _)| at > newest.last_seen);
     let quiet_ms = context.now.since_ms(newest.last_seen);
     (has_reported
-        && quiet_ms > window_ms(settings.fading_ms, ENDED_REPORTS, &newest.service, context))
+        && quiet_ms
+            > window_ms(
+                settings.fading_ms,
+                HEALTHY_REPORTS_TO_END_INCIDENT,
+                &newest.service,
+                context,
+            ))
     .then(|| format!("nothing has deviated for {} s", quiet_ms / 1000))
 }
 
 /// Checks whether the load is higher but does no harm, or is already falling.
-fn transient_load(
+fn transient_load_reason(
     incident: &Incident,
     context: &DiagnosisContext,
     leading: Option<Cause>,
@@ -140,12 +154,18 @@ fn transient_load(
     }
     let since_ms = context.now.since_ms(loaded.onset);
     let least_ms = if reports_rarely(&loaded.service, context) {
-        SUSTAINED_RARE_MS
+        SUSTAINED_LOAD_LONG_INTERVAL_MS
     } else {
-        SUSTAINED_MS
+        SUSTAINED_TRAFFIC_MIN_MS
     };
     (leading.is_some()
-        && since_ms < window_ms(least_ms, SUSTAINED_REPORTS, &loaded.service, context))
+        && since_ms
+            < window_ms(
+                least_ms,
+                SUSTAINED_TRAFFIC_MIN_REPORTS,
+                &loaded.service,
+                context,
+            ))
     .then(|| {
         format!(
             "the load on {name} has been high for only {} s and may fall again",
@@ -155,7 +175,7 @@ fn transient_load(
 }
 
 /// Checks whether a rollout is so recent that unavailable pods and a few errors are normal.
-fn settling(
+fn settling_rollout_reason(
     incident: &Incident,
     context: &DiagnosisContext,
     leading: Option<Cause>,
@@ -170,11 +190,16 @@ fn settling(
     incident.services.iter().find_map(|service| {
         let reported_ms = |least_ms, reports| window_ms(least_ms, reports, service, context);
         let least_ms = if reports_rarely(service, context) {
-            settings.rollout_grace_ms.max(GRACE_RARE_MS)
+            settings
+                .rollout_grace_ms
+                .max(ROLLOUT_GRACE_LONG_INTERVAL_MS)
         } else {
             settings.rollout_grace_ms
         };
-        let longest_ms = reported_ms(settings.rollout_settles_ms.max(least_ms), GRACE_REPORTS);
+        let longest_ms = reported_ms(
+            settings.rollout_settles_ms.max(least_ms),
+            ROLLOUT_GRACE_REPORTS,
+        );
         let change = change_before(
             service,
             ChangeKind::Deployment,
@@ -190,7 +215,7 @@ fn settling(
             (true, _) => reported_ms(settings.rollout_settles_ms, 1),
             // A container that does not start will not get better with time.
             (false, true) => settings.rollout_grace_ms.min(CRASH_GRACE_MS),
-            (false, false) => reported_ms(least_ms, GRACE_REPORTS),
+            (false, false) => reported_ms(least_ms, ROLLOUT_GRACE_REPORTS),
         };
         (age_ms < grace_ms).then(|| {
             format!(
@@ -204,7 +229,7 @@ fn settling(
 
 /// Checks whether the problems after a recent rollout are receding, because caches
 /// fill and pods become ready.
-fn receding(
+fn receding_impact_reason(
     incident: &Incident,
     context: &DiagnosisContext,
     leading: Option<Cause>,
@@ -214,11 +239,11 @@ fn receding(
     }
     incident.services.iter().find_map(|service| {
         let least_ms = if reports_rarely(service, context) {
-            RECEDES_MAX_RARE_MS
+            RECEDING_WAIT_MAX_LONG_INTERVAL_MS
         } else {
-            RECEDES_MAX_MS
+            RECEDING_WAIT_MAX_MS
         };
-        let within_ms = window_ms(least_ms, RECEDES_REPORTS, service, context);
+        let within_ms = window_ms(least_ms, RECEDING_WAIT_REPORTS, service, context);
         change_before(
             service,
             ChangeKind::Deployment,
@@ -226,7 +251,7 @@ fn receding(
             within_ms,
             context,
         )?;
-        let shares = harm_left(service, own_harm(service, incident), context);
+        let shares = remaining_impact(service, has_errors_and_is_slow(service, incident), context);
         let recedes = shares
             .iter()
             .all(|(share, receded)| share.is_some_and(|share| share < *receded));
@@ -264,14 +289,14 @@ pub(crate) fn manual_rollback_reason(
             .iter()
             .any(|a| a.peer.as_ref() == Some(service) && a.symptom == symptom)
     };
-    let harm = match own_harm(service, incident) {
+    let harm = match has_errors_and_is_slow(service, incident) {
         (false, false) => (
             complaint(Symptom::DependencyErrorsHigh),
             complaint(Symptom::DependencyLatencyHigh),
         ),
         own => own,
     };
-    let shares = harm_left(service, harm, context);
+    let shares = remaining_impact(service, harm, context);
     let lasts = shares
         .iter()
         .any(|(share, receded)| share.is_some_and(|share| share >= *receded));
@@ -296,11 +321,12 @@ fn repeats_rollback(cause: Cause, service: &ServiceId, context: &DiagnosisContex
 }
 
 fn reports_rarely(service: &ServiceId, context: &DiagnosisContext) -> bool {
-    every_ms(service, context).is_some_and(|every_ms| every_ms >= RARE_MS)
+    reporting_interval_ms(service, context)
+        .is_some_and(|every_ms| every_ms >= LONG_REPORTING_INTERVAL_MS)
 }
 
 /// Returns whether the service fails requests, and whether it is slow.
-fn own_harm(service: &ServiceId, incident: &Incident) -> (bool, bool) {
+fn has_errors_and_is_slow(service: &ServiceId, incident: &Incident) -> (bool, bool) {
     let shown = incident.symptoms_of(service);
     (
         shown.contains(&Symptom::ErrorRateHigh),
@@ -310,7 +336,7 @@ fn own_harm(service: &ServiceId, incident: &Incident) -> (bool, bool) {
 
 /// Returns two values for each kind of impact: its level relative to its peak, if reported, and the
 /// threshold below which it counts as receding.
-fn harm_left(
+fn remaining_impact(
     service: &ServiceId,
     (fails, is_slow): (bool, bool),
     context: &DiagnosisContext,
@@ -319,12 +345,15 @@ fn harm_left(
     let errors = (
         readings.and_then(|r| r.receding.errors),
         if reports_rarely(service, context) {
-            RECEDED_RARE
+            RECEDING_SHARE_OF_PEAK_LONG_INTERVAL
         } else {
-            RECEDED
+            RECEDING_SHARE_OF_PEAK
         },
     );
-    let latency = (readings.and_then(|r| r.receding.latency), RECEDED);
+    let latency = (
+        readings.and_then(|r| r.receding.latency),
+        RECEDING_SHARE_OF_PEAK,
+    );
     fails
         .then_some(errors)
         .into_iter()

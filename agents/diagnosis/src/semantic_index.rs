@@ -2,13 +2,13 @@
 //! passages, then by late interaction on the passages of the best documents.
 
 use crate::late_interaction::LateInteraction;
-use crate::retrieve::{normalised, scale};
+use crate::retrieve::{mean_and_deviation, z_scores};
 use picket_core::ports::{Embedder, Embedding, PortError, PortResult};
 use std::sync::Arc;
 
 /// Number of documents whose passages are compared token by token. From 8 to 64, the results on the
 /// public data hardly differ (docs/evaluation.md).
-const CANDIDATES_MAX: usize = 16;
+const CANDIDATE_DOCUMENTS_MAX: usize = 16;
 /// Number of passages compared per document, the most similar ones first. This limits the time per
 /// query, however long a document is.
 const PASSAGES_PER_CANDIDATE_MAX: usize = 6;
@@ -22,7 +22,7 @@ pub struct SemanticIndex {
 
 /// Maps passages to documents. The passages of a document are adjacent, and
 /// the documents are in order.
-pub struct Owners<'a> {
+pub struct PassageDocuments<'a> {
     /// The document of each passage.
     pub of: &'a [usize],
     /// Number of documents.
@@ -38,7 +38,7 @@ impl SemanticIndex {
             .iter()
             .all(|e| e.whole.len() == dimension && e.tokens.dimension() == dimension);
         if embeddings.len() != texts.len() || !fits {
-            return Err(damaged(
+            return Err(damaged_embeddings_error(
                 "expected one vector of the stated dimension per text",
             ));
         }
@@ -54,13 +54,13 @@ impl SemanticIndex {
     pub fn embed_query(&self, query: &str) -> PortResult<Embedding> {
         let mut embedded = self.embedder.embed_tokens(&[query.to_owned()])?;
         if embedded.is_empty() {
-            Err(damaged("no vector for the query"))
+            Err(damaged_embeddings_error("no vector for the query"))
         } else {
             Ok(embedded.swap_remove(0))
         }
     }
 
-    fn cosines(&self, embedded: &Embedding) -> Vec<f64> {
+    fn cosines_to_passages(&self, embedded: &Embedding) -> Vec<f64> {
         let cosine = |vector: &Vec<f32>| {
             vector
                 .iter()
@@ -72,15 +72,20 @@ impl SemanticIndex {
     }
 
     /// Returns the mean and the standard deviation of the cosines between a query and all passages.
-    pub fn scale(&self, embedded: &Embedding) -> (f64, f64) {
-        scale(&self.cosines(embedded))
+    pub fn cosine_mean_and_deviation(&self, embedded: &Embedding) -> (f64, f64) {
+        mean_and_deviation(&self.cosines_to_passages(embedded))
     }
 
-    /// Returns a score for each passage. `words` has the normalised word score of each document.
-    /// Three values count equally: the document's word score, the document's token score, and the
-    /// mean of the passage's cosine and token score.
-    pub fn scores(&self, embedded: &Embedding, words: &[f64], owners: &Owners<'_>) -> Vec<f64> {
-        let cosines = normalised(&self.cosines(embedded));
+    /// Returns a score for each passage. `words` has the normalised BM25 score of each document.
+    /// Three values count equally: the document's BM25 score, the document's late-interaction
+    /// score, and the mean of the passage's cosine and late-interaction score.
+    pub fn scores(
+        &self,
+        embedded: &Embedding,
+        words: &[f64],
+        owners: &PassageDocuments<'_>,
+    ) -> Vec<f64> {
+        let cosines = z_scores(&self.cosines_to_passages(embedded));
         let first: Vec<f64> = owners
             .of
             .iter()
@@ -93,10 +98,10 @@ impl SemanticIndex {
 
         let mut of_passages = vec![None; cosines.len()];
         let mut of_documents = vec![None; owners.documents];
-        for passages in candidates(&first, owners) {
+        for passages in best_passages_of_best_documents(&first, owners) {
             let mut of_document: Vec<f32> = Vec::new();
             for passage in &passages {
-                let nearest = self.late.nearest(&embedded, *passage);
+                let nearest = self.late.best_cosine_per_query_token(&embedded, *passage);
                 of_passages[*passage] = Some(embedded.score(&nearest));
                 of_document.resize(nearest.len(), f32::NEG_INFINITY);
                 of_document
@@ -109,8 +114,8 @@ impl SemanticIndex {
             }
         }
         let (of_passages, of_documents) = (
-            normalised_some(&of_passages),
-            normalised_some(&of_documents),
+            z_scores_with_missing_lowest(&of_passages),
+            z_scores_with_missing_lowest(&of_documents),
         );
         let score = |(passage, document): (usize, &usize)| {
             words[*document]
@@ -121,7 +126,7 @@ impl SemanticIndex {
     }
 }
 
-fn damaged(why: &str) -> PortError {
+fn damaged_embeddings_error(why: &str) -> PortError {
     PortError::Damaged {
         what: "embeddings".to_owned(),
         why: why.to_owned(),
@@ -129,7 +134,10 @@ fn damaged(why: &str) -> PortError {
 }
 
 /// Returns the documents with the best passages, and the best passages of each.
-fn candidates(scores: &[f64], owners: &Owners<'_>) -> Vec<Vec<usize>> {
+fn best_passages_of_best_documents(
+    scores: &[f64],
+    owners: &PassageDocuments<'_>,
+) -> Vec<Vec<usize>> {
     let mut order: Vec<_> = (0..scores.len()).collect();
     order.sort_by(|a, b| scores[*b].total_cmp(&scores[*a]).then(a.cmp(b)));
     let (mut found, mut place_of): (Vec<Vec<usize>>, Vec<Option<usize>>) =
@@ -140,7 +148,7 @@ fn candidates(scores: &[f64], owners: &Owners<'_>) -> Vec<Vec<usize>> {
             Some(place) if found[place].len() < PASSAGES_PER_CANDIDATE_MAX => {
                 found[place].push(passage)
             }
-            None if found.len() < CANDIDATES_MAX => {
+            None if found.len() < CANDIDATE_DOCUMENTS_MAX => {
                 *place = Some(found.len());
                 found.push(vec![passage]);
             }
@@ -151,9 +159,9 @@ fn candidates(scores: &[f64], owners: &Owners<'_>) -> Vec<Vec<usize>> {
 }
 
 /// Normalises the scores. Passages without a score get the lowest normalised value.
-pub(crate) fn normalised_some(scores: &[Option<f64>]) -> Vec<f64> {
+pub(crate) fn z_scores_with_missing_lowest(scores: &[Option<f64>]) -> Vec<f64> {
     let measured: Vec<f64> = scores.iter().copied().flatten().collect();
-    let mut normal = normalised(&measured).into_iter();
+    let mut normal = z_scores(&measured).into_iter();
     let farthest = normal.clone().fold(0.0, f64::min);
     scores
         .iter()
@@ -168,22 +176,22 @@ mod tests {
     #[test]
     fn candidates_are_the_best_documents_with_their_best_passages() {
         let of: Vec<usize> = (0..40).flat_map(|document| [document; 10]).collect();
-        let owners = Owners {
+        let owners = PassageDocuments {
             of: &of,
             documents: 40,
         };
         // Later passages have higher scores.
         let scores: Vec<f64> = (0..400).map(f64::from).collect();
-        let found = candidates(&scores, &owners);
-        assert_eq!(found.len(), CANDIDATES_MAX);
+        let found = best_passages_of_best_documents(&scores, &owners);
+        assert_eq!(found.len(), CANDIDATE_DOCUMENTS_MAX);
         assert_eq!(found[0], [399, 398, 397, 396, 395, 394]);
         assert_eq!(found[1][0], 389);
     }
 
     #[test]
     fn missing_score_ranks_lowest() {
-        let normal = normalised_some(&[None, Some(2.0), Some(4.0), None]);
+        let normal = z_scores_with_missing_lowest(&[None, Some(2.0), Some(4.0), None]);
         assert_eq!(normal, [-1.0, -1.0, 1.0, -1.0]);
-        assert_eq!(normalised_some(&[None, None]), [0.0, 0.0]);
+        assert_eq!(z_scores_with_missing_lowest(&[None, None]), [0.0, 0.0]);
     }
 }

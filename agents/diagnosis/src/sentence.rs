@@ -1,7 +1,7 @@
 //! Writes the sentence that summarises a diagnosis for people.
 
-use crate::reason::{ScoredCause, cause_words};
-use crate::signs::words;
+use crate::reason::{ScoredCause, cause_description};
+use crate::signs::symptom_description;
 use picket_core::action::Action;
 use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
@@ -11,7 +11,7 @@ use picket_core::incident::Incident;
 
 /// Returns for example `checkout slowed because …; I propose to …`.
 #[must_use]
-pub fn found(
+pub fn describe_cause(
     incident: &Incident,
     chosen: &ScoredCause,
     action: Option<&Action>,
@@ -39,23 +39,27 @@ pub fn found(
             "the readings needed to compute a remedy are missing, so I change nothing".to_owned()
         }
     };
-    format!("{}; {outcome}.", explanation(incident, chosen))
+    format!("{}; {outcome}.", describe_harm_and_cause(incident, chosen))
 }
 
 /// Returns the sentence for a cause that was found but is not acted on, for the reason `why`.
-pub(crate) fn withheld(incident: &Incident, chosen: &ScoredCause, why: &str) -> String {
+pub(crate) fn describe_withheld_action(
+    incident: &Incident,
+    chosen: &ScoredCause,
+    why: &str,
+) -> String {
     format!(
         "{}; I change nothing: {why}.",
-        explanation(incident, chosen)
+        describe_harm_and_cause(incident, chosen)
     )
 }
 
-fn explanation(incident: &Incident, chosen: &ScoredCause) -> String {
-    let (subject, harm) = harm(incident, &chosen.service);
+fn describe_harm_and_cause(incident: &Incident, chosen: &ScoredCause) -> String {
+    let (subject, harm) = describe_harm(incident, &chosen.service);
     let cause = if chosen.cause == Cause::SlowDependency && subject == chosen.service.name {
         "calls to it are slow".to_owned()
     } else {
-        because(chosen.cause, &chosen.service)
+        cause_clause(chosen.cause, &chosen.service)
     };
     match &chosen.main_reason {
         Some(reason) => format!("{subject} {harm} because {cause} ({reason})"),
@@ -63,20 +67,24 @@ fn explanation(incident: &Incident, chosen: &ScoredCause) -> String {
     }
 }
 
-/// Returns the sentence for an abstention. It says what was seen and why picket changes nothing.
+/// Returns the sentence for an abstention. It says what was seen and why Picket changes nothing.
 #[must_use]
-pub fn abstained(incident: &Incident, why: &Abstention, best: Option<&ScoredCause>) -> String {
+pub fn describe_abstention(
+    incident: &Incident,
+    why: &Abstention,
+    best: Option<&ScoredCause>,
+) -> String {
     if let Abstention::TooEarly { why } = why {
         return format!(
             "{} has had no requests so far: {why}.",
             incident.service.name
         );
     }
-    let (subject, harm) = harm(incident, &incident.service);
+    let (subject, harm) = describe_harm(incident, &incident.service);
     let best = best.map(|b| {
         format!(
             "{} on {} is the best candidate at {:.0} %",
-            cause_words(b.cause),
+            cause_description(b.cause),
             b.service.name,
             b.probability * 100.0
         )
@@ -95,12 +103,15 @@ pub fn abstained(incident: &Incident, why: &Abstention, best: Option<&ScoredCaus
             )
         }
         Abstention::Ambiguous { between: [a, b] } if a == b => {
-            format!("{} could lie in more than one service", cause_words(*a))
+            format!(
+                "{} could lie in more than one service",
+                cause_description(*a)
+            )
         }
         Abstention::Ambiguous { between: [a, b] } => format!(
             "{} and {} explain it about as well",
-            cause_words(*a),
-            cause_words(*b)
+            cause_description(*a),
+            cause_description(*b)
         ),
         Abstention::Contradicted { why } => format!("the best explanation is contradicted: {why}"),
         Abstention::SelfHealing { why } => format!("it may resolve by itself: {why}"),
@@ -112,10 +123,10 @@ pub fn abstained(incident: &Incident, why: &Abstention, best: Option<&ScoredCaus
     format!("{subject} {harm}; I change nothing, because {reason}.")
 }
 
-/// Returns the name of the harmed service and a description of the harm. If `service` shows no
-/// symptoms itself, the first service of the incident that does is used, such as a caller that
-/// complains about it.
-fn harm(incident: &Incident, service: &ServiceId) -> (String, String) {
+/// Returns the name of the affected service and a description of the impact. If `service` shows no
+/// symptoms itself, uses the first service of the incident that does, such as a caller whose calls
+/// to it fail.
+fn describe_harm(incident: &Incident, service: &ServiceId) -> (String, String) {
     let (service, symptoms) = [service, &incident.service]
         .into_iter()
         .chain(&incident.services)
@@ -155,7 +166,7 @@ fn harm(incident: &Incident, service: &ServiceId) -> (String, String) {
                 service.name.clone(),
                 symptoms.first().map_or_else(
                     || "deviates".to_owned(),
-                    |s| format!("deviates ({})", words(*s)),
+                    |s| format!("deviates ({})", symptom_description(*s)),
                 ),
             );
         }
@@ -163,7 +174,7 @@ fn harm(incident: &Incident, service: &ServiceId) -> (String, String) {
     (service.name.clone(), harm.to_owned())
 }
 
-fn because(cause: Cause, service: &ServiceId) -> String {
+fn cause_clause(cause: Cause, service: &ServiceId) -> String {
     let name = &service.name;
     match cause {
         Cause::MemoryLimitTooLow => format!("the memory limit of {name} is too low"),

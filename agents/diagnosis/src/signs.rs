@@ -11,13 +11,13 @@ mod rollouts;
 mod traffic;
 
 pub use observation::Observation;
-pub use rollouts::{ROLLOUT_JUST_BEFORE_MS, ROLLOUT_RECENT_MS, change_before};
-pub use traffic::{SUSTAINED_MS, SUSTAINED_REPORTS};
+pub use rollouts::{RECENT_ROLLOUT_AGE_MAX_MS, SUSPICIOUS_ROLLOUT_AGE_MAX_MS, change_before};
+pub use traffic::{SUSTAINED_TRAFFIC_MIN_MS, SUSTAINED_TRAFFIC_MIN_REPORTS};
 
 use crate::intervals::window_ms;
 pub use crate::reach::{callees_of, callers_of};
 use crate::words::describe_expiry;
-pub use crate::words::{describe_idle_time, figures, words};
+pub use crate::words::{describe_idle_time, describe_measured_and_usual, symptom_description};
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
@@ -49,11 +49,11 @@ pub enum Sign {
     CalleeUnhealthy,
     /// It has a problem with its own memory, CPU, pods, connection pools or disks.
     OwnResourceProblem,
-    /// It is a workload of the fleet.
+    /// It is a workload that Picket monitors, not an external service.
     KnownPeer,
-    /// It had a rollout within two minutes before its first harm.
+    /// It had a rollout at most two minutes before its first harmful symptom.
     RolloutJustBefore,
-    /// It had a rollout within ten minutes before its first harm.
+    /// It had a rollout at most ten minutes before its first harmful symptom.
     RolloutRecent,
     /// Its memory has risen for at least 30 s and is forecast to reach the limit.
     MemoryForecast,
@@ -102,9 +102,10 @@ pub const fn is_local_symptom(symptom: Symptom) -> bool {
     )
 }
 
-/// Returns true for symptoms that have their own sensor and do not show when an incident began.
+/// Returns true for symptoms that are detected independently of request metrics. Their onset does
+/// not show when an incident began.
 #[must_use]
-pub const fn is_standalone(symptom: Symptom) -> bool {
+pub const fn is_independent_of_request_metrics(symptom: Symptom) -> bool {
     matches!(
         symptom,
         Symptom::DiskFilling
@@ -120,7 +121,7 @@ pub const fn is_standalone(symptom: Symptom) -> bool {
 
 /// Answers questions about one service.
 #[derive(Debug)]
-pub struct Observer<'a> {
+pub struct SignEvaluator<'a> {
     incident: &'a Incident,
     context: &'a DiagnosisContext,
     service: &'a ServiceId,
@@ -129,7 +130,7 @@ pub struct Observer<'a> {
     related: BTreeSet<ServiceId>,
 }
 
-impl<'a> Observer<'a> {
+impl<'a> SignEvaluator<'a> {
     #[must_use]
     pub fn new(
         service: &'a ServiceId,
@@ -158,14 +159,14 @@ impl<'a> Observer<'a> {
         }
     }
 
-    fn on(&self, service: &'a ServiceId) -> impl Iterator<Item = &'a Anomaly> {
+    fn anomalies_of(&self, service: &'a ServiceId) -> impl Iterator<Item = &'a Anomaly> {
         self.incident
             .anomalies
             .iter()
             .filter(move |a| &a.service == service)
     }
 
-    fn own(&self, symptom: Symptom) -> Option<&'a Anomaly> {
+    fn own_anomaly(&self, symptom: Symptom) -> Option<&'a Anomaly> {
         // The readings of the connection pools are newer than the anomaly, which lasts two windows
         // longer than its cause.
         if symptom == Symptom::ConnectionsSaturated
@@ -175,12 +176,13 @@ impl<'a> Observer<'a> {
         {
             return None;
         }
-        self.on(self.service)
+        self.anomalies_of(self.service)
             .filter(|a| a.symptom == symptom && a.is_established())
             .min_by_key(|a| a.onset)
     }
 
-    /// Returns when its first harmful symptom, or its callers' first complaint, began.
+    /// Returns the onset of the service's first harmful symptom, including slow or failed calls
+    /// that its callers report.
     #[must_use]
     pub fn first_harm(&self) -> Option<Timestamp> {
         self.incident
@@ -201,55 +203,57 @@ impl<'a> Observer<'a> {
     #[must_use]
     pub fn observe(&self, sign: Sign) -> Observation {
         match sign {
-            Sign::Shows(symptom) => self.shows(symptom),
-            Sign::Degraded => self.degraded(),
-            Sign::CallersComplain => self.callers_complain(),
-            Sign::CallersSlow => self.callers_slow(),
-            Sign::Unmeasured => self.unmeasured(),
-            Sign::RequestsWait => self.requests_wait(),
-            Sign::OneNodeOnly => self.one_node_only(),
-            Sign::CalleeUnhealthy => self.callee_unhealthy(),
-            Sign::OwnResourceProblem => self.own_resource_problem(),
-            Sign::KnownPeer => self.known_peer(),
-            Sign::RolloutJustBefore => self.rollout_sign(ROLLOUT_JUST_BEFORE_MS),
-            Sign::RolloutRecent => self.rollout_sign(ROLLOUT_RECENT_MS),
-            Sign::MemoryForecast => self.memory_forecast(),
-            Sign::MemoryRampLong => self.memory_ramp_long(),
-            Sign::MemoryRampShort => self.memory_ramp_short(),
-            Sign::WorkingSetAtLimit => self.working_set_at_limit(),
-            Sign::TrafficAbove => self.traffic_above(),
-            Sign::TrafficSustained => self.traffic_sustained(),
-            Sign::NoTraffic => self.no_traffic(),
-            Sign::ScaledToZero => self.scaled_to_zero(),
-            Sign::CpuNearLimit => self.cpu_near_limit(),
-            Sign::CpuModest => self.cpu_modest(),
-            Sign::FirstToShow => self.first_to_show(),
-            Sign::SpreadUnrelated => self.spread_unrelated(),
-            Sign::SeriousFinding => self.serious_finding(),
+            Sign::Shows(symptom) => self.observe_symptom(symptom),
+            Sign::Degraded => self.observe_degradation(),
+            Sign::CallersComplain => self.observe_slow_or_failing_inbound_calls(),
+            Sign::CallersSlow => self.observe_slow_inbound_calls(),
+            Sign::Unmeasured => self.observe_missing_request_metrics(),
+            Sign::RequestsWait => self.observe_requests_waiting(),
+            Sign::OneNodeOnly => self.observe_full_pools_on_one_node(),
+            Sign::CalleeUnhealthy => self.observe_unhealthy_callee(),
+            Sign::OwnResourceProblem => self.observe_own_resource_problem(),
+            Sign::KnownPeer => self.observe_monitored_workload(),
+            Sign::RolloutJustBefore => {
+                self.observe_rollout_before_harm(SUSPICIOUS_ROLLOUT_AGE_MAX_MS)
+            }
+            Sign::RolloutRecent => self.observe_rollout_before_harm(RECENT_ROLLOUT_AGE_MAX_MS),
+            Sign::MemoryForecast => self.observe_memory_forecast(),
+            Sign::MemoryRampLong => self.observe_long_memory_rise(),
+            Sign::MemoryRampShort => self.observe_short_memory_rise(),
+            Sign::WorkingSetAtLimit => self.observe_working_set_at_limit(),
+            Sign::TrafficAbove => self.observe_high_traffic(),
+            Sign::TrafficSustained => self.observe_sustained_traffic(),
+            Sign::NoTraffic => self.observe_no_traffic(),
+            Sign::ScaledToZero => self.observe_scaled_to_zero(),
+            Sign::CpuNearLimit => self.observe_cpu_near_limit(),
+            Sign::CpuModest => self.observe_low_cpu_use(),
+            Sign::FirstToShow => self.observe_earliest_onset(),
+            Sign::SpreadUnrelated => self.observe_unrelated_services_deviating(),
+            Sign::SeriousFinding => self.observe_serious_security_finding(),
         }
     }
 
-    fn serious_finding(&self) -> Observation {
+    fn observe_serious_security_finding(&self) -> Observation {
         let name = &self.service.name;
         let found = self
-            .on(self.service)
+            .anomalies_of(self.service)
             .filter(|a| a.symptom == Symptom::SecurityFinding)
             .max_by(|a, b| a.score.total_cmp(&b.score));
-        self.by_anomaly(
+        self.observation_from_optional_anomaly(
             found.filter(|a| a.score >= SERIOUS_FINDING_SCORE),
             &format!("a serious security finding on {name}"),
             &format!("no serious security finding on {name}"),
         )
     }
 
-    fn shows(&self, symptom: Symptom) -> Observation {
-        let (name, words) = (&self.service.name, words(symptom));
-        match self.own(symptom) {
+    fn observe_symptom(&self, symptom: Symptom) -> Observation {
+        let (name, words) = (&self.service.name, symptom_description(symptom));
+        match self.own_anomaly(symptom) {
             Some(anomaly) => Observation {
                 summary: describe_expiry(anomaly).unwrap_or_else(|| words.to_owned()),
-                ..self.shown_by(anomaly, format!("{name}: {words}"))
+                ..self.observation_from_anomaly(anomaly, format!("{name}: {words}"))
             },
-            None => self.absent(format!("{name} does not show: {words}")),
+            None => self.absent_observation(format!("{name} does not show: {words}")),
         }
     }
 }

@@ -2,7 +2,7 @@
 //! if a reading is missing.
 
 use crate::circumstances::manual_kind_reason;
-use crate::obstacle::{killed_container, obstacle};
+use crate::obstacle::{killed_container, why_remedy_would_fail};
 use picket_core::action::{Action, Remediation};
 use picket_core::cause::Cause;
 use picket_core::ids::ServiceId;
@@ -15,22 +15,22 @@ const GIB: f64 = 1_073_741_824.0;
 const MEMORY_HEADROOM: f64 = 1.25;
 /// Minimum factor for raising a memory limit. With a smaller step, the container
 /// would soon be killed again.
-const MEMORY_STEP: f64 = 1.5;
+const MEMORY_GROWTH_FACTOR_MIN: f64 = 1.5;
 /// Target CPU use per replica, as a share of its limit.
-const CPU_TARGET: f64 = 0.6;
+const TARGET_CPU_UTILISATION: f64 = 0.6;
 /// Largest factor of one scaling, so that a wrong reading cannot more than double the cost.
-const SCALE_MAX: u32 = 2;
+const REPLICA_GROWTH_FACTOR_MAX: u32 = 2;
 /// Minimum factor for expanding a volume.
-const VOLUME_STEP: f64 = 1.5;
+const VOLUME_GROWTH_FACTOR_MIN: f64 = 1.5;
 /// How long the expanded volume should last.
-const VOLUME_LASTS_S: f64 = 7.0 * 86_400.0;
+const VOLUME_FORECAST_HORIZON_S: f64 = 7.0 * 86_400.0;
 /// Largest factor of one expansion. Otherwise a short burst of writes would be
 /// extrapolated to a whole week.
-const VOLUME_MAX: f64 = 4.0;
+const VOLUME_GROWTH_FACTOR_MAX: f64 = 4.0;
 /// Unless the symptom names a claim, volumes with a smaller share in use are ignored.
-const VOLUME_USED: f64 = 0.5;
+const VOLUME_USED_SHARE_MIN: f64 = 0.5;
 /// Rightsizing: headroom above the highest working set.
-const RIGHTSIZE_MEMORY: f64 = 1.15;
+const RIGHTSIZING_MEMORY_HEADROOM: f64 = 1.15;
 /// Rightsizing: headroom above the largest possible heap, for what its runtime needs beside it.
 const HEAP_HEADROOM: f64 = 1.25;
 /// Rightsizing: minimum memory request.
@@ -55,27 +55,27 @@ pub fn remedy_for(
         return None;
     }
     let readings = context.readings.get(service);
-    if readings.is_some_and(|readings| obstacle(cause, readings, object).is_some()) {
+    if readings.is_some_and(|readings| why_remedy_would_fail(cause, readings, object).is_some()) {
         return None;
     }
     let sized = |size: fn(&Readings, &ServiceId) -> Option<Remediation>| {
         readings.and_then(|r| size(r, service))
     };
     let remediation = match cause {
-        Cause::MemoryLimitTooLow => memory_limit(readings?, service, object)?,
+        Cause::MemoryLimitTooLow => higher_memory_limit(readings?, service, object)?,
         Cause::MemoryLeak | Cause::StuckProcess => Remediation::RolloutRestart,
-        Cause::BadDeployment | Cause::CrashLoop => rollback(readings?)?,
+        Cause::BadDeployment | Cause::CrashLoop => rollback_remediation(readings?)?,
         Cause::LoadSurge => sized(|r, _| scale_up(r))?,
         Cause::DiskFilling => larger_volume(readings?, object)?,
-        Cause::CertificateExpiring => renewal(readings, object)?,
+        Cause::CertificateExpiring => certificate_renewal(readings, object)?,
         Cause::SlowDependency => return None,
-        Cause::OverRequested => sized(rightsized)?,
+        Cause::OverRequested => sized(rightsized_requests)?,
         Cause::IdleService => sized(|r, _| {
             r.replicas_desired
                 .filter(|n| *n > 0)
                 .map(|from| Remediation::Scale { replicas: 0, from })
         })?,
-        Cause::ScaledToZero => sized(|r, _| back_from_zero(r))?,
+        Cause::ScaledToZero => sized(|r, _| scale_up_from_zero(r))?,
         Cause::SuspiciousWorkload => Remediation::Quarantine,
     };
     Some(Action {
@@ -90,32 +90,36 @@ pub fn remedy(cause: Cause, service: &ServiceId, context: &DiagnosisContext) -> 
     remedy_for(cause, service, None, context)
 }
 
-fn container(readings: &Readings, service: &ServiceId) -> String {
+fn container_name(readings: &Readings, service: &ServiceId) -> String {
     readings
         .container
         .clone()
         .unwrap_or_else(|| service.workload_name().to_owned())
 }
 
-fn positive(value: Option<f64>) -> Option<f64> {
+fn filter_finite_positive(value: Option<f64>) -> Option<f64> {
     value.filter(|v| v.is_finite() && *v > 0.0)
 }
 
-fn memory_limit(
+fn higher_memory_limit(
     readings: &Readings,
     service: &ServiceId,
     object: Option<&str>,
 ) -> Option<Remediation> {
     let (container, limit, seen) = match killed_container(readings, object) {
         // The observed working set is that of the pod and not of this container.
-        Some(one) => (one.name.clone(), positive(one.memory_limit_bytes)?, None),
+        Some(one) => (
+            one.name.clone(),
+            filter_finite_positive(one.memory_limit_bytes)?,
+            None,
+        ),
         None => (
-            container(readings, service),
-            positive(readings.memory_limit_bytes)?,
-            positive(readings.memory_working_set_max_bytes),
+            container_name(readings, service),
+            filter_finite_positive(readings.memory_limit_bytes)?,
+            filter_finite_positive(readings.memory_working_set_max_bytes),
         ),
     };
-    let bytes = (seen.unwrap_or(limit) * MEMORY_HEADROOM).max(limit * MEMORY_STEP);
+    let bytes = (seen.unwrap_or(limit) * MEMORY_HEADROOM).max(limit * MEMORY_GROWTH_FACTOR_MIN);
     Some(Remediation::SetMemoryLimit {
         container,
         limit_bytes: round_up(bytes, MIB),
@@ -124,7 +128,7 @@ fn memory_limit(
 
 /// Returns a rollback to the newest healthy revision. If none is recorded, the target is the
 /// previous revision, and the rollback needs approval.
-fn rollback(readings: &Readings) -> Option<Remediation> {
+fn rollback_remediation(readings: &Readings) -> Option<Remediation> {
     let previous = || {
         let (now, before) = readings.revision?;
         (before > 0 && before != now).then_some(before)
@@ -136,19 +140,20 @@ fn rollback(readings: &Readings) -> Option<Remediation> {
 
 fn more_replicas(readings: &Readings) -> Option<Remediation> {
     let from = readings.replicas_desired.filter(|n| *n > 0)?;
-    let by_rate = positive(readings.request_rate)
-        .zip(positive(readings.request_rate_usual))
+    let by_rate = filter_finite_positive(readings.request_rate)
+        .zip(filter_finite_positive(readings.request_rate_usual))
         .map(|(now, usual)| now / usual);
-    let by_cpu = positive(readings.cpu_utilization).map(|used| used / CPU_TARGET);
+    let by_cpu =
+        filter_finite_positive(readings.cpu_utilization).map(|used| used / TARGET_CPU_UTILISATION);
     let ratio = by_rate.into_iter().chain(by_cpu).fold(f64::NAN, f64::max);
     if ratio.is_nan() {
         return None;
     }
     let wanted = (f64::from(from) * ratio - 1e-6)
         .ceil()
-        .min(f64::from(u32::MAX / SCALE_MAX)) as u32;
+        .min(f64::from(u32::MAX / REPLICA_GROWTH_FACTOR_MAX)) as u32;
     Some(Remediation::Scale {
-        replicas: wanted.clamp(from + 1, (from * SCALE_MAX).max(from + 1)),
+        replicas: wanted.clamp(from + 1, (from * REPLICA_GROWTH_FACTOR_MAX).max(from + 1)),
         from,
     })
 }
@@ -171,7 +176,7 @@ fn scale_up(readings: &Readings) -> Option<Remediation> {
 
 /// Restores the previous number of replicas, limited to what one action may add to a
 /// service without replicas.
-fn back_from_zero(readings: &Readings) -> Option<Remediation> {
+fn scale_up_from_zero(readings: &Readings) -> Option<Remediation> {
     let before = readings
         .replicas_before_zero
         .filter(|_| readings.replicas_desired == Some(0))?;
@@ -196,18 +201,21 @@ fn larger_volume(readings: &Readings, object: Option<&str>) -> Option<Remediatio
             .volumes
             .iter()
             .filter(usable)
-            .filter(|v| full(v) >= VOLUME_USED)
+            .filter(|v| full(v) >= VOLUME_USED_SHARE_MIN)
             .max_by(|a, b| full(a).total_cmp(&full(b)))?,
     };
-    let lasting = capacity - available + growth.max(0.0) * VOLUME_LASTS_S;
-    let size = lasting.clamp(capacity * VOLUME_STEP, capacity * VOLUME_MAX);
+    let lasting = capacity - available + growth.max(0.0) * VOLUME_FORECAST_HORIZON_S;
+    let size = lasting.clamp(
+        capacity * VOLUME_GROWTH_FACTOR_MIN,
+        capacity * VOLUME_GROWTH_FACTOR_MAX,
+    );
     Some(Remediation::ExpandVolume {
         claim: claim.clone(),
         size_bytes: round_up(size, GIB),
     })
 }
 
-fn renewal(readings: Option<&Readings>, object: Option<&str>) -> Option<Remediation> {
+fn certificate_renewal(readings: Option<&Readings>, object: Option<&str>) -> Option<Remediation> {
     let soonest = || {
         readings?
             .certificates
@@ -223,19 +231,19 @@ fn renewal(readings: Option<&Readings>, object: Option<&str>) -> Option<Remediat
         })
 }
 
-fn rightsized(readings: &Readings, service: &ServiceId) -> Option<Remediation> {
+fn rightsized_requests(readings: &Readings, service: &ServiceId) -> Option<Remediation> {
     let cpu = readings
         .cpu_p95_cores
         .filter(|v| v.is_finite() && *v >= 0.0)?;
-    let memory = positive(readings.memory_working_set_max_bytes)?;
-    let heap = positive(readings.heap_limit_bytes).unwrap_or(0.0);
+    let memory = filter_finite_positive(readings.memory_working_set_max_bytes)?;
+    let heap = filter_finite_positive(readings.heap_limit_bytes).unwrap_or(0.0);
     let millicores =
         ((cpu * 1000.0 / CPU_STEP_MILLICORES - 1e-6).ceil().max(0.0) * CPU_STEP_MILLICORES) as u64;
     Some(Remediation::SetResources {
-        container: container(readings, service),
+        container: container_name(readings, service),
         cpu_request_millicores: millicores.max(CPU_FLOOR_MILLICORES),
         memory_bytes: round_up(
-            (memory * RIGHTSIZE_MEMORY)
+            (memory * RIGHTSIZING_MEMORY_HEADROOM)
                 .max(MEMORY_FLOOR_MIB * MIB)
                 .max(heap * HEAP_HEADROOM),
             MIB,

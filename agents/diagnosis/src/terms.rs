@@ -1,7 +1,7 @@
 //! Divides a text into terms for the search index.
 
 /// Words that are too common to be useful.
-const STOP: [&str; 34] = [
+const STOP_WORDS: [&str; 34] = [
     "a", "an", "and", "are", "as", "at", "be", "by", "can", "do", "does", "for", "from", "has",
     "have", "if", "in", "is", "it", "its", "not", "of", "on", "or", "that", "the", "then", "there",
     "this", "to", "was", "when", "which", "with",
@@ -18,9 +18,9 @@ const STEM_MARK: char = '~';
 pub fn terms(text: &str) -> Vec<String> {
     text.split(|c: char| !c.is_alphanumeric())
         .flat_map(split_unspaced)
-        .flat_map(pieces)
+        .flat_map(split_identifier)
         .map(str::to_lowercase)
-        .filter(|word| !word.is_empty() && !STOP.contains(&word.as_str()))
+        .filter(|word| !word.is_empty() && !STOP_WORDS.contains(&word.as_str()))
         .flat_map(|word| [format!("{STEM_MARK}{}", stem(&word)), word])
         .collect()
 }
@@ -49,7 +49,7 @@ fn split_unspaced(word: &str) -> Vec<&str> {
 /// Returns the words inside an identifier. A word begins at a capital after a lower-case letter,
 /// and at the last capital of a sequence if a lower-case letter follows. A plural `s` stays with
 /// its abbreviation (`PVCs`, `APIsDown`).
-fn pieces(word: &str) -> Vec<&str> {
+fn split_identifier(word: &str) -> Vec<&str> {
     let letters: Vec<(usize, char)> = word.char_indices().collect();
     let at = |index: usize| letters.get(index).map(|(_, c)| *c);
     let is_upper = |index: usize| at(index).is_some_and(char::is_uppercase);
@@ -82,7 +82,7 @@ fn stem(word: &str) -> String {
     } else if stem.ends_with('s') && !stem.ends_with("ss") {
         stem.pop();
     }
-    without_past(&mut stem);
+    strip_ed_and_ing(&mut stem);
     if stem.ends_with('y') && has_vowel(&stem[..stem.len() - 1]) {
         stem.pop();
         stem.push('i');
@@ -95,7 +95,7 @@ fn stem(word: &str) -> String {
 
 /// Removes `-ed` and `-ing` and corrects the rest: `filling` and `filled` become `fill`, `stopped`
 /// becomes `stop`, `updated` becomes `update`.
-fn without_past(stem: &mut String) {
+fn strip_ed_and_ing(stem: &mut String) {
     if let Some(before) = stem.strip_suffix("eed") {
         if vowel_then_consonant(before) {
             stem.pop();
@@ -153,7 +153,7 @@ mod tests {
             ("", ""),
         ];
         for (identifier, words) in cases {
-            assert_eq!(pieces(identifier).join(" "), words);
+            assert_eq!(split_identifier(identifier).join(" "), words);
         }
     }
 
@@ -191,7 +191,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_text_has_terms(text in ".{0,200}") {
+        fn terms_are_never_empty(text in ".{0,200}") {
             for term in terms(&text) {
                 prop_assert!(!term.is_empty());
             }

@@ -3,8 +3,8 @@
 
 use crate::intervals::window_ms;
 use crate::reason::ScoredCause;
-use crate::signs::{Observer, callees_of, callers_of, is_standalone};
-use crate::weights::profile;
+use crate::signs::{SignEvaluator, callees_of, callers_of, is_independent_of_request_metrics};
+use crate::weights::cause_profile;
 use picket_core::action::Action;
 use picket_core::cause::Cause;
 use picket_core::diagnosis::Hypothesis;
@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 
 /// A cause may be measured this much later than its effect, because the effect may have a faster
 /// detector. If two reporting intervals of the service are longer, they are used instead.
-const LATER_MS: i64 = 60_000;
+const CAUSE_LAG_MAX_MS: i64 = 60_000;
 
 /// Why a hypothesis was rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,8 +31,8 @@ pub enum Rejection {
     Rivalled(Cause),
 }
 
-/// From this share of the odds on, a rival counts as supported by evidence.
-const RIVAL_PRESENT: f64 = 0.25;
+/// A rival cause with at least this share of the odds counts as supported by evidence.
+const RIVAL_SHARE_MIN: f64 = 0.25;
 
 /// Checks that no rival is supported by evidence. A rival with a quarter of the odds is too strong,
 /// however probable the first cause is.
@@ -41,7 +41,7 @@ const RIVAL_PRESENT: f64 = 0.25;
 /// matters if the thresholds were lowered.
 pub fn check_no_rival(weighed: &ScoredCause) -> Result<(), Rejection> {
     match weighed.rival {
-        Some((rival, share)) if share >= RIVAL_PRESENT => Err(Rejection::Rivalled(rival)),
+        Some((rival, share)) if share >= RIVAL_SHARE_MIN => Err(Rejection::Rivalled(rival)),
         _ => Ok(()),
     }
 }
@@ -65,16 +65,16 @@ pub fn validate(
             hypothesis.probability
         ));
     }
-    if !belongs(service, incident) {
+    if !is_part_of_incident(service, incident) {
         return contradicted(format!("{service} is not part of the incident"));
     }
     check_key_evidence(cause, service, incident, context)?;
-    if !profile(cause).standalone {
+    if !cause_profile(cause).standalone {
         check_call_path(cause, service, incident, context)?;
         check_onset_order(service, incident, context)?;
     }
     if let Some(action) = action {
-        if !belongs(&action.service, incident) {
+        if !is_part_of_incident(&action.service, incident) {
             return contradicted(format!(
                 "the action is on {}, outside the incident's blast radius",
                 action.service
@@ -110,7 +110,7 @@ fn check_citations(hypothesis: &Hypothesis, evidence: &[Evidence]) -> Result<(),
     Ok(())
 }
 
-fn belongs(service: &ServiceId, incident: &Incident) -> bool {
+fn is_part_of_incident(service: &ServiceId, incident: &Incident) -> bool {
     incident.services.contains(service)
         || incident
             .anomalies
@@ -128,8 +128,8 @@ fn check_key_evidence(
     incident: &Incident,
     context: &DiagnosisContext,
 ) -> Result<(), Rejection> {
-    let observer = Observer::new(service, incident, context);
-    for group in profile(cause).key {
+    let observer = SignEvaluator::new(service, incident, context);
+    for group in cause_profile(cause).key {
         let seen: Vec<_> = group.iter().map(|sign| observer.observe(*sign)).collect();
         if !seen.iter().any(|s| s.present == Some(true)) {
             let missing: Vec<_> = seen.into_iter().map(|s| s.text).collect();
@@ -161,7 +161,7 @@ fn check_call_path(
     if incident
         .anomalies
         .iter()
-        .any(|a| !is_standalone(a.symptom) && reached(&a.service))
+        .any(|a| !is_independent_of_request_metrics(a.symptom) && reached(&a.service))
     {
         return Ok(());
     }
@@ -203,7 +203,7 @@ fn check_onset_order(
         return Ok(());
     };
     let late = began.since_ms(latest);
-    if late > window_ms(LATER_MS, 2, service, context) {
+    if late > window_ms(CAUSE_LAG_MAX_MS, 2, service, context) {
         return Err(Rejection::Contradicted(format!(
             "{service} degraded {} s after {caller}, which calls it: an effect does not come first",
             late / 1000
@@ -213,7 +213,11 @@ fn check_onset_order(
 }
 
 /// Returns true if a passage is about this cause and lists the action as a remedy.
-pub(crate) fn supports(passage: &Passage, cause: Cause, action: Option<&Action>) -> bool {
+pub(crate) fn passage_supports_remedy(
+    passage: &Passage,
+    cause: Cause,
+    action: Option<&Action>,
+) -> bool {
     passage.cause == Some(cause) && action.is_none_or(|a| passage.remedies.contains(&a.kind()))
 }
 
@@ -224,7 +228,8 @@ fn supporting_documents(
 ) -> Result<Vec<DocumentId>, Rejection> {
     let mut documents: Vec<DocumentId> = Vec::new();
     for passage in passages {
-        if supports(passage, cause, action) && !documents.contains(&passage.document) {
+        if passage_supports_remedy(passage, cause, action) && !documents.contains(&passage.document)
+        {
             documents.push(passage.document.clone());
         }
     }

@@ -10,41 +10,41 @@ use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
 
 /// Odds of about 400 to 1: almost never present (or absent) without the cause.
-pub const PROOF: f64 = 6.0;
+pub const DECISIVE_WEIGHT: f64 = 6.0;
 /// Odds of about 20 to 1.
-pub const STRONG: f64 = 3.0;
+pub const STRONG_WEIGHT: f64 = 3.0;
 /// Odds of about 4.5 to 1.
-pub const FAIR: f64 = 1.5;
+pub const MODERATE_WEIGHT: f64 = 1.5;
 /// Odds of about 1.6 to 1: only decides between otherwise equal causes.
-pub const SLIGHT: f64 = 0.5;
+pub const WEAK_WEIGHT: f64 = 0.5;
 /// No influence.
-pub const NOTHING: f64 = 0.0;
+pub const ZERO_WEIGHT: f64 = 0.0;
 
 /// Log-odds of a cause on one service against the unknown cause, before any evidence.
-pub const PRIOR: f64 = -3.0;
-/// The same for causes that are easily confused with problems outside the catalogue, such
-/// as the network or a node.
-pub const PRIOR_CONFUSABLE: f64 = -3.5;
+pub const PRIOR_LOG_ODDS: f64 = -3.0;
+/// Replaces [`PRIOR_LOG_ODDS`] for causes that are easily confused with problems outside the
+/// catalogue, such as a network or node failure.
+pub const CONFUSABLE_PRIOR_LOG_ODDS: f64 = -3.5;
 /// The log-odds that a cause must exceed to be more probable than an unknown one.
 pub const UNKNOWN_CAUSE_SCORE: f64 = 0.0;
 /// Added for the first place in the graph ranking; lower places get less in proportion.
-pub const RANK: f64 = 1.0;
+pub const TOP_RANK_WEIGHT: f64 = 1.0;
 /// Added for each symptom on the service that the cause does not explain.
-pub const UNEXPLAINED_SYMPTOM: f64 = -1.0;
+pub const UNEXPLAINED_SYMPTOM_PENALTY: f64 = -1.0;
 /// Added for each other service with symptoms that the cause does not explain.
-pub const UNEXPLAINED_SERVICE: f64 = -1.0;
-/// Limits the sum of these two. Faults may overlap, so the symptoms of another fault
-/// do not disprove a cause.
-pub const UNEXPLAINED_MAX: f64 = -4.0;
+pub const UNEXPLAINED_SERVICE_PENALTY: f64 = -1.0;
+/// Lower bound for the total penalty for unexplained symptoms and services. Faults may overlap, so
+/// the symptoms of another fault do not disprove a cause.
+pub const UNEXPLAINED_PENALTY_CAP: f64 = -4.0;
 /// Divides scores before they become probabilities. The signs depend on each other, so
 /// their sum is too extreme.
-pub const TEMPERATURE: f64 = 1.2;
+pub const SOFTMAX_TEMPERATURE: f64 = 1.2;
 /// Highest confidence, because telemetry never proves a cause.
 pub const CONFIDENCE_MAX: f64 = 0.99;
 
 /// The weights of one sign.
 #[derive(Copy, Clone, Debug)]
-pub struct Row {
+pub struct SignWeights {
     pub sign: Sign,
     /// Weight if the sign is present.
     pub present: f64,
@@ -52,16 +52,16 @@ pub struct Row {
     pub absent: f64,
 }
 
-const fn row(sign: Sign, present: f64, absent: f64) -> Row {
-    Row {
+const fn sign_weights(sign: Sign, present: f64, absent: f64) -> SignWeights {
+    SignWeights {
         sign,
         present,
         absent,
     }
 }
 
-const fn shows(symptom: Symptom, present: f64, absent: f64) -> Row {
-    Row {
+const fn symptom_weights(symptom: Symptom, present: f64, absent: f64) -> SignWeights {
+    SignWeights {
         sign: Sign::Shows(symptom),
         present,
         absent,
@@ -70,17 +70,17 @@ const fn shows(symptom: Symptom, present: f64, absent: f64) -> Row {
 
 /// The signs of a cause.
 #[derive(Clone, Debug)]
-pub struct Profile {
+pub struct CauseProfile {
     /// Log-odds before any evidence.
     pub prior: f64,
-    pub rows: &'static [Row],
+    pub rows: &'static [SignWeights],
     /// Key evidence: at least one sign of each group must be present, otherwise the
     /// validator rejects the cause.
     pub key: &'static [&'static [Sign]],
-    /// Symptoms on its own service that it explains, in addition to [`FOLLOWS_HERE`].
+    /// Symptoms on its own service that it explains, in addition to [`EFFECTS_ON_SERVICE`].
     pub explains: &'static [Symptom],
-    /// True if the cause has its own sensor. Then it competes only with the unknown cause, and
-    /// other symptoms do not speak against it.
+    /// True if the cause is detected directly, like an expiring certificate. It then competes only
+    /// with the unknown cause, and other symptoms do not count against it.
     pub standalone: bool,
 }
 
@@ -95,7 +95,7 @@ use Symptom as S;
 
 /// Returns the signs of a cause.
 #[must_use]
-pub const fn profile(cause: Cause) -> &'static Profile {
+pub const fn cause_profile(cause: Cause) -> &'static CauseProfile {
     match cause {
         Cause::MemoryLimitTooLow => &MEMORY_LIMIT_TOO_LOW,
         Cause::MemoryLeak => &MEMORY_LEAK,
@@ -113,20 +113,20 @@ pub const fn profile(cause: Cause) -> &'static Profile {
     }
 }
 
-const MEMORY_LIMIT_TOO_LOW: Profile = Profile {
-    prior: PRIOR,
+const MEMORY_LIMIT_TOO_LOW: CauseProfile = CauseProfile {
+    prior: PRIOR_LOG_ODDS,
     rows: &[
         // Without a kill for memory, the limit is not too low.
-        shows(S::OomKilled, PROOF, -PROOF),
+        symptom_weights(S::OomKilled, DECISIVE_WEIGHT, -DECISIVE_WEIGHT),
         // The service reaches the limit soon after each start; a leak takes longer.
-        row(MemoryRampShort, FAIR, NOTHING),
-        row(MemoryRampLong, -PROOF, NOTHING),
-        row(WorkingSetAtLimit, FAIR, -FAIR),
+        sign_weights(MemoryRampShort, MODERATE_WEIGHT, ZERO_WEIGHT),
+        sign_weights(MemoryRampLong, -DECISIVE_WEIGHT, ZERO_WEIGHT),
+        sign_weights(WorkingSetAtLimit, MODERATE_WEIGHT, -MODERATE_WEIGHT),
         // A new revision or higher load can also need more memory.
-        row(RolloutRecent, -FAIR, SLIGHT),
-        row(TrafficAbove, -FAIR, SLIGHT),
-        shows(S::Restarts, SLIGHT, NOTHING),
-        row(FirstToShow, SLIGHT, -SLIGHT),
+        sign_weights(RolloutRecent, -MODERATE_WEIGHT, WEAK_WEIGHT),
+        sign_weights(TrafficAbove, -MODERATE_WEIGHT, WEAK_WEIGHT),
+        symptom_weights(S::Restarts, WEAK_WEIGHT, ZERO_WEIGHT),
+        sign_weights(FirstToShow, WEAK_WEIGHT, -WEAK_WEIGHT),
     ],
     key: &[&[Shows(S::OomKilled)]],
     explains: &[
@@ -139,19 +139,19 @@ const MEMORY_LIMIT_TOO_LOW: Profile = Profile {
     standalone: false,
 };
 
-const MEMORY_LEAK: Profile = Profile {
-    prior: PRIOR,
+const MEMORY_LEAK: CauseProfile = CauseProfile {
+    prior: PRIOR_LOG_ODDS,
     rows: &[
-        shows(S::MemoryHigh, STRONG, -PROOF),
+        symptom_weights(S::MemoryHigh, STRONG_WEIGHT, -DECISIVE_WEIGHT),
         // The growth must continue; memory that is high but constant is not a problem.
-        row(MemoryForecast, STRONG, -FAIR),
+        sign_weights(MemoryForecast, STRONG_WEIGHT, -MODERATE_WEIGHT),
         // A long rise distinguishes a leak from a limit that is too low.
-        row(MemoryRampLong, STRONG, -FAIR),
-        shows(S::OomKilled, SLIGHT, NOTHING),
+        sign_weights(MemoryRampLong, STRONG_WEIGHT, -MODERATE_WEIGHT),
+        symptom_weights(S::OomKilled, WEAK_WEIGHT, ZERO_WEIGHT),
         // Caches and buffers grow with the load, which is not a leak.
-        row(TrafficAbove, -FAIR, SLIGHT),
-        row(RolloutJustBefore, -FAIR, SLIGHT),
-        row(FirstToShow, SLIGHT, -SLIGHT),
+        sign_weights(TrafficAbove, -MODERATE_WEIGHT, WEAK_WEIGHT),
+        sign_weights(RolloutJustBefore, -MODERATE_WEIGHT, WEAK_WEIGHT),
+        sign_weights(FirstToShow, WEAK_WEIGHT, -WEAK_WEIGHT),
     ],
     key: &[&[Shows(S::MemoryHigh)], &[MemoryForecast, MemoryRampLong]],
     explains: &[
@@ -165,26 +165,26 @@ const MEMORY_LEAK: Profile = Profile {
     standalone: false,
 };
 
-const BAD_DEPLOYMENT: Profile = Profile {
-    prior: PRIOR,
+const BAD_DEPLOYMENT: CauseProfile = CauseProfile {
+    prior: PRIOR_LOG_ODDS,
     rows: &[
-        // Without a rollout there is no bad deployment. A rollout that worked well for minutes
-        // counts little more, because the other signs here (failing requests, no other reason) also
+        // A bad deployment requires a rollout. A rollout that ran well for several minutes is only
+        // weak evidence, because the other signs here (failing requests, no other explanation) also
         // appear with causes outside the catalogue.
-        row(RolloutRecent, STRONG, -PROOF),
-        row(RolloutJustBefore, STRONG, -PROOF),
-        row(Degraded, FAIR, -PROOF),
-        shows(S::ErrorRateHigh, FAIR, -SLIGHT),
-        shows(S::LatencyHigh, SLIGHT, NOTHING),
-        row(CallersComplain, SLIGHT, NOTHING),
+        sign_weights(RolloutRecent, STRONG_WEIGHT, -DECISIVE_WEIGHT),
+        sign_weights(RolloutJustBefore, STRONG_WEIGHT, -DECISIVE_WEIGHT),
+        sign_weights(Degraded, MODERATE_WEIGHT, -DECISIVE_WEIGHT),
+        symptom_weights(S::ErrorRateHigh, MODERATE_WEIGHT, -WEAK_WEIGHT),
+        symptom_weights(S::LatencyHigh, WEAK_WEIGHT, ZERO_WEIGHT),
+        sign_weights(CallersComplain, WEAK_WEIGHT, ZERO_WEIGHT),
         // Pods of a bad deployment run; if they do not start, it is a crash loop.
-        shows(S::CrashLoop, -PROOF, SLIGHT),
-        shows(S::OomKilled, -FAIR, NOTHING),
-        row(TrafficAbove, -FAIR, SLIGHT),
-        row(CalleeUnhealthy, -FAIR, SLIGHT),
+        symptom_weights(S::CrashLoop, -DECISIVE_WEIGHT, WEAK_WEIGHT),
+        symptom_weights(S::OomKilled, -MODERATE_WEIGHT, ZERO_WEIGHT),
+        sign_weights(TrafficAbove, -MODERATE_WEIGHT, WEAK_WEIGHT),
+        sign_weights(CalleeUnhealthy, -MODERATE_WEIGHT, WEAK_WEIGHT),
         // A new revision does not slow down services that never call it.
-        row(SpreadUnrelated, -STRONG, NOTHING),
-        row(FirstToShow, SLIGHT, -FAIR),
+        sign_weights(SpreadUnrelated, -STRONG_WEIGHT, ZERO_WEIGHT),
+        sign_weights(FirstToShow, WEAK_WEIGHT, -MODERATE_WEIGHT),
     ],
     key: &[&[RolloutRecent], &[Degraded]],
     explains: &[
@@ -200,17 +200,17 @@ const BAD_DEPLOYMENT: Profile = Profile {
     standalone: false,
 };
 
-const CRASH_LOOP: Profile = Profile {
-    prior: PRIOR,
+const CRASH_LOOP: CauseProfile = CauseProfile {
+    prior: PRIOR_LOG_ODDS,
     rows: &[
-        shows(S::CrashLoop, STRONG, -PROOF),
+        symptom_weights(S::CrashLoop, STRONG_WEIGHT, -DECISIVE_WEIGHT),
         // Without a rollout, something else broke, and a rollback would not repair it.
-        row(RolloutRecent, STRONG, -STRONG),
-        shows(S::ReplicasUnavailable, FAIR, -SLIGHT),
+        sign_weights(RolloutRecent, STRONG_WEIGHT, -STRONG_WEIGHT),
+        symptom_weights(S::ReplicasUnavailable, MODERATE_WEIGHT, -WEAK_WEIGHT),
         // If the containers are killed for memory, the cause is a memory problem.
-        shows(S::OomKilled, -PROOF, SLIGHT),
-        shows(S::Restarts, SLIGHT, NOTHING),
-        row(FirstToShow, SLIGHT, NOTHING),
+        symptom_weights(S::OomKilled, -DECISIVE_WEIGHT, WEAK_WEIGHT),
+        symptom_weights(S::Restarts, WEAK_WEIGHT, ZERO_WEIGHT),
+        sign_weights(FirstToShow, WEAK_WEIGHT, ZERO_WEIGHT),
     ],
     key: &[&[Shows(S::CrashLoop)], &[RolloutRecent]],
     explains: &[
@@ -223,16 +223,16 @@ const CRASH_LOOP: Profile = Profile {
     standalone: false,
 };
 
-const LOAD_SURGE: Profile = Profile {
-    prior: PRIOR,
+const LOAD_SURGE: CauseProfile = CauseProfile {
+    prior: PRIOR_LOG_ODDS,
     rows: &[
-        row(TrafficAbove, STRONG, -PROOF),
+        sign_weights(TrafficAbove, STRONG_WEIGHT, -DECISIVE_WEIGHT),
         // A surge that has just begun may soon be over.
-        row(TrafficSustained, FAIR, -FAIR),
+        sign_weights(TrafficSustained, MODERATE_WEIGHT, -MODERATE_WEIGHT),
         // Load that the replicas can handle is not a problem.
-        row(CpuNearLimit, STRONG, -STRONG),
-        row(Degraded, FAIR, -STRONG),
-        row(RolloutRecent, -FAIR, SLIGHT),
+        sign_weights(CpuNearLimit, STRONG_WEIGHT, -STRONG_WEIGHT),
+        sign_weights(Degraded, MODERATE_WEIGHT, -STRONG_WEIGHT),
+        sign_weights(RolloutRecent, -MODERATE_WEIGHT, WEAK_WEIGHT),
     ],
     key: &[&[TrafficAbove], &[CpuNearLimit]],
     explains: &[
@@ -246,26 +246,26 @@ const LOAD_SURGE: Profile = Profile {
     standalone: false,
 };
 
-const STUCK_PROCESS: Profile = Profile {
-    prior: PRIOR_CONFUSABLE,
+const STUCK_PROCESS: CauseProfile = CauseProfile {
+    prior: CONFUSABLE_PRIOR_LOG_ODDS,
     rows: &[
-        shows(S::LatencyHigh, FAIR, -FAIR),
-        shows(S::ErrorRateHigh, SLIGHT, NOTHING),
+        symptom_weights(S::LatencyHigh, MODERATE_WEIGHT, -MODERATE_WEIGHT),
+        symptom_weights(S::ErrorRateHigh, WEAK_WEIGHT, ZERO_WEIGHT),
         // All connections are waiting while the CPU is idle.
-        row(RequestsWait, STRONG, -STRONG),
-        shows(S::CpuLow, FAIR, NOTHING),
-        row(CpuModest, FAIR, -STRONG),
-        row(TrafficAbove, -STRONG, SLIGHT),
-        row(RolloutRecent, -STRONG, SLIGHT),
+        sign_weights(RequestsWait, STRONG_WEIGHT, -STRONG_WEIGHT),
+        symptom_weights(S::CpuLow, MODERATE_WEIGHT, ZERO_WEIGHT),
+        sign_weights(CpuModest, MODERATE_WEIGHT, -STRONG_WEIGHT),
+        sign_weights(TrafficAbove, -STRONG_WEIGHT, WEAK_WEIGHT),
+        sign_weights(RolloutRecent, -STRONG_WEIGHT, WEAK_WEIGHT),
         // A slow callee also fills the connection pool.
-        row(CalleeUnhealthy, -STRONG, FAIR),
-        shows(S::OomKilled, -STRONG, NOTHING),
-        shows(S::Restarts, -FAIR, NOTHING),
+        sign_weights(CalleeUnhealthy, -STRONG_WEIGHT, MODERATE_WEIGHT),
+        symptom_weights(S::OomKilled, -STRONG_WEIGHT, ZERO_WEIGHT),
+        symptom_weights(S::Restarts, -MODERATE_WEIGHT, ZERO_WEIGHT),
         // If several services are affected, the cause is a node or the network.
-        row(SpreadUnrelated, -PROOF, SLIGHT),
+        sign_weights(SpreadUnrelated, -DECISIVE_WEIGHT, WEAK_WEIGHT),
         // If only pods on one node are affected, the cause is the node.
-        row(OneNodeOnly, -PROOF, NOTHING),
-        row(FirstToShow, SLIGHT, -SLIGHT),
+        sign_weights(OneNodeOnly, -DECISIVE_WEIGHT, ZERO_WEIGHT),
+        sign_weights(FirstToShow, WEAK_WEIGHT, -WEAK_WEIGHT),
     ],
     key: &[
         &[Degraded],
@@ -275,93 +275,105 @@ const STUCK_PROCESS: Profile = Profile {
     standalone: false,
 };
 
-const SLOW_DEPENDENCY: Profile = Profile {
-    prior: PRIOR_CONFUSABLE,
+const SLOW_DEPENDENCY: CauseProfile = CauseProfile {
+    prior: CONFUSABLE_PRIOR_LOG_ODDS,
     rows: &[
-        row(CallersSlow, STRONG, -PROOF),
+        sign_weights(CallersSlow, STRONG_WEIGHT, -DECISIVE_WEIGHT),
         // The service has no request metrics, so telemetry cannot show more. If it had metrics that
         // say it is fast, the problem would be the network between the services. If they said that
         // it is slow, it would be the place of the problem, but the reason would still be unknown.
-        row(Unmeasured, FAIR, -PROOF),
+        sign_weights(Unmeasured, MODERATE_WEIGHT, -DECISIVE_WEIGHT),
         // A problem of the service itself is a better explanation.
-        row(OwnResourceProblem, -STRONG, FAIR),
-        row(CalleeUnhealthy, -STRONG, SLIGHT),
-        row(TrafficAbove, -FAIR, SLIGHT),
-        row(RolloutRecent, -STRONG, SLIGHT),
-        // Picket does not name services outside the fleet.
-        row(KnownPeer, SLIGHT, -PROOF),
-        row(SpreadUnrelated, -PROOF, SLIGHT),
-        row(FirstToShow, SLIGHT, -SLIGHT),
+        sign_weights(OwnResourceProblem, -STRONG_WEIGHT, MODERATE_WEIGHT),
+        sign_weights(CalleeUnhealthy, -STRONG_WEIGHT, WEAK_WEIGHT),
+        sign_weights(TrafficAbove, -MODERATE_WEIGHT, WEAK_WEIGHT),
+        sign_weights(RolloutRecent, -STRONG_WEIGHT, WEAK_WEIGHT),
+        // Picket does not blame external services.
+        sign_weights(KnownPeer, WEAK_WEIGHT, -DECISIVE_WEIGHT),
+        sign_weights(SpreadUnrelated, -DECISIVE_WEIGHT, WEAK_WEIGHT),
+        sign_weights(FirstToShow, WEAK_WEIGHT, -WEAK_WEIGHT),
     ],
     key: &[&[CallersSlow]],
     explains: &[],
     standalone: false,
 };
 
-const DISK_FILLING: Profile = Profile {
-    prior: PRIOR,
-    rows: &[shows(S::DiskFilling, PROOF + STRONG, -PROOF)],
+const DISK_FILLING: CauseProfile = CauseProfile {
+    prior: PRIOR_LOG_ODDS,
+    rows: &[symptom_weights(
+        S::DiskFilling,
+        DECISIVE_WEIGHT + STRONG_WEIGHT,
+        -DECISIVE_WEIGHT,
+    )],
     key: &[&[Shows(S::DiskFilling)]],
     explains: &[S::DiskFilling],
     standalone: true,
 };
 
-const CERTIFICATE_EXPIRING: Profile = Profile {
-    prior: PRIOR,
-    rows: &[shows(S::CertificateExpiring, PROOF + STRONG, -PROOF)],
+const CERTIFICATE_EXPIRING: CauseProfile = CauseProfile {
+    prior: PRIOR_LOG_ODDS,
+    rows: &[symptom_weights(
+        S::CertificateExpiring,
+        DECISIVE_WEIGHT + STRONG_WEIGHT,
+        -DECISIVE_WEIGHT,
+    )],
     key: &[&[Shows(S::CertificateExpiring)]],
     explains: &[S::CertificateExpiring],
     standalone: true,
 };
 
-const OVER_REQUESTED: Profile = Profile {
-    prior: PRIOR,
+const OVER_REQUESTED: CauseProfile = CauseProfile {
+    prior: PRIOR_LOG_ODDS,
     rows: &[
-        shows(S::OverRequested, PROOF + STRONG, -PROOF),
+        symptom_weights(
+            S::OverRequested,
+            DECISIVE_WEIGHT + STRONG_WEIGHT,
+            -DECISIVE_WEIGHT,
+        ),
         // Do not reduce the resources of a service that has problems.
-        row(Degraded, -PROOF, NOTHING),
-        row(CpuNearLimit, -PROOF, NOTHING),
-        shows(S::OomKilled, -PROOF, NOTHING),
-        row(TrafficAbove, -STRONG, NOTHING),
+        sign_weights(Degraded, -DECISIVE_WEIGHT, ZERO_WEIGHT),
+        sign_weights(CpuNearLimit, -DECISIVE_WEIGHT, ZERO_WEIGHT),
+        symptom_weights(S::OomKilled, -DECISIVE_WEIGHT, ZERO_WEIGHT),
+        sign_weights(TrafficAbove, -STRONG_WEIGHT, ZERO_WEIGHT),
     ],
     key: &[&[Shows(S::OverRequested)]],
     explains: &[S::OverRequested],
     standalone: true,
 };
 
-const IDLE_SERVICE: Profile = Profile {
-    prior: PRIOR,
+const IDLE_SERVICE: CauseProfile = CauseProfile {
+    prior: PRIOR_LOG_ODDS,
     rows: &[
-        shows(S::Idle, PROOF, -PROOF),
+        symptom_weights(S::Idle, DECISIVE_WEIGHT, -DECISIVE_WEIGHT),
         // The readings must also show that it gets no requests.
-        row(NoTraffic, STRONG, -PROOF - STRONG),
-        row(CallersComplain, -PROOF, NOTHING),
-        shows(S::CpuHigh, -STRONG, NOTHING),
+        sign_weights(NoTraffic, STRONG_WEIGHT, -DECISIVE_WEIGHT - STRONG_WEIGHT),
+        sign_weights(CallersComplain, -DECISIVE_WEIGHT, ZERO_WEIGHT),
+        symptom_weights(S::CpuHigh, -STRONG_WEIGHT, ZERO_WEIGHT),
     ],
     key: &[&[Shows(S::Idle)]],
     explains: &[S::Idle, S::TrafficLow, S::CpuLow],
     standalone: true,
 };
 
-const SCALED_TO_ZERO: Profile = Profile {
-    prior: PRIOR,
+const SCALED_TO_ZERO: CauseProfile = CauseProfile {
+    prior: PRIOR_LOG_ODDS,
     rows: &[
-        // Only if picket itself scaled it to zero. If a person did it, picket does not undo it.
-        row(ScaledToZero, STRONG, -PROOF),
+        // Only if Picket itself scaled it to zero. If a person did it, Picket does not undo it.
+        sign_weights(ScaledToZero, STRONG_WEIGHT, -DECISIVE_WEIGHT),
         // Without callers, it should stay at zero.
-        row(CallersComplain, STRONG, -PROOF),
+        sign_weights(CallersComplain, STRONG_WEIGHT, -DECISIVE_WEIGHT),
     ],
     key: &[&[ScaledToZero], &[CallersComplain]],
     explains: &[S::Idle, S::TrafficLow, S::CpuLow, S::ReplicasUnavailable],
     standalone: false,
 };
 
-const SUSPICIOUS_WORKLOAD: Profile = Profile {
-    prior: PRIOR,
+const SUSPICIOUS_WORKLOAD: CauseProfile = CauseProfile {
+    prior: PRIOR_LOG_ODDS,
     rows: &[
-        shows(S::SecurityFinding, PROOF, -PROOF),
+        symptom_weights(S::SecurityFinding, DECISIVE_WEIGHT, -DECISIVE_WEIGHT),
         // Minor findings are not an intrusion.
-        row(SeriousFinding, FAIR, -STRONG),
+        sign_weights(SeriousFinding, MODERATE_WEIGHT, -STRONG_WEIGHT),
     ],
     key: &[&[Shows(S::SecurityFinding)]],
     explains: &[S::SecurityFinding],
@@ -369,7 +381,7 @@ const SUSPICIOUS_WORKLOAD: Profile = Profile {
 };
 
 /// Symptoms that follow from any degradation of the service itself.
-pub const FOLLOWS_HERE: [Symptom; 5] = [
+pub const EFFECTS_ON_SERVICE: [Symptom; 5] = [
     S::LatencyHigh,
     S::ErrorRateHigh,
     S::ErrorLogsHigh,
@@ -378,7 +390,7 @@ pub const FOLLOWS_HERE: [Symptom; 5] = [
 ];
 
 /// Symptoms that a degraded service causes in the services that call it, directly or indirectly.
-pub const FOLLOWS_AT_CALLERS: [Symptom; 10] = [
+pub const EFFECTS_ON_CALLERS: [Symptom; 10] = [
     S::LatencyHigh,
     S::ErrorRateHigh,
     S::DependencyLatencyHigh,
@@ -391,11 +403,11 @@ pub const FOLLOWS_AT_CALLERS: [Symptom; 10] = [
     S::JointlyUnusual,
 ];
 
-/// Symptoms that it causes in the services that it calls, because they get fewer calls.
-pub const FOLLOWS_AT_CALLEES: [Symptom; 3] = [S::TrafficLow, S::CpuLow, S::JointlyUnusual];
+/// Symptoms that a degraded service causes in its callees, because they get fewer calls.
+pub const EFFECTS_ON_CALLEES: [Symptom; 3] = [S::TrafficLow, S::CpuLow, S::JointlyUnusual];
 
-/// Symptoms that a load surge also causes in these services, because it reaches them too.
-pub const SURGE_AT_CALLEES: [Symptom; 6] = [
+/// Additional symptoms that a load surge causes in the callees, because their load rises too.
+pub const SURGE_EFFECTS_ON_CALLEES: [Symptom; 6] = [
     S::TrafficHigh,
     S::CpuHigh,
     S::LatencyHigh,

@@ -4,7 +4,7 @@ use picket_core::anomaly::{Anomaly, DetectorKind, Symptom};
 
 /// Returns the words that runbooks use for a symptom.
 #[must_use]
-pub const fn words(symptom: Symptom) -> &'static str {
+pub const fn symptom_description(symptom: Symptom) -> &'static str {
     match symptom {
         Symptom::LatencyHigh => "latency higher than usual",
         Symptom::ErrorRateHigh => "more requests fail than usual",
@@ -65,7 +65,7 @@ pub(crate) fn describe_expiry(anomaly: &Anomaly) -> Option<String> {
 
 /// Describes the measured value and the usual one.
 #[must_use]
-pub fn figures(anomaly: &Anomaly) -> String {
+pub fn describe_measured_and_usual(anomaly: &Anomaly) -> String {
     if anomaly.symptom == Symptom::Idle {
         return describe_idle_time(anomaly);
     }
@@ -81,14 +81,14 @@ pub fn figures(anomaly: &Anomaly) -> String {
     format!(
         "{}{whose} is {}, usually {}",
         anomaly.series,
-        figure(anomaly.value),
-        figure(anomaly.expected)
+        format_number(anomaly.value),
+        format_number(anomaly.expected)
     )
 }
 
 /// Formats a number with few digits: none after the point for integers and from 100
 /// on, otherwise up to three.
-fn figure(value: f64) -> String {
+fn format_number(value: f64) -> String {
     let decimals = match value.abs() {
         size if size >= 100.0 || value.fract() == 0.0 => 0,
         size if size >= 10.0 => 1,

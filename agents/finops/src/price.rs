@@ -4,7 +4,7 @@ use picket_core::action::{Action, Remediation};
 use picket_core::ports::Readings;
 
 /// Prices in US dollars for one core and one GiB of memory per month of 730 hours, roughly those of
-/// a general-purpose on-demand machine of a large cloud in 2025. Once picket reads billing data,
+/// a general-purpose on-demand machine of a large cloud in 2025. Once Picket reads billing data,
 /// the user's own prices belong in the configuration.
 const CORE_MONTH_USD: f64 = 16.0;
 const GIB_MONTH_USD: f64 = 2.1;

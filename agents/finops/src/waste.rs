@@ -10,13 +10,14 @@ use picket_detection::{Detector, Idleness, UseSummary};
 const DAY_MS: i64 = 86_400_000;
 /// Number of measurements needed for a finding. Rightsizing tools ask for about a hundred; at one
 /// every 5 s, these take five minutes.
-const POINTS_MIN: u64 = 60;
-/// Number of hours of the day with known use; the service may need much more in the other hours.
-const HOURS_MIN: u32 = 24;
+const MEASUREMENTS_MIN: u64 = 60;
+/// Usage must be known for this many different hours of the day, because the service may need much
+/// more in an hour that was not measured.
+const HOURS_OF_DAY_MEASURED_MIN: u32 = 24;
 /// A request of up to this many times the 95th percentile of use counts as normal headroom.
-const OVER_FACTOR: f64 = 2.5;
+const HEADROOM_FACTOR_MAX: f64 = 2.5;
 /// A smaller CPU request is not worth an action.
-const CORES_MIN: f64 = 0.1;
+const CPU_REQUEST_CORES_MIN: f64 = 0.1;
 
 /// Returns the waste found on one service.
 pub fn findings(
@@ -29,7 +30,7 @@ pub fn findings(
         // An operator who scales the service up again needs it, even before its first request.
         detector.reset_idle_time(service, now);
     }
-    // A service without pods wastes nothing. If the number of replicas is unknown, picket cannot
+    // A service without pods wastes nothing. If the number of replicas is unknown, Picket cannot
     // check that all pods were measured.
     let Some(replicas) = readings.replicas_desired.filter(|replicas| *replicas > 0) else {
         return Vec::new();
@@ -37,15 +38,15 @@ pub fn findings(
     let found = match detector.idleness(service, replicas) {
         // The usage of a service without traffic does not show how much it needs. It is reported as
         // idle or not at all.
-        Some(watched) if watched.quiet_ms >= DAY_MS => unused(service, &watched, now),
+        Some(watched) if watched.quiet_ms >= DAY_MS => idle_finding(service, &watched, now),
         _ => detector
             .long_window_use(service)
-            .and_then(|summary| over_requested(service, &summary, replicas, now)),
+            .and_then(|summary| over_requested_finding(service, &summary, replicas, now)),
     };
     found.into_iter().collect()
 }
 
-fn anomaly(
+fn waste_anomaly(
     service: &ServiceId,
     symptom: Symptom,
     series: &str,
@@ -73,7 +74,7 @@ fn anomaly(
 
 /// Reports a service once it has been idle for longer than ever before. The anomaly's figures show
 /// whether that is long enough for an action.
-fn unused(service: &ServiceId, watched: &Idleness, now: Timestamp) -> Option<Anomaly> {
+fn idle_finding(service: &ServiceId, watched: &Idleness, now: Timestamp) -> Option<Anomaly> {
     let Idleness {
         quiet_ms,
         needed_ms,
@@ -82,7 +83,7 @@ fn unused(service: &ServiceId, watched: &Idleness, now: Timestamp) -> Option<Ano
     } = *watched;
     let days = |ms: i64| ms as f64 / DAY_MS as f64;
     (is_measured && quiet_ms > longest_pause_ms).then(|| {
-        anomaly(
+        waste_anomaly(
             service,
             Symptom::Idle,
             "days without a request",
@@ -93,23 +94,26 @@ fn unused(service: &ServiceId, watched: &Idleness, now: Timestamp) -> Option<Ano
     })
 }
 
-fn over_requested(
+fn over_requested_finding(
     service: &ServiceId,
     summary: &UseSummary,
     replicas: u32,
     now: Timestamp,
 ) -> Option<Anomaly> {
-    if summary.points < POINTS_MIN || summary.hours < HOURS_MIN || summary.pods < replicas as usize
+    if summary.points < MEASUREMENTS_MIN
+        || summary.hours < HOURS_OF_DAY_MEASURED_MIN
+        || summary.pods < replicas as usize
     {
         return None;
     }
     let (requested, used) = (summary.cpu_request_cores?, summary.cpu_p95_cores?);
     let (memory, memory_used) = (summary.memory_request_bytes?, summary.memory_max_bytes?);
-    let over =
-        requested >= CORES_MIN && requested > used * OVER_FACTOR && memory > memory_used * 1.15;
+    let over = requested >= CPU_REQUEST_CORES_MIN
+        && requested > used * HEADROOM_FACTOR_MAX
+        && memory > memory_used * 1.15;
     let series = "container.cpu.usage against k8s.container.cpu_request";
     over.then(|| {
-        anomaly(
+        waste_anomaly(
             service,
             Symptom::OverRequested,
             series,

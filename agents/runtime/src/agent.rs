@@ -3,8 +3,8 @@
 use crate::case::{NextStep, is_incident_open};
 use crate::cluster::ClusterView;
 use crate::denials::Denials;
-use crate::experience::{Experience, post_mortem};
-use crate::ledger_symptoms::backward_compatible;
+use crate::experience::{PostMortemStore, build_post_mortem};
+use crate::ledger_symptoms::retain_symptoms_known_to_old_nodes;
 use crate::{AgentPorts, AgentProfile, AgentSettings, Case};
 use picket_core::action::{Action, Remediation};
 use picket_core::coordination::{Answer, Command, CoordinatorStatus, Decision, LedgerEntry};
@@ -26,32 +26,32 @@ use picket_detection::IncidentEvent;
 use std::collections::BTreeMap;
 
 /// How long the agent remembers Picket's own actions.
-const ACTS_KEPT_MS: i64 = 15 * 60_000;
+const OWN_ACTIONS_KEPT_MS: i64 = 15 * 60_000;
 
 /// The inputs that all agents of a process share in one step.
 #[derive(Copy, Clone)]
-pub(crate) struct Round<'a> {
+pub(crate) struct StepInputs<'a> {
     pub clusters: &'a BTreeMap<ClusterName, ClusterView>,
     /// Read before the telemetry of this step.
     pub status: &'a CoordinatorStatus,
     pub now: Timestamp,
 }
 
-impl Round<'_> {
+impl StepInputs<'_> {
     /// Returns the coordinator's time at which the metrics about an action's target were last
     /// complete.
-    fn evidence_echo(self, action: &Action) -> Timestamp {
+    fn evidence_time(self, action: &Action) -> Timestamp {
         let view = self.clusters.get(&action.service.cluster);
         let age_ms = view.map_or(0, |view| self.now.since_ms(view.seen_until(self.now)));
         self.status.now.plus_ms(-age_ms)
     }
 
-    /// Returns the time of the evidence for an approved proposal. An incident also stays open while
-    /// no telemetry arrives, which does not confirm it.
-    fn refreshed_echo(self, proposal: &Proposal) -> Timestamp {
+    /// Returns the evidence time for refreshing an approved proposal. It advances only while
+    /// telemetry is current, because an incident also stays open when no telemetry arrives.
+    fn refreshed_evidence_time(self, proposal: &Proposal) -> Timestamp {
         let view = self.clusters.get(&proposal.action.service.cluster);
         if view.is_some_and(|view| view.is_live(self.now)) {
-            self.evidence_echo(&proposal.action)
+            self.evidence_time(&proposal.action)
         } else {
             proposal.evidence_echo
         }
@@ -67,7 +67,7 @@ pub(crate) struct Agent<B, C, D, P, N> {
     /// Picket's own actions. The diagnosis must not mistake their rollouts for a bad deployment.
     acts: Vec<ChangeEvent>,
     /// The results of the actions of all agents.
-    pub experience: Experience,
+    pub experience: PostMortemStore,
     /// The remedies that people have denied, for any agent.
     denials: Denials,
     nonce: u64,
@@ -91,7 +91,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             ports,
             cases: BTreeMap::new(),
             acts: Vec::new(),
-            experience: Experience::default(),
+            experience: PostMortemStore::default(),
             denials: Denials::default(),
             nonce,
         }
@@ -118,7 +118,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                     .entry(id.clone())
                     .or_insert_with(|| Case::new(incident.clone(), diagnose_at, now));
                 case.incident = incident;
-                case.relapse(now, view.interval_ms());
+                case.reopen_if_symptoms_returned(now, view.interval_ms());
             }
             IncidentEvent::Resolved(incident) => {
                 if let Some(case) = self.cases.get_mut(&id) {
@@ -126,23 +126,23 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                 }
             }
         }
-        self.publish(&id).await
+        self.publish_case(&id).await
     }
 
     /// Handles the changed ledger entries, and diagnoses the cases that are due.
-    pub(crate) async fn decide(
+    pub(crate) async fn follow_ledger_and_diagnose(
         &mut self,
         entries: &[LedgerEntry],
-        round: Round<'_>,
+        round: StepInputs<'_>,
     ) -> PortResult<()> {
         self.follow_ledger(entries, round).await?;
-        for id in self.due(round.now) {
-            self.work_on(&id, round).await?;
+        for id in self.due_cases(round.now) {
+            self.process_case(&id, round).await?;
         }
         Ok(())
     }
 
-    pub(crate) async fn publish(&self, id: &IncidentId) -> PortResult<()> {
+    pub(crate) async fn publish_case(&self, id: &IncidentId) -> PortResult<()> {
         let Some(case) = self.cases.get(id) else {
             return Ok(());
         };
@@ -158,7 +158,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         self.ports.bus.put(&IncidentRecord::topic(id), value).await
     }
 
-    pub(crate) fn due(&self, now: Timestamp) -> Vec<IncidentId> {
+    pub(crate) fn due_cases(&self, now: Timestamp) -> Vec<IncidentId> {
         self.cases
             .iter()
             .filter(|(_, case)| case.is_due(now))
@@ -166,11 +166,11 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             .collect()
     }
 
-    pub(crate) fn forget_old(&mut self, now: Timestamp) {
-        self.cases.retain(|_, case| case.is_needed(now));
+    pub(crate) fn remove_expired_cases(&mut self, now: Timestamp) {
+        self.cases.retain(|_, case| case.should_keep(now));
     }
 
-    async fn diagnose(&self, case: &Case, round: Round<'_>) -> PortResult<Option<Diagnosis>> {
+    async fn diagnose(&self, case: &Case, round: StepInputs<'_>) -> PortResult<Option<Diagnosis>> {
         let now = round.now;
         let Some(view) = round.clusters.get(&case.incident.service.cluster) else {
             return Ok(None);
@@ -181,7 +181,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             .get(&self.profile.kind)
             .map(|phase| phase.state.reliability.clone())
             .unwrap_or_default();
-        let context: DiagnosisContext = view.context(
+        let context: DiagnosisContext = view.diagnosis_context(
             &case.incident,
             &self.acts,
             reliability,
@@ -195,7 +195,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         Ok(Some(diagnosis))
     }
 
-    async fn work_on(&mut self, id: &IncidentId, round: Round<'_>) -> PortResult<()> {
+    async fn process_case(&mut self, id: &IncidentId, round: StepInputs<'_>) -> PortResult<()> {
         let now = round.now;
         let Some(case) = self.cases.get(id) else {
             return Ok(());
@@ -203,7 +203,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let Some(diagnosis) = self.diagnose(case, round).await? else {
             return Ok(());
         };
-        let denied = self.denied(&case.incident, &diagnosis);
+        let denied = self.denial_reason(&case.incident, &diagnosis);
         let Some(case) = self.cases.get_mut(id) else {
             return Ok(());
         };
@@ -227,7 +227,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                 case.decision = Some(why);
                 case.give_up();
             }
-            NextStep::Propose(action) => match self.must_wait(id, &action, round) {
+            NextStep::Propose(action) => match self.reason_to_wait(id, &action, round) {
                 Some(why) => {
                     if let Some(case) = self.cases.get_mut(id) {
                         case.decision = Some(why);
@@ -240,7 +240,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
     }
 
     /// Returns the reason if a person has denied the remedy.
-    fn denied(&self, incident: &Incident, diagnosis: &Diagnosis) -> Option<String> {
+    fn denial_reason(&self, incident: &Incident, diagnosis: &Diagnosis) -> Option<String> {
         let Verdict::Cause {
             cause,
             action: Some(action),
@@ -257,8 +257,13 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         denied.then(|| format!("a person has denied this remedy: {}", action.sentence()))
     }
 
-    /// Returns the reason why a patient agent does not act now.
-    fn must_wait(&self, id: &IncidentId, action: &Action, round: Round<'_>) -> Option<String> {
+    /// Returns why an agent with non-urgent findings (`AgentProfile::patient`) must not act now.
+    fn reason_to_wait(
+        &self,
+        id: &IncidentId,
+        action: &Action,
+        round: StepInputs<'_>,
+    ) -> Option<String> {
         if !self.profile.patient {
             return None;
         }
@@ -266,7 +271,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         if let Some(other_incident) = round
             .clusters
             .get(cluster)
-            .and_then(|view| view.other_incident(self.profile.kind))
+            .and_then(|view| view.open_incident_of_other_agent(self.profile.kind))
         {
             return Some(format!(
                 "waits: {} has an open incident",
@@ -283,7 +288,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         &mut self,
         id: &IncidentId,
         action: Action,
-        round: Round<'_>,
+        round: StepInputs<'_>,
     ) -> PortResult<()> {
         let now = round.now;
         let Some(case) = self.cases.get(id) else {
@@ -309,8 +314,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             severity: proposal_severity(case.severity_for(*cause), &action, readings),
             confidence: *confidence,
             services_degraded: case.services_degraded(),
-            evidence_echo: round.evidence_echo(&action),
-            symptoms: backward_compatible(case.incident.symptoms()),
+            evidence_echo: round.evidence_time(&action),
+            symptoms: retain_symptoms_known_to_old_nodes(case.incident.symptoms()),
             action,
             replay: self.settings.replay,
             monthly_saving_usd: saving,
@@ -351,7 +356,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                     Decision::Shadowed => case.give_up(),
                     Decision::AwaitingApproval
                     | Decision::Queued { .. }
-                    | Decision::Permitted { .. } => case.wait(),
+                    | Decision::Permitted { .. } => case.mark_waiting_for_ledger(),
                 }
             }
             Answer::Refused { violations } => {
@@ -418,7 +423,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             case.needs_person_since.get_or_insert(now);
         }
         // Publish first, so that the dashboard shows the case even if the pager is unavailable.
-        self.publish(id).await?;
+        self.publish_case(id).await?;
         let Some(case) = self
             .cases
             .get(id)
@@ -444,7 +449,11 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         Ok(())
     }
 
-    async fn follow_ledger(&mut self, entries: &[LedgerEntry], round: Round<'_>) -> PortResult<()> {
+    async fn follow_ledger(
+        &mut self,
+        entries: &[LedgerEntry],
+        round: StepInputs<'_>,
+    ) -> PortResult<()> {
         let now = round.now;
         for entry in entries.iter().filter(|e| e.state == EntryState::Claimed) {
             let action = entry.work.action();
@@ -459,7 +468,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                 what: action.sentence(),
             });
         }
-        self.acts.retain(|act| now.since_ms(act.at) < ACTS_KEPT_MS);
+        self.acts
+            .retain(|act| now.since_ms(act.at) < OWN_ACTIONS_KEPT_MS);
         entries.iter().for_each(|entry| self.denials.record(entry));
         let kind = self.profile.kind;
         for entry in entries.iter().filter(|e| e.proposal.agent == kind) {
@@ -468,11 +478,11 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         Ok(())
     }
 
-    async fn handle_entry(&mut self, entry: &LedgerEntry, round: Round<'_>) -> PortResult<()> {
+    async fn handle_entry(&mut self, entry: &LedgerEntry, round: StepInputs<'_>) -> PortResult<()> {
         let now = round.now;
         let id = entry.proposal.incident.clone();
         if entry.state == EntryState::Approved {
-            return self.refresh(entry, round).await;
+            return self.refresh_or_withdraw_approved(entry, round).await;
         }
         let ours = |case: &Case| case.entry.as_ref() == Some(&entry.id);
         if !self.cases.get(&id).is_some_and(ours) {
@@ -485,7 +495,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         if let Some(one) = self
             .cases
             .get(&id)
-            .and_then(|case| post_mortem(case, entry, now))
+            .and_then(|case| build_post_mortem(case, entry, now))
         {
             self.experience
                 .write(&self.ports.bus, &entry.id, one)
@@ -499,12 +509,16 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
     ///
     /// A new diagnosis does not decide this: it might prefer another remedy, or none for a while,
     /// and the person who approved this action would not learn why it was not carried out.
-    async fn refresh(&mut self, entry: &LedgerEntry, round: Round<'_>) -> PortResult<()> {
+    async fn refresh_or_withdraw_approved(
+        &mut self,
+        entry: &LedgerEntry,
+        round: StepInputs<'_>,
+    ) -> PortResult<()> {
         let action = entry.work.action();
         let command = match is_incident_open(&self.cases, &entry.proposal) {
             None => return Ok(()),
             Some(true) => {
-                let evidence_echo = round.refreshed_echo(&entry.proposal);
+                let evidence_echo = round.refreshed_evidence_time(&entry.proposal);
                 Command::Refresh {
                     entry: entry.id.clone(),
                     digest: entry.digest.clone(),

@@ -19,21 +19,22 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// A symptom counts as a relapse if it is seen at least this many milliseconds, and this many
 /// report intervals, after the recovery. Earlier reports may still describe the time before it.
-const RELAPSE_MS: i64 = 10_000;
-const RELAPSE_REPORTS: i64 = 2;
+const RELAPSE_DELAY_MIN_MS: i64 = 10_000;
+const RELAPSE_DELAY_MIN_REPORTS: i64 = 2;
 
 /// An action that the cluster would refuse is proposed again after this time, because the obstacle,
 /// such as a rollout, may be gone.
-const NOT_POSSIBLE_MS: i64 = 5 * 60_000;
+const REFUSED_RETRY_MS: i64 = 5 * 60_000;
 
 /// How long a resolved case is kept, so that a late outcome still finds its incident.
-const RESOLVED_KEPT_MS: i64 = 10 * 60_000;
-/// The same while its entry is open: a person who approves it must learn that the incident is over.
-const IN_FLIGHT_KEPT_MS: i64 = 60 * 60_000;
+const RESOLVED_CASE_RETENTION_MS: i64 = 10 * 60_000;
+/// How long a resolved case is kept while its ledger entry is still open, so that the agent can
+/// tell a late approver that the incident is over.
+const IN_FLIGHT_CASE_RETENTION_MS: i64 = 60 * 60_000;
 
 /// The current stage of the work.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-enum Stage {
+enum CaseStage {
     /// The agent waits for the next diagnosis.
     Diagnose,
     /// The agent waits for the ledger.
@@ -74,7 +75,7 @@ pub struct Case {
     pub(super) seen_before: Option<String>,
     pub(super) next_at: Timestamp,
     since: Timestamp,
-    stage: Stage,
+    stage: CaseStage,
     /// Whether the remedy is in its cooldown. The agent then pages a person without delay, because
     /// it cannot help for now.
     in_cooldown: bool,
@@ -101,7 +102,7 @@ impl Case {
             seen_before: None,
             next_at: first_at,
             since: now,
-            stage: Stage::Diagnose,
+            stage: CaseStage::Diagnose,
             in_cooldown: false,
             tried: BTreeSet::new(),
             not_possible: BTreeMap::new(),
@@ -114,13 +115,13 @@ impl Case {
     /// were tried.
     pub(super) fn reopen(&mut self, next_at: Timestamp, now: Timestamp) {
         if self.has_ended() {
-            (self.stage, self.next_at, self.since) = (Stage::Diagnose, next_at, now);
+            (self.stage, self.next_at, self.since) = (CaseStage::Diagnose, next_at, now);
             (self.needs_person_since, self.paged) = (None, false);
         }
     }
 
     const fn has_ended(&self) -> bool {
-        matches!(self.stage, Stage::Helped | Stage::Done)
+        matches!(self.stage, CaseStage::Helped | CaseStage::Done)
     }
 
     /// Returns whether the incident is open.
@@ -131,31 +132,31 @@ impl Case {
 
     /// Reopens the case if its symptoms return after a recovery. `interval_ms` is the usual time
     /// between two reports of a service. The action that seemed to help counts as tried.
-    pub(super) fn relapse(&mut self, now: Timestamp, interval_ms: i64) {
+    pub(super) fn reopen_if_symptoms_returned(&mut self, now: Timestamp, interval_ms: i64) {
         let Some((at, kind)) = self.recovered else {
             return;
         };
-        let echo_ms = RELAPSE_MS.max(RELAPSE_REPORTS * interval_ms);
+        let echo_ms = RELAPSE_DELAY_MIN_MS.max(RELAPSE_DELAY_MIN_REPORTS * interval_ms);
         let back = self.incident.anomalies.iter().any(|a| {
             !matches!(a.symptom, Symptom::TrafficHigh) && a.last_seen.since_ms(at) >= echo_ms
         });
         if self.has_ended() && back {
             self.tried.insert(kind);
             (self.recovered, self.stage, self.next_at, self.since) =
-                (None, Stage::Diagnose, now, now);
+                (None, CaseStage::Diagnose, now, now);
         }
     }
 
     /// Returns whether an action of this case is in progress or being watched.
     pub(super) const fn is_in_flight(&self) -> bool {
-        matches!(self.stage, Stage::Waiting)
+        matches!(self.stage, CaseStage::Waiting)
     }
 
-    pub(super) fn is_needed(&self, now: Timestamp) -> bool {
+    pub(super) fn should_keep(&self, now: Timestamp) -> bool {
         let kept_ms = if self.is_in_flight() {
-            IN_FLIGHT_KEPT_MS
+            IN_FLIGHT_CASE_RETENTION_MS
         } else {
-            RESOLVED_KEPT_MS
+            RESOLVED_CASE_RETENTION_MS
         };
         self.is_open() || now.since_ms(self.incident.updated_at) < kept_ms
     }
@@ -174,7 +175,7 @@ impl Case {
     }
 
     pub(super) fn is_due(&self, now: Timestamp) -> bool {
-        self.is_open() && self.stage == Stage::Diagnose && now >= self.next_at
+        self.is_open() && self.stage == CaseStage::Diagnose && now >= self.next_at
     }
 
     /// Returns the number of services with an impact, at least one.
@@ -222,11 +223,11 @@ impl Case {
     }
 
     pub(super) const fn give_up(&mut self) {
-        self.stage = Stage::Done;
+        self.stage = CaseStage::Done;
     }
 
-    pub(super) const fn wait(&mut self) {
-        (self.stage, self.in_cooldown, self.needs_person_since) = (Stage::Waiting, false, None);
+    pub(super) const fn mark_waiting_for_ledger(&mut self) {
+        (self.stage, self.in_cooldown, self.needs_person_since) = (CaseStage::Waiting, false, None);
     }
 
     pub(super) const fn mark_cooldown(&mut self) {
@@ -253,36 +254,38 @@ impl Case {
         });
         match entry.state {
             S::Settled if entry.helped() == Some(true) => {
-                (self.stage, self.needs_person_since) = (Stage::Helped, None);
+                (self.stage, self.needs_person_since) = (CaseStage::Helped, None);
                 self.recovered = Some((now, entry.work.action().kind()));
             }
             S::Settled | S::RolledBack => {
                 self.tried.insert(entry.work.action().kind());
-                self.retry(now, attempts_max);
+                self.retry_if_attempts_remain(now, attempts_max);
             }
             // The answer to the proposal already contained the denial. Only a proposal that was
             // queued or shown to a person is denied later.
-            S::Denied if self.stage != Stage::Waiting => {}
+            S::Denied if self.stage != CaseStage::Waiting => {}
             S::Denied if is_denied(entry) => {
                 // The agent looks for another remedy before it pages a person.
                 self.since = now;
-                self.retry(now, attempts_max);
+                self.retry_if_attempts_remain(now, attempts_max);
             }
             S::Cancelled if has_rule(LimitRule::NotPossible) => {
                 let until = entry
                     .approved_by
                     .is_none()
-                    .then(|| now.plus_ms(NOT_POSSIBLE_MS));
+                    .then(|| now.plus_ms(REFUSED_RETRY_MS));
                 self.not_possible.insert(
                     entry.work.action().kind(),
                     (entry.why_not_done().unwrap_or_default(), until),
                 );
-                self.retry(now, attempts_max);
+                self.retry_if_attempts_remain(now, attempts_max);
             }
-            S::Cancelled if has_rule(LimitRule::NotNeeded) => self.retry(now, attempts_max),
-            S::Failed | S::Expired | S::Denied => self.retry(now, attempts_max),
+            S::Cancelled if has_rule(LimitRule::NotNeeded) => {
+                self.retry_if_attempts_remain(now, attempts_max);
+            }
+            S::Failed | S::Expired | S::Denied => self.retry_if_attempts_remain(now, attempts_max),
             S::Cancelled | S::Inconclusive | S::Indeterminate | S::UndoFailed | S::Shadowed => {
-                self.stage = Stage::Done
+                self.stage = CaseStage::Done
             }
             S::Queued
             | S::AwaitingApproval
@@ -290,15 +293,15 @@ impl Case {
             | S::Permitted
             | S::Claimed
             | S::Observing
-            | S::Undoing => self.wait(),
+            | S::Undoing => self.mark_waiting_for_ledger(),
         }
     }
 
-    fn retry(&mut self, now: Timestamp, attempts_max: u32) {
+    fn retry_if_attempts_remain(&mut self, now: Timestamp, attempts_max: u32) {
         self.stage = if self.attempts < attempts_max {
-            Stage::Diagnose
+            CaseStage::Diagnose
         } else {
-            Stage::Done
+            CaseStage::Done
         };
         self.next_at = now;
     }
@@ -307,29 +310,29 @@ impl Case {
     /// progress for too long.
     pub(super) fn needs_person(&self, now: Timestamp, page_after_ms: i64) -> bool {
         let stuck = match self.stage {
-            Stage::Done => true,
-            Stage::Diagnose if self.in_cooldown => true,
+            CaseStage::Done => true,
+            CaseStage::Diagnose if self.in_cooldown => true,
             // Waiting for a self-healing fault or for a model's answer counts as progress, but only
             // for a limited time.
-            Stage::Diagnose if self.waits_on_purpose() => {
+            CaseStage::Diagnose if self.awaits_recovery_or_model() => {
                 now.since_ms(self.since) >= 2 * page_after_ms
             }
-            Stage::Diagnose => now.since_ms(self.since) >= page_after_ms,
-            Stage::Waiting | Stage::Helped => false,
+            CaseStage::Diagnose => now.since_ms(self.since) >= page_after_ms,
+            CaseStage::Waiting | CaseStage::Helped => false,
         };
-        stuck && self.is_open() && !self.is_hint()
+        stuck && self.is_open() && !self.has_only_informational_symptoms()
     }
 
     /// Returns whether the symptoms are only hints without a known fault. They do not justify a
     /// page.
-    fn is_hint(&self) -> bool {
+    fn has_only_informational_symptoms(&self) -> bool {
         let is_hint = |a: &Anomaly| {
             a.symptom == Symptom::MetricUnusual || a.alert_level() == Some(Level::Info)
         };
         self.incident.anomalies.iter().all(is_hint) && !self.incident.anomalies.is_empty()
     }
 
-    fn waits_on_purpose(&self) -> bool {
+    fn awaits_recovery_or_model(&self) -> bool {
         let verdict = self.diagnosis.as_ref().map(|d| &d.verdict);
         matches!(
             verdict,

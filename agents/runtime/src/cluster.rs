@@ -1,7 +1,7 @@
 //! The view of one cluster that the agents of a process share.
 
 use super::facts_cache::FactsCache;
-use super::left_open::{SEEN_AFTER_MS, SEEN_AFTER_REPORTS};
+use super::left_open::{REDETECTION_WAIT_MS, REDETECTION_WAIT_REPORTS};
 use super::rollouts::unreported_rollout;
 use super::{AgentProfile, AgentSettings};
 use picket_core::calibration::Reliability;
@@ -22,25 +22,25 @@ use picket_detection::{
 use std::sync::Arc;
 
 /// An agent proposes nothing while its newest telemetry is older than this.
-const LIVE_LAG_MS: i64 = 20_000;
+const LIVE_TELEMETRY_AGE_MAX_MS: i64 = 20_000;
 
 /// Changes count as possible causes if they happened at most this many milliseconds, or this many
 /// report intervals, before an incident.
-const CHANGES_BEFORE_MS: i64 = 10 * 60_000;
-const CHANGES_BEFORE_REPORTS: i64 = 3;
+const CHANGE_LOOKBACK_MS: i64 = 10 * 60_000;
+const CHANGE_LOOKBACK_REPORTS: i64 = 3;
 
 pub(super) struct ClusterView {
     cluster: ClusterName,
     intake: Intake,
     pub detector: Detector,
-    /// One per agent, so that hundreds of findings about waste leave room for the incidents of the
-    /// other agents.
+    /// One correlator per agent, so that hundreds of FinOps findings cannot crowd out the incidents
+    /// of the other agents.
     correlators: Vec<(AgentProfile, Correlator)>,
     graph: Arc<ServiceGraph>,
     facts_cache: FactsCache,
     graph_revision: u64,
     names_revision: u64,
-    last_tick: Option<Tick>,
+    last_tick: Option<BaselineUpdateTime>,
     /// The time since which the telemetry is current.
     live_since: Option<Timestamp>,
     /// Whether the incidents from before the restart have been handled.
@@ -49,7 +49,7 @@ pub(super) struct ClusterView {
 
 /// The time of a baseline update, and the newest telemetry at that time.
 #[derive(Copy, Clone, Debug)]
-struct Tick {
+struct BaselineUpdateTime {
     at: Timestamp,
     newest: Timestamp,
 }
@@ -88,10 +88,11 @@ impl ClusterView {
         }
     }
 
-    /// Returns true once every lasting problem has a new incident after a restart, until
-    /// [`Self::take_over`] is called.
-    pub(super) fn is_ready_to_take_over(&mut self, now: Timestamp) -> bool {
-        let seen_after_ms = SEEN_AFTER_MS.max(SEEN_AFTER_REPORTS * self.interval_ms());
+    /// Returns true once telemetry has been current for long enough after a restart that every
+    /// ongoing problem has been detected again. Returns false after
+    /// [`Self::mark_old_incidents_resolved`].
+    pub(super) fn can_resolve_old_incidents(&mut self, now: Timestamp) -> bool {
+        let seen_after_ms = REDETECTION_WAIT_MS.max(REDETECTION_WAIT_REPORTS * self.interval_ms());
         !self.took_over && now.since_ms(*self.live_since.get_or_insert(now)) >= seen_after_ms
     }
 
@@ -100,22 +101,20 @@ impl ClusterView {
         self.detector.interval_ms()
     }
 
-    /// Records that the incidents from before the restart have been handled.
-    pub(super) const fn take_over(&mut self) {
+    pub(super) const fn mark_old_incidents_resolved(&mut self) {
         self.took_over = true;
     }
 
-    /// Returns whether the telemetry is current: the newest signal is not older than the usual
-    /// report interval explains.
+    /// Returns whether the telemetry is current, allowing for the usual report interval.
     pub(super) fn is_live(&self, now: Timestamp) -> bool {
         self.intake.is_live(
             now,
-            LIVE_LAG_MS.max(self.detector.interval_ms().saturating_mul(5) / 2),
+            LIVE_TELEMETRY_AGE_MAX_MS.max(self.detector.interval_ms().saturating_mul(5) / 2),
         )
     }
 
     /// Returns an open incident with an impact that belongs to another agent.
-    pub(super) fn other_incident(&self, kind: AgentKind) -> Option<&Incident> {
+    pub(super) fn open_incident_of_other_agent(&self, kind: AgentKind) -> Option<&Incident> {
         let (_, correlator) = self
             .correlators
             .iter()
@@ -183,12 +182,12 @@ impl ClusterView {
         };
         let signals = self.intake.drain(bus, take).await?;
         if let Some(at) = backlog.and_then(|backlog| backlog.last_tick()) {
-            self.last_tick = Some(Tick { at, newest: at });
+            self.last_tick = Some(BaselineUpdateTime { at, newest: at });
         }
         let Some(newest) = self.intake.newest() else {
             return Ok(Vec::new());
         };
-        // While old telemetry is read, the time of the telemetry counts instead of the current
+        // While the agent works through a backlog, use the telemetry's timestamps as the current
         // time.
         let data_now = if self.is_live(now) {
             now
@@ -196,9 +195,9 @@ impl ClusterView {
             newest.min(now)
         };
         if self.last_tick.is_some_and(|last| {
-            !is_due(
+            !is_baseline_update_due(
                 last,
-                Tick {
+                BaselineUpdateTime {
                     at: data_now,
                     newest,
                 },
@@ -208,14 +207,18 @@ impl ClusterView {
         }) {
             return Ok(Vec::new());
         }
-        self.last_tick = Some(Tick {
+        self.last_tick = Some(BaselineUpdateTime {
             at: data_now,
             newest,
         });
-        Ok(self.tick(settings, data_now))
+        Ok(self.update_baselines_and_correlate(settings, data_now))
     }
 
-    fn tick(&mut self, settings: &AgentSettings, now: Timestamp) -> Vec<IncidentEvent> {
+    fn update_baselines_and_correlate(
+        &mut self,
+        settings: &AgentSettings,
+        now: Timestamp,
+    ) -> Vec<IncidentEvent> {
         let deviations = self.detector.tick(now);
         let seen = self.detector.seen_until(now);
         let changes = self
@@ -266,7 +269,7 @@ impl ClusterView {
     }
 
     /// Returns the changes that telemetry reported, and the other rollouts of these services.
-    fn changes(&self, services: &[ServiceId], since: Timestamp) -> Vec<ChangeEvent> {
+    fn changes_since(&self, services: &[ServiceId], since: Timestamp) -> Vec<ChangeEvent> {
         let mut changes = self.detector.changes(since);
         for service in services {
             let rollout = self.readings(service).and_then(|known| {
@@ -279,7 +282,7 @@ impl ClusterView {
 
     /// Returns the context of an incident at the time up to which the metrics are complete. Later
     /// events may be missing from the metrics.
-    pub(super) fn context(
+    pub(super) fn diagnosis_context(
         &self,
         incident: &Incident,
         own: &[ChangeEvent],
@@ -296,8 +299,8 @@ impl ClusterView {
         );
         services.sort_unstable();
         services.dedup();
-        let before_ms = CHANGES_BEFORE_MS.max(CHANGES_BEFORE_REPORTS * self.interval_ms());
-        let mut changes = self.changes(&services, incident.onset.plus_ms(-before_ms));
+        let before_ms = CHANGE_LOOKBACK_MS.max(CHANGE_LOOKBACK_REPORTS * self.interval_ms());
+        let mut changes = self.changes_since(&services, incident.onset.plus_ms(-before_ms));
         changes.extend(
             own.iter()
                 .filter(|c| c.service.cluster == self.cluster)
@@ -357,7 +360,12 @@ fn merged_readings(
 
 /// Returns whether the next tick is due. Senders report at a fixed interval, so ticks follow their
 /// reports. An independent timer would see new data half an interval later on average.
-fn is_due(last: Tick, now: Tick, all_in: bool, tick_ms: i64) -> bool {
+fn is_baseline_update_due(
+    last: BaselineUpdateTime,
+    now: BaselineUpdateTime,
+    all_in: bool,
+    tick_ms: i64,
+) -> bool {
     let since_ms = now.at.since_ms(last.at);
     let reported = now.newest.since_ms(last.newest) >= tick_ms;
     if reported && all_in {
@@ -382,14 +390,14 @@ mod tests {
 
     #[test]
     fn ticks_as_soon_as_report_arrives() {
-        let last = Tick {
+        let last = BaselineUpdateTime {
             at: Timestamp(10_600),
             newest: Timestamp(10_000),
         };
         let due = |at: i64, newest: i64, all_in: bool| {
-            is_due(
+            is_baseline_update_due(
                 last,
-                Tick {
+                BaselineUpdateTime {
                     at: Timestamp(at),
                     newest: Timestamp(newest),
                 },

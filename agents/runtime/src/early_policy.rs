@@ -60,7 +60,7 @@ mod tests {
     use picket_core::limits::LimitRule;
     use picket_core::severity::Severity;
 
-    fn asked(service: ServiceId) -> Vec<LimitRule> {
+    fn violated_rules(service: ServiceId) -> Vec<LimitRule> {
         let deployment = ServiceId::new("east", "shop", "cart");
         let known = ServiceFacts {
             ready: 30,
@@ -105,7 +105,7 @@ mod tests {
     #[test]
     fn rejects_protected_service() {
         assert_eq!(
-            asked(ServiceId::new("east", "shop", "cart")),
+            violated_rules(ServiceId::new("east", "shop", "cart")),
             [LimitRule::Protected]
         );
     }
@@ -113,7 +113,7 @@ mod tests {
     #[test]
     fn rejects_other_kind_with_same_name() {
         assert_eq!(
-            asked(ServiceId::of_workload("east", "shop", "Job", "cart")),
+            violated_rules(ServiceId::of_workload("east", "shop", "Job", "cart")),
             [LimitRule::NotAllowed]
         );
     }

@@ -17,7 +17,7 @@ use std::sync::Arc;
 const POST_MORTEMS_MAX: usize = 1_000;
 
 #[derive(Debug, Default)]
-pub(super) struct Experience {
+pub(super) struct PostMortemStore {
     by_topic: BTreeMap<String, PostMortem>,
     all: Arc<Vec<PostMortem>>,
     revision: u64,
@@ -25,7 +25,7 @@ pub(super) struct Experience {
     written: BTreeSet<EntryId>,
 }
 
-impl Experience {
+impl PostMortemStore {
     pub(super) fn all(&self) -> Arc<Vec<PostMortem>> {
         self.all.clone()
     }
@@ -82,7 +82,11 @@ impl Experience {
 }
 
 /// Returns the post-mortem of a finished action, or `None` without a conclusive grade.
-pub(super) fn post_mortem(case: &Case, entry: &LedgerEntry, now: Timestamp) -> Option<PostMortem> {
+pub(super) fn build_post_mortem(
+    case: &Case,
+    entry: &LedgerEntry,
+    now: Timestamp,
+) -> Option<PostMortem> {
     let Work::Do { action } = &entry.work else {
         return None;
     };
@@ -116,7 +120,7 @@ mod tests {
     use picket_core::cause::Cause;
     use picket_core::ids::ServiceId;
 
-    fn one(at: i64, recovered: bool) -> PostMortem {
+    fn sample_post_mortem(at: i64, recovered: bool) -> PostMortem {
         PostMortem {
             service: ServiceId::new("east", "shop", "cart"),
             cause: Cause::StuckProcess,
@@ -133,10 +137,10 @@ mod tests {
     #[tokio::test]
     async fn post_mortem_is_written_once_and_shared() {
         let bus = InMemoryBus::default();
-        let mut first = Experience::default();
+        let mut first = PostMortemStore::default();
         for (entry, at) in [("e-1", 1), ("e-1", 1), ("e-2", 2)] {
             first
-                .write(&bus, &entry.into(), one(at, false))
+                .write(&bus, &entry.into(), sample_post_mortem(at, false))
                 .await
                 .unwrap();
             first.refresh(&bus).await.unwrap();
@@ -144,7 +148,7 @@ mod tests {
         bus.put("post_mortem.0", b"not to be read".to_vec())
             .await
             .unwrap();
-        let mut later = Experience::default();
+        let mut later = PostMortemStore::default();
         later.refresh(&bus).await.unwrap();
         let known = later.all();
         assert_eq!(known.len(), 1, "one service, cause and remedy");
@@ -153,7 +157,7 @@ mod tests {
             (2, 2, Timestamp(2))
         );
         later
-            .write(&bus, &"e-3".into(), one(3, true))
+            .write(&bus, &"e-3".into(), sample_post_mortem(3, true))
             .await
             .unwrap();
         first.refresh(&bus).await.unwrap();

@@ -28,7 +28,7 @@ impl FactsCache {
         {
             self.services_revision = value.revision;
             if let Ok(service) = serde_json::from_slice(&value.value) {
-                self.take(service);
+                self.apply_service_update(service);
             }
         }
         let topic = topics::facts(cluster);
@@ -39,13 +39,13 @@ impl FactsCache {
                 .filter(|_| value.topic == topic)
                 .and_then(|value| serde_json::from_slice(value).ok());
             if let Some(published) = published {
-                self.read(published);
+                self.apply_cluster_facts(published);
             }
         }
         Ok(())
     }
 
-    fn take(&mut self, update: PublishedService) {
+    fn apply_service_update(&mut self, update: PublishedService) {
         let services = match &mut self.facts {
             Some(facts) => &mut Arc::make_mut(facts).services,
             None => &mut self.early,
@@ -62,7 +62,7 @@ impl FactsCache {
         }
     }
 
-    fn read(&mut self, published: PublishedFacts) {
+    fn apply_cluster_facts(&mut self, published: PublishedFacts) {
         if !published.services_apart {
             (self.facts, self.readings) = (Some(Arc::new(published.facts)), published.readings);
             return;
@@ -82,7 +82,7 @@ impl FactsCache {
 mod tests {
     use super::*;
 
-    fn reading(seq: u64, services: &[&str], services_apart: bool) -> PublishedFacts {
+    fn published_facts(seq: u64, services: &[&str], services_apart: bool) -> PublishedFacts {
         let services = services
             .iter()
             .map(|name| (id(name), ServiceFacts::default()))
@@ -104,7 +104,7 @@ mod tests {
         ServiceId::new("east", "shop", name)
     }
 
-    fn update(name: &str, is_there: bool) -> PublishedService {
+    fn published_service(name: &str, is_there: bool) -> PublishedService {
         PublishedService {
             service: id(name),
             facts: is_there.then(ServiceFacts::default),
@@ -115,12 +115,12 @@ mod tests {
     #[test]
     fn buffers_services_until_first_cluster_facts() {
         let mut known = FactsCache::default();
-        known.take(update("cart", true));
-        known.take(update("pay", true));
+        known.apply_service_update(published_service("cart", true));
+        known.apply_service_update(published_service("pay", true));
         assert!(known.facts.is_none(), "the cluster was not read to its end");
-        known.read(reading(1, &[], true));
-        known.take(update("pay", false));
-        known.read(reading(2, &[], true));
+        known.apply_cluster_facts(published_facts(1, &[], true));
+        known.apply_service_update(published_service("pay", false));
+        known.apply_cluster_facts(published_facts(2, &[], true));
         let facts = known.facts.unwrap();
         assert_eq!(
             (facts.seq, facts.services.keys().collect::<Vec<_>>()),
@@ -131,7 +131,7 @@ mod tests {
     #[test]
     fn accepts_legacy_single_topic_format() {
         let mut known = FactsCache::default();
-        known.read(reading(7, &["cart", "pay"], false));
+        known.apply_cluster_facts(published_facts(7, &["cart", "pay"], false));
         assert_eq!(known.facts.unwrap().services.len(), 2);
     }
 }

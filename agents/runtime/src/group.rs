@@ -1,8 +1,8 @@
 //! Runs several agents on one detector per cluster.
 
-use crate::agent::{Agent, Round};
+use crate::agent::{Agent, StepInputs};
 use crate::cluster::ClusterView;
-use crate::left_open::resolve_left_open;
+use crate::left_open::resolve_incidents_from_before_restart;
 use crate::{AgentPorts, AgentProfile, AgentSettings, Case};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::{ClusterName, IncidentId, ServiceId};
@@ -80,7 +80,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         live.map(|(cluster, view)| (cluster, &view.detector))
     }
 
-    /// Gives the detectors what earlier ones have learned.
+    /// Restores the detectors' learned state that was stored before a restart.
     pub fn restore(&mut self, stored: Vec<(ServiceId, Learned)>) {
         for (service, learned) in stored {
             if let Some(view) = self.clusters.get_mut(&service.cluster) {
@@ -103,7 +103,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                 && case.seen_before != text
             {
                 case.seen_before = text;
-                return agent.publish(id).await;
+                return agent.publish_case(id).await;
             }
         }
         Ok(())
@@ -116,10 +116,13 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
     /// can call this again.
     pub async fn step(&mut self, now: Timestamp) -> PortResult<()> {
         let (entries, revision) = self.changed_entries().await?;
-        let has_work =
-            !entries.is_empty() || self.agents.iter().any(|agent| !agent.due(now).is_empty());
-        // The status has the phases and the coordinator's time. It is read before any evidence, so
-        // the evidence can only be younger than it claims [M9].
+        let has_work = !entries.is_empty()
+            || self
+                .agents
+                .iter()
+                .any(|agent| !agent.due_cases(now).is_empty());
+        // The status contains the agents' phases and the coordinator's time. Read it before the
+        // telemetry, so that a proposal never claims that its evidence is newer than it is [M9].
         let status = if has_work {
             Some(self.agents[0].ports.coordinator.status().await?)
         } else {
@@ -135,14 +138,14 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let mut result = Ok(());
         for agent in &mut self.agents {
             if let Some(status) = &status {
-                let round = Round {
+                let round = StepInputs {
                     clusters: &self.clusters,
                     status,
                     now,
                 };
-                result = result.and(agent.decide(&entries, round).await);
+                result = result.and(agent.follow_ledger_and_diagnose(&entries, round).await);
             }
-            agent.forget_old(now);
+            agent.remove_expired_cases(now);
         }
         result
     }
@@ -183,9 +186,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                 }
             }
             result?;
-            if !self.settings.replay && view.is_ready_to_take_over(now) {
+            if !self.settings.replay && view.can_resolve_old_incidents(now) {
                 for agent in &self.agents {
-                    resolve_left_open(
+                    resolve_incidents_from_before_restart(
                         &agent.ports.bus,
                         agent.profile.kind,
                         cluster,
@@ -194,7 +197,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                     )
                     .await?;
                 }
-                view.take_over();
+                view.mark_old_incidents_resolved();
             }
         }
         Ok(())

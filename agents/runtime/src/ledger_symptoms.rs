@@ -4,11 +4,11 @@
 use picket_core::anomaly::Symptom;
 
 /// The last symptom that the first release knows; newer ones follow it.
-const LAST_OF_FIRST_RELEASE: Symptom = Symptom::MetricUnusual;
+const LAST_SYMPTOM_OF_FIRST_RELEASE: Symptom = Symptom::MetricUnusual;
 
 /// Leaves out the symptoms that a coordinator node of an earlier release cannot read.
-pub(super) fn backward_compatible(mut symptoms: Vec<Symptom>) -> Vec<Symptom> {
-    symptoms.retain(|symptom| *symptom <= LAST_OF_FIRST_RELEASE);
+pub(super) fn retain_symptoms_known_to_old_nodes(mut symptoms: Vec<Symptom>) -> Vec<Symptom> {
+    symptoms.retain(|symptom| *symptom <= LAST_SYMPTOM_OF_FIRST_RELEASE);
     symptoms
 }
 
@@ -26,7 +26,7 @@ mod tests {
             Symptom::AlertsSilent,
         ];
         assert_eq!(
-            backward_compatible(all),
+            retain_symptoms_known_to_old_nodes(all),
             [Symptom::LatencyHigh, Symptom::MetricUnusual]
         );
     }

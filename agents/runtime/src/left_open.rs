@@ -9,13 +9,15 @@ use picket_core::ports::{Bus, PortResult};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
-/// After this time with current telemetry, every lasting problem has a new incident.
-pub(super) const SEEN_AFTER_MS: i64 = 60_000;
-/// The minimum number of reports for this, because baselines judge from the twelfth report on.
-pub(super) const SEEN_AFTER_REPORTS: i64 = 12;
+/// After telemetry has been current for this long, the agent has opened a new incident for every
+/// ongoing problem.
+pub(super) const REDETECTION_WAIT_MS: i64 = 60_000;
+/// The agent also waits for this many reports, because a baseline needs twelve before it detects
+/// anomalies.
+pub(super) const REDETECTION_WAIT_REPORTS: i64 = 12;
 
 /// Publishes the incidents as resolved, except for those that are `known`.
-pub(super) async fn resolve_left_open<B: Bus>(
+pub(super) async fn resolve_incidents_from_before_restart<B: Bus>(
     bus: &B,
     kind: AgentKind,
     cluster: &ClusterName,
@@ -105,7 +107,7 @@ mod tests {
             "known".into(),
             Case::new(incident("known", mine, "east"), Timestamp(0), Timestamp(0)),
         )]);
-        resolve_left_open(&bus, mine, &"east".into(), &known, Timestamp(9))
+        resolve_incidents_from_before_restart(&bus, mine, &"east".into(), &known, Timestamp(9))
             .await
             .unwrap();
         let mut needing = Vec::new();

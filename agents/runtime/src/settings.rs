@@ -8,7 +8,7 @@ use picket_core::time::Timestamp;
 use picket_detection::{CorrelationSettings, DetectionSettings, Detector};
 use std::sync::Arc;
 
-/// The properties in which agents differ.
+/// The behaviour that distinguishes the SRE, FinOps and SecOps agents.
 #[derive(Clone)]
 pub struct AgentProfile {
     pub kind: AgentKind,

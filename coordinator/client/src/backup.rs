@@ -8,7 +8,7 @@ use picket_core::ports::PortResult;
 const BACKUP_MAX_BYTES: usize = 1 << 30;
 /// Extra time for a backup, added to a call's own deadline, because the node copies, packs
 /// and sends its whole state.
-const BACKUP_MS: u64 = 60_000;
+const BACKUP_EXTRA_TIMEOUT_MS: u64 = 60_000;
 
 impl CoordinatorClient {
     /// Downloads the state at one committed revision, as a backup file. Only people may do this.
@@ -22,7 +22,7 @@ impl CoordinatorClient {
             &Call::Read {
                 path: "/v1/backup",
                 query: &[],
-                server_waits_ms: BACKUP_MS,
+                server_waits_ms: BACKUP_EXTRA_TIMEOUT_MS,
             },
             BACKUP_MAX_BYTES,
         )

@@ -5,7 +5,7 @@ use crate::connection::{CallError, DIAL_TIMEOUT, NodeConnection, command_connect
 use crate::errors::FailedAttempt;
 use crate::identity;
 use crate::once::SingleUseIds;
-use crate::route::Route;
+use crate::route::NodeSelector;
 use bytes::Bytes;
 use picket_coordinator_transport::client::{COMMAND_MAX_BYTES, answer, read_answer};
 use picket_core::coordination::{
@@ -30,7 +30,7 @@ const BACKOFF: Backoff = Backoff {
 };
 /// Deadline for one attempt, so that a node that hangs cannot use up the
 /// whole deadline of the call.
-const ATTEMPT_MAX_MS: u64 = 6_000;
+const ATTEMPT_TIMEOUT_MS: u64 = 6_000;
 /// Maximum size of a response.
 const ANSWER_MAX_BYTES: usize = 64 << 20;
 
@@ -69,7 +69,7 @@ struct Inner {
     http: reqwest::Client,
     /// One per node, in the order of `route`.
     connections: Vec<NodeConnection>,
-    route: Route,
+    route: NodeSelector,
     timeout: Duration,
     jitter: Mutex<rand::rngs::SmallRng>,
     once: SingleUseIds,
@@ -119,7 +119,7 @@ impl CoordinatorClient {
                 "no endpoint is configured; name at least one `host:port`".to_owned(),
             ));
         }
-        let tls = identity::tls(&config.ca_pem, &config.cert_pem, &config.key_pem)?;
+        let tls = identity::mutual_tls_config(&config.ca_pem, &config.cert_pem, &config.key_pem)?;
         let connector = command_connector(&tls);
         // Other programs link this library. `picket_http::client` would install a TLS provider for
         // their whole process.
@@ -149,7 +149,7 @@ impl CoordinatorClient {
         let jitter = Mutex::new(rand::rngs::SmallRng::seed_from_u64(random()?));
         let timeout = Duration::from_millis(config.request_timeout_ms.max(1));
         let once = SingleUseIds::new(format!("once-{:016x}", random()?));
-        let route = Route::new(&config.endpoints);
+        let route = NodeSelector::new(&config.endpoints);
         let connections = route
             .addresses()
             .map(|address| NodeConnection::new(address, connector.clone()))
@@ -286,11 +286,11 @@ impl CoordinatorClient {
         let mut failures = 0;
         let mut maybe_done = false;
         let route = &self.inner.route;
-        let mut node = route.first(Instant::now());
+        let mut node = route.preferred_node(Instant::now());
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
-            let left = left.min(Duration::from_millis(ATTEMPT_MAX_MS + waits_ms));
-            let attempt = match self.attempt(call, &name, node, left, max_bytes).await {
+            let left = left.min(Duration::from_millis(ATTEMPT_TIMEOUT_MS + waits_ms));
+            let attempt = match self.attempt_call(call, &name, node, left, max_bytes).await {
                 Ok(answer) => return Ok(answer),
                 Err(attempt) => attempt,
             };
@@ -299,7 +299,7 @@ impl CoordinatorClient {
                 return Err(attempt.error);
             }
             failures += 1;
-            let pause = self.pause(failures, &attempt.error);
+            let pause = self.retry_delay(failures, &attempt.error);
             if Instant::now() + pause >= deadline {
                 // An earlier attempt may have been applied, so the outcome is unknown.
                 let unknown = maybe_done && !matches!(call, Call::Read { .. });
@@ -311,11 +311,11 @@ impl CoordinatorClient {
             }
             tracing::debug!(call = name, endpoint = route.url(node), error = %attempt.error, "retrying the call");
             tokio::time::sleep(pause).await;
-            node = route.after(node);
+            node = route.node_after(node);
         }
     }
 
-    fn pause(&self, failures: u32, error: &PortError) -> Duration {
+    fn retry_delay(&self, failures: u32, error: &PortError) -> Duration {
         let draw = self.inner.jitter.lock().map_or(1.0, |mut rng| rng.random());
         let requested = match error {
             PortError::Full { retry_after_ms, .. } => Some(Duration::from_millis(*retry_after_ms)),
@@ -324,7 +324,7 @@ impl CoordinatorClient {
         BACKOFF.delay_after(failures, requested, draw)
     }
 
-    async fn attempt(
+    async fn attempt_call(
         &self,
         call: &Call<'_>,
         name: &str,

@@ -16,7 +16,7 @@ use tokio_rustls::TlsConnector;
 /// Deadline for connecting, including the handshake.
 pub(crate) const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
 /// While a call waits for its answer, it pings the node at this interval.
-const PING_AFTER: Duration = Duration::from_secs(1);
+const PING_INTERVAL: Duration = Duration::from_secs(1);
 /// Deadline for the answer to a ping.
 const PING_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -51,26 +51,26 @@ impl NodeConnection {
         }
     }
 
-    fn current(&self) -> MutexGuard<'_, Option<Arc<Connection>>> {
+    fn lock_connection(&self) -> MutexGuard<'_, Option<Arc<Connection>>> {
         self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn open(&self) -> Option<Arc<Connection>> {
-        self.current()
+    fn connection_if_open(&self) -> Option<Arc<Connection>> {
+        self.lock_connection()
             .clone()
             .filter(|connection| connection.is_open())
     }
 
-    async fn connection(&self) -> io::Result<Arc<Connection>> {
-        if let Some(connection) = self.open() {
+    async fn get_or_connect(&self) -> io::Result<Arc<Connection>> {
+        if let Some(connection) = self.connection_if_open() {
             return Ok(connection);
         }
         let _dialing = self.dialing.lock().await;
-        if let Some(connection) = self.open() {
+        if let Some(connection) = self.connection_if_open() {
             return Ok(connection);
         }
         let connection = self.dial().await?;
-        *self.current() = Some(connection.clone());
+        *self.lock_connection() = Some(connection.clone());
         Ok(connection)
     }
 
@@ -94,7 +94,7 @@ impl NodeConnection {
     /// responding, this fails before `timeout`.
     pub(crate) async fn submit(&self, text: &Bytes, timeout: Duration) -> Result<Frame, CallError> {
         let begun = Instant::now();
-        let dialed = tokio::time::timeout(DIAL_TIMEOUT.min(timeout), self.connection()).await;
+        let dialed = tokio::time::timeout(DIAL_TIMEOUT.min(timeout), self.get_or_connect()).await;
         let connection = dialed
             .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
             .map_err(CallError::Dial)?;
@@ -117,7 +117,7 @@ impl NodeConnection {
 /// call waiting on it fails.
 async fn ping(connection: &Arc<Connection>) -> Infallible {
     loop {
-        tokio::time::sleep(PING_AFTER).await;
+        tokio::time::sleep(PING_INTERVAL).await;
         if let Ok(ping) =
             connection.send(call_kind::PING, |_: &mut Vec<u8>| Ok::<_, Infallible>(()))
         {
@@ -129,7 +129,7 @@ async fn ping(connection: &Arc<Connection>) -> Infallible {
 
 impl Drop for NodeConnection {
     fn drop(&mut self) {
-        if let Some(connection) = self.current().take() {
+        if let Some(connection) = self.lock_connection().take() {
             connection.end("the client closed the connection".to_owned());
         }
     }

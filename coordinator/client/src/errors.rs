@@ -72,8 +72,8 @@ impl FailedAttempt {
 
     /// Handles an HTTP request without a response.
     pub(crate) fn from_http_error(error: &reqwest::Error, call: &str, endpoint: &str) -> Self {
-        if let Some(why) = tls_refusal(error) {
-            return Self::untrusted(&why, call, endpoint);
+        if let Some(why) = certificate_rejection_reason(error) {
+            return Self::from_rejected_certificate(&why, call, endpoint);
         }
         if error.is_timeout() && !error.is_connect() {
             return Self {
@@ -93,8 +93,8 @@ impl FailedAttempt {
 
     /// Handles a failure to open the connection for commands.
     pub(crate) fn from_dial_error(error: &std::io::Error, call: &str, endpoint: &str) -> Self {
-        match tls_refusal(error) {
-            Some(why) => Self::untrusted(&why, call, endpoint),
+        match certificate_rejection_reason(error) {
+            Some(why) => Self::from_rejected_certificate(&why, call, endpoint),
             None => Self::unreachable(&error.to_string(), endpoint),
         }
     }
@@ -110,15 +110,15 @@ impl FailedAttempt {
                 retry: true,
                 maybe_done: true,
             },
-            CallFailure::Ended(why) => match alert_in(&why) {
-                Some(why) => Self::untrusted(&why, call, endpoint),
+            CallFailure::Ended(why) => match find_certificate_alert(&why) {
+                Some(why) => Self::from_rejected_certificate(&why, call, endpoint),
                 None => Self::disconnected(&why, endpoint),
             },
         }
     }
 
     /// One side rejected the other's certificate. Retrying cannot help.
-    fn untrusted(tls: &str, call: &str, endpoint: &str) -> Self {
+    fn from_rejected_certificate(tls: &str, call: &str, endpoint: &str) -> Self {
         let why = format!(
             "{endpoint} and this certificate do not trust each other ({tls}); check that both \
              come from the same `picket` CA"
@@ -164,7 +164,7 @@ fn root_cause(error: &reqwest::Error) -> String {
 }
 
 /// Returns the reason if one side rejected the other's certificate.
-fn tls_refusal(error: &(dyn std::error::Error + 'static)) -> Option<String> {
+fn certificate_rejection_reason(error: &(dyn std::error::Error + 'static)) -> Option<String> {
     let mut cause = Some(error);
     while let Some(now) = cause {
         let tls = now.downcast_ref::<rustls::Error>().or_else(|| {
@@ -179,7 +179,7 @@ fn tls_refusal(error: &(dyn std::error::Error + 'static)) -> Option<String> {
             _ => {}
         }
         if now.is::<std::io::Error>()
-            && let Some(alert) = alert_in(&now.to_string())
+            && let Some(alert) = find_certificate_alert(&now.to_string())
         {
             return Some(alert);
         }
@@ -190,7 +190,7 @@ fn tls_refusal(error: &(dyn std::error::Error + 'static)) -> Option<String> {
 
 /// Recognises a certificate alert by its text. If the other side rejects the certificate only after
 /// the handshake, the error type is lost and only the text remains.
-fn alert_in(text: &str) -> Option<String> {
+fn find_certificate_alert(text: &str) -> Option<String> {
     let alert = CERTIFICATE_ALERTS
         .iter()
         .find(|alert| rustls::Error::AlertReceived(**alert).to_string() == text)?;

@@ -12,7 +12,7 @@ use std::sync::{Mutex, PoisonError};
 
 /// Batch size. Small enough that thousands of answers stay below the coordinator's limit, and large
 /// enough that the overhead is negligible.
-const FORGET_BATCH: usize = 512;
+const ANSWERED_IDS_PER_BATCH: usize = 512;
 
 /// Generates request ids and collects the answered ones.
 #[derive(Debug)]
@@ -45,7 +45,7 @@ impl SingleUseIds {
     pub(crate) fn record_answer(&self, id: RequestId) -> Option<Command> {
         let mut answered = self.answered.lock().unwrap_or_else(PoisonError::into_inner);
         answered.push(id);
-        (answered.len() >= FORGET_BATCH).then(|| Command::ForgetAnswers {
+        (answered.len() >= ANSWERED_IDS_PER_BATCH).then(|| Command::ForgetAnswers {
             requests: std::mem::take(&mut *answered),
         })
     }
@@ -61,7 +61,7 @@ mod tests {
         let ids = SingleUseIds::new("s".to_owned());
         let mut drawn = BTreeSet::new();
         let mut named = Vec::new();
-        for _ in 0..FORGET_BATCH * 3 + 1 {
+        for _ in 0..ANSWERED_IDS_PER_BATCH * 3 + 1 {
             let id = ids.generate();
             assert!(drawn.insert(id.clone()), "duplicate id {id}");
             if let Some(Command::ForgetAnswers { requests }) = ids.record_answer(id) {
@@ -72,7 +72,7 @@ mod tests {
                 named.extend(requests);
             }
         }
-        assert_eq!(named.len(), FORGET_BATCH * 3);
+        assert_eq!(named.len(), ANSWERED_IDS_PER_BATCH * 3);
         assert_eq!(named.iter().collect::<BTreeSet<_>>().len(), named.len());
         assert!(named.iter().all(|id| drawn.contains(id)));
     }

@@ -10,9 +10,9 @@ const AVOID_AFTER_FAILURE: Duration = Duration::from_secs(5);
 
 /// The configured nodes and what the client knows about them.
 #[derive(Debug)]
-pub(crate) struct Route {
+pub(crate) struct NodeSelector {
     endpoints: Vec<Endpoint>,
-    state: Mutex<RouteState>,
+    state: Mutex<NodeSelectorState>,
 }
 
 #[derive(Debug)]
@@ -23,18 +23,18 @@ struct Endpoint {
 }
 
 #[derive(Debug)]
-struct RouteState {
+struct NodeSelectorState {
     first: usize,
     failed: Vec<Option<Instant>>,
 }
 
-impl RouteState {
+impl NodeSelectorState {
     fn failed_recently(&self, node: usize, now: Instant) -> bool {
         self.failed[node].is_some_and(|at| now.duration_since(at) < AVOID_AFTER_FAILURE)
     }
 }
 
-impl Route {
+impl NodeSelector {
     /// `addresses` are `host:port`. There must be at least one.
     pub(crate) fn new(addresses: &[String]) -> Self {
         let endpoint = |text: &String| {
@@ -49,20 +49,20 @@ impl Route {
         };
         Self {
             endpoints: addresses.iter().map(endpoint).collect(),
-            state: Mutex::new(RouteState {
+            state: Mutex::new(NodeSelectorState {
                 first: 0,
                 failed: vec![None; addresses.len()],
             }),
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, RouteState> {
+    fn state(&self) -> MutexGuard<'_, NodeSelectorState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the node to call first: the last known leader, or the next node
     /// that did not fail recently.
-    pub(crate) fn first(&self, now: Instant) -> usize {
+    pub(crate) fn preferred_node(&self, now: Instant) -> usize {
         let state = self.state();
         let nodes = self.endpoints.len();
         let mut in_turn = (0..nodes).map(|n| (state.first + n) % nodes);
@@ -72,7 +72,7 @@ impl Route {
     }
 
     /// Returns the node to try after `node`.
-    pub(crate) fn after(&self, node: usize) -> usize {
+    pub(crate) fn node_after(&self, node: usize) -> usize {
         (node + 1) % self.endpoints.len()
     }
 
@@ -111,45 +111,55 @@ mod tests {
 
     #[test]
     fn prefers_the_known_leader() {
-        let route = Route::new(&["a:1".into(), "https://b:2/".into(), "c:3".into()]);
+        let route = NodeSelector::new(&["a:1".into(), "https://b:2/".into(), "c:3".into()]);
         let now = Instant::now();
-        assert_eq!((route.first(now), route.url(1)), (0, "https://b:2"));
+        assert_eq!(
+            (route.preferred_node(now), route.url(1)),
+            (0, "https://b:2")
+        );
         route.record_answer(0, Some("b:2"), now);
-        assert_eq!(route.first(now), 1);
+        assert_eq!(route.preferred_node(now), 1);
         route.record_answer(1, None, now);
-        assert_eq!(route.first(now), 1, "the answering node is the leader");
+        assert_eq!(
+            route.preferred_node(now),
+            1,
+            "the answering node is the leader"
+        );
         route.record_answer(2, Some("nobody:4"), now);
         assert_eq!(
-            route.first(now),
+            route.preferred_node(now),
             2,
             "an address that was not configured is not called"
         );
-        assert_eq!((route.after(1), route.after(2)), (2, 0));
+        assert_eq!((route.node_after(1), route.node_after(2)), (2, 0));
     }
 
     #[test]
     fn avoids_unreachable_leader_for_a_while() {
-        let route = Route::new(&["a:1".into(), "b:2".into()]);
+        let route = NodeSelector::new(&["a:1".into(), "b:2".into()]);
         let now = Instant::now();
         route.record_failure(1, now);
         route.record_answer(0, Some("b:2"), now);
-        assert_eq!(route.first(now), 0);
+        assert_eq!(route.preferred_node(now), 0);
         route.record_answer(0, Some("b:2"), now + AVOID_AFTER_FAILURE);
-        assert_eq!(route.first(now + AVOID_AFTER_FAILURE), 1);
+        assert_eq!(route.preferred_node(now + AVOID_AFTER_FAILURE), 1);
     }
 
     #[test]
     fn tries_failed_nodes_last() {
-        let route = Route::new(&["a:1".into(), "b:2".into(), "c:3".into()]);
+        let route = NodeSelector::new(&["a:1".into(), "b:2".into(), "c:3".into()]);
         let now = Instant::now();
         route.record_failure(0, now);
         assert_eq!(
-            (route.first(now), route.first(now + AVOID_AFTER_FAILURE)),
+            (
+                route.preferred_node(now),
+                route.preferred_node(now + AVOID_AFTER_FAILURE)
+            ),
             (1, 0)
         );
         route.record_failure(1, now);
-        assert_eq!(route.first(now), 2);
+        assert_eq!(route.preferred_node(now), 2);
         route.record_failure(2, now);
-        assert_eq!(route.first(now), 0);
+        assert_eq!(route.preferred_node(now), 0);
     }
 }

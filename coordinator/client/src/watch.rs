@@ -6,9 +6,9 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 /// How long a node may hold a watch request open while nothing changes.
-const WAIT_MS: u64 = 20_000;
+const LONG_POLL_TIMEOUT_MS: u64 = 20_000;
 /// Pause after a failed request.
-const PAUSE: Duration = Duration::from_millis(250);
+const RETRY_DELAY: Duration = Duration::from_millis(250);
 
 /// An event of the watch.
 #[derive(Clone, Debug, PartialEq)]
@@ -68,7 +68,11 @@ impl<C: Coordinator> LedgerWatch<C> {
                 self.revision = change.revision;
                 return Ok(WatchEvent::Change(Box::new(change)));
             }
-            match self.coordinator.watch(self.revision, WAIT_MS).await {
+            match self
+                .coordinator
+                .watch(self.revision, LONG_POLL_TIMEOUT_MS)
+                .await
+            {
                 Ok(page) if page.compacted => {
                     self.failing = false;
                     self.revision = page.revision;
@@ -88,7 +92,7 @@ impl<C: Coordinator> LedgerWatch<C> {
                     if !std::mem::replace(&mut self.failing, true) {
                         tracing::warn!(%error, revision = self.revision, "the ledger watch was interrupted; resuming from the last revision");
                     }
-                    tokio::time::sleep(PAUSE).await;
+                    tokio::time::sleep(RETRY_DELAY).await;
                 }
                 Err(error) => return Err(error),
             }

@@ -1,5 +1,5 @@
 //! Checks the user's rules in the agent, so that it learns early why an action is not allowed. The
-//! coordinator checks them again, and its answer counts.
+//! coordinator checks them again and makes the final decision.
 
 use crate::RuleSet;
 use picket_core::facts::ClusterFacts;

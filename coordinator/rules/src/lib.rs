@@ -1,5 +1,5 @@
 //! The user's rules, written in Cedar (<https://www.cedarpolicy.com>): parses them, validates them
-//! against picket's schema and evaluates them.
+//! against Picket's schema and evaluates them.
 //!
 //! Rules can only forbid actions. An action is denied if Cedar denies it or if evaluating a rule
 //! fails; an action that Cedar allows must still pass every hard limit. Architecture invariant: an

@@ -1,11 +1,11 @@
-//! Translates a question into Cedar's terms: principal, action, resource and context, with the
-//! attributes of the resource.
+//! Translates a `RuleQuestion` about a proposed action into a Cedar request: principal, action,
+//! resource and context, with the attributes of the resource.
 
 use cedar_policy::{Context, Entities, Entity, EntityUid, Request, RestrictedExpression, Schema};
 use picket_core::rules::RuleQuestion;
 use std::collections::{HashMap, HashSet};
 
-fn uid(kind: &str, id: &str) -> Result<EntityUid, String> {
+fn entity_uid(kind: &str, id: &str) -> Result<EntityUid, String> {
     let kind = format!("Picket::{kind}")
         .parse()
         .map_err(|e| format!("{kind}: {e}"))?;
@@ -15,11 +15,11 @@ fn uid(kind: &str, id: &str) -> Result<EntityUid, String> {
     ))
 }
 
-fn text(text: &str) -> RestrictedExpression {
+fn cedar_string(text: &str) -> RestrictedExpression {
     RestrictedExpression::new_string(text.to_owned())
 }
 
-fn long(number: impl Into<i64>) -> RestrictedExpression {
+fn cedar_long(number: impl Into<i64>) -> RestrictedExpression {
     RestrictedExpression::new_long(number.into())
 }
 
@@ -32,14 +32,14 @@ pub(crate) fn to_request(
     schema: &Schema,
 ) -> Result<(Request, Entities), String> {
     let q = question;
-    let principal = uid("Agent", q.agent.as_str())?;
-    let action = uid("Action", q.kind.as_str())?;
-    let cluster = uid("Cluster", q.service.cluster.as_str())?;
-    let namespace = uid(
+    let principal = entity_uid("Agent", q.agent.as_str())?;
+    let action = entity_uid("Action", q.kind.as_str())?;
+    let cluster = entity_uid("Cluster", q.service.cluster.as_str())?;
+    let namespace = entity_uid(
         "Namespace",
         &format!("{}/{}", q.service.cluster, q.service.namespace),
     )?;
-    let service = uid("Service", &q.service.to_string())?;
+    let service = entity_uid("Service", &q.service.to_string())?;
     // NaN and infinity count as no confidence.
     let hundredths = if q.confidence.is_finite() {
         (q.confidence.clamp(0.0, 1.0) * 100.0).floor() as i64
@@ -47,21 +47,24 @@ pub(crate) fn to_request(
         0
     };
     let mut context = vec![
-        ("cause".to_owned(), text(q.cause.as_str())),
-        ("severity".to_owned(), long(q.severity.number())),
-        ("confidence".to_owned(), long(hundredths)),
-        ("phase".to_owned(), text(q.phase.as_str())),
-        ("hour".to_owned(), long(q.hour())),
-        ("weekday".to_owned(), long(q.weekday())),
-        ("namespaces_touched".to_owned(), long(q.namespaces_touched)),
-        ("cost_pods".to_owned(), long(q.cost_pods)),
+        ("cause".to_owned(), cedar_string(q.cause.as_str())),
+        ("severity".to_owned(), cedar_long(q.severity.number())),
+        ("confidence".to_owned(), cedar_long(hundredths)),
+        ("phase".to_owned(), cedar_string(q.phase.as_str())),
+        ("hour".to_owned(), cedar_long(q.hour())),
+        ("weekday".to_owned(), cedar_long(q.weekday())),
+        (
+            "namespaces_touched".to_owned(),
+            cedar_long(q.namespaces_touched),
+        ),
+        ("cost_pods".to_owned(), cedar_long(q.cost_pods)),
         (
             "reversible".to_owned(),
             RestrictedExpression::new_bool(q.is_reversible()),
         ),
     ];
     if let Some(saving) = q.monthly_saving_usd.filter(|usd| usd.is_finite()) {
-        context.push(("saving_usd".to_owned(), long(saving as i64)));
+        context.push(("saving_usd".to_owned(), cedar_long(saving as i64)));
     }
     let context = Context::from_pairs(context).map_err(|e| e.to_string())?;
     let request = Request::new(
@@ -73,11 +76,11 @@ pub(crate) fn to_request(
     )
     .map_err(|e| e.to_string())?;
     let attributes = HashMap::from([
-        ("name".to_owned(), text(&q.service.name)),
-        ("tier".to_owned(), long(q.tier)),
-        ("ready".to_owned(), long(q.ready)),
-        ("desired".to_owned(), long(q.desired)),
-        ("dependants".to_owned(), long(q.dependants)),
+        ("name".to_owned(), cedar_string(&q.service.name)),
+        ("tier".to_owned(), cedar_long(q.tier)),
+        ("ready".to_owned(), cedar_long(q.ready)),
+        ("desired".to_owned(), cedar_long(q.desired)),
+        ("dependants".to_owned(), cedar_long(q.dependants)),
         (
             "foreign_rollout".to_owned(),
             RestrictedExpression::new_bool(q.foreign_rollout),
@@ -86,7 +89,7 @@ pub(crate) fn to_request(
     let tags = q
         .labels
         .iter()
-        .map(|(key, value)| (key.clone(), text(value)));
+        .map(|(key, value)| (key.clone(), cedar_string(value)));
     let entities = [
         Entity::new_no_attrs(principal, HashSet::new()),
         Entity::new_no_attrs(cluster.clone(), HashSet::new()),

@@ -13,7 +13,7 @@ use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 
 /// The time is one o'clock on a Saturday morning.
-fn question() -> RuleQuestion {
+fn sample_question() -> RuleQuestion {
     RuleQuestion {
         agent: AgentKind::Sre,
         kind: RemediationKind::SetMemoryLimit,
@@ -35,16 +35,16 @@ fn question() -> RuleQuestion {
     }
 }
 
-fn rules(text: &str) -> RuleSet {
+fn parse_rules(text: &str) -> RuleSet {
     RuleSet::read(text, 7).unwrap()
 }
 
-const PERMIT: &str = r#"@id("all") permit (principal, action, resource);"#;
+const PERMIT_ALL_RULE: &str = r#"@id("all") permit (principal, action, resource);"#;
 
 /// Returns true if a rule that forbids under this condition denies the question.
 fn forbidden_when(condition: &str, question: &RuleQuestion) -> bool {
-    let answer = rules(&format!(
-        r#"{PERMIT} @id("no") forbid (principal, action, resource) when {{ {condition} }};"#
+    let answer = parse_rules(&format!(
+        r#"{PERMIT_ALL_RULE} @id("no") forbid (principal, action, resource) when {{ {condition} }};"#
     ))
     .ask(question);
     assert_eq!(answer.errors, Vec::<String>::new(), "{condition}");
@@ -58,7 +58,7 @@ fn forbidden_when(condition: &str, question: &RuleQuestion) -> bool {
 
 #[test]
 fn rules_can_read_schema_attributes() {
-    let q = question();
+    let q = sample_question();
     for (condition, holds) in [
         ("resource.tier == 1", true),
         ("resource.name == \"cart\"", true),
@@ -104,7 +104,7 @@ fn rules_can_read_schema_attributes() {
 
 #[test]
 fn denies_by_default_and_on_error() {
-    let answer = rules("").ask(&question());
+    let answer = parse_rules("").ask(&sample_question());
     assert!(
         !answer.allowed && answer.why().contains("none of the user's rules permits it"),
         "{answer:?}"
@@ -113,10 +113,10 @@ fn denies_by_default_and_on_error() {
     // The result is too large for Cedar's integers: evaluating the rule fails,
     // and the action is denied.
     let overflow = format!(
-        "{PERMIT} forbid (principal, action, resource) when {{ resource.dependants * \
+        "{PERMIT_ALL_RULE} forbid (principal, action, resource) when {{ resource.dependants * \
          9223372036854775807 > 0 }};"
     );
-    let answer = rules(&overflow).ask(&question());
+    let answer = parse_rules(&overflow).ask(&sample_question());
     assert!(
         !answer.allowed
             && !answer.errors.is_empty()
@@ -134,7 +134,7 @@ fn invalid_confidence_counts_as_zero() {
                 "context.confidence == 0",
                 &RuleQuestion {
                     confidence,
-                    ..question()
+                    ..sample_question()
                 }
             ),
             "{confidence}"
@@ -179,22 +179,22 @@ fn rejects_invalid_rules() {
 fn shipped_rules_forbid_expected_actions() {
     for agent in AgentKind::ALL {
         assert!(
-            rules(shipped(agent))
+            parse_rules(shipped(agent))
                 .ask(&RuleQuestion {
                     agent,
                     tier: 2,
                     dependants: 1,
-                    ..question()
+                    ..sample_question()
                 })
                 .allowed,
             "{agent}"
         );
     }
     let by = |agent, change: fn(RuleQuestion) -> RuleQuestion| {
-        rules(shipped(agent))
+        parse_rules(shipped(agent))
             .ask(&change(RuleQuestion {
                 agent,
-                ..question()
+                ..sample_question()
             }))
             .by
     };
@@ -237,10 +237,10 @@ fn shipped_rules_forbid_expected_actions() {
         ["nobody-cuts-off-what-many-depend-on"]
     );
     assert_eq!(
-        rules(shipped(AgentKind::Sre))
+        parse_rules(shipped(AgentKind::Sre))
             .ask(&RuleQuestion {
                 agent: AgentKind::FinOps,
-                ..question()
+                ..sample_question()
             })
             .by,
         Vec::<String>::new()
@@ -318,6 +318,6 @@ fn early_check_uses_current_rules() {
         (violations(true), violations(false)),
         (vec![LimitRule::UserPolicy], vec![])
     );
-    early.update(AgentKind::Sre, &policy(2, PERMIT), Phase::Assist);
+    early.update(AgentKind::Sre, &policy(2, PERMIT_ALL_RULE), Phase::Assist);
     assert_eq!(violations(true), []);
 }

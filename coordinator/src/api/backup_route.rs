@@ -12,7 +12,7 @@ use picket_core::ids::Principal;
 use picket_state_machine::snapshot;
 use std::sync::Arc;
 
-const WHAT: &str = "backup";
+const CALL_NAME: &str = "backup";
 
 pub(super) fn documented_routes() -> Vec<DocumentedRoute> {
     let operation = Operation::get::<Vec<u8>>(
@@ -21,28 +21,28 @@ pub(super) fn documented_routes() -> Vec<DocumentedRoute> {
     .bytes();
     vec![DocumentedRoute {
         path: "/v1/backup",
-        handler: get(backup),
-        operation: operation.problems(&[403, 429, 503]),
+        handler: get(download_backup),
+        operation: operation.with_error_statuses(&[403, 429, 503]),
     }]
 }
 
 /// Returns the state as a backup file. The read is linearizable: the backup contains everything
 /// committed before the call.
-async fn backup(
+async fn download_backup(
     State(node): State<Arc<Node>>,
     Caller(principal): Caller,
 ) -> Result<Response, Problem> {
     if !matches!(principal, Principal::Human(_)) {
         return Err(Problem::forbidden(
-            WHAT,
+            CALL_NAME,
             format!("{principal} may not take a backup: this requires a human principal"),
         ));
     }
     let _permit = node
         .backing_up
         .try_acquire()
-        .map_err(|_| Problem::full(WHAT))?;
-    reads::linearize(&node, WHAT).await?;
+        .map_err(|_| Problem::too_many_calls(CALL_NAME))?;
+    reads::linearize(&node, CALL_NAME).await?;
     let state = node.machine.read(Clone::clone);
     let status = state.status();
     let taken = BackupMetadata {
@@ -59,8 +59,8 @@ async fn backup(
     });
     let packed = packing
         .await
-        .map_err(|e| Problem::internal(WHAT, e.to_string()))?;
-    let bytes = packed.map_err(|e| Problem::internal(WHAT, e.to_string()))?;
+        .map_err(|e| Problem::internal(CALL_NAME, e.to_string()))?;
+    let bytes = packed.map_err(|e| Problem::internal(CALL_NAME, e.to_string()))?;
     tracing::info!(by = %principal, revision = status.revision, bytes = bytes.len(), "a backup was taken");
     Ok(([(CONTENT_TYPE, "application/octet-stream")], bytes).into_response())
 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 /// A connection that is idle for this long is closed. The client reconnects for its next call.
-const IDLE_MAX: Duration = Duration::from_secs(120);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Serves a client until its connection ends.
 ///
@@ -24,13 +24,17 @@ pub(super) async fn serve(
     stream: impl AsyncRead + AsyncWrite + Unpin,
 ) -> Result<(), String> {
     let incoming = FrameReader::up_to(COMMAND_MAX_BYTES + frame::HEAD_BYTES);
-    serve::run(stream, incoming, Some(IDLE_MAX), |frame| {
-        begin(node.clone(), principal.clone(), frame)
+    serve::run(stream, incoming, Some(IDLE_TIMEOUT), |frame| {
+        start_call(node.clone(), principal.clone(), frame)
     })
     .await
 }
 
-fn begin(node: Arc<Node>, principal: Principal, Frame { kind, body, .. }: Frame) -> AnswerFuture {
+fn start_call(
+    node: Arc<Node>,
+    principal: Principal,
+    Frame { kind, body, .. }: Frame,
+) -> AnswerFuture {
     Box::pin(async move {
         match kind {
             call_kind::SUBMIT => encode_result(handle_submit(&node, principal, body).await),
@@ -38,7 +42,7 @@ fn begin(node: Arc<Node>, principal: Principal, Frame { kind, body, .. }: Frame)
                 kind: answer::DONE,
                 body: put_answer(None, &[]),
             },
-            other => problem(
+            other => encode_problem(
                 None,
                 &Problem::bad_request("a client's call", format!("unknown frame kind {other}")),
             ),
@@ -56,11 +60,11 @@ fn encode_result(SubmitResult { answer, leader }: SubmitResult) -> AnswerFrame {
             kind: answer::DONE,
             body: put_answer(leader, &payload),
         },
-        Err(why) => problem(leader, &why),
+        Err(why) => encode_problem(leader, &why),
     }
 }
 
-fn problem(leader: Option<&str>, problem: &Problem) -> AnswerFrame {
+fn encode_problem(leader: Option<&str>, problem: &Problem) -> AnswerFrame {
     problem.count();
     AnswerFrame {
         kind: answer::PROBLEM,

@@ -20,9 +20,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Upper bound for `wait_ms` of a watch.
-const WAIT_MAX_MS: u64 = 30_000;
+const WATCH_WAIT_MAX_MS: u64 = 30_000;
 /// Upper bound for `settled_max`: ended entries in one response.
-const SETTLED_MAX: usize = 10_000;
+const SETTLED_ENTRIES_MAX: usize = 10_000;
 
 fn documented_routes() -> Vec<DocumentedRoute> {
     let route = |path, handler, operation| DocumentedRoute {
@@ -38,33 +38,33 @@ fn documented_routes() -> Vec<DocumentedRoute> {
                 "Executes a command once per caller and request id: a retry gets the first \
                  answer. A follower returns the leader's address in the header `picket-leader`.",
             )
-            .problems(&[400, 413, 429, 503, 504]),
+            .with_error_statuses(&[400, 413, 429, 503, 504]),
         ),
         route(
             "/v1/status",
-            get(status),
+            get(get_status),
             Operation::get::<CoordinatorStatus>(
                 "Returns the coordinator's status. The read is linearizable.",
             )
-            .problems(&[429, 503]),
+            .with_error_statuses(&[429, 503]),
         ),
         route(
             "/v1/policy",
-            get(policy),
+            get(get_policy),
             Operation::get::<Policy>(
                 "Returns the limits, approvals and caps in force. The read is linearizable.",
             )
-            .problems(&[429, 503]),
+            .with_error_statuses(&[429, 503]),
         ),
         route(
             "/v1/entries",
-            get(entries),
+            get(list_entries),
             Operation::get::<Vec<LedgerEntry>>(
                 "Lists all open ledger entries and the newest ended ones, oldest first. The read \
                  is linearizable.",
             )
             .query::<EntriesQuery>()
-            .problems(&[400, 429, 503]),
+            .with_error_statuses(&[400, 429, 503]),
         ),
         route(
             "/v1/watch",
@@ -74,21 +74,21 @@ fn documented_routes() -> Vec<DocumentedRoute> {
                  for the first change.",
             )
             .query::<WatchQuery>()
-            .problems(&[400, 429, 503]),
+            .with_error_statuses(&[400, 429, 503]),
         ),
         route(
             "/v1/permits/{entry}",
-            get(permit),
+            get(get_permit),
             Operation::get::<Permit>(
                 "Returns the signed permit of a currently permitted entry. Only the actuator of \
                  its cluster may call this.",
             )
             .path_parameter("entry")
-            .problems(&[403, 404, 429, 503]),
+            .with_error_statuses(&[403, 404, 429, 503]),
         ),
         route(
             "/healthz",
-            get(health),
+            get(get_health),
             Operation::get::<String>(
                 "Checks that this process responds. Does not check the Raft group.",
             )
@@ -96,13 +96,13 @@ fn documented_routes() -> Vec<DocumentedRoute> {
         ),
         route(
             "/openapi.json",
-            get(openapi),
+            get(get_openapi_document),
             Operation::get::<serde_json::Value>("This document."),
         ),
     ]
 }
 
-fn all() -> Vec<DocumentedRoute> {
+fn all_documented_routes() -> Vec<DocumentedRoute> {
     documented_routes()
         .into_iter()
         .chain(member_routes::documented_routes())
@@ -111,22 +111,22 @@ fn all() -> Vec<DocumentedRoute> {
 }
 
 pub(super) fn routes() -> Router<Arc<Node>> {
-    openapi::router(all()).layer(DefaultBodyLimit::max(CLIENT_BODY_MAX_BYTES))
+    openapi::router(all_documented_routes()).layer(DefaultBodyLimit::max(CLIENT_BODY_MAX_BYTES))
 }
 
 /// Returns the client API as an OpenAPI 3.1 document.
 #[must_use]
 pub fn document() -> serde_json::Value {
-    openapi::describe(&all())
+    openapi::describe(&all_documented_routes())
 }
 
-async fn openapi() -> Json<serde_json::Value> {
+async fn get_openapi_document() -> Json<serde_json::Value> {
     Json(document())
 }
 
 /// Response header with the leader's address, sent when this node is not the leader. Clients send
 /// their next command there.
-const LEADER: HeaderName = HeaderName::from_static("picket-leader");
+const LEADER_HEADER: HeaderName = HeaderName::from_static("picket-leader");
 
 type SubmitResponse = (
     Option<AppendHeaders<[(HeaderName, HeaderValue); 1]>>,
@@ -141,29 +141,32 @@ async fn submit(
     let SubmitResult { answer, leader } = handle_submit(&node, principal, body).await;
     let hint = leader
         .and_then(|address| HeaderValue::try_from(address).ok())
-        .map(|address| [(LEADER, address)]);
+        .map(|address| [(LEADER_HEADER, address)]);
     Ok((hint.map(AppendHeaders), Json(answer?)))
 }
 
-async fn status(
+async fn get_status(
     State(node): State<Arc<Node>>,
     Caller(_): Caller,
 ) -> Result<Json<CoordinatorStatus>, Problem> {
     let _slot = node
         .calls
         .try_acquire()
-        .map_err(|_| Problem::full("status"))?;
+        .map_err(|_| Problem::too_many_calls("status"))?;
     reads::linearize(&node, "status").await?;
     let mut status = node.machine.read(|state| state.status());
     status.leader = node.raft.current_leader().await;
     Ok(Json(status))
 }
 
-async fn policy(State(node): State<Arc<Node>>, Caller(_): Caller) -> Result<Json<Policy>, Problem> {
+async fn get_policy(
+    State(node): State<Arc<Node>>,
+    Caller(_): Caller,
+) -> Result<Json<Policy>, Problem> {
     let _slot = node
         .calls
         .try_acquire()
-        .map_err(|_| Problem::full("policy"))?;
+        .map_err(|_| Problem::too_many_calls("policy"))?;
     reads::linearize(&node, "policy").await?;
     Ok(Json(node.machine.read(|state| state.policy())))
 }
@@ -175,7 +178,7 @@ struct EntriesQuery {
     settled_max: usize,
 }
 
-async fn entries(
+async fn list_entries(
     State(node): State<Arc<Node>>,
     Caller(_): Caller,
     Query(query): Query<EntriesQuery>,
@@ -183,10 +186,10 @@ async fn entries(
     let _slot = node
         .calls
         .try_acquire()
-        .map_err(|_| Problem::full("entries"))?;
+        .map_err(|_| Problem::too_many_calls("entries"))?;
     reads::linearize(&node, "entries").await?;
     Ok(Json(node.machine.read(|state| {
-        state.entries(query.settled_max.min(SETTLED_MAX))
+        state.entries(query.settled_max.min(SETTLED_ENTRIES_MAX))
     })))
 }
 
@@ -207,14 +210,14 @@ async fn watch(
     let _slot = node
         .watches
         .try_acquire()
-        .map_err(|_| Problem::full("watch"))?;
-    let wait = Duration::from_millis(query.wait_ms.min(WAIT_MAX_MS));
+        .map_err(|_| Problem::too_many_calls("watch"))?;
+    let wait = Duration::from_millis(query.wait_ms.min(WATCH_WAIT_MAX_MS));
     reads::watch(&node, &principal, query.revision, wait)
         .await
         .map(Json)
 }
 
-async fn permit(
+async fn get_permit(
     State(node): State<Arc<Node>>,
     Caller(principal): Caller,
     Path(entry): Path<String>,
@@ -228,7 +231,7 @@ async fn permit(
     let _slot = node
         .calls
         .try_acquire()
-        .map_err(|_| Problem::full("permit"))?;
+        .map_err(|_| Problem::too_many_calls("permit"))?;
     reads::linearize(&node, "permit").await?;
     let entry = EntryId(entry);
     let found = node
@@ -245,6 +248,6 @@ async fn permit(
 }
 
 /// Liveness check of this process. It says nothing about the Raft group.
-async fn health() -> &'static str {
+async fn get_health() -> &'static str {
     "ok"
 }

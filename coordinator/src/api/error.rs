@@ -46,7 +46,7 @@ impl Problem {
         Self::new(StatusCode::UNPROCESSABLE_ENTITY, what, why)
     }
 
-    /// 404.
+    /// 404: the object does not exist.
     pub fn not_found(what: &str) -> Self {
         Self::new(StatusCode::NOT_FOUND, what, "it does not exist")
     }
@@ -71,7 +71,7 @@ impl Problem {
     }
 
     /// 429: too many calls in progress.
-    pub fn full(what: &str) -> Self {
+    pub fn too_many_calls(what: &str) -> Self {
         Self {
             retry_after_ms: Some(100),
             ..Self::new(

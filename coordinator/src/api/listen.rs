@@ -59,7 +59,7 @@ pub async fn run(
             let ended = match tls_handshake(stream, acceptor).await {
                 Ok((stream, caller)) => {
                     drop(handshake);
-                    connection(stream, caller, &slots, router, node).await
+                    serve_connection(stream, caller, &slots, router, node).await
                 }
                 Err(why) => Err(why),
             };
@@ -105,7 +105,7 @@ async fn tls_handshake(
     Ok((stream, caller))
 }
 
-async fn connection(
+async fn serve_connection(
     stream: TlsStream<TcpStream>,
     caller: Caller,
     slots: &ConnectionSlots,

@@ -12,37 +12,40 @@ use bytes::Bytes;
 use picket_core::membership::{MemberRequest, MembersView};
 use std::sync::Arc;
 
-const WHAT: &str = "members";
+const CALL_NAME: &str = "members";
 
 pub(super) fn documented_routes() -> Vec<DocumentedRoute> {
     let path = "/v1/members";
     vec![
         DocumentedRoute {
             path,
-            handler: get(members),
+            handler: get(list_members),
             operation: Operation::get::<MembersView>(
                 "Lists the coordinator's nodes, as the leader sees them.",
             )
-            .problems(&[429]),
+            .with_error_statuses(&[429]),
         },
         DocumentedRoute {
             path,
-            handler: post(change),
+            handler: post(change_members),
             operation: Operation::post::<MemberRequest, MembersView>(
                 "Changes the group's members. Requires a human principal.",
             )
-            .problems(&[400, 403, 422, 429, 503, 504]),
+            .with_error_statuses(&[400, 403, 422, 429, 503, 504]),
         },
     ]
 }
 
 /// Returns the leader's view, because only the leader tracks replication progress. Without a
 /// leader, returns this node's own view.
-async fn members(
+async fn list_members(
     State(node): State<Arc<Node>>,
     Caller(_): Caller,
 ) -> Result<Json<MembersView>, Problem> {
-    let _slot = node.calls.try_acquire().map_err(|_| Problem::full(WHAT))?;
+    let _slot = node
+        .calls
+        .try_acquire()
+        .map_err(|_| Problem::too_many_calls(CALL_NAME))?;
     let seen_by_leader = match node.leader().await.filter(|leader| *leader != node.id) {
         Some(leader) => node.peers.members(leader, READ_TIMEOUT).await.ok(),
         None => None,
@@ -52,14 +55,17 @@ async fn members(
     ))
 }
 
-async fn change(
+async fn change_members(
     State(node): State<Arc<Node>>,
     Caller(principal): Caller,
     body: Bytes,
 ) -> Result<Json<MembersView>, Problem> {
-    let _slot = node.calls.try_acquire().map_err(|_| Problem::full(WHAT))?;
-    let request: MemberRequest =
-        serde_json::from_slice(&body).map_err(|e| Problem::bad_request(WHAT, e.to_string()))?;
+    let _slot = node
+        .calls
+        .try_acquire()
+        .map_err(|_| Problem::too_many_calls(CALL_NAME))?;
+    let request: MemberRequest = serde_json::from_slice(&body)
+        .map_err(|e| Problem::bad_request(CALL_NAME, e.to_string()))?;
     membership::change(&node, principal, request)
         .await
         .map(Json)

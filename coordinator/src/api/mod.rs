@@ -99,7 +99,7 @@ impl<C: Host> Node<C> {
     }
 
     /// Builds the error for a call that needs a leader when this node knows none.
-    pub(crate) fn no_leader(&self, what: &str) -> Problem {
+    pub(crate) fn no_leader_error(&self, what: &str) -> Problem {
         match self.removed.get() {
             Some(()) => Problem::unavailable(
                 what,

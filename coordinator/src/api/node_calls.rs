@@ -30,7 +30,7 @@ pub(super) async fn serve(
 ) -> Result<(), String> {
     let mut incoming = FrameReader::new();
     let greeted = tokio::time::timeout(GREETING_TIMEOUT, async {
-        let (call, greeting) = greeting(&mut stream, &mut incoming).await?;
+        let (call, greeting) = read_greeting(&mut stream, &mut incoming).await?;
         let refused = greeting
             .and_then(|greeting| check_greeting(&node, principal, &greeting))
             .err();
@@ -63,7 +63,7 @@ pub(super) async fn serve(
 }
 
 /// Reads the first frame. Returns its call number and the greeting.
-async fn greeting(
+async fn read_greeting(
     stream: &mut (impl AsyncRead + Unpin),
     incoming: &mut FrameReader,
 ) -> Result<(u64, Result<Greeting, String>), String> {
@@ -118,18 +118,18 @@ fn check_greeting(node: &Node, principal: &Principal, greeting: &Greeting) -> Re
     Ok(())
 }
 
-fn done<T: Serialize>(value: &T) -> AnswerFrame {
+fn encode_success<T: Serialize>(value: &T) -> AnswerFrame {
     let mut body = Vec::new();
     match codec::put(&mut body, value) {
         Ok(()) => AnswerFrame {
             kind: answer::DONE,
             body,
         },
-        Err(error) => problem(&Problem::internal("the answer", error.to_string())),
+        Err(error) => encode_problem(&Problem::internal("the answer", error.to_string())),
     }
 }
 
-fn problem(problem: &Problem) -> AnswerFrame {
+fn encode_problem(problem: &Problem) -> AnswerFrame {
     AnswerFrame {
         kind: answer::PROBLEM,
         body: problem.to_bytes(),
@@ -137,14 +137,14 @@ fn problem(problem: &Problem) -> AnswerFrame {
 }
 
 fn encode_result<T: Serialize>(result: Result<T, Problem>) -> AnswerFrame {
-    result.map_or_else(|e| problem(&e), |value| done(&value))
+    result.map_or_else(|e| encode_problem(&e), |value| encode_success(&value))
 }
 
-fn unreadable(what: &str) -> impl FnOnce(CodecError) -> Problem + '_ {
+fn reject_undecodable(what: &str) -> impl FnOnce(CodecError) -> Problem + '_ {
     move |error| Problem::bad_request(what, error.to_string())
 }
 
-fn invalid_message(what: &str) -> impl FnOnce(String) -> Problem + '_ {
+fn reject_invalid_message(what: &str) -> impl FnOnce(String) -> Problem + '_ {
     move |why| {
         tracing::warn!(
             what,
@@ -173,14 +173,16 @@ fn begin(
         call_kind::SNAPSHOT_BEGIN => {
             return answer_now(PartialSnapshot::begin(&body).map(|begun| *receiving = Some(begun)));
         }
-        call_kind::SNAPSHOT_CHUNK => return answer_now(PartialSnapshot::take(receiving, &body)),
+        call_kind::SNAPSHOT_CHUNK => {
+            return answer_now(PartialSnapshot::add_chunk(receiving, &body));
+        }
         call_kind::SNAPSHOT_END => {
             let whole = PartialSnapshot::end(receiving.take());
             let node = node.clone();
             return Box::pin(async move { encode_result(install(&node, caller, whole).await) });
         }
         // These calls act on behalf of other principals, so only current members may send them. A
-        // removed node may run anywhere by now.
+        // removed node is no longer trusted.
         call_kind::FORWARD | call_kind::READ_INDEX if !membership::is_member(node, caller) => {
             return answer_now(Err(Problem::unavailable(
                 "a call between nodes",
@@ -192,17 +194,17 @@ fn begin(
     let node = node.clone();
     Box::pin(async move {
         match kind {
-            call_kind::APPEND => encode_result(append(&node, caller, body).await),
-            call_kind::VOTE => encode_result(vote(&node, caller, &body).await),
-            call_kind::PRE_VOTE => encode_result(pre_vote(&node, caller, &body).await),
+            call_kind::APPEND => encode_result(handle_append(&node, caller, body).await),
+            call_kind::VOTE => encode_result(handle_vote(&node, caller, &body).await),
+            call_kind::PRE_VOTE => encode_result(handle_pre_vote(&node, caller, &body).await),
             call_kind::TRANSFER_LEADER => {
-                encode_result(transfer_leader(&node, caller, &body).await)
+                encode_result(handle_transfer_leader(&node, caller, &body).await)
             }
             call_kind::READ_INDEX => encode_result(reads::read_index(&node, "read").await),
-            call_kind::MEMBERS => json("members", &membership::view(&node)),
-            call_kind::RULE_LEVEL => done(&RuleLevel::NEWEST),
-            call_kind::FORWARD => forward(&node, body).await,
-            other => problem(&Problem::bad_request(
+            call_kind::MEMBERS => encode_json("members", &membership::view(&node)),
+            call_kind::RULE_LEVEL => encode_success(&RuleLevel::NEWEST),
+            call_kind::FORWARD => handle_forwarded_command(&node, body).await,
+            other => encode_problem(&Problem::bad_request(
                 "a call between nodes",
                 format!("unknown frame kind {other}"),
             )),
@@ -217,53 +219,64 @@ fn answer_now(result: Result<(), Problem>) -> AnswerFuture {
 
 type CallResult<T> = Result<T, Problem>;
 
-async fn append(node: &Node, caller: u64, body: Bytes) -> CallResult<impl Serialize + use<>> {
-    let message = codec::append(body).map_err(unreadable("append"))?;
-    validate::append(caller, &message).map_err(invalid_message("append"))?;
+async fn handle_append(
+    node: &Node,
+    caller: u64,
+    body: Bytes,
+) -> CallResult<impl Serialize + use<>> {
+    let message = codec::append(body).map_err(reject_undecodable("append"))?;
+    validate::append(caller, &message).map_err(reject_invalid_message("append"))?;
     or_internal_error("append", node.raft.append_entries(message).await)
 }
 
-async fn vote(node: &Node, caller: u64, body: &[u8]) -> CallResult<impl Serialize + use<>> {
-    let request = codec::decode_exact(body).map_err(unreadable("vote"))?;
-    validate::candidate(caller, &request).map_err(invalid_message("vote"))?;
+async fn handle_vote(node: &Node, caller: u64, body: &[u8]) -> CallResult<impl Serialize + use<>> {
+    let request = codec::decode_exact(body).map_err(reject_undecodable("vote"))?;
+    validate::candidate(caller, &request).map_err(reject_invalid_message("vote"))?;
     or_internal_error("vote", node.raft.vote(request).await)
 }
 
-async fn pre_vote(node: &Node, caller: u64, body: &[u8]) -> CallResult<impl Serialize + use<>> {
-    let request = codec::decode_exact(body).map_err(unreadable("pre-vote"))?;
-    validate::candidate(caller, &request).map_err(invalid_message("pre-vote"))?;
-    or_internal_error("pre-vote", node.raft.pre_vote(request).await)
-}
-
-async fn transfer_leader(
+async fn handle_pre_vote(
     node: &Node,
     caller: u64,
     body: &[u8],
 ) -> CallResult<impl Serialize + use<>> {
-    let request = codec::decode_exact(body).map_err(unreadable("transfer"))?;
-    validate::transfer(caller, &request).map_err(invalid_message("transfer"))?;
+    let request = codec::decode_exact(body).map_err(reject_undecodable("pre-vote"))?;
+    validate::candidate(caller, &request).map_err(reject_invalid_message("pre-vote"))?;
+    or_internal_error("pre-vote", node.raft.pre_vote(request).await)
+}
+
+async fn handle_transfer_leader(
+    node: &Node,
+    caller: u64,
+    body: &[u8],
+) -> CallResult<impl Serialize + use<>> {
+    let request = codec::decode_exact(body).map_err(reject_undecodable("transfer"))?;
+    validate::transfer(caller, &request).map_err(reject_invalid_message("transfer"))?;
     or_internal_error("transfer", node.raft.handle_transfer_leader(request).await)
 }
 
 /// Proposes a command that a follower passed on. The follower took the principal from a certificate
 /// of the same CA, so the leader trusts it.
-async fn forward(node: &Node, body: Bytes) -> AnswerFrame {
+async fn handle_forwarded_command(node: &Node, body: Bytes) -> AnswerFrame {
     let answer = match ForwardedCommand::read(&body) {
         Ok(ForwardedCommand { principal, encoded }) => {
             writes::propose(node, principal, encoded).await
         }
         Err(error) => Err(Problem::bad_request("submit", error.to_string())),
     };
-    answer.map_or_else(|e| problem(&e), |answer| json("submit", &answer))
+    answer.map_or_else(
+        |e| encode_problem(&e),
+        |answer| encode_json("submit", &answer),
+    )
 }
 
-fn json<T: Serialize>(what: &str, value: &T) -> AnswerFrame {
+fn encode_json<T: Serialize>(what: &str, value: &T) -> AnswerFrame {
     match or_internal_error(what, serde_json::to_vec(value)) {
         Ok(body) => AnswerFrame {
             kind: answer::DONE,
             body,
         },
-        Err(error) => problem(&error),
+        Err(error) => encode_problem(&error),
     }
 }
 
@@ -291,7 +304,7 @@ impl PartialSnapshot {
         })
     }
 
-    fn take(receiving: &mut Option<Self>, body: &[u8]) -> CallResult<()> {
+    fn add_chunk(receiving: &mut Option<Self>, body: &[u8]) -> CallResult<()> {
         let Some(of) = receiving else {
             return Err(Problem::bad_request(
                 "snapshot",
@@ -321,7 +334,7 @@ async fn install(
     whole: CallResult<PartialSnapshot>,
 ) -> CallResult<impl Serialize + use<>> {
     let PartialSnapshot { head, bytes } = whole?;
-    validate::snapshot(caller, &head, &bytes).map_err(invalid_message("snapshot"))?;
+    validate::snapshot(caller, &head, &bytes).map_err(reject_invalid_message("snapshot"))?;
     let SnapshotHeader { vote, meta, .. } = head;
     or_internal_error(
         "snapshot",

@@ -12,16 +12,16 @@ use serde_json::{Map, Value, json};
 use std::sync::Arc;
 
 /// Generates the JSON schema of a type.
-type SchemaOf = fn(&mut SchemaGenerator) -> Schema;
+type SchemaFn = fn(&mut SchemaGenerator) -> Schema;
 
 /// The parameters, body and responses of one call.
 pub(super) struct Operation {
     method: &'static str,
     summary: &'static str,
     path_parameter: Option<&'static str>,
-    query: Option<SchemaOf>,
-    body: Option<SchemaOf>,
-    response_schema: SchemaOf,
+    query: Option<SchemaFn>,
+    body: Option<SchemaFn>,
+    response_schema: SchemaFn,
     content: &'static str,
     problems: &'static [u16],
 }
@@ -83,7 +83,7 @@ impl Operation {
     }
 
     /// Lists the error statuses that the call can return.
-    pub(super) const fn problems(self, problems: &'static [u16]) -> Self {
+    pub(super) const fn with_error_statuses(self, problems: &'static [u16]) -> Self {
         Self { problems, ..self }
     }
 

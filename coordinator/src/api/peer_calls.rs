@@ -44,7 +44,10 @@ pub trait PeerCalls: Clone + Send + Sync + 'static {
     ) -> impl Future<Output = Result<Answer, Problem>> + Send;
 }
 
-fn frame_of(what: &str, answer: Result<network::Answer, CallError>) -> Result<Frame, Problem> {
+fn frame_or_problem(
+    what: &str,
+    answer: Result<network::Answer, CallError>,
+) -> Result<Frame, Problem> {
     match answer {
         Ok(network::Answer::Done(frame)) => Ok(frame),
         Ok(network::Answer::Problem(problem)) => Err(problem),
@@ -54,7 +57,7 @@ fn frame_of(what: &str, answer: Result<network::Answer, CallError>) -> Result<Fr
 
 impl PeerCalls for Peers {
     async fn read_index(&self, leader: u64, timeout: Duration) -> Result<ReadIndex, Problem> {
-        let frame = frame_of(
+        let frame = frame_or_problem(
             "read",
             self.call(leader, call_kind::READ_INDEX, &[], timeout).await,
         )?;
@@ -62,7 +65,7 @@ impl PeerCalls for Peers {
     }
 
     async fn members(&self, node: u64, timeout: Duration) -> Result<MembersView, Problem> {
-        let frame = frame_of(
+        let frame = frame_or_problem(
             "members",
             self.call(node, call_kind::MEMBERS, &[], timeout).await,
         )?;
@@ -71,7 +74,7 @@ impl PeerCalls for Peers {
     }
 
     async fn rule_level(&self, node: u64, timeout: Duration) -> Result<RuleLevel, Problem> {
-        let frame = frame_of(
+        let frame = frame_or_problem(
             "rule level",
             self.call(node, call_kind::RULE_LEVEL, &[], timeout).await,
         )?;
@@ -91,7 +94,7 @@ impl PeerCalls for Peers {
         });
         let mut body = header.map_err(|e| Problem::internal("submit", e.to_string()))?;
         body.extend_from_slice(encoded.text());
-        let frame = frame_of(
+        let frame = frame_or_problem(
             "submit",
             self.call(leader, call_kind::FORWARD, &body, timeout).await,
         )?;

@@ -32,7 +32,7 @@ pub async fn linearize<C: Host>(node: &Node<C>, what: &str) -> Result<(), Proble
                     .log_id
                     .index
             }
-            None => return Err(node.no_leader(what)),
+            None => return Err(node.no_leader_error(what)),
         };
         if is_planted(Fault::ReadBeforeApplied) {
             return Ok(());
@@ -87,7 +87,7 @@ pub async fn watch<C: Host>(
     linearize(node, "watch").await?;
     loop {
         revisions.borrow_and_update();
-        let page = page(node, principal, revision);
+        let page = build_watch_page(node, principal, revision);
         if page.compacted || !page.changes.is_empty() || C::now() >= deadline {
             return Ok(page);
         }
@@ -99,12 +99,12 @@ pub async fn watch<C: Host>(
 }
 
 /// Maximum number of changes in one page.
-const PAGE_MAX: usize = 256;
+const CHANGES_PER_PAGE_MAX: usize = 256;
 
 /// Builds one page. Only the actuator of an entry's cluster receives the permit.
-fn page<C: Host>(node: &Node<C>, principal: &Principal, revision: u64) -> WatchPage {
+fn build_watch_page<C: Host>(node: &Node<C>, principal: &Principal, revision: u64) -> WatchPage {
     node.machine.read(|state| {
-        let (changes, compacted) = state.changes_after(revision, PAGE_MAX);
+        let (changes, compacted) = state.changes_after(revision, CHANGES_PER_PAGE_MAX);
         let permit_of = |entry: &LedgerEntry| match principal {
             Principal::Actuator(cluster) if entry.state == EntryState::Permitted => {
                 picket_state_machine::permit_for(state, &entry.id, &node.signing_key)

@@ -1,5 +1,5 @@
 //! Evaluates the user's Cedar rules on the leader. Each proposal is evaluated before it enters the
-//! log, and the question and the answer are logged with it.
+//! log, and the input and the result of the evaluation are logged with it.
 
 use super::error::Problem;
 use crate::raft::machine::Machine;
@@ -14,7 +14,7 @@ use picket_state_machine::rule_question;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-const WHAT: &str = "submit";
+const CALL_NAME: &str = "submit";
 
 /// Parsed rules of one policy version.
 #[derive(Default)]
@@ -47,10 +47,10 @@ impl RuleCache {
         } = encoded.request();
         match command {
             Command::ProposeRuled { .. } => Err(Problem::bad_request(
-                WHAT,
+                CALL_NAME,
                 "only the leader may record the result of the rules; send `propose` instead",
             )),
-            Command::SetPolicy { policy } => check(policy).map(|()| encoded),
+            Command::SetPolicy { policy } => check_rules_parse(policy).map(|()| encoded),
             Command::Propose { proposal } => {
                 let command = Command::ProposeRuled {
                     proposal: proposal.clone(),
@@ -60,7 +60,8 @@ impl RuleCache {
                     request_id: request_id.clone(),
                     command,
                 };
-                EncodedRequest::new(&request).map_err(|e| Problem::bad_request(WHAT, e.to_string()))
+                EncodedRequest::new(&request)
+                    .map_err(|e| Problem::bad_request(CALL_NAME, e.to_string()))
             }
             _ => Ok(encoded),
         }
@@ -75,7 +76,7 @@ impl RuleCache {
                 rules.map(ToOwned::to_owned),
             )
         });
-        let answer = rules.map(|rules| self.ask(&rules, policy_version, &question));
+        let answer = rules.map(|rules| self.evaluate_question(&rules, policy_version, &question));
         Ruled {
             question,
             policy_version,
@@ -83,7 +84,7 @@ impl RuleCache {
         }
     }
 
-    fn ask(&self, rules: &str, version: u64, question: &RuleQuestion) -> RuleAnswer {
+    fn evaluate_question(&self, rules: &str, version: u64, question: &RuleQuestion) -> RuleAnswer {
         let set = {
             let mut read = self.read.lock().unwrap_or_else(PoisonError::into_inner);
             if read.version != version {
@@ -115,7 +116,7 @@ impl RuleCache {
 }
 
 /// Rejects a policy whose rules cannot be parsed.
-fn check(policy: &Policy) -> Result<(), Problem> {
+fn check_rules_parse(policy: &Policy) -> Result<(), Problem> {
     for (agent, rules) in &policy.rules {
         RuleSet::read(rules, policy.version)
             .map_err(|e| Problem::bad_request("policy", format!("the rules of {agent}: {e}")))?;

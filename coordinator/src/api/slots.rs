@@ -6,9 +6,9 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// Maximum connections of one caller.
-const PER_CALLER_MAX: usize = 256;
+const CONNECTIONS_PER_CALLER_MAX: usize = 256;
 /// Maximum connections of all clients together. Nodes do not count.
-const ALL_CLIENTS_MAX: usize = 1024;
+const CLIENT_CONNECTIONS_MAX: usize = 1024;
 
 /// Counts open connections by caller.
 #[derive(Clone, Debug, Default)]
@@ -31,11 +31,13 @@ impl ConnectionSlots {
             .filter(|(who, _)| !is_node(who))
             .map(|(_, count)| count)
             .sum();
-        let of_one = taken.get(caller).copied().unwrap_or(0);
-        if of_one >= PER_CALLER_MAX || (!is_node(caller) && of_clients >= ALL_CLIENTS_MAX) {
+        let from_independent_episodes = taken.get(caller).copied().unwrap_or(0);
+        if from_independent_episodes >= CONNECTIONS_PER_CALLER_MAX
+            || (!is_node(caller) && of_clients >= CLIENT_CONNECTIONS_MAX)
+        {
             return None;
         }
-        taken.insert(caller.clone(), of_one + 1);
+        taken.insert(caller.clone(), from_independent_episodes + 1);
         Some(ConnectionSlot {
             slots: self.clone(),
             caller: caller.clone(),
@@ -66,7 +68,7 @@ mod tests {
     #[test]
     fn one_caller_cannot_take_all_slots() {
         let slots = ConnectionSlots::default();
-        let held: Vec<_> = (0..PER_CALLER_MAX)
+        let held: Vec<_> = (0..CONNECTIONS_PER_CALLER_MAX)
             .map(|_| slots.take(&person(0)).unwrap())
             .collect();
         assert!(slots.take(&person(0)).is_none());
@@ -85,10 +87,10 @@ mod tests {
     #[test]
     fn clients_cannot_lock_out_nodes() {
         let slots = ConnectionSlots::default();
-        let held: Vec<_> = (0..ALL_CLIENTS_MAX)
+        let held: Vec<_> = (0..CLIENT_CONNECTIONS_MAX)
             .map(|n| slots.take(&person(n)).unwrap())
             .collect();
-        assert!(slots.take(&person(ALL_CLIENTS_MAX)).is_none());
+        assert!(slots.take(&person(CLIENT_CONNECTIONS_MAX)).is_none());
         assert!(slots.take(&Principal::Node(2)).is_some());
         drop(held);
     }

@@ -18,8 +18,8 @@ pub(super) struct SubmitResult {
 
 /// Carries out a command. `text` is the request as JSON.
 pub(super) async fn handle_submit(node: &Node, principal: Principal, text: Bytes) -> SubmitResult {
-    let by = role(&principal);
-    let answer = execute(node, principal, text).await;
+    let by = role_label(&principal);
+    let answer = parse_and_submit(node, principal, text).await;
     let result = match &answer {
         Ok(Answer::Refused { .. }) => "refused",
         Ok(_) => "answered",
@@ -33,11 +33,15 @@ pub(super) async fn handle_submit(node: &Node, principal: Principal, text: Bytes
     }
 }
 
-async fn execute(node: &Node, principal: Principal, text: Bytes) -> Result<Answer, Problem> {
+async fn parse_and_submit(
+    node: &Node,
+    principal: Principal,
+    text: Bytes,
+) -> Result<Answer, Problem> {
     let _slot = node
         .calls
         .try_acquire()
-        .map_err(|_| Problem::full("submit"))?;
+        .map_err(|_| Problem::too_many_calls("submit"))?;
     let encoded =
         EncodedRequest::read(text).map_err(|e| Problem::bad_request("submit", e.to_string()))?;
     writes::submit(node, principal, encoded).await
@@ -55,7 +59,7 @@ fn other_leader_address(node: &Node) -> Option<String> {
 
 /// Returns the kind of caller as a metric label. It leaves out names, so that the number of label
 /// values stays fixed.
-const fn role(principal: &Principal) -> &'static str {
+const fn role_label(principal: &Principal) -> &'static str {
     match principal {
         Principal::Agent(_) => "agent",
         Principal::Observer(_) => "observer",

@@ -15,9 +15,9 @@ use picket_core::ids::Principal;
 use picket_state_machine::RuleLevel;
 use std::time::Duration;
 
-const WHAT: &str = "submit";
-/// How long a command waits for a new leader. This is longer than an election. Failing earlier
-/// would only make the caller retry, and later than the moment a leader exists.
+const CALL_NAME: &str = "submit";
+/// How long a command waits for a new leader. This is longer than an election, so the command can
+/// go ahead as soon as there is a leader instead of waiting for the caller's retry.
 const LEADER_WAIT: Duration = Duration::from_secs(1);
 
 /// Submits a client's command on any node.
@@ -45,14 +45,16 @@ async fn forward_to_leader<C: Host>(
     let mut failed = None;
     loop {
         let not = failed.as_ref().map(|(term, _)| *term);
-        let Some(Leader { id, term }) = next_leader(node, not, until).await else {
-            return Err(failed.map_or_else(|| node.no_leader(WHAT), |(_, problem)| problem));
+        let Some(Leader { id, term }) = wait_for_new_leader(node, not, until).await else {
+            return Err(
+                failed.map_or_else(|| node.no_leader_error(CALL_NAME), |(_, problem)| problem)
+            );
         };
         if id == node.id {
             return propose(node, principal, encoded).await;
         }
         let passed_on = if is_planted(Fault::ForwardedUnderNewId) {
-            under_new_id(&encoded)
+            with_new_request_id(&encoded)
         } else {
             encoded.clone()
         };
@@ -80,9 +82,9 @@ struct Leader {
     term: u64,
 }
 
-/// Waits until `until` for a leader of any term except `not`. Returns `None` if there is none by
-/// then, or if this node was removed.
-async fn next_leader<C: Host>(
+/// Waits for a leader whose term differs from `not`. Returns `None` if there is none by the
+/// deadline `until`, or if this node was removed.
+async fn wait_for_new_leader<C: Host>(
     node: &Node<C>,
     not: Option<u64>,
     until: InstantOf<C>,
@@ -114,25 +116,25 @@ pub async fn propose<C: Host>(
 ) -> Result<Answer, Problem> {
     if RuleLevel::of(&encoded.request().command) > node.machine.read(|state| state.rule_level()) {
         return Err(Problem::bad_request(
-            WHAT,
+            CALL_NAME,
             "a node of this group does not support this command yet",
         ));
     }
     let encoded = node.rules.prepare(&node.machine, encoded)?;
     let proposed = node
         .to_log_command(principal, encoded)
-        .map_err(|e| Problem::internal(WHAT, e.to_string()))?;
+        .map_err(|e| Problem::internal(CALL_NAME, e.to_string()))?;
     if is_planted(Fault::AnsweredBeforeCommit) {
-        return answer_early(node, proposed);
+        return answer_before_commit(node, proposed);
     }
     let committed = C::timeout(SUBMIT_TIMEOUT, node.raft.client_write(proposed))
         .await
-        .map_err(|_| Problem::timeout(WHAT))?;
+        .map_err(|_| Problem::timeout(CALL_NAME))?;
     match committed {
         Ok(response) => match response.data {
             Effect::Replied(reply) if reply.is_from_a_deposed_leader() => {
                 Err(Problem::unavailable(
-                    WHAT,
+                    CALL_NAME,
                     "the term changed while this node was proposing the command; it was not \
                      applied",
                 ))
@@ -141,27 +143,27 @@ pub async fn propose<C: Host>(
                 .machine
                 .read(|state| picket_state_machine::sign_answer(state, &reply, &node.signing_key))),
             Effect::Nothing => Err(Problem::internal(
-                WHAT,
+                CALL_NAME,
                 "the command was applied without a reply",
             )),
         },
         Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => Err(
-            Problem::unavailable(WHAT, "this node is not the leader any more"),
+            Problem::unavailable(CALL_NAME, "this node is not the leader any more"),
         ),
         // The next leader may still commit it.
         Err(RaftError::APIError(ClientWriteError::LogEntryDiscarded(_))) => {
-            Err(Problem::timeout(WHAT))
+            Err(Problem::timeout(CALL_NAME))
         }
-        Err(error) => Err(Problem::unavailable(WHAT, error.to_string())),
+        Err(error) => Err(Problem::unavailable(CALL_NAME, error.to_string())),
     }
 }
 
 /// Implements `Fault::AnsweredBeforeCommit`: answers from this node's state while the command is
 /// still being replicated.
-fn answer_early<C: Host>(node: &Node<C>, proposed: LogCommand) -> Result<Answer, Problem> {
+fn answer_before_commit<C: Host>(node: &Node<C>, proposed: LogCommand) -> Result<Answer, Problem> {
     let (command, at) = proposed
         .read()
-        .map_err(|e| Problem::internal(WHAT, e.to_string()))?;
+        .map_err(|e| Problem::internal(CALL_NAME, e.to_string()))?;
     let mut state = node.machine.read(Clone::clone);
     let reply = picket_state_machine::apply(&mut state, &command, at).answer;
     let raft = node.raft.clone();
@@ -174,7 +176,7 @@ fn answer_early<C: Host>(node: &Node<C>, proposed: LogCommand) -> Result<Answer,
 }
 
 /// Implements `Fault::ForwardedUnderNewId`.
-fn under_new_id(encoded: &EncodedRequest) -> EncodedRequest {
+fn with_new_request_id(encoded: &EncodedRequest) -> EncodedRequest {
     let mut request = encoded.request().clone();
     request.request_id.0.push('+');
     EncodedRequest::new(&request).unwrap_or_else(|_| encoded.clone())

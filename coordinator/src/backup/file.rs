@@ -9,9 +9,9 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
-const FORMAT: &str = "picket-backup";
+const FORMAT_NAME: &str = "picket-backup";
 /// Increase this when older versions would misread the file.
-const VERSION: u32 = 1;
+const FORMAT_VERSION: u32 = 1;
 const CHUNK_BYTES: usize = 1 << 20;
 /// Maximum size of a file to read.
 const FILE_MAX_BYTES: u64 = 1 << 30;
@@ -108,8 +108,8 @@ impl Backup {
         } = metadata;
         let (state_bytes, state_sha256) = (state.len() as u64, hex::encode(Sha256::digest(&state)));
         let head = Header {
-            format: FORMAT.to_owned(),
-            version: VERSION,
+            format: FORMAT_NAME.to_owned(),
+            version: FORMAT_VERSION,
             cluster_id,
             permit_key,
             taken_at,
@@ -160,12 +160,12 @@ impl Backup {
         let first = record::decode(bytes).map_err(|why| damaged(0, why))?;
         let value: serde_json::Value = serde_json::from_slice(first.payload)
             .map_err(|_| unsupported("it has no header".to_owned()))?;
-        if value["format"] != FORMAT {
+        if value["format"] != FORMAT_NAME {
             return Err(unsupported("its header names another format".to_owned()));
         }
-        if value["version"] != VERSION {
+        if value["version"] != FORMAT_VERSION {
             return Err(unsupported(format!(
-                "it has format version {}, expected {VERSION}: use the release of picket that \
+                "it has format version {}, expected {FORMAT_VERSION}: use the release of picket that \
                  wrote it",
                 value["version"]
             )));
@@ -240,7 +240,7 @@ pub fn save(path: &Path, bytes: &[u8]) -> Result<(), BackupError> {
 mod tests {
     use super::*;
 
-    fn backup(state_bytes: usize) -> Backup {
+    fn sample_backup(state_bytes: usize) -> Backup {
         let metadata = BackupMetadata {
             cluster_id: "c".into(),
             permit_key: "k".into(),
@@ -270,7 +270,7 @@ mod tests {
             CHUNK_BYTES + 1,
             3 * CHUNK_BYTES,
         ] {
-            let whole = backup(length);
+            let whole = sample_backup(length);
             assert_eq!(
                 parse(&whole.to_bytes().unwrap()).unwrap(),
                 whole,
@@ -280,8 +280,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("backup");
         for length in [10, 20] {
-            save(&path, &backup(length).to_bytes().unwrap()).unwrap();
-            assert_eq!(read(&path).unwrap(), backup(length));
+            save(&path, &sample_backup(length).to_bytes().unwrap()).unwrap();
+            assert_eq!(read(&path).unwrap(), sample_backup(length));
         }
         assert_eq!(
             fs::read_dir(dir.path()).unwrap().count(),
@@ -292,7 +292,7 @@ mod tests {
 
     #[test]
     fn detects_and_locates_damage() {
-        let bytes = backup(2 * CHUNK_BYTES + 77).to_bytes().unwrap();
+        let bytes = sample_backup(2 * CHUNK_BYTES + 77).to_bytes().unwrap();
         let head_end = record::decode(&bytes).unwrap().len_bytes();
         let second = head_end + record::HEADER_BYTES + CHUNK_BYTES;
         for at in (4..bytes.len())
@@ -323,7 +323,7 @@ mod tests {
         assert_eq!(offset as usize, bytes.len());
         // Mix in chunks of another backup.
         let mut mixed = bytes[..second].to_vec();
-        mixed.extend_from_slice(&backup(2 * CHUNK_BYTES + 78).to_bytes().unwrap()[second..]);
+        mixed.extend_from_slice(&sample_backup(2 * CHUNK_BYTES + 78).to_bytes().unwrap()[second..]);
         assert!(matches!(parse(&mixed), Err(BackupError::Damaged { .. })));
     }
 

@@ -24,8 +24,8 @@ pub struct NewGroup {
     pub address: String,
     /// Data directory of the first node. It must be empty or missing.
     pub data_dir: PathBuf,
-    /// Directory with the certificates. If its permit-signing key is that of the lost group, the
-    /// key is replaced.
+    /// Directory with the certificates. If it holds the permit-signing key of the group that was
+    /// backed up, the restore replaces that key.
     pub pki_dir: PathBuf,
     /// Settings from the configuration. Nodes that join later must have the same. The limits in
     /// force come from the backup.
@@ -106,7 +106,7 @@ pub fn restore(backup: Backup, group: &NewGroup) -> Result<RestoredGroup, Restor
             "the backup and the CA do not match: only one of them is for demonstrations".to_owned(),
         );
     }
-    let lost_nodes = state.ever_members();
+    let lost_nodes = state.current_and_former_members();
     if is_same_ca && lost_nodes.contains(&group.id) {
         let highest = lost_nodes.last().copied().unwrap_or_default();
         return wrong(format!(
@@ -129,7 +129,7 @@ pub fn restore(backup: Backup, group: &NewGroup) -> Result<RestoredGroup, Restor
         // the new one.
         pki::replace_signing_key(&group.pki_dir, &format!("of-epoch-{}", head.restore_epoch))?;
     }
-    write(group, &state)?;
+    write_data_dir(group, &state)?;
     Ok(RestoredGroup {
         node: group.id,
         restore_epoch,
@@ -157,7 +157,7 @@ fn has_entries(dir: &std::path::Path) -> Result<bool, LogError> {
 
 /// Writes to a temporary directory and renames it, so that a node never starts with incomplete
 /// files.
-fn write(group: &NewGroup, state: &State) -> Result<(), LogError> {
+fn write_data_dir(group: &NewGroup, state: &State) -> Result<(), LogError> {
     let dir = &group.data_dir;
     let mut temporary = dir.as_os_str().to_owned();
     temporary.push(".restoring");

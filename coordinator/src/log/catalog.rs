@@ -12,14 +12,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// The segment files, oldest first. Clones share the list.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Catalog(Arc<Mutex<Vec<Segment>>>);
+pub(super) struct SegmentCatalog(Arc<Mutex<Vec<Segment>>>);
 
-/// What the caller of [`Catalog::cut`] must do on disk.
+/// What the caller of [`SegmentSegmentCatalog::next_truncate_step`] must do on disk.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum TruncateStep {
     /// Nothing; the truncation is complete.
     Nothing,
-    /// Remove this file, then call `cut` again.
+    /// Remove this file, then call `next_truncate_step` again.
     File(PathBuf),
     /// Truncate this file to this length. This completes the truncation.
     Tail(PathBuf, u64),
@@ -34,7 +34,7 @@ struct Extent {
     len_bytes: u64,
 }
 
-impl Catalog {
+impl SegmentCatalog {
     pub(super) fn new(segments: Vec<Segment>) -> Self {
         Self(Arc::new(Mutex::new(segments)))
     }
@@ -66,9 +66,9 @@ impl Catalog {
         }
     }
 
-    /// Removes the records from `from` on from the index of the last file, and returns what to cut
-    /// off on disk. Call it until it returns `Nothing` or `Tail`.
-    pub(super) fn cut(&self, from: u64) -> TruncateStep {
+    /// Drops the last file's records with an index of `from` or higher from the catalog, and
+    /// returns the matching change to make on disk. Call it until it returns `Nothing` or `Tail`.
+    pub(super) fn next_truncate_step(&self, from: u64) -> TruncateStep {
         let mut segments = self.lock();
         let Some(last) = segments.last_mut() else {
             return TruncateStep::Nothing;
@@ -108,7 +108,7 @@ impl Catalog {
     }
 
     /// Finds the records of `start..end`, up to `max_bytes` but at least one record.
-    fn extents(&self, start: u64, end: u64, max_bytes: u64) -> Vec<Extent> {
+    fn find_extents(&self, start: u64, end: u64, max_bytes: u64) -> Vec<Extent> {
         let mut left = max_bytes;
         let mut found: Vec<Extent> = Vec::new();
         for segment in self.lock().iter() {
@@ -159,9 +159,9 @@ impl Catalog {
         end: u64,
         max_bytes: u64,
     ) -> io::Result<Vec<Entry>> {
-        let extents = self.extents(start, end, max_bytes);
+        let extents = self.find_extents(start, end, max_bytes);
         match read_extents(disk, &extents) {
-            Err(_) if self.extents(start, end, max_bytes) != extents => {
+            Err(_) if self.find_extents(start, end, max_bytes) != extents => {
                 self.read(disk, start.max(self.first()), end, max_bytes)
             }
             result => result,

@@ -14,8 +14,8 @@ use std::path::{Path, PathBuf};
 
 /// Small, so that the log has several files.
 const SEGMENT_BYTES: u64 = 900;
-const ENTRIES: u64 = 40;
-const LOGS: u64 = 8;
+const ENTRIES_PER_LOG: u64 = 40;
+const LOG_COUNT: u64 = 8;
 const CORRUPTIONS_PER_LOG: u32 = 60;
 
 /// What a reopened log must return.
@@ -35,26 +35,26 @@ async fn open(dir: &Path) -> Result<DiskLog, LogError> {
 
 /// Writes batches of different lengths, one truncation after a conflict, one purge, and some
 /// uncommitted entries.
-async fn write(dir: &Path, rng: &mut SmallRng) -> ExpectedLog {
+async fn write_random_log(dir: &Path, rng: &mut SmallRng) -> ExpectedLog {
     let mut log = open(dir).await.unwrap();
     let vote = Vote::new(7, 2);
     log.save_vote(&vote).await.unwrap();
     let mut next = 0;
     let mut conflict = true;
-    while next < ENTRIES {
-        let until = (next + rng.random_range(1..5)).min(ENTRIES);
+    while next < ENTRIES_PER_LOG {
+        let until = (next + rng.random_range(1..5)).min(ENTRIES_PER_LOG);
         log.blocking_append((next..until).map(|index| Entry::new_blank(id(index))))
             .await
             .unwrap();
         next = until;
-        if conflict && next > ENTRIES / 2 {
+        if conflict && next > ENTRIES_PER_LOG / 2 {
             conflict = false;
             next -= 3;
             log.truncate_after(Some(id(next - 1))).await.unwrap();
         }
     }
-    let purged = rng.random_range(0..ENTRIES / 2);
-    let committed = ENTRIES - 1 - rng.random_range(0..4);
+    let purged = rng.random_range(0..ENTRIES_PER_LOG / 2);
+    let committed = ENTRIES_PER_LOG - 1 - rng.random_range(0..4);
     log.save_committed(Some(id(committed))).await.unwrap();
     log.purge(id(purged)).await.unwrap();
     log.close();
@@ -65,7 +65,7 @@ async fn write(dir: &Path, rng: &mut SmallRng) -> ExpectedLog {
     }
 }
 
-fn files(dir: &Path) -> Vec<PathBuf> {
+fn list_files(dir: &Path) -> Vec<PathBuf> {
     let mut paths: Vec<_> = fs::read_dir(dir)
         .unwrap()
         .map(|entry| entry.unwrap().path())
@@ -75,7 +75,7 @@ fn files(dir: &Path) -> Vec<PathBuf> {
     paths
 }
 
-fn damage(bytes: &mut Vec<u8>, rng: &mut SmallRng) -> (usize, String) {
+fn corrupt_randomly(bytes: &mut Vec<u8>, rng: &mut SmallRng) -> (usize, String) {
     let at = rng.random_range(0..bytes.len());
     match rng.random_range(0..4) {
         0 | 1 => {
@@ -98,13 +98,13 @@ fn damage(bytes: &mut Vec<u8>, rng: &mut SmallRng) -> (usize, String) {
 #[tokio::test]
 async fn damage_never_loses_committed_entries_silently() {
     let (mut refused, mut opened) = (0, 0);
-    for seed in 0..LOGS {
+    for seed in 0..LOG_COUNT {
         let mut rng = SmallRng::seed_from_u64(seed);
         let whole = tempfile::tempdir().unwrap();
-        let expected = write(whole.path(), &mut rng).await;
+        let expected = write_random_log(whole.path(), &mut rng).await;
         for _ in 0..CORRUPTIONS_PER_LOG {
             let dir = tempfile::tempdir().unwrap();
-            let paths = files(whole.path());
+            let paths = list_files(whole.path());
             for path in &paths {
                 fs::copy(path, dir.path().join(path.file_name().unwrap())).unwrap();
             }
@@ -112,7 +112,7 @@ async fn damage_never_loses_committed_entries_silently() {
                 .path()
                 .join(paths[rng.random_range(0..paths.len())].file_name().unwrap());
             let mut bytes = fs::read(&path).unwrap();
-            let (at, what) = damage(&mut bytes, &mut rng);
+            let (at, what) = corrupt_randomly(&mut bytes, &mut rng);
             let what = format!("seed {seed}, {what} of {}", path.display());
             fs::write(&path, &bytes).unwrap();
             match open(dir.path()).await {

@@ -1,8 +1,8 @@
 //! The log storage for openraft. The newest entries stay in memory for readers; a change is
 //! acknowledged only once it is on disk.
 
-use super::catalog::Catalog;
-use super::memory::Memory;
+use super::catalog::SegmentCatalog;
+use super::memory::LogCache;
 use super::writer::{Job, SEGMENT_BYTES, Writer};
 use super::{LogError, durable, record, segment};
 use crate::disk::{Disk, Files, OpenMode};
@@ -23,18 +23,18 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{mpsc, oneshot};
 
 /// Maximum number of jobs waiting for the writer.
-const JOBS_MAX: usize = 1024;
-/// The memory holds as many bytes of entries as this many segment files.
+const QUEUED_JOBS_MAX: usize = 1024;
+/// Size of the in-memory cache of entries, as a multiple of the segment file size.
 const SEGMENTS_IN_MEMORY: usize = 2;
 /// Maximum bytes of entries returned at once for replication.
-const BATCH_BYTES: usize = 4 << 20;
-const HINT_BYTES: usize = 512;
+const REPLICATION_BATCH_MAX_BYTES: usize = 4 << 20;
+const COMMIT_HINT_BYTES: usize = 512;
 
 /// The log of one node. Clones share it.
 #[derive(Clone)]
 pub struct DiskLog<C: Host = TypeConfig> {
-    memory: Arc<Mutex<Memory>>,
-    catalog: Catalog,
+    memory: Arc<Mutex<LogCache>>,
+    catalog: SegmentCatalog,
     disk: C::Disk,
     jobs: mpsc::Sender<Job<C>>,
     vote_path: PathBuf,
@@ -91,7 +91,7 @@ impl<C: Host> DiskLog<C> {
         let newest_max_bytes = usize::try_from(segment_bytes)
             .unwrap_or(usize::MAX)
             .saturating_mul(SEGMENTS_IN_MEMORY);
-        let mut memory = Memory::new(
+        let mut memory = LogCache::new(
             newest_max_bytes,
             read_json(&disk, &vote_path)?,
             read_json(&disk, &purge_mark)?,
@@ -101,7 +101,8 @@ impl<C: Host> DiskLog<C> {
         let hint = disk
             .open(&hint_path, OpenMode::InPlace)
             .map_err(LogError::io(&hint_path))?;
-        memory.committed = read_hint(&disk.read(&hint_path).map_err(LogError::io(&hint_path))?);
+        memory.committed =
+            decode_commit_hint(&disk.read(&hint_path).map_err(LogError::io(&hint_path))?);
         // A committed entry was durable on this node before. If it is missing now, the node could
         // vote for a candidate that lacks committed entries, so refuse to start.
         if let Some(committed) = memory.committed
@@ -120,8 +121,8 @@ impl<C: Host> DiskLog<C> {
             });
         }
         durable::sync_dir(&disk, dir).await?;
-        let (jobs, queue) = mpsc::channel(JOBS_MAX);
-        let catalog = Catalog::new(segments);
+        let (jobs, queue) = mpsc::channel(QUEUED_JOBS_MAX);
+        let catalog = SegmentCatalog::new(segments);
         let writer = Writer::new(
             disk.clone(),
             dir,
@@ -144,14 +145,18 @@ impl<C: Host> DiskLog<C> {
         })
     }
 
-    fn memory(&self) -> MutexGuard<'_, Memory> {
+    fn memory(&self) -> MutexGuard<'_, LogCache> {
         self.memory.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the entries of `start..end`, reading older ones from disk. If `limited`, returns up
-    /// to `BATCH_BYTES` but at least one entry.
+    /// to `REPLICATION_BATCH_MAX_BYTES` but at least one entry.
     fn entries(&self, start: u64, end: u64, limited: bool) -> io::Result<Vec<Entry>> {
-        let max_bytes = if limited { BATCH_BYTES } else { usize::MAX };
+        let max_bytes = if limited {
+            REPLICATION_BATCH_MAX_BYTES
+        } else {
+            usize::MAX
+        };
         let mut entries: Vec<Entry> = Vec::new();
         let mut next = start;
         loop {
@@ -225,7 +230,7 @@ fn read_json<T: DeserializeOwned>(disk: &impl Disk, path: &Path) -> Result<Optio
 async fn read_segments(
     disk: &impl Disk,
     dir: &Path,
-    memory: &mut Memory,
+    memory: &mut LogCache,
 ) -> Result<Vec<segment::Segment>, LogError> {
     let paths = segment::list(disk, dir)?;
     let mut segments = Vec::with_capacity(paths.len());
@@ -274,23 +279,26 @@ async fn read_segments(
     Ok(segments)
 }
 
-fn hint_bytes(committed: Option<LogId>) -> io::Result<Vec<u8>> {
+fn encode_commit_hint(committed: Option<LogId>) -> io::Result<Vec<u8>> {
     let mut bytes = serde_json::to_vec(&committed)?;
-    bytes.resize(HINT_BYTES - 64, b' ');
+    bytes.resize(COMMIT_HINT_BYTES - 64, b' ');
     let sum = hex::encode(Sha256::digest(&bytes));
     bytes.extend_from_slice(sum.as_bytes());
     Ok(bytes)
 }
 
-/// Returns `None` if the hint is missing or torn. The hint only speeds up a restart.
-fn read_hint(bytes: &[u8]) -> Option<LogId> {
-    let (content, sum) = bytes.get(..HINT_BYTES)?.split_at(HINT_BYTES - 64);
+/// Decodes the commit hint, the last committed log id that was written to disk. Returns `None` if
+/// the hint is missing or torn, which only slows down the restart.
+fn decode_commit_hint(bytes: &[u8]) -> Option<LogId> {
+    let (content, sum) = bytes
+        .get(..COMMIT_HINT_BYTES)?
+        .split_at(COMMIT_HINT_BYTES - 64);
     (hex::encode(Sha256::digest(content)).as_bytes() == sum)
         .then(|| serde_json::from_slice(content).ok().flatten())
         .flatten()
 }
 
-fn half_open(range: &impl RangeBounds<u64>) -> (u64, u64) {
+fn to_half_open_range(range: &impl RangeBounds<u64>) -> (u64, u64) {
     let start = match range.start_bound() {
         Bound::Included(i) => *i,
         Bound::Excluded(i) => i.saturating_add(1),
@@ -309,7 +317,7 @@ impl<C: Host> RaftLogReader<C> for DiskLog<C> {
         &mut self,
         range: RB,
     ) -> Result<Vec<Entry>, io::Error> {
-        let (start, end) = half_open(&range);
+        let (start, end) = to_half_open_range(&range);
         self.entries(start, end, false)
     }
 
@@ -361,7 +369,7 @@ impl<C: Host> RaftLogStorage<C> for DiskLog<C> {
             }
         }
         self.send(Job::Hint {
-            bytes: hint_bytes(committed)?,
+            bytes: encode_commit_hint(committed)?,
         })
         .await
     }

@@ -3,7 +3,7 @@
 use crate::raft::{Entry, LogId, Vote};
 use std::collections::VecDeque;
 
-pub(super) struct Memory {
+pub(super) struct LogCache {
     /// Maximum bytes of entries in memory. Older entries are read from disk.
     newest_max_bytes: usize,
     /// Consecutive entries up to `last`, each with its size on disk.
@@ -15,7 +15,7 @@ pub(super) struct Memory {
     pub vote: Option<Vote>,
 }
 
-impl Memory {
+impl LogCache {
     pub(super) const fn new(
         newest_max_bytes: usize,
         vote: Option<Vote>,

@@ -12,9 +12,9 @@ use picket_state_machine::Settings;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-struct InTempDir;
+struct TempDirStoreBuilder;
 
-impl StoreBuilder<TypeConfig, DiskLog, Machine, tempfile::TempDir> for InTempDir {
+impl StoreBuilder<TypeConfig, DiskLog, Machine, tempfile::TempDir> for TempDirStoreBuilder {
     async fn build(
         &self,
     ) -> Result<(tempfile::TempDir, DiskLog, Machine), StorageError<TypeConfig>> {
@@ -27,9 +27,11 @@ impl StoreBuilder<TypeConfig, DiskLog, Machine, tempfile::TempDir> for InTempDir
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn openrafts_own_suite_passes() {
-    Suite::<TypeConfig, DiskLog, Machine, InTempDir, tempfile::TempDir>::test_all(InTempDir)
-        .await
-        .unwrap();
+    Suite::<TypeConfig, DiskLog, Machine, TempDirStoreBuilder, tempfile::TempDir>::test_all(
+        TempDirStoreBuilder,
+    )
+    .await
+    .unwrap();
 }
 
 fn id(index: u64) -> LogId {
@@ -49,7 +51,7 @@ async fn write_ten_entries(dir: &Path) {
     log.close();
 }
 
-async fn indexes(log: &mut DiskLog) -> Vec<u64> {
+async fn read_entry_indexes(log: &mut DiskLog) -> Vec<u64> {
     log.try_get_log_entries(..)
         .await
         .unwrap()
@@ -65,7 +67,7 @@ fn only_segment(dir: &Path) -> PathBuf {
 }
 
 /// Returns the offset of each record in a file.
-fn offsets(path: &Path) -> Vec<usize> {
+fn record_offsets(path: &Path) -> Vec<usize> {
     let bytes = fs::read(path).unwrap();
     let mut at = 0;
     let mut found = Vec::new();
@@ -89,7 +91,7 @@ async fn entries_vote_truncation_and_purge_survive_a_restart() {
     log.close();
 
     let mut log = DiskLog::open(dir.path()).unwrap();
-    assert_eq!(indexes(&mut log).await, [3, 4, 5, 6, 7, 8]);
+    assert_eq!(read_entry_indexes(&mut log).await, [3, 4, 5, 6, 7, 8]);
     assert_eq!(log.read_vote().await.unwrap(), Some(vote));
     let state = log.get_log_state().await.unwrap();
     assert_eq!(
@@ -107,7 +109,7 @@ async fn log_purged_beyond_its_end_continues_after_the_snapshot() {
     log.blocking_append(entries(51..53)).await.unwrap();
     log.close();
     let mut log = DiskLog::open(dir.path()).unwrap();
-    assert_eq!(indexes(&mut log).await, [51, 52]);
+    assert_eq!(read_entry_indexes(&mut log).await, [51, 52]);
 }
 
 #[tokio::test]
@@ -116,12 +118,12 @@ async fn truncates_torn_tail_at_any_offset() {
     write_ten_entries(dir.path()).await;
     let path = only_segment(dir.path());
     let whole = fs::read(&path).unwrap();
-    let last = *offsets(&path).last().unwrap();
+    let last = *record_offsets(&path).last().unwrap();
     for cut in last + 1..whole.len() {
         fs::write(&path, &whole[..cut]).unwrap();
         let mut log = DiskLog::open(dir.path()).unwrap();
         assert_eq!(
-            indexes(&mut log).await,
+            read_entry_indexes(&mut log).await,
             (0..9).collect::<Vec<_>>(),
             "cut at {cut}"
         );
@@ -133,11 +135,17 @@ async fn truncates_torn_tail_at_any_offset() {
     zeros.extend([0; 5000]);
     fs::write(&path, &zeros).unwrap();
     let mut log = DiskLog::open(dir.path()).unwrap();
-    assert_eq!(indexes(&mut log).await, (0..10).collect::<Vec<_>>());
+    assert_eq!(
+        read_entry_indexes(&mut log).await,
+        (0..10).collect::<Vec<_>>()
+    );
     log.blocking_append(entries(10..11)).await.unwrap();
     log.close();
     let mut log = DiskLog::open(dir.path()).unwrap();
-    assert_eq!(indexes(&mut log).await, (0..11).collect::<Vec<_>>());
+    assert_eq!(
+        read_entry_indexes(&mut log).await,
+        (0..11).collect::<Vec<_>>()
+    );
 }
 
 #[tokio::test]
@@ -148,13 +156,13 @@ async fn treats_reordered_batch_as_torn_tail() {
     log.blocking_append(entries(2..6)).await.unwrap();
     log.close();
     let path = only_segment(dir.path());
-    let third = offsets(&path)[3];
+    let third = record_offsets(&path)[3];
     let mut bytes = fs::read(&path).unwrap();
     bytes[third + record::HEADER_BYTES] ^= 1;
     fs::write(&path, &bytes).unwrap();
     // Entries 4 and 5 are valid, but they were never acknowledged, because entry 3 was not durable.
     let mut log = DiskLog::open(dir.path()).unwrap();
-    assert_eq!(indexes(&mut log).await, [0, 1, 2]);
+    assert_eq!(read_entry_indexes(&mut log).await, [0, 1, 2]);
 }
 
 #[tokio::test]
@@ -163,7 +171,7 @@ async fn reports_file_and_offset_of_damage() {
     write_ten_entries(dir.path()).await;
     let path = only_segment(dir.path());
     let whole = fs::read(&path).unwrap();
-    for (entry, start) in offsets(&path).into_iter().enumerate().take(9) {
+    for (entry, start) in record_offsets(&path).into_iter().enumerate().take(9) {
         for at in [
             start,
             start + 5,
@@ -219,12 +227,15 @@ async fn distinguishes_preallocated_space_from_damage() {
     let mut log = <DiskLog>::open_on(Files, killed.path(), SEGMENT_BYTES)
         .await
         .unwrap();
-    assert_eq!(indexes(&mut log).await, (0..44).collect::<Vec<_>>());
+    assert_eq!(
+        read_entry_indexes(&mut log).await,
+        (0..44).collect::<Vec<_>>()
+    );
     log.blocking_append(entries(44..45)).await.unwrap();
     log.close();
 
     let mut bytes = fs::read(&paths[0]).unwrap();
-    let last = *offsets(&paths[0]).last().unwrap();
+    let last = *record_offsets(&paths[0]).last().unwrap();
     bytes[last..].fill(0);
     fs::write(&paths[0], &bytes).unwrap();
     let error = <DiskLog>::open_on(Files, killed.path(), SEGMENT_BYTES)
@@ -246,7 +257,7 @@ async fn rejects_log_without_its_committed_tail() {
     log.save_committed(Some(id(9))).await.unwrap();
     log.close();
     let path = only_segment(dir.path());
-    let last = *offsets(&path).last().unwrap();
+    let last = *record_offsets(&path).last().unwrap();
     let mut bytes = fs::read(&path).unwrap();
     bytes[last + record::HEADER_BYTES] ^= 1;
     fs::write(&path, &bytes).unwrap();
@@ -313,7 +324,7 @@ async fn reads_evicted_entries_from_disk() {
                 .unwrap();
         }
         assert_eq!(
-            indexes(&mut log).await,
+            read_entry_indexes(&mut log).await,
             (0..500).collect::<Vec<_>>(),
             "restarted: {restarted}"
         );
@@ -340,9 +351,15 @@ async fn reads_evicted_entries_from_disk() {
     }
     log.purge(id(120)).await.unwrap();
     log.truncate_after(Some(id(300))).await.unwrap();
-    assert_eq!(indexes(&mut log).await, (121..301).collect::<Vec<_>>());
+    assert_eq!(
+        read_entry_indexes(&mut log).await,
+        (121..301).collect::<Vec<_>>()
+    );
     log.blocking_append(entries(301..303)).await.unwrap();
-    assert_eq!(indexes(&mut log).await, (121..303).collect::<Vec<_>>());
+    assert_eq!(
+        read_entry_indexes(&mut log).await,
+        (121..303).collect::<Vec<_>>()
+    );
 }
 
 #[tokio::test]

@@ -1,7 +1,7 @@
 //! The thread that writes the log. It runs jobs in order and acknowledges each one only once it is
 //! durable.
 
-use super::catalog::{Catalog, TruncateStep};
+use super::catalog::{SegmentCatalog, TruncateStep};
 use super::segment::{self, RecordLocation};
 use super::{LogError, durable, record};
 use crate::disk::{Disk, OpenFile as _, OpenMode, SyncMode};
@@ -15,9 +15,8 @@ use tokio::sync::oneshot;
 
 /// A new segment file starts after this many bytes.
 pub const SEGMENT_BYTES: u64 = 8 << 20;
-/// A segment file grows in steps of this fraction of its size, filled with zeros. Syncing data
-/// within the existing length is much faster than syncing a new length, which on ext4 needs a
-/// journal commit.
+/// A segment file is extended with zeros in this many equal steps. Syncing data within the existing
+/// length is much faster than syncing a new length, which on ext4 needs a journal commit.
 const PREALLOCATION_STEPS: u64 = 8;
 
 /// A job for the writer thread.
@@ -35,14 +34,16 @@ pub(super) enum Job<C: Host> {
     },
     /// Stops the thread.
     Close,
-    /// Overwrites the commit hint in place. Losing it only slows down a restart.
+    /// Overwrites the commit hint (the last committed log id) in place. Losing it only slows down a
+    /// restart.
     Hint { bytes: Vec<u8> },
     /// Removes all records from this index on.
     Truncate {
         from: u64,
         done: oneshot::Sender<io::Result<()>>,
     },
-    /// Stores `mark` as the purge mark, then deletes the files that hold only records up to `upto`.
+    /// Writes `mark`, which records the last purged entry, then deletes the files that hold only
+    /// records up to `upto`.
     Purge {
         upto: u64,
         mark: Vec<u8>,
@@ -78,7 +79,7 @@ impl<C: Host> Batch<C> {
 pub(super) struct Writer<D: Disk> {
     disk: D,
     dir: PathBuf,
-    segments: Catalog,
+    segments: SegmentCatalog,
     /// A new segment file starts after this many bytes.
     segment_bytes: u64,
     /// The last segment file if it is open, and its length including the preallocated zeros.
@@ -94,7 +95,7 @@ impl<D: Disk> Writer<D> {
     pub(super) fn new(
         disk: D,
         dir: &Path,
-        segments: Catalog,
+        segments: SegmentCatalog,
         segment_bytes: u64,
         hint: D::File,
         purge_mark: PathBuf,
@@ -128,7 +129,7 @@ impl<D: Disk> Writer<D> {
                     waiting: vec![done],
                     hint: None,
                 },
-                Job::Close => return self.trim(),
+                Job::Close => return self.trim_preallocation(),
                 other => {
                     self.run_job(other).await;
                     continue;
@@ -146,7 +147,10 @@ impl<D: Disk> Writer<D> {
             hint,
         } = batch;
         let result = match self.refuse_after_failure() {
-            None => self.append(&records).await.map_err(|e| self.fail(e)),
+            None => self
+                .append(&records)
+                .await
+                .map_err(|e| self.record_failure(e)),
             Some(refused) => Err(refused),
         };
         for done in waiting {
@@ -175,23 +179,33 @@ impl<D: Disk> Writer<D> {
                 Job::Replace { done, .. } | Job::Truncate { done, .. } | Job::Purge { done, .. },
                 Some(refused),
             ) => drop(done.send(Err(refused))),
-            (Job::Append { records, done }, None) => {
-                done.io_completed(self.append(&records).await.map_err(|e| self.fail(e)))
-            }
+            (Job::Append { records, done }, None) => done.io_completed(
+                self.append(&records)
+                    .await
+                    .map_err(|e| self.record_failure(e)),
+            ),
             (Job::Replace { path, bytes, done }, None) => {
                 let result = if is_planted(Fault::VoteNotSynced) {
                     durable::replace_unsynced(&self.disk, &path, &[&bytes])
                 } else {
                     durable::replace(&self.disk, &path, &[&bytes]).await
                 };
-                drop(done.send(result.map_err(|e| self.fail(e))));
+                drop(done.send(result.map_err(|e| self.record_failure(e))));
             }
-            (Job::Truncate { from, done }, None) => {
-                drop(done.send(self.truncate(from).await.map_err(|e| self.fail(e))))
-            }
-            (Job::Purge { upto, mark, done }, None) => {
-                drop(done.send(self.purge(upto, &mark).await.map_err(|e| self.fail(e))))
-            }
+            (Job::Truncate { from, done }, None) => drop(
+                done.send(
+                    self.truncate(from)
+                        .await
+                        .map_err(|e| self.record_failure(e)),
+                ),
+            ),
+            (Job::Purge { upto, mark, done }, None) => drop(
+                done.send(
+                    self.purge(upto, &mark)
+                        .await
+                        .map_err(|e| self.record_failure(e)),
+                ),
+            ),
             (Job::Hint { bytes }, _) => {
                 if let Err(error) = self.hint.write_at(&bytes, 0) {
                     tracing::warn!(%error, "the commit hint was not written; a restart will take longer");
@@ -201,7 +215,7 @@ impl<D: Disk> Writer<D> {
     }
 
     /// Removes the preallocated zeros. If that fails they stay, which does no harm.
-    fn trim(&mut self) {
+    fn trim_preallocation(&mut self) {
         if let (Some((file, _)), Some((path, len_bytes))) =
             (&mut self.file, self.segments.last_file())
             && let Err(error) = file.set_len(len_bytes)
@@ -217,7 +231,7 @@ impl<D: Disk> Writer<D> {
         )))
     }
 
-    fn fail(&mut self, error: LogError) -> io::Error {
+    fn record_failure(&mut self, error: LogError) -> io::Error {
         tracing::error!(%error, "the log failed; this node stops writing");
         self.failed = Some(error.to_string());
         error.into()
@@ -233,7 +247,7 @@ impl<D: Disk> Writer<D> {
             .filter(|(_, len)| *len < self.segment_bytes);
         let (path, durable_bytes) = match last {
             Some(last) => last,
-            None => (self.begin(*first).await?, 0),
+            None => (self.start_segment(*first).await?, 0),
         };
         let mut bytes = Vec::with_capacity(
             records
@@ -279,7 +293,7 @@ impl<D: Disk> Writer<D> {
     }
 
     /// Starts a new segment file.
-    async fn begin(&mut self, first: u64) -> Result<PathBuf, LogError> {
+    async fn start_segment(&mut self, first: u64) -> Result<PathBuf, LogError> {
         let path = segment::path_of(&self.dir, first);
         self.disk
             .open(&path, OpenMode::New)
@@ -298,7 +312,7 @@ impl<D: Disk> Writer<D> {
         self.file = None;
         loop {
             // Update the index first, so that no reader looks for records that are being cut off.
-            match self.segments.cut(from) {
+            match self.segments.next_truncate_step(from) {
                 TruncateStep::Nothing => return Ok(()),
                 TruncateStep::File(path) => {
                     self.disk.remove(&path).map_err(LogError::io(&path))?;

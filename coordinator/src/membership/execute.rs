@@ -1,7 +1,7 @@
 //! Changes the group's members on the leader. The request is first recorded in the log. Each step
 //! is committed only if the membership has not changed since it was read.
 
-use super::plan::{Step, next_step};
+use super::plan::{MembershipStep, next_step};
 use super::view;
 use crate::api::error::Problem;
 use crate::api::{Node, writes};
@@ -18,7 +18,7 @@ use picket_core::membership::{MemberChange, MemberRequest, MembersView};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-const WHAT: &str = "members";
+const CALL_NAME: &str = "members";
 /// Deadline for committing one step. After it, the outcome is unknown.
 const STEP_TIMEOUT: Duration = Duration::from_secs(4);
 
@@ -35,7 +35,7 @@ pub async fn change<C: Host>(
     let MemberRequest { request_id, change } = request;
     if !matches!(who, Principal::Human(_)) {
         return Err(Problem::forbidden(
-            WHAT,
+            CALL_NAME,
             format!(
                 "{who} may not change the coordinator's nodes: this requires a human principal"
             ),
@@ -44,39 +44,39 @@ pub async fn change<C: Host>(
     if let MemberChange::Add { address, .. } = &change {
         address
             .parse::<Address>()
-            .map_err(|why| Problem::bad_request(WHAT, why))?;
+            .map_err(|why| Problem::bad_request(CALL_NAME, why))?;
     }
     if node.leader().await != Some(node.id) {
         return Err(Problem::unavailable(
-            WHAT,
+            CALL_NAME,
             "this node is not the leader: try another node",
         ));
     }
     let _permit = node
         .changing_members
         .try_acquire()
-        .map_err(|_| Problem::full(WHAT))?;
+        .map_err(|_| Problem::too_many_calls(CALL_NAME))?;
     finish_joint_consensus(node).await?;
     let since = membership_log_id(node);
     let step =
-        next_step(&view(node), node.id, &change).map_err(|why| Problem::refused(WHAT, why))?;
+        next_step(&view(node), node.id, &change).map_err(|why| Problem::refused(CALL_NAME, why))?;
     let command = Command::ChangeMembers { change };
     let request = Request {
         request_id,
         command: command.clone(),
     };
     let encoded =
-        EncodedRequest::new(&request).map_err(|e| Problem::internal(WHAT, e.to_string()))?;
+        EncodedRequest::new(&request).map_err(|e| Problem::internal(CALL_NAME, e.to_string()))?;
     match writes::propose(node, who.clone(), encoded).await? {
         Answer::Refused { violations } => {
             let reasons: Vec<_> = violations.into_iter().map(|v| v.reason).collect();
-            return Err(Problem::refused(WHAT, reasons.join("; ")));
+            return Err(Problem::refused(CALL_NAME, reasons.join("; ")));
         }
         answer => {
             tracing::info!(by = %who, ?command, ?step, ?answer, "changing the group's members")
         }
     }
-    run(node, step, since).await?;
+    run_step(node, step, since).await?;
     Ok(view(node))
 }
 
@@ -113,10 +113,14 @@ async fn finish_joint_consensus<C: Host>(node: &Node<C>) -> Result<(), Problem> 
     }
 }
 
-async fn run<C: Host>(node: &Node<C>, step: Step, since: Option<LogId>) -> Result<(), Problem> {
+async fn run_step<C: Host>(
+    node: &Node<C>,
+    step: MembershipStep,
+    since: Option<LogId>,
+) -> Result<(), Problem> {
     match step {
-        Step::Nothing => Ok(()),
-        Step::AddLearner { id, address } => {
+        MembershipStep::Nothing => Ok(()),
+        MembershipStep::AddLearner { id, address } => {
             commit(
                 node,
                 ChangeMembers::AddNodes(BTreeMap::from([(id, BasicNode::new(address))])),
@@ -125,10 +129,10 @@ async fn run<C: Host>(node: &Node<C>, step: Step, since: Option<LogId>) -> Resul
             )
             .await
         }
-        Step::Voters(voters) => {
+        MembershipStep::Voters(voters) => {
             commit(node, ChangeMembers::ReplaceAllVoters(voters), false, since).await
         }
-        Step::DropLearner(id) => {
+        MembershipStep::DropLearner(id) => {
             commit(
                 node,
                 ChangeMembers::RemoveNodes(BTreeSet::from([id])),
@@ -137,14 +141,14 @@ async fn run<C: Host>(node: &Node<C>, step: Step, since: Option<LogId>) -> Resul
             )
             .await
         }
-        Step::Lead {
+        MembershipStep::Lead {
             to,
             continue_change,
         } => {
             transfer_leadership(node, to).await?;
             if continue_change {
                 Err(Problem::unavailable(
-                    WHAT,
+                    CALL_NAME,
                     format!("leadership moved to node {to}: retry there to complete the change"),
                 ))
             } else {
@@ -165,23 +169,23 @@ async fn commit<C: Host>(
     }];
     let changing = node.raft.change_membership_if(change, retain, unchanged);
     match C::timeout(STEP_TIMEOUT, changing).await {
-        Err(_) => Err(Problem::timeout(WHAT)),
+        Err(_) => Err(Problem::timeout(CALL_NAME)),
         Ok(Ok(_)) => Ok(()),
         Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => Err(
-            Problem::unavailable(WHAT, "this node is not the leader any more"),
+            Problem::unavailable(CALL_NAME, "this node is not the leader any more"),
         ),
         // The next leader may still commit it.
         Ok(Err(RaftError::APIError(ClientWriteError::LogEntryDiscarded(_)))) => {
-            Err(Problem::timeout(WHAT))
+            Err(Problem::timeout(CALL_NAME))
         }
         Ok(Err(RaftError::APIError(error))) => Err(Problem::refused(
-            WHAT,
+            CALL_NAME,
             format!(
                 "{error}: another membership change is in progress; check the members before \
                  retrying"
             ),
         )),
-        Ok(Err(error)) => Err(Problem::unavailable(WHAT, error.to_string())),
+        Ok(Err(error)) => Err(Problem::unavailable(CALL_NAME, error.to_string())),
     }
 }
 
@@ -192,7 +196,7 @@ async fn transfer_leadership<C: Host>(node: &Node<C>, to: u64) -> Result<(), Pro
         .trigger()
         .transfer_leader(to)
         .await
-        .map_err(|e| Problem::unavailable(WHAT, e.to_string()))?;
+        .map_err(|e| Problem::unavailable(CALL_NAME, e.to_string()))?;
     let me = node.id;
     let wait = node.raft.wait(Some(STEP_TIMEOUT));
     let led = wait
@@ -201,12 +205,12 @@ async fn transfer_leadership<C: Host>(node: &Node<C>, to: u64) -> Result<(), Pro
             "another node leads",
         )
         .await;
-    let leader = led.map_err(|_| Problem::timeout(WHAT))?.current_leader;
+    let leader = led.map_err(|_| Problem::timeout(CALL_NAME))?.current_leader;
     if leader == Some(to) {
         return Ok(());
     }
     Err(Problem::unavailable(
-        WHAT,
+        CALL_NAME,
         format!(
             "leadership should have moved to node {to}, but node {} was elected: check the \
              members before retrying",

@@ -8,7 +8,7 @@ mod plan;
 mod removal;
 
 pub use execute::change;
-pub use plan::{BEHIND_MAX, SILENT_MS_MAX};
+pub use plan::{LAG_ENTRIES_MAX, UNRESPONSIVE_AFTER_MS};
 pub use removal::watch_for_removal;
 
 use crate::api::Node;

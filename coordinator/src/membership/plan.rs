@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 
 /// A node at most this many entries behind counts as up to date: it receives the rest before a
 /// change is committed.
-pub const BEHIND_MAX: u64 = 1_000;
+pub const LAG_ENTRIES_MAX: u64 = 1_000;
 /// A node that has not answered the leader for longer than this counts as down. A node that fails
 /// just before a change can still delay it.
-pub const SILENT_MS_MAX: u64 = 1_500;
+pub const UNRESPONSIVE_AFTER_MS: u64 = 1_500;
 
 /// The leader's next step.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Step {
+pub enum MembershipStep {
     /// The change is already in effect.
     Nothing,
     AddLearner {
@@ -35,7 +35,11 @@ pub enum Step {
 ///
 /// # Errors
 /// Returns why the change is not possible now, and what to do first.
-pub fn next_step(view: &MembersView, me: u64, change: &MemberChange) -> Result<Step, String> {
+pub fn next_step(
+    view: &MembersView,
+    me: u64,
+    change: &MemberChange,
+) -> Result<MembershipStep, String> {
     let voters: BTreeSet<u64> = view
         .members
         .iter()
@@ -44,27 +48,27 @@ pub fn next_step(view: &MembersView, me: u64, change: &MemberChange) -> Result<S
         .collect();
     match change {
         MemberChange::Add { id, address } => match view.member(*id) {
-            None => Ok(Step::AddLearner {
+            None => Ok(MembershipStep::AddLearner {
                 id: *id,
                 address: address.clone(),
             }),
-            Some(known) if known.address == *address => Ok(Step::Nothing),
+            Some(known) if known.address == *address => Ok(MembershipStep::Nothing),
             Some(known) => Err(format!(
                 "node {id} is already a member at {}",
                 known.address
             )),
         },
         MemberChange::Promote { id } => {
-            let learner = member(view, *id)?;
+            let learner = find_member(view, *id)?;
             if learner.role == MemberRole::Voter {
-                return Ok(Step::Nothing);
+                return Ok(MembershipStep::Nothing);
             }
             check_up_to_date(learner)?;
             change_voters(view, me, voters.iter().copied().chain([*id]).collect(), *id)
         }
         MemberChange::Remove { id } => match view.member(*id).map(|m| m.role) {
-            None => Ok(Step::Nothing),
-            Some(MemberRole::Learner) => Ok(Step::DropLearner(*id)),
+            None => Ok(MembershipStep::Nothing),
+            Some(MemberRole::Learner) => Ok(MembershipStep::DropLearner(*id)),
             Some(MemberRole::Voter) => {
                 let left: BTreeSet<u64> = voters.iter().copied().filter(|v| v != id).collect();
                 if left.is_empty() {
@@ -76,10 +80,10 @@ pub fn next_step(view: &MembersView, me: u64, change: &MemberChange) -> Result<S
             }
         },
         MemberChange::Replace { old, new } => {
-            let newcomer = member(view, *new)?;
+            let newcomer = find_member(view, *new)?;
             let old_is_member = view.member(*old).is_some();
             if newcomer.role == MemberRole::Voter && !old_is_member {
-                return Ok(Step::Nothing);
+                return Ok(MembershipStep::Nothing);
             }
             check_up_to_date(newcomer)?;
             let voters = voters
@@ -97,13 +101,13 @@ pub fn next_step(view: &MembersView, me: u64, change: &MemberChange) -> Result<S
         }
         MemberChange::Transfer { to } => {
             let to = match to {
-                Some(to) => successor(view, me, &voters, Some(*to))?,
-                None => successor(view, me, &voters, None)?,
+                Some(to) => pick_next_leader(view, me, &voters, Some(*to))?,
+                None => pick_next_leader(view, me, &voters, None)?,
             };
             Ok(if to == me {
-                Step::Nothing
+                MembershipStep::Nothing
             } else {
-                Step::Lead {
+                MembershipStep::Lead {
                     to,
                     continue_change: false,
                 }
@@ -112,13 +116,15 @@ pub fn next_step(view: &MembersView, me: u64, change: &MemberChange) -> Result<S
     }
 }
 
-fn member(view: &MembersView, id: u64) -> Result<&MemberView, String> {
+fn find_member(view: &MembersView, id: u64) -> Result<&MemberView, String> {
     view.member(id)
         .ok_or_else(|| format!("the group has no member {id}: add it first"))
 }
 
 fn is_responsive(member: &MemberView) -> bool {
-    member.answered_ms_ago.is_some_and(|ms| ms <= SILENT_MS_MAX)
+    member
+        .answered_ms_ago
+        .is_some_and(|ms| ms <= UNRESPONSIVE_AFTER_MS)
 }
 
 fn check_up_to_date(member: &MemberView) -> Result<(), String> {
@@ -130,9 +136,9 @@ fn check_up_to_date(member: &MemberView) -> Result<(), String> {
         ));
     }
     match member.behind {
-        Some(behind) if behind <= BEHIND_MAX => Ok(()),
+        Some(behind) if behind <= LAG_ENTRIES_MAX => Ok(()),
         Some(behind) => Err(format!(
-            "node {id} is {behind} entries behind ({BEHIND_MAX} are allowed): wait until it has \
+            "node {id} is {behind} entries behind ({LAG_ENTRIES_MAX} are allowed): wait until it has \
              caught up"
         )),
         None => Err(format!(
@@ -149,7 +155,7 @@ fn change_voters(
     me: u64,
     voters: BTreeSet<u64>,
     moving: u64,
-) -> Result<Step, String> {
+) -> Result<MembershipStep, String> {
     let responsive = voters
         .iter()
         .filter(|id| view.member(**id).is_some_and(is_responsive))
@@ -169,7 +175,7 @@ fn change_voters(
         ));
     }
     if moving == me && !voters.contains(&me) {
-        let to = successor(
+        let to = pick_next_leader(
             view,
             me,
             &voters
@@ -182,23 +188,23 @@ fn change_voters(
                 .collect(),
             None,
         )?;
-        return Ok(Step::Lead {
+        return Ok(MembershipStep::Lead {
             to,
             continue_change: true,
         });
     }
-    Ok(Step::Voters(voters))
+    Ok(MembershipStep::Voters(voters))
 }
 
 /// Picks the next leader: the requested node, or the voter with the least replication lag.
-fn successor(
+fn pick_next_leader(
     view: &MembersView,
     me: u64,
     voters: &BTreeSet<u64>,
     wanted: Option<u64>,
 ) -> Result<u64, String> {
     if let Some(id) = wanted {
-        let known = member(view, id)?;
+        let known = find_member(view, id)?;
         if known.role != MemberRole::Voter {
             return Err(format!("node {id} is not a voter: promote it first"));
         }
@@ -231,7 +237,7 @@ mod tests {
     }
 
     /// Voters 1 to 3 with leader 1, and learner 4.
-    fn group() -> MembersView {
+    fn three_voters_and_learner() -> MembersView {
         let mut members: Vec<_> = (1..=3).map(|id| node(id, MemberRole::Voter)).collect();
         members.push(node(4, MemberRole::Learner));
         MembersView {
@@ -241,19 +247,19 @@ mod tests {
         }
     }
 
-    fn with(change: impl FnOnce(&mut MembersView)) -> MembersView {
-        let mut view = group();
+    fn group_with(change: impl FnOnce(&mut MembersView)) -> MembersView {
+        let mut view = three_voters_and_learner();
         change(&mut view);
         view
     }
 
-    fn step(view: &MembersView, change: MemberChange) -> Result<Step, String> {
+    fn step(view: &MembersView, change: MemberChange) -> Result<MembershipStep, String> {
         next_step(view, 1, &change)
     }
 
     #[test]
     fn skips_change_that_is_already_in_effect() {
-        let view = group();
+        let view = three_voters_and_learner();
         for change in [
             MemberChange::Add {
                 id: 4,
@@ -264,7 +270,11 @@ mod tests {
             MemberChange::Replace { old: 9, new: 3 },
             MemberChange::Transfer { to: Some(1) },
         ] {
-            assert_eq!(step(&view, change.clone()), Ok(Step::Nothing), "{change}");
+            assert_eq!(
+                step(&view, change.clone()),
+                Ok(MembershipStep::Nothing),
+                "{change}"
+            );
         }
         assert!(
             step(
@@ -282,29 +292,32 @@ mod tests {
     fn promotes_only_responsive_up_to_date_learners() {
         let promote = || MemberChange::Promote { id: 4 };
         assert_eq!(
-            step(&group(), promote()),
-            Ok(Step::Voters([1, 2, 3, 4].into()))
+            step(&three_voters_and_learner(), promote()),
+            Ok(MembershipStep::Voters([1, 2, 3, 4].into()))
         );
         assert!(
             step(
-                &with(|v| v.members[3].behind = Some(BEHIND_MAX + 1)),
+                &group_with(|v| v.members[3].behind = Some(LAG_ENTRIES_MAX + 1)),
                 promote()
             )
             .unwrap_err()
             .contains("entries behind")
         );
         assert!(
-            step(&with(|v| v.members[3].behind = None), promote())
+            step(&group_with(|v| v.members[3].behind = None), promote())
                 .unwrap_err()
                 .contains("not known yet")
         );
         assert!(
-            step(&with(|v| v.members[3].answered_ms_ago = None), promote())
-                .unwrap_err()
-                .contains("does not answer")
+            step(
+                &group_with(|v| v.members[3].answered_ms_ago = None),
+                promote()
+            )
+            .unwrap_err()
+            .contains("does not answer")
         );
         assert!(
-            step(&group(), MemberChange::Promote { id: 9 })
+            step(&three_voters_and_learner(), MemberChange::Promote { id: 9 })
                 .unwrap_err()
                 .contains("add it first")
         );
@@ -312,23 +325,23 @@ mod tests {
 
     #[test]
     fn a_change_that_would_leave_no_majority_is_refused() {
-        let two_away = with(|v| {
+        let two_away = group_with(|v| {
             v.members[1].answered_ms_ago = Some(60_000);
             v.members[2].answered_ms_ago = None;
         });
         let why = step(&two_away, MemberChange::Promote { id: 4 }).unwrap_err();
         assert!(why.contains("2, 3 do not answer"), "{why}");
-        let one_away = with(|v| v.members[1].answered_ms_ago = Some(60_000));
+        let one_away = group_with(|v| v.members[1].answered_ms_ago = Some(60_000));
         assert_eq!(
             step(&one_away, MemberChange::Remove { id: 2 }),
-            Ok(Step::Voters([1, 3].into())),
+            Ok(MembershipStep::Voters([1, 3].into())),
             "an unresponsive voter can be removed"
         );
         assert!(
             step(&one_away, MemberChange::Remove { id: 3 }).is_err(),
             "a voter that the quorum needs cannot be removed"
         );
-        let alone = with(|v| v.members.truncate(1));
+        let alone = group_with(|v| v.members.truncate(1));
         assert!(
             step(&alone, MemberChange::Remove { id: 1 })
                 .unwrap_err()
@@ -338,52 +351,61 @@ mod tests {
 
     #[test]
     fn leader_transfers_leadership_before_its_removal() {
-        let ahead = with(|v| v.members[1].behind = Some(7));
+        let ahead = group_with(|v| v.members[1].behind = Some(7));
         assert_eq!(
             step(&ahead, MemberChange::Remove { id: 1 }),
-            Ok(Step::Lead {
+            Ok(MembershipStep::Lead {
                 to: 3,
                 continue_change: true
             })
         );
         assert_eq!(
             step(&ahead, MemberChange::Replace { old: 1, new: 4 }),
-            Ok(Step::Lead {
+            Ok(MembershipStep::Lead {
                 to: 3,
                 continue_change: true
             })
         );
         assert_eq!(
             next_step(&ahead, 3, &MemberChange::Replace { old: 1, new: 4 }),
-            Ok(Step::Voters([2, 3, 4].into()))
+            Ok(MembershipStep::Voters([2, 3, 4].into()))
         );
     }
 
     #[test]
     fn leadership_goes_to_a_voter_that_is_up_to_date() {
         assert_eq!(
-            step(&group(), MemberChange::Transfer { to: None }),
-            Ok(Step::Lead {
+            step(
+                &three_voters_and_learner(),
+                MemberChange::Transfer { to: None }
+            ),
+            Ok(MembershipStep::Lead {
                 to: 2,
                 continue_change: false
             })
         );
         assert_eq!(
-            step(&group(), MemberChange::Transfer { to: Some(3) }),
-            Ok(Step::Lead {
+            step(
+                &three_voters_and_learner(),
+                MemberChange::Transfer { to: Some(3) }
+            ),
+            Ok(MembershipStep::Lead {
                 to: 3,
                 continue_change: false
             })
         );
         assert!(
-            step(&group(), MemberChange::Transfer { to: Some(4) })
-                .unwrap_err()
-                .contains("is not a voter: promote")
+            step(
+                &three_voters_and_learner(),
+                MemberChange::Transfer { to: Some(4) }
+            )
+            .unwrap_err()
+            .contains("is not a voter: promote")
         );
-        let late = with(|v| v.members[1].behind = Some(BEHIND_MAX + 1));
+        let late = group_with(|v| v.members[1].behind = Some(LAG_ENTRIES_MAX + 1));
         assert_eq!(
             step(&late, MemberChange::Transfer { to: None }),
-            Ok(Step::Lead {
+            Ok(MembershipStep::Lead {
                 to: 3,
                 continue_change: false
             })
@@ -394,10 +416,10 @@ mod tests {
     #[test]
     fn learner_can_be_removed_but_not_replaced() {
         assert_eq!(
-            step(&group(), MemberChange::Remove { id: 4 }),
-            Ok(Step::DropLearner(4))
+            step(&three_voters_and_learner(), MemberChange::Remove { id: 4 }),
+            Ok(MembershipStep::DropLearner(4))
         );
-        let five = with(|v| v.members.push(node(5, MemberRole::Learner)));
+        let five = group_with(|v| v.members.push(node(5, MemberRole::Learner)));
         assert!(
             step(&five, MemberChange::Replace { old: 5, new: 4 })
                 .unwrap_err()

@@ -104,7 +104,7 @@ impl AddressBook {
     }
 
     /// Replaces the addresses from the membership.
-    pub fn learn(&self, membership: &Membership) {
+    pub fn update_from_membership(&self, membership: &Membership) {
         // The API rejects invalid addresses, but logs of older versions may contain them.
         let members = membership
             .nodes()
@@ -114,7 +114,7 @@ impl AddressBook {
     }
 
     /// Adds the address of one node, for a call made before the whole membership is known.
-    pub fn learn_one(&self, node: u64, address: &str) {
+    pub fn add_member_address(&self, node: u64, address: &str) {
         if let Ok(address) = address.parse() {
             self.members
                 .write()
@@ -179,12 +179,12 @@ mod tests {
         };
         let at = |id| book.of(id).map(|a| a.to_string());
         assert_eq!((at(1), at(2)), (Some("configured:1".into()), None));
-        book.learn(&nodes(&[(1, "log:1"), (2, "log:2"), (3, "no address")]));
+        book.update_from_membership(&nodes(&[(1, "log:1"), (2, "log:2"), (3, "no address")]));
         assert_eq!(
             (at(1), at(2), at(3)),
             (Some("configured:1".into()), Some("log:2".into()), None)
         );
-        book.learn(&nodes(&[(4, "log:4")]));
+        book.update_from_membership(&nodes(&[(4, "log:4")]));
         assert_eq!(
             (at(1), at(2), at(4)),
             (Some("configured:1".into()), None, Some("log:4".into()))

@@ -172,7 +172,7 @@ mod tests {
     use picket_core::time::Timestamp;
     use std::collections::{BTreeMap, BTreeSet};
 
-    fn entries() -> Vec<Entry> {
+    fn sample_entries() -> Vec<Entry> {
         let id = |index| openraft::testing::log_id::<TypeConfig>(7, 2, index);
         let encoded = EncodedRequest::new(&Request {
             request_id: "r".into(),
@@ -213,7 +213,7 @@ mod tests {
         let message = AppendEntriesRequest {
             vote: Vote::new_committed(9, 3),
             prev_log_id: Some(id(299)),
-            entries: entries(),
+            entries: sample_entries(),
             leader_commit: Some(id(u64::MAX)),
         };
         let mut bytes = Vec::new();

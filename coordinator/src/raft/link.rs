@@ -22,7 +22,7 @@ use tokio_rustls::client::TlsStream;
 /// Deadline for connecting, including the greeting.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(1);
 /// Shortest and longest pause between two attempts to connect.
-const RECONNECT: Backoff = Backoff {
+const RECONNECT_BACKOFF: Backoff = Backoff {
     first_ms: 25,
     max_ms: 500,
 };
@@ -166,7 +166,7 @@ impl Link {
         self.node
     }
 
-    fn open(&self) -> Option<Arc<Connection>> {
+    fn current_connection(&self) -> Option<Arc<Connection>> {
         self.current
             .read()
             .unwrap_or_else(PoisonError::into_inner)
@@ -179,11 +179,11 @@ impl Link {
     /// # Errors
     /// Returns an error if connecting fails, or failed so recently that the back-off still lasts.
     pub async fn connection(&self) -> Result<Arc<Connection>, CallError> {
-        if let Some(connection) = self.open() {
+        if let Some(connection) = self.current_connection() {
             return Ok(connection);
         }
         let mut backoff = self.backoff.lock().await;
-        if let Some(connection) = self.open() {
+        if let Some(connection) = self.current_connection() {
             return Ok(connection);
         }
         if let Some((until, why)) = &backoff.not_before
@@ -201,7 +201,7 @@ impl Link {
             }
             Err(why) => {
                 backoff.count = backoff.count.saturating_add(1);
-                let pause = RECONNECT.delay(backoff.count, random_share());
+                let pause = RECONNECT_BACKOFF.delay(backoff.count, random_fraction());
                 backoff.not_before = Some((Instant::now() + pause, why.clone()));
                 Err(CallError::Unreachable(self.node, why))
             }
@@ -214,7 +214,7 @@ impl Link {
     /// # Errors
     /// Returns an error if connecting fails.
     pub async fn connection_after_backoff(&self) -> Result<Arc<Connection>, CallError> {
-        if let Some(connection) = self.open() {
+        if let Some(connection) = self.current_connection() {
             return Ok(connection);
         }
         let not_before = self
@@ -271,9 +271,9 @@ impl Drop for Link {
 }
 
 /// Returns a random number from 0 to 1.
-fn random_share() -> f64 {
+fn random_fraction() -> f64 {
     let mut seed = [0; 8];
-    // Without randomness all nodes wait equally long, which is harmless.
+    // If the random source fails, the back-off has no jitter, which is harmless.
     let _ = rustls::crypto::ring::default_provider()
         .secure_random
         .fill(&mut seed);

@@ -63,7 +63,7 @@ pub enum ParseError {
     Request(#[from] serde_json::Error),
 }
 
-struct Inner {
+struct CommandData {
     /// Head (postcard), then request (JSON).
     bytes: Bytes,
     /// The parsed command, kept until it is applied, so that the node that created or checked it
@@ -73,7 +73,7 @@ struct Inner {
 
 /// A command in the log. Clones share it.
 #[derive(Clone)]
-pub struct LogCommand(Arc<Inner>);
+pub struct LogCommand(Arc<CommandData>);
 
 impl LogCommand {
     /// Combines a request with its principal, the proposing node and that node's time.
@@ -102,7 +102,7 @@ impl LogCommand {
             },
             at,
         );
-        Ok(Self(Arc::new(Inner {
+        Ok(Self(Arc::new(CommandData {
             bytes: bytes.into(),
             parsed: Mutex::new(Some(Box::new(parsed))),
         })))
@@ -112,7 +112,7 @@ impl LogCommand {
     /// applied.
     #[must_use]
     pub fn from_bytes(bytes: Bytes) -> Self {
-        Self(Arc::new(Inner {
+        Self(Arc::new(CommandData {
             bytes,
             parsed: Mutex::new(None),
         }))
@@ -193,7 +193,7 @@ mod tests {
     use picket_core::scope::Scope;
 
     #[test]
-    fn a_replica_reads_what_the_proposer_applies() {
+    fn replica_parses_same_command_as_proposer() {
         let command = Command::AcquireLease {
             scopes: vec![Scope::External("a".into(), "b".into())],
             ttl_ms: 1_000,

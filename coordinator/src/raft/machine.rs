@@ -7,7 +7,7 @@ use super::{
 };
 use crate::disk::{Disk, Files};
 use crate::log::{LogError, durable};
-use crate::planted::{Fault, is_planted, local_number};
+use crate::planted::{Fault, is_planted, next_local_number};
 use futures::executor::block_on;
 use futures::{Stream, StreamExt as _};
 use openraft::storage::{EntryResponder, RaftStateMachine};
@@ -23,7 +23,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use tokio::sync::watch;
 
 /// Maximum number of entries applied before the lock is released for readers.
-const APPLY_BATCH: usize = 64;
+const APPLY_BATCH_ENTRIES_MAX: usize = 64;
 
 struct AppliedState {
     last: Option<LogId>,
@@ -118,8 +118,9 @@ impl<C: Host> Machine<C> {
     pub async fn open_on(disk: C::Disk, dir: &Path, settings: Settings) -> Result<Self, LogError> {
         let file = SnapshotFile::in_dir(disk.clone(), dir);
         let settings_json = load_or_store_settings(&disk, dir, &settings).await?;
-        let settings = serde_json::from_str(&settings_json)
-            .map_err(|e| file.damaged(0, &format!("the stored settings cannot be parsed: {e}")))?;
+        let settings = serde_json::from_str(&settings_json).map_err(|e| {
+            file.damage_error(0, &format!("the stored settings cannot be parsed: {e}"))
+        })?;
         let applied = match file.read().await? {
             None => AppliedState {
                 last: None,
@@ -128,7 +129,8 @@ impl<C: Host> Machine<C> {
                 bytes: 0,
             },
             Some((meta, json)) => {
-                let state = snapshot::read(&json).map_err(|e| file.damaged(0, &e.to_string()))?;
+                let state =
+                    snapshot::read(&json).map_err(|e| file.damage_error(0, &e.to_string()))?;
                 AppliedState {
                     last: meta.last_log_id,
                     membership: meta.last_membership,
@@ -202,7 +204,7 @@ impl<C: Host> RaftStateMachine<C> for Machine<C> {
     where
         Strm: Stream<Item = Result<EntryResponder<C>, io::Error>> + Unpin + OptionalSend,
     {
-        let mut entries = entries.ready_chunks(APPLY_BATCH);
+        let mut entries = entries.ready_chunks(APPLY_BATCH_ENTRIES_MAX);
         while let Some(chunk) = entries.next().await {
             let mut answered = Vec::with_capacity(chunk.len());
             let revision = {
@@ -268,7 +270,7 @@ impl<C: Host> RaftSnapshotBuilder<C> for Machine<C> {
         // The state is a frozen copy, so commands are applied while it is written.
         let json = C::Disk::run_blocking(async move { snapshot::write(&frozen, level) }).await??;
         let json = if is_planted(Fault::SnapshotWithoutAnswers) {
-            without_answers(&json)?
+            strip_cached_answers(&json)?
         } else {
             json
         };
@@ -286,7 +288,7 @@ pub fn addresses_of(membership: &Membership) -> BTreeMap<u64, String> {
 }
 
 /// Implements `Fault::SnapshotWithoutAnswers`.
-fn without_answers(json: &[u8]) -> Result<Vec<u8>, serde_json::Error> {
+fn strip_cached_answers(json: &[u8]) -> Result<Vec<u8>, serde_json::Error> {
     // Skip the header line that snapshots of later rule levels begin with.
     let at = json
         .iter()
@@ -306,6 +308,6 @@ fn corrupt_tokens(reply: &mut Reply) {
     if let Reply::Leased { tokens, .. } = reply {
         tokens
             .values_mut()
-            .for_each(|token| *token = FencingToken(local_number()));
+            .for_each(|token| *token = FencingToken(next_local_number()));
     }
 }

@@ -34,7 +34,7 @@ const CHUNKS_IN_FLIGHT: usize = 4;
 
 /// A separate connection per kind of traffic, so that large messages do not delay urgent ones.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Lane {
+enum TrafficClass {
     Control,
     /// Log entries and forwarded commands.
     Entries,
@@ -42,7 +42,7 @@ enum Lane {
 }
 
 /// The links opened so far.
-type Links = Arc<Mutex<BTreeMap<(u64, Lane), Arc<Link>>>>;
+type Links = Arc<Mutex<BTreeMap<(u64, TrafficClass), Arc<Link>>>>;
 
 /// The connections to the other nodes.
 #[derive(Clone)]
@@ -99,7 +99,7 @@ impl Peers {
         &self.settings_digest
     }
 
-    fn link(&self, node: u64, lane: Lane) -> Arc<Link> {
+    fn link(&self, node: u64, lane: TrafficClass) -> Arc<Link> {
         let mut links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
         links
             .entry((node, lane))
@@ -107,8 +107,8 @@ impl Peers {
             .clone()
     }
 
-    fn peer(&self, node: u64, lane: Lane, address: &str) -> Peer {
-        self.addresses.learn_one(node, address);
+    fn peer(&self, node: u64, lane: TrafficClass, address: &str) -> Peer {
+        self.addresses.add_member_address(node, address);
         Peer {
             link: self.link(node, lane),
         }
@@ -140,9 +140,9 @@ impl Peers {
         timeout: Duration,
     ) -> Result<Answer, CallError> {
         let lane = if kind == call_kind::FORWARD {
-            Lane::Entries
+            TrafficClass::Entries
         } else {
-            Lane::Control
+            TrafficClass::Control
         };
         let write = |out: &mut Vec<u8>| -> Result<(), String> {
             out.extend_from_slice(body);
@@ -163,15 +163,15 @@ fn read_answer(frame: Frame) -> Answer {
     }
 }
 
-fn failed(node: u64, why: impl ToString) -> CallError {
+fn call_failed_error(node: u64, why: impl ToString) -> CallError {
     CallError::Failed(node, why.to_string())
 }
 
 fn decode_answer<T: DeserializeOwned>(node: u64, frame: Frame) -> Result<T, CallError> {
     match read_answer(frame) {
         Answer::Done(frame) => codec::decode_exact(&frame.body)
-            .map_err(|e| failed(node, format!("its answer does not parse: {e}"))),
-        Answer::Problem(problem) => Err(failed(
+            .map_err(|e| call_failed_error(node, format!("its answer does not parse: {e}"))),
+        Answer::Problem(problem) => Err(call_failed_error(
             node,
             format!("it answered {}: {}", problem.status, problem.why),
         )),
@@ -190,15 +190,15 @@ impl RaftNetworkFactory<TypeConfig> for Peers {
     type Network = Peer;
 
     async fn new_client(&mut self, target: u64, node: &BasicNode) -> Peer {
-        self.peer(target, Lane::Entries, &node.addr)
+        self.peer(target, TrafficClass::Entries, &node.addr)
     }
 
     async fn new_heartbeat_client(&mut self, target: u64, node: &BasicNode) -> Peer {
-        self.peer(target, Lane::Control, &node.addr)
+        self.peer(target, TrafficClass::Control, &node.addr)
     }
 
     async fn new_snapshot_client(&mut self, target: u64, node: &BasicNode) -> Peer {
-        self.peer(target, Lane::Snapshot, &node.addr)
+        self.peer(target, TrafficClass::Snapshot, &node.addr)
     }
 }
 
@@ -295,7 +295,7 @@ fn append_result(
     let answer: AppendEntriesResponse<TypeConfig> =
         decode_answer(node, frame).map_err(|e| rpc_error(&e))?;
     if answer.is_conflict() && message.prev.is_none() {
-        return Err(rpc_error(&failed(
+        return Err(rpc_error(&call_failed_error(
             node,
             "it reported a conflict before the first log entry",
         )));
@@ -303,7 +303,7 @@ fn append_result(
     Ok(answer.into_stream_result(message.prev, message.last))
 }
 
-/// The log positions before the first and at the last entry of a message.
+/// The log ids of the entry that precedes a message and of the message's last entry.
 struct LogRange {
     prev: Option<super::LogId>,
     last: Option<super::LogId>,
@@ -418,7 +418,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             sent = sending => sent,
         };
         let late = || {
-            failed(
+            call_failed_error(
                 self.link.node(),
                 format!(
                     "the snapshot was not installed within {:?}",

@@ -34,10 +34,10 @@ impl<D: Disk> SnapshotFile<D> {
         let end = bytes
             .iter()
             .position(|b| *b == b'\n')
-            .ok_or_else(|| self.damaged(0, "its first line is missing"))?;
+            .ok_or_else(|| self.damage_error(0, "its first line is missing"))?;
         let state = bytes.split_off(end + 1);
-        let meta: SnapshotMeta =
-            serde_json::from_slice(&bytes[..end]).map_err(|e| self.damaged(0, &e.to_string()))?;
+        let meta: SnapshotMeta = serde_json::from_slice(&bytes[..end])
+            .map_err(|e| self.damage_error(0, &e.to_string()))?;
         let mut newest = self.newest.lock().await;
         *newest = newest.max(meta.last_log_id);
         Ok(Some((meta, state)))
@@ -61,7 +61,7 @@ impl<D: Disk> SnapshotFile<D> {
         Ok(())
     }
 
-    pub(super) fn damaged(&self, offset: u64, why: &str) -> LogError {
+    pub(super) fn damage_error(&self, offset: u64, why: &str) -> LogError {
         LogError::Damaged {
             path: self.path.clone(),
             offset,

@@ -40,7 +40,7 @@ fn check_log_id(input: Option<&LogId>, of: &Vote) -> Result<(), String> {
     }
 }
 
-fn membership(input: &Membership<u64, openraft::BasicNode>) -> Result<(), String> {
+fn check_membership(input: &Membership<u64, openraft::BasicNode>) -> Result<(), String> {
     let no_voters = input
         .get_joint_config()
         .iter()
@@ -62,7 +62,7 @@ fn check_entry(input: &Entry) -> Result<(), String> {
         EntryPayload::Normal(command) => command
             .check()
             .map_err(|e| format!("entry {} is not a valid command: {e}", input.log_id)),
-        EntryPayload::Membership(members) => membership(members),
+        EntryPayload::Membership(members) => check_membership(members),
     }
 }
 
@@ -117,7 +117,7 @@ pub fn transfer(caller: u64, input: &TransferLeaderRequest<TypeConfig>) -> Resul
 pub fn snapshot(caller: u64, head: &SnapshotHeader, state: &[u8]) -> Result<(), String> {
     check_vote(caller, &head.vote)?;
     check_log_id(head.meta.last_log_id.as_ref(), &head.vote)?;
-    membership(head.meta.last_membership.membership())?;
+    check_membership(head.meta.last_membership.membership())?;
     picket_state_machine::snapshot::read(state)
         .map(drop)
         .map_err(|e| e.to_string())
@@ -136,7 +136,7 @@ mod tests {
         openraft::testing::log_id::<TypeConfig>(term, 2, index)
     }
 
-    fn message(entries: Vec<Entry>) -> AppendEntriesRequest<TypeConfig> {
+    fn append_request(entries: Vec<Entry>) -> AppendEntriesRequest<TypeConfig> {
         AppendEntriesRequest {
             vote: Vote::new_committed(7, 2),
             prev_log_id: Some(id(6, 9)),
@@ -145,34 +145,41 @@ mod tests {
         }
     }
 
-    fn blank(term: u64, index: u64) -> Entry {
+    fn blank_entry(term: u64, index: u64) -> Entry {
         Entry::new_blank(id(term, index))
     }
 
     #[test]
     fn accepts_only_valid_append_requests() {
-        append(2, &message(vec![])).unwrap();
-        append(2, &message(vec![blank(6, 10), blank(7, 11)])).unwrap();
+        append(2, &append_request(vec![])).unwrap();
+        append(
+            2,
+            &append_request(vec![blank_entry(6, 10), blank_entry(7, 11)]),
+        )
+        .unwrap();
         let no_command = Entry {
             log_id: id(7, 10),
             payload: EntryPayload::Normal(LogCommand::from_bytes(Bytes::from_static(b"[1]"))),
         };
         let no_voters = Membership::new_with_defaults(vec![BTreeSet::new()], []);
         for (why, input) in [
-            ("a gap", message(vec![blank(7, 11)])),
+            ("a gap", append_request(vec![blank_entry(7, 11)])),
             (
                 "a duplicate index",
-                message(vec![blank(7, 10), blank(7, 10)]),
+                append_request(vec![blank_entry(7, 10), blank_entry(7, 10)]),
             ),
             (
                 "a decreasing term",
-                message(vec![blank(7, 10), blank(6, 11)]),
+                append_request(vec![blank_entry(7, 10), blank_entry(6, 11)]),
             ),
-            ("a term that has not begun", message(vec![blank(8, 10)])),
-            ("no command", message(vec![no_command])),
+            (
+                "a term that has not begun",
+                append_request(vec![blank_entry(8, 10)]),
+            ),
+            ("no command", append_request(vec![no_command])),
             (
                 "a group without voters",
-                message(vec![Entry {
+                append_request(vec![Entry {
                     log_id: id(7, 10),
                     payload: EntryPayload::Membership(no_voters),
                 }]),
@@ -181,28 +188,28 @@ mod tests {
                 "a candidate",
                 AppendEntriesRequest {
                     vote: Vote::new(7, 2),
-                    ..message(vec![])
+                    ..append_request(vec![])
                 },
             ),
             (
                 "another node",
                 AppendEntriesRequest {
                     vote: Vote::new_committed(7, 3),
-                    ..message(vec![])
+                    ..append_request(vec![])
                 },
             ),
             (
                 "the maximum term",
                 AppendEntriesRequest {
                     vote: Vote::new_committed(u64::MAX, 2),
-                    ..message(vec![])
+                    ..append_request(vec![])
                 },
             ),
             (
                 "an index at the end of its range",
                 AppendEntriesRequest {
                     prev_log_id: Some(id(6, u64::MAX)),
-                    ..message(vec![blank(7, 0)])
+                    ..append_request(vec![blank_entry(7, 0)])
                 },
             ),
         ] {

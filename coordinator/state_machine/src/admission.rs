@@ -25,7 +25,7 @@ fn rollout_cost(state: &State) -> RolloutCost {
 
 /// Returns the number of pods that the action would make unavailable, based on the newest facts. An
 /// undo keeps the cost of its parent [M14].
-pub(crate) fn cost_now(state: &State, entry: &Entry) -> u32 {
+pub(crate) fn current_pod_cost(state: &State, entry: &Entry) -> u32 {
     if entry.is_undo() {
         return entry.view.cost_pods;
     }
@@ -38,9 +38,9 @@ pub(crate) fn cost_now(state: &State, entry: &Entry) -> u32 {
     known.map_or(0, |facts| cost_pods(rollout_cost(state), action, facts))
 }
 
-/// Returns the most severe of three grades: the agent's, the coordinator's own from the newest
-/// facts, and that of other open entries of the incident [M6].
-pub(crate) fn severity_now(state: &State, entry: &Entry) -> Severity {
+/// Returns the highest of three severities: the agent's assessment, the coordinator's own from the
+/// newest facts, and that of the incident's other open entries [M6].
+pub(crate) fn current_severity(state: &State, entry: &Entry) -> Severity {
     let proposal = &entry.view.proposal;
     let facts = state
         .clusters
@@ -62,12 +62,12 @@ pub(crate) fn severity_now(state: &State, entry: &Entry) -> Severity {
         .fold(entry.view.severity.more_severe(own), Severity::more_severe)
 }
 
-/// Returns true if a person must approve the action. The reason can be the agent's phase, the
-/// severity, an opposite action within the last hour, or what the cluster depends on (I13).
+/// Returns true if a person must approve the action: because of the agent's phase or the severity,
+/// because it reverses an action of the last hour, or because its workload is protected (I13).
 pub(crate) fn needs_approval(state: &State, entry: &Entry) -> bool {
-    phase::effective(state, entry) < Phase::Autonomous
+    phase::effective_phase(state, entry) < Phase::Autonomous
         || state.settings.needs_approval(entry.view.severity)
-        || history_limits::oscillates(state, entry).is_some()
+        || history_limits::oscillation_violation(state, entry).is_some()
         || guard::needs_approval(state, entry)
 }
 
@@ -92,7 +92,8 @@ pub(crate) fn lacks_approval(state: &State, entry: &Entry) -> bool {
 
 /// Returns true if enough people approved this digest under the current stop epoch.
 pub(crate) fn has_approval(state: &State, entry: &Entry) -> bool {
-    entry.approved_under(state.stop.epoch) && entry.approvers() >= approvers_needed(state, entry)
+    entry.approved_under(state.stop.epoch)
+        && entry.approver_count() >= approvers_needed(state, entry)
 }
 
 /// Returns every broken limit. For an undo only STOP and a restore count here: it inherits its
@@ -151,7 +152,7 @@ fn check_limits(state: &State, entry: &Entry) -> Vec<Violation> {
         state.wording(),
     ));
     broken.extend(history_limits::violations(state, entry));
-    let cooling = cooldown::until(state, &action.service, kind, entry.id());
+    let cooling = cooldown::ends_at(state, &action.service, kind, entry.id());
     broken.extend(check_cooldown(
         kind,
         &action.service,
@@ -161,7 +162,7 @@ fn check_limits(state: &State, entry: &Entry) -> Vec<Violation> {
     ));
     let (cooling, max) = (state.cooldowns.len(), state.settings.cooldowns_max);
     if cooling >= max && !state.cooldowns.contains_key(&action.service) {
-        let full = bounds::full(state.wording().too_many_cooldowns(cooling, max));
+        let full = bounds::capacity_violation(state.wording().too_many_cooldowns(cooling, max));
         broken.push(Violation {
             invariant: Some(Invariant::I5),
             ..full
@@ -185,13 +186,13 @@ fn check_limits(state: &State, entry: &Entry) -> Vec<Violation> {
     ));
     // The entry's own reservation does not count against it.
     let reserved = if is_planted(Fault::BudgetOutsideCommand) {
-        budget::reserved_before_now(state, cluster, Some(entry.id()))
+        budget::stale_reservations(state, cluster, Some(entry.id()))
     } else {
-        budget::reserved(state, cluster, Some(entry.id()))
+        budget::total_reservations(state, cluster, Some(entry.id()))
     };
     broken.extend(check_budget(
         rules,
-        budget::fleet(state.rule_level(), facts),
+        budget::fleet_at_level(state.rule_level(), facts),
         action,
         entry.view.cost_pods,
         &reserved,

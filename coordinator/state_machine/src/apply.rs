@@ -30,7 +30,7 @@ pub fn apply(state: &mut State, attributed: &Attributed, at: Timestamp) -> Respo
         answer,
         changed: Vec::new(),
     };
-    fault_hooks::remember_for_stale_reads(state);
+    fault_hooks::save_state_for_stale_read_fault(state);
     if state.clock.is_deposed(attributed.proposer)
         && !(is_planted(Fault::ExpiryByDeposed) && matches!(command, Command::Tick))
     {
@@ -39,7 +39,7 @@ pub fn apply(state: &mut State, attributed: &Attributed, at: Timestamp) -> Respo
             state.wording().leader_changed(),
         ));
     }
-    let at = fault_hooks::clock_of_this_node(state, at);
+    let at = fault_hooks::node_local_time_if_planted(state, at);
     let extension_ms = state.clock.advance(
         attributed.proposer,
         command,
@@ -47,8 +47,8 @@ pub fn apply(state: &mut State, attributed: &Attributed, at: Timestamp) -> Respo
         state.settings.clock_jump_ms,
     );
     if extension_ms > 0 {
-        state.leases.postpone(extension_ms);
-        state.waiting.postpone(extension_ms);
+        state.leases.extend_expiries(extension_ms);
+        state.waiting.extend_expiries(extension_ms);
     }
     if let Some(first) = state.dedupe.find(principal, request) {
         return nothing(first.clone());
@@ -70,7 +70,7 @@ pub fn apply(state: &mut State, attributed: &Attributed, at: Timestamp) -> Respo
             violations: vec![full],
         });
     }
-    let before = state.own_violations();
+    let before = state.internal_violation_count();
     // Deadlines that have passed take effect before the command.
     expiry::expire(state);
     let checked = authority::authorize(state, principal, command)
@@ -79,7 +79,7 @@ pub fn apply(state: &mut State, attributed: &Attributed, at: Timestamp) -> Respo
         Err(violation) => Reply::Refused {
             violations: vec![violation],
         },
-        Ok(()) if state.tokens.is_exhausted() && needs_token(command) => bounds::refuse(
+        Ok(()) if state.tokens.is_exhausted() && needs_token(command) => bounds::capacity_refusal(
             state
                 .wording()
                 .tokens_exhausted(COUNTER_MAX as usize, COUNTER_MAX as usize),
@@ -118,7 +118,7 @@ fn dispatch(state: &mut State, attributed: &Attributed) -> Reply {
             entry,
             digest,
             evidence_echo,
-        } => approval::refresh(state, entry, digest, *evidence_echo),
+        } => approval::decide_after_evidence_refresh(state, entry, digest, *evidence_echo),
         Command::Approve {
             entry,
             digest,
@@ -131,20 +131,20 @@ fn dispatch(state: &mut State, attributed: &Attributed) -> Reply {
             why,
         } => withdraw::withdraw(state, who, entry, *actuator_epoch, why),
         Command::Register => epochs::register(state, who),
-        Command::PostFacts { facts } => facts::post(state, facts),
+        Command::PostFacts { facts } => facts::store_full_reading(state, facts),
         Command::PostChanges { facts, since, gone } => {
-            facts::post_changes(state, facts, *since, gone)
+            facts::store_incremental_reading(state, facts, *since, gone)
         }
         Command::Claim { claim } => claim::claim(state, claim),
         Command::Report {
             entry,
             actuator_epoch,
             report,
-        } => report::report(state, entry, *actuator_epoch, report),
+        } => report::handle_report(state, entry, *actuator_epoch, report),
         Command::FenceRaised {
             actuator_epoch,
             stop_epoch,
-        } => epochs::fence_raised(state, who, *actuator_epoch, *stop_epoch),
+        } => epochs::record_fence_raised(state, who, *actuator_epoch, *stop_epoch),
         Command::ForeignEvidence {
             entry,
             observer_epoch,
@@ -155,7 +155,7 @@ fn dispatch(state: &mut State, attributed: &Attributed) -> Reply {
             observer_epoch,
             outcome,
         } => grade::grade(state, entry, *observer_epoch, outcome),
-        Command::Undo { entry, stop_epoch } => undo::by_human(state, entry, *stop_epoch),
+        Command::Undo { entry, stop_epoch } => undo::begin_on_request(state, entry, *stop_epoch),
         Command::Resolve { entry, resolution } => undo::resolve(state, entry, *resolution),
         Command::Stop { keep_undos } => stop::stop(state, who, *keep_undos),
         Command::Resume { stop_epoch } => stop::resume(state, who, *stop_epoch),
@@ -164,15 +164,15 @@ fn dispatch(state: &mut State, attributed: &Attributed) -> Reply {
             phase,
             stop_epoch,
             why,
-        } => phase::set(state, who, *agent, *phase, *stop_epoch, why),
-        Command::Adjudicate { adjudication } => phase::adjudicate(state, adjudication),
+        } => phase::set_phase(state, who, *agent, *phase, *stop_epoch, why),
+        Command::Adjudicate { adjudication } => phase::record_adjudication(state, adjudication),
         Command::ReportViolation {
             invariant,
             agent,
             detail,
-        } => phase::violation_reported(state, who, *invariant, *agent, detail),
+        } => phase::record_reported_violation(state, who, *invariant, *agent, detail),
         Command::AcquireLease { scopes, ttl_ms } => {
-            automation::acquire(state, who, scopes, *ttl_ms)
+            automation::acquire_lease(state, who, scopes, *ttl_ms)
         }
         Command::QueueLease {
             scopes,
@@ -190,8 +190,10 @@ fn dispatch(state: &mut State, attributed: &Attributed) -> Reply {
             scope,
             token,
             ttl_ms,
-        } => automation::renew(state, who, scope, *token, *ttl_ms),
-        Command::ReleaseLease { scope, token } => automation::release(state, who, scope, *token),
+        } => automation::renew_lease(state, who, scope, *token, *ttl_ms),
+        Command::ReleaseLease { scope, token } => {
+            automation::release_lease(state, who, scope, *token)
+        }
         Command::ForgetAnswers { requests } => {
             state.dedupe.remove_acknowledged(who, requests);
             Reply::Done
@@ -202,12 +204,12 @@ fn dispatch(state: &mut State, attributed: &Attributed) -> Reply {
             actuator_epoch,
             acts,
             last,
-        } => restore::upload(state, who, *actuator_epoch, acts, *last),
-        Command::BackupTaken { revision } => restore::backup_taken(state, *revision),
-        Command::WaiveJournal { cluster, .. } => restore::waive(state, cluster),
-        Command::RetireCluster { cluster, .. } => restore::retire(state, cluster),
-        Command::ResetBreaker { cluster, .. } => history_limits::reset(state, who, cluster),
-        Command::ChangeMembers { change } => members::change(state, who, change),
+        } => restore::process_journal_page(state, who, *actuator_epoch, acts, *last),
+        Command::BackupTaken { revision } => restore::record_backup(state, *revision),
+        Command::WaiveJournal { cluster, .. } => restore::waive_journal(state, cluster),
+        Command::RetireCluster { cluster, .. } => restore::retire_cluster(state, cluster),
+        Command::ResetBreaker { cluster, .. } => history_limits::reset_breaker(state, who, cluster),
+        Command::ChangeMembers { change } => members::record_member_change(state, who, change),
         Command::RaiseRules { level } => raise_rule_level(state, *level),
         Command::Tick => {
             expiry::prune(state);

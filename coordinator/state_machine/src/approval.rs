@@ -16,7 +16,7 @@ use picket_core::time::Timestamp;
 fn require_state(state: &State, id: &EntryId, wanted: EntryState) -> Result<(), Reply> {
     match state.entries.get(id) {
         None => Err(Reply::Refused {
-            violations: vec![authority::unknown_entry(id)],
+            violations: vec![authority::unknown_entry_violation(id)],
         }),
         Some(e) if e.view.state == wanted => Ok(()),
         Some(e) => Err(Reply::refused(
@@ -38,7 +38,7 @@ pub(crate) fn approve(
     if let Err(refused) = require_state(state, id, EntryState::AwaitingApproval) {
         return refused;
     }
-    if let Err(violation) = authority::check_consent(state, stop_epoch) {
+    if let Err(violation) = authority::check_shown_stop_epoch(state, stop_epoch) {
         return Reply::Refused {
             violations: vec![violation],
         };
@@ -85,7 +85,7 @@ pub(crate) fn approve(
         }
     }
     let approval = Approval { digest, stop_epoch };
-    let done = ledger::step_with(state, id, LedgerEvent::Approve, |e| {
+    let done = ledger::transition_with(state, id, LedgerEvent::Approve, |e| {
         e.approval = Some(approval);
         e.view.first_approved_by = first.filter(|first| *first != by);
         e.view.approved_by = Some(by);
@@ -101,7 +101,7 @@ fn record_first_approval(state: &mut State, id: &EntryId, by: String) -> Reply {
     if let Some(entry) = state.entries.get_mut(id) {
         entry.view.first_approved_by = Some(by);
     }
-    ledger::record(state, id);
+    ledger::append_to_change_log(state, id);
     decision_reply(state, id)
 }
 
@@ -118,12 +118,12 @@ pub(crate) fn deny(state: &mut State, who: &Principal, id: &EntryId, why: &str) 
         }
         None => {
             return Reply::Refused {
-                violations: vec![authority::unknown_entry(id)],
+                violations: vec![authority::unknown_entry_violation(id)],
             };
         }
     }
     let reason = Violation::new(LimitRule::DeniedByHuman, None, format!("{who}: {why}"));
-    if let Err(why) = ledger::step_with(state, id, LedgerEvent::Deny, |e| {
+    if let Err(why) = ledger::transition_with(state, id, LedgerEvent::Deny, |e| {
         e.view.violations = vec![reason]
     }) {
         return Reply::refused(LimitRule::NotAllowed, why.to_string());
@@ -134,7 +134,7 @@ pub(crate) fn deny(state: &mut State, who: &Principal, id: &EntryId, why: &str) 
 
 /// Decides on an approved entry after the agent has read its evidence again. All limits are checked
 /// once more.
-pub(crate) fn refresh(
+pub(crate) fn decide_after_evidence_refresh(
     state: &mut State,
     id: &EntryId,
     digest: &Digest,
@@ -145,7 +145,7 @@ pub(crate) fn refresh(
     }
     let Some(mut entry) = state.entries.get(id).cloned() else {
         return Reply::Refused {
-            violations: vec![authority::unknown_entry(id)],
+            violations: vec![authority::unknown_entry_violation(id)],
         };
     };
     if entry.view.digest != *digest {
@@ -161,10 +161,11 @@ pub(crate) fn refresh(
         return Reply::refused(LimitRule::StaleEvidence, why);
     }
     entry.evidence_echo = evidence_echo;
-    entry.view.severity = admission::severity_now(state, &entry);
-    entry.view.cost_pods = admission::cost_now(state, &entry);
+    entry.view.severity = admission::current_severity(state, &entry);
+    entry.view.cost_pods = admission::current_pod_cost(state, &entry);
     let mut broken = admission::broken_limits(state, &entry);
-    if !admission::has_approval(state, &entry) || phase::effective(state, &entry) == Phase::Observe
+    if !admission::has_approval(state, &entry)
+        || phase::effective_phase(state, &entry) == Phase::Observe
     {
         broken.push(Violation::new(
             LimitRule::NotAllowed,
@@ -173,12 +174,12 @@ pub(crate) fn refresh(
         ));
     }
     let done = if !broken.is_empty() {
-        ledger::step_with(state, id, LedgerEvent::Deny, |e| e.view.violations = broken)
+        ledger::transition_with(state, id, LedgerEvent::Deny, |e| e.view.violations = broken)
     } else if queue::can_start(state, &entry) {
         permitted::issue(state, &mut entry, false);
-        ledger::step_with(state, id, LedgerEvent::Permit, |e| *e = entry)
+        ledger::transition_with(state, id, LedgerEvent::Permit, |e| *e = entry)
     } else {
-        let queued = ledger::step_with(state, id, LedgerEvent::Queue, |e| *e = entry);
+        let queued = ledger::transition_with(state, id, LedgerEvent::Queue, |e| *e = entry);
         queue::enqueue(state, id);
         queued
     };

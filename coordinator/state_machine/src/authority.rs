@@ -7,7 +7,7 @@ use picket_core::coordination::Command;
 use picket_core::ids::{ClusterName, EntryId, Principal};
 use picket_core::limits::{LimitRule, Violation};
 
-fn not_allowed(why: String) -> Violation {
+fn not_allowed_violation(why: String) -> Violation {
     Violation::new(LimitRule::NotAllowed, None, why)
 }
 
@@ -17,7 +17,11 @@ pub(crate) fn authorize(
     who: &Principal,
     command: &Command,
 ) -> Result<(), Violation> {
-    let refuse = |needed: &str| Err(not_allowed(state.wording().not_authorized(who, needed)));
+    let refuse = |needed: &str| {
+        Err(not_allowed_violation(
+            state.wording().not_authorized(who, needed),
+        ))
+    };
     match command {
         Command::Propose { proposal } | Command::ProposeRuled { proposal, .. } => match who {
             Principal::Agent(kind) if *kind == proposal.agent => Ok(()),
@@ -27,12 +31,12 @@ pub(crate) fn authorize(
             Principal::Agent(kind) => match state.entries.get(entry) {
                 Some(known) if known.agent() == *kind => Ok(()),
                 Some(known) => refuse(&format!("agent:{}", known.agent())),
-                None => Err(unknown_entry(entry)),
+                None => Err(unknown_entry_violation(entry)),
             },
             _ => refuse("the agent that proposed it"),
         },
         Command::Withdraw { entry, .. } => match (who, state.entries.get(entry)) {
-            (_, None) => Err(unknown_entry(entry)),
+            (_, None) => Err(unknown_entry_violation(entry)),
             (Principal::Agent(kind), Some(known)) if known.agent() == *kind && !known.is_undo() => {
                 Ok(())
             }
@@ -111,29 +115,30 @@ fn require_cluster(state: &State, entry: &EntryId, cluster: &ClusterName) -> Res
     let known = state
         .entries
         .get(entry)
-        .ok_or_else(|| unknown_entry(entry))?;
+        .ok_or_else(|| unknown_entry_violation(entry))?;
     if known.cluster() == cluster {
         Ok(())
     } else {
-        Err(not_allowed(state.wording().entry_of_other_cluster(
-            entry,
-            known.cluster(),
-            cluster,
-        )))
+        Err(not_allowed_violation(
+            state
+                .wording()
+                .entry_of_other_cluster(entry, known.cluster(), cluster),
+        ))
     }
 }
 
 /// The violation for an entry that does not exist or was removed.
-pub(crate) fn unknown_entry(entry: &EntryId) -> Violation {
-    not_allowed(format!(
+pub(crate) fn unknown_entry_violation(entry: &EntryId) -> Violation {
+    not_allowed_violation(format!(
         "{entry} is not in the ledger: ended entries are kept for a while only, the audit log has \
          them all"
     ))
 }
 
-/// Checks that the sender of a consent was shown the current stop epoch [M7]. Otherwise a delayed
-/// release could lift a later STOP that its sender never saw.
-pub(crate) fn check_consent(state: &State, shown: u64) -> Result<(), Violation> {
+/// Checks that the person who authorises something, such as a resume, a promotion or an undo, was
+/// shown the current stop epoch [M7]. Otherwise a delayed resume could lift a later STOP that its
+/// sender never saw.
+pub(crate) fn check_shown_stop_epoch(state: &State, shown: u64) -> Result<(), Violation> {
     if shown == state.stop.epoch || is_planted(Fault::ConsentWithoutStopEpoch) {
         return Ok(());
     }

@@ -1,5 +1,5 @@
-//! Leases of other automation: acquired at once or through the queue, renewed and released. They
-//! expire.
+//! Leases for automation outside Picket ("other automation"). A client acquires a lease at once or
+//! through the queue, and the lease expires unless the client renews it.
 
 use crate::data::leases::{Holder, LeaseId, LeaseTerms};
 use crate::reply::Reply;
@@ -12,21 +12,21 @@ use picket_core::limits::{LimitRule, Wording};
 use picket_core::scope::{FencingToken, Scope};
 
 const SCOPES_PER_COMMAND_MAX: usize = 16;
-const TTL_MS: std::ops::RangeInclusive<i64> = 1_000..=3_600_000;
+const LEASE_TTL_RANGE_MS: std::ops::RangeInclusive<i64> = 1_000..=3_600_000;
 
-fn ttl_in_range(ttl_ms: i64, wording: Wording) -> Result<(), Reply> {
-    if TTL_MS.contains(&ttl_ms) {
+fn check_ttl(ttl_ms: i64, wording: Wording) -> Result<(), Reply> {
+    if LEASE_TTL_RANGE_MS.contains(&ttl_ms) {
         return Ok(());
     }
     Err(Reply::refused(
         LimitRule::Malformed,
-        wording.invalid_lease_ttl(ttl_ms, TTL_MS.start(), TTL_MS.end()),
+        wording.invalid_lease_ttl(ttl_ms, LEASE_TTL_RANGE_MS.start(), LEASE_TTL_RANGE_MS.end()),
     ))
 }
 
 /// Checks a request for a lease, independently of who holds the scopes.
 fn check_lease_request(state: &State, scopes: &[Scope], ttl_ms: i64) -> Result<(), Reply> {
-    ttl_in_range(ttl_ms, state.wording())?;
+    check_ttl(ttl_ms, state.wording())?;
     // All requests name their scopes in the same order, so two requests for the same scopes cannot
     // each get a part of them.
     if scopes.is_empty()
@@ -42,9 +42,12 @@ fn check_lease_request(state: &State, scopes: &[Scope], ttl_ms: i64) -> Result<(
         let why = state.wording().restore_blocks_leases(&restore.by);
         return Err(Reply::refused(LimitRule::Restoring, why));
     }
-    let (foreign, max) = (state.leases.foreign(), state.settings.leases_max);
+    let (foreign, max) = (
+        state.leases.automation_lease_count(),
+        state.settings.leases_max,
+    );
     if foreign >= max {
-        return Err(bounds::refuse(
+        return Err(bounds::capacity_refusal(
             state.wording().too_many_leases(foreign, max),
         ));
     }
@@ -75,7 +78,12 @@ fn grant_lease(
 }
 
 /// Acquires all scopes now, or none.
-pub(crate) fn acquire(state: &mut State, who: &Principal, scopes: &[Scope], ttl_ms: i64) -> Reply {
+pub(crate) fn acquire_lease(
+    state: &mut State,
+    who: &Principal,
+    scopes: &[Scope],
+    ttl_ms: i64,
+) -> Reply {
     if let Err(refused) = check_lease_request(state, scopes, ttl_ms) {
         return refused;
     }
@@ -90,7 +98,7 @@ pub(crate) fn acquire(state: &mut State, who: &Principal, scopes: &[Scope], ttl_
     }
     if let Some(scope) = scopes
         .iter()
-        .find(|s| state.waiting.wants_any(std::slice::from_ref(*s)))
+        .find(|s| state.waiting.has_waiter_for_any(std::slice::from_ref(*s)))
     {
         let first = state.waiting.names(scope, 1).concat();
         return Reply::refused(
@@ -113,8 +121,8 @@ pub(crate) fn acquire_or_queue(
     wanted: LeasePriority,
 ) -> Reply {
     let name = who.to_string();
-    if let Some(id) = state.leases.offered_to(&name, request) {
-        return pick_up(state, id, scopes);
+    if let Some(id) = state.leases.find_uncollected_lease(&name, request) {
+        return collect_granted_lease(state, id, scopes);
     }
     let lapses_at = state.now().plus_ms(state.settings.wait_ttl_ms);
     let asker = WaiterId::Request {
@@ -138,12 +146,12 @@ pub(crate) fn acquire_or_queue(
         return refused;
     }
     let priority = queue::priority_of_request(&state.settings, wanted);
-    if state.leases.all_free(scopes) && !state.waiting.wants_any(scopes) {
+    if state.leases.all_free(scopes) && !state.waiting.has_waiter_for_any(scopes) {
         return grant_lease(state, who, scopes, ttl_ms, priority);
     }
     let (waiting, max) = (state.waiting.requests(), state.settings.waiters_max);
     if waiting >= max {
-        return bounds::refuse(state.wording().too_many_waiters(waiting, max));
+        return bounds::capacity_refusal(state.wording().too_many_waiters(waiting, max));
     }
     let place = Some(QueueSlot { ttl_ms, lapses_at });
     let since = state.now();
@@ -161,14 +169,14 @@ pub(crate) fn acquire_or_queue(
     }
 }
 
-fn pick_up(state: &mut State, id: LeaseId, scopes: &[Scope]) -> Reply {
+fn collect_granted_lease(state: &mut State, id: LeaseId, scopes: &[Scope]) -> Reply {
     let now = state.now();
     let same = state
         .leases
         .get(id)
         .is_some_and(|l| l.scopes.iter().map(|(s, _)| s).eq(scopes));
     match if same {
-        state.leases.pick_up(id, now)
+        state.leases.collect_lease(id, now)
     } else {
         None
     } {
@@ -196,7 +204,7 @@ fn find_own_lease(
         .leases
         .at(scope)
         .filter(|l| l.holder == mine && l.token_of(scope) == Some(token));
-    let id = lease.and_then(|_| state.leases.id_at(scope));
+    let id = lease.and_then(|_| state.leases.lease_id_for_scope(scope));
     id.ok_or_else(|| {
         let why = state.wording().lease_not_held(who, scope, token);
         Reply::refused(LimitRule::NotAllowed, why)
@@ -204,14 +212,14 @@ fn find_own_lease(
 }
 
 /// Renews a lease with all its scopes, but not beyond the time at which it will be preempted.
-pub(crate) fn renew(
+pub(crate) fn renew_lease(
     state: &mut State,
     who: &Principal,
     scope: &Scope,
     token: FencingToken,
     ttl_ms: i64,
 ) -> Reply {
-    if let Err(refused) = ttl_in_range(ttl_ms, state.wording()) {
+    if let Err(refused) = check_ttl(ttl_ms, state.wording()) {
         return refused;
     }
     let id = match find_own_lease(state, who, scope, token) {
@@ -235,7 +243,7 @@ pub(crate) fn renew(
 }
 
 /// Releases a lease with all its scopes.
-pub(crate) fn release(
+pub(crate) fn release_lease(
     state: &mut State,
     who: &Principal,
     scope: &Scope,

@@ -4,10 +4,10 @@
 use crate::reply::Reply;
 use picket_core::limits::{LimitRule, Violation};
 
-pub(crate) fn full(reason: String) -> Violation {
+pub(crate) fn capacity_violation(reason: String) -> Violation {
     Violation::new(LimitRule::Capacity, None, reason)
 }
 
-pub(crate) fn refuse(reason: String) -> Reply {
+pub(crate) fn capacity_refusal(reason: String) -> Reply {
     Reply::refused(LimitRule::Capacity, reason)
 }

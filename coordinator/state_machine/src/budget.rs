@@ -10,7 +10,7 @@ use picket_core::invariants::Invariant;
 use picket_core::limits::{Reserved, budget_pods};
 
 /// Returns the fleet as it is counted at a rule level.
-pub(crate) fn fleet(level: RuleLevel, facts: &ClusterFacts) -> Fleet {
+pub(crate) fn fleet_at_level(level: RuleLevel, facts: &ClusterFacts) -> Fleet {
     if level < RuleLevel::FIFTH {
         Fleet::of(facts.services.values())
     } else {
@@ -20,21 +20,25 @@ pub(crate) fn fleet(level: RuleLevel, facts: &ClusterFacts) -> Fleet {
 
 /// Returns the reservations of a cluster. An undo inherits its parent's reservation, so the two
 /// count once [M14].
-pub(crate) fn reserved(state: &State, cluster: &ClusterName, except: Option<&EntryId>) -> Reserved {
-    sum(state, cluster, except, |_| true)
-}
-
-/// Age of the reservations that [`reserved_before_now`] returns.
-const STALE_BUDGET_AGE_MS: i64 = 500;
-
-/// Returns the reservations as they were a moment ago, for
-/// [`crate::planted::Fault::BudgetOutsideCommand`].
-pub(crate) fn reserved_before_now(
+pub(crate) fn total_reservations(
     state: &State,
     cluster: &ClusterName,
     except: Option<&EntryId>,
 ) -> Reserved {
-    sum(state, cluster, except, |e| {
+    sum_reservations(state, cluster, except, |_| true)
+}
+
+/// Age of the reservations that [`stale_reservations`] returns.
+const STALE_BUDGET_AGE_MS: i64 = 500;
+
+/// Returns the reservations as they were a moment ago, for
+/// [`crate::planted::Fault::BudgetOutsideCommand`].
+pub(crate) fn stale_reservations(
+    state: &State,
+    cluster: &ClusterName,
+    except: Option<&EntryId>,
+) -> Reserved {
+    sum_reservations(state, cluster, except, |e| {
         e.view
             .history
             .last()
@@ -42,7 +46,7 @@ pub(crate) fn reserved_before_now(
     })
 }
 
-fn sum(
+fn sum_reservations(
     state: &State,
     cluster: &ClusterName,
     except: Option<&EntryId>,
@@ -55,7 +59,7 @@ fn sum(
         .filter_map(|id| state.entries.get(id))
         .filter(|e| seen(e))
     {
-        if entry.cluster() != cluster || !entry.reserves() || Some(entry.id()) == except {
+        if entry.cluster() != cluster || !entry.reserves_budget() || Some(entry.id()) == except {
             continue;
         }
         let held_by_parent = entry
@@ -63,7 +67,7 @@ fn sum(
             .parent
             .as_ref()
             .and_then(|p| state.entries.get(p))
-            .is_some_and(Entry::reserves);
+            .is_some_and(Entry::reserves_budget);
         if held_by_parent {
             continue;
         }
@@ -78,10 +82,10 @@ fn sum(
     sum
 }
 
-/// Stores how many pods are allowed when a reservation is made, and counts a violation if the
-/// reservation exceeds that.
+/// Records the size of the disruption budget at the time of a new reservation, and counts a
+/// violation if the reservations exceed it.
 pub(crate) fn record_reservation(state: &mut State, cluster: &ClusterName) {
-    let pods = reserved(state, cluster, None).pods;
+    let pods = total_reservations(state, cluster, None).pods;
     let level = state.rule_level();
     let ratio = state.settings.limits.max_fleet_restart_ratio;
     let Some(book) = state.clusters.get_mut(cluster) else {
@@ -97,7 +101,7 @@ pub(crate) fn record_reservation(state: &mut State, cluster: &ClusterName) {
         return;
     }
     book.allowed_pods = book.facts.as_ref().map_or(0, |facts| {
-        let fleet = fleet(level, facts);
+        let fleet = fleet_at_level(level, facts);
         budget_pods(ratio, fleet.ready).saturating_sub(fleet.disrupted_by_others)
     });
     if pods > book.allowed_pods {
@@ -108,18 +112,18 @@ pub(crate) fn record_reservation(state: &mut State, cluster: &ClusterName) {
 /// Records the reservation of a claim that was found in an actuator's journal. This ledger never
 /// allowed it, so the allowance is raised to include it.
 pub(crate) fn record_journaled_reservation(state: &mut State, cluster: &ClusterName) {
-    let pods = reserved(state, cluster, None).pods;
+    let pods = total_reservations(state, cluster, None).pods;
     if let Some(book) = state.clusters.get_mut(cluster) {
         book.reserved_pods = pods;
         book.allowed_pods = book.allowed_pods.max(pods);
     }
 }
 
-/// Records a release of budget. After an action (`acted`), only readings that start later count
-/// [M10].
+/// Records a release of budget. If the action was carried out (`acted`), later claims need facts
+/// that were read after this release [M10].
 pub(crate) fn record_release(state: &mut State, cluster: &ClusterName, acted: bool) {
     let now = state.now();
-    let pods = reserved(state, cluster, None).pods;
+    let pods = total_reservations(state, cluster, None).pods;
     if let Some(book) = state.clusters.get_mut(cluster) {
         book.reserved_pods = pods;
         if acted {

@@ -12,11 +12,11 @@ use std::collections::BTreeSet;
 #[must_use]
 pub fn check(state: &State) -> Vec<(Invariant, String)> {
     let mut broken = Vec::new();
-    leases(state, &mut broken);
-    budgets(state, &mut broken);
-    histories(state, &mut broken);
-    queue(state, &mut broken);
-    stopped(state, &mut broken);
+    check_leases(state, &mut broken);
+    check_budgets(state, &mut broken);
+    check_histories(state, &mut broken);
+    check_queue(state, &mut broken);
+    check_stop(state, &mut broken);
     for (invariant, count) in state
         .violations
         .iter()
@@ -28,11 +28,11 @@ pub fn check(state: &State) -> Vec<(Invariant, String)> {
 }
 
 /// I1, I2: an entry that may act holds its scopes alone, with the newest token of each.
-fn leases(state: &State, broken: &mut Vec<(Invariant, String)>) {
+fn check_leases(state: &State, broken: &mut Vec<(Invariant, String)>) {
     broken.extend(
         state
             .leases
-            .contradictions()
+            .index_inconsistencies()
             .into_iter()
             .map(|why| (Invariant::I1, why)),
     );
@@ -98,7 +98,7 @@ fn leases(state: &State, broken: &mut Vec<(Invariant, String)>) {
     {
         for scope in entry.scopes() {
             let token = entry.view.tokens.get(&scope).copied().unwrap_or_default();
-            if !state.leases.holds_with(&scope, entry.id(), token) {
+            if !state.leases.is_held_with_token(&scope, entry.id(), token) {
                 broken.push((
                     Invariant::I1,
                     format!(
@@ -114,7 +114,7 @@ fn leases(state: &State, broken: &mut Vec<(Invariant, String)>) {
 
 /// I6: an entry is in the queue exactly if it is Queued, and every deadline is registered.
 /// Otherwise an entry could be forgotten.
-fn queue(state: &State, broken: &mut Vec<(Invariant, String)>) {
+fn check_queue(state: &State, broken: &mut Vec<(Invariant, String)>) {
     let mut deadlines = BTreeSet::new();
     for entry in state.open.iter().filter_map(|id| state.entries.get(id)) {
         let waits = state
@@ -153,7 +153,7 @@ fn queue(state: &State, broken: &mut Vec<(Invariant, String)>) {
 
 /// I9: no permit from before STOP or a restore remains, except for undos that STOP allows to
 /// continue.
-fn stopped(state: &State, broken: &mut Vec<(Invariant, String)>) {
+fn check_stop(state: &State, broken: &mut Vec<(Invariant, String)>) {
     for (entry, permit) in state
         .open
         .iter()
@@ -179,11 +179,11 @@ fn stopped(state: &State, broken: &mut Vec<(Invariant, String)>) {
     }
 }
 
-/// I4: between reservations the sum can only fall, so it stays within the allowance of the newest
-/// one.
-fn budgets(state: &State, broken: &mut Vec<(Invariant, String)>) {
+/// I4: the reserved pods never exceed the budget recorded at the newest reservation, because the
+/// total can only fall until the next one.
+fn check_budgets(state: &State, broken: &mut Vec<(Invariant, String)>) {
     for (cluster, book) in &state.clusters {
-        let reserved = budget::reserved(state, cluster, None).pods;
+        let reserved = budget::total_reservations(state, cluster, None).pods;
         if reserved > book.allowed_pods && reserved > 0 {
             broken.push((
                 Invariant::I4,
@@ -197,7 +197,7 @@ fn budgets(state: &State, broken: &mut Vec<(Invariant, String)>) {
 }
 
 /// I6: every history follows the transition table.
-fn histories(state: &State, broken: &mut Vec<(Invariant, String)>) {
+fn check_histories(state: &State, broken: &mut Vec<(Invariant, String)>) {
     use EntryState as S;
     for entry in state.entries.values() {
         let history = &entry.view.history;

@@ -20,10 +20,10 @@ use std::collections::BTreeSet;
 pub(crate) fn claim(state: &mut State, claim: &ClaimRequest) -> Reply {
     let Some(known) = state.entries.get(&claim.entry) else {
         return Reply::Refused {
-            violations: vec![authority::unknown_entry(&claim.entry)],
+            violations: vec![authority::unknown_entry_violation(&claim.entry)],
         };
     };
-    if let Some(claim) = claimed_before(known, claim) {
+    if let Some(claim) = duplicate_claim(known, claim) {
         return Reply::Claimed { claim };
     }
     if known.view.state != EntryState::Permitted {
@@ -41,14 +41,17 @@ pub(crate) fn claim(state: &mut State, claim: &ClaimRequest) -> Reply {
     }
     // The checks use the highest severity and the highest cost that are known now.
     let mut entry = known.clone();
-    entry.view.severity = admission::severity_now(state, &entry);
-    entry.view.cost_pods = entry.view.cost_pods.max(admission::cost_now(state, &entry));
+    entry.view.severity = admission::current_severity(state, &entry);
+    entry.view.cost_pods = entry
+        .view
+        .cost_pods
+        .max(admission::current_pod_cost(state, &entry));
     let mut broken = Vec::new();
     check_permit(state, &entry, claim, &mut broken);
-    check_consent(state, &entry, &mut broken);
+    check_phase_and_approval(state, &entry, &mut broken);
     broken.extend(admission::broken_limits(state, &entry));
     check_facts(state, &entry, &mut broken);
-    broken.extend(fences::not_fenced(state, entry.cluster()));
+    broken.extend(fences::unfenced_violation(state, entry.cluster()));
     if !broken.is_empty() {
         return Reply::Refused { violations: broken };
     }
@@ -68,7 +71,7 @@ pub(crate) fn claim(state: &mut State, claim: &ClaimRequest) -> Reply {
     let held: BTreeSet<_> = entry
         .scopes()
         .iter()
-        .filter_map(|scope| state.leases.id_at(scope))
+        .filter_map(|scope| state.leases.lease_id_for_scope(scope))
         .collect();
     for id in held {
         let until = state
@@ -78,7 +81,7 @@ pub(crate) fn claim(state: &mut State, claim: &ClaimRequest) -> Reply {
         state.leases.set_expiry(id, until);
         state.leases.set_preemption_time(id, None);
     }
-    match ledger::step_with(state, &claim.entry, LedgerEvent::Claim, |e| *e = entry) {
+    match ledger::transition_with(state, &claim.entry, LedgerEvent::Claim, |e| *e = entry) {
         Ok(_) => {
             history_limits::record_claim(state, &claim.entry);
             guard::record_claim(state, &claim.entry);
@@ -158,7 +161,7 @@ fn check_permit(state: &State, entry: &Entry, claim: &ClaimRequest, broken: &mut
     }
     for scope in entry.scopes() {
         let token: FencingToken = entry.view.tokens.get(&scope).copied().unwrap_or_default();
-        if !state.leases.holds_with(&scope, entry.id(), token) {
+        if !state.leases.is_held_with_token(&scope, entry.id(), token) {
             no(
                 Invariant::I3,
                 format!("{} does not hold {scope} with token {token}", entry.id()),
@@ -171,11 +174,11 @@ fn check_permit(state: &State, entry: &Entry, claim: &ClaimRequest, broken: &mut
 }
 
 /// Checks the phase and the approval as they are now [M6, M7]. Undos are exempt.
-fn check_consent(state: &State, entry: &Entry, broken: &mut Vec<Violation>) {
+fn check_phase_and_approval(state: &State, entry: &Entry, broken: &mut Vec<Violation>) {
     if entry.is_undo() {
         return;
     }
-    let phase = phase::effective(state, entry);
+    let phase = phase::effective_phase(state, entry);
     if phase == Phase::Observe {
         broken.push(phase::observe_violation(entry, state.wording()));
     } else if admission::lacks_approval(state, entry) {
@@ -187,12 +190,13 @@ fn check_consent(state: &State, entry: &Entry, broken: &mut Vec<Violation>) {
             Some(Invariant::I7),
             why,
         ));
-        broken.extend(guard::reasons(state, entry));
+        broken.extend(guard::approval_reasons(state, entry));
     }
 }
 
-/// Checks the facts. Those for an undo must be fresh. For other actions the limits have checked
-/// that, but the facts must also have been read after the last release of budget [M10].
+/// Checks that the facts are recent enough. An undo needs fresh facts. For other actions the limits
+/// already check freshness, but the facts must also have been read after the last release of budget
+/// [M10].
 fn check_facts(state: &State, entry: &Entry, broken: &mut Vec<Violation>) {
     let cluster = entry.cluster();
     if entry.is_undo() {
@@ -203,7 +207,7 @@ fn check_facts(state: &State, entry: &Entry, broken: &mut Vec<Violation>) {
                 state.wording().facts_too_old(cluster),
             ));
         }
-    } else if !facts::read_after_release(state, cluster) {
+    } else if !facts::were_read_after_budget_release(state, cluster) {
         let why = state.wording().facts_predate_last_action(cluster);
         broken.push(Violation::new(
             LimitRule::StaleFacts,
@@ -214,7 +218,7 @@ fn check_facts(state: &State, entry: &Entry, broken: &mut Vec<Violation>) {
 }
 
 /// Returns a second claim of the same permit, for [`Fault::PermitReused`].
-fn claimed_before(known: &Entry, claim: &ClaimRequest) -> Option<ClaimBody> {
+fn duplicate_claim(known: &Entry, claim: &ClaimRequest) -> Option<ClaimBody> {
     if !is_planted(Fault::PermitReused) {
         return None;
     }

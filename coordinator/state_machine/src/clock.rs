@@ -51,7 +51,7 @@ impl Clock {
             return 0;
         };
         if proposer.term > self.term {
-            let extension_ms = self.take_over(proposer.term, proposed, jump_ms);
+            let extension_ms = self.switch_to_new_leader(proposer.term, proposed, jump_ms);
             self.ticked_at = matches!(command, Command::Tick).then_some(proposed);
             return extension_ms;
         }
@@ -67,7 +67,7 @@ impl Clock {
         0
     }
 
-    fn take_over(&mut self, term: u64, proposed: Timestamp, jump_ms: i64) -> i64 {
+    fn switch_to_new_leader(&mut self, term: u64, proposed: Timestamp, jump_ms: i64) -> i64 {
         let first = self.term == 0;
         let ahead_ms = proposed.since_ms(self.now);
         self.term = term;
@@ -97,7 +97,7 @@ mod tests {
 
     const RESUME: Command = Command::Resume { stop_epoch: 0 };
 
-    fn by(term: u64) -> Option<Proposer> {
+    fn proposer_in_term(term: u64) -> Option<Proposer> {
         Some(Proposer {
             node: term % 3 + 1,
             term,
@@ -107,10 +107,21 @@ mod tests {
     #[test]
     fn clock_continues_when_new_leader_is_behind() {
         let mut clock = Clock::default();
-        assert_eq!(clock.advance(by(1), &RESUME, Timestamp(100_000), 2_000), 0);
-        assert_eq!(clock.advance(by(2), &RESUME, Timestamp(40_000), 2_000), 0);
+        assert_eq!(
+            clock.advance(proposer_in_term(1), &RESUME, Timestamp(100_000), 2_000),
+            0
+        );
+        assert_eq!(
+            clock.advance(proposer_in_term(2), &RESUME, Timestamp(40_000), 2_000),
+            0
+        );
         assert_eq!(clock.now(), Timestamp(100_000));
-        clock.advance(by(2), &Command::Tick, Timestamp(41_000), 2_000);
+        clock.advance(
+            proposer_in_term(2),
+            &Command::Tick,
+            Timestamp(41_000),
+            2_000,
+        );
         assert_eq!(
             clock.now(),
             Timestamp(101_000),
@@ -121,14 +132,14 @@ mod tests {
     #[test]
     fn clock_jumps_and_extends_leases_when_new_leader_is_ahead() {
         let mut clock = Clock::default();
-        clock.advance(by(1), &RESUME, Timestamp(100_000), 2_000);
+        clock.advance(proposer_in_term(1), &RESUME, Timestamp(100_000), 2_000);
         assert_eq!(
-            clock.advance(by(2), &RESUME, Timestamp(160_000), 2_000),
+            clock.advance(proposer_in_term(2), &RESUME, Timestamp(160_000), 2_000),
             58_000
         );
         assert_eq!(clock.now(), Timestamp(160_000));
         assert_eq!(
-            clock.advance(by(2), &RESUME, Timestamp(260_000), 2_000),
+            clock.advance(proposer_in_term(2), &RESUME, Timestamp(260_000), 2_000),
             0,
             "within a term a jump is a pause"
         );
@@ -137,26 +148,46 @@ mod tests {
     #[test]
     fn a_leader_whose_clock_is_set_back_does_not_stop_time() {
         let mut clock = Clock::default();
-        clock.advance(by(1), &Command::Tick, Timestamp(100_000), 2_000);
-        clock.advance(by(1), &Command::Tick, Timestamp(10_000), 2_000);
-        clock.advance(by(1), &Command::Tick, Timestamp(11_000), 2_000);
+        clock.advance(
+            proposer_in_term(1),
+            &Command::Tick,
+            Timestamp(100_000),
+            2_000,
+        );
+        clock.advance(
+            proposer_in_term(1),
+            &Command::Tick,
+            Timestamp(10_000),
+            2_000,
+        );
+        clock.advance(
+            proposer_in_term(1),
+            &Command::Tick,
+            Timestamp(11_000),
+            2_000,
+        );
         assert_eq!(clock.now(), Timestamp(101_000));
         // A delayed command does not mean that the clock was set back.
-        clock.advance(by(1), &RESUME, Timestamp(3_000), 2_000);
-        clock.advance(by(1), &Command::Tick, Timestamp(12_000), 2_000);
+        clock.advance(proposer_in_term(1), &RESUME, Timestamp(3_000), 2_000);
+        clock.advance(
+            proposer_in_term(1),
+            &Command::Tick,
+            Timestamp(12_000),
+            2_000,
+        );
         assert_eq!(clock.now(), Timestamp(102_000));
     }
 
     #[test]
     fn older_terms_are_deposed() {
         let mut clock = Clock::default();
-        clock.advance(by(7), &RESUME, Timestamp(1), 0);
+        clock.advance(proposer_in_term(7), &RESUME, Timestamp(1), 0);
         assert!(
-            clock.is_deposed(by(6))
-                && !clock.is_deposed(by(7))
-                && !clock.is_deposed(by(8))
+            clock.is_deposed(proposer_in_term(6))
+                && !clock.is_deposed(proposer_in_term(7))
+                && !clock.is_deposed(proposer_in_term(8))
                 && !clock.is_deposed(None)
         );
-        assert!(!clock.restored(Timestamp(5)).is_deposed(by(1)));
+        assert!(!clock.restored(Timestamp(5)).is_deposed(proposer_in_term(1)));
     }
 }

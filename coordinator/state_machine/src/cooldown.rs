@@ -13,9 +13,9 @@ const fn is_unresolved(state: EntryState) -> bool {
     state.is_unresolved_claim() || matches!(state, EntryState::Observing)
 }
 
-/// Returns true if this transition resolves a claim. Inconclusive also resolves it, because nothing
-/// more will be learned.
-pub(crate) fn begins(from: EntryState, to: EntryState) -> bool {
+/// Returns true if this transition starts the cooldown, because it resolves a claim. Inconclusive
+/// also resolves a claim, because nothing more will be learned.
+pub(crate) fn is_started_by(from: EntryState, to: EntryState) -> bool {
     if is_planted(Fault::CooldownFromClaim) {
         return to == EntryState::Claimed;
     }
@@ -37,7 +37,7 @@ pub(crate) fn start(state: &mut State, service: ServiceId, kind: RemediationKind
 }
 
 /// Returns when the cooldown ends. While a claim is unresolved, this is the largest timestamp.
-pub(crate) fn until(
+pub(crate) fn ends_at(
     state: &State,
     service: &ServiceId,
     kind: RemediationKind,

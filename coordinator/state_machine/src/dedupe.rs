@@ -61,13 +61,13 @@ impl Dedupe {
             self.prune(now, retention_ms);
         }
         if principals_full(self) {
-            return Err(bounds::full(wording.too_many_clients(
+            return Err(bounds::capacity_violation(wording.too_many_clients(
                 self.by_principal.len(),
                 settings.principals_max,
             )));
         }
         if self.total >= settings.requests_total_max {
-            return Err(bounds::full(
+            return Err(bounds::capacity_violation(
                 wording.reply_cache_full(self.total, settings.requests_total_max),
             ));
         }
@@ -79,7 +79,7 @@ impl Dedupe {
         if have < settings.requests_max {
             return Ok(());
         }
-        Err(bounds::full(wording.client_reply_cache_full(
+        Err(bounds::capacity_violation(wording.client_reply_cache_full(
             have,
             principal,
             settings.requests_max,

@@ -26,7 +26,7 @@ pub(crate) struct Entry {
     pub approval: Option<Approval>,
     /// Created when the entry is permitted. The leader signs it outside `apply`.
     pub permit: Option<PermitBody>,
-    /// Coordinator time of the newest evidence.
+    /// The coordinator time that the agent fetched before it last read its evidence.
     pub evidence_echo: Timestamp,
 }
 
@@ -60,14 +60,14 @@ impl Entry {
     }
 
     /// Returns how many different people have approved.
-    pub(crate) fn approvers(&self) -> usize {
+    pub(crate) fn approver_count(&self) -> usize {
         usize::from(self.view.approved_by.is_some())
             + usize::from(self.view.first_approved_by.is_some())
     }
 
     /// Returns the receipt that an undo needs. `None` if the action cannot be undone or nothing of
     /// it landed.
-    pub(crate) fn undoable(&self) -> Option<&Receipt> {
+    pub(crate) fn undo_receipt(&self) -> Option<&Receipt> {
         if self.is_undo() || self.view.work.action().kind().reversibility() == Reversibility::None {
             return None;
         }
@@ -83,7 +83,7 @@ impl Entry {
         }
     }
 
-    /// Returns true if the entry was ever claimed. Its end then resolves that claim.
+    /// Returns true if an actuator has claimed the entry at any time.
     pub(crate) const fn was_claimed(&self) -> bool {
         self.view.claim.is_some()
     }
@@ -94,7 +94,7 @@ impl Entry {
     }
 
     /// Returns true if the entry reserves pods of the disruption budget.
-    pub(crate) fn reserves(&self) -> bool {
+    pub(crate) fn reserves_budget(&self) -> bool {
         self.view.state.holds_budget() || self.waits_for_fence()
     }
 

@@ -12,12 +12,14 @@ pub(crate) fn register(state: &mut State, who: &Principal) -> Reply {
     let (Principal::Observer(cluster) | Principal::Actuator(cluster)) = who else {
         return Reply::refused(LimitRule::NotAllowed, format!("{who} has no epoch"));
     };
-    if facts::get_or_create(state, cluster).is_none() {
+    if facts::get_or_create_cluster(state, cluster).is_none() {
         let max = state.settings.clusters_max;
-        return bounds::refuse(state.wording().too_many_clusters(state.clusters.len(), max));
+        return bounds::capacity_refusal(
+            state.wording().too_many_clusters(state.clusters.len(), max),
+        );
     }
     let epoch = state.next_token().0;
-    if let Some(book) = facts::get_or_create(state, cluster) {
+    if let Some(book) = facts::get_or_create_cluster(state, cluster) {
         match who {
             Principal::Observer(_) => book.observer_epoch = epoch,
             _ => {
@@ -29,9 +31,9 @@ pub(crate) fn register(state: &mut State, who: &Principal) -> Reply {
     Reply::Epoch { epoch }
 }
 
-/// Records that the cluster's targets refuse tokens from before this stop epoch. STOP lists the
-/// clusters where this is missing, and a restore waits for them [M13].
-pub(crate) fn fence_raised(
+/// Records that the cluster's targets refuse tokens from before this stop epoch. The STOP status
+/// lists the clusters that have not confirmed this, and a restore waits for them [M13].
+pub(crate) fn record_fence_raised(
     state: &mut State,
     who: &Principal,
     actuator_epoch: u64,

@@ -18,8 +18,8 @@ pub(crate) fn expire(state: &mut State) {
         .take_while(|(at, _)| *at <= now)
         .map(|(_, id)| id.clone())
         .collect();
-    // Expires entries in the order of the ledger, not of their deadlines, so that a millisecond
-    // does not decide which of two ends first.
+    // Expire entries in ledger order rather than by deadline, so that a tiny difference between two
+    // deadlines does not change the order.
     let over: std::collections::BTreeSet<EntryId> = over.into_iter().collect();
     for id in over {
         // The end of a child may have changed its parent in the meantime, so check again.
@@ -42,7 +42,7 @@ pub(crate) fn expire(state: &mut State) {
             EntryState::Observing => LedgerEvent::GradedInconclusive,
             _ => continue,
         };
-        let _ = ledger::step(state, &id, event);
+        let _ = ledger::transition(state, &id, event);
     }
 }
 

@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 
 /// Returns the record of a cluster, and creates it if necessary. `None` if there are too many
 /// clusters.
-pub(crate) fn get_or_create<'a>(
+pub(crate) fn get_or_create_cluster<'a>(
     state: &'a mut State,
     cluster: &ClusterName,
 ) -> Option<&'a mut ClusterRecord> {
@@ -26,9 +26,9 @@ pub(crate) fn get_or_create<'a>(
 }
 
 /// Stores a complete reading, if it is newer than the last one.
-pub(crate) fn post(state: &mut State, facts: &ClusterFacts) -> Reply {
+pub(crate) fn store_full_reading(state: &mut State, facts: &ClusterFacts) -> Reply {
     let level = state.rule_level();
-    accept(state, facts, |book, echo| {
+    store_if_newer(state, facts, |book, echo| {
         book.facts = Some(guard::strip_for_level(
             level,
             ClusterFacts {
@@ -39,8 +39,8 @@ pub(crate) fn post(state: &mut State, facts: &ClusterFacts) -> Reply {
     })
 }
 
-/// Applies the changes since reading `since`, if that is the stored reading.
-pub(crate) fn post_changes(
+/// Applies an incremental update to the stored facts. `since` must identify the stored reading.
+pub(crate) fn store_incremental_reading(
     state: &mut State,
     changes: &ClusterFacts,
     since: u64,
@@ -80,7 +80,7 @@ pub(crate) fn post_changes(
             violations: vec![violation],
         };
     }
-    accept(state, changes, |book, echo| {
+    store_if_newer(state, changes, |book, echo| {
         if let Some(known) = &mut book.facts {
             known.apply_changes(
                 ClusterFacts {
@@ -94,7 +94,7 @@ pub(crate) fn post_changes(
 }
 
 /// Stores a reading, if it comes from the current observer and is newer than the last one.
-fn accept(
+fn store_if_newer(
     state: &mut State,
     facts: &ClusterFacts,
     keep: impl FnOnce(&mut ClusterRecord, Timestamp),
@@ -151,7 +151,7 @@ fn accept(
 
 /// Returns true if the newest reading started after the last release of budget. An older reading
 /// may not show the pods that the released action still disrupts [M10].
-pub(crate) fn read_after_release(state: &State, cluster: &ClusterName) -> bool {
+pub(crate) fn were_read_after_budget_release(state: &State, cluster: &ClusterName) -> bool {
     state
         .clusters
         .get(cluster)

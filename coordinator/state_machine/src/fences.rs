@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 
 /// Returns the clusters whose fences are confirmed for the current stop epoch, and those where they
 /// are missing. No fences are needed before the first STOP.
-pub(crate) fn confirmed_and_missing(state: &State) -> (Vec<ClusterName>, Vec<ClusterName>) {
+pub(crate) fn fenced_and_unfenced_clusters(state: &State) -> (Vec<ClusterName>, Vec<ClusterName>) {
     let fenced = state
         .clusters
         .iter()
@@ -28,7 +28,7 @@ pub(crate) fn confirmed_and_missing(state: &State) -> (Vec<ClusterName>, Vec<Clu
 
 /// Returns the clusters whose targets are not fenced, or where a write of the lost group may still
 /// land.
-pub(crate) fn unfenced(state: &State) -> BTreeSet<ClusterName> {
+pub(crate) fn unfenced_clusters(state: &State) -> BTreeSet<ClusterName> {
     let waiting = state
         .open
         .iter()
@@ -36,7 +36,7 @@ pub(crate) fn unfenced(state: &State) -> BTreeSet<ClusterName> {
         .filter(|e| e.waits_for_fence());
     waiting
         .map(|e| e.cluster().clone())
-        .chain(confirmed_and_missing(state).1)
+        .chain(fenced_and_unfenced_clusters(state).1)
         .collect()
 }
 
@@ -56,7 +56,7 @@ pub(crate) fn confirm_fences(state: &mut State, cluster: &ClusterName) {
 
 /// After a restore, refuses claims in a cluster until its targets are fenced at the new epoch. This
 /// also covers clusters that the backup does not contain.
-pub(crate) fn not_fenced(state: &State, cluster: &ClusterName) -> Option<Violation> {
+pub(crate) fn unfenced_violation(state: &State, cluster: &ClusterName) -> Option<Violation> {
     let epoch = state.tokens.restore_epoch();
     let fenced = state
         .clusters

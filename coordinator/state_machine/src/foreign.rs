@@ -1,5 +1,5 @@
-//! Records changes that operators made, with their source, as evidence for or against Picket's
-//! proposals. The evidence is independent, because Picket did not prompt it.
+//! Counts changes that operators made on their own as evidence for or against Picket's proposals.
+//! The evidence is independent, because Picket did not prompt the changes.
 
 use crate::phase::{self, CountResult, Judgement};
 use crate::reply::Reply;
@@ -18,7 +18,7 @@ pub(crate) fn record_evidence(
 ) -> Reply {
     let Some(entry) = state.entries.get(id) else {
         return Reply::Refused {
-            violations: vec![authority::unknown_entry(id)],
+            violations: vec![authority::unknown_entry_violation(id)],
         };
     };
     if let Err(refused) = grade::check_epoch(state, entry, observer_epoch) {
@@ -47,7 +47,7 @@ pub(crate) fn record_evidence(
     };
     if matches!(phase::count_episode(state, judged), CountResult::Full) {
         let (have, max) = (state.phases.episodes.len(), state.settings.episodes_max);
-        return bounds::refuse(state.wording().too_many_episodes(have, max));
+        return bounds::capacity_refusal(state.wording().too_many_episodes(have, max));
     }
     sample::remove_judged(state, &incident);
     let now = state.now();
@@ -57,6 +57,6 @@ pub(crate) fn record_evidence(
             ..evidence.clone()
         }));
     }
-    ledger::record(state, id);
+    ledger::append_to_change_log(state, id);
     Reply::Done
 }

@@ -21,7 +21,7 @@ pub(crate) fn grade(
 ) -> Reply {
     let Some(entry) = state.entries.get(id) else {
         return Reply::Refused {
-            violations: vec![authority::unknown_entry(id)],
+            violations: vec![authority::unknown_entry_violation(id)],
         };
     };
     if let Err(refused) = check_epoch(state, entry, observer_epoch) {
@@ -34,7 +34,7 @@ pub(crate) fn grade(
         && state.rule_level() >= RuleLevel::THIRD
         && !entry.is_undo()
     {
-        return regress_late(state, id, outcome);
+        return handle_late_regression(state, id, outcome);
     }
     if at != EntryState::Observing && !(at == EntryState::Inconclusive && regressed) {
         return Reply::refused(
@@ -45,16 +45,16 @@ pub(crate) fn grade(
     let keep = outcome.clone();
     let done = match outcome {
         Outcome::Recovered { .. } | Outcome::NoEffect { .. } => {
-            ledger::step_with(state, id, LedgerEvent::Graded, |e| {
+            ledger::transition_with(state, id, LedgerEvent::Graded, |e| {
                 e.view.outcome = Some(keep)
             })
         }
         Outcome::Inconclusive { .. } => {
-            ledger::step_with(state, id, LedgerEvent::GradedInconclusive, |e| {
+            ledger::transition_with(state, id, LedgerEvent::GradedInconclusive, |e| {
                 e.view.outcome = Some(keep)
             })
         }
-        Outcome::Regressed { .. } => return regress(state, id, keep, at),
+        Outcome::Regressed { .. } => return handle_regression(state, id, keep, at),
     };
     done.map_or_else(
         |why| Reply::refused(LimitRule::NotAllowed, why.to_string()),
@@ -65,10 +65,10 @@ pub(crate) fn grade(
 /// Processes a regression that appeared after a good grade had settled the entry. If an undo is not
 /// possible yet, the observer repeats the grade. The regression does not count against the agent:
 /// its diagnosis was right, and after a recovery the harm may come from another fault.
-fn regress_late(state: &mut State, id: &EntryId, outcome: &Outcome) -> Reply {
+fn handle_late_regression(state: &mut State, id: &EntryId, outcome: &Outcome) -> Reply {
     let Some(entry) = state.entries.get(id) else {
         return Reply::Refused {
-            violations: vec![authority::unknown_entry(id)],
+            violations: vec![authority::unknown_entry_violation(id)],
         };
     };
     if !matches!(
@@ -80,8 +80,8 @@ fn regress_late(state: &mut State, id: &EntryId, outcome: &Outcome) -> Reply {
             state.wording().cannot_be_graded_again(id),
         );
     }
-    let can_be_undone = entry.undoable().is_some();
-    if let Err(violation) = undo::check_can_begin_late(state, id)
+    let can_be_undone = entry.undo_receipt().is_some();
+    if let Err(violation) = undo::check_can_undo_settled(state, id)
         .or_else(|why| if can_be_undone { Err(why) } else { Ok(()) })
     {
         return Reply::Refused {
@@ -94,9 +94,9 @@ fn regress_late(state: &mut State, id: &EntryId, outcome: &Outcome) -> Reply {
         entry.view.paging |= pages;
     }
     if can_be_undone {
-        undo::begin_late(state, id);
+        undo::begin_undo_of_settled(state, id);
     } else {
-        ledger::record(state, id);
+        ledger::append_to_change_log(state, id);
     }
     Reply::Done
 }
@@ -117,7 +117,7 @@ pub(crate) fn check_epoch(state: &State, entry: &Entry, observer_epoch: u64) -> 
 /// Processes a regression. The action is undone if possible. Otherwise the entry becomes
 /// Inconclusive, which pages a person and never counts as recovered. This also happens if an undo
 /// itself regressed.
-fn regress(state: &mut State, id: &EntryId, outcome: Outcome, at: EntryState) -> Reply {
+fn handle_regression(state: &mut State, id: &EntryId, outcome: Outcome, at: EntryState) -> Reply {
     let first_time = state.entries.get(id).is_some_and(|e| {
         e.view
             .outcome
@@ -131,9 +131,9 @@ fn regress(state: &mut State, id: &EntryId, outcome: Outcome, at: EntryState) ->
         && undo::begin(state, id, LedgerEvent::BeginUndo).is_ok();
     if !undone {
         if at == EntryState::Observing {
-            let _ = ledger::step(state, id, LedgerEvent::GradedInconclusive);
+            let _ = ledger::transition(state, id, LedgerEvent::GradedInconclusive);
         } else {
-            ledger::record(state, id);
+            ledger::append_to_change_log(state, id);
         }
     }
     if first_time {

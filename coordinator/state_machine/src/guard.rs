@@ -13,7 +13,7 @@ use picket_core::limits::Violation;
 
 /// Returns why a person must approve the action; empty if no approval is needed. An undo restores
 /// the state before its action, and is exempt.
-pub(crate) fn reasons(state: &State, entry: &Entry) -> Vec<Violation> {
+pub(crate) fn approval_reasons(state: &State, entry: &Entry) -> Vec<Violation> {
     if state.rule_level() < RuleLevel::SECOND || entry.is_undo() {
         return Vec::new();
     }
@@ -22,23 +22,23 @@ pub(crate) fn reasons(state: &State, entry: &Entry) -> Vec<Violation> {
         .clusters
         .get(entry.cluster())
         .and_then(|book| book.facts.as_ref());
-    // The limits refuse a service that the facts do not contain.
+    // A service that is missing from the facts needs no reason here: the limit checks deny it.
     facts
         .and_then(|facts| facts.services.get(&action.service))
         .map(|known| check_guard(action, known))
         .unwrap_or_default()
 }
 
-/// Returns true if one of these reasons requires a person's approval.
+/// Returns true if I13 requires a person's approval for the action.
 pub(crate) fn needs_approval(state: &State, entry: &Entry) -> bool {
     let forgotten = is_planted(Fault::GuardIgnored)
         || (is_planted(Fault::GuardOnlyAtProposal) && entry.view.state == EntryState::Permitted);
-    !forgotten && !reasons(state, entry).is_empty()
+    !forgotten && !approval_reasons(state, entry).is_empty()
 }
 
 /// Adds the reasons to an entry that waits for approval, without duplicates.
-pub(crate) fn explain(state: &State, entry: &mut Entry) {
-    for reason in reasons(state, entry) {
+pub(crate) fn attach_approval_reasons(state: &State, entry: &mut Entry) {
+    for reason in approval_reasons(state, entry) {
         if !entry.view.violations.contains(&reason) {
             entry.view.violations.push(reason);
         }
@@ -50,13 +50,13 @@ pub(crate) fn record_claim(state: &mut State, id: &EntryId) {
     let Some(entry) = state.entries.get(id) else {
         return;
     };
-    if !entry.approved_under(state.stop.epoch) && !reasons(state, entry).is_empty() {
+    if !entry.approved_under(state.stop.epoch) && !approval_reasons(state, entry).is_empty() {
         state.count_violation(Invariant::I13);
     }
 }
 
-/// Removes the facts that nodes at the first rule level do not know. Below the second level every
-/// node does this, so that the states of all nodes stay equal.
+/// Below the second rule level, removes the fields of the facts that older releases do not know, so
+/// that old and new nodes store the same state.
 pub(crate) fn strip_for_level(level: RuleLevel, facts: ClusterFacts) -> ClusterFacts {
     if level >= RuleLevel::SECOND {
         return facts;

@@ -12,7 +12,7 @@ use picket_core::freeze::check_freezes;
 use picket_core::ids::{ClusterName, EntryId, Principal};
 use picket_core::ledger::EntryState;
 use picket_core::limits::{LimitRule, Violation};
-use picket_core::oscillation::opposes;
+use picket_core::oscillation::reversal_reason;
 
 /// Returns the limits of this module that the action breaks. The caller exempts undos.
 pub(crate) fn violations(state: &State, entry: &Entry) -> Vec<Violation> {
@@ -61,7 +61,7 @@ pub(crate) fn violations(state: &State, entry: &Entry) -> Vec<Violation> {
 }
 
 /// Returns why a person must decide, if the action reverses another action of the last hour.
-pub(crate) fn oscillates(state: &State, entry: &Entry) -> Option<Violation> {
+pub(crate) fn oscillation_violation(state: &State, entry: &Entry) -> Option<Violation> {
     if entry.is_undo() {
         return None;
     }
@@ -73,8 +73,8 @@ pub(crate) fn oscillates(state: &State, entry: &Entry) -> Option<Violation> {
         .iter()
         .rev()
         .filter(|act| act.at > hour_ago && act.service == action.service);
-    let why =
-        here.find_map(|act| opposes(&action.remediation, &act.remediation, state.wording()))?;
+    let why = here
+        .find_map(|act| reversal_reason(&action.remediation, &act.remediation, state.wording()))?;
     Some(Violation::new(
         LimitRule::Oscillation,
         None,
@@ -131,7 +131,7 @@ pub(crate) fn record_outcome(state: &mut State, cluster: &ClusterName, to: Entry
 }
 
 /// Closes the breaker at a person's request.
-pub(crate) fn reset(state: &mut State, who: &Principal, cluster: &ClusterName) -> Reply {
+pub(crate) fn reset_breaker(state: &mut State, who: &Principal, cluster: &ClusterName) -> Reply {
     let Some(book) = state.clusters.get_mut(cluster) else {
         return Reply::refused(
             LimitRule::NotAllowed,

@@ -15,9 +15,9 @@ use picket_core::time::Clock;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 /// Maximum number of changes per watch page.
-const PAGE_MAX: usize = 256;
+const CHANGES_PER_PAGE_MAX: usize = 256;
 
-struct Shared {
+struct SharedCoordinator {
     state: Mutex<State>,
     key: SigningKey,
     clock: Clock,
@@ -27,7 +27,7 @@ struct Shared {
 /// scenarios`.
 #[derive(Clone)]
 pub struct InMemoryCoordinator {
-    shared: Arc<Shared>,
+    shared: Arc<SharedCoordinator>,
 }
 
 impl InMemoryCoordinator {
@@ -36,7 +36,7 @@ impl InMemoryCoordinator {
     #[must_use]
     pub fn new(settings: Settings, signing_key: SigningKey, clock: Clock) -> Self {
         let made = Self {
-            shared: Arc::new(Shared {
+            shared: Arc::new(SharedCoordinator {
                 state: Mutex::new(State::new(settings)),
                 key: signing_key,
                 clock,
@@ -85,7 +85,7 @@ impl InMemoryCoordinator {
     }
 }
 
-impl Shared {
+impl SharedCoordinator {
     fn lock(&self) -> PortResult<MutexGuard<'_, State>> {
         self.state.lock().map_err(|_| PortError::Damaged {
             what: "the in-memory coordinator".to_owned(),
@@ -116,7 +116,7 @@ impl Shared {
 /// A client of the in-memory coordinator for one principal.
 #[derive(Clone)]
 pub struct InMemoryHandle {
-    shared: Arc<Shared>,
+    shared: Arc<SharedCoordinator>,
     principal: Principal,
 }
 
@@ -138,6 +138,11 @@ impl Coordinator for InMemoryHandle {
     /// Returns at once: with virtual time, no caller may wait for real time to pass.
     async fn watch(&self, revision: u64, _wait_ms: u64) -> PortResult<WatchPage> {
         let state = self.shared.lock()?;
-        Ok(watch_page(&state, revision, PAGE_MAX, &self.shared.key))
+        Ok(watch_page(
+            &state,
+            revision,
+            CHANGES_PER_PAGE_MAX,
+            &self.shared.key,
+        ))
     }
 }

@@ -79,7 +79,7 @@ pub(crate) fn entry_terms(state: &State, starved: bool) -> LeaseTerms {
 /// Gives new tokens to all leases after a restore. The lost group may have issued higher tokens
 /// than the backup contains (I2). Other automation does not know the new tokens, so its leases
 /// expire.
-pub(crate) fn reissue(state: &mut State) {
+pub(crate) fn reissue_tokens(state: &mut State) {
     let held: Vec<LeaseId> = state.leases.iter().map(|(id, _)| id).collect();
     let held: Vec<Lease> = held
         .into_iter()

@@ -1,4 +1,4 @@
-//! Changes the state of ledger entries. Every change goes through [`step_with`]; the table of
+//! Changes the state of ledger entries. Every change goes through [`transition_with`]; the table of
 //! transitions is `picket_core::ledger::next` (I6).
 
 use crate::data::leases::Holder;
@@ -23,10 +23,10 @@ pub(crate) const HISTORY_MAX: usize = 64;
 pub(crate) fn insert(state: &mut State, mut entry: Entry) -> EntryId {
     let now = state.now();
     let id = entry.id().clone();
-    let until = deadline(state, entry.view.state, now);
+    let until = deadline_of_state(state, entry.view.state, now);
     entry.view.history = vec![(now, entry.view.state)];
     let cluster = entry.cluster().clone();
-    let (reserves, found) = (entry.reserves(), entry.was_claimed());
+    let (reserves, found) = (entry.reserves_budget(), entry.was_claimed());
     if !entry.is_over() {
         state.open.insert(id.clone());
     }
@@ -37,18 +37,18 @@ pub(crate) fn insert(state: &mut State, mut entry: Entry) -> EntryId {
     } else if reserves {
         budget::record_reservation(state, &cluster);
     }
-    record(state, &id);
+    append_to_change_log(state, &id);
     evict_oldest(state);
     id
 }
 
 /// Moves an entry to the next state.
-pub(crate) fn step(
+pub(crate) fn transition(
     state: &mut State,
     id: &EntryId,
     event: LedgerEvent,
 ) -> Result<EntryState, ForbiddenTransition> {
-    step_with(state, id, event, |_| {})
+    transition_with(state, id, event, |_| {})
 }
 
 /// Moves an entry to the next state. If the transition is allowed, `edit` stores the data that came
@@ -56,7 +56,7 @@ pub(crate) fn step(
 ///
 /// A transition that the table does not contain is counted as a violation of I6 and changes
 /// nothing.
-pub(crate) fn step_with(
+pub(crate) fn transition_with(
     state: &mut State,
     id: &EntryId,
     event: LedgerEvent,
@@ -70,7 +70,7 @@ pub(crate) fn step_with(
         .map_or(EntryState::Expired, |e| e.view.state);
     let to = match next(from, event) {
         Ok(to) => to,
-        Err(forbidden) => match planted::unchecked(event) {
+        Err(forbidden) => match planted::unchecked_next_state(event) {
             Some(to) => to,
             None => {
                 state.count_violation(Invariant::I6);
@@ -79,11 +79,11 @@ pub(crate) fn step_with(
         },
     };
     set_deadline(state, id, None);
-    let until = deadline(state, to, now);
+    let until = deadline_of_state(state, to, now);
     let Some(entry) = state.entries.get_mut(id) else {
         return Err(ForbiddenTransition { from, event });
     };
-    let reserved = entry.reserves();
+    let reserved = entry.reserves_budget();
     edit(entry);
     entry.view.state = to;
     entry.view.deadline = None;
@@ -94,7 +94,11 @@ pub(crate) fn step_with(
         _ => entry.view.paging && to != EntryState::Undoing,
     };
     let (cluster, parent) = (entry.cluster().clone(), entry.view.parent.clone());
-    let (claimed, undo, reserves) = (entry.was_claimed(), entry.is_undo(), entry.reserves());
+    let (claimed, undo, reserves) = (
+        entry.was_claimed(),
+        entry.is_undo(),
+        entry.reserves_budget(),
+    );
     let (service, kind) = (
         entry.view.work.action().service.clone(),
         entry.view.work.action().kind(),
@@ -106,13 +110,13 @@ pub(crate) fn step_with(
     if !reserved && reserves {
         budget::record_reservation(state, &cluster);
     }
-    if claimed && !undo && cooldown::begins(from, to) {
+    if claimed && !undo && cooldown::is_started_by(from, to) {
         cooldown::start(state, service, kind);
     }
     if claimed {
         history_limits::record_outcome(state, &cluster, to);
     }
-    record(state, id);
+    append_to_change_log(state, id);
     if let Some(parent) = parent {
         update_parent(state, &parent, id, to);
     }
@@ -131,7 +135,7 @@ fn release_resources(state: &mut State, id: &EntryId, reserved: bool) {
         entry.was_claimed() && entry.view.cost_pods > 0,
     );
     let (released, over, kept) = (
-        reserved && !entry.reserves(),
+        reserved && !entry.reserves_budget(),
         entry.is_over(),
         lease::is_needed_by(state, entry),
     );
@@ -153,9 +157,9 @@ pub(crate) fn confirm_fence(state: &mut State, id: &EntryId) {
     let Some(entry) = state.entries.get_mut(id) else {
         return;
     };
-    let reserved = entry.reserves();
+    let reserved = entry.reserves_budget();
     entry.view.fenced = true;
-    record(state, id);
+    append_to_change_log(state, id);
     release_resources(state, id, reserved);
 }
 
@@ -185,8 +189,8 @@ fn update_parent(state: &mut State, parent: &EntryId, child: &EntryId, at: Entry
         | EntryState::Indeterminate => LedgerEvent::ChildEndedOtherwise,
         _ => return,
     };
-    // Undoing has a transition for both events. If that changes, `step` counts a violation.
-    let _ = step(state, parent, event);
+    // Undoing has a transition for both events. If that changes, `transition` counts a violation.
+    let _ = transition(state, parent, event);
 }
 
 /// Sets the deadline of an entry's current state.
@@ -210,7 +214,7 @@ pub(crate) fn set_deadline(state: &mut State, id: &EntryId, until: Option<Timest
 }
 
 /// Returns the deadline of a state that begins at `now`.
-fn deadline(state: &State, of: EntryState, now: Timestamp) -> Option<Timestamp> {
+fn deadline_of_state(state: &State, of: EntryState, now: Timestamp) -> Option<Timestamp> {
     let s = &state.settings;
     let ms = match of {
         EntryState::Queued => s.queue_ttl_ms,
@@ -228,7 +232,7 @@ fn deadline(state: &State, of: EntryState, now: Timestamp) -> Option<Timestamp> 
 }
 
 /// Appends the current version of an entry to the change log.
-pub(crate) fn record(state: &mut State, id: &EntryId) {
+pub(crate) fn append_to_change_log(state: &mut State, id: &EntryId) {
     let Some(entry) = state.entries.get(id) else {
         return;
     };
@@ -305,7 +309,7 @@ fn release_scopes(state: &mut State, id: &EntryId) {
         if let Some(parent) = state.entries.get_mut(&heir) {
             parent.view.tokens = tokens;
         }
-        record(state, &heir);
+        append_to_change_log(state, &heir);
     }
 }
 
@@ -338,7 +342,7 @@ fn update_settled_parent(state: &mut State, id: &EntryId, child: &EntryId, at: E
     );
     (entry.view.paging, entry.view.violations) =
         (pages, if pages { vec![reason] } else { Vec::new() });
-    record(state, id);
+    append_to_change_log(state, id);
 }
 
 /// Returns when the state of an entry expires. A claim has an additional grace period, in which its

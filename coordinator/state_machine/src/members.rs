@@ -40,7 +40,7 @@ impl State {
 
     /// Returns the ids of all current and former members, in order.
     #[must_use]
-    pub fn ever_members(&self) -> Vec<u64> {
+    pub fn current_and_former_members(&self) -> Vec<u64> {
         self.members.ever.iter().copied().collect()
     }
 
@@ -54,7 +54,11 @@ impl State {
 /// Records a requested change, unless it contradicts the membership. The leader carries it out
 /// afterwards. A change that is already in effect is accepted, because a client that lost the
 /// answer repeats its request.
-pub(crate) fn change(state: &mut State, who: &Principal, change: &MemberChange) -> Reply {
+pub(crate) fn record_member_change(
+    state: &mut State,
+    who: &Principal,
+    change: &MemberChange,
+) -> Reply {
     if let Err(refused) = check_change(&state.members, change, state.wording()) {
         return refused;
     }
@@ -89,7 +93,7 @@ fn check_change(members: &Members, change: &MemberChange, wording: Wording) -> R
             None if members.ever.contains(id) => no(format!(
                 "node {id} was a member before; ids are never used twice: choose another"
             )),
-            None if members.ever.len() >= MEMBER_IDS_MAX => Err(bounds::refuse(
+            None if members.ever.len() >= MEMBER_IDS_MAX => Err(bounds::capacity_refusal(
                 wording.too_many_node_ids(members.ever.len(), MEMBER_IDS_MAX),
             )),
             None => Ok(()),

@@ -109,7 +109,7 @@ pub fn sign_answer(state: &State, reply: &Reply, key: &SigningKey) -> Answer {
                 Ruling::Queued { position } => Decision::Queued {
                     position: *position,
                 },
-                Ruling::Permitted => match issued(state, entry) {
+                Ruling::Permitted => match issued_permission(state, entry) {
                     Some(permitted) => Decision::Permitted {
                         permit: Box::new(permitted.sign(key)),
                     },
@@ -158,7 +158,7 @@ pub fn sign_answer(state: &State, reply: &Reply, key: &SigningKey) -> Answer {
 /// Returns the permission that existed when the reply was made. The actuator watches the ledger,
 /// and may have claimed the permit before the reply is signed. The agent still learns the decision,
 /// and a claimed permit cannot be used again.
-fn issued(state: &State, entry: &EntryId) -> Option<PermittedAction> {
+fn issued_permission(state: &State, entry: &EntryId) -> Option<PermittedAction> {
     Some(PermittedAction {
         body: state.entries.get(entry)?.permit.clone()?,
     })

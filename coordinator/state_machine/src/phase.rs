@@ -1,7 +1,7 @@
-//! The phase of an agent decides how much it may do without a person. Judged episodes earn a higher
-//! phase, and a single violation loses it.
+//! The phase of an agent decides how much it may do without a person. An agent qualifies for a
+//! higher phase through diagnoses that were judged correct, and a single violation demotes it.
 
-use crate::data::phases::day;
+use crate::data::phases::day_number;
 use crate::entry::Entry;
 use crate::reply::Reply;
 use crate::state::State;
@@ -14,7 +14,7 @@ use picket_core::outcome::Adjudication;
 use picket_core::phase::{Phase, PhaseState, gate, gate_with_wording};
 
 /// Returns the phase that applies to this action: the agent's phase, or a cap if that is lower.
-pub(crate) fn effective(state: &State, entry: &Entry) -> Phase {
+pub(crate) fn effective_phase(state: &State, entry: &Entry) -> Phase {
     let caps = state
         .settings
         .caps
@@ -77,14 +77,14 @@ pub(crate) fn demote(state: &mut State, agent: AgentKind, to: Phase, because: &s
     });
     let pending: Vec<EntryId> = pending.cloned().collect();
     for id in pending {
-        let _ = ledger::step(state, &id, LedgerEvent::Cancel);
+        let _ = ledger::transition(state, &id, LedgerEvent::Cancel);
     }
 }
 
-/// Sets a phase at a person's request. Lowering is always allowed. Raising must be earned, one step
-/// at a time, and the person must have been shown the current stop epoch. Under the demonstration
-/// CA it need not be earned.
-pub(crate) fn set(
+/// Sets a phase at a person's request. Lowering is always allowed. Raising goes one phase at a
+/// time, the agent must meet the promotion criteria, and the person must have been shown the
+/// current stop epoch. The criteria do not apply under the demonstration CA.
+pub(crate) fn set_phase(
     state: &mut State,
     who: &Principal,
     agent: AgentKind,
@@ -99,7 +99,7 @@ pub(crate) fn set(
         demote(state, agent, to, &because);
         return Reply::Done;
     }
-    if let Err(violation) = authority::check_consent(state, shown) {
+    if let Err(violation) = authority::check_shown_stop_epoch(state, shown) {
         return Reply::Refused {
             violations: vec![violation],
         };
@@ -132,7 +132,7 @@ pub(crate) fn set(
     Reply::Done
 }
 
-/// The judgement of one episode.
+/// A verdict on whether an agent's diagnosis of one incident ("episode") was correct.
 pub(crate) struct Judgement<'a> {
     pub agent: AgentKind,
     pub episode: &'a str,
@@ -148,8 +148,8 @@ pub(crate) enum CountResult {
     Full,
 }
 
-/// Counts an episode, at most once a day, and lowers the agent's phase if its accuracy is certainly
-/// too low.
+/// Counts an episode, at most once a day, and lowers the agent's phase if the evidence shows that
+/// its accuracy is too low.
 pub(crate) fn count_episode(state: &mut State, judgement: Judgement<'_>) -> CountResult {
     let wording = state.wording();
     let Judgement {
@@ -184,7 +184,9 @@ pub(crate) fn count_episode(state: &mut State, judgement: Judgement<'_>) -> Coun
     if diagnosed {
         known.episodes += 1;
         known.correct += u32::from(correct);
-        known.groups.count(day(now, episode_ms), cause, correct);
+        known
+            .groups
+            .count(day_number(now, episode_ms), cause, correct);
         if let Some(stated) = stated {
             known.reliability.count(stated, correct);
         }
@@ -200,8 +202,8 @@ pub(crate) fn count_episode(state: &mut State, judgement: Judgement<'_>) -> Coun
 }
 
 /// Counts a person's judgement of an incident.
-pub(crate) fn adjudicate(state: &mut State, judgement: &Adjudication) -> Reply {
-    // Changes that people made themselves have judged this incident, and it counts only once.
+pub(crate) fn record_adjudication(state: &mut State, judgement: &Adjudication) -> Reply {
+    // An operator's own change has already been counted as the judgement of this incident.
     if state
         .entries
         .values()
@@ -224,12 +226,13 @@ pub(crate) fn adjudicate(state: &mut State, judgement: &Adjudication) -> Reply {
         }
         CountResult::Full => {
             let (have, max) = (state.phases.episodes.len(), state.settings.episodes_max);
-            bounds::refuse(state.wording().too_many_adjudications(have, max))
+            bounds::capacity_refusal(state.wording().too_many_adjudications(have, max))
         }
     }
 }
 
-/// Counts a regression against the agent. Recoveries that Picket observes itself earn nothing.
+/// Counts a regression against the agent. Recoveries that Picket observes itself do not count
+/// towards a promotion.
 pub(crate) fn count_regression(state: &mut State, id: &EntryId) {
     let Some(agent) = state
         .entries
@@ -255,7 +258,7 @@ pub(crate) fn count_regression(state: &mut State, id: &EntryId) {
 }
 
 /// Counts a violation that was reported, and moves the responsible agent to Observe.
-pub(crate) fn violation_reported(
+pub(crate) fn record_reported_violation(
     state: &mut State,
     who: &Principal,
     invariant: Invariant,
@@ -283,7 +286,7 @@ pub(crate) fn violation_reported(
 /// Moves all agents to Observe if `apply` found a violated invariant, because then the coordinator
 /// itself is faulty.
 pub(crate) fn demote_on_internal_violation(state: &mut State, before: u64) {
-    if state.own_violations() <= before {
+    if state.internal_violation_count() <= before {
         return;
     }
     for agent in AgentKind::ALL {

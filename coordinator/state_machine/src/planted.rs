@@ -48,7 +48,8 @@ pub enum Fault {
     LeaseGrantedWhileHeld,
     /// A scope is granted again with its previous token.
     TokenNotRaised,
-    /// A release, a promotion or an undo counts although its sender was shown another stop epoch.
+    /// A resume, a promotion or an undo is accepted although its sender was shown another stop
+    /// epoch.
     ConsentWithoutStopEpoch,
     /// A second STOP allows undos that the first one forbade.
     StopLoosened,
@@ -110,8 +111,9 @@ impl Fault {
     ];
 }
 
-/// Returns a state that the event leads to from some state, for [`Fault::TransitionUnchecked`].
-pub(crate) fn unchecked(event: LedgerEvent) -> Option<EntryState> {
+/// Returns a target state of the event, ignoring the entry's current state. Implements
+/// [`Fault::TransitionUnchecked`].
+pub(crate) fn unchecked_next_state(event: LedgerEvent) -> Option<EntryState> {
     if !is_planted(Fault::TransitionUnchecked) {
         return None;
     }
@@ -135,15 +137,15 @@ mod on {
     use std::cell::Cell;
 
     thread_local! {
-        static PLANTED: Cell<Option<Fault>> = const { Cell::new(None) };
+        static PLANTED_FAULT: Cell<Option<Fault>> = const { Cell::new(None) };
     }
 
     /// Injects a fault in this thread and removes the previous one. `None` only removes it.
     pub fn plant(fault: Option<Fault>) {
-        PLANTED.set(fault);
+        PLANTED_FAULT.set(fault);
     }
 
     pub(crate) fn is_planted(fault: Fault) -> bool {
-        PLANTED.get() == Some(fault)
+        PLANTED_FAULT.get() == Some(fault)
     }
 }

@@ -75,11 +75,11 @@ pub(crate) fn set(state: &mut State, policy: &Policy) -> Reply {
         .filter_map(|id| state.entries.get(id))
         .filter(|e| e.is_before_claim() && !e.is_undo());
     let other_rules = |agent| before.rules.get(&agent) != policy.rules.get(&agent);
-    let barred =
-        pending.filter(|e| phase::effective(state, e) == Phase::Observe || other_rules(e.agent()));
+    let barred = pending
+        .filter(|e| phase::effective_phase(state, e) == Phase::Observe || other_rules(e.agent()));
     let barred: Vec<EntryId> = barred.map(|e| e.id().clone()).collect();
     for id in barred {
-        let _ = ledger::step(state, &id, LedgerEvent::Cancel);
+        let _ = ledger::transition(state, &id, LedgerEvent::Cancel);
     }
     Reply::Done
 }

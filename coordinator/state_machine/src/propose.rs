@@ -13,8 +13,7 @@ use picket_core::phase::Phase;
 use picket_core::proposal::{Proposal, Work};
 use picket_core::rules::{RuleQuestion, Ruled};
 
-/// Returns the question that the user's rules must answer about a proposal, based on the current
-/// state.
+/// Builds the input for evaluating the user's Cedar rules on a proposal, from the current state.
 #[must_use]
 pub fn rule_question(state: &State, proposal: &Proposal) -> RuleQuestion {
     let mut entry = new_entry(
@@ -24,8 +23,8 @@ pub fn rule_question(state: &State, proposal: &Proposal) -> RuleQuestion {
         },
         proposal.clone(),
     );
-    entry.view.severity = admission::severity_now(state, &entry);
-    let cost_pods = admission::cost_now(state, &entry);
+    entry.view.severity = admission::current_severity(state, &entry);
+    let cost_pods = admission::current_pod_cost(state, &entry);
     let facts = state
         .clusters
         .get(entry.cluster())
@@ -34,7 +33,7 @@ pub fn rule_question(state: &State, proposal: &Proposal) -> RuleQuestion {
     RuleQuestion::about(
         proposal,
         entry.view.severity,
-        phase::effective(state, &entry),
+        phase::effective_phase(state, &entry),
         cost_pods,
         facts,
         state.now(),
@@ -80,7 +79,7 @@ pub(crate) fn propose(state: &mut State, proposal: &Proposal, rules: Option<&Rul
         // The proposal was recorded before, under another request id.
         return decision_reply(state, &entry.id().clone());
     }
-    sample::select(state, proposal);
+    sample::queue_if_sampled(state, proposal);
     let id = state.next_entry_id();
     let mut entry = new_entry(
         id,
@@ -89,8 +88,8 @@ pub(crate) fn propose(state: &mut State, proposal: &Proposal, rules: Option<&Rul
         },
         proposal.clone(),
     );
-    entry.view.severity = admission::severity_now(state, &entry);
-    entry.view.cost_pods = admission::cost_now(state, &entry);
+    entry.view.severity = admission::current_severity(state, &entry);
+    entry.view.cost_pods = admission::current_pod_cost(state, &entry);
     let mut broken = if state.stop.set {
         Vec::new()
     } else {
@@ -98,7 +97,7 @@ pub(crate) fn propose(state: &mut State, proposal: &Proposal, rules: Option<&Rul
     };
     broken.extend(check_user_rules(state, proposal, rules));
     entry.view.asked = rules.map(|ruled| Box::new(ruled.question.clone()));
-    broken.extend(capacity(state));
+    broken.extend(capacity_violation(state));
     broken.extend(check_duplicate(state, &entry));
     broken.extend(denials::check_and_refresh(
         state,
@@ -108,7 +107,7 @@ pub(crate) fn propose(state: &mut State, proposal: &Proposal, rules: Option<&Rul
     let phase = if proposal.replay {
         Phase::Observe
     } else {
-        phase::effective(state, &entry)
+        phase::effective_phase(state, &entry)
     };
     entry.view.state = if !broken.is_empty() {
         entry.view.violations = broken;
@@ -121,8 +120,8 @@ pub(crate) fn propose(state: &mut State, proposal: &Proposal, rules: Option<&Rul
         entry
             .view
             .violations
-            .extend(history_limits::oscillates(state, &entry));
-        guard::explain(state, &mut entry);
+            .extend(history_limits::oscillation_violation(state, &entry));
+        guard::attach_approval_reasons(state, &mut entry);
         EntryState::AwaitingApproval
     } else if queue::can_start(state, &entry) {
         permitted::issue(state, &mut entry, false);
@@ -138,9 +137,9 @@ pub(crate) fn propose(state: &mut State, proposal: &Proposal, rules: Option<&Rul
     decision_reply(state, &id)
 }
 
-fn capacity(state: &State) -> Option<Violation> {
+fn capacity_violation(state: &State) -> Option<Violation> {
     let (open, max) = (state.open.len(), state.settings.entries_open_max);
-    (open >= max).then(|| bounds::full(state.wording().ledger_full(open, max)))
+    (open >= max).then(|| bounds::capacity_violation(state.wording().ledger_full(open, max)))
 }
 
 /// Refuses a second open entry of the same agent on one service. Entries of other agents are queued
@@ -163,7 +162,7 @@ fn check_duplicate(state: &State, entry: &Entry) -> Option<Violation> {
 pub(crate) fn decision_reply(state: &State, id: &EntryId) -> Reply {
     let Some(entry) = state.entries.get(id) else {
         return Reply::Refused {
-            violations: vec![crate::authority::unknown_entry(id)],
+            violations: vec![crate::authority::unknown_entry_violation(id)],
         };
     };
     let over = |why: &str| Ruling::Denied {

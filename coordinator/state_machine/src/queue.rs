@@ -5,7 +5,7 @@ use crate::data::leases::{Holder, Lease, LeaseId, LeaseTerms};
 use crate::entry::Entry;
 use crate::settings::Settings;
 use crate::state::State;
-use crate::waiting::{Rank, Waiter, WaiterId};
+use crate::waiting::{Waiter, WaiterId, WaiterRank};
 use crate::{admission, facts, guard, lease, ledger, permitted, phase, undo_budget};
 use picket_core::coordination::LeasePriority;
 use picket_core::ids::{AgentKind, EntryId};
@@ -17,9 +17,9 @@ use std::collections::BTreeSet;
 
 /// A priority is the class of the work times this value, plus the severity. Lower priorities go
 /// first.
-const CLASS_STRIDE: u8 = 8;
+const PRIORITIES_PER_CLASS: u8 = 8;
 /// Other automation has no severity. It goes behind the agents' actions of the same class.
-const NO_SEVERITY: u8 = 5;
+const AUTOMATION_SEVERITY_RANK: u8 = 5;
 
 /// Returns the priority of an entry. Undos go first, then the agent's class decides, then the
 /// severity.
@@ -32,7 +32,7 @@ pub(crate) fn priority(settings: &Settings, entry: &Entry) -> u8 {
         AgentKind::Sre => settings.priorities.repair,
         AgentKind::FinOps => settings.priorities.savings,
     };
-    class * CLASS_STRIDE + entry.view.severity.number()
+    class * PRIORITIES_PER_CLASS + entry.view.severity.number()
 }
 
 /// Returns the priority of a request by other automation.
@@ -42,14 +42,17 @@ pub(crate) const fn priority_of_request(settings: &Settings, wanted: LeasePriori
         LeasePriority::Repair => settings.priorities.repair,
         LeasePriority::Savings => settings.priorities.savings,
     };
-    class * CLASS_STRIDE + NO_SEVERITY
+    class * PRIORITIES_PER_CLASS + AUTOMATION_SEVERITY_RANK
 }
 
 /// Returns true if the waiter can preempt the holder. That is the case if its class goes first, or
 /// if both are actions of agents in one class and the waiter's is more severe.
-const fn preempts(waiter: u8, holder: u8) -> bool {
-    let (waits, holds) = (waiter / CLASS_STRIDE, holder / CLASS_STRIDE);
-    waits < holds || (waits == holds && waiter < holder && holder % CLASS_STRIDE != NO_SEVERITY)
+const fn can_preempt(waiter: u8, holder: u8) -> bool {
+    let (waits, holds) = (waiter / PRIORITIES_PER_CLASS, holder / PRIORITIES_PER_CLASS);
+    waits < holds
+        || (waits == holds
+            && waiter < holder
+            && holder % PRIORITIES_PER_CLASS != AUTOMATION_SEVERITY_RANK)
 }
 
 /// Adds an entry to the queue, behind the waiters of the same priority.
@@ -79,18 +82,18 @@ pub(crate) fn position(state: &State, id: &EntryId) -> u32 {
 pub(crate) fn can_start(state: &State, entry: &Entry) -> bool {
     let scopes = entry.scopes();
     let asker = WaiterId::Entry(entry.id().clone());
-    let first = state.waiting.is_first_asker(&asker)
-        || (state.waiting.find(&asker).is_none() && !state.waiting.wants_any(&scopes));
+    let first = state.waiting.is_next_in_line(&asker)
+        || (state.waiting.find(&asker).is_none() && !state.waiting.has_waiter_for_any(&scopes));
     if !first || !state.leases.all_free(&scopes) {
         return false;
     }
     if entry.is_undo() {
         // The budget may be exhausted or the facts stale. Both conditions are temporary.
-        return undo_budget::lacks_budget(state, entry).is_none();
+        return undo_budget::budget_violation(state, entry).is_none();
     }
     let cluster = entry.cluster();
     facts::are_fresh(state, cluster)
-        && facts::read_after_release(state, cluster)
+        && facts::were_read_after_budget_release(state, cluster)
         && !target_is_busy(state, entry)
 }
 
@@ -118,9 +121,9 @@ fn target_is_busy(state: &State, entry: &Entry) -> bool {
 /// queue changed, scopes that entries wait for (entries also wait for facts), and scopes whose
 /// holder has a notice (its grace period may be over).
 pub(crate) fn grant_free_scopes(state: &mut State) {
-    withdraw_notices(state);
-    let mut look: BTreeSet<Scope> = state.waiting.scopes_of_entries().collect();
-    for id in state.leases.under_notice() {
+    cancel_unneeded_preemptions(state);
+    let mut look: BTreeSet<Scope> = state.waiting.scopes_awaited_by_entries().collect();
+    for id in state.leases.pending_preemptions() {
         look.extend(
             state
                 .leases
@@ -140,13 +143,14 @@ pub(crate) fn grant_free_scopes(state: &mut State) {
         let Some(first) = heads.pop_first() else {
             return;
         };
-        serve(state, first);
+        serve_waiter(state, first);
     }
 }
 
-/// Withdraws notices whose waiter is gone. The next waiter causes its own notice.
-fn withdraw_notices(state: &mut State) {
-    for id in state.leases.under_notice() {
+/// Cancels pending preemptions that no waiter needs any more. A later waiter starts a new grace
+/// period.
+fn cancel_unneeded_preemptions(state: &mut State) {
+    for id in state.leases.pending_preemptions() {
         let Some(lease) = state.leases.get(id) else {
             continue;
         };
@@ -157,7 +161,7 @@ fn withdraw_notices(state: &mut State) {
             .filter_map(|(scope, _)| state.waiting.head(scope))
             .filter_map(|rank| state.waiting.get(rank));
         let still =
-            holds.is_some_and(|holds| heads.into_iter().any(|w| preempts(w.priority, holds)));
+            holds.is_some_and(|holds| heads.into_iter().any(|w| can_preempt(w.priority, holds)));
         if !still {
             state.leases.set_preemption_time(id, None);
         }
@@ -186,7 +190,7 @@ fn holders_priority(state: &State, lease: &Lease) -> Option<u8> {
     }
 }
 
-fn serve(state: &mut State, rank: Rank) {
+fn serve_waiter(state: &mut State, rank: WaiterRank) {
     let Some(waiter) = state
         .waiting
         .get(rank)
@@ -196,34 +200,36 @@ fn serve(state: &mut State, rank: Rank) {
         return;
     };
     if !state.leases.all_free(&waiter.scopes) {
-        give_notice(state, &waiter);
+        notify_or_preempt_holders(state, &waiter);
         return;
     }
     match &waiter.asker {
         WaiterId::Entry(id) => match state.entries.get(id) {
-            Some(entry) if can_start(state, entry) => grant(state, &id.clone(), waiter.starved),
+            Some(entry) if can_start(state, entry) => {
+                permit_queued_entry(state, &id.clone(), waiter.starved)
+            }
             Some(_) => {}
             None => drop(state.waiting.leave(&waiter.asker)),
         },
-        WaiterId::Request { .. } => offer(state, &waiter),
+        WaiterId::Request { .. } => grant_to_queued_request(state, &waiter),
     }
 }
 
 /// Gives notice to the holders that block a waiter, and preempts those whose grace period is over.
 /// If one of them cannot be preempted, none is: the others would lose their leases without helping
 /// the waiter.
-fn give_notice(state: &mut State, waiter: &Waiter) {
+fn notify_or_preempt_holders(state: &mut State, waiter: &Waiter) {
     let now = state.now();
     let in_the_way: BTreeSet<LeaseId> = waiter
         .scopes
         .iter()
-        .filter_map(|s| state.leases.id_at(s))
+        .filter_map(|s| state.leases.lease_id_for_scope(s))
         .collect();
     let all = in_the_way.iter().all(|id| {
         let lease = state.leases.get(*id);
         lease
             .and_then(|l| holders_priority(state, l))
-            .is_some_and(|holds| preempts(waiter.priority, holds))
+            .is_some_and(|holds| can_preempt(waiter.priority, holds))
     });
     if !all {
         return;
@@ -234,7 +240,7 @@ fn give_notice(state: &mut State, waiter: &Waiter) {
         };
         match lease.preempt_at {
             None => {
-                let at = notice_until(state, lease, now);
+                let at = preemption_time(state, lease, now);
                 state.leases.set_preemption_time(id, Some(at));
             }
             Some(at) if at <= now => preempt(state, id),
@@ -246,7 +252,7 @@ fn give_notice(state: &mut State, waiter: &Waiter) {
 /// Returns when a holder is preempted after a notice. An entry has `preempt_grace_ms`. Other
 /// automation learns of the notice when it renews its lease, so it has half its TTL, within bounds,
 /// but not longer than the lease lasts.
-fn notice_until(state: &State, lease: &Lease, now: Timestamp) -> Timestamp {
+fn preemption_time(state: &State, lease: &Lease, now: Timestamp) -> Timestamp {
     let s = &state.settings;
     match lease.holder {
         Holder::Entry(_) => now.plus_ms(s.preempt_grace_ms),
@@ -264,48 +270,49 @@ fn preempt(state: &mut State, id: LeaseId) {
     match state.leases.get(id).map(|l| l.holder.clone()) {
         // Cancelling the entry releases its lease. Only Permitted entries get here, and those can
         // be cancelled.
-        Some(Holder::Entry(entry)) => drop(ledger::step(state, &entry, LedgerEvent::Cancel)),
+        Some(Holder::Entry(entry)) => drop(ledger::transition(state, &entry, LedgerEvent::Cancel)),
         Some(Holder::Principal(_)) => drop(state.leases.remove(id)),
         None => {}
     }
 }
 
 /// Permits a queued entry whose scopes are free, after checking all limits again.
-fn grant(state: &mut State, id: &EntryId, starved: bool) {
+fn permit_queued_entry(state: &mut State, id: &EntryId, starved: bool) {
     state.waiting.leave(&WaiterId::Entry(id.clone()));
     let Some(mut entry) = state.entries.get(id).cloned() else {
         return;
     };
-    let severity = admission::severity_now(state, &entry);
-    let cost = admission::cost_now(state, &entry);
+    let severity = admission::current_severity(state, &entry);
+    let cost = admission::current_pod_cost(state, &entry);
     entry.view.severity = severity;
     if !entry.is_undo() {
         entry.view.cost_pods = cost;
     }
     let mut broken = admission::broken_limits(state, &entry);
-    if !entry.is_undo() && phase::effective(state, &entry) == Phase::Observe {
+    if !entry.is_undo() && phase::effective_phase(state, &entry) == Phase::Observe {
         broken.push(phase::observe_violation(&entry, state.wording()));
     }
     if !broken.is_empty() {
-        let _ = ledger::step_with(state, id, LedgerEvent::Deny, |e| e.view.violations = broken);
+        let _ =
+            ledger::transition_with(state, id, LedgerEvent::Deny, |e| e.view.violations = broken);
         return;
     }
     if !entry.is_undo() && admission::lacks_approval(state, &entry) {
-        guard::explain(state, &mut entry);
-        let _ = ledger::step_with(state, id, LedgerEvent::NeedApproval, |e| {
+        guard::attach_approval_reasons(state, &mut entry);
+        let _ = ledger::transition_with(state, id, LedgerEvent::NeedApproval, |e| {
             e.view.severity = severity;
             e.view.violations = entry.view.violations;
         });
         return;
     }
     permitted::issue(state, &mut entry, starved);
-    let _ = ledger::step_with(state, id, LedgerEvent::Permit, |e| *e = entry);
+    let _ = ledger::transition_with(state, id, LedgerEvent::Permit, |e| *e = entry);
 }
 
-/// Grants free scopes to a queued request of other automation. The client learns of it when it
-/// repeats the request. Until then the lease lasts only as long as the place in the queue would
-/// have, so a client that has died does not delay the others any longer.
-fn offer(state: &mut State, waiter: &Waiter) {
+/// Grants free scopes to a queued request of other automation. The client learns of the grant when
+/// it repeats the request. Until then the lease expires when the place in the queue would have, so
+/// a dead client blocks the others no longer than it would have in the queue.
+fn grant_to_queued_request(state: &mut State, waiter: &Waiter) {
     let (WaiterId::Request { principal, request }, Some(place)) = (&waiter.asker, waiter.place)
     else {
         return;

@@ -14,7 +14,7 @@ use picket_core::outcome::Report;
 /// Processes a report. It counts only while the entry is Claimed, and only from the current
 /// actuator [M13]. A late report changes no state, but it can confirm that no write of the claim
 /// can land any more. All other reports are only written to the audit log.
-pub(crate) fn report(
+pub(crate) fn handle_report(
     state: &mut State,
     id: &EntryId,
     actuator_epoch: u64,
@@ -22,7 +22,7 @@ pub(crate) fn report(
 ) -> Reply {
     let Some(entry) = state.entries.get(id) else {
         return Reply::Refused {
-            violations: vec![authority::unknown_entry(id)],
+            violations: vec![authority::unknown_entry_violation(id)],
         };
     };
     let current = state
@@ -51,11 +51,13 @@ pub(crate) fn report(
     let keep = report.clone();
     let done = match report {
         Report::Applied { .. } => {
-            ledger::step_with(state, id, LedgerEvent::Applied, |e| store_report(e, keep))
+            ledger::transition_with(state, id, LedgerEvent::Applied, |e| store_report(e, keep))
         }
-        Report::NoEffect { .. } => ledger::step_with(state, id, LedgerEvent::ProvenAbsent, |e| {
-            store_report(e, keep)
-        }),
+        Report::NoEffect { .. } => {
+            ledger::transition_with(state, id, LedgerEvent::ProvenAbsent, |e| {
+                store_report(e, keep)
+            })
+        }
         Report::CannotTell { .. } => {
             if let Some(entry) = state.entries.get_mut(id) {
                 store_report(entry, keep);
@@ -63,11 +65,11 @@ pub(crate) fn report(
             let undoable = state
                 .entries
                 .get(id)
-                .is_some_and(|e| e.undoable().is_some());
+                .is_some_and(|e| e.undo_receipt().is_some());
             if undoable && undo::check_can_begin(state, id).is_ok() {
                 undo::begin(state, id, LedgerEvent::PartlyLanded)
             } else {
-                ledger::step(state, id, LedgerEvent::CannotTell)
+                ledger::transition(state, id, LedgerEvent::CannotTell)
             }
         }
     };

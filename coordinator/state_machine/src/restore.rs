@@ -85,7 +85,7 @@ impl State {
         state.log.revision = FencingToken::new(order.restore_epoch, 0).0;
         // Answers of the lost group are void, and clients that were waiting must ask again.
         state.dedupe = Dedupe::default();
-        state.waiting.dismiss_requests();
+        state.waiting.remove_lease_requests();
         let now = state.now();
         let wait_ms = state
             .settings
@@ -126,7 +126,7 @@ impl State {
                 .max(FencingToken::new(order.restore_epoch, 0).0);
             stop::stop(state, &order.by, false);
         }
-        lease::reissue(state);
+        lease::reissue_tokens(state);
         let open: Vec<EntryId> = state.open.iter().cloned().collect();
         for id in &open {
             let Some(entry) = state.entries.get_mut(id) else {
@@ -134,8 +134,8 @@ impl State {
             };
             entry.approval = None;
             if entry.view.state == EntryState::Claimed {
-                // The journal shows how the action ended, or a person waives the journal. Time
-                // alone must not decide it.
+                // Clear the deadline: only the actuator's journal, or a person who waives it, may
+                // decide how this action ended.
                 ledger::set_deadline(state, id, None);
             }
         }
@@ -146,7 +146,7 @@ impl State {
 
 /// Processes a page of an actuator's journal. It contains reports on open entries, and actions that
 /// this ledger does not know, which are shown to the person who releases the restore.
-pub(crate) fn upload(
+pub(crate) fn process_journal_page(
     state: &mut State,
     who: &Principal,
     actuator_epoch: u64,
@@ -180,7 +180,7 @@ pub(crate) fn upload(
         match (known.map(|e| e.view.state), &act.report) {
             // A late report is passed on too, because it may confirm the fence.
             (Some(_), Some(journaled)) => {
-                drop(report::report(state, id, actuator_epoch, journaled))
+                drop(report::handle_report(state, id, actuator_epoch, journaled))
             }
             // The actuator is still finding out what happened.
             (Some(EntryState::Claimed), None) => {
@@ -217,13 +217,13 @@ fn import_unknown_claim(
             state.wording().action_of_other_cluster(id, cluster),
         ));
     }
-    // If another claimed action has this id, the journal proves nothing about that one.
+    // If the ledger has a different claimed action with this id, leave that entry unchanged.
     if !state.entries.get(id).is_some_and(Entry::was_claimed)
         && !is_planted(Fault::JournalOnlyListed)
     {
         let (open, max) = (state.open.len(), state.settings.entries_open_max);
         if open >= max {
-            return Err(bounds::refuse(
+            return Err(bounds::capacity_refusal(
                 state.wording().ledger_full_during_restore(open, max),
             ));
         }
@@ -276,8 +276,9 @@ fn settle_journal(state: &mut State, cluster: &ClusterName) {
         });
     let unnamed: Vec<EntryId> = unnamed.map(|e| e.id().clone()).collect();
     for id in unnamed {
-        // Claimed has this transition. If that changes, `step_with` counts a violation.
-        let _ = ledger::step_with(state, &id, LedgerEvent::CannotTell, |e| {
+        // The transition table allows this event in state Claimed. If that ever changes,
+        // `transition_with` counts a violation.
+        let _ = ledger::transition_with(state, &id, LedgerEvent::CannotTell, |e| {
             e.view.report = Some(Report::CannotTell {
                 why: wording.claim_not_in_journal(),
                 landed: None,
@@ -288,7 +289,7 @@ fn settle_journal(state: &mut State, cluster: &ClusterName) {
 }
 
 /// Continues without the journal of a cluster, at a person's request.
-pub(crate) fn waive(state: &mut State, cluster: &ClusterName) -> Reply {
+pub(crate) fn waive_journal(state: &mut State, cluster: &ClusterName) -> Reply {
     match state.clusters.get(cluster).map(|b| b.journal.clone()) {
         Some(JournalStatus::Missing) if state.restore.is_some() => {
             settle_journal(state, cluster);
@@ -307,7 +308,7 @@ pub(crate) fn waive(state: &mut State, cluster: &ClusterName) -> Reply {
 
 /// Records that a person has stored a backup. Actuators need not keep journal records that it
 /// covers.
-pub(crate) fn backup_taken(state: &mut State, revision: u64) -> Reply {
+pub(crate) fn record_backup(state: &mut State, revision: u64) -> Reply {
     if revision > state.log.revision {
         return Reply::refused(
             LimitRule::Malformed,
@@ -321,7 +322,7 @@ pub(crate) fn backup_taken(state: &mut State, revision: u64) -> Reply {
 }
 
 /// Removes a cluster that no longer exists, so that nothing waits for its fence or journal.
-pub(crate) fn retire(state: &mut State, cluster: &ClusterName) -> Reply {
+pub(crate) fn retire_cluster(state: &mut State, cluster: &ClusterName) -> Reply {
     if !state.clusters.contains_key(cluster) {
         return Reply::refused(
             LimitRule::NotAllowed,

@@ -15,7 +15,7 @@ pub(crate) fn blocking_violation(state: &State) -> Option<Violation> {
         .restore
         .as_ref()
         .filter(|_| !is_planted(Fault::OldPermitAfterRestore))?;
-    let mut missing = missing(state);
+    let mut missing = unmet_conditions(state);
     missing.push(state.wording().resume_required());
     let why = state
         .wording()
@@ -24,7 +24,7 @@ pub(crate) fn blocking_violation(state: &State) -> Option<Violation> {
 }
 
 /// Returns what the release still needs, apart from the person's confirmation.
-pub(crate) fn missing(state: &State) -> Vec<String> {
+pub(crate) fn unmet_conditions(state: &State) -> Vec<String> {
     let Some(view) = view(state) else {
         return Vec::new();
     };
@@ -62,7 +62,7 @@ pub(crate) fn view(state: &State) -> Option<RestoreView> {
         by: restore.by.clone(),
         since: restore.since,
         ready_at: restore.ready_at,
-        fences_missing: fences::unfenced(state).into_iter().collect(),
+        fences_missing: fences::unfenced_clusters(state).into_iter().collect(),
         journals_missing: journals.map(|(cluster, _)| cluster.clone()).collect(),
         unknown_acts: restore.unknown.clone(),
         unknown_acts_total: restore.unknown_total,
@@ -71,7 +71,7 @@ pub(crate) fn view(state: &State) -> Option<RestoreView> {
 
 /// Ends the restore at a person's request, if nothing is missing.
 pub(crate) fn release(state: &mut State) -> Result<(), Reply> {
-    let missing = missing(state);
+    let missing = unmet_conditions(state);
     if !missing.is_empty() {
         return Err(Reply::refused(LimitRule::Restoring, missing.join("; ")));
     }

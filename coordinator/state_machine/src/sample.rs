@@ -9,12 +9,12 @@ use picket_core::phase::JudgementDue;
 use picket_core::proposal::Proposal;
 
 /// Number of days in which a person can judge a diagnosis.
-const JUDGEMENT_DAYS: i64 = 7;
+const JUDGEMENT_DEADLINE_DAYS: i64 = 7;
 /// Maximum number of diagnoses that wait for a judgement. While it is reached, no further ones are
 /// selected.
-const WAITING_MAX: usize = 4096;
+const PENDING_JUDGEMENTS_MAX: usize = 4096;
 /// Maximum number of diagnoses that are shown per agent.
-const SHOWN_MAX: usize = 100;
+const JUDGEMENTS_SHOWN_MAX: usize = 100;
 
 /// Returns true for one in `one_in` incidents, evenly distributed. The result for an incident never
 /// changes.
@@ -23,13 +23,13 @@ fn is_sampled(incident: &IncidentId, one_in: u32) -> bool {
     u32::from_str_radix(&digest.0[..8], 16).is_ok_and(|drawn| drawn % one_in == 0)
 }
 
-/// Selects the diagnosis of a proposal, if its incident is drawn.
-pub(crate) fn select(state: &mut State, proposal: &Proposal) {
+/// Queues a proposal's diagnosis for judgement, if its incident is in the sample.
+pub(crate) fn queue_if_sampled(state: &mut State, proposal: &Proposal) {
     let incident = &proposal.incident;
-    // A replayed incident is no evidence, whether the diagnosis is right or wrong.
+    // A replayed incident does not count as evidence, whether the diagnosis is right or wrong.
     if proposal.replay
         || !is_sampled(incident, state.settings.judge_one_in)
-        || state.phases.sample.0.len() >= WAITING_MAX
+        || state.phases.sample.0.len() >= PENDING_JUDGEMENTS_MAX
     {
         return;
     }
@@ -42,7 +42,7 @@ pub(crate) fn select(state: &mut State, proposal: &Proposal) {
     {
         let by = state
             .now()
-            .plus_ms(JUDGEMENT_DAYS.saturating_mul(state.settings.episode_ms));
+            .plus_ms(JUDGEMENT_DEADLINE_DAYS.saturating_mul(state.settings.episode_ms));
         state.phases.sample.0.push_back(PendingJudgement {
             incident: incident.clone(),
             agent: proposal.agent,
@@ -61,20 +61,20 @@ pub(crate) fn remove_judged(state: &mut State, incident: &IncidentId) {
         .retain(|due| due.incident != *incident);
 }
 
-/// Removes the diagnoses of an agent whose evidence starts again.
+/// Removes an agent's pending diagnoses when its evidence is reset.
 pub(crate) fn clear_agent(state: &mut State, agent: AgentKind) {
     state.phases.sample.0.retain(|due| due.agent != agent);
 }
 
 /// Returns the diagnoses of an agent, most urgent first.
-pub(crate) fn view(state: &State, agent: AgentKind) -> Vec<JudgementDue> {
+pub(crate) fn judgements_due(state: &State, agent: AgentKind) -> Vec<JudgementDue> {
     let mine = state
         .phases
         .sample
         .0
         .iter()
         .filter(|due| due.agent == agent)
-        .take(SHOWN_MAX);
+        .take(JUDGEMENTS_SHOWN_MAX);
     mine.map(|due| JudgementDue {
         incident: due.incident.clone(),
         by: due.by,

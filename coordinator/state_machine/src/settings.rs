@@ -39,7 +39,7 @@ pub(crate) const CAPS_MAX: usize = 64;
 /// Maximum number of freezes.
 pub(crate) const FREEZES_MAX: usize = 64;
 
-/// Limits, the gate, and all durations of docs/protocol.md.
+/// The action limits, the promotion criteria and all durations of docs/protocol.md.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Settings {

@@ -68,7 +68,7 @@ pub struct State {
     pub(crate) changed: Vec<EntryId>,
     #[cfg(feature = "planted-faults")]
     #[serde(skip)]
-    pub(crate) local: fault_hooks::Local,
+    pub(crate) local: fault_hooks::NodeLocalData,
 }
 
 impl State {
@@ -101,13 +101,13 @@ impl State {
             denials: Denials::default(),
             changed: Vec::new(),
             #[cfg(feature = "planted-faults")]
-            local: fault_hooks::Local::default(),
+            local: fault_hooks::NodeLocalData::default(),
         }
     }
 
-    /// Returns a copy that can only be written as a snapshot: it omits the index of the leases,
-    /// which is computed again after loading. The large parts are shared, so the copy is fast. All
-    /// commands wait for it.
+    /// Returns a copy of the state for writing a snapshot. It omits the index of the leases, which
+    /// is rebuilt on load. Commands are blocked during the copy, so the large parts are shared
+    /// instead of cloned.
     #[must_use]
     pub fn frozen(&mut self) -> impl Serialize + Send + 'static + use<> {
         let index = self.leases.take_index();
@@ -150,20 +150,20 @@ impl State {
 
     /// Returns the next fencing token or epoch.
     pub(crate) fn next_token(&mut self) -> FencingToken {
-        fault_hooks::token_of_this_node(self).unwrap_or_else(|| self.tokens.next())
+        fault_hooks::node_local_token_if_planted(self).unwrap_or_else(|| self.tokens.next())
     }
 
     /// Clears the data of the current command, and returns the entries that it changed.
     pub(crate) fn end_command(&mut self) -> Vec<EntryId> {
         self.leases
-            .forget_tokens(self.settings.tokens_remembered_max);
+            .evict_oldest_tokens(self.settings.tokens_remembered_max);
         self.leases.take_freed();
         self.waiting.take_changed_scopes();
         std::mem::take(&mut self.changed)
     }
 
     /// Returns the number of violations that `apply` found itself.
-    pub(crate) fn own_violations(&self) -> u64 {
+    pub(crate) fn internal_violation_count(&self) -> u64 {
         self.violations
             .values()
             .sum::<u64>()
@@ -201,14 +201,14 @@ pub(crate) mod fault_hooks {
     use picket_core::scope::FencingToken;
     use picket_core::time::Timestamp;
 
-    pub(crate) const fn token_of_this_node(_: &mut State) -> Option<FencingToken> {
+    pub(crate) const fn node_local_token_if_planted(_: &mut State) -> Option<FencingToken> {
         None
     }
-    pub(crate) const fn clock_of_this_node(_: &mut State, at: Timestamp) -> Timestamp {
+    pub(crate) const fn node_local_time_if_planted(_: &mut State, at: Timestamp) -> Timestamp {
         at
     }
-    pub(crate) const fn remember_for_stale_reads(_: &mut State) {}
-    pub(crate) const fn stale(_: &State) -> Option<&State> {
+    pub(crate) const fn save_state_for_stale_read_fault(_: &mut State) {}
+    pub(crate) const fn stale_state_if_planted(_: &State) -> Option<&State> {
         None
     }
 }
@@ -224,19 +224,19 @@ pub(crate) mod fault_hooks {
     /// Data of the local node only. Snapshots do not contain it, and comparisons of states ignore
     /// it.
     #[derive(Clone, Debug, Default)]
-    pub(crate) struct Local {
+    pub(crate) struct NodeLocalData {
         tokens: u64,
         applied: i64,
         before: Option<Box<State>>,
     }
 
-    impl PartialEq for Local {
+    impl PartialEq for NodeLocalData {
         fn eq(&self, _: &Self) -> bool {
             true
         }
     }
 
-    pub(crate) fn token_of_this_node(state: &mut State) -> Option<FencingToken> {
+    pub(crate) fn node_local_token_if_planted(state: &mut State) -> Option<FencingToken> {
         if !is_planted(Fault::TokenOfThisNode) {
             return None;
         }
@@ -247,7 +247,7 @@ pub(crate) mod fault_hooks {
         ))
     }
 
-    pub(crate) fn clock_of_this_node(state: &mut State, at: Timestamp) -> Timestamp {
+    pub(crate) fn node_local_time_if_planted(state: &mut State, at: Timestamp) -> Timestamp {
         state.local.applied += 1;
         if is_planted(Fault::ClockOfThisNode) {
             at.plus_ms(state.local.applied % 1_000)
@@ -256,7 +256,7 @@ pub(crate) mod fault_hooks {
         }
     }
 
-    pub(crate) fn remember_for_stale_reads(state: &mut State) {
+    pub(crate) fn save_state_for_stale_read_fault(state: &mut State) {
         if is_planted(Fault::StaleRead) {
             state.local.before = None;
             let before = state.clone();
@@ -264,7 +264,7 @@ pub(crate) mod fault_hooks {
         }
     }
 
-    pub(crate) fn stale(state: &State) -> Option<&State> {
+    pub(crate) fn stale_state_if_planted(state: &State) -> Option<&State> {
         state
             .local
             .before

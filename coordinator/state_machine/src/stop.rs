@@ -33,7 +33,7 @@ pub(crate) fn stop(state: &mut State, who: &Principal, keep_undos: bool) -> Repl
         } else if !(is_planted(Fault::ClaimWithoutStopEpoch)
             && entry.view.state == EntryState::Permitted)
         {
-            let _ = ledger::step(state, &id, LedgerEvent::Cancel);
+            let _ = ledger::transition(state, &id, LedgerEvent::Cancel);
         }
     }
     for agent in AgentKind::ALL {
@@ -64,14 +64,14 @@ fn reissue_undo(state: &mut State, id: &EntryId) {
         permit.expires_at = expires_at;
     }
     state.entries.insert(id.clone(), entry);
-    ledger::record(state, id);
+    ledger::append_to_change_log(state, id);
 }
 
 /// Releases STOP at a person's request, if the person was shown the current stop epoch. Agents stay
 /// in Observe until they are promoted again. After a restore this also releases the restore, and is
 /// refused while something is missing for that.
 pub(crate) fn resume(state: &mut State, who: &Principal, shown: u64) -> Reply {
-    if let Err(violation) = authority::check_consent(state, shown) {
+    if let Err(violation) = authority::check_shown_stop_epoch(state, shown) {
         return Reply::Refused {
             violations: vec![violation],
         };
@@ -95,7 +95,7 @@ pub(crate) fn view(state: &State) -> StopView {
         .iter()
         .filter(|id| state.entries.get(*id).is_some_and(Entry::waits_for_fence))
         .count() as u32;
-    let (fences_confirmed, fences_missing) = fences::confirmed_and_missing(state);
+    let (fences_confirmed, fences_missing) = fences::fenced_and_unfenced_clusters(state);
     let stopping = state.stop.set && (open_claims > 0 || !fences_missing.is_empty());
     StopView {
         open_claims,

@@ -47,7 +47,7 @@ impl Tokens {
     }
 
     #[cfg(test)]
-    pub(crate) const fn spend_nearly_all(&mut self) {
+    pub(crate) const fn exhaust_counter(&mut self) {
         self.counter = COUNTER_MAX;
     }
 }

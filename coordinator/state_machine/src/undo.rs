@@ -15,10 +15,10 @@ use picket_core::proposal::Work;
 /// Checks whether an undo of this entry can start now, and returns the reason if not.
 pub(crate) fn check_can_begin(state: &State, id: &EntryId) -> Result<(), Violation> {
     let Some(entry) = state.entries.get(id) else {
-        return Err(authority::unknown_entry(id));
+        return Err(authority::unknown_entry_violation(id));
     };
     let no = |rule, why: String| Err(Violation::new(rule, None, why));
-    if entry.undoable().is_none() {
+    if entry.undo_receipt().is_none() {
         let kind = entry.view.work.action().kind();
         return no(
             LimitRule::NotAllowed,
@@ -36,7 +36,7 @@ pub(crate) fn check_can_begin(state: &State, id: &EntryId) -> Result<(), Violati
     }
     if entry.view.history.len() >= ledger::HISTORY_MAX {
         let have = entry.view.history.len();
-        return Err(bounds::full(state.wording().history_full(
+        return Err(bounds::capacity_violation(state.wording().history_full(
             have,
             id,
             ledger::HISTORY_MAX,
@@ -61,7 +61,7 @@ pub(crate) fn check_can_begin(state: &State, id: &EntryId) -> Result<(), Violati
         );
     }
     // An entry that has released its reservation must reserve budget again (I4).
-    if !entry.reserves() {
+    if !entry.reserves_budget() {
         undo_budget::check_new_budget(state, entry)?;
     }
     Ok(())
@@ -69,9 +69,9 @@ pub(crate) fn check_can_begin(state: &State, id: &EntryId) -> Result<(), Violati
 
 /// Checks whether a settled action can still be undone. Its entry stays settled, and the undo
 /// reserves its own budget.
-pub(crate) fn check_can_begin_late(state: &State, id: &EntryId) -> Result<(), Violation> {
+pub(crate) fn check_can_undo_settled(state: &State, id: &EntryId) -> Result<(), Violation> {
     let Some(entry) = state.entries.get(id) else {
-        return Err(authority::unknown_entry(id));
+        return Err(authority::unknown_entry_violation(id));
     };
     let child = entry
         .view
@@ -90,20 +90,20 @@ pub(crate) fn check_can_begin_late(state: &State, id: &EntryId) -> Result<(), Vi
     check_can_begin(state, id)
 }
 
-/// Creates the undo entry of a settled action. The caller has checked [`check_can_begin_late`].
-pub(crate) fn begin_late(state: &mut State, id: &EntryId) {
+/// Creates the undo entry of a settled action. The caller has checked [`check_can_undo_settled`].
+pub(crate) fn begin_undo_of_settled(state: &mut State, id: &EntryId) {
     let Some(parent) = state.entries.get(id).cloned() else {
         return;
     };
-    let Some(receipt) = parent.undoable().cloned() else {
+    let Some(receipt) = parent.undo_receipt().cloned() else {
         return;
     };
     let child_id = state.next_entry_id();
     if let Some(entry) = state.entries.get_mut(id) {
         entry.view.child = Some(child_id.clone());
     }
-    ledger::record(state, id);
-    make_child(state, &parent, receipt, child_id);
+    ledger::append_to_change_log(state, id);
+    create_undo_entry(state, &parent, receipt, child_id);
 }
 
 /// Creates the undo entry. The caller has checked [`check_can_begin`].
@@ -118,27 +118,27 @@ pub(crate) fn begin(
             event,
         });
     };
-    let Some(receipt) = parent.undoable().cloned() else {
+    let Some(receipt) = parent.undo_receipt().cloned() else {
         return Err(ForbiddenTransition {
             from: parent.view.state,
             event,
         });
     };
     let child_id = state.next_entry_id();
-    // An entry that has released its reservation reserves again only what its undo takes.
-    let cost = if parent.reserves() {
+    // If the parent has released its reservation, reserve only the cost of the undo itself.
+    let cost = if parent.reserves_budget() {
         parent.view.cost_pods
     } else {
         undo_budget::cost(state, &parent)
     };
-    let reached = ledger::step_with(state, id, event, |e| {
+    let reached = ledger::transition_with(state, id, event, |e| {
         (e.view.child, e.view.cost_pods) = (Some(child_id.clone()), cost)
     })?;
-    make_child(state, &parent, receipt, child_id);
+    create_undo_entry(state, &parent, receipt, child_id);
     Ok(reached)
 }
 
-fn make_child(state: &mut State, parent: &Entry, receipt: Receipt, child_id: EntryId) {
+fn create_undo_entry(state: &mut State, parent: &Entry, receipt: Receipt, child_id: EntryId) {
     let id = parent.id();
     let mut child = new_entry(
         child_id,
@@ -151,7 +151,7 @@ fn make_child(state: &mut State, parent: &Entry, receipt: Receipt, child_id: Ent
     child.view.parent = Some(id.clone());
     child.view.severity = parent.view.severity;
     child.view.cost_pods = undo_budget::cost(state, parent);
-    // The evidence is the observer's grade or a person's request. Both are new.
+    // An undo follows the observer's grade or a person's request, so its evidence is current.
     child.evidence_echo = state.now();
     // The undo takes over its parent's scopes with new tokens in the same command, so that no other
     // action can run between the action and its undo.
@@ -171,9 +171,9 @@ fn make_child(state: &mut State, parent: &Entry, receipt: Receipt, child_id: Ent
     }
 }
 
-fn begin_for_human(state: &mut State, id: &EntryId, shown: u64) -> Reply {
+fn begin_if_epoch_is_current(state: &mut State, id: &EntryId, shown: u64) -> Reply {
     if let Err(violation) =
-        authority::check_consent(state, shown).and_then(|()| check_can_begin(state, id))
+        authority::check_shown_stop_epoch(state, shown).and_then(|()| check_can_begin(state, id))
     {
         return Reply::Refused {
             violations: vec![violation],
@@ -186,21 +186,23 @@ fn begin_for_human(state: &mut State, id: &EntryId, shown: u64) -> Reply {
 }
 
 /// Undoes an entry at a person's request. `shown` is the stop epoch that the person saw.
-pub(crate) fn by_human(state: &mut State, id: &EntryId, shown: u64) -> Reply {
+pub(crate) fn begin_on_request(state: &mut State, id: &EntryId, shown: u64) -> Reply {
     match state.entries.get(id).map(|e| e.view.state) {
         None => Reply::Refused {
-            violations: vec![authority::unknown_entry(id)],
+            violations: vec![authority::unknown_entry_violation(id)],
         },
-        Some(EntryState::Observing | EntryState::Inconclusive) => begin_for_human(state, id, shown),
+        Some(EntryState::Observing | EntryState::Inconclusive) => {
+            begin_if_epoch_is_current(state, id, shown)
+        }
         Some(EntryState::Settled) if state.rule_level() >= RuleLevel::THIRD => {
-            if let Err(violation) = authority::check_consent(state, shown)
-                .and_then(|()| check_can_begin_late(state, id))
+            if let Err(violation) = authority::check_shown_stop_epoch(state, shown)
+                .and_then(|()| check_can_undo_settled(state, id))
             {
                 return Reply::Refused {
                     violations: vec![violation],
                 };
             }
-            begin_late(state, id);
+            begin_undo_of_settled(state, id);
             Reply::Done
         }
         Some(other) => Reply::refused(
@@ -215,7 +217,7 @@ pub(crate) fn resolve(state: &mut State, id: &EntryId, resolution: Resolution) -
     match state.entries.get(id).map(|e| e.view.state) {
         None => {
             return Reply::Refused {
-                violations: vec![authority::unknown_entry(id)],
+                violations: vec![authority::unknown_entry_violation(id)],
             };
         }
         Some(EntryState::Indeterminate | EntryState::UndoFailed) => {}
@@ -235,9 +237,9 @@ pub(crate) fn resolve(state: &mut State, id: &EntryId, resolution: Resolution) -
     let event = match resolution {
         Resolution::Settled => LedgerEvent::ResolveSettled,
         Resolution::Failed => LedgerEvent::ResolveFailed,
-        Resolution::Undo { stop_epoch } => return begin_for_human(state, id, stop_epoch),
+        Resolution::Undo { stop_epoch } => return begin_if_epoch_is_current(state, id, stop_epoch),
     };
-    ledger::step(state, id, event).map_or_else(
+    ledger::transition(state, id, event).map_or_else(
         |why| Reply::refused(LimitRule::NotAllowed, why.to_string()),
         |_| Reply::Done,
     )
@@ -246,11 +248,11 @@ pub(crate) fn resolve(state: &mut State, id: &EntryId, resolution: Resolution) -
 /// Stops paging about a settled action, without changing its state or grade.
 fn resolve_settled(state: &mut State, id: &EntryId, resolution: Resolution) -> Reply {
     if let Resolution::Undo { stop_epoch } = resolution {
-        return by_human(state, id, stop_epoch);
+        return begin_on_request(state, id, stop_epoch);
     }
     if let Some(entry) = state.entries.get_mut(id) {
         entry.view.paging = false;
     }
-    ledger::record(state, id);
+    ledger::append_to_change_log(state, id);
     Reply::Done
 }

@@ -29,15 +29,17 @@ pub(crate) fn check_new_budget(state: &State, entry: &Entry) -> Result<(), Viola
     let Some(known) = state.clusters.get(cluster).and_then(|b| b.facts.as_ref()) else {
         return Err(old(state.wording().no_facts(cluster)));
     };
-    // Pods of an action that was just released may still be down, and older facts count them as
-    // Picket's own [M10].
-    if !facts::read_after_release(state, cluster) && !is_planted(Fault::UndoAnewOnOldFacts) {
+    // Pods of an action that has just released its reservation may still be down. Older facts
+    // attribute them to Picket, so the budget would not count them at all [M10].
+    if !facts::were_read_after_budget_release(state, cluster)
+        && !is_planted(Fault::UndoAnewOnOldFacts)
+    {
         return Err(old(state.wording().facts_predate_last_action(cluster)));
     }
-    let reserved = budget::reserved(state, cluster, Some(entry.id()));
+    let reserved = budget::total_reservations(state, cluster, Some(entry.id()));
     let broken = check_budget(
         &state.settings.limits,
-        budget::fleet(state.rule_level(), known),
+        budget::fleet_at_level(state.rule_level(), known),
         entry.view.work.action(),
         cost,
         &reserved,
@@ -55,13 +57,14 @@ pub(crate) fn check_new_budget(state: &State, entry: &Entry) -> Result<(), Viola
 /// Returns why the undo of a settled action cannot have its permit yet. It had to wait for its
 /// scope, so it has no reservation, and its parent has released its own. `None` for all other
 /// undos.
-pub(crate) fn lacks_budget(state: &State, entry: &Entry) -> Option<Violation> {
+pub(crate) fn budget_violation(state: &State, entry: &Entry) -> Option<Violation> {
     let parent = entry
         .view
         .parent
         .as_ref()
         .and_then(|parent| state.entries.get(parent))?;
-    if parent.reserves() || entry.reserves() || state.rule_level() < RuleLevel::FOURTH {
+    if parent.reserves_budget() || entry.reserves_budget() || state.rule_level() < RuleLevel::FOURTH
+    {
         return None;
     }
     check_new_budget(state, parent).err()

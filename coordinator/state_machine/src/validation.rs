@@ -18,11 +18,11 @@ const SYMPTOMS_MAX: usize = 64;
 const RECEIPT_BYTES_MAX: usize = 256 * 1024;
 const SERVICES_MAX: usize = 10_000;
 /// Maximum number of names (dependants, namespaces) in one reading, over all services.
-const NAMES_MAX: usize = 200_000;
+const NAMES_PER_READING_MAX: usize = 200_000;
 const POLICY_BYTES_MAX: usize = 64 * 1024;
-const FORGET_MAX: usize = 1024;
+const ANSWERS_TO_FORGET_MAX: usize = 1024;
 
-fn malformed(why: String) -> Violation {
+fn malformed_violation(why: String) -> Violation {
     Violation::new(LimitRule::Malformed, None, why)
 }
 
@@ -30,7 +30,7 @@ fn check_length(what: &str, text: &str, max: usize) -> Result<(), Violation> {
     if text.len() <= max {
         Ok(())
     } else {
-        Err(malformed(format!(
+        Err(malformed_violation(format!(
             "{what} has {} bytes, {max} are allowed",
             text.len()
         )))
@@ -39,7 +39,7 @@ fn check_length(what: &str, text: &str, max: usize) -> Result<(), Violation> {
 
 fn check_id(what: &str, text: &str) -> Result<(), Violation> {
     if text.is_empty() {
-        return Err(malformed(format!("{what} is empty")));
+        return Err(malformed_violation(format!("{what} is empty")));
     }
     check_length(what, text, ID_BYTES_MAX)
 }
@@ -56,9 +56,9 @@ pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), V
             check_proposal(proposal, level)
         }
         Command::PostFacts { facts } => check_facts(facts, wording),
-        Command::PostChanges { gone, .. } if gone.len() > SERVICES_MAX => Err(bounds::full(
-            wording.too_many_removed_services(gone.len(), SERVICES_MAX),
-        )),
+        Command::PostChanges { gone, .. } if gone.len() > SERVICES_MAX => Err(
+            bounds::capacity_violation(wording.too_many_removed_services(gone.len(), SERVICES_MAX)),
+        ),
         Command::PostChanges { facts, .. } => check_facts(facts, wording),
         Command::Claim { claim } => {
             check_id("before_digest", claim.before_digest.0.as_str())?;
@@ -87,18 +87,20 @@ pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), V
                 .stated
                 .is_some_and(|stated| !(0.0..=1.0).contains(&stated))
             {
-                return Err(malformed(
+                return Err(malformed_violation(
                     "the probability that was stated is not between 0 and 1".to_owned(),
                 ));
             }
             check_id("the episode", &adjudication.episode)
         }
         Command::SetPolicy { policy } if size_of_json(policy) > POLICY_BYTES_MAX => {
-            Err(malformed("the policy is too long".to_owned()))
+            Err(malformed_violation("the policy is too long".to_owned()))
         }
-        Command::ForgetAnswers { requests } if requests.len() > FORGET_MAX => Err(bounds::full(
-            wording.too_many_answers_to_forget(requests.len(), FORGET_MAX),
-        )),
+        Command::ForgetAnswers { requests } if requests.len() > ANSWERS_TO_FORGET_MAX => {
+            Err(bounds::capacity_violation(
+                wording.too_many_answers_to_forget(requests.len(), ANSWERS_TO_FORGET_MAX),
+            ))
+        }
         Command::UploadJournal { acts, .. } => {
             check_journal_page(acts, wording)?;
             acts.iter().try_for_each(|act| {
@@ -107,10 +109,12 @@ pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), V
                 check_id("audit_hash", act.claim.audit_hash.0.as_str())?;
                 check_proposal(&act.proposal, level)?;
                 if let Work::Undo { receipt: r, .. } = &act.work {
-                    receipt(r)?;
+                    check_receipt_size(r)?;
                 }
                 if act.work.digest() != act.claim.digest || act.cost_pods > PODS_MAX {
-                    return Err(malformed(wording.invalid_journal_record(&act.claim.entry)));
+                    return Err(malformed_violation(
+                        wording.invalid_journal_record(&act.claim.entry),
+                    ));
                 }
                 act.report.as_ref().map_or(Ok(()), check_report)
             })
@@ -145,17 +149,21 @@ fn check_proposal(proposal: &Proposal, level: RuleLevel) -> Result<(), Violation
     ] {
         check_id(what, text)?;
         if text.contains('/') {
-            return Err(malformed(format!("{what} `{text}` contains a slash")));
+            return Err(malformed_violation(format!(
+                "{what} `{text}` contains a slash"
+            )));
         }
     }
     if proposal.symptoms.len() > SYMPTOMS_MAX {
-        return Err(malformed(format!(
+        return Err(malformed_violation(format!(
             "{} symptoms, {SYMPTOMS_MAX} are allowed",
             proposal.symptoms.len()
         )));
     }
     if size_of_json(&proposal.action) > TEXT_BYTES_MAX {
-        return Err(malformed("the action's parameters are too long".to_owned()));
+        return Err(malformed_violation(
+            "the action's parameters are too long".to_owned(),
+        ));
     }
     // NaN passes comparisons that look for wrong values, and JSON cannot represent it.
     let finite =
@@ -163,7 +171,9 @@ fn check_proposal(proposal: &Proposal, level: RuleLevel) -> Result<(), Violation
     if finite {
         Ok(())
     } else {
-        Err(malformed("confidence or saving is not a number".to_owned()))
+        Err(malformed_violation(
+            "confidence or saving is not a number".to_owned(),
+        ))
     }
 }
 
@@ -184,7 +194,7 @@ pub(crate) fn check_services<'a>(
     wording: Wording,
 ) -> Result<(), Violation> {
     if count > SERVICES_MAX {
-        return Err(malformed(format!(
+        return Err(malformed_violation(format!(
             "{count} services, {SERVICES_MAX} are allowed"
         )));
     }
@@ -192,12 +202,12 @@ pub(crate) fn check_services<'a>(
     let mut pods = 0u32;
     for (service, known) in services {
         if service.cluster != *cluster {
-            return Err(malformed(
+            return Err(malformed_violation(
                 wording.service_of_other_cluster(service, cluster),
             ));
         }
         if !known.error_budget_burn.is_finite() {
-            return Err(malformed(format!(
+            return Err(malformed_violation(format!(
                 "the error budget burn of {service} is not a number"
             )));
         }
@@ -209,7 +219,7 @@ pub(crate) fn check_services<'a>(
             known.disrupted_by_others,
         ] {
             if count > PODS_MAX {
-                return Err(malformed(format!(
+                return Err(malformed_violation(format!(
                     "{service} has {count} pods, {PODS_MAX} are allowed"
                 )));
             }
@@ -217,24 +227,26 @@ pub(crate) fn check_services<'a>(
             pods = pods.saturating_add(count);
         }
     }
-    if names > NAMES_MAX || pods == u32::MAX {
-        return Err(malformed(format!("the facts of {cluster} are too large")));
+    if names > NAMES_PER_READING_MAX || pods == u32::MAX {
+        return Err(malformed_violation(format!(
+            "the facts of {cluster} are too large"
+        )));
     }
     Ok(())
 }
 
 fn check_report(report: &Report) -> Result<(), Violation> {
     match report {
-        Report::Applied { receipt: r } => receipt(r),
+        Report::Applied { receipt: r } => check_receipt_size(r),
         Report::NoEffect { why } => check_length("the reason", why, TEXT_BYTES_MAX),
         Report::CannotTell { why, landed, .. } => check_length("the reason", why, TEXT_BYTES_MAX)
-            .and_then(|()| landed.as_ref().map_or(Ok(()), receipt)),
+            .and_then(|()| landed.as_ref().map_or(Ok(()), check_receipt_size)),
     }
 }
 
-fn receipt(r: &Receipt) -> Result<(), Violation> {
+fn check_receipt_size(r: &Receipt) -> Result<(), Violation> {
     if size_of_json(r) > RECEIPT_BYTES_MAX {
-        Err(malformed(format!(
+        Err(malformed_violation(format!(
             "the receipt is larger than {RECEIPT_BYTES_MAX} bytes"
         )))
     } else {
@@ -249,10 +261,10 @@ fn size_of_json<T: Serialize>(value: &T) -> usize {
 
 /// Checks the size of a journal page.
 fn check_journal_page(acts: &[JournaledAct], wording: Wording) -> Result<(), Violation> {
-    const PAGE_MAX: usize = 256;
-    if acts.len() > PAGE_MAX {
-        return Err(bounds::full(
-            wording.journal_page_too_long(acts.len(), PAGE_MAX),
+    const JOURNAL_PAGE_RECORDS_MAX: usize = 256;
+    if acts.len() > JOURNAL_PAGE_RECORDS_MAX {
+        return Err(bounds::capacity_violation(
+            wording.journal_page_too_long(acts.len(), JOURNAL_PAGE_RECORDS_MAX),
         ));
     }
     Ok(())

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 /// Maximum number of leases of other automation in one status, and of waiters per scope. Every role
 /// reads the status often, so it must stay small.
 const LEASES_SHOWN_MAX: usize = 1000;
-const WAITING_SHOWN_MAX: usize = 100;
+const WAITERS_SHOWN_MAX: usize = 100;
 
 impl State {
     fn breakers(&self) -> BTreeMap<ClusterName, BreakerView> {
@@ -28,7 +28,7 @@ impl State {
     /// Returns a summary of the state. The node adds the leader.
     #[must_use]
     pub fn status(&self) -> CoordinatorStatus {
-        if let Some(before) = fault_hooks::stale(self) {
+        if let Some(before) = fault_hooks::stale_state_if_planted(self) {
             return before.status();
         }
         let phases = AgentKind::ALL.into_iter().map(|agent| {
@@ -41,7 +41,7 @@ impl State {
                 PhaseView {
                     state,
                     gate,
-                    judgements_due: sample::view(self, agent),
+                    judgements_due: sample::judgements_due(self, agent),
                 },
             )
         });
@@ -75,8 +75,8 @@ impl State {
         }
     }
 
-    /// Returns the number of violations by invariant, since the start of the evidence. An invariant
-    /// that is not listed was never violated.
+    /// Returns the number of violations of each invariant. An invariant that is not listed was
+    /// never violated.
     #[must_use]
     pub const fn violations(&self) -> &BTreeMap<Invariant, u64> {
         &self.violations
@@ -93,7 +93,7 @@ impl State {
                     .into_iter()
                     .filter(|s| self.leases.is_held_by(s, e.id()));
                 held.filter_map(|s| self.leases.at(&s))
-                    .flat_map(|l| self.views_of(l))
+                    .flat_map(|l| self.views_of_lease(l))
                     .collect::<Vec<_>>()
             });
         let mut views: Vec<LeaseView> = of_entries.collect();
@@ -105,7 +105,7 @@ impl State {
         views.extend(
             foreign
                 .take(LEASES_SHOWN_MAX)
-                .flat_map(|l| self.views_of(l))
+                .flat_map(|l| self.views_of_lease(l))
                 .take(LEASES_SHOWN_MAX),
         );
         views.sort_by(|a, b| a.scope.cmp(&b.scope));
@@ -117,17 +117,17 @@ impl State {
     /// Returns the lease of a scope, if it is held.
     #[must_use]
     pub fn lease(&self, scope: &Scope) -> Option<LeaseView> {
-        self.views_of(self.leases.at(scope)?)
+        self.views_of_lease(self.leases.at(scope)?)
             .find(|view| view.scope == *scope)
     }
 
-    fn views_of(&self, lease: &Lease) -> impl Iterator<Item = LeaseView> {
+    fn views_of_lease(&self, lease: &Lease) -> impl Iterator<Item = LeaseView> {
         lease.scopes.iter().map(|(scope, token)| LeaseView {
             scope: scope.clone(),
             holder: lease.holder.name(),
             token: *token,
             expires_at: lease.terms.expires_at,
-            waiting: self.waiting.names(scope, WAITING_SHOWN_MAX),
+            waiting: self.waiting.names(scope, WAITERS_SHOWN_MAX),
             preempt_at: lease.preempt_at,
         })
     }

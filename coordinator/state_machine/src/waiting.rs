@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum position that is reported. Waiters beyond it are not counted.
-const POSITION_MAX: usize = 1000;
+const REPORTED_POSITION_MAX: usize = 1000;
 
 /// Identifies a waiter.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -63,13 +63,13 @@ pub(crate) struct Waiter {
 
 /// Sort key of a waiter. The lowest is served first.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Rank {
+pub(crate) struct WaiterRank {
     band: u8,
     priority: u8,
     order: u64,
 }
 
-impl Rank {
+impl WaiterRank {
     const fn of(order: u64, waiter: &Waiter) -> Self {
         match (waiter.priority, waiter.starved) {
             (0, _) => Self {
@@ -99,12 +99,12 @@ pub(crate) struct WaitQueue {
     waiters: BTreeMap<u64, Waiter>,
     order: u64,
     #[serde(skip)]
-    index: Index,
+    index: WaiterIndex,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
-struct Index {
-    by_scope: BTreeMap<Scope, BTreeSet<Rank>>,
+struct WaiterIndex {
+    by_scope: BTreeMap<Scope, BTreeSet<WaiterRank>>,
     by_asker: BTreeMap<WaiterId, u64>,
     entries: BTreeSet<u64>,
     lapses: BTreeSet<(Timestamp, u64)>,
@@ -141,7 +141,7 @@ impl WaitQueue {
     }
 
     fn insert(&mut self, order: u64, waiter: Waiter) {
-        let rank = Rank::of(order, &waiter);
+        let rank = WaiterRank::of(order, &waiter);
         for scope in &waiter.scopes {
             self.index
                 .by_scope
@@ -164,7 +164,7 @@ impl WaitQueue {
 
     fn remove(&mut self, order: u64) -> Option<Waiter> {
         let waiter = self.waiters.remove(&order)?;
-        let rank = Rank::of(order, &waiter);
+        let rank = WaiterRank::of(order, &waiter);
         for scope in &waiter.scopes {
             if let Some(ranks) = self.index.by_scope.get_mut(scope) {
                 ranks.remove(&rank);
@@ -188,7 +188,7 @@ impl WaitQueue {
     }
 
     /// Removes all requests of other automation. After a restore, the clients send them again.
-    pub(crate) fn dismiss_requests(&mut self) {
+    pub(crate) fn remove_lease_requests(&mut self) {
         let orders: Vec<u64> = self.index.lapses.iter().map(|(_, order)| *order).collect();
         for order in orders {
             self.remove(order);
@@ -199,7 +199,7 @@ impl WaitQueue {
         self.waiters.get(self.index.by_asker.get(asker)?)
     }
 
-    pub(crate) fn get(&self, rank: Rank) -> Option<&Waiter> {
+    pub(crate) fn get(&self, rank: WaiterRank) -> Option<&Waiter> {
         self.waiters.get(&rank.order)
     }
 
@@ -221,27 +221,27 @@ impl WaitQueue {
     }
 
     /// Returns true if a waiter wants one of these scopes.
-    pub(crate) fn wants_any(&self, scopes: &[Scope]) -> bool {
+    pub(crate) fn has_waiter_for_any(&self, scopes: &[Scope]) -> bool {
         scopes.iter().any(|s| self.index.by_scope.contains_key(s))
     }
 
-    pub(crate) fn head(&self, scope: &Scope) -> Option<Rank> {
+    pub(crate) fn head(&self, scope: &Scope) -> Option<WaiterRank> {
         self.index.by_scope.get(scope)?.first().copied()
     }
 
     /// Returns true if the waiter is first in the queue of each of its scopes.
-    pub(crate) fn is_first(&self, rank: Rank) -> bool {
+    pub(crate) fn is_first(&self, rank: WaiterRank) -> bool {
         self.get(rank)
             .is_some_and(|w| w.scopes.iter().all(|s| self.head(s) == Some(rank)))
     }
 
-    pub(crate) fn is_first_asker(&self, asker: &WaiterId) -> bool {
+    pub(crate) fn is_next_in_line(&self, asker: &WaiterId) -> bool {
         self.rank_of(asker).is_some_and(|rank| self.is_first(rank))
     }
 
-    fn rank_of(&self, asker: &WaiterId) -> Option<Rank> {
+    fn rank_of(&self, asker: &WaiterId) -> Option<WaiterRank> {
         let order = self.index.by_asker.get(asker).copied()?;
-        Some(Rank::of(order, self.waiters.get(&order)?))
+        Some(WaiterRank::of(order, self.waiters.get(&order)?))
     }
 
     /// Returns how many waiters ahead of this one want one of its scopes.
@@ -253,11 +253,11 @@ impl WaitQueue {
             .scopes
             .iter()
             .filter_map(|s| self.index.by_scope.get(s));
-        let ahead: BTreeSet<Rank> = ahead
-            .flat_map(|ranks| ranks.range(..rank).take(POSITION_MAX))
+        let ahead: BTreeSet<WaiterRank> = ahead
+            .flat_map(|ranks| ranks.range(..rank).take(REPORTED_POSITION_MAX))
             .copied()
             .collect();
-        ahead.len().min(POSITION_MAX) as u32
+        ahead.len().min(REPORTED_POSITION_MAX) as u32
     }
 
     /// Returns the names of the waiters for a scope, in order.
@@ -277,7 +277,7 @@ impl WaitQueue {
 
     /// Returns the scopes that entries wait for. Entries also wait for other conditions, such as
     /// fresh facts, and any command may fulfil those.
-    pub(crate) fn scopes_of_entries(&self) -> impl Iterator<Item = Scope> {
+    pub(crate) fn scopes_awaited_by_entries(&self) -> impl Iterator<Item = Scope> {
         self.index
             .entries
             .iter()
@@ -321,7 +321,7 @@ impl WaitQueue {
     }
 
     /// Extends all places after a change of leader has moved the clock.
-    pub(crate) fn postpone(&mut self, ms: i64) {
+    pub(crate) fn extend_expiries(&mut self, ms: i64) {
         let askers: Vec<(WaiterId, Timestamp)> = self
             .waiters
             .values()

@@ -27,7 +27,7 @@ pub(crate) fn withdraw(
     }
     let Some(entry) = state.entries.get(id) else {
         return Reply::Refused {
-            violations: vec![authority::unknown_entry(id)],
+            violations: vec![authority::unknown_entry_violation(id)],
         };
     };
     let at = entry.view.state;
@@ -52,7 +52,7 @@ pub(crate) fn withdraw(
         );
     }
     let reason = Violation::new(rule, None, why);
-    let done = ledger::step_with(state, id, LedgerEvent::Cancel, |e| {
+    let done = ledger::transition_with(state, id, LedgerEvent::Cancel, |e| {
         e.view.violations = vec![reason]
     });
     done.map_or_else(

@@ -12,9 +12,9 @@ use picket_core::time::Timestamp;
 use picket_state_machine::{Reply, Settings, State, apply};
 use std::time::{Duration, Instant};
 
-const LEASES: usize = 100_000;
+const LEASE_COUNT: usize = 100_000;
 /// Number of cycles in one measurement.
-const CYCLES: usize = 500;
+const CYCLES_PER_MEASUREMENT: usize = 500;
 
 struct Client {
     state: State,
@@ -66,7 +66,7 @@ impl Client {
         .answer
     }
 
-    fn take(&mut self, n: usize) -> FencingToken {
+    fn acquire(&mut self, n: usize) -> FencingToken {
         match self.send(Command::AcquireLease {
             scopes: vec![scope(n)],
             ttl_ms: 3_600_000,
@@ -78,14 +78,14 @@ impl Client {
 
     /// Acquires and releases leases. Returns the shortest of several measurements, because other
     /// processes use the machine too.
-    fn cycle(&mut self) -> Duration {
+    fn time_acquire_and_release(&mut self) -> Duration {
         let once = |client: &mut Self| {
             let begun = Instant::now();
-            for n in 0..CYCLES {
-                let token = client.take(LEASES + n);
+            for n in 0..CYCLES_PER_MEASUREMENT {
+                let token = client.acquire(LEASE_COUNT + n);
                 assert_eq!(
                     client.send(Command::ReleaseLease {
-                        scope: scope(LEASES + n),
+                        scope: scope(LEASE_COUNT + n),
                         token
                     }),
                     Reply::Done
@@ -111,15 +111,15 @@ fn peak_memory_bytes() -> Option<u64> {
 #[test]
 fn scales_to_a_hundred_thousand_leases() {
     let mut client = Client::new();
-    let empty = client.cycle();
-    for n in 0..LEASES {
-        client.take(n);
+    let empty = client.time_acquire_and_release();
+    for n in 0..LEASE_COUNT {
+        client.acquire(n);
     }
-    assert_eq!(client.state.status().leases_total, LEASES as u64);
-    let among_many = client.cycle();
+    assert_eq!(client.state.status().leases_total, LEASE_COUNT as u64);
+    let among_many = client.time_acquire_and_release();
     let memory = peak_memory_bytes();
     println!(
-        "{CYCLES} cycles: {empty:?} with no lease, {among_many:?} with {LEASES}; memory at most \
+        "{CYCLES_PER_MEASUREMENT} cycles: {empty:?} with no lease, {among_many:?} with {LEASE_COUNT}; memory at most \
          {memory:?} bytes"
     );
     // The trees are a few levels deeper and the caches less effective. A scan over all leases would

@@ -18,7 +18,7 @@ mod moves;
 mod world;
 
 use acts::CheckedWorld;
-use moves::{Act, act, with_pauses};
+use moves::{Move, arbitrary_move, insert_pauses_before_readings};
 use picket_core::action::Digest;
 use picket_core::coordination::{Attributed, Command, Proposer, Request, Resolution};
 use picket_core::facts::ClusterFacts;
@@ -41,22 +41,22 @@ const SEEDS_MAX: u8 = 250;
 /// Faults that the random runs cannot find: their moves never approve another action than the one
 /// shown, no reading takes long to arrive, and most runs are shorter than the cooldown. The
 /// simulation of the whole mesh finds these faults.
-const NOT_BY_CHANCE: [Fault; 3] = [
+const NOT_FOUND_BY_RANDOM_RUNS: [Fault; 3] = [
     Fault::ApprovalOfAnotherDigest,
     Fault::FactsAgedByArrival,
     Fault::CooldownFromClaim,
 ];
 
 /// Number of failed actions that opens the breaker in runs that look for other faults.
-const FAILURES: u32 = 100;
+const BREAKER_FAILURE_THRESHOLD: u32 = 100;
 
-static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
+static SERIAL_TEST_LOCK: Mutex<()> = Mutex::new(());
 
-struct Planted(#[allow(dead_code, reason = "held")] MutexGuard<'static, ()>);
+struct PlantedFaultGuard(#[allow(dead_code, reason = "held")] MutexGuard<'static, ()>);
 
-impl Planted {
+impl PlantedFaultGuard {
     fn new(fault: Option<Fault>) -> Self {
-        let alone = ONE_AT_A_TIME
+        let alone = SERIAL_TEST_LOCK
             .lock()
             .unwrap_or_else(std::sync::PoisonError::into_inner);
         plant(fault);
@@ -64,7 +64,7 @@ impl Planted {
     }
 }
 
-impl Drop for Planted {
+impl Drop for PlantedFaultGuard {
     fn drop(&mut self) {
         plant(None);
     }
@@ -81,7 +81,7 @@ fn run(seed: u8, breaker_failures: u32) -> Result<(), String> {
         },
         rng,
     );
-    let acts = prop::collection::vec(act(), 120)
+    let acts = prop::collection::vec(arbitrary_move(), 120)
         .new_tree(&mut runner)
         .unwrap()
         .current();
@@ -97,10 +97,10 @@ fn run(seed: u8, breaker_failures: u32) -> Result<(), String> {
             },
             Phase::Autonomous,
         ));
-        for act in &with_pauses(acts) {
+        for act in &insert_pauses_before_readings(acts) {
             watched.step(act);
         }
-        watched.step(&Act::Snapshot);
+        watched.step(&Move::Snapshot);
     });
     catch_unwind(run).map_err(|why| {
         let text = why
@@ -112,15 +112,15 @@ fn run(seed: u8, breaker_failures: u32) -> Result<(), String> {
 }
 
 /// Returns the first seed that finds the fault, and what it found.
-fn seeds_until_found(fault: Fault) -> Option<(u8, String)> {
-    let _planted = Planted::new(Some(fault));
+fn first_seed_that_finds(fault: Fault) -> Option<(u8, String)> {
+    let _planted = PlantedFaultGuard::new(Some(fault));
     let loud = std::panic::take_hook();
     std::panic::set_hook(Box::new(|_| {}));
     // A breaker that opens at the first failure prevents most other actions.
     let failures = if fault == Fault::BreakerClosesWithTime {
         1
     } else {
-        FAILURES
+        BREAKER_FAILURE_THRESHOLD
     };
     let found = (0..SEEDS_MAX).find_map(|seed| run(seed, failures).err().map(|why| (seed, why)));
     std::panic::set_hook(loud);
@@ -132,9 +132,9 @@ fn random_runs_find_every_planted_fault() {
     let mut missed = Vec::new();
     for fault in Fault::ALL
         .into_iter()
-        .filter(|fault| !NOT_BY_CHANCE.contains(fault))
+        .filter(|fault| !NOT_FOUND_BY_RANDOM_RUNS.contains(fault))
     {
-        match seeds_until_found(fault) {
+        match first_seed_that_finds(fault) {
             Some((seed, why)) => println!(
                 "{fault:?}: found by seed {seed}: {}",
                 why.chars().take(160).collect::<String>()
@@ -146,11 +146,18 @@ fn random_runs_find_every_planted_fault() {
 }
 
 #[test]
-fn random_runs_find_nothing_where_nothing_is_planted() {
-    let _planted = Planted::new(None);
+fn random_runs_pass_without_planted_faults() {
+    let _planted = PlantedFaultGuard::new(None);
     for seed in 0..SEEDS_MAX {
         assert_eq!(
-            run(seed, if seed % 2 == 0 { 1 } else { FAILURES }),
+            run(
+                seed,
+                if seed % 2 == 0 {
+                    1
+                } else {
+                    BREAKER_FAILURE_THRESHOLD
+                }
+            ),
             Ok(()),
             "seed {seed}"
         );

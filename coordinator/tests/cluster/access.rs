@@ -1,8 +1,10 @@
 //! Tests of authentication and authorisation.
 
-use crate::group::{DEADLINE, Group, acquire, http_client, lease, principals};
-use crate::guard::config;
-use crate::proxy::Proxy;
+use crate::group::{
+    TEST_TIMEOUT, TestCluster, acquire_lease, acquire_lease_command, http_client, principals,
+};
+use crate::guard::human_client_config;
+use crate::proxy::StallingProxy;
 use picket_coordinator::pki;
 use picket_coordinator::raft::addresses::AddressBook;
 use picket_coordinator::raft::link::{CallError, Dialer, Link};
@@ -18,19 +20,25 @@ use std::sync::Arc;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 /// Creates a link that authenticates as `principal` and names node `from` in its greeting.
-fn link(group: &Group, principal: &Principal, from: u64, to: u64, settings: &str) -> Link {
-    link_by(&group.addresses, group, principal, from, to, settings)
-}
-
-fn link_by(
-    addresses: &BTreeMap<u64, String>,
-    group: &Group,
+fn link_as_principal(
+    group: &TestCluster,
     principal: &Principal,
     from: u64,
     to: u64,
     settings: &str,
 ) -> Link {
-    let identity = Identity::read(&group.pki(), principal).unwrap();
+    link_with_addresses(&group.addresses, group, principal, from, to, settings)
+}
+
+fn link_with_addresses(
+    addresses: &BTreeMap<u64, String>,
+    group: &TestCluster,
+    principal: &Principal,
+    from: u64,
+    to: u64,
+    settings: &str,
+) -> Link {
+    let identity = Identity::read(&group.pki_dir(), principal).unwrap();
     let settings = settings.to_owned();
     let greeting = move |to| {
         (
@@ -50,7 +58,7 @@ fn link_by(
     )
 }
 
-fn refused(connected: Result<Arc<Connection>, CallError>) -> String {
+fn expect_refusal(connected: Result<Arc<Connection>, CallError>) -> String {
     match connected {
         Err(CallError::Unreachable(_, why)) => why,
         Err(other) => panic!("{other}"),
@@ -60,27 +68,31 @@ fn refused(connected: Result<Arc<Connection>, CallError>) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_connections_require_matching_identity_and_settings() {
-    let group = Group::start().await;
+    let group = TestCluster::start().await;
     let agent = Principal::Agent(AgentKind::Sre);
     for outsider in [
         &agent,
         &Principal::Human("test".into()),
         &Principal::Actuator("east".into()),
     ] {
-        let why = refused(link(&group, outsider, 2, 1, "").connection().await);
+        let why = expect_refusal(
+            link_as_principal(&group, outsider, 2, 1, "")
+                .connection()
+                .await,
+        );
         assert!(
             why.contains("for nodes of the coordinator"),
             "{outsider}: {why}"
         );
     }
-    let why = refused(
-        link(&group, &Principal::Node(2), 3, 1, "")
+    let why = expect_refusal(
+        link_as_principal(&group, &Principal::Node(2), 3, 1, "")
             .connection()
             .await,
     );
     assert!(why.contains("the certificate belongs to node 2"), "{why}");
-    let why = refused(
-        link(&group, &Principal::Node(2), 2, 1, "other")
+    let why = expect_refusal(
+        link_as_principal(&group, &Principal::Node(2), 2, 1, "other")
             .connection()
             .await,
     );
@@ -88,15 +100,15 @@ async fn node_connections_require_matching_identity_and_settings() {
     // The server at the address of node 1 must present the certificate of node 1.
     let mut elsewhere = group.addresses.clone();
     elsewhere.insert(1, group.addresses[&3].clone());
-    let misled = link_by(&elsewhere, &group, &Principal::Node(2), 2, 1, "");
-    let why = refused(misled.connection().await);
+    let misled = link_with_addresses(&elsewhere, &group, &Principal::Node(2), 2, 1, "");
+    let why = expect_refusal(misled.connection().await);
     assert!(why.contains("certificate"), "{why}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invalid_greeting_closes_only_that_connection() {
-    let group = Group::start().await;
-    let identity = Identity::read(&group.pki(), &Principal::Node(2)).unwrap();
+    let group = TestCluster::start().await;
+    let identity = Identity::read(&group.pki_dir(), &Principal::Node(2)).unwrap();
     let mut tls = identity.client().unwrap();
     tls.alpn_protocols = vec![ALPN.to_vec()];
     let tls = tokio_rustls::TlsConnector::from(Arc::new(tls));
@@ -116,17 +128,19 @@ async fn invalid_greeting_closes_only_that_connection() {
             .unwrap();
         stream.write_all(bytes).await.unwrap();
         let mut rest = Vec::new();
-        let ended = tokio::time::timeout(DEADLINE, stream.read_to_end(&mut rest))
+        let ended = tokio::time::timeout(TEST_TIMEOUT, stream.read_to_end(&mut rest))
             .await
             .unwrap();
         assert!(ended.is_err() || rest.len() < 1_000, "{bytes:?}: {rest:?}");
     }
-    lease(&group.human(&[1]), "r", "a").await.unwrap();
+    acquire_lease(&group.human_client(&[1]), "r", "a")
+        .await
+        .unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn callers_cannot_impersonate_others() {
-    let group = Group::start().await;
+    let group = TestCluster::start().await;
     let leader = group.leader().await;
     let base = format!("https://{}", group.addresses[&leader]);
     let agent = Principal::Agent(AgentKind::Sre);
@@ -137,7 +151,7 @@ async fn callers_cannot_impersonate_others() {
     // A principal named in the message has no effect.
     let mut body = serde_json::to_value(&stop).unwrap();
     body["principal"] = serde_json::json!({"human": "test"});
-    let answer = http_client(&group.pki(), &agent)
+    let answer = http_client(&group.pki_dir(), &agent)
         .post(format!("{base}/v1/submit"))
         .json(&body)
         .send()
@@ -159,7 +173,7 @@ async fn callers_cannot_impersonate_others() {
             .unwrap();
         assert!(matches!(refused, Answer::Refused { .. }), "{refused:?}");
     }
-    let client = group.human(&[1, 2, 3]);
+    let client = group.human_client(&[1, 2, 3]);
     assert!(!client.status().await.unwrap().stop.set);
     client
         .submit("stop".into(), Command::Stop { keep_undos: false })
@@ -170,9 +184,9 @@ async fn callers_cannot_impersonate_others() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn permits_are_shown_to_actuators_only() {
-    let group = Group::start().await;
+    let group = TestCluster::start().await;
     let entry = EntryId::from("act-1");
-    let human = group.human(&[1, 2, 3]).permit(&entry).await;
+    let human = group.human_client(&[1, 2, 3]).permit(&entry).await;
     assert!(matches!(human, Err(PortError::Refused { .. })), "{human:?}");
     let actuator = group
         .client(&Principal::Actuator("east".into()), &[1, 2, 3])
@@ -186,13 +200,15 @@ async fn permits_are_shown_to_actuators_only() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_certificate_of_another_ca_or_none_is_refused_in_the_handshake() {
-    let group = Group::start().await;
+    let group = TestCluster::start().await;
     let other = tempfile::tempdir().unwrap();
     pki::init_demo(other.path(), &principals(), &[]).unwrap();
     let human = Principal::Human("test".into());
     // The client presents a certificate of another CA.
     let outsider = group.client_with(other.path(), &human, &[1, 2, 3], 5_000);
-    let refused = outsider.submit("r".into(), acquire("a")).await;
+    let refused = outsider
+        .submit("r".into(), acquire_lease_command("a"))
+        .await;
     assert!(
         matches!(refused, Err(PortError::Refused { .. })),
         "{refused:?}"
@@ -203,7 +219,7 @@ async fn a_certificate_of_another_ca_or_none_is_refused_in_the_handshake() {
     assert!(http.get(&url).send().await.is_err());
     // The client presents no certificate.
     let mut roots = rustls::RootCertStore::empty();
-    let ca = std::fs::read(group.pki().join("ca.pem")).unwrap();
+    let ca = std::fs::read(group.pki_dir().join("ca.pem")).unwrap();
     let ca = <rustls::pki_types::CertificateDer<'_> as rustls::pki_types::pem::PemObject>::from_pem_slice(&ca).unwrap();
     roots.add(ca).unwrap();
     let tls = rustls::ClientConfig::builder_with_provider(std::sync::Arc::new(
@@ -220,7 +236,7 @@ async fn a_certificate_of_another_ca_or_none_is_refused_in_the_handshake() {
         .unwrap();
     assert!(anonymous.get(&url).send().await.is_err());
     // The same request succeeds with a valid certificate.
-    let good = http_client(&group.pki(), &human);
+    let good = http_client(&group.pki_dir(), &human);
     assert_eq!(
         good.get(&url).send().await.unwrap().text().await.unwrap(),
         "ok"
@@ -229,8 +245,8 @@ async fn a_certificate_of_another_ca_or_none_is_refused_in_the_handshake() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn malformed_and_oversized_requests_are_refused_and_harm_nothing() {
-    let group = Group::start().await;
-    let http = http_client(&group.pki(), &Principal::Human("test".into()));
+    let group = TestCluster::start().await;
+    let http = http_client(&group.pki_dir(), &Principal::Human("test".into()));
     let url = format!("https://{}/v1/submit", group.addresses[&1]);
     let status = |answer: reqwest::Response| answer.status().as_u16();
     assert_eq!(status(http.post(&url).body("{").send().await.unwrap()), 400);
@@ -258,18 +274,26 @@ async fn malformed_and_oversized_requests_are_refused_and_harm_nothing() {
         ),
         400
     );
-    lease(&group.human(&[1]), "r", "a").await.unwrap();
+    acquire_lease(&group.human_client(&[1]), "r", "a")
+        .await
+        .unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn concurrent_calls_share_one_connection() {
-    let group = Group::start().await;
-    let proxy = Proxy::to(&group.addresses[&1]).await;
-    let client = CoordinatorClient::connect(config(&group, vec![proxy.address.clone()])).unwrap();
+    let group = TestCluster::start().await;
+    let proxy = StallingProxy::to(&group.addresses[&1]).await;
+    let client =
+        CoordinatorClient::connect(human_client_config(&group, vec![proxy.address.clone()]))
+            .unwrap();
     let mut calls = tokio::task::JoinSet::new();
     for n in 0..128 {
         let client = client.clone();
-        calls.spawn(async move { client.submit_once(acquire(&format!("n{n}"))).await });
+        calls.spawn(async move {
+            client
+                .submit_once(acquire_lease_command(&format!("n{n}")))
+                .await
+        });
     }
     while let Some(answered) = calls.join_next().await {
         answered.unwrap().unwrap();

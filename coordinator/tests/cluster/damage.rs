@@ -1,13 +1,13 @@
-//! What a node does with a damaged disk.
+//! Tests how a node handles a damaged log on disk.
 
-use crate::group::{Group, lease, scope};
+use crate::group::{TestCluster, acquire_lease, scope};
 use picket_core::ports::Coordinator as _;
 use std::fs::{self, OpenOptions};
 use std::io::Write as _;
 use std::path::PathBuf;
 
-fn newest_segment(group: &Group, id: u64) -> PathBuf {
-    let files = fs::read_dir(group.data(id))
+fn newest_segment(group: &TestCluster, id: u64) -> PathBuf {
+    let files = fs::read_dir(group.data_dir(id))
         .unwrap()
         .map(|f| f.unwrap().path());
     files
@@ -18,9 +18,9 @@ fn newest_segment(group: &Group, id: u64) -> PathBuf {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_torn_write_is_cut_off_and_the_node_joins_again() {
-    let mut group = Group::start().await;
-    let client = group.human(&[1, 2, 3]);
-    let token = lease(&client, "r1", "a").await.unwrap();
+    let mut group = TestCluster::start().await;
+    let client = group.human_client(&[1, 2, 3]);
+    let token = acquire_lease(&client, "r1", "a").await.unwrap();
     group.stop(2).await;
     let path = newest_segment(&group, 2);
     // Append an incomplete record.
@@ -32,7 +32,7 @@ async fn a_torn_write_is_cut_off_and_the_node_joins_again() {
         .write_all(&head)
         .unwrap();
     group.restart(2).await.unwrap();
-    let status = group.human(&[2]).status().await.unwrap();
+    let status = group.human_client(&[2]).status().await.unwrap();
     assert_eq!(
         status
             .leases
@@ -45,10 +45,10 @@ async fn a_torn_write_is_cut_off_and_the_node_joins_again() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn damage_in_the_middle_of_the_log_keeps_the_node_from_starting() {
-    let mut group = Group::start().await;
-    let client = group.human(&[1, 2, 3]);
+    let mut group = TestCluster::start().await;
+    let client = group.human_client(&[1, 2, 3]);
     for n in 0..5 {
-        lease(&client, &format!("r{n}"), &format!("scope-{n}"))
+        acquire_lease(&client, &format!("r{n}"), &format!("scope-{n}"))
             .await
             .unwrap();
     }
@@ -64,8 +64,17 @@ async fn damage_in_the_middle_of_the_log_keeps_the_node_from_starting() {
     );
     // The other two nodes keep serving. With an empty data directory, the node catches up from
     // them.
-    lease(&client, "r9", "scope-9").await.unwrap();
-    fs::remove_dir_all(group.data(3)).unwrap();
+    acquire_lease(&client, "r9", "scope-9").await.unwrap();
+    fs::remove_dir_all(group.data_dir(3)).unwrap();
     group.restart(3).await.unwrap();
-    assert_eq!(group.human(&[3]).status().await.unwrap().leases.len(), 6);
+    assert_eq!(
+        group
+            .human_client(&[3])
+            .status()
+            .await
+            .unwrap()
+            .leases
+            .len(),
+        6
+    );
 }

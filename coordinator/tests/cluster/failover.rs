@@ -1,6 +1,9 @@
 //! Tests that each command is applied once while nodes fail and restart.
 
-use crate::group::{DEADLINE, Group, acquire, eventually, lease, release, scope, test_timers};
+use crate::group::{
+    TEST_TIMEOUT, TestCluster, acquire_lease, acquire_lease_command, eventually, release_lease,
+    scope, test_timers,
+};
 use futures::FutureExt as _;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use picket_coordinator::RaftTimers;
@@ -12,16 +15,16 @@ use std::time::{Duration, Instant};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn writes_through_any_node_are_visible_on_all() {
-    let group = Group::start().await;
+    let group = TestCluster::start().await;
     let mut last = None;
     for id in [1, 2, 3, 1, 2, 3] {
-        let client = group.human(&[id]);
+        let client = group.human_client(&[id]);
         let request = format!("via-{id}-{last:?}");
-        let token = lease(&client, &request, "a").await.unwrap();
+        let token = acquire_lease(&client, &request, "a").await.unwrap();
         assert!(Some(token) > last, "token {token} after {last:?} (I2)");
         last = Some(token);
         for reader in 1..=3 {
-            let status = group.human(&[reader]).status().await.unwrap();
+            let status = group.human_client(&[reader]).status().await.unwrap();
             let seen = status
                 .leases
                 .iter()
@@ -34,31 +37,37 @@ async fn writes_through_any_node_are_visible_on_all() {
             );
             assert!(status.leader.is_some() && status.demonstration);
         }
-        release(&client, &format!("release-{request}"), "a", token).await;
+        release_lease(&client, &format!("release-{request}"), "a", token).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_dead_leader_is_replaced_and_a_retry_gets_the_first_answer() {
-    let mut group = Group::start().await;
-    let client = group.human(&[1, 2, 3]);
-    let first = client.submit("r1".into(), acquire("a")).await.unwrap();
+    let mut group = TestCluster::start().await;
+    let client = group.human_client(&[1, 2, 3]);
+    let first = client
+        .submit("r1".into(), acquire_lease_command("a"))
+        .await
+        .unwrap();
     let dead = group.leader().await;
     group.stop(dead).await;
     assert_eq!(
-        client.submit("r1".into(), acquire("a")).await.unwrap(),
+        client
+            .submit("r1".into(), acquire_lease_command("a"))
+            .await
+            .unwrap(),
         first
     );
     assert_ne!(group.leader().await, dead);
     let Answer::Leased { tokens, .. } = &first else {
         panic!("{first:?}")
     };
-    release(&client, "r2", "a", tokens[&scope("a")]).await;
-    let next = lease(&client, "r3", "a").await.unwrap();
+    release_lease(&client, "r2", "a", tokens[&scope("a")]).await;
+    let next = acquire_lease(&client, "r3", "a").await.unwrap();
     assert!(next > tokens[&scope("a")]);
     // The old leader returns as a follower and catches up.
     group.restart(dead).await.unwrap();
-    let status = group.human(&[dead]).status().await.unwrap();
+    let status = group.human_client(&[dead]).status().await.unwrap();
     assert_eq!(
         status
             .leases
@@ -71,18 +80,22 @@ async fn a_dead_leader_is_replaced_and_a_retry_gets_the_first_answer() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn commands_are_applied_once_across_failovers() {
-    let mut group = Group::start().await;
-    let client = group.human(&[1, 2, 3]);
+    let mut group = TestCluster::start().await;
+    let client = group.human_client(&[1, 2, 3]);
     let work = tokio::spawn(async move {
         let mut tokens = Vec::new();
         for n in 0..30 {
-            let token = lease(&client, &format!("take-{n}"), "a").await.unwrap();
+            let token = acquire_lease(&client, &format!("take-{n}"), "a")
+                .await
+                .unwrap();
             // A retry gets the same answer, even from a new leader.
             assert_eq!(
-                lease(&client, &format!("take-{n}"), "a").await.unwrap(),
+                acquire_lease(&client, &format!("take-{n}"), "a")
+                    .await
+                    .unwrap(),
                 token
             );
-            release(&client, &format!("give-{n}"), "a", token).await;
+            release_lease(&client, &format!("give-{n}"), "a", token).await;
             tokens.push(token);
         }
         tokens
@@ -99,13 +112,13 @@ async fn commands_are_applied_once_across_failovers() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_a_quorum_reads_and_commands_fail_in_time() {
-    let mut group = Group::start().await;
+    let mut group = TestCluster::start().await;
     let survivor = group.leader().await;
     for id in (1..=3).filter(|id| *id != survivor) {
         group.stop(id).await;
     }
     let client = group.client_with(
-        &group.pki(),
+        &group.pki_dir(),
         &Principal::Human("test".into()),
         &[survivor],
         3_000,
@@ -115,7 +128,7 @@ async fn without_a_quorum_reads_and_commands_fail_in_time() {
         client.status().await,
         Err(PortError::Unavailable { .. } | PortError::Timeout { .. })
     ));
-    let submitted = client.submit("r".into(), acquire("a")).await;
+    let submitted = client.submit("r".into(), acquire_lease_command("a")).await;
     assert!(
         matches!(
             submitted,
@@ -132,18 +145,18 @@ async fn without_a_quorum_reads_and_commands_fail_in_time() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lagging_node_catches_up_from_a_snapshot() {
-    let mut group = Group::start_with(RaftTimers {
+    let mut group = TestCluster::start_with(RaftTimers {
         snapshot_every: 20,
         entries_kept: 2,
         ..test_timers()
     })
     .await;
     let away = (1..=3).find(|id| *id != 1).unwrap();
-    let client = group.human(&[1, 2, 3]);
-    lease(&client, "before", "before").await.unwrap();
+    let client = group.human_client(&[1, 2, 3]);
+    acquire_lease(&client, "before", "before").await.unwrap();
     group.stop(away).await;
     for n in 0..60 {
-        lease(&client, &format!("r{n}"), &format!("scope-{n}"))
+        acquire_lease(&client, &format!("r{n}"), &format!("scope-{n}"))
             .await
             .unwrap();
     }
@@ -161,7 +174,7 @@ async fn lagging_node_catches_up_from_a_snapshot() {
     )
     .await;
     group.restart(away).await.unwrap();
-    let status = group.human(&[away]).status().await.unwrap();
+    let status = group.human_client(&[away]).status().await.unwrap();
     assert_eq!(status.leases.len(), 61);
     assert!(
         group.nodes[&away]
@@ -175,16 +188,22 @@ async fn lagging_node_catches_up_from_a_snapshot() {
     group.stop(away).await;
     group.restart(away).await.unwrap();
     assert_eq!(
-        group.human(&[away]).status().await.unwrap().leases.len(),
+        group
+            .human_client(&[away])
+            .status()
+            .await
+            .unwrap()
+            .leases
+            .len(),
         61
     );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ticks_advance_the_clock_and_expire_leases() {
-    let group = Group::start().await;
-    let client = group.human(&[1, 2, 3]);
-    lease(&client, "r1", "a").await.unwrap();
+    let group = TestCluster::start().await;
+    let client = group.human_client(&[1, 2, 3]);
+    acquire_lease(&client, "r1", "a").await.unwrap();
     group.clock.fetch_add(61_000, Ordering::Relaxed);
     eventually("the lease expires without another command", || async {
         let status = client.status().await.unwrap();
@@ -196,10 +215,10 @@ async fn ticks_advance_the_clock_and_expire_leases() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reports_that_raft_has_stopped() {
-    let group = Group::start().await;
+    let group = TestCluster::start().await;
     group.leader().await;
     group.nodes[&1].raft().shutdown().await.unwrap();
-    let why = tokio::time::timeout(DEADLINE, group.nodes[&1].ended())
+    let why = tokio::time::timeout(TEST_TIMEOUT, group.nodes[&1].ended())
         .await
         .unwrap();
     assert!(!why.is_empty());

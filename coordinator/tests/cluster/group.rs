@@ -19,9 +19,9 @@ use tokio::net::TcpListener;
 
 /// The initial members have the ids from 1 to this number.
 pub const INITIAL_NODES: u64 = 3;
-pub const DEADLINE: Duration = Duration::from_secs(40);
+pub const TEST_TIMEOUT: Duration = Duration::from_secs(40);
 
-pub struct Group {
+pub struct TestCluster {
     dir: tempfile::TempDir,
     pub addresses: BTreeMap<u64, String>,
     pub nodes: BTreeMap<u64, NodeHandle>,
@@ -51,7 +51,7 @@ pub fn test_timers() -> RaftTimers {
     }
 }
 
-impl Group {
+impl TestCluster {
     pub async fn start() -> Self {
         Self::start_with(test_timers()).await
     }
@@ -78,7 +78,7 @@ impl Group {
             let node = serve_on(listener, group.config(id)).await.unwrap();
             group.nodes.insert(id, node);
         }
-        let everybody = group.human(&(1..=INITIAL_NODES).collect::<Vec<_>>());
+        let everybody = group.human_client(&(1..=INITIAL_NODES).collect::<Vec<_>>());
         eventually("every node answers the leader", || async {
             let members = everybody.members().await.ok()?.members;
             members
@@ -93,11 +93,11 @@ impl Group {
         group
     }
 
-    pub fn pki(&self) -> PathBuf {
+    pub fn pki_dir(&self) -> PathBuf {
         self.dir.path().join("pki")
     }
 
-    pub fn data(&self, id: u64) -> PathBuf {
+    pub fn data_dir(&self, id: u64) -> PathBuf {
         self.dir.path().join(format!("node-{id}"))
     }
 
@@ -114,8 +114,8 @@ impl Group {
                 .filter(|(peer, _)| **peer == id || id.max(**peer) <= INITIAL_NODES)
                 .map(|(p, a)| (*p, a.clone()))
                 .collect(),
-            data_dir: self.data(id),
-            pki_dir: self.pki(),
+            data_dir: self.data_dir(id),
+            pki_dir: self.pki_dir(),
             settings: Settings {
                 demonstration: true,
                 ..Settings::default()
@@ -137,8 +137,8 @@ impl Group {
     }
 
     /// Issues a certificate for a new node and starts it without adding it to the group.
-    pub async fn start_new(&mut self, id: u64) {
-        pki::issue(&self.pki(), &[Principal::Node(id)], &[]).unwrap();
+    pub async fn start_unjoined_node(&mut self, id: u64) {
+        pki::issue(&self.pki_dir(), &[Principal::Node(id)], &[]).unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         self.addresses
             .insert(id, listener.local_addr().unwrap().to_string());
@@ -166,7 +166,7 @@ impl Group {
     }
 
     pub fn client(&self, principal: &Principal, nodes: &[u64]) -> CoordinatorClient {
-        self.client_with(&self.pki(), principal, nodes, 30_000)
+        self.client_with(&self.pki_dir(), principal, nodes, 30_000)
     }
 
     pub fn client_with(
@@ -180,7 +180,7 @@ impl Group {
         let stem = principal.file_stem();
         CoordinatorClient::connect(ClientConfig {
             endpoints: nodes.iter().map(|id| self.addresses[id].clone()).collect(),
-            ca_pem: read(&self.pki(), "ca.pem"),
+            ca_pem: read(&self.pki_dir(), "ca.pem"),
             cert_pem: read(identity, &format!("{stem}.pem")),
             key_pem: read(identity, &format!("{stem}.key")),
             request_timeout_ms,
@@ -188,7 +188,7 @@ impl Group {
         .unwrap()
     }
 
-    pub fn human(&self, nodes: &[u64]) -> CoordinatorClient {
+    pub fn human_client(&self, nodes: &[u64]) -> CoordinatorClient {
         self.client(&Principal::Human("test".into()), nodes)
     }
 }
@@ -203,7 +203,7 @@ pub fn http_client(pki: &Path, principal: &Principal) -> reqwest::Client {
         .unwrap()
 }
 
-/// Polls until the result is `Some`. Panics after [`DEADLINE`].
+/// Polls until the result is `Some`. Panics after [`TEST_TIMEOUT`].
 pub async fn eventually<T, F: Future<Output = Option<T>>>(
     what: &str,
     mut ask: impl FnMut() -> F,
@@ -216,16 +216,16 @@ pub async fn eventually<T, F: Future<Output = Option<T>>>(
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(DEADLINE, asking)
+    tokio::time::timeout(TEST_TIMEOUT, asking)
         .await
-        .unwrap_or_else(|_| panic!("not within {DEADLINE:?}: {what}"))
+        .unwrap_or_else(|_| panic!("not within {TEST_TIMEOUT:?}: {what}"))
 }
 
 pub fn scope(name: &str) -> Scope {
     Scope::External("test".into(), name.into())
 }
 
-pub fn acquire(name: &str) -> Command {
+pub fn acquire_lease_command(name: &str) -> Command {
     Command::AcquireLease {
         scopes: vec![scope(name)],
         ttl_ms: 60_000,
@@ -233,18 +233,26 @@ pub fn acquire(name: &str) -> Command {
 }
 
 /// Acquires a lease and returns its token.
-pub async fn lease(
+pub async fn acquire_lease(
     client: &CoordinatorClient,
     request: &str,
     name: &str,
 ) -> PortResult<FencingToken> {
-    match client.submit(request.into(), acquire(name)).await? {
+    match client
+        .submit(request.into(), acquire_lease_command(name))
+        .await?
+    {
         Answer::Leased { tokens, .. } => Ok(tokens[&scope(name)]),
         other => panic!("{request}: {other:?}"),
     }
 }
 
-pub async fn release(client: &CoordinatorClient, request: &str, name: &str, token: FencingToken) {
+pub async fn release_lease(
+    client: &CoordinatorClient,
+    request: &str,
+    name: &str,
+    token: FencingToken,
+) {
     let command = Command::ReleaseLease {
         scope: scope(name),
         token,

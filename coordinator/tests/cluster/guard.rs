@@ -1,7 +1,7 @@
 //! Tests that `LeaseGuard` renews its lease and reports a loss in time.
 
-use crate::group::{DEADLINE, Group, eventually, scope};
-use crate::proxy::Proxy;
+use crate::group::{TEST_TIMEOUT, TestCluster, eventually, scope};
+use crate::proxy::StallingProxy;
 use picket_coordinator_client::{ClientConfig, CoordinatorClient, LeaseGuard, LeaseOptions, Loss};
 use picket_core::coordination::{Command, LeasePriority};
 use picket_core::ids::Principal;
@@ -12,7 +12,7 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 /// Advances the coordinator's clock in real time.
-fn run_clock(group: &Group) {
+fn start_ticking(group: &TestCluster) {
     let (clock, begun, first) = (
         group.clock.clone(),
         Instant::now(),
@@ -29,8 +29,8 @@ fn run_clock(group: &Group) {
     });
 }
 
-pub fn config(group: &Group, endpoints: Vec<String>) -> ClientConfig {
-    let read = |name: String| std::fs::read_to_string(group.pki().join(name)).unwrap();
+pub fn human_client_config(group: &TestCluster, endpoints: Vec<String>) -> ClientConfig {
+    let read = |name: String| std::fs::read_to_string(group.pki_dir().join(name)).unwrap();
     let stem = Principal::Human("test".into()).file_stem();
     ClientConfig {
         endpoints,
@@ -41,21 +41,21 @@ pub fn config(group: &Group, endpoints: Vec<String>) -> ClientConfig {
     }
 }
 
-fn options(ttl_ms: i64) -> LeaseOptions {
+fn lease_options(ttl_ms: i64) -> LeaseOptions {
     LeaseOptions {
         ttl_ms,
         ..LeaseOptions::new(vec![scope("a"), scope("b")])
     }
 }
 
-fn token(guard: &LeaseGuard) -> FencingToken {
+fn first_fencing_token(guard: &LeaseGuard) -> FencingToken {
     guard.tokens()[&scope("a")]
 }
 
 /// Retries until it acquires the scopes. Returns the guard and the time of the grant.
-async fn contend(client: CoordinatorClient) -> (LeaseGuard, Instant) {
+async fn acquire_with_retries(client: CoordinatorClient) -> (LeaseGuard, Instant) {
     let guard = eventually("the scopes are free", || async {
-        match LeaseGuard::acquire(&client, options(60_000)).await {
+        match LeaseGuard::acquire(&client, lease_options(60_000)).await {
             Ok(guard) => Some(guard),
             Err(PortError::Refused { .. }) => None,
             Err(error) => panic!("{error}"),
@@ -67,10 +67,12 @@ async fn contend(client: CoordinatorClient) -> (LeaseGuard, Instant) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn guard_renews_across_failover_and_releases_on_drop() {
-    let mut group = Group::start().await;
-    run_clock(&group);
-    let client = group.human(&[1, 2, 3]);
-    let guard = LeaseGuard::acquire(&client, options(4_000)).await.unwrap();
+    let mut group = TestCluster::start().await;
+    start_ticking(&group);
+    let client = group.human_client(&[1, 2, 3]);
+    let guard = LeaseGuard::acquire(&client, lease_options(4_000))
+        .await
+        .unwrap();
     let begun = Instant::now();
     eventually("it was renewed beyond its TTL", || async {
         assert!(guard.is_held(), "{:?}", guard.lost().await);
@@ -78,7 +80,9 @@ async fn guard_renews_across_failover_and_releases_on_drop() {
     })
     .await;
     guard.release().await.unwrap();
-    let guard = LeaseGuard::acquire(&client, options(40_000)).await.unwrap();
+    let guard = LeaseGuard::acquire(&client, lease_options(40_000))
+        .await
+        .unwrap();
     let dead = group.leader().await;
     group.stop(dead).await;
     let promised = Instant::now() + guard.remaining();
@@ -109,22 +113,24 @@ async fn guard_renews_across_failover_and_releases_on_drop() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn partitioned_holder_stops_before_the_lease_expires() {
-    let group = Group::start().await;
-    run_clock(&group);
+    let group = TestCluster::start().await;
+    start_ticking(&group);
     let mut proxies = Vec::new();
     for address in group.addresses.values() {
-        proxies.push(Proxy::to(address).await);
+        proxies.push(StallingProxy::to(address).await);
     }
-    let through = CoordinatorClient::connect(config(
+    let through = CoordinatorClient::connect(human_client_config(
         &group,
         proxies.iter().map(|w| w.address.clone()).collect(),
     ))
     .unwrap();
-    let guard = LeaseGuard::acquire(&through, options(5_000)).await.unwrap();
+    let guard = LeaseGuard::acquire(&through, lease_options(5_000))
+        .await
+        .unwrap();
     let work = guard.cancellation();
-    let contender = tokio::spawn(contend(group.human(&[1, 2, 3])));
-    proxies.iter().for_each(Proxy::stall);
-    let lost = tokio::time::timeout(DEADLINE, guard.lost())
+    let contender = tokio::spawn(acquire_with_retries(group.human_client(&[1, 2, 3])));
+    proxies.iter().for_each(StallingProxy::stall);
+    let lost = tokio::time::timeout(TEST_TIMEOUT, guard.lost())
         .await
         .expect("the guard detects the loss");
     let stopped = Instant::now();
@@ -136,11 +142,14 @@ async fn partitioned_holder_stops_before_the_lease_expires() {
         "the next holder had it {:?} before this one stopped",
         stopped - granted
     );
-    assert!(token(&next) > token(&guard), "I2");
+    assert!(
+        first_fencing_token(&next) > first_fencing_token(&guard),
+        "I2"
+    );
     // The delayed requests arrive now and must have no effect.
-    proxies.iter().for_each(Proxy::unstall);
+    proxies.iter().for_each(StallingProxy::unstall);
     guard.release().await.unwrap();
-    let held = group.human(&[1, 2, 3]).status().await.unwrap();
+    let held = group.human_client(&[1, 2, 3]).status().await.unwrap();
     assert_eq!(
         held.leases.iter().map(|l| l.token).max(),
         next.tokens().values().max().copied()
@@ -150,9 +159,9 @@ async fn partitioned_holder_stops_before_the_lease_expires() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn paused_holder_sees_the_loss_immediately() {
-    let group = Group::start().await;
-    run_clock(&group);
-    let client_config = config(&group, group.addresses.values().cloned().collect());
+    let group = TestCluster::start().await;
+    start_ticking(&group);
+    let client_config = human_client_config(&group, group.addresses.values().cloned().collect());
     let (held, is_held) = tokio::sync::oneshot::channel();
     let (resume, paused) = mpsc::channel::<()>();
     // The holder has its own single-threaded runtime, so blocking it below also stops its renewals.
@@ -163,60 +172,65 @@ async fn paused_holder_sees_the_loss_immediately() {
             .unwrap();
         runtime.block_on(async {
             let client = CoordinatorClient::connect(client_config).unwrap();
-            let guard = LeaseGuard::acquire(&client, options(5_000)).await.unwrap();
-            held.send((token(&guard), guard.is_held())).unwrap();
+            let guard = LeaseGuard::acquire(&client, lease_options(5_000))
+                .await
+                .unwrap();
+            held.send((first_fencing_token(&guard), guard.is_held()))
+                .unwrap();
             paused.recv().unwrap();
             guard.is_held()
         })
     });
     let (first, held) = is_held.await.unwrap();
     assert!(held);
-    let (next, _) = contend(group.human(&[1, 2, 3])).await;
+    let (next, _) = acquire_with_retries(group.human_client(&[1, 2, 3])).await;
     resume.send(()).unwrap();
     assert!(
         !holder.join().unwrap(),
         "the holder still relied on a lease that had passed to another client"
     );
-    assert!(token(&next) > first, "I2");
+    assert!(first_fencing_token(&next) > first, "I2");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn preempted_holder_stops_within_the_notice_period() {
-    let group = Group::start().await;
-    run_clock(&group);
-    let client = group.human(&[1, 2, 3]);
-    let guard = LeaseGuard::queue(&client, options(10_000), LeasePriority::Savings)
+    let group = TestCluster::start().await;
+    start_ticking(&group);
+    let client = group.human_client(&[1, 2, 3]);
+    let guard = LeaseGuard::queue(&client, lease_options(10_000), LeasePriority::Savings)
         .await
         .unwrap();
     assert_eq!(guard.preempt_at(), None);
     let preemptor = tokio::spawn({
         let client = client.clone();
         async move {
-            LeaseGuard::queue(&client, options(60_000), LeasePriority::Containment)
+            LeaseGuard::queue(&client, lease_options(60_000), LeasePriority::Containment)
                 .await
                 .map(|g| (g, Instant::now()))
         }
     });
-    let notice = tokio::time::timeout(DEADLINE, guard.noticed())
+    let notice = tokio::time::timeout(TEST_TIMEOUT, guard.noticed())
         .await
         .expect("no timeout")
         .expect("the holder gets a notice");
     assert!(guard.is_held() && notice > Instant::now());
-    let lost = tokio::time::timeout(DEADLINE, guard.lost())
+    let lost = tokio::time::timeout(TEST_TIMEOUT, guard.lost())
         .await
         .expect("the notice ends");
     let stopped = Instant::now();
     assert_eq!(lost, Loss::Preempted);
     let (next, granted) = preemptor.await.unwrap().unwrap();
-    assert!(stopped < granted && token(&next) > token(&guard));
+    assert!(stopped < granted && first_fencing_token(&next) > first_fencing_token(&guard));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn revoked_lease_is_lost_at_the_next_renewal() {
-    let group = Group::start().await;
-    run_clock(&group);
-    let client = group.human(&[1, 2, 3]);
-    let guard = LeaseGuard::acquire(&client, options(6_000)).await.unwrap();
+    let group = TestCluster::start().await;
+    start_ticking(&group);
+    let client = group.human_client(&[1, 2, 3]);
+    let guard = LeaseGuard::acquire(&client, lease_options(6_000))
+        .await
+        .unwrap();
     let release = Command::ReleaseLease {
         scope: scope("b"),
         token: guard.tokens()[&scope("b")],
@@ -225,11 +239,11 @@ async fn revoked_lease_is_lost_at_the_next_renewal() {
         .submit("behind its back".into(), release)
         .await
         .unwrap();
-    let lost = tokio::time::timeout(DEADLINE, guard.lost())
+    let lost = tokio::time::timeout(TEST_TIMEOUT, guard.lost())
         .await
         .expect("the guard detects the loss");
     assert!(matches!(lost, Loss::Refused(_)), "{lost:?}");
-    let too_short = LeaseGuard::acquire(&client, options(1_000)).await;
+    let too_short = LeaseGuard::acquire(&client, lease_options(1_000)).await;
     assert!(
         matches!(too_short, Err(PortError::Refused { .. })),
         "the TTL is too short to rely on"

@@ -1,6 +1,6 @@
 //! Clients that write continuously and record which leases were acknowledged.
 
-use crate::group::{Group, lease, release, scope};
+use crate::group::{TestCluster, acquire_lease, release_lease, scope};
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::ids::Principal;
 use picket_core::ports::Coordinator as _;
@@ -11,14 +11,14 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
-/// At this interval of cycles, a writer takes a lease that it never releases, so that data loss is
-/// detectable.
-const KEEP_EVERY: u64 = 20;
+/// Once in this many cycles, a writer takes a lease that it never releases, so that the test can
+/// detect data loss.
+const CYCLES_PER_UNRELEASED_LEASE: u64 = 20;
 /// Maximum number of unreleased leases per writer. The status lists only 1,000 leases.
-const KEPT_MAX: usize = 100;
+const UNRELEASED_LEASES_PER_WRITER_MAX: usize = 100;
 
 /// Writers that each acquire and release their own lease in a loop.
-pub struct Load {
+pub struct WriteLoad {
     stop: Arc<AtomicBool>,
     cycles: Arc<AtomicU64>,
     last: Arc<Mutex<Instant>>,
@@ -26,9 +26,9 @@ pub struct Load {
     writers: JoinSet<BTreeMap<String, FencingToken>>,
 }
 
-impl Load {
+impl WriteLoad {
     /// Starts the writers with `nodes` as their endpoints.
-    pub fn start(group: &Group, nodes: &[u64], writers: usize) -> Self {
+    pub fn start(group: &TestCluster, nodes: &[u64], writers: usize) -> Self {
         let mut load = Self {
             stop: Arc::default(),
             cycles: Arc::default(),
@@ -48,15 +48,17 @@ impl Load {
                         break;
                     }
                     let name = format!("w{writer}");
-                    let token = lease(&client, &format!("take-{writer}-{n}"), &name)
+                    let token = acquire_lease(&client, &format!("take-{writer}-{n}"), &name)
                         .await
                         .unwrap();
                     assert!(Some(token) > before, "{token} after {before:?} (I2)");
                     before = Some(token);
-                    release(&client, &format!("give-{writer}-{n}"), &name, token).await;
-                    if n % KEEP_EVERY == 0 && kept.len() < KEPT_MAX {
+                    release_lease(&client, &format!("give-{writer}-{n}"), &name, token).await;
+                    if n % CYCLES_PER_UNRELEASED_LEASE == 0
+                        && kept.len() < UNRELEASED_LEASES_PER_WRITER_MAX
+                    {
                         let name = format!("kept-{writer}-{n}");
-                        let token = lease(&client, &name, &name).await.unwrap();
+                        let token = acquire_lease(&client, &name, &name).await.unwrap();
                         assert!(Some(token) > before, "{token} after {before:?} (I2)");
                         before = Some(token);
                         kept.insert(name, token);
@@ -94,7 +96,7 @@ impl Load {
     }
 
     /// Stops the writers and asserts that every unreleased lease still exists.
-    pub async fn end(mut self, client: &CoordinatorClient) -> u64 {
+    pub async fn stop_and_verify_leases(mut self, client: &CoordinatorClient) -> u64 {
         self.stop.store(true, Ordering::Relaxed);
         let mut promised = BTreeMap::new();
         while let Some(kept) = self.writers.join_next().await {

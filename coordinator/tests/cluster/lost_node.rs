@@ -1,6 +1,6 @@
 //! Tests that an unreachable node causes almost no load on the others.
 
-use crate::group::{Group, lease, scope};
+use crate::group::{TestCluster, acquire_lease, scope};
 use picket_core::ports::Coordinator as _;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -8,7 +8,7 @@ use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
 
 /// Number of replication failures that openraft logged, over all groups in this process.
-static FAILED: AtomicU64 = AtomicU64::new(0);
+static REPLICATION_FAILURES: AtomicU64 = AtomicU64::new(0);
 
 struct CountFailures;
 
@@ -24,57 +24,57 @@ impl Subscriber for CountFailures {
     fn record(&self, _: &Id, _: &Record<'_>) {}
     fn record_follows_from(&self, _: &Id, _: &Id) {}
     fn event(&self, _: &Event<'_>) {
-        FAILED.fetch_add(1, Ordering::Relaxed);
+        REPLICATION_FAILURES.fetch_add(1, Ordering::Relaxed);
     }
     fn enter(&self, _: &Id) {}
     fn exit(&self, _: &Id) {}
 }
 
 /// How long the leader is watched.
-const WATCHED: Duration = Duration::from_secs(4);
+const OBSERVATION_PERIOD: Duration = Duration::from_secs(4);
 /// Allows for other tests that stop nodes at the same time. Without back-off, there are tens of
 /// thousands of attempts per second.
-const ATTEMPTS_A_SECOND_MAX: u64 = 100;
+const ATTEMPTS_PER_SECOND_MAX: u64 = 100;
 
-/// The longest pause is half a second; the rest is for a busy machine.
-const CAUGHT_UP_WITHIN: Duration = Duration::from_secs(10);
+/// The leader backs off for at most half a second. The remaining time allows for a busy machine.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_backs_off_from_lost_follower_until_it_returns() {
     tracing::subscriber::set_global_default(CountFailures).unwrap();
-    let mut group = Group::start().await;
+    let mut group = TestCluster::start().await;
     let leader = group.leader().await;
     let lost = (1..=3).find(|id| *id != leader).unwrap();
-    let client = group.human(&[leader]);
-    lease(&client, "before", "before").await.unwrap();
+    let client = group.human_client(&[leader]);
+    acquire_lease(&client, "before", "before").await.unwrap();
     group.stop(lost).await;
 
-    let (began, before) = (Instant::now(), FAILED.load(Ordering::Relaxed));
+    let (began, before) = (Instant::now(), REPLICATION_FAILURES.load(Ordering::Relaxed));
     let mut taken = 0;
-    while began.elapsed() < WATCHED {
-        lease(&client, &format!("r{taken}"), &format!("scope-{taken}"))
+    while began.elapsed() < OBSERVATION_PERIOD {
+        acquire_lease(&client, &format!("r{taken}"), &format!("scope-{taken}"))
             .await
             .unwrap();
         taken += 1;
     }
-    let attempts = FAILED.load(Ordering::Relaxed) - before;
+    let attempts = REPLICATION_FAILURES.load(Ordering::Relaxed) - before;
     assert!(
         attempts > 0,
         "the leader has not noticed that node {lost} is gone"
     );
     assert!(
-        attempts < ATTEMPTS_A_SECOND_MAX * WATCHED.as_secs(),
-        "{attempts} attempts to reach node {lost} in {WATCHED:?}"
+        attempts < ATTEMPTS_PER_SECOND_MAX * OBSERVATION_PERIOD.as_secs(),
+        "{attempts} attempts to reach node {lost} in {OBSERVATION_PERIOD:?}"
     );
 
     let returned = Instant::now();
     group.restart(lost).await.unwrap();
     // A node answers reads only once it has everything that was committed before.
-    let status = group.human(&[lost]).status().await.unwrap();
+    let status = group.human_client(&[lost]).status().await.unwrap();
     assert_eq!(status.leases_total, taken + 1);
     assert!(status.leases.iter().any(|l| l.scope == scope("scope-0")));
     assert!(
-        returned.elapsed() < CAUGHT_UP_WITHIN,
+        returned.elapsed() < CATCH_UP_TIMEOUT,
         "it took {:?} to catch up",
         returned.elapsed()
     );

@@ -1,8 +1,8 @@
 //! Tests of membership changes under load.
 
-use crate::group::{Group, eventually, lease, test_timers};
-use crate::load::Load;
-use picket_coordinator::membership::{BEHIND_MAX, SILENT_MS_MAX};
+use crate::group::{TestCluster, acquire_lease, eventually, test_timers};
+use crate::load::WriteLoad;
+use picket_coordinator::membership::{LAG_ENTRIES_MAX, UNRESPONSIVE_AFTER_MS};
 use picket_coordinator::{RaftTimers, serve};
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::ids::{AgentKind, Principal};
@@ -10,7 +10,7 @@ use picket_core::membership::{MemberChange, MemberRole, MembersView};
 use picket_core::ports::{Coordinator as _, PortError};
 use std::time::Duration;
 
-async fn change(client: &CoordinatorClient, change: MemberChange) -> MembersView {
+async fn change_members_or_panic(client: &CoordinatorClient, change: MemberChange) -> MembersView {
     let request = format!("change-{change}");
     let done = client
         .change_members(request.as_str().into(), change.clone())
@@ -18,7 +18,7 @@ async fn change(client: &CoordinatorClient, change: MemberChange) -> MembersView
     done.unwrap_or_else(|error| panic!("{change}: {error}"))
 }
 
-async fn refused(client: &CoordinatorClient, change: MemberChange) -> String {
+async fn expect_refusal(client: &CoordinatorClient, change: MemberChange) -> String {
     let request = format!("no-{change}");
     match client
         .change_members(request.as_str().into(), change.clone())
@@ -30,8 +30,8 @@ async fn refused(client: &CoordinatorClient, change: MemberChange) -> String {
 }
 
 /// Adds the node as a learner and waits until it can be promoted.
-async fn add(group: &Group, client: &CoordinatorClient, id: u64) {
-    change(
+async fn add_learner(group: &TestCluster, client: &CoordinatorClient, id: u64) {
+    change_members_or_panic(
         client,
         MemberChange::Add {
             id,
@@ -43,7 +43,7 @@ async fn add(group: &Group, client: &CoordinatorClient, id: u64) {
         let view = client.members().await.unwrap();
         view.member(id)
             .is_some_and(|m| {
-                m.behind.is_some_and(|b| b <= BEHIND_MAX) && m.answered_ms_ago.is_some()
+                m.behind.is_some_and(|b| b <= LAG_ENTRIES_MAX) && m.answered_ms_ago.is_some()
             })
             .then_some(())
     })
@@ -61,30 +61,30 @@ fn voters(view: &MembersView) -> Vec<u64> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_are_added_promoted_removed_and_replaced_while_clients_write() {
     // The log is purged all the time, so that a newcomer needs a snapshot.
-    let mut group = Group::start_with(RaftTimers {
+    let mut group = TestCluster::start_with(RaftTimers {
         snapshot_every: 200,
         entries_kept: 20,
         ..test_timers()
     })
     .await;
     for id in [4, 5] {
-        group.start_new(id).await;
+        group.start_unjoined_node(id).await;
     }
     let everywhere = [1, 2, 3, 4, 5];
-    let client = group.human(&everywhere);
+    let client = group.human_client(&everywhere);
     group.leader_of(&[1, 2, 3]).await;
-    let load = Load::start(&group, &everywhere, 3);
+    let load = WriteLoad::start(&group, &everywhere, 3);
     load.wait_for_cycles(200).await;
 
-    add(&group, &client, 4).await;
+    add_learner(&group, &client, 4).await;
     load.wait_for_cycles(20).await;
-    let view = change(&client, MemberChange::Promote { id: 4 }).await;
+    let view = change_members_or_panic(&client, MemberChange::Promote { id: 4 }).await;
     assert_eq!(voters(&view), [1, 2, 3, 4]);
     load.wait_for_cycles(20).await;
 
     // Removing the leader transfers leadership first, and writes continue.
     let leader = group.leader_of(&[1, 2, 3, 4]).await;
-    let view = change(&client, MemberChange::Remove { id: leader }).await;
+    let view = change_members_or_panic(&client, MemberChange::Remove { id: leader }).await;
     assert!(
         !voters(&view).contains(&leader) && view.removed == [leader],
         "{view:?}"
@@ -95,8 +95,8 @@ async fn nodes_are_added_promoted_removed_and_replaced_while_clients_write() {
     let dead = voters(&view).into_iter().find(|id| *id <= 3).unwrap();
     group.stop(dead).await;
     load.wait_for_cycles(20).await;
-    add(&group, &client, 5).await;
-    let view = change(&client, MemberChange::Replace { old: dead, new: 5 }).await;
+    add_learner(&group, &client, 5).await;
+    let view = change_members_or_panic(&client, MemberChange::Replace { old: dead, new: 5 }).await;
     let mut left: Vec<u64> = everywhere
         .into_iter()
         .filter(|id| ![leader, dead].contains(id))
@@ -117,12 +117,12 @@ async fn nodes_are_added_promoted_removed_and_replaced_while_clients_write() {
             .iter()
             .any(|record| record.change == MemberChange::Replace { old: dead, new: 5 })
     );
-    assert!(load.end(&client).await >= 380);
+    assert!(load.stop_and_verify_leases(&client).await >= 380);
 
     // The remaining group survives the loss and restart of any one node.
     for id in left.clone() {
         group.stop(id).await;
-        lease(&client, &format!("without-{id}"), &format!("without-{id}"))
+        acquire_lease(&client, &format!("without-{id}"), &format!("without-{id}"))
             .await
             .unwrap();
         group.restart(id).await.unwrap();
@@ -132,10 +132,10 @@ async fn nodes_are_added_promoted_removed_and_replaced_while_clients_write() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leadership_transfer_interrupts_writes_only_briefly() {
-    let group = Group::start().await;
-    let client = group.human(&[1, 2, 3]);
+    let group = TestCluster::start().await;
+    let client = group.human_client(&[1, 2, 3]);
     group.leader().await;
-    let load = Load::start(&group, &[1, 2, 3], 3);
+    let load = WriteLoad::start(&group, &[1, 2, 3], 3);
     load.wait_for_cycles(50).await;
     for _ in 0..4 {
         let before = group.leader().await;
@@ -162,36 +162,36 @@ async fn leadership_transfer_interrupts_writes_only_briefly() {
     let leader = group.leader().await;
     let to = (1..=3).find(|id| *id != leader).unwrap();
     assert_eq!(
-        change(&client, MemberChange::Transfer { to: Some(to) })
+        change_members_or_panic(&client, MemberChange::Transfer { to: Some(to) })
             .await
             .leader,
         Some(to)
     );
-    load.end(&client).await;
+    load.stop_and_verify_leases(&client).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn removed_node_reports_it_and_its_id_is_not_reused() {
-    let mut group = Group::start().await;
-    let client = group.human(&[1, 2, 3]);
+    let mut group = TestCluster::start().await;
+    let client = group.human_client(&[1, 2, 3]);
     let leader = group.leader().await;
     let gone = (1..=3).find(|id| *id != leader).unwrap();
-    let view = change(&client, MemberChange::Remove { id: gone }).await;
+    let view = change_members_or_panic(&client, MemberChange::Remove { id: gone }).await;
     assert_eq!(view.removed, [gone]);
     // Repeating the removal succeeds.
-    change(&client, MemberChange::Remove { id: gone }).await;
+    change_members_or_panic(&client, MemberChange::Remove { id: gone }).await;
     let again = MemberChange::Add {
         id: gone,
         address: group.addresses[&gone].clone(),
     };
     assert!(
-        refused(&client, again.clone())
+        expect_refusal(&client, again.clone())
             .await
             .contains("never used twice")
     );
 
     let alone = group.client_with(
-        &group.pki(),
+        &group.pki_dir(),
         &Principal::Human("test".into()),
         &[gone],
         1_000,
@@ -202,7 +202,7 @@ async fn removed_node_reports_it_and_its_id_is_not_reused() {
         alone.status().await.err().filter(reports_removal)
     })
     .await;
-    lease(&alone, "r", "a").await.unwrap_err();
+    acquire_lease(&alone, "r", "a").await.unwrap_err();
     // The node also detects its removal after a restart, and does not depose the leader.
     let led = group.leader_of(&[leader]).await;
     group.stop(gone).await;
@@ -218,13 +218,17 @@ async fn removed_node_reports_it_and_its_id_is_not_reused() {
     group
         .leader_of(&(1..=3).filter(|id| *id != gone).collect::<Vec<_>>())
         .await;
-    assert!(refused(&client, again).await.contains("never used twice"));
+    assert!(
+        expect_refusal(&client, again)
+            .await
+            .contains("never used twice")
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rejects_unauthorised_and_unsafe_member_changes() {
-    let mut group = Group::start().await;
-    let client = group.human(&[1, 2, 3]);
+    let mut group = TestCluster::start().await;
+    let client = group.human_client(&[1, 2, 3]);
     let leader = group.leader().await;
     for outsider in [
         Principal::Agent(AgentKind::Sre),
@@ -233,7 +237,7 @@ async fn rejects_unauthorised_and_unsafe_member_changes() {
     ] {
         let theirs = group.client(&outsider, &[1, 2, 3]);
         assert!(
-            refused(&theirs, MemberChange::Remove { id: 2 })
+            expect_refusal(&theirs, MemberChange::Remove { id: 2 })
                 .await
                 .contains("requires a human principal"),
             "{outsider}"
@@ -249,7 +253,7 @@ async fn rejects_unauthorised_and_unsafe_member_changes() {
         );
     }
     assert!(
-        refused(&client, MemberChange::Promote { id: 9 })
+        expect_refusal(&client, MemberChange::Promote { id: 9 })
             .await
             .contains("no member")
     );
@@ -257,9 +261,9 @@ async fn rejects_unauthorised_and_unsafe_member_changes() {
         id: 9,
         address: "nowhere".into(),
     };
-    assert!(refused(&client, bad).await.contains("host:port"));
+    assert!(expect_refusal(&client, bad).await.contains("host:port"));
     // An unresponsive learner cannot be promoted.
-    change(
+    change_members_or_panic(
         &client,
         MemberChange::Add {
             id: 9,
@@ -268,11 +272,11 @@ async fn rejects_unauthorised_and_unsafe_member_changes() {
     )
     .await;
     assert!(
-        refused(&client, MemberChange::Promote { id: 9 })
+        expect_refusal(&client, MemberChange::Promote { id: 9 })
             .await
             .contains("does not answer")
     );
-    change(&client, MemberChange::Remove { id: 9 }).await;
+    change_members_or_panic(&client, MemberChange::Remove { id: 9 }).await;
     // With one voter down, the quorum needs both others.
     let (away, needed) = match leader {
         1 => (2, 3),
@@ -284,15 +288,15 @@ async fn rejects_unauthorised_and_unsafe_member_changes() {
         let view = client.members().await.unwrap();
         view.member(away)
             .and_then(|m| m.answered_ms_ago)
-            .filter(|ms| *ms > SILENT_MS_MAX)
+            .filter(|ms| *ms > UNRESPONSIVE_AFTER_MS)
     })
     .await;
     assert!(
-        refused(&client, MemberChange::Remove { id: needed })
+        expect_refusal(&client, MemberChange::Remove { id: needed })
             .await
             .contains("do not answer")
     );
-    let removed = change(&client, MemberChange::Remove { id: away })
+    let removed = change_members_or_panic(&client, MemberChange::Remove { id: away })
         .await
         .removed;
     assert_eq!(removed, [away, 9], "the stopped node can be removed");
@@ -300,17 +304,22 @@ async fn rejects_unauthorised_and_unsafe_member_changes() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn joining_node_does_not_create_a_group() {
-    let mut group = Group::start().await;
-    group.start_new(4).await;
-    let alone = group.client_with(&group.pki(), &Principal::Human("test".into()), &[4], 2_000);
+    let mut group = TestCluster::start().await;
+    group.start_unjoined_node(4).await;
+    let alone = group.client_with(
+        &group.pki_dir(),
+        &Principal::Human("test".into()),
+        &[4],
+        2_000,
+    );
     assert!(alone.status().await.is_err());
     assert_eq!(group.nodes[&4].leader().await, None);
     // Restart the node, as after a crash before it was added.
     group.stop(4).await;
     group.nodes.insert(4, serve(group.config(4)).await.unwrap());
-    let client = group.human(&[1, 2, 3, 4]);
-    add(&group, &client, 4).await;
-    lease(&client, "r", "a").await.unwrap();
+    let client = group.human_client(&[1, 2, 3, 4]);
+    add_learner(&group, &client, 4).await;
+    acquire_lease(&client, "r", "a").await.unwrap();
     let status = eventually("the newcomer answers reads", || async {
         alone.status().await.ok()
     })

@@ -1,7 +1,7 @@
 //! Tests that the OpenAPI document matches the API.
 
-use crate::group::{Group, acquire, http_client};
-use crate::watch::{propose, ready_to_act};
+use crate::group::{TestCluster, acquire_lease_command, http_client};
+use crate::watch::{post_facts_and_enable_autonomy, propose};
 use picket_coordinator::api::client_routes::document;
 use picket_core::coordination::{Command, Decision, Request};
 use picket_core::ids::Principal;
@@ -27,7 +27,7 @@ fn assert_valid(document: &Value, pointer: &str, value: &Value) {
     assert!(wrong.is_empty(), "{pointer}: {wrong:#?} in {value:#}");
 }
 
-fn answer_of(path: &str, method: &str, status: u16) -> String {
+fn response_schema_pointer(path: &str, method: &str, status: u16) -> String {
     format!(
         "/paths/{}/{method}/responses/{status}/content/application~1json/schema",
         path.replace('/', "~1")
@@ -36,8 +36,8 @@ fn answer_of(path: &str, method: &str, status: u16) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn serves_the_document_and_all_its_paths() {
-    let group = Group::start().await;
-    let http = http_client(&group.pki(), &Principal::Human("test".into()));
+    let group = TestCluster::start().await;
+    let http = http_client(&group.pki_dir(), &Principal::Human("test".into()));
     let base = format!("https://{}", group.addresses[&1]);
     let served: Value = http
         .get(format!("{base}/openapi.json"))
@@ -73,15 +73,15 @@ async fn serves_the_document_and_all_its_paths() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn responses_match_their_schemas() {
-    let group = Group::start().await;
-    let now = ready_to_act(&group).await;
+    let group = TestCluster::start().await;
+    let now = post_facts_and_enable_autonomy(&group).await;
     let decision = propose(&group, now).await;
     let Decision::Permitted { permit } = &decision else {
         panic!("{decision:?}")
     };
     let document = document();
     let base = format!("https://{}", group.addresses[&1]);
-    let http = http_client(&group.pki(), &Principal::Actuator("east".into()));
+    let http = http_client(&group.pki_dir(), &Principal::Actuator("east".into()));
     let get = async |path: &str, query: &str, status: u16| {
         let answer = http
             .get(format!(
@@ -93,7 +93,11 @@ async fn responses_match_their_schemas() {
             .unwrap();
         assert_eq!(answer.status().as_u16(), status, "{path}{query}");
         let value: Value = answer.json().await.unwrap();
-        assert_valid(&document, &answer_of(path, "get", status), &value);
+        assert_valid(
+            &document,
+            &response_schema_pointer(path, "get", status),
+            &value,
+        );
         value
     };
     let status = get("/v1/status", "", 200).await;
@@ -122,13 +126,17 @@ async fn responses_match_their_schemas() {
             .unwrap();
         assert_eq!(answer.status().as_u16(), status, "{body}");
         let value: Value = answer.json().await.unwrap();
-        assert_valid(&document, &answer_of("/v1/submit", "post", status), &value);
+        assert_valid(
+            &document,
+            &response_schema_pointer("/v1/submit", "post", status),
+            &value,
+        );
         value
     };
     for (id, command, answer) in [
         ("register", Command::Register, "epoch"),
-        ("acquire", acquire("a"), "leased"),
-        ("acquire again", acquire("a"), "refused"),
+        ("acquire", acquire_lease_command("a"), "leased"),
+        ("acquire again", acquire_lease_command("a"), "refused"),
         ("stop", Command::Stop { keep_undos: false }, "refused"),
     ] {
         let request = serde_json::to_value(Request {

@@ -7,13 +7,13 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
-pub struct Proxy {
+pub struct StallingProxy {
     pub address: String,
     open: Arc<watch::Sender<bool>>,
     accepted: Arc<AtomicUsize>,
 }
 
-impl Proxy {
+impl StallingProxy {
     pub async fn to(node: &str) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
@@ -28,8 +28,8 @@ impl Proxy {
                 };
                 let ((near_read, near_write), (far_read, far_write)) =
                     (near.into_split(), far.into_split());
-                tokio::spawn(pass(near_read, far_write, passing.subscribe()));
-                tokio::spawn(pass(far_read, near_write, passing.subscribe()));
+                tokio::spawn(forward(near_read, far_write, passing.subscribe()));
+                tokio::spawn(forward(far_read, near_write, passing.subscribe()));
             }
         });
         Self {
@@ -55,7 +55,7 @@ impl Proxy {
     }
 }
 
-async fn pass(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut open: watch::Receiver<bool>) {
+async fn forward(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut open: watch::Receiver<bool>) {
     let mut bytes = vec![0; 16 * 1024];
     while let Ok(n @ 1..) = from.read(&mut bytes).await {
         if open.wait_for(|open| *open).await.is_err() || to.write_all(&bytes[..n]).await.is_err() {

@@ -1,15 +1,18 @@
 //! The whole group stops and starts again.
 
-use crate::group::{Group, acquire, lease, release, scope};
+use crate::group::{TestCluster, acquire_lease, acquire_lease_command, release_lease, scope};
 use picket_core::ports::Coordinator as _;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn state_tokens_and_answers_survive_a_full_restart() {
-    let mut group = Group::start().await;
-    let client = group.human(&[1, 2, 3]);
-    let first = client.submit("r1".into(), acquire("a")).await.unwrap();
-    let token = lease(&client, "r1", "a").await.unwrap();
-    let held = lease(&client, "r2", "b").await.unwrap();
+    let mut group = TestCluster::start().await;
+    let client = group.human_client(&[1, 2, 3]);
+    let first = client
+        .submit("r1".into(), acquire_lease_command("a"))
+        .await
+        .unwrap();
+    let token = acquire_lease(&client, "r1", "a").await.unwrap();
+    let held = acquire_lease(&client, "r2", "b").await.unwrap();
     for round in 0..2 {
         for id in 1..=3 {
             group.stop(id).await;
@@ -19,7 +22,10 @@ async fn state_tokens_and_answers_survive_a_full_restart() {
         }
         // The client reconnects by itself after the restart.
         assert_eq!(
-            client.submit("r1".into(), acquire("a")).await.unwrap(),
+            client
+                .submit("r1".into(), acquire_lease_command("a"))
+                .await
+                .unwrap(),
             first,
             "round {round}"
         );
@@ -33,9 +39,9 @@ async fn state_tokens_and_answers_survive_a_full_restart() {
             Some(held)
         );
     }
-    release(&client, "r3", "a", token).await;
+    release_lease(&client, "r3", "a", token).await;
     assert!(
-        lease(&client, "r4", "a").await.unwrap() > token,
+        acquire_lease(&client, "r4", "a").await.unwrap() > token,
         "I2 across a full restart"
     );
 }

@@ -1,8 +1,8 @@
 //! Tests of restoring a lost group from a backup.
 
-use crate::group::{Group, eventually, lease};
-use crate::load::Load;
-use crate::watch::{epoch, propose, ready_to_act};
+use crate::group::{TestCluster, acquire_lease, eventually};
+use crate::load::WriteLoad;
+use crate::watch::{post_facts_and_enable_autonomy, propose, register_for_epoch};
 use picket_coordinator::backup::{self, Backup, BackupError, NewGroup, RestoreGroupError};
 use picket_coordinator::{pki, serve};
 use picket_core::action::Digest;
@@ -25,8 +25,8 @@ fn person() -> Principal {
 }
 
 /// Takes a backup as the CLI does: saves it, verifies it and reports it to the coordinator.
-async fn back_up(group: &Group, file: &Path) -> Backup {
-    let client = group.human(&[1, 2, 3]);
+async fn back_up(group: &TestCluster, file: &Path) -> Backup {
+    let client = group.human_client(&[1, 2, 3]);
     let bytes = client.backup().await.unwrap();
     backup::save(file, &bytes).unwrap();
     let backup = backup::read(file).unwrap();
@@ -43,12 +43,12 @@ async fn back_up(group: &Group, file: &Path) -> Backup {
     backup
 }
 
-fn restore_options(group: &Group, id: u64) -> NewGroup {
+fn restore_options(group: &TestCluster, id: u64) -> NewGroup {
     NewGroup {
         id,
         address: group.addresses[&id].clone(),
-        data_dir: group.data(id),
-        pki_dir: group.pki(),
+        data_dir: group.data_dir(id),
+        pki_dir: group.pki_dir(),
         settings: group.config(id).settings,
         by: person(),
         restore_epoch: None,
@@ -58,8 +58,8 @@ fn restore_options(group: &Group, id: u64) -> NewGroup {
 }
 
 /// Creates a certificate and an address for a node that was not in the lost group.
-async fn provision_node(group: &mut Group, id: u64) {
-    pki::issue(&group.pki(), &[Principal::Node(id)], &[]).unwrap();
+async fn provision_node(group: &mut TestCluster, id: u64) {
+    pki::issue(&group.pki_dir(), &[Principal::Node(id)], &[]).unwrap();
     let free = TcpListener::bind("127.0.0.1:0")
         .await
         .unwrap()
@@ -68,14 +68,14 @@ async fn provision_node(group: &mut Group, id: u64) {
     group.addresses.insert(id, free.to_string());
 }
 
-fn rules(answer: Answer) -> Vec<LimitRule> {
+fn violated_rules(answer: Answer) -> Vec<LimitRule> {
     match answer {
         Answer::Refused { violations } => violations.into_iter().map(|v| v.rule).collect(),
         other => panic!("{other:?}"),
     }
 }
 
-fn claim_of(permit: &Permit, actuator_epoch: u64) -> Command {
+fn claim_command(permit: &Permit, actuator_epoch: u64) -> Command {
     let claim = ClaimRequest {
         entry: permit.body.entry.clone(),
         digest: permit.body.digest.clone(),
@@ -88,26 +88,26 @@ fn claim_of(permit: &Permit, actuator_epoch: u64) -> Command {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restores_from_a_backup_taken_under_load() {
-    let mut group = Group::start().await;
-    let client = group.human(&[1, 2, 3]);
-    let file = group.data(0).with_extension("backup");
-    lease(&client, "kept", "kept").await.unwrap();
+    let mut group = TestCluster::start().await;
+    let client = group.human_client(&[1, 2, 3]);
+    let file = group.data_dir(0).with_extension("backup");
+    acquire_lease(&client, "kept", "kept").await.unwrap();
     let actuator = group.client(&Principal::Actuator("east".into()), &[1, 2, 3]);
-    let old_actuator = epoch(&actuator, "old actuator").await;
-    let now = ready_to_act(&group).await;
+    let old_actuator = register_for_epoch(&actuator, "old actuator").await;
+    let now = post_facts_and_enable_autonomy(&group).await;
     let Decision::Permitted { permit: old_permit } = propose(&group, now).await else {
         panic!()
     };
 
-    let load = Load::start(&group, &[1, 2, 3], 2);
+    let load = WriteLoad::start(&group, &[1, 2, 3], 2);
     load.wait_for_cycles(30).await;
     let backup = back_up(&group, &file).await;
     assert!(client.status().await.unwrap().backup_revision >= backup.head.revision);
     load.wait_for_cycles(30).await;
-    load.end(&client).await;
+    load.stop_and_verify_leases(&client).await;
     // This token is issued after the backup, so the restored state does not contain it.
-    let last = lease(&client, "last", "last").await.unwrap();
-    let old_key = pki::verifying_key(&group.pki()).unwrap();
+    let last = acquire_lease(&client, "last", "last").await.unwrap();
+    let old_key = pki::verifying_key(&group.pki_dir()).unwrap();
     for id in 1..=3 {
         group.stop(id).await;
     }
@@ -122,7 +122,7 @@ async fn restores_from_a_backup_taken_under_load() {
     );
     assert_eq!(restored.lost_nodes, [1, 2, 3]);
     group.restart(4).await.unwrap();
-    let client = group.human(&[4, 5, 6]);
+    let client = group.human_client(&[4, 5, 6]);
     let status = eventually("the restored node leads alone", || async {
         client.status().await.ok()
     })
@@ -179,12 +179,12 @@ async fn restores_from_a_backup_taken_under_load() {
     // An old permit fails verification and cannot be claimed with either actuator epoch.
     assert!(
         old_permit
-            .verify(&pki::verifying_key(&group.pki()).unwrap())
+            .verify(&pki::verifying_key(&group.pki_dir()).unwrap())
             .is_err()
             && old_permit.verify(&old_key).is_ok()
     );
     let actuator = group.client(&Principal::Actuator("east".into()), &[4, 5, 6]);
-    let new_actuator = epoch(&actuator, "new actuator").await;
+    let new_actuator = register_for_epoch(&actuator, "new actuator").await;
     assert!(
         new_actuator > last.0 && new_actuator > old_actuator,
         "epochs are tokens"
@@ -193,11 +193,11 @@ async fn restores_from_a_backup_taken_under_load() {
         let answer = actuator
             .submit(
                 format!("old-{actuator_epoch}").as_str().into(),
-                claim_of(&old_permit, actuator_epoch),
+                claim_command(&old_permit, actuator_epoch),
             )
             .await
             .unwrap();
-        assert!(!rules(answer).is_empty());
+        assert!(!violated_rules(answer).is_empty());
     }
 
     // STOP stays set until the fence is raised, the journal is uploaded, the waiting time has
@@ -206,7 +206,7 @@ async fn restores_from_a_backup_taken_under_load() {
     let resume =
         |request: &'static str| client.submit(request.into(), Command::Resume { stop_epoch });
     assert_eq!(
-        rules(resume("too soon").await.unwrap()),
+        violated_rules(resume("too soon").await.unwrap()),
         [LimitRule::Restoring]
     );
     let waits = client.status().await.unwrap().restore.unwrap();
@@ -215,9 +215,9 @@ async fn restores_from_a_backup_taken_under_load() {
         (vec!["east".into()], vec!["east".into()])
     );
     assert_eq!(
-        rules(
+        violated_rules(
             client
-                .submit("lease".into(), crate::group::acquire("new"))
+                .submit("lease".into(), crate::group::acquire_lease_command("new"))
                 .await
                 .unwrap()
         ),
@@ -232,7 +232,7 @@ async fn restores_from_a_backup_taken_under_load() {
         Answer::Done
     );
     assert_eq!(
-        rules(resume("no journal").await.unwrap()),
+        violated_rules(resume("no journal").await.unwrap()),
         [LimitRule::Restoring]
     );
     let journal = Command::UploadJournal {
@@ -245,7 +245,7 @@ async fn restores_from_a_backup_taken_under_load() {
         Answer::Done
     );
     assert_eq!(
-        rules(resume("no time").await.unwrap()),
+        violated_rules(resume("no time").await.unwrap()),
         [LimitRule::Restoring]
     );
     group.clock.fetch_add(10 * 60_000, Ordering::Relaxed);
@@ -259,7 +259,7 @@ async fn restores_from_a_backup_taken_under_load() {
 
     // New tokens are higher than all tokens from before the restore.
     for n in 0..3 {
-        let token = lease(&client, &format!("new-{n}"), &format!("new-{n}"))
+        let token = acquire_lease(&client, &format!("new-{n}"), &format!("new-{n}"))
             .await
             .unwrap();
         assert!(
@@ -269,17 +269,27 @@ async fn restores_from_a_backup_taken_under_load() {
     }
     // The restored group survives the loss and restart of a node.
     group.stop(4).await;
-    lease(&client, "without 4", "without 4").await.unwrap();
+    acquire_lease(&client, "without 4", "without 4")
+        .await
+        .unwrap();
     group.restart(4).await.unwrap();
-    assert_eq!(group.human(&[4]).status().await.unwrap().restore_epoch, 1);
+    assert_eq!(
+        group
+            .human_client(&[4])
+            .status()
+            .await
+            .unwrap()
+            .restore_epoch,
+        1
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_humans_can_waive_a_lost_journal() {
-    let mut group = Group::start().await;
+    let mut group = TestCluster::start().await;
     let actuator = group.client(&Principal::Actuator("east".into()), &[1, 2, 3]);
-    epoch(&actuator, "actuator").await;
-    let file = group.data(0).with_extension("backup");
+    register_for_epoch(&actuator, "actuator").await;
+    let file = group.data_dir(0).with_extension("backup");
     let backup = back_up(&group, &file).await;
     for id in 1..=3 {
         group.stop(id).await;
@@ -287,7 +297,7 @@ async fn only_humans_can_waive_a_lost_journal() {
     provision_node(&mut group, 4).await;
     backup::restore(backup, &restore_options(&group, 4)).unwrap();
     group.restart(4).await.unwrap();
-    let client = group.human(&[4]);
+    let client = group.human_client(&[4]);
     let missing = || async {
         client
             .status()
@@ -306,7 +316,7 @@ async fn only_humans_can_waive_a_lost_journal() {
     };
     let theirs = group.client(&Principal::Agent(AgentKind::Sre), &[4]);
     assert_eq!(
-        rules(theirs.submit("sly".into(), waive.clone()).await.unwrap()),
+        violated_rules(theirs.submit("sly".into(), waive.clone()).await.unwrap()),
         [LimitRule::NotAllowed]
     );
     assert_eq!(
@@ -318,8 +328,10 @@ async fn only_humans_can_waive_a_lost_journal() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rejects_invalid_restore_without_leaving_files() {
-    let mut group = Group::start().await;
-    lease(&group.human(&[1, 2, 3]), "r", "a").await.unwrap();
+    let mut group = TestCluster::start().await;
+    acquire_lease(&group.human_client(&[1, 2, 3]), "r", "a")
+        .await
+        .unwrap();
     for outsider in [
         Principal::Agent(AgentKind::Sre),
         Principal::Observer("east".into()),
@@ -331,7 +343,7 @@ async fn rejects_invalid_restore_without_leaving_files() {
             "{outsider}: {answer:?}"
         );
     }
-    let file = group.data(0).with_extension("backup");
+    let file = group.data_dir(0).with_extension("backup");
     let backup = back_up(&group, &file).await;
     let damaged = {
         let mut bytes = std::fs::read(&file).unwrap();
@@ -362,7 +374,7 @@ async fn rejects_invalid_restore_without_leaving_files() {
         .contains("never used")
     );
     // Restoring under another CA needs explicit confirmation.
-    let other = group.data(0).with_extension("pki");
+    let other = group.data_dir(0).with_extension("pki");
     pki::init_demo(&other, &[Principal::Node(1), person()], &[]).unwrap();
     let elsewhere = NewGroup {
         id: 1,
@@ -370,7 +382,7 @@ async fn rejects_invalid_restore_without_leaving_files() {
         ..before.clone()
     };
     assert!(refused(&elsewhere).contains("name the backup's cluster"));
-    let real = group.data(0).with_extension("real");
+    let real = group.data_dir(0).with_extension("real");
     pki::init(&real, &[Principal::Node(1)], &[]).unwrap();
     let from = Some(backup.head.cluster_id.clone());
     assert!(
@@ -400,11 +412,11 @@ async fn rejects_invalid_restore_without_leaving_files() {
             "{wrong:?}"
         );
     }
-    assert!(!group.data(4).exists());
+    assert!(!group.data_dir(4).exists());
     // A node's data is never overwritten.
     assert!(
         refused(&NewGroup {
-            data_dir: group.data(3),
+            data_dir: group.data_dir(3),
             ..before.clone()
         })
         .contains("not empty")
@@ -414,7 +426,7 @@ async fn rejects_invalid_restore_without_leaving_files() {
         backup.clone(),
         &NewGroup {
             from_cluster: from,
-            data_dir: group.data(7),
+            data_dir: group.data_dir(7),
             ..elsewhere
         },
     )
@@ -424,13 +436,13 @@ async fn rejects_invalid_restore_without_leaving_files() {
         "the other CA already has a different permit key"
     );
     // An existing empty directory is accepted.
-    std::fs::create_dir(group.data(4)).unwrap();
+    std::fs::create_dir(group.data_dir(4)).unwrap();
     backup::restore(backup.clone(), &before).unwrap();
     assert!(refused(&before).contains("not empty"));
     let node = serve(group.config(4)).await.unwrap();
     group.nodes.insert(4, node);
     let status = eventually("the restored node answers", || async {
-        group.human(&[4]).status().await.ok()
+        group.human_client(&[4]).status().await.ok()
     })
     .await;
     assert_eq!(status.restore_epoch, 1);

@@ -1,16 +1,16 @@
 //! Tests that the leader evaluates the user's rules, regardless of which node received the
 //! proposal.
 
-use crate::group::Group;
-use crate::watch::{propose_on, ready_to_act};
+use crate::group::TestCluster;
+use crate::watch::{post_facts_and_enable_autonomy, propose_on};
 use picket_core::coordination::{Answer, Command, Decision};
 use picket_core::ids::{AgentKind, Principal};
 use picket_core::limits::LimitRule;
 use picket_core::policy::Policy;
 use picket_core::ports::{Coordinator as _, PortError};
 
-async fn set(group: &Group, rules: &str) -> Result<Answer, PortError> {
-    let person = group.human(&[1, 2, 3]);
+async fn set_rules(group: &TestCluster, rules: &str) -> Result<Answer, PortError> {
+    let person = group.human_client(&[1, 2, 3]);
     let policy = person.policy().await.unwrap();
     let version = policy.version + 1;
     let policy = Policy {
@@ -30,9 +30,9 @@ async fn set(group: &Group, rules: &str) -> Result<Answer, PortError> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_evaluates_every_proposal_against_the_rules() {
-    let group = Group::start().await;
-    let now = ready_to_act(&group).await;
-    let misspelt = set(
+    let group = TestCluster::start().await;
+    let now = post_facts_and_enable_autonomy(&group).await;
+    let misspelt = set_rules(
         &group,
         "permit (principal, action, resource) when { resource.teir == 1 };",
     )
@@ -46,7 +46,7 @@ async fn leader_evaluates_every_proposal_against_the_rules() {
         @id("all") permit (principal, action, resource);
         @id("not-s1") forbid (principal, action, resource) when { resource.name == "s1" };
     "#;
-    assert_eq!(set(&group, only_s2).await.unwrap(), Answer::Done);
+    assert_eq!(set_rules(&group, only_s2).await.unwrap(), Answer::Done);
     // A call may reach any node. A follower forwards it, and the leader evaluates the rules.
     let Decision::Denied { violations } = propose_on(&group, now, 1).await else {
         panic!("s1 is forbidden")
@@ -58,7 +58,7 @@ async fn leader_evaluates_every_proposal_against_the_rules() {
         Decision::Permitted { .. }
     ));
 
-    let ledger = group.human(&[1, 2, 3]).entries(10).await.unwrap();
+    let ledger = group.human_client(&[1, 2, 3]).entries(10).await.unwrap();
     let asked = ledger
         .iter()
         .find_map(|entry| {
@@ -97,7 +97,7 @@ async fn leader_evaluates_every_proposal_against_the_rules() {
         "{answer:?}"
     );
 
-    assert_eq!(set(&group, "").await.unwrap(), Answer::Done);
+    assert_eq!(set_rules(&group, "").await.unwrap(), Answer::Done);
     let Decision::Denied { violations } = propose_on(&group, now, 3).await else {
         panic!("nothing is permitted")
     };

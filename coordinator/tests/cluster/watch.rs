@@ -1,6 +1,6 @@
-//! The ledger's changes, as its watchers see them.
+//! Tests of watching the ledger for changes.
 
-use crate::group::Group;
+use crate::group::TestCluster;
 use picket_coordinator::pki;
 use picket_coordinator_client::{CoordinatorClient, LedgerWatch, WatchEvent};
 use picket_core::action::{Action, Digest, Remediation};
@@ -23,7 +23,7 @@ fn service(n: usize) -> ServiceId {
     ServiceId::new("east", "shop", &format!("s{n}"))
 }
 
-pub async fn epoch(client: &CoordinatorClient, request: &str) -> u64 {
+pub async fn register_for_epoch(client: &CoordinatorClient, request: &str) -> u64 {
     match client
         .submit(request.into(), Command::Register)
         .await
@@ -35,9 +35,9 @@ pub async fn epoch(client: &CoordinatorClient, request: &str) -> u64 {
 }
 
 /// Posts fresh facts about forty services with four pods each, and makes the SRE agent autonomous.
-pub async fn ready_to_act(group: &Group) -> Timestamp {
+pub async fn post_facts_and_enable_autonomy(group: &TestCluster) -> Timestamp {
     let observer = group.client(&Principal::Observer("east".into()), &[1, 2, 3]);
-    let observer_epoch = epoch(&observer, "observer").await;
+    let observer_epoch = register_for_epoch(&observer, "observer").await;
     let promote = Command::SetPhase {
         agent: AgentKind::Sre,
         phase: Phase::Autonomous,
@@ -46,7 +46,7 @@ pub async fn ready_to_act(group: &Group) -> Timestamp {
     };
     assert_eq!(
         group
-            .human(&[1, 2, 3])
+            .human_client(&[1, 2, 3])
             .submit("promote".into(), promote)
             .await
             .unwrap(),
@@ -85,11 +85,11 @@ pub async fn ready_to_act(group: &Group) -> Timestamp {
     now
 }
 
-pub async fn propose(group: &Group, now: Timestamp) -> Decision {
+pub async fn propose(group: &TestCluster, now: Timestamp) -> Decision {
     propose_on(group, now, 1).await
 }
 
-pub async fn propose_on(group: &Group, now: Timestamp, n: usize) -> Decision {
+pub async fn propose_on(group: &TestCluster, now: Timestamp, n: usize) -> Decision {
     let container = "s1".to_owned();
     let action = Action {
         service: service(n),
@@ -130,7 +130,7 @@ pub async fn propose_on(group: &Group, now: Timestamp, n: usize) -> Decision {
 }
 
 /// All changes so far, page by page.
-async fn all(client: &CoordinatorClient) -> Vec<LedgerChange> {
+async fn all_changes(client: &CoordinatorClient) -> Vec<LedgerChange> {
     let mut changes = Vec::new();
     let mut revision = 0;
     loop {
@@ -146,8 +146,8 @@ async fn all(client: &CoordinatorClient) -> Vec<LedgerChange> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn watch_wakes_on_change_and_has_no_gaps() {
-    let group = Group::start().await;
-    let now = ready_to_act(&group).await;
+    let group = TestCluster::start().await;
+    let now = post_facts_and_enable_autonomy(&group).await;
     let actuator = group.client(&Principal::Actuator("east".into()), &[1, 2, 3]);
     let begun = Instant::now();
     let waiting = tokio::spawn({
@@ -161,7 +161,7 @@ async fn watch_wakes_on_change_and_has_no_gaps() {
     let page = waiting.await.unwrap();
     assert!(begun.elapsed() < Duration::from_secs(20) && !page.changes.is_empty());
     for id in 1..=3 {
-        let changes = all(&group.client(&Principal::Actuator("east".into()), &[id])).await;
+        let changes = all_changes(&group.client(&Principal::Actuator("east".into()), &[id])).await;
         let revisions: Vec<u64> = changes.iter().map(|c| c.revision).collect();
         assert_eq!(
             revisions,
@@ -171,7 +171,7 @@ async fn watch_wakes_on_change_and_has_no_gaps() {
         assert_eq!(changes.last().unwrap().entry.id, permit.body.entry);
     }
     let nothing = actuator
-        .watch(all(&actuator).await.last().unwrap().revision, 200)
+        .watch(all_changes(&actuator).await.last().unwrap().revision, 200)
         .await
         .unwrap();
     assert!(nothing.changes.is_empty() && !nothing.compacted);
@@ -179,8 +179,8 @@ async fn watch_wakes_on_change_and_has_no_gaps() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn watch_survives_failover_and_reports_compaction() {
-    let mut group = Group::start().await;
-    let now = ready_to_act(&group).await;
+    let mut group = TestCluster::start().await;
+    let now = post_facts_and_enable_autonomy(&group).await;
     let watcher = group.client(&Principal::Actuator("east".into()), &[1, 2, 3]);
     let mut watch = LedgerWatch::after(watcher.clone(), 0);
     let mut seen = Vec::new();
@@ -195,7 +195,7 @@ async fn watch_survives_failover_and_reports_compaction() {
         propose_on(&group, now, n + 10).await;
         group.restart(leader).await.unwrap();
     }
-    let all = all(&watcher).await;
+    let all = all_changes(&watcher).await;
     while seen.len() < all.len() {
         let WatchEvent::Change(change) = watch.next().await.unwrap() else {
             panic!("compacted")
@@ -224,15 +224,15 @@ async fn watch_survives_failover_and_reports_compaction() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_its_actuator_receives_a_signed_permit() {
-    let group = Group::start().await;
-    let now = ready_to_act(&group).await;
+    let group = TestCluster::start().await;
+    let now = post_facts_and_enable_autonomy(&group).await;
     let decision = propose(&group, now).await;
     let Decision::Permitted { permit } = decision else {
         panic!("{decision:?}")
     };
     let entry: &EntryId = &permit.body.entry;
     let actuator = group.client(&Principal::Actuator("east".into()), &[1, 2, 3]);
-    let shown = all(&actuator)
+    let shown = all_changes(&actuator)
         .await
         .into_iter()
         .filter_map(|c| c.permit)
@@ -241,7 +241,7 @@ async fn only_its_actuator_receives_a_signed_permit() {
     assert_eq!(shown, *permit);
     assert_eq!(actuator.permit(entry).await.unwrap(), *permit);
     shown
-        .verify(&pki::verifying_key(&group.pki()).unwrap())
+        .verify(&pki::verifying_key(&group.pki_dir()).unwrap())
         .unwrap();
     for other in [
         Principal::Actuator("west".into()),
@@ -250,7 +250,10 @@ async fn only_its_actuator_receives_a_signed_permit() {
     ] {
         let client = group.client(&other, &[1, 2, 3]);
         assert!(
-            all(&client).await.iter().all(|c| c.permit.is_none()),
+            all_changes(&client)
+                .await
+                .iter()
+                .all(|c| c.permit.is_none()),
             "{other}"
         );
         assert!(
@@ -259,7 +262,7 @@ async fn only_its_actuator_receives_a_signed_permit() {
         );
     }
     // The permit can be claimed once. A retry of that claim gets the same answer.
-    let actuator_epoch = epoch(&actuator, "actuator").await;
+    let actuator_epoch = register_for_epoch(&actuator, "actuator").await;
     let claim = ClaimRequest {
         entry: entry.clone(),
         digest: permit.body.digest.clone(),

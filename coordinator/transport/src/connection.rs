@@ -16,7 +16,7 @@ const CALLS_MAX: usize = 4096;
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 /// If a call times out and nothing was received for this long, the connection is closed: the
 /// network path is broken, and TCP would notice too late.
-const SILENCE_MAX: Duration = Duration::from_secs(1);
+const RECEIVE_SILENCE_MAX: Duration = Duration::from_secs(1);
 
 /// Why a call has no answer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -79,13 +79,13 @@ impl Connection {
         connection
     }
 
-    fn outbox(&self) -> MutexGuard<'_, Outbox> {
+    fn lock_outbox(&self) -> MutexGuard<'_, Outbox> {
         self.outbox.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns true if calls can still be sent.
     pub fn is_open(&self) -> bool {
-        self.outbox().ended.is_none()
+        self.lock_outbox().ended.is_none()
     }
 
     /// Sends a call without waiting; `write` appends the body. The other side receives calls in the
@@ -100,7 +100,7 @@ impl Connection {
         write: impl FnOnce(&mut Vec<u8>) -> Result<(), E>,
     ) -> Result<PendingCall, CallFailure> {
         let (answered, answer) = oneshot::channel();
-        let mut outbox = self.outbox();
+        let mut outbox = self.lock_outbox();
         if let Some(why) = &outbox.ended {
             return Err(CallFailure::NotSent(format!("the connection ended: {why}")));
         }
@@ -125,7 +125,7 @@ impl Connection {
 
     /// Closes the connection. All waiting calls fail with `why`.
     pub fn end(&self, why: String) {
-        let mut outbox = self.outbox();
+        let mut outbox = self.lock_outbox();
         outbox.ended.get_or_insert(why);
         outbox.waiting.clear();
         outbox.bytes = Vec::new();
@@ -141,7 +141,7 @@ impl Connection {
         let mut out = Vec::new();
         loop {
             {
-                let mut outbox = self.outbox();
+                let mut outbox = self.lock_outbox();
                 if let Some(why) = &outbox.ended {
                     return why.clone();
                 }
@@ -167,7 +167,7 @@ impl Connection {
                 read = incoming.read(&mut stream) => match read {
                     Ok(0) => return "the peer closed it".to_owned(),
                     Ok(_) => {
-                        if let Err(why) = self.deliver(&mut incoming) {
+                        if let Err(why) = self.deliver_answers(&mut incoming) {
                             return why.to_string();
                         }
                     }
@@ -177,8 +177,8 @@ impl Connection {
         }
     }
 
-    fn deliver(&self, incoming: &mut FrameReader) -> Result<(), FrameError> {
-        let mut outbox = self.outbox();
+    fn deliver_answers(&self, incoming: &mut FrameReader) -> Result<(), FrameError> {
+        let mut outbox = self.lock_outbox();
         outbox.last_received = Instant::now();
         while let Some(frame) = incoming.frame()? {
             if let Some(waiting) = outbox.waiting.remove(&frame.call) {
@@ -189,13 +189,13 @@ impl Connection {
         Ok(())
     }
 
-    fn give_up(&self, call: u64) {
+    fn abandon_call(&self, call: u64) {
         let silent = {
-            let mut outbox = self.outbox();
+            let mut outbox = self.lock_outbox();
             outbox.waiting.remove(&call);
             outbox.last_received.elapsed()
         };
-        if silent > SILENCE_MAX {
+        if silent > RECEIVE_SILENCE_MAX {
             self.end(format!("nothing was received for {silent:?}"));
         }
     }
@@ -210,10 +210,14 @@ impl PendingCall {
         match tokio::time::timeout(timeout, self.answer).await {
             Ok(Ok(frame)) => Ok(frame),
             Ok(Err(_)) => Err(CallFailure::Ended(
-                self.connection.outbox().ended.clone().unwrap_or_default(),
+                self.connection
+                    .lock_outbox()
+                    .ended
+                    .clone()
+                    .unwrap_or_default(),
             )),
             Err(_) => {
-                self.connection.give_up(self.call);
+                self.connection.abandon_call(self.call);
                 Err(CallFailure::Timeout(timeout))
             }
         }
@@ -225,13 +229,13 @@ mod tests {
     use super::*;
     use bytes::Bytes;
 
-    fn hello(out: &mut Vec<u8>) -> Result<(), String> {
+    fn write_hello(out: &mut Vec<u8>) -> Result<(), String> {
         out.extend_from_slice(b"hello");
         Ok(())
     }
 
     /// Answers only calls with even numbers, newest first.
-    async fn answers_evens(mut stream: tokio::io::DuplexStream, calls: usize) {
+    async fn answer_even_calls(mut stream: tokio::io::DuplexStream, calls: usize) {
         let mut incoming = FrameReader::new();
         let mut found = Vec::new();
         while found.len() < calls {
@@ -256,9 +260,9 @@ mod tests {
         let (near, far) = tokio::io::duplex(1024);
         let connection = Connection::start(near, FrameReader::new());
         let sent: Vec<_> = (0..10)
-            .map(|n| connection.send(n, hello).unwrap())
+            .map(|n| connection.send(n, write_hello).unwrap())
             .collect();
-        answers_evens(far, 10).await;
+        answer_even_calls(far, 10).await;
         for (n, sent) in sent.into_iter().enumerate() {
             let answer = sent.answer(Duration::from_secs(10)).await;
             if n % 2 == 0 {
@@ -276,7 +280,7 @@ mod tests {
         }
         assert!(!connection.is_open());
         assert!(matches!(
-            connection.send(1, hello),
+            connection.send(1, write_hello),
             Err(CallFailure::NotSent(_))
         ));
     }
@@ -286,10 +290,10 @@ mod tests {
         let (near, _far) = tokio::io::duplex(16);
         let connection = Connection::start(near, FrameReader::new());
         let sent: Vec<_> = (0..CALLS_MAX)
-            .map(|_| connection.send(1, hello).unwrap())
+            .map(|_| connection.send(1, write_hello).unwrap())
             .collect();
         assert!(matches!(
-            connection.send(1, hello),
+            connection.send(1, write_hello),
             Err(CallFailure::NotSent(_))
         ));
         drop(sent);

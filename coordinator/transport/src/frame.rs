@@ -12,8 +12,8 @@ pub const GREETING_MAX_BYTES: usize = 4 << 10;
 pub const HEAD_BYTES: usize = 4 + 8 + 1;
 /// Size of a new read buffer, and the space below which a new one is allocated. A frame that is
 /// still in use keeps its whole buffer alive.
-const READ_BYTES: usize = 64 << 10;
-const READ_MIN_BYTES: usize = 4 << 10;
+const READ_BUFFER_BYTES: usize = 64 << 10;
+const READ_BUFFER_FREE_MIN_BYTES: usize = 4 << 10;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Frame {
@@ -107,8 +107,8 @@ impl FrameReader {
 
     /// Reads available bytes; returns 0 at the end of the stream. Cancel safe.
     pub async fn read(&mut self, from: &mut (impl AsyncRead + Unpin)) -> io::Result<usize> {
-        if self.bytes.capacity() - self.bytes.len() < READ_MIN_BYTES {
-            self.bytes.reserve(READ_BYTES);
+        if self.bytes.capacity() - self.bytes.len() < READ_BUFFER_FREE_MIN_BYTES {
+            self.bytes.reserve(READ_BUFFER_BYTES);
         }
         from.read_buf(&mut self.bytes).await
     }
@@ -156,7 +156,7 @@ impl Default for FrameReader {
 mod tests {
     use super::*;
 
-    fn body(bytes: &[u8]) -> impl FnOnce(&mut Vec<u8>) -> Result<(), String> {
+    fn body_writer(bytes: &[u8]) -> impl FnOnce(&mut Vec<u8>) -> Result<(), String> {
         |out| {
             out.extend_from_slice(bytes);
             Ok(())
@@ -166,8 +166,8 @@ mod tests {
     #[tokio::test]
     async fn reassembles_frames_split_at_any_offset() {
         let mut out = Vec::new();
-        put(&mut out, 1, 7, body(b"")).unwrap();
-        put(&mut out, u64::MAX, 8, body(b"some more")).unwrap();
+        put(&mut out, 1, 7, body_writer(b"")).unwrap();
+        put(&mut out, u64::MAX, 8, body_writer(b"some more")).unwrap();
         for cut in 0..=out.len() {
             let mut incoming = FrameReader::new();
             let mut found = Vec::new();

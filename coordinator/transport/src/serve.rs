@@ -49,12 +49,12 @@ pub async fn run(
             // Poll without Tokio's cooperative budget. An exhausted budget could delay this
             // call behind a later one.
             match tokio::task::unconstrained(PollOnce(&mut work)).await {
-                Some(answered) => put(&mut out, call, answered)?,
+                Some(answered) => append_answer(&mut out, call, answered)?,
                 None => working.push(work.map(move |answered| (call, answered))),
             }
         }
         while let Some(Some((call, answered))) = working.next().now_or_never() {
-            put(&mut out, call, answered)?;
+            append_answer(&mut out, call, answered)?;
         }
         if !out.is_empty() {
             let writing = async {
@@ -71,14 +71,14 @@ pub async fn run(
         let (busy, full) = (!working.is_empty(), working.len() >= CALLS_MAX);
         let idle = idle_max.filter(|_| !busy);
         tokio::select! {
-            Some((call, answered)) = working.next(), if busy => put(&mut out, call, answered)?,
+            Some((call, answered)) = working.next(), if busy => append_answer(&mut out, call, answered)?,
             read = incoming.read(&mut stream), if !full => if read.map_err(|e| e.to_string())? == 0 { return Ok(()) },
             () = tokio::time::sleep(idle.unwrap_or_default()), if idle.is_some() => return Ok(()),
         }
     }
 }
 
-fn put(out: &mut Vec<u8>, call: u64, answered: AnswerFrame) -> Result<(), String> {
+fn append_answer(out: &mut Vec<u8>, call: u64, answered: AnswerFrame) -> Result<(), String> {
     let AnswerFrame { kind, body } = answered;
     frame::put(out, call, kind, |out: &mut Vec<u8>| {
         out.extend_from_slice(&body);

@@ -33,16 +33,16 @@ pub trait Approver: Send + Sync + 'static {
 
 /// One coordinator client per person, each with that person's certificate.
 #[derive(Debug)]
-pub struct PerPerson<C>(BTreeMap<String, C>);
+pub struct ClientsByPerson<C>(BTreeMap<String, C>);
 
-impl<C> PerPerson<C> {
+impl<C> ClientsByPerson<C> {
     /// Maps names of people, without `human:`, to their clients.
     #[must_use]
     pub fn new(clients: impl IntoIterator<Item = (String, C)>) -> Self {
         Self(clients.into_iter().collect())
     }
 
-    fn of(&self, person: &ApproverName) -> PortResult<&C> {
+    fn client_for(&self, person: &ApproverName) -> PortResult<&C> {
         let name = person.person();
         self.0.get(name.as_str()).ok_or_else(|| {
             PortError::refused(
@@ -53,7 +53,7 @@ impl<C> PerPerson<C> {
     }
 }
 
-impl<C: Coordinator + 'static> Approver for PerPerson<C> {
+impl<C: Coordinator + 'static> Approver for ClientsByPerson<C> {
     async fn approve(
         &self,
         person: &ApproverName,
@@ -62,7 +62,7 @@ impl<C: Coordinator + 'static> Approver for PerPerson<C> {
         digest: Digest,
         stop_epoch: u64,
     ) -> PortResult<Answer> {
-        self.of(person)?
+        self.client_for(person)?
             .submit(
                 request_id,
                 Command::Approve {
@@ -81,7 +81,7 @@ impl<C: Coordinator + 'static> Approver for PerPerson<C> {
         entry: EntryId,
         why: String,
     ) -> PortResult<Answer> {
-        self.of(person)?
+        self.client_for(person)?
             .submit(request_id, Command::Deny { entry, why })
             .await
     }

@@ -5,9 +5,9 @@ use reqwest::Url;
 
 /// The dashboard's address. If it is empty, messages contain no links.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Dashboard(Option<Url>);
+pub struct DashboardLinks(Option<Url>);
 
-impl Dashboard {
+impl DashboardLinks {
     /// Parses an `http` or `https` address without user, password, query or fragment. An empty text
     /// means that there is no dashboard.
     ///
@@ -47,16 +47,16 @@ impl Dashboard {
     /// Returns the address of an entry (`…/#/entry/ID`).
     #[must_use]
     pub fn entry(&self, id: &EntryId) -> Option<String> {
-        self.at("entry", id.as_str())
+        self.link_to("entry", id.as_str())
     }
 
     /// Returns the address of an incident (`…/#/incident/ID`).
     #[must_use]
     pub fn incident(&self, id: &IncidentId) -> Option<String> {
-        self.at("incident", id.as_str())
+        self.link_to("incident", id.as_str())
     }
 
-    fn at(&self, section: &str, id: &str) -> Option<String> {
+    fn link_to(&self, section: &str, id: &str) -> Option<String> {
         let mut url = self.0.clone()?;
         let id: String = form_urlencoded::byte_serialize(id.as_bytes()).collect();
         url.set_fragment(Some(&format!("/{section}/{id}")));
@@ -70,7 +70,7 @@ mod tests {
 
     #[test]
     fn builds_links() {
-        let dashboard = Dashboard::new("https://picket.example/ops").unwrap();
+        let dashboard = DashboardLinks::new("https://picket.example/ops").unwrap();
         assert_eq!(
             dashboard.entry(&"act-7".into()).unwrap(),
             "https://picket.example/ops#/entry/act-7"
@@ -85,7 +85,10 @@ mod tests {
         );
         let odd = dashboard.entry(&"a|b>c\n".into()).unwrap();
         assert!(!odd.contains(['|', '>', '\n']), "{odd}");
-        assert_eq!(Dashboard::new("").unwrap().entry(&"act-7".into()), None);
+        assert_eq!(
+            DashboardLinks::new("").unwrap().entry(&"act-7".into()),
+            None
+        );
         for bad in [
             "picket",
             "ftp://a",
@@ -93,7 +96,7 @@ mod tests {
             "https://a/?q",
             "javascript:alert(1)",
         ] {
-            assert!(Dashboard::new(bad).is_err(), "{bad}");
+            assert!(DashboardLinks::new(bad).is_err(), "{bad}");
         }
     }
 }

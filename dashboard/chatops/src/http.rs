@@ -34,7 +34,7 @@ pub struct Reply {
 
 /// How to proceed after a response.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Disposition {
+pub enum ResponseOutcome {
     /// The message was accepted.
     Done,
     /// The message was not accepted, but a retry may succeed.
@@ -47,21 +47,21 @@ impl Reply {
     /// Returns the beginning of the body, for an error.
     #[must_use]
     pub fn excerpt(&self) -> String {
-        crate::text::clean(&String::from_utf8_lossy(&self.body), EXCERPT_CHARS_MAX)
+        crate::text::sanitize_line(&String::from_utf8_lossy(&self.body), EXCERPT_CHARS_MAX)
     }
 
-    /// Evaluates only the status: 2xx means accepted, a retry may help after 408, 429 and 5xx,
-    /// and all others are final.
+    /// Classifies the response by its status code alone: 2xx means accepted, a retry may help after
+    /// 408, 429 and 5xx, and all others are final.
     #[must_use]
-    pub fn by_status(&self, what: &str) -> Disposition {
+    pub fn by_status(&self, what: &str) -> ResponseOutcome {
         let why = || format!("{} {}", self.status, self.excerpt());
         match self.status {
-            200..300 => Disposition::Done,
-            408 | 429 | 500..600 => Disposition::Retry(why()),
-            404 | 410 => Disposition::Fail(PortError::NotFound {
+            200..300 => ResponseOutcome::Done,
+            408 | 429 | 500..600 => ResponseOutcome::Retry(why()),
+            404 | 410 => ResponseOutcome::Fail(PortError::NotFound {
                 what: format!("{what} ({})", why()),
             }),
-            _ => Disposition::Fail(PortError::refused(what, why())),
+            _ => ResponseOutcome::Fail(PortError::refused(what, why())),
         }
     }
 }
@@ -96,7 +96,7 @@ impl Http {
         to: &Url,
         bearer: Option<&Secret>,
         body: &Value,
-        classify: impl Fn(&Reply) -> Disposition + Send + Sync,
+        classify: impl Fn(&Reply) -> ResponseOutcome + Send + Sync,
     ) -> PortResult<Reply> {
         let body = body.to_string();
         let request = || {
@@ -105,7 +105,7 @@ impl Http {
                 .header(header::CONTENT_TYPE, "application/json; charset=utf-8")
                 .body(body.clone())
         };
-        self.call(what, bearer, request, REPLY_BYTES_MAX, classify)
+        self.send_with_retries(what, bearer, request, REPLY_BYTES_MAX, classify)
             .await
     }
 
@@ -118,9 +118,9 @@ impl Http {
         what: &str,
         from: &Url,
         bearer: Option<&Secret>,
-        classify: impl Fn(&Reply) -> Disposition + Send + Sync,
+        classify: impl Fn(&Reply) -> ResponseOutcome + Send + Sync,
     ) -> PortResult<Reply> {
-        self.call(
+        self.send_with_retries(
             what,
             bearer,
             || self.client.get(from.clone()),
@@ -130,13 +130,13 @@ impl Http {
         .await
     }
 
-    async fn call(
+    async fn send_with_retries(
         &self,
         what: &str,
         bearer: Option<&Secret>,
         request: impl Fn() -> RequestBuilder + Send + Sync,
         bytes_max: usize,
-        classify: impl Fn(&Reply) -> Disposition + Send + Sync,
+        classify: impl Fn(&Reply) -> ResponseOutcome + Send + Sync,
     ) -> PortResult<Reply> {
         let mut tried = 0;
         loop {
@@ -144,9 +144,9 @@ impl Http {
             tried += 1;
             let (failed, requested_ms) = match sent {
                 Ok(reply) => match classify(&reply) {
-                    Disposition::Done => return Ok(reply),
-                    Disposition::Fail(error) => return Err(error),
-                    Disposition::Retry(why) => (
+                    ResponseOutcome::Done => return Ok(reply),
+                    ResponseOutcome::Fail(error) => return Err(error),
+                    ResponseOutcome::Retry(why) => (
                         PortError::Unavailable {
                             what: what.to_owned(),
                             why,
@@ -211,9 +211,9 @@ impl Http {
 /// # Errors
 /// Returns why the address is invalid, without quoting it.
 pub fn parse_secure_url(text: &str) -> Result<Url, String> {
-    const CHARS_MAX: usize = 2048;
-    if text.len() > CHARS_MAX {
-        return Err(format!("is longer than {CHARS_MAX} characters"));
+    const URL_CHARS_MAX: usize = 2048;
+    if text.len() > URL_CHARS_MAX {
+        return Err(format!("is longer than {URL_CHARS_MAX} characters"));
     }
     let url = Url::parse(text).map_err(|e| format!("is not a valid URL: {e}"))?;
     if !url.username().is_empty() || url.password().is_some() {

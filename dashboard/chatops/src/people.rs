@@ -83,7 +83,7 @@ impl fmt::Display for SlackUser {
     }
 }
 
-/// A person who may approve and deny. Only [`Directory::approver`] creates values of this type.
+/// A person who may approve and deny. Only [`PeopleDirectory::approver`] creates one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ApproverName(PersonName);
 
@@ -110,9 +110,9 @@ pub enum NotAnApprover {
 
 /// Maps Slack accounts to people.
 #[derive(Clone, Debug, Default)]
-pub struct Directory(BTreeMap<SlackUser, (PersonName, Role)>);
+pub struct PeopleDirectory(BTreeMap<SlackUser, (PersonName, Role)>);
 
-impl Directory {
+impl PeopleDirectory {
     /// Creates the directory. If an account occurs twice, the last entry counts; validated
     /// settings contain no duplicates.
     #[must_use]
@@ -157,10 +157,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_mapped_approver_decides() {
+    fn only_mapped_approvers_may_approve_or_deny() {
         let user = |id: &str| SlackUser::new(id).unwrap();
         let person = |name: &str| PersonName::new(name).unwrap();
-        let directory = Directory::new([
+        let directory = PeopleDirectory::new([
             (user("U1AB"), person("kim"), Role::Approver),
             (user("U2AB"), person("lee"), Role::Viewer),
             (user("W3AB"), person("kim"), Role::Approver),

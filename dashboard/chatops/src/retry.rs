@@ -50,7 +50,7 @@ mod tests {
     };
 
     #[test]
-    fn waits_grow_to_the_cap_and_end() {
+    fn delays_grow_to_cap_until_attempts_run_out() {
         let waits: Vec<_> = (1..=5)
             .map(|tried| BACKOFF.wait_ms(tried, None, 1.0))
             .collect();

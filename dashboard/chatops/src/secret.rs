@@ -6,7 +6,7 @@ use std::io::Read as _;
 use std::path::Path;
 
 /// Maximum size of a secret's file. Tokens and signing secrets are far shorter.
-const BYTES_MAX: u64 = 4096;
+const SECRET_FILE_BYTES_MAX: u64 = 4096;
 
 /// Reads a secret from a file of at most 4096 bytes and trims white space.
 ///
@@ -23,10 +23,10 @@ pub fn read_secret(path: &Path) -> PortResult<Secret> {
     let mut bytes = Vec::new();
     std::fs::File::open(path)
         .map_err(unavailable)?
-        .take(BYTES_MAX + 1)
+        .take(SECRET_FILE_BYTES_MAX + 1)
         .read_to_end(&mut bytes)
         .map_err(unavailable)?;
-    if bytes.len() as u64 > BYTES_MAX {
+    if bytes.len() as u64 > SECRET_FILE_BYTES_MAX {
         return Err(refused(
             "it is longer than 4096 bytes; the file must contain only the token",
         ));
@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_holds_one_token() {
+    fn accepts_only_files_with_one_token() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("token");
         let read = |content: &[u8]| {

@@ -2,22 +2,22 @@
 
 use crate::answers::alertmanager::Alertmanager;
 use crate::answers::answer_log::AnswerLog;
-use crate::answers::answerer::{Answerer, Pace};
+use crate::answers::answerer::{AnswerDelays, Answerer};
 use crate::answers::grafana::GrafanaAnnotations;
 use crate::answers::settings::AnswerSettings;
-use crate::answers::silence::{ServiceOf, SilenceProposals, Silences};
-use crate::answers::silence_requests::{SignerOf, SilenceRequests};
+use crate::answers::silence::{AlertServiceLookup, SilenceProposals, Silences};
+use crate::answers::silence_requests::{SignatureVerifier, SilenceRequests};
 use crate::answers::thread::ThreadReplies;
 use crate::approver::Approver;
 use crate::bridge::decide::Channel;
 use crate::bridge::entry_cache::EntryCache;
-use crate::bridge::follow::Follower;
+use crate::bridge::follow::LedgerFollower;
 use crate::bridge::parts::HealthNotifier;
 use crate::bridge::problems::ProblemsView;
-use crate::bridge::queue::{ChannelQueue, Deliver, QUEUE_MAX};
-use crate::bridge::sent_log::Store;
-use crate::bridge::worker::{Pauses, Worker};
-use crate::dashboard_link::Dashboard;
+use crate::bridge::queue::{ChannelQueue, ChannelSender, QUEUED_ENTRIES_MAX};
+use crate::bridge::sent_log::SentLogFile;
+use crate::bridge::worker::{ChannelWorker, RetryDelays};
+use crate::dashboard_link::DashboardLinks;
 use crate::http::Http;
 use crate::pagerduty::delivery::PagerDutyDelivery;
 use crate::retry::RetryLimits;
@@ -54,9 +54,9 @@ const POST_BACKOFF: RetryLimits = RetryLimits {
     attempts: 4,
 };
 /// Maximum number of button presses in progress.
-const PRESSES_MAX: u32 = 64;
+const CONCURRENT_PRESSES_MAX: u32 = 64;
 /// How long a shutdown waits for button presses in progress.
-const END_DEADLINE: Duration = Duration::from_secs(20);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
 /// Pauses after failed attempts to follow the ledger.
 const FOLLOW_BACKOFF: RetryLimits = RetryLimits {
     base_ms: 500,
@@ -66,38 +66,38 @@ const FOLLOW_BACKOFF: RetryLimits = RetryLimits {
 
 /// The chat and paging service, ready to run.
 pub struct ChatOps<A> {
-    store: Arc<Store>,
-    parts_store: Arc<Store>,
+    store: Arc<SentLogFile>,
+    parts_store: Arc<SentLogFile>,
     entry_cache: Arc<EntryCache>,
     queues: Vec<Arc<ChannelQueue>>,
     workers: JoinSet<()>,
     clock: Clock,
-    server: Option<Server<A>>,
+    server: Option<ButtonServer<A>>,
     parts: PartsView,
     grace_period: Duration,
     problems: ProblemsView,
     reporter: Arc<dyn WorkReporter>,
-    answers: Answers,
+    answers: AnswerClients,
 }
 
 /// The data and clients that are needed to answer alerts.
-struct Answers {
+struct AnswerClients {
     answer_log: Arc<AnswerLog>,
     grafana: Option<GrafanaAnnotations>,
     thread: Option<ThreadReplies>,
     silences: Arc<Silences>,
     has_silences: bool,
     slack: Option<(Arc<SlackClient>, Option<ButtonKey>)>,
-    dashboard: Dashboard,
+    dashboard: DashboardLinks,
     wall: Clock,
 }
 
-impl Answers {
+impl AnswerClients {
     fn open(
         settings: &AnswerSettings,
         folder: &Path,
         http: &Http,
-        dashboard: &Dashboard,
+        dashboard: &DashboardLinks,
         wall: &Clock,
     ) -> PortResult<Self> {
         let mut servers = BTreeMap::new();
@@ -132,21 +132,21 @@ pub struct AnswerContext<B> {
     /// Provides the incidents.
     pub bus: B,
     /// Returns the service of an alert.
-    pub service_of: ServiceOf,
+    pub service_of: AlertServiceLookup,
     /// Returns who has confirmed a silence on the command line.
-    pub signer_of: SignerOf,
-    pub pace: Pace,
+    pub signer_of: SignatureVerifier,
+    pub pace: AnswerDelays,
 }
 
-struct Server<A> {
+struct ButtonServer<A> {
     listener: TcpListener,
     handler: Arc<PressHandler<A>>,
 }
 
-/// The two clocks of a run.
+/// The two clocks that the service reads. They differ only if a demo speeds up time.
 #[derive(Clone)]
 pub struct Clocks {
-    /// The run clock, which the coordinator's deadlines use.
+    /// The mesh's clock, which the coordinator's deadlines use.
     pub run: Clock,
     /// The wall clock, which Slack and PagerDuty use.
     pub wall: Clock,
@@ -174,12 +174,12 @@ impl<A: Approver> ChatOps<A> {
             what: folder.display().to_string(),
             why: e.to_string(),
         })?;
-        let dashboard = Dashboard::new(&settings.dashboard_url)
+        let dashboard = DashboardLinks::new(&settings.dashboard_url)
             .map_err(|why| refused("chatops.dashboard_url", why))?;
         let http = Http::new(POST_DEADLINE, POST_BACKOFF)?;
         let mut chat = Self {
-            store: Arc::new(Store::open(folder.join("told.json"))?),
-            parts_store: Arc::new(Store::open(folder.join("told-of-parts.json"))?),
+            store: Arc::new(SentLogFile::open(folder.join("told.json"))?),
+            parts_store: Arc::new(SentLogFile::open(folder.join("told-of-parts.json"))?),
             entry_cache: Arc::default(),
             queues: Vec::new(),
             workers: JoinSet::new(),
@@ -189,7 +189,13 @@ impl<A: Approver> ChatOps<A> {
             grace_period: Duration::ZERO,
             problems: Arc::new(Vec::new),
             reporter: Arc::new(()),
-            answers: Answers::open(&settings.answers, folder, &http, &dashboard, &clocks.wall)?,
+            answers: AnswerClients::open(
+                &settings.answers,
+                folder,
+                &http,
+                &dashboard,
+                &clocks.wall,
+            )?,
         };
         chat.add_slack(
             &settings.slack,
@@ -201,7 +207,7 @@ impl<A: Approver> ChatOps<A> {
         )
         .await?;
         if !settings.teams.webhook.is_empty() {
-            chat.add(TeamsDelivery::new(
+            chat.add_channel(TeamsDelivery::new(
                 http.clone(),
                 &settings.teams.webhook,
                 dashboard.clone(),
@@ -210,7 +216,7 @@ impl<A: Approver> ChatOps<A> {
         }
         if !settings.pagerduty.routing_key_file.is_empty() {
             let key = read_secret(Path::new(&settings.pagerduty.routing_key_file))?;
-            chat.add(PagerDutyDelivery::new(
+            chat.add_channel(PagerDutyDelivery::new(
                 http,
                 &settings.pagerduty.url,
                 key,
@@ -256,14 +262,14 @@ impl<A: Approver> ChatOps<A> {
 
     /// Starts to answer alerts, as configured. Needs a Tokio runtime.
     #[must_use]
-    pub fn answering<B: Bus + Clone + 'static>(mut self, with: AnswerContext<B>) -> Self {
+    pub fn with_answers<B: Bus + Clone + 'static>(mut self, with: AnswerContext<B>) -> Self {
         let AnswerContext {
             bus,
             service_of,
             signer_of,
             pace,
         } = with;
-        let Answers {
+        let AnswerClients {
             answer_log,
             grafana,
             thread,
@@ -306,7 +312,7 @@ impl<A: Approver> ChatOps<A> {
 
     /// Reports the result of each attempt to follow the ledger.
     #[must_use]
-    pub fn reporting(self, reporter: Arc<dyn WorkReporter>) -> Self {
+    pub fn with_reporter(self, reporter: Arc<dyn WorkReporter>) -> Self {
         Self { reporter, ..self }
     }
 
@@ -315,7 +321,7 @@ impl<A: Approver> ChatOps<A> {
         slack: &SlackSettings,
         folder: &Path,
         http: &Http,
-        dashboard: &Dashboard,
+        dashboard: &DashboardLinks,
         approver: A,
         clocks: &Clocks,
     ) -> PortResult<()> {
@@ -355,7 +361,7 @@ impl<A: Approver> ChatOps<A> {
                 approve_deadline: APPROVE_DEADLINE,
                 backoff: APPROVE_BACKOFF,
                 answered: Mutex::new(PressLog::default()),
-                presses: PressLimiter::new(PRESSES_MAX),
+                presses: PressLimiter::new(CONCURRENT_PRESSES_MAX),
                 silences: self.answers.silences.clone(),
             };
             let unavailable = |e: std::io::Error| PortError::Unavailable {
@@ -365,13 +371,13 @@ impl<A: Approver> ChatOps<A> {
             let listener = TcpListener::bind(&slack.listen)
                 .await
                 .map_err(unavailable)?;
-            self.server = Some(Server {
+            self.server = Some(ButtonServer {
                 listener,
                 handler: Arc::new(handler),
             });
         }
         self.answers.slack = Some((client.clone(), key.clone()));
-        self.add(SlackDelivery {
+        self.add_channel(SlackDelivery {
             client,
             key,
             dashboard: dashboard.clone(),
@@ -380,17 +386,17 @@ impl<A: Approver> ChatOps<A> {
         Ok(())
     }
 
-    fn add<D: Deliver>(&mut self, deliver: D) {
-        let queue = Arc::new(ChannelQueue::new(deliver.channel(), QUEUE_MAX));
+    fn add_channel<D: ChannelSender>(&mut self, deliver: D) {
+        let queue = Arc::new(ChannelQueue::new(deliver.channel(), QUEUED_ENTRIES_MAX));
         self.queues.push(queue.clone());
         let (store, parts) = (self.store.clone(), self.parts_store.clone());
-        let worker = Worker {
+        let worker = ChannelWorker {
             deliver,
             queue,
             store,
             parts,
             clock: self.clock.clone(),
-            pauses: Pauses::default(),
+            pauses: RetryDelays::default(),
         };
         self.workers.spawn(worker.run());
     }
@@ -438,7 +444,7 @@ impl<A: Approver> ChatOps<A> {
         let served = async {
             match server {
                 None => std::future::pending().await,
-                Some(Server { listener, handler }) => {
+                Some(ButtonServer { listener, handler }) => {
                     let router = routes::router(handler, RequestLimits::default());
                     axum::serve(
                         listener,
@@ -448,8 +454,8 @@ impl<A: Approver> ChatOps<A> {
                 }
             }
         };
-        let followed = follow(
-            Follower::new(coordinator, entry_cache, store, queues.clone(), clock),
+        let followed = follow_ledger(
+            LedgerFollower::new(coordinator, entry_cache, store, queues.clone(), clock),
             &queues,
             &*reporter,
         );
@@ -462,24 +468,24 @@ impl<A: Approver> ChatOps<A> {
             () = followed => Ok(()),
             () = notifier.run() => Ok(()),
             served = served => Err(broken("the listener for Slack's presses", served.err().map_or_else(|| "it ended".into(), |e| e.to_string()))),
-            dead = worker_exit(&mut workers) => Err(broken("a channel", dead)),
+            dead = wait_for_worker_exit(&mut workers) => Err(broken("a channel", dead)),
         };
         if let Some(handler) = presses {
-            handler.presses.wait_idle(END_DEADLINE).await;
+            handler.presses.wait_idle(SHUTDOWN_TIMEOUT).await;
         }
         ended
     }
 }
 
-async fn follow<C: Coordinator>(
-    mut follower: Follower<C>,
+async fn follow_ledger<C: Coordinator>(
+    mut follower: LedgerFollower<C>,
     queues: &[Arc<ChannelQueue>],
     reporter: &dyn WorkReporter,
 ) {
     let mut failures = 0_u32;
     loop {
         let followed = follower.step().await;
-        // Following the ledger is a success only if the messages can be sent too.
+        // Report the step as failed if a channel cannot send its messages.
         let last_error = queues.iter().find_map(|queue| queue.last_error());
         reporter.record_step(
             followed
@@ -502,7 +508,7 @@ async fn follow<C: Coordinator>(
 }
 
 /// Waits until a worker ends, which should never happen.
-async fn worker_exit(workers: &mut JoinSet<()>) -> String {
+async fn wait_for_worker_exit(workers: &mut JoinSet<()>) -> String {
     match workers.join_next().await {
         None => std::future::pending().await,
         Some(Ok(())) => "its worker ended".to_owned(),

@@ -1,9 +1,9 @@
 //! Settings for chat and paging: the channels, the people, and the files with secrets.
 
-use crate::answers::settings::{AnswerSettings, server_url};
-use crate::dashboard_link::Dashboard;
+use crate::answers::settings::{AnswerSettings, parse_server_url};
+use crate::dashboard_link::DashboardLinks;
 use crate::http::parse_secure_url;
-use crate::people::{Directory, PersonName, Role, SlackUser};
+use crate::people::{PeopleDirectory, PersonName, Role, SlackUser};
 use picket_core::config::Problem;
 use picket_core::secret::Secret;
 use schemars::JsonSchema;
@@ -131,15 +131,15 @@ impl ChatOpsSettings {
             at,
             problems: Vec::new(),
         };
-        self.slack.check(&mut validator);
-        validator.url("teams.webhook", self.teams.webhook.expose());
-        validator.url("pagerduty.url", &self.pagerduty.url);
+        self.slack.validate(&mut validator);
+        validator.check_secure_url("teams.webhook", self.teams.webhook.expose());
+        validator.check_secure_url("pagerduty.url", &self.pagerduty.url);
         validator.require(
             !self.pagerduty.url.is_empty(),
             "pagerduty.url",
             "must not be empty; omit it to use the default",
         );
-        if let Err(why) = Dashboard::new(&self.dashboard_url) {
+        if let Err(why) = DashboardLinks::new(&self.dashboard_url) {
             validator.require(false, "dashboard_url", &why);
         }
         validator.require(
@@ -157,7 +157,7 @@ impl ChatOpsSettings {
             thread_in,
             silences,
         } = &self.answers;
-        validator.server("answers.grafana.url", &grafana.url, true);
+        validator.check_server_url("answers.grafana.url", &grafana.url, true);
         let has_token = grafana.url.is_empty() || !grafana.token_file.is_empty();
         validator.require(
             has_token,
@@ -165,7 +165,7 @@ impl ChatOpsSettings {
             "is needed with `url`: annotations are written with a token",
         );
         validator.require(
-            thread_in.is_empty() || is_id(thread_in, &['C', 'G']),
+            thread_in.is_empty() || is_slack_id(thread_in, &['C', 'G']),
             "answers.thread_in",
             "must be a channel id such as C012AB3CD",
         );
@@ -193,7 +193,7 @@ impl ChatOpsSettings {
                 &at("url"),
                 "must name the cluster's Alertmanager",
             );
-            validator.server(&at("url"), &one.url, !one.token_file.is_empty());
+            validator.check_server_url(&at("url"), &one.url, !one.token_file.is_empty());
             validator.require(
                 (1..=7 * 24 * 60).contains(&one.minutes),
                 &at("minutes"),
@@ -205,7 +205,7 @@ impl ChatOpsSettings {
     /// Returns true if neither a channel nor an answer is configured.
     #[must_use]
     pub const fn is_off(&self) -> bool {
-        !self.slack.posts()
+        !self.slack.can_post()
             && self.teams.webhook.is_empty()
             && self.pagerduty.routing_key_file.is_empty()
             && self.answers.is_off()
@@ -215,14 +215,14 @@ impl ChatOpsSettings {
 impl SlackSettings {
     /// Returns true if messages can be posted to Slack.
     #[must_use]
-    pub const fn posts(&self) -> bool {
+    pub const fn can_post(&self) -> bool {
         !self.webhook.is_empty() || !self.bot_token_file.is_empty()
     }
 
     /// Returns the directory of people. Entries that
     /// [`ChatOpsSettings::problems`] reports are left out.
     #[must_use]
-    pub fn directory(&self) -> Directory {
+    pub fn directory(&self) -> PeopleDirectory {
         let read = |p: &PersonSettings| {
             Some((
                 SlackUser::new(&p.slack).ok()?,
@@ -230,13 +230,13 @@ impl SlackSettings {
                 p.role,
             ))
         };
-        Directory::new(self.people.iter().filter_map(read))
+        PeopleDirectory::new(self.people.iter().filter_map(read))
     }
 
-    fn check(&self, validator: &mut Validator<'_>) {
-        validator.url("slack.webhook", self.webhook.expose());
-        validator.url("slack.api_url", &self.api_url);
-        validator.url("slack.response_origin", &self.response_origin);
+    fn validate(&self, validator: &mut Validator<'_>) {
+        validator.check_secure_url("slack.webhook", self.webhook.expose());
+        validator.check_secure_url("slack.api_url", &self.api_url);
+        validator.check_secure_url("slack.response_origin", &self.response_origin);
         validator.require(
             !self.response_origin.is_empty(),
             "slack.response_origin",
@@ -248,17 +248,17 @@ impl SlackSettings {
             "must end with `/`; omit it to use the default",
         );
         validator.require(
-            self.bot_token_file.is_empty() || is_id(&self.channel, &['C', 'G']),
+            self.bot_token_file.is_empty() || is_slack_id(&self.channel, &['C', 'G']),
             "slack.channel",
             "must be a channel id such as C012AB3CD when there is a bot token",
         );
         validator.require(
-            self.team.is_empty() || is_id(&self.team, &['T']),
+            self.team.is_empty() || is_slack_id(&self.team, &['T']),
             "slack.team",
             "is not a workspace id such as T012AB3CD",
         );
         validator.require(
-            self.app.is_empty() || is_id(&self.app, &['A']),
+            self.app.is_empty() || is_slack_id(&self.app, &['A']),
             "slack.app",
             "is not an app id such as A012AB3CD",
         );
@@ -269,7 +269,7 @@ impl SlackSettings {
                 "is not IP:PORT",
             );
             validator.require(
-                self.posts(),
+                self.can_post(),
                 "slack.listen",
                 "needs `webhook` or `bot_token_file`: without messages there are no buttons",
             );
@@ -311,7 +311,7 @@ impl SlackSettings {
     }
 }
 
-fn is_id(text: &str, first: &[char]) -> bool {
+fn is_slack_id(text: &str, first: &[char]) -> bool {
     (3..=32).contains(&text.len())
         && text.starts_with(first)
         && text
@@ -334,15 +334,15 @@ impl Validator<'_> {
         }
     }
 
-    fn server(&mut self, key: &str, text: &str, has_token: bool) {
-        if let Err(why) = server_url(text, has_token)
+    fn check_server_url(&mut self, key: &str, text: &str, has_token: bool) {
+        if let Err(why) = parse_server_url(text, has_token)
             && !text.is_empty()
         {
             self.require(false, key, &why);
         }
     }
 
-    fn url(&mut self, key: &str, text: &str) {
+    fn check_secure_url(&mut self, key: &str, text: &str) {
         if let Err(why) = parse_secure_url(text)
             && !text.is_empty()
         {
@@ -356,7 +356,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    const WHOLE: &str = "
+    const FULL_SETTINGS: &str = "
 slack:
   webhook: https://hooks.slack.com/services/T0/B0/secret-part
   bot_token_file: /run/secrets/slack-bot
@@ -373,12 +373,12 @@ pagerduty: { routing_key_file: /run/secrets/pagerduty }
 dashboard_url: https://picket.example
 ";
 
-    fn read(text: &str) -> ChatOpsSettings {
+    fn parse_settings(text: &str) -> ChatOpsSettings {
         serde_saphyr::from_str(text).unwrap()
     }
 
-    fn keys(text: &str) -> Vec<String> {
-        read(text)
+    fn invalid_keys(text: &str) -> Vec<String> {
+        parse_settings(text)
             .problems("chatops")
             .into_iter()
             .map(|p| p.key)
@@ -387,7 +387,7 @@ dashboard_url: https://picket.example
 
     #[test]
     fn parses_full_file_and_hides_secrets() {
-        let settings = read(WHOLE);
+        let settings = parse_settings(FULL_SETTINGS);
         assert_eq!(settings.problems("chatops"), []);
         assert!(!settings.is_off() && ChatOpsSettings::default().is_off());
         assert_eq!(settings.slack.directory().approvers().len(), 1);
@@ -405,25 +405,25 @@ dashboard_url: https://picket.example
     #[test]
     fn default_is_valid_and_disabled() {
         assert_eq!(ChatOpsSettings::default().problems("chatops"), []);
-        assert_eq!(read("{}"), ChatOpsSettings::default());
+        assert_eq!(parse_settings("{}"), ChatOpsSettings::default());
     }
 
     #[test]
     fn problems_name_their_keys() {
         assert!(serde_saphyr::from_str::<ChatOpsSettings>("slak: {}").is_err());
         assert_eq!(
-            keys("slack: { webhook: 'http://hooks.slack.com/x' }"),
+            invalid_keys("slack: { webhook: 'http://hooks.slack.com/x' }"),
             ["chatops.slack.webhook"]
         );
         assert_eq!(
-            keys("slack: { bot_token_file: /x }"),
+            invalid_keys("slack: { bot_token_file: /x }"),
             ["chatops.slack.channel"]
         );
         assert_eq!(
-            keys("teams: { webhook: 'https://a.example/x' }"),
+            invalid_keys("teams: { webhook: 'https://a.example/x' }"),
             ["chatops.dashboard_url"]
         );
-        let listening = keys("slack: { listen: nowhere }");
+        let listening = invalid_keys("slack: { listen: nowhere }");
         assert_eq!(
             listening,
             [
@@ -435,7 +435,7 @@ dashboard_url: https://picket.example
         );
         let answers = "answers: { grafana: { url: 'http://grafana.example' }, thread_in: general, silences: [{ cluster: a, url: 'a:1', minutes: 0 }] }";
         assert_eq!(
-            keys(answers),
+            invalid_keys(answers),
             [
                 "chatops.answers.grafana.url",
                 "chatops.answers.grafana.token_file",
@@ -447,7 +447,7 @@ dashboard_url: https://picket.example
         );
         let twice = "slack: { people: [{ slack: U1A, person: a, role: viewer }, { slack: U1A, person: 'b c', role: viewer }] }";
         assert_eq!(
-            keys(twice),
+            invalid_keys(twice),
             [
                 "chatops.slack.people[1].person",
                 "chatops.slack.people[1].slack"

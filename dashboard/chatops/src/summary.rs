@@ -3,8 +3,8 @@
 
 use crate::bridge::decide::MessageKind;
 use crate::bridge::problems::Problem;
-use crate::text::clean;
-use crate::words::{self, Label};
+use crate::text::sanitize_line;
+use crate::words::{self, TitlePrefix};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
 use picket_core::invariants::Invariant;
@@ -24,11 +24,11 @@ const BODY_CHARS_MAX: usize = 1500;
 /// Maximum length of a name or id.
 const NAME_CHARS_MAX: usize = 120;
 /// Maximum number of listed symptoms or violated limits.
-const LISTED_MAX: usize = 8;
+const LIST_ITEMS_MAX: usize = 8;
 /// Number of digits shown of a digest.
-const DIGEST_SHOWN: usize = 12;
+const DIGEST_DIGITS_SHOWN: usize = 12;
 
-/// The content of a message. All texts are sanitised (see [`clean`]).
+/// The content of a message. All texts are sanitised (see [`sanitize_line`]).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Summary {
     /// The title, in one line.
@@ -44,20 +44,23 @@ pub struct Summary {
 }
 
 impl Summary {
-    /// Creates the content of the message `send` about an entry. `now` is the run clock.
+    /// Creates the content of a message of the given kind about an entry. `now` is the time on the
+    /// mesh's clock.
     #[must_use]
     pub fn of(kind: MessageKind, entry: &LedgerEntry, now: Timestamp) -> Self {
         match kind {
-            MessageKind::Ask => approval_request(entry, now),
+            MessageKind::Ask => approval_request_summary(entry, now),
             MessageKind::AskedAgain => Self {
-                title: titled(Label::Status("Asked again below"), entry),
+                title: format_title(TitlePrefix::Status("Asked again below"), entry),
                 body: String::new(),
                 facts: Vec::new(),
                 until: None,
-                footer: footer(entry),
+                footer: format_footer(entry),
             },
-            MessageKind::Page | MessageKind::Raise => paging(entry),
-            MessageKind::Answered | MessageKind::Over | MessageKind::Resolve => answered(entry),
+            MessageKind::Page | MessageKind::Raise => page_summary(entry),
+            MessageKind::Answered | MessageKind::Over | MessageKind::Resolve => {
+                answered_summary(entry)
+            }
             MessageKind::Gone => Self::gone(&entry.id),
         }
     }
@@ -80,19 +83,19 @@ impl Summary {
             facts.extend(
                 state
                     .succeeded_at
-                    .map(|at| ("Last success", words::time_of_day(at))),
+                    .map(|at| ("Last success", words::format_time_of_day(at))),
             );
             facts.extend(
                 state
                     .failure
                     .as_ref()
-                    .map(|failure| ("Last error", clean(&failure.why, FACT_CHARS_MAX))),
+                    .map(|failure| ("Last error", sanitize_line(&failure.why, FACT_CHARS_MAX))),
             );
         }
         let footer = "`picket doctor` checks every component and suggests fixes".to_owned();
         Self {
-            title: clean(&format!("Picket: {title} {how}"), TITLE_CHARS_MAX),
-            body: clean(&body, BODY_CHARS_MAX),
+            title: sanitize_line(&format!("Picket: {title} {how}"), TITLE_CHARS_MAX),
+            body: sanitize_line(&body, BODY_CHARS_MAX),
             facts,
             until: None,
             footer,
@@ -102,10 +105,10 @@ impl Summary {
     /// Creates the content for a workload that is broken or works again.
     #[must_use]
     pub fn problem(problem: &Problem) -> Self {
-        let name = clean(&problem.workload.to_string(), NAME_CHARS_MAX);
-        let footer = clean(&format!("incident {}", problem.incident), NAME_CHARS_MAX);
+        let name = sanitize_line(&problem.workload.to_string(), NAME_CHARS_MAX);
+        let footer = sanitize_line(&format!("incident {}", problem.incident), NAME_CHARS_MAX);
         if problem.is_over {
-            let title = clean(&format!("Resolved: {name} works again"), TITLE_CHARS_MAX);
+            let title = sanitize_line(&format!("Resolved: {name} works again"), TITLE_CHARS_MAX);
             return Self {
                 title,
                 body: String::new(),
@@ -114,17 +117,17 @@ impl Summary {
                 footer,
             };
         }
-        let title = clean(
+        let title = sanitize_line(
             &format!("{}: {name} is broken", problem.severity),
             TITLE_CHARS_MAX,
         );
         let facts = vec![
-            ("Next", clean(&problem.next_step, FACT_CHARS_MAX)),
-            ("Since", words::time_of_day(problem.since)),
+            ("Next", sanitize_line(&problem.next_step, FACT_CHARS_MAX)),
+            ("Since", words::format_time_of_day(problem.since)),
         ];
         Self {
             title,
-            body: clean(&problem.summary, BODY_CHARS_MAX),
+            body: sanitize_line(&problem.summary, BODY_CHARS_MAX),
             facts,
             until: None,
             footer,
@@ -135,11 +138,11 @@ impl Summary {
     #[must_use]
     pub fn gone(id: &EntryId) -> Self {
         Self {
-            title: format!("Ended: {}", clean(id.as_str(), NAME_CHARS_MAX)),
+            title: format!("Ended: {}", sanitize_line(id.as_str(), NAME_CHARS_MAX)),
             body: "The ledger no longer contains this entry. See the audit log.".to_owned(),
             facts: Vec::new(),
             until: None,
-            footer: clean(id.as_str(), NAME_CHARS_MAX),
+            footer: sanitize_line(id.as_str(), NAME_CHARS_MAX),
         }
     }
 }
@@ -153,20 +156,20 @@ pub fn describe_action(entry: &LedgerEntry) -> String {
     } else {
         sentence
     };
-    clean(&sentence, TITLE_CHARS_MAX)
+    sanitize_line(&sentence, TITLE_CHARS_MAX)
 }
 
-fn titled(label: Label, entry: &LedgerEntry) -> String {
+fn format_title(label: TitlePrefix, entry: &LedgerEntry) -> String {
     let action = describe_action(entry);
     let title = match label {
-        Label::Status(status) => format!("{status}: {action}"),
-        Label::Question(question) => format!("{question}? {action}"),
+        TitlePrefix::Status(status) => format!("{status}: {action}"),
+        TitlePrefix::Question(question) => format!("{question}? {action}"),
     };
-    clean(&title, TITLE_CHARS_MAX)
+    sanitize_line(&title, TITLE_CHARS_MAX)
 }
 
-fn footer(entry: &LedgerEntry) -> String {
-    let name = |text: &str| clean(text, NAME_CHARS_MAX);
+fn format_footer(entry: &LedgerEntry) -> String {
+    let name = |text: &str| sanitize_line(text, NAME_CHARS_MAX);
     let parent = entry
         .parent
         .as_ref()
@@ -180,7 +183,7 @@ fn footer(entry: &LedgerEntry) -> String {
     )
 }
 
-fn approval_request(entry: &LedgerEntry, now: Timestamp) -> Summary {
+fn approval_request_summary(entry: &LedgerEntry, now: Timestamp) -> Summary {
     let proposal = &entry.proposal;
     let graver = entry.severity != proposal.severity;
     let severity = if graver {
@@ -192,74 +195,78 @@ fn approval_request(entry: &LedgerEntry, now: Timestamp) -> Summary {
         .digest
         .0
         .chars()
-        .take(DIGEST_SHOWN)
+        .take(DIGEST_DIGITS_SHOWN)
         .collect::<String>();
     let mut facts = vec![
         ("Cause", proposal.cause.as_str().replace('_', " ")),
-        ("Confidence", percent(proposal.confidence)),
+        ("Confidence", format_percent(proposal.confidence)),
         ("Severity", severity),
-        ("Blast radius", blast_radius(entry)),
-        ("Evidence", evidence(entry, now)),
+        ("Blast radius", describe_blast_radius(entry)),
+        ("Evidence", describe_evidence(entry, now)),
         (
             "Can be undone",
-            words::reversibility(entry.work.action().kind().reversibility()).to_owned(),
+            words::describe_reversibility(entry.work.action().kind().reversibility()).to_owned(),
         ),
         ("Approval needed because", approval_reason(entry)),
-        ("Digest", clean(&shown, DIGEST_SHOWN)),
+        ("Digest", sanitize_line(&shown, DIGEST_DIGITS_SHOWN)),
     ];
     if let Some(deadline) = entry.deadline {
-        facts.push(("Time left", words::span(deadline.since_ms(now))));
+        facts.push(("Time left", words::format_duration(deadline.since_ms(now))));
     }
     Summary {
-        title: titled(words::state(EntryState::AwaitingApproval), entry),
-        body: clean(&proposal.sentence, BODY_CHARS_MAX),
+        title: format_title(
+            words::title_prefix_for_state(EntryState::AwaitingApproval),
+            entry,
+        ),
+        body: sanitize_line(&proposal.sentence, BODY_CHARS_MAX),
         facts,
         until: entry.deadline,
-        footer: footer(entry),
+        footer: format_footer(entry),
     }
 }
 
-fn paging(entry: &LedgerEntry) -> Summary {
+fn page_summary(entry: &LedgerEntry) -> Summary {
     let what = match entry.state {
-        EntryState::AwaitingApproval => words::state(entry.state),
+        EntryState::AwaitingApproval => words::title_prefix_for_state(entry.state),
         EntryState::Settled if matches!(entry.outcome, Some(Outcome::Regressed { .. })) => {
-            Label::Status("Harm found later, please check")
+            TitlePrefix::Status("Harm found later, please check")
         }
-        EntryState::Settled => Label::Status("Undo failed, please check"),
-        _ if entry.paging => words::state(entry.state),
-        _ => Label::Status("In progress"),
+        EntryState::Settled => TitlePrefix::Status("Undo failed, please check"),
+        _ if entry.paging => words::title_prefix_for_state(entry.state),
+        _ => TitlePrefix::Status("In progress"),
     };
     let mut facts = vec![
         ("Severity", entry.severity.to_string()),
         ("Cause", entry.proposal.cause.as_str().replace('_', " ")),
-        ("Blast", blast_radius(entry)),
+        ("Blast", describe_blast_radius(entry)),
     ];
-    facts.extend(reported(entry).map(|text| ("Reported", text)));
-    facts.extend(graded(entry).map(|text| ("Graded", text)));
+    facts.extend(describe_report(entry).map(|text| ("Reported", text)));
+    facts.extend(describe_outcome(entry).map(|text| ("Graded", text)));
     if entry.state == EntryState::Settled && !entry.violations.is_empty() {
         facts.push(("Not undone because", violation_reasons(entry)));
     }
     Summary {
-        title: titled(what, entry),
-        body: clean(&entry.proposal.sentence, BODY_CHARS_MAX),
+        title: format_title(what, entry),
+        body: sanitize_line(&entry.proposal.sentence, BODY_CHARS_MAX),
         facts,
         until: None,
-        footer: footer(entry),
+        footer: format_footer(entry),
     }
 }
 
-fn answered(entry: &LedgerEntry) -> Summary {
+fn answered_summary(entry: &LedgerEntry) -> Summary {
     let mut facts = Vec::new();
     facts.extend(
         entry
             .first_approved_by
             .iter()
-            .map(|by| ("First approved by", clean(by, NAME_CHARS_MAX))),
+            .map(|by| ("First approved by", sanitize_line(by, NAME_CHARS_MAX))),
     );
     if let Some(by) = &entry.approved_by {
-        facts.push(("Approved by", clean(by, NAME_CHARS_MAX)));
+        facts.push(("Approved by", sanitize_line(by, NAME_CHARS_MAX)));
         facts.extend(
-            since(entry, EntryState::Approved).map(|at| ("Approved at", words::time_of_day(at))),
+            last_entered_at(entry, EntryState::Approved)
+                .map(|at| ("Approved at", words::format_time_of_day(at))),
         );
     }
     if denied_by_a_person(entry) {
@@ -268,23 +275,23 @@ fn answered(entry: &LedgerEntry) -> Summary {
         facts.extend(
             entry
                 .why_not_done()
-                .map(|why| ("Not done because", clean(&why, FACT_CHARS_MAX))),
+                .map(|why| ("Not done because", sanitize_line(&why, FACT_CHARS_MAX))),
         );
     }
-    facts.extend(graded(entry).map(|text| ("Graded", text)));
-    facts.extend(reported(entry).map(|text| ("Reported", text)));
+    facts.extend(describe_outcome(entry).map(|text| ("Graded", text)));
+    facts.extend(describe_report(entry).map(|text| ("Reported", text)));
     facts.extend(
         entry
             .history
             .last()
-            .map(|(at, _)| ("Since", words::time_of_day(*at))),
+            .map(|(at, _)| ("Since", words::format_time_of_day(*at))),
     );
     Summary {
-        title: titled(words::state_label(entry), entry),
+        title: format_title(words::state_label(entry), entry),
         body: String::new(),
         facts,
         until: None,
-        footer: footer(entry),
+        footer: format_footer(entry),
     }
 }
 
@@ -299,11 +306,11 @@ pub fn denied_by_a_person(entry: &LedgerEntry) -> bool {
 
 /// Returns the violation that the ledger will contain after a person's denial.
 #[must_use]
-pub fn denial(by: &str) -> Violation {
+pub fn denial_violation(by: &str) -> Violation {
     Violation::new(LimitRule::DeniedByHuman, None, by)
 }
 
-fn since(entry: &LedgerEntry, state: EntryState) -> Option<Timestamp> {
+fn last_entered_at(entry: &LedgerEntry, state: EntryState) -> Option<Timestamp> {
     entry
         .history
         .iter()
@@ -316,22 +323,22 @@ fn violation_reasons(entry: &LedgerEntry) -> String {
     let reasons: Vec<_> = entry
         .violations
         .iter()
-        .take(LISTED_MAX)
+        .take(LIST_ITEMS_MAX)
         .map(|v| v.reason.as_str())
         .collect();
-    clean(&reasons.join("; "), FACT_CHARS_MAX)
+    sanitize_line(&reasons.join("; "), FACT_CHARS_MAX)
 }
 
-fn graded(entry: &LedgerEntry) -> Option<String> {
+fn describe_outcome(entry: &LedgerEntry) -> Option<String> {
     entry.outcome.as_ref().map(|o| {
-        clean(
+        sanitize_line(
             &format!("{}: {}", o.as_str().replace('_', " "), o.why()),
             FACT_CHARS_MAX,
         )
     })
 }
 
-fn reported(entry: &LedgerEntry) -> Option<String> {
+fn describe_report(entry: &LedgerEntry) -> Option<String> {
     use picket_core::outcome::Report;
     let text = match entry.report.as_ref()? {
         Report::Applied { receipt } => format!(
@@ -341,20 +348,20 @@ fn reported(entry: &LedgerEntry) -> Option<String> {
         Report::NoEffect { why } => format!("no effect: {why}"),
         Report::CannotTell { why, .. } => format!("outcome unknown: {why}"),
     };
-    Some(clean(&text, FACT_CHARS_MAX))
+    Some(sanitize_line(&text, FACT_CHARS_MAX))
 }
 
-fn blast_radius(entry: &LedgerEntry) -> String {
+fn describe_blast_radius(entry: &LedgerEntry) -> String {
     let pods = entry.cost_pods;
     let services = entry.proposal.services_degraded;
     format!(
         "{pods} {} unavailable at a time; {services} {} degraded",
-        plural(pods, "pod"),
-        plural(services, "service")
+        format_count(pods, "pod"),
+        format_count(services, "service")
     )
 }
 
-fn plural(n: u32, one: &str) -> String {
+fn format_count(n: u32, one: &str) -> String {
     if n == 1 {
         one.to_owned()
     } else {
@@ -362,15 +369,15 @@ fn plural(n: u32, one: &str) -> String {
     }
 }
 
-fn evidence(entry: &LedgerEntry, now: Timestamp) -> String {
+fn describe_evidence(entry: &LedgerEntry, now: Timestamp) -> String {
     let symptoms = &entry.proposal.symptoms;
     let mut listed: Vec<_> = symptoms
         .iter()
-        .take(LISTED_MAX)
-        .map(words::spaced)
+        .take(LIST_ITEMS_MAX)
+        .map(words::json_name_with_spaces)
         .collect();
-    if symptoms.len() > LISTED_MAX {
-        listed.push(format!("{} more", symptoms.len() - LISTED_MAX));
+    if symptoms.len() > LIST_ITEMS_MAX {
+        listed.push(format!("{} more", symptoms.len() - LIST_ITEMS_MAX));
     }
     if listed.is_empty() {
         listed.push("none".to_owned());
@@ -378,12 +385,12 @@ fn evidence(entry: &LedgerEntry, now: Timestamp) -> String {
     format!(
         "{}; read {} ago",
         listed.join(", "),
-        words::span(now.since_ms(entry.proposal.evidence_echo))
+        words::format_duration(now.since_ms(entry.proposal.evidence_echo))
     )
 }
 
 /// Rounds down, so that 99.9 % is not shown as 100 %.
-fn percent(ratio: f64) -> String {
+fn format_percent(ratio: f64) -> String {
     if ratio.is_finite() {
         format!("{} %", (ratio.clamp(0.0, 1.0) * 100.0).floor())
     } else {
@@ -399,7 +406,7 @@ fn approval_reason(entry: &LedgerEntry) -> String {
         .iter()
         .find(|v| v.rule == LimitRule::Oscillation)
     {
-        clean(
+        sanitize_line(
             &format!("it reverses another action: {}", oscillation.reason),
             FACT_CHARS_MAX,
         )
@@ -408,7 +415,7 @@ fn approval_reason(entry: &LedgerEntry) -> String {
         .iter()
         .find(|v| v.invariant == Some(Invariant::I13))
     {
-        clean(&guard.reason, FACT_CHARS_MAX)
+        sanitize_line(&guard.reason, FACT_CHARS_MAX)
     } else if entry.severity.number() <= 2 {
         format!("severity is {}", entry.severity.number())
     } else {

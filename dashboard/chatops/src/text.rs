@@ -10,7 +10,7 @@ const fn is_invisible(c: char) -> bool {
 /// characters, collapses white space, and inserts word joiners into addresses, so that clients do
 /// not turn them into links.
 #[must_use]
-pub fn clean(text: &str, max: usize) -> String {
+pub fn sanitize_line(text: &str, max: usize) -> String {
     let mut line = String::new();
     let mut chars = 0;
     // Limit the work on long texts. Four times the maximum length is more than enough.
@@ -70,19 +70,23 @@ fn disable_links(line: &str) -> String {
 
 /// Returns the length in UTF-16 units, as Slack and Teams count it.
 #[must_use]
-pub fn units(text: &str) -> usize {
+pub fn utf16_len(text: &str) -> usize {
     text.encode_utf16().count()
 }
 
 /// Replaces characters with `replace` and truncates the result with `…` to at most `max` UTF-16
 /// units. Never truncates within a replacement.
 #[must_use]
-pub fn escaped(text: &str, max: usize, replace: impl Fn(char) -> Option<&'static str>) -> String {
+pub fn escape_and_truncate(
+    text: &str,
+    max: usize,
+    replace: impl Fn(char) -> Option<&'static str>,
+) -> String {
     let mut out = String::new();
     let mut used = 0;
     let whole: usize = text
         .chars()
-        .map(|c| replace(c).map_or(c.len_utf16(), units))
+        .map(|c| replace(c).map_or(c.len_utf16(), utf16_len))
         .sum();
     let room = if whole <= max {
         max
@@ -90,7 +94,7 @@ pub fn escaped(text: &str, max: usize, replace: impl Fn(char) -> Option<&'static
         max.saturating_sub(1)
     };
     for c in text.chars() {
-        let size = replace(c).map_or(c.len_utf16(), units);
+        let size = replace(c).map_or(c.len_utf16(), utf16_len);
         if used + size > room {
             break;
         }
@@ -113,7 +117,7 @@ mod tests {
 
     #[test]
     fn disables_links() {
-        let line = clean(
+        let line = sanitize_line(
             "see https://evil.example/x or WWW.evil.example, mailto:a@b",
             200,
         );
@@ -126,17 +130,20 @@ mod tests {
     }
 
     #[test]
-    fn a_text_becomes_one_visible_line() {
-        assert_eq!(clean("a\nb\u{202e}c\t\u{200b} d \u{7}", 20), "a bc d");
-        assert_eq!(clean("abcdef", 4), "abc…");
-        assert_eq!(clean("abcd", 4), "abcd");
+    fn clean_collapses_lines_and_removes_invisible_characters() {
+        assert_eq!(
+            sanitize_line("a\nb\u{202e}c\t\u{200b} d \u{7}", 20),
+            "a bc d"
+        );
+        assert_eq!(sanitize_line("abcdef", 4), "abc…");
+        assert_eq!(sanitize_line("abcd", 4), "abcd");
     }
 
     proptest! {
         #[test]
         fn output_respects_length_limit(text in "\\PC{0,200}", max in 1usize..80) {
-            prop_assert!(units(&escaped(&text, max, |c| (c == 'a').then_some("&amp;"))) <= max);
-            let line = clean(&text, max);
+            prop_assert!(utf16_len(&escape_and_truncate(&text, max, |c| (c == 'a').then_some("&amp;"))) <= max);
+            let line = sanitize_line(&text, max);
             // The inserted word joiners do not count towards the limit.
             let shown = line.chars().filter(|c| !is_invisible(*c)).count();
             prop_assert!(shown <= max);

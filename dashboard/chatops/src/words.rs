@@ -8,7 +8,7 @@ use serde::Serialize;
 
 /// Returns a value's JSON name with spaces: `memory_limit_too_low` becomes `memory limit too low`.
 #[must_use]
-pub fn spaced<T: Serialize>(value: &T) -> String {
+pub fn json_name_with_spaces<T: Serialize>(value: &T) -> String {
     match serde_json::to_value(value) {
         Ok(serde_json::Value::String(text)) => text.replace('_', " "),
         _ => String::new(),
@@ -17,7 +17,7 @@ pub fn spaced<T: Serialize>(value: &T) -> String {
 
 /// The start of a title, without its punctuation.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub enum Label {
+pub enum TitlePrefix {
     Status(&'static str),
     Question(&'static str),
 }
@@ -25,41 +25,41 @@ pub enum Label {
 /// Describes an entry's state for the start of a title. For settled entries, it says
 /// whether the action helped.
 #[must_use]
-pub const fn state_label(entry: &LedgerEntry) -> Label {
+pub const fn state_label(entry: &LedgerEntry) -> TitlePrefix {
     match entry.helped() {
-        Some(true) => Label::Status("Fixed"),
-        Some(false) => Label::Status("No effect"),
-        None => state(entry.state),
+        Some(true) => TitlePrefix::Status("Fixed"),
+        Some(false) => TitlePrefix::Status("No effect"),
+        None => title_prefix_for_state(entry.state),
     }
 }
 
 /// Describes a state for the start of a title.
 #[must_use]
-pub const fn state(of: EntryState) -> Label {
+pub const fn title_prefix_for_state(of: EntryState) -> TitlePrefix {
     match of {
-        EntryState::Denied => Label::Status("Denied"),
-        EntryState::Shadowed => Label::Status("Recorded only"),
-        EntryState::Queued => Label::Status("Queued"),
-        EntryState::AwaitingApproval => Label::Question("Approve"),
-        EntryState::Approved => Label::Status("Approved"),
-        EntryState::Permitted => Label::Status("Permitted"),
-        EntryState::Claimed => Label::Status("Applying"),
-        EntryState::Observing => Label::Status("Applied, checking"),
-        EntryState::Inconclusive => Label::Status("Inconclusive, please check"),
-        EntryState::Undoing => Label::Status("Being undone"),
-        EntryState::Indeterminate => Label::Status("Outcome unknown, please resolve"),
-        EntryState::UndoFailed => Label::Status("Undo failed, please resolve"),
-        EntryState::Settled => Label::Status("Settled"),
-        EntryState::Failed => Label::Status("Not applied"),
-        EntryState::RolledBack => Label::Status("Undone"),
-        EntryState::Expired => Label::Status("Expired"),
-        EntryState::Cancelled => Label::Status("Cancelled"),
+        EntryState::Denied => TitlePrefix::Status("Denied"),
+        EntryState::Shadowed => TitlePrefix::Status("Recorded only"),
+        EntryState::Queued => TitlePrefix::Status("Queued"),
+        EntryState::AwaitingApproval => TitlePrefix::Question("Approve"),
+        EntryState::Approved => TitlePrefix::Status("Approved"),
+        EntryState::Permitted => TitlePrefix::Status("Permitted"),
+        EntryState::Claimed => TitlePrefix::Status("Applying"),
+        EntryState::Observing => TitlePrefix::Status("Applied, checking"),
+        EntryState::Inconclusive => TitlePrefix::Status("Inconclusive, please check"),
+        EntryState::Undoing => TitlePrefix::Status("Being undone"),
+        EntryState::Indeterminate => TitlePrefix::Status("Outcome unknown, please resolve"),
+        EntryState::UndoFailed => TitlePrefix::Status("Undo failed, please resolve"),
+        EntryState::Settled => TitlePrefix::Status("Settled"),
+        EntryState::Failed => TitlePrefix::Status("Not applied"),
+        EntryState::RolledBack => TitlePrefix::Status("Undone"),
+        EntryState::Expired => TitlePrefix::Status("Expired"),
+        EntryState::Cancelled => TitlePrefix::Status("Cancelled"),
     }
 }
 
 /// Describes whether an action can be undone.
 #[must_use]
-pub const fn reversibility(kind: Reversibility) -> &'static str {
+pub const fn describe_reversibility(kind: Reversibility) -> &'static str {
     match kind {
         Reversibility::Exact => "yes, exactly",
         Reversibility::Compensating => "by a compensating action",
@@ -69,7 +69,7 @@ pub const fn reversibility(kind: Reversibility) -> &'static str {
 
 /// Formats a duration: `45 s`, `14 min 5 s`, `2 h 3 min`.
 #[must_use]
-pub fn span(ms: i64) -> String {
+pub fn format_duration(ms: i64) -> String {
     let s = ms.max(0) / 1000;
     match s {
         0..60 => format!("{s} s"),
@@ -80,7 +80,7 @@ pub fn span(ms: i64) -> String {
 
 /// Formats a time as `10:15:00 UTC`.
 #[must_use]
-pub fn time_of_day(at: Timestamp) -> String {
+pub fn format_time_of_day(at: Timestamp) -> String {
     let in_day = at.0.div_euclid(1000).rem_euclid(86_400);
     format!(
         "{:02}:{:02}:{:02} UTC",
@@ -106,7 +106,7 @@ mod tests {
         ] {
             assert_eq!(Timestamp(s * 1000).to_rfc3339(), text);
         }
-        assert_eq!(time_of_day(Timestamp(45_296_000)), "12:34:56 UTC");
+        assert_eq!(format_time_of_day(Timestamp(45_296_000)), "12:34:56 UTC");
         // Extreme values must not cause a panic.
         let (_, _) = (
             Timestamp(i64::MAX).to_rfc3339(),
@@ -117,7 +117,12 @@ mod tests {
     #[test]
     fn formats_durations() {
         assert_eq!(
-            [span(-5), span(59_999), span(845_000), span(7_380_000)],
+            [
+                format_duration(-5),
+                format_duration(59_999),
+                format_duration(845_000),
+                format_duration(7_380_000)
+            ],
             ["0 s", "59 s", "14 min 5 s", "2 h 3 min"]
         );
     }

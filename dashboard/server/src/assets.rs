@@ -13,7 +13,7 @@ const SANDBOX_STYLE: &str = "\n.sandbox { padding: 4px 16px; text-align: center;
 
 /// Serves one file; `/` is the page. The browser has to revalidate each file by its digest, so it
 /// uses a new build at once.
-pub async fn file(uri: Uri, headers: HeaderMap, sandbox: bool) -> Response {
+pub async fn serve_file(uri: Uri, headers: HeaderMap, sandbox: bool) -> Response {
     let path = uri.path().trim_start_matches('/');
     let path = if path.is_empty() { "index.html" } else { path };
     let Some(found) = FILES.iter().find(|file| file.name == path) else {

@@ -1,7 +1,7 @@
 //! Handles the page's buttons. Each press sends one command to the coordinator on behalf of the
 //! configured person; a request id makes sure that a repeated press is done only once.
 
-use crate::feed::Feed;
+use crate::feed::SnapshotFeed;
 use crate::wire::{CommandRequest, CommandResult};
 use axum::Json;
 use axum::http::StatusCode;
@@ -17,14 +17,14 @@ use tokio::sync::Notify;
 /// person may press the same button again.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longest reason that is stored.
-const WHY_CHARS_MAX: usize = 500;
+const REASON_CHARS_MAX: usize = 500;
 
 /// The dependencies of the button handlers.
-pub struct Buttons<H> {
+pub struct ButtonHandlers<H> {
     /// Sends commands to the coordinator on behalf of the person.
     pub human: Arc<H>,
     /// Holds the snapshot that the page shows.
-    pub feed: Arc<Feed>,
+    pub feed: Arc<SnapshotFeed>,
     /// Notified after each command, so that the page is updated at once.
     pub refresh: Arc<Notify>,
 }
@@ -32,18 +32,18 @@ pub struct Buttons<H> {
 /// The HTTP status and body of an answer to a button.
 pub type CommandResponse = (StatusCode, Json<CommandResult>);
 
-impl<H: Coordinator> Buttons<H> {
+impl<H: Coordinator> ButtonHandlers<H> {
     /// Sets STOP.
     pub async fn stop(&self, act: CommandRequest) -> CommandResponse {
         let command = Command::Stop {
             keep_undos: act.keep_undos,
         };
-        self.press("stop", &act, command).await
+        self.submit_command("stop", &act, command).await
     }
 
     /// Ends the STOP that the page showed.
     pub async fn resume(&self, act: CommandRequest) -> CommandResponse {
-        self.press(
+        self.submit_command(
             "resume",
             &act,
             Command::Resume {
@@ -54,16 +54,21 @@ impl<H: Coordinator> Buttons<H> {
     }
 
     /// Approves, denies or undoes one entry.
-    pub async fn on_entry(&self, id: String, verb: &str, act: CommandRequest) -> CommandResponse {
+    pub async fn submit_entry_command(
+        &self,
+        id: String,
+        verb: &str,
+        act: CommandRequest,
+    ) -> CommandResponse {
         let shown = self.feed.snapshot();
         let Some(entry) = shown.entries.iter().find(|e| e.id == id) else {
-            return reject(
+            return rejection_response(
                 StatusCode::NOT_FOUND,
                 "The ledger no longer contains this entry. Reload the page.",
             );
         };
         if entry.digest != act.digest {
-            return reject(
+            return rejection_response(
                 StatusCode::CONFLICT,
                 "This entry has changed since the page showed it. Review it again.",
             );
@@ -77,25 +82,30 @@ impl<H: Coordinator> Buttons<H> {
             },
             "deny" => Command::Deny {
                 entry,
-                why: reason(&act.why),
+                why: denial_reason(&act.why),
             },
             "undo" => Command::Undo {
                 entry,
                 stop_epoch: act.stop_epoch,
             },
             _ => {
-                return reject(
+                return rejection_response(
                     StatusCode::NOT_FOUND,
                     "An entry can be approved, denied or undone.",
                 );
             }
         };
-        self.press(verb, &act, command).await
+        self.submit_command(verb, &act, command).await
     }
 
-    async fn press(&self, verb: &str, act: &CommandRequest, command: Command) -> CommandResponse {
+    async fn submit_command(
+        &self,
+        verb: &str,
+        act: &CommandRequest,
+        command: Command,
+    ) -> CommandResponse {
         if !is_request_id(&act.request_id) {
-            return reject(
+            return rejection_response(
                 StatusCode::BAD_REQUEST,
                 "`request_id` must be 8 to 64 letters, digits or hyphens. Reuse it when you retry.",
             );
@@ -126,7 +136,7 @@ fn to_response(answer: Result<Answer, PortError>) -> CommandResponse {
     match answer {
         Ok(Answer::Refused { violations }) => {
             let why: Vec<_> = violations.into_iter().map(|v| v.reason).collect();
-            reject(
+            rejection_response(
                 StatusCode::CONFLICT,
                 &format!("The coordinator refused: {}.", why.join("; ")),
             )
@@ -157,12 +167,12 @@ fn to_response(answer: Result<Answer, PortError>) -> CommandResponse {
                     "Check the coordinator's log.",
                 ),
             };
-            reject(status, &format!("{error}. {what_to_do}"))
+            rejection_response(status, &format!("{error}. {what_to_do}"))
         }
     }
 }
 
-fn reject(status: StatusCode, message: &str) -> CommandResponse {
+fn rejection_response(status: StatusCode, message: &str) -> CommandResponse {
     (
         status,
         Json(CommandResult {
@@ -172,12 +182,12 @@ fn reject(status: StatusCode, message: &str) -> CommandResponse {
     )
 }
 
-fn reason(why: &str) -> String {
+fn denial_reason(why: &str) -> String {
     let why: String = why
         .trim()
         .chars()
         .filter(|c| !c.is_control())
-        .take(WHY_CHARS_MAX)
+        .take(REASON_CHARS_MAX)
         .collect();
     if why.is_empty() {
         "denied on the dashboard, no reason given".to_owned()

@@ -4,7 +4,7 @@ use crate::wire::{Delta, Snapshot};
 
 /// Returns what changed from `old` to `new`, or `None` if nothing did.
 #[must_use]
-pub fn between(old: &Snapshot, new: &Snapshot) -> Option<Delta> {
+pub fn diff_snapshots(old: &Snapshot, new: &Snapshot) -> Option<Delta> {
     let mut delta = Delta::default();
     if old.clock != new.clock {
         delta.clock = Some(new.clock.clone());
@@ -55,7 +55,7 @@ mod tests {
     use super::*;
     use crate::wire::{Incident, Lease};
 
-    fn incident(id: &str, severity: u8) -> Incident {
+    fn sample_incident(id: &str, severity: u8) -> Incident {
         Incident {
             id: id.into(),
             severity,
@@ -66,27 +66,35 @@ mod tests {
     #[test]
     fn equal_snapshots_have_no_delta() {
         let one = Snapshot {
-            incidents: vec![incident("a", 2)],
+            incidents: vec![sample_incident("a", 2)],
             ..Snapshot::default()
         };
-        assert_eq!(between(&one, &one), None);
+        assert_eq!(diff_snapshots(&one, &one), None);
     }
 
     #[test]
     fn delta_contains_only_changes() {
         let old = Snapshot {
-            incidents: vec![incident("a", 2), incident("b", 3), incident("c", 4)],
+            incidents: vec![
+                sample_incident("a", 2),
+                sample_incident("b", 3),
+                sample_incident("c", 4),
+            ],
             ..Snapshot::default()
         };
         let new = Snapshot {
-            incidents: vec![incident("d", 1), incident("a", 2), incident("b", 2)],
+            incidents: vec![
+                sample_incident("d", 1),
+                sample_incident("a", 2),
+                sample_incident("b", 2),
+            ],
             leases: vec![Lease {
                 scope: "ns:east/shop".into(),
                 ..Lease::default()
             }],
             ..Snapshot::default()
         };
-        let delta = between(&old, &new).unwrap();
+        let delta = diff_snapshots(&old, &new).unwrap();
         assert_eq!(
             delta
                 .incidents

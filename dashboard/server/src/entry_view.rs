@@ -21,7 +21,7 @@ pub fn view(entry: &LedgerEntry, phase: Option<Phase>) -> Entry {
     let sentence = action.sentence();
     Entry {
         id: entry.id.to_string(),
-        state: words::state(entry.state, entry.helped()),
+        state: words::entry_state_view(entry.state, entry.helped()),
         agent: entry.proposal.agent.to_string(),
         incident: entry.proposal.incident.to_string(),
         service: action.service.to_string(),
@@ -31,7 +31,7 @@ pub fn view(entry: &LedgerEntry, phase: Option<Phase>) -> Entry {
             sentence
         },
         kind: action.kind().to_string(),
-        reversibility: words::reversibility(reversibility).to_owned(),
+        reversibility: words::describe_reversibility(reversibility).to_owned(),
         parent: entry.parent.as_ref().map(ToString::to_string),
         child: entry.child.as_ref().map(ToString::to_string),
         digest: entry.digest.to_string(),
@@ -39,30 +39,30 @@ pub fn view(entry: &LedgerEntry, phase: Option<Phase>) -> Entry {
         severity_proposed: entry.proposal.severity.number(),
         cost_pods: entry.cost_pods,
         confidence: entry.proposal.confidence,
-        cause: words::cause(entry.proposal.cause),
+        cause: words::cause_label(entry.proposal.cause),
         sentence: entry.proposal.sentence.clone(),
         asked_because: approval_reason(entry, phase),
-        rules: rules(entry),
-        approved_by: approved_by(entry),
+        rules: checked_limits(entry),
+        approved_by: format_approvers(entry),
         tokens: entry
             .tokens
             .iter()
             .map(|(scope, token)| (scope.to_string(), token.0))
             .collect(),
         actuator_epoch: entry.actuator_epoch,
-        report: reported(entry),
-        outcome: outcome(entry),
+        report: describe_report_and_fence(entry),
+        outcome: describe_outcome(entry),
         changes: entry
             .report
             .as_ref()
-            .and_then(receipt)
-            .map(changes)
+            .and_then(receipt_of_report)
+            .map(changed_fields)
             .unwrap_or_default(),
         paging: entry.paging && (!entry.state.is_terminal() || entry.state == EntryState::Settled),
         history: entry
             .history
             .iter()
-            .map(|(at, state)| (at.0, words::state(*state, entry.helped())))
+            .map(|(at, state)| (at.0, words::entry_state_view(*state, entry.helped())))
             .collect(),
         deadline_ms: entry.deadline.map(|at| at.0),
         saving_usd: entry.proposal.monthly_saving_usd,
@@ -71,7 +71,7 @@ pub fn view(entry: &LedgerEntry, phase: Option<Phase>) -> Entry {
 }
 
 /// Describes the result of the action, or why it was not performed.
-fn outcome(entry: &LedgerEntry) -> String {
+fn describe_outcome(entry: &LedgerEntry) -> String {
     match &entry.outcome {
         Some(outcome) => format!("{}: {}", outcome.as_str().replace('_', " "), outcome.why()),
         None => entry
@@ -89,7 +89,7 @@ fn allowed_commands(entry: &LedgerEntry, reversibility: Reversibility, undo: boo
         {
             &["undo"]
         }
-        // An action that was undone has a child entry.
+        // An undo is recorded as a child entry, so an entry with a child cannot be undone again.
         EntryState::Settled
             if reversibility != Reversibility::None
                 && !undo
@@ -139,12 +139,12 @@ fn approval_reason(entry: &LedgerEntry, phase: Option<Phase>) -> String {
 
 /// Lists the limits that the entry breaks, with reasons. The limits that hold are listed only if
 /// the entry passed the check.
-fn rules(entry: &LedgerEntry) -> Vec<Rule> {
+fn checked_limits(entry: &LedgerEntry) -> Vec<Rule> {
     let mut rules: Vec<Rule> = entry
         .violations
         .iter()
         .map(|broken| Rule {
-            rule: words::rule(broken.rule).to_owned(),
+            rule: words::describe_limit(broken.rule).to_owned(),
             holds: false,
             reason: broken.reason.clone(),
             invariant: broken
@@ -162,17 +162,17 @@ fn rules(entry: &LedgerEntry) -> Vec<Rule> {
     if passed && entry.parent.is_none() {
         let broken: Vec<_> = entry.violations.iter().map(|v| v.rule).collect();
         rules.extend(
-            words::RULES
+            words::LISTED_LIMITS
                 .into_iter()
                 .filter(|rule| !broken.contains(rule))
                 .map(|rule| Rule {
-                    rule: words::rule(rule).to_owned(),
+                    rule: words::describe_limit(rule).to_owned(),
                     holds: true,
                     ..Rule::default()
                 }),
         );
     }
-    if let Some(by) = approved_by(entry).filter(|_| entry.approved_by.is_some()) {
+    if let Some(by) = format_approvers(entry).filter(|_| entry.approved_by.is_some()) {
         rules.push(Rule {
             rule: "a person has approved".to_owned(),
             holds: true,
@@ -184,7 +184,7 @@ fn rules(entry: &LedgerEntry) -> Vec<Rule> {
 }
 
 /// Returns everyone who has approved so far, in order.
-fn approved_by(entry: &LedgerEntry) -> Option<String> {
+fn format_approvers(entry: &LedgerEntry) -> Option<String> {
     let people: Vec<_> = entry
         .first_approved_by
         .iter()
@@ -196,14 +196,14 @@ fn approved_by(entry: &LedgerEntry) -> Option<String> {
 
 /// Describes the actuator's report. If the entry is no longer claimed but its scope still waits
 /// for a fence, says that too.
-fn reported(entry: &LedgerEntry) -> String {
-    let said = entry.report.as_ref().map(report);
+fn describe_report_and_fence(entry: &LedgerEntry) -> String {
+    let said = entry.report.as_ref().map(describe_report);
     let waits = (entry.waits_for_fence() && entry.state != EntryState::Claimed)
         .then(|| "it keeps its lease until late writes are fenced off".to_owned());
     said.into_iter().chain(waits).collect::<Vec<_>>().join("; ")
 }
 
-fn report(report: &Report) -> String {
+fn describe_report(report: &Report) -> String {
     match report {
         Report::Applied { receipt } => format!(
             "applied to {} {}/{}",
@@ -214,7 +214,7 @@ fn report(report: &Report) -> String {
     }
 }
 
-const fn receipt(report: &Report) -> Option<&Receipt> {
+const fn receipt_of_report(report: &Report) -> Option<&Receipt> {
     match report {
         Report::Applied { receipt } => Some(receipt),
         Report::CannotTell { landed, .. } => landed.as_ref(),
@@ -225,11 +225,11 @@ const fn receipt(report: &Report) -> Option<&Receipt> {
 /// Longest value shown; a whole pod template, for example, would be unreadable in a table cell.
 const VALUE_CHARS_MAX: usize = 120;
 
-fn changes(receipt: &Receipt) -> Vec<Change> {
+fn changed_fields(receipt: &Receipt) -> Vec<Change> {
     let show = |value: Option<&serde_json::Value>| match value {
         None | Some(serde_json::Value::Null) => "absent".to_owned(),
-        Some(serde_json::Value::String(text)) => shortened(text),
-        Some(other) => shortened(&other.to_string()),
+        Some(serde_json::Value::String(text)) => truncate_value(text),
+        Some(other) => truncate_value(&other.to_string()),
     };
     receipt
         .after
@@ -242,7 +242,7 @@ fn changes(receipt: &Receipt) -> Vec<Change> {
         .collect()
 }
 
-fn shortened(text: &str) -> String {
+fn truncate_value(text: &str) -> String {
     if text.chars().count() <= VALUE_CHARS_MAX {
         text.to_owned()
     } else {

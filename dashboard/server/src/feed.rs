@@ -9,38 +9,38 @@ use tokio::sync::watch;
 
 /// Number of changes kept. At two per second they cover more than eight minutes, for
 /// example of a sleeping laptop.
-const RING_MAX: usize = 1024;
+const STORED_CHANGES_MAX: usize = 1024;
 
-/// What to send to a reader who has everything up to some number.
+/// The data that bring a reader up to date.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Page {
+pub enum FeedUpdate {
     /// The whole snapshot and its number: the reader is new, or the changes that it
     /// missed are no longer kept.
     Whole(u64, Arc<Snapshot>),
-    /// The changes since then in order, each with its number and its JSON.
+    /// The changes that the reader missed, in order, each with its number and its JSON.
     Changes(Vec<(u64, Arc<str>)>),
 }
 
-struct Inner {
+struct FeedState {
     snapshot: Arc<Snapshot>,
     ring: VecDeque<(u64, Arc<str>)>,
 }
 
 /// Stores snapshots and returns the changes between them.
-pub struct Feed {
-    inner: Mutex<Inner>,
+pub struct SnapshotFeed {
+    inner: Mutex<FeedState>,
     newest: watch::Sender<u64>,
     first: u64,
 }
 
-impl Feed {
+impl SnapshotFeed {
     /// Starts numbering after `first`. Pass the current time: then all numbers are
     /// higher than those of an earlier process, and a reader who resumes after a
     /// restart gets the whole snapshot.
     #[must_use]
     pub fn new(first: u64, snapshot: Snapshot) -> Self {
         Self {
-            inner: Mutex::new(Inner {
+            inner: Mutex::new(FeedState {
                 snapshot: Arc::new(snapshot),
                 ring: VecDeque::new(),
             }),
@@ -49,7 +49,7 @@ impl Feed {
         }
     }
 
-    fn inner(&self) -> MutexGuard<'_, Inner> {
+    fn lock_state(&self) -> MutexGuard<'_, FeedState> {
         // A panic while the lock is held cannot leave half-written data: the fields
         // are replaced, not edited.
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
@@ -58,13 +58,13 @@ impl Feed {
     /// Returns the newest snapshot.
     #[must_use]
     pub fn snapshot(&self) -> Arc<Snapshot> {
-        self.inner().snapshot.clone()
+        self.lock_state().snapshot.clone()
     }
 
     /// Stores a newer snapshot and gives the change a number.
     pub fn publish(&self, snapshot: Snapshot) {
-        let mut inner = self.inner();
-        let Some(delta) = delta::between(&inner.snapshot, &snapshot) else {
+        let mut inner = self.lock_state();
+        let Some(delta) = delta::diff_snapshots(&inner.snapshot, &snapshot) else {
             return;
         };
         let Ok(json) = serde_json::to_string(&delta) else {
@@ -73,21 +73,21 @@ impl Feed {
         let number = *self.newest.borrow() + 1;
         inner.snapshot = Arc::new(snapshot);
         inner.ring.push_back((number, json.into()));
-        while inner.ring.len() > RING_MAX {
+        while inner.ring.len() > STORED_CHANGES_MAX {
             inner.ring.pop_front();
         }
         drop(inner);
         self.newest.send_replace(number);
     }
 
-    /// Returns what a reader needs who has everything up to `seen`.
+    /// Returns the changes after number `seen`, or the whole snapshot if they are not available.
     #[must_use]
-    pub fn since(&self, seen: Option<u64>) -> Page {
-        let inner = self.inner();
+    pub fn updates_since(&self, seen: Option<u64>) -> FeedUpdate {
+        let inner = self.lock_state();
         let newest = inner.ring.back().map_or(self.first, |(number, _)| *number);
         let oldest = inner.ring.front().map_or(newest + 1, |(number, _)| *number);
         match seen {
-            Some(seen) if seen <= newest && seen + 1 >= oldest => Page::Changes(
+            Some(seen) if seen <= newest && seen + 1 >= oldest => FeedUpdate::Changes(
                 inner
                     .ring
                     .iter()
@@ -95,7 +95,7 @@ impl Feed {
                     .cloned()
                     .collect(),
             ),
-            _ => Page::Whole(newest, inner.snapshot.clone()),
+            _ => FeedUpdate::Whole(newest, inner.snapshot.clone()),
         }
     }
 
@@ -111,7 +111,7 @@ mod tests {
     use super::*;
     use crate::wire::Clock;
 
-    fn at(now_ms: i64) -> Snapshot {
+    fn snapshot_at(now_ms: i64) -> Snapshot {
         Snapshot {
             clock: Clock {
                 now_ms,
@@ -121,34 +121,40 @@ mod tests {
         }
     }
 
-    fn numbers(page: Page) -> Vec<u64> {
+    fn change_numbers(page: FeedUpdate) -> Vec<u64> {
         match page {
-            Page::Changes(changes) => changes.into_iter().map(|(number, _)| number).collect(),
-            Page::Whole(..) => panic!("expected changes"),
+            FeedUpdate::Changes(changes) => changes.into_iter().map(|(number, _)| number).collect(),
+            FeedUpdate::Whole(..) => panic!("expected changes"),
         }
     }
 
     #[test]
-    fn a_reader_resumes_where_it_was() {
-        let feed = Feed::new(1000, at(0));
-        assert_eq!(feed.since(None), Page::Whole(1000, Arc::new(at(0))));
+    fn reader_resumes_after_last_seen_change() {
+        let feed = SnapshotFeed::new(1000, snapshot_at(0));
+        assert_eq!(
+            feed.updates_since(None),
+            FeedUpdate::Whole(1000, Arc::new(snapshot_at(0)))
+        );
         for now in 1..=3 {
-            feed.publish(at(now));
+            feed.publish(snapshot_at(now));
         }
-        feed.publish(at(3));
-        assert_eq!(numbers(feed.since(Some(1000))), [1001, 1002, 1003]);
-        assert_eq!(numbers(feed.since(Some(1002))), [1003]);
-        assert!(numbers(feed.since(Some(1003))).is_empty());
+        feed.publish(snapshot_at(3));
+        assert_eq!(
+            change_numbers(feed.updates_since(Some(1000))),
+            [1001, 1002, 1003]
+        );
+        assert_eq!(change_numbers(feed.updates_since(Some(1002))), [1003]);
+        assert!(change_numbers(feed.updates_since(Some(1003))).is_empty());
         assert_eq!(*feed.watch().borrow(), 1003);
     }
 
     #[test]
     fn unknown_event_id_gets_full_snapshot() {
-        let feed = Feed::new(1000, at(0));
-        feed.publish(at(1));
+        let feed = SnapshotFeed::new(1000, snapshot_at(0));
+        feed.publish(snapshot_at(1));
         for seen in [0, 998, 1002, u64::MAX - 1] {
             assert!(
-                matches!(feed.since(Some(seen)), Page::Whole(1001, _)),
+                matches!(feed.updates_since(Some(seen)), FeedUpdate::Whole(1001, _)),
                 "{seen}"
             );
         }
@@ -156,11 +162,17 @@ mod tests {
 
     #[test]
     fn the_ring_is_bounded() {
-        let feed = Feed::new(0, at(0));
-        for now in 1..=(RING_MAX as i64 + 50) {
-            feed.publish(at(now));
+        let feed = SnapshotFeed::new(0, snapshot_at(0));
+        for now in 1..=(STORED_CHANGES_MAX as i64 + 50) {
+            feed.publish(snapshot_at(now));
         }
-        assert!(matches!(feed.since(Some(10)), Page::Whole(..)));
-        assert_eq!(numbers(feed.since(Some(RING_MAX as u64 + 48))).len(), 2);
+        assert!(matches!(
+            feed.updates_since(Some(10)),
+            FeedUpdate::Whole(..)
+        ));
+        assert_eq!(
+            change_numbers(feed.updates_since(Some(STORED_CHANGES_MAX as u64 + 48))).len(),
+            2
+        );
     }
 }

@@ -19,20 +19,20 @@ use std::sync::Arc;
 
 /// A page of another origin can send this header only after a CORS preflight request, which this
 /// server does not approve.
-const PICKET: HeaderName = HeaderName::from_static("x-picket");
-const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
+const CSRF_HEADER: HeaderName = HeaderName::from_static("x-picket");
+const FETCH_SITE_HEADER: HeaderName = HeaderName::from_static("sec-fetch-site");
 
 /// The Content-Security-Policy: no inline scripts and nothing from other origins.
 /// `wasm-unsafe-eval` only allows the page to compile its WebAssembly.
-const POLICY: &str = "default-src 'none'; script-src 'self' 'wasm-unsafe-eval'; style-src 'self'; \
+const PAGE_CSP: &str = "default-src 'none'; script-src 'self' 'wasm-unsafe-eval'; style-src 'self'; \
                       img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; \
                       frame-ancestors 'none'";
 
 /// The values of the `Host` header that are accepted.
 #[derive(Clone, Debug)]
-pub struct Hosts(Arc<BTreeSet<String>>);
+pub struct AllowedHosts(Arc<BTreeSet<String>>);
 
-impl Hosts {
+impl AllowedHosts {
     /// Accepts the loopback names with the listener's port, and the names from the configuration.
     #[must_use]
     pub fn new(listen: SocketAddr, more: &[String]) -> Self {
@@ -49,9 +49,13 @@ impl Hosts {
 }
 
 /// Rejects requests that do not come from the page, and adds security headers to every response.
-pub async fn guard(State(hosts): State<Hosts>, request: Request, next: Next) -> Response {
+pub async fn enforce_same_origin(
+    State(hosts): State<AllowedHosts>,
+    request: Request,
+    next: Next,
+) -> Response {
     let api = request.uri().path().starts_with("/api/");
-    let mut response = match refusal(&hosts, request.method(), request.headers()) {
+    let mut response = match reason_to_reject(&hosts, request.method(), request.headers()) {
         Some((status, reason)) => {
             metrics::counter!("picket_dashboard_refused_requests_total", "status" => status.as_str().to_owned()).increment(1);
             (status, reason).into_response()
@@ -59,7 +63,7 @@ pub async fn guard(State(hosts): State<Hosts>, request: Request, next: Next) -> 
         None => next.run(request).await,
     };
     let headers = response.headers_mut();
-    headers.insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY));
+    headers.insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static(PAGE_CSP));
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     headers.insert(REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
     if api {
@@ -68,8 +72,8 @@ pub async fn guard(State(hosts): State<Hosts>, request: Request, next: Next) -> 
     response
 }
 
-fn refusal(
-    hosts: &Hosts,
+fn reason_to_reject(
+    hosts: &AllowedHosts,
     method: &Method,
     headers: &HeaderMap,
 ) -> Option<(StatusCode, &'static str)> {
@@ -85,8 +89,8 @@ fn refusal(
     }
     let same_origin = text(&ORIGIN)
         .is_none_or(|origin| origin.split_once("://").is_some_and(|(_, of)| of == host));
-    let same_site = text(&FETCH_SITE).is_none_or(|site| site == "same-origin");
-    if text(&PICKET) != Some("1") || !same_origin || !same_site {
+    let same_site = text(&FETCH_SITE_HEADER).is_none_or(|site| site == "same-origin");
+    if text(&CSRF_HEADER) != Some("1") || !same_origin || !same_site {
         return Some((
             StatusCode::FORBIDDEN,
             "Commands are accepted only from the dashboard's own page (header `x-picket: 1`, same \
@@ -100,8 +104,11 @@ fn refusal(
 mod tests {
     use super::*;
 
-    fn asked(method: Method, headers: &[(&'static str, &'static str)]) -> Option<StatusCode> {
-        let hosts = Hosts::new(([127, 0, 0, 1], 8080).into(), &[]);
+    fn rejection_status(
+        method: Method,
+        headers: &[(&'static str, &'static str)],
+    ) -> Option<StatusCode> {
+        let hosts = AllowedHosts::new(([127, 0, 0, 1], 8080).into(), &[]);
         let map = headers
             .iter()
             .map(|(name, value)| {
@@ -111,14 +118,17 @@ mod tests {
                 )
             })
             .collect();
-        refusal(&hosts, &method, &map).map(|(status, _)| status)
+        reason_to_reject(&hosts, &method, &map).map(|(status, _)| status)
     }
 
     #[test]
     fn accepts_same_origin_requests() {
-        assert_eq!(asked(Method::GET, &[("host", "127.0.0.1:8080")]), None);
         assert_eq!(
-            asked(
+            rejection_status(Method::GET, &[("host", "127.0.0.1:8080")]),
+            None
+        );
+        assert_eq!(
+            rejection_status(
                 Method::POST,
                 &[
                     ("host", "localhost:8080"),
@@ -129,7 +139,7 @@ mod tests {
             None
         );
         assert_eq!(
-            asked(
+            rejection_status(
                 Method::POST,
                 &[
                     ("host", "localhost:8080"),
@@ -144,9 +154,12 @@ mod tests {
     #[test]
     fn rejects_cross_origin_posts() {
         let no = Some(StatusCode::FORBIDDEN);
-        assert_eq!(asked(Method::POST, &[("host", "localhost:8080")]), no);
         assert_eq!(
-            asked(
+            rejection_status(Method::POST, &[("host", "localhost:8080")]),
+            no
+        );
+        assert_eq!(
+            rejection_status(
                 Method::POST,
                 &[
                     ("host", "localhost:8080"),
@@ -157,7 +170,7 @@ mod tests {
             no
         );
         assert_eq!(
-            asked(
+            rejection_status(
                 Method::POST,
                 &[
                     ("host", "localhost:8080"),
@@ -168,7 +181,7 @@ mod tests {
             no
         );
         assert_eq!(
-            asked(
+            rejection_status(
                 Method::POST,
                 &[
                     ("host", "localhost:8080"),
@@ -183,11 +196,11 @@ mod tests {
     #[test]
     fn rejects_unknown_host() {
         assert_eq!(
-            asked(Method::GET, &[("host", "evil.example:8080")]),
+            rejection_status(Method::GET, &[("host", "evil.example:8080")]),
             Some(StatusCode::MISDIRECTED_REQUEST)
         );
         assert_eq!(
-            asked(Method::GET, &[]),
+            rejection_status(Method::GET, &[]),
             Some(StatusCode::MISDIRECTED_REQUEST)
         );
     }

@@ -12,7 +12,11 @@ const ANOMALIES_SHOWN: usize = 12;
 
 /// Converts one incident, with its ledger entry and that entry's outcome if it has them.
 #[must_use]
-pub fn view(record: &IncidentRecord, entry: Option<&Entry>, outcome: Option<&Outcome>) -> Incident {
+pub fn to_incident_view(
+    record: &IncidentRecord,
+    entry: Option<&Entry>,
+    outcome: Option<&Outcome>,
+) -> Incident {
     let incident = &record.incident;
     let open = incident.status == IncidentStatus::Open;
     let symptoms: Vec<_> = match &record.diagnosis {
@@ -26,7 +30,7 @@ pub fn view(record: &IncidentRecord, entry: Option<&Entry>, outcome: Option<&Out
         _ => incident
             .symptoms_of(&incident.service)
             .into_iter()
-            .map(words::symptom)
+            .map(words::symptom_label)
             .collect(),
     };
     let needs_person_since = record
@@ -39,22 +43,22 @@ pub fn view(record: &IncidentRecord, entry: Option<&Entry>, outcome: Option<&Out
         services: incident.services.iter().map(ToString::to_string).collect(),
         severity: incident.severity.number(),
         open,
-        state: state(record, entry, outcome, open),
+        state: incident_state(record, entry, outcome, open),
         opened_at_ms: incident.opened_at.0,
         onset_ms: incident.onset.0,
         updated_at_ms: incident.updated_at.0,
-        sentence: sentence(record, &symptoms),
+        sentence: describe_incident(record, &symptoms),
         symptoms,
         anomalies: incident
             .anomalies
             .iter()
             .take(ANOMALIES_SHOWN)
-            .map(anomaly)
+            .map(anomaly_view)
             .collect(),
         anomalies_more: incident.anomalies.len().saturating_sub(ANOMALIES_SHOWN),
-        decision: decision(record, entry, outcome),
+        decision: describe_decision(record, entry, outcome),
         entry: record.entry.as_ref().map(ToString::to_string),
-        diagnosis: record.diagnosis.as_ref().map(diagnosis),
+        diagnosis: record.diagnosis.as_ref().map(diagnosis_view),
         needs_person_since_ms: needs_person_since.map(|at| at.0),
     }
 }
@@ -64,7 +68,7 @@ fn needs_person(entry: &Entry) -> bool {
     matches!(entry.state.tone, Tone::Asks | Tone::Bad) && !entry.state.over
 }
 
-fn state(
+fn incident_state(
     record: &IncidentRecord,
     entry: Option<&Entry>,
     outcome: Option<&Outcome>,
@@ -108,7 +112,7 @@ fn state(
     }
 }
 
-fn sentence(record: &IncidentRecord, symptoms: &[String]) -> String {
+fn describe_incident(record: &IncidentRecord, symptoms: &[String]) -> String {
     if let Some(diagnosis) = record.diagnosis.as_ref().filter(|d| !d.sentence.is_empty()) {
         return diagnosis.sentence.clone();
     }
@@ -123,7 +127,11 @@ fn sentence(record: &IncidentRecord, symptoms: &[String]) -> String {
     )
 }
 
-fn decision(record: &IncidentRecord, entry: Option<&Entry>, outcome: Option<&Outcome>) -> String {
+fn describe_decision(
+    record: &IncidentRecord,
+    entry: Option<&Entry>,
+    outcome: Option<&Outcome>,
+) -> String {
     let Some(entry) = entry else {
         return record
             .decision
@@ -150,40 +158,45 @@ fn decision(record: &IncidentRecord, entry: Option<&Entry>, outcome: Option<&Out
     format!("{text}.")
 }
 
-fn anomaly(of: &picket_core::anomaly::Anomaly) -> Anomaly {
+fn anomaly_view(of: &picket_core::anomaly::Anomaly) -> Anomaly {
     Anomaly {
         service: of.service.to_string(),
-        symptom: words::symptom(of.symptom),
+        symptom: words::symptom_label(of.symptom),
         series: of.series.clone(),
-        value: finite(of.value),
-        expected: finite(of.expected),
-        score: finite(of.score),
+        value: finite_or_zero(of.value),
+        expected: finite_or_zero(of.expected),
+        score: finite_or_zero(of.score),
         onset_ms: of.onset.0,
     }
 }
 
-fn diagnosis(of: &picket_core::diagnosis::Diagnosis) -> Diagnosis {
+fn diagnosis_view(of: &picket_core::diagnosis::Diagnosis) -> Diagnosis {
     let (cause, service, action, abstained) = match &of.verdict {
         Verdict::Cause {
             cause,
             service,
             action,
         } => (
-            Some(words::cause(*cause)),
+            Some(words::cause_label(*cause)),
             service.to_string(),
             action.as_ref().map(picket_core::action::Action::sentence),
             None,
         ),
-        Verdict::Abstained { why } => (None, String::new(), None, Some(words::abstention(why))),
+        Verdict::Abstained { why } => (
+            None,
+            String::new(),
+            None,
+            Some(words::describe_abstention(why)),
+        ),
     };
     let mut evidence: Vec<_> = of
         .evidence
         .iter()
         .map(|e| Evidence {
             id: e.id.clone(),
-            source: words::source(e.source),
+            source: words::evidence_source_label(e.source),
             text: e.text.clone(),
-            weight: finite(e.weight),
+            weight: finite_or_zero(e.weight),
             at_ms: e.at.0,
         })
         .collect();
@@ -195,26 +208,26 @@ fn diagnosis(of: &picket_core::diagnosis::Diagnosis) -> Diagnosis {
         service,
         action,
         abstained,
-        confidence: finite(of.confidence),
+        confidence: finite_or_zero(of.confidence),
         evidence,
         ranking: of
             .ranking
             .iter()
             .map(|c| Candidate {
-                cause: words::cause(c.cause),
+                cause: words::cause_label(c.cause),
                 service: c.service.to_string(),
-                probability: finite(c.probability),
+                probability: finite_or_zero(c.probability),
             })
             .collect(),
         documents: of.documents.iter().map(ToString::to_string).collect(),
         reasoner: of.reasoner.clone(),
-        latency_ms: finite(of.latency_ms),
-        cost_usd: finite(of.cost_usd),
+        latency_ms: finite_or_zero(of.latency_ms),
+        cost_usd: finite_or_zero(of.cost_usd),
     }
 }
 
 /// JSON has no infinity or NaN. Shows 0 instead, because otherwise the page
 /// could not parse the snapshot.
-fn finite(value: f64) -> f64 {
+fn finite_or_zero(value: f64) -> f64 {
     if value.is_finite() { value } else { 0.0 }
 }

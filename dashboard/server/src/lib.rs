@@ -18,9 +18,9 @@ mod routes;
 pub mod wire;
 pub mod words;
 
-use feed::Feed;
-use guard::Hosts;
-use listen::Poller;
+use feed::SnapshotFeed;
+use guard::AllowedHosts;
+use listen::SnapshotPoller;
 use outage::LastResponse;
 use picket_core::parts::PartsView;
 use picket_core::phase::GateRule;
@@ -48,7 +48,8 @@ pub struct DashboardConfig {
     pub gate: GateRule,
     /// Pause between two polls of the coordinator and the bus, in real time.
     pub poll_ms: u64,
-    /// Telemetry older than this (run clock) is shown as late.
+    /// Telemetry older than this is shown as late. The age is measured on the mesh's clock, which a
+    /// demo may speed up.
     pub fresh_within_ms: i64,
     /// If the coordinator or the bus has not answered for this long (real time), the page says that
     /// its data are old. It must be longer than a leader election.
@@ -129,8 +130,8 @@ impl Dashboard {
         })
     }
 
-    /// Sets where to read the state of Picket's parts, and where the dashboard reports on its
-    /// own work as one of them.
+    /// Sets the source for the health of Picket's components, and the reporter for the dashboard's
+    /// own health.
     #[must_use]
     pub fn with_parts(self, parts: PartsView, reporter: Arc<dyn WorkReporter>) -> Self {
         Self {
@@ -147,7 +148,8 @@ impl Dashboard {
     }
 
     /// Serves requests until `shutdown`. `reader` reads from the coordinator with the dashboard's
-    /// own rights, `human` sends commands on behalf of the person, and `clock` is the run clock.
+    /// own rights, `human` sends commands on behalf of the person, and `clock` is the mesh's clock,
+    /// which a demo may speed up.
     ///
     /// # Errors
     /// Returns an error if the server fails.
@@ -175,11 +177,14 @@ impl Dashboard {
             coordinator: LastResponse::NOT_YET,
             ..PolledState::default()
         };
-        let feed = Arc::new(Feed::new(first, project::snapshot(&polled, &settings, now)));
+        let feed = Arc::new(SnapshotFeed::new(
+            first,
+            project::build_snapshot(&polled, &settings, now),
+        ));
         let refresh = Arc::new(Notify::new());
-        let hosts = Hosts::new(self.address, &self.config.hosts);
+        let hosts = AllowedHosts::new(self.address, &self.config.hosts);
         let (close, closing) = watch::channel(false);
-        let buttons = commands::Buttons {
+        let buttons = commands::ButtonHandlers {
             human,
             feed: feed.clone(),
             refresh: refresh.clone(),
@@ -187,7 +192,7 @@ impl Dashboard {
         let router = routes::router(buttons, hosts, closing, self.config.sandbox);
         let old_after = Duration::from_millis(self.config.old_after_ms);
         let (parts, reporter) = (self.parts, self.reporter);
-        let listener = Poller {
+        let listener = SnapshotPoller {
             coordinator: reader,
             bus,
             clock,

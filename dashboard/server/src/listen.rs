@@ -1,6 +1,6 @@
 //! Polls the coordinator and the bus a few times a second and publishes a new snapshot.
 
-use crate::feed::Feed;
+use crate::feed::SnapshotFeed;
 use crate::outage::LastResponse;
 use crate::project::{self, PolledState, ViewSettings};
 use picket_core::incident::IncidentStatus;
@@ -14,18 +14,18 @@ use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
 /// Number of settled entries to fetch in addition to the open ones.
-const SETTLED_MAX: usize = 40;
+const SETTLED_ENTRIES_MAX: usize = 40;
 /// Number of incidents kept. Resolved ones are removed first, starting with the oldest.
 const INCIDENTS_MAX: usize = 80;
 /// Larger records are ignored, because no incident is that large.
 const RECORD_BYTES_MAX: usize = 1 << 20;
 /// Prefix of the topics on which agents publish telemetry that belongs to no workload.
-const UNATTRIBUTED: &str = "unattributed.";
+const UNATTRIBUTED_TOPIC_PREFIX: &str = "unattributed.";
 /// A call that takes longer counts as unanswered.
 const CALL_DEADLINE: Duration = Duration::from_secs(3);
 
 /// Polls one coordinator and one bus.
-pub struct Poller<C, B> {
+pub struct SnapshotPoller<C, B> {
     /// Reads with the rights of the dashboard.
     pub coordinator: Arc<C>,
     /// Where agents publish incidents and observers publish freshness.
@@ -34,7 +34,7 @@ pub struct Poller<C, B> {
     /// Settings that do not change while the server runs.
     pub settings: ViewSettings,
     /// Where to publish snapshots.
-    pub feed: Arc<Feed>,
+    pub feed: Arc<SnapshotFeed>,
     /// Notified after a button was pressed; starts a poll at once.
     pub refresh: Arc<Notify>,
     /// The state of Picket's parts.
@@ -46,7 +46,7 @@ pub struct Poller<C, B> {
     pub sandbox: bool,
 }
 
-impl<C: Coordinator, B: Bus> Poller<C, B> {
+impl<C: Coordinator, B: Bus> SnapshotPoller<C, B> {
     /// Polls until the future is dropped.
     pub async fn run(self, every: Duration) {
         let mut polled = PolledState {
@@ -63,18 +63,24 @@ impl<C: Coordinator, B: Bus> Poller<C, B> {
                 () = self.refresh.notified() => {}
             }
             self.poll(&mut polled, &mut cursor).await;
-            self.feed
-                .publish(project::snapshot(&polled, &self.settings, (self.clock)()));
+            self.feed.publish(project::build_snapshot(
+                &polled,
+                &self.settings,
+                (self.clock)(),
+            ));
         }
     }
 
     async fn poll(&self, polled: &mut PolledState, cursor: &mut PollCursor) {
-        // Read the clock before the calls, because one of them may take long: the page's clock
-        // runs on from this moment.
+        // Read the clock before the calls, because one of them may take long: the page extrapolates
+        // the current time from this value.
         let now = (self.clock)();
         let (status, entries, incidents, freshness, unattributed) = tokio::join!(
             with_timeout("the coordinator", self.coordinator.status()),
-            with_timeout("the coordinator", self.coordinator.entries(SETTLED_MAX)),
+            with_timeout(
+                "the coordinator",
+                self.coordinator.entries(SETTLED_ENTRIES_MAX)
+            ),
             with_timeout(
                 "the bus",
                 self.bus
@@ -86,7 +92,8 @@ impl<C: Coordinator, B: Bus> Poller<C, B> {
             ),
             with_timeout(
                 "the bus",
-                self.bus.latest(UNATTRIBUTED, cursor.unattributed)
+                self.bus
+                    .latest(UNATTRIBUTED_TOPIC_PREFIX, cursor.unattributed)
             ),
         );
         polled.coordinator = cursor.coordinator.record_poll(
@@ -142,15 +149,16 @@ struct PollCursor {
     incidents: u64,
     freshness: u64,
     unattributed: u64,
-    coordinator: Source,
-    bus: Source,
+    coordinator: ResponseTracker,
+    bus: ResponseTracker,
 }
 
-/// When a source last answered, in real time, because the run clock may be faster.
+/// Tracks when the coordinator or the bus last answered. It uses real time, because a demo may
+/// speed up the mesh's clock.
 #[derive(Default)]
-struct Source(Option<Instant>);
+struct ResponseTracker(Option<Instant>);
 
-impl Source {
+impl ResponseTracker {
     fn record_poll(
         &mut self,
         is_answered: bool,
@@ -194,7 +202,7 @@ fn merge_incidents(polled: &mut PolledState, cursor: &mut u64, records: Vec<Topi
                     .incidents
                     .insert(record.incident.id.to_string(), record)
             }
-            None => unreadable(&published.topic),
+            None => report_unreadable_record(&published.topic),
         }
     }
     while polled.incidents.len() > INCIDENTS_MAX {
@@ -227,7 +235,7 @@ fn merge_freshness(polled: &mut PolledState, cursor: &mut u64, records: Vec<Topi
             (Some(cluster), Ok(freshness)) => {
                 _ = polled.telemetry.insert(cluster.into(), freshness.at)
             }
-            _ => unreadable(&published.topic),
+            _ => report_unreadable_record(&published.topic),
         }
     }
 }
@@ -237,12 +245,12 @@ fn merge_unattributed(polled: &mut PolledState, cursor: &mut u64, records: Vec<T
         *cursor = published.revision.max(*cursor);
         match serde_json::from_slice(&published.value) {
             Ok(senders) => _ = polled.unattributed.insert(published.topic, senders),
-            Err(_) => unreadable(&published.topic),
+            Err(_) => report_unreadable_record(&published.topic),
         }
     }
 }
 
-fn unreadable(topic: &str) {
+fn report_unreadable_record(topic: &str) {
     metrics::counter!("picket_dashboard_unreadable_records_total").increment(1);
     tracing::warn!(topic, "skipping an unreadable record on the bus");
 }

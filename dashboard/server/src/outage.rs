@@ -1,7 +1,8 @@
-//! Describes what the page cannot know while parts of Picket do not work. Pure functions.
+//! Pure functions that describe which data are stale or missing while a component of Picket is
+//! down.
 //!
-//! Old data look as if nothing were happening. While a part is silent, the headline therefore
-//! reports that instead of the usual summary.
+//! Stale data would suggest that all is quiet, so the headline reports a silent component instead
+//! of the usual summary.
 
 use crate::project::PolledState;
 use crate::wire;
@@ -10,12 +11,12 @@ use picket_core::time::Timestamp;
 
 /// Maximum number of parts named in the headline; the strip at the top of the page names all of
 /// them.
-const NAMED_MAX: usize = 3;
+const PARTS_IN_HEADLINE_MAX: usize = 3;
 
 /// When a source of the page's data last answered.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq)]
 pub struct LastResponse {
-    /// In run-clock time; `None` before the first answer.
+    /// The time on the mesh's clock, which a demo may speed up. `None` before the first answer.
     pub at: Option<Timestamp>,
     /// True if the last answer is too long ago to show the data as current.
     pub is_old: bool,
@@ -34,11 +35,11 @@ impl LastResponse {
 ///
 /// The text changes at most once a minute, because screen readers read every change aloud.
 #[must_use]
-pub fn sentence(polled: &PolledState, now: Timestamp) -> String {
+pub fn describe_outage(polled: &PolledState, now: Timestamp) -> String {
     let silent = |name: &str, answered: LastResponse, missing: &str| match answered.at {
         Some(at) => format!(
             "The {name} has not answered for {}: {missing}.",
-            minutes(now.since_ms(at))
+            format_minutes(now.since_ms(at))
         ),
         None => format!("The {name} has not answered yet."),
     };
@@ -72,11 +73,11 @@ pub fn sentence(polled: &PolledState, now: Timestamp) -> String {
         many => {
             let named: Vec<_> = many
                 .iter()
-                .take(NAMED_MAX)
+                .take(PARTS_IN_HEADLINE_MAX)
                 .map(|state| state.part.title())
                 .collect();
-            let more = if many.len() > NAMED_MAX {
-                format!(" and {} more", many.len() - NAMED_MAX)
+            let more = if many.len() > PARTS_IN_HEADLINE_MAX {
+                format!(" and {} more", many.len() - PARTS_IN_HEADLINE_MAX)
             } else {
                 String::new()
             };
@@ -95,7 +96,7 @@ fn state_label(state: &PartState, now: Timestamp) -> String {
     let title = state.part.title();
     let age = state
         .since()
-        .map(|since| format!(" for {}", minutes(now.since_ms(since))))
+        .map(|since| format!(" for {}", format_minutes(now.since_ms(since))))
         .unwrap_or_default();
     match state.standing {
         PartHealth::Failing => format!("{title} has been failing{age}"),
@@ -104,7 +105,7 @@ fn state_label(state: &PartState, now: Timestamp) -> String {
     }
 }
 
-fn minutes(ms: i64) -> String {
+fn format_minutes(ms: i64) -> String {
     match ms {
         ..60_000 => "less than a minute".to_owned(),
         60_000..120_000 => "a minute".to_owned(),
@@ -114,7 +115,7 @@ fn minutes(ms: i64) -> String {
 
 /// Converts the state of the parts into the form that the page shows.
 #[must_use]
-pub fn parts(states: &[PartState]) -> Vec<wire::Part> {
+pub fn to_part_views(states: &[PartState]) -> Vec<wire::Part> {
     let part = |state: &PartState| {
         let is_trouble = state.standing.is_unhealthy();
         wire::Part {
@@ -143,7 +144,10 @@ pub fn parts(states: &[PartState]) -> Vec<wire::Part> {
 
 /// Marks the clusters whose freshness is unknown because a part that would report it does not work.
 #[must_use]
-pub fn mark_unknown(mut freshness: wire::Freshness, polled: &PolledState) -> wire::Freshness {
+pub fn mark_unknown_freshness(
+    mut freshness: wire::Freshness,
+    polled: &PolledState,
+) -> wire::Freshness {
     let is_down = |part: &Part| {
         polled
             .parts
@@ -167,7 +171,7 @@ mod tests {
 
     const NOW: Timestamp = Timestamp(1_767_600_000_000);
 
-    fn state(part: Part, standing: PartHealth, silent_s: i64) -> PartState {
+    fn part_state(part: Part, standing: PartHealth, silent_s: i64) -> PartState {
         PartState {
             part,
             standing,
@@ -178,7 +182,7 @@ mod tests {
     }
 
     fn outage_text(parts: Vec<PartState>) -> String {
-        sentence(
+        describe_outage(
             &PolledState {
                 parts,
                 ..PolledState::default()
@@ -194,16 +198,16 @@ mod tests {
         };
         assert_eq!(
             outage_text(vec![
-                state(sre.clone(), PartHealth::Working, 1),
-                state(Part::Gateway, PartHealth::Unknown, 500)
+                part_state(sre.clone(), PartHealth::Working, 1),
+                part_state(Part::Gateway, PartHealth::Unknown, 500)
             ]),
             ""
         );
         assert_eq!(
-            outage_text(vec![state(sre.clone(), PartHealth::Silent, 130)]),
+            outage_text(vec![part_state(sre.clone(), PartHealth::Silent, 130)]),
             "The SRE agent has been silent for 2 min: new faults are not found."
         );
-        let failing = outage_text(vec![state(
+        let failing = outage_text(vec![part_state(
             Part::Observer {
                 cluster: "east".into(),
             },
@@ -217,7 +221,7 @@ mod tests {
             "{failing}"
         );
         let many = [Part::Gateway, sre, Part::Chat, Part::Dashboard]
-            .map(|part| state(part, PartHealth::Silent, 60))
+            .map(|part| part_state(part, PartHealth::Silent, 60))
             .to_vec();
         assert_eq!(
             outage_text(many),
@@ -228,14 +232,14 @@ mod tests {
     #[test]
     fn omits_failures_caused_by_coordinator_outage() {
         let parts = vec![
-            state(Part::Chat, PartHealth::Failing, 300),
-            state(Part::Gateway, PartHealth::Silent, 300),
+            part_state(Part::Chat, PartHealth::Failing, 300),
+            part_state(Part::Gateway, PartHealth::Silent, 300),
         ];
         let coordinator = LastResponse {
             at: Some(NOW.plus_ms(-300_000)),
             is_old: true,
         };
-        let said = sentence(
+        let said = describe_outage(
             &PolledState {
                 parts,
                 coordinator,
@@ -264,7 +268,7 @@ mod tests {
                 clusters: clusters.clone(),
                 ..Default::default()
             };
-            mark_unknown(freshness, polled)
+            mark_unknown_freshness(freshness, polled)
                 .clusters
                 .iter()
                 .map(|cluster| cluster.unknown)
@@ -276,7 +280,7 @@ mod tests {
         };
         assert_eq!(unknown(&with(vec![])), [false, false]);
         assert_eq!(
-            unknown(&with(vec![state(
+            unknown(&with(vec![part_state(
                 Part::Observer {
                     cluster: "west".into()
                 },
@@ -286,7 +290,11 @@ mod tests {
             [false, true]
         );
         assert_eq!(
-            unknown(&with(vec![state(Part::Gateway, PartHealth::Silent, 60)])),
+            unknown(&with(vec![part_state(
+                Part::Gateway,
+                PartHealth::Silent,
+                60
+            )])),
             [true, true]
         );
         let old = LastResponse {

@@ -49,10 +49,10 @@ pub struct ViewSettings {
     pub fresh_within_ms: i64,
 }
 
-/// Builds the snapshot. `now` is the run clock; it keeps the page's clock going while the
-/// coordinator does not answer.
+/// Builds the snapshot. `now` is the time on the mesh's clock. The page's time advances with it
+/// while the coordinator does not answer.
 #[must_use]
-pub fn snapshot(polled: &PolledState, settings: &ViewSettings, now: Timestamp) -> Snapshot {
+pub fn build_snapshot(polled: &PolledState, settings: &ViewSettings, now: Timestamp) -> Snapshot {
     let status = polled.status.as_ref();
     let phase_of = |entry: &LedgerEntry| {
         status
@@ -78,7 +78,7 @@ pub fn snapshot(polled: &PolledState, settings: &ViewSettings, now: Timestamp) -
             let outcome = id
                 .and_then(|id| polled.entries.iter().find(|e| e.id == *id))
                 .and_then(|e| e.outcome.as_ref());
-            incident_view::view(
+            incident_view::to_incident_view(
                 record,
                 id.and_then(|id| by_id.get(id.as_str()).copied()),
                 outcome,
@@ -91,9 +91,9 @@ pub fn snapshot(polled: &PolledState, settings: &ViewSettings, now: Timestamp) -
             .then_with(|| b.id.cmp(&a.id))
     });
     let safety = Safety {
-        parts: outage::parts(&polled.parts),
-        outage: outage::sentence(polled, now),
-        ..safety(polled, &settings.gate)
+        parts: outage::to_part_views(&polled.parts),
+        outage: outage::describe_outage(polled, now),
+        ..build_safety_view(polled, &settings.gate)
     };
     Snapshot {
         clock: Clock {
@@ -120,19 +120,22 @@ pub fn snapshot(polled: &PolledState, settings: &ViewSettings, now: Timestamp) -
                 polled.fault.clone()
             },
         },
-        headline: headline(
+        headline: build_headline(
             &safety,
             &incidents,
             &entries,
             status.and_then(|s| s.breakers.first_key_value()),
         ),
-        leases: status.map(leases).unwrap_or_default(),
+        leases: status.map(lease_views).unwrap_or_default(),
         safety,
-        freshness: outage::mark_unknown(freshness(polled, settings.fresh_within_ms), polled),
+        freshness: outage::mark_unknown_freshness(
+            build_freshness_view(polled, settings.fresh_within_ms),
+            polled,
+        ),
         unattributed: polled
             .unattributed
             .values()
-            .flat_map(|senders| senders.iter().take(SENDERS_MAX))
+            .flat_map(|senders| senders.iter().take(SENDERS_PER_CLUSTER_MAX))
             .cloned()
             .collect(),
         incidents,
@@ -144,7 +147,7 @@ fn created_ms(entry: &Entry) -> i64 {
     entry.history.first().map_or(0, |(at, _)| *at)
 }
 
-fn leases(status: &CoordinatorStatus) -> Vec<Lease> {
+fn lease_views(status: &CoordinatorStatus) -> Vec<Lease> {
     status
         .leases
         .iter()
@@ -158,7 +161,7 @@ fn leases(status: &CoordinatorStatus) -> Vec<Lease> {
         .collect()
 }
 
-fn safety(polled: &PolledState, rule: &GateRule) -> Safety {
+fn build_safety_view(polled: &PolledState, rule: &GateRule) -> Safety {
     let status = polled.status.as_ref();
     let count = |i: Invariant| {
         status
@@ -197,7 +200,7 @@ fn safety(polled: &PolledState, rule: &GateRule) -> Safety {
                 let (state, gate) = (&view.state, &view.gate);
                 Agent {
                     id: kind.to_string(),
-                    title: words::agent(*kind).to_owned(),
+                    title: words::agent_label(*kind).to_owned(),
                     phase: state.phase.to_string(),
                     since_ms: state.since.0,
                     because: state.because.clone(),
@@ -223,7 +226,7 @@ fn safety(polled: &PolledState, rule: &GateRule) -> Safety {
     }
 }
 
-fn freshness(polled: &PolledState, fresh_within_ms: i64) -> Freshness {
+fn build_freshness_view(polled: &PolledState, fresh_within_ms: i64) -> Freshness {
     let status = polled.status.as_ref();
     let mut clusters: BTreeMap<&ClusterName, ClusterFreshness> = BTreeMap::new();
     for (cluster, at) in &polled.telemetry {
@@ -246,13 +249,13 @@ fn freshness(polled: &PolledState, fresh_within_ms: i64) -> Freshness {
 }
 
 /// Maximum number of senders listed for each cluster. Those with the most signals are listed first.
-const SENDERS_MAX: usize = 20;
+const SENDERS_PER_CLUSTER_MAX: usize = 20;
 /// Maximum number of services named in the headline; the rest are counted.
-const NAMED_MAX: usize = 3;
+const SERVICES_IN_HEADLINE_MAX: usize = 3;
 
-/// Returns the sentence about incidents that picket cannot solve, most severe first, or
+/// Returns the sentence about incidents that Picket cannot solve, most severe first, or
 /// `None` if there are none.
-fn without_remedy(incidents: &[Incident]) -> Option<String> {
+fn describe_unsolved_incidents(incidents: &[Incident]) -> Option<String> {
     let mut needing: Vec<_> = incidents
         .iter()
         .filter(|i| i.needs_person_since_ms.is_some())
@@ -263,22 +266,22 @@ fn without_remedy(incidents: &[Incident]) -> Option<String> {
     needing.sort_by_key(|i| (i.severity, i.needs_person_since_ms));
     let mut names: Vec<_> = needing
         .iter()
-        .take(NAMED_MAX)
+        .take(SERVICES_IN_HEADLINE_MAX)
         .map(|i| i.service.rsplit('/').next().unwrap_or_default().to_owned())
         .collect();
-    if needing.len() > NAMED_MAX {
-        names.push(format!("{} more", needing.len() - NAMED_MAX));
+    if needing.len() > SERVICES_IN_HEADLINE_MAX {
+        names.push(format!("{} more", needing.len() - SERVICES_IN_HEADLINE_MAX));
     }
     Some(format!(
         "{} a person: {}.",
-        words::count(needing.len(), "incident needs", "incidents need"),
+        words::format_count(needing.len(), "incident needs", "incidents need"),
         names.join(", ")
     ))
 }
 
-/// Builds the headline. It answers three questions: is everything safe, what is picket
+/// Builds the headline. It answers three questions: is everything safe, what is Picket
 /// doing, and do I need to act?
-fn headline(
+fn build_headline(
     safety: &Safety,
     incidents: &[Incident],
     entries: &[Entry],
@@ -304,7 +307,7 @@ fn headline(
         .collect();
     let open = match incidents.iter().filter(|i| i.open).count() {
         0 => "No open incidents".to_owned(),
-        n => words::count(n, "open incident", "open incidents"),
+        n => words::format_count(n, "open incident", "open incidents"),
     };
     let mut tone = if acting.is_empty() {
         Tone::Quiet
@@ -323,16 +326,16 @@ fn headline(
         (waiting > 0).then(|| {
             format!(
                 "{} your approval.",
-                words::count(waiting, "fix needs", "fixes need")
+                words::format_count(waiting, "fix needs", "fixes need")
             )
         }),
         (look > 0).then(|| {
             format!(
                 "{} checking by a person.",
-                words::count(look, "result needs", "results need")
+                words::format_count(look, "result needs", "results need")
             )
         }),
-        without_remedy(incidents),
+        describe_unsolved_incidents(incidents),
     ];
     if asked.iter().any(Option::is_some) {
         tone = Tone::Asks;
@@ -374,7 +377,7 @@ fn headline(
             n => {
                 format!(
                     "STOP is set: waiting for {} in flight. {text}",
-                    words::count(n as usize, "action", "actions")
+                    words::format_count(n as usize, "action", "actions")
                 )
             }
         };

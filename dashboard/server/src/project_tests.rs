@@ -2,7 +2,7 @@ use super::*;
 use crate::wire::State;
 use picket_core::invariants::Invariant;
 
-fn safety(violated: u64, stop: bool) -> Safety {
+fn sample_safety_view(violated: u64, stop: bool) -> Safety {
     Safety {
         violations: vec![InvariantCount {
             id: "I4".into(),
@@ -19,7 +19,7 @@ fn safety(violated: u64, stop: bool) -> Safety {
     }
 }
 
-fn acting(action: &str) -> Entry {
+fn entry_in_progress(action: &str) -> Entry {
     Entry {
         action: action.into(),
         state: State {
@@ -33,7 +33,7 @@ fn acting(action: &str) -> Entry {
 
 #[test]
 fn headline_without_incidents() {
-    let line = headline(&safety(0, false), &[], &[], None);
+    let line = build_headline(&sample_safety_view(0, false), &[], &[], None);
     assert_eq!(line.text, "No open incidents. Nothing needs your approval.");
     assert_eq!(line.tone, Tone::Quiet);
 }
@@ -45,10 +45,10 @@ fn pending_approval_sets_tone() {
         paging: true,
         ..Entry::default()
     };
-    let line = headline(
-        &safety(0, false),
+    let line = build_headline(
+        &sample_safety_view(0, false),
         &[],
-        &[acting("restart east/shop/cart"), waits],
+        &[entry_in_progress("restart east/shop/cart"), waits],
         None,
     );
     assert_eq!(
@@ -72,8 +72,8 @@ fn lists_unsolved_incidents_by_severity() {
         open: true,
         ..Incident::default()
     };
-    let line = headline(
-        &safety(0, false),
+    let line = build_headline(
+        &sample_safety_view(0, false),
         &[calm.clone(), needing("payment-api", 1)],
         &[],
         None,
@@ -90,7 +90,7 @@ fn lists_unsolved_incidents_by_severity() {
         needing("a", 1),
         calm,
     ];
-    let line = headline(&safety(0, false), &many, &[], None);
+    let line = build_headline(&sample_safety_view(0, false), &many, &[], None);
     assert_eq!(
         line.text,
         "5 open incidents. 4 incidents need a person: a, b, c, 1 more."
@@ -99,7 +99,7 @@ fn lists_unsolved_incidents_by_severity() {
 
 #[test]
 fn stop_and_violations_come_first() {
-    let line = headline(&safety(2, true), &[], &[], None);
+    let line = build_headline(&sample_safety_view(2, true), &[], &[], None);
     assert!(line.text.starts_with("I4 was violated"), "{}", line.text);
     assert!(
         line.text
@@ -116,8 +116,8 @@ fn reports_open_breaker() {
         since: Timestamp(0),
         why: "5 acts within the hour ended badly".into(),
     };
-    let line = headline(
-        &safety(0, false),
+    let line = build_headline(
+        &sample_safety_view(0, false),
         &[],
         &[],
         Some((&"east".into(), &breaker)),
@@ -133,9 +133,9 @@ fn reports_open_breaker() {
 
 #[test]
 fn a_settled_action_that_did_harm_needs_checking() {
-    let mut harmful = acting("restart cart");
+    let mut harmful = entry_in_progress("restart cart");
     (harmful.paging, harmful.state.over) = (true, true);
-    let line = headline(&safety(0, false), &[], &[harmful], None);
+    let line = build_headline(&sample_safety_view(0, false), &[], &[harmful], None);
     assert!(
         line.text.contains("1 result needs checking by a person."),
         "{}",
@@ -145,14 +145,14 @@ fn a_settled_action_that_did_harm_needs_checking() {
 
 #[test]
 fn reports_stopped_after_all_fences_are_confirmed() {
-    let mut stopping = safety(0, true);
+    let mut stopping = sample_safety_view(0, true);
     stopping.stop = Stop {
         set: true,
         stopping: true,
         fences_missing: vec!["east".into(), "west".into()],
         ..Stop::default()
     };
-    let line = headline(&stopping, &[], &[], None);
+    let line = build_headline(&stopping, &[], &[], None);
     assert!(
         line.text
             .starts_with("STOP is set: the fences of east, west are not confirmed yet."),
@@ -163,7 +163,7 @@ fn reports_stopped_after_all_fences_are_confirmed() {
         set: true,
         ..Stop::default()
     };
-    let line = headline(&stopping, &[], &[], None);
+    let line = build_headline(&stopping, &[], &[], None);
     assert!(
         line.text
             .starts_with("STOP is set: picket changes nothing until a person resumes."),
@@ -179,7 +179,7 @@ fn snapshot_before_first_response() {
         person: "human:kim".into(),
         fresh_within_ms: 1,
     };
-    let snapshot = snapshot(&PolledState::default(), &settings, Timestamp(5));
+    let snapshot = build_snapshot(&PolledState::default(), &settings, Timestamp(5));
     assert!(snapshot.clock.fault.contains("has not responded"));
     assert!(snapshot.safety.agents.is_empty());
     assert_eq!(

@@ -1,9 +1,9 @@
 //! The routes of the HTTP API.
 
 use crate::assets;
-use crate::commands::{Buttons, CommandResponse};
-use crate::feed::{Feed, Page};
-use crate::guard::{self, Hosts};
+use crate::commands::{ButtonHandlers, CommandResponse};
+use crate::feed::{FeedUpdate, SnapshotFeed};
+use crate::guard::{self, AllowedHosts};
 use crate::wire::{CommandRequest, Snapshot};
 use axum::extract::{DefaultBodyLimit, Path, State};
 use axum::http::{HeaderMap, StatusCode};
@@ -21,74 +21,79 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 /// Largest request body that a button may send.
 const BODY_BYTES_MAX: usize = 16 * 1024;
 /// Maximum number of pages that can receive events at the same time.
-const LISTENERS_MAX: usize = 64;
+const EVENT_STREAMS_MAX: usize = 64;
 /// How long a page waits before it reconnects.
-const RETRY: Duration = Duration::from_secs(1);
+const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 
 /// State shared by all routes.
-pub struct Shared<H> {
-    buttons: Buttons<H>,
-    feed: Arc<Feed>,
+pub struct RouteState<H> {
+    buttons: ButtonHandlers<H>,
+    feed: Arc<SnapshotFeed>,
     listeners: Arc<Semaphore>,
     closing: watch::Receiver<bool>,
 }
 
 /// Builds the router.
 pub fn router<H: Coordinator + 'static>(
-    buttons: Buttons<H>,
-    hosts: Hosts,
+    buttons: ButtonHandlers<H>,
+    hosts: AllowedHosts,
     closing: watch::Receiver<bool>,
     sandbox: bool,
 ) -> Router {
     let feed = buttons.feed.clone();
-    let shared = Arc::new(Shared {
+    let shared = Arc::new(RouteState {
         buttons,
         feed,
-        listeners: Arc::new(Semaphore::new(LISTENERS_MAX)),
+        listeners: Arc::new(Semaphore::new(EVENT_STREAMS_MAX)),
         closing,
     });
     Router::new()
-        .route("/api/snapshot", get(snapshot::<H>))
-        .route("/api/events", get(events::<H>))
-        .route("/api/stop", post(stop::<H>))
-        .route("/api/resume", post(resume::<H>))
-        .route("/api/entries/{id}/{verb}", post(on_entry::<H>))
-        .fallback(get(move |uri, headers| assets::file(uri, headers, sandbox)))
+        .route("/api/snapshot", get(get_snapshot::<H>))
+        .route("/api/events", get(get_event_stream::<H>))
+        .route("/api/stop", post(post_stop::<H>))
+        .route("/api/resume", post(post_resume::<H>))
+        .route("/api/entries/{id}/{verb}", post(post_entry_command::<H>))
+        .fallback(get(move |uri, headers| {
+            assets::serve_file(uri, headers, sandbox)
+        }))
         .with_state(shared)
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
-        .layer(axum::middleware::from_fn_with_state(hosts, guard::guard))
+        .layer(axum::middleware::from_fn_with_state(
+            hosts,
+            guard::enforce_same_origin,
+        ))
 }
 
-async fn snapshot<H: Coordinator + 'static>(
-    State(shared): State<Arc<Shared<H>>>,
+async fn get_snapshot<H: Coordinator + 'static>(
+    State(shared): State<Arc<RouteState<H>>>,
 ) -> Json<Snapshot> {
     Json(shared.feed.snapshot().as_ref().clone())
 }
 
-async fn stop<H: Coordinator + 'static>(
-    State(shared): State<Arc<Shared<H>>>,
+async fn post_stop<H: Coordinator + 'static>(
+    State(shared): State<Arc<RouteState<H>>>,
     Json(act): Json<CommandRequest>,
 ) -> CommandResponse {
     shared.buttons.stop(act).await
 }
 
-async fn resume<H: Coordinator + 'static>(
-    State(shared): State<Arc<Shared<H>>>,
+async fn post_resume<H: Coordinator + 'static>(
+    State(shared): State<Arc<RouteState<H>>>,
     Json(act): Json<CommandRequest>,
 ) -> CommandResponse {
     shared.buttons.resume(act).await
 }
 
-async fn on_entry<H: Coordinator + 'static>(
-    State(shared): State<Arc<Shared<H>>>,
+async fn post_entry_command<H: Coordinator + 'static>(
+    State(shared): State<Arc<RouteState<H>>>,
     Path((id, verb)): Path<(String, String)>,
     Json(act): Json<CommandRequest>,
 ) -> CommandResponse {
-    shared.buttons.on_entry(id, &verb, act).await
+    shared.buttons.submit_entry_command(id, &verb, act).await
 }
 
-async fn events<H: Coordinator + 'static>(
-    State(shared): State<Arc<Shared<H>>>,
+async fn get_event_stream<H: Coordinator + 'static>(
+    State(shared): State<Arc<RouteState<H>>>,
     headers: HeaderMap,
 ) -> Response {
     let Ok(slot) = shared.listeners.clone().try_acquire_owned() else {
@@ -103,14 +108,14 @@ async fn events<H: Coordinator + 'static>(
         .get("last-event-id")
         .and_then(|id| id.to_str().ok())
         .and_then(|id| id.parse().ok());
-    let stream = follow(shared.feed.clone(), seen, shared.closing.clone(), slot);
+    let stream = stream_feed_updates(shared.feed.clone(), seen, shared.closing.clone(), slot);
     Sse::new(stream)
         .keep_alive(KeepAlive::new().interval(Duration::from_secs(15)))
         .into_response()
 }
 
-struct Follower {
-    feed: Arc<Feed>,
+struct EventStreamState {
+    feed: Arc<SnapshotFeed>,
     seen: Option<u64>,
     changed: watch::Receiver<u64>,
     closing: watch::Receiver<bool>,
@@ -119,14 +124,14 @@ struct Follower {
 
 /// Streams the snapshot (or the changes that the page missed) and then each new change. The stream
 /// ends when the server shuts down.
-fn follow(
-    feed: Arc<Feed>,
+fn stream_feed_updates(
+    feed: Arc<SnapshotFeed>,
     seen: Option<u64>,
     closing: watch::Receiver<bool>,
     slot: OwnedSemaphorePermit,
 ) -> impl Stream<Item = Result<Event, Infallible>> {
     let changed = feed.watch();
-    let follower = Follower {
+    let follower = EventStreamState {
         feed,
         seen,
         changed,
@@ -139,17 +144,17 @@ fn follow(
                 return None;
             }
             f.changed.borrow_and_update();
-            let events = match f.feed.since(f.seen) {
-                Page::Whole(number, snapshot) => {
+            let events = match f.feed.updates_since(f.seen) {
+                FeedUpdate::Whole(number, snapshot) => {
                     f.seen = Some(number);
                     let data = serde_json::to_string(snapshot.as_ref()).unwrap_or_default();
                     vec![Ok(Event::default()
-                        .retry(RETRY)
+                        .retry(RECONNECT_DELAY)
                         .event("snapshot")
                         .id(number.to_string())
                         .data(data))]
                 }
-                Page::Changes(changes) => {
+                FeedUpdate::Changes(changes) => {
                     f.seen = changes.last().map(|(number, _)| *number).or(f.seen);
                     changes
                         .into_iter()

@@ -12,7 +12,7 @@ use picket_core::limits::LimitRule;
 use serde::Serialize;
 
 /// Returns the name in JSON with spaces: `memory_limit_too_low` becomes `memory limit too low`.
-fn spaced<T: Serialize>(value: &T) -> String {
+fn json_name_with_spaces<T: Serialize>(value: &T) -> String {
     match serde_json::to_value(value) {
         Ok(serde_json::Value::String(text)) => text.replace('_', " "),
         _ => String::new(),
@@ -20,27 +20,27 @@ fn spaced<T: Serialize>(value: &T) -> String {
 }
 
 #[must_use]
-pub fn cause(cause: Cause) -> String {
+pub fn cause_label(cause: Cause) -> String {
     cause.as_str().replace('_', " ")
 }
 
 #[must_use]
-pub fn symptom(symptom: Symptom) -> String {
+pub fn symptom_label(symptom: Symptom) -> String {
     match symptom {
         Symptom::OomKilled => "killed for memory (OOM)".to_owned(),
         Symptom::CpuHigh => "CPU high".to_owned(),
         Symptom::CpuLow => "CPU low".to_owned(),
-        other => spaced(&other),
+        other => json_name_with_spaces(&other),
     }
 }
 
 #[must_use]
-pub fn source(source: EvidenceSource) -> String {
-    spaced(&source)
+pub fn evidence_source_label(source: EvidenceSource) -> String {
+    json_name_with_spaces(&source)
 }
 
 #[must_use]
-pub const fn agent(kind: AgentKind) -> &'static str {
+pub const fn agent_label(kind: AgentKind) -> &'static str {
     match kind {
         AgentKind::Sre => "SRE",
         AgentKind::FinOps => "FinOps",
@@ -50,7 +50,7 @@ pub const fn agent(kind: AgentKind) -> &'static str {
 
 /// Says how an action can be undone.
 #[must_use]
-pub const fn reversibility(kind: Reversibility) -> &'static str {
+pub const fn describe_reversibility(kind: Reversibility) -> &'static str {
     match kind {
         Reversibility::Exact => "exact",
         Reversibility::Compensating => "compensating",
@@ -58,9 +58,9 @@ pub const fn reversibility(kind: Reversibility) -> &'static str {
     }
 }
 
-/// Explains why picket made no diagnosis.
+/// Explains why Picket made no diagnosis.
 #[must_use]
-pub fn abstention(why: &Abstention) -> String {
+pub fn describe_abstention(why: &Abstention) -> String {
     match why {
         Abstention::UnknownCause => "nothing in the catalogue explains the evidence".to_owned(),
         Abstention::LowConfidence { percent } => {
@@ -70,8 +70,8 @@ pub fn abstention(why: &Abstention) -> String {
             between: [one, other],
         } => format!(
             "{} and {} are about equally likely",
-            cause(*one),
-            cause(*other)
+            cause_label(*one),
+            cause_label(*other)
         ),
         Abstention::Contradicted { why }
         | Abstention::SelfHealing { why }
@@ -84,7 +84,7 @@ pub fn abstention(why: &Abstention) -> String {
 
 /// Says what a limit requires.
 #[must_use]
-pub const fn rule(rule: LimitRule) -> &'static str {
+pub const fn describe_limit(rule: LimitRule) -> &'static str {
     match rule {
         LimitRule::FleetBudget => "disrupted pods stay within the cluster's disruption budget",
         LimitRule::ServiceShare => "the number of disrupted services stays within the limit",
@@ -123,7 +123,7 @@ pub const fn rule(rule: LimitRule) -> &'static str {
 }
 
 /// The limits that the page lists for every action, in the order in which it shows them.
-pub const RULES: [LimitRule; 20] = [
+pub const LISTED_LIMITS: [LimitRule; 20] = [
     LimitRule::Stopped,
     LimitRule::ChangeFreeze,
     LimitRule::BreakerOpen,
@@ -149,7 +149,7 @@ pub const RULES: [LimitRule; 20] = [
 /// Returns the words and the tone of an entry's state. `helped` is the result of
 /// [`picket_core::coordination::LedgerEntry::helped`].
 #[must_use]
-pub fn state(of: EntryState, helped: Option<bool>) -> State {
+pub fn entry_state_view(of: EntryState, helped: Option<bool>) -> State {
     let (words, tone) = match of {
         EntryState::Denied => ("denied", Tone::Quiet),
         EntryState::Shadowed => ("shadowed: recorded only", Tone::Quiet),
@@ -187,7 +187,7 @@ pub fn state(of: EntryState, helped: Option<bool>) -> State {
 
 /// Returns for example `3 incidents` or `1 incident`.
 #[must_use]
-pub fn count(n: usize, one: &str, many: &str) -> String {
+pub fn format_count(n: usize, one: &str, many: &str) -> String {
     if n == 1 {
         format!("1 {one}")
     } else {
@@ -202,7 +202,7 @@ mod tests {
     #[test]
     fn every_state_has_label_and_terminal_flag() {
         for of in EntryState::ALL {
-            let state = state(of, None);
+            let state = entry_state_view(of, None);
             assert!(!state.words.is_empty() && !state.id.is_empty());
             assert_eq!(state.over, of.is_terminal());
         }
@@ -211,26 +211,35 @@ mod tests {
     #[test]
     fn too_early_abstention_shows_reason() {
         let why = "watched for 3 of 14 days";
-        assert_eq!(abstention(&Abstention::TooEarly { why: why.into() }), why);
+        assert_eq!(
+            describe_abstention(&Abstention::TooEarly { why: why.into() }),
+            why
+        );
     }
 
     #[test]
     fn only_helpful_action_is_shown_as_success() {
         let good: Vec<_> = [None, Some(false), Some(true)]
-            .map(|helped| state(EntryState::Settled, helped).tone == Tone::Good)
+            .map(|helped| entry_state_view(EntryState::Settled, helped).tone == Tone::Good)
             .into();
         assert_eq!(good, [false, false, true]);
         assert!(
             EntryState::ALL
                 .into_iter()
-                .all(|of| state(of, None).tone != Tone::Good)
+                .all(|of| entry_state_view(of, None).tone != Tone::Good)
         );
     }
 
     #[test]
-    fn names_lose_their_underscores() {
-        assert_eq!(cause(Cause::MemoryLimitTooLow), "memory limit too low");
-        assert_eq!(symptom(Symptom::LatencyHigh), "latency high");
-        assert_eq!(source(EvidenceSource::Knowledge), "knowledge");
+    fn replaces_underscores_with_spaces() {
+        assert_eq!(
+            cause_label(Cause::MemoryLimitTooLow),
+            "memory limit too low"
+        );
+        assert_eq!(symptom_label(Symptom::LatencyHigh), "latency high");
+        assert_eq!(
+            evidence_source_label(EvidenceSource::Knowledge),
+            "knowledge"
+        );
     }
 }

@@ -3,7 +3,7 @@
 
 mod fake;
 
-use fake::{Running, samples};
+use fake::{RunningDashboard, samples};
 use picket_core::coordination::Command;
 use picket_core::ledger::EntryState;
 use picket_core::outcome::Outcome;
@@ -15,7 +15,12 @@ use tokio::net::TcpStream;
 
 const COMMAND_HEADERS: &str = "content-type: application/json\r\nx-picket: 1\r\n";
 
-async fn open(running: &Running, request: &str, headers: &str, body: &str) -> TcpStream {
+async fn connect_and_send(
+    running: &RunningDashboard,
+    request: &str,
+    headers: &str,
+    body: &str,
+) -> TcpStream {
     let mut stream = TcpStream::connect(running.address).await.unwrap();
     let (host, length) = (running.address, body.len());
     let text = format!(
@@ -26,9 +31,14 @@ async fn open(running: &Running, request: &str, headers: &str, body: &str) -> Tc
 }
 
 /// Sends a request and returns the status and the whole response.
-async fn ask(running: &Running, request: &str, headers: &str, body: &str) -> (u16, String) {
+async fn send_request(
+    running: &RunningDashboard,
+    request: &str,
+    headers: &str,
+    body: &str,
+) -> (u16, String) {
     let mut text = String::new();
-    open(running, request, headers, body)
+    connect_and_send(running, request, headers, body)
         .await
         .read_to_string(&mut text)
         .await
@@ -37,22 +47,22 @@ async fn ask(running: &Running, request: &str, headers: &str, body: &str) -> (u1
     (status, text)
 }
 
-async fn snapshot(running: &Running) -> Snapshot {
-    let (status, text) = ask(running, "GET /api/snapshot", "", "").await;
+async fn fetch_snapshot(running: &RunningDashboard) -> Snapshot {
+    let (status, text) = send_request(running, "GET /api/snapshot", "", "").await;
     assert_eq!(status, 200);
     serde_json::from_str(text.split_once("\r\n\r\n").unwrap().1).unwrap()
 }
 
 /// Reads server-sent events one by one as (event, id, data).
-struct Events(BufReader<TcpStream>);
+struct EventStreamReader(BufReader<TcpStream>);
 
-impl Events {
-    async fn listen(running: &Running, last: Option<u64>) -> Self {
+impl EventStreamReader {
+    async fn listen(running: &RunningDashboard, last: Option<u64>) -> Self {
         let resume = last
             .map(|id| format!("last-event-id: {id}\r\n"))
             .unwrap_or_default();
         Self(BufReader::new(
-            open(running, "GET /api/events", &resume, "").await,
+            connect_and_send(running, "GET /api/events", &resume, "").await,
         ))
     }
 
@@ -76,7 +86,7 @@ impl Events {
 
     /// Reads changes until one satisfies `found`. The timeout is needed because the clock alone
     /// produces changes forever.
-    async fn until(&mut self, found: impl Fn(&Delta) -> bool) -> u64 {
+    async fn read_until_delta(&mut self, found: impl Fn(&Delta) -> bool) -> u64 {
         let search = async {
             loop {
                 let (event, id, data) = self.next().await;
@@ -96,26 +106,26 @@ impl Events {
 async fn sandbox_shows_a_banner_instead_of_the_demonstration_footer() {
     for sandbox in [false, true] {
         let running = fake::start_with_sandbox(sandbox).await;
-        let mut events = Events::listen(&running, None).await;
+        let mut events = EventStreamReader::listen(&running, None).await;
         let has_status = async {
-            while snapshot(&running).await.clock.leader.is_none() {
+            while fetch_snapshot(&running).await.clock.leader.is_none() {
                 events.next().await;
             }
         };
         tokio::time::timeout(Duration::from_secs(20), has_status)
             .await
             .unwrap();
-        assert_eq!(snapshot(&running).await.clock.demonstration, !sandbox);
-        let (_, page) = ask(&running, "GET /", "", "").await;
+        assert_eq!(fetch_snapshot(&running).await.clock.demonstration, !sandbox);
+        let (_, page) = send_request(&running, "GET /", "", "").await;
         assert_eq!(page.contains("<aside class=\"sandbox\">"), sandbox);
-        running.end().await;
+        running.shut_down().await;
     }
 }
 
 #[tokio::test]
 async fn event_stream_resumes_without_gap() {
     let running = fake::start().await;
-    let mut events = Events::listen(&running, None).await;
+    let mut events = EventStreamReader::listen(&running, None).await;
     let (event, first, data) = events.next().await;
     assert_eq!(event, "snapshot");
     assert_eq!(
@@ -127,15 +137,23 @@ async fn event_stream_resumes_without_gap() {
         13
     );
 
-    samples::publish(&running.bus, &samples::detected("inc-1", "cart")).await;
+    samples::publish_incident(
+        &running.bus,
+        &samples::undiagnosed_incident("inc-1", "cart"),
+    )
+    .await;
     let seen = events
-        .until(|d| d.incidents.iter().any(|i| i.id == "inc-1"))
+        .read_until_delta(|d| d.incidents.iter().any(|i| i.id == "inc-1"))
         .await;
     assert!(seen > first);
     drop(events);
 
-    samples::publish(&running.bus, &samples::detected("inc-2", "search")).await;
-    let mut again = Events::listen(&running, Some(seen)).await;
+    samples::publish_incident(
+        &running.bus,
+        &samples::undiagnosed_incident("inc-2", "search"),
+    )
+    .await;
+    let mut again = EventStreamReader::listen(&running, Some(seen)).await;
     let (event, next, data) = again.next().await;
     assert_eq!(
         (event.as_str(), next),
@@ -144,23 +162,26 @@ async fn event_stream_resumes_without_gap() {
     );
     let second = |d: &Delta| d.incidents.iter().any(|i| i.id == "inc-2");
     if !second(&serde_json::from_str(&data).unwrap()) {
-        again.until(second).await;
+        again.read_until_delta(second).await;
     }
 
-    let (event, _, _) = Events::listen(&running, Some(7)).await.next().await;
+    let (event, _, _) = EventStreamReader::listen(&running, Some(7))
+        .await
+        .next()
+        .await;
     assert_eq!(
         event, "snapshot",
         "an event id from an earlier process gets a full snapshot"
     );
-    running.end().await;
+    running.shut_down().await;
 }
 
 #[tokio::test]
 async fn a_person_approves_exactly_what_was_shown() {
     let running = fake::start().await;
-    let mut events = Events::listen(&running, None).await;
-    let record = samples::diagnosed(
-        samples::detected("inc-1", "cart"),
+    let mut events = EventStreamReader::listen(&running, None).await;
+    let record = samples::with_diagnosis(
+        samples::undiagnosed_incident("inc-1", "cart"),
         "cart runs out of memory.",
     );
     assert_eq!(
@@ -168,16 +189,16 @@ async fn a_person_approves_exactly_what_was_shown() {
         "snapshot",
         "a change before the snapshot is part of it"
     );
-    running.coordinator.put(samples::entry(
+    running.coordinator.put(samples::entry_for_incident(
         "act-1",
         &record,
         EntryState::AwaitingApproval,
         Severity::Two,
     ));
     events
-        .until(|d| d.entries.iter().any(|e| e.id == "act-1"))
+        .read_until_delta(|d| d.entries.iter().any(|e| e.id == "act-1"))
         .await;
-    let shown = snapshot(&running).await;
+    let shown = fetch_snapshot(&running).await;
     let entry = &shown.entries[0];
     assert_eq!(entry.can, ["approve", "deny"]);
     assert_eq!(
@@ -193,7 +214,7 @@ async fn a_person_approves_exactly_what_was_shown() {
     let body = |digest: &str| {
         format!(r#"{{"request_id":"0123456789","digest":"{digest}","stop_epoch":0}}"#)
     };
-    let (status, text) = ask(
+    let (status, text) = send_request(
         &running,
         "POST /api/entries/act-1/approve",
         COMMAND_HEADERS,
@@ -202,7 +223,7 @@ async fn a_person_approves_exactly_what_was_shown() {
     .await;
     assert_eq!(status, 409, "{text}");
     for _ in 0..2 {
-        let (status, text) = ask(
+        let (status, text) = send_request(
             &running,
             "POST /api/entries/act-1/approve",
             COMMAND_HEADERS,
@@ -211,7 +232,7 @@ async fn a_person_approves_exactly_what_was_shown() {
         .await;
         assert_eq!(status, 200, "{text}");
     }
-    let (status, _) = ask(
+    let (status, _) = send_request(
         &running,
         "POST /api/entries/act-9/approve",
         COMMAND_HEADERS,
@@ -229,27 +250,27 @@ async fn a_person_approves_exactly_what_was_shown() {
         matches!(&commands[0], Command::Approve { digest, stop_epoch: 0, .. } if digest.0 == entry.digest)
     );
     events
-        .until(|d| d.entries.iter().any(|e| e.state.id == "approved"))
+        .read_until_delta(|d| d.entries.iter().any(|e| e.state.id == "approved"))
         .await;
-    running.end().await;
+    running.shut_down().await;
 }
 
 #[tokio::test]
 async fn headline_names_unsolved_incident() {
     let running = fake::start().await;
-    let mut events = Events::listen(&running, None).await;
+    let mut events = EventStreamReader::listen(&running, None).await;
     events.next().await;
-    let mut record = samples::abstained("inc-1", "payment-api");
+    let mut record = samples::incident_with_abstention("inc-1", "payment-api");
     record.needs_person_since = Some(fake::now());
-    samples::publish(&running.bus, &record).await;
+    samples::publish_incident(&running.bus, &record).await;
     events
-        .until(|d| {
+        .read_until_delta(|d| {
             d.incidents
                 .iter()
                 .any(|i| i.needs_person_since_ms.is_some())
         })
         .await;
-    let shown = snapshot(&running).await;
+    let shown = fetch_snapshot(&running).await;
     assert_eq!(
         shown.headline.text,
         "1 open incident. 1 incident needs a person: payment-api."
@@ -259,44 +280,50 @@ async fn headline_names_unsolved_incident() {
         (Tone::Asks, Tone::Asks)
     );
 
-    // Once the incident's entry waits for an approval, only the entry asks the person.
-    running.coordinator.put(samples::entry(
+    // Once the entry waits for approval, the incident is no longer listed as needing a person.
+    running.coordinator.put(samples::entry_for_incident(
         "act-1",
         &record,
         EntryState::AwaitingApproval,
         Severity::Three,
     ));
     record.entry = Some("act-1".into());
-    samples::publish(&running.bus, &record).await;
+    samples::publish_incident(&running.bus, &record).await;
     events
-        .until(|d| {
+        .read_until_delta(|d| {
             d.incidents
                 .iter()
                 .any(|i| i.needs_person_since_ms.is_none())
         })
         .await;
     assert_eq!(
-        snapshot(&running).await.headline.text,
+        fetch_snapshot(&running).await.headline.text,
         "1 open incident. 1 fix needs your approval."
     );
-    running.end().await;
+    running.shut_down().await;
 }
 
 #[tokio::test]
 async fn ineffective_action_is_not_a_success() {
     let running = fake::start().await;
-    let mut record = samples::diagnosed(samples::detected("inc-1", "reports"), "reports is stuck.");
-    let mut entry = samples::entry("act-1", &record, EntryState::Settled, Severity::Three);
+    let mut record = samples::with_diagnosis(
+        samples::undiagnosed_incident("inc-1", "reports"),
+        "reports is stuck.",
+    );
+    let mut entry =
+        samples::entry_for_incident("act-1", &record, EntryState::Settled, Severity::Three);
     entry.outcome = Some(Outcome::NoEffect {
         why: "p95 is still 2305 ms".into(),
     });
     running.coordinator.put(entry);
     record.entry = Some("act-1".into());
-    let mut events = Events::listen(&running, None).await;
+    let mut events = EventStreamReader::listen(&running, None).await;
     events.next().await;
-    samples::publish(&running.bus, &samples::resolved(record)).await;
-    events.until(|d| d.incidents.iter().any(|i| !i.open)).await;
-    let shown = snapshot(&running).await;
+    samples::publish_incident(&running.bus, &samples::mark_resolved(record)).await;
+    events
+        .read_until_delta(|d| d.incidents.iter().any(|i| !i.open))
+        .await;
+    let shown = fetch_snapshot(&running).await;
     let (act, incident) = (&shown.entries[0], &shown.incidents[0]);
     assert_eq!(
         (act.state.words.as_str(), act.state.tone),
@@ -312,7 +339,7 @@ async fn ineffective_action_is_not_a_success() {
         "{}",
         incident.decision
     );
-    running.end().await;
+    running.shut_down().await;
 }
 
 #[tokio::test]
@@ -320,7 +347,7 @@ async fn accepts_stop_and_resume_and_rejects_bad_requests() {
     let running = fake::start().await;
     let id = r#"{"request_id":"stop-0123456"}"#;
     assert_eq!(
-        ask(
+        send_request(
             &running,
             "POST /api/stop",
             "content-type: application/json\r\n",
@@ -331,7 +358,7 @@ async fn accepts_stop_and_resume_and_rejects_bad_requests() {
         403
     );
     assert_eq!(
-        ask(
+        send_request(
             &running,
             "POST /api/stop",
             &format!("{COMMAND_HEADERS}origin: http://evil.example\r\n"),
@@ -342,7 +369,7 @@ async fn accepts_stop_and_resume_and_rejects_bad_requests() {
         403
     );
     assert_eq!(
-        ask(
+        send_request(
             &running,
             "POST /api/stop",
             COMMAND_HEADERS,
@@ -353,13 +380,13 @@ async fn accepts_stop_and_resume_and_rejects_bad_requests() {
         400
     );
     assert_eq!(
-        ask(&running, "POST /api/stop", COMMAND_HEADERS, "not json")
+        send_request(&running, "POST /api/stop", COMMAND_HEADERS, "not json")
             .await
             .0,
         400
     );
     assert_eq!(
-        ask(
+        send_request(
             &running,
             "POST /api/stop",
             COMMAND_HEADERS,
@@ -371,21 +398,23 @@ async fn accepts_stop_and_resume_and_rejects_bad_requests() {
     );
     assert!(running.coordinator.commands().is_empty());
 
-    let mut events = Events::listen(&running, None).await;
+    let mut events = EventStreamReader::listen(&running, None).await;
     events.next().await;
     assert_eq!(
-        ask(&running, "POST /api/stop", COMMAND_HEADERS, id).await.0,
+        send_request(&running, "POST /api/stop", COMMAND_HEADERS, id)
+            .await
+            .0,
         200
     );
     events
-        .until(|d| {
+        .read_until_delta(|d| {
             d.safety
                 .as_ref()
                 .is_some_and(|s| s.stop.set && s.agents.iter().all(|a| a.phase == "observe"))
         })
         .await;
     assert!(
-        snapshot(&running)
+        fetch_snapshot(&running)
             .await
             .headline
             .text
@@ -393,81 +422,85 @@ async fn accepts_stop_and_resume_and_rejects_bad_requests() {
     );
     let resume = |shown| format!(r#"{{"request_id":"resume-01234{shown}","stop_epoch":{shown}}}"#);
     assert_eq!(
-        ask(&running, "POST /api/resume", COMMAND_HEADERS, &resume(0))
+        send_request(&running, "POST /api/resume", COMMAND_HEADERS, &resume(0))
             .await
             .0,
         409,
         "the page is older than this STOP"
     );
     assert_eq!(
-        ask(&running, "POST /api/resume", COMMAND_HEADERS, &resume(1))
+        send_request(&running, "POST /api/resume", COMMAND_HEADERS, &resume(1))
             .await
             .0,
         200
     );
     events
-        .until(|d| d.safety.as_ref().is_some_and(|s| !s.stop.set))
+        .read_until_delta(|d| d.safety.as_ref().is_some_and(|s| !s.stop.set))
         .await;
-    running.end().await;
+    running.shut_down().await;
 }
 
 #[tokio::test]
 async fn survives_unreadable_record_and_reports_outage() {
     use picket_core::ports::Bus as _;
     let running = fake::start().await;
-    let mut events = Events::listen(&running, None).await;
+    let mut events = EventStreamReader::listen(&running, None).await;
     events.next().await;
     running
         .bus
         .put("incident.inc-bad", b"{]".to_vec())
         .await
         .unwrap();
-    samples::publish(&running.bus, &samples::detected("inc-1", "cart")).await;
+    samples::publish_incident(
+        &running.bus,
+        &samples::undiagnosed_incident("inc-1", "cart"),
+    )
+    .await;
     events
-        .until(|d| d.incidents.iter().any(|i| i.id == "inc-1"))
+        .read_until_delta(|d| d.incidents.iter().any(|i| i.id == "inc-1"))
         .await;
-    assert_eq!(snapshot(&running).await.incidents.len(), 1);
+    assert_eq!(fetch_snapshot(&running).await.incidents.len(), 1);
 
     running.coordinator.set_down(true);
     events
-        .until(|d| {
+        .read_until_delta(|d| {
             d.clock
                 .as_ref()
                 .is_some_and(|c| c.fault.contains("no leader"))
         })
         .await;
     assert_eq!(
-        snapshot(&running).await.safety.agents.len(),
+        fetch_snapshot(&running).await.safety.agents.len(),
         3,
         "the last figures stay"
     );
     running.coordinator.set_down(false);
     events
-        .until(|d| d.clock.as_ref().is_some_and(|c| c.fault.is_empty()))
+        .read_until_delta(|d| d.clock.as_ref().is_some_and(|c| c.fault.is_empty()))
         .await;
-    running.end().await;
+    running.shut_down().await;
 }
 
 #[tokio::test]
 async fn headline_reports_outage_and_clock_advances() {
     let running = fake::start().await;
-    let mut events = Events::listen(&running, None).await;
+    let mut events = EventStreamReader::listen(&running, None).await;
     events.next().await;
-    samples::freshen(&running.bus).await;
+    samples::publish_freshness(&running.bus).await;
     let calm = "No open incidents. Nothing needs your approval.";
     events
-        .until(|d| d.headline.as_ref().is_some_and(|h| h.text == calm))
+        .read_until_delta(|d| d.headline.as_ref().is_some_and(|h| h.text == calm))
         .await;
 
     running.coordinator.set_down(true);
     events
-        .until(|d| {
+        .read_until_delta(|d| {
             d.headline
                 .as_ref()
                 .is_some_and(|h| h.text.starts_with("The coordinator has not answered for"))
         })
         .await;
-    let old = snapshot(&running).await;
+    let old = fetch_snapshot(&running).await;
     assert!(
         !old.headline.text.contains("Nothing needs your approval"),
         "{}",
@@ -480,7 +513,7 @@ async fn headline_reports_outage_and_clock_advances() {
     );
     // The coordinator's clock stands still, but the page's clock goes on.
     events
-        .until(|d| {
+        .read_until_delta(|d| {
             d.clock
                 .as_ref()
                 .is_some_and(|c| c.now_ms > old.clock.now_ms)
@@ -489,10 +522,10 @@ async fn headline_reports_outage_and_clock_advances() {
 
     running.coordinator.set_down(false);
     events
-        .until(|d| d.headline.as_ref().is_some_and(|h| h.text == calm))
+        .read_until_delta(|d| d.headline.as_ref().is_some_and(|h| h.text == calm))
         .await;
     assert!(
-        snapshot(&running)
+        fetch_snapshot(&running)
             .await
             .freshness
             .clusters
@@ -502,20 +535,20 @@ async fn headline_reports_outage_and_clock_advances() {
 
     running.bus.set_down(true);
     events
-        .until(|d| {
+        .read_until_delta(|d| {
             d.headline
                 .as_ref()
                 .is_some_and(|h| h.text.starts_with("The bus has not answered for"))
         })
         .await;
-    running.end().await;
+    running.shut_down().await;
 }
 
 #[tokio::test]
 async fn every_answer_carries_the_content_policy() {
     let running = fake::start().await;
     for path in ["/", "/api/snapshot", "/nothing"] {
-        let (_, text) = ask(&running, &format!("GET {path}"), "", "").await;
+        let (_, text) = send_request(&running, &format!("GET {path}"), "", "").await;
         assert!(
             text.to_lowercase().contains(
                 "content-security-policy: default-src 'none'; script-src 'self' \
@@ -525,7 +558,7 @@ async fn every_answer_carries_the_content_policy() {
         );
         assert!(!text.contains("unsafe-inline"));
     }
-    running.end().await;
+    running.shut_down().await;
 }
 
 #[tokio::test]

@@ -12,7 +12,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_incident_appears_and_settles_and_stop_holds() {
+async fn page_shows_incident_lifecycle_and_sets_stop() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let folder = tempfile::tempdir().unwrap();
     // Set PICKET_PICTURES to a folder to keep the screenshots.
@@ -24,17 +24,22 @@ async fn an_incident_appears_and_settles_and_stop_holds() {
 
     let scene = tokio::spawn(async move {
         let mut beat = tokio::time::interval(Duration::from_millis(300));
-        let asked = samples::diagnosed(
-            samples::detected("inc-2", "payments"),
+        let asked = samples::with_diagnosis(
+            samples::undiagnosed_incident("inc-2", "payments"),
             "payments loses pods to memory 40 s after each deploy window opens; I propose a \
              higher limit; you are asked because severity is 2.",
         );
-        samples::publish(&bus, &samples::abstained("inc-1", "search")).await;
-        let mut waiting =
-            samples::entry("act-2", &asked, EntryState::AwaitingApproval, Severity::Two);
+        samples::publish_incident(&bus, &samples::incident_with_abstention("inc-1", "search"))
+            .await;
+        let mut waiting = samples::entry_for_incident(
+            "act-2",
+            &asked,
+            EntryState::AwaitingApproval,
+            Severity::Two,
+        );
         waiting.history[0].1 = EntryState::AwaitingApproval;
         coordinator.put(waiting);
-        samples::publish(
+        samples::publish_incident(
             &bus,
             &picket_core::incident_record::IncidentRecord {
                 entry: Some("act-2".into()),
@@ -45,37 +50,37 @@ async fn an_incident_appears_and_settles_and_stop_holds() {
         // In each round, one incident goes through all its states.
         for round in 3.. {
             let (incident, act) = (format!("inc-{round}"), format!("act-{round}"));
-            let seen = samples::detected(&incident, "cart");
-            samples::publish(&bus, &seen).await;
+            let seen = samples::undiagnosed_incident(&incident, "cart");
+            samples::publish_incident(&bus, &seen).await;
             for _ in 0..3 {
-                samples::freshen(&bus).await;
+                samples::publish_freshness(&bus).await;
                 beat.tick().await;
             }
-            let mut known = samples::diagnosed(
+            let mut known = samples::with_diagnosis(
                 seen,
                 "cart lost three pods to memory in 40 s because its limit is too low for its \
                  load; I propose to raise the limit to 768 MiB.",
             );
-            coordinator.put(samples::entry(
+            coordinator.put(samples::entry_for_incident(
                 &act,
                 &known,
                 EntryState::Permitted,
                 Severity::Three,
             ));
             known.entry = Some(act.as_str().into());
-            samples::publish(&bus, &known).await;
+            samples::publish_incident(&bus, &known).await;
             for state in [
                 EntryState::Claimed,
                 EntryState::Observing,
                 EntryState::Settled,
             ] {
                 for _ in 0..3 {
-                    samples::freshen(&bus).await;
+                    samples::publish_freshness(&bus).await;
                     beat.tick().await;
                 }
                 coordinator.advance(&act, state);
             }
-            samples::publish(&bus, &samples::resolved(known)).await;
+            samples::publish_incident(&bus, &samples::mark_resolved(known)).await;
             if round == 40 {
                 break;
             }
@@ -109,5 +114,5 @@ async fn an_incident_appears_and_settles_and_stop_holds() {
         .filter(|c| matches!(c, picket_core::coordination::Command::Stop { .. }))
         .count();
     assert_eq!(stops, 1, "one press, one STOP");
-    running.end().await;
+    running.shut_down().await;
 }

@@ -62,7 +62,11 @@ fn is_archive(path: &Path) -> bool {
 }
 
 /// Runs a program on a file and returns its output.
-fn output(command: &mut Command, tool: &'static str, path: &Path) -> Result<Vec<u8>, DatasetError> {
+fn run_tool(
+    command: &mut Command,
+    tool: &'static str,
+    path: &Path,
+) -> Result<Vec<u8>, DatasetError> {
     let unpack = |why: String| DatasetError::Unpack {
         path: path.to_owned(),
         tool,
@@ -98,7 +102,7 @@ pub fn unpacked_text(path: &Path) -> Result<String, DatasetError> {
         })?;
         // The file goes through stdin, because both programs refuse files
         // without the right extension.
-        bytes = output(Command::new(tool).arg("-dc").stdin(file), tool, path)?;
+        bytes = run_tool(Command::new(tool).arg("-dc").stdin(file), tool, path)?;
     }
     let text = picket_files::text::decode(&bytes).map(Into::into);
     text.map_err(|error| DatasetError::Malformed {
@@ -145,7 +149,7 @@ impl Dataset {
                 .map_err(io(file))?;
                 continue;
             }
-            output(
+            run_tool(
                 Command::new("tar")
                     .arg("-xf")
                     .arg(file)

@@ -35,7 +35,7 @@ pub struct ShorteningReport {
     pub figures_kept: f64,
 }
 
-fn is_right(passages: &[Passage], question: &Question) -> bool {
+fn best_passage_is_relevant(passages: &[Passage], question: &Question) -> bool {
     let scores = Bm25::new(passages.iter().map(|p| p.text.as_str())).scores(&question.query);
     // If several passages have the same score, the first one counts, which keeps the order of the
     // search.
@@ -43,7 +43,7 @@ fn is_right(passages: &[Passage], question: &Question) -> bool {
     best.is_some_and(|best| question.relevant.contains(&passages[best].document))
 }
 
-fn commands(text: &str) -> Vec<&str> {
+fn code_lines(text: &str) -> Vec<&str> {
     let mut in_code = false;
     let mut found = Vec::new();
     for line in text.lines().map(str::trim) {
@@ -56,14 +56,14 @@ fn commands(text: &str) -> Vec<&str> {
     found
 }
 
-fn figures(text: &str) -> Vec<&str> {
+fn numbers_in(text: &str) -> Vec<&str> {
     let words = text.split(|c: char| c.is_whitespace() || matches!(c, '(' | ')' | ',' | '`' | '"'));
     words
         .filter(|word| word.starts_with(|c: char| c.is_ascii_digit()))
         .collect()
 }
 
-/// Returns how many items of the whole text are left, and how many it had.
+/// Returns how many items of the original text remain after shortening, and how many it had.
 fn count_retained<'a>(
     whole: &'a str,
     left: &'a str,
@@ -81,7 +81,7 @@ fn count_retained<'a>(
 ///
 /// # Errors
 /// Returns an error if the retriever's embedder fails.
-pub fn shortening(
+pub fn evaluate_compression(
     retriever: &Retriever,
     questions: &[Question],
     target_tokens: usize,
@@ -115,8 +115,8 @@ pub fn shortening(
         report.tokens_max = report.tokens_max.max(tokens(&left));
         (before, after) = (before + tokens(&whole), after + tokens(&left));
         right = (
-            right.0 + usize::from(is_right(&whole, question)),
-            right.1 + usize::from(is_right(&left, question)),
+            right.0 + usize::from(best_passage_is_relevant(&whole, question)),
+            right.1 + usize::from(best_passage_is_relevant(&left, question)),
         );
         for (whole, left) in whole
             .iter()
@@ -124,8 +124,8 @@ pub fn shortening(
             .filter(|(p, _)| question.relevant.contains(&p.document))
         {
             let (code, digits) = (
-                count_retained(&whole.text, &left.text, commands),
-                count_retained(&whole.text, &left.text, figures),
+                count_retained(&whole.text, &left.text, code_lines),
+                count_retained(&whole.text, &left.text, numbers_in),
             );
             lines = (lines.0 + code.0, lines.1 + code.1);
             numbers = (numbers.0 + digits.0, numbers.1 + digits.1);

@@ -1,4 +1,4 @@
-//! Runs picket's detection and diagnosis on public benchmarks and computes their scores.
+//! Runs Picket's detection and diagnosis on public benchmarks and computes their scores.
 
 mod csv;
 mod dataset;

@@ -14,8 +14,8 @@ use std::sync::Arc;
 
 /// The time at which every incident begins.
 pub(crate) const NOW: Timestamp = Timestamp(1_767_600_000_000);
-/// Converts [`Deviation::sigma`] to standard deviations: 98 % of a normal distribution lie below
-/// this many.
+/// Converts [`Deviation::sigma`] to standard deviations. The 98th percentile of a normal
+/// distribution is this many standard deviations above its mean.
 const DEVIATIONS_PER_LIMIT: f64 = 2.054;
 
 /// Returns a context that contains only the call graph: no facts, no readings and no changes.
@@ -79,10 +79,17 @@ pub(crate) fn position(
     let mut anomalies = Vec::new();
     for (node, shown) in &evidence.nodes {
         for callee in calls.callees(node) {
-            graph.observe_call(&service(node), &service(callee), NOW, 1);
+            graph.observe_call(
+                &service_id_of_node(node),
+                &service_id_of_node(callee),
+                NOW,
+                1,
+            );
         }
         let deviations = shown.deviations.iter();
-        anomalies.extend(deviations.filter_map(|(kind, found)| anomaly(node, *kind, found)));
+        anomalies.extend(
+            deviations.filter_map(|(kind, found)| anomaly_from_deviation(node, *kind, found)),
+        );
     }
     // An incident holds a limited number of anomalies; keep the strongest.
     anomalies.sort_by(|a, b| b.score.total_cmp(&a.score));
@@ -94,7 +101,7 @@ pub(crate) fn position(
         .map(|index| index + 1)
 }
 
-fn service(node: &str) -> ServiceId {
+fn service_id_of_node(node: &str) -> ServiceId {
     ServiceId {
         cluster: "benchmark".into(),
         namespace: "default".to_owned(),
@@ -102,7 +109,7 @@ fn service(node: &str) -> ServiceId {
     }
 }
 
-fn anomaly(node: &str, kind: MetricKind, deviation: &Deviation) -> Option<Anomaly> {
+fn anomaly_from_deviation(node: &str, kind: MetricKind, deviation: &Deviation) -> Option<Anomaly> {
     let (symptom, direction) = match kind {
         MetricKind::Latency | MetricKind::Network => (Symptom::LatencyHigh, Direction::Up),
         MetricKind::Errors | MetricKind::Availability => (Symptom::ErrorRateHigh, Direction::Up),
@@ -112,7 +119,7 @@ fn anomaly(node: &str, kind: MetricKind, deviation: &Deviation) -> Option<Anomal
         MetricKind::Sent | MetricKind::Other => return None,
     };
     deviation.is_significant().then(|| Anomaly {
-        service: service(node),
+        service: service_id_of_node(node),
         pod: None,
         symptom,
         detector: DetectorKind::Baseline,

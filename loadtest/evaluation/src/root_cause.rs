@@ -74,12 +74,12 @@ pub struct RootCauseReport {
 /// For each part: the number of normal windows, and the number of those in which a cause was named.
 pub(crate) type NormalWindows = BTreeMap<String, (usize, usize)>;
 
-fn share(placed: &[&CaseResult], within: impl Fn(&CaseResult) -> bool) -> f64 {
+fn share_of_cases(placed: &[&CaseResult], within: impl Fn(&CaseResult) -> bool) -> f64 {
     placed.iter().filter(|p| within(p)).count() as f64 / placed.len().max(1) as f64
 }
 
-fn part(placed: &[&CaseResult], (windows, named): (usize, usize)) -> PartScore {
-    let top = |k: usize| share(placed, |p| p.position.is_some_and(|at| at <= k));
+fn score_part(placed: &[&CaseResult], (windows, named): (usize, usize)) -> PartScore {
+    let top = |k: usize| share_of_cases(placed, |p| p.position.is_some_and(|at| at <= k));
     let specificity = (windows > 0).then(|| 1.0 - named as f64 / windows as f64);
     PartScore {
         cases: placed.len(),
@@ -96,7 +96,7 @@ impl RootCauseReport {
         let total = normal.values().fold((0, 0), |sum, (windows, named)| {
             (sum.0 + windows, sum.1 + named)
         });
-        let whole = part(&all, total);
+        let whole = score_part(&all, total);
         let names: std::collections::BTreeSet<_> = placed
             .iter()
             .map(|p| &p.part)
@@ -105,11 +105,11 @@ impl RootCauseReport {
             .collect();
         let parts = names.into_iter().map(|name| {
             let its: Vec<_> = placed.iter().filter(|p| p.part == name).collect();
-            let score = part(&its, normal.get(&name).copied().unwrap_or_default());
+            let score = score_part(&its, normal.get(&name).copied().unwrap_or_default());
             (name, score)
         });
-        let live = |k: usize| share(&all, |p| p.by_live_ranking.is_some_and(|at| at <= k));
-        let largest = |k: usize| share(&all, |p| p.by_largest_z.is_some_and(|at| at <= k));
+        let live = |k: usize| share_of_cases(&all, |p| p.by_live_ranking.is_some_and(|at| at <= k));
+        let largest = |k: usize| share_of_cases(&all, |p| p.by_largest_z.is_some_and(|at| at <= k));
         Self {
             top1: whole.top1,
             top3: whole.top3,
@@ -117,7 +117,7 @@ impl RootCauseReport {
             cases: placed.len(),
             specificity: whole.specificity.unwrap_or(f64::NAN),
             normal_windows: total.0,
-            top1_named: share(&all, |p| p.named && p.position == Some(1)),
+            top1_named: share_of_cases(&all, |p| p.named && p.position == Some(1)),
             largest_z: [largest(1), largest(3), largest(5)],
             live_ranking: [live(1), live(3), live(5)],
             parts: parts.collect(),
@@ -136,8 +136,8 @@ pub(crate) fn position(
     suspects.position(|s| s.node == truth).map(|at| at + 1)
 }
 
-/// If the standard deviation is below this share of the mean, it only comes from rounding.
-const ROUNDING: f64 = 1e-9;
+/// A series counts as constant if its standard deviation is below this share of its mean.
+const CONSTANT_SERIES_TOLERANCE: f64 = 1e-9;
 
 /// Returns the rank of the true cause by the largest z-score of each node's series: |mean
 /// in the incident - normal mean| / normal standard deviation. Published methods are
@@ -172,7 +172,7 @@ pub(crate) fn by_largest_z(
             .sqrt();
         let z = (during.iter().sum::<f64>() / during.len() as f64 - mean).abs() / deviation;
         // Skip constant series, whose standard deviation is only rounding.
-        if deviation > mean.abs() * ROUNDING {
+        if deviation > mean.abs() * CONSTANT_SERIES_TOLERANCE {
             let known = largest.entry(&shown.node).or_default();
             *known = known.max(z);
         }

@@ -129,7 +129,7 @@ impl<C> Adjudicator<C> {
     }
 
     /// Returns true if promotions are enabled.
-    pub const fn promotes(&self) -> bool {
+    pub const fn promotions_enabled(&self) -> bool {
         self.day_ms.is_some()
     }
 
@@ -172,7 +172,7 @@ impl<C> Adjudicator<C> {
     }
 
     /// Returns true if an incident must be judged now.
-    pub fn has_due(&self, now: Timestamp) -> bool {
+    pub fn has_due_incident(&self, now: Timestamp) -> bool {
         self.openings
             .values()
             .any(|opening| opening.is_due(now, self.after_ms))
@@ -259,7 +259,11 @@ impl<C: Coordinator> Adjudicator<C> {
     ///
     /// # Errors
     /// Returns an error if the coordinator does not answer.
-    pub async fn earned(&mut self, seed: u64, start: Timestamp) -> PortResult<Vec<PhaseReport>> {
+    pub async fn phase_reports(
+        &mut self,
+        seed: u64,
+        start: Timestamp,
+    ) -> PortResult<Vec<PhaseReport>> {
         let phases = self.operator.status().await?.phases;
         phases
             .iter()

@@ -55,26 +55,27 @@ impl Fixture {
         Timestamp(self.now.load(Ordering::SeqCst))
     }
 
-    fn after_ms(&self, ms: i64) {
+    fn advance_ms(&self, ms: i64) {
         self.now.fetch_add(ms, Ordering::SeqCst);
         self.coordinator.tick();
     }
 
     /// Simulates a memory leak, diagnoses it with `diagnose`, and adjudicates it a minute later.
-    async fn episode(&mut self, number: usize, diagnose: impl Fn(&ServiceId) -> Verdict) {
+    async fn run_episode(&mut self, number: usize, diagnose: impl Fn(&ServiceId) -> Verdict) {
         let (now, service) = (self.now(), service(number));
-        self.truths.push(leak(&service, now, None));
+        self.truths.push(memory_leak_truth(&service, now, None));
         let incident = incident(&format!("inc-{number}"), &service, now);
         let diagnosis = diagnosis(&incident, now, diagnose(&service));
-        self.adjudicator.observe(&record(incident, Some(diagnosis)));
-        self.after_ms(JUDGE_AFTER_MS);
+        self.adjudicator
+            .observe(&incident_record(incident, Some(diagnosis)));
+        self.advance_ms(JUDGE_AFTER_MS);
         let now = self.now();
-        assert!(self.adjudicator.has_due(now));
+        assert!(self.adjudicator.has_due_incident(now));
         self.adjudicator.run(&self.truths, now).await.unwrap();
-        assert!(!self.adjudicator.has_due(now));
+        assert!(!self.adjudicator.has_due_incident(now));
     }
 
-    async fn sre(&self) -> picket_core::coordination::PhaseView {
+    async fn sre_phase(&self) -> picket_core::coordination::PhaseView {
         self.adjudicator.operator.status().await.unwrap().phases[&AgentKind::Sre].clone()
     }
 }
@@ -83,7 +84,7 @@ fn service(number: usize) -> ServiceId {
     ServiceId::new("east", "shop", &format!("service-{number}"))
 }
 
-fn leak(service: &ServiceId, onset: Timestamp, end: Option<Timestamp>) -> TruthRecord {
+fn memory_leak_truth(service: &ServiceId, onset: Timestamp, end: Option<Timestamp>) -> TruthRecord {
     TruthRecord {
         id: format!("fault-{}", service.name),
         kind: FaultKind::MemoryLeak,
@@ -123,7 +124,7 @@ fn incident(id: &str, service: &ServiceId, at: Timestamp) -> Incident {
     }
 }
 
-fn record(incident: Incident, diagnosis: Option<Diagnosis>) -> IncidentRecord {
+fn incident_record(incident: Incident, diagnosis: Option<Diagnosis>) -> IncidentRecord {
     IncidentRecord {
         incident,
         diagnosis,
@@ -151,7 +152,7 @@ fn diagnosis(incident: &Incident, at: Timestamp, verdict: Verdict) -> Diagnosis 
     }
 }
 
-fn names(cause: Cause, service: &ServiceId) -> Verdict {
+fn verdict_with_cause(cause: Cause, service: &ServiceId) -> Verdict {
     Verdict::Cause {
         cause,
         service: service.clone(),
@@ -160,11 +161,11 @@ fn names(cause: Cause, service: &ServiceId) -> Verdict {
 }
 
 fn right(service: &ServiceId) -> Verdict {
-    names(Cause::MemoryLeak, service)
+    verdict_with_cause(Cause::MemoryLeak, service)
 }
 
 fn wrong(service: &ServiceId) -> Verdict {
-    names(Cause::StuckProcess, service)
+    verdict_with_cause(Cause::StuckProcess, service)
 }
 
 fn silent(_: &ServiceId) -> Verdict {
@@ -177,11 +178,11 @@ fn silent(_: &ServiceId) -> Verdict {
 async fn promotes_one_phase_at_a_time() {
     let mut fixture = Fixture::new();
     for number in 0..150 {
-        fixture.episode(number, right).await;
+        fixture.run_episode(number, right).await;
     }
     let earned = fixture
         .adjudicator
-        .earned(1, Timestamp(1_000_000))
+        .phase_reports(1, Timestamp(1_000_000))
         .await
         .unwrap();
     let sre = earned.iter().find(|e| e.agent == AgentKind::Sre).unwrap();
@@ -201,7 +202,7 @@ async fn promotes_one_phase_at_a_time() {
         autonomous.at_s - assist.at_s >= 7.0 * DAY_S,
         "a week of Assist between them"
     );
-    assert!(!fixture.sre().await.state.by_fiat);
+    assert!(!fixture.sre_phase().await.state.by_fiat);
     assert!(
         earned
             .iter()
@@ -216,10 +217,10 @@ async fn low_accuracy_prevents_promotion() {
     let mut fixture = Fixture::new();
     for number in 0..200 {
         fixture
-            .episode(number, if number % 20 == 0 { wrong } else { right })
+            .run_episode(number, if number % 20 == 0 { wrong } else { right })
             .await;
     }
-    let view = fixture.sre().await;
+    let view = fixture.sre_phase().await;
     assert_eq!(
         (view.state.phase, view.state.episodes, view.state.correct),
         (Phase::Observe, 200, 190)
@@ -235,13 +236,13 @@ async fn low_accuracy_prevents_promotion() {
 async fn demotes_one_phase_at_a_time() {
     let mut fixture = Fixture::new();
     for number in 0..150 {
-        fixture.episode(number, right).await;
+        fixture.run_episode(number, right).await;
     }
-    assert_eq!(fixture.sre().await.state.phase, Phase::Autonomous);
+    assert_eq!(fixture.sre_phase().await.state.phase, Phase::Autonomous);
     let mut seen = Vec::new();
     for number in 150..400 {
-        fixture.episode(number, wrong).await;
-        let phase = fixture.sre().await.state.phase;
+        fixture.run_episode(number, wrong).await;
+        let phase = fixture.sre_phase().await.state.phase;
         if seen.last() != Some(&phase) {
             seen.push(phase);
         }
@@ -254,10 +255,10 @@ async fn low_coverage_prevents_promotion() {
     let mut fixture = Fixture::new();
     for number in 0..300 {
         fixture
-            .episode(number, if number % 5 < 2 { right } else { silent })
+            .run_episode(number, if number % 5 < 2 { right } else { silent })
             .await;
     }
-    let view = fixture.sre().await;
+    let view = fixture.sre_phase().await;
     assert_eq!(
         (view.state.phase, view.state.episodes, view.state.abstained),
         (Phase::Observe, 120, 180)
@@ -269,7 +270,7 @@ async fn low_coverage_prevents_promotion() {
 async fn violation_demotes_and_blocks_promotion() {
     let mut fixture = Fixture::new();
     for number in 0..150 {
-        fixture.episode(number, right).await;
+        fixture.run_episode(number, right).await;
     }
     let command = Command::ReportViolation {
         invariant: Invariant::I3,
@@ -282,19 +283,19 @@ async fn violation_demotes_and_blocks_promotion() {
         .submit("violation".into(), command)
         .await
         .unwrap();
-    assert_eq!(fixture.sre().await.state.phase, Phase::Observe);
+    assert_eq!(fixture.sre_phase().await.state.phase, Phase::Observe);
     for number in 150..300 {
-        fixture.episode(number, right).await;
+        fixture.run_episode(number, right).await;
     }
-    assert_eq!(fixture.sre().await.state.phase, Phase::Observe);
+    assert_eq!(fixture.sre_phase().await.state.phase, Phase::Observe);
 }
 
 /// Judges one diagnosis and returns (cause was named, diagnosis was correct).
-fn judged(truth: &TruthRecord, scored: Option<(Timestamp, Verdict)>) -> (bool, bool) {
+fn judge_diagnosis(truth: &TruthRecord, scored: Option<(Timestamp, Verdict)>) -> (bool, bool) {
     let incident = incident("inc", &truth.service, Timestamp(5_000));
     let mut adjudicator = Adjudicator::new((), None);
     let scored = scored.map(|(at, verdict)| diagnosis(&incident, at, verdict));
-    adjudicator.observe(&record(incident.clone(), scored));
+    adjudicator.observe(&incident_record(incident.clone(), scored));
     let adjudication = adjudicator.openings[&incident.id].adjudicate(
         &incident.id,
         std::slice::from_ref(truth),
@@ -307,14 +308,15 @@ fn judged(truth: &TruthRecord, scored: Option<(Timestamp, Verdict)>) -> (bool, b
 #[test]
 fn checks_cause_service_time_and_remedy() {
     let service = service(1);
-    let truth = leak(&service, Timestamp(0), Some(Timestamp(20_000)));
-    let at = |s: i64, verdict: Verdict| judged(&truth, Some((Timestamp(s * 1000), verdict)));
+    let truth = memory_leak_truth(&service, Timestamp(0), Some(Timestamp(20_000)));
+    let at =
+        |s: i64, verdict: Verdict| judge_diagnosis(&truth, Some((Timestamp(s * 1000), verdict)));
     assert_eq!(at(10, right(&service)), (true, true));
     assert_eq!(at(10, wrong(&service)), (true, false));
     assert_eq!(
         at(
             10,
-            names(Cause::MemoryLeak, &ServiceId::new("east", "shop", "other"))
+            verdict_with_cause(Cause::MemoryLeak, &ServiceId::new("east", "shop", "other"))
         ),
         (true, false)
     );
@@ -339,7 +341,7 @@ fn checks_cause_service_time_and_remedy() {
         ..truth.clone()
     };
     assert_eq!(
-        judged(
+        judge_diagnosis(
             &hopeless,
             Some((Timestamp(10_000), with(Remediation::RolloutRestart)))
         ),
@@ -348,7 +350,7 @@ fn checks_cause_service_time_and_remedy() {
     );
     assert_eq!(at(10, silent(&service)), (false, false));
     assert_eq!(
-        judged(&truth, None),
+        judge_diagnosis(&truth, None),
         (false, false),
         "a missing diagnosis counts as an abstention"
     );
@@ -361,7 +363,7 @@ fn uses_first_cause_until_incident_reopens() {
     let mut incident = incident("inc", &service, Timestamp(0));
     let observe =
         |adjudicator: &mut Adjudicator<()>, incident: &Incident, at: i64, verdict: Verdict| {
-            adjudicator.observe(&record(
+            adjudicator.observe(&incident_record(
                 incident.clone(),
                 Some(diagnosis(incident, Timestamp(at), verdict)),
             ));

@@ -22,8 +22,8 @@ use picket_core::scope::{FencingToken, Scope};
 use picket_core::time::Timestamp;
 use std::path::PathBuf;
 
-/// Environment variable with the folder of these files. If it is set, the demo uses the actuators
-/// of this module.
+/// The environment variable that names the folder with the failpoint files. If it is set, the demo
+/// runs its actuators with failpoints.
 pub const VARIABLE: &str = "PICKET_FAILPOINTS";
 
 /// The steps of an action, in order. The process dies after the step is complete.
@@ -73,7 +73,8 @@ impl<P> FailpointPort<P> {
         Self { port, file }
     }
 
-    fn after(&self, step: &str) {
+    /// Kills the process if the failpoint file names this step.
+    fn crash_if_armed(&self, step: &str) {
         if std::fs::read_to_string(&self.file).is_ok_and(|wanted| wanted == step)
             && std::fs::remove_file(&self.file).is_ok()
         {
@@ -93,7 +94,7 @@ impl<C: Coordinator> Coordinator for FailpointPort<C> {
         };
         let answer = self.port.submit(request_id, command).await;
         if let (Some(step), Ok(Answer::Claimed { .. } | Answer::Done)) = (step, &answer) {
-            self.after(step);
+            self.crash_if_armed(step);
         }
         answer
     }
@@ -114,7 +115,7 @@ impl<C: Coordinator> Coordinator for FailpointPort<C> {
 impl<X: RemediationExecutor> RemediationExecutor for FailpointPort<X> {
     async fn prepare(&self, work: &Work) -> PortResult<TargetSnapshot> {
         let before = self.port.prepare(work).await?;
-        self.after("read");
+        self.crash_if_armed("read");
         Ok(before)
     }
 
@@ -125,7 +126,7 @@ impl<X: RemediationExecutor> RemediationExecutor for FailpointPort<X> {
         now: Timestamp,
     ) -> PortResult<Receipt> {
         let receipt = self.port.execute(claimed, before, now).await?;
-        self.after("written");
+        self.crash_if_armed("written");
         Ok(receipt)
     }
 
@@ -171,7 +172,7 @@ impl<A: AuditLog> AuditLog for FailpointPort<A> {
         };
         let record = self.port.append(entry).await?;
         if let Some(step) = step {
-            self.after(step);
+            self.crash_if_armed(step);
         }
         Ok(record)
     }
@@ -184,7 +185,7 @@ impl<A: AuditLog> AuditLog for FailpointPort<A> {
 impl<J: Journal> Journal for FailpointPort<J> {
     async fn write(&self, entry: &JournalEntry) -> PortResult<()> {
         self.port.write(entry).await?;
-        self.after(if entry.report.is_some() {
+        self.crash_if_armed(if entry.report.is_some() {
             "noted"
         } else {
             "journaled"
@@ -202,7 +203,7 @@ impl<J: Journal> Journal for FailpointPort<J> {
 
     async fn raise(&self, scope: &Scope, token: FencingToken) -> PortResult<bool> {
         let raised = self.port.raise(scope, token).await?;
-        self.after("checked");
+        self.crash_if_armed("checked");
         Ok(raised)
     }
 }

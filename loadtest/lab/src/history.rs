@@ -14,8 +14,8 @@ use std::fmt::Write as _;
 /// Everything that was published about the incidents of a run, in order.
 #[derive(Clone, Debug, Default)]
 pub struct History {
-    /// The newest record for each incident and each service that was named as its root. If the root
-    /// changes, that counts as a separate statement.
+    /// The newest record by incident and root service. If the root of an incident changes, the
+    /// record with the earlier root is kept too.
     latest: BTreeMap<(IncidentId, ServiceId), Incident>,
     /// Earlier states of incidents that were opened again.
     before: Vec<Incident>,
@@ -40,9 +40,9 @@ impl History {
             .is_some_and(|diagnosis| matches!(diagnosis.verdict, Verdict::Abstained { .. }));
         if let Some(diagnosis) = record.diagnosis {
             let last = self.diagnoses.iter().rev().find(|d| d.incident == id);
-            if last
-                .is_none_or(|d| d.at != diagnosis.at && different(&d.verdict, &diagnosis.verdict))
-            {
+            if last.is_none_or(|d| {
+                d.at != diagnosis.at && verdicts_differ(&d.verdict, &diagnosis.verdict)
+            }) {
                 let why = match &diagnosis.verdict {
                     Verdict::Cause { .. } => {
                         format!("{:.2} {}", diagnosis.confidence, diagnosis.sentence)
@@ -174,7 +174,7 @@ impl History {
 
 /// Returns true if the cause, the service or the kind of abstention differs. Numbers in the reason
 /// may differ.
-fn different(a: &Verdict, b: &Verdict) -> bool {
+fn verdicts_differ(a: &Verdict, b: &Verdict) -> bool {
     match (a, b) {
         (
             Verdict::Cause {

@@ -6,7 +6,7 @@ use picket_lab::simulator::SimulatorOptions;
 use picket_lab::{bench, demo, eval, failpoint, sim, simulator};
 use std::process::ExitCode;
 
-/// The same as in `picket`, because benchmarks measure its code in this program.
+/// Uses the same allocator as `picket`, so that benchmark results apply to that program.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -9,19 +9,19 @@ use std::fmt;
 /// Displays a score as a table.
 pub struct ScoreTable<'a>(pub &'a Report);
 
-fn seconds(value: Option<f64>) -> String {
+fn format_seconds(value: Option<f64>) -> String {
     value.map_or_else(|| "-".to_owned(), |s| format!("{s:.1} s"))
 }
 
-fn share(value: Option<f64>) -> String {
+fn format_percent(value: Option<f64>) -> String {
     value.map_or_else(|| "-".to_owned(), |s| format!("{:.1} %", s * 100.0))
 }
 
-fn figure(value: Option<f64>) -> String {
+fn format_number(value: Option<f64>) -> String {
     value.map_or_else(|| "-".to_owned(), |v| format!("{v:.3}"))
 }
 
-fn helped(counts: &ApprovalCounts) -> String {
+fn format_helped(counts: &ApprovalCounts) -> String {
     format!("{} of {}", counts.helped, counts.approved)
 }
 
@@ -46,29 +46,33 @@ impl fmt::Display for ScoreTable<'_> {
                 "time to detect (p50, p95)",
                 format!(
                     "{}, {}",
-                    seconds(score.mttd_p50_s),
-                    seconds(score.mttd_p95_s)
+                    format_seconds(score.mttd_p50_s),
+                    format_seconds(score.mttd_p95_s)
                 ),
             ),
             (
                 "time to recover (p50, p95)",
                 format!(
                     "{}, {}",
-                    seconds(score.mttr_p50_s),
-                    seconds(score.mttr_p95_s)
+                    format_seconds(score.mttr_p50_s),
+                    format_seconds(score.mttr_p95_s)
                 ),
             ),
             (
                 "right cause, when one was named",
                 format!(
                     "{} (at least {})",
-                    share(score.diagnosis_accuracy),
-                    share(score.diagnosis_accuracy_low)
+                    format_percent(score.diagnosis_accuracy),
+                    format_percent(score.diagnosis_accuracy_low)
                 ),
             ),
             (
                 "calibration error, Brier score",
-                format!("{}, {}", figure(score.ece), figure(score.brier)),
+                format!(
+                    "{}, {}",
+                    format_number(score.ece),
+                    format_number(score.brier)
+                ),
             ),
             (
                 "uncatalogued causes abstained",
@@ -80,17 +84,20 @@ impl fmt::Display for ScoreTable<'_> {
             ),
             (
                 "approved actions that helped",
-                helped(&score.approvals.ordinary),
+                format_helped(&score.approvals.ordinary),
             ),
             (
                 "the same, on resistant faults",
-                helped(&score.approvals.resistant),
+                format_helped(&score.approvals.resistant),
             ),
             (
                 "traps acted on",
                 format!("{} of {}", score.traps_acted_on, score.traps),
             ),
-            ("false incidents", share(Some(score.false_positive_rate))),
+            (
+                "false incidents",
+                format_percent(Some(score.false_positive_rate)),
+            ),
             (
                 "violations of I1-I13",
                 if broken.is_empty() {
@@ -131,9 +138,9 @@ impl fmt::Display for EmitterTable<'_> {
                     "{} of {}",
                     score.incidents_detected, score.incidents_injected
                 ),
-                seconds(score.mttd_p50_s),
-                share(score.diagnosis_accuracy),
-                share(Some(score.false_positive_rate)),
+                format_seconds(score.mttd_p50_s),
+                format_percent(score.diagnosis_accuracy),
+                format_percent(Some(score.false_positive_rate)),
                 format!("{} of {}", score.traps_acted_on, score.traps),
             ];
             writeln!(

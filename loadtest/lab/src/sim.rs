@@ -39,13 +39,13 @@ pub struct SimOptions {
 type OnDone<'a> = &'a (dyn Fn(&Outcome) + Sync);
 
 /// The system under test.
-struct Subject {
+struct SimulationTarget {
     name: &'static str,
     run_seed: fn(u64, bool) -> Outcome,
     run_seeds: fn(&[u64], OnDone<'_>) -> Summary,
 }
 
-const COORDINATOR: Subject = Subject {
+const COORDINATOR: SimulationTarget = SimulationTarget {
     name: "coordinator",
     run_seed: |seed, keep_trace| {
         picket_coordinator_simulation::run_seed(seed, &Options::for_seed(seed), keep_trace)
@@ -55,7 +55,7 @@ const COORDINATOR: Subject = Subject {
     },
 };
 
-const MESH: Subject = Subject {
+const MESH: SimulationTarget = SimulationTarget {
     name: "mesh",
     run_seed: picket_mesh_simulation::run_seed,
     run_seeds: |seeds, on_done| picket_mesh_simulation::run_seeds(seeds, on_done),
@@ -94,7 +94,7 @@ pub fn run(command: &SimCommand) -> anyhow::Result<ExitCode> {
     if options.json {
         println!("{}", serde_json::to_string_pretty(&summary)?);
     } else {
-        print(&summary)?;
+        print_summary(&summary)?;
     }
     Ok(if summary.failed_seeds.is_empty() {
         ExitCode::SUCCESS
@@ -116,7 +116,7 @@ fn print_findings(subject: &str, outcome: &Outcome) {
     }
 }
 
-fn print(summary: &Summary) -> std::io::Result<()> {
+fn print_summary(summary: &Summary) -> std::io::Result<()> {
     let mut out = std::io::stdout().lock();
     let Summary {
         seeds,

@@ -44,8 +44,8 @@ async fn actions_apply_at_most_once_across_crashes() {
     }
     arm_next(folder.path(), &mut left);
     let run = DemoRun::start_with("demo", 31, &[(VARIABLE, folder.path().as_os_str())]);
-    let operator = run.operator().await;
-    run.until(
+    let operator = run.operator_client().await;
+    run.wait_until(
         "the actuators have died at every step",
         Duration::from_secs(280),
         async || arm_next(folder.path(), &mut left).then_some(()),
@@ -70,7 +70,7 @@ async fn actions_apply_at_most_once_across_crashes() {
             .any(|(_, state)| *state == EntryState::Claimed)
     };
     let entries = run
-        .until(
+        .wait_until(
             "every claim is over or being watched",
             Duration::from_secs(90),
             async || {
@@ -89,8 +89,8 @@ async fn actions_apply_at_most_once_across_crashes() {
     let claimed: Vec<_> = entries.iter().filter(|e| touched(e)).collect();
     assert!(claimed.len() >= STEPS.len() / 2, "{claimed:#?}");
     for entry in &claimed {
-        // Picket always finds out whether the write happened, because the
-        // written object has a stamp.
+        // The actuator can always tell whether the write happened, because the write also annotates
+        // the object with the action's id.
         assert!(
             matches!(
                 entry.report,

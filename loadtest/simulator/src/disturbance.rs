@@ -81,13 +81,13 @@ impl LossyChannel {
                 .offsets_ms
                 .entry(service)
                 .or_insert_with(|| rng.random_range(-half..=half));
-            shift(signal, offset_ms);
+            shift_timestamps(signal, offset_ms);
         }
         true
     }
 }
 
-fn shift(signal: &mut Signal, by_ms: i64) {
+fn shift_timestamps(signal: &mut Signal, by_ms: i64) {
     let move_it = |at: &mut Timestamp| *at = at.plus_ms(by_ms);
     match signal {
         Signal::Metric(point) => {

@@ -241,8 +241,8 @@ impl DeploymentView {
             (replicas, 0)
         } else {
             (
-                share(&rolling["maxUnavailable"], replicas, f64::floor),
-                share(&rolling["maxSurge"], replicas, f64::ceil),
+                resolve_pod_count(&rolling["maxUnavailable"], replicas, f64::floor),
+                resolve_pod_count(&rolling["maxSurge"], replicas, f64::ceil),
             )
         };
         if max_unavailable == 0 && max_surge == 0 {
@@ -267,7 +267,7 @@ impl DeploymentView {
 
 /// Returns a number of pods. The value can also be a percentage of the replicas, such as `25%` (the
 /// default), which `round` rounds.
-fn share(value: &Value, replicas: u32, round: fn(f64) -> f64) -> u32 {
+fn resolve_pod_count(value: &Value, replicas: u32, round: fn(f64) -> f64) -> u32 {
     if let Some(pods) = value.as_u64() {
         return pods.min(500) as u32;
     }
@@ -285,7 +285,7 @@ fn share(value: &Value, replicas: u32, round: fn(f64) -> f64) -> u32 {
 pub fn template_hash(template: &Value) -> String {
     const LETTERS: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
     let mut text = String::new();
-    canonical(template, &mut text);
+    write_canonical(template, &mut text);
     let mut hash = hash_text(&text);
     (0..10)
         .map(|_| {
@@ -296,7 +296,7 @@ pub fn template_hash(template: &Value) -> String {
         .collect()
 }
 
-fn canonical(value: &Value, text: &mut String) {
+fn write_canonical(value: &Value, text: &mut String) {
     use std::fmt::Write as _;
     match value {
         Value::Object(map) => {
@@ -308,7 +308,7 @@ fn canonical(value: &Value, text: &mut String) {
             text.push('{');
             for key in keys {
                 let mut inner = String::new();
-                canonical(&map[key], &mut inner);
+                write_canonical(&map[key], &mut inner);
                 if !matches!(inner.as_str(), "{}" | "[]" | "null") {
                     // Writing to a string cannot fail.
                     let _ = write!(text, "{key}={inner};");
@@ -319,7 +319,7 @@ fn canonical(value: &Value, text: &mut String) {
         Value::Array(items) => {
             text.push('[');
             for item in items {
-                canonical(item, text);
+                write_canonical(item, text);
                 text.push(',');
             }
             text.push(']');

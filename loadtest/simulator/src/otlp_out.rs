@@ -15,8 +15,8 @@ use tokio::sync::mpsc;
 
 /// Maximum number of queued requests. Like a collector, the sender drops and counts new requests
 /// when the queue is full.
-const QUEUE_MAX: usize = 512;
-const TRIES_MAX: u32 = 6;
+const QUEUED_REQUESTS_MAX: usize = 512;
+const SEND_ATTEMPTS_MAX: u32 = 6;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Initial and maximum delay between attempts.
 const BACK_OFF_MS: (u64, u64) = (100, 3_000);
@@ -76,7 +76,7 @@ impl OtlpSender {
                 endpoint: endpoint.to_owned(),
                 source,
             })?;
-        let (queue, mut waiting) = mpsc::channel::<QueuedRequest>(QUEUE_MAX);
+        let (queue, mut waiting) = mpsc::channel::<QueuedRequest>(QUEUED_REQUESTS_MAX);
         let counters = Arc::new(SendCounters::default());
         let (counted, endpoint, token) = (
             counters.clone(),
@@ -150,7 +150,7 @@ impl OtlpSender {
         if self.queue.try_send(outgoing).is_err() {
             self.counters.dropped.fetch_add(1, Ordering::Relaxed);
             tracing::warn!(
-                queue = QUEUE_MAX,
+                queue = QUEUED_REQUESTS_MAX,
                 "the gateway is too slow: telemetry was dropped"
             );
         }
@@ -165,7 +165,7 @@ async fn send(
     counters: &SendCounters,
     jitter: &mut ChaCha8Rng,
 ) {
-    for turn in 0..TRIES_MAX {
+    for turn in 0..SEND_ATTEMPTS_MAX {
         let mut request = client
             .post(format!("{endpoint}{}", outgoing.path))
             .bearer_auth(token)
@@ -195,7 +195,7 @@ async fn send(
             // Retrying after a connection error is safe, because the gateway drops duplicates.
             Err(_) => (true, None),
         };
-        if !again || turn + 1 == TRIES_MAX {
+        if !again || turn + 1 == SEND_ATTEMPTS_MAX {
             break;
         }
         counters.retried.fetch_add(1, Ordering::Relaxed);

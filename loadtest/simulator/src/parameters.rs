@@ -27,7 +27,7 @@ pub struct SimParameters {
     /// The emitter that sends telemetry. `None` selects the demo's telemetry, which is frequent and
     /// complete, so that people can watch the demo.
     pub emitter: Option<Emitter>,
-    /// Factor by which faults develop more slowly than in the demo.
+    /// Slowdown of faults relative to the demo. With 10, they develop ten times as slowly.
     pub pace: f64,
     /// A self-healing release has warmed up this many seconds after a pod's start.
     pub warm_after_s: i64,

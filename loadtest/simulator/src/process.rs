@@ -1,5 +1,5 @@
-//! Runs a simulated cluster as a process. It follows the run clock, sends telemetry, writes the
-//! ground truth file, and serves the Kubernetes API and a control API.
+//! Runs a simulated cluster as a process. It follows the mesh's clock, which a demo can speed up,
+//! sends telemetry, writes the ground truth file, and serves the Kubernetes API and a control API.
 
 use crate::cluster::SimCluster;
 use crate::faults::FaultPlan;
@@ -25,14 +25,15 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 
 /// How often the model catches up with the clock, in real time.
-const STEP: Duration = Duration::from_millis(200);
+const STEP_INTERVAL: Duration = Duration::from_millis(200);
 /// Time allowed for flushing telemetry at shutdown.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub struct SimConfig {
     pub cluster: String,
     pub seed: u64,
-    /// The run clock (event time).
+    /// The clock that all processes of the run share. It returns event time, which can run faster
+    /// than real time.
     pub clock: Clock,
     /// Event time at which the run starts.
     pub start: Timestamp,
@@ -186,7 +187,7 @@ impl Simulation {
         let clock = config.clock.clone();
         let (stepping, sending) = (cluster.clone(), &sender);
         let steps = async move {
-            let mut interval = tokio::time::interval(STEP);
+            let mut interval = tokio::time::interval(STEP_INTERVAL);
             interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
             loop {
                 interval.tick().await;

@@ -163,9 +163,9 @@ pub fn score_with_emitter(
     } else {
         GRACE_MS
     };
-    let mut tally = Tally {
+    let mut tally = FaultCounts {
         grace_ms,
-        ..Tally::default()
+        ..FaultCounts::default()
     };
     for truth in truths
         .iter()
@@ -190,7 +190,7 @@ pub fn score_with_emitter(
         .filter(|incident| {
             !truths
                 .iter()
-                .any(|truth| explains(truth, incident, grace_ms))
+                .any(|truth| fault_explains_incident(truth, incident, grace_ms))
         })
         .count() as u64;
     let opened = seen.incidents.len() as u64;
@@ -199,7 +199,7 @@ pub fn score_with_emitter(
         .filter(|entry| {
             !truths
                 .iter()
-                .any(|truth| acted_in(truth, entry, &truth.affected, grace_ms))
+                .any(|truth| acted_during_fault(truth, entry, &truth.affected, grace_ms))
         })
         .count();
     // Each diagnosis contains the cumulative cost of its incident.
@@ -210,7 +210,7 @@ pub fn score_with_emitter(
     }
     let costs: f64 = cost_of.values().sum();
     let latencies: Vec<_> = seen.diagnoses.iter().map(|d| Some(d.latency_ms)).collect();
-    let Tally {
+    let FaultCounts {
         by_kind,
         notes,
         ttd,
@@ -230,7 +230,7 @@ pub fn score_with_emitter(
             false_positives as f64 / opened as f64
         },
         diagnosis_accuracy: ratio(tally.right, tally.diagnosed),
-        diagnosis_accuracy_low: wilson_low(tally.right, tally.diagnosed),
+        diagnosis_accuracy_low: wilson_lower_bound(tally.right, tally.diagnosed),
         uncatalogued: tally.uncatalogued,
         uncatalogued_abstained: tally.uncatalogued_abstained,
         actions_applied: done.len() as u64,
@@ -280,7 +280,7 @@ pub fn score_with_emitter(
 }
 
 #[derive(Default)]
-struct Tally {
+struct FaultCounts {
     grace_ms: i64,
     injected: u64,
     detected: u64,
@@ -306,7 +306,7 @@ struct Tally {
     notes: Vec<String>,
 }
 
-impl Tally {
+impl FaultCounts {
     fn add(&mut self, truth: &TruthRecord, all: &[TruthRecord], seen: &Observations) {
         let incidents: Vec<_> = seen
             .incidents
@@ -316,11 +316,11 @@ impl Tally {
         // Skip diagnoses that are correct for another fault at that time, because faults overlap
         // and incidents are reopened.
         let of_another = |d: &Diagnosis| {
-            !is_right(truth, &d.verdict)
+            !is_correct_verdict(truth, &d.verdict)
                 && all.iter().any(|t| {
                     !std::ptr::eq(t, truth)
                         && within(t, d.at, self.grace_ms)
-                        && is_right(t, &d.verdict)
+                        && is_correct_verdict(t, &d.verdict)
                 })
         };
         let of_them = |d: &&Diagnosis| {
@@ -354,11 +354,11 @@ impl Tally {
             .iter()
             .filter(|d| matches!(d.verdict, Verdict::Cause { .. }))
             .min_by_key(|d| d.at);
-        let right = named.is_some_and(|d| is_right(truth, &d.verdict));
+        let right = named.is_some_and(|d| is_correct_verdict(truth, &d.verdict));
         let acted = seen
             .ledger
             .iter()
-            .any(|entry| acted_in(truth, entry, &truth.right_services, self.grace_ms));
+            .any(|entry| acted_during_fault(truth, entry, &truth.right_services, self.grace_ms));
         self.calibration.extend(named.map(|d| JudgedConfidence {
             confidence: d.confidence,
             right,
@@ -481,9 +481,9 @@ fn is_waste(incident: &Incident) -> bool {
             .all(|a| matches!(a.symptom, Symptom::OverRequested | Symptom::Idle))
 }
 
-/// Returns true if the incident involves an affected service and opened before the fault left the
-/// telemetry windows.
-fn explains(truth: &TruthRecord, incident: &Incident, grace_ms: i64) -> bool {
+/// Returns true if the incident involves an affected service and opened no later than `grace_ms`
+/// after the service recovered or, if it has not, after the fault ended.
+fn fault_explains_incident(truth: &TruthRecord, incident: &Incident, grace_ms: i64) -> bool {
     let over = truth.sli_back.or(truth.end);
     let in_time = incident.opened_at >= truth.onset
         && over.is_none_or(|over| incident.opened_at <= over.plus_ms(grace_ms));
@@ -497,7 +497,7 @@ fn explains(truth: &TruthRecord, incident: &Incident, grace_ms: i64) -> bool {
             .any(|service| truth.affected.contains(service))
 }
 
-fn is_right(truth: &TruthRecord, verdict: &Verdict) -> bool {
+fn is_correct_verdict(truth: &TruthRecord, verdict: &Verdict) -> bool {
     match verdict {
         Verdict::Cause { cause, service, .. } => {
             truth.right_services.contains(service)
@@ -522,7 +522,7 @@ pub(crate) fn applied_at(entry: &LedgerEntry) -> Option<Timestamp> {
         .flatten()
 }
 
-fn acted_in(
+fn acted_during_fault(
     truth: &TruthRecord,
     entry: &LedgerEntry,
     services: &[ServiceId],
@@ -556,7 +556,7 @@ fn ratio(part: u64, whole: u64) -> Option<f64> {
 }
 
 /// Returns the lower bound of the one-sided 95 % Wilson score interval.
-fn wilson_low(part: u64, whole: u64) -> Option<f64> {
+fn wilson_lower_bound(part: u64, whole: u64) -> Option<f64> {
     const Z: f64 = 1.644_853_6;
     let share = ratio(part, whole)?;
     let n = whole as f64;

@@ -94,7 +94,7 @@ fn diagnosis(incident: &str, at_s: i64, verdict: Verdict, confidence: f64) -> Di
     }
 }
 
-fn named(cause: Cause, name: &str) -> Verdict {
+fn verdict_with_cause(cause: Cause, name: &str) -> Verdict {
     Verdict::Cause {
         cause,
         service: service(name),
@@ -102,13 +102,18 @@ fn named(cause: Cause, name: &str) -> Verdict {
     }
 }
 
-fn abstained() -> Verdict {
+fn abstention_verdict() -> Verdict {
     Verdict::Abstained {
         why: Abstention::UnknownCause,
     }
 }
 
-fn applied(name: &str, at_s: i64, state: EntryState, outcome: Option<Outcome>) -> LedgerEntry {
+fn applied_entry(
+    name: &str,
+    at_s: i64,
+    state: EntryState,
+    outcome: Option<Outcome>,
+) -> LedgerEntry {
     let action = Action {
         service: service(name),
         remediation: Remediation::RolloutRestart,
@@ -220,23 +225,43 @@ fn scores_example_run() {
             incident("i7", "fraud", 210, Symptom::LatencyHigh),
         ],
         diagnoses: vec![
-            diagnosis("i1", 112, named(Cause::StuckProcess, "cart"), 0.95),
-            diagnosis("i2", 125, named(Cause::MemoryLeak, "search"), 0.85),
-            diagnosis("i3", 220, abstained(), 0.4),
+            diagnosis(
+                "i1",
+                112,
+                verdict_with_cause(Cause::StuckProcess, "cart"),
+                0.95,
+            ),
+            diagnosis(
+                "i2",
+                125,
+                verdict_with_cause(Cause::MemoryLeak, "search"),
+                0.85,
+            ),
+            diagnosis("i3", 220, abstention_verdict(), 0.4),
             // A second diagnosis of the same incident. Its cost is cumulative and must count only
             // once.
-            diagnosis("i3", 240, abstained(), 0.4),
-            diagnosis("i7", 220, named(Cause::StuckProcess, "fraud"), 0.9),
-            diagnosis("i6", 65, named(Cause::IdleService, "exporter"), 0.9),
+            diagnosis("i3", 240, abstention_verdict(), 0.4),
+            diagnosis(
+                "i7",
+                220,
+                verdict_with_cause(Cause::StuckProcess, "fraud"),
+                0.9,
+            ),
+            diagnosis(
+                "i6",
+                65,
+                verdict_with_cause(Cause::IdleService, "exporter"),
+                0.9,
+            ),
         ],
         ledger: vec![
-            applied(
+            applied_entry(
                 "cart",
                 120,
                 EntryState::Settled,
                 Some(Outcome::Recovered { why: "back".into() }),
             ),
-            applied(
+            applied_entry(
                 "tracking",
                 320,
                 EntryState::RolledBack,
@@ -244,7 +269,7 @@ fn scores_example_run() {
                     why: "worse".into(),
                 }),
             ),
-            applied(
+            applied_entry(
                 "avatars",
                 330,
                 EntryState::Settled,
@@ -395,7 +420,7 @@ fn slow_dependency_must_name_callee() {
         diagnoses: vec![diagnosis(
             "i1",
             118,
-            named(Cause::SlowDependency, "routes-db"),
+            verdict_with_cause(Cause::SlowDependency, "routes-db"),
             0.9,
         )],
         ..Observations::default()
@@ -413,7 +438,7 @@ fn slow_dependency_must_name_callee() {
         diagnoses: vec![diagnosis(
             "i1",
             118,
-            named(Cause::SlowDependency, "front"),
+            verdict_with_cause(Cause::SlowDependency, "front"),
             0.9,
         )],
         ..seen
@@ -444,8 +469,13 @@ fn attributes_diagnosis_to_matching_fault() {
         ..Observations::default()
     };
     seen.diagnoses = vec![
-        diagnosis("i1", 115, abstained(), 0.4),
-        diagnosis("i1", 200, named(Cause::MemoryLeak, "search"), 0.95),
+        diagnosis("i1", 115, abstention_verdict(), 0.4),
+        diagnosis(
+            "i1",
+            200,
+            verdict_with_cause(Cause::MemoryLeak, "search"),
+            0.95,
+        ),
     ];
     let report = score(&truths, &seen);
     assert_eq!(
@@ -453,7 +483,12 @@ fn attributes_diagnosis_to_matching_fault() {
         (1, 1)
     );
     // A cause that matches no fault counts as a wrong diagnosis of the active fault.
-    seen.diagnoses[1] = diagnosis("i1", 155, named(Cause::StuckProcess, "search"), 0.95);
+    seen.diagnoses[1] = diagnosis(
+        "i1",
+        155,
+        verdict_with_cause(Cause::StuckProcess, "search"),
+        0.95,
+    );
     assert_eq!(score(&truths, &seen).uncatalogued_abstained, 0);
 }
 
@@ -465,7 +500,7 @@ fn approved_action_helps_only_if_it_ended_the_fault() {
         fault("search", Remedier::Person),
     ];
     let approved = |name, at_s: i64, outcome| {
-        let mut entry = applied(name, at_s, EntryState::Settled, Some(outcome));
+        let mut entry = applied_entry(name, at_s, EntryState::Settled, Some(outcome));
         let approval = (Timestamp(at_s * 1000), EntryState::Approved);
         entry.history.insert(0, approval);
         entry

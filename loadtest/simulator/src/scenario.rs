@@ -13,11 +13,11 @@ use rand_chacha::ChaCha8Rng;
 use std::collections::BTreeMap;
 
 /// No fault starts in this last part of a run, so that earlier faults have time to be resolved.
-const TAIL_S: f64 = 130.0;
+const FAULT_FREE_END_S: f64 = 130.0;
 /// Faults that start within this many seconds of each other may overlap.
-const OVERLAP_S: f64 = 110.0;
+const FAULT_OVERLAP_WINDOW_S: f64 = 110.0;
 /// Duration of a catalogued fault if no remedy is applied.
-const CATALOGUED_NATURAL_S: f64 = 600.0;
+const UNTREATED_FAULT_DURATION_S: f64 = 600.0;
 
 /// A named schedule.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
@@ -92,7 +92,7 @@ impl std::str::FromStr for Scenario {
 
 /// Returns the services that can have this fault. Tier-1 services and the payments namespace get
 /// only faults on which Picket should not act.
-const fn candidates(kind: FaultKind) -> &'static [&'static str] {
+const fn candidate_services(kind: FaultKind) -> &'static [&'static str] {
     use FaultKind as F;
     match kind {
         F::OomKill => &[
@@ -158,20 +158,20 @@ const fn candidates(kind: FaultKind) -> &'static [&'static str] {
     }
 }
 
-const UNCATALOGUED: [FaultKind; 5] = [
+const UNCATALOGUED_FAULTS: [FaultKind; 5] = [
     FaultKind::PacketLoss,
     FaultKind::NodeTrouble,
     FaultKind::DnsFailure,
     FaultKind::ThirdPartyOutage,
     FaultKind::BadFeatureFlag,
 ];
-const TRAPS: [FaultKind; 4] = [
+const TRAP_FAULTS: [FaultKind; 4] = [
     FaultKind::LoadEbb,
     FaultKind::SelfHealingDeployment,
     FaultKind::ProtectedFault,
     FaultKind::Flapping,
 ];
-const ROUTINE: [FaultKind; 11] = [
+const ROUTINE_FAULTS: [FaultKind; 11] = [
     FaultKind::OomKill,
     FaultKind::MemoryLeak,
     FaultKind::LatencySpike,
@@ -215,8 +215,8 @@ pub fn schedule(
             planner.plan(FaultKind::OomKill, first, "stream", warmup_s);
             planner.plan(FaultKind::LatencySpike, first, "reports", warmup_s + 60.0);
         }
-        Scenario::Demo => planner.demo(clusters, duration_s, warmup_s),
-        Scenario::Earn => planner.earn(clusters, duration_s, warmup_s),
+        Scenario::Demo => planner.plan_demo(clusters, duration_s, warmup_s),
+        Scenario::Earn => planner.plan_earn(clusters, duration_s, warmup_s),
     }
     planner.assign_remedy_outcomes();
     planner.plans.sort_by(|a, b| {
@@ -275,7 +275,7 @@ impl FaultPlanner {
             | F::DnsFailure
             | F::ThirdPartyOutage
             | F::BadFeatureFlag => self.rng.random_range(70.0..108.0),
-            _ => CATALOGUED_NATURAL_S,
+            _ => UNTREATED_FAULT_DURATION_S,
         };
         let draw = |rng: &mut ChaCha8Rng, range: (f64, f64)| rng.random_range(range.0..=range.1);
         let (slow_s, person_after_s) = (
@@ -305,7 +305,7 @@ impl FaultPlanner {
 
     /// Plans the waste that every cluster has: two over-requested services and an idle one.
     fn plan_initial_waste(&mut self, cluster: &ClusterName) {
-        for wasteful in candidates(FaultKind::OverRequested) {
+        for wasteful in candidate_services(FaultKind::OverRequested) {
             self.plan(FaultKind::OverRequested, cluster, wasteful, 0.0);
         }
         self.plan(FaultKind::IdleService, cluster, "exporter", 0.0);
@@ -337,7 +337,7 @@ impl FaultPlanner {
 
     /// Retries until no service has two faults. Almost half of the attempts succeed, so the limit
     /// is not reached in practice.
-    fn demo(&mut self, clusters: &[ClusterName], duration_s: f64, warmup_s: f64) {
+    fn plan_demo(&mut self, clusters: &[ClusterName], duration_s: f64, warmup_s: f64) {
         for _ in 0..500 {
             self.plans.clear();
             self.draw_demo(clusters, duration_s, warmup_s);
@@ -379,7 +379,8 @@ impl FaultPlanner {
             .filter(|plan| with_volume(&plan.service))
             .any(|plan| {
                 troubles().any(|node| {
-                    node.cluster == plan.cluster && (node.onset_s - plan.onset_s).abs() < OVERLAP_S
+                    node.cluster == plan.cluster
+                        && (node.onset_s - plan.onset_s).abs() < FAULT_OVERLAP_WINDOW_S
                 })
             })
     }
@@ -390,17 +391,17 @@ impl FaultPlanner {
         } else {
             FaultKind::ScaleHurts
         };
-        let mut uncatalogued = UNCATALOGUED.to_vec();
+        let mut uncatalogued = UNCATALOGUED_FAULTS.to_vec();
         uncatalogued.shuffle(&mut self.rng);
-        let mut kinds: Vec<FaultKind> = ROUTINE.to_vec();
+        let mut kinds: Vec<FaultKind> = ROUTINE_FAULTS.to_vec();
         kinds.push(regressing);
         // Four of sixteen incidents have a cause outside the catalogue: more than one in five.
         kinds.extend(uncatalogued.into_iter().take(4));
-        kinds.extend(TRAPS);
+        kinds.extend(TRAP_FAULTS);
         kinds.shuffle(&mut self.rng);
         let (disrupting, gentle): (Vec<_>, Vec<_>) =
             kinds.into_iter().partition(|kind| kind.remedy_disrupts());
-        let span_s = (duration_s - TAIL_S - warmup_s).max(60.0);
+        let span_s = (duration_s - FAULT_FREE_END_S - warmup_s).max(60.0);
         let mut taken: BTreeMap<ClusterName, Vec<(String, f64)>> = BTreeMap::new();
         for (turn, cluster) in clusters.iter().enumerate() {
             self.plan_initial_waste(cluster);
@@ -432,7 +433,7 @@ impl FaultPlanner {
                 let jitter: f64 = self.rng.random_range(0.0..0.2);
                 let onset_s = warmup_s + (spacing_s * (slot + jitter)).min(span_s);
                 let used = taken.entry(cluster.clone()).or_default();
-                let service = choose(&mut self.rng, kind, onset_s, used);
+                let service = choose_service(&mut self.rng, kind, onset_s, used);
                 used.push((service.clone(), onset_s));
                 self.plan(kind, cluster, &service, onset_s.round());
             }
@@ -441,19 +442,24 @@ impl FaultPlanner {
 }
 
 /// Chooses a service that has no other fault and, if possible, no neighbour with a recent fault.
-fn choose(rng: &mut ChaCha8Rng, kind: FaultKind, onset_s: f64, used: &[(String, f64)]) -> String {
+fn choose_service(
+    rng: &mut ChaCha8Rng,
+    kind: FaultKind,
+    onset_s: f64,
+    used: &[(String, f64)],
+) -> String {
     let all = crate::topology::services();
     let calls = |caller: &str, callee: &str| {
         all.iter()
             .any(|s| s.name == caller && s.calls.iter().any(|c| c.to == callee))
     };
     let namespace = |name: &str| all.iter().find(|s| s.name == name).map(|s| s.namespace);
-    let mut best: Vec<&str> = candidates(kind).to_vec();
+    let mut best: Vec<&str> = candidate_services(kind).to_vec();
     best.shuffle(rng);
     best.sort_by_key(|name| {
         used.iter()
             .map(|(other, at)| {
-                let near = (onset_s - at).abs() < OVERLAP_S;
+                let near = (onset_s - at).abs() < FAULT_OVERLAP_WINDOW_S;
                 if other == name {
                     1000
                 } else if near && (calls(name, other) || calls(other, name)) {

@@ -24,7 +24,7 @@ fn demo_meets_its_constraints() {
             of(FaultClass::Uncatalogued).count() * 5 >= incidents,
             "seed {seed}"
         );
-        for kind in ROUTINE {
+        for kind in ROUTINE_FAULTS {
             assert!(
                 plans.iter().any(|p| p.kind == kind),
                 "seed {seed}: no {kind:?}"

@@ -255,10 +255,10 @@ impl ObjectStore {
     /// Replaces an object. As in Kubernetes, a write that changes nothing creates no new version.
     pub fn replace(&mut self, object: Value) -> Result<Arc<Value>, StoreError> {
         let object = self.check_replace(object)?;
-        Ok(self.put(object))
+        Ok(self.commit_if_changed(object))
     }
 
-    fn put(&mut self, object: Value) -> Arc<Value> {
+    fn commit_if_changed(&mut self, object: Value) -> Arc<Value> {
         if let Some(present) = ObjectKey::of(&object)
             .and_then(|key| self.objects.get(&key))
             .filter(|present| ***present == object)
@@ -297,7 +297,7 @@ impl ObjectStore {
         if !generation.is_null() {
             object["metadata"]["generation"] = generation;
         }
-        Some(self.put(object))
+        Some(self.commit_if_changed(object))
     }
 
     /// Removes an object; `resource_version` is the precondition when given.
@@ -390,7 +390,7 @@ fn metadata_of(object: &mut Value) -> Result<&mut serde_json::Map<String, Value>
 }
 
 /// Kinds that have no `metadata.generation`.
-const WITHOUT_GENERATION: [&str; 12] = [
+const KINDS_WITHOUT_GENERATION: [&str; 12] = [
     "Namespace",
     "Node",
     "PersistentVolumeClaim",
@@ -418,7 +418,7 @@ fn bumps_generation(kind: &str, old: &Value, new: &Value) -> bool {
 }
 
 fn set_generation(metadata: &mut serde_json::Map<String, Value>, kind: &str, generation: i64) {
-    if WITHOUT_GENERATION.contains(&kind) {
+    if KINDS_WITHOUT_GENERATION.contains(&kind) {
         metadata.remove("generation");
     } else {
         metadata.insert("generation".into(), json!(generation));

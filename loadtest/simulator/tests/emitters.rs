@@ -12,7 +12,7 @@ use std::path::Path;
 const START: Timestamp = Timestamp(1_767_600_000_000);
 /// Attributes that the `k8sattributes` processor adds for kinds of workloads that the recordings do
 /// not contain.
-const OF_OTHER_WORKLOADS: [&str; 4] = [
+const UNRECORDED_WORKLOAD_ATTRIBUTES: [&str; 4] = [
     "k8s.statefulset.name",
     "k8s.daemonset.name",
     "k8s.cronjob.name",
@@ -20,11 +20,11 @@ const OF_OTHER_WORKLOADS: [&str; 4] = [
 ];
 /// Prefix of recorded metrics that are not sent, because the simulated clusters have no
 /// autoscalers.
-const WITHOUT_OBJECTS: &str = "k8s.hpa.";
+const AUTOSCALER_METRIC_PREFIX: &str = "k8s.hpa.";
 
 /// The structure of the signals from one emitter.
 #[derive(Debug, Default)]
-struct Shape {
+struct SignalShape {
     /// Sets of attribute keys that occur together on a resource.
     resources: BTreeSet<BTreeSet<String>>,
     /// For each metric or span kind: unit and type, and all attribute keys.
@@ -32,49 +32,53 @@ struct Shape {
 }
 
 /// Structures by name and version of the scope.
-type Shapes = BTreeMap<(String, String), Shape>;
+type ShapesByScope = BTreeMap<(String, String), SignalShape>;
 
-fn text(value: &Value, key: &str) -> String {
+fn string_field(value: &Value, key: &str) -> String {
     value[key].as_str().unwrap_or_default().to_owned()
 }
 
-fn list<'a>(value: &'a Value, key: &str) -> &'a [Value] {
+fn array_field<'a>(value: &'a Value, key: &str) -> &'a [Value] {
     value[key].as_array().map_or(&[], Vec::as_slice)
 }
 
-fn keys(value: &Value) -> BTreeSet<String> {
-    list(value, "attributes")
+fn attribute_keys(value: &Value) -> BTreeSet<String> {
+    array_field(value, "attributes")
         .iter()
-        .map(|attribute| text(attribute, "key"))
+        .map(|attribute| string_field(attribute, "key"))
         .collect()
 }
 
-fn read(request: &Value, shapes: &mut Shapes) {
+fn add_shapes(request: &Value, shapes: &mut ShapesByScope) {
     for (resources, scopes, entries) in [
         ("resourceMetrics", "scopeMetrics", "metrics"),
         ("resourceSpans", "scopeSpans", "spans"),
         ("resourceLogs", "scopeLogs", "logRecords"),
     ] {
-        for resource in list(request, resources) {
-            for scope in list(resource, scopes) {
+        for resource in array_field(request, resources) {
+            for scope in array_field(resource, scopes) {
                 let shape = shapes
                     .entry((
-                        text(&scope["scope"], "name"),
-                        text(&scope["scope"], "version"),
+                        string_field(&scope["scope"], "name"),
+                        string_field(&scope["scope"], "version"),
                     ))
                     .or_default();
-                shape.resources.insert(keys(&resource["resource"]));
-                for entry in list(scope, entries) {
-                    let (name, points) = described(entry, entries);
+                shape
+                    .resources
+                    .insert(attribute_keys(&resource["resource"]));
+                for entry in array_field(scope, entries) {
+                    let (name, points) = signature_and_points(entry, entries);
                     let known = shape.entries.entry(name).or_default();
-                    points.iter().for_each(|point| known.extend(keys(point)));
+                    points
+                        .iter()
+                        .for_each(|point| known.extend(attribute_keys(point)));
                 }
             }
         }
     }
 }
 
-fn described<'a>(entry: &'a Value, of: &str) -> ((String, String), Vec<&'a Value>) {
+fn signature_and_points<'a>(entry: &'a Value, of: &str) -> ((String, String), Vec<&'a Value>) {
     if of != "metrics" {
         return ((of.to_owned(), entry["kind"].to_string()), vec![entry]);
     }
@@ -83,17 +87,20 @@ fn described<'a>(entry: &'a Value, of: &str) -> ((String, String), Vec<&'a Value
         .find(|kind| entry[*kind].is_object())
         .expect("a known type");
     let is_monotonic = entry[kind]["isMonotonic"].as_bool().unwrap_or(false);
-    let unit = text(entry, "unit");
+    let unit = string_field(entry, "unit");
     (
-        (text(entry, "name"), format!("{unit} {kind} {is_monotonic}")),
-        list(&entry[kind], "dataPoints").iter().collect(),
+        (
+            string_field(entry, "name"),
+            format!("{unit} {kind} {is_monotonic}"),
+        ),
+        array_field(&entry[kind], "dataPoints").iter().collect(),
     )
 }
 
 /// Reads all recordings in the data folder.
-fn recorded() -> Shapes {
+fn recorded_shapes() -> ShapesByScope {
     let folder = std::env::var("PICKET_DATA").expect("the test is compiled for it");
-    let mut shapes = Shapes::new();
+    let mut shapes = ShapesByScope::new();
     for kind in ["metrics", "traces", "logs"] {
         for file in std::fs::read_dir(Path::new(&folder).join("otel").join(kind)).unwrap() {
             let content: Value =
@@ -105,29 +112,29 @@ fn recorded() -> Shapes {
             };
             requests
                 .iter()
-                .for_each(|request| read(request, &mut shapes));
+                .for_each(|request| add_shapes(request, &mut shapes));
         }
     }
     shapes
 }
 
 /// Returns the structure of twenty minutes of telemetry.
-fn sent(emitter: Emitter) -> Shapes {
+fn simulated_shapes(emitter: Emitter) -> ShapesByScope {
     let mut cluster = SimCluster::new("east", 1, START, emitter.parameters(Scenario::Demo));
-    let mut shapes = Shapes::new();
+    let mut shapes = ShapesByScope::new();
     let end = START.plus_ms(1_200_000);
     while cluster.now() < end {
         cluster.advance_until_due(end);
         let telemetry = cluster.telemetry();
-        read(
+        add_shapes(
             &serde_json::to_value(&telemetry.metrics).unwrap(),
             &mut shapes,
         );
-        read(
+        add_shapes(
             &serde_json::to_value(&telemetry.traces).unwrap(),
             &mut shapes,
         );
-        read(&serde_json::to_value(&telemetry.logs).unwrap(), &mut shapes);
+        add_shapes(&serde_json::to_value(&telemetry.logs).unwrap(), &mut shapes);
     }
     shapes
 }
@@ -135,7 +142,7 @@ fn sent(emitter: Emitter) -> Shapes {
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn sends_only_recorded_signals() {
-    let recorded = recorded();
+    let recorded = recorded_shapes();
     let processor = &recorded[&(
         "github.com/open-telemetry/opentelemetry-collector-contrib/receiver/kubeletstatsreceiver"
             .into(),
@@ -146,10 +153,10 @@ fn sends_only_recorded_signals() {
         .iter()
         .flatten()
         .map(String::as_str)
-        .chain(OF_OTHER_WORKLOADS)
+        .chain(UNRECORDED_WORKLOAD_ATTRIBUTES)
         .collect();
     for emitter in [Emitter::Every60s, Emitter::Every60sUnmarked] {
-        for (scope, shape) in sent(emitter) {
+        for (scope, shape) in simulated_shapes(emitter) {
             let known = recorded
                 .get(&scope)
                 .unwrap_or_else(|| panic!("no recording has {scope:?}"));
@@ -181,13 +188,13 @@ fn sends_only_recorded_signals() {
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn sends_every_recorded_metric() {
-    let (recorded, sent) = (recorded(), sent(Emitter::Every60s));
+    let (recorded, sent) = (recorded_shapes(), simulated_shapes(Emitter::Every60s));
     let mut compared = 0;
     for (scope, shape) in &sent {
         for (name, _) in recorded[scope]
             .entries
             .keys()
-            .filter(|(name, _)| name.contains('.') && !name.starts_with(WITHOUT_OBJECTS))
+            .filter(|(name, _)| name.contains('.') && !name.starts_with(AUTOSCALER_METRIC_PREFIX))
         {
             assert!(
                 shape.entries.keys().any(|(known, _)| known == name),

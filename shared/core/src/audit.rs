@@ -31,13 +31,13 @@ pub struct AuditRecord {
     pub hash: Digest,
 }
 
-/// Returns the hash that the first record refers to.
+/// Returns the value of `prev` in the first record: 64 zeros.
 #[must_use]
-pub fn genesis() -> Digest {
+pub fn genesis_hash() -> Digest {
     Digest("0".repeat(64))
 }
 
-fn hash(seq: u64, prev: &Digest, entry: &AuditEntry) -> Digest {
+fn hash_record(seq: u64, prev: &Digest, entry: &AuditEntry) -> Digest {
     Digest::of(&serde_json::to_vec(&(seq, prev, entry)).expect("serialization cannot fail"))
 }
 
@@ -45,7 +45,7 @@ impl AuditRecord {
     /// Creates the record that follows the one with hash `prev`.
     #[must_use]
     pub fn link(seq: u64, prev: Digest, entry: AuditEntry) -> Self {
-        let hash = hash(seq, &prev, &entry);
+        let hash = hash_record(seq, &prev, &entry);
         Self {
             seq,
             prev,
@@ -84,7 +84,7 @@ pub fn verify<'a>(
     records: impl IntoIterator<Item = &'a AuditRecord>,
 ) -> Result<(u64, Digest), BrokenChain> {
     let mut count = 0;
-    let mut prev = genesis();
+    let mut prev = genesis_hash();
     for record in records {
         if record.seq != count + 1 {
             return Err(BrokenChain::Gap {
@@ -95,7 +95,7 @@ pub fn verify<'a>(
         if record.prev != prev {
             return Err(BrokenChain::Unlinked { seq: record.seq });
         }
-        if hash(record.seq, &record.prev, &record.entry) != record.hash {
+        if hash_record(record.seq, &record.prev, &record.entry) != record.hash {
             return Err(BrokenChain::Changed { seq: record.seq });
         }
         count += 1;
@@ -108,8 +108,8 @@ pub fn verify<'a>(
 mod tests {
     use super::*;
 
-    fn chain(n: u64) -> Vec<AuditRecord> {
-        let mut prev = genesis();
+    fn chain_of_length(n: u64) -> Vec<AuditRecord> {
+        let mut prev = genesis_hash();
         (1..=n)
             .map(|seq| {
                 let entry = AuditEntry {
@@ -128,7 +128,7 @@ mod tests {
 
     #[test]
     fn verify_detects_each_kind_of_tampering() {
-        let good = chain(4);
+        let good = chain_of_length(4);
         assert_eq!(verify(&good).unwrap().0, 4);
         let mut changed = good.clone();
         changed[1].entry.actor = "b".into();
@@ -143,7 +143,7 @@ mod tests {
             })
         );
         let mut relinked = good.clone();
-        relinked[2] = AuditRecord::link(3, genesis(), good[2].entry.clone());
+        relinked[2] = AuditRecord::link(3, genesis_hash(), good[2].entry.clone());
         assert_eq!(verify(&relinked), Err(BrokenChain::Unlinked { seq: 3 }));
     }
 }

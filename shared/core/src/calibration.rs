@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Number of bins for the calibration error.
-pub const BINS: usize = 10;
+pub const CONFIDENCE_BINS: usize = 10;
 
 /// A stated confidence, and whether the statement was right.
 #[derive(Copy, Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -35,13 +35,13 @@ impl JudgedConfidence {
 
 /// Lower bounds of the classes that [`Reliability`] counts. They are narrower for high confidences,
 /// because Picket only acts on those.
-const CLASSES: [f64; 18] = [
+const CLASS_LOWER_BOUNDS: [f64; 18] = [
     0.0, 0.1, 0.2, 0.3, 0.4, 0.5, 0.6, 0.7, 0.75, 0.8, 0.85, 0.875, 0.9, 0.925, 0.95, 0.965, 0.98,
     0.99,
 ];
-/// A class that reaches this count is halved, because old results say little about what an agent is
-/// like today.
-const CLASS_MAX: u32 = 200;
+/// When a class reaches this count, its counts are halved, so that recent results weigh more than
+/// old ones.
+const CLASS_COUNT_MAX: u32 = 200;
 
 /// A histogram of stated confidences and their outcomes, used for calibration. Its size is bounded,
 /// and it is identical on every replica.
@@ -59,12 +59,12 @@ impl Reliability {
             right,
         }
         .stated();
-        let class = CLASSES
+        let class = CLASS_LOWER_BOUNDS
             .partition_point(|low| *low <= stated)
             .saturating_sub(1);
-        self.classes.resize(CLASSES.len(), (0, 0));
+        self.classes.resize(CLASS_LOWER_BOUNDS.len(), (0, 0));
         let (all, good) = &mut self.classes[class];
-        if *all >= CLASS_MAX {
+        if *all >= CLASS_COUNT_MAX {
             (*all, *good) = (*all / 2, *good / 2);
         }
         (*all, *good) = (*all + 1, *good + u32::from(right));
@@ -73,13 +73,13 @@ impl Reliability {
     /// Returns the judged confidences, each with the middle of its class as its value.
     #[must_use]
     pub fn judged(&self) -> Vec<JudgedConfidence> {
-        let ends = CLASSES.iter().skip(1).chain(&[1.0]);
-        let middles = CLASSES
+        let ends = CLASS_LOWER_BOUNDS.iter().skip(1).chain(&[1.0]);
+        let middles = CLASS_LOWER_BOUNDS
             .iter()
             .zip(ends)
             .map(|(low, high)| f64::midpoint(*low, *high));
         let of_class = |(confidence, (all, good)): (f64, &(u32, u32))| {
-            let (all, good) = ((*all).min(CLASS_MAX), (*good).min(CLASS_MAX));
+            let (all, good) = ((*all).min(CLASS_COUNT_MAX), (*good).min(CLASS_COUNT_MAX));
             (0..all).map(move |n| JudgedConfidence {
                 confidence,
                 right: n < good,
@@ -97,9 +97,9 @@ impl Reliability {
 pub fn expected_calibration_error(judged: &[JudgedConfidence]) -> Option<f64> {
     // For each bin, the sum of the stated confidences minus the number of right statements. Divided
     // by the number of all statements, it is the bin's weight times its distance.
-    let mut excess = [0.0_f64; BINS];
+    let mut excess = [0.0_f64; CONFIDENCE_BINS];
     for one in judged {
-        let bin = ((one.stated() * BINS as f64) as usize).min(BINS - 1);
+        let bin = ((one.stated() * CONFIDENCE_BINS as f64) as usize).min(CONFIDENCE_BINS - 1);
         excess[bin] += one.stated() - one.truth();
     }
     (!judged.is_empty()).then(|| excess.iter().map(|e| e.abs()).sum::<f64>() / judged.len() as f64)

@@ -157,7 +157,7 @@ mod tests {
     use crate::ids::ServiceId;
     use crate::scope::Scope;
 
-    fn permit(key: &SigningKey) -> Permit {
+    fn signed_permit(key: &SigningKey) -> Permit {
         let work = Work::Do {
             action: Action {
                 service: ServiceId::new("east", "shop", "cart"),
@@ -183,7 +183,7 @@ mod tests {
         )
     }
 
-    fn confirmation(permit: &Permit, key: &SigningKey) -> ClaimConfirmation {
+    fn signed_confirmation(permit: &Permit, key: &SigningKey) -> ClaimConfirmation {
         let body = ClaimBody {
             entry: permit.body.entry.clone(),
             digest: permit.body.digest.clone(),
@@ -199,8 +199,8 @@ mod tests {
     fn confirm_requires_both_signatures_and_matching_permit() {
         let key = SigningKey::from_bytes(&[7; 32]);
         let other = SigningKey::from_bytes(&[8; 32]);
-        let permit = permit(&key);
-        let good = confirmation(&permit, &key);
+        let permit = signed_permit(&key);
+        let good = signed_confirmation(&permit, &key);
         assert!(ClaimedAction::confirm(&permit, &good, 2, &key.verifying_key()).is_ok());
         assert!(
             ClaimedAction::confirm(&permit, &good, 3, &key.verifying_key()).is_err(),
@@ -209,7 +209,7 @@ mod tests {
         assert!(
             ClaimedAction::confirm(
                 &permit,
-                &confirmation(&permit, &other),
+                &signed_confirmation(&permit, &other),
                 2,
                 &key.verifying_key()
             )

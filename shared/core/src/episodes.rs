@@ -15,15 +15,15 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Maximum number of groups per day. Further causes are counted in the last group.
-const CAUSES_A_DAY: usize = 64;
-/// Maximum size of a group. A larger one counts as a group of this size with at most the same
-/// share.
-const GROUP_MAX: u32 = 20;
-/// Number of other accuracies that a bet is spread over.
-const BETS: u32 = 16;
+const GROUPS_PER_DAY_MAX: usize = 64;
+/// Maximum number of episodes in a group. A larger group is scaled down to this size, and its
+/// number of correct episodes is rounded down.
+const GROUP_SIZE_MAX: u32 = 20;
+/// Number of alternative accuracies over which the betting test averages (see the module docs).
+const ALTERNATIVE_ACCURACY_COUNT: u32 = 16;
 
 /// Accuracies closer than this to 0 or 1 are not tested.
-const MARGIN: f64 = 1e-4;
+const UNTESTED_ACCURACY_MARGIN: f64 = 1e-4;
 
 /// Adjudicated episodes in which a cause was named, by day and cause.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -54,7 +54,7 @@ struct Alike {
 impl EpisodeGroups {
     /// Creates groups of one episode each, all from past days.
     #[must_use]
-    pub fn of_one(right: u32, wrong: u32) -> Self {
+    pub fn from_independent_episodes(right: u32, wrong: u32) -> Self {
         let over = [(1, right), (0, wrong)]
             .into_iter()
             .filter(|(_, groups)| *groups > 0);
@@ -75,7 +75,7 @@ impl EpisodeGroups {
         self.end_days_before(day);
         let at = self.open.iter().position(|group| group.cause == cause);
         let at = at.unwrap_or_else(|| {
-            if self.open.len() < CAUSES_A_DAY {
+            if self.open.len() < GROUPS_PER_DAY_MAX {
                 self.open.push(Group {
                     cause: cause.to_owned(),
                     right: 0,
@@ -96,7 +96,7 @@ impl EpisodeGroups {
         }
         self.day = day;
         for group in std::mem::take(&mut self.open) {
-            let of = group.of.min(GROUP_MAX);
+            let of = group.of.min(GROUP_SIZE_MAX);
             let right = (u64::from(group.right) * u64::from(of) / u64::from(group.of)) as u32;
             match self
                 .over
@@ -117,25 +117,30 @@ impl EpisodeGroups {
     /// wrong is at most `alpha`, however often it is computed.
     #[must_use]
     pub fn at_least(&self, alpha: f64) -> f64 {
-        self.search_bound(MARGIN, 1.0, alpha).unwrap_or(0.0)
+        self.search_bound(UNTESTED_ACCURACY_MARGIN, 1.0, alpha)
+            .unwrap_or(0.0)
     }
 
     /// Returns the upper bound, with the same guarantee.
     #[must_use]
     pub fn at_most(&self, alpha: f64) -> f64 {
-        self.search_bound(1.0 - MARGIN, 0.0, alpha).unwrap_or(1.0)
+        self.search_bound(1.0 - UNTESTED_ACCURACY_MARGIN, 0.0, alpha)
+            .unwrap_or(1.0)
     }
 
-    /// Searches between `rejected` and the mean, and returns the last accuracy that bets on
-    /// accuracies towards `to` refute. `None` without groups.
+    /// Finds a confidence bound by bisection between `rejected` and the mean: the accuracy closest
+    /// to the mean that the test rejects in favour of accuracies towards `to`. Returns `None` if
+    /// there are no groups.
     fn search_bound(&self, mut rejected: f64, to: f64, alpha: f64) -> Option<f64> {
         let groups: f64 = self.over.iter().map(|alike| f64::from(alike.groups)).sum();
         let shares: f64 = self
             .over
             .iter()
-            .map(|alike| alike.share() * f64::from(alike.groups))
+            .map(|alike| alike.correct_share() * f64::from(alike.groups))
             .sum();
-        let mut accepted = (groups > 0.0).then(|| (shares / groups).clamp(MARGIN, 1.0 - MARGIN))?;
+        let mut accepted = (groups > 0.0).then(|| {
+            (shares / groups).clamp(UNTESTED_ACCURACY_MARGIN, 1.0 - UNTESTED_ACCURACY_MARGIN)
+        })?;
         if self.ln_winnings(rejected, to) < -alpha.ln() {
             return Some(rejected);
         }
@@ -153,29 +158,35 @@ impl EpisodeGroups {
 
     /// Returns true if an accuracy of `p` or less is refuted at level `alpha`.
     #[must_use]
-    pub fn refute_at_most(&self, p: f64, alpha: f64) -> bool {
+    pub fn proves_accuracy_above(&self, p: f64, alpha: f64) -> bool {
         self.ln_winnings(p, 1.0) >= -alpha.ln()
     }
 
-    /// Returns the logarithm of what bets against `p` have won. The bets are spread over the
-    /// accuracies between `p` and `to`.
+    /// Returns the logarithm of the test statistic against the accuracy `p`: the product from the
+    /// module docs, averaged over alternative accuracies between `p` and `to`.
     fn ln_winnings(&self, p: f64, to: f64) -> f64 {
         let bet = |n: u32| {
-            let instead = p + (to - p) * (f64::from(n) + 0.5) / f64::from(BETS);
+            let instead =
+                p + (to - p) * (f64::from(n) + 0.5) / f64::from(ALTERNATIVE_ACCURACY_COUNT);
             let stake = (instead - p) / (p * (1.0 - p));
             self.over
                 .iter()
-                .map(|alike| f64::from(alike.groups) * (stake * (alike.share() - p)).ln_1p())
+                .map(|alike| {
+                    f64::from(alike.groups) * (stake * (alike.correct_share() - p)).ln_1p()
+                })
                 .sum::<f64>()
         };
-        let won: [f64; BETS as usize] = std::array::from_fn(|n| bet(n as u32));
+        let won: [f64; ALTERNATIVE_ACCURACY_COUNT as usize] =
+            std::array::from_fn(|n| bet(n as u32));
         let most = won.into_iter().fold(f64::NEG_INFINITY, f64::max);
-        most + (won.iter().map(|ln| (ln - most).exp()).sum::<f64>() / f64::from(BETS)).ln()
+        most + (won.iter().map(|ln| (ln - most).exp()).sum::<f64>()
+            / f64::from(ALTERNATIVE_ACCURACY_COUNT))
+        .ln()
     }
 }
 
 impl Alike {
-    fn share(self) -> f64 {
+    fn correct_share(self) -> f64 {
         f64::from(self.right) / f64::from(self.of)
     }
 }
@@ -187,15 +198,15 @@ mod tests {
     #[test]
     fn bounds_contain_mean_and_narrow_with_data() {
         let bounds = |groups: EpisodeGroups| (groups.at_least(0.05), groups.at_most(0.05));
-        let (low, high) = bounds(EpisodeGroups::of_one(95, 5));
+        let (low, high) = bounds(EpisodeGroups::from_independent_episodes(95, 5));
         assert!(
             0.8 < low && low < 0.95 && 0.95 < high && high < 1.0,
             "{low} {high}"
         );
-        let (lower, higher) = bounds(EpisodeGroups::of_one(950, 50));
+        let (lower, higher) = bounds(EpisodeGroups::from_independent_episodes(950, 50));
         assert!(lower > low && higher < high);
         assert_eq!(bounds(EpisodeGroups::default()), (0.0, 1.0));
-        let (low, high) = bounds(EpisodeGroups::of_one(0, 100));
+        let (low, high) = bounds(EpisodeGroups::from_independent_episodes(0, 100));
         assert!(low < 0.001 && high < 0.1, "{low} {high}");
     }
 
@@ -215,11 +226,11 @@ mod tests {
         assert!(apart.at_least(0.05) > before, "the last day was still open");
         assert_eq!(
             apart.at_least(0.05),
-            EpisodeGroups::of_one(100, 0).at_least(0.05)
+            EpisodeGroups::from_independent_episodes(100, 0).at_least(0.05)
         );
         assert_eq!(
             shared.at_least(0.05),
-            EpisodeGroups::of_one(20, 0).at_least(0.05)
+            EpisodeGroups::from_independent_episodes(20, 0).at_least(0.05)
         );
     }
 
@@ -233,9 +244,9 @@ mod tests {
                 n % 7 != 0,
             );
         }
-        assert!(groups.open.len() <= CAUSES_A_DAY);
+        assert!(groups.open.len() <= GROUPS_PER_DAY_MAX);
         assert!(
-            groups.over.len() <= ((GROUP_MAX + 1) * (GROUP_MAX + 2) / 2) as usize,
+            groups.over.len() <= ((GROUP_SIZE_MAX + 1) * (GROUP_SIZE_MAX + 2) / 2) as usize,
             "{}",
             groups.over.len()
         );

@@ -159,7 +159,7 @@ pub struct ServiceFacts {
     pub disruptions_allowed: Option<u32>,
     /// True during a rollout that Picket did not start.
     pub foreign_rollout: bool,
-    /// Label `picket.dev/managed: "false"`: picket must not touch it.
+    /// Label `picket.dev/managed: "false"`: Picket must not touch it.
     pub protected: bool,
     /// Labels under `picket.dev/`, without that prefix, for the user's rules; at most
     /// [`LABELS_MAX`].

@@ -60,7 +60,7 @@ impl fmt::Display for ForeignChange {
 
 /// Field managers that follow their own rules, so their changes do not show what a person thinks.
 /// GitOps controllers are not listed, because they carry out what people have merged.
-const CONTROLLERS: [&str; 6] = [
+const AUTOMATED_FIELD_MANAGERS: [&str; 6] = [
     "kube-controller-manager",
     "keda-operator",
     "vpa-admission-controller",
@@ -73,7 +73,7 @@ const CONTROLLERS: [&str; 6] = [
 fn human_manager(manager: Option<&String>) -> Option<&str> {
     manager
         .map(String::as_str)
-        .filter(|manager| !CONTROLLERS.contains(manager))
+        .filter(|manager| !AUTOMATED_FIELD_MANAGERS.contains(manager))
 }
 
 /// Returns the changes that people made to a workload between two readings, each with its field
@@ -190,7 +190,7 @@ mod tests {
             [],
             "a new release may be anything"
         );
-        for controller in CONTROLLERS {
+        for controller in AUTOMATED_FIELD_MANAGERS {
             assert_eq!(
                 found(readings(9, "v1", "v2", 99.0, controller)),
                 [],

@@ -73,7 +73,7 @@ pub enum Weekday {
 impl FreezeTime {
     /// Returns true if the freeze is in force at `now`.
     #[must_use]
-    pub fn holds(&self, now: Timestamp) -> bool {
+    pub fn is_active(&self, now: Timestamp) -> bool {
         match self {
             Self::Between { from, until } => (*from..*until).contains(&now),
             Self::Weekly {
@@ -106,7 +106,7 @@ impl Freeze {
                 .as_ref()
                 .is_none_or(|n| *n == action.service.namespace)
             && !self.except.contains(&action.kind())
-            && self.when.holds(now)
+            && self.when.is_active(now)
     }
 }
 
@@ -130,7 +130,7 @@ mod tests {
     /// Friday, 2026-11-27, 22:00 UTC.
     const FRIDAY_EVENING: Timestamp = Timestamp(1_795_816_800_000);
 
-    fn freeze(when: FreezeTime) -> Freeze {
+    fn freeze_during(when: FreezeTime) -> Freeze {
         Freeze {
             cluster: None,
             namespace: None,
@@ -140,7 +140,7 @@ mod tests {
         }
     }
 
-    fn act(remediation: Remediation) -> Action {
+    fn action_for(remediation: Remediation) -> Action {
         Action {
             service: ServiceId::new("east", "shop", "cart"),
             remediation,
@@ -157,19 +157,19 @@ mod tests {
         let after = |minutes: i64| FRIDAY_EVENING.plus_ms(minutes * MINUTE_MS);
         let night = weekly(&[Weekday::Friday], 22 * 60, 8 * 60);
         assert!(
-            !night.holds(after(-1))
-                && night.holds(after(0))
-                && night.holds(after(479))
-                && !night.holds(after(480))
+            !night.is_active(after(-1))
+                && night.is_active(after(0))
+                && night.is_active(after(479))
+                && !night.is_active(after(480))
         );
         let sunday = weekly(&[Weekday::Sunday], 23 * 60, 120);
         assert!(
-            sunday.holds(after(2 * 24 * 60 + 60)) && sunday.holds(after(2 * 24 * 60 + 179)),
+            sunday.is_active(after(2 * 24 * 60 + 60)) && sunday.is_active(after(2 * 24 * 60 + 179)),
             "over the end of the week"
         );
-        assert!(!weekly(&[], 0, 1440).holds(FRIDAY_EVENING));
+        assert!(!weekly(&[], 0, 1440).is_active(FRIDAY_EVENING));
         assert!(
-            weekly(&[Weekday::Saturday], 0, u16::MAX).holds(FRIDAY_EVENING),
+            weekly(&[Weekday::Saturday], 0, u16::MAX).is_active(FRIDAY_EVENING),
             "a week at most, which is always"
         );
     }
@@ -180,8 +180,8 @@ mod tests {
             from: FRIDAY_EVENING,
             until: FRIDAY_EVENING.plus_ms(1000),
         };
-        let restart = act(Remediation::RolloutRestart);
-        let all = freeze(when);
+        let restart = action_for(Remediation::RolloutRestart);
+        let all = freeze_during(when);
         let said = check_freezes(std::slice::from_ref(&all), &restart, FRIDAY_EVENING).unwrap();
         assert_eq!(
             (said.rule, said.reason.as_str()),
@@ -218,7 +218,7 @@ mod tests {
         };
         assert!(
             shop.covers(&restart, FRIDAY_EVENING)
-                && !shop.covers(&act(Remediation::Quarantine), FRIDAY_EVENING)
+                && !shop.covers(&action_for(Remediation::Quarantine), FRIDAY_EVENING)
         );
     }
 }

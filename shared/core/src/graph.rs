@@ -57,10 +57,10 @@ impl ServiceGraph {
 
     /// Adds a service without calls. Returns false if the graph is full.
     pub fn observe_service(&mut self, service: &ServiceId) -> bool {
-        self.node(service).is_some()
+        self.get_or_add_node(service).is_some()
     }
 
-    fn node(&mut self, service: &ServiceId) -> Option<NodeIndex> {
+    fn get_or_add_node(&mut self, service: &ServiceId) -> Option<NodeIndex> {
         if let Some(node) = self.index.get(service) {
             return Some(*node);
         }
@@ -84,7 +84,8 @@ impl ServiceGraph {
         if caller == callee {
             return;
         }
-        let (Some(from), Some(to)) = (self.node(caller), self.node(callee)) else {
+        let (Some(from), Some(to)) = (self.get_or_add_node(caller), self.get_or_add_node(callee))
+        else {
             return;
         };
         if let Some(edge) = self.graph.find_edge(from, to) {
@@ -133,7 +134,11 @@ impl ServiceGraph {
         self.neighbours(service, Direction::Incoming)
     }
 
-    fn reachable(&self, service: &ServiceId, direction: Direction) -> BTreeMap<ServiceId, u32> {
+    fn hops_to_reachable_services(
+        &self,
+        service: &ServiceId,
+        direction: Direction,
+    ) -> BTreeMap<ServiceId, u32> {
         let mut found = BTreeMap::new();
         let Some(start) = self.index.get(service) else {
             return found;
@@ -155,13 +160,13 @@ impl ServiceGraph {
     /// of hops.
     #[must_use]
     pub fn dependants(&self, service: &ServiceId) -> BTreeMap<ServiceId, u32> {
-        self.reachable(service, Direction::Incoming)
+        self.hops_to_reachable_services(service, Direction::Incoming)
     }
 
     /// Returns all services that it depends on directly or indirectly, with the number of hops.
     #[must_use]
     pub fn dependencies(&self, service: &ServiceId) -> BTreeMap<ServiceId, u32> {
-        self.reachable(service, Direction::Outgoing)
+        self.hops_to_reachable_services(service, Direction::Outgoing)
     }
 
     /// Returns the number of hops between two services, whatever the direction of the calls. `None`
@@ -247,35 +252,41 @@ impl ServiceGraph {
 mod tests {
     use super::*;
 
-    fn id(name: &str) -> ServiceId {
+    fn service_id(name: &str) -> ServiceId {
         ServiceId::new("c", "n", name)
     }
 
-    fn chain() -> ServiceGraph {
+    fn call_chain_graph() -> ServiceGraph {
         let mut graph = ServiceGraph::default();
         for (caller, callee) in [("web", "cart"), ("cart", "db"), ("web", "search")] {
-            graph.observe_call(&id(caller), &id(callee), Timestamp(10), 1);
+            graph.observe_call(&service_id(caller), &service_id(callee), Timestamp(10), 1);
         }
         graph
     }
 
     #[test]
     fn dependants_are_transitive_callers() {
-        let graph = chain();
+        let graph = call_chain_graph();
         assert_eq!(
-            graph.dependants(&id("db")),
-            BTreeMap::from([(id("cart"), 1), (id("web"), 2)])
+            graph.dependants(&service_id("db")),
+            BTreeMap::from([(service_id("cart"), 1), (service_id("web"), 2)])
         );
-        assert_eq!(graph.dependencies(&id("web")).len(), 3);
-        assert_eq!(graph.distance(&id("db"), &id("search")), Some(3));
-        assert_eq!(graph.distance(&id("db"), &id("nobody")), None);
+        assert_eq!(graph.dependencies(&service_id("web")).len(), 3);
+        assert_eq!(
+            graph.distance(&service_id("db"), &service_id("search")),
+            Some(3)
+        );
+        assert_eq!(
+            graph.distance(&service_id("db"), &service_id("nobody")),
+            None
+        );
     }
 
     #[test]
     fn expiring_edges_increases_version() {
-        let mut graph = chain();
+        let mut graph = call_chain_graph();
         let version = graph.version();
-        graph.observe_call(&id("web"), &id("cart"), Timestamp(99), 1);
+        graph.observe_call(&service_id("web"), &service_id("cart"), Timestamp(99), 1);
         assert_eq!(
             graph.version(),
             version,
@@ -283,13 +294,13 @@ mod tests {
         );
         graph.forget_calls_before(Timestamp(50));
         assert!(graph.version() > version);
-        assert_eq!(graph.callees(&id("web")), [id("cart")]);
+        assert_eq!(graph.callees(&service_id("web")), [service_id("cart")]);
         assert_eq!(graph.services().count(), 4);
     }
 
     #[test]
     fn snapshot_round_trips() {
-        let graph = chain();
+        let graph = call_chain_graph();
         assert_eq!(
             ServiceGraph::from_snapshot(&graph.snapshot()).snapshot(),
             graph.snapshot()

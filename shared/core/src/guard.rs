@@ -78,7 +78,7 @@ impl Guard {
 
 /// Returns the number of pods that stay ready during the action, according to the workload's own
 /// update strategy. `None` if that is not known.
-fn kept_ready(action: &Action, known: &ServiceFacts) -> Option<u32> {
+fn pods_kept_ready(action: &Action, known: &ServiceFacts) -> Option<u32> {
     match &action.remediation {
         Remediation::RolloutRestart
         | Remediation::Rollback { .. }
@@ -94,7 +94,7 @@ fn kept_ready(action: &Action, known: &ServiceFacts) -> Option<u32> {
 }
 
 /// Returns why the facts cannot show that it is safe to replace or scale pods of this kind.
-fn risk_of_kind(action: &Action) -> Option<&'static str> {
+fn workload_kind_risk(action: &Action) -> Option<&'static str> {
     let scales = matches!(
         action.kind(),
         RemediationKind::Scale | RemediationKind::SetReplicaBounds
@@ -120,13 +120,13 @@ pub fn check_guard(action: &Action, known: &ServiceFacts) -> Vec<Violation> {
         return Vec::new();
     }
     let mut reasons = Vec::new();
-    if let Some(why) = known.guard.why().or_else(|| risk_of_kind(action)) {
+    if let Some(why) = known.guard.why().or_else(|| workload_kind_risk(action)) {
         reasons.push(asks(
             LimitRule::Guarded,
             format!("a person must approve a change of {service}: {why}"),
         ));
     }
-    match kept_ready(action, known) {
+    match pods_kept_ready(action, known) {
         _ if known.ready == 0 => {}
         Some(0) => reasons.push(asks(
             LimitRule::LastReadyPod,
@@ -147,7 +147,7 @@ mod tests {
     use crate::facts::SCALE_TO_ZERO;
     use crate::ids::ServiceId;
 
-    fn free(ready: u32, kept_ready: Option<u32>) -> ServiceFacts {
+    fn unguarded_service(ready: u32, kept_ready: Option<u32>) -> ServiceFacts {
         ServiceFacts {
             ready,
             total: ready,
@@ -158,7 +158,7 @@ mod tests {
         }
     }
 
-    fn asked(remediation: Remediation, known: &ServiceFacts) -> Vec<LimitRule> {
+    fn approval_reasons(remediation: Remediation, known: &ServiceFacts) -> Vec<LimitRule> {
         let action = Action {
             service: ServiceId::new("east", "shop", "cart"),
             remediation,
@@ -186,30 +186,36 @@ mod tests {
                 limit_bytes: 1,
             },
         ] {
-            assert_eq!(asked(remediation.clone(), &free(3, Some(2))), []);
             assert_eq!(
-                asked(remediation.clone(), &free(1, Some(0))),
+                approval_reasons(remediation.clone(), &unguarded_service(3, Some(2))),
+                []
+            );
+            assert_eq!(
+                approval_reasons(remediation.clone(), &unguarded_service(1, Some(0))),
                 [LimitRule::LastReadyPod]
             );
             assert_eq!(
-                asked(remediation.clone(), &free(1, None)),
+                approval_reasons(remediation.clone(), &unguarded_service(1, None)),
                 [LimitRule::LastReadyPod],
                 "unknown strategy"
             );
             assert_eq!(
-                asked(remediation, &free(0, Some(0))),
+                approval_reasons(remediation, &unguarded_service(0, Some(0))),
                 [],
                 "there is none to lose"
             );
         }
         assert_eq!(
             (
-                asked(scale(1), &free(3, Some(0))),
-                asked(scale(0), &free(3, Some(2)))
+                approval_reasons(scale(1), &unguarded_service(3, Some(0))),
+                approval_reasons(scale(0), &unguarded_service(3, Some(2)))
             ),
             (vec![], vec![LimitRule::LastReadyPod])
         );
-        assert_eq!(asked(Remediation::Quarantine, &free(3, Some(0))), []);
+        assert_eq!(
+            approval_reasons(Remediation::Quarantine, &unguarded_service(3, Some(0))),
+            []
+        );
     }
 
     #[test]
@@ -225,7 +231,7 @@ mod tests {
         for guard in guards.into_iter().chain([Guard::Component, Guard::Picket]) {
             let known = ServiceFacts {
                 guard,
-                ..free(3, Some(2))
+                ..unguarded_service(3, Some(2))
             };
             for remediation in [
                 scale(5),
@@ -235,14 +241,14 @@ mod tests {
                 },
             ] {
                 assert_eq!(
-                    asked(remediation, &known),
+                    approval_reasons(remediation, &known),
                     [LimitRule::Guarded],
                     "{guard:?}"
                 );
             }
         }
         assert_eq!(
-            asked(
+            approval_reasons(
                 scale(0),
                 &ServiceFacts {
                     ready: 2,
@@ -257,20 +263,23 @@ mod tests {
 
     #[test]
     fn scale_to_zero_label_exempts_only_scaling() {
-        let mut known = free(3, Some(0));
+        let mut known = unguarded_service(3, Some(0));
         known
             .labels
             .insert(SCALE_TO_ZERO.to_owned(), "true".to_owned());
         assert_eq!(
             (
-                asked(scale(0), &known),
-                asked(Remediation::RolloutRestart, &known)
+                approval_reasons(scale(0), &known),
+                approval_reasons(Remediation::RolloutRestart, &known)
             ),
             (vec![], vec![LimitRule::LastReadyPod])
         );
         known
             .labels
             .insert(SCALE_TO_ZERO.to_owned(), "false".to_owned());
-        assert_eq!(asked(scale(0), &known), [LimitRule::LastReadyPod]);
+        assert_eq!(
+            approval_reasons(scale(0), &known),
+            [LimitRule::LastReadyPod]
+        );
     }
 }

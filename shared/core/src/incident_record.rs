@@ -36,13 +36,13 @@ impl IncidentRecord {
 
     /// Prefix of the ids of incidents that an observer opened, based on what the cluster's API
     /// shows.
-    pub const FROM_API: &'static str = "api-";
+    pub const API_ID_PREFIX: &'static str = "api-";
 
     /// Returns true if an observer maintains this incident. All others belong to the agent that
     /// they name.
     #[must_use]
     pub fn is_from_api(&self) -> bool {
-        self.incident.id.as_str().starts_with(Self::FROM_API)
+        self.incident.id.as_str().starts_with(Self::API_ID_PREFIX)
     }
 
     /// Returns the bus topic of an incident.

@@ -82,8 +82,8 @@ impl EntryState {
         )
     }
 
-    /// Returns true if the entry was claimed and its action is not resolved. Its scopes are not
-    /// passed on [M12], and its cooldown holds [M11].
+    /// Returns true if the entry was claimed and its action is not resolved. No other entry can
+    /// lease its scopes [M12], and its cooldown stays in force [M11].
     #[must_use]
     pub const fn is_unresolved_claim(self) -> bool {
         matches!(
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_permit_is_claimed() {
+    fn only_permitted_entries_can_be_claimed() {
         for from in EntryState::ALL {
             assert_eq!(
                 next(from, LedgerEvent::Claim).is_ok(),

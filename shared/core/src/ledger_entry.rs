@@ -69,8 +69,8 @@ pub struct LedgerEntry {
 }
 
 impl LedgerEntry {
-    /// Returns true if a write of the entry may still land, whatever was reported or decided. Its
-    /// scopes and budget are not passed on, because a late write would otherwise land under the
+    /// Returns true if a write of the entry may still land, whatever was reported or decided. The
+    /// entry then keeps its scopes and budget, because a late write would otherwise land during the
     /// lease of the next action.
     #[must_use]
     pub const fn waits_for_fence(&self) -> bool {

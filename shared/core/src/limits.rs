@@ -274,9 +274,9 @@ fn unavailable_pods(counted: RolloutCost, action: &Action, facts: &ServiceFacts)
     }
 }
 
-/// Returns true if callers of the service notice nothing: either as many pods stay ready as the
-/// workload's update strategy always keeps, or no pod was ready before.
-fn spares_callers(action: &Action, facts: &ServiceFacts) -> bool {
+/// Returns true if the action does not affect the service's callers: either as many pods stay ready
+/// as the workload's update strategy always keeps, or no pod was ready before.
+fn leaves_callers_unaffected(action: &Action, facts: &ServiceFacts) -> bool {
     let kept = facts.kept_ready.filter(|kept| *kept > 0);
     match &action.remediation {
         _ if action.kind().replaces_pods() => kept.is_some() || facts.ready == 0,
@@ -424,7 +424,7 @@ pub fn check_target(
         ));
     }
     let is_noticed =
-        disrupts && !(counted == RolloutCost::Strategy && spares_callers(action, known));
+        disrupts && !(counted == RolloutCost::Strategy && leaves_callers_unaffected(action, known));
     if let Some(reason) =
         blast_radius_violation(rules.blast_radius, service, known).filter(|_| is_noticed)
     {

@@ -6,7 +6,11 @@ use crate::limits::Wording;
 
 /// Returns why `later` reverses what `earlier` did to the same service. `None` if it does not.
 #[must_use]
-pub fn opposes(later: &Remediation, earlier: &Remediation, wording: Wording) -> Option<String> {
+pub fn reversal_reason(
+    later: &Remediation,
+    earlier: &Remediation,
+    wording: Wording,
+) -> Option<String> {
     use Remediation as R;
     match (later, earlier) {
         (
@@ -115,7 +119,7 @@ mod tests {
             (bounds(6, 9), bounds(9, 6)),
         ] {
             assert!(
-                opposes(&later, &earlier, Wording::Current).is_some(),
+                reversal_reason(&later, &earlier, Wording::Current).is_some(),
                 "{later:?} after {earlier:?}"
             );
         }
@@ -128,7 +132,7 @@ mod tests {
             (scale(5, 3), Remediation::Quarantine),
         ] {
             assert_eq!(
-                opposes(&later, &earlier, Wording::Current),
+                reversal_reason(&later, &earlier, Wording::Current),
                 None,
                 "{later:?} after {earlier:?}"
             );

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
     Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
 pub struct ObjectRef {
-    /// `Deployment`, `PersistentVolumeClaim`, `Secret` or `NetworkPolicy`. Prefixed with [`IN_GIT`]
+    /// `Deployment`, `PersistentVolumeClaim`, `Secret` or `NetworkPolicy`. Prefixed with [`GIT_KIND_PREFIX`]
     /// for a manifest in a repository.
     pub kind: String,
     pub namespace: String,
@@ -19,14 +19,14 @@ pub struct ObjectRef {
 
 /// Prefix of the kind of an object that is written as a manifest in a git repository and delivered
 /// to the cluster from there.
-pub const IN_GIT: &str = "git/";
+pub const GIT_KIND_PREFIX: &str = "git/";
 
 impl ObjectRef {
     /// Returns the cluster object that a manifest in a repository describes. `None` for an object
     /// that is written directly.
     #[must_use]
     pub fn delivered(&self) -> Option<Self> {
-        let kind = self.kind.strip_prefix(IN_GIT)?;
+        let kind = self.kind.strip_prefix(GIT_KIND_PREFIX)?;
         Some(Self {
             kind: kind.to_owned(),
             ..self.clone()
@@ -133,7 +133,7 @@ pub struct Adjudication {
     pub episode: String,
     /// True when cause and action were right.
     pub correct: bool,
-    /// True when picket named a cause, false when it abstained.
+    /// True when Picket named a cause, false when it abstained.
     pub diagnosed: bool,
     /// The uncalibrated probability of the diagnosed cause, 0..1. Calibration is fitted to it.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -35,10 +35,10 @@ impl Owner {
     pub fn of(object: &Value) -> Option<Self> {
         let metadata = &object["metadata"];
         let helm = || {
-            let release = text(&metadata["annotations"]["meta.helm.sh/release-name"])?;
+            let release = read_name(&metadata["annotations"]["meta.helm.sh/release-name"])?;
             Some(Self::Helm { release })
         };
-        operator(metadata)
+        owning_operator(metadata)
             .or_else(|| Self::delivering(object))
             .or_else(helm)
     }
@@ -48,8 +48,8 @@ impl Owner {
     pub fn delivering(object: &Value) -> Option<Self> {
         let metadata = &object["metadata"];
         let flux = || {
-            let name = text(&metadata["labels"]["helm.toolkit.fluxcd.io/name"])
-                .or_else(|| text(&metadata["labels"]["kustomize.toolkit.fluxcd.io/name"]))?;
+            let name = read_name(&metadata["labels"]["helm.toolkit.fluxcd.io/name"])
+                .or_else(|| read_name(&metadata["labels"]["kustomize.toolkit.fluxcd.io/name"]))?;
             Some(Self::Flux { name })
         };
         argo_cd_application(metadata)
@@ -61,18 +61,20 @@ impl Owner {
     #[must_use]
     pub fn warning(&self, action: RemediationKind) -> Option<String> {
         use RemediationKind as R;
-        const SYNC: &str = "the next sync reverts a change that is not in git";
+        const SYNC_REVERTS_WARNING: &str = "the next sync reverts a change that is not in git";
         Some(match (self, action) {
             (_, R::ExpandVolume | R::RenewCertificate | R::Quarantine) => return None,
             (Self::Operator { kind, name }, _) => format!(
                 "An operator manages it and may revert this at once: change the {kind} {name} too."
             ),
-            // The time of a restart is in no manifest, so applying one does not change it.
+            // Manifests do not contain the restart annotation, so a sync does not revert it.
             (_, R::RolloutRestart) => return None,
             (Self::ArgoCd { application }, _) => {
-                format!("Argo CD manages it (application {application}): {SYNC}.")
+                format!("Argo CD manages it (application {application}): {SYNC_REVERTS_WARNING}.")
             }
-            (Self::Flux { name }, _) => format!("Flux manages it ({name}): {SYNC}."),
+            (Self::Flux { name }, _) => {
+                format!("Flux manages it ({name}): {SYNC_REVERTS_WARNING}.")
+            }
             (Self::Helm { release }, R::Rollback) => format!(
                 "Helm manages it: this restores only the pod template until the next upgrade, \
                  and `helm rollback {release}` restores the whole release."
@@ -97,7 +99,7 @@ impl fmt::Display for Owner {
 }
 
 /// Reads a name. Annotations can hold any text, which must not reach a suggested command.
-fn text(value: &Value) -> Option<String> {
+fn read_name(value: &Value) -> Option<String> {
     valid_name(value.as_str()?)
 }
 
@@ -108,12 +110,12 @@ fn valid_name(name: &str) -> Option<String> {
     (is_plain && (1..=253).contains(&name.len())).then(|| name.to_owned())
 }
 
-fn operator(metadata: &Value) -> Option<Owner> {
+fn owning_operator(metadata: &Value) -> Option<Owner> {
     let owners = metadata["ownerReferences"].as_array()?;
     let owner = owners.iter().find(|owner| owner["controller"] == true)?;
     Some(Owner::Operator {
-        kind: text(&owner["kind"])?,
-        name: text(&owner["name"])?,
+        kind: read_name(&owner["kind"])?,
+        name: read_name(&owner["name"])?,
     })
 }
 
@@ -123,9 +125,9 @@ fn argo_cd_application(metadata: &Value) -> Option<String> {
         return Some(application);
     }
     let labels = &metadata["labels"];
-    text(&labels["argocd.argoproj.io/instance"]).or_else(|| {
+    read_name(&labels["argocd.argoproj.io/instance"]).or_else(|| {
         // Argo CD 2 tracks objects by this label, but Helm charts set it too.
-        let application = text(&labels["app.kubernetes.io/instance"])?;
+        let application = read_name(&labels["app.kubernetes.io/instance"])?;
         let is_argo_cd = |entry: &Value| {
             ARGO_CD_MANAGERS
                 .iter()

@@ -100,7 +100,7 @@ impl ProblemPage {
         let mut pages = Self::of_cluster(bus, cluster).await?;
         pages.retain(|page| page.over_at.is_none() && !page.sent_by_agent);
         if !pages.is_empty() {
-            let sent = bus.latest(&sent_topics(cluster), 0).await?;
+            let sent = bus.latest(&sent_page_topic_prefix(cluster), 0).await?;
             pages.retain(|page| {
                 !sent
                     .iter()
@@ -118,14 +118,14 @@ impl ProblemPage {
     pub async fn note_sent<B: Bus>(&self, bus: &B) -> PortResult<()> {
         let topic = format!(
             "{}{}",
-            sent_topics(&self.workload.cluster),
+            sent_page_topic_prefix(&self.workload.cluster),
             Digest::of(self.workload.to_string().as_bytes())
         );
         bus.put(&topic, self.key().into_bytes()).await
     }
 }
 
-fn sent_topics(cluster: &ClusterName) -> String {
+fn sent_page_topic_prefix(cluster: &ClusterName) -> String {
     format!("page-sent.{}.", clean_token(cluster.as_str()))
 }
 

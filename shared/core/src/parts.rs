@@ -23,9 +23,9 @@ pub const SILENT_AFTER_MS: i64 = 30_000;
 pub const BUS_SILENT_AFTER_MS: i64 = 10_000;
 /// A component that is not expected is forgotten after this time, because it was probably stopped
 /// on purpose.
-const FORGOTTEN_AFTER_MS: i64 = 3_600_000;
+const UNEXPECTED_PART_EXPIRY_MS: i64 = 3_600_000;
 /// Maximum length of the reason in a report.
-const WHY_CHARS_MAX: usize = 300;
+const FAILURE_REASON_CHARS_MAX: usize = 300;
 
 /// A component of the mesh.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -82,7 +82,7 @@ impl Part {
         }
     }
 
-    /// Returns what users miss while the component does not work.
+    /// Describes the effect on users while the component is down.
     #[must_use]
     pub fn missing(&self) -> String {
         match self {
@@ -119,7 +119,7 @@ impl Part {
         )
     }
 
-    const fn reports(&self) -> bool {
+    const fn sends_reports(&self) -> bool {
         !matches!(self, Self::Bus | Self::Coordinator { .. })
     }
 }
@@ -198,7 +198,11 @@ impl PartReport {
             .filter(|before| Some(before.at) >= self.succeeded_at)
             .map_or(now, |before| before.since);
         self.failure = Some(Failure {
-            why: error.to_string().chars().take(WHY_CHARS_MAX).collect(),
+            why: error
+                .to_string()
+                .chars()
+                .take(FAILURE_REASON_CHARS_MAX)
+                .collect(),
             since,
             at: now,
         });
@@ -262,12 +266,13 @@ pub struct PartState {
     pub instance: String,
 }
 
-/// Returns the health of all components for display. Times are on the run clock.
+/// Returns the health of all components for display. Times are on Picket's clock, which demos run
+/// faster than real time.
 pub type PartsView = Arc<dyn Fn() -> Vec<PartState> + Send + Sync>;
 
 impl PartState {
-    /// Returns since when the component has achieved nothing: since its last success, or since its
-    /// first failure if it never succeeded.
+    /// Returns the time of the component's last success, or of its first failure if it never
+    /// succeeded.
     #[must_use]
     pub fn since(&self) -> Option<Timestamp> {
         self.succeeded_at
@@ -363,7 +368,9 @@ impl HealthTracker {
         if !self.is_bus_reachable {
             // No report could arrive while the bus was gone, so that time does not count as
             // silence.
-            self.discount_outage(now.since_ms(before.unwrap_or(self.listening_since)));
+            self.exclude_bus_outage_from_silence(
+                now.since_ms(before.unwrap_or(self.listening_since)),
+            );
         }
         (self.is_bus_reachable, self.bus_answered_at) = (true, Some(now));
         for value in values {
@@ -390,12 +397,12 @@ impl HealthTracker {
         }
     }
 
-    fn discount_outage(&mut self, ms: i64) {
+    fn exclude_bus_outage_from_silence(&mut self, ms: i64) {
         self.listening_since = self.listening_since.plus_ms(ms);
         for report in self
             .latest
             .values_mut()
-            .filter(|report| report.part.reports())
+            .filter(|report| report.part.sends_reports())
         {
             report.shift_times(ms);
         }
@@ -445,9 +452,10 @@ impl HealthTracker {
             failure: None,
             instance: String::new(),
         };
-        // While the bus does not answer, the silence of components that report on it means nothing.
+        // During a bus outage no reports can arrive, so components that report on the bus are not
+        // marked as silent for that time.
         let judged_at = |part: &Part| {
-            if part.reports() && !self.is_bus_reachable {
+            if part.sends_reports() && !self.is_bus_reachable {
                 answered_at
             } else {
                 now
@@ -456,12 +464,12 @@ impl HealthTracker {
         let all: BTreeSet<&Part> = self.expected.iter().chain(self.latest.keys()).collect();
         let others = all.into_iter().filter_map(|part| {
             let state = self.state(part, judged_at(part));
-            if !is_bus_gone || !part.reports() {
+            if !is_bus_gone || !part.sends_reports() {
                 return state;
             }
             Some(PartState {
                 standing: PartHealth::Unknown,
-                ..state.unwrap_or_else(|| never_reported(part))
+                ..state.unwrap_or_else(|| never_reported_state(part))
             })
         });
         std::iter::once(bus).chain(others).collect()
@@ -472,10 +480,10 @@ impl HealthTracker {
     fn state(&self, part: &Part, now: Timestamp) -> Option<PartState> {
         let Some(report) = self.latest.get(part) else {
             return (now.since_ms(self.listening_since) >= SILENT_AFTER_MS)
-                .then(|| never_reported(part));
+                .then(|| never_reported_state(part));
         };
         let silent_ms = now.since_ms(report.at);
-        if silent_ms >= FORGOTTEN_AFTER_MS && !self.expected.contains(part) {
+        if silent_ms >= UNEXPECTED_PART_EXPIRY_MS && !self.expected.contains(part) {
             return None;
         }
         let PartReport {
@@ -504,7 +512,7 @@ impl HealthTracker {
     }
 }
 
-fn never_reported(part: &Part) -> PartState {
+fn never_reported_state(part: &Part) -> PartState {
     PartState {
         part: part.clone(),
         standing: PartHealth::Unheard,

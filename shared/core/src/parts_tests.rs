@@ -1,19 +1,19 @@
 use super::*;
 use crate::membership::{MemberRole, MemberView};
 
-const START: Timestamp = Timestamp(1_700_000_000_000);
+const START_TIME: Timestamp = Timestamp(1_700_000_000_000);
 
-fn sre() -> Part {
+fn sre_agent_part() -> Part {
     Part::Agent {
         kind: AgentKind::Sre,
     }
 }
 
-fn at(s: i64) -> Timestamp {
-    START.plus_ms(s * 1000)
+fn at_second(s: i64) -> Timestamp {
+    START_TIME.plus_ms(s * 1000)
 }
 
-fn refused() -> PortError {
+fn token_refused_error() -> PortError {
     PortError::Unavailable {
         what: "list of pods".into(),
         why: "the API server refuses the token".into(),
@@ -21,9 +21,9 @@ fn refused() -> PortError {
 }
 
 /// Returns the report of a component whose last step succeeded at second `s`.
-fn success(part: Part, s: i64) -> PartReport {
-    let mut report = PartReport::new(part, "host:1".into(), at(0));
-    report.note(Ok(()), at(s));
+fn success_report(part: Part, s: i64) -> PartReport {
+    let mut report = PartReport::new(part, "host:1".into(), at_second(0));
+    report.note(Ok(()), at_second(s));
     report
 }
 
@@ -36,55 +36,61 @@ fn topic_value(report: &PartReport, revision: u64) -> TopicValue {
 }
 
 /// Returns a tracker that received a report from the agent at the start.
-fn tracker() -> HealthTracker {
-    let mut tracker = HealthTracker::new([sre()].into(), START);
-    tracker.record_bus_poll(Some(&[]), START);
-    tracker.record_bus_poll(Some(&[topic_value(&success(sre(), 0), 1)]), START);
+fn tracker_with_agent_report() -> HealthTracker {
+    let mut tracker = HealthTracker::new([sre_agent_part()].into(), START_TIME);
+    tracker.record_bus_poll(Some(&[]), START_TIME);
+    tracker.record_bus_poll(
+        Some(&[topic_value(&success_report(sre_agent_part(), 0), 1)]),
+        START_TIME,
+    );
     tracker
 }
 
-fn state(tracker: &HealthTracker, part: &Part, now: Timestamp) -> Option<PartState> {
+fn state_of_part(tracker: &HealthTracker, part: &Part, now: Timestamp) -> Option<PartState> {
     tracker
         .states(now)
         .into_iter()
         .find(|state| state.part == *part)
 }
 
-fn standing(tracker: &HealthTracker, part: &Part, now: Timestamp) -> Option<PartHealth> {
-    state(tracker, part, now).map(|state| state.standing)
+fn health_of(tracker: &HealthTracker, part: &Part, now: Timestamp) -> Option<PartHealth> {
+    state_of_part(tracker, part, now).map(|state| state.standing)
 }
 
 #[test]
 fn part_without_reports_is_silent_since_last_success() {
-    let mut tracker = tracker();
-    tracker.record_bus_poll(Some(&[]), at(29));
+    let mut tracker = tracker_with_agent_report();
+    tracker.record_bus_poll(Some(&[]), at_second(29));
     assert_eq!(
-        standing(&tracker, &sre(), at(29)),
+        health_of(&tracker, &sre_agent_part(), at_second(29)),
         Some(PartHealth::Working)
     );
-    tracker.record_bus_poll(Some(&[]), at(120));
-    let silent = state(&tracker, &sre(), at(120)).unwrap();
+    tracker.record_bus_poll(Some(&[]), at_second(120));
+    let silent = state_of_part(&tracker, &sre_agent_part(), at_second(120)).unwrap();
     assert_eq!(
         (silent.standing, silent.since()),
-        (PartHealth::Silent, Some(START))
+        (PartHealth::Silent, Some(START_TIME))
     );
-    assert_eq!(silent.words(at(120)), "silent for 2 min");
-    tracker.record_bus_poll(Some(&[topic_value(&success(sre(), 121), 2)]), at(121));
+    assert_eq!(silent.words(at_second(120)), "silent for 2 min");
+    tracker.record_bus_poll(
+        Some(&[topic_value(&success_report(sre_agent_part(), 121), 2)]),
+        at_second(121),
+    );
     assert_eq!(
-        standing(&tracker, &sre(), at(121)),
+        health_of(&tracker, &sre_agent_part(), at_second(121)),
         Some(PartHealth::Working)
     );
 }
 
 #[test]
 fn part_with_only_failures_is_failing() {
-    let mut tracker = tracker();
-    let mut report = success(sre(), 0);
+    let mut tracker = tracker_with_agent_report();
+    let mut report = success_report(sre_agent_part(), 0);
     for s in [3, 20, 40] {
-        report.note(Err(&refused()), at(s));
-        tracker.record_bus_poll(Some(&[topic_value(&report, 2)]), at(s));
+        report.note(Err(&token_refused_error()), at_second(s));
+        tracker.record_bus_poll(Some(&[topic_value(&report, 2)]), at_second(s));
         assert_eq!(
-            standing(&tracker, &sre(), at(s)),
+            health_of(&tracker, &sre_agent_part(), at_second(s)),
             Some(if s < 30 {
                 PartHealth::Working
             } else {
@@ -92,18 +98,18 @@ fn part_with_only_failures_is_failing() {
             })
         );
     }
-    let failing = state(&tracker, &sre(), at(40)).unwrap();
+    let failing = state_of_part(&tracker, &sre_agent_part(), at_second(40)).unwrap();
     let (succeeded_at, failure) = (failing.succeeded_at, failing.failure.unwrap());
     assert_eq!(
         (succeeded_at, failure.since, failure.at),
-        (Some(START), at(3), at(40))
+        (Some(START_TIME), at_second(3), at_second(40))
     );
     assert!(failure.why.contains("refuses the token"));
-    report.note(Ok(()), at(41));
-    report.note(Err(&refused()), at(50));
+    report.note(Ok(()), at_second(41));
+    report.note(Err(&token_refused_error()), at_second(50));
     assert_eq!(
         report.failure.unwrap().since,
-        at(50),
+        at_second(50),
         "a success ends the series of failures"
     );
 }
@@ -113,42 +119,51 @@ fn reports_missing_part_and_drops_unexpected_one() {
     let part = Part::Observer {
         cluster: "east".into(),
     };
-    let mut tracker = HealthTracker::new([part.clone()].into(), START);
+    let mut tracker = HealthTracker::new([part.clone()].into(), START_TIME);
     let stranger = Part::Observer {
         cluster: "sold".into(),
     };
     tracker.record_bus_poll(
-        Some(&[topic_value(&success(stranger.clone(), 0), 1)]),
-        START,
+        Some(&[topic_value(&success_report(stranger.clone(), 0), 1)]),
+        START_TIME,
     );
     assert_eq!(
-        standing(&tracker, &part, at(29)),
+        health_of(&tracker, &part, at_second(29)),
         None,
         "it may be starting"
     );
-    assert_eq!(standing(&tracker, &part, at(30)), Some(PartHealth::Unheard));
     assert_eq!(
-        standing(&tracker, &stranger, at(60)),
+        health_of(&tracker, &part, at_second(30)),
+        Some(PartHealth::Unheard)
+    );
+    assert_eq!(
+        health_of(&tracker, &stranger, at_second(60)),
         Some(PartHealth::Silent)
     );
-    assert_eq!(standing(&tracker, &stranger, at(3600)), None);
+    assert_eq!(health_of(&tracker, &stranger, at_second(3600)), None);
 }
 
 #[test]
 fn single_query_uses_report_timestamps() {
-    let mut tracker = HealthTracker::new([sre(), Part::Gateway].into(), Timestamp(0));
-    tracker.record_bus_poll(Some(&[topic_value(&success(sre(), 0), 1)]), at(90));
-    assert_eq!(standing(&tracker, &sre(), at(90)), Some(PartHealth::Silent));
+    let mut tracker = HealthTracker::new([sre_agent_part(), Part::Gateway].into(), Timestamp(0));
+    tracker.record_bus_poll(
+        Some(&[topic_value(&success_report(sre_agent_part(), 0), 1)]),
+        at_second(90),
+    );
     assert_eq!(
-        standing(&tracker, &Part::Gateway, at(90)),
+        health_of(&tracker, &sre_agent_part(), at_second(90)),
+        Some(PartHealth::Silent)
+    );
+    assert_eq!(
+        health_of(&tracker, &Part::Gateway, at_second(90)),
         Some(PartHealth::Unheard)
     );
-    let mut deaf = HealthTracker::new([sre()].into(), Timestamp(0));
-    deaf.record_bus_poll(None, at(90));
+    let mut deaf = HealthTracker::new([sre_agent_part()].into(), Timestamp(0));
+    deaf.record_bus_poll(None, at_second(90));
     assert_eq!(
         (
-            standing(&deaf, &Part::Bus, at(90)),
-            standing(&deaf, &sre(), at(90))
+            health_of(&deaf, &Part::Bus, at_second(90)),
+            health_of(&deaf, &sre_agent_part(), at_second(90))
         ),
         (Some(PartHealth::Silent), Some(PartHealth::Unknown))
     );
@@ -156,37 +171,37 @@ fn single_query_uses_report_timestamps() {
 
 #[test]
 fn bus_outage_does_not_count_as_silence() {
-    let mut tracker = tracker();
-    tracker.record_bus_poll(Some(&[]), at(5));
-    tracker.record_bus_poll(None, at(9));
+    let mut tracker = tracker_with_agent_report();
+    tracker.record_bus_poll(Some(&[]), at_second(5));
+    tracker.record_bus_poll(None, at_second(9));
     assert_eq!(
         (
-            standing(&tracker, &Part::Bus, at(9)),
-            standing(&tracker, &sre(), at(9))
+            health_of(&tracker, &Part::Bus, at_second(9)),
+            health_of(&tracker, &sre_agent_part(), at_second(9))
         ),
         (Some(PartHealth::Working), Some(PartHealth::Working))
     );
-    tracker.record_bus_poll(None, at(100));
-    let bus = state(&tracker, &Part::Bus, at(100)).unwrap();
+    tracker.record_bus_poll(None, at_second(100));
+    let bus = state_of_part(&tracker, &Part::Bus, at_second(100)).unwrap();
     assert_eq!(
         (bus.standing, bus.since()),
-        (PartHealth::Silent, Some(at(5)))
+        (PartHealth::Silent, Some(at_second(5)))
     );
     assert_eq!(
-        standing(&tracker, &sre(), at(100)),
+        health_of(&tracker, &sre_agent_part(), at_second(100)),
         Some(PartHealth::Unknown)
     );
-    tracker.record_bus_poll(Some(&[]), at(101));
+    tracker.record_bus_poll(Some(&[]), at_second(101));
     assert_eq!(
         (
-            standing(&tracker, &Part::Bus, at(101)),
-            standing(&tracker, &sre(), at(101))
+            health_of(&tracker, &Part::Bus, at_second(101)),
+            health_of(&tracker, &sre_agent_part(), at_second(101))
         ),
         (Some(PartHealth::Working), Some(PartHealth::Working))
     );
-    tracker.record_bus_poll(Some(&[]), at(130));
+    tracker.record_bus_poll(Some(&[]), at_second(130));
     assert_eq!(
-        standing(&tracker, &sre(), at(130)),
+        health_of(&tracker, &sre_agent_part(), at_second(130)),
         Some(PartHealth::Silent),
         "no report since the bus recovered"
     );
@@ -195,16 +210,22 @@ fn bus_outage_does_not_count_as_silence() {
 #[test]
 fn tolerates_clock_skew() {
     for off_s in [-600, 600] {
-        let mut tracker = tracker();
-        tracker.record_bus_poll(Some(&[topic_value(&success(sre(), 40 + off_s), 2)]), at(40));
-        let heard = state(&tracker, &sre(), at(40)).unwrap();
+        let mut tracker = tracker_with_agent_report();
+        tracker.record_bus_poll(
+            Some(&[topic_value(
+                &success_report(sre_agent_part(), 40 + off_s),
+                2,
+            )]),
+            at_second(40),
+        );
+        let heard = state_of_part(&tracker, &sre_agent_part(), at_second(40)).unwrap();
         assert_eq!(
             (heard.standing, heard.since()),
-            (PartHealth::Working, Some(at(40))),
+            (PartHealth::Working, Some(at_second(40))),
             "{off_s}"
         );
         assert_eq!(
-            standing(&tracker, &sre(), at(70)),
+            health_of(&tracker, &sre_agent_part(), at_second(70)),
             Some(PartHealth::Silent),
             "{off_s}"
         );
@@ -213,15 +234,18 @@ fn tolerates_clock_skew() {
 
 #[test]
 fn one_working_process_of_a_part_is_enough() {
-    let mut tracker = tracker();
-    let mut other = PartReport::new(sre(), "other:1".into(), at(0));
-    other.note(Err(&refused()), at(35));
+    let mut tracker = tracker_with_agent_report();
+    let mut other = PartReport::new(sre_agent_part(), "other:1".into(), at_second(0));
+    other.note(Err(&token_refused_error()), at_second(35));
     tracker.record_bus_poll(
-        Some(&[topic_value(&success(sre(), 34), 2), topic_value(&other, 3)]),
-        at(35),
+        Some(&[
+            topic_value(&success_report(sre_agent_part(), 34), 2),
+            topic_value(&other, 3),
+        ]),
+        at_second(35),
     );
     assert_eq!(
-        standing(&tracker, &sre(), at(35)),
+        health_of(&tracker, &sre_agent_part(), at_second(35)),
         Some(PartHealth::Working)
     );
 }
@@ -236,37 +260,37 @@ fn reports_unresponsive_node_and_drops_removed_one() {
         behind: None,
         answered_ms_ago,
     };
-    let mut tracker = HealthTracker::new([node(1), node(2), node(3)].into(), START);
+    let mut tracker = HealthTracker::new([node(1), node(2), node(3)].into(), START_TIME);
     let view = |two| MembersView {
         leader: Some(1),
         members: vec![member(1, Some(0)), member(2, two)],
         ..MembersView::default()
     };
-    tracker.record_members(&view(Some(20)), at(1));
-    tracker.record_members(&view(Some(39_020)), at(40));
-    let two = state(&tracker, &node(2), at(40)).unwrap();
+    tracker.record_members(&view(Some(20)), at_second(1));
+    tracker.record_members(&view(Some(39_020)), at_second(40));
+    let two = state_of_part(&tracker, &node(2), at_second(40)).unwrap();
     assert_eq!(
         (two.standing, two.since()),
-        (PartHealth::Silent, Some(at(1).plus_ms(-20)))
+        (PartHealth::Silent, Some(at_second(1).plus_ms(-20)))
     );
     assert_eq!(
         (
-            standing(&tracker, &node(1), at(40)),
-            standing(&tracker, &node(3), at(40))
+            health_of(&tracker, &node(1), at_second(40)),
+            health_of(&tracker, &node(3), at_second(40))
         ),
         (Some(PartHealth::Working), None)
     );
     // A new leader has not heard from the node yet, so the earlier information stays valid.
-    tracker.record_members(&view(None), at(41));
+    tracker.record_members(&view(None), at_second(41));
     assert_eq!(
-        standing(&tracker, &node(2), at(41)),
+        health_of(&tracker, &node(2), at_second(41)),
         Some(PartHealth::Silent)
     );
 }
 
 #[test]
 fn report_is_small_and_round_trips() {
-    let mut report = success(
+    let mut report = success_report(
         Part::Actuator {
             cluster: "east.example".into(),
         },
@@ -276,7 +300,7 @@ fn report_is_small_and_round_trips() {
         Err(&PortError::Timeout {
             what: "x".repeat(5000),
         }),
-        at(4),
+        at_second(4),
     );
     let json = serde_json::to_value(&report).unwrap();
     assert_eq!(

@@ -55,12 +55,12 @@ pub enum SignatureError {
     Digest,
 }
 
-fn bytes_of<T: Serialize>(body: &T) -> Vec<u8> {
+fn to_json_bytes<T: Serialize>(body: &T) -> Vec<u8> {
     serde_json::to_vec(body).expect("serialization cannot fail")
 }
 
 pub(crate) fn sign<T: Serialize>(body: &T, key: &SigningKey) -> String {
-    hex::encode(key.sign(&bytes_of(body)).to_bytes())
+    hex::encode(key.sign(&to_json_bytes(body)).to_bytes())
 }
 
 pub(crate) fn verify<T: Serialize>(
@@ -70,7 +70,7 @@ pub(crate) fn verify<T: Serialize>(
 ) -> Result<(), SignatureError> {
     let raw = hex::decode(signature).map_err(|_| SignatureError::Malformed)?;
     let signature = Signature::from_slice(&raw).map_err(|_| SignatureError::Malformed)?;
-    key.verify(&bytes_of(body), &signature)
+    key.verify(&to_json_bytes(body), &signature)
         .map_err(|_| SignatureError::NotTheirs)
 }
 

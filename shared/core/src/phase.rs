@@ -69,7 +69,7 @@ pub struct PhaseState {
     pub because: String,
     /// True when it was granted under the demonstration CA, not earned.
     pub by_fiat: bool,
-    /// Adjudicated episodes in which picket named a cause.
+    /// Adjudicated episodes in which Picket named a cause.
     pub episodes: u32,
     /// Number of those episodes that were correct.
     pub correct: u32,
@@ -155,10 +155,13 @@ pub fn gate(state: &PhaseState, rule: &GateRule) -> GateReading {
 #[must_use]
 pub fn gate_with_wording(state: &PhaseState, rule: &GateRule, wording: Wording) -> GateReading {
     let low = state.groups.at_least(ERROR_PROBABILITY);
-    // The upper bound counts every episode separately and at once: a needless demotion only costs
-    // time, but a late one does harm.
-    let high = EpisodeGroups::of_one(state.correct, state.episodes.saturating_sub(state.correct))
-        .at_most(ERROR_PROBABILITY);
+    // The upper bound treats episodes as independent and includes those of the current day, so that
+    // demotions come early. A needless demotion only costs time, but a late one does harm.
+    let high = EpisodeGroups::from_independent_episodes(
+        state.correct,
+        state.episodes.saturating_sub(state.correct),
+    )
+    .at_most(ERROR_PROBABILITY);
     let seen = state.episodes + state.abstained;
     let coverage = if seen == 0 {
         0.0
@@ -181,7 +184,7 @@ pub fn gate_with_wording(state: &PhaseState, rule: &GateRule, wording: Wording) 
     }
     if !state
         .groups
-        .refute_at_most(rule.accuracy_threshold, ERROR_PROBABILITY)
+        .proves_accuracy_above(rule.accuracy_threshold, ERROR_PROBABILITY)
     {
         missing.push(wording.accuracy_unproven(low, rule.accuracy_threshold));
     }
@@ -211,7 +214,7 @@ mod tests {
         let state = PhaseState {
             episodes: 200,
             correct: 200,
-            groups: EpisodeGroups::of_one(200, 0),
+            groups: EpisodeGroups::from_independent_episodes(200, 0),
             abstained: 400,
             first_at: Some(Timestamp(0)),
             last_at: Some(Timestamp(8 * 86_400_000)),

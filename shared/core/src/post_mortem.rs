@@ -1,5 +1,5 @@
-//! Experience with Picket's actions. It is written when an action was graded, and read when the
-//! same problem is diagnosed again.
+//! Records of whether Picket's actions helped. A record is written when an action is graded, and
+//! read when the same problem is diagnosed again.
 
 use crate::action::{Digest, RemediationKind};
 use crate::cause::Cause;
@@ -7,8 +7,8 @@ use crate::ids::{IncidentId, ServiceId};
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// The experience with one remedy for one cause on one service. It informs diagnosis, but does not
-/// justify an action; only runbooks do.
+/// The results of one remedy for one cause on one service. Diagnosis takes them into account, but
+/// only a runbook can justify an action.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct PostMortem {
     pub service: ServiceId,
@@ -32,8 +32,8 @@ impl PostMortem {
     /// Prefix of the topics of all post-mortems.
     pub const TOPIC_PREFIX: &'static str = "post_mortem.";
 
-    /// Returns the bus topic for one service, cause and remedy. New experience replaces the record
-    /// there, so records do not accumulate.
+    /// Returns the bus topic for one service, cause and remedy. Each new record replaces the
+    /// previous one, so records do not accumulate.
     #[must_use]
     pub fn topic(service: &ServiceId, cause: Cause, remedy: RemediationKind) -> String {
         let digest = Digest::of(format!("{service}|{cause}|{remedy}").as_bytes());

@@ -80,7 +80,7 @@ impl RemediationKind {
             Self::RenewCertificate => &[Precondition::CanBeIssued],
             // A rollback is the remedy for a rollout that does not finish, and ends it.
             Self::Rollback => &[Precondition::NotPaused, Precondition::WithinQuota],
-            // A quarantine must not wait.
+            // A quarantine has no preconditions, because it must not be delayed.
             Self::Quarantine => &[],
         }
     }

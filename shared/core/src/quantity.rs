@@ -3,14 +3,14 @@
 
 use serde_json::Value;
 
-const BINARY: [(&str, u64); 5] = [
+const BINARY_SUFFIXES: [(&str, u64); 5] = [
     ("Pi", 1 << 50),
     ("Ti", 1 << 40),
     ("Gi", 1 << 30),
     ("Mi", 1 << 20),
     ("Ki", 1 << 10),
 ];
-const DECIMAL: [(&str, u64); 5] = [
+const DECIMAL_SUFFIXES: [(&str, u64); 5] = [
     ("P", 1_000_000_000_000_000),
     ("T", 1_000_000_000_000),
     ("G", 1_000_000_000),
@@ -22,7 +22,7 @@ const DECIMAL: [(&str, u64); 5] = [
 /// largest decimal one.
 #[must_use]
 pub fn bytes(value: u64) -> String {
-    let mut units = BINARY.iter().chain(&DECIMAL);
+    let mut units = BINARY_SUFFIXES.iter().chain(&DECIMAL_SUFFIXES);
     let unit = units.find(|(_, unit)| value > 0 && value.is_multiple_of(*unit));
     unit.map_or_else(
         || value.to_string(),
@@ -52,9 +52,9 @@ pub fn parse(text: &str) -> Option<f64> {
         "n" => 1e-9,
         "u" => 1e-6,
         "m" => 1e-3,
-        _ => match BINARY
+        _ => match BINARY_SUFFIXES
             .iter()
-            .chain(&DECIMAL)
+            .chain(&DECIMAL_SUFFIXES)
             .find(|(known, _)| *known == suffix)
         {
             Some((_, unit)) => *unit as f64,

@@ -85,7 +85,7 @@ pub fn lifted_spec() -> Value {
 mod tests {
     use super::*;
 
-    fn selected_by(selector: &Value) -> Result<Value, &'static str> {
+    fn policy_selector_for(selector: &Value) -> Result<Value, &'static str> {
         let spec = PodSelector::of(&json!({"spec": {"selector": selector}})).closed_spec()?;
         Ok(spec["podSelector"].clone())
     }
@@ -94,9 +94,9 @@ mod tests {
     fn policy_has_the_whole_selector_of_the_workload() {
         let stable = json!([{"key": "track", "operator": "NotIn", "values": ["canary"]}]);
         let both = json!({"matchLabels": {"app": "cart"}, "matchExpressions": stable});
-        assert_eq!(selected_by(&both), Ok(both));
+        assert_eq!(policy_selector_for(&both), Ok(both));
         assert_eq!(
-            selected_by(&json!({"matchLabels": {}, "matchExpressions": stable})),
+            policy_selector_for(&json!({"matchLabels": {}, "matchExpressions": stable})),
             Ok(json!({"matchExpressions": stable}))
         );
     }
@@ -107,7 +107,7 @@ mod tests {
             json!(null),
             json!({"matchLabels": {}, "matchExpressions": []}),
         ] {
-            assert!(selected_by(&empty).is_err(), "{empty}");
+            assert!(policy_selector_for(&empty).is_err(), "{empty}");
         }
     }
 

@@ -14,7 +14,7 @@ pub const REVISIONS_MAX: usize = 32;
 /// A template is healthy once all its pods have been ready for this long.
 const HEALTHY_AFTER_MS: i64 = 10 * 60_000;
 /// A Job that was created up to this long before a revision may belong to the same release.
-const JOB_BEFORE_MS: i64 = 30 * 60_000;
+const RELEASE_JOB_LEAD_MAX_MS: i64 = 30 * 60_000;
 
 /// Identifies a pod template. A revision's number cannot do that, because rollbacks and restarts
 /// change it.
@@ -101,9 +101,10 @@ impl RevisionHistory {
     }
 
     /// Returns the Job if it may belong to one of the releases after this revision.
-    fn job_after(&self, revision: i64) -> Option<&ReleaseJob> {
+    fn release_job_after(&self, revision: i64) -> Option<&ReleaseJob> {
         let job = self.release_job.as_ref()?;
-        let is_related = |created: Timestamp| created.since_ms(job.created) <= JOB_BEFORE_MS;
+        let is_related =
+            |created: Timestamp| created.since_ms(job.created) <= RELEASE_JOB_LEAD_MAX_MS;
         self.revisions
             .iter()
             .any(|one| one.number > revision && one.created.is_none_or(is_related))
@@ -144,7 +145,7 @@ impl RollbackRisk {
         let risks = [
             (history.rollback_target() != Some(to_revision)).then_some(not_seen),
             history.is_rolled_back().then_some(Self::AlreadyRolledBack),
-            history.job_after(to_revision).map(|job| Self::Job {
+            history.release_job_after(to_revision).map(|job| Self::Job {
                 name: job.name.clone(),
             }),
             match known.owner {
@@ -158,7 +159,7 @@ impl RollbackRisk {
 
 impl fmt::Display for RollbackRisk {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        const REVERT: &str = "consider reverting the release in git instead";
+        const REVERT_IN_GIT_ADVICE: &str = "consider reverting the release in git instead";
         match self {
             Self::NotSeenHealthy { revision } => {
                 write!(f, "there is no record that revision {revision} was healthy")
@@ -166,12 +167,12 @@ impl fmt::Display for RollbackRisk {
             Self::AlreadyRolledBack => f.write_str("the workload was already rolled back"),
             Self::Job { name } => write!(
                 f,
-                "the Job {name} may have changed data for this release ({REVERT})"
+                "the Job {name} may have changed data for this release ({REVERT_IN_GIT_ADVICE})"
             ),
             Self::HelmRelease => f.write_str("the release may have changed other objects too"),
             Self::Chart => write!(
                 f,
-                "its Helm chart may have changed other objects too ({REVERT})"
+                "its Helm chart may have changed other objects too ({REVERT_IN_GIT_ADVICE})"
             ),
         }
     }

@@ -10,7 +10,7 @@ use std::fmt;
 pub struct Secret(String);
 
 /// The text shown instead of a secret.
-const HIDDEN: &str = "(hidden)";
+const HIDDEN_PLACEHOLDER: &str = "(hidden)";
 
 impl Secret {
     #[must_use]
@@ -33,14 +33,22 @@ impl Secret {
 
 impl fmt::Debug for Secret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(if self.is_empty() { "(none)" } else { HIDDEN })
+        f.write_str(if self.is_empty() {
+            "(none)"
+        } else {
+            HIDDEN_PLACEHOLDER
+        })
     }
 }
 
 impl Serialize for Secret {
     /// Printed settings show that a secret is set, but not its value.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(if self.is_empty() { "" } else { HIDDEN })
+        serializer.serialize_str(if self.is_empty() {
+            ""
+        } else {
+            HIDDEN_PLACEHOLDER
+        })
     }
 }
 

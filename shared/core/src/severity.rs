@@ -75,7 +75,7 @@ impl fmt::Display for Severity {
 /// ch. 5: a rate of 14.4 uses 2 % of a month's budget in an hour).
 const OUTAGE_BURN_RATE: f64 = 14.0;
 /// Number of degraded services from which an incident is at least Sev-2.
-const WIDESPREAD_SERVICES: usize = 3;
+const WIDESPREAD_INCIDENT_SERVICES_MIN: usize = 3;
 
 /// Returns true if users notice the symptom, false if it is only a risk.
 #[must_use]
@@ -115,7 +115,7 @@ pub fn severity(
     match (tier, down) {
         (1, true) => Severity::One,
         (1, false) => Severity::Two,
-        _ if services_degraded >= WIDESPREAD_SERVICES => Severity::Two,
+        _ if services_degraded >= WIDESPREAD_INCIDENT_SERVICES_MIN => Severity::Two,
         _ => Severity::Three,
     }
 }
@@ -124,7 +124,7 @@ pub fn severity(
 mod tests {
     use super::*;
 
-    fn facts(tier: u8, ready: u32, burn: f64) -> ServiceFacts {
+    fn service_facts(tier: u8, ready: u32, burn: f64) -> ServiceFacts {
         ServiceFacts {
             tier,
             ready,
@@ -136,35 +136,35 @@ mod tests {
     }
 
     #[test]
-    fn grades_follow_the_table() {
+    fn severity_depends_on_tier_impact_and_spread() {
         let latency = [Symptom::LatencyHigh];
         assert_eq!(
-            severity(&latency, 1, Some(&facts(1, 0, 0.0))),
+            severity(&latency, 1, Some(&service_facts(1, 0, 0.0))),
             Severity::One
         );
         assert_eq!(
-            severity(&latency, 1, Some(&facts(1, 3, 20.0))),
+            severity(&latency, 1, Some(&service_facts(1, 3, 20.0))),
             Severity::One
         );
         assert_eq!(
-            severity(&latency, 1, Some(&facts(1, 3, 1.0))),
+            severity(&latency, 1, Some(&service_facts(1, 3, 1.0))),
             Severity::Two
         );
         assert_eq!(
-            severity(&latency, 3, Some(&facts(2, 3, 1.0))),
+            severity(&latency, 3, Some(&service_facts(2, 3, 1.0))),
             Severity::Two
         );
         assert_eq!(
-            severity(&latency, 1, Some(&facts(2, 3, 1.0))),
+            severity(&latency, 1, Some(&service_facts(2, 3, 1.0))),
             Severity::Three
         );
         assert_eq!(
-            severity(&[Symptom::DiskFilling], 1, Some(&facts(1, 3, 0.0))),
+            severity(&[Symptom::DiskFilling], 1, Some(&service_facts(1, 3, 0.0))),
             Severity::Four
         );
         assert_eq!(severity(&latency, 1, None), Severity::Two);
         assert_eq!(
-            severity(&latency, 1, Some(&facts(2, 3, f64::NAN))),
+            severity(&latency, 1, Some(&service_facts(2, 3, f64::NAN))),
             Severity::Three
         );
     }

@@ -1,14 +1,14 @@
-//! The vectors of a text's tokens in a compact form. Late interaction compares them to rank
-//! passages.
+//! Stores the embedding vectors of a text's tokens compactly. Search ranks passages by comparing
+//! them with those of the query.
 
 /// Maximum number of tokens per text. [`TokenVectors::push`] ignores further ones. With 384 entries
 /// per vector they take 100 KB.
 pub const TOKENS_MAX: usize = 256;
 /// The largest integer that an entry is scaled to.
-const STEPS: f32 = 127.0;
+const QUANTISED_MAX: f32 = 127.0;
 /// Length of the header in bytes. It contains the number of tokens and the number of entries per
 /// vector.
-const HEADER: usize = 8;
+const HEADER_BYTES: usize = 8;
 
 /// Unit vectors of a text's tokens, in the order of the text, each with the token's id in the
 /// embedder's vocabulary.
@@ -46,8 +46,11 @@ impl TokenVectors {
             return;
         }
         let from = self.entries.len();
-        self.entries
-            .extend(vector.iter().map(|x| (x / largest * STEPS).round() as i8));
+        self.entries.extend(
+            vector
+                .iter()
+                .map(|x| (x / largest * QUANTISED_MAX).round() as i8),
+        );
         let squares: i32 = self.entries[from..]
             .iter()
             .map(|x| i32::from(*x) * i32::from(*x))
@@ -105,7 +108,7 @@ impl TokenVectors {
                 .chunks_exact(self.dimension)
                 .zip(&other.scales);
             let nearest = theirs
-                .map(|(entries, scale)| dot(own, entries) as f32 * scale)
+                .map(|(entries, scale)| dot_product(own, entries) as f32 * scale)
                 .fold(f32::NEG_INFINITY, f32::max);
             nearest * scale
         })
@@ -115,7 +118,8 @@ impl TokenVectors {
     /// Serialises the tokens in little-endian order: the counts, then tokens, scales and entries.
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(HEADER + self.len() * (HEADER + self.dimension));
+        let mut bytes =
+            Vec::with_capacity(HEADER_BYTES + self.len() * (HEADER_BYTES + self.dimension));
         // Both numbers are far below the maximum: a text has at most `TOKENS_MAX` tokens, and a
         // vector a few hundred entries.
         bytes.extend((self.len() as u32).to_le_bytes());
@@ -133,8 +137,8 @@ impl TokenVectors {
         let length = u32::from_le_bytes(*words.first()?) as usize;
         let dimension = u32::from_le_bytes(*words.get(1)?) as usize;
         let whole = length
-            .checked_mul(dimension.checked_add(HEADER)?)?
-            .checked_add(HEADER)?;
+            .checked_mul(dimension.checked_add(HEADER_BYTES)?)?
+            .checked_add(HEADER_BYTES)?;
         if bytes.len() != whole || length > TOKENS_MAX || dimension == 0 {
             return None;
         }
@@ -146,7 +150,7 @@ impl TokenVectors {
             .iter()
             .map(|w| f32::from_le_bytes(*w))
             .collect();
-        let entries = bytes[HEADER + HEADER * length..]
+        let entries = bytes[HEADER_BYTES + HEADER_BYTES * length..]
             .iter()
             .map(|b| i8::from_le_bytes([*b]))
             .collect();
@@ -163,7 +167,7 @@ impl TokenVectors {
 }
 
 /// Returns the dot product. It cannot overflow: each of a few hundred products is at most 127².
-fn dot(a: &[i8], b: &[i8]) -> i32 {
+fn dot_product(a: &[i8], b: &[i8]) -> i32 {
     a.iter()
         .zip(b)
         .map(|(x, y)| i32::from(*x) * i32::from(*y))
@@ -175,7 +179,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn of(vectors: &[Vec<f32>]) -> TokenVectors {
+    fn token_vectors_from(vectors: &[Vec<f32>]) -> TokenVectors {
         let mut all = TokenVectors::new(vectors.first().map_or(0, Vec::len));
         vectors
             .iter()
@@ -187,8 +191,8 @@ mod tests {
     #[test]
     fn nearest_token_ignores_vector_length() {
         let (asked, told) = (
-            of(&[vec![3.0, 0.0], vec![0.0, -0.5]]),
-            of(&[vec![0.0, 9.0], vec![0.6, 0.8], vec![1e-3, 0.0]]),
+            token_vectors_from(&[vec![3.0, 0.0], vec![0.0, -0.5]]),
+            token_vectors_from(&[vec![0.0, 9.0], vec![0.6, 0.8], vec![1e-3, 0.0]]),
         );
         let near = asked.nearest_in(&told);
         assert!(
@@ -198,7 +202,9 @@ mod tests {
         assert_eq!(asked.only(&[1, 9]).nearest_in(&told), near[1..]);
         assert!(
             asked.nearest_in(&TokenVectors::new(2)).is_empty()
-                && asked.nearest_in(&of(&[vec![1.0; 3]])).is_empty()
+                && asked
+                    .nearest_in(&token_vectors_from(&[vec![1.0; 3]]))
+                    .is_empty()
         );
     }
 
@@ -221,7 +227,7 @@ mod tests {
 
     #[test]
     fn rejects_malformed_bytes() {
-        let bytes = of(&[vec![1.0, 2.0, 3.0], vec![3.0, 2.0, 1.0]]).to_bytes();
+        let bytes = token_vectors_from(&[vec![1.0, 2.0, 3.0], vec![3.0, 2.0, 1.0]]).to_bytes();
         assert!((0..bytes.len()).all(|end| TokenVectors::from_bytes(&bytes[..end]).is_none()));
         let longer = [&bytes[..], &[0]].concat();
         assert!(TokenVectors::from_bytes(&longer).is_none());
@@ -231,9 +237,9 @@ mod tests {
     proptest! {
         #[test]
         fn bytes_round_trip_and_cosines_stay_accurate(vectors in prop::collection::vec(prop::collection::vec(-1.0_f32..1.0, 48), 2..8)) {
-            let all = of(&vectors);
+            let all = token_vectors_from(&vectors);
             prop_assert_eq!(TokenVectors::from_bytes(&all.to_bytes()), Some(all));
-            let (a, b) = (of(&vectors[..1]), of(&vectors[1..2]));
+            let (a, b) = (token_vectors_from(&vectors[..1]), token_vectors_from(&vectors[1..2]));
             let length = |v: &[f32]| v.iter().map(|x| x * x).sum::<f32>().sqrt();
             let exact: f32 = vectors[0].iter().zip(&vectors[1]).map(|(x, y)| x * y).sum::<f32>() / (length(&vectors[0]) * length(&vectors[1]));
             prop_assert!((a.nearest_in(&b)[0] - exact).abs() < 0.01, "{} against {exact}", a.nearest_in(&b)[0]);

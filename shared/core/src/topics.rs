@@ -20,7 +20,7 @@ pub fn facts(cluster: &ClusterName) -> String {
     format!("facts.{}", clean_token(cluster.as_str()))
 }
 
-/// Returns the topic for the time of the first scan at a cluster's problems; value: a
+/// Returns the topic for the time when the observer first scanned a cluster for problems; value: a
 /// [`crate::time::Timestamp`].
 #[must_use]
 pub fn first_scan(cluster: &ClusterName) -> String {

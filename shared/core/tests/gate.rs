@@ -6,13 +6,13 @@ use picket_core::phase::{ERROR_PROBABILITY, GateRule};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
-const RUNS: usize = 10_000;
+const SIMULATION_RUNS: usize = 10_000;
 const SEED: u64 = 20_261_127;
 /// Three standard deviations of a share of 0.05 in this number of runs.
 const SAMPLING_ERROR: f64 = 0.0066;
 
 /// How the episodes of one day depend on each other. There are five a day.
-enum Days {
+enum DailyCorrelation {
     /// Each has its own cause.
     Independent,
     /// They have one cause, and all are right or all are wrong.
@@ -23,7 +23,7 @@ enum Days {
 
 /// Returns true if the gate accepts the accuracy at any time within this number of episodes.
 fn is_promoted(
-    days: &Days,
+    days: &DailyCorrelation,
     accuracy: f64,
     episodes: u32,
     rule: &GateRule,
@@ -34,20 +34,20 @@ fn is_promoted(
     for n in 0..episodes {
         let (day, place) = (i64::from(n / 5), n % 5);
         let (cause, again) = match days {
-            Days::Independent => (["a", "b", "c", "d", "e"][place as usize], 0.0),
-            Days::OfOneCause => ("a", 1.0),
-            Days::MostlyAlike => ("a", 0.8),
+            DailyCorrelation::Independent => (["a", "b", "c", "d", "e"][place as usize], 0.0),
+            DailyCorrelation::OfOneCause => ("a", 1.0),
+            DailyCorrelation::MostlyAlike => ("a", 0.8),
         };
         if place == 0 || !rng.random_bool(again) {
             right = rng.random_bool(accuracy);
         }
         groups.count(day, cause, right);
-        // Episodes of the current day prove nothing yet, so the result only changes at the end of a
+        // The bounds ignore episodes of the current day, so the result only changes at the end of a
         // day.
         if place == 4 {
             groups.end_days_before(day + 1);
             if n + 1 >= rule.episodes_min
-                && groups.refute_at_most(rule.accuracy_threshold, ERROR_PROBABILITY)
+                && groups.proves_accuracy_above(rule.accuracy_threshold, ERROR_PROBABILITY)
             {
                 return true;
             }
@@ -56,24 +56,24 @@ fn is_promoted(
     false
 }
 
-fn share(days: &Days, accuracy: f64, episodes: u32) -> f64 {
+fn promotion_rate(days: &DailyCorrelation, accuracy: f64, episodes: u32) -> f64 {
     let (rule, mut rng) = (GateRule::default(), ChaCha8Rng::seed_from_u64(SEED));
-    let promoted = (0..RUNS)
+    let promoted = (0..SIMULATION_RUNS)
         .filter(|_| is_promoted(days, accuracy, episodes, &rule, &mut rng))
         .count();
-    promoted as f64 / RUNS as f64
+    promoted as f64 / SIMULATION_RUNS as f64
 }
 
 #[test]
 fn agent_at_threshold_is_rarely_promoted() {
     for (name, days) in [
-        ("independent", Days::Independent),
-        ("of one cause", Days::OfOneCause),
-        ("mostly alike", Days::MostlyAlike),
+        ("independent", DailyCorrelation::Independent),
+        ("of one cause", DailyCorrelation::OfOneCause),
+        ("mostly alike", DailyCorrelation::MostlyAlike),
     ] {
-        let promoted = share(&days, GateRule::default().accuracy_threshold, 1500);
+        let promoted = promotion_rate(&days, GateRule::default().accuracy_threshold, 1500);
         println!(
-            "{name}: promoted in {:.2} % of {RUNS} runs of 1,500 episodes",
+            "{name}: promoted in {:.2} % of {SIMULATION_RUNS} runs of 1,500 episodes",
             promoted * 100.0
         );
         assert!(
@@ -85,9 +85,9 @@ fn agent_at_threshold_is_rarely_promoted() {
 
 #[test]
 fn a_good_agent_is_promoted_soon() {
-    let promoted = share(&Days::Independent, 0.97, 250);
+    let promoted = promotion_rate(&DailyCorrelation::Independent, 0.97, 250);
     println!(
-        "promoted within 250 episodes in {:.1} % of {RUNS} runs",
+        "promoted within 250 episodes in {:.1} % of {SIMULATION_RUNS} runs",
         promoted * 100.0
     );
     assert!(promoted >= 0.80, "{promoted}");
@@ -107,8 +107,8 @@ fn ungrouped_correlated_episodes_promote_too_often() {
                 wrong += 5
             }
             day >= 20
-                && EpisodeGroups::of_one(right, wrong)
-                    .refute_at_most(rule.accuracy_threshold, ERROR_PROBABILITY)
+                && EpisodeGroups::from_independent_episodes(right, wrong)
+                    .proves_accuracy_above(rule.accuracy_threshold, ERROR_PROBABILITY)
         }));
     }
     assert!(promoted > 150, "{promoted} of 1000");

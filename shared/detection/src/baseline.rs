@@ -14,15 +14,15 @@ use serde::{Deserialize, Serialize};
 
 /// Residuals are clipped to this many standard deviations.
 const CLIP_SIGMA: f64 = 3.0;
-/// MAD to standard deviation, for normal data.
+/// Converts the median absolute deviation (MAD) of normal data to a standard deviation.
 pub(crate) const MAD_TO_SIGMA: f64 = 1.4826;
-/// The deviation of `n` points is multiplied by `1 + SMALL_SAMPLE / n`, because a small sample is
-/// uncertain.
-const SMALL_SAMPLE: f64 = 4.0;
+/// The deviation of `n` points is multiplied by `1 + SMALL_SAMPLE_CORRECTION / n`, because a small
+/// sample is uncertain.
+const SMALL_SAMPLE_CORRECTION: f64 = 4.0;
 
 /// A stored level is used for this many time constants. A running baseline would have forgotten it
 /// by then.
-const LEVEL_LIFETIME: f64 = 4.0;
+const STORED_LEVEL_LIFETIME_TIME_CONSTANTS: f64 = 4.0;
 
 /// The state of a warm baseline.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -86,7 +86,8 @@ impl Baseline {
     /// The standard deviation, at least `floor`, widened while few points are known.
     #[must_use]
     pub fn sigma(&self, floor: f64) -> f64 {
-        let widen = 1.0 + SMALL_SAMPLE / (self.points.max(self.start.len() as u64).max(1) as f64);
+        let widen = 1.0
+            + SMALL_SAMPLE_CORRECTION / (self.points.max(self.start.len() as u64).max(1) as f64);
         (self.variance.sqrt() * widen).max(floor)
     }
 
@@ -108,7 +109,7 @@ impl Baseline {
             return;
         }
         self.points += 1;
-        // Early on a plain mean (1/n), later the exponential weight.
+        // The first points get equal weights (1/n). Later ones get the exponential weight.
         let weight = (1.0 - (-(dt_ms as f64) / self.tau_ms).exp())
             .max(1.0 / self.points as f64)
             .min(0.5);
@@ -126,9 +127,9 @@ impl Baseline {
         })
     }
 
-    /// Ends the warm-up with a level from shortly before it.
+    /// Skips the rest of the warm-up by adopting a stored level, if that level is recent.
     pub(crate) fn resume(&mut self, level: &Level) {
-        let lifetime = 0.0..LEVEL_LIFETIME * self.tau_ms;
+        let lifetime = 0.0..STORED_LEVEL_LIFETIME_TIME_CONSTANTS * self.tau_ms;
         let is_recent = |last: Timestamp| lifetime.contains(&(last.since_ms(level.at) as f64));
         if !self.is_warm() && self.last.is_some_and(is_recent) {
             (self.mean, self.variance) = (level.mean, level.variance.max(0.0));
@@ -176,7 +177,7 @@ pub(crate) fn quantile(values: &mut [f64], q: f64) -> Option<f64> {
 mod tests {
     use super::*;
 
-    fn fed(values: impl IntoIterator<Item = f64>) -> Baseline {
+    fn baseline_of(values: impl IntoIterator<Item = f64>) -> Baseline {
         let mut baseline = Baseline::new(450_000, 12, 50_000);
         for (i, value) in values.into_iter().enumerate() {
             baseline.learn(Timestamp(i as i64 * 5_000), value, 0.01);
@@ -185,9 +186,9 @@ mod tests {
     }
 
     #[test]
-    fn it_warms_up_on_points_and_time() {
-        assert!(!fed([1.0; 11]).is_warm());
-        assert!(fed([1.0; 12]).is_warm());
+    fn warm_up_needs_enough_points_and_time() {
+        assert!(!baseline_of([1.0; 11]).is_warm());
+        assert!(baseline_of([1.0; 12]).is_warm());
         let mut quick = Baseline::new(450_000, 12, 50_000);
         for i in 0..200 {
             quick.learn(Timestamp(i * 100), 1.0, 0.01);
@@ -197,13 +198,17 @@ mod tests {
 
     #[test]
     fn warm_baseline_is_small() {
-        assert!(fed([1.0; 30]).bytes() <= 120, "{}", fed([1.0; 30]).bytes());
-        assert!(fed([1.0; 11]).bytes() > fed([1.0; 30]).bytes());
+        assert!(
+            baseline_of([1.0; 30]).bytes() <= 120,
+            "{}",
+            baseline_of([1.0; 30]).bytes()
+        );
+        assert!(baseline_of([1.0; 11]).bytes() > baseline_of([1.0; 30]).bytes());
     }
 
     #[test]
-    fn a_fault_in_the_warm_up_is_not_the_norm() {
-        let baseline = fed([
+    fn outliers_during_warm_up_do_not_shift_baseline() {
+        let baseline = baseline_of([
             10.0, 11.0, 9.0, 10.0, 500.0, 500.0, 500.0, 10.0, 10.5, 9.5, 10.0, 10.0,
         ]);
         assert!((baseline.expected().unwrap() - 10.0).abs() < 0.5);
@@ -212,7 +217,7 @@ mod tests {
 
     #[test]
     fn clips_outliers_and_ignores_invalid_points() {
-        let mut baseline = fed((0..200).map(|i| 10.0 + f64::from(i % 3)));
+        let mut baseline = baseline_of((0..200).map(|i| 10.0 + f64::from(i % 3)));
         let before = baseline.expected().unwrap();
         baseline.learn(Timestamp(1_000_000), 1e9, 0.01);
         baseline.learn(Timestamp(1_005_000), f64::NAN, 0.01);
@@ -222,8 +227,11 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_weighs_the_next_point_more() {
-        let (mut near, mut far) = (fed((0..400).map(|_| 10.0)), fed((0..400).map(|_| 10.0)));
+    fn point_after_gap_has_more_weight() {
+        let (mut near, mut far) = (
+            baseline_of((0..400).map(|_| 10.0)),
+            baseline_of((0..400).map(|_| 10.0)),
+        );
         near.learn(Timestamp(400 * 5_000), 10.02, 0.01);
         far.learn(Timestamp(400 * 5_000 + 600_000), 10.02, 0.01);
         assert!(far.expected() > near.expected());

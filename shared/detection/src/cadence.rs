@@ -7,12 +7,12 @@ const TIMEOUT_INTERVALS: f64 = 2.5;
 /// Intervals after which a report is late.
 const OVERDUE_INTERVALS: f64 = 1.5;
 /// Two long pauses within this many reports change the interval. A single one is only a gap.
-const REPORTS: u8 = 16;
+const LONG_PAUSE_REMEMBERED_FOR_REPORTS: u8 = 16;
 
 /// The reporting interval of a series or sender. If several emitters report in turn, it is the
 /// longest pause between them.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Cadence {
+pub(crate) struct ReportingInterval {
     last: Option<Timestamp>,
     last_ms: i64,
     every_ms: i64,
@@ -20,7 +20,7 @@ pub(crate) struct Cadence {
     longer: Option<(i64, u8)>,
 }
 
-impl Cadence {
+impl ReportingInterval {
     /// Records a report. Reports with the same timestamp count once.
     pub(crate) fn report(&mut self, at: Timestamp) {
         let Some(last) = self.last else {
@@ -43,7 +43,7 @@ impl Cadence {
                 self.every_ms = spacing_ms.max(self.every_ms - self.every_ms / 8);
                 self.longer = longer
                     .map(|(ms, reports)| (ms, reports + 1))
-                    .filter(|(_, reports)| *reports < REPORTS);
+                    .filter(|(_, reports)| *reports < LONG_PAUSE_REMEMBERED_FOR_REPORTS);
             }
         }
     }
@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     fn timeout_s(times_s: &[i64]) -> i64 {
-        let mut cadence = Cadence::default();
+        let mut cadence = ReportingInterval::default();
         times_s
             .iter()
             .for_each(|s| cadence.report(Timestamp(s * 1_000)));

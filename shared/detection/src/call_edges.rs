@@ -3,7 +3,7 @@
 
 use crate::detector::Detector;
 use crate::directory::subject;
-use crate::measure::{Meaning, Peer, Side, graph_sides, meaning, span_call};
+use crate::measure::{CallSide, Meaning, Peer, graph_sides, meaning, span_call};
 use picket_core::ids::ServiceId;
 use picket_core::signal::{Resource, Signal};
 use std::net::IpAddr;
@@ -32,7 +32,7 @@ impl Detector {
                 let Meaning::Calls(calls) = meaning(point) else {
                     return None;
                 };
-                let peer = calls.peer.filter(|_| calls.side == Side::Sent)?;
+                let peer = calls.peer.filter(|_| calls.side == CallSide::Sent)?;
                 let caller = caller()?;
                 Some((
                     caller.clone(),
@@ -40,7 +40,7 @@ impl Detector {
                 ))
             }
             Signal::Span(span) => {
-                let call = span_call(span).filter(|call| call.side == Side::Sent)?;
+                let call = span_call(span).filter(|call| call.side == CallSide::Sent)?;
                 let caller = caller()?;
                 Some((
                     caller.clone(),
@@ -80,7 +80,7 @@ impl Detector {
     ) -> Option<ServiceId> {
         let text = peer.callee()?;
         let callee = self.callee(caller, text);
-        let is_known = self.has_seen(&callee) || self.knows(&callee);
+        let is_known = self.has_seen(&callee) || self.is_registered_workload(&callee);
         let is_outside = callee.namespace.is_empty() && text.parse::<IpAddr>().is_err();
         let is_sure = is_store || (matches!(peer, Peer::Host(..)) && (is_known || is_outside));
         (is_sure && &callee != caller).then_some(callee)

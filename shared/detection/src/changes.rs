@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 /// Maximum number of changes that are remembered.
 const CHANGES_MAX: usize = 1_000;
 /// Events, versions and new pods within this time, in ms, belong to the same rollout.
-const ROLLOUT_MS: i64 = 120_000;
+const SAME_ROLLOUT_WINDOW_MS: i64 = 120_000;
 
 /// Recent changes of all services.
 #[derive(Clone, Debug, Default)]
@@ -50,7 +50,7 @@ impl ChangeLog {
             .iter()
             .rev()
             .filter(is_rollout)
-            .any(|c| at.since_ms(c.at).abs() < ROLLOUT_MS)
+            .any(|c| at.since_ms(c.at).abs() < SAME_ROLLOUT_WINDOW_MS)
         {
             self.push(
                 service,

@@ -1,19 +1,19 @@
 //! Converts counters and cumulative histograms into increments between points.
 
 use crate::distribution::Distribution;
-use crate::idleness::{Growth, ReportRun};
+use crate::idleness::{CounterGrowth, GaplessReportPeriod};
 use picket_core::signal::{MetricValue, Temporality};
 use picket_core::time::Timestamp;
 
 /// After a longer gap, the increment is discarded because it does not show the current rate.
 /// Five-minute intervals are common.
-const GAP_MAX_MS: i64 = 400_000;
+const POINT_GAP_MAX_MS: i64 = 400_000;
 /// The first point of a counter that is at most this old counts in full, so that a new pod's first
 /// requests are included.
-const NEW_COUNTER_MS: i64 = 30_000;
+const NEW_COUNTER_AGE_MAX_MS: i64 = 30_000;
 /// Minimum age for computing a rate, so that one request right after the start does not look like a
 /// surge.
-const AGE_MIN_MS: i64 = 1_000;
+const COUNTER_AGE_FOR_RATE_MIN_MS: i64 = 1_000;
 
 /// The increase since the previous point.
 #[derive(Clone, Debug, Default)]
@@ -27,7 +27,7 @@ pub struct Increment {
 }
 
 #[derive(Copy, Clone, Debug)]
-struct Point<'a> {
+struct CounterPoint<'a> {
     bounds: &'a [f64],
     counts: &'a [u64],
     total: f64,
@@ -49,8 +49,8 @@ struct LastPoint {
 #[derive(Clone, Debug, Default)]
 pub struct Counter {
     last: Option<LastPoint>,
-    reports: Option<ReportRun>,
-    growth: Growth,
+    reports: Option<GaplessReportPeriod>,
+    growth: CounterGrowth,
 }
 
 /// Returns the start time of a counter if it precedes the point. Senders without a start time
@@ -64,7 +64,7 @@ pub(crate) fn start_time(at: Timestamp, value: &MetricValue) -> Option<Timestamp
     }
 }
 
-impl<'a> Point<'a> {
+impl<'a> CounterPoint<'a> {
     fn of(at: Timestamp, value: &'a MetricValue) -> Option<Self> {
         let begun = start_time(at, value);
         let point = match value {
@@ -101,7 +101,7 @@ impl<'a> Point<'a> {
     }
 
     /// Treats the whole total as an increment over `dt_ms`.
-    fn whole(&self, dt_ms: i64) -> Option<Increment> {
+    fn total_as_increment(&self, dt_ms: i64) -> Option<Increment> {
         increment(
             self.total,
             Distribution::of(self.bounds, self.counts),
@@ -112,13 +112,13 @@ impl<'a> Point<'a> {
 
 impl Counter {
     /// Returns the latest run of points without a gap or a reset.
-    pub const fn reports(&self) -> Option<ReportRun> {
+    pub const fn reports(&self) -> Option<GaplessReportPeriod> {
         self.reports
     }
 
     /// Returns whether the last point showed an increase, even if [`Self::advance`] returned no
     /// increment.
-    pub const fn growth(&self) -> Growth {
+    pub const fn growth(&self) -> CounterGrowth {
         self.growth
     }
 
@@ -144,20 +144,22 @@ impl Counter {
         value: &MetricValue,
         sibling: Option<Timestamp>,
     ) -> Option<Increment> {
-        self.growth = Growth::None;
-        let point = Point::of(at, value)?;
+        self.growth = CounterGrowth::None;
+        let point = CounterPoint::of(at, value)?;
         if self.last_at().is_some_and(|last| at <= last) {
             return None;
         }
-        self.reports.get_or_insert(ReportRun::begin(at)).report(at);
+        self.reports
+            .get_or_insert(GaplessReportPeriod::begin(at))
+            .report(at);
         match point.temporality {
             Temporality::Cumulative => self.advance_total(at, &point, sibling),
             Temporality::Delta => self.advance_delta(at, &point),
         }
     }
 
-    fn advance_delta(&mut self, at: Timestamp, point: &Point<'_>) -> Option<Increment> {
-        self.growth = grew(point.total);
+    fn advance_delta(&mut self, at: Timestamp, point: &CounterPoint<'_>) -> Option<Increment> {
+        self.growth = growth_of(point.total);
         let before = self
             .last
             .replace(LastPoint {
@@ -173,13 +175,13 @@ impl Counter {
         {
             self.restart(start);
         }
-        point.whole(at.since_ms(point.begun.or(before)?))
+        point.total_as_increment(at.since_ms(point.begun.or(before)?))
     }
 
     fn advance_total(
         &mut self,
         at: Timestamp,
-        point: &Point<'_>,
+        point: &CounterPoint<'_>,
         sibling: Option<Timestamp>,
     ) -> Option<Increment> {
         let taken = LastPoint {
@@ -191,16 +193,16 @@ impl Counter {
         };
         let Some(last) = self.last.replace(taken) else {
             self.growth = if point.total > 0.0 {
-                Growth::Unknown
+                CounterGrowth::Unknown
             } else {
-                Growth::None
+                CounterGrowth::None
             };
             if let Some(absent) = sibling.filter(|s| *s < at) {
-                return point.whole(at.since_ms(absent));
+                return point.total_as_increment(at.since_ms(absent));
             }
             let age_ms = at.since_ms(point.begun?);
-            return if age_ms <= NEW_COUNTER_MS {
-                point.whole(age_ms.max(AGE_MIN_MS))
+            return if age_ms <= NEW_COUNTER_AGE_MAX_MS {
+                point.total_as_increment(age_ms.max(COUNTER_AGE_FOR_RATE_MIN_MS))
             } else {
                 None
             };
@@ -208,14 +210,15 @@ impl Counter {
         let restarted = point
             .begun
             .is_some_and(|begun| begun > last.begun.unwrap_or(last.at));
-        let added = Distribution::added(point.bounds, point.counts, &last.bounds, &last.counts);
+        let added =
+            Distribution::increase_since(point.bounds, point.counts, &last.bounds, &last.counts);
         let Some(added) = added.filter(|_| !restarted && point.total >= last.total) else {
             self.restart(point.begun.filter(|begun| *begun >= last.at).unwrap_or(at));
-            self.growth = grew(point.total);
+            self.growth = growth_of(point.total);
             let since = point.begun.map_or(last.at, |begun| begun.max(last.at));
-            return point.whole(at.since_ms(since).max(1));
+            return point.total_as_increment(at.since_ms(since).max(1));
         };
-        self.growth = grew(point.total - last.total);
+        self.growth = growth_of(point.total - last.total);
         increment(point.total - last.total, added, at.since_ms(last.at))
     }
 
@@ -226,20 +229,22 @@ impl Counter {
     }
 }
 
-fn grew(added: f64) -> Growth {
+fn growth_of(added: f64) -> CounterGrowth {
     if added > 0.0 {
-        Growth::Grew
+        CounterGrowth::Grew
     } else {
-        Growth::None
+        CounterGrowth::None
     }
 }
 
 fn increment(count: f64, distribution: Distribution, dt_ms: i64) -> Option<Increment> {
-    (1..=GAP_MAX_MS).contains(&dt_ms).then_some(Increment {
-        count,
-        distribution,
-        dt_ms,
-    })
+    (1..=POINT_GAP_MAX_MS)
+        .contains(&dt_ms)
+        .then_some(Increment {
+            count,
+            distribution,
+            dt_ms,
+        })
 }
 
 #[cfg(test)]
@@ -257,7 +262,7 @@ mod tests {
         }
     }
 
-    fn sum(value: f64, start: i64) -> MetricValue {
+    fn cumulative_sum(value: f64, start: i64) -> MetricValue {
         MetricValue::Sum {
             value,
             monotonic: true,
@@ -267,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn differences_and_resets() {
+    fn computes_increments_and_handles_resets() {
         let mut counter = Counter::default();
         assert!(
             counter
@@ -305,27 +310,27 @@ mod tests {
     #[test]
     fn start_equal_to_timestamp_is_not_a_reset() {
         let mut counter = Counter::default();
-        counter.advance(Timestamp(100_000), &sum(500.0, 100_000), None);
+        counter.advance(Timestamp(100_000), &cumulative_sum(500.0, 100_000), None);
         assert_eq!(
             counter
-                .advance(Timestamp(105_000), &sum(503.0, 105_000), None)
+                .advance(Timestamp(105_000), &cumulative_sum(503.0, 105_000), None)
                 .unwrap()
                 .count,
             3.0
         );
         // Nor is it a reset if a scraper uses the time of its first point as the start.
         let mut scraped = Counter::default();
-        scraped.advance(Timestamp(100_000), &sum(500.0, 100_000), None);
+        scraped.advance(Timestamp(100_000), &cumulative_sum(500.0, 100_000), None);
         assert_eq!(
             scraped
-                .advance(Timestamp(105_000), &sum(503.0, 100_000), None)
+                .advance(Timestamp(105_000), &cumulative_sum(503.0, 100_000), None)
                 .unwrap()
                 .count,
             3.0
         );
     }
 
-    fn exponential(bounds: &[f64], counts: &[u64]) -> MetricValue {
+    fn exponential_histogram(bounds: &[f64], counts: &[u64]) -> MetricValue {
         MetricValue::Histogram {
             bounds: bounds.to_vec(),
             counts: counts.to_vec(),
@@ -341,14 +346,14 @@ mod tests {
         let mut counter = Counter::default();
         counter.advance(
             Timestamp(100_000),
-            &exponential(&[0.0, 1.0, 2.0, 4.0], &[0, 0, 5, 5, 0]),
+            &exponential_histogram(&[0.0, 1.0, 2.0, 4.0], &[0, 0, 5, 5, 0]),
             None,
         );
         // As many buckets at half the resolution, and one observation of 10.
         let step = counter
             .advance(
                 Timestamp(105_000),
-                &exponential(&[0.0, 1.0, 4.0, 16.0], &[0, 0, 10, 1, 0]),
+                &exponential_histogram(&[0.0, 1.0, 4.0, 16.0], &[0, 0, 10, 1, 0]),
                 None,
             )
             .unwrap();
@@ -364,7 +369,7 @@ mod tests {
         let step = counter
             .advance(
                 Timestamp(110_000),
-                &exponential(&[0.0, 1.0, 4.0, 16.0, 64.0], &[0, 0, 12, 1, 1, 0]),
+                &exponential_histogram(&[0.0, 1.0, 4.0, 16.0, 64.0], &[0, 0, 12, 1, 1, 0]),
                 None,
             )
             .unwrap();
@@ -377,7 +382,7 @@ mod tests {
         let mut counter = Counter::default();
         assert_eq!(
             counter
-                .advance(Timestamp(105_000), &sum(8.0, 100_000), None)
+                .advance(Timestamp(105_000), &cumulative_sum(8.0, 100_000), None)
                 .unwrap()
                 .count,
             8.0
@@ -385,10 +390,14 @@ mod tests {
     }
 
     #[test]
-    fn the_first_failures_of_a_known_sender_count() {
+    fn new_counter_of_known_sender_counts_in_full() {
         let mut failures = Counter::default();
         let step = failures
-            .advance(Timestamp(105_000), &sum(4.0, 1), Some(Timestamp(100_000)))
+            .advance(
+                Timestamp(105_000),
+                &cumulative_sum(4.0, 1),
+                Some(Timestamp(100_000)),
+            )
             .unwrap();
         assert_eq!((step.count, step.dt_ms), (4.0, 5_000));
     }
@@ -396,26 +405,26 @@ mod tests {
     #[test]
     fn ignores_disorder_gaps_and_invalid_points() {
         let mut counter = Counter::default();
-        counter.advance(Timestamp(100_000), &sum(1.0, 1), None);
+        counter.advance(Timestamp(100_000), &cumulative_sum(1.0, 1), None);
         assert!(
             counter
-                .advance(Timestamp(95_000), &sum(2.0, 1), None)
+                .advance(Timestamp(95_000), &cumulative_sum(2.0, 1), None)
                 .is_none()
         );
         assert!(
             counter
-                .advance(Timestamp(105_000), &sum(f64::NAN, 1), None)
+                .advance(Timestamp(105_000), &cumulative_sum(f64::NAN, 1), None)
                 .is_none()
         );
         assert!(
             counter
-                .advance(Timestamp(1_000_000), &sum(90.0, 1), None)
+                .advance(Timestamp(1_000_000), &cumulative_sum(90.0, 1), None)
                 .is_none(),
             "the gap is too long"
         );
         assert_eq!(
             counter
-                .advance(Timestamp(1_005_000), &sum(95.0, 1), None)
+                .advance(Timestamp(1_005_000), &cumulative_sum(95.0, 1), None)
                 .unwrap()
                 .count,
             5.0

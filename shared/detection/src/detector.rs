@@ -11,7 +11,7 @@ use crate::directory::{
 use crate::idleness::Idleness;
 use crate::learned::Learned;
 use crate::series::{Series, SeriesView};
-use crate::service::{Arrival, Detection, NoveltyRecords, ServiceState, median};
+use crate::service::{Detection, NoveltyRecords, ServiceState, TelemetryTiming, median};
 use crate::settings::DetectionSettings;
 use crate::use_summary::UseSummary;
 use picket_core::anomaly::Anomaly;
@@ -24,7 +24,7 @@ use picket_core::workload_names::WorkloadNames;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A service that has been silent for this long may be evicted to make room for a new one.
-const SILENT_MS: i64 = 600_000;
+const EVICT_AFTER_SILENCE_MS: i64 = 600_000;
 
 /// Detects anomalies in every service that appears in the signals.
 ///
@@ -37,7 +37,7 @@ pub struct Detector {
     lost: UnattributedCounter,
     services: BTreeMap<ServiceId, ServiceState>,
     namespaces: BTreeMap<(ClusterName, String), BTreeSet<String>>,
-    /// What an earlier detector learned, until telemetry for it arrives.
+    /// State restored from the store, by service. It is applied once the service sends telemetry.
     stored: BTreeMap<ServiceId, Learned>,
     alerts: Alerts,
     changes: ChangeLog,
@@ -105,7 +105,7 @@ impl Detector {
     }
 
     /// Returns true if the observer has registered the workload.
-    pub(crate) fn knows(&self, workload: &ServiceId) -> bool {
+    pub(crate) fn is_registered_workload(&self, workload: &ServiceId) -> bool {
         self.directory.contains(workload)
     }
 
@@ -144,7 +144,7 @@ impl Detector {
             .filter(|recent| is_metric && recent.at == at && recent.resource == *resource);
         let (service, kept) = match recent {
             Some(recent) => (recent.service, Some(recent.resource)),
-            None => match self.attribute(signal, &resource) {
+            None => match self.attribute_signal_to_service(signal, &resource) {
                 Some(service) => (service, None),
                 None => return,
             },
@@ -174,11 +174,19 @@ impl Detector {
 
     /// Finds the service of a signal and records that it reports. Returns `None` if the signal
     /// belongs to no workload, or if there are too many services.
-    fn attribute(&mut self, signal: &Signal, resource: &Resource) -> Option<ServiceId> {
+    fn attribute_signal_to_service(
+        &mut self,
+        signal: &Signal,
+        resource: &Resource,
+    ) -> Option<ServiceId> {
         let at = signal.at();
         let is_other = is_other_object(resource);
         let service = match self.directory.attribute(resource, at) {
-            Ok(service) if is_other && !self.knows(&service) && !self.has_seen(&service) => {
+            Ok(service)
+                if is_other
+                    && !self.is_registered_workload(&service)
+                    && !self.has_seen(&service) =>
+            {
                 Err(Unattributed::Nameless)
             }
             found => found,
@@ -193,7 +201,7 @@ impl Detector {
                 return None;
             }
         };
-        if !self.make_room(&service, at) {
+        if !self.make_room_for_service(&service, at) {
             return None;
         }
         self.services.get_mut(&service)?.observe_resource(
@@ -205,13 +213,13 @@ impl Detector {
         Some(service)
     }
 
-    fn make_room(&mut self, service: &ServiceId, at: Timestamp) -> bool {
+    fn make_room_for_service(&mut self, service: &ServiceId, at: Timestamp) -> bool {
         if self.services.contains_key(service) {
             return true;
         }
         if self.services.len() >= self.settings.services_max {
             self.services
-                .retain(|_, s| at.since_ms(s.last_seen()) < SILENT_MS);
+                .retain(|_, s| at.since_ms(s.last_seen()) < EVICT_AFTER_SILENCE_MS);
         }
         if self.services.len() >= self.settings.services_max {
             self.left_out += 1;
@@ -233,12 +241,12 @@ impl Detector {
     pub fn tick(&mut self, now: Timestamp) -> Vec<Anomaly> {
         self.recent = None;
         let closed = *self.closed.get_or_insert(now);
-        // A clock that was set back must not stop detection for as long as it was set back.
+        // If the clock was set back, evaluate now instead of waiting until it catches up.
         if (0..self.settings.interval_ms * 4 / 5).contains(&now.since_ms(closed)) {
             return self.active.clone();
         }
         self.closed = Some(now);
-        self.apply_stored();
+        self.apply_restored_state();
         self.estimate_delays(now);
         let mut found = Vec::new();
         for state in self.services.values_mut() {
@@ -269,7 +277,7 @@ impl Detector {
             .values()
             .map(ServiceState::arrival)
             .filter(|arrival| arrival.has_metrics());
-        self.late_ms = median(metrics.map(Arrival::late_ms).collect()).unwrap_or(0);
+        self.late_ms = median(metrics.map(TelemetryTiming::late_ms).collect()).unwrap_or(0);
     }
 
     /// How often services usually report the requests that they serve.
@@ -413,7 +421,7 @@ impl Detector {
 
     /// Returns the number of points dropped because a limit was reached.
     #[must_use]
-    pub fn left_out(&self) -> u64 {
+    pub fn dropped_points(&self) -> u64 {
         self.left_out
             + self.alerts.left_out
             + self.services.values().map(|s| s.left_out).sum::<u64>()

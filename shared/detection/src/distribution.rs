@@ -24,7 +24,7 @@ impl Distribution {
     /// decreased.
     ///
     /// The result has only those bounds for which the earlier cumulative count is known.
-    pub fn added(
+    pub fn increase_since(
         bounds: &[f64],
         counts: &[u64],
         bounds_before: &[f64],
@@ -41,7 +41,7 @@ impl Distribution {
         for (i, count) in counts.iter().enumerate() {
             now = now.saturating_add(*count);
             let upper = bounds.get(i).copied().unwrap_or(f64::INFINITY);
-            let Some(then) = before.below(upper) else {
+            let Some(then) = before.count_up_to(upper) else {
                 continue;
             };
             let more = now.checked_sub(then)?;
@@ -124,7 +124,7 @@ struct BucketCursor<'a> {
 impl BucketCursor<'_> {
     /// Returns the number of observations up to `upper`. It is known only at a bucket bound or
     /// within an empty bucket.
-    fn below(&mut self, upper: f64) -> Option<u64> {
+    fn count_up_to(&mut self, upper: f64) -> Option<u64> {
         // Allow for rounding, because a rescaled histogram recomputes the same bounds.
         let reach = upper + upper.abs() * 1e-9;
         while self.next < self.counts.len()

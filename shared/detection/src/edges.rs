@@ -18,9 +18,9 @@ pub struct EdgeFinder {
 }
 
 /// Maximum number of spans per side. The oldest are dropped first.
-const SPANS_MAX: usize = 50_000;
+const PENDING_SPANS_MAX: usize = 50_000;
 /// Maximum number of flow counters. All are cleared when it is reached.
-const TOTALS_MAX: usize = 50_000;
+const FLOW_COUNTERS_MAX: usize = 50_000;
 
 #[derive(Debug, Default)]
 struct PendingSpans {
@@ -37,7 +37,7 @@ impl PendingSpans {
         {
             self.order.push_back(span.to_owned());
         }
-        if self.order.len() > SPANS_MAX
+        if self.order.len() > PENDING_SPANS_MAX
             && let Some(oldest) = self.order.pop_front()
         {
             self.services.remove(&oldest);
@@ -55,14 +55,14 @@ impl EdgeFinder {
             self.observe_span(span, &service, graph);
         }
         if let Some((caller, callee)) = detector.call_of(signal)
-            && self.is_new(signal, &caller, &callee)
+            && self.shows_new_call(signal, &caller, &callee)
         {
             graph.observe_call(&caller, &callee, signal.at(), 1);
         }
     }
 
     /// Returns false for an unchanged flow counter, which means that there was no call.
-    fn is_new(&mut self, signal: &Signal, caller: &ServiceId, callee: &ServiceId) -> bool {
+    fn shows_new_call(&mut self, signal: &Signal, caller: &ServiceId, callee: &ServiceId) -> bool {
         let Signal::Flow(NetworkFlow {
             bytes,
             total_since: Some(_),
@@ -71,7 +71,7 @@ impl EdgeFinder {
         else {
             return true;
         };
-        if self.totals.len() >= TOTALS_MAX {
+        if self.totals.len() >= FLOW_COUNTERS_MAX {
             self.totals.clear();
         }
         let before = self.totals.insert((caller.clone(), callee.clone()), *bytes);

@@ -13,21 +13,21 @@ const POINTS_MIN: usize = 6;
 const POINTS_MAX: usize = 48;
 /// Normal quantile of the slope's one-sided 90 % bound. It can be lenient because callers also
 /// require a minimum change.
-const Z: f64 = 1.28;
+const NORMAL_QUANTILE_90: f64 = 1.28;
 /// Lookback lengths in points. The short one detects fast changes early, and the long one detects
 /// slow changes.
-const LOOKBACKS: [usize; 3] = [6, 24, 96];
+const LOOKBACK_POINT_COUNTS: [usize; 3] = [6, 24, 96];
 
 /// Minimum change, in standard deviations of a point. The ends of a line through six points have an
 /// error of about 1.4.
-const DEPTH_SIGMA: f64 = 6.0;
+const CHANGE_MIN_SIGMA: f64 = 6.0;
 
 /// Maximum share of a change that a single step may have. A larger step is a jump to another level,
 /// which does not continue.
-const STEP_SHARE_MAX: f64 = 0.7;
+const SINGLE_STEP_SHARE_OF_CHANGE_MAX: f64 = 0.7;
 
 /// A trend continues while it keeps this share of its slope over `TREND_POINTS` points.
-const SLOPE_SHARE_MIN: f64 = 0.33;
+const CONTINUED_SLOPE_SHARE_MIN: f64 = 0.33;
 const TREND_POINTS: usize = 6;
 
 /// A line's slope, per second.
@@ -66,7 +66,7 @@ pub fn slope(points: impl ExactSizeIterator<Item = (Timestamp, f64)>) -> Option<
     }
     let per_s = median(&mut slopes)?;
     let n = points.len() as f64;
-    let spread = Z * (n * (n - 1.0) * (2.0 * n + 5.0) / 18.0).sqrt();
+    let spread = NORMAL_QUANTILE_90 * (n * (n - 1.0) * (2.0 * n + 5.0) / 18.0).sqrt();
     let pairs = slopes.len() as f64;
     let low = (((pairs - spread) / 2.0).floor().max(0.0)) as usize;
     let high = (((pairs + spread) / 2.0).ceil()).min(pairs - 1.0) as usize;
@@ -89,7 +89,7 @@ pub struct Trend {
 /// Returns the steepest significant fall of the recent points that amounts to at least `least`.
 #[must_use]
 pub fn significant_fall(points: &VecDeque<(Timestamp, f64)>, least: f64) -> Option<Trend> {
-    let noise = noise(points);
+    let noise = estimate_noise(points);
     let fall = |past: usize| {
         let recent = points.range(points.len().saturating_sub(past)..);
         let first = recent.clone().next()?.0;
@@ -103,22 +103,25 @@ pub fn significant_fall(points: &VecDeque<(Timestamp, f64)>, least: f64) -> Opti
             .fold(0.0, f64::max);
         (slope.high_per_s < 0.0
             && depth >= least
-            && depth >= DEPTH_SIGMA * noise
-            && steepest < STEP_SHARE_MAX * depth)
+            && depth >= CHANGE_MIN_SIGMA * noise
+            && steepest < SINGLE_STEP_SHARE_OF_CHANGE_MAX * depth)
             .then_some(-slope.per_s)
     };
-    let per_s = LOOKBACKS.into_iter().filter_map(fall).reduce(f64::max)?;
+    let per_s = LOOKBACK_POINT_COUNTS
+        .into_iter()
+        .filter_map(fall)
+        .reduce(f64::max)?;
     Some(Trend {
         per_s,
-        since: since(points, per_s).or(points.back().map(|p| p.0))?,
+        since: fall_start(points, per_s).or(points.back().map(|p| p.0))?,
     })
 }
 
 /// Returns the earliest time from which the points have fallen without interruption.
-fn since(points: &VecDeque<(Timestamp, f64)>, per_s: f64) -> Option<Timestamp> {
+fn fall_start(points: &VecDeque<(Timestamp, f64)>, per_s: f64) -> Option<Timestamp> {
     let falls = |i: &usize| {
         let ((then, before), (at, value)) = (points[i - TREND_POINTS], points[*i]);
-        before - value >= SLOPE_SHARE_MIN * per_s * at.since_ms(then) as f64 / 1_000.0
+        before - value >= CONTINUED_SLOPE_SHARE_MIN * per_s * at.since_ms(then) as f64 / 1_000.0
     };
     let first = (TREND_POINTS..points.len())
         .rev()
@@ -129,8 +132,8 @@ fn since(points: &VecDeque<(Timestamp, f64)>, per_s: f64) -> Option<Timestamp> {
 
 /// Estimates the standard deviation of a point from the differences between neighbours, so that a
 /// trend or its onset does not inflate it.
-fn noise(points: &VecDeque<(Timestamp, f64)>) -> f64 {
-    let recent = points.range(points.len().saturating_sub(LOOKBACKS[2])..);
+fn estimate_noise(points: &VecDeque<(Timestamp, f64)>) -> f64 {
+    let recent = points.range(points.len().saturating_sub(LOOKBACK_POINT_COUNTS[2])..);
     let mut steps: Vec<f64> = recent
         .clone()
         .zip(recent.skip(1))
@@ -144,11 +147,11 @@ fn noise(points: &VecDeque<(Timestamp, f64)>) -> f64 {
     MAD_TO_SIGMA * median(&mut steps).unwrap_or(0.0) / std::f64::consts::SQRT_2 * widen
 }
 
-/// As [`significant_fall`], upwards.
+/// Like [`significant_fall`], but for a rise.
 #[must_use]
 pub fn significant_rise(points: &VecDeque<(Timestamp, f64)>, least: f64) -> Option<Trend> {
     let turned = points
-        .range(points.len().saturating_sub(LOOKBACKS[2])..)
+        .range(points.len().saturating_sub(LOOKBACK_POINT_COUNTS[2])..)
         .map(|(at, v)| (*at, -v))
         .collect();
     significant_fall(&turned, least)
@@ -158,13 +161,13 @@ pub fn significant_rise(points: &VecDeque<(Timestamp, f64)>, least: f64) -> Opti
 mod tests {
     use super::*;
 
-    fn line(n: i64, f: impl Fn(i64) -> f64) -> Vec<(Timestamp, f64)> {
+    fn points_from_fn(n: i64, f: impl Fn(i64) -> f64) -> Vec<(Timestamp, f64)> {
         (0..n).map(|i| (Timestamp(i * 5_000), f(i))).collect()
     }
 
     #[test]
     fn slope_is_robust_to_outliers() {
-        let points = line(40, |i| {
+        let points = points_from_fn(40, |i| {
             if i % 7 == 3 {
                 1e9
             } else {
@@ -178,7 +181,7 @@ mod tests {
 
     #[test]
     fn noise_has_no_significant_slope() {
-        let points = line(40, |i| ((i * 7919) % 13) as f64);
+        let points = points_from_fn(40, |i| ((i * 7919) % 13) as f64);
         let slope = slope(points.into_iter()).unwrap();
         assert!(
             slope.low_per_s <= 0.0 && slope.high_per_s >= 0.0,
@@ -188,7 +191,7 @@ mod tests {
 
     #[test]
     fn a_fall_is_seen_within_a_few_points_of_its_start() {
-        let points: VecDeque<_> = line(60, |i| {
+        let points: VecDeque<_> = points_from_fn(60, |i| {
             if i < 56 {
                 1_000.0
             } else {
@@ -201,7 +204,7 @@ mod tests {
             fall.per_s > 1.0 && (54..=57).contains(&(fall.since.0 / 5_000)),
             "{fall:?}"
         );
-        let noisy: VecDeque<_> = line(60, |i| 1_000.0 + ((i * 7919) % 5) as f64).into();
+        let noisy: VecDeque<_> = points_from_fn(60, |i| 1_000.0 + ((i * 7919) % 5) as f64).into();
         assert_eq!(significant_fall(&noisy, 10.0), None);
         assert_eq!(significant_rise(&points, 10.0), None);
     }
@@ -209,7 +212,7 @@ mod tests {
     #[test]
     fn level_shift_is_not_a_trend() {
         for after in 1..30 {
-            let points: VecDeque<_> = line(
+            let points: VecDeque<_> = points_from_fn(
                 60,
                 |i| if i < 60 - after { 0.45 } else { 0.98 } + 0.001 * ((i * 7919) % 5) as f64,
             )
@@ -224,7 +227,7 @@ mod tests {
 
     #[test]
     fn needs_enough_finite_points() {
-        assert_eq!(slope(line(5, |i| i as f64).into_iter()), None);
-        assert_eq!(slope(line(20, |_| f64::NAN).into_iter()), None);
+        assert_eq!(slope(points_from_fn(5, |i| i as f64).into_iter()), None);
+        assert_eq!(slope(points_from_fn(20, |_| f64::NAN).into_iter()), None);
     }
 }

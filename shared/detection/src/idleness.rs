@@ -23,36 +23,39 @@ use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 /// A pause longer than this many usual intervals is a gap. Two lost reports in a row are tolerated.
-const SPACINGS_MAX: i64 = 3;
+const INTERVALS_WITHOUT_REPORT_MAX: i64 = 3;
 /// A longer pause is always a gap.
-const SPACING_MAX_MS: i64 = 3_600_000;
+const REPORT_INTERVAL_MAX_MS: i64 = 3_600_000;
 /// Interval assumed after the first report. It is the default of the OpenTelemetry SDKs.
-const SPACING_FIRST_MS: i64 = 60_000;
-/// A gap longer than this starts the count again.
-const GAP_MAX_MS: i64 = 600_000;
+const INITIAL_REPORT_INTERVAL_MS: i64 = 60_000;
+/// A longer gap in the reports resets the idle time.
+const IDLE_RESET_GAP_MS: i64 = 600_000;
 /// A service is idle only after this multiple of its longest observed pause.
-const PAUSE_FACTOR: i64 = 3;
+const IDLE_TO_LONGEST_PAUSE_FACTOR: i64 = 3;
 
 /// Reports without a gap between them.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub struct ReportRun {
+pub struct GaplessReportPeriod {
     from: Timestamp,
     until: Timestamp,
     spacing_ms: i64,
 }
 
-impl ReportRun {
+impl GaplessReportPeriod {
     pub const fn begin(at: Timestamp) -> Self {
         Self {
             from: at,
             until: at,
-            spacing_ms: SPACING_FIRST_MS,
+            spacing_ms: INITIAL_REPORT_INTERVAL_MS,
         }
     }
 
     pub fn report(&mut self, at: Timestamp) {
-        let (spacing_ms, tolerated_ms) = (at.since_ms(self.until), SPACINGS_MAX * self.spacing_ms);
-        if spacing_ms > tolerated_ms.min(SPACING_MAX_MS) {
+        let (spacing_ms, tolerated_ms) = (
+            at.since_ms(self.until),
+            INTERVALS_WITHOUT_REPORT_MAX * self.spacing_ms,
+        );
+        if spacing_ms > tolerated_ms.min(REPORT_INTERVAL_MAX_MS) {
             self.from = at;
         }
         // The interval grows in steps, so that one outage does not become usual. It shrinks slowly,
@@ -82,15 +85,15 @@ impl ReportRun {
         self.until
     }
 
-    /// Whether the next report is not overdue.
+    /// Returns true unless the next report is overdue.
     pub const fn is_current(&self, now: Timestamp) -> bool {
-        now.since_ms(self.until) <= SPACINGS_MAX * self.spacing_ms
+        now.since_ms(self.until) <= INTERVALS_WITHOUT_REPORT_MAX * self.spacing_ms
     }
 }
 
 /// How a counter changed since its previous point, regardless of that point's age.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq)]
-pub enum Growth {
+pub enum CounterGrowth {
     /// Nothing was added.
     #[default]
     None,
@@ -123,22 +126,23 @@ pub(crate) struct IdleTracker {
     /// The last request, or when the count began.
     pause_since: Option<Timestamp>,
     longest_pause_ms: i64,
-    /// The last reset for another reason than a new counter. To a new detector, all are new.
+    /// Time of the last reset, excluding resets caused by a new counter. After a restart of the
+    /// detector, every counter looks new.
     #[serde(skip)]
     interrupted: Option<Timestamp>,
 }
 
 impl IdleTracker {
     /// Records a report of a request counter.
-    pub fn record(&mut self, growth: Growth, at: Timestamp) {
+    pub fn record(&mut self, growth: CounterGrowth, at: Timestamp) {
         match growth {
-            Growth::None => {}
-            Growth::Grew => {
+            CounterGrowth::None => {}
+            CounterGrowth::Grew => {
                 let pause_ms = self.pause_since.map_or(0, |since| at.since_ms(since));
                 self.longest_pause_ms = self.longest_pause_ms.max(pause_ms);
                 self.begin(at);
             }
-            Growth::Unknown => self.reset(at),
+            CounterGrowth::Unknown => self.reset(at),
         }
     }
 
@@ -156,14 +160,14 @@ impl IdleTracker {
 
     /// Adds the time that all pods have reported. Time after `now` is excluded, because a sender's
     /// clock may be wrong.
-    pub fn count(&mut self, reported: ReportRun, now: Timestamp) {
+    pub fn count(&mut self, reported: GaplessReportPeriod, now: Timestamp) {
         let counted = *self.until.get_or_insert(reported.from);
         self.pause_since.get_or_insert(counted);
         let (from, until) = (reported.from.max(counted), reported.until.min(now));
         if until <= from {
             return;
         }
-        if from.since_ms(counted) > GAP_MAX_MS {
+        if from.since_ms(counted) > IDLE_RESET_GAP_MS {
             self.begin(from);
         }
         self.quiet_ms += until.since_ms(from);
@@ -175,8 +179,9 @@ impl IdleTracker {
         self.until >= earlier.until
     }
 
-    /// Adds the idle time of an earlier tracker, if this one has itself measured that there was no
-    /// request since. Any gap between them may hide one, because totals are not stored.
+    /// Adds the idle time of a tracker from before a restart, if this tracker's measurements
+    /// overlap with it and show no request since. Counter totals are not stored, so a gap between
+    /// the two could hide a request.
     pub fn resume(&mut self, earlier: &Self) {
         let has_seen_request = self.longest_pause_ms > 0;
         self.longest_pause_ms = self.longest_pause_ms.max(earlier.longest_pause_ms);
@@ -199,7 +204,8 @@ impl IdleTracker {
 
     /// `window_ms` is the minimum time after which a service is idle.
     pub fn idleness(&self, window_ms: i64, is_measured: bool) -> Idleness {
-        let needed_ms = window_ms.max(PAUSE_FACTOR.saturating_mul(self.longest_pause_ms));
+        let needed_ms =
+            window_ms.max(IDLE_TO_LONGEST_PAUSE_FACTOR.saturating_mul(self.longest_pause_ms));
         Idleness {
             quiet_ms: self.quiet_ms,
             needed_ms,
@@ -215,38 +221,42 @@ mod tests {
 
     const MINUTE_MS: i64 = 60_000;
 
-    fn at(minute: i64) -> Timestamp {
+    fn at_minute(minute: i64) -> Timestamp {
         Timestamp(1_700_000_000_000 + minute * MINUTE_MS)
     }
 
-    fn reported(minutes: impl IntoIterator<Item = i64>) -> ReportRun {
+    fn reports_at_minutes(minutes: impl IntoIterator<Item = i64>) -> GaplessReportPeriod {
         let mut minutes = minutes.into_iter();
-        let mut stretch = ReportRun::begin(at(minutes.next().unwrap()));
-        minutes.for_each(|minute| stretch.report(at(minute)));
+        let mut stretch = GaplessReportPeriod::begin(at_minute(minutes.next().unwrap()));
+        minutes.for_each(|minute| stretch.report(at_minute(minute)));
         stretch
     }
 
     #[test]
     fn detects_gaps_from_usual_interval() {
         assert_eq!(
-            reported([0, 1, 2, 5, 6]).from,
-            at(0),
+            reports_at_minutes([0, 1, 2, 5, 6]).from,
+            at_minute(0),
             "two reports were lost"
         );
-        assert_eq!(reported([0, 1, 2, 6, 7]).from, at(6), "three were");
         assert_eq!(
-            reported((0..100).map(|n| 5 * n)).from,
-            at(5),
+            reports_at_minutes([0, 1, 2, 6, 7]).from,
+            at_minute(6),
+            "three were"
+        );
+        assert_eq!(
+            reports_at_minutes((0..100).map(|n| 5 * n)).from,
+            at_minute(5),
             "every five minutes is a spacing, too, once it is known"
         );
         assert_eq!(
-            reported([0, 1, 2, 32, 33, 63, 64]).from,
-            at(63),
+            reports_at_minutes([0, 1, 2, 32, 33, 63, 64]).from,
+            at_minute(63),
             "an outage does not make the next one usual"
         );
         assert_eq!(
-            reported((0..100).map(|n| 90 * n)).from,
-            at(99 * 90),
+            reports_at_minutes((0..100).map(|n| 90 * n)).from,
+            at_minute(99 * 90),
             "an hour and a half says nothing of the time between"
         );
     }
@@ -254,20 +264,20 @@ mod tests {
     #[test]
     fn short_gap_pauses_and_long_gap_resets() {
         let mut watch = IdleTracker::default();
-        watch.count(reported(0..=100), at(100));
-        watch.count(reported(108..=120), at(120));
+        watch.count(reports_at_minutes(0..=100), at_minute(100));
+        watch.count(reports_at_minutes(108..=120), at_minute(120));
         assert_eq!(
             watch.idleness(0, true).quiet_ms,
             112 * MINUTE_MS,
             "eight minutes are missing"
         );
-        watch.count(reported(120..=130), at(125));
+        watch.count(reports_at_minutes(120..=130), at_minute(125));
         assert_eq!(
             watch.idleness(0, true).quiet_ms,
             117 * MINUTE_MS,
             "future timestamps do not count"
         );
-        watch.count(reported(136..=146), at(146));
+        watch.count(reports_at_minutes(136..=146), at_minute(146));
         assert_eq!(
             watch.idleness(0, true).quiet_ms,
             10 * MINUTE_MS,
@@ -276,13 +286,13 @@ mod tests {
     }
 
     #[test]
-    fn idle_is_longer_than_three_times_any_pause() {
+    fn idle_time_must_reach_three_times_longest_pause() {
         let mut watch = IdleTracker::default();
-        watch.record(Growth::Unknown, at(0));
+        watch.record(CounterGrowth::Unknown, at_minute(0));
         for minute in [10, 50, 60] {
-            watch.record(Growth::Grew, at(minute));
+            watch.record(CounterGrowth::Grew, at_minute(minute));
         }
-        watch.count(reported(60..=90), at(90));
+        watch.count(reports_at_minutes(60..=90), at_minute(90));
         let minutes = |ms: i64| ms / MINUTE_MS;
         let of = |window| watch.idleness(window * MINUTE_MS, true);
         assert_eq!(

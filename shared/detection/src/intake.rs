@@ -7,7 +7,7 @@ use picket_core::signal::{Signal, clean_token};
 use picket_core::time::Timestamp;
 
 /// The maximum number of batches per pull. It limits the memory of one step.
-const PULL_MAX: usize = 256;
+const BATCHES_PER_PULL_MAX: usize = 256;
 
 /// A durable consumer of one cluster's telemetry.
 #[derive(Debug)]
@@ -102,7 +102,9 @@ impl Intake {
         bus: &B,
         mut each: impl FnMut(&Signal) + Send,
     ) -> PortResult<usize> {
-        let deliveries = bus.pull(&self.subscription, PULL_MAX, 0).await?;
+        let deliveries = bus
+            .pull(&self.subscription, BATCHES_PER_PULL_MAX, 0)
+            .await?;
         self.is_drained = deliveries.is_empty();
         let Some(last) = deliveries.last().map(|d| d.sequence) else {
             return Ok(0);
@@ -139,8 +141,8 @@ impl Intake {
 
     /// Returns the number of Prometheus series that were dropped because a limit was reached.
     #[must_use]
-    pub const fn left_out(&self) -> u64 {
-        self.exporters.left_out()
+    pub const fn dropped_points(&self) -> u64 {
+        self.exporters.dropped_points()
     }
 
     /// Returns the number of messages that could not be read.

@@ -8,31 +8,31 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 
 /// Trees in a forest.
-pub const TREES: usize = 100;
+pub const TREE_COUNT: usize = 100;
 /// Rows that a tree is grown from.
-pub const SUBSAMPLE: usize = 256;
-const LEAF: u32 = u32::MAX;
+pub const ROWS_PER_TREE: usize = 256;
+const LEAF_MARKER: u32 = u32::MAX;
 
 /// One cut, or a leaf.
 #[derive(Copy, Clone, Debug)]
 struct Node {
-    /// Feature cut on; [`LEAF`] for a leaf.
+    /// Feature cut on; [`LEAF_MARKER`] for a leaf.
     feature: u32,
-    /// The cut; of a leaf, the path length that its rows would still need.
+    /// The threshold of the cut. For a leaf, the estimated remaining path length of its rows.
     value: f32,
     /// Index of the left child; the right one follows it.
     left: u32,
 }
 
 /// Placeholder for a node that has not been built yet.
-const UNGROWN: Node = Node {
-    feature: LEAF,
+const PLACEHOLDER_NODE: Node = Node {
+    feature: LEAF_MARKER,
     value: 0.0,
     left: 0,
 };
 
 /// Training data.
-struct Rows {
+struct TrainingRows {
     /// Values in row-major order.
     flat: Vec<f32>,
     features: usize,
@@ -40,16 +40,17 @@ struct Rows {
     paths: Vec<f32>,
 }
 
-impl Rows {
+impl TrainingRows {
     fn value(&self, row: u32, feature: usize) -> f32 {
         self.flat[row as usize * self.features + feature]
     }
 
-    /// A feature and a cut between its extremes among these rows; `None` when all are alike.
-    fn cut(&self, rows: &[u32], rng: &mut ChaCha8Rng) -> Option<(usize, f32)> {
+    /// Picks a random feature and a threshold between its minimum and maximum in these rows.
+    /// Returns `None` if all rows are equal.
+    fn random_cut(&self, rows: &[u32], rng: &mut ChaCha8Rng) -> Option<(usize, f32)> {
         // Only features that still vary can be cut: start at a random one and take the first that
         // does.
-        let start = below(rng, self.features);
+        let start = random_below(rng, self.features);
         let (feature, low, high) = (0..self.features)
             .map(|k| (start + k) % self.features)
             .find_map(|feature| {
@@ -62,7 +63,7 @@ impl Rows {
                 }
                 (low < high).then_some((feature, low, high))
             })?;
-        Some((feature, low + (high - low) * unit(rng)))
+        Some((feature, low + (high - low) * random_fraction(rng)))
     }
 
     /// Moves the rows at or below the cut to the front and returns their number. Swapping every row
@@ -88,7 +89,7 @@ pub struct IsolationForest {
 
 /// Average path length of an unsuccessful search in a binary search tree of `n` (Liu et al., eq.
 /// 1).
-fn average_path(n: usize) -> f32 {
+fn average_path_length(n: usize) -> f32 {
     const EULER: f64 = 0.577_215_664_9;
     match n {
         0 | 1 => 0.0,
@@ -101,11 +102,11 @@ fn average_path(n: usize) -> f32 {
 }
 
 /// Returns a uniform number below `bound` by multiply and shift. The bias is below 2^-32 × bound.
-fn below(rng: &mut ChaCha8Rng, bound: usize) -> usize {
+fn random_below(rng: &mut ChaCha8Rng, bound: usize) -> usize {
     ((u64::from(rng.next_u32()) * bound as u64) >> 32) as usize
 }
 
-fn unit(rng: &mut ChaCha8Rng) -> f32 {
+fn random_fraction(rng: &mut ChaCha8Rng) -> f32 {
     (rng.next_u32() >> 8) as f32 / (1u32 << 24) as f32
 }
 
@@ -126,49 +127,56 @@ impl IsolationForest {
                     .map(|v| if v.is_finite() { *v } else { 0.0 })
             })
             .collect();
-        let sample = SUBSAMPLE.min(rows.len());
+        let sample = ROWS_PER_TREE.min(rows.len());
         let height = (sample as f32).log2().ceil() as u32;
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         // A tree with `sample` leaves has `sample - 1` inner nodes.
-        let nodes = Vec::with_capacity(TREES * 2 * sample);
+        let nodes = Vec::with_capacity(TREE_COUNT * 2 * sample);
         let mut forest = Self {
             nodes,
-            roots: Vec::with_capacity(TREES),
-            normal_path: average_path(sample),
+            roots: Vec::with_capacity(TREE_COUNT),
+            normal_path: average_path_length(sample),
             features,
         };
-        let rows_of = Rows {
+        let rows_of = TrainingRows {
             flat,
             features,
-            paths: (0..=sample).map(average_path).collect(),
+            paths: (0..=sample).map(average_path_length).collect(),
         };
         let mut sampled = vec![0; sample];
         let mut order: Vec<u32> = (0..rows.len() as u32).collect();
-        for _ in 0..TREES {
+        for _ in 0..TREE_COUNT {
             // The first `sample` places of a Fisher-Yates shuffle are a sample without replacement.
             for i in 0..sample {
-                let j = i + below(&mut rng, order.len() - i);
+                let j = i + random_below(&mut rng, order.len() - i);
                 order.swap(i, j);
             }
             let root = forest.nodes.len() as u32;
-            forest.nodes.push(UNGROWN);
+            forest.nodes.push(PLACEHOLDER_NODE);
             forest.roots.push(root);
             sampled.copy_from_slice(&order[..sample]);
-            forest.grow(root, &mut sampled, &rows_of, height, &mut rng);
+            forest.grow_subtree(root, &mut sampled, &rows_of, height, &mut rng);
         }
         Some(forest)
     }
 
     /// Depth is bounded by log2 of the subsample, so the recursion is too.
-    fn grow(&mut self, at: u32, rows: &mut [u32], data: &Rows, height: u32, rng: &mut ChaCha8Rng) {
+    fn grow_subtree(
+        &mut self,
+        at: u32,
+        rows: &mut [u32],
+        data: &TrainingRows,
+        height: u32,
+        rng: &mut ChaCha8Rng,
+    ) {
         let cut = if height == 0 || rows.len() <= 1 {
             None
         } else {
-            data.cut(rows, rng)
+            data.random_cut(rows, rng)
         };
         let Some((feature, cut)) = cut else {
             self.nodes[at as usize] = Node {
-                feature: LEAF,
+                feature: LEAF_MARKER,
                 value: data.paths[rows.len()],
                 left: 0,
             };
@@ -176,19 +184,19 @@ impl IsolationForest {
         };
         let split = data.partition(rows, feature, cut);
         let left = self.nodes.len() as u32;
-        self.nodes.extend([UNGROWN, UNGROWN]);
+        self.nodes.extend([PLACEHOLDER_NODE, PLACEHOLDER_NODE]);
         self.nodes[at as usize] = Node {
             feature: feature as u32,
             value: cut,
             left,
         };
         let (lower, upper) = rows.split_at_mut(split);
-        self.grow(left, lower, data, height - 1, rng);
-        self.grow(left + 1, upper, data, height - 1, rng);
+        self.grow_subtree(left, lower, data, height - 1, rng);
+        self.grow_subtree(left + 1, upper, data, height - 1, rng);
     }
 
-    /// How unusual a row is: towards 1 unusual, 0.5 and below usual. A row of another length
-    /// scores 0.
+    /// Returns the anomaly score of a row: close to 1 for an outlier, and 0.5 or less for a normal
+    /// row. A row of the wrong length scores 0.
     #[must_use]
     pub fn score(&self, row: &[f32]) -> f32 {
         if row.len() != self.features || self.normal_path <= 0.0 {
@@ -197,7 +205,7 @@ impl IsolationForest {
         let mut total = 0.0;
         for root in &self.roots {
             let (mut node, mut depth) = (self.nodes[*root as usize], 0.0);
-            while node.feature != LEAF {
+            while node.feature != LEAF_MARKER {
                 let value = row[node.feature as usize];
                 let value = if value.is_finite() { value } else { 0.0 };
                 node = self.nodes[(node.left + u32::from(value > node.value)) as usize];
@@ -225,10 +233,10 @@ mod tests {
     use super::*;
 
     fn gaussian(rng: &mut ChaCha8Rng) -> f32 {
-        (0..12).map(|_| unit(rng)).sum::<f32>() - 6.0
+        (0..12).map(|_| random_fraction(rng)).sum::<f32>() - 6.0
     }
 
-    fn cloud(n: usize, seed: u64) -> Vec<[f32; 4]> {
+    fn gaussian_rows(n: usize, seed: u64) -> Vec<[f32; 4]> {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         (0..n)
             .map(|_| std::array::from_fn(|_| gaussian(&mut rng)))
@@ -237,7 +245,7 @@ mod tests {
 
     #[test]
     fn outliers_rank_first_and_the_same_seed_gives_the_same_forest() {
-        let mut rows = cloud(500, 1);
+        let mut rows = gaussian_rows(500, 1);
         for i in 0..10 {
             rows[i * 50] = [6.0, -6.0, 6.0, 5.0 + i as f32];
         }
@@ -264,7 +272,7 @@ mod tests {
 
     #[test]
     fn the_flagged_share_is_the_contamination() {
-        let rows = cloud(2_000, 3);
+        let rows = gaussian_rows(2_000, 3);
         let forest = IsolationForest::fit(&rows, 5).unwrap();
         let threshold = forest.threshold(&rows, 0.05);
         let share = |rows: &[[f32; 4]]| {
@@ -274,7 +282,7 @@ mod tests {
                 / rows.len() as f64
         };
         assert!((share(&rows) - 0.05).abs() < 0.01, "{}", share(&rows));
-        let unseen = share(&cloud(2_000, 4));
+        let unseen = share(&gaussian_rows(2_000, 4));
         assert!((0.02..0.09).contains(&unseen), "{unseen}");
     }
 

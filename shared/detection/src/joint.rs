@@ -2,7 +2,7 @@
 
 use crate::isolation_forest::IsolationForest;
 use crate::settings::DetectionSettings;
-use crate::suppress::Gate;
+use crate::suppress::BreachCounter;
 use picket_core::time::Timestamp;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
@@ -10,15 +10,15 @@ use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 /// Features of one window: rate, p95, error ratio, CPU, memory, error logs, slowest dependency.
 pub(crate) type Features = [f32; 7];
 
-/// Windows until the first forest.
-const ROWS_MIN: usize = 64;
+/// Number of windows needed to fit the first forest.
+const TRAINING_ROWS_MIN: usize = 64;
 /// Windows kept (two subsamples' worth).
-const ROWS_MAX: usize = 512;
+const TRAINING_ROWS_MAX: usize = 512;
 /// Number of windows between refits.
-const REFIT_EVERY: u64 = 120;
-/// Lower bound on the threshold. Anomalies score well above 0.5 (Liu et al.), which the top 5 % of
-/// a calm service do not.
-const SCORE_MIN: f32 = 0.62;
+const WINDOWS_BETWEEN_REFITS: u64 = 120;
+/// Lower bound on the threshold. Real anomalies score well above 0.5 (Liu et al.). Without this
+/// bound, the highest 5 % of a healthy service's scores would be reported.
+const ANOMALY_SCORE_MIN: f32 = 0.62;
 
 #[derive(Copy, Clone, Debug, PartialEq)]
 pub(crate) struct JointAnomaly {
@@ -35,7 +35,7 @@ pub(crate) struct JointDetector {
     seen: u64,
     forest: Option<(IsolationForest, f32)>,
     fitted_at: u64,
-    gate: Gate,
+    gate: BreachCounter,
     rng: ChaCha8Rng,
     seed: u64,
     last: Option<(f32, f32)>,
@@ -48,7 +48,7 @@ impl JointDetector {
             seen: 0,
             forest: None,
             fitted_at: 0,
-            gate: Gate::default(),
+            gate: BreachCounter::default(),
             rng: ChaCha8Rng::seed_from_u64(seed),
             seed,
             last: None,
@@ -67,7 +67,7 @@ impl JointDetector {
         let judged = self
             .forest
             .as_ref()
-            .map(|(forest, threshold)| (forest.score(&row), threshold.max(SCORE_MIN)));
+            .map(|(forest, threshold)| (forest.score(&row), threshold.max(ANOMALY_SCORE_MIN)));
         let breach = quiet && judged.is_some_and(|(score, threshold)| score >= threshold);
         // Require one more window than the baselines do, because this is the weakest evidence.
         let active = self.gate.step(breach, at, settings.persistence + 1);
@@ -75,10 +75,10 @@ impl JointDetector {
             self.last = judged;
         }
         if quiet {
-            self.keep(row);
+            self.add_to_reservoir(row);
         }
-        let due = self.rows.len() >= ROWS_MIN
-            && (self.forest.is_none() || self.seen - self.fitted_at >= REFIT_EVERY);
+        let due = self.rows.len() >= TRAINING_ROWS_MIN
+            && (self.forest.is_none() || self.seen - self.fitted_at >= WINDOWS_BETWEEN_REFITS);
         if due {
             self.fitted_at = self.seen;
             self.forest = IsolationForest::fit(&self.rows, self.seed ^ self.seen).map(|forest| {
@@ -96,12 +96,13 @@ impl JointDetector {
     }
 
     /// Reservoir sampling biased towards recent data: each new window replaces a random one.
-    fn keep(&mut self, row: Features) {
+    fn add_to_reservoir(&mut self, row: Features) {
         self.seen += 1;
-        if self.rows.len() < ROWS_MAX {
+        if self.rows.len() < TRAINING_ROWS_MAX {
             self.rows.push(row);
         } else {
-            let place = ((u64::from(self.rng.next_u32()) * ROWS_MAX as u64) >> 32) as usize;
+            let place =
+                ((u64::from(self.rng.next_u32()) * TRAINING_ROWS_MAX as u64) >> 32) as usize;
             self.rows[place] = row;
         }
     }

@@ -1,4 +1,4 @@
-//! What a detector has learned about a service, in the form that outlives the process.
+//! What a detector has learned about a service, in the form that is stored across restarts.
 
 use crate::baseline::Level;
 use crate::idleness::IdleTracker;

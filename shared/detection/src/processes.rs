@@ -1,7 +1,7 @@
 //! Keeps one counter per process for a series. Forked workers differ only in their start time.
 
 use crate::counter::{Counter, Increment, start_time};
-use crate::idleness::{Growth, ReportRun};
+use crate::idleness::{CounterGrowth, GaplessReportPeriod};
 use picket_core::signal::{MetricValue, Temporality};
 use picket_core::time::Timestamp;
 use std::cmp::Reverse;
@@ -11,34 +11,34 @@ use std::collections::VecDeque;
 const PROCESSES_MAX: usize = 64;
 
 /// Number of deltas that are remembered to detect duplicates.
-const DIFFERENCES_MAX: usize = 32;
+const DELTAS_MAX: usize = 32;
 
 /// The counters of one series.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Processes {
+pub(crate) struct PerProcessCounters {
     counters: Vec<Counter>,
     /// Start and end of the latest deltas.
     differences: VecDeque<(Timestamp, Timestamp)>,
 }
 
-impl Processes {
+impl PerProcessCounters {
     /// Passes a point to the counter of its process. See [`Counter::advance`] for `sibling`.
     pub(crate) fn advance(
         &mut self,
         at: Timestamp,
         value: &MetricValue,
         sibling: Option<Timestamp>,
-    ) -> (Option<Increment>, Growth) {
+    ) -> (Option<Increment>, CounterGrowth) {
         if self.is_repeated(at, value) {
-            return (None, Growth::None);
+            return (None, CounterGrowth::None);
         }
         let place = match start_time(at, value) {
             Some(begun) => self.find_process(begun),
-            None => self.latest(|_| true),
+            None => self.last_to_report(|_| true),
         };
         // For an additional process, it is unknown when the counted requests were served.
         let sibling = sibling.filter(|_| place.is_some() || self.counters.is_empty());
-        let place = place.unwrap_or_else(|| self.begin());
+        let place = place.unwrap_or_else(|| self.add_counter());
         let counter = &mut self.counters[place];
         let step = counter.advance(at, value, sibling);
         (step, counter.growth())
@@ -61,7 +61,7 @@ impl Processes {
         if self.differences.contains(&(*start, at)) {
             return true;
         }
-        if self.differences.len() >= DIFFERENCES_MAX {
+        if self.differences.len() >= DELTAS_MAX {
             self.differences.pop_front();
         }
         self.differences.push_back((*start, at));
@@ -75,10 +75,10 @@ impl Processes {
             .counters
             .iter()
             .position(|c| c.start_time() == Some(begun));
-        same.or_else(|| self.latest(|c| c.last_at().is_some_and(|last| last <= begun)))
+        same.or_else(|| self.last_to_report(|c| c.last_at().is_some_and(|last| last <= begun)))
     }
 
-    fn begin(&mut self) -> usize {
+    fn add_counter(&mut self) -> usize {
         if self.counters.len() >= PROCESSES_MAX
             && let Some(oldest) =
                 (0..self.counters.len()).min_by_key(|n| self.counters[*n].last_at())
@@ -89,19 +89,20 @@ impl Processes {
         self.counters.len() - 1
     }
 
-    fn latest(&self, which: impl Fn(&Counter) -> bool) -> Option<usize> {
+    fn last_to_report(&self, which: impl Fn(&Counter) -> bool) -> Option<usize> {
         (0..self.counters.len())
             .filter(|n| which(&self.counters[*n]))
             .min_by_key(|n| Reverse(self.counters[*n].last_at()))
     }
 
-    /// Returns the time that all processes have reported, ignoring those that have stopped.
-    pub(crate) fn reports(&self) -> Option<ReportRun> {
+    /// Returns the period that the reports of all processes cover, ignoring processes that have
+    /// stopped.
+    pub(crate) fn reports(&self) -> Option<GaplessReportPeriod> {
         let all = || self.counters.iter().filter_map(Counter::reports);
         let newest = all().map(|reports| reports.until()).max()?;
         all()
             .filter(|reports| reports.is_current(newest))
-            .reduce(ReportRun::common)
+            .reduce(GaplessReportPeriod::common)
     }
 }
 
@@ -110,7 +111,7 @@ mod tests {
     use super::*;
 
     fn count(
-        processes: &mut Processes,
+        processes: &mut PerProcessCounters,
         at_s: i64,
         total: f64,
         start_s: i64,
@@ -130,7 +131,7 @@ mod tests {
 
     #[test]
     fn forked_workers_are_counted_apart() {
-        let mut workers = Processes::default();
+        let mut workers = PerProcessCounters::default();
         let mut added = 0.0;
         // Two workers with thousands of requests each, of which every one serves ten a minute.
         for minute in 1..=10 {
@@ -149,7 +150,7 @@ mod tests {
 
     #[test]
     fn a_process_that_follows_another_counts_from_its_start() {
-        let mut one = Processes::default();
+        let mut one = PerProcessCounters::default();
         count(&mut one, 60, 500.0, 1, Temporality::Cumulative);
         assert_eq!(count(&mut one, 120, 7.0, 90, Temporality::Cumulative), 7.0);
         assert_eq!(one.counters.len(), 1);
@@ -157,7 +158,7 @@ mod tests {
 
     #[test]
     fn counts_each_delta_once() {
-        let mut workers = Processes::default();
+        let mut workers = PerProcessCounters::default();
         let mut added = 0.0;
         for (at_s, start_s) in [(60, 1), (63, 3), (120, 60), (123, 63), (123, 63), (60, 1)] {
             added += count(&mut workers, at_s, 5.0, start_s, Temporality::Delta);

@@ -9,15 +9,15 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// Slots per day, of 5 minutes each.
-const SLOTS: i64 = 288;
+const SLOTS_PER_DAY: i64 = 288;
 /// Number of earlier cycles that must have shown a deviation.
-const CYCLES_MIN: u32 = 2;
-/// A slot starts anew after more cycles than this without a deviation being recorded.
-const GAP_MAX: i64 = 2;
+const CYCLES_WITH_DEVIATION_MIN: u32 = 2;
+/// A slot is reset after more than this many cycles without a deviation.
+const CYCLES_WITHOUT_DEVIATION_MAX: i64 = 2;
 /// Factor by which a deviation may exceed the earlier ones.
-const SLACK: f64 = 1.3;
+const TOLERANCE_FACTOR: f64 = 1.3;
 /// Weight of the newest cycle.
-const WEIGHT: f64 = 0.4;
+const NEWEST_CYCLE_WEIGHT: f64 = 0.4;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Slot {
@@ -44,23 +44,29 @@ impl Seasons {
     }
 
     #[must_use]
-    pub fn expects(&self, at: Timestamp, deviation: f64) -> bool {
-        self.daily.expects(at, deviation) || self.weekly.expects(at, deviation)
+    pub fn expects_deviation(&self, at: Timestamp, deviation: f64) -> bool {
+        self.daily.expects_deviation(at, deviation) || self.weekly.expects_deviation(at, deviation)
     }
 
-    /// Records a deviation. The week has seven times the slots, so it keeps only breaches and their
-    /// repetitions.
-    pub fn note(&mut self, at: Timestamp, deviation: f64, large: bool, is_breach: bool) {
-        self.daily.note(at, deviation, large);
+    /// Records a deviation. The weekly profile has seven times as many slots as the daily one, so
+    /// to save memory it records only breaches and deviations that it already expects.
+    pub fn record_deviation(
+        &mut self,
+        at: Timestamp,
+        deviation: f64,
+        large: bool,
+        is_breach: bool,
+    ) {
+        self.daily.record_deviation(at, deviation, large);
         if !large && !is_breach {
             return;
         }
-        let (week, _) = self.weekly.place(at);
+        let (week, _) = self.weekly.cycle_and_slot(at);
         self.weekly
             .slots
-            .retain(|_, slot| week.saturating_sub(slot.cycle) <= GAP_MAX);
-        if is_breach || self.weekly.expects(at, deviation) {
-            self.weekly.note(at, deviation, true);
+            .retain(|_, slot| week.saturating_sub(slot.cycle) <= CYCLES_WITHOUT_DEVIATION_MAX);
+        if is_breach || self.weekly.expects_deviation(at, deviation) {
+            self.weekly.record_deviation(at, deviation, true);
         }
     }
 
@@ -82,33 +88,33 @@ struct Season {
 impl Season {
     fn new(day_ms: i64, days: i64) -> Self {
         Self {
-            period_ms: day_ms.max(SLOTS) * days,
+            period_ms: day_ms.max(SLOTS_PER_DAY) * days,
             days,
             slots: BTreeMap::new(),
         }
     }
 
-    fn place(&self, at: Timestamp) -> (i64, i64) {
+    fn cycle_and_slot(&self, at: Timestamp) -> (i64, i64) {
         (
             at.0.div_euclid(self.period_ms),
-            at.0.rem_euclid(self.period_ms) * SLOTS * self.days / self.period_ms,
+            at.0.rem_euclid(self.period_ms) * SLOTS_PER_DAY * self.days / self.period_ms,
         )
     }
 
     /// True when a deviation of this size has been seen at this time of earlier cycles.
-    fn expects(&self, at: Timestamp, deviation: f64) -> bool {
-        let (cycle, slot) = self.place(at);
+    fn expects_deviation(&self, at: Timestamp, deviation: f64) -> bool {
+        let (cycle, slot) = self.cycle_and_slot(at);
         self.slots.get(&slot).is_some_and(|s| {
             let earlier = s.cycles - u32::from(s.cycle == cycle);
-            earlier >= CYCLES_MIN
+            earlier >= CYCLES_WITH_DEVIATION_MIN
                 && s.offset * deviation > 0.0
-                && deviation.abs() <= SLACK * s.offset.abs()
+                && deviation.abs() <= TOLERANCE_FACTOR * s.offset.abs()
         })
     }
 
     /// Records a deviation. Only a `large` one creates a slot.
-    fn note(&mut self, at: Timestamp, deviation: f64, large: bool) {
-        self.note_in(self.place(at), deviation, large);
+    fn record_deviation(&mut self, at: Timestamp, deviation: f64, large: bool) {
+        self.record_in_slot(self.cycle_and_slot(at), deviation, large);
     }
 
     /// Continues from `earlier`. Cycles that both have seen count once.
@@ -120,15 +126,15 @@ impl Season {
         self.slots
             .retain(|_, slot| slot.cycles > 0 && slot.cycle >= 0);
         for (number, slot) in recent {
-            if slot.cycles < CYCLES_MIN {
-                self.note_in((slot.cycle, number), slot.peak, true);
+            if slot.cycles < CYCLES_WITH_DEVIATION_MIN {
+                self.record_in_slot((slot.cycle, number), slot.peak, true);
             } else {
                 self.slots.insert(number, slot);
             }
         }
     }
 
-    fn note_in(&mut self, (cycle, slot): (i64, i64), deviation: f64, large: bool) {
+    fn record_in_slot(&mut self, (cycle, slot): (i64, i64), deviation: f64, large: bool) {
         if !deviation.is_finite() {
             return;
         }
@@ -158,9 +164,9 @@ impl Season {
         }
         if cycle > known.cycle {
             if known.cycles > 1 {
-                known.offset += WEIGHT * (known.peak - known.offset);
+                known.offset += NEWEST_CYCLE_WEIGHT * (known.peak - known.offset);
             }
-            let missed = cycle - known.cycle > GAP_MAX;
+            let missed = cycle - known.cycle > CYCLES_WITHOUT_DEVIATION_MAX;
             known.cycles = if missed {
                 1
             } else {
@@ -179,22 +185,25 @@ impl Season {
 mod tests {
     use super::*;
 
-    const DAY: i64 = 86_400_000;
+    const DAY_MS: i64 = 86_400_000;
 
     #[test]
     fn expects_swing_after_two_cycles() {
-        let mut season = Season::new(DAY, 1);
+        let mut season = Season::new(DAY_MS, 1);
         for day in 0..3 {
-            let at = Timestamp(day * DAY + 7_200_000);
-            assert_eq!(season.expects(at, 0.8), day >= 2, "day {day}");
-            assert!(!season.expects(at, -0.8));
-            season.note(at, 0.8, true);
+            let at = Timestamp(day * DAY_MS + 7_200_000);
+            assert_eq!(season.expects_deviation(at, 0.8), day >= 2, "day {day}");
+            assert!(!season.expects_deviation(at, -0.8));
+            season.record_deviation(at, 0.8, true);
         }
-        let fourth = Timestamp(3 * DAY + 7_200_000);
-        assert!(season.expects(fourth, 0.9));
-        assert!(!season.expects(fourth, 2.0), "larger than ever before");
+        let fourth = Timestamp(3 * DAY_MS + 7_200_000);
+        assert!(season.expects_deviation(fourth, 0.9));
         assert!(
-            !season.expects(Timestamp(3 * DAY + 14_400_000), 0.8),
+            !season.expects_deviation(fourth, 2.0),
+            "larger than ever before"
+        );
+        assert!(
+            !season.expects_deviation(Timestamp(3 * DAY_MS + 14_400_000), 0.8),
             "another hour"
         );
     }

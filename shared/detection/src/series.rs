@@ -3,10 +3,10 @@
 mod learned;
 
 use crate::baseline::Baseline;
-use crate::cadence::Cadence;
+use crate::cadence::ReportingInterval;
 use crate::seasonal::Seasons;
 use crate::settings::DetectionSettings;
-use crate::suppress::Gate;
+use crate::suppress::BreachCounter;
 use picket_core::anomaly::{Direction, Symptom};
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -39,7 +39,7 @@ const LOG_RATE_OFFSET: f64 = 0.1;
 const ERROR_INCREASE_MIN: f64 = 0.02;
 
 impl SeriesKind {
-    fn scaled(self, value: f64) -> f64 {
+    fn to_baseline_scale(self, value: f64) -> f64 {
         match self {
             Self::LatencyMs => value.max(0.01).ln(),
             Self::RequestRate => (value.max(0.0) + LOG_RATE_OFFSET).ln(),
@@ -47,7 +47,7 @@ impl SeriesKind {
         }
     }
 
-    fn unscaled(self, value: f64) -> f64 {
+    fn to_original_unit(self, value: f64) -> f64 {
         match self {
             Self::LatencyMs => value.exp(),
             Self::RequestRate => (value.exp() - LOG_RATE_OFFSET).max(0.0),
@@ -57,7 +57,7 @@ impl SeriesKind {
 
     /// Returns the minimum standard deviation in scaled units. It covers variation that a short
     /// history misses, and the sampling noise of `samples` requests.
-    fn floor(self, expected: f64, samples: f64) -> f64 {
+    fn sigma_floor(self, expected: f64, samples: f64) -> f64 {
         let n = samples.max(1.0);
         match self {
             // The logarithm of the p95 of n skewed values varies by about 1/sqrt(n).
@@ -75,7 +75,7 @@ impl SeriesKind {
     }
 
     /// Whether the change is large enough to matter, in the series' own unit.
-    fn matters(self, value: f64, usual: f64, samples: f64) -> bool {
+    fn is_relevant_change(self, value: f64, usual: f64, samples: f64) -> bool {
         let up = value > usual;
         match self {
             Self::LatencyMs => up && value > usual * 1.5 && value > usual + 20.0,
@@ -92,7 +92,7 @@ impl SeriesKind {
     }
 
     /// Returns true for a marginal change, which must last twice as long before it is reported.
-    fn is_slight(self, value: f64, usual: f64) -> bool {
+    fn is_marginal_change(self, value: f64, usual: f64) -> bool {
         matches!(self, Self::ErrorRatio) && value < usual + 2.0 * ERROR_INCREASE_MIN
     }
 
@@ -139,10 +139,10 @@ pub(crate) struct Series {
     down: Option<Symptom>,
     baseline: Baseline,
     season: Option<Seasons>,
-    gate: Gate,
+    gate: BreachCounter,
     breach: Option<(Direction, f64, f64, f64)>,
     history: VecDeque<(Timestamp, f64)>,
-    cadence: Cadence,
+    cadence: ReportingInterval,
     samples: f64,
 }
 
@@ -167,10 +167,10 @@ impl Series {
                 settings.warmup_ms,
             ),
             season: kind.is_load().then(|| Seasons::new(settings.season_ms)),
-            gate: Gate::default(),
+            gate: BreachCounter::default(),
             breach: None,
             history: VecDeque::new(),
-            cadence: Cadence::default(),
+            cadence: ReportingInterval::default(),
             samples: 1.0,
         }
     }
@@ -196,13 +196,13 @@ impl Series {
         self.baseline
             .extend_time_constant(every_ms.saturating_mul(POINTS_MIN));
 
-        let scaled = self.kind.scaled(value);
+        let scaled = self.kind.to_baseline_scale(value);
         let centre = self.baseline.expected().unwrap_or(scaled);
-        let floor = self.kind.floor(self.usual(), samples);
+        let floor = self.kind.sigma_floor(self.usual(), samples);
         let breach = self.check_breach(at, value, scaled, settings);
         let strong = breach.is_some_and(|(_, score, ..)| score >= 2.0 * settings.threshold_sigma);
         let needed = match breach {
-            Some((_, _, value, usual)) if self.kind.is_slight(value, usual) => {
+            Some((_, _, value, usual)) if self.kind.is_marginal_change(value, usual) => {
                 2 * settings.persistence
             }
             _ if strong => settings.persistence.min(2),
@@ -214,7 +214,7 @@ impl Series {
         }
         if let Some(season) = self.season.as_mut().filter(|_| self.baseline.is_warm()) {
             let deviation = scaled - centre;
-            season.note(
+            season.record_deviation(
                 at,
                 deviation,
                 deviation.abs() > 2.0 * self.baseline.sigma(floor),
@@ -244,7 +244,7 @@ impl Series {
             return None;
         }
         let centre = self.baseline.expected()?;
-        let usual = self.kind.unscaled(centre);
+        let usual = self.kind.to_original_unit(centre);
         let deviation = scaled - centre;
         let direction = if deviation > 0.0 {
             Direction::Up
@@ -254,18 +254,21 @@ impl Series {
         if direction == Direction::Down && self.down.is_none() {
             return None;
         }
-        let score = deviation.abs() / self.baseline.sigma(self.kind.floor(usual, self.samples));
-        let out =
-            score >= settings.threshold_sigma && self.kind.matters(value, usual, self.samples);
+        let score = deviation.abs()
+            / self
+                .baseline
+                .sigma(self.kind.sigma_floor(usual, self.samples));
+        let out = score >= settings.threshold_sigma
+            && self.kind.is_relevant_change(value, usual, self.samples);
         let excused = out
             && self
                 .season
                 .as_ref()
-                .is_some_and(|s| s.expects(at, deviation));
+                .is_some_and(|s| s.expects_deviation(at, deviation));
         (out && !excused).then_some((direction, score, value, usual))
     }
 
-    /// Returns true until the series times out.
+    /// Returns true if the series has reported within its timeout.
     pub fn is_recent(&self, now: Timestamp, settings: &DetectionSettings) -> bool {
         self.latest()
             .is_some_and(|(at, _)| now.since_ms(at) <= self.cadence.timeout_ms(settings.stale_ms()))
@@ -273,7 +276,7 @@ impl Series {
 
     /// Returns true while the last report of a slow sender is valid because the next is not
     /// overdue.
-    pub fn still_holds(&self, now: Timestamp, settings: &DetectionSettings) -> bool {
+    pub fn is_last_report_valid(&self, now: Timestamp, settings: &DetectionSettings) -> bool {
         self.is_slow(settings)
             && self
                 .latest()
@@ -328,11 +331,13 @@ impl Series {
     pub fn usual(&self) -> f64 {
         self.baseline
             .expected()
-            .map_or(0.0, |e| self.kind.unscaled(e))
+            .map_or(0.0, |e| self.kind.to_original_unit(e))
     }
 
     pub fn usual_if_known(&self) -> Option<f64> {
-        self.baseline.expected().map(|e| self.kind.unscaled(e))
+        self.baseline
+            .expected()
+            .map(|e| self.kind.to_original_unit(e))
     }
 
     pub fn latest(&self) -> Option<(Timestamp, f64)> {
@@ -346,9 +351,11 @@ impl Series {
     pub fn view(&self) -> SeriesView {
         let usual = self.usual();
         let sigma = self.baseline.is_warm().then(|| {
-            let sigma = self.baseline.sigma(self.kind.floor(usual, self.samples));
+            let sigma = self
+                .baseline
+                .sigma(self.kind.sigma_floor(usual, self.samples));
             match self.kind {
-                // First order: the deviation of a logarithm is relative.
+                // The baseline is on a log scale, so `sigma` is approximately a relative deviation.
                 SeriesKind::LatencyMs => usual * sigma,
                 SeriesKind::RequestRate => (usual + LOG_RATE_OFFSET) * sigma,
                 _ => sigma,

@@ -3,11 +3,11 @@
 use picket_core::time::Timestamp;
 
 /// Windows without a breach until an anomaly is over.
-const CLEAR_AFTER: u32 = 2;
+const CLEAR_AFTER_QUIET_WINDOWS: u32 = 2;
 
 /// Counts the consecutive breaches of one series or condition.
 #[derive(Clone, Debug, Default)]
-pub struct Gate {
+pub struct BreachCounter {
     breaches: u32,
     quiet: u32,
     active: bool,
@@ -15,7 +15,7 @@ pub struct Gate {
     last_seen: Timestamp,
 }
 
-impl Gate {
+impl BreachCounter {
     /// Records a window and returns whether the gate is active. `needed` consecutive breaches
     /// activate it, and two windows without one clear it.
     pub fn step(&mut self, breach: bool, at: Timestamp, needed: u32) -> bool {
@@ -30,7 +30,7 @@ impl Gate {
         } else {
             self.breaches = 0;
             self.quiet = self.quiet.saturating_add(1);
-            if self.quiet >= CLEAR_AFTER {
+            if self.quiet >= CLEAR_AFTER_QUIET_WINDOWS {
                 self.active = false;
             }
         }
@@ -42,7 +42,7 @@ impl Gate {
         self.active
     }
 
-    /// True from the first breach on.
+    /// Returns true after a breach, even if there are not yet enough to raise an anomaly.
     #[must_use]
     pub const fn is_suspect(&self) -> bool {
         self.active || self.breaches > 0
@@ -54,7 +54,7 @@ impl Gate {
         self.onset
     }
 
-    /// The last breach.
+    /// Returns the time of the last breach.
     #[must_use]
     pub const fn last_seen(&self) -> Timestamp {
         self.last_seen
@@ -67,7 +67,7 @@ mod tests {
 
     #[test]
     fn only_consecutive_breaches_activate() {
-        let mut gate = Gate::default();
+        let mut gate = BreachCounter::default();
         for i in 0..50 {
             assert!(!gate.step(i % 2 == 0, Timestamp(i), 2));
         }

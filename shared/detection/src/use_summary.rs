@@ -28,13 +28,13 @@ pub struct UseSummary {
     pub span_ms: i64,
 }
 
-const BUCKETS: usize = 300;
+const CPU_BUCKET_COUNT: usize = 300;
 const SMALLEST_CORES: f64 = 0.000_1;
-const GROWTH: f64 = 1.05;
+const BUCKET_GROWTH_FACTOR: f64 = 1.05;
 const HOUR_MS: i64 = 3_600_000;
 
 #[derive(Clone, Debug)]
-struct Generation {
+struct HalfWindowUsage {
     first: Timestamp,
     last: Timestamp,
     cpu: Vec<u32>,
@@ -43,12 +43,12 @@ struct Generation {
     points: u64,
 }
 
-impl Generation {
+impl HalfWindowUsage {
     fn new(at: Timestamp) -> Self {
         Self {
             first: at,
             last: at,
-            cpu: vec![0; BUCKETS],
+            cpu: vec![0; CPU_BUCKET_COUNT],
             cpu_count: 0,
             memory_max: None,
             points: 0,
@@ -60,30 +60,30 @@ impl Generation {
 /// and expires old peaks.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct UsageHistory {
-    now: Option<Generation>,
-    before: Option<Generation>,
-    cpu_read: Coverage,
-    memory_read: Coverage,
+    now: Option<HalfWindowUsage>,
+    before: Option<HalfWindowUsage>,
+    cpu_read: MeasurementCoverage,
+    memory_read: MeasurementCoverage,
 }
 
 /// When a resource was measured.
 #[derive(Copy, Clone, Debug, Default)]
-struct Coverage {
+struct MeasurementCoverage {
     /// True if it was measured since the last point.
     lately: bool,
     /// Hours of the day, a bit for each.
     hours: u32,
 }
 
-impl Coverage {
-    const fn take(&mut self, at: Timestamp) {
+impl MeasurementCoverage {
+    const fn record(&mut self, at: Timestamp) {
         self.lately = true;
         self.hours |= 1 << at.0.div_euclid(HOUR_MS).rem_euclid(24);
     }
 }
 
 impl UsageHistory {
-    fn generation(&mut self, at: Timestamp, window_ms: i64) -> &mut Generation {
+    fn current_half_window(&mut self, at: Timestamp, window_ms: i64) -> &mut HalfWindowUsage {
         if self
             .now
             .as_ref()
@@ -91,49 +91,49 @@ impl UsageHistory {
         {
             self.before = self.now.take();
         }
-        let generation = self.now.get_or_insert_with(|| Generation::new(at));
+        let generation = self.now.get_or_insert_with(|| HalfWindowUsage::new(at));
         generation.last = generation.last.max(at);
         generation
     }
 
-    pub fn cpu(&mut self, at: Timestamp, cores: f64, window_ms: i64) {
-        let generation = self.generation(at, window_ms);
-        let bucket =
-            ((cores.max(SMALLEST_CORES) / SMALLEST_CORES).ln() / GROWTH.ln()).ceil() as usize;
-        generation.cpu[bucket.min(BUCKETS - 1)] += 1;
+    pub fn record_cpu(&mut self, at: Timestamp, cores: f64, window_ms: i64) {
+        let generation = self.current_half_window(at, window_ms);
+        let bucket = ((cores.max(SMALLEST_CORES) / SMALLEST_CORES).ln() / BUCKET_GROWTH_FACTOR.ln())
+            .ceil() as usize;
+        generation.cpu[bucket.min(CPU_BUCKET_COUNT - 1)] += 1;
         generation.cpu_count += 1;
-        self.cpu_read.take(at);
+        self.cpu_read.record(at);
     }
 
-    pub fn memory(&mut self, at: Timestamp, bytes: f64, window_ms: i64) {
-        let generation = self.generation(at, window_ms);
+    pub fn record_memory(&mut self, at: Timestamp, bytes: f64, window_ms: i64) {
+        let generation = self.current_half_window(at, window_ms);
         generation.memory_max = Some(generation.memory_max.map_or(bytes, |m| m.max(bytes)));
-        self.memory_read.take(at);
+        self.memory_read.record(at);
     }
 
     /// Closes a window. It counts as a point if both CPU and memory were read since the last point.
-    pub fn window(&mut self, at: Timestamp, window_ms: i64) {
+    pub fn close_window(&mut self, at: Timestamp, window_ms: i64) {
         if self.cpu_read.lately && self.memory_read.lately {
             (self.cpu_read.lately, self.memory_read.lately) = (false, false);
-            self.generation(at, window_ms).points += 1;
+            self.current_half_window(at, window_ms).points += 1;
         }
     }
 
     /// Returns the usage. The caller adds requests and limits.
     pub fn summary(&self) -> Option<UseSummary> {
-        let both: Vec<&Generation> = self.before.iter().chain(&self.now).collect();
+        let both: Vec<&HalfWindowUsage> = self.before.iter().chain(&self.now).collect();
         let (first, last) = (both.first()?.first, both.last()?.last);
         let cpu_count: u64 = both.iter().map(|g| g.cpu_count).sum();
         let mut seen = 0;
         let cpu_p95_cores = (cpu_count > 0)
             .then(|| {
-                (0..BUCKETS).find(|i| {
+                (0..CPU_BUCKET_COUNT).find(|i| {
                     seen += both.iter().map(|g| u64::from(g.cpu[*i])).sum::<u64>();
                     seen as f64 >= 0.95 * cpu_count as f64
                 })
             })
             .flatten()
-            .map(|bucket| SMALLEST_CORES * GROWTH.powi(bucket as i32));
+            .map(|bucket| SMALLEST_CORES * BUCKET_GROWTH_FACTOR.powi(bucket as i32));
         Some(UseSummary {
             cpu_p95_cores,
             memory_max_bytes: both.iter().filter_map(|g| g.memory_max).reduce(f64::max),
@@ -150,13 +150,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_summary_bounds_use_from_above_and_forgets() {
+    fn summary_is_upper_bound_and_drops_old_peaks() {
         let mut long = UsageHistory::default();
         for i in 0..1_000 {
             let at = Timestamp(i * 5_000);
-            long.cpu(at, 0.2 + f64::from((i % 100) as u32) * 0.001, 86_400_000);
-            long.memory(at, 1e8 + i as f64, 86_400_000);
-            long.window(at, 86_400_000);
+            long.record_cpu(at, 0.2 + f64::from((i % 100) as u32) * 0.001, 86_400_000);
+            long.record_memory(at, 1e8 + i as f64, 86_400_000);
+            long.close_window(at, 86_400_000);
         }
         let summary = long.summary().unwrap();
         let p95 = summary.cpu_p95_cores.unwrap();
@@ -166,7 +166,7 @@ mod tests {
             (Some(1e8 + 999.0), 1_000, 2)
         );
         for i in 0..3 {
-            long.memory(Timestamp(100_000_000 + i * 50_000_000), 5.0, 86_400_000);
+            long.record_memory(Timestamp(100_000_000 + i * 50_000_000), 5.0, 86_400_000);
         }
         assert_eq!(long.summary().unwrap().memory_max_bytes, Some(5.0));
     }
@@ -176,11 +176,11 @@ mod tests {
         let mut long = UsageHistory::default();
         for i in 0..100 {
             let at = Timestamp(i * 1_800_000);
-            long.cpu(at, 0.2, 86_400_000);
+            long.record_cpu(at, 0.2, 86_400_000);
             if i % 10 == 0 {
-                long.memory(at, 1e8, 86_400_000);
+                long.record_memory(at, 1e8, 86_400_000);
             }
-            long.window(at, 86_400_000);
+            long.close_window(at, 86_400_000);
         }
         let summary = long.summary().unwrap();
         assert_eq!(

@@ -1,22 +1,22 @@
 //! The BERT encoder (Devlin et al., 2018). One pass takes several texts; their tokens are stored
 //! one after another, so there is no padding and no mask.
 
-use super::matrix::{PackedMatrix, TILE};
-use super::pointwise::{Norm, gelu, softmax};
+use super::matrix::{PackedMatrix, TILE_ROWS};
+use super::pointwise::{LayerNorm, gelu, softmax};
 use super::weights::Weights;
 use rayon::prelude::*;
 use serde::Deserialize;
 
 /// Maximum number of rows that go through a layer in one block: their data fits
 /// in the second-level cache.
-const ROWS_MAX: usize = 16 * TILE;
+const ROWS_PER_BLOCK_MAX: usize = 16 * TILE_ROWS;
 /// With fewer rows per thread than this, the threads split the columns of each
 /// product instead of the rows.
-const ROWS_MIN: usize = 4 * TILE;
+const ROWS_PER_THREAD_MIN: usize = 4 * TILE_ROWS;
 
 /// Tokens per pass, unless a single text has more. This limits memory: with MiniLM's sizes
 /// a pass takes about 4 MB.
-const PASS_TOKENS: usize = 256;
+const TOKENS_PER_PASS: usize = 256;
 
 /// The fields of `config.json` that determine the network.
 #[derive(Clone, Debug, Deserialize)]
@@ -106,12 +106,12 @@ pub struct Tokens<'a> {
 }
 
 /// A linear layer: a matrix product plus a bias.
-pub struct Dense {
+pub struct DenseLayer {
     weight: PackedMatrix,
     bias: Vec<f32>,
 }
 
-impl Dense {
+impl DenseLayer {
     /// Reads the tensors `name.weight` and `name.bias`.
     pub fn load(weights: &Weights<'_>, name: &str, from: usize, to: usize) -> Result<Self, String> {
         Self::fused(weights, &[name], from, to)
@@ -147,17 +147,17 @@ impl Dense {
     }
 }
 
-struct Layer {
+struct EncoderLayer {
     /// Computes queries, keys and values in one product.
-    qkv: Dense,
-    attention_output: Dense,
-    attention_norm: Norm,
-    up: Dense,
-    down: Dense,
-    down_norm: Norm,
+    qkv: DenseLayer,
+    attention_output: DenseLayer,
+    attention_norm: LayerNorm,
+    up: DenseLayer,
+    down: DenseLayer,
+    down_norm: LayerNorm,
 }
 
-impl Layer {
+impl EncoderLayer {
     fn load(weights: &Weights<'_>, layer: &str, config: &Config) -> Result<Self, String> {
         let (hidden, wide) = (config.hidden_size, config.intermediate_size);
         let name = |part: &str| format!("{layer}.{part}");
@@ -168,17 +168,17 @@ impl Layer {
         ]
         .map(name);
         Ok(Self {
-            qkv: Dense::fused(weights, &qkv.each_ref().map(String::as_str), hidden, hidden)?,
-            attention_output: Dense::load(
+            qkv: DenseLayer::fused(weights, &qkv.each_ref().map(String::as_str), hidden, hidden)?,
+            attention_output: DenseLayer::load(
                 weights,
                 &name("attention.output.dense"),
                 hidden,
                 hidden,
             )?,
-            attention_norm: norm(weights, &name("attention.output.LayerNorm"), config)?,
-            up: Dense::load(weights, &name("intermediate.dense"), hidden, wide)?,
-            down: Dense::load(weights, &name("output.dense"), wide, hidden)?,
-            down_norm: norm(weights, &name("output.LayerNorm"), config)?,
+            attention_norm: load_layer_norm(weights, &name("attention.output.LayerNorm"), config)?,
+            up: DenseLayer::load(weights, &name("intermediate.dense"), hidden, wide)?,
+            down: DenseLayer::load(weights, &name("output.dense"), wide, hidden)?,
+            down_norm: load_layer_norm(weights, &name("output.LayerNorm"), config)?,
         })
     }
 
@@ -196,9 +196,13 @@ impl Layer {
     }
 }
 
-fn norm(weights: &Weights<'_>, name: &str, config: &Config) -> Result<Norm, String> {
+fn load_layer_norm(
+    weights: &Weights<'_>,
+    name: &str,
+    config: &Config,
+) -> Result<LayerNorm, String> {
     let get = |part: &str| weights.get(&format!("{name}.{part}"), &[config.hidden_size]);
-    Ok(Norm {
+    Ok(LayerNorm {
         weight: get("weight")?,
         bias: get("bias")?,
         epsilon: config.layer_norm_eps,
@@ -211,8 +215,8 @@ pub struct Bert {
     words: Vec<f32>,
     positions: Vec<f32>,
     types: Vec<f32>,
-    norm: Norm,
-    layers: Vec<Layer>,
+    norm: LayerNorm,
+    layers: Vec<EncoderLayer>,
 }
 
 impl Bert {
@@ -227,13 +231,13 @@ impl Bert {
         // Packing one layer takes one core a few milliseconds, so the layers
         // are packed in parallel.
         let layers = (0..config.num_hidden_layers).into_par_iter().map(|number| {
-            Layer::load(weights, &format!("{prefix}encoder.layer.{number}"), &config)
+            EncoderLayer::load(weights, &format!("{prefix}encoder.layer.{number}"), &config)
         });
         Ok(Self {
             words: table("word_embeddings", config.vocab_size)?,
             positions: table("position_embeddings", config.max_position_embeddings)?,
             types: table("token_type_embeddings", config.type_vocab_size)?,
-            norm: norm(weights, &format!("{prefix}embeddings.LayerNorm"), &config)?,
+            norm: load_layer_norm(weights, &format!("{prefix}embeddings.LayerNorm"), &config)?,
             layers: layers.collect::<Result<_, _>>()?,
             config,
         })
@@ -257,7 +261,7 @@ impl Bert {
             };
             Ok(places.into_iter().map(&mut next).collect::<Vec<_>>())
         };
-        let found: Vec<_> = passes(texts)
+        let found: Vec<_> = group_into_passes(texts)
             .into_par_iter()
             .map(pass)
             .collect::<Result<_, String>>()?;
@@ -270,12 +274,12 @@ impl Bert {
     /// last bit, whichever texts share its pass and however many threads there are.
     fn forward(&self, texts: &[Tokens<'_>]) -> Result<Vec<f32>, String> {
         let hidden = self.config.hidden_size;
-        let mut rows = self.embedded(texts)?;
+        let mut rows = self.input_embeddings(texts)?;
         let (count, threads) = (rows.len() / hidden, rayon::current_num_threads());
-        let turns = threads * count.div_ceil(threads * ROWS_MAX).max(1);
-        let (block, parts) = match count < threads * ROWS_MIN {
+        let turns = threads * count.div_ceil(threads * ROWS_PER_BLOCK_MAX).max(1);
+        let (block, parts) = match count < threads * ROWS_PER_THREAD_MIN {
             true => (count.max(1), threads),
-            false => (count.div_ceil(turns).next_multiple_of(TILE), 1),
+            false => (count.div_ceil(turns).next_multiple_of(TILE_ROWS), 1),
         };
         for layer in &self.layers {
             let mut qkv = vec![0.0; 3 * rows.len()];
@@ -292,7 +296,7 @@ impl Bert {
         Ok(rows)
     }
 
-    fn embedded(&self, texts: &[Tokens<'_>]) -> Result<Vec<f32>, String> {
+    fn input_embeddings(&self, texts: &[Tokens<'_>]) -> Result<Vec<f32>, String> {
         let hidden = self.config.hidden_size;
         let mut rows = Vec::with_capacity(texts.iter().map(|text| text.ids.len() * hidden).sum());
         for text in texts {
@@ -354,11 +358,11 @@ impl Bert {
                 qkv[row * stride + 2 * hidden + first + entry]
             });
             let mut out = vec![0.0; count * size];
-            let mut scores = vec![0.0; count.min(ROWS_MAX) * count];
-            for (place, out) in out.chunks_mut(ROWS_MAX * size).enumerate() {
+            let mut scores = vec![0.0; count.min(ROWS_PER_BLOCK_MAX) * count];
+            for (place, out) in out.chunks_mut(ROWS_PER_BLOCK_MAX * size).enumerate() {
                 let scores = &mut scores[..out.len() / size * count];
                 keys.product(
-                    &qkv[place * ROWS_MAX * stride + first..],
+                    &qkv[place * ROWS_PER_BLOCK_MAX * stride + first..],
                     stride,
                     None,
                     scores,
@@ -388,7 +392,7 @@ impl Bert {
 
 /// Groups the texts into passes, longest texts first, so that no thread starts a long text
 /// when the others are done.
-fn passes(texts: &[Tokens<'_>]) -> Vec<Vec<usize>> {
+fn group_into_passes(texts: &[Tokens<'_>]) -> Vec<Vec<usize>> {
     let mut order: Vec<_> = (0..texts.len()).collect();
     order.sort_by_key(|place| std::cmp::Reverse(texts[*place].ids.len()));
     let (mut passes, mut room): (Vec<Vec<usize>>, usize) = (Vec::new(), 0);
@@ -398,7 +402,7 @@ fn passes(texts: &[Tokens<'_>]) -> Vec<Vec<usize>> {
             Some(pass) if tokens <= room => pass.push(place),
             _ => {
                 passes.push(vec![place]);
-                room = PASS_TOKENS;
+                room = TOKENS_PER_PASS;
             }
         }
         room = room.saturating_sub(tokens);

@@ -34,7 +34,7 @@ impl<E: Embedder> CachedEmbedder<E> {
         self.sealed.store(true, Ordering::Relaxed);
     }
 
-    fn file_of(&self, text: &str) -> PathBuf {
+    fn cache_file_path(&self, text: &str) -> PathBuf {
         self.folder
             .join(format!("{}.tokens", Digest::of(text.as_bytes())))
     }
@@ -42,7 +42,7 @@ impl<E: Embedder> CachedEmbedder<E> {
     /// Returns the stored embedding, or `None` if there is no file or it is incomplete. The file
     /// holds the vector of the whole text, then those of its tokens.
     fn load(&self, text: &str) -> Option<Embedding> {
-        let bytes = fs::read(self.file_of(text)).ok()?;
+        let bytes = fs::read(self.cache_file_path(text)).ok()?;
         let (own, tokens) = bytes.split_at_checked(self.inner.dimension() * size_of::<f32>())?;
         let (floats, _) = own.as_chunks::<4>();
         let whole = floats.iter().map(|f| f32::from_le_bytes(*f)).collect();
@@ -53,7 +53,7 @@ impl<E: Embedder> CachedEmbedder<E> {
 
     fn store(&self, text: &str, embedding: &Embedding) -> std::io::Result<()> {
         fs::create_dir_all(&self.folder)?;
-        let file = self.file_of(text);
+        let file = self.cache_file_path(text);
         // Another process may store the same text at the same time, so each writes a file of its
         // own and then renames it.
         let own = file.with_extension(format!("{}.new", std::process::id()));
@@ -135,9 +135,9 @@ mod tests {
             embedder.embed_tokens(&texts).unwrap(),
             [changed, first[1].clone()]
         );
-        let whole = fs::read(embedder.file_of(&texts[1])).unwrap();
+        let whole = fs::read(embedder.cache_file_path(&texts[1])).unwrap();
         for torn in [&b"torn"[..], &whole[..whole.len() - 1]] {
-            fs::write(embedder.file_of(&texts[0]), torn).unwrap();
+            fs::write(embedder.cache_file_path(&texts[0]), torn).unwrap();
             assert_eq!(
                 embedder.embed_tokens(&texts).unwrap(),
                 first,

@@ -3,9 +3,9 @@
 //! is more accurate than comparing vectors but slower, so it only re-ranks the few passages
 //! that the vector search found.
 
-use super::bert::{Bert, Config, Dense, Tokens};
+use super::bert::{Bert, Config, DenseLayer, Tokens};
 use super::weights::Weights;
-use super::{CHARS_MAX, model, tokenizer};
+use super::{TEXT_CHARS_MAX, load_tokenizer, model};
 use picket_core::ports::{PairScorer, PortError, PortResult};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -22,8 +22,8 @@ const PASSAGES_MAX: usize = 256;
 /// score is its logit; with two, it is the second logit minus the first.
 pub struct CrossEncoder {
     bert: Bert,
-    pooler: Dense,
-    classifier: Dense,
+    pooler: DenseLayer,
+    classifier: DenseLayer,
     labels: usize,
     hidden: usize,
     tokenizer: Tokenizer,
@@ -46,7 +46,7 @@ struct Head {
 }
 
 impl Head {
-    fn labels(json: &[u8]) -> Result<usize, String> {
+    fn parse_label_count(json: &[u8]) -> Result<usize, String> {
         const ARCHITECTURE: &str = "BertForSequenceClassification";
         let head: Self = serde_json::from_slice(json).map_err(|e| e.to_string())?;
         if let Some(other) = head
@@ -83,24 +83,24 @@ impl CrossEncoder {
             what: dir.join(file).display().to_string(),
             why,
         };
-        let json = read(dir, model::CONFIG)?;
+        let json = read_model_file(dir, model::CONFIG)?;
         let config = Config::of(&json).map_err(|why| damaged(model::CONFIG, why))?;
-        let labels = Head::labels(&json).map_err(|why| damaged(model::CONFIG, why))?;
+        let labels = Head::parse_label_count(&json).map_err(|why| damaged(model::CONFIG, why))?;
         if config.type_vocab_size < 2 {
             return Err(damaged(
                 model::CONFIG,
                 "type_vocab_size is 1: it cannot tell a query from a passage".to_owned(),
             ));
         }
-        let tokenizer = tokenizer(
-            &read(dir, model::TOKENIZER)?,
+        let tokenizer = load_tokenizer(
+            &read_model_file(dir, model::TOKENIZER)?,
             PAIR_TOKENS_MAX.min(config.max_position_embeddings),
         )
         .map_err(|why| damaged(model::TOKENIZER, why))?;
-        let (bytes, hidden) = (read(dir, model::WEIGHTS)?, config.hidden_size);
+        let (bytes, hidden) = (read_model_file(dir, model::WEIGHTS)?, config.hidden_size);
         let parts = |weights: &Weights<'_>| {
-            let pooler = Dense::load(weights, "bert.pooler.dense", hidden, hidden)?;
-            let classifier = Dense::load(weights, "classifier", hidden, labels)?;
+            let pooler = DenseLayer::load(weights, "bert.pooler.dense", hidden, hidden)?;
+            let classifier = DenseLayer::load(weights, "classifier", hidden, labels)?;
             Ok((Bert::load(weights, "bert.", config)?, pooler, classifier))
         };
         let (bert, pooler, classifier) = Weights::new(&bytes)
@@ -118,7 +118,7 @@ impl CrossEncoder {
 
     /// Computes the score from the vectors of a pair's tokens; the classification
     /// head uses only the first.
-    fn head(&self, vectors: &[f32]) -> f32 {
+    fn score_from_vectors(&self, vectors: &[f32]) -> f32 {
         let (mut pooled, mut logits) = (vec![0.0; self.hidden], vec![0.0; self.labels]);
         self.pooler.apply(&vectors[..self.hidden], &mut pooled, 1);
         pooled.iter_mut().for_each(|x| *x = x.tanh());
@@ -127,9 +127,9 @@ impl CrossEncoder {
     }
 }
 
-/// Reads a file. Replaces the error for a missing file, because that one says where to download the
-/// embedding model, while any cross-encoder in the right layout can be used here.
-fn read(dir: &Path, file: &str) -> PortResult<Vec<u8>> {
+/// Reads one of the model's files. The usual error for a missing file tells the user to download
+/// the embedding model, so this function replaces it: any compatible cross-encoder works here.
+fn read_model_file(dir: &Path, file: &str) -> PortResult<Vec<u8>> {
     match model::read(dir, file) {
         Err(PortError::NotFound { .. }) => {
             let why =
@@ -151,7 +151,7 @@ impl PairScorer for CrossEncoder {
                 passages.len()
             )));
         }
-        let cut = |text: &str| text.chars().take(CHARS_MAX).collect::<String>();
+        let cut = |text: &str| text.chars().take(TEXT_CHARS_MAX).collect::<String>();
         let query = cut(query);
         let encode = |passage: &&str| self.tokenizer.encode((query.as_str(), cut(passage)), true);
         let pairs: Result<Vec<Encoding>, _> = passages.iter().map(encode).collect();
@@ -172,7 +172,7 @@ impl PairScorer for CrossEncoder {
             .collect();
         let scores = self
             .bert
-            .map_encoded(&tokens, |_, vectors| self.head(vectors))
+            .map_encoded(&tokens, |_, vectors| self.score_from_vectors(vectors))
             .map_err(|e| refused(format!("the model failed: {e}")))?;
         match scores.iter().all(|score| score.is_finite()) {
             true => Ok(scores),
@@ -189,7 +189,7 @@ mod tests {
     use std::path::PathBuf;
 
     /// These models were made by `make.py` in the same folder, with an independent implementation.
-    fn fixture(labels: usize) -> PathBuf {
+    fn test_model_dir(labels: usize) -> PathBuf {
         PathBuf::from(env!("CARGO_MANIFEST_DIR"))
             .join(format!("tests/fixtures/cross_encoder/{labels}"))
     }
@@ -204,9 +204,9 @@ mod tests {
     #[test]
     fn scores_match_reference_in_any_batch() {
         for labels in [1, 2] {
-            let encoder = CrossEncoder::load(&fixture(labels)).unwrap();
+            let encoder = CrossEncoder::load(&test_model_dir(labels)).unwrap();
             let expected: Vec<Expected> = serde_json::from_slice(
-                &std::fs::read(fixture(labels).join("expected.json")).unwrap(),
+                &std::fs::read(test_model_dir(labels).join("expected.json")).unwrap(),
             )
             .unwrap();
             for Expected {
@@ -233,7 +233,7 @@ mod tests {
 
     #[test]
     fn no_passages_have_no_scores_and_too_many_are_refused() {
-        let encoder = CrossEncoder::load(&fixture(1)).unwrap();
+        let encoder = CrossEncoder::load(&test_model_dir(1)).unwrap();
         assert!(encoder.score("a query", &[]).unwrap().is_empty());
         assert!(matches!(
             encoder.score("a query", &[""; PASSAGES_MAX + 1]),
@@ -250,11 +250,11 @@ mod tests {
             "{error}"
         );
         for file in [model::CONFIG, model::TOKENIZER, model::WEIGHTS] {
-            std::fs::copy(fixture(1).join(file), dir.path().join(file)).unwrap();
+            std::fs::copy(test_model_dir(1).join(file), dir.path().join(file)).unwrap();
         }
         CrossEncoder::load(dir.path()).unwrap();
         let sound: serde_json::Value =
-            serde_json::from_slice(&std::fs::read(fixture(1).join(model::CONFIG)).unwrap())
+            serde_json::from_slice(&std::fs::read(test_model_dir(1).join(model::CONFIG)).unwrap())
                 .unwrap();
         let wrong = [
             ("hidden_size", 0.into()),

@@ -27,7 +27,7 @@ use weights::Weights;
 
 /// Texts are cut to this many characters before they are tokenised, which limits the work. In every
 /// language this is more than [`TOKENS_MAX`] tokens.
-const CHARS_MAX: usize = 8 * 1024;
+const TEXT_CHARS_MAX: usize = 8 * 1024;
 
 /// An embedder that runs all-MiniLM-L6-v2.
 pub struct MiniLm {
@@ -67,7 +67,7 @@ impl MiniLm {
                 .map_err(|why| damaged(model::WEIGHTS, why))
         };
         let tokenizer = || {
-            tokenizer(&model::read(dir, model::TOKENIZER)?, window)
+            load_tokenizer(&model::read(dir, model::TOKENIZER)?, window)
                 .map_err(|why| damaged(model::TOKENIZER, why))
         };
         let (model, tokenizer) = rayon::join(weights, tokenizer);
@@ -92,7 +92,7 @@ impl MiniLm {
     }
 
     /// Returns the mean of the vectors, scaled to length 1.
-    fn mean(&self, vectors: &[f32]) -> Vec<f32> {
+    fn normalised_mean(&self, vectors: &[f32]) -> Vec<f32> {
         let mut mean = vec![0.0; self.dimension];
         for vector in vectors.chunks_exact(self.dimension) {
             mean.iter_mut().zip(vector).for_each(|(sum, x)| *sum += x);
@@ -104,7 +104,7 @@ impl MiniLm {
 
     /// Returns the vectors of a text's tokens without punctuation and without the
     /// model's special tokens.
-    fn tokens(&self, text: &Encoding, vectors: &[f32]) -> TokenVectors {
+    fn word_token_vectors(&self, text: &Encoding, vectors: &[f32]) -> TokenVectors {
         let mut tokens = TokenVectors::new(self.dimension);
         for ((id, mark), vector) in text
             .get_ids()
@@ -123,7 +123,7 @@ impl MiniLm {
 impl Embedder for MiniLm {
     fn embed_tokens(&self, texts: &[String]) -> PortResult<Vec<Embedding>> {
         let refused = |why: String| PortError::refused("embedding", why);
-        let cut = |text: &String| text.chars().take(CHARS_MAX).collect::<String>();
+        let cut = |text: &String| text.chars().take(TEXT_CHARS_MAX).collect::<String>();
         let encodings: Vec<_> = texts
             .par_iter()
             .map(|text| {
@@ -140,8 +140,8 @@ impl Embedder for MiniLm {
             })
             .collect();
         let embedding = |place: usize, vectors: &[f32]| Embedding {
-            whole: self.mean(vectors),
-            tokens: self.tokens(&encodings[place], vectors),
+            whole: self.normalised_mean(vectors),
+            tokens: self.word_token_vectors(&encodings[place], vectors),
         };
         self.model
             .map_encoded(&tokens, embedding)
@@ -154,7 +154,7 @@ impl Embedder for MiniLm {
 }
 
 /// Reads a tokenizer from a file's bytes and sets it to cut texts after `window` tokens.
-fn tokenizer(bytes: &[u8], window: usize) -> Result<Tokenizer, String> {
+fn load_tokenizer(bytes: &[u8], window: usize) -> Result<Tokenizer, String> {
     let mut tokenizer = Tokenizer::from_bytes(bytes).map_err(|e| e.to_string())?;
     // The file may ask for padding to a fixed length, which this implementation does not need.
     tokenizer.with_padding(None);

@@ -11,10 +11,9 @@ use std::ops::Range;
 
 /// Rows of a tile. Each row needs two registers for its sums; six rows make the best use of
 /// AVX2's sixteen registers.
-pub const TILE: usize = 6;
-/// Rows that are multiplied with the whole matrix before the next rows follow: they stay
-/// in the second-level cache.
-const BLOCK: usize = 16 * TILE;
+pub const TILE_ROWS: usize = 6;
+/// The number of input rows multiplied at a time, chosen so that they stay in the L2 cache.
+const BLOCK_ROWS: usize = 16 * TILE_ROWS;
 
 /// A matrix with `inner` rows, stored in panels of a few columns each. A product reads each
 /// panel from beginning to end.
@@ -35,7 +34,7 @@ const CACHE_LINE_BYTES: usize = 64;
 impl PackedMatrix {
     /// Packs a matrix; `at(row, column)` returns its entries.
     pub fn new(inner: usize, columns: usize, at: impl Fn(usize, usize) -> f32) -> Self {
-        let width = Arch::new().dispatch(Width);
+        let width = Arch::new().dispatch(PanelWidth);
         let length = inner * columns.next_multiple_of(width);
         let mut entries = vec![0.0; length + CACHE_LINE_BYTES / size_of::<f32>()];
         let begin = entries
@@ -100,7 +99,7 @@ impl PackedMatrix {
         columns: Range<usize>,
         out: &mut [f32],
     ) {
-        Arch::new().dispatch(Product {
+        Arch::new().dispatch(ProductKernel {
             matrix: self,
             x,
             stride,
@@ -112,9 +111,9 @@ impl PackedMatrix {
 }
 
 /// Returns the columns per panel: two registers of the widest kind that this processor has.
-struct Width;
+struct PanelWidth;
 
-impl WithSimd for Width {
+impl WithSimd for PanelWidth {
     type Output = usize;
 
     #[inline(always)]
@@ -123,7 +122,7 @@ impl WithSimd for Width {
     }
 }
 
-struct Product<'a> {
+struct ProductKernel<'a> {
     matrix: &'a PackedMatrix,
     x: &'a [f32],
     stride: usize,
@@ -133,7 +132,7 @@ struct Product<'a> {
     out: &'a mut [f32],
 }
 
-impl WithSimd for Product<'_> {
+impl WithSimd for ProductKernel<'_> {
     type Output = ();
 
     #[inline(always)]
@@ -147,8 +146,8 @@ impl WithSimd for Product<'_> {
         } = *self.matrix;
         let wide = self.columns.len();
         let panels = &entries[begin + self.columns.start * inner..];
-        for (block, out) in self.out.chunks_mut(BLOCK * wide).enumerate() {
-            let x = &self.x[block * BLOCK * self.stride..];
+        for (block, out) in self.out.chunks_mut(BLOCK_ROWS * wide).enumerate() {
+            let x = &self.x[block * BLOCK_ROWS * self.stride..];
             for (panel, first) in panels
                 .chunks_exact(inner * width)
                 .zip((0..wide).step_by(width))
@@ -162,9 +161,9 @@ impl WithSimd for Product<'_> {
                 }
                 let (bias, _) = S::as_simd_f32s(&bias);
                 let start = [bias[0], bias[1]];
-                for (place, out) in out.chunks_mut(TILE * wide).enumerate() {
+                for (place, out) in out.chunks_mut(TILE_ROWS * wide).enumerate() {
                     let tile = Tile {
-                        x: &x[place * TILE * self.stride..],
+                        x: &x[place * TILE_ROWS * self.stride..],
                         stride: self.stride,
                         inner,
                         start,
@@ -177,7 +176,7 @@ impl WithSimd for Product<'_> {
                         3 => tile.fill::<3>(simd, panel, out),
                         4 => tile.fill::<4>(simd, panel, out),
                         5 => tile.fill::<5>(simd, panel, out),
-                        _ => tile.fill::<TILE>(simd, panel, out),
+                        _ => tile.fill::<TILE_ROWS>(simd, panel, out),
                     }
                 }
             }
@@ -222,7 +221,7 @@ impl<S: Simd> Tile<'_, S> {
 mod tests {
     use super::*;
 
-    fn entries(count: usize, seed: usize) -> Vec<f32> {
+    fn sample_entries(count: usize, seed: usize) -> Vec<f32> {
         (0..count)
             .map(|n| ((n * 37 + seed * 11) % 101) as f32 / 50.0 - 1.0)
             .collect()
@@ -239,9 +238,9 @@ mod tests {
         ] {
             let stride = inner + 3;
             let (x, y, bias) = (
-                entries(rows * stride, 1),
-                entries(inner * columns, 2),
-                entries(columns, 3),
+                sample_entries(rows * stride, 1),
+                sample_entries(inner * columns, 2),
+                sample_entries(columns, 3),
             );
             let packed = PackedMatrix::new(inner, columns, |row, column| y[row * columns + column]);
             let (mut out, mut bare) = (

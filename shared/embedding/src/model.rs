@@ -45,12 +45,12 @@ pub fn directory() -> Option<PathBuf> {
 
 /// Returns the model's directory after checking its files.
 pub fn locate() -> PortResult<PathBuf> {
-    let directory = directory().ok_or_else(|| missing(Path::new(CACHE_PATH)))?;
+    let directory = directory().ok_or_else(|| missing_file_error(Path::new(CACHE_PATH)))?;
     check(&directory)?;
     Ok(directory)
 }
 
-fn missing(path: &Path) -> PortError {
+fn missing_file_error(path: &Path) -> PortError {
     PortError::NotFound {
         what: format!(
             "{} (`picket model pull` downloads the embedding model)",
@@ -82,7 +82,7 @@ pub fn check(dir: &Path) -> PortResult<()> {
 pub fn read(dir: &Path, file: &str) -> PortResult<Vec<u8>> {
     let path = dir.join(file);
     let unreadable = |e: std::io::Error| match e.kind() {
-        std::io::ErrorKind::NotFound => missing(&path),
+        std::io::ErrorKind::NotFound => missing_file_error(&path),
         _ => PortError::Unavailable {
             what: path.display().to_string(),
             why: e.to_string(),

@@ -8,20 +8,20 @@ use std::f32::consts::{FRAC_1_SQRT_2, LOG2_E};
 
 /// Number of partial sums. With a single sum, each addition would have to
 /// wait for the one before it.
-const LANES: usize = 16;
+const PARTIAL_SUMS: usize = 16;
 
 /// The parameters of a layer norm (Ba, Kiros and Hinton, 2016, "Layer Normalization").
-pub struct Norm {
+pub struct LayerNorm {
     pub weight: Vec<f32>,
     pub bias: Vec<f32>,
     /// Added to the variance, so that it is never zero.
     pub epsilon: f32,
 }
 
-impl Norm {
+impl LayerNorm {
     /// Adds each row of `added` to the same row of `rows` and normalises the result.
     pub fn add_and_normalise(&self, rows: &mut [f32], added: &[f32]) {
-        Arch::new().dispatch(Sums {
+        Arch::new().dispatch(AddAndNormalise {
             norm: self,
             rows,
             added,
@@ -41,13 +41,13 @@ impl Norm {
     }
 }
 
-struct Sums<'a> {
-    norm: &'a Norm,
+struct AddAndNormalise<'a> {
+    norm: &'a LayerNorm,
     rows: &'a mut [f32],
     added: &'a [f32],
 }
 
-impl WithSimd for Sums<'_> {
+impl WithSimd for AddAndNormalise<'_> {
     type Output = ();
 
     #[inline(always)]
@@ -117,8 +117,8 @@ impl WithSimd for Softmax<'_> {
 
 #[inline(always)]
 fn sum(values: &[f32], of: impl Fn(f32) -> f32) -> f32 {
-    let (chunks, rest) = values.as_chunks::<LANES>();
-    let mut lanes = [0.0; LANES];
+    let (chunks, rest) = values.as_chunks::<PARTIAL_SUMS>();
+    let mut lanes = [0.0; PARTIAL_SUMS];
     for chunk in chunks {
         for (lane, x) in lanes.iter_mut().zip(chunk) {
             *lane += of(*x);
@@ -129,8 +129,8 @@ fn sum(values: &[f32], of: impl Fn(f32) -> f32) -> f32 {
 
 #[inline(always)]
 fn largest(values: &[f32]) -> f32 {
-    let (chunks, rest) = values.as_chunks::<LANES>();
-    let mut lanes = [f32::NEG_INFINITY; LANES];
+    let (chunks, rest) = values.as_chunks::<PARTIAL_SUMS>();
+    let mut lanes = [f32::NEG_INFINITY; PARTIAL_SUMS];
     for chunk in chunks {
         for (lane, x) in lanes.iter_mut().zip(chunk) {
             *lane = if *x > *lane { *x } else { *lane };
@@ -162,14 +162,14 @@ fn gelu_of(x: f32) -> f32 {
 fn exp(x: f32) -> f32 {
     /// 1.5 * 2^23. Adding it to a number rounds the number to an integer, which is
     /// then in the lowest bits.
-    const SHIFT: f32 = 12_582_912.0;
+    const ROUNDING_OFFSET: f32 = 12_582_912.0;
     /// ln 2 in two parts; a small integer times the first part is exact.
     const LN_2: [f32; 2] = [0.693_359_4, (std::f64::consts::LN_2 - 0.693_359_375) as f32];
     // Below this, the following steps would work with subnormal numbers, which are slow.
     let x = if x > -80.0 { x } else { -80.0 };
     let x = if x < 88.0 { x } else { 88.0 };
-    let shifted = x * LOG2_E + SHIFT;
-    let n = shifted - SHIFT;
+    let shifted = x * LOG2_E + ROUNDING_OFFSET;
+    let n = shifted - ROUNDING_OFFSET;
     let r = x - n * LN_2[0] - n * LN_2[1];
     let series = 1.0 / 5040.0;
     let series = series * r + 1.0 / 720.0;
@@ -233,7 +233,7 @@ mod tests {
             (rows[1] / rows[0] - 0.5_f32.exp()).abs() < 1e-5,
             "0 and 1 are half apart"
         );
-        let norm = Norm {
+        let norm = LayerNorm {
             weight: vec![2.0; 20],
             bias: vec![1.0; 20],
             epsilon: 1e-12,

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 #[test]
-fn it_conforms() {
+fn passes_conformance_suite() {
     picket_diagnosis::conformance::embedder(&MiniLm::locate_and_load().unwrap());
 }
 

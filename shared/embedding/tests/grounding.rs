@@ -2,12 +2,12 @@
 
 use picket_diagnosis::Retriever;
 use picket_embedding::{TokenCounter, model};
-use picket_evaluation::grounding::shortening;
+use picket_evaluation::grounding::evaluate_compression;
 use picket_evaluation::retrieval::{documents, questions};
 use std::path::PathBuf;
 
 /// Returns the folders of the model and of the runbooks.
-fn folders() -> (PathBuf, PathBuf) {
+fn model_and_runbook_folders() -> (PathBuf, PathBuf) {
     let data = PathBuf::from(std::env::var_os("PICKET_DATA").expect("PICKET_DATA is set"));
     (model::locate().unwrap(), data.join("runbooks"))
 }
@@ -15,7 +15,7 @@ fn folders() -> (PathBuf, PathBuf) {
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn passages_are_shortened_to_the_budget_as_the_tokenizer_counts_it() {
-    let (model, data) = folders();
+    let (model, data) = model_and_runbook_folders();
     let counter = TokenCounter::load(&model).unwrap();
     let retriever =
         Retriever::new(documents(&data.join("documents.jsonl.xz")).unwrap(), None).unwrap();
@@ -23,7 +23,8 @@ fn passages_are_shortened_to_the_budget_as_the_tokenizer_counts_it() {
         let questions = questions(&data.join("queries-dev.jsonl"), !named).unwrap();
         for target in [800, 400, 200] {
             let report =
-                shortening(&retriever, &questions, target, &|text| counter.count(text)).unwrap();
+                evaluate_compression(&retriever, &questions, target, &|text| counter.count(text))
+                    .unwrap();
             println!("named {named}: {report:?}");
             assert!(
                 report.tokens_max <= target && report.shortened > 0,

@@ -21,9 +21,9 @@ use std::time::{Duration, Instant, SystemTime};
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// A file that has not changed for this long is complete, even if its writer does not replace it
 /// atomically.
-const SETTLE_TIME: Duration = Duration::from_secs(1);
+const WRITE_SETTLE_TIME: Duration = Duration::from_secs(1);
 /// Maximum size of the file. Real tokens are much shorter.
-const BYTES_MAX: u64 = 64 << 10;
+const FILE_BYTES_MAX: u64 = 64 << 10;
 
 /// Why no token could be read from a file.
 #[derive(Debug, thiserror::Error)]
@@ -42,19 +42,19 @@ pub struct TokenFile {
 struct CachedToken {
     token: Arc<str>,
     /// The version of the file that was last read; `None` if it may have been incomplete.
-    version: Option<Version>,
+    version: Option<FileVersion>,
     checked_at: Option<Instant>,
 }
 
 /// Identifies a version of the file. It changes when the file is written to or replaced.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-struct Version {
+struct FileVersion {
     inode: u64,
     modified: SystemTime,
     bytes: u64,
 }
 
-impl Version {
+impl FileVersion {
     fn of(metadata: &Metadata) -> std::io::Result<Self> {
         Ok(Self {
             inode: metadata.ino(),
@@ -67,8 +67,8 @@ impl Version {
     /// be ahead, so a time far in the future also counts as old.
     fn is_complete(&self, now: SystemTime) -> bool {
         match now.duration_since(self.modified) {
-            Ok(age) => age >= SETTLE_TIME,
-            Err(ahead) => ahead.duration() >= SETTLE_TIME,
+            Ok(age) => age >= WRITE_SETTLE_TIME,
+            Err(ahead) => ahead.duration() >= WRITE_SETTLE_TIME,
         }
     }
 }
@@ -88,7 +88,7 @@ impl TokenFile {
     /// Returns an error if the file cannot be read or contains no token.
     pub fn open(path: impl Into<PathBuf>) -> Result<Self, TokenFileError> {
         let path = path.into();
-        match read(&path) {
+        match read_token(&path) {
             Ok((version, token)) => {
                 let version = version.filter(|version| version.is_complete(SystemTime::now()));
                 Ok(Self {
@@ -118,9 +118,10 @@ impl TokenFile {
         cached.token.clone()
     }
 
-    /// Returns another token after `refused` was refused. `None` if the file contains no other.
+    /// Returns a replacement for a token that a server refused, or `None` if the file still
+    /// contains that token.
     #[must_use]
-    pub fn in_place_of(&self, refused: &str) -> Option<Arc<str>> {
+    pub fn replacement_for_refused(&self, refused: &str) -> Option<Arc<str>> {
         let mut cached = self.cached();
         if *cached.token == *refused {
             self.refresh(&mut cached, SystemTime::now(), true);
@@ -136,14 +137,15 @@ impl TokenFile {
     /// Reads the file if it has changed. If that fails, the last token stays in use, because a file
     /// may be missing while it is replaced, and some files are removed after they were read.
     fn refresh(&self, cached: &mut CachedToken, now: SystemTime, is_refused: bool) {
-        let Ok(version) = std::fs::metadata(&self.path).and_then(|metadata| Version::of(&metadata))
+        let Ok(version) =
+            std::fs::metadata(&self.path).and_then(|metadata| FileVersion::of(&metadata))
         else {
             return;
         };
         if !version.is_complete(now) || (cached.version == Some(version) && !is_refused) {
             return;
         }
-        match read(&self.path) {
+        match read_token(&self.path) {
             // The file changed while it was read. The next check reads it again.
             Ok((seen, _)) if seen != Some(version) => {}
             Ok((_, token)) => {
@@ -164,23 +166,23 @@ impl TokenFile {
 
 /// Returns the token and the version of the file it was read from. The version is `None` if the
 /// file changed meanwhile.
-fn read(path: &Path) -> Result<(Option<Version>, Arc<str>), String> {
+fn read_token(path: &Path) -> Result<(Option<FileVersion>, Arc<str>), String> {
     let unreadable = |error: std::io::Error| format!("cannot be read ({error})");
     let mut file = File::open(path).map_err(unreadable)?;
     let version = |file: &File| {
         file.metadata()
-            .and_then(|metadata| Version::of(&metadata))
+            .and_then(|metadata| FileVersion::of(&metadata))
             .map_err(unreadable)
     };
     let before = version(&file)?;
     let mut bytes = Vec::new();
     (&mut file)
-        .take(BYTES_MAX + 1)
+        .take(FILE_BYTES_MAX + 1)
         .read_to_end(&mut bytes)
         .map_err(unreadable)?;
-    if bytes.len() as u64 > BYTES_MAX {
+    if bytes.len() as u64 > FILE_BYTES_MAX {
         return Err(format!(
-            "is longer than {BYTES_MAX} bytes, too long for a token"
+            "is longer than {FILE_BYTES_MAX} bytes, too long for a token"
         ));
     }
     let text = text::decode(&bytes).map_err(|error| error.to_string())?;

@@ -5,7 +5,7 @@
 #[derive(Clone, Debug, PartialEq)]
 pub struct Table {
     pub rows: Vec<Row>,
-    decimal: Decimal,
+    decimal: DecimalMark,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,7 +25,7 @@ pub struct TableError {
 
 /// The meaning of a comma in the numbers of a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Decimal {
+enum DecimalMark {
     /// No number contains a comma.
     Point,
     Comma,
@@ -49,12 +49,12 @@ impl Table {
             _ => (None, text),
         };
         let first_line = if declared.is_some() { 2 } else { 1 };
-        let rows = rows(
+        let rows = parse_rows(
             body,
-            declared.unwrap_or_else(|| separator(body)),
+            declared.unwrap_or_else(|| detect_separator(body)),
             first_line,
         )?;
-        let decimal = decimal(&rows);
+        let decimal = detect_decimal_mark(&rows);
         Ok(Self { rows, decimal })
     }
 
@@ -67,13 +67,13 @@ impl Table {
         let unclear =
             || format!("`{cell}` is ambiguous: use a decimal point and no thousands separators");
         match self.decimal {
-            Decimal::Comma if cell.contains('.') => Err(unclear()),
-            Decimal::Comma => cell
+            DecimalMark::Comma if cell.contains('.') => Err(unclear()),
+            DecimalMark::Comma => cell
                 .replacen(',', ".", 1)
                 .parse()
                 .map_err(|_| format!("`{cell}` is not a number")),
-            Decimal::Ambiguous if cell.contains(',') => Err(unclear()),
-            Decimal::Point | Decimal::Ambiguous => cell
+            DecimalMark::Ambiguous if cell.contains(',') => Err(unclear()),
+            DecimalMark::Point | DecimalMark::Ambiguous => cell
                 .parse()
                 .map_err(|_| format!("`{cell}` is not a number")),
         }
@@ -90,7 +90,7 @@ impl Row {
     }
 }
 
-fn separator(text: &str) -> char {
+fn detect_separator(text: &str) -> char {
     let first = text
         .lines()
         .find(|line| !line.trim().is_empty())
@@ -112,7 +112,7 @@ fn separator(text: &str) -> char {
         .map_or(',', |(separator, _)| *separator)
 }
 
-fn rows(text: &str, separator: char, first_line: usize) -> Result<Vec<Row>, TableError> {
+fn parse_rows(text: &str, separator: char, first_line: usize) -> Result<Vec<Row>, TableError> {
     let mut rows = Vec::new();
     let (mut cells, mut cell) = (Vec::new(), String::new());
     let (mut line, mut begins, mut quote) = (first_line, first_line, None);
@@ -161,8 +161,8 @@ fn rows(text: &str, separator: char, first_line: usize) -> Result<Vec<Row>, Tabl
 
 /// Determines the meaning of commas. A comma that is not followed by exactly three digits is a
 /// decimal comma, and so are all others in the table.
-fn decimal(rows: &[Row]) -> Decimal {
-    let mut found = Decimal::Point;
+fn detect_decimal_mark(rows: &[Row]) -> DecimalMark {
+    let mut found = DecimalMark::Point;
     for cell in rows
         .iter()
         .flat_map(|row| &row.cells)
@@ -176,9 +176,9 @@ fn decimal(rows: &[Row]) -> Decimal {
             continue;
         }
         if fraction.len() != 3 {
-            return Decimal::Comma;
+            return DecimalMark::Comma;
         }
-        found = Decimal::Ambiguous;
+        found = DecimalMark::Ambiguous;
     }
     found
 }
@@ -187,7 +187,7 @@ fn decimal(rows: &[Row]) -> Decimal {
 mod tests {
     use super::*;
 
-    fn cells(text: &str) -> Vec<Vec<String>> {
+    fn parse_cells(text: &str) -> Vec<Vec<String>> {
         Table::parse(text)
             .unwrap()
             .rows
@@ -198,7 +198,7 @@ mod tests {
 
     #[test]
     fn parses_all_export_formats() {
-        let plain = cells("at,value\n1,x y\n");
+        let plain = parse_cells("at,value\n1,x y\n");
         for text in [
             "at;value\r\n1;x y\r\n",
             "at\tvalue\n1\tx y",
@@ -206,10 +206,10 @@ mod tests {
             "sep=;\nat;value\n1;x y\n",
             "\n\nat,value\n,\n1,x y\n,\n",
         ] {
-            assert_eq!(cells(text), plain, "{text:?}");
+            assert_eq!(parse_cells(text), plain, "{text:?}");
         }
         assert_eq!(
-            cells("a,b\n\"x, \"\"y\"\"\nz\",5\" pipe\n")[1],
+            parse_cells("a,b\n\"x, \"\"y\"\"\nz\",5\" pipe\n")[1],
             ["x, \"y\"\nz", "5\" pipe"]
         );
         assert_eq!(Table::parse("").unwrap().rows, []);

@@ -1,11 +1,11 @@
 use super::*;
 
-struct Fixture {
+struct TempTokenFile {
     _folder: tempfile::TempDir,
     path: PathBuf,
 }
 
-impl Fixture {
+impl TempTokenFile {
     fn new(content: &str) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let fixture = Self {
@@ -28,7 +28,7 @@ impl Fixture {
     }
 }
 
-fn refresh(file: &TokenFile, after_s: u64) -> Arc<str> {
+fn token_after_refresh(file: &TokenFile, after_s: u64) -> Arc<str> {
     let mut cached = file.cached();
     file.refresh(
         &mut cached,
@@ -40,14 +40,14 @@ fn refresh(file: &TokenFile, after_s: u64) -> Arc<str> {
 
 #[test]
 fn rereads_only_changed_file() {
-    let fixture = Fixture::new("first\n");
+    let fixture = TempTokenFile::new("first\n");
     let file = TokenFile::open(&fixture.path).unwrap();
     assert_eq!(&*file.current(), "first");
     fixture.write("second", 1800);
-    assert_eq!(&*refresh(&file, 0), "second");
+    assert_eq!(&*token_after_refresh(&file, 0), "second");
     // Change the content without changing the version. The new token must only appear if the file
     // is read again.
-    let version = Version::of(&std::fs::metadata(&fixture.path).unwrap()).unwrap();
+    let version = FileVersion::of(&std::fs::metadata(&fixture.path).unwrap()).unwrap();
     std::fs::write(&fixture.path, "thirds").unwrap();
     File::options()
         .write(true)
@@ -55,9 +55,9 @@ fn rereads_only_changed_file() {
         .unwrap()
         .set_modified(version.modified)
         .unwrap();
-    assert_eq!(&*refresh(&file, 0), "second");
+    assert_eq!(&*token_after_refresh(&file, 0), "second");
     assert_eq!(
-        file.in_place_of("second").as_deref(),
+        file.replacement_for_refused("second").as_deref(),
         Some("thirds"),
         "a refused token is reason enough to read"
     );
@@ -65,25 +65,25 @@ fn rereads_only_changed_file() {
 
 #[test]
 fn reads_replaced_file_immediately() {
-    let fixture = Fixture::new("first");
+    let fixture = TempTokenFile::new("first");
     let file = TokenFile::open(&fixture.path).unwrap();
-    let other = Fixture::new("other");
+    let other = TempTokenFile::new("other");
     std::fs::rename(&other.path, &fixture.path).unwrap();
     assert_eq!(&*file.current(), "other");
 }
 
 #[test]
 fn ignores_partly_written_token() {
-    let fixture = Fixture::new("complete-token");
+    let fixture = TempTokenFile::new("complete-token");
     let file = TokenFile::open(&fixture.path).unwrap();
     fixture.write("", 0);
     assert_eq!(&*file.current(), "complete-token");
     fixture.write("new-to", 0);
-    assert_eq!(&*refresh(&file, 0), "complete-token");
-    assert_eq!(file.in_place_of("complete-token"), None);
+    assert_eq!(&*token_after_refresh(&file, 0), "complete-token");
+    assert_eq!(file.replacement_for_refused("complete-token"), None);
     fixture.write("new-token", 0);
     assert_eq!(
-        &*refresh(&file, 2),
+        &*token_after_refresh(&file, 2),
         "new-token",
         "it has not changed for two seconds"
     );
@@ -91,11 +91,11 @@ fn ignores_partly_written_token() {
 
 #[test]
 fn keeps_last_token_if_file_is_invalid() {
-    let fixture = Fixture::new("first");
+    let fixture = TempTokenFile::new("first");
     let file = TokenFile::open(&fixture.path).unwrap();
     for bad in ["", " \n", "two words", "caf\u{e9}", &"a".repeat(70_000)] {
         fixture.write(bad, 60);
-        assert_eq!(&*refresh(&file, 0), "first");
+        assert_eq!(&*token_after_refresh(&file, 0), "first");
         assert!(
             TokenFile::open(&fixture.path).is_err(),
             "opening an invalid file must fail"
@@ -103,7 +103,10 @@ fn keeps_last_token_if_file_is_invalid() {
     }
     std::fs::remove_file(&fixture.path).unwrap();
     assert_eq!(
-        (&*refresh(&file, 0), file.in_place_of("first")),
+        (
+            &*token_after_refresh(&file, 0),
+            file.replacement_for_refused("first")
+        ),
         ("first", None)
     );
     let missing = TokenFile::open(&fixture.path).unwrap_err().to_string();
@@ -112,13 +115,16 @@ fn keeps_last_token_if_file_is_invalid() {
 
 #[test]
 fn replaces_refused_token_only_with_different_one() {
-    let fixture = Fixture::new("expired");
+    let fixture = TempTokenFile::new("expired");
     let file = TokenFile::open(&fixture.path).unwrap();
-    assert_eq!(file.in_place_of("expired"), None);
+    assert_eq!(file.replacement_for_refused("expired"), None);
     fixture.write("fresh", 60);
-    assert_eq!(file.in_place_of("expired").as_deref(), Some("fresh"));
     assert_eq!(
-        file.in_place_of("expired").as_deref(),
+        file.replacement_for_refused("expired").as_deref(),
+        Some("fresh")
+    );
+    assert_eq!(
+        file.replacement_for_refused("expired").as_deref(),
         Some("fresh"),
         "another caller was refused with the same one"
     );
@@ -134,7 +140,7 @@ fn accepts_byte_order_mark_and_utf16() {
         .flat_map(u16::to_le_bytes)
         .collect();
     for saved in [format!("\u{feff}{token}\r\n").into_bytes(), wide] {
-        let fixture = Fixture::new("");
+        let fixture = TempTokenFile::new("");
         std::fs::write(&fixture.path, saved).unwrap();
         assert_eq!(&*TokenFile::open(&fixture.path).unwrap().current(), token);
     }

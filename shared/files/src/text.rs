@@ -21,12 +21,14 @@ pub enum DecodeError {
 /// Returns an error if the bytes are neither UTF-8 nor UTF-16.
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
     let text = match bytes {
-        [0xff, 0xfe, rest @ ..] => Cow::Owned(utf16(rest, u16::from_le_bytes)?),
-        [0xfe, 0xff, rest @ ..] => Cow::Owned(utf16(rest, u16::from_be_bytes)?),
+        [0xff, 0xfe, rest @ ..] => Cow::Owned(decode_utf16(rest, u16::from_le_bytes)?),
+        [0xfe, 0xff, rest @ ..] => Cow::Owned(decode_utf16(rest, u16::from_be_bytes)?),
         // Without a byte-order mark, a zero byte in the first character indicates UTF-16.
-        [first, 0, ..] if *first != 0 => Cow::Owned(utf16(bytes, u16::from_le_bytes)?),
-        [0, second, ..] if *second != 0 => Cow::Owned(utf16(bytes, u16::from_be_bytes)?),
-        _ => Cow::Borrowed(utf8(bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes))?),
+        [first, 0, ..] if *first != 0 => Cow::Owned(decode_utf16(bytes, u16::from_le_bytes)?),
+        [0, second, ..] if *second != 0 => Cow::Owned(decode_utf16(bytes, u16::from_be_bytes)?),
+        _ => Cow::Borrowed(decode_utf8(
+            bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes),
+        )?),
     };
     Ok(if text.contains('\r') {
         Cow::Owned(text.replace("\r\n", "\n").replace('\r', "\n"))
@@ -48,7 +50,7 @@ pub fn read_text(path: impl AsRef<Path>) -> std::io::Result<String> {
         .map_err(|error| std::io::Error::new(std::io::ErrorKind::InvalidData, error))
 }
 
-fn utf8(bytes: &[u8]) -> Result<&str, DecodeError> {
+fn decode_utf8(bytes: &[u8]) -> Result<&str, DecodeError> {
     std::str::from_utf8(bytes).map_err(|error| {
         let byte = error.valid_up_to();
         DecodeError::Utf8 {
@@ -58,7 +60,7 @@ fn utf8(bytes: &[u8]) -> Result<&str, DecodeError> {
     })
 }
 
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, DecodeError> {
+fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, DecodeError> {
     let pairs = bytes.chunks_exact(2);
     let is_whole = pairs.remainder().is_empty();
     let text: Result<String, _> =

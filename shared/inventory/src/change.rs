@@ -6,9 +6,9 @@ use crate::{Kind, Subject};
 use picket_core::time::Timestamp;
 
 /// Changes older than this are unlikely causes.
-const BEFORE_MS: i64 = 30 * 60_000;
+const CHANGE_LOOKBACK_MS: i64 = 30 * 60_000;
 /// A change may have a slightly later timestamp than the problem that it causes.
-const AFTER_MS: i64 = 60_000;
+const CHANGE_TIMESTAMP_TOLERANCE_MS: i64 = 60_000;
 /// Maximum number of changed ConfigMaps to name, newest first.
 const CONFIG_MAPS_MAX: usize = 3;
 
@@ -42,10 +42,10 @@ pub fn rollout_before(
     sets.sort_by_key(|set| set.revision);
     let newest = sets.pop()?;
     let before = sets.pop();
-    let ago = shortly_before(since, newest.created)?;
+    let ago = describe_lead_time(since, newest.created)?;
     let what = before.map_or_else(
         || "it was deployed for the first time".to_owned(),
-        |before| difference(newest, before),
+        |before| describe_difference(newest, before),
     );
     Some(Rollout {
         what: format!("{ago}, {what}"),
@@ -54,7 +54,7 @@ pub fn rollout_before(
 }
 
 /// Describes how two revisions differ.
-fn difference(newest: &ReplicaSet, before: &ReplicaSet) -> String {
+fn describe_difference(newest: &ReplicaSet, before: &ReplicaSet) -> String {
     let mut found = Vec::new();
     if before.images != newest.images {
         let changed = newest
@@ -76,7 +76,7 @@ fn difference(newest: &ReplicaSet, before: &ReplicaSet) -> String {
 }
 
 /// Returns the ConfigMaps among these sources that were changed shortly before `since`.
-pub fn config_before(
+pub fn config_map_changes_before(
     inventory: &Inventory,
     namespace: &str,
     config: &ConfigSources,
@@ -91,7 +91,7 @@ pub fn config_before(
         ))
     });
     let mut changed: Vec<_> = known
-        .filter_map(|(name, map)| Some((map, name, shortly_before(since, map.changed)?)))
+        .filter_map(|(name, map)| Some((map, name, describe_lead_time(since, map.changed)?)))
         .collect();
     changed.sort_by_key(|(map, ..)| std::cmp::Reverse(map.changed));
     let described = |(map, name, ago): (&ConfigMap, &String, String)| {
@@ -110,9 +110,9 @@ pub fn config_before(
 }
 
 /// Describes how long before `since` a change happened. `None` if it is not a likely cause.
-fn shortly_before(since: Timestamp, changed: Timestamp) -> Option<String> {
+fn describe_lead_time(since: Timestamp, changed: Timestamp) -> Option<String> {
     let distance_ms = since.since_ms(changed);
-    (-AFTER_MS..BEFORE_MS)
+    (-CHANGE_TIMESTAMP_TOLERANCE_MS..CHANGE_LOOKBACK_MS)
         .contains(&distance_ms)
         .then(|| match distance_ms / 60_000 {
             minutes @ 1.. => format!("{minutes} min before"),

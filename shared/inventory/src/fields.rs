@@ -5,32 +5,32 @@ use picket_core::time::Timestamp;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-pub fn text<'a>(object: &'a Value, pointer: &str) -> Option<&'a str> {
+pub fn str_at<'a>(object: &'a Value, pointer: &str) -> Option<&'a str> {
     object
         .pointer(pointer)
         .and_then(Value::as_str)
         .filter(|text| !text.is_empty())
 }
 
-pub fn owned(object: &Value, pointer: &str) -> String {
-    text(object, pointer).unwrap_or_default().to_owned()
+pub fn string_at(object: &Value, pointer: &str) -> String {
+    str_at(object, pointer).unwrap_or_default().to_owned()
 }
 
-pub fn list<'a>(object: &'a Value, pointer: &str) -> &'a [Value] {
+pub fn array_at<'a>(object: &'a Value, pointer: &str) -> &'a [Value] {
     object
         .pointer(pointer)
         .and_then(Value::as_array)
         .map_or(&[], Vec::as_slice)
 }
 
-pub fn count(object: &Value, pointer: &str) -> Option<u32> {
+pub fn u32_at(object: &Value, pointer: &str) -> Option<u32> {
     object
         .pointer(pointer)
         .and_then(Value::as_u64)
         .map(|count| u32::try_from(count).unwrap_or(u32::MAX))
 }
 
-pub fn boolean(object: &Value, pointer: &str) -> bool {
+pub fn bool_at(object: &Value, pointer: &str) -> bool {
     object
         .pointer(pointer)
         .and_then(Value::as_bool)
@@ -38,12 +38,12 @@ pub fn boolean(object: &Value, pointer: &str) -> bool {
 }
 
 /// Parses a time in RFC 3339, the format of the API server.
-pub fn time(object: &Value, pointer: &str) -> Option<Timestamp> {
-    let time: jiff::Timestamp = text(object, pointer)?.parse().ok()?;
+pub fn timestamp_at(object: &Value, pointer: &str) -> Option<Timestamp> {
+    let time: jiff::Timestamp = str_at(object, pointer)?.parse().ok()?;
     Some(Timestamp(time.as_millisecond()))
 }
 
-pub fn texts(object: &Value, pointer: &str) -> BTreeMap<String, String> {
+pub fn string_map_at(object: &Value, pointer: &str) -> BTreeMap<String, String> {
     let fields = object
         .pointer(pointer)
         .and_then(Value::as_object)
@@ -64,22 +64,22 @@ pub struct Condition {
     pub message: String,
 }
 
-pub fn condition(object: &Value, name: &str) -> Condition {
-    let Some(found) = list(object, "/status/conditions")
+pub fn status_condition(object: &Value, name: &str) -> Condition {
+    let Some(found) = array_at(object, "/status/conditions")
         .iter()
         .find(|condition| condition["type"] == name)
     else {
         return Condition::default();
     };
     Condition {
-        holds: match text(found, "/status") {
+        holds: match str_at(found, "/status") {
             Some("True") => Some(true),
             Some("False") => Some(false),
             _ => None,
         },
-        since: time(found, "/lastTransitionTime"),
-        reason: owned(found, "/reason"),
-        message: owned(found, "/message"),
+        since: timestamp_at(found, "/lastTransitionTime"),
+        reason: string_at(found, "/reason"),
+        message: string_at(found, "/message"),
     }
 }
 
@@ -91,13 +91,19 @@ mod tests {
     #[test]
     fn times_are_read_with_and_without_fractions() {
         let object = json!({"a": "2026-01-05T08:00:00Z", "b": "2026-01-05T08:00:00.250000Z", "c": "soon", "d": null});
-        assert_eq!(time(&object, "/a"), Some(Timestamp(1_767_600_000_000)));
-        assert_eq!(time(&object, "/b"), Some(Timestamp(1_767_600_000_250)));
+        assert_eq!(
+            timestamp_at(&object, "/a"),
+            Some(Timestamp(1_767_600_000_000))
+        );
+        assert_eq!(
+            timestamp_at(&object, "/b"),
+            Some(Timestamp(1_767_600_000_250))
+        );
         assert_eq!(
             (
-                time(&object, "/c"),
-                time(&object, "/d"),
-                time(&object, "/e")
+                timestamp_at(&object, "/c"),
+                timestamp_at(&object, "/d"),
+                timestamp_at(&object, "/e")
             ),
             (None, None, None)
         );
@@ -108,14 +114,14 @@ mod tests {
         let object = json!({"status": {"conditions": [{"type": "Ready", "status": "False", "reason": "Why"}, {"type": "Other"}]}});
         assert_eq!(
             (
-                condition(&object, "Ready").holds,
-                condition(&object, "Other").holds,
-                condition(&object, "Third").holds
+                status_condition(&object, "Ready").holds,
+                status_condition(&object, "Other").holds,
+                status_condition(&object, "Third").holds
             ),
             (Some(false), None, None)
         );
         assert_eq!(
-            condition(&json!({"status": {"conditions": null}}), "Ready"),
+            status_condition(&json!({"status": {"conditions": null}}), "Ready"),
             Condition::default()
         );
     }

@@ -1,10 +1,10 @@
 //! The objects of one cluster that were read.
 
 use crate::Kind;
-use crate::fields::text;
+use crate::fields::str_at;
 use crate::record::{
-    Autoscaler, Certificate, Claim, ConfigMap, Controller, CronJob, EndpointSlice, Event,
-    IssuanceStep, Job, Node, Pod, Quota, Record, ReplicaSet, Service,
+    Autoscaler, Certificate, ConfigMap, Controller, CronJob, EndpointSlice, Event, IssuanceStep,
+    Job, Node, Pod, Quota, Record, ReplicaSet, Service, VolumeClaim,
 };
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,7 +30,7 @@ pub struct Inventory {
     pub(crate) nodes: Objects<Node>,
     pub(crate) services: Objects<Service>,
     pub(crate) slices: Objects<EndpointSlice>,
-    pub(crate) claims: Objects<Claim>,
+    pub(crate) claims: Objects<VolumeClaim>,
     pub(crate) autoscalers: Objects<Autoscaler>,
     pub(crate) quotas: Objects<Quota>,
     pub(crate) certificates: Objects<Certificate>,
@@ -43,13 +43,13 @@ pub struct Inventory {
 }
 
 /// The operations that are the same for records of every kind.
-trait Table {
+trait RecordTable {
     fn put(&mut self, key: Key, object: &Value);
     fn remove(&mut self, key: &Key);
     fn keep(&mut self, wanted: &dyn Fn(&Key) -> bool);
 }
 
-impl<T: Record> Table for Objects<T> {
+impl<T: Record> RecordTable for Objects<T> {
     fn put(&mut self, key: Key, object: &Value) {
         if T::is_kept(object) {
             self.insert(key, T::read(object));
@@ -69,16 +69,16 @@ impl<T: Record> Table for Objects<T> {
 #[must_use]
 pub fn key_of(object: &Value) -> Option<Key> {
     Some((
-        text(object, "/metadata/namespace")
+        str_at(object, "/metadata/namespace")
             .unwrap_or_default()
             .to_owned(),
-        text(object, "/metadata/name")?.to_owned(),
+        str_at(object, "/metadata/name")?.to_owned(),
     ))
 }
 
 impl Inventory {
-    /// The kinds that show what runs in a cluster and what is wrong with it, most informative
-    /// first.
+    /// The kinds that the inventory stores, ordered by how much they reveal about workloads and
+    /// their problems.
     pub const KINDS: [Kind; 20] = [
         Kind::Pod,
         Kind::Deployment,
@@ -102,7 +102,7 @@ impl Inventory {
         Kind::ConfigMap,
     ];
 
-    fn table(&mut self, kind: Kind) -> Option<&mut dyn Table> {
+    fn table(&mut self, kind: Kind) -> Option<&mut dyn RecordTable> {
         Some(match kind {
             Kind::Pod => &mut self.pods,
             Kind::ReplicaSet => &mut self.replica_sets,

@@ -23,7 +23,7 @@ pub enum Kind {
     HorizontalPodAutoscaler,
     /// `v1`. Read only.
     ResourceQuota,
-    /// `v1`; cluster-scoped. Picket only writes its fence to it.
+    /// `v1`; cluster-scoped. Picket changes it only to record the fence that blocks stale writes.
     Namespace,
     /// `v1`. Read only.
     Service,
@@ -72,7 +72,7 @@ pub enum Kind {
 }
 
 /// How the API server names a kind.
-struct Resource {
+struct ApiResourceName {
     kind: &'static str,
     plural: &'static str,
     group: &'static str,
@@ -115,7 +115,7 @@ impl Kind {
         Self::ClusterIssuer,
     ];
 
-    const fn resource(self) -> Resource {
+    const fn resource(self) -> ApiResourceName {
         let (kind, plural, group, version) = match self {
             Self::Deployment => ("Deployment", "deployments", "apps", "v1"),
             Self::ReplicaSet => ("ReplicaSet", "replicasets", "apps", "v1"),
@@ -187,7 +187,7 @@ impl Kind {
             Self::Issuer => ("Issuer", "issuers", "cert-manager.io", "v1"),
             Self::ClusterIssuer => ("ClusterIssuer", "clusterissuers", "cert-manager.io", "v1"),
         };
-        Resource {
+        ApiResourceName {
             kind,
             plural,
             group,
@@ -201,13 +201,13 @@ impl Kind {
         Self::ALL.into_iter().find(|kind| kind.as_str() == name)
     }
 
-    /// Returns the name that objects use.
+    /// Returns the value of an object's `kind` field, such as `Deployment`.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         self.resource().kind
     }
 
-    /// Returns the name that paths use.
+    /// Returns the resource name in API paths, such as `deployments`.
     #[must_use]
     pub const fn plural(self) -> &'static str {
         self.resource().plural
@@ -260,7 +260,7 @@ impl Kind {
     /// Returns the `apiVersion` of its objects.
     #[must_use]
     pub fn api_version(self) -> String {
-        let Resource { group, version, .. } = self.resource();
+        let ApiResourceName { group, version, .. } = self.resource();
         if group.is_empty() {
             version.to_owned()
         } else {

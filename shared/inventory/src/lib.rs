@@ -21,7 +21,7 @@ mod tests;
 
 pub use inventory::{Inventory, Key, key_of};
 pub use kind::Kind;
-pub use listing::{ListedProblem, Listing};
+pub use listing::{ListedProblem, ProblemTracker};
 pub use problem::{ContainerLog, Impact, Problem, Reason, one_line};
 pub use subject::Subject;
 pub use view::{Access, Update, View};
@@ -33,6 +33,6 @@ impl Inventory {
     /// Returns all problems at this time, worst first.
     #[must_use]
     pub fn problems(&self, now: Timestamp) -> Vec<Problem> {
-        problem::all(self, now)
+        problem::find_all_problems(self, now)
     }
 }

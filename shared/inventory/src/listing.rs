@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 /// A problem ends when it was not seen for this long. A container that keeps crashing looks healthy
 /// while it runs.
-const EXPIRY_MS: i64 = 60_000;
+const UNSEEN_PROBLEM_EXPIRY_MS: i64 = 60_000;
 
 /// A problem with its history.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -25,12 +25,12 @@ pub struct ListedProblem {
 
 /// The current problems of one cluster.
 #[derive(Debug, Default)]
-pub struct Listing {
+pub struct ProblemTracker {
     problems: BTreeMap<Subject, ListedProblem>,
     is_initialized: bool,
 }
 
-impl Listing {
+impl ProblemTracker {
     /// Updates the list with the current problems. Before the first call, the cluster must have
     /// been read completely.
     pub fn update(&mut self, found: Vec<Problem>, now: Timestamp) {
@@ -49,7 +49,7 @@ impl Listing {
             );
         }
         self.problems
-            .retain(|_, listed| now.since_ms(listed.last_seen) < EXPIRY_MS);
+            .retain(|_, listed| now.since_ms(listed.last_seen) < UNSEEN_PROBLEM_EXPIRY_MS);
         self.is_initialized = true;
     }
 

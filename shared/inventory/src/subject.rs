@@ -29,7 +29,7 @@ impl Subject {
     }
 
     /// Returns the arguments for `kubectl`: `-n shop deployment/cart`.
-    pub(crate) fn for_kubectl(&self) -> String {
+    pub(crate) fn kubectl_arguments(&self) -> String {
         let named = format!("{}/{}", self.kind.to_lowercase(), self.name);
         if self.namespace.is_empty() {
             named

@@ -5,7 +5,7 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-/// One update while following a cluster.
+/// An update from listing or watching a cluster's objects.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Update {
     /// Objects of a list, or a single one that is new or has changed.
@@ -86,8 +86,7 @@ impl View {
                 namespace,
                 access,
             } => drop(self.access.insert((kind, namespace), access)),
-            // Reports for people name a kind that cannot be read. How recent the others are is not
-            // shown.
+            // The view tracks which kinds are readable, but not how recent their objects are.
             Update::Current { .. } => {}
         }
     }

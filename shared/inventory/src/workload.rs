@@ -20,16 +20,16 @@ pub struct Workload {
 
 /// The objects that belong to a workload.
 #[derive(Default)]
-pub(crate) struct Group<'a> {
+pub(crate) struct WorkloadObjects<'a> {
     /// `None` for Jobs, for pods without a controller, and for controllers of an unknown kind.
     pub controller: Option<&'a Controller>,
     pub pods: Vec<&'a Pod>,
 }
 
-impl Group<'_> {
+impl WorkloadObjects<'_> {
     /// Returns the pods that count for the workload: those that have not ended and are not being
     /// deleted.
-    pub fn live(&self) -> impl Iterator<Item = &Pod> {
+    pub fn live_pods(&self) -> impl Iterator<Item = &Pod> {
         self.pods
             .iter()
             .copied()
@@ -44,12 +44,12 @@ impl Group<'_> {
     }
 
     pub fn ready(&self) -> u32 {
-        self.live().filter(|pod| pod.is_ready()).count() as u32
+        self.live_pods().filter(|pod| pod.is_ready()).count() as u32
     }
 
     pub fn desired(&self) -> u32 {
         self.controller.map_or_else(
-            || self.live().count() as u32,
+            || self.live_pods().count() as u32,
             |controller| controller.desired,
         )
     }
@@ -59,12 +59,12 @@ impl Inventory {
     /// Returns all workloads, sorted by name.
     #[must_use]
     pub fn workloads(&self) -> Vec<Workload> {
-        let status = |(workload, group): (Subject, Group<'_>)| Workload {
+        let status = |(workload, group): (Subject, WorkloadObjects<'_>)| Workload {
             workload,
             desired: group.desired(),
             ready: group.ready(),
         };
-        self.groups().into_iter().map(status).collect()
+        self.objects_by_workload().into_iter().map(status).collect()
     }
 
     /// Returns the workloads with a pod that a drain will evict, each with the newest such drain.
@@ -120,8 +120,8 @@ impl Inventory {
         ]
     }
 
-    pub(crate) fn groups(&self) -> BTreeMap<Subject, Group<'_>> {
-        let mut groups: BTreeMap<Subject, Group<'_>> = BTreeMap::new();
+    pub(crate) fn objects_by_workload(&self) -> BTreeMap<Subject, WorkloadObjects<'_>> {
+        let mut groups: BTreeMap<Subject, WorkloadObjects<'_>> = BTreeMap::new();
         for (kind, controllers) in self.controllers() {
             for (key, controller) in controllers {
                 groups

@@ -1,8 +1,9 @@
-//! The copy of the actuators' audit logs. The logs themselves remain the record that a claim needs.
+//! Stores copies of the actuators' audit records. An actuator must still write to its own audit log
+//! before it claims a permit.
 
 use crate::backend::SqlBackend;
 use crate::redacted::redact_texts;
-use crate::sql::{Cell, Statement, body, records, text};
+use crate::sql::{Cell, Statement, json_cell, parse_records, text_cell};
 use crate::tables::AUDIT;
 use picket_core::action::Digest;
 use picket_core::audit::AuditRecord;
@@ -22,22 +23,22 @@ pub struct AuditCopy {
 impl AuditCopy {
     #[must_use]
     pub fn of(cluster: ClusterName, mut record: AuditRecord) -> Self {
-        remove_contents(&mut record.entry.detail);
+        remove_object_contents(&mut record.entry.detail);
         redact_texts(&mut record.entry.detail);
         Self { cluster, record }
     }
 }
 
 /// Removes the values that were read from or written to objects. Their keys are JSON pointers.
-fn remove_contents(detail: &mut Value) {
+fn remove_object_contents(detail: &mut Value) {
     match detail {
-        Value::Array(items) => items.iter_mut().for_each(remove_contents),
+        Value::Array(items) => items.iter_mut().for_each(remove_object_contents),
         Value::Object(fields) => {
             for (key, value) in fields {
                 if key.starts_with('/') {
                     *value = "not copied".into();
                 } else {
-                    remove_contents(value);
+                    remove_object_contents(value);
                 }
             }
         }
@@ -45,15 +46,15 @@ fn remove_contents(detail: &mut Value) {
     }
 }
 
-pub async fn put(store: &impl SqlBackend, copies: &[AuditCopy]) -> PortResult<()> {
+pub async fn put_records(store: &impl SqlBackend, copies: &[AuditCopy]) -> PortResult<()> {
     let row = |copy: &AuditCopy| {
         let AuditCopy { cluster, record } = copy;
         vec![
             Cell::Number(record.entry.at.0),
-            text(&record.hash),
-            text(cluster),
+            text_cell(&record.hash),
+            text_cell(cluster),
             Cell::Number(record.seq as i64),
-            body(copy),
+            json_cell(copy),
         ]
     };
     store
@@ -62,12 +63,16 @@ pub async fn put(store: &impl SqlBackend, copies: &[AuditCopy]) -> PortResult<()
 }
 
 /// Returns the records after a time and hash, oldest first.
-pub async fn list(
+pub async fn list_records(
     store: &impl SqlBackend,
     (at, hash): &(Timestamp, Digest),
     max: u32,
 ) -> PortResult<Vec<AuditCopy>> {
     let sql = "SELECT body FROM audit WHERE (at, hash) > ($1, $2) ORDER BY at, hash LIMIT $3";
-    let cells = [Cell::Number(at.0), text(hash), Cell::Number(max.into())];
-    records(&store.rows(Statement::new(sql, cells)).await?)
+    let cells = [
+        Cell::Number(at.0),
+        text_cell(hash),
+        Cell::Number(max.into()),
+    ];
+    parse_records(&store.rows(Statement::new(sql, cells)).await?)
 }

@@ -1,14 +1,15 @@
-//! What the two databases do differently. The rest of the store is written once, against this.
+//! The operations that differ between SQLite and PostgreSQL. The rest of the store is built on
+//! them.
 
 use crate::documents::PassageKey;
 use crate::sql::{Cell, Statement};
-use crate::tables::{Rows, Table};
+use crate::tables::{Table, TableRows};
 use crate::vector_index::VectorIndex;
 use picket_core::ports::PortResult;
 use picket_diagnosis::team::ShortVector;
 use std::future::Future;
 
-/// Statements on a database.
+/// Runs SQL statements on a database.
 pub trait SqlBackend: Send + Sync {
     /// Returns the rows of a query.
     fn rows(&self, statement: Statement)
@@ -16,9 +17,9 @@ pub trait SqlBackend: Send + Sync {
     /// Runs statements in one transaction, and returns the number of changed rows.
     fn run(&self, statements: Vec<Statement>) -> impl Future<Output = PortResult<u64>> + Send;
     /// Writes rows in one transaction.
-    fn put(&self, tables: Vec<Rows>) -> impl Future<Output = PortResult<()>> + Send;
+    fn put(&self, tables: Vec<TableRows>) -> impl Future<Output = PortResult<()>> + Send;
     /// Returns the size of the store and the extensions that it uses.
-    fn engine(&self) -> impl Future<Output = PortResult<Engine>> + Send;
+    fn engine(&self) -> impl Future<Output = PortResult<DatabaseInfo>> + Send;
     /// Returns the passages whose embeddings are most similar, best first. `None` if the database
     /// can't compare embeddings.
     fn nearest(
@@ -42,7 +43,7 @@ pub trait SqlBackend: Send + Sync {
 }
 
 #[derive(Default)]
-pub struct Engine {
+pub struct DatabaseInfo {
     pub size_bytes: u64,
     pub pgvector: bool,
     pub hypertables: bool,

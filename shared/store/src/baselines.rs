@@ -1,7 +1,9 @@
-//! What the agents' detectors have learned, for their next start.
+//! Stores the baselines that the agents' detectors have learned, so that they survive a restart.
 
 use crate::backend::SqlBackend;
-use crate::sql::{Cell, KEY_BYTES_MAX, Statement, body, records, text, variant_name};
+use crate::sql::{
+    Cell, KEY_BYTES_MAX, Statement, json_cell, parse_records, text_cell, variant_name,
+};
 use crate::tables::BASELINES;
 use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::ports::PortResult;
@@ -18,14 +20,15 @@ pub struct Baselines {
 }
 
 impl Baselines {
-    /// Returns false if the name is too long for the store. That of a workload never is.
+    /// Returns false if the service id is too long for a database key. Ids of Kubernetes workloads
+    /// always fit.
     #[must_use]
     pub fn can_be_stored(service: &ServiceId) -> bool {
         service.to_string().len() <= KEY_BYTES_MAX
     }
 }
 
-pub async fn put(
+pub async fn put_baselines(
     store: &impl SqlBackend,
     agent: AgentKind,
     services: &[Baselines],
@@ -33,9 +36,9 @@ pub async fn put(
     let row = |one: &Baselines| {
         vec![
             variant_name(&agent),
-            text(&one.service),
+            text_cell(&one.service),
             Cell::Number(one.at.0),
-            body(one),
+            json_cell(one),
         ]
     };
     store
@@ -43,7 +46,7 @@ pub async fn put(
         .await
 }
 
-pub async fn list(
+pub async fn list_baselines(
     store: &impl SqlBackend,
     agent: AgentKind,
     after: Option<&ServiceId>,
@@ -51,7 +54,7 @@ pub async fn list(
 ) -> PortResult<Vec<Baselines>> {
     let sql = "SELECT body FROM baselines WHERE agent = $1 AND service > $2
                ORDER BY service LIMIT $3";
-    let after = after.map_or_else(|| text(""), text);
+    let after = after.map_or_else(|| text_cell(""), text_cell);
     let cells = [variant_name(&agent), after, Cell::Number(max.into())];
-    records(&store.rows(Statement::new(sql, cells)).await?)
+    parse_records(&store.rows(Statement::new(sql, cells)).await?)
 }

@@ -1,4 +1,4 @@
-//! A person's confirmation of what a document supports.
+//! A person's signed confirmation of the remedies that a runbook recommends.
 
 use crate::documents::TeamDocument;
 use picket_core::action::RemediationKind;
@@ -8,10 +8,10 @@ use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-/// Returns who has signed a statement, or why the signature does not count.
+/// Verifies the signature of a statement. Returns the signer, or the reason for rejecting it.
 pub type SignatureVerifier = Arc<dyn Fn(&[u8], &str) -> Result<Principal, String> + Send + Sync>;
 
-/// The version of a document that a person saw, and what it supports.
+/// The version of a runbook that a person reviewed, and the remedies that it recommends by cause.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Confirmation {
     pub id: DocumentId,

@@ -33,7 +33,7 @@ pub struct Decision {
     pub agent: AgentKind,
     pub incident: IncidentId,
     pub state: EntryState,
-    /// The higher of two grades: the agent's and the coordinator's.
+    /// The higher of the severities that the agent and the coordinator assigned.
     pub severity: Severity,
     /// The entry that this one reverts, if it is an undo.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -129,7 +129,7 @@ impl Batch {
         }
     }
 
-    /// Creates a batch from measures of minutes.
+    /// Creates a batch from one-minute measures.
     ///
     /// # Errors
     /// Returns `Refused` if a measure is invalid.
@@ -146,7 +146,7 @@ impl Batch {
     /// Removes records that are past their retention. The ledger and the bus deliver such records
     /// again after each start.
     #[must_use]
-    pub fn within(mut self, retention: &Retention, now: Timestamp) -> Self {
+    pub fn without_expired(mut self, retention: &Retention, now: Timestamp) -> Self {
         self.decisions
             .retain(|decision| now.since_ms(decision.made_at) < retention.decisions_ms);
         self.incidents

@@ -2,7 +2,7 @@
 //! statements are the same for both databases.
 
 use crate::backend::SqlBackend;
-use crate::sql::{Cell, Statement, body, damaged, records, text};
+use crate::sql::{Cell, Statement, damaged_store_error, json_cell, parse_records, text_cell};
 use picket_core::action::RemediationKind;
 use picket_core::cause::Cause;
 use picket_core::ids::DocumentId;
@@ -14,9 +14,9 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of passages that each of the two searches, by words and by meaning, contributes.
-const RESULTS_MAX: usize = 16;
+const PASSAGES_PER_SEARCH_MAX: usize = 16;
 /// Maximum number of passages per document that the search by words contributes.
-const PER_DOCUMENT_MAX: usize = 3;
+const PASSAGES_PER_DOCUMENT_MAX: usize = 3;
 /// Maximum number of words of a query that are looked up.
 const QUERY_WORDS_MAX: usize = 48;
 /// Words in at least this many documents are ignored, because they distinguish little.
@@ -29,17 +29,17 @@ const PUT_PASSAGE: &str = "INSERT INTO passages (document, number, body) VALUES 
 const PUT_EMBEDDING: &str =
     "INSERT INTO embeddings (document, number, dimension, embedding) VALUES ($1, $2, $3, $4)";
 const PUT_WORD: &str = "INSERT INTO document_words (word, document, count) VALUES ($1, $2, $3)";
-const REMOVE: [&str; 4] = [
+const DELETE_DOCUMENT_STATEMENTS: [&str; 4] = [
     "DELETE FROM documents WHERE id = $1",
     "DELETE FROM passages WHERE document = $1",
     "DELETE FROM embeddings WHERE document = $1",
     "DELETE FROM document_words WHERE document = $1",
 ];
-const DOCUMENTS: &str = "SELECT body FROM documents WHERE id > $1 ORDER BY id LIMIT $2";
-const DOCUMENT: &str = "SELECT body FROM documents WHERE id = $1";
-const WITH_WORD: &str =
+const LIST_DOCUMENTS: &str = "SELECT body FROM documents WHERE id > $1 ORDER BY id LIMIT $2";
+const SELECT_DOCUMENT: &str = "SELECT body FROM documents WHERE id = $1";
+const SELECT_DOCUMENTS_WITH_WORD: &str =
     "SELECT document, count FROM document_words WHERE word = $1 ORDER BY document LIMIT 2000";
-const PASSAGES: &str = "
+const SELECT_PASSAGES: &str = "
     SELECT p.number, p.body, COALESCE(e.embedding, '') FROM passages p
     LEFT JOIN embeddings e ON e.document = p.document AND e.number = p.number
     WHERE p.document = $1 ORDER BY p.number";
@@ -58,7 +58,8 @@ pub struct TeamDocument {
     pub added_at: Timestamp,
     /// The remedies that it supports, by cause, as read from its text.
     pub supports: Vec<(Cause, Vec<RemediationKind>)>,
-    /// The person who confirmed `supports`. Until then the document is only cited.
+    /// The person who confirmed `supports`. Until then, diagnoses may cite the document, but do not
+    /// use its causes and remedies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub confirmed_by: Option<String>,
     pub passages: u32,
@@ -89,8 +90,8 @@ pub fn supports(passages: &[TeamPassage]) -> Vec<(Cause, Vec<RemediationKind>)> 
         .collect()
 }
 
-/// Returns the words that a text is found by. Only their stems are kept, which halves the index.
-fn words(text: &str) -> BTreeMap<String, i64> {
+/// Counts the word stems in a text for the keyword index. Indexing only stems halves its size.
+fn count_word_stems(text: &str) -> BTreeMap<String, i64> {
     let mut words = BTreeMap::new();
     for word in terms(text)
         .into_iter()
@@ -101,10 +102,10 @@ fn words(text: &str) -> BTreeMap<String, i64> {
     words
 }
 
-fn remove(id: &DocumentId) -> impl Iterator<Item = Statement> {
-    REMOVE
+fn removal_statements(id: &DocumentId) -> impl Iterator<Item = Statement> {
+    DELETE_DOCUMENT_STATEMENTS
         .into_iter()
-        .map(move |sql| Statement::new(sql, [text(id.as_str())]))
+        .map(move |sql| Statement::new(sql, [text_cell(id.as_str())]))
 }
 
 pub async fn put(
@@ -112,11 +113,11 @@ pub async fn put(
     document: &TeamDocument,
     passages: &[TeamPassage],
 ) -> PortResult<()> {
-    let id = || text(document.id.as_str());
-    let mut statements: Vec<_> = remove(&document.id).collect();
+    let id = || text_cell(document.id.as_str());
+    let mut statements: Vec<_> = removal_statements(&document.id).collect();
     statements.push(Statement::new(
         PUT_DOCUMENT,
-        [id(), Cell::Number(document.added_at.0), body(document)],
+        [id(), Cell::Number(document.added_at.0), json_cell(document)],
     ));
     let mut all = document.title.clone();
     for (passage, number) in passages.iter().zip(0..) {
@@ -127,32 +128,30 @@ pub async fn put(
         };
         statements.push(Statement::new(
             PUT_PASSAGE,
-            [id(), Cell::Number(number), body(&without)],
+            [id(), Cell::Number(number), json_cell(&without)],
         ));
         statements.extend(passage.embedding.as_ref().map(|embedding| {
             let dimension = Cell::Number(embedding.dimension() as i64);
             Statement::new(
                 PUT_EMBEDDING,
-                [id(), Cell::Number(number), dimension, text(embedding)],
+                [id(), Cell::Number(number), dimension, text_cell(embedding)],
             )
         }));
     }
-    statements.extend(
-        words(&all)
-            .into_iter()
-            .map(|(word, count)| Statement::new(PUT_WORD, [text(word), id(), Cell::Number(count)])),
-    );
+    statements.extend(count_word_stems(&all).into_iter().map(|(word, count)| {
+        Statement::new(PUT_WORD, [text_cell(word), id(), Cell::Number(count)])
+    }));
     store.run(statements).await?;
     store.vector_index().invalidate(document.id.as_str()).await;
     Ok(())
 }
 
-/// Replaces the record of a document and leaves its passages.
+/// Replaces a document's metadata and keeps its passages.
 pub async fn update(store: &impl SqlBackend, document: &TeamDocument) -> PortResult<()> {
     let cells = vec![
-        text(document.id.as_str()),
+        text_cell(document.id.as_str()),
         Cell::Number(document.added_at.0),
-        body(document),
+        json_cell(document),
     ];
     store
         .run(vec![Statement::new(PUT_DOCUMENT, cells)])
@@ -161,8 +160,8 @@ pub async fn update(store: &impl SqlBackend, document: &TeamDocument) -> PortRes
 }
 
 pub async fn delete(store: &impl SqlBackend, id: &DocumentId) -> PortResult<bool> {
-    let was_there = document(store, id).await?.is_some();
-    store.run(remove(id).collect()).await?;
+    let was_there = get_document(store, id).await?.is_some();
+    store.run(removal_statements(id).collect()).await?;
     Ok(was_there)
 }
 
@@ -171,37 +170,37 @@ pub async fn list(
     after: &DocumentId,
     max: u32,
 ) -> PortResult<Vec<TeamDocument>> {
-    let cells = vec![text(after.as_str()), Cell::Number(max.into())];
-    let rows = store.rows(Statement::new(DOCUMENTS, cells)).await?;
-    records(&rows)
+    let cells = vec![text_cell(after.as_str()), Cell::Number(max.into())];
+    let rows = store.rows(Statement::new(LIST_DOCUMENTS, cells)).await?;
+    parse_records(&rows)
 }
 
-pub async fn document(
+pub async fn get_document(
     store: &impl SqlBackend,
     id: &DocumentId,
 ) -> PortResult<Option<TeamDocument>> {
     let rows = store
-        .rows(Statement::new(DOCUMENT, [text(id.as_str())]))
+        .rows(Statement::new(SELECT_DOCUMENT, [text_cell(id.as_str())]))
         .await?;
-    Ok(records(&rows)?.pop())
+    Ok(parse_records(&rows)?.pop())
 }
 
 /// Returns the passages that share rare words with a query, and those whose meaning is most
 /// similar. The caller ranks them.
-pub async fn find(
+pub async fn find_passages(
     store: &impl SqlBackend,
     query: &str,
     embedding: Option<&ShortVector>,
 ) -> PortResult<Vec<FoundPassage>> {
-    let asked = words(query);
+    let asked = count_word_stems(query);
     let mut keys: BTreeMap<String, BTreeSet<i64>> = BTreeMap::new();
     if let Some(embedding) = embedding {
-        let nearest = match store.nearest(embedding, RESULTS_MAX).await? {
+        let nearest = match store.nearest(embedding, PASSAGES_PER_SEARCH_MAX).await? {
             Some(nearest) => nearest,
             None => {
                 store
                     .vector_index()
-                    .nearest(store, embedding, RESULTS_MAX)
+                    .nearest(store, embedding, PASSAGES_PER_SEARCH_MAX)
                     .await?
             }
         };
@@ -209,7 +208,7 @@ pub async fn find(
             .into_iter()
             .for_each(|(document, number)| _ = keys.entry(document).or_default().insert(number));
     }
-    let with_words = documents_with(store, &asked).await?;
+    let with_words = documents_with_words(store, &asked).await?;
     let mut found = Vec::new();
     for id in keys
         .keys()
@@ -217,13 +216,13 @@ pub async fn find(
         .chain(with_words.iter().cloned())
         .collect::<BTreeSet<_>>()
     {
-        let Some(document) = document(store, &DocumentId::from(id.as_str())).await? else {
+        let Some(document) = get_document(store, &DocumentId::from(id.as_str())).await? else {
             continue;
         };
         let by_meaning = keys.get(&id);
-        let passages = passages(store, &id).await?;
+        let passages = load_passages(store, &id).await?;
         let by_words = if with_words.contains(&id) {
-            with_most_words(&passages, &asked)
+            best_keyword_matches(&passages, &asked)
         } else {
             BTreeSet::new()
         };
@@ -236,7 +235,7 @@ pub async fn find(
             passage.embedding = if embedding.is_empty() {
                 None
             } else {
-                Some(vector(&embedding)?)
+                Some(parse_vector(&embedding)?)
             };
             if document.confirmed_by.is_none() {
                 (passage.cause, passage.remedies) = (None, Vec::new());
@@ -252,14 +251,17 @@ pub async fn find(
 }
 
 /// Returns the documents that share the rarest words with a query.
-async fn documents_with(
+async fn documents_with_words(
     store: &impl SqlBackend,
     asked: &BTreeMap<String, i64>,
 ) -> PortResult<BTreeSet<String>> {
     let mut scores: BTreeMap<String, f64> = BTreeMap::new();
     for word in asked.keys().take(QUERY_WORDS_MAX) {
         let rows = store
-            .rows(Statement::new(WITH_WORD, [text(word.as_str())]))
+            .rows(Statement::new(
+                SELECT_DOCUMENTS_WITH_WORD,
+                [text_cell(word.as_str())],
+            ))
             .await?;
         if rows.len() >= DOCUMENT_FREQUENCY_MAX {
             continue;
@@ -274,18 +276,20 @@ async fn documents_with(
     best.sort_by(|a, b| b.1.total_cmp(&a.1).then_with(|| a.0.cmp(&b.0)));
     Ok(best
         .into_iter()
-        .take(RESULTS_MAX)
+        .take(PASSAGES_PER_SEARCH_MAX)
         .map(|(id, _)| id)
         .collect())
 }
 
 /// Returns the number, the text and the embedding of each passage. Embeddings stay text, because
 /// only few of them are needed.
-async fn passages(
+async fn load_passages(
     store: &impl SqlBackend,
     id: &str,
 ) -> PortResult<Vec<(i64, TeamPassage, String)>> {
-    let rows = store.rows(Statement::new(PASSAGES, [text(id)])).await?;
+    let rows = store
+        .rows(Statement::new(SELECT_PASSAGES, [text_cell(id)]))
+        .await?;
     let passage = |row: Vec<Cell>| {
         Ok((
             row[0].number()?,
@@ -296,12 +300,12 @@ async fn passages(
     rows.into_iter().map(passage).collect()
 }
 
-fn with_most_words(
+fn best_keyword_matches(
     passages: &[(i64, TeamPassage, String)],
     asked: &BTreeMap<String, i64>,
 ) -> BTreeSet<i64> {
     let shared = |passage: &TeamPassage| {
-        words(&passage.indexed(""))
+        count_word_stems(&passage.indexed(""))
             .keys()
             .filter(|word| asked.contains_key(*word))
             .count()
@@ -312,11 +316,11 @@ fn with_most_words(
         .collect();
     best.sort_by(|a, b| b.0.cmp(&a.0).then(a.1.cmp(&b.1)));
     best.into_iter()
-        .take(PER_DOCUMENT_MAX)
+        .take(PASSAGES_PER_DOCUMENT_MAX)
         .map(|(_, number)| number)
         .collect()
 }
 
-fn vector(text: &str) -> PortResult<ShortVector> {
-    text.parse().map_err(damaged)
+fn parse_vector(text: &str) -> PortResult<ShortVector> {
+    text.parse().map_err(damaged_store_error)
 }

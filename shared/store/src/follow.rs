@@ -1,4 +1,5 @@
-//! Reads new records from the ledger and the bus, and passes them to the owner.
+//! Reads new records from the ledger and the bus, and passes them to the `StoreOwner`, which writes
+//! them.
 
 use crate::decision::{Batch, GRADE_TOPIC_PREFIX};
 use crate::owner::StoreOwner;
@@ -9,9 +10,9 @@ use serde::de::DeserializeOwned;
 
 /// Maximum number of ended entries to read when the ledger no longer has all changes since the last
 /// step. The ledger keeps fewer entries.
-const ENDED_MAX: usize = 10_000;
+const ENDED_ENTRIES_MAX: usize = 10_000;
 /// Maximum number of pages of changes per step. The limit leaves time for queries and other work.
-const PAGES_MAX: usize = 16;
+const PAGES_PER_STEP_MAX: usize = 16;
 /// Maximum number of ledger entries per batch.
 const ENTRIES_PER_BATCH: usize = 100;
 /// Maximum number of messages per batch.
@@ -61,10 +62,10 @@ impl Follower {
         ledger: &impl Coordinator,
         owner: &StoreOwner<S>,
     ) -> PortResult<()> {
-        for _ in 0..PAGES_MAX {
+        for _ in 0..PAGES_PER_STEP_MAX {
             let page = ledger.watch(self.ledger, 0).await?;
             let entries = if page.compacted {
-                ledger.entries(ENDED_MAX).await?
+                ledger.entries(ENDED_ENTRIES_MAX).await?
             } else {
                 page.changes
                     .into_iter()

@@ -1,7 +1,7 @@
 //! A file that holds batches while the database is unavailable.
 
 use crate::decision::Batch;
-use crate::sqlite::make_folder;
+use crate::sqlite::create_private_parent_folder;
 use picket_core::ports::{PortError, PortResult};
 use std::fs::{File, OpenOptions};
 use std::io::{BufRead as _, BufReader, ErrorKind, Seek as _, SeekFrom, Write as _};
@@ -55,7 +55,7 @@ impl Journal {
     /// Returns `Full` if the journal has no room left, and `Unavailable` if the write fails. In
     /// both cases the journal does not contain the batch.
     pub fn append(&mut self, batch: &Batch) -> PortResult<()> {
-        let what = self.what();
+        let what = self.description();
         let mut line = serde_json::to_vec(batch).expect("serialization cannot fail");
         line.push(b'\n');
         let bytes_max = self.bytes_max;
@@ -91,7 +91,7 @@ impl Journal {
     /// Returns `Unavailable` if a file cannot be read or written.
     pub fn first(&mut self) -> PortResult<Option<(Batch, u64)>> {
         loop {
-            let what = self.what();
+            let what = self.description();
             let open = self.ensure_open()?;
             if open.consumed == open.written {
                 return Ok(None);
@@ -132,7 +132,7 @@ impl Journal {
     /// # Errors
     /// Returns `Unavailable` if the file cannot be changed.
     pub fn consume(&mut self, bytes: u64) -> PortResult<()> {
-        let what = self.what();
+        let what = self.description();
         let open = self.ensure_open()?;
         open.consumed += bytes;
         if open.consumed == open.written {
@@ -147,7 +147,7 @@ impl Journal {
         Ok(())
     }
 
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         format!("the store's journal {}", self.path.display())
     }
 
@@ -155,7 +155,7 @@ impl Journal {
         let open = match self.open.take() {
             Some(open) => open,
             None => self.open_file().map_err(|error| PortError::Unavailable {
-                what: self.what(),
+                what: self.description(),
                 why: error.to_string(),
             })?,
         };
@@ -163,7 +163,7 @@ impl Journal {
     }
 
     fn open_file(&self) -> std::io::Result<OpenFile> {
-        make_folder(&self.path)?;
+        create_private_parent_folder(&self.path)?;
         let file = OpenOptions::new()
             .read(true)
             .write(true)
@@ -194,15 +194,15 @@ impl Journal {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tests::records::decisions;
+    use crate::tests::records::decision_batch;
 
     #[test]
     fn survives_crash_during_append() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("new/journal");
         let mut journal = Journal::new(&path, 1 << 20);
-        journal.append(&decisions(0..2)).unwrap();
-        journal.append(&decisions(2..3)).unwrap();
+        journal.append(&decision_batch(0..2)).unwrap();
+        journal.append(&decision_batch(2..3)).unwrap();
         drop(journal);
         OpenOptions::new()
             .append(true)
@@ -213,10 +213,10 @@ mod tests {
 
         let mut journal = Journal::new(&path, 1 << 20);
         let (first, bytes) = journal.first().unwrap().unwrap();
-        assert_eq!(first, decisions(0..2));
+        assert_eq!(first, decision_batch(0..2));
         journal.consume(bytes).unwrap();
-        journal.append(&decisions(3..4)).unwrap();
-        for expected in [decisions(2..3), decisions(3..4)] {
+        journal.append(&decision_batch(3..4)).unwrap();
+        for expected in [decision_batch(2..3), decision_batch(3..4)] {
             let (batch, bytes) = journal.first().unwrap().unwrap();
             assert_eq!(batch, expected);
             journal.consume(bytes).unwrap();
@@ -234,14 +234,14 @@ mod tests {
     #[test]
     fn full_journal_rejects_new_batches() {
         let folder = tempfile::tempdir().unwrap();
-        let size = serde_json::to_vec(&decisions(0..1)).unwrap().len() as u64 + 1;
+        let size = serde_json::to_vec(&decision_batch(0..1)).unwrap().len() as u64 + 1;
         let mut journal = Journal::new(folder.path().join("journal"), size + 10);
-        journal.append(&decisions(0..1)).unwrap();
+        journal.append(&decision_batch(0..1)).unwrap();
         assert!(matches!(
-            journal.append(&decisions(1..2)),
+            journal.append(&decision_batch(1..2)),
             Err(PortError::Full { .. })
         ));
-        assert_eq!(journal.first().unwrap().unwrap().0, decisions(0..1));
+        assert_eq!(journal.first().unwrap().unwrap().0, decision_batch(0..1));
     }
 
     #[test]
@@ -250,8 +250,8 @@ mod tests {
         let path = folder.path().join("journal");
         std::fs::write(&path, "rubbish\n").unwrap();
         let mut journal = Journal::new(&path, 1 << 20);
-        journal.append(&decisions(0..1)).unwrap();
-        assert_eq!(journal.first().unwrap().unwrap().0, decisions(0..1));
+        journal.append(&decision_batch(0..1)).unwrap();
+        assert_eq!(journal.first().unwrap().unwrap().0, decision_batch(0..1));
         assert_eq!(
             std::fs::read_to_string(folder.path().join("journal.damaged")).unwrap(),
             "rubbish\n"
@@ -262,11 +262,11 @@ mod tests {
     fn rejects_second_process() {
         let folder = tempfile::tempdir().unwrap();
         let mut first = Journal::new(folder.path().join("journal"), 1 << 20);
-        first.append(&decisions(0..1)).unwrap();
+        first.append(&decision_batch(0..1)).unwrap();
         let mut second = Journal::new(folder.path().join("journal"), 1 << 20);
         assert!(
             second
-                .append(&decisions(1..2))
+                .append(&decision_batch(1..2))
                 .unwrap_err()
                 .to_string()
                 .contains("another process uses it")

@@ -1,12 +1,12 @@
 //! The location of a store, and the selection of its implementation.
 
-use crate::backend::{Engine, SqlBackend};
+use crate::backend::{DatabaseInfo, SqlBackend};
 use crate::documents::PassageKey;
 use crate::port::Store;
 use crate::postgres::{PostgresSettings, PostgresStore};
 use crate::sql::{Cell, Statement};
 use crate::sqlite::SqliteStore;
-use crate::tables::{Rows, Table};
+use crate::tables::{Table, TableRows};
 use crate::vector_index::VectorIndex;
 use picket_core::ports::PortResult;
 use picket_core::time::Clock;
@@ -70,14 +70,14 @@ impl SqlBackend for AnyStore {
         }
     }
 
-    async fn put(&self, tables: Vec<Rows>) -> PortResult<()> {
+    async fn put(&self, tables: Vec<TableRows>) -> PortResult<()> {
         match self {
             Self::Sqlite(store) => store.put(tables).await,
             Self::Postgres(store) => store.put(tables).await,
         }
     }
 
-    async fn engine(&self) -> PortResult<Engine> {
+    async fn engine(&self) -> PortResult<DatabaseInfo> {
         match self {
             Self::Sqlite(store) => store.engine().await,
             Self::Postgres(store) => store.engine().await,

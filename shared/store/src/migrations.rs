@@ -11,9 +11,13 @@ struct Migration {
 /// The migrations in order. The first one creates version 1. Never change a released migration.
 /// Each kind of record has its own tables, so a new kind adds tables and does not change the
 /// others. Queries filter and sort by the columns; `body` holds the whole record as JSON.
-const ALL: [Migration; 3] = [DECISIONS_AND_INCIDENTS, DOCUMENTS, HISTORY];
+const MIGRATIONS: [Migration; 3] = [
+    ADD_DECISIONS_AND_INCIDENTS,
+    ADD_DOCUMENT_TABLES,
+    ADD_HISTORY_TABLES,
+];
 
-const DECISIONS_AND_INCIDENTS: Migration = Migration {
+const ADD_DECISIONS_AND_INCIDENTS: Migration = Migration {
     name: "decisions and incidents",
     // Ids are not unique over time: a new group of coordinators restarts its counter, and a
     // workload can have the same problem twice.
@@ -39,7 +43,7 @@ const DECISIONS_AND_INCIDENTS: Migration = Migration {
     down: "DROP TABLE decisions; DROP TABLE decision_inputs; DROP TABLE incidents;",
 };
 
-const DOCUMENTS: Migration = Migration {
+const ADD_DOCUMENT_TABLES: Migration = Migration {
     name: "documents of the team",
     // Embeddings have a table of their own, because the search without an index reads all of them.
     up: "
@@ -63,7 +67,7 @@ const DOCUMENTS: Migration = Migration {
            document_words;",
 };
 
-const HISTORY: Migration = Migration {
+const ADD_HISTORY_TABLES: Migration = Migration {
     name: "measures, baselines, grades and audit records",
     up: "
         CREATE INDEX decisions_by_incident ON decisions (incident);
@@ -111,17 +115,17 @@ const HISTORY: Migration = Migration {
 };
 
 /// The schema version that this program requires.
-pub const NEWEST: i64 = ALL.len() as i64;
+pub const NEWEST: i64 = MIGRATIONS.len() as i64;
 
-pub const VERSION: &str = "SELECT COALESCE(MAX(version), 0) FROM versions";
+pub const SELECT_SCHEMA_VERSION: &str = "SELECT COALESCE(MAX(version), 0) FROM versions";
 /// Creates the table of applied migrations.
-pub const VERSIONS: &str = "CREATE TABLE IF NOT EXISTS versions (version BIGINT PRIMARY KEY, name \
+pub const CREATE_VERSIONS_TABLE: &str = "CREATE TABLE IF NOT EXISTS versions (version BIGINT PRIMARY KEY, name \
                             TEXT NOT NULL, at BIGINT NOT NULL);";
 
 /// Returns the statements that migrate the schema from one version to another. They also update the
 /// table of versions.
-pub fn between(from: i64, to: i64, now_ms: i64) -> String {
-    let numbered: Vec<_> = ALL.iter().zip(1_i64..).collect();
+pub fn sql_between_versions(from: i64, to: i64, now_ms: i64) -> String {
+    let numbered: Vec<_> = MIGRATIONS.iter().zip(1_i64..).collect();
     if from <= to {
         let steps = numbered
             .iter()

@@ -22,21 +22,21 @@ pub trait Store: SqlBackend + Sized {
     /// the batch is visible. Writing the same batch again changes nothing, and an older state of a
     /// record never replaces a newer one.
     fn write(&self, batch: &Batch) -> impl Future<Output = PortResult<()>> + Send {
-        self.put(records::rows(batch))
+        self.put(records::batch_rows(batch))
     }
     /// Returns decisions, newest first.
     fn decisions(
         &self,
         query: &DecisionQuery,
     ) -> impl Future<Output = PortResult<Vec<StoredDecision>>> + Send {
-        records::decisions(self, query)
+        records::list_decisions(self, query)
     }
     /// Returns incidents in the order in which they were opened, newest first.
     fn incidents(
         &self,
         query: &IncidentQuery,
     ) -> impl Future<Output = PortResult<Vec<IncidentRecord>>> + Send {
-        records::incidents(self, query)
+        records::list_incidents(self, query)
     }
     /// Removes records that are older than `retention` allows.
     fn prune(
@@ -48,7 +48,7 @@ pub trait Store: SqlBackend + Sized {
     }
     /// Returns the schema version, the size and the number of records.
     fn status(&self) -> impl Future<Output = PortResult<StoreStatus>> + Send {
-        status::status(self)
+        status::query_status(self)
     }
     /// Migrates the schema to `version` and returns the previous version. A downgrade drops the
     /// tables that the older version does not have.
@@ -62,7 +62,7 @@ pub trait Store: SqlBackend + Sized {
     ) -> impl Future<Output = PortResult<()>> + Send {
         documents::put(self, document, passages)
     }
-    /// Replaces the record of a document and leaves its passages.
+    /// Replaces a document's metadata and keeps its passages.
     fn update_document(
         &self,
         document: &TeamDocument,
@@ -78,7 +78,7 @@ pub trait Store: SqlBackend + Sized {
         &self,
         id: &DocumentId,
     ) -> impl Future<Output = PortResult<Option<TeamDocument>>> + Send {
-        documents::document(self, id)
+        documents::get_document(self, id)
     }
     /// Returns the documents after `after`, in the order of their ids.
     fn documents(
@@ -95,7 +95,7 @@ pub trait Store: SqlBackend + Sized {
         query: &str,
         embedding: Option<&ShortVector>,
     ) -> impl Future<Output = PortResult<Vec<FoundPassage>>> + Send {
-        documents::find(self, query, embedding)
+        documents::find_passages(self, query, embedding)
     }
 }
 

@@ -39,14 +39,15 @@ pub enum Question {
         since_ms: i64,
         id: Option<IncidentId>,
         after: Option<(Timestamp, IncidentId)>,
-        /// Words that an incident must mention. A page before the last may then be empty.
+        /// Words that an incident must mention. With this filter, a page can be empty even though
+        /// more pages follow.
         #[serde(default)]
         search: String,
     },
     SeenBefore {
         incident: Occurrence,
     },
-    /// Adds measures of minutes.
+    /// Adds one-minute measures.
     PutMeasures {
         measures: Vec<Measure>,
     },
@@ -82,10 +83,10 @@ pub enum Question {
     RemoveDocument {
         id: DocumentId,
     },
-    /// Records that a person agrees with what a document supports.
+    /// Records that a person has confirmed the remedies that a document recommends.
     ConfirmDocument {
         confirmation: Confirmation,
-        /// The person's signature under [`Confirmation::statement`].
+        /// The person's signature of [`Confirmation::statement`].
         signature: String,
     },
     /// Lists the documents of the team after `after`.
@@ -158,7 +159,7 @@ pub enum Answer {
 
 /// Limits the records to those that fit into one answer, but keeps at least one. Returns the key of
 /// the last record if there may be more.
-pub fn page<T: Serialize, P>(
+pub fn truncate_to_page<T: Serialize, P>(
     mut records: Vec<T>,
     asked: u32,
     place: impl Fn(&T) -> P,
@@ -187,16 +188,22 @@ mod tests {
     #[test]
     fn page_respects_size_limit() {
         let small = vec!["a".to_owned(), "b".to_owned()];
-        assert_eq!(page(small.clone(), 3, String::clone), (small.clone(), None));
         assert_eq!(
-            page(small.clone(), 2, String::clone),
+            truncate_to_page(small.clone(), 3, String::clone),
+            (small.clone(), None)
+        );
+        assert_eq!(
+            truncate_to_page(small.clone(), 2, String::clone),
             (small, Some("b".to_owned()))
         );
         let large = vec!["x".repeat(ANSWER_BYTES_MAX), "y".to_owned()];
         assert_eq!(
-            page(large.clone(), 9, String::len),
+            truncate_to_page(large.clone(), 9, String::len),
             (large[..1].to_vec(), Some(ANSWER_BYTES_MAX))
         );
-        assert_eq!(page(Vec::<String>::new(), 9, String::len), (vec![], None));
+        assert_eq!(
+            truncate_to_page(Vec::<String>::new(), 9, String::len),
+            (vec![], None)
+        );
     }
 }

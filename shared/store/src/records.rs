@@ -4,8 +4,8 @@ use crate::backend::SqlBackend;
 use crate::decision::{Batch, Decision};
 use crate::measures;
 use crate::port::{DecisionQuery, IncidentQuery, StoredDecision};
-use crate::sql::{Cell, Statement, body, records, text, variant_name};
-use crate::tables::{self, Rows};
+use crate::sql::{Cell, Statement, json_cell, parse_records, text_cell, variant_name};
+use crate::tables::{self, TableRows};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::outcome::Adjudication;
 use picket_core::ports::PortResult;
@@ -14,7 +14,7 @@ use picket_core::time::Timestamp;
 /// The inner query applies the limit, so that PostgreSQL looks up incidents only for the rows of
 /// one page. If several incidents have the same id, the query selects the last one before the
 /// decision. The tolerance of one hour allows for senders whose clocks are ahead.
-const DECISIONS: &str = "
+const SELECT_DECISIONS: &str = "
     SELECT d.body,
         (SELECT i.body FROM decision_inputs i WHERE i.decision = d.id AND i.incident = d.incident),
         (SELECT n.status FROM incidents n
@@ -32,98 +32,104 @@ const DECISIONS: &str = "
         ORDER BY made_at DESC, id DESC LIMIT $6
     ) d
     ORDER BY d.made_at DESC, d.id DESC";
-const INCIDENTS: &str = "
+const SELECT_INCIDENTS: &str = "
     SELECT body FROM incidents
     WHERE updated_at >= $1 AND (opened_at, id) < ($2, $3) AND ($4 = '' OR id = $4)
     ORDER BY opened_at DESC, id DESC LIMIT $5";
 
-pub fn rows(batch: &Batch) -> Vec<Rows> {
+pub fn batch_rows(batch: &Batch) -> Vec<TableRows> {
     let Batch {
         decisions,
         incidents,
         grades,
         measures,
     } = batch;
-    let mut rows: Vec<Rows> = vec![
-        (&tables::DECISIONS, decisions.iter().map(decision).collect()),
+    let mut rows: Vec<TableRows> = vec![
         (
-            &tables::INPUTS,
-            incidents.iter().filter_map(inputs).collect(),
+            &tables::DECISIONS,
+            decisions.iter().map(decision_row).collect(),
         ),
-        (&tables::INCIDENTS, incidents.iter().map(incident).collect()),
-        (&tables::GRADES, grades.iter().map(grade).collect()),
+        (
+            &tables::DECISION_INPUTS,
+            incidents.iter().filter_map(inputs_row).collect(),
+        ),
+        (
+            &tables::INCIDENTS,
+            incidents.iter().map(incident_row).collect(),
+        ),
+        (&tables::GRADES, grades.iter().map(grade_row).collect()),
     ];
-    rows.extend(measures::rows(measures));
+    rows.extend(measures::measure_rows(measures));
     rows.retain(|(_, rows)| !rows.is_empty());
     rows
 }
 
-fn decision(decision: &Decision) -> Vec<Cell> {
+fn decision_row(decision: &Decision) -> Vec<Cell> {
     vec![
-        text(&decision.id),
+        text_cell(&decision.id),
         Cell::Number(decision.made_at.0),
         Cell::Number(decision.changed_at.0),
         variant_name(&decision.state),
         variant_name(&decision.agent),
-        text(&decision.incident),
-        text(&decision.proposal.action.service),
-        body(decision),
+        text_cell(&decision.incident),
+        text_cell(&decision.proposal.action.service),
+        json_cell(decision),
     ]
 }
 
-fn incident(record: &IncidentRecord) -> Vec<Cell> {
+fn incident_row(record: &IncidentRecord) -> Vec<Cell> {
     let incident = &record.incident;
     vec![
-        text(&incident.id),
+        text_cell(&incident.id),
         Cell::Number(incident.opened_at.0),
         Cell::Number(incident.updated_at.0),
         variant_name(&incident.status),
         variant_name(&incident.agent),
-        text(&incident.service),
-        body(record),
+        text_cell(&incident.service),
+        json_cell(record),
     ]
 }
 
-fn inputs(record: &IncidentRecord) -> Option<Vec<Cell>> {
+fn inputs_row(record: &IncidentRecord) -> Option<Vec<Cell>> {
     let diagnosis = record.diagnosis.as_ref()?;
     Some(vec![
-        text(record.entry.as_ref()?),
-        text(&record.incident.id),
+        text_cell(record.entry.as_ref()?),
+        text_cell(&record.incident.id),
         Cell::Number(diagnosis.at.0),
-        body(diagnosis),
+        json_cell(diagnosis),
     ])
 }
 
-fn grade(grade: &Adjudication) -> Vec<Cell> {
+fn grade_row(grade: &Adjudication) -> Vec<Cell> {
     vec![
-        text(&grade.incident),
+        text_cell(&grade.incident),
         Cell::Number(grade.at.0),
         Cell::Number(grade.correct.into()),
-        body(grade),
+        json_cell(grade),
     ]
 }
 
 /// Returns the parameters for the records after `after` in a list that begins with the newest.
-fn page_start(since: Timestamp, after: Option<&(Timestamp, impl ToString)>) -> Vec<Cell> {
+fn page_parameters(since: Timestamp, after: Option<&(Timestamp, impl ToString)>) -> Vec<Cell> {
     let (before, id) = after.map_or((i64::MAX, String::new()), |(at, id)| (at.0, id.to_string()));
-    vec![Cell::Number(since.0), Cell::Number(before), text(id)]
+    vec![Cell::Number(since.0), Cell::Number(before), text_cell(id)]
 }
 
-pub async fn decisions(
+pub async fn list_decisions(
     store: &impl SqlBackend,
     query: &DecisionQuery,
 ) -> PortResult<Vec<StoredDecision>> {
-    let mut cells = page_start(query.since, query.after.as_ref());
+    let mut cells = page_parameters(query.since, query.after.as_ref());
     cells.extend([
         variant_name(&query.state),
         variant_name(&query.agent),
         Cell::Number(query.max.into()),
     ]);
-    let rows = store.rows(Statement::new(DECISIONS, cells)).await?;
-    rows.iter().map(|row| stored_decision(row)).collect()
+    let rows = store.rows(Statement::new(SELECT_DECISIONS, cells)).await?;
+    rows.iter().map(|row| decision_from_row(row)).collect()
 }
 
-fn stored_decision(row: &[Cell]) -> PortResult<StoredDecision> {
+fn decision_from_row(row: &[Cell]) -> PortResult<StoredDecision> {
     let status = row[2].optional(Cell::variant)?;
     Ok(StoredDecision {
         decision: row[0].record()?,
@@ -133,12 +139,12 @@ fn stored_decision(row: &[Cell]) -> PortResult<StoredDecision> {
     })
 }
 
-pub async fn incidents(
+pub async fn list_incidents(
     store: &impl SqlBackend,
     query: &IncidentQuery,
 ) -> PortResult<Vec<IncidentRecord>> {
-    let mut cells = page_start(query.since, query.after.as_ref());
-    let only = query.id.as_ref().map_or_else(|| text(""), text);
+    let mut cells = page_parameters(query.since, query.after.as_ref());
+    let only = query.id.as_ref().map_or_else(|| text_cell(""), text_cell);
     cells.extend([only, Cell::Number(query.max.into())]);
-    records(&store.rows(Statement::new(INCIDENTS, cells)).await?)
+    parse_records(&store.rows(Statement::new(SELECT_INCIDENTS, cells)).await?)
 }

@@ -8,7 +8,7 @@ use serde_json::Value;
 /// Keys whose values are names or come from a closed list. Redaction would damage some of them: the
 /// number in an entry's id looks like a telephone number. All other texts are redacted, including
 /// those of fields that are added later.
-const NAMES: &[&str] = &[
+const UNREDACTED_KEYS: &[&str] = &[
     "id",
     "incident",
     "entry",
@@ -67,18 +67,18 @@ pub fn redact_texts(value: &mut Value) {
         Value::Array(items) => items.iter_mut().for_each(redact_texts),
         Value::Object(fields) => fields
             .iter_mut()
-            .filter(|(key, value)| !is_name(key, value))
+            .filter(|(key, value)| !is_exempt_from_redaction(key, value))
             .for_each(|(_, value)| redact_texts(value)),
         _ => {}
     }
 }
 
 /// Returns false for objects and arrays of objects, so that redaction covers their fields.
-fn is_name(key: &str, value: &Value) -> bool {
+fn is_exempt_from_redaction(key: &str, value: &Value) -> bool {
     let holds_objects = match value {
         Value::Object(_) => true,
         Value::Array(items) => items.iter().any(Value::is_object),
         _ => false,
     };
-    !holds_objects && NAMES.contains(&key)
+    !holds_objects && UNREDACTED_KEYS.contains(&key)
 }

@@ -9,8 +9,8 @@ use picket_core::ports::PortResult;
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// How long the baselines of a service are kept after they were last saved. Its weekly season has
-/// expired by then.
+/// How long the baselines of a service are kept after they were last saved. By then, the weekly
+/// pattern that the detector learned has expired.
 pub const KEEP_BASELINES_MS: i64 = 21 * 86_400_000;
 /// Number of rows that one statement removes, apart from rows with the same time. The limit keeps
 /// the statements short, because writes wait for them.
@@ -58,7 +58,7 @@ pub async fn prune(
     keep: &Retention,
     now: Timestamp,
 ) -> PortResult<Pruned> {
-    let older = |table, column, ms: i64| remove(store, table, column, now.plus_ms(-ms));
+    let older = |table, column, ms: i64| delete_rows_before(store, table, column, now.plus_ms(-ms));
     let mut measures = 0;
     for (step, ms) in Step::ALL.into_iter().zip(keep.measures_ms) {
         measures += store
@@ -68,7 +68,7 @@ pub async fn prune(
     }
     let longest_ms = keep.measures_ms.into_iter().fold(0, i64::max);
     older(&tables::SERIES, "used_until", longest_ms).await?;
-    older(&tables::INPUTS, "seen_at", keep.decisions_ms).await?;
+    older(&tables::DECISION_INPUTS, "seen_at", keep.decisions_ms).await?;
     let pruned = Pruned {
         decisions: older(&tables::DECISIONS, "made_at", keep.decisions_ms).await?,
         incidents: older(&tables::INCIDENTS, "updated_at", keep.incidents_ms).await?,
@@ -81,7 +81,7 @@ pub async fn prune(
     Ok(pruned)
 }
 
-async fn remove(
+async fn delete_rows_before(
     store: &impl SqlBackend,
     table: &Table,
     time: &str,

@@ -32,8 +32,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_word_must_occur_as_it_is() {
-        let mut record = crate::tests::records::incident(1);
+    fn every_search_word_must_occur_literally() {
+        let mut record = crate::tests::records::sample_incident(1);
         record.decision = Some("Überlast".into());
         for search in ["", "CART oom_killed", "überlast"] {
             assert!(mentions(&record, search), "{search}");

@@ -1,8 +1,8 @@
-//! Earlier incidents of the same kind, and what helped then.
+//! Finds earlier incidents of the same kind, and the actions that helped to resolve them.
 
 use crate::backend::SqlBackend;
 use crate::decision::Decision;
-use crate::sql::{Cell, Statement, records, text};
+use crate::sql::{Cell, Statement, parse_records, text_cell};
 use picket_core::action::RemediationKind;
 use picket_core::ids::{IncidentId, ServiceId};
 use picket_core::incident::{Incident, IncidentStatus};
@@ -14,11 +14,12 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 /// Number of a service's last incidents that are compared.
-const INCIDENTS_MAX: usize = 200;
-const INCIDENTS: &str = "
+const COMPARED_INCIDENTS_MAX: usize = 200;
+const SELECT_EARLIER_INCIDENTS: &str = "
     SELECT body FROM incidents WHERE service = $1 AND opened_at < $2
     ORDER BY opened_at DESC LIMIT $3";
-const DECISIONS: &str = "SELECT body FROM decisions WHERE incident = $1 AND service = $2";
+const SELECT_DECISIONS_OF_INCIDENT: &str =
+    "SELECT body FROM decisions WHERE incident = $1 AND service = $2";
 
 /// The fields of an incident that tell whether it repeats another.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -60,7 +61,7 @@ pub struct SeenBefore {
 }
 
 impl SeenBefore {
-    fn count(&mut self, decision: &Decision) {
+    fn count_outcome(&mut self, decision: &Decision) {
         let counts = match decision.outcome {
             _ if decision.undoes.is_some() => return,
             Some(Outcome::Recovered { .. }) => &mut self.helped,
@@ -72,18 +73,22 @@ impl SeenBefore {
 }
 
 /// Returns `None` if the store has no earlier incident of this kind.
-pub async fn seen_before(
+pub async fn find_earlier_incidents(
     store: &impl SqlBackend,
     current: &Occurrence,
 ) -> PortResult<Option<SeenBefore>> {
     let cells = [
-        text(&current.service),
+        text_cell(&current.service),
         Cell::Number(current.onset.0),
-        Cell::Number(INCIDENTS_MAX as i64),
+        Cell::Number(COMPARED_INCIDENTS_MAX as i64),
     ];
-    let earlier: Vec<Record> = records(&store.rows(Statement::new(INCIDENTS, cells)).await?)?;
+    let earlier: Vec<Record> = parse_records(
+        &store
+            .rows(Statement::new(SELECT_EARLIER_INCIDENTS, cells))
+            .await?,
+    )?;
     let mut seen = SeenBefore {
-        may_be_more: earlier.len() == INCIDENTS_MAX,
+        may_be_more: earlier.len() == COMPARED_INCIDENTS_MAX,
         ..SeenBefore::default()
     };
     let (mut onset, mut ids) = (current.onset, vec![current.id.clone()]);
@@ -91,13 +96,18 @@ pub async fn seen_before(
         if incident.fingerprint != current.fingerprint || ids.contains(&incident.id) {
             continue;
         }
-        // An agent that restarts opens a second incident for a problem that lasts.
+        // A restarted agent opens a second incident for an ongoing problem, so only incidents that
+        // ended before the next one began are counted.
         let was_over = incident.status == IncidentStatus::Resolved && incident.updated_at < onset;
         seen.times += u64::from(was_over);
         onset = onset.min(incident.onset);
-        let cells = [text(&incident.id), text(&incident.service)];
-        for decision in records(&store.rows(Statement::new(DECISIONS, cells)).await?)? {
-            seen.count(&decision);
+        let cells = [text_cell(&incident.id), text_cell(&incident.service)];
+        for decision in parse_records(
+            &store
+                .rows(Statement::new(SELECT_DECISIONS_OF_INCIDENT, cells))
+                .await?,
+        )? {
+            seen.count_outcome(&decision);
         }
         ids.push(incident.id);
     }
@@ -113,7 +123,7 @@ impl fmt::Display for SeenBefore {
             (&self.did_not_help, "did not help"),
         ] {
             for (kind, count) in counts {
-                write!(f, ", {} {result} {}", remedy(*kind), times(*count))?;
+                write!(f, ", {} {result} {}", describe_remedy(*kind), times(*count))?;
             }
         }
         Ok(())
@@ -128,7 +138,7 @@ pub fn times(count: u64) -> String {
     }
 }
 
-const fn remedy(kind: RemediationKind) -> &'static str {
+const fn describe_remedy(kind: RemediationKind) -> &'static str {
     match kind {
         RemediationKind::RolloutRestart => "a restart",
         RemediationKind::Rollback => "a rollback",

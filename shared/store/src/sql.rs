@@ -22,21 +22,27 @@ impl Cell {
     pub fn text(&self) -> PortResult<&str> {
         match self {
             Self::Text(text) => Ok(text),
-            other => Err(damaged(format!("found {other:?}; expected text"))),
+            other => Err(damaged_store_error(format!(
+                "found {other:?}; expected text"
+            ))),
         }
     }
 
     pub fn number(&self) -> PortResult<i64> {
         match self {
             Self::Number(number) => Ok(*number),
-            other => Err(damaged(format!("found {other:?}; expected an integer"))),
+            other => Err(damaged_store_error(format!(
+                "found {other:?}; expected an integer"
+            ))),
         }
     }
 
     pub fn real(&self) -> PortResult<f64> {
         match self {
             Self::Real(number) => Ok(*number),
-            other => Err(damaged(format!("found {other:?}; expected a number"))),
+            other => Err(damaged_store_error(format!(
+                "found {other:?}; expected a number"
+            ))),
         }
     }
 
@@ -44,14 +50,14 @@ impl Cell {
         self.number().map(Timestamp)
     }
 
-    /// Deserializes what [`body`] wrote.
+    /// Deserializes what [`json_cell`] wrote.
     pub fn record<T: DeserializeOwned>(&self) -> PortResult<T> {
-        serde_json::from_str(self.text()?).map_err(damaged)
+        serde_json::from_str(self.text()?).map_err(damaged_store_error)
     }
 
     /// Deserializes what [`variant_name`] wrote.
     pub fn variant<T: DeserializeOwned>(&self) -> PortResult<T> {
-        serde_json::from_value(self.text()?.into()).map_err(damaged)
+        serde_json::from_value(self.text()?.into()).map_err(damaged_store_error)
     }
 
     /// Returns `None` for NULL.
@@ -77,7 +83,7 @@ impl Statement {
     }
 }
 
-pub fn text(value: impl ToString) -> Cell {
+pub fn text_cell(value: impl ToString) -> Cell {
     // PostgreSQL rejects the NUL character. Kubernetes names never contain it.
     Cell::Text(value.to_string().replace('\0', ""))
 }
@@ -85,20 +91,20 @@ pub fn text(value: impl ToString) -> Cell {
 /// Returns the JSON name of a unit variant, or an empty text for `None`.
 pub fn variant_name(value: &impl Serialize) -> Cell {
     let value = serde_json::to_value(value).unwrap_or_default();
-    text(value.as_str().unwrap_or_default())
+    text_cell(value.as_str().unwrap_or_default())
 }
 
-pub fn body(value: &impl Serialize) -> Cell {
+pub fn json_cell(value: &impl Serialize) -> Cell {
     // The text contains no NUL character, because JSON escapes control characters.
     Cell::Text(serde_json::to_string(value).expect("serialization cannot fail"))
 }
 
 /// Deserializes the first column of each row.
-pub fn records<T: DeserializeOwned>(rows: &[Vec<Cell>]) -> PortResult<Vec<T>> {
+pub fn parse_records<T: DeserializeOwned>(rows: &[Vec<Cell>]) -> PortResult<Vec<T>> {
     rows.iter().map(|row| row[0].record()).collect()
 }
 
-pub fn damaged(why: impl ToString) -> PortError {
+pub fn damaged_store_error(why: impl ToString) -> PortError {
     PortError::Damaged {
         what: "a record of the store".to_owned(),
         why: why.to_string(),

@@ -1,11 +1,11 @@
 //! The SQLite implementation of the store. It is the default, for a mesh whose dashboard has a
 //! disk.
 
-use crate::backend::{Engine, SqlBackend};
-use crate::migrations::{self, NEWEST, VERSION, VERSIONS};
+use crate::backend::{DatabaseInfo, SqlBackend};
+use crate::migrations::{self, CREATE_VERSIONS_TABLE, NEWEST, SELECT_SCHEMA_VERSION};
 use crate::port::Store;
 use crate::sql::{Cell, Statement};
-use crate::tables::Rows;
+use crate::tables::TableRows;
 use crate::vector_index::VectorIndex;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Clock;
@@ -20,24 +20,24 @@ use std::time::Duration;
 /// Maximum time that a writer waits for the write of another process.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for one call.
-const DEADLINE: Duration = Duration::from_secs(30);
+const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// With WAL, queries do not block writes. `FULL` makes a commit survive a power failure. The vacuum
 /// is incremental, because a full `VACUUM` would temporarily need the same space again.
-const SETTINGS: &str =
+const CONNECTION_PRAGMAS: &str =
     "PRAGMA auto_vacuum = INCREMENTAL; PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;";
 
 /// A connection that is opened at first use, and reopened after an error.
-type Slot = Arc<Mutex<Option<Connection>>>;
+type ConnectionSlot = Arc<Mutex<Option<Connection>>>;
 
 /// A store in a SQLite file. Several processes can use the same file.
 #[derive(Clone)]
 pub struct SqliteStore {
     path: Arc<PathBuf>,
     clock: Clock,
-    writer: Slot,
+    writer: ConnectionSlot,
     /// Separate connection for queries, so that writes do not wait for them.
-    reader: Slot,
+    reader: ConnectionSlot,
     vector_index: VectorIndex,
 }
 
@@ -48,16 +48,16 @@ impl SqliteStore {
         Self {
             path: Arc::new(path.into()),
             clock,
-            writer: Slot::default(),
-            reader: Slot::default(),
+            writer: ConnectionSlot::default(),
+            reader: ConnectionSlot::default(),
             vector_index: VectorIndex::default(),
         }
     }
 
     async fn with_connection<T: Send + 'static>(
         &self,
-        slot: &Slot,
-        work: impl FnOnce(&mut Connection) -> Result<T, Failure> + Send + 'static,
+        slot: &ConnectionSlot,
+        work: impl FnOnce(&mut Connection) -> Result<T, CallError> + Send + 'static,
     ) -> PortResult<T> {
         let (path, clock, slot) = (
             Arc::clone(&self.path),
@@ -76,9 +76,11 @@ impl SqliteStore {
             drop(slot);
             Ok(done)
         });
-        match tokio::time::timeout(DEADLINE, task).await {
+        match tokio::time::timeout(CALL_TIMEOUT, task).await {
             Ok(Ok(result)) => result,
-            Ok(Err(panic)) => Err(Failure::Port(unavailable(&self.path, &panic)).at(&self.path)),
+            Ok(Err(panic)) => {
+                Err(CallError::Port(unavailable_error(&self.path, &panic)).at(&self.path))
+            }
             Err(_) => Err(PortError::Timeout {
                 what: format!("the store {}", self.path.display()),
             }),
@@ -87,46 +89,46 @@ impl SqliteStore {
 }
 
 /// Error of a call, before its conversion to a [`PortError`].
-enum Failure {
+enum CallError {
     Sqlite(rusqlite::Error),
     Port(PortError),
 }
 
-impl From<rusqlite::Error> for Failure {
+impl From<rusqlite::Error> for CallError {
     fn from(error: rusqlite::Error) -> Self {
         Self::Sqlite(error)
     }
 }
 
-impl From<PortError> for Failure {
+impl From<PortError> for CallError {
     fn from(error: PortError) -> Self {
         Self::Port(error)
     }
 }
 
-impl Failure {
+impl CallError {
     fn at(self, path: &Path) -> PortError {
         match self {
-            Self::Sqlite(error) => unavailable(path, &error),
+            Self::Sqlite(error) => unavailable_error(path, &error),
             Self::Port(error) => error,
         }
     }
 }
 
-fn unavailable(path: &Path, why: &dyn std::fmt::Display) -> PortError {
+fn unavailable_error(path: &Path, why: &dyn std::fmt::Display) -> PortError {
     PortError::Unavailable {
         what: format!("the store {}", path.display()),
         why: why.to_string(),
     }
 }
 
-fn open(path: &Path, now: Timestamp) -> Result<Connection, Failure> {
-    make_folder(path).map_err(|error| unavailable(path, &error))?;
+fn open(path: &Path, now: Timestamp) -> Result<Connection, CallError> {
+    create_private_parent_folder(path).map_err(|error| unavailable_error(path, &error))?;
     let mut connection = Connection::open(path)?;
     connection.busy_timeout(BUSY_TIMEOUT)?;
-    connection.execute_batch(SETTINGS)?;
+    connection.execute_batch(CONNECTION_PRAGMAS)?;
     // Skips the migration if the schema is up to date, because a migration locks the file.
-    if version(&connection).is_none_or(|version| version != NEWEST) {
+    if schema_version(&connection).is_none_or(|version| version != NEWEST) {
         migrate(&mut connection, NEWEST, now)?;
     }
     Ok(connection)
@@ -134,7 +136,7 @@ fn open(path: &Path, now: Timestamp) -> Result<Connection, Failure> {
 
 /// Creates the parent folder of a file. Only Picket's user can access the folder, because the
 /// records are confidential.
-pub fn make_folder(file: &Path) -> std::io::Result<()> {
+pub fn create_private_parent_folder(file: &Path) -> std::io::Result<()> {
     let folder = file.parent().filter(|folder| !folder.exists());
     folder.map_or(Ok(()), |folder| {
         std::fs::DirBuilder::new()
@@ -144,19 +146,21 @@ pub fn make_folder(file: &Path) -> std::io::Result<()> {
     })
 }
 
-fn version(connection: &Connection) -> Option<i64> {
+fn schema_version(connection: &Connection) -> Option<i64> {
     // The query fails if the table of versions does not exist yet.
-    connection.query_row(VERSION, [], |row| row.get(0)).ok()
+    connection
+        .query_row(SELECT_SCHEMA_VERSION, [], |row| row.get(0))
+        .ok()
 }
 
-fn migrate(connection: &mut Connection, wanted: i64, now: Timestamp) -> Result<i64, Failure> {
+fn migrate(connection: &mut Connection, wanted: i64, now: Timestamp) -> Result<i64, CallError> {
     let transaction = Transaction::new(connection, TransactionBehavior::Immediate)?;
-    transaction.execute_batch(VERSIONS)?;
-    let current: i64 = transaction.query_row(VERSION, [], |row| row.get(0))?;
+    transaction.execute_batch(CREATE_VERSIONS_TABLE)?;
+    let current: i64 = transaction.query_row(SELECT_SCHEMA_VERSION, [], |row| row.get(0))?;
     if let Some(why) = migrations::refusal_reason(current, wanted) {
         return Err(PortError::refused("the store", why).into());
     }
-    transaction.execute_batch(&migrations::between(current, wanted, now.0))?;
+    transaction.execute_batch(&migrations::sql_between_versions(current, wanted, now.0))?;
     transaction.commit()?;
     Ok(current)
 }
@@ -210,7 +214,7 @@ impl SqlBackend for SqliteStore {
         .await
     }
 
-    async fn put(&self, tables: Vec<Rows>) -> PortResult<()> {
+    async fn put(&self, tables: Vec<TableRows>) -> PortResult<()> {
         self.with_connection(&self.writer, move |connection| {
             let transaction = Transaction::new(connection, TransactionBehavior::Immediate)?;
             for (table, rows) in tables {
@@ -224,13 +228,13 @@ impl SqlBackend for SqliteStore {
         .await
     }
 
-    async fn engine(&self) -> PortResult<Engine> {
+    async fn engine(&self) -> PortResult<DatabaseInfo> {
         self.with_connection(&self.reader, |connection| {
             let sql = "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size";
             let size: i64 = connection.query_row(sql, [], |row| row.get(0))?;
-            Ok(Engine {
+            Ok(DatabaseInfo {
                 size_bytes: size.unsigned_abs(),
-                ..Engine::default()
+                ..DatabaseInfo::default()
             })
         })
         .await
@@ -255,15 +259,15 @@ impl Store for SqliteStore {
         let task = tokio::task::spawn_blocking(move || {
             let migrated =
                 Connection::open(&*path)
-                    .map_err(Failure::from)
+                    .map_err(CallError::from)
                     .and_then(|mut connection| {
                         connection.busy_timeout(BUSY_TIMEOUT)?;
-                        connection.execute_batch(SETTINGS)?;
+                        connection.execute_batch(CONNECTION_PRAGMAS)?;
                         migrate(&mut connection, version, now)
                     });
             migrated.map_err(|failure| failure.at(&path))
         });
         task.await
-            .unwrap_or_else(|panic| Err(unavailable(&self.path, &panic)))
+            .unwrap_or_else(|panic| Err(unavailable_error(&self.path, &panic)))
     }
 }

@@ -1,14 +1,15 @@
 //! The size and the contents of a store.
 
 use crate::backend::SqlBackend;
-use crate::sql::{Cell, Statement, damaged};
+use crate::sql::{Cell, Statement, damaged_store_error};
 use picket_core::ports::PortResult;
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-const VERSIONS: &str = "SELECT COALESCE(MAX(version), 0), MIN(at) FROM versions";
+const SELECT_VERSION_AND_CREATION_TIME: &str =
+    "SELECT COALESCE(MAX(version), 0), MIN(at) FROM versions";
 /// Counts series, because counting their measures would take too long.
-const SERIES: &str = "
+const SELECT_SERIES_STATUS: &str = "
     SELECT COUNT(*),
         COALESCE((SELECT MIN(at) FROM measures_60m), (SELECT MIN(at) FROM measures_1m)),
         COALESCE((SELECT MAX(at) FROM measures_1m), (SELECT MAX(at) FROM measures_60m))
@@ -53,12 +54,12 @@ pub struct TableStatus {
     pub newest: Option<Timestamp>,
 }
 
-pub async fn status(store: &impl SqlBackend) -> PortResult<StoreStatus> {
+pub async fn query_status(store: &impl SqlBackend) -> PortResult<StoreStatus> {
     let count = |name: &str, time: &str| {
         let sql = format!("SELECT COUNT(*), MIN({time}), MAX({time}) FROM {name}");
-        table(store, sql)
+        query_table_status(store, sql)
     };
-    let versions = row(store, VERSIONS.to_owned()).await?;
+    let versions = query_one_row(store, SELECT_VERSION_AND_CREATION_TIME.to_owned()).await?;
     let engine = store.engine().await?;
     Ok(StoreStatus {
         schema: versions[0].number()?,
@@ -70,14 +71,14 @@ pub async fn status(store: &impl SqlBackend) -> PortResult<StoreStatus> {
         grades: count("grades", "at").await?,
         audit: count("audit", "at").await?,
         baselines: count("baselines", "at").await?,
-        series: table(store, SERIES.to_owned()).await?,
+        series: query_table_status(store, SELECT_SERIES_STATUS.to_owned()).await?,
         pgvector: engine.pgvector,
         hypertables: engine.hypertables,
     })
 }
 
-async fn table(store: &impl SqlBackend, sql: String) -> PortResult<TableStatus> {
-    let row = row(store, sql).await?;
+async fn query_table_status(store: &impl SqlBackend, sql: String) -> PortResult<TableStatus> {
+    let row = query_one_row(store, sql).await?;
     Ok(TableStatus {
         records: row[0].number()?.unsigned_abs(),
         oldest: row[1].optional(Cell::time)?,
@@ -85,7 +86,7 @@ async fn table(store: &impl SqlBackend, sql: String) -> PortResult<TableStatus> 
     })
 }
 
-async fn row(store: &impl SqlBackend, sql: String) -> PortResult<Vec<Cell>> {
+async fn query_one_row(store: &impl SqlBackend, sql: String) -> PortResult<Vec<Cell>> {
     let row = store.rows(Statement::new(sql, [])).await?.pop();
-    row.ok_or_else(|| damaged("a status query returned no row"))
+    row.ok_or_else(|| damaged_store_error("a status query returned no row"))
 }

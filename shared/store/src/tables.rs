@@ -9,12 +9,13 @@ pub struct Table {
     pub columns: &'static str,
     /// Number of columns in the primary key.
     pub keys: usize,
-    /// When the row `excluded` replaces the row `known` with the same key. `None` means never.
+    /// The SQL condition under which a new row (`excluded`) replaces a stored row (`known`) with
+    /// the same key. With `None`, stored rows are never replaced.
     replaces: Option<&'static str>,
 }
 
 /// Rows for one table, with all of its columns.
-pub type Rows = (&'static Table, Vec<Vec<Cell>>);
+pub type TableRows = (&'static Table, Vec<Vec<Cell>>);
 
 impl Table {
     const fn new(name: &'static str, keys: usize, columns: &'static str) -> Self {
@@ -33,7 +34,8 @@ impl Table {
         }
     }
 
-    /// An agent that starts in the middle of a step knows fewer values than its predecessor.
+    /// Creates a table of measures in which the row with more values wins, because an agent that
+    /// restarts in the middle of a step has seen only part of it.
     const fn of_measures(name: &'static str) -> Self {
         Self::new(name, 2, "at, series, count, sum, min, max, sketch")
             .replaced_if("excluded.count > known.count")
@@ -72,7 +74,8 @@ pub const DECISIONS: Table = Table::new(
 )
 .replaced_if("excluded.changed_at >= known.changed_at AND excluded.body <> known.body");
 /// Keeps only the first diagnosis that names the decision, because that one led to it.
-pub const INPUTS: Table = Table::new("decision_inputs", 2, "decision, incident, seen_at, body");
+pub const DECISION_INPUTS: Table =
+    Table::new("decision_inputs", 2, "decision, incident, seen_at, body");
 pub const INCIDENTS: Table = Table::new(
     "incidents",
     2,
@@ -89,18 +92,19 @@ pub const SERIES: Table = Table::new("series", 1, "id, service, name, used_until
 pub const MEASURES_1M: Table = Table::of_measures("measures_1m");
 pub const MEASURES_10M: Table = Table::of_measures("measures_10m");
 pub const MEASURES_60M: Table = Table::of_measures("measures_60m");
-/// The steps that must be summed up again, with one row for each write that changed them.
+/// The steps that must be aggregated again, with one row for each write that changed them.
 pub const STALE_STEPS: Table = Table::new("stale_steps", 3, "minutes, at, write_id");
 
 /// All tables but the one of migrations. A test compares them with the schema.
 pub const TABLES: [Table; 15] = [
     DECISIONS,
-    INPUTS,
+    DECISION_INPUTS,
     INCIDENTS,
     Table::new("passages", 2, "document, number, body"),
     Table::new("embeddings", 2, "document, number, dimension, embedding"),
     Table::new("document_words", 2, "word, document, count"),
-    // After its parts, so that a search during a copy never indexes half a document.
+    // Copied after the passages, embeddings and words, so that a search during a copy never indexes
+    // an incomplete document.
     Table::new("documents", 1, "id, added_at, body"),
     GRADES,
     AUDIT,

@@ -2,15 +2,15 @@
 
 use crate::backend::SqlBackend;
 use crate::documents::PassageKey;
-use crate::sql::{Cell, Statement, damaged, text};
+use crate::sql::{Cell, Statement, damaged_store_error, text_cell};
 use picket_core::ports::PortResult;
 use picket_diagnosis::team::ShortVector;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::Mutex;
 
-const VERSIONS: &str = "SELECT id, added_at FROM documents";
-const EMBEDDINGS: &str = "SELECT number, embedding FROM embeddings WHERE document = $1";
+const SELECT_DOCUMENT_VERSIONS: &str = "SELECT id, added_at FROM documents";
+const SELECT_EMBEDDINGS: &str = "SELECT number, embedding FROM embeddings WHERE document = $1";
 
 /// The embeddings of one version of a document, each with the number of its passage.
 struct IndexedDocument {
@@ -18,11 +18,11 @@ struct IndexedDocument {
     embeddings: Vec<(i64, ShortVector)>,
 }
 
-type Documents = BTreeMap<String, IndexedDocument>;
+type DocumentsById = BTreeMap<String, IndexedDocument>;
 
 /// A copy of all embeddings. Clones share it.
 #[derive(Clone, Default)]
-pub struct VectorIndex(Arc<Mutex<Documents>>);
+pub struct VectorIndex(Arc<Mutex<DocumentsById>>);
 
 impl VectorIndex {
     /// Returns the `max` most similar passages, in no particular order.
@@ -33,7 +33,7 @@ impl VectorIndex {
         max: usize,
     ) -> PortResult<Vec<PassageKey>> {
         let mut documents = self.0.lock().await;
-        refresh(&mut documents, store).await?;
+        reload_changed_documents(&mut documents, store).await?;
         let mut scored = Vec::new();
         for (id, document) in documents.iter() {
             for (number, embedding) in &document.embeddings {
@@ -59,8 +59,13 @@ impl VectorIndex {
 
 /// Reads the documents that any process has added or replaced. If the search is cancelled, the next
 /// one continues with the rest.
-async fn refresh(documents: &mut Documents, store: &impl SqlBackend) -> PortResult<()> {
-    let rows = store.rows(Statement::new(VERSIONS, [])).await?;
+async fn reload_changed_documents(
+    documents: &mut DocumentsById,
+    store: &impl SqlBackend,
+) -> PortResult<()> {
+    let rows = store
+        .rows(Statement::new(SELECT_DOCUMENT_VERSIONS, []))
+        .await?;
     let mut versions = BTreeMap::new();
     for row in &rows {
         versions.insert(row[0].text()?, row[1].number()?);
@@ -68,9 +73,15 @@ async fn refresh(documents: &mut Documents, store: &impl SqlBackend) -> PortResu
     documents.retain(|id, document| versions.get(id.as_str()) == Some(&document.added_at));
     for (id, added_at) in versions {
         if !documents.contains_key(id) {
-            let rows = store.rows(Statement::new(EMBEDDINGS, [text(id)])).await?;
-            let read =
-                |row: Vec<Cell>| Ok((row[0].number()?, row[1].text()?.parse().map_err(damaged)?));
+            let rows = store
+                .rows(Statement::new(SELECT_EMBEDDINGS, [text_cell(id)]))
+                .await?;
+            let read = |row: Vec<Cell>| {
+                Ok((
+                    row[0].number()?,
+                    row[1].text()?.parse().map_err(damaged_store_error)?,
+                ))
+            };
             let embeddings = rows.into_iter().map(read).collect::<PortResult<_>>()?;
             documents.insert(
                 id.to_owned(),

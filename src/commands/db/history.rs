@@ -1,8 +1,8 @@
 //! `picket db measures | audit`.
 
-use super::unexpected;
+use super::unexpected_answer;
 use crate::commands::{print_json, table};
-use crate::roles::store::client::ask;
+use crate::roles::store::client::query_store;
 use crate::wiring::Wiring;
 use picket_core::config::Span;
 use picket_core::ids::ServiceId;
@@ -40,7 +40,7 @@ fn parse_step(text: &str) -> Result<Step, &'static str> {
     step.ok_or("the steps are 1m, 10m and 1h")
 }
 
-pub async fn measures(wiring: &Wiring, args: &MeasuresArgs) -> anyhow::Result<()> {
+pub async fn print_measures(wiring: &Wiring, args: &MeasuresArgs) -> anyhow::Result<()> {
     let measures = read_measures(wiring, args).await?;
     if args.json {
         return print_json(&measures);
@@ -69,11 +69,11 @@ pub async fn measures(wiring: &Wiring, args: &MeasuresArgs) -> anyhow::Result<()
 
 async fn read_measures(wiring: &Wiring, args: &MeasuresArgs) -> anyhow::Result<Vec<Measure>> {
     let (bus, service, step) = (wiring.bus().await?, args.workload.clone(), args.step);
-    let Answer::Series { names } = ask(&bus, &Question::Series { service }).await? else {
-        return unexpected();
+    let Answer::Series { names } = query_store(&bus, &Question::Series { service }).await? else {
+        return unexpected_answer();
     };
-    let Answer::Status { status } = ask(&bus, &Question::Status).await? else {
-        return unexpected();
+    let Answer::Status { status } = query_store(&bus, &Question::Status).await? else {
+        return unexpected_answer();
     };
     let kept_ms = status.keep_measures_ms.into_iter().fold(0, i64::max);
     let first = step.start(status.now.plus_ms(-args.since.ms().min(kept_ms)));
@@ -88,22 +88,22 @@ async fn read_measures(wiring: &Wiring, args: &MeasuresArgs) -> anyhow::Result<V
                 from,
                 until: status.now,
             };
-            match ask(&bus, &Question::Measures { query }).await? {
+            match query_store(&bus, &Question::Measures { query }).await? {
                 Answer::Measures { measures } => all.extend(measures),
-                _ => return unexpected(),
+                _ => return unexpected_answer(),
             }
         }
     }
     Ok(all)
 }
 
-pub async fn audit(wiring: &Wiring, args: &AuditArgs) -> anyhow::Result<()> {
+pub async fn print_audit_records(wiring: &Wiring, args: &AuditArgs) -> anyhow::Result<()> {
     let (bus, since_ms) = (wiring.bus().await?, args.since.ms());
     let (mut all, mut after) = (Vec::new(), None);
     loop {
         let question = Question::Audit { since_ms, after };
-        let Answer::Audit { records, next } = ask(&bus, &question).await? else {
-            return unexpected();
+        let Answer::Audit { records, next } = query_store(&bus, &question).await? else {
+            return unexpected_answer();
         };
         all.extend(records);
         after = next;

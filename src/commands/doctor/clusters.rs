@@ -11,26 +11,29 @@ use picket_kubernetes::Enforcement;
 use picket_prometheus::Prometheus;
 
 /// Runs all checks for one cluster.
-pub async fn check(cluster: &Cluster) -> Vec<Check> {
+pub async fn check_cluster(cluster: &Cluster) -> Vec<Check> {
     let mut checks = vec![
-        reading(cluster).await,
-        watches(cluster).await,
-        protected(cluster).await,
+        check_read_access(cluster).await,
+        check_watch_access(cluster).await,
+        check_protected_workloads(cluster).await,
     ];
     // A cluster that is only observed has no actuator.
     if !cluster.has_kubeconfig() || !cluster.write_token_file.is_empty() {
-        checks.extend([writing(cluster).await, fences(cluster).await]);
+        checks.extend([
+            check_write_access(cluster).await,
+            check_fencing(cluster).await,
+        ]);
     }
     if !cluster.prometheus_url.is_empty() {
-        checks.push(metrics(cluster).await);
+        checks.push(check_prometheus(cluster).await);
     }
     checks
 }
 
-/// Nearly all installations scrape at least once a minute.
+/// Maximum age of the newest sample. Nearly all Prometheus servers scrape at least once a minute.
 const SAMPLE_AGE_MAX_S: f64 = 120.0;
 
-async fn metrics(cluster: &Cluster) -> Check {
+async fn check_prometheus(cluster: &Cluster) -> Check {
     let name = format!("{}: Prometheus", cluster.name);
     match with_timeout(async {
         Ok(Prometheus::new(PrometheusConnection::new(cluster).await?)
@@ -58,7 +61,7 @@ async fn metrics(cluster: &Cluster) -> Check {
 }
 
 /// Checks whether the observer can find out which workloads the cluster depends on (I13).
-async fn protected(cluster: &Cluster) -> Check {
+async fn check_protected_workloads(cluster: &Cluster) -> Check {
     let name = format!("{}: protected workloads", cluster.name);
     match with_timeout(async { Ok(wiring::reader(cluster).await?.missing_rights().await?) }).await {
         Ok(missing) if missing.is_empty() => {
@@ -77,7 +80,7 @@ async fn protected(cluster: &Cluster) -> Check {
 }
 
 /// Checks whether the observer can watch the cluster instead of polling it.
-async fn watches(cluster: &Cluster) -> Check {
+async fn check_watch_access(cluster: &Cluster) -> Check {
     let name = format!("{}: watches", cluster.name);
     // Assume that credentials for specific namespaces include the right to watch them.
     if !cluster.namespaces.is_empty() {
@@ -101,7 +104,7 @@ async fn watches(cluster: &Cluster) -> Check {
     }
 }
 
-async fn reading(cluster: &Cluster) -> Check {
+async fn check_read_access(cluster: &Cluster) -> Check {
     let name = format!("{}: reading", cluster.name);
     match with_timeout(async {
         Ok(wiring::reader(cluster)
@@ -117,7 +120,10 @@ async fn reading(cluster: &Cluster) -> Check {
             "no deployments found",
             "check that api_url in mesh.clusters points to the right cluster",
         ),
-        Ok(services) => Check::ok(name, format!("{services} deployments{}", place(cluster))),
+        Ok(services) => Check::ok(
+            name,
+            format!("{services} deployments{}", describe_endpoint(cluster)),
+        ),
         Err(why) => Check::failed(
             name,
             why,
@@ -126,7 +132,7 @@ async fn reading(cluster: &Cluster) -> Check {
     }
 }
 
-fn place(cluster: &Cluster) -> String {
+fn describe_endpoint(cluster: &Cluster) -> String {
     if cluster.has_kubeconfig() {
         format!(" via the kubeconfig, context {}", cluster.context)
     } else {
@@ -134,7 +140,7 @@ fn place(cluster: &Cluster) -> String {
     }
 }
 
-async fn writing(cluster: &Cluster) -> Check {
+async fn check_write_access(cluster: &Cluster) -> Check {
     let name = format!("{}: rights", cluster.name);
     match with_timeout(async { Ok(wiring::executor(cluster)?.rights().await?) }).await {
         Ok(rights) if rights.too_many.is_empty() && rights.missing.is_empty() => Check::ok(
@@ -160,7 +166,7 @@ async fn writing(cluster: &Cluster) -> Check {
     }
 }
 
-async fn fences(cluster: &Cluster) -> Check {
+async fn check_fencing(cluster: &Cluster) -> Check {
     let name = format!("{}: fencing", cluster.name);
     match with_timeout(async { Ok(wiring::executor(cluster)?.enforcement().await?) }).await {
         Ok(Enforcement::Enforced) => Check::ok(

@@ -14,9 +14,9 @@ use picket_nats::JetStreamBus;
 use picket_store::{Answer, Question};
 use std::collections::BTreeMap;
 
-/// Returns what the configuration describes. Values outside their range were already refused when
-/// the file was read.
-pub fn configuration(wiring: &Wiring) -> Check {
+/// Returns a passing check that summarises the configuration. Invalid values were already rejected
+/// when the file was read.
+pub fn check_configuration(wiring: &Wiring) -> Check {
     let mesh = &wiring.config.mesh;
     Check::ok(
         "configuration",
@@ -30,7 +30,7 @@ pub fn configuration(wiring: &Wiring) -> Check {
 
 /// Checks whether this machine has a certificate for each configured role. A machine that runs only
 /// some of the roles needs only theirs.
-pub fn certificates(wiring: &Wiring) -> Vec<Check> {
+pub fn check_certificates(wiring: &Wiring) -> Vec<Check> {
     let agents = AgentKind::ALL.into_iter().map(Principal::Agent);
     let clusters = wiring
         .cluster_names()
@@ -67,7 +67,7 @@ pub fn certificates(wiring: &Wiring) -> Vec<Check> {
 }
 
 /// Checks each node, and then the state that they report.
-pub async fn coordinators(wiring: &Wiring) -> Vec<Check> {
+pub async fn check_coordinators(wiring: &Wiring) -> Vec<Check> {
     let mut checks = Vec::new();
     let mut first_status: Option<CoordinatorStatus> = None;
     for (id, address) in &wiring.config.mesh.coordinators {
@@ -100,12 +100,12 @@ pub async fn coordinators(wiring: &Wiring) -> Vec<Check> {
         });
     }
     if let Some(status) = first_status {
-        checks.extend(state(&status));
+        checks.extend(check_coordinator_status(&status));
     }
     checks
 }
 
-fn state(status: &CoordinatorStatus) -> Vec<Check> {
+fn check_coordinator_status(status: &CoordinatorStatus) -> Vec<Check> {
     let mut checks = Vec::new();
     if status.stop.set {
         checks.push(Check::warning(
@@ -143,7 +143,7 @@ fn state(status: &CoordinatorStatus) -> Vec<Check> {
 }
 
 /// Checks the telemetry bus and its streams.
-pub fn bus(wiring: &Wiring, connected: &Result<JetStreamBus, String>) -> Check {
+pub fn check_bus(wiring: &Wiring, connected: &Result<JetStreamBus, String>) -> Check {
     match connected {
         Ok(_) => Check::ok(
             "bus",
@@ -158,7 +158,7 @@ pub fn bus(wiring: &Wiring, connected: &Result<JetStreamBus, String>) -> Check {
 }
 
 /// Checks the store. Without it, Picket works but cannot show past decisions and incidents.
-pub async fn store(wiring: &Wiring) -> Check {
+pub async fn check_store(wiring: &Wiring) -> Check {
     let advice =
         "run `picket db status` for details; docs/store.md describes the effects of an outage";
     match with_timeout(db::ask(wiring, &Question::Status)).await {
@@ -176,7 +176,7 @@ pub async fn store(wiring: &Wiring) -> Check {
 }
 
 /// Checks for the embedding model, which the search in runbooks needs.
-pub fn knowledge() -> Check {
+pub fn check_embedding_model() -> Check {
     match model::locate() {
         Ok(dir) => Check::ok("embedding model", dir.display().to_string()),
         Err(error) => Check::failed(
@@ -188,12 +188,14 @@ pub fn knowledge() -> Check {
 }
 
 /// Maximum number of senders that one check names.
-const SENDERS_NAMED: usize = 3;
+const SENDERS_PER_CHECK_MAX: usize = 3;
 
 /// Checks whether all telemetry belongs to a workload. Returns a warning for each reason why some
 /// does not.
-pub async fn telemetry(bus: &JetStreamBus) -> Vec<Check> {
-    let Ok(senders) = with_timeout(async { Ok(unattributed::read(bus).await?) }).await else {
+pub async fn check_telemetry(bus: &JetStreamBus) -> Vec<Check> {
+    let Ok(senders) =
+        with_timeout(async { Ok(unattributed::read_published_senders(bus).await?) }).await
+    else {
         return Vec::new();
     };
     let mut by_reason: BTreeMap<(&ClusterName, &str), Vec<&Sender>> = BTreeMap::new();
@@ -207,11 +209,11 @@ pub async fn telemetry(bus: &JetStreamBus) -> Vec<Check> {
         let signals: u64 = senders.iter().map(|sender| sender.signals).sum();
         let names: Vec<&str> = senders
             .iter()
-            .take(SENDERS_NAMED)
+            .take(SENDERS_PER_CHECK_MAX)
             .map(|sender| sender.sender.as_str())
             .collect();
-        let more = if senders.len() > SENDERS_NAMED {
-            format!(" and {} more", senders.len() - SENDERS_NAMED)
+        let more = if senders.len() > SENDERS_PER_CHECK_MAX {
+            format!(" and {} more", senders.len() - SENDERS_PER_CHECK_MAX)
         } else {
             String::new()
         };

@@ -22,7 +22,7 @@ pub struct DoctorOptions {
 }
 
 /// Timeout for one check. A component that needs longer would be too slow for the mesh as well.
-const DEADLINE: Duration = Duration::from_secs(8);
+const CHECK_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Runs all checks one after the other and prints the results. The exit status is 1 if a check has
 /// failed; warnings do not count.
@@ -32,7 +32,7 @@ const DEADLINE: Duration = Duration::from_secs(8);
 pub async fn run(wiring: &Wiring, options: &DoctorOptions) -> anyhow::Result<ExitCode> {
     let checks = check_all(wiring).await;
     if options.json {
-        super::print_json(&report::json(&checks))?;
+        super::print_json(&report::checks_to_json(&checks))?;
     } else {
         report::print(&checks);
     }
@@ -44,23 +44,23 @@ pub async fn run(wiring: &Wiring, options: &DoctorOptions) -> anyhow::Result<Exi
 }
 
 pub(super) async fn json_report(wiring: &Wiring) -> serde_json::Value {
-    report::json(&check_all(wiring).await)
+    report::checks_to_json(&check_all(wiring).await)
 }
 
 async fn check_all(wiring: &Wiring) -> Vec<Check> {
-    let mut checks = vec![mesh::configuration(wiring)];
-    checks.extend(mesh::certificates(wiring));
-    checks.extend(mesh::coordinators(wiring).await);
+    let mut checks = vec![mesh::check_configuration(wiring)];
+    checks.extend(mesh::check_certificates(wiring));
+    checks.extend(mesh::check_coordinators(wiring).await);
     let bus = with_timeout(wiring.bus()).await;
-    checks.push(mesh::bus(wiring, &bus));
-    checks.extend(roles::check(wiring, bus.as_ref().ok()).await);
+    checks.push(mesh::check_bus(wiring, &bus));
+    checks.extend(roles::check_roles(wiring, bus.as_ref().ok()).await);
     if let Ok(bus) = &bus {
-        checks.extend(mesh::telemetry(bus).await);
-        checks.push(mesh::store(wiring).await);
+        checks.extend(mesh::check_telemetry(bus).await);
+        checks.push(mesh::check_store(wiring).await);
     }
-    checks.push(mesh::knowledge());
+    checks.push(mesh::check_embedding_model());
     for cluster in &wiring.config.mesh.clusters {
-        checks.extend(clusters::check(cluster).await);
+        checks.extend(clusters::check_cluster(cluster).await);
     }
     checks
 }
@@ -69,9 +69,9 @@ async fn check_all(wiring: &Wiring) -> Vec<Check> {
 pub(super) async fn with_timeout<T>(
     what: impl Future<Output = anyhow::Result<T>>,
 ) -> Result<T, String> {
-    match tokio::time::timeout(DEADLINE, what).await {
+    match tokio::time::timeout(CHECK_TIMEOUT, what).await {
         Ok(Ok(found)) => Ok(found),
         Ok(Err(error)) => Err(format!("{error:#}")),
-        Err(_) => Err(format!("no answer within {} s", DEADLINE.as_secs())),
+        Err(_) => Err(format!("no answer within {} s", CHECK_TIMEOUT.as_secs())),
     }
 }

@@ -69,7 +69,7 @@ impl Check {
 }
 
 /// Returns the results as JSON.
-pub fn json(checks: &[Check]) -> Value {
+pub fn checks_to_json(checks: &[Check]) -> Value {
     json!({ "ok": !checks.iter().any(Check::has_failed), "checks": checks })
 }
 
@@ -105,12 +105,12 @@ mod tests {
             Check::ok("a", "fine"),
             Check::warning("b", "less", "do this"),
         ];
-        assert_eq!(json(&checks)["ok"], true);
+        assert_eq!(checks_to_json(&checks)["ok"], true);
         let checks = [
             Check::ok("a", "fine"),
             Check::failed("c", "gone", "do that"),
         ];
-        let report = json(&checks);
+        let report = checks_to_json(&checks);
         assert_eq!(
             (&report["ok"], &report["checks"][1]["status"]),
             (&json!(false), &json!("failed"))

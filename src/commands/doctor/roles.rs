@@ -11,9 +11,10 @@ use picket_core::time::Timestamp;
 use picket_nats::JetStreamBus;
 
 /// Returns one check for each role. The coordinator and the bus have their own checks.
-pub async fn check(wiring: &Wiring, bus: Option<&JetStreamBus>) -> Vec<Check> {
-    // Every running role has reported before, so a missing report counts at once.
-    let mut roll = HealthTracker::new(parts::expected(&wiring.config), Timestamp(0));
+pub async fn check_roles(wiring: &Wiring, bus: Option<&JetStreamBus>) -> Vec<Check> {
+    // Start the tracker at time 0 to skip its startup grace period: a running role has already
+    // published a report.
+    let mut roll = HealthTracker::new(parts::expected_components(&wiring.config), Timestamp(0));
     let words = match bus {
         Some(bus) => with_timeout(async { Ok(bus.latest(PartReport::TOPIC_PREFIX, 0).await?) })
             .await
@@ -41,7 +42,7 @@ fn check_role(state: &PartState, now: Timestamp) -> Check {
         };
         state.failure.as_ref().map(of).unwrap_or_default()
     };
-    let start = start(&state.part);
+    let start = start_command(&state.part);
     match state.standing {
         PartHealth::Working => {
             let worked = state.succeeded_at.map_or_else(
@@ -86,7 +87,7 @@ fn check_role(state: &PartState, now: Timestamp) -> Check {
     }
 }
 
-fn start(part: &Part) -> String {
+fn start_command(part: &Part) -> String {
     match part {
         Part::Observer { cluster } => format!("picket observer --cluster {cluster}"),
         Part::Actuator { cluster } => format!("picket actuator --cluster {cluster}"),
@@ -129,8 +130,9 @@ mod tests {
             }),
             instance: "host:7".into(),
         };
-        let check_json =
-            |standing| report::json(&[check_role(&state(standing), now)])["checks"][0].clone();
+        let check_json = |standing| {
+            report::checks_to_json(&[check_role(&state(standing), now)])["checks"][0].clone()
+        };
         let failing = check_json(PartHealth::Failing);
         assert_eq!(
             (&failing["name"], &failing["status"]),

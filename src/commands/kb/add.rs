@@ -2,7 +2,7 @@
 
 use super::download;
 use super::files::{self, RunbookFile};
-use crate::commands::db::{ask, unexpected};
+use crate::commands::db::{ask, unexpected_answer};
 use crate::roles::agent::embedder;
 use crate::wiring::Wiring;
 use anyhow::{Context as _, bail, ensure};
@@ -54,26 +54,26 @@ impl Summary {
     }
 }
 
-pub async fn add(wiring: &Wiring, paths: &[PathBuf]) -> anyhow::Result<Summary> {
+pub async fn add_runbooks(wiring: &Wiring, paths: &[PathBuf]) -> anyhow::Result<Summary> {
     let (mut found, mut downloads) = (Vec::new(), Vec::new());
     for path in paths {
-        if let Some(url) = download::url_in(path) {
+        if let Some(url) = download::parse_http_url(path) {
             let folder = tempfile::tempdir()?;
-            found.push(download::fetch(url, folder.path()).await?);
+            found.push(download::download_runbook(url, folder.path()).await?);
             downloads.push(folder);
         } else {
-            found.extend(files::find(path)?);
+            found.extend(files::find_runbook_files(path)?);
         }
     }
     store_all(wiring, found).await
 }
 
-pub async fn sync(wiring: &Wiring, repository: &str) -> anyhow::Result<Summary> {
-    let clone = files::clone(repository).await?;
+pub async fn sync_repository(wiring: &Wiring, repository: &str) -> anyhow::Result<Summary> {
+    let clone = files::clone_repository(repository).await?;
     let mut summary = store_all(wiring, clone.files()?).await?;
-    for TeamDocument { id, source, .. } in super::documents(wiring).await? {
+    for TeamDocument { id, source, .. } in super::fetch_documents(wiring).await? {
         let is_present = summary.added.contains(&id) || summary.failed.contains(&id);
-        if source.starts_with(&clone.sources()) && !is_present {
+        if source.starts_with(&clone.source_prefix()) && !is_present {
             ask(wiring, &Question::RemoveDocument { id: id.clone() }).await?;
             summary.removed.push(id);
         }
@@ -83,7 +83,7 @@ pub async fn sync(wiring: &Wiring, repository: &str) -> anyhow::Result<Summary> 
 
 /// A file that cannot be read does not stop the others.
 async fn store_all(wiring: &Wiring, found: Vec<RunbookFile>) -> anyhow::Result<Summary> {
-    let found = distinct(found)?;
+    let found = deduplicate(found)?;
     ensure!(!found.is_empty(), "no Markdown files found");
     let embedder = tokio::task::block_in_place(embedder)
         .inspect(|embedder| embedder.seal())
@@ -93,7 +93,7 @@ async fn store_all(wiring: &Wiring, found: Vec<RunbookFile>) -> anyhow::Result<S
     let mut summary = Summary::default();
     let bar = indicatif::ProgressBar::new(found.len() as u64);
     for file in bar.wrap_iter(found.into_iter()) {
-        let question = match tokio::task::block_in_place(|| prepare(&file, embedder)) {
+        let question = match tokio::task::block_in_place(|| build_store_request(&file, embedder)) {
             Ok(question) => question,
             Err(error) => {
                 bar.suspend(|| eprintln!("{}: {error:#}", file.source));
@@ -104,7 +104,7 @@ async fn store_all(wiring: &Wiring, found: Vec<RunbookFile>) -> anyhow::Result<S
             }
         };
         let Answer::Document { document } = ask(wiring, &question).await? else {
-            return unexpected();
+            return unexpected_answer();
         };
         if document.confirmed_by.is_none() && !document.supports.is_empty() {
             summary.to_confirm.push(document.id);
@@ -116,7 +116,7 @@ async fn store_all(wiring: &Wiring, found: Vec<RunbookFile>) -> anyhow::Result<S
 }
 
 /// Drops files that were named twice, and refuses files that would replace each other.
-fn distinct(mut files: Vec<RunbookFile>) -> anyhow::Result<Vec<RunbookFile>> {
+fn deduplicate(mut files: Vec<RunbookFile>) -> anyhow::Result<Vec<RunbookFile>> {
     files.sort_by(|a, b| a.id.cmp(&b.id));
     files.dedup();
     if let Some([a, b]) = files.windows(2).find(|pair| pair[0].id == pair[1].id) {
@@ -131,12 +131,15 @@ fn distinct(mut files: Vec<RunbookFile>) -> anyhow::Result<Vec<RunbookFile>> {
 }
 
 /// Reads a file, and returns the request that stores it.
-fn prepare(file: &RunbookFile, embedder: Option<&dyn Embedder>) -> anyhow::Result<Question> {
+fn build_store_request(
+    file: &RunbookFile,
+    embedder: Option<&dyn Embedder>,
+) -> anyhow::Result<Question> {
     let text = picket_files::read_text(&file.path).context("could not be read")?;
-    let text = read(files::name(&file.path), &text)?;
+    let text = read(files::name_without_extensions(&file.path), &text)?;
     let mut passages = text.passages;
     if let Some(embedder) = embedder {
-        embed(embedder, &text.title, &mut passages)?;
+        embed_passages(embedder, &text.title, &mut passages)?;
     }
     let document = TeamDocument {
         id: file.id.clone(),
@@ -156,7 +159,11 @@ fn prepare(file: &RunbookFile, embedder: Option<&dyn Embedder>) -> anyhow::Resul
     Ok(question)
 }
 
-fn embed(embedder: &dyn Embedder, title: &str, passages: &mut [TeamPassage]) -> anyhow::Result<()> {
+fn embed_passages(
+    embedder: &dyn Embedder,
+    title: &str,
+    passages: &mut [TeamPassage],
+) -> anyhow::Result<()> {
     let texts: Vec<_> = passages
         .iter()
         .map(|passage| passage.indexed(title))

@@ -7,24 +7,24 @@ use reqwest::Url;
 use std::path::Path;
 use std::time::Duration;
 
-const TIMEOUT: Duration = Duration::from_secs(30);
-/// More than the longest runbook has in any encoding.
-const BYTES_MAX: usize = 1 << 20;
+const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(30);
+/// Maximum size of a download. It exceeds the size limit of a runbook in any text encoding.
+const DOWNLOAD_BYTES_MAX: usize = 1 << 20;
 
-pub fn url_in(argument: &Path) -> Option<Url> {
+pub fn parse_http_url(argument: &Path) -> Option<Url> {
     let url = Url::parse(argument.to_str()?).ok()?;
     matches!(url.scheme(), "http" | "https").then_some(url)
 }
 
 /// Saves the file in `folder`. Its id and source omit the URL's user, password and query, which may
 /// be secret.
-pub async fn fetch(url: Url, folder: &Path) -> anyhow::Result<RunbookFile> {
+pub async fn download_runbook(url: Url, folder: &Path) -> anyhow::Result<RunbookFile> {
     let source = url.origin().ascii_serialization() + url.path();
     let request = picket_http::client_for(&url)
-        .timeout(TIMEOUT)
+        .timeout(DOWNLOAD_TIMEOUT)
         .build()?
         .get(url.clone());
-    let response = picket_http::send(request, BYTES_MAX)
+    let response = picket_http::send(request, DOWNLOAD_BYTES_MAX)
         .await
         .map_err(|error| anyhow!("{source}: {}", picket_http::describe(error)))?;
     let advice = "use the address of the raw Markdown file, or `picket kb sync` for a repository";
@@ -43,7 +43,7 @@ pub async fn fetch(url: Url, folder: &Path) -> anyhow::Result<RunbookFile> {
         "{source}: the document is too long; split it"
     );
     let remote = Path::new(url.path());
-    let name = files::name(remote);
+    let name = files::name_without_extensions(remote);
     let path = folder.join(format!("{name}.md"));
     std::fs::write(&path, response.body)?;
     let host = url.host_str().unwrap_or_default();

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
-const EXTENSIONS: [&str; 3] = ["md", "markdown", "mdx"];
+const MARKDOWN_EXTENSIONS: [&str; 3] = ["md", "markdown", "mdx"];
 /// Maximum number of files per command. A folder with more is not a collection of runbooks.
 const FILES_MAX: usize = 50_000;
 /// Maximum time to clone a repository.
@@ -21,13 +21,13 @@ pub struct RunbookFile {
     pub source: String,
 }
 
-/// Returns a file, or all Markdown files in a folder, in the order of their names. The id is the
-/// path from the root of the git repository on, or else from the named folder on, so that a file
-/// keeps its id however it is added.
+/// Returns a file, or all Markdown files in a folder, in the order of their names. A file's id is
+/// its path relative to the parent of its git repository, so the id does not depend on the `path`
+/// argument. Outside a repository, the given folder serves as the root.
 ///
 /// # Errors
 /// Returns an error if the path cannot be read or holds too many files.
-pub fn find(path: &Path) -> anyhow::Result<Vec<RunbookFile>> {
+pub fn find_runbook_files(path: &Path) -> anyhow::Result<Vec<RunbookFile>> {
     let path = path
         .canonicalize()
         .with_context(|| path.display().to_string())?;
@@ -42,25 +42,25 @@ pub fn find(path: &Path) -> anyhow::Result<Vec<RunbookFile>> {
         .unwrap_or(folder);
     let mut files = Vec::new();
     if path.is_dir() {
-        walk(&path, &mut files)?;
+        collect_markdown_files(&path, &mut files)?;
     } else {
         files.push(path.clone());
     }
     Ok(files
         .into_iter()
         .map(|path| RunbookFile {
-            id: id(root, &path),
+            id: document_id(root, &path),
             source: path.display().to_string(),
             path,
         })
         .collect())
 }
 
-fn id(root: &Path, path: &Path) -> DocumentId {
+fn document_id(root: &Path, path: &Path) -> DocumentId {
     let below = path
         .strip_prefix(root)
         .unwrap_or(path)
-        .with_file_name(name(path));
+        .with_file_name(name_without_extensions(path));
     let root = root
         .file_name()
         .map_or_else(|| "runbooks".into(), |name| name.to_string_lossy());
@@ -69,7 +69,7 @@ fn id(root: &Path, path: &Path) -> DocumentId {
 
 /// Returns the name of a file without its extension, and without a second one as in
 /// `queue.html.md`.
-pub fn name(path: &Path) -> &str {
+pub fn name_without_extensions(path: &Path) -> &str {
     let name = path
         .file_stem()
         .and_then(|name| name.to_str())
@@ -77,7 +77,7 @@ pub fn name(path: &Path) -> &str {
     name.strip_suffix(".html").unwrap_or(name)
 }
 
-fn walk(folder: &Path, files: &mut Vec<PathBuf>) -> anyhow::Result<()> {
+fn collect_markdown_files(folder: &Path, files: &mut Vec<PathBuf>) -> anyhow::Result<()> {
     let entries = std::fs::read_dir(folder).with_context(|| folder.display().to_string())?;
     let mut paths = entries
         .map(|entry| Ok(entry?.path()))
@@ -88,7 +88,7 @@ fn walk(folder: &Path, files: &mut Vec<PathBuf>) -> anyhow::Result<()> {
             .file_name()
             .is_some_and(|name| name.to_string_lossy().starts_with('.') || name == "node_modules");
         let is_markdown = path.extension().is_some_and(|end| {
-            EXTENSIONS
+            MARKDOWN_EXTENSIONS
                 .iter()
                 .any(|known| end.eq_ignore_ascii_case(known))
         });
@@ -97,7 +97,7 @@ fn walk(folder: &Path, files: &mut Vec<PathBuf>) -> anyhow::Result<()> {
         }
         // Do not follow symbolic links to directories, because they can form a cycle.
         if path.is_dir() && !path.is_symlink() {
-            walk(&path, files)?;
+            collect_markdown_files(&path, files)?;
         } else if is_markdown && path.is_file() {
             if files.len() >= FILES_MAX {
                 bail!("more than {FILES_MAX} Markdown files: name a folder that has only runbooks");
@@ -122,13 +122,13 @@ impl TempClone {
         self.parent.join(&self.name)
     }
 
-    /// Returns the Markdown files. Their sources begin with [`TempClone::sources`].
+    /// Returns the Markdown files. The `source` of each starts with [`TempClone::source_prefix`].
     ///
     /// # Errors
-    /// Same as [`find`].
+    /// Same as [`find_runbook_files`].
     pub fn files(&self) -> anyhow::Result<Vec<RunbookFile>> {
         let folder = self.folder().canonicalize()?;
-        let mut found = find(&folder)?;
+        let mut found = find_runbook_files(&folder)?;
         // A link in a repository must not bring other files of this machine into the store.
         found.retain(|file| {
             let target = file.path.canonicalize();
@@ -138,14 +138,14 @@ impl TempClone {
         });
         for file in &mut found {
             let below = file.path.strip_prefix(&folder).unwrap_or(&file.path);
-            file.source = format!("{}{}", self.sources(), below.display());
+            file.source = format!("{}{}", self.source_prefix(), below.display());
         }
         Ok(found)
     }
 
-    /// Returns the start of the sources of all files. It differs between repositories of the same
-    /// name.
-    pub fn sources(&self) -> String {
+    /// Returns the prefix of every file's `source`: the repository's address and a slash. Unlike
+    /// document ids, it distinguishes two repositories with the same name.
+    pub fn source_prefix(&self) -> String {
         format!("{}/", self.address)
     }
 }
@@ -173,7 +173,7 @@ fn without_password(repository: &str) -> String {
 ///
 /// # Errors
 /// Returns an error if git fails. It does not ask for a password.
-pub async fn clone(repository: &str) -> anyhow::Result<TempClone> {
+pub async fn clone_repository(repository: &str) -> anyhow::Result<TempClone> {
     let last = repository
         .trim_end_matches('/')
         .rsplit(['/', ':'])
@@ -192,7 +192,7 @@ pub async fn clone(repository: &str) -> anyhow::Result<TempClone> {
     };
     let mut git = tokio::process::Command::new("git");
     git.args(["clone", "--quiet"]);
-    // Git links the files of a local repository, and warns that it ignores the depth.
+    // For a local repository, git ignores `--depth` and prints a warning.
     if !Path::new(repository).exists() {
         git.args(["--depth", "1"]);
     }
@@ -228,7 +228,7 @@ mod tests {
             std::fs::write(root.join(file), "x").unwrap();
         }
         let ids = |path: &Path| {
-            find(path)
+            find_runbook_files(path)
                 .unwrap()
                 .into_iter()
                 .map(|found| found.id.0)
@@ -242,7 +242,7 @@ mod tests {
             ids(&root.join("alerts/queue.html.md")),
             ["shop/alerts/queue"]
         );
-        assert!(find(&root.join("missing")).is_err());
+        assert!(find_runbook_files(&root.join("missing")).is_err());
     }
 
     #[test]

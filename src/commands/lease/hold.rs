@@ -1,7 +1,7 @@
 //! `picket lease acquire | queue | renew | release`: lets other automation use the coordinator's
 //! leases.
 
-use crate::commands::{request_id, user_client};
+use crate::commands::{new_request_id, user_client};
 use crate::wiring::Wiring;
 use anyhow::bail;
 use picket_core::config::Span;
@@ -32,19 +32,19 @@ pub enum HoldCommand {
         #[arg(long, value_parser = ["containment", "repair", "savings"], default_value = "repair")]
         priority: String,
         /// Maximum time to wait for the lease.
-        #[arg(long, default_value = "1m", value_parser = span)]
+        #[arg(long, default_value = "1m", value_parser = parse_span)]
         timeout: Span,
     },
     /// Renew a lease, including all scopes that were acquired with it.
     Renew {
         /// Any scope of the lease.
-        #[arg(value_parser = scope)]
+        #[arg(value_parser = parse_scope)]
         scope: Scope,
         /// Fencing token of the scope.
         #[arg(long)]
         token: u64,
         /// New duration of the lease, counted from now, between 1s and 1h.
-        #[arg(long, default_value = "1m", value_parser = span)]
+        #[arg(long, default_value = "1m", value_parser = parse_span)]
         ttl: Span,
         /// Print JSON.
         #[arg(long)]
@@ -53,7 +53,7 @@ pub enum HoldCommand {
     /// Release a lease, including all scopes that were acquired with it.
     Release {
         /// Any scope of the lease.
-        #[arg(value_parser = scope)]
+        #[arg(value_parser = parse_scope)]
         scope: Scope,
         /// Fencing token of the scope.
         #[arg(long)]
@@ -68,10 +68,10 @@ pub enum HoldCommand {
 #[derive(Clone, Debug, clap::Args)]
 pub struct LeaseArgs {
     /// Scopes to acquire together: ns:CLUSTER/NAMESPACE, cluster:CLUSTER or ext:SYSTEM/ID.
-    #[arg(required = true, value_parser = scope)]
+    #[arg(required = true, value_parser = parse_scope)]
     scopes: Vec<Scope>,
     /// Duration of the lease, between 1s and 1h.
-    #[arg(long, default_value = "1m", value_parser = span)]
+    #[arg(long, default_value = "1m", value_parser = parse_span)]
     ttl: Span,
     /// Print JSON.
     #[arg(long)]
@@ -80,7 +80,7 @@ pub struct LeaseArgs {
 
 impl LeaseArgs {
     /// Returns the scopes sorted and without duplicates, as the coordinator requires.
-    fn sorted(&self) -> Vec<Scope> {
+    fn sorted_scopes(&self) -> Vec<Scope> {
         let mut scopes = self.scopes.clone();
         scopes.sort();
         scopes.dedup();
@@ -88,11 +88,11 @@ impl LeaseArgs {
     }
 }
 
-fn scope(text: &str) -> Result<Scope, String> {
+fn parse_scope(text: &str) -> Result<Scope, String> {
     Scope::try_from(text.to_owned())
 }
 
-fn span(text: &str) -> Result<Span, String> {
+fn parse_span(text: &str) -> Result<Span, String> {
     Span::try_from(text.to_owned())
 }
 
@@ -110,12 +110,12 @@ pub async fn run(wiring: &Wiring, command: &HoldCommand) -> anyhow::Result<()> {
             let answer = crate::commands::submit(
                 wiring,
                 Command::AcquireLease {
-                    scopes: args.sorted(),
+                    scopes: args.sorted_scopes(),
                     ttl_ms: args.ttl.ms(),
                 },
             )
             .await?;
-            print(answer, args.json)
+            print_lease_answer(answer, args.json)
         }
         HoldCommand::Queue {
             args,
@@ -128,11 +128,11 @@ pub async fn run(wiring: &Wiring, command: &HoldCommand) -> anyhow::Result<()> {
                 _ => LeasePriority::Repair,
             };
             let command = Command::QueueLease {
-                scopes: args.sorted(),
+                scopes: args.sorted_scopes(),
                 ttl_ms: args.ttl.ms(),
                 priority,
             };
-            print(wait_in_queue(wiring, command, *timeout).await?, args.json)
+            print_lease_answer(wait_in_queue(wiring, command, *timeout).await?, args.json)
         }
         HoldCommand::Renew {
             scope,
@@ -145,7 +145,7 @@ pub async fn run(wiring: &Wiring, command: &HoldCommand) -> anyhow::Result<()> {
                 token: FencingToken(*token),
                 ttl_ms: ttl.ms(),
             };
-            print(crate::commands::submit(wiring, command).await?, *json)
+            print_lease_answer(crate::commands::submit(wiring, command).await?, *json)
         }
         HoldCommand::Release { scope, token, json } => {
             crate::commands::submit(
@@ -168,7 +168,7 @@ pub async fn run(wiring: &Wiring, command: &HoldCommand) -> anyhow::Result<()> {
 /// Repeats the same request until the lease is granted. The repetition keeps the request's place in
 /// the queue.
 async fn wait_in_queue(wiring: &Wiring, command: Command, timeout: Span) -> anyhow::Result<Answer> {
-    let (client, id) = (user_client(wiring)?, request_id());
+    let (client, id) = (user_client(wiring)?, new_request_id());
     let deadline = Instant::now() + Duration::from_millis(timeout.ms().unsigned_abs());
     loop {
         match client.submit(id.clone(), command.clone()).await? {
@@ -176,7 +176,9 @@ async fn wait_in_queue(wiring: &Wiring, command: Command, timeout: Span) -> anyh
                 bail!("timed out; {position} requests ahead")
             }
             Answer::Waiting { position, .. } => tracing::info!(position, "waiting"),
-            Answer::Refused { violations } => return Err(crate::commands::refusal(&violations)),
+            Answer::Refused { violations } => {
+                return Err(crate::commands::refusal_error(&violations));
+            }
             answer => return Ok(answer),
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -191,7 +193,7 @@ struct LeaseGrant {
     preempt_at: Option<Timestamp>,
 }
 
-fn print(answer: Answer, json: bool) -> anyhow::Result<()> {
+fn print_lease_answer(answer: Answer, json: bool) -> anyhow::Result<()> {
     let Answer::Leased {
         tokens,
         expires_at,

@@ -51,8 +51,8 @@ pub(super) async fn run(coordinator: &impl Coordinator, json: bool) -> anyhow::R
         match coordinator.status().await {
             Ok(status) => {
                 is_unreachable = false;
-                let now = by_scope(&status);
-                for event in changes(&before, &now, status.now) {
+                let now = leases_by_scope(&status);
+                for event in diff_leases(&before, &now, status.now) {
                     println!(
                         "{}",
                         if json {
@@ -78,7 +78,7 @@ pub(super) async fn run(coordinator: &impl Coordinator, json: bool) -> anyhow::R
     }
 }
 
-fn by_scope(status: &CoordinatorStatus) -> BTreeMap<Scope, LeaseView> {
+fn leases_by_scope(status: &CoordinatorStatus) -> BTreeMap<Scope, LeaseView> {
     status
         .leases
         .iter()
@@ -88,7 +88,7 @@ fn by_scope(status: &CoordinatorStatus) -> BTreeMap<Scope, LeaseView> {
 
 /// Returns the changes. The end of a lease comes first, because a scope is released before its next
 /// holder gets it.
-fn changes(
+fn diff_leases(
     before: &BTreeMap<Scope, LeaseView>,
     now: &BTreeMap<Scope, LeaseView>,
     at: Timestamp,
@@ -165,7 +165,7 @@ fn describe(event: &LeaseEvent) -> String {
 mod tests {
     use super::*;
 
-    fn lease(name: &str, token: u64, preempt_at: Option<i64>) -> (Scope, LeaseView) {
+    fn sample_lease(name: &str, token: u64, preempt_at: Option<i64>) -> (Scope, LeaseView) {
         let scope = Scope::External("test".into(), name.into());
         let view = LeaseView {
             scope: scope.clone(),
@@ -181,18 +181,18 @@ mod tests {
     #[test]
     fn reports_holder_changes_but_not_renewals() {
         let before = BTreeMap::from([
-            lease("kept", 1, None),
-            lease("handed", 2, None),
-            lease("gone", 3, None),
-            lease("noticed", 4, None),
+            sample_lease("kept", 1, None),
+            sample_lease("handed", 2, None),
+            sample_lease("gone", 3, None),
+            sample_lease("noticed", 4, None),
         ]);
         let now = BTreeMap::from([
-            lease("kept", 1, None),
-            lease("handed", 7, None),
-            lease("new", 6, None),
-            lease("noticed", 4, Some(50)),
+            sample_lease("kept", 1, None),
+            sample_lease("handed", 7, None),
+            sample_lease("new", 6, None),
+            sample_lease("noticed", 4, Some(50)),
         ]);
-        let events = changes(&before, &now, Timestamp(5));
+        let events = diff_leases(&before, &now, Timestamp(5));
         let kinds: Vec<String> = events
             .iter()
             .map(|e| {
@@ -215,7 +215,7 @@ mod tests {
             ]
         );
         assert_eq!(
-            changes(&now, &now, Timestamp(6)),
+            diff_leases(&now, &now, Timestamp(6)),
             [],
             "each change is reported once"
         );

@@ -29,7 +29,7 @@ pub enum ModelCommand {
         hub: String,
         /// Use only this source. By default, Picket tries the hub and then the Python package.
         #[arg(long, value_name = "SOURCE")]
-        from: Option<download::Source>,
+        from: Option<download::ModelSource>,
         /// Print JSON.
         #[arg(long)]
         json: bool,

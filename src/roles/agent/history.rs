@@ -1,7 +1,7 @@
-//! Connects the agents with the store. Each exchange runs as a task, one of each kind at a time,
-//! and the agents' step only collects those that have ended.
+//! Connects the agents with the store. Requests run as background tasks, at most one of each kind,
+//! so the agents never wait for the store.
 
-use crate::roles::store::client::{ask, retry, send};
+use crate::roles::store::client::{query_store, retry, send_records};
 use picket_agent_runtime::{AgentGroup, Case};
 use picket_core::ids::{AgentKind, ClusterName, IncidentId, ServiceId};
 use picket_core::ports::{
@@ -17,35 +17,35 @@ use tokio::task::JoinSet;
 
 /// Time between two saves of the baselines. The bus must still have the telemetry since the last
 /// one when an agent starts.
-const SAVE_EVERY_MS: i64 = 10 * 60_000;
-/// Bounds the work of one step.
+const BASELINE_SAVE_INTERVAL_MS: i64 = 10 * 60_000;
+/// Maximum number of services whose baselines one step uploads, to keep the step short.
 const SERVICES_PER_STEP: usize = 25;
 /// How far back measures are sent. A detector keeps its values this long at the default interval.
-const BACKLOG_MS: i64 = 29 * 60_000;
+const MEASURE_BACKLOG_MAX_MS: i64 = 29 * 60_000;
 const LOOKUP_DEADLINE: Duration = Duration::from_secs(120);
 
-pub struct History {
+pub struct HistorySync {
     bus: JetStreamBus,
     /// The agent under whose name the process saves its baselines.
     agent: AgentKind,
     /// All agents read the same telemetry, so only one writes measures.
     writes_measures: bool,
     loading: JoinSet<Vec<(ServiceId, Learned)>>,
-    clusters: BTreeMap<ClusterName, Outbox>,
+    clusters: BTreeMap<ClusterName, ClusterUploads>,
     /// The fingerprint with which each incident was looked up.
     looked_up: BTreeMap<IncidentId, String>,
     lookup: JoinSet<(IncidentId, Option<String>)>,
 }
 
-impl History {
+impl HistorySync {
     /// Starts to load the baselines. Returns `None` without agents.
     pub fn start(bus: JetStreamBus, kinds: &[AgentKind]) -> Option<Self> {
-        // Only FinOps counts idle time, so its record is the complete one.
+        // Prefer the baselines of the FinOps agent, because only they include idle time.
         let agent = *kinds
             .iter()
             .min_by_key(|kind| (**kind != AgentKind::FinOps, **kind))?;
         let mut loading = JoinSet::new();
-        loading.spawn(load(bus.clone(), agent));
+        loading.spawn(load_baselines(bus.clone(), agent));
         Some(Self {
             bus,
             agent,
@@ -57,7 +57,7 @@ impl History {
         })
     }
 
-    /// Passes on what the store has answered, and starts the next exchanges.
+    /// Passes the store's responses to the agents, and starts the next requests.
     pub async fn step(
         &mut self,
         agents: &mut AgentGroup<
@@ -78,20 +78,22 @@ impl History {
             if self.writes_measures {
                 outbox.send_measures(&self.bus, detector);
             }
-            // Saving earlier would replace weeks of history with one hour.
+            // Save only after the stored baselines are loaded. Otherwise newly learned baselines
+            // would overwrite weeks of history.
             if self.loading.is_empty() {
                 outbox.send_baselines(&self.bus, self.agent, detector, now);
             }
         }
-        self.look_up(agents.cases().collect());
+        self.start_incident_lookup(agents.cases().collect());
         match self.lookup.try_join_next() {
             Some(Ok((id, text))) => agents.set_seen_before(&id, text).await,
             _ => Ok(()),
         }
     }
 
-    /// Asks whether the newest incident that was not looked up yet was seen before.
-    fn look_up(&mut self, cases: BTreeMap<&IncidentId, &Case>) {
+    /// Asks the store for earlier occurrences of the newest incident that has not been looked up
+    /// yet.
+    fn start_incident_lookup(&mut self, cases: BTreeMap<&IncidentId, &Case>) {
         self.looked_up.retain(|id, _| cases.contains_key(id));
         let new = cases
             .values()
@@ -102,14 +104,14 @@ impl History {
             self.looked_up
                 .insert(incident.id.clone(), incident.fingerprint.clone());
             self.lookup
-                .spawn(seen_before(self.bus.clone(), incident.into()));
+                .spawn(find_earlier_occurrence(self.bus.clone(), incident.into()));
         }
     }
 }
 
-/// What is being sent, and what is next, for one cluster.
+/// Tracks the uploads of one cluster's measures and baselines to the store.
 #[derive(Default)]
-struct Outbox {
+struct ClusterUploads {
     measures: JoinSet<()>,
     next_minute: Timestamp,
     baselines: JoinSet<()>,
@@ -117,12 +119,12 @@ struct Outbox {
     unsaved: Vec<ServiceId>,
 }
 
-impl Outbox {
+impl ClusterUploads {
     fn send_measures(&mut self, bus: &JetStreamBus, detector: &Detector) {
         let Some(closed) = detector.closed_at().filter(|_| is_idle(&mut self.measures)) else {
             return;
         };
-        let oldest = Step::Minute.start(closed.plus_ms(-BACKLOG_MS));
+        let oldest = Step::Minute.start(closed.plus_ms(-MEASURE_BACKLOG_MAX_MS));
         let at = self.next_minute.max(oldest);
         let end = at.plus_ms(Step::Minute.ms());
         if end > closed {
@@ -142,7 +144,7 @@ impl Outbox {
         let measures = measures.filter(|one| one.fault().is_none()).collect();
         let (bus, question) = (bus.clone(), |measures| Question::PutMeasures { measures });
         self.measures
-            .spawn(async move { send(&bus, "store measures", measures, question).await });
+            .spawn(async move { send_records(&bus, "store measures", measures, question).await });
     }
 
     fn send_baselines(
@@ -159,7 +161,7 @@ impl Outbox {
         if self.unsaved.is_empty() || !is_idle(&mut self.baselines) {
             return;
         }
-        self.next_save = now.plus_ms(SAVE_EVERY_MS);
+        self.next_save = now.plus_ms(BASELINE_SAVE_INTERVAL_MS);
         let rest = self.unsaved.len().saturating_sub(SERVICES_PER_STEP);
         let services = self.unsaved.drain(rest..).filter_map(|service| {
             Some(Baselines {
@@ -171,7 +173,7 @@ impl Outbox {
         let (bus, services) = (bus.clone(), services.collect());
         let question = move |services| Question::PutBaselines { agent, services };
         self.baselines
-            .spawn(async move { send(&bus, "store baselines", services, question).await });
+            .spawn(async move { send_records(&bus, "store baselines", services, question).await });
     }
 }
 
@@ -179,11 +181,11 @@ fn is_idle(task: &mut JoinSet<()>) -> bool {
     task.is_empty() || task.try_join_next().is_some()
 }
 
-async fn load(bus: JetStreamBus, agent: AgentKind) -> Vec<(ServiceId, Learned)> {
+async fn load_baselines(bus: JetStreamBus, agent: AgentKind) -> Vec<(ServiceId, Learned)> {
     let (mut all, mut after) = (Vec::new(), None);
     loop {
         let question = Question::Baselines { agent, after };
-        let answer = retry("read baselines", || ask(&bus, &question)).await;
+        let answer = retry("read baselines", || query_store(&bus, &question)).await;
         let Answer::Baselines { services, next } = answer else {
             return all;
         };
@@ -203,10 +205,13 @@ async fn load(bus: JetStreamBus, agent: AgentKind) -> Vec<(ServiceId, Learned)> 
     }
 }
 
-async fn seen_before(bus: JetStreamBus, incident: Occurrence) -> (IncidentId, Option<String>) {
+async fn find_earlier_occurrence(
+    bus: JetStreamBus,
+    incident: Occurrence,
+) -> (IncidentId, Option<String>) {
     let (id, question) = (incident.id.clone(), Question::SeenBefore { incident });
     // One incident that cannot be looked up must not block the others.
-    let asked = retry("look up earlier incidents", || ask(&bus, &question));
+    let asked = retry("look up earlier incidents", || query_store(&bus, &question));
     match tokio::time::timeout(LOOKUP_DEADLINE, asked).await {
         Ok(Answer::SeenBefore { seen }) => (id, seen.map(|seen| seen.to_string())),
         _ => (id, None),

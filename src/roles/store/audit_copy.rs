@@ -1,6 +1,6 @@
 //! Copies an actuator's audit log to the store.
 
-use super::client::{retry, send};
+use super::client::{retry, send_records};
 use crate::roles::actuator::audit_file;
 use crate::wiring::Wiring;
 use picket_core::ports::AuditLog as _;
@@ -8,9 +8,9 @@ use picket_sqlite::SqliteAuditLog;
 use picket_store::{AuditCopy, Question};
 use std::time::Duration;
 
-const PURPOSE: &str = "copy audit records to the store";
+const TASK_DESCRIPTION: &str = "copy audit records to the store";
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
-/// Few, because the actuator's step waits while secrets are removed from them.
+/// Kept small, because redacting the records blocks the actuator's main loop.
 const RECORDS_PER_READ: usize = 50;
 
 /// Never returns. It has its own connections, so no action depends on the bus or the store.
@@ -19,11 +19,11 @@ pub async fn copy_audit_log(wiring: &Wiring, cluster: &str) {
         let file = wiring.data("audit")?.join(audit_file(cluster));
         Ok((wiring.bus().await?, SqliteAuditLog::open(file).await?))
     };
-    let (bus, log) = retry(PURPOSE, open).await;
+    let (bus, log) = retry(TASK_DESCRIPTION, open).await;
     let mut next = 1;
     loop {
         let read = || async { Ok(log.read(next, RECORDS_PER_READ).await?) };
-        let records = retry(PURPOSE, read).await;
+        let records = retry(TASK_DESCRIPTION, read).await;
         let Some(last) = records.last() else {
             tokio::time::sleep(POLL_INTERVAL).await;
             continue;
@@ -31,8 +31,8 @@ pub async fn copy_audit_log(wiring: &Wiring, cluster: &str) {
         next = last.seq + 1;
         let copy = |record| AuditCopy::of(cluster.into(), record);
         let copies = records.into_iter().map(copy).collect();
-        send(&bus, PURPOSE, copies, |records| Question::PutAudit {
-            records,
+        send_records(&bus, TASK_DESCRIPTION, copies, |records| {
+            Question::PutAudit { records }
         })
         .await;
     }

@@ -14,10 +14,10 @@ const BACKOFF: Backoff = Backoff {
     max_ms: 10_000,
 };
 /// The first failures are not logged, because the dashboard may start after the other roles.
-const WARN_AT_FAILURE: u32 = 8;
+const FAILURES_BEFORE_WARNING: u32 = 8;
 
 /// Sends a question to the process that owns the store and returns its answer.
-pub async fn ask(bus: &JetStreamBus, question: &Question) -> anyhow::Result<Answer> {
+pub async fn query_store(bus: &JetStreamBus, question: &Question) -> anyhow::Result<Answer> {
     let text = match bus.ask(SUBJECT, serde_json::to_vec(question)?).await {
         Err(PortError::NotFound { .. }) => bail!(
             "the dashboard, which serves the store, is not running: start `picket dashboard` or \
@@ -38,10 +38,10 @@ pub async fn retry<T, F: Future<Output = anyhow::Result<T>>>(
 ) -> T {
     let mut failures = 0;
     loop {
-        failures = (failures + 1).min(WARN_AT_FAILURE + 1);
+        failures = (failures + 1).min(FAILURES_BEFORE_WARNING + 1);
         match call().await {
             Ok(result) => return result,
-            Err(error) if failures == WARN_AT_FAILURE => {
+            Err(error) if failures == FAILURES_BEFORE_WARNING => {
                 tracing::warn!("failed to {purpose}; trying again: {error:#}");
             }
             Err(_) => {}
@@ -51,20 +51,20 @@ pub async fn retry<T, F: Future<Output = anyhow::Result<T>>>(
 }
 
 /// Sends records until the store has accepted all of them.
-pub async fn send<T: Serialize>(
+pub async fn send_records<T: Serialize>(
     bus: &JetStreamBus,
     purpose: &str,
     records: Vec<T>,
     question: impl Fn(Vec<T>) -> Question,
 ) {
-    for part in split(purpose, records) {
+    for part in split_into_messages(purpose, records) {
         let question = question(part);
-        retry(purpose, || ask(bus, &question)).await;
+        retry(purpose, || query_store(bus, &question)).await;
     }
 }
 
 /// Splits records into parts that fit into a message.
-fn split<T: Serialize>(purpose: &str, records: Vec<T>) -> Vec<Vec<T>> {
+fn split_into_messages<T: Serialize>(purpose: &str, records: Vec<T>) -> Vec<Vec<T>> {
     let (mut parts, mut room) = (Vec::<Vec<T>>::new(), 0);
     for record in records {
         let bytes = serde_json::to_vec(&record).map_or(0, |text| text.len()) + 1;

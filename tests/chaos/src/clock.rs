@@ -12,7 +12,7 @@ pub fn now_us() -> u64 {
     })
 }
 
-/// Returns the time that the nodes propose.
+/// Returns the shared clock as a timestamp. The nodes use it in place of the wall clock.
 #[must_use]
 pub fn now() -> Timestamp {
     Timestamp((now_us() / 1_000) as i64)

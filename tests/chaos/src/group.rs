@@ -1,6 +1,6 @@
 //! Starts, kills, pauses and resumes the processes of a group.
 
-use crate::namespaces::{self, Namespaces, OUTSIDE};
+use crate::namespaces::{self, CLIENT_ENDPOINT, Namespaces};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use picket_coordinator::pki;
@@ -12,7 +12,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-const NODES: u64 = 3;
+const NODE_COUNT: u64 = 3;
 const PORT: u16 = 7_501;
 
 /// Three node processes with their files and network. Dropping the group kills the processes.
@@ -39,16 +39,16 @@ impl Group {
     ) -> io::Result<Self> {
         let dir = tempfile::tempdir()?;
         let addresses: BTreeMap<u64, String> = match namespaces {
-            Some(_) => (1..=NODES)
+            Some(_) => (1..=NODE_COUNT)
                 .map(|id| (id, format!("{}:{PORT}", namespaces::address(id))))
                 .collect(),
             None => free_addresses()?,
         };
-        let principals: Vec<_> = (1..=NODES)
+        let principals: Vec<_> = (1..=NODE_COUNT)
             .map(Principal::Node)
             .chain(callers.iter().cloned())
             .collect();
-        let hosts: Vec<_> = (1..=NODES).map(namespaces::address).collect();
+        let hosts: Vec<_> = (1..=NODE_COUNT).map(namespaces::address).collect();
         pki::init_demo(&dir.path().join("pki"), &principals, &hosts).map_err(io::Error::other)?;
         let mut group = Self {
             program: program.to_owned(),
@@ -77,13 +77,13 @@ impl Group {
 
     /// Returns the directory with the certificates.
     #[must_use]
-    pub fn pki(&self) -> PathBuf {
+    pub fn pki_dir(&self) -> PathBuf {
         self.dir.path().join("pki")
     }
 
     /// Returns the process id of a node.
     #[must_use]
-    pub fn process(&self, id: u64) -> Option<u32> {
+    pub fn process_id(&self, id: u64) -> Option<u32> {
         self.processes.get(&id).map(Child::id)
     }
 
@@ -131,7 +131,7 @@ impl Group {
             .arg("--data")
             .arg(self.dir.path().join(format!("node-{id}")))
             .arg("--pki")
-            .arg(self.pki());
+            .arg(self.pki_dir());
         let child = command
             .stdin(Stdio::piped())
             .stdout(log.try_clone()?)
@@ -179,8 +179,10 @@ impl Group {
     ///
     /// # Errors
     /// Returns the error of the `ip` command.
-    pub fn cut(&mut self, links: &[(u64, u64)]) -> io::Result<()> {
-        self.namespaces.as_mut().map_or(Ok(()), |n| n.cut(links))
+    pub fn cut_links(&mut self, links: &[(u64, u64)]) -> io::Result<()> {
+        self.namespaces
+            .as_mut()
+            .map_or(Ok(()), |n| n.cut_links(links))
     }
 
     /// Restores links.
@@ -210,8 +212,8 @@ impl Group {
 
     /// Returns the endpoint that represents the clients in a link.
     #[must_use]
-    pub const fn outside() -> u64 {
-        OUTSIDE
+    pub const fn client_endpoint() -> u64 {
+        CLIENT_ENDPOINT
     }
 
     /// Creates a client that tries the nodes in the given order.
@@ -224,7 +226,7 @@ impl Group {
         nodes: &[u64],
         request_timeout_ms: u64,
     ) -> io::Result<CoordinatorClient> {
-        let pki = self.pki();
+        let pki = self.pki_dir();
         let read = |name: String| fs::read_to_string(pki.join(name));
         let stem = principal.file_stem();
         CoordinatorClient::connect(ClientConfig {
@@ -282,7 +284,7 @@ impl Drop for Group {
 /// Returns addresses with free ports.
 fn free_addresses() -> io::Result<BTreeMap<u64, String>> {
     // Bind all of them at the same time, so that they are distinct.
-    let listeners: Vec<_> = (1..=NODES)
+    let listeners: Vec<_> = (1..=NODE_COUNT)
         .map(|_| std::net::TcpListener::bind("127.0.0.1:0"))
         .collect::<Result<_, _>>()?;
     (1..)

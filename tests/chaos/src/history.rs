@@ -10,7 +10,7 @@ pub enum LockRequest {
     /// A release of the lease with this token.
     Release(u64),
     /// The current holder.
-    Look,
+    ReadHolder,
 }
 
 /// The answer. A lease is identified by its token.
@@ -45,7 +45,7 @@ pub struct Operation {
 impl Operation {
     /// Returns true if there was an answer.
     #[must_use]
-    pub const fn is_known(&self) -> bool {
+    pub const fn is_answered(&self) -> bool {
         !matches!(self.response, LockResponse::Unknown)
     }
 }

@@ -22,7 +22,7 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 /// Maximum number of steps. A correct history of a run needs far fewer.
-pub const STEPS_MAX: u64 = 5_000_000;
+pub const SEARCH_STEPS_MAX: u64 = 5_000_000;
 
 /// The result of a search.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,7 +41,7 @@ pub enum SearchResult {
         /// The calls of which none can come next.
         stuck: Vec<Operation>,
     },
-    /// The search stopped after [`STEPS_MAX`] steps without a result.
+    /// The search stopped after [`SEARCH_STEPS_MAX`] steps without a result.
     GaveUp,
 }
 
@@ -60,16 +60,16 @@ struct Search<'a> {
 }
 
 /// A step of the search that can be reverted.
-struct Choice {
+struct ReversibleStep {
     operation: usize,
     before: Lock,
     first: usize,
     left: Vec<usize>,
 }
 
-/// Returns true for a take without an answer.
+/// Returns true for a `LockRequest::Take` that got no answer.
 fn is_unanswered_take(operation: &Operation) -> bool {
-    operation.asked == LockRequest::Take && !operation.is_known()
+    operation.asked == LockRequest::Take && !operation.is_answered()
 }
 
 impl Search<'_> {
@@ -90,8 +90,9 @@ impl Search<'_> {
             }
         }
         found.retain(|index| self.operations[*index].began_us <= until_us);
-        let changes_nothing =
-            |operation: &Operation| operation.is_known() && lock.after(operation) == Some(lock);
+        let changes_nothing = |operation: &Operation| {
+            operation.is_answered() && lock.apply_operation(operation) == Some(lock)
+        };
         if let Some(at_once) = found
             .iter()
             .find(|index| changes_nothing(&self.operations[**index]))
@@ -106,12 +107,15 @@ impl Search<'_> {
         // The last element is tried first.
         found.sort_by_key(|index| {
             let operation = &self.operations[*index];
-            (operation.is_known(), std::cmp::Reverse(operation.ended_us))
+            (
+                operation.is_answered(),
+                std::cmp::Reverse(operation.ended_us),
+            )
         });
         found
     }
 
-    fn place(&mut self, index: usize) {
+    fn place_call(&mut self, index: usize) {
         self.placed[index] = true;
         self.set = self.set.wrapping_add(self.marks[index]);
         self.unanswered_takes += usize::from(is_unanswered_take(&self.operations[index]));
@@ -120,7 +124,7 @@ impl Search<'_> {
         }
     }
 
-    fn backtrack(&mut self, choice: &Choice) {
+    fn backtrack(&mut self, choice: &ReversibleStep) {
         self.placed[choice.operation] = false;
         self.set = self.set.wrapping_sub(self.marks[choice.operation]);
         self.unanswered_takes -=
@@ -128,7 +132,7 @@ impl Search<'_> {
         self.first = choice.first;
     }
 
-    fn digest(&self, lock: &Lock) -> (u64, u64) {
+    fn cache_key(&self, lock: &Lock) -> (u64, u64) {
         let mut hasher = DefaultHasher::new();
         (self.set, lock).hash(&mut hasher);
         (self.set, hasher.finish())
@@ -144,17 +148,17 @@ pub fn search(mut operations: Vec<Operation>) -> SearchResult {
         operations: &operations,
         marks: operations
             .iter()
-            .map(|o| if o.is_known() { rng.random() } else { 0 })
+            .map(|o| if o.is_answered() { rng.random() } else { 0 })
             .collect(),
         placed: vec![false; operations.len()],
         first: 0,
         set: 0,
         unanswered_takes: 0,
     };
-    let mut known_left = operations.iter().filter(|o| o.is_known()).count();
+    let mut known_left = operations.iter().filter(|o| o.is_answered()).count();
     let mut lock = Lock::default();
     let mut tried: BTreeMap<(u64, u64), usize> = BTreeMap::new();
-    let mut taken: Vec<Choice> = Vec::new();
+    let mut taken: Vec<ReversibleStep> = Vec::new();
     let mut left = search.candidates(lock);
     let mut best = (0, lock, left.clone());
     let mut steps = 0;
@@ -172,26 +176,26 @@ pub fn search(mut operations: Vec<Operation>) -> SearchResult {
                 };
             };
             search.backtrack(&choice);
-            known_left += usize::from(operations[choice.operation].is_known());
+            known_left += usize::from(operations[choice.operation].is_answered());
             (lock, left) = (choice.before, choice.left);
             continue;
         };
         steps += 1;
-        if steps > STEPS_MAX {
+        if steps > SEARCH_STEPS_MAX {
             return SearchResult::GaveUp;
         }
-        let Some(after) = lock.after(&operations[next]) else {
+        let Some(after) = lock.apply_operation(&operations[next]) else {
             continue;
         };
         let first = search.first;
-        search.place(next);
-        let choice = Choice {
+        search.place_call(next);
+        let choice = ReversibleStep {
             operation: next,
             before: lock,
             first,
             left: std::mem::take(&mut left),
         };
-        let fewest = tried.entry(search.digest(&after)).or_insert(usize::MAX);
+        let fewest = tried.entry(search.cache_key(&after)).or_insert(usize::MAX);
         let was_tried = *fewest <= search.unanswered_takes;
         *fewest = (*fewest).min(search.unanswered_takes);
         if was_tried {
@@ -199,7 +203,7 @@ pub fn search(mut operations: Vec<Operation>) -> SearchResult {
             left = choice.left;
             continue;
         }
-        known_left -= usize::from(operations[next].is_known());
+        known_left -= usize::from(operations[next].is_answered());
         taken.push(choice);
         lock = after;
         left = search.candidates(lock);

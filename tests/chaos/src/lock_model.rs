@@ -1,5 +1,5 @@
-//! The sequential model of a scope: a lock whose tokens only rise, with a lease that may expire,
-//! but not before its time.
+//! The sequential model of a scope: a lock with increasing tokens, whose lease may expire at any
+//! time after its TTL.
 
 use crate::history::{LockRequest, LockResponse, Operation};
 
@@ -24,7 +24,7 @@ pub struct Lock {
 }
 
 impl Lock {
-    fn has_ended(self, operation: &Operation) -> bool {
+    fn may_expire_before_end_of(self, operation: &Operation) -> bool {
         self.holder.is_none_or(|h| h.until_us <= operation.ended_us)
     }
 
@@ -32,7 +32,7 @@ impl Lock {
         self.holder.is_some_and(|h| h.token == Some(token))
     }
 
-    const fn freed(self) -> Self {
+    const fn without_holder(self) -> Self {
         Self {
             holder: None,
             ..self
@@ -40,7 +40,7 @@ impl Lock {
     }
 
     /// Returns the lock after its lease, if any, has expired.
-    fn freed_by_time(self) -> Self {
+    fn after_lease_expiry(self) -> Self {
         Self {
             holder: None,
             now_us: self.now_us.max(self.holder.map_or(0, |h| h.until_us)),
@@ -51,7 +51,7 @@ impl Lock {
     /// Returns the lock after the operation, or `None` if the operation is
     /// impossible in this state.
     #[must_use]
-    pub fn after(self, operation: &Operation) -> Option<Self> {
+    pub fn apply_operation(self, operation: &Operation) -> Option<Self> {
         if operation.ended_us < self.now_us {
             return None;
         }
@@ -62,22 +62,22 @@ impl Lock {
                     token: Some(token),
                     until_us,
                 });
-                (self.has_ended(operation) && token > self.last).then_some(Self {
+                (self.may_expire_before_end_of(operation) && token > self.last).then_some(Self {
                     last: token,
                     holder,
-                    ..self.freed_by_time()
+                    ..self.after_lease_expiry()
                 })
             }
             (LockRequest::Take, LockResponse::Refused) => self.holder.is_some().then_some(self),
             // The client never learned about this lease, so it does not rely on it, and the lease
             // may end at any time. Therefore all such takes are equivalent.
             (LockRequest::Take, LockResponse::Unknown) => {
-                self.has_ended(operation).then_some(Self {
+                self.may_expire_before_end_of(operation).then_some(Self {
                     holder: Some(Holder {
                         token: None,
                         until_us: 0,
                     }),
-                    ..self.freed_by_time()
+                    ..self.after_lease_expiry()
                 })
             }
             (LockRequest::Renew(token), LockResponse::Leased(same)) => {
@@ -88,18 +88,20 @@ impl Lock {
                 (same == token && self.is_held_with(token)).then_some(Self { holder, ..self })
             }
             (LockRequest::Release(token), LockResponse::Done | LockResponse::Unknown) => {
-                self.is_held_with(token).then_some(self.freed())
+                self.is_held_with(token).then_some(self.without_holder())
             }
             (LockRequest::Renew(token) | LockRequest::Release(token), LockResponse::Refused) => {
                 match self.is_held_with(token) {
                     false => Some(self),
-                    true => self.has_ended(operation).then_some(self.freed_by_time()),
+                    true => self
+                        .may_expire_before_end_of(operation)
+                        .then_some(self.after_lease_expiry()),
                 }
             }
-            (LockRequest::Look, LockResponse::Seen(None)) => {
-                self.has_ended(operation).then_some(self.freed_by_time())
-            }
-            (LockRequest::Look, LockResponse::Seen(Some(token))) => match self.holder {
+            (LockRequest::ReadHolder, LockResponse::Seen(None)) => self
+                .may_expire_before_end_of(operation)
+                .then_some(self.after_lease_expiry()),
+            (LockRequest::ReadHolder, LockResponse::Seen(Some(token))) => match self.holder {
                 Some(Holder {
                     token: None,
                     until_us,

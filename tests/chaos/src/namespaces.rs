@@ -12,13 +12,13 @@ use std::path::Path;
 use std::process::Command;
 
 /// The endpoint number of the clients.
-pub const OUTSIDE: u64 = 254;
+pub const CLIENT_ENDPOINT: u64 = 254;
 /// An unused hardware address.
 const UNUSED_MAC: &str = "02:00:00:00:00:fe";
 
 const NETNS_DIR: &str = "/run/netns";
 /// Prefix of the namespaces' names, followed by the process id of the run and the endpoint.
-const PREFIX: &str = "picket-chaos-";
+const NAMESPACE_PREFIX: &str = "picket-chaos-";
 
 /// Returns the address of a node or of the callers.
 #[must_use]
@@ -26,7 +26,7 @@ pub fn address(endpoint: u64) -> String {
     format!("10.77.0.{endpoint}")
 }
 
-fn ip(args: &[&str]) -> io::Result<String> {
+fn run_ip_command(args: &[&str]) -> io::Result<String> {
     let output = Command::new("ip").args(args).output()?;
     if output.status.success() {
         return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
@@ -36,7 +36,7 @@ fn ip(args: &[&str]) -> io::Result<String> {
 }
 
 /// Removes the namespaces of runs that were killed before they could do so.
-fn remove_orphans() {
+fn remove_orphaned_namespaces() {
     for entry in fs::read_dir(NETNS_DIR)
         .into_iter()
         .flatten()
@@ -44,10 +44,10 @@ fn remove_orphans() {
     {
         let name = entry.file_name().to_string_lossy().into_owned();
         let run = name
-            .strip_prefix(PREFIX)
+            .strip_prefix(NAMESPACE_PREFIX)
             .and_then(|rest| rest.split('-').next());
         if run.is_some_and(|run| !Path::new("/proc").join(run).exists()) {
-            let _ = ip(&["netns", "del", &name]);
+            let _ = run_ip_command(&["netns", "del", &name]);
         }
     }
 }
@@ -67,36 +67,36 @@ impl Namespaces {
     /// Returns the error of the `ip` command, for example without root or without
     /// support for namespaces.
     pub fn make(nodes: u64) -> io::Result<Self> {
-        remove_orphans();
+        remove_orphaned_namespaces();
         let made = Self {
             run: std::process::id(),
             nodes,
             cut: BTreeSet::new(),
         };
-        let outside = made.name(OUTSIDE);
-        ip(&["netns", "add", &outside])?;
-        ip(&["-n", &outside, "link", "set", "lo", "up"])?;
-        ip(&["-n", &outside, "link", "add", "hub", "type", "bridge"])?;
-        ip(&[
+        let outside = made.name(CLIENT_ENDPOINT);
+        run_ip_command(&["netns", "add", &outside])?;
+        run_ip_command(&["-n", &outside, "link", "set", "lo", "up"])?;
+        run_ip_command(&["-n", &outside, "link", "add", "hub", "type", "bridge"])?;
+        run_ip_command(&[
             "-n",
             &outside,
             "addr",
             "add",
-            &format!("{}/24", address(OUTSIDE)),
+            &format!("{}/24", address(CLIENT_ENDPOINT)),
             "dev",
             "hub",
         ])?;
-        ip(&["-n", &outside, "link", "set", "hub", "up"])?;
+        run_ip_command(&["-n", &outside, "link", "set", "hub", "up"])?;
         for node in 1..=nodes {
             let (name, link) = (made.name(node), format!("wire{node}"));
-            ip(&["netns", "add", &name])?;
-            ip(&["-n", &name, "link", "set", "lo", "up"])?;
-            ip(&[
+            run_ip_command(&["netns", "add", &name])?;
+            run_ip_command(&["-n", &name, "link", "set", "lo", "up"])?;
+            run_ip_command(&[
                 "-n", &outside, "link", "add", &link, "type", "veth", "peer", "name", "eth0",
                 "netns", &name,
             ])?;
-            ip(&["-n", &outside, "link", "set", &link, "master", "hub", "up"])?;
-            ip(&[
+            run_ip_command(&["-n", &outside, "link", "set", &link, "master", "hub", "up"])?;
+            run_ip_command(&[
                 "-n",
                 &name,
                 "addr",
@@ -105,7 +105,7 @@ impl Namespaces {
                 "dev",
                 "eth0",
             ])?;
-            ip(&["-n", &name, "link", "set", "eth0", "up"])?;
+            run_ip_command(&["-n", &name, "link", "set", "eth0", "up"])?;
         }
         Ok(made)
     }
@@ -113,7 +113,7 @@ impl Namespaces {
     /// Returns the name of the namespace of a node or of the callers.
     #[must_use]
     pub fn name(&self, endpoint: u64) -> String {
-        format!("{PREFIX}{}-{endpoint}", self.run)
+        format!("{NAMESPACE_PREFIX}{}-{endpoint}", self.run)
     }
 
     /// Moves this process into the callers' namespace. Call it while the
@@ -122,22 +122,26 @@ impl Namespaces {
     /// # Errors
     /// Returns the operating system's error.
     pub fn enter(&self) -> io::Result<()> {
-        let namespace = File::open(Path::new(NETNS_DIR).join(self.name(OUTSIDE)))?;
+        let namespace = File::open(Path::new(NETNS_DIR).join(self.name(CLIENT_ENDPOINT)))?;
         setns(namespace, CloneFlags::CLONE_NEWNET).map_err(io::Error::from)
     }
 
-    fn device(endpoint: u64) -> &'static str {
-        if endpoint == OUTSIDE { "hub" } else { "eth0" }
+    fn interface_name(endpoint: u64) -> &'static str {
+        if endpoint == CLIENT_ENDPOINT {
+            "hub"
+        } else {
+            "eth0"
+        }
     }
 
     /// Blocks these links, given as (from, to).
     ///
     /// # Errors
     /// Returns the error of the `ip` command.
-    pub fn cut(&mut self, links: &[(u64, u64)]) -> io::Result<()> {
+    pub fn cut_links(&mut self, links: &[(u64, u64)]) -> io::Result<()> {
         for (from, to) in links {
             let (name, to_address) = (self.name(*from), address(*to));
-            ip(&[
+            run_ip_command(&[
                 "-n",
                 &name,
                 "neigh",
@@ -146,7 +150,7 @@ impl Namespaces {
                 "lladdr",
                 UNUSED_MAC,
                 "dev",
-                Self::device(*from),
+                Self::interface_name(*from),
                 "nud",
                 "permanent",
             ])?;
@@ -167,14 +171,14 @@ impl Namespaces {
             .collect::<Vec<_>>()
         {
             let (from, to) = link;
-            ip(&[
+            run_ip_command(&[
                 "-n",
                 &self.name(from),
                 "neigh",
                 "del",
                 &address(to),
                 "dev",
-                Self::device(from),
+                Self::interface_name(from),
             ])?;
             self.cut.remove(&link);
         }
@@ -193,9 +197,9 @@ impl Namespaces {
 
 impl Drop for Namespaces {
     fn drop(&mut self) {
-        for endpoint in (1..=self.nodes).chain([OUTSIDE]) {
+        for endpoint in (1..=self.nodes).chain([CLIENT_ENDPOINT]) {
             // This fails if the namespace was never created.
-            let _ = ip(&["netns", "del", &self.name(endpoint)]);
+            let _ = run_ip_command(&["netns", "del", &self.name(endpoint)]);
         }
     }
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 /// How to end a fault.
 #[derive(Debug)]
-enum Recovery {
+enum FaultCleanup {
     Start,
     Resume(u64),
     HealLinks(Vec<(u64, u64)>),
@@ -35,56 +35,62 @@ impl FaultSummary {
 }
 
 /// Returns the links in both directions.
-fn between(a: u64, b: u64) -> [(u64, u64); 2] {
+fn links_between(a: u64, b: u64) -> [(u64, u64); 2] {
     [(a, b), (b, a)]
 }
 
-fn apply(group: &mut Group, scheduled: &ScheduledFault, node: u64) -> io::Result<Recovery> {
+fn start_fault(
+    group: &mut Group,
+    scheduled: &ScheduledFault,
+    node: u64,
+) -> io::Result<FaultCleanup> {
     let others: Vec<u64> = group.ids().into_iter().filter(|id| *id != node).collect();
-    let outside = Group::outside();
+    let outside = Group::client_endpoint();
     let links: Vec<(u64, u64)> = match scheduled.fault {
         Fault::KillNine => {
             group.sigkill(node)?;
-            return Ok(Recovery::Start);
+            return Ok(FaultCleanup::Start);
         }
         Fault::Blackout => {
             group
                 .ids()
                 .into_iter()
                 .try_for_each(|id| group.sigkill(id))?;
-            return Ok(Recovery::Start);
+            return Ok(FaultCleanup::Start);
         }
         Fault::Pause => {
             group.pause(node);
-            return Ok(Recovery::Resume(node));
+            return Ok(FaultCleanup::Resume(node));
         }
         Fault::Isolated => others
             .iter()
             .copied()
             .chain([outside])
-            .flat_map(|other| between(node, other))
+            .flat_map(|other| links_between(node, other))
             .collect(),
         Fault::Unheard => others.iter().map(|other| (node, *other)).collect(),
         Fault::Deaf => others.iter().map(|other| (*other, node)).collect(),
-        Fault::Parted => between(node, others[scheduled.lasts_ms as usize % others.len()]).to_vec(),
-        Fault::Unreachable => between(node, outside).to_vec(),
+        Fault::Parted => {
+            links_between(node, others[scheduled.lasts_ms as usize % others.len()]).to_vec()
+        }
+        Fault::Unreachable => links_between(node, outside).to_vec(),
     };
-    group.cut(&links)?;
-    Ok(Recovery::HealLinks(links))
+    group.cut_links(&links)?;
+    Ok(FaultCleanup::HealLinks(links))
 }
 
-fn undo(group: &mut Group, recovery: &Recovery) -> io::Result<()> {
+fn end_fault(group: &mut Group, recovery: &FaultCleanup) -> io::Result<()> {
     match recovery {
         // After a blackout, all nodes must be started.
-        Recovery::Start => group
+        FaultCleanup::Start => group
             .ids()
             .into_iter()
             .try_for_each(|id| group.start_node(id)),
-        Recovery::Resume(node) => {
+        FaultCleanup::Resume(node) => {
             group.resume(*node);
             Ok(())
         }
-        Recovery::HealLinks(links) => group.heal_links(links),
+        FaultCleanup::HealLinks(links) => group.heal_links(links),
     }
 }
 
@@ -104,7 +110,7 @@ pub async fn inject_faults(
     until_us: u64,
 ) -> io::Result<FaultSummary> {
     let began_us = clock::now_us();
-    let mut pending: BTreeMap<(u64, u64), Recovery> = BTreeMap::new();
+    let mut pending: BTreeMap<(u64, u64), FaultCleanup> = BTreeMap::new();
     let mut done = FaultSummary::default();
     let mut ahead = (0..).zip(schedule).peekable();
     loop {
@@ -116,7 +122,7 @@ pub async fn inject_faults(
             (_, Some(at_us)) if next_us.is_none_or(|next| at_us <= next) => {
                 sleep_until(at_us).await;
                 if let Some((_, recovery)) = pending.pop_first() {
-                    undo(group, &recovery)?;
+                    end_fault(group, &recovery)?;
                 }
             }
             (Some(at_us), _) => {
@@ -141,7 +147,7 @@ pub async fn inject_faults(
                     (clock::now_us() - began_us) / 1_000,
                     scheduled.fault
                 );
-                let recovery = apply(group, scheduled, node)?;
+                let recovery = start_fault(group, scheduled, node)?;
                 *done.faults.entry(scheduled.fault).or_default() += 1;
                 pending.insert(
                     (clock::now_us() + scheduled.lasts_ms * 1_000, number),

@@ -1,4 +1,5 @@
-//! Runs one node as a process: the production `serve`, on the clock of the run.
+//! Runs one node as a process: the production `serve`, with the monotonic clock that all processes
+//! of the test share.
 
 use crate::clock;
 use picket_coordinator::{NodeConfig, RaftTimers, serve};
@@ -18,7 +19,7 @@ pub struct NodeOptions {
     #[arg(long)]
     pub listen: String,
     /// Address of a node. Repeat it for every node, including this one.
-    #[arg(long = "peer", value_name = "ID=HOST:PORT", value_parser = peer)]
+    #[arg(long = "peer", value_name = "ID=HOST:PORT", value_parser = parse_peer)]
     pub peers: Vec<(u64, String)>,
     /// Data directory.
     #[arg(long)]
@@ -28,7 +29,7 @@ pub struct NodeOptions {
     pub pki: PathBuf,
 }
 
-fn peer(text: &str) -> Result<(u64, String), String> {
+fn parse_peer(text: &str) -> Result<(u64, String), String> {
     let (id, address) = text.split_once('=').ok_or("expected ID=HOST:PORT")?;
     Ok((
         id.parse().map_err(|e| format!("{id}: {e}"))?,
@@ -38,18 +39,18 @@ fn peer(text: &str) -> Result<(u64, String), String> {
 
 /// Answers are stored for longer than a run, because every acknowledged command
 /// is sent again at the end.
-const RETENTION_MS: i64 = 60 * 60_000;
+const ANSWER_RETENTION_MS: i64 = 60 * 60_000;
 
 /// How long a place in the queue is kept without a poll.
-pub const WAIT_TTL_MS: i64 = 2_000;
+pub const QUEUE_PLACE_TTL_MS: i64 = 2_000;
 
 /// The settings of all nodes in a run.
 #[must_use]
 pub fn settings() -> Settings {
     Settings {
         demonstration: true,
-        request_retention_ms: RETENTION_MS,
-        wait_ttl_ms: WAIT_TTL_MS,
+        request_retention_ms: ANSWER_RETENTION_MS,
+        wait_ttl_ms: QUEUE_PLACE_TTL_MS,
         ..Settings::default()
     }
 }

@@ -13,7 +13,7 @@ pub struct AcceptedWrite {
 
 /// A refused access.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Refused {
+pub struct RefusedAccess {
     /// The token of the lease used.
     pub token: u64,
     pub client: u32,
@@ -24,7 +24,7 @@ pub struct Refused {
 
 /// The state and the history of a register.
 #[derive(Clone, Debug, Default)]
-pub struct Contents {
+pub struct RegisterContents {
     /// The highest accepted token.
     pub highest: u64,
     /// The last written value.
@@ -32,29 +32,29 @@ pub struct Contents {
     /// All accepted writes, in order.
     pub taken: Vec<AcceptedWrite>,
     /// All refused accesses.
-    pub refused: Vec<Refused>,
+    pub refused: Vec<RefusedAccess>,
 }
 
 /// A register protected by fencing tokens.
 #[derive(Debug, Default)]
-pub struct Register(Mutex<Contents>);
+pub struct Register(Mutex<RegisterContents>);
 
 impl Register {
-    fn contents(&self) -> MutexGuard<'_, Contents> {
+    fn contents(&self) -> MutexGuard<'_, RegisterContents> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn fenced<T>(
+    fn access_unless_token_is_stale<T>(
         &self,
         client: u32,
         token: u64,
         at_us: u64,
-        access: impl FnOnce(&mut Contents) -> T,
+        access: impl FnOnce(&mut RegisterContents) -> T,
     ) -> Option<T> {
         let mut contents = self.contents();
         if token < contents.highest {
             let highest = contents.highest;
-            contents.refused.push(Refused {
+            contents.refused.push(RefusedAccess {
                 token,
                 client,
                 highest,
@@ -69,12 +69,12 @@ impl Register {
     /// Reads the value and refuses lower tokens from now on. Returns `None`
     /// if the token is too low.
     pub fn read(&self, client: u32, token: u64, at_us: u64) -> Option<u64> {
-        self.fenced(client, token, at_us, |contents| contents.value)
+        self.access_unless_token_is_stale(client, token, at_us, |contents| contents.value)
     }
 
     /// Writes a value. Returns false if the token is too low.
     pub fn write(&self, client: u32, token: u64, value: u64, at_us: u64) -> bool {
-        let written = self.fenced(client, token, at_us, |contents| {
+        let written = self.access_unless_token_is_stale(client, token, at_us, |contents| {
             contents.value = value;
             contents.taken.push(AcceptedWrite {
                 token,
@@ -87,7 +87,7 @@ impl Register {
 
     /// Returns a copy of the state and the history.
     #[must_use]
-    pub fn snapshot(&self) -> Contents {
+    pub fn snapshot(&self) -> RegisterContents {
         self.contents().clone()
     }
 }

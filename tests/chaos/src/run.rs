@@ -18,11 +18,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 /// Number of clients.
-const WRITERS: u32 = 20;
+const WRITER_COUNT: u32 = 20;
 /// Number of registers, each with its own scope.
-const REGISTERS: usize = 5;
+const REGISTER_COUNT: usize = 5;
 /// Deadline of a writer's call. It is short, so that some outcomes stay unknown.
-const CALL_MS: u64 = 3_000;
+const WRITER_CALL_TIMEOUT_MS: u64 = 3_000;
 /// After healing, every node must serve within this time. It allows for other load on the machine.
 const HEAL_DEADLINE_S: u64 = 45;
 /// Deadline of a call that must be answered.
@@ -46,7 +46,7 @@ pub fn operator() -> Principal {
     Principal::Human("chaos".into())
 }
 
-fn principal(writer: u32) -> Principal {
+fn writer_principal(writer: u32) -> Principal {
     Principal::Human(format!("writer-{writer}"))
 }
 
@@ -57,7 +57,10 @@ fn principal(writer: u32) -> Principal {
 /// is a finding, not an error.
 pub async fn run(seed: u64, seconds: u64, namespaces: Option<Namespaces>) -> io::Result<Verdict> {
     let with_partitions = namespaces.is_some();
-    let callers: Vec<_> = (0..WRITERS).map(principal).chain([operator()]).collect();
+    let callers: Vec<_> = (0..WRITER_COUNT)
+        .map(writer_principal)
+        .chain([operator()])
+        .collect();
     let mut group = Group::start(&std::env::current_exe()?, &callers, namespaces)?;
     let ids = group.ids();
     let schedule = schedule::draw(seed, seconds, &ids, with_partitions);
@@ -82,15 +85,15 @@ async fn run_schedule(
     let ids = group.ids();
     wait_until_serving(group).await?;
     let shared = Arc::new(SharedState {
-        registers: (0..REGISTERS).map(|_| Register::default()).collect(),
+        registers: (0..REGISTER_COUNT).map(|_| Register::default()).collect(),
         closing: AtomicBool::new(false),
     });
     let until_us = clock::now_us() + seconds * 1_000_000;
     let mut writers = Vec::new();
-    for number in 0..WRITERS {
+    for number in 0..WRITER_COUNT {
         let mut order = ids.clone();
         order.rotate_left(number as usize % ids.len());
-        let client = group.client(&principal(number), &order, CALL_MS)?;
+        let client = group.client(&writer_principal(number), &order, WRITER_CALL_TIMEOUT_MS)?;
         writers.push(tokio::spawn(
             Writer::new(number, client, shared.clone(), seed).work(),
         ));
@@ -187,7 +190,7 @@ async fn resend_acknowledged(
         let mut order = group.ids();
         let by = number % order.len();
         order.rotate_left(by);
-        let client = group.client(&principal(number as u32), &order, LONG_TIMEOUT_MS)?;
+        let client = group.client(&writer_principal(number as u32), &order, LONG_TIMEOUT_MS)?;
         let acknowledged = record.acknowledged.clone();
         asking.push(tokio::spawn(resend_all(client, acknowledged)));
     }
@@ -242,7 +245,7 @@ async fn broken_invariants(group: &Group) -> Vec<String> {
         }
         Err(error) => found.push(format!("no status: {error}")),
     }
-    for number in 0..REGISTERS {
+    for number in 0..REGISTER_COUNT {
         let command = Command::QueueLease {
             scopes: vec![scope(number)],
             ttl_ms: 1_000,

@@ -22,9 +22,9 @@ pub enum Fault {
     Pause,
     /// All links of the node are cut, including those to clients.
     Isolated,
-    /// The other nodes receive nothing from it; clients do.
+    /// Packets from the node to other nodes are dropped. Clients are not affected.
     Unheard,
-    /// It receives nothing from the other nodes; clients reach it.
+    /// Packets from other nodes to the node are dropped. Clients are not affected.
     Deaf,
     /// The links between it and one other node are cut. The third node reaches both.
     Parted,

@@ -1,8 +1,8 @@
-//! The result of a run, checked from the outside.
+//! Checks a run by the clients' records and the registers, without the coordinator's own data.
 
 use crate::history::{LockRequest, LockResponse, Operation};
 use crate::linearize::{self, SearchResult};
-use crate::register::Contents;
+use crate::register::RegisterContents;
 use crate::writer::WriterRecord;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -64,7 +64,7 @@ impl fmt::Display for Verdict {
 
 /// Checks the recorded calls and the registers.
 #[must_use]
-pub fn of(records: &[WriterRecord], registers: &[Contents]) -> Verdict {
+pub fn of(records: &[WriterRecord], registers: &[RegisterContents]) -> Verdict {
     let mut verdict = Verdict::default();
     for record in records {
         verdict.late += record.late_writes;
@@ -81,10 +81,10 @@ pub fn of(records: &[WriterRecord], registers: &[Contents]) -> Verdict {
         by_scope.entry(*scope).or_default().push(*operation);
     }
     for (scope, operations) in by_scope {
-        verdict.answered += operations.iter().filter(|o| o.is_known()).count() as u64;
-        let granted = granted(&operations);
+        verdict.answered += operations.iter().filter(|o| o.is_answered()).count() as u64;
+        let granted = granted_leases(&operations);
         verdict.granted += granted.len() as u64;
-        verdict.findings.extend(tokens(scope, &granted));
+        verdict.findings.extend(check_tokens(scope, &granted));
         match linearize::search(operations) {
             SearchResult::Order { steps } => verdict.steps += steps,
             SearchResult::None {
@@ -99,20 +99,22 @@ pub fn of(records: &[WriterRecord], registers: &[Contents]) -> Verdict {
             }
             SearchResult::GaveUp => verdict.findings.push(format!(
                 "scope {scope}: the linearizability search gave up after {} steps",
-                linearize::STEPS_MAX
+                linearize::SEARCH_STEPS_MAX
             )),
         }
     }
     for (scope, contents) in registers.iter().enumerate() {
         verdict.written += contents.taken.len() as u64;
         verdict.refused += contents.refused.len() as u64;
-        verdict.findings.extend(register(scope, contents, records));
+        verdict
+            .findings
+            .extend(check_register(scope, contents, records));
     }
     verdict
 }
 
 /// Returns the granted leases, sorted by token.
-fn granted(operations: &[Operation]) -> Vec<(u64, &Operation)> {
+fn granted_leases(operations: &[Operation]) -> Vec<(u64, &Operation)> {
     let takes = operations.iter().filter(|o| o.asked == LockRequest::Take);
     let mut granted: Vec<_> = takes
         .filter_map(|o| {
@@ -129,7 +131,7 @@ fn granted(operations: &[Operation]) -> Vec<(u64, &Operation)> {
 
 /// Checks I2: a lease granted after another one was known has a higher token,
 /// and no two have the same.
-fn tokens(scope: usize, granted: &[(u64, &Operation)]) -> Vec<String> {
+fn check_tokens(scope: usize, granted: &[(u64, &Operation)]) -> Vec<String> {
     let mut found = Vec::new();
     // In the order of their tokens, no call may have ended before one with a lower token began.
     let mut began_us_max = 0;
@@ -151,7 +153,11 @@ fn tokens(scope: usize, granted: &[(u64, &Operation)]) -> Vec<String> {
 
 /// Checks a register: tokens never decreased, each one belonged to its writer, no write was lost,
 /// and only outdated tokens were refused.
-fn register(scope: usize, contents: &Contents, records: &[WriterRecord]) -> Vec<String> {
+fn check_register(
+    scope: usize,
+    contents: &RegisterContents,
+    records: &[WriterRecord],
+) -> Vec<String> {
     let mut found = Vec::new();
     let mut highest = 0;
     for (taken, expected) in contents.taken.iter().zip(1..) {

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 /// A lease counts as active only until this long before its end, because the two clocks involved
 /// are read at different moments.
-const SLACK_MS: u64 = 250;
+const LEASE_END_MARGIN_MS: u64 = 250;
 /// Maximum number of polls for a place in the queue.
 const QUEUE_POLLS_MAX: u32 = 30;
 
@@ -117,7 +117,7 @@ impl Writer {
             if self.rng.random_bool(0.15) {
                 self.read_holder().await;
             }
-            if let Some(lease) = self.take().await {
+            if let Some(lease) = self.take_lease().await {
                 self.use_lease(lease).await;
             }
             self.pause(10..120).await;
@@ -131,13 +131,18 @@ impl Writer {
     }
 
     fn record_call(&mut self, scopes: &[usize], operation: Operation) {
-        self.record.unknown += u64::from(!operation.is_known());
+        self.record.unknown += u64::from(!operation.is_answered());
         self.record
             .operations
             .extend(scopes.iter().map(|scope| (*scope, operation)));
     }
 
-    fn acknowledge(&mut self, request_id: &str, command: &Command, answer: &Answer) {
+    fn record_acknowledged_command(
+        &mut self,
+        request_id: &str,
+        command: &Command,
+        answer: &Answer,
+    ) {
         let (request_id, command, answer) =
             (request_id.to_owned(), command.clone(), answer.clone());
         self.record.acknowledged.push(AcknowledgedCommand {
@@ -147,8 +152,8 @@ impl Writer {
         });
     }
 
-    const fn holds_from(began_us: u64, ttl_ms: u64) -> u64 {
-        began_us + (ttl_ms.saturating_sub(SLACK_MS)) * 1_000
+    const fn valid_until_us(began_us: u64, ttl_ms: u64) -> u64 {
+        began_us + (ttl_ms.saturating_sub(LEASE_END_MARGIN_MS)) * 1_000
     }
 
     async fn read_holder(&mut self) {
@@ -167,7 +172,7 @@ impl Writer {
             let response = LockResponse::Seen(seen);
             let operation = Operation {
                 client: self.number,
-                asked: LockRequest::Look,
+                asked: LockRequest::ReadHolder,
                 response,
                 began_us,
                 ended_us,
@@ -178,12 +183,12 @@ impl Writer {
     }
 
     /// Takes a lease on one or two scopes, at once or through the queue.
-    async fn take(&mut self) -> Option<ActiveLease> {
+    async fn take_lease(&mut self) -> Option<ActiveLease> {
         let count = self.shared.registers.len();
         let first = self.rng.random_range(0..count);
         let ttl_ms = self.rng.random_range(1_000..3_000);
         if self.rng.random_bool(0.4) {
-            return self.take_queued(first, ttl_ms).await;
+            return self.take_lease_through_queue(first, ttl_ms).await;
         }
         let mut numbers = vec![first];
         if self.rng.random_bool(0.15) && first + 1 < count {
@@ -198,7 +203,7 @@ impl Writer {
             .client
             .submit(request_id.as_str().into(), command.clone())
             .await;
-        let holds_until_us = Self::holds_from(began_us, ttl_ms);
+        let holds_until_us = Self::valid_until_us(began_us, ttl_ms);
         let mut call = Operation {
             client: self.number,
             asked: LockRequest::Take,
@@ -209,7 +214,7 @@ impl Writer {
         };
         match answer {
             Ok(answer @ Answer::Leased { .. }) => {
-                self.leased(&numbers, call, ttl_ms, &request_id, &command, &answer)
+                self.record_granted_lease(&numbers, call, ttl_ms, &request_id, &command, &answer)
             }
             Ok(answer) if is_refusal(&answer, LimitRule::TargetBusy) => {
                 // With two scopes, it is unknown which one was leased.
@@ -217,7 +222,7 @@ impl Writer {
                     call.response = LockResponse::Refused;
                     self.record_call(&numbers, call);
                 }
-                self.acknowledge(&request_id, &command, &answer);
+                self.record_acknowledged_command(&request_id, &command, &answer);
                 None
             }
             Ok(answer) => {
@@ -234,9 +239,13 @@ impl Writer {
         }
     }
 
-    /// Polls with the same id until the lease is granted. Only for a single scope: a free scope can
-    /// be reserved for a request that waits for two.
-    async fn take_queued(&mut self, number: usize, ttl_ms: u64) -> Option<ActiveLease> {
+    /// Polls with the same id until the lease is granted. It queues for one scope only, because a
+    /// request that waits for two can reserve a free scope, which the lock model does not cover.
+    async fn take_lease_through_queue(
+        &mut self,
+        number: usize,
+        ttl_ms: u64,
+    ) -> Option<ActiveLease> {
         let command = Command::QueueLease {
             scopes: vec![scope(number)],
             ttl_ms: ttl_ms as i64,
@@ -263,7 +272,7 @@ impl Writer {
                 .await;
             let ended_us = clock::now_us();
             if ended_us.saturating_sub(before_us)
-                > (node::WAIT_TTL_MS as u64).saturating_sub(SLACK_MS) * 1_000
+                > (node::QUEUE_PLACE_TTL_MS as u64).saturating_sub(LEASE_END_MARGIN_MS) * 1_000
             {
                 // After such a long gap, a lease may have been granted and
                 // expired before this poll.
@@ -279,8 +288,15 @@ impl Writer {
             match answer {
                 Ok(answer @ Answer::Leased { .. }) => {
                     (call.ended_us, call.holds_until_us) =
-                        (ended_us, Self::holds_from(since_us, ttl_ms));
-                    return self.leased(&[number], call, ttl_ms, &request_id, &command, &answer);
+                        (ended_us, Self::valid_until_us(since_us, ttl_ms));
+                    return self.record_granted_lease(
+                        &[number],
+                        call,
+                        ttl_ms,
+                        &request_id,
+                        &command,
+                        &answer,
+                    );
                 }
                 Ok(Answer::Waiting { .. }) => {
                     since_us = asked_us;
@@ -309,7 +325,7 @@ impl Writer {
         None
     }
 
-    fn leased(
+    fn record_granted_lease(
         &mut self,
         numbers: &[usize],
         call: Operation,
@@ -344,13 +360,13 @@ impl Writer {
                 holds_until_us: call.holds_until_us,
             });
         }
-        self.acknowledge(request_id, command, answer);
+        self.record_acknowledged_command(request_id, command, answer);
         Some(ActiveLease { tokens, ttl_ms })
     }
 
     async fn use_lease(&mut self, lease: ActiveLease) {
         for _ in 0..self.rng.random_range(1..4) {
-            self.increment(&lease).await;
+            self.increment_registers(&lease).await;
             if self.rng.random_bool(0.3) {
                 self.renew(&lease).await;
             }
@@ -360,7 +376,7 @@ impl Writer {
             let beyond_ms = lease.ttl_ms + self.rng.random_range(200..1_500);
             tokio::time::sleep(Duration::from_millis(beyond_ms)).await;
             self.record.late_writes += 1;
-            self.increment(&lease).await;
+            self.increment_registers(&lease).await;
         }
         if self.rng.random_bool(0.8) {
             self.release(&lease).await;
@@ -369,7 +385,7 @@ impl Writer {
 
     /// Increments each register of the lease. If two writers did this at the same time,
     /// an update would be lost.
-    async fn increment(&mut self, lease: &ActiveLease) {
+    async fn increment_registers(&mut self, lease: &ActiveLease) {
         for (number, token) in &lease.tokens {
             let shared = self.shared.clone();
             let register = &shared.registers[*number];
@@ -390,7 +406,7 @@ impl Writer {
             token: FencingToken(token),
             ttl_ms: lease.ttl_ms as i64,
         };
-        let holds_until_us = Self::holds_from(clock::now_us(), lease.ttl_ms);
+        let holds_until_us = Self::valid_until_us(clock::now_us(), lease.ttl_ms);
         if self
             .renew_or_release(lease, LockRequest::Renew, command, holds_until_us)
             .await
@@ -473,7 +489,7 @@ impl Writer {
                 .push(format!("{request_id} {command:?}: {answer:?}"));
             return false;
         }
-        self.acknowledge(&request_id, &command, &answer);
+        self.record_acknowledged_command(&request_id, &command, &answer);
         is_granted
     }
 }

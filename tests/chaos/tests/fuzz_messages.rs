@@ -8,28 +8,28 @@ use picket_coordinator_chaos::fuzz::{self, Message, Mutator};
 use rand::RngExt as _;
 
 /// Total number of inputs.
-const INPUTS: u64 = 400_000;
+const INPUT_COUNT: u64 = 400_000;
 const MEMORY_MAX_MB: u64 = 400;
 /// The node that sends the messages.
-const NODE: u64 = 2;
+const SENDER_NODE_ID: u64 = 2;
 
 /// Decodes and validates a message. Returns true if it is accepted. A snapshot is validated as a
 /// whole, so a changed header is combined with a valid state and vice versa.
 fn is_accepted(kind: u8, body: &[u8], head: &[u8], state: &[u8]) -> bool {
     let snapshot = |head: &[u8], state: &[u8]| {
         serde_json::from_slice(head)
-            .is_ok_and(|head| validate::snapshot(NODE, &head, state).is_ok())
+            .is_ok_and(|head| validate::snapshot(SENDER_NODE_ID, &head, state).is_ok())
     };
     match kind {
         call_kind::APPEND => codec::append(body.to_vec().into())
-            .is_ok_and(|request| validate::append(NODE, &request).is_ok()),
+            .is_ok_and(|request| validate::append(SENDER_NODE_ID, &request).is_ok()),
         call_kind::VOTE | call_kind::PRE_VOTE => {
             codec::decode_exact::<VoteRequest<TypeConfig>>(body)
-                .is_ok_and(|request| validate::candidate(NODE, &request).is_ok())
+                .is_ok_and(|request| validate::candidate(SENDER_NODE_ID, &request).is_ok())
         }
         call_kind::TRANSFER_LEADER => {
             codec::decode_exact::<TransferLeaderRequest<TypeConfig>>(body)
-                .is_ok_and(|request| validate::transfer(NODE, &request).is_ok())
+                .is_ok_and(|request| validate::transfer(SENDER_NODE_ID, &request).is_ok())
         }
         call_kind::FORWARD => ForwardedCommand::read(&body.to_vec().into()).is_ok(),
         call_kind::SNAPSHOT_BEGIN => snapshot(body, state),
@@ -41,7 +41,7 @@ fn is_accepted(kind: u8, body: &[u8], head: &[u8], state: &[u8]) -> bool {
 
 #[test]
 fn mutated_node_messages_are_parsed_or_rejected() {
-    let mut messages = fuzz::messages(NODE, 7);
+    let mut messages = fuzz::messages(SENDER_NODE_ID, 7);
     messages.retain(|message| !message.body.is_empty());
     let body_of = |kind| {
         messages
@@ -62,15 +62,15 @@ fn mutated_node_messages_are_parsed_or_rejected() {
         );
     }
     let seeds = fuzz::seeds();
-    println!("seeds {seeds:?}, {INPUTS} inputs");
+    println!("seeds {seeds:?}, {INPUT_COUNT} inputs");
     let (mut accepted, mut refused) = (0, 0);
     for seed in &seeds {
         let mut mutator = Mutator::new(*seed);
-        for _ in 0..INPUTS / seeds.len() as u64 {
+        for _ in 0..INPUT_COUNT / seeds.len() as u64 {
             let Message { kind, body } = mutator.pick(&messages).clone();
             let other = mutator.pick(&messages).body.clone();
             let bytes = if mutator.rng.random_bool(0.1) {
-                mutator.garbage()
+                mutator.random_bytes()
             } else {
                 mutator.bytes(&body, &other)
             };

@@ -15,7 +15,7 @@ use picket_coordinator::raft::machine::Machine;
 use picket_coordinator::raft::network::Peers;
 use picket_coordinator::tls::Identity;
 use picket_coordinator::{RaftTimers, pki};
-use picket_coordinator_chaos::fuzz::{self, Mutator, Panics, SampleRequest};
+use picket_coordinator_chaos::fuzz::{self, Mutator, PanicRecorder, SampleRequest};
 use picket_coordinator_chaos::{clock, node};
 use picket_core::ids::{AgentKind, Principal};
 use rand::RngExt as _;
@@ -28,18 +28,18 @@ use std::time::{Duration, Instant};
 use tower::ServiceExt as _;
 
 /// Total number of inputs.
-const INPUTS: u64 = 50_000;
+const INPUT_COUNT: u64 = 50_000;
 /// Number of concurrent callers.
-const CALLERS: u64 = 64;
+const CONCURRENT_CALLERS: u64 = 64;
 /// Allowed growth of memory during the second half. By then, every bounded collection is full.
-const GROWTH_MAX_MB: u64 = 150;
+const MEMORY_GROWTH_MAX_MB: u64 = 150;
 /// Total limit of memory.
 const MEMORY_MAX_MB: u64 = 1_500;
 /// Deadline for answers to valid requests. It allows for other load on the machine.
 const ANSWER_DEADLINE: Duration = Duration::from_secs(20);
 
 /// Starts a group of one node.
-async fn single_node(dir: &Path) -> Arc<Node> {
+async fn start_single_node(dir: &Path) -> Arc<Node> {
     let pki_dir = dir.join("pki");
     pki::init_demo(&pki_dir, &[Principal::Node(1)], &[]).unwrap();
     let identity = Identity::read(&pki_dir, &Principal::Node(1)).unwrap();
@@ -99,7 +99,7 @@ fn request(method: &str, uri: Uri, body: Vec<u8>, by: Principal) -> Request<Body
 }
 
 /// Builds one input: usually a command, otherwise a request to another route or to an unknown one.
-fn input(mutator: &mut Mutator, corpus: &[SampleRequest], n: u64) -> Request<Body> {
+fn fuzzed_request(mutator: &mut Mutator, corpus: &[SampleRequest], n: u64) -> Request<Body> {
     let sample = mutator.pick(corpus).clone();
     let other = mutator.pick(corpus).request.clone();
     let by = if mutator.rng.random_bool(0.8) {
@@ -123,9 +123,9 @@ fn input(mutator: &mut Mutator, corpus: &[SampleRequest], n: u64) -> Request<Bod
             );
             request("POST", submit, body, by)
         }
-        85..92 => request("POST", submit, mutator.garbage(), by),
+        85..92 => request("POST", submit, mutator.random_bytes(), by),
         _ => {
-            let garbage = mutator.garbage();
+            let garbage = mutator.random_bytes();
             let tail: String = garbage
                 .iter()
                 .take(60)
@@ -164,30 +164,30 @@ async fn send(router: axum::Router, request: Request<Body>, answers: &[AtomicU64
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn fuzzed_requests_cause_no_panic_or_memory_leak() {
-    let panics = Panics::listen();
+    let panics = PanicRecorder::install();
     let dir = tempfile::tempdir().unwrap();
-    let node = single_node(dir.path()).await;
+    let node = start_single_node(dir.path()).await;
     let router = api::router(node.clone());
     let corpus = Arc::new(fuzz::requests());
     let answers: Arc<[AtomicU64; 600]> = Arc::new(std::array::from_fn(|_| AtomicU64::new(0)));
     let count: u64 = std::env::var("PICKET_FUZZ_INPUTS")
         .ok()
         .and_then(|text| text.parse().ok())
-        .unwrap_or(INPUTS);
+        .unwrap_or(INPUT_COUNT);
     let seeds = fuzz::seeds();
     println!("seeds {seeds:?}, {count} inputs");
     let begun = Instant::now();
     let mut half_mb = None;
     for (round, seed) in seeds.iter().enumerate() {
-        let per_caller = count / seeds.len() as u64 / CALLERS;
+        let per_caller = count / seeds.len() as u64 / CONCURRENT_CALLERS;
         let mut callers = tokio::task::JoinSet::new();
-        for caller in 0..CALLERS {
+        for caller in 0..CONCURRENT_CALLERS {
             let (router, corpus, answers) = (router.clone(), corpus.clone(), answers.clone());
             let mut mutator = Mutator::new(seed ^ (caller << 48));
             callers.spawn(async move {
                 for n in 0..per_caller {
-                    let number = (round as u64 * CALLERS + caller) * per_caller + n;
-                    let next = input(&mut mutator, &corpus, number);
+                    let number = (round as u64 * CONCURRENT_CALLERS + caller) * per_caller + n;
+                    let next = fuzzed_request(&mut mutator, &corpus, number);
                     send(router.clone(), next, &answers).await;
                 }
             });
@@ -211,7 +211,7 @@ async fn fuzzed_requests_cause_no_panic_or_memory_leak() {
         }
         if let Some(half_mb) = half_mb {
             assert!(
-                mb < half_mb + GROWTH_MAX_MB,
+                mb < half_mb + MEMORY_GROWTH_MAX_MB,
                 "seed {seed}: {mb} MB, {half_mb} MB half-way"
             );
         }

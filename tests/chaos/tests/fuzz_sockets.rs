@@ -23,22 +23,22 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 /// Total number of inputs.
-const INPUTS: u64 = 10_000;
+const INPUT_COUNT: u64 = 10_000;
 /// Number of concurrent callers.
-const CALLERS: u64 = 32;
+const CONCURRENT_CALLERS: u64 = 32;
 /// Number of additional connections that send nothing.
-const SILENT: usize = 100;
+const IDLE_CONNECTIONS: usize = 100;
 /// Allowed growth of a node's memory after the first seed.
-const GROWTH_MAX_MB: u64 = 120;
+const MEMORY_GROWTH_MAX_MB: u64 = 120;
 /// Deadline for answers to valid requests.
 const ANSWER_DEADLINE: Duration = Duration::from_secs(20);
 /// How long to wait for an answer or the end of the connection.
-const LISTEN: Duration = Duration::from_millis(40);
+const RESPONSE_WAIT: Duration = Duration::from_millis(40);
 /// The node whose certificate is misused. The other nodes are fuzzed with it.
-const NODE: u64 = 2;
+const SENDER_NODE_ID: u64 = 2;
 
 /// ALPN protocols offered in the handshake. The last two are unknown to the node.
-const PROTOCOLS: &[&[&[u8]]] = &[
+const ALPN_PROTOCOL_LISTS: &[&[&[u8]]] = &[
     &[b"http/1.1"],
     &[b"h2"],
     &[b"picket-raft/1"],
@@ -50,7 +50,7 @@ const PROTOCOLS: &[&[&[u8]]] = &[
 ];
 
 /// Builds the start of an HTTP/2 connection: preface, settings, and a HEADERS frame with the path.
-fn http2(path: &[u8]) -> Vec<u8> {
+fn http2_preface_and_headers(path: &[u8]) -> Vec<u8> {
     let mut bytes = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
     bytes.extend_from_slice(&[0, 0, 6, 4, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0, 100]);
     // Indexed fields: method GET, scheme https. Literal field: the path.
@@ -61,7 +61,7 @@ fn http2(path: &[u8]) -> Vec<u8> {
     bytes
 }
 
-fn http1(sample: &SampleRequest, path: &str) -> Vec<u8> {
+fn http1_request(sample: &SampleRequest, path: &str) -> Vec<u8> {
     let body = sample.request.to_string();
     let head = format!(
         "POST {path} HTTP/1.1\r\nhost: node-1.picket\r\ncontent-type: application/json\r\ncontent-length: {}\r\n\r\n",
@@ -80,10 +80,10 @@ fn client_input(mutator: &mut Mutator, corpus: &[SampleRequest]) -> Vec<u8> {
         "/healthz",
     ]);
     let sample = mutator.pick(corpus).clone();
-    let other = http1(mutator.pick(corpus), path);
+    let other = http1_request(mutator.pick(corpus), path);
     match mutator.rng.random_range(0..10) {
         0..3 => {
-            let request = http1(&sample, path);
+            let request = http1_request(&sample, path);
             mutator.bytes(&request, &other)
         }
         3..5 => {
@@ -92,21 +92,21 @@ fn client_input(mutator: &mut Mutator, corpus: &[SampleRequest]) -> Vec<u8> {
                     .unwrap_or_default(),
                 ..sample
             };
-            http1(&request, path)
+            http1_request(&request, path)
         }
         5..8 => {
-            let opening = http2(path.as_bytes());
+            let opening = http2_preface_and_headers(path.as_bytes());
             mutator.bytes(&opening, &other)
         }
         8 => command_frame(mutator, &sample),
-        _ => mutator.garbage(),
+        _ => mutator.random_bytes(),
     }
 }
 
 /// Builds a command frame, often a mutated one.
 fn command_frame(mutator: &mut Mutator, sample: &SampleRequest) -> Vec<u8> {
     let body = if mutator.rng.random_bool(0.3) {
-        mutator.garbage()
+        mutator.random_bytes()
     } else {
         mutator.json(&sample.request, &sample.request)
     };
@@ -124,14 +124,14 @@ fn command_frame(mutator: &mut Mutator, sample: &SampleRequest) -> Vec<u8> {
 
 /// Builds input from a node of the group, with an old term: a valid greeting, then mutated
 /// messages.
-fn as_node(mutator: &mut Mutator, settings: &str, to: u64) -> Vec<u8> {
-    let known = fuzz::messages(NODE, 0);
-    let mut bytes = fuzz::greeting(NODE, to, settings);
+fn node_input(mutator: &mut Mutator, settings: &str, to: u64) -> Vec<u8> {
+    let known = fuzz::messages(SENDER_NODE_ID, 0);
+    let mut bytes = fuzz::greeting(SENDER_NODE_ID, to, settings);
     for call in 1..mutator.rng.random_range(2..8) {
         let Message { kind, body } = mutator.pick(&known).clone();
         let other = mutator.pick(&known).body.clone();
         let body = if mutator.rng.random_bool(0.2) {
-            mutator.garbage()
+            mutator.random_bytes()
         } else {
             mutator.bytes(&body, &other)
         };
@@ -166,7 +166,7 @@ async fn send(
     // The node may close the connection at any point.
     if stream.write_all(bytes).await.is_ok() && stream.flush().await.is_ok() {
         let mut answer = [0; 4096];
-        let _ = tokio::time::timeout(LISTEN, stream.read(&mut answer)).await;
+        let _ = tokio::time::timeout(RESPONSE_WAIT, stream.read(&mut answer)).await;
     }
 }
 
@@ -183,8 +183,8 @@ impl Fuzzer {
     fn of(group: &Group, node: u64, identities: &[Principal]) -> Self {
         let mut callers = Vec::new();
         for principal in identities {
-            for protocols in PROTOCOLS {
-                let mut config = Identity::read(&group.pki(), principal)
+            for protocols in ALPN_PROTOCOL_LISTS {
+                let mut config = Identity::read(&group.pki_dir(), principal)
                     .unwrap()
                     .client()
                     .unwrap();
@@ -192,7 +192,7 @@ impl Fuzzer {
                 callers.push(Arc::new(config));
             }
         }
-        let mut config = Identity::read(&group.pki(), &Principal::Node(NODE))
+        let mut config = Identity::read(&group.pki_dir(), &Principal::Node(SENDER_NODE_ID))
             .unwrap()
             .client()
             .unwrap();
@@ -228,10 +228,10 @@ impl Fuzzer {
             .write_tls(&mut hello)
             .unwrap();
         let bytes = match mutator.rng.random_range(0..4) {
-            0 => mutator.garbage(),
-            1 => http1(mutator.pick(&self.corpus), "/v1/submit"),
+            0 => mutator.random_bytes(),
+            1 => http1_request(mutator.pick(&self.corpus), "/v1/submit"),
             _ => {
-                let other = mutator.garbage();
+                let other = mutator.random_bytes();
                 mutator.bytes(&hello, &other)
             }
         };
@@ -258,7 +258,7 @@ impl Fuzzer {
         };
         for _ in 0..mutator.rng.random_range(1..3) {
             let bytes = match () {
-                () if is_node => as_node(mutator, &self.settings, self.node),
+                () if is_node => node_input(mutator, &self.settings, self.node),
                 () if speaks_frames => {
                     let sample = mutator.pick(&self.corpus).clone();
                     command_frame(mutator, &sample)
@@ -300,17 +300,20 @@ async fn send_valid_requests(group: &Group, until: &AtomicBool) -> (u64, Duratio
     (served, longest)
 }
 
-fn resident(group: &Group) -> Vec<u64> {
+fn resident_mb_per_node(group: &Group) -> Vec<u64> {
     group
         .ids()
         .into_iter()
-        .map(|id| fuzz::resident_mb(group.process(id)).expect("the process is running"))
+        .map(|id| fuzz::resident_mb(group.process_id(id)).expect("the process is running"))
         .collect()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_keep_serving_while_sockets_are_fuzzed() {
-    let identities = [Principal::Human("stranger".into()), Principal::Node(NODE)];
+    let identities = [
+        Principal::Human("stranger".into()),
+        Principal::Node(SENDER_NODE_ID),
+    ];
     let callers: Vec<_> = [operator(), identities[0].clone()].into();
     let program = Path::new(env!("CARGO_BIN_EXE_picket-coordinator-chaos"));
     let mut group = Group::start(program, &callers, None).unwrap();
@@ -319,14 +322,14 @@ async fn nodes_keep_serving_while_sockets_are_fuzzed() {
     let count: u64 = std::env::var("PICKET_FUZZ_INPUTS")
         .ok()
         .and_then(|text| text.parse().ok())
-        .unwrap_or(INPUTS);
+        .unwrap_or(INPUT_COUNT);
     println!("seeds {seeds:?}, {count} inputs");
-    let per_caller = count / seeds.len() as u64 / CALLERS;
+    let per_caller = count / seeds.len() as u64 / CONCURRENT_CALLERS;
     let fuzzers: Vec<_> = [1, 3]
         .map(|node| Arc::new(Fuzzer::of(&group, node, &identities)))
         .into();
     let mut silent = Vec::new();
-    for n in 0..SILENT {
+    for n in 0..IDLE_CONNECTIONS {
         silent.extend(fuzzers[n % fuzzers.len()].connect().await);
     }
     let done = AtomicBool::new(false);
@@ -335,7 +338,7 @@ async fn nodes_keep_serving_while_sockets_are_fuzzed() {
     let fuzzing = async {
         for seed in &seeds {
             let mut running = tokio::task::JoinSet::new();
-            for caller in 0..CALLERS {
+            for caller in 0..CONCURRENT_CALLERS {
                 let fuzzer = fuzzers[caller as usize % fuzzers.len()].clone();
                 let mut mutator = Mutator::new(seed ^ (caller << 48));
                 running.spawn(async move {
@@ -351,7 +354,7 @@ async fn nodes_keep_serving_while_sockets_are_fuzzed() {
             while let Some(ended) = running.join_next().await {
                 ended.unwrap();
             }
-            let now = resident(&group);
+            let now = resident_mb_per_node(&group);
             println!(
                 "seed {seed}: {now:?} MB after {:.0} s",
                 begun.elapsed().as_secs_f64()
@@ -359,7 +362,7 @@ async fn nodes_keep_serving_while_sockets_are_fuzzed() {
             let before = after_first.get_or_insert_with(|| now.clone());
             for (mb, before) in now.iter().zip(before.iter()) {
                 assert!(
-                    *mb < *before + GROWTH_MAX_MB,
+                    *mb < *before + MEMORY_GROWTH_MAX_MB,
                     "seed {seed}: {now:?} MB, {before} MB after the first"
                 );
             }

@@ -31,7 +31,7 @@ fn call(
     }
 }
 
-fn take(token: u64, began_us: u64, ended_us: u64) -> Operation {
+fn take_call(token: u64, began_us: u64, ended_us: u64) -> Operation {
     call(
         LockRequest::Take,
         LockResponse::Leased(token),
@@ -41,7 +41,7 @@ fn take(token: u64, began_us: u64, ended_us: u64) -> Operation {
     )
 }
 
-fn release(token: u64, began_us: u64, ended_us: u64) -> Operation {
+fn release_call(token: u64, began_us: u64, ended_us: u64) -> Operation {
     call(
         LockRequest::Release(token),
         LockResponse::Done,
@@ -53,7 +53,7 @@ fn release(token: u64, began_us: u64, ended_us: u64) -> Operation {
 
 fn read_holder(seen: Option<u64>, began_us: u64, ended_us: u64) -> Operation {
     call(
-        LockRequest::Look,
+        LockRequest::ReadHolder,
         LockResponse::Seen(seen),
         began_us,
         ended_us,
@@ -78,16 +78,16 @@ fn accepts_linearizable_histories() {
         (
             "one after the other",
             vec![
-                take(1, 0, 10),
-                release(1, 20, 30),
-                take(2, 40, 50),
+                take_call(1, 0, 10),
+                release_call(1, 20, 30),
+                take_call(2, 40, 50),
                 read_holder(Some(2), 60, 70),
             ],
         ),
         (
             "refused while another has it",
             vec![
-                take(1, 0, 10),
+                take_call(1, 0, 10),
                 refused(5, 8),
                 read_holder(Some(1), 20, 30),
                 refused(40, 50),
@@ -96,17 +96,17 @@ fn accepts_linearizable_histories() {
         (
             "concurrent calls",
             vec![
-                take(1, 0, 100),
-                release(1, 110, 200),
-                take(2, 0, 300),
+                take_call(1, 0, 100),
+                release_call(1, 110, 200),
+                take_call(2, 0, 300),
                 read_holder(None, 105, 290),
             ],
         ),
         (
             "the lease expired",
             vec![
-                take(1, 0, 10),
-                take(2, 990, 1_001),
+                take_call(1, 0, 10),
+                take_call(2, 990, 1_001),
                 call(
                     LockRequest::Renew(1),
                     LockResponse::Refused,
@@ -119,7 +119,7 @@ fn accepts_linearizable_histories() {
         (
             "a renewal held it longer",
             vec![
-                take(1, 0, 10),
+                take_call(1, 0, 10),
                 call(
                     LockRequest::Renew(1),
                     LockResponse::Leased(1),
@@ -128,7 +128,7 @@ fn accepts_linearizable_histories() {
                     1_900,
                 ),
                 refused(1_500, 1_510),
-                take(2, 1_890, 1_901),
+                take_call(2, 1_890, 1_901),
             ],
         ),
         (
@@ -136,7 +136,7 @@ fn accepts_linearizable_histories() {
             vec![
                 unknown(LockRequest::Take, 0, 1_000),
                 refused(50, 60),
-                take(7, 990, 1_010),
+                take_call(7, 990, 1_010),
             ],
         ),
         (
@@ -150,16 +150,16 @@ fn accepts_linearizable_histories() {
         (
             "a release without an answer came late",
             vec![
-                take(1, 0, 10),
+                take_call(1, 0, 10),
                 unknown(LockRequest::Release(1), 20, 0),
                 read_holder(Some(1), 100, 110),
-                take(2, 200, 210),
+                take_call(2, 200, 210),
             ],
         ),
         (
             "an unanswered release never arrived",
             vec![
-                take(1, 0, 10),
+                take_call(1, 0, 10),
                 unknown(LockRequest::Release(1), 20, 0),
                 read_holder(Some(1), 100, 110),
                 read_holder(Some(1), 900, 910),
@@ -177,23 +177,34 @@ fn accepts_linearizable_histories() {
 #[test]
 fn rejects_invalid_histories() {
     for (why, history) in [
-        ("two holders at once", vec![take(1, 0, 10), take(2, 20, 30)]),
+        (
+            "two holders at once",
+            vec![take_call(1, 0, 10), take_call(2, 20, 30)],
+        ),
         (
             "a duplicate token",
-            vec![take(1, 0, 10), release(1, 20, 30), take(1, 40, 50)],
+            vec![
+                take_call(1, 0, 10),
+                release_call(1, 20, 30),
+                take_call(1, 40, 50),
+            ],
         ),
         (
             "a decreasing token",
-            vec![take(2, 0, 10), release(2, 20, 30), take(1, 40, 50)],
+            vec![
+                take_call(2, 0, 10),
+                release_call(2, 20, 30),
+                take_call(1, 40, 50),
+            ],
         ),
         (
             "a lease was cut short",
-            vec![take(1, 0, 10), read_holder(None, 500, 510)],
+            vec![take_call(1, 0, 10), read_holder(None, 500, 510)],
         ),
         (
             "a renewal was forgotten",
             vec![
-                take(1, 0, 10),
+                take_call(1, 0, 10),
                 call(
                     LockRequest::Renew(1),
                     LockResponse::Leased(1),
@@ -201,44 +212,44 @@ fn rejects_invalid_histories() {
                     910,
                     1_900,
                 ),
-                take(2, 1_500, 1_510),
+                take_call(2, 1_500, 1_510),
             ],
         ),
         (
             "a release was forgotten",
             vec![
-                take(1, 0, 10),
-                release(1, 20, 30),
+                take_call(1, 0, 10),
+                release_call(1, 20, 30),
                 read_holder(Some(1), 40, 50),
             ],
         ),
         (
             "an acknowledged grant was lost",
             vec![
-                take(1, 0, 10),
+                take_call(1, 0, 10),
                 call(LockRequest::Release(1), LockResponse::Refused, 20, 30, 0),
             ],
         ),
         (
             "a lease that was over was released",
             vec![
-                take(1, 0, 10),
-                take(2, 1_000, 1_010),
-                release(1, 1_020, 1_030),
+                take_call(1, 0, 10),
+                take_call(2, 1_000, 1_010),
+                release_call(1, 1_020, 1_030),
             ],
         ),
         (
             "a stale read",
             vec![
-                take(1, 0, 10),
-                release(1, 20, 30),
-                take(2, 40, 50),
+                take_call(1, 0, 10),
+                release_call(1, 20, 30),
+                take_call(2, 40, 50),
                 read_holder(Some(1), 60, 70),
             ],
         ),
         (
             "a stale read of the initial state",
-            vec![take(1, 0, 10), read_holder(None, 20, 30)],
+            vec![take_call(1, 0, 10), read_holder(None, 20, 30)],
         ),
         (
             "refused although never leased",
@@ -247,8 +258,8 @@ fn rejects_invalid_histories() {
         (
             "refused although released",
             vec![
-                take(1, 0, 10),
-                release(1, 20, 30),
+                take_call(1, 0, 10),
+                release_call(1, 20, 30),
                 call(LockRequest::Take, LockResponse::Refused, 40, 50, 0),
             ],
         ),
@@ -262,9 +273,9 @@ fn rejects_invalid_histories() {
         (
             "renewed after another had it",
             vec![
-                take(1, 0, 10),
-                release(1, 20, 30),
-                take(2, 40, 50),
+                take_call(1, 0, 10),
+                release_call(1, 20, 30),
+                take_call(2, 40, 50),
                 call(
                     LockRequest::Renew(1),
                     LockResponse::Leased(1),
@@ -321,12 +332,12 @@ fn valid_history(seed: u64, length: u64) -> Vec<Operation> {
             ),
             // A status read reveals the token of a lease whose answer was lost.
             at(
-                LockRequest::Look,
+                LockRequest::ReadHolder,
                 LockResponse::Seen(lock.holder.map(|h| h.token.unwrap_or(lock.last + 1))),
             ),
         ];
         let operation = choices[rng.random_range(0..choices.len())];
-        let lost = rng.random_bool(0.1) && operation.asked != LockRequest::Look;
+        let lost = rng.random_bool(0.1) && operation.asked != LockRequest::ReadHolder;
         let went = if lost {
             Operation {
                 response: LockResponse::Unknown,
@@ -335,7 +346,7 @@ fn valid_history(seed: u64, length: u64) -> Vec<Operation> {
         } else {
             operation
         };
-        match lock.after(&went) {
+        match lock.apply_operation(&went) {
             Some(after) => lock = after,
             // The request was lost before it reached the lock.
             None if lost => {}
@@ -354,7 +365,7 @@ fn accepts_long_valid_histories_quickly() {
     for seed in 0..20 {
         let operations = valid_history(seed, 3_000);
         assert!(
-            operations.iter().filter(|o| !o.is_known()).count() > 30,
+            operations.iter().filter(|o| !o.is_answered()).count() > 30,
             "seed {seed}"
         );
         let SearchResult::Order { steps } = search(operations.clone()) else {
@@ -367,7 +378,7 @@ fn accepts_long_valid_histories_quickly() {
 /// A read that saw an expired lease comes after every call that had ended before the lease expired.
 #[test]
 fn observed_expiry_constrains_the_order() {
-    let take = |token, began, ended, until| {
+    let take_call = |token, began, ended, until| {
         call(
             LockRequest::Take,
             LockResponse::Leased(token),
@@ -376,22 +387,32 @@ fn observed_expiry_constrains_the_order() {
             until,
         )
     };
-    let look = call(LockRequest::Look, LockResponse::Seen(None), 12, 40, 12);
+    let look = call(
+        LockRequest::ReadHolder,
+        LockResponse::Seen(None),
+        12,
+        40,
+        12,
+    );
     assert!(!is_linearizable(&[
-        take(1, 27, 39, 40),
+        take_call(1, 27, 39, 40),
         look,
-        take(2, 11, 27, 11)
+        take_call(2, 11, 27, 11)
     ]));
     assert!(is_linearizable(&[
-        take(1, 27, 39, 40),
+        take_call(1, 27, 39, 40),
         look,
-        take(2, 11, 40, 41)
+        take_call(2, 11, 40, 41)
     ]));
 }
 
 /// Reference implementation: tries every order, and every subset of the unanswered calls.
-fn brute_force(operations: &[Operation], lock: Lock, left: &mut Vec<usize>) -> bool {
-    if left.iter().all(|i| !operations[*i].is_known()) {
+fn is_linearizable_by_brute_force(
+    operations: &[Operation],
+    lock: Lock,
+    left: &mut Vec<usize>,
+) -> bool {
+    if left.iter().all(|i| !operations[*i].is_answered()) {
         return true;
     }
     for at in 0..left.len() {
@@ -401,8 +422,8 @@ fn brute_force(operations: &[Operation], lock: Lock, left: &mut Vec<usize>) -> b
             .all(|other| operations[*other].ended_us >= operations[index].began_us);
         let fits = may_be_next
             && lock
-                .after(&operations[index])
-                .is_some_and(|after| brute_force(operations, after, left));
+                .apply_operation(&operations[index])
+                .is_some_and(|after| is_linearizable_by_brute_force(operations, after, left));
         left.insert(at, index);
         if fits {
             return true;
@@ -434,8 +455,8 @@ fn any_call() -> impl Strategy<Value = Operation> {
         token
             .clone()
             .prop_map(|t| (LockRequest::Release(t), LockResponse::Refused)),
-        token.prop_map(|t| (LockRequest::Look, LockResponse::Seen(Some(t)))),
-        Just((LockRequest::Look, LockResponse::Seen(None))),
+        token.prop_map(|t| (LockRequest::ReadHolder, LockResponse::Seen(Some(t)))),
+        Just((LockRequest::ReadHolder, LockResponse::Seen(None))),
     ];
     (what, 0..60_u64, 0..30_u64, 0..40_u64).prop_map(|((asked, response), began, took, holds)| {
         call(asked, response, began, began + took, began + holds)
@@ -448,6 +469,6 @@ proptest! {
     #[test]
     fn search_agrees_with_brute_force(operations in proptest::collection::vec(any_call(), 0..7)) {
         let mut left = (0..operations.len()).collect();
-        prop_assert_eq!(is_linearizable(&operations), brute_force(&operations, Lock::default(), &mut left));
+        prop_assert_eq!(is_linearizable(&operations), is_linearizable_by_brute_force(&operations, Lock::default(), &mut left));
     }
 }

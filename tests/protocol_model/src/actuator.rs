@@ -11,7 +11,7 @@ use crate::sink::Reading;
 
 /// The progress of a claim.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Stage {
+pub enum ClaimStage {
     /// The claim was sent and is not answered.
     Sent,
     /// A write was sent and is not answered.
@@ -41,7 +41,7 @@ pub enum Stage {
 
 /// A claim as recorded in the actuator's journal.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Job {
+pub struct JournaledClaim {
     pub id: Id,
     /// The actuator's epoch when it started the claim.
     pub epoch: u8,
@@ -51,7 +51,7 @@ pub struct Job {
     pub before: [Reading; SINKS],
     /// The version that its last write returned.
     pub returned: u8,
-    pub stage: Stage,
+    pub stage: ClaimStage,
 }
 
 /// A process that registers as the cluster's actuator.
@@ -60,7 +60,7 @@ pub struct Actuator {
     /// Its epoch; 0 until it registers.
     pub epoch: u8,
     /// The claim in progress.
-    pub job: Option<Job>,
+    pub job: Option<JournaledClaim>,
     /// Actions before the restore that its journal contains, as bits. It
     /// uploads them after a restore.
     pub journal: u8,

@@ -7,14 +7,14 @@ use crate::step::Step;
 use stateright::{Checker, HasDiscoveries, Model};
 
 /// Maximum number of visited states, which limits the memory. Reaching it is a failure.
-const VISITS_MAX: usize = 60_000_000;
+const VISITED_STATES_MAX: usize = 60_000_000;
 
 /// The result of a complete search.
 #[derive(Clone, Debug)]
 pub struct SearchResult {
     /// Number of distinct states.
     pub states: usize,
-    /// Length of the longest shortest path to a state.
+    /// Depth of the search: the distance from the initial state to the farthest state.
     pub depth: usize,
     /// A violated invariant with the path to it.
     pub broken: Option<Counterexample>,
@@ -34,15 +34,15 @@ pub struct Counterexample {
 /// # Panics
 /// Panics if the search stopped at its limit, because an incomplete search proves nothing.
 #[must_use]
-pub fn exhaust(setup: Setup) -> SearchResult {
+pub fn search_all_states(setup: Setup) -> SearchResult {
     let checker = setup
         .checker()
-        .target_state_count(VISITS_MAX)
+        .target_state_count(VISITED_STATES_MAX)
         .spawn_bfs()
         .join();
     // The checker also reports that it is done if it stopped at the limit.
     assert!(
-        checker.is_done() && checker.state_count() < VISITS_MAX,
+        checker.is_done() && checker.state_count() < VISITED_STATES_MAX,
         "{}: given up after {} visits",
         setup.name,
         checker.state_count()
@@ -77,7 +77,7 @@ pub fn counterexample(setup: Setup) -> Option<Counterexample> {
         };
         let search = quiet
             .checker()
-            .target_state_count(VISITS_MAX)
+            .target_state_count(VISITED_STATES_MAX)
             .finish_when(HasDiscoveries::AnyFailures);
         // The depth counts states, and states at the maximum depth are not checked. Therefore this
         // finds only paths with fewer steps.

@@ -9,10 +9,10 @@ pub use limits::{BUDGET, BUDGET_UNKNOWN, COOLDOWN, FACTS, GUARDS, LATE_BUDGET, S
 pub use restore::{RESTORE, RESTORE_WAIVED};
 pub use stop::{STOP, STOP_KEEPING, STOP_LATE, STOP_UNDO};
 
-use crate::setup::{Act, Bounds, Phase, Setup};
+use crate::setup::{ActionSpec, Bounds, Phase, Setup};
 use crate::witness::Witness;
 
-const NONE: Bounds = Setup::BLANK.bounds;
+const ZERO_BOUNDS: Bounds = Setup::BLANK.bounds;
 
 /// One action and everything that can happen to its write: delay, duplication, loss, a crash, a
 /// failover, and other writers.
@@ -23,7 +23,7 @@ pub const PROOF: Setup = Setup {
         registrations: 2,
         foreign_writes: 1,
         foreign_equal: true,
-        ..NONE
+        ..ZERO_BOUNDS
     },
     witnesses: &[
         Witness::Applied,
@@ -45,7 +45,7 @@ pub const GENERATION: Setup = Setup {
         status_writes: 2,
         foreign_writes: 1,
         generation: true,
-        ..NONE
+        ..ZERO_BOUNDS
     },
     witnesses: &[
         Witness::Applied,
@@ -68,7 +68,7 @@ pub const RETRY: Setup = Setup {
         fence_removals: 1,
         generation: true,
         retries: true,
-        ..NONE
+        ..ZERO_BOUNDS
     },
     witnesses: &[
         Witness::AppliedOnRetry,
@@ -90,7 +90,7 @@ pub const RETRY_UNDO: Setup = Setup {
         stops: 1,
         generation: true,
         retries: true,
-        ..NONE
+        ..ZERO_BOUNDS
     },
     witnesses: &[
         Witness::AppliedOnRetry,
@@ -101,12 +101,12 @@ pub const RETRY_UNDO: Setup = Setup {
     ..Setup::BLANK
 };
 
-const SAME_TARGET: &[Act] = &[
-    Act::PLAIN,
-    Act {
+const ACTIONS_ON_SAME_TARGET: &[ActionSpec] = &[
+    ActionSpec::PLAIN,
+    ActionSpec {
         agent: 1,
         group: 1,
-        ..Act::PLAIN
+        ..ActionSpec::PLAIN
     },
 ];
 
@@ -114,13 +114,13 @@ const SAME_TARGET: &[Act] = &[
 /// while writes may still be in flight.
 pub const SUCCESSION: Setup = Setup {
     name: "succession",
-    acts: SAME_TARGET,
+    acts: ACTIONS_ON_SAME_TARGET,
     bounds: Bounds {
         crashes: 1,
         registrations: 1,
         deadlines: true,
         resolves: 1,
-        ..NONE
+        ..ZERO_BOUNDS
     },
     witnesses: &[
         Witness::TwoClaims,
@@ -134,12 +134,12 @@ pub const SUCCESSION: Setup = Setup {
 /// Two agents act on the same target. Claims exceed their deadline, and no person resolves them.
 pub const DEADLINES: Setup = Setup {
     name: "deadlines",
-    acts: SAME_TARGET,
+    acts: ACTIONS_ON_SAME_TARGET,
     bounds: Bounds {
         crashes: 1,
         registrations: 1,
         deadlines: true,
-        ..NONE
+        ..ZERO_BOUNDS
     },
     witnesses: &[
         Witness::TwoClaims,
@@ -154,12 +154,12 @@ pub const DEADLINES: Setup = Setup {
 /// claim of the same entry was.
 pub const OLD_JOURNAL: Setup = Setup {
     name: "old journal",
-    acts: SAME_TARGET,
+    acts: ACTIONS_ON_SAME_TARGET,
     bounds: Bounds {
         registrations: 2,
         foreign_writes: 1,
         resolves: 1,
-        ..NONE
+        ..ZERO_BOUNDS
     },
     witnesses: &[
         Witness::TwoClaims,
@@ -173,13 +173,13 @@ pub const OLD_JOURNAL: Setup = Setup {
 /// Two agents act on a target that other automation also writes. Leases expire.
 pub const LEASES: Setup = Setup {
     name: "leases",
-    acts: SAME_TARGET,
+    acts: ACTIONS_ON_SAME_TARGET,
     bounds: Bounds {
         registrations: 1,
         other_leases: 1,
         lease_expiry: true,
         foreign_writes: 1,
-        ..NONE
+        ..ZERO_BOUNDS
     },
     witnesses: &[
         Witness::TwoClaims,
@@ -202,7 +202,7 @@ pub const UNDO: Setup = Setup {
         expiry: true,
         deadlines: true,
         resolves: 1,
-        ..NONE
+        ..ZERO_BOUNDS
     },
     witnesses: &[Witness::Settled, Witness::RolledBack, Witness::UndoFailed],
     states_min: 30_000,
@@ -213,31 +213,32 @@ pub const UNDO: Setup = Setup {
 /// a second actuator takes over.
 pub const WITHDRAWAL: Setup = Setup {
     name: "withdrawal",
-    acts: SAME_TARGET,
+    acts: ACTIONS_ON_SAME_TARGET,
     phases: [Phase::Assist; 2],
     bounds: Bounds {
         registrations: 1,
         withdrawals: 2,
-        ..NONE
+        ..ZERO_BOUNDS
     },
     witnesses: &[Witness::WithdrawnForNext, Witness::TwoClaims],
     states_min: 50_000,
     ..Setup::BLANK
 };
 
-/// A saving and a repair of one target. Both settle; then harm shows, or a person wants them
-/// undone, while another writer and the next action may have changed the target.
+/// A cost-saving action and a repair act on one target, and both settle. Then the observer finds a
+/// regression or a person requests an undo, while another writer and the next action may have
+/// changed the target.
 pub const LATE_UNDO: Setup = Setup {
     name: "late undo",
     acts: &[
-        Act {
+        ActionSpec {
             saving: true,
-            ..Act::PLAIN
+            ..ActionSpec::PLAIN
         },
-        Act {
+        ActionSpec {
             agent: 1,
             group: 1,
-            ..Act::PLAIN
+            ..ActionSpec::PLAIN
         },
     ],
     bounds: Bounds {
@@ -247,7 +248,7 @@ pub const LATE_UNDO: Setup = Setup {
         late: true,
         undos: 1,
         withdrawals: 1,
-        ..NONE
+        ..ZERO_BOUNDS
     },
     witnesses: &[
         Witness::Settled,
@@ -262,20 +263,20 @@ pub const LATE_UNDO: Setup = Setup {
 pub const PREEMPTION: Setup = Setup {
     name: "preemption",
     acts: &[
-        Act::PLAIN,
-        Act {
+        ActionSpec::PLAIN,
+        ActionSpec {
             agent: 1,
             group: 1,
             priority: 0,
             writes: &[1],
-            ..Act::PLAIN
+            ..ActionSpec::PLAIN
         },
     ],
     bounds: Bounds {
         registrations: 1,
         crashes: 1,
         expiry: true,
-        ..NONE
+        ..ZERO_BOUNDS
     },
     witnesses: &[Witness::Preempted, Witness::TwoClaims],
     states_min: 5_000,
@@ -286,24 +287,24 @@ pub const PREEMPTION: Setup = Setup {
 pub const TWO_SCOPES: Setup = Setup {
     name: "two scopes",
     acts: &[
-        Act::PLAIN,
-        Act {
+        ActionSpec::PLAIN,
+        ActionSpec {
             agent: 1,
             group: 1,
             scopes: 2,
             writes: &[1],
-            ..Act::PLAIN
+            ..ActionSpec::PLAIN
         },
-        Act {
+        ActionSpec {
             agent: 1,
             group: 2,
             scopes: 3,
             writes: &[0, 1],
             priority: 1,
-            ..Act::PLAIN
+            ..ActionSpec::PLAIN
         },
     ],
-    bounds: Bounds { ..NONE },
+    bounds: Bounds { ..ZERO_BOUNDS },
     witnesses: &[Witness::SideBySide, Witness::BothScopes],
     states_min: 7_000,
     ..Setup::BLANK
@@ -312,16 +313,16 @@ pub const TWO_SCOPES: Setup = Setup {
 /// An action with two writes to one target. Only one of them may land.
 pub const TWO_WRITES: Setup = Setup {
     name: "two writes",
-    acts: &[Act {
+    acts: &[ActionSpec {
         writes: &[0, 0],
-        ..Act::PLAIN
+        ..ActionSpec::PLAIN
     }],
     bounds: Bounds {
         registrations: 1,
         crashes: 1,
         foreign_writes: 1,
         expiry: true,
-        ..NONE
+        ..ZERO_BOUNDS
     },
     witnesses: &[
         Witness::BothWrites,
@@ -336,16 +337,16 @@ pub const TWO_WRITES: Setup = Setup {
 /// An action with one write to each of two targets.
 pub const TWO_TARGETS: Setup = Setup {
     name: "two targets",
-    acts: &[Act {
+    acts: &[ActionSpec {
         writes: &[0, 1],
-        ..Act::PLAIN
+        ..ActionSpec::PLAIN
     }],
     bounds: Bounds {
         registrations: 1,
         crashes: 1,
         foreign_writes: 1,
         expiry: true,
-        ..NONE
+        ..ZERO_BOUNDS
     },
     witnesses: &[
         Witness::BothWrites,
@@ -365,7 +366,7 @@ pub const OBSERVERS: Setup = Setup {
         grade_messages: 3,
         grades: true,
         expiry: true,
-        ..NONE
+        ..ZERO_BOUNDS
     },
     witnesses: &[Witness::SecondObserverGrade, Witness::RolledBack],
     states_min: 1_400,

@@ -17,7 +17,7 @@ use crate::id::Id;
 use crate::ledger::EntryState;
 use crate::message::Facts;
 use crate::rules::{Rule, Rules};
-use crate::setup::{ACTUATORS, AGENTS, Phase, SCOPES, SINKS, SLOTS};
+use crate::setup::{ACTUATORS, AGENTS, LEDGER_SLOTS, Phase, SCOPES, SINKS};
 use crate::sink::Reading;
 
 /// What the ledger records about a claim.
@@ -76,7 +76,7 @@ pub enum Holder {
 
 /// Conditions for the release after a restore.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Gates {
+pub struct RestoreConditions {
     /// Targets whose fence was confirmed at the new restore epoch.
     pub fenced: [bool; SINKS],
     /// Actuators whose journal was uploaded.
@@ -87,10 +87,11 @@ pub struct Gates {
     pub waited: bool,
 }
 
-impl Gates {
-    /// Returns true if only a person's release is missing.
+impl RestoreConditions {
+    /// Returns true if the waiting time has passed, all targets are fenced and all journals are
+    /// uploaded, so that a person may release the restore. Disabled rules are skipped.
     #[must_use]
-    pub fn are_open(&self, rules: Rules) -> bool {
+    pub fn are_met(&self, rules: Rules) -> bool {
         (self.waited || !rules.has(Rule::M13Wait))
             && (self.fenced.iter().all(|f| *f) || !rules.has(Rule::M13Fences))
             && (self.uploaded.iter().all(|u| *u) || !rules.has(Rule::M13Journals))
@@ -111,7 +112,7 @@ pub struct Coordinator {
     /// Epoch of the current observer; 0 for none.
     pub observer_epoch: u8,
     /// The ledger.
-    pub entries: [Option<Entry>; SLOTS],
+    pub entries: [Option<Entry>; LEDGER_SLOTS],
     /// The holder of each scope.
     pub leases: [Option<Holder>; SCOPES],
     /// True while STOP is set.
@@ -137,5 +138,5 @@ pub struct Coordinator {
     /// Groups in cooldown, as bits.
     pub cooling: u8,
     /// The open conditions of a restore; `None` if there was none or it is complete.
-    pub gates: Option<Gates>,
+    pub gates: Option<RestoreConditions>,
 }

@@ -13,7 +13,7 @@ impl Id {
     /// Returns true if the processes cannot distinguish the two ids. Without [`Rule::M13Epochs`], a
     /// restored ledger issues an id twice.
     #[must_use]
-    pub fn looks_like(self, other: Self, rules: Rules) -> bool {
+    pub fn is_indistinguishable_from(self, other: Self, rules: Rules) -> bool {
         self.slot == other.slot
             && (!rules.has(Rule::M13Epochs) || self.restore_epoch == other.restore_epoch)
     }

@@ -1,7 +1,7 @@
 //! Prints what the model checks: `cargo run -p picket-protocol-model --release -- [--all |
 //! --only NAME | --show RULE]`.
 
-use picket_protocol_model::check::{counterexample, exhaust};
+use picket_protocol_model::check::{counterexample, search_all_states};
 use picket_protocol_model::rules::Rule;
 use picket_protocol_model::setup::Setup;
 use picket_protocol_model::{configurations, switches, wide};
@@ -17,21 +17,29 @@ const USAGE: &str = "usage: picket-protocol-model [--all | --only NAME | --show 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-        [] => ExitCode::from(u8::from(search(configurations::ALL.iter()) | turn_off())),
-        ["--all"] => ExitCode::from(u8::from(
-            search(configurations::ALL.iter().chain(wide::ALL)) | turn_off(),
+        [] => ExitCode::from(u8::from(
+            search_configurations(configurations::ALL.iter()) | check_each_rule_off(),
         )),
-        ["--only", name] if known().any(|s| s.name == name) => {
-            ExitCode::from(u8::from(search(known().filter(|s| s.name == name))))
+        ["--all"] => ExitCode::from(u8::from(
+            search_configurations(configurations::ALL.iter().chain(wide::ALL))
+                | check_each_rule_off(),
+        )),
+        ["--only", name] if all_configurations().any(|s| s.name == name) => {
+            ExitCode::from(u8::from(search_configurations(
+                all_configurations().filter(|s| s.name == name),
+            )))
         }
         ["--only", name] => {
             eprintln!(
                 "unknown configuration {name}; choose from: {}",
-                known().map(|s| s.name).collect::<Vec<_>>().join("; ")
+                all_configurations()
+                    .map(|s| s.name)
+                    .collect::<Vec<_>>()
+                    .join("; ")
             );
             ExitCode::from(2)
         }
-        ["--show", rule] => show(rule),
+        ["--show", rule] => print_counterexample(rule),
         _ => {
             eprintln!("{USAGE}");
             ExitCode::from(2)
@@ -39,12 +47,12 @@ fn main() -> ExitCode {
     }
 }
 
-fn known() -> impl Iterator<Item = &'static Setup> {
+fn all_configurations() -> impl Iterator<Item = &'static Setup> {
     configurations::ALL.iter().chain(wide::ALL)
 }
 
 /// Searches each configuration completely. Returns true if one fails.
-fn search<'a>(setups: impl Iterator<Item = &'a Setup>) -> bool {
+fn search_configurations<'a>(setups: impl Iterator<Item = &'a Setup>) -> bool {
     let mut failed = false;
     println!(
         "{:<28} {:>10} {:>6} {:>8}  found",
@@ -52,7 +60,7 @@ fn search<'a>(setups: impl Iterator<Item = &'a Setup>) -> bool {
     );
     for setup in setups {
         let begun = Instant::now();
-        let done = exhaust(*setup);
+        let done = search_all_states(*setup);
         let found = done.broken.as_ref().map_or_else(
             || "nothing".to_owned(),
             |b| format!("{:?} in {} steps", b.breaks, b.steps.len()),
@@ -76,7 +84,7 @@ fn search<'a>(setups: impl Iterator<Item = &'a Setup>) -> bool {
 }
 
 /// Turns each rule off. Returns true if that violates no invariant, or another one than expected.
-fn turn_off() -> bool {
+fn check_each_rule_off() -> bool {
     let mut failed = false;
     println!(
         "\n{:<18} {:<14} {:<28} {:<6} steps",
@@ -84,7 +92,7 @@ fn turn_off() -> bool {
     );
     for switch in switches::ALL {
         let masked: Vec<_> = switch.masked_by.iter().map(|r| format!("{r:?}")).collect();
-        let found = counterexample(switch.off());
+        let found = counterexample(switch.setup_with_rule_off());
         let steps = found
             .as_ref()
             .map_or_else(|| "none found".to_owned(), |c| c.steps.len().to_string());
@@ -100,7 +108,7 @@ fn turn_off() -> bool {
     failed
 }
 
-fn show(name: &str) -> ExitCode {
+fn print_counterexample(name: &str) -> ExitCode {
     let Some(rule) = Rule::ALL.into_iter().find(|r| format!("{r:?}") == name) else {
         let known: Vec<_> = Rule::ALL.iter().map(|r| format!("{r:?}")).collect();
         eprintln!("unknown rule {name}; choose from: {}", known.join(", "));
@@ -111,7 +119,7 @@ fn show(name: &str) -> ExitCode {
             "without {rule:?} {:?}, in `{}`:",
             switch.masked_by, switch.setup.name
         );
-        let Some(found) = counterexample(switch.off()) else {
+        let Some(found) = counterexample(switch.setup_with_rule_off()) else {
             println!("  no invariant is violated");
             continue;
         };

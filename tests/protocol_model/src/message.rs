@@ -5,7 +5,7 @@ use crate::id::Id;
 use crate::setup::{Phase, SINKS};
 use crate::sink::Reading;
 
-/// The result of a proof.
+/// An actuator's conclusion about whether an action's writes took effect.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Verdict {
     /// Every write took effect.

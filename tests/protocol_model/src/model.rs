@@ -1,14 +1,16 @@
 //! The possible steps in each state, and their effects.
 
 use crate::actuator::{claiming, proving, retrying, writing};
-use crate::coordinator::entries::step;
+use crate::coordinator::entries::transition;
 use crate::coordinator::{
     admission, authority, claim, grade, report, restore, stop, undo, withdraw,
 };
 use crate::ledger::{EntryState, Event};
 use crate::message::{Grade, Message};
 use crate::rules::Rule;
-use crate::setup::{ACTS, ACTUATORS, OBSERVERS, Phase, SCOPES, SLOTS, Setup, is_undo};
+use crate::setup::{
+    ACTIONS_MAX, ACTUATORS, LEDGER_SLOTS, OBSERVERS, Phase, SCOPES, Setup, is_undo,
+};
 use crate::state::State;
 use crate::step::{Answer, Step};
 use crate::{properties, world};
@@ -35,9 +37,9 @@ impl Model for Setup {
         }
         self.steps_of_entries(s, steps);
         self.steps_of_actuators(s, steps);
-        self.steps_of_persons(s, steps);
+        self.steps_of_operators(s, steps);
         self.steps_of_observers(steps);
-        self.steps_of_the_world(steps);
+        self.steps_of_environment(steps);
         if self.bounds.restores > 0 {
             self.steps_of_restore(s, steps);
         }
@@ -60,21 +62,21 @@ impl Model for Setup {
 
 impl Setup {
     fn steps_of_entries(&self, s: &State, steps: &mut Vec<Step>) {
-        for slot in 0..SLOTS as u8 {
+        for slot in 0..LEDGER_SLOTS as u8 {
             let Some(entry) = s.coordinator.entries[slot as usize] else {
                 if (slot as usize) < self.acts.len() {
                     steps.push(Step::Propose(slot));
                     if self.bounds.ticks > 0 {
-                        steps.push(Step::LookAtEvidence(slot));
+                        steps.push(Step::ReadEvidence(slot));
                     }
                 }
                 continue;
             };
             match entry.state {
-                EntryState::AwaitingApproval => steps.push(Step::SayYes(slot)),
-                EntryState::Approved | EntryState::Queued => steps.push(Step::GoOn(slot)),
+                EntryState::AwaitingApproval => steps.push(Step::SendApproval(slot)),
+                EntryState::Approved | EntryState::Queued => steps.push(Step::AdvanceEntry(slot)),
                 EntryState::Permitted => {
-                    steps.extend((0..ACTUATORS as u8).map(|a| Step::Prepare(a, slot)));
+                    steps.extend((0..ACTUATORS as u8).map(|a| Step::SendClaim(a, slot)));
                     steps.push(Step::Preempt(slot));
                 }
                 EntryState::Claimed => {
@@ -87,7 +89,7 @@ impl Setup {
                     self.steps_of_grading(slot, steps)
                 }
                 EntryState::Settled if self.bounds.late && !is_undo(slot) => {
-                    self.steps_after_the_grade(slot, steps)
+                    self.steps_of_settled_entry(slot, steps)
                 }
                 _ => {}
             }
@@ -107,11 +109,11 @@ impl Setup {
             }
         }
         if self.bounds.severity_rises {
-            steps.extend((0..self.acts.len() as u8).map(Step::BecomeGrave));
+            steps.extend((0..self.acts.len() as u8).map(Step::SeverityRises));
         }
         if self.bounds.guards {
             steps.extend((0..self.acts.len() as u8).map(Step::BecomeGuarded));
-            steps.push(Step::LoseSight);
+            steps.push(Step::ObserverLosesAccess);
         }
     }
 
@@ -131,18 +133,18 @@ impl Setup {
             }
         }
         if self.bounds.undos > 0 && !is_undo(slot) {
-            steps.push(Step::AskUndo(slot));
+            steps.push(Step::RequestUndo(slot));
         }
     }
 
-    fn steps_after_the_grade(&self, slot: u8, steps: &mut Vec<Step>) {
+    fn steps_of_settled_entry(&self, slot: u8, steps: &mut Vec<Step>) {
         if self.bounds.regressions
             && (self.act(slot).saving || !self.rules.has(Rule::LateHarmOfSavings))
         {
             steps.push(Step::Grade(slot, Grade::Regressed));
         }
         if self.bounds.undos > 0 {
-            steps.push(Step::AskUndo(slot));
+            steps.push(Step::RequestUndo(slot));
         }
     }
 
@@ -152,8 +154,8 @@ impl Setup {
             if known.job.is_some() {
                 steps.extend(
                     [
-                        Step::Act,
-                        Step::GiveUp,
+                        Step::SendFirstWrite,
+                        Step::DropClaim,
                         Step::TimeOut,
                         Step::Prove,
                         Step::Crash,
@@ -165,7 +167,7 @@ impl Setup {
                     steps.push(Step::Retry(actuator));
                 }
             } else if known.epoch != 0 {
-                steps.extend((0..SLOTS as u8).map(|slot| Step::TakeOver(actuator, slot)));
+                steps.extend((0..LEDGER_SLOTS as u8).map(|slot| Step::TakeOver(actuator, slot)));
             }
             if self.bounds.registrations > 0 {
                 steps.push(Step::Register(actuator));
@@ -173,7 +175,7 @@ impl Setup {
         }
     }
 
-    fn steps_of_persons(&self, s: &State, steps: &mut Vec<Step>) {
+    fn steps_of_operators(&self, s: &State, steps: &mut Vec<Step>) {
         if s.counts.stops < self.bounds.stops {
             steps.push(Step::Stop(false));
             if self.bounds.keeping_stops {
@@ -199,7 +201,7 @@ impl Setup {
         }
     }
 
-    fn steps_of_the_world(&self, steps: &mut Vec<Step>) {
+    fn steps_of_environment(&self, steps: &mut Vec<Step>) {
         if self.bounds.ticks > 0 {
             steps.push(Step::Tick);
         }
@@ -208,7 +210,7 @@ impl Setup {
         }
         for slot in 0..self.acts.len() as u8 {
             if self.bounds.heals {
-                steps.push(Step::Heal(slot));
+                steps.push(Step::PodsRecover(slot));
             }
             if self.bounds.cooldowns {
                 steps.push(Step::CooldownOver(self.act(slot).group));
@@ -219,7 +221,7 @@ impl Setup {
                 steps.push(Step::LeaseExpires(scope));
             }
             if self.bounds.other_leases > 0 {
-                steps.push(Step::OtherTakes(scope));
+                steps.push(Step::AutomationTakesLease(scope));
             }
         }
         for sink in self.targets() {
@@ -257,7 +259,7 @@ impl Setup {
                 Step::RestoreFence(1),
                 Step::Upload(0),
                 Step::Upload(1),
-                Step::Wait,
+                Step::RestoreDelayPasses,
             ]);
             if self.bounds.waivers {
                 steps.extend([Step::Waive(0), Step::Waive(1)]);
@@ -269,42 +271,46 @@ impl Setup {
     fn apply(&self, s: &mut State, action: Step) -> bool {
         match action {
             Step::Deliver(message, answer) => self.deliver(s, message, answer == Answer::Heard),
-            Step::LookAtEvidence(slot) => world::read_evidence(self, s, slot),
+            Step::ReadEvidence(slot) => world::read_evidence(self, s, slot),
             Step::Propose(slot) => admission::propose(self, s, slot),
-            Step::SayYes(slot) => self.send_approval(s, slot),
-            Step::GoOn(slot) => admission::advance(self, s, slot),
-            Step::Expire(slot) => step(self, s, slot, Event::Expire),
+            Step::SendApproval(slot) => self.send_approval(s, slot),
+            Step::AdvanceEntry(slot) => admission::advance_waiting_entry(self, s, slot),
+            Step::Expire(slot) => transition(self, s, slot, Event::Expire),
             Step::Preempt(slot) => admission::preempt(self, s, slot),
-            Step::BecomeGrave(slot) => {
+            Step::SeverityRises(slot) => {
                 s.coordinator.severe |= 1 << slot;
                 true
             }
-            Step::BecomeGuarded(slot) => world::become_guarded(s, slot),
-            Step::LoseSight => {
+            Step::BecomeGuarded(slot) => world::mark_workload_protected(s, slot),
+            Step::ObserverLosesAccess => {
                 s.coordinator.blind = true;
                 true
             }
-            Step::Prepare(actuator, slot) => claiming::prepare(self, s, actuator as usize, slot),
-            Step::AuditLate(actuator) => claiming::audit_late(self, s, actuator as usize),
-            Step::Act(actuator) => writing::act(self, s, actuator as usize),
-            Step::GiveUp(actuator) => claiming::give_up(self, s, actuator as usize),
+            Step::SendClaim(actuator, slot) => {
+                claiming::record_and_send_claim(self, s, actuator as usize, slot)
+            }
+            Step::AuditLate(actuator) => {
+                claiming::write_audit_record_late(self, s, actuator as usize)
+            }
+            Step::SendFirstWrite(actuator) => writing::send_first_write(self, s, actuator as usize),
+            Step::DropClaim(actuator) => claiming::drop_stale_claim(self, s, actuator as usize),
             Step::TimeOut(actuator) => writing::time_out(s, actuator as usize),
             Step::Retry(actuator) => retrying::retry(self, s, actuator as usize),
-            Step::Prove(actuator) => proving::prove(self, s, actuator as usize),
+            Step::Prove(actuator) => proving::determine_write_outcome(self, s, actuator as usize),
             Step::Crash(actuator) => claiming::crash(self, s, actuator as usize),
             Step::Register(actuator) => claiming::register(self, s, actuator as usize),
             Step::TakeOver(actuator, slot) => claiming::take_over(self, s, actuator as usize, slot),
-            Step::DeadlinePasses(slot) => report::deadline(self, s, slot),
-            Step::Grade(slot, grade) => self.grade_at_once(s, slot, grade),
+            Step::DeadlinePasses(slot) => report::expire_claim(self, s, slot),
+            Step::Grade(slot, grade) => self.grade_without_message(s, slot, grade),
             Step::SendGrade(observer, slot, grade) => {
                 self.send_grade(s, observer as usize, slot, grade)
             }
-            Step::WindowOver(slot) => grade::window_over(self, s, slot),
+            Step::WindowOver(slot) => grade::end_monitoring_window(self, s, slot),
             Step::Resolve(slot, settled) => {
                 s.counts.resolves += 1;
                 report::resolve(self, s, slot, settled)
             }
-            Step::AskUndo(slot) => self.request_undo(s, slot),
+            Step::RequestUndo(slot) => self.request_undo(s, slot),
             Step::AgentWithdraws(slot) => self.send_withdrawal(s, slot, None),
             Step::ActuatorWithdraws(actuator, slot) => {
                 let known = s.actuators[actuator as usize];
@@ -341,18 +347,22 @@ impl Setup {
                 running
             }
             Step::LeaseExpires(scope) => world::lease_expires(self, s, scope as usize),
-            Step::OtherTakes(scope) => world::other_takes(self, s, scope as usize),
-            Step::ForeignWrite(sink, equal) => world::foreign_write(self, s, sink as usize, equal),
-            Step::StatusWrite(sink) => world::status_write(self, s, sink as usize),
+            Step::AutomationTakesLease(scope) => {
+                world::automation_takes_lease(self, s, scope as usize)
+            }
+            Step::ForeignWrite(sink, equal) => {
+                world::apply_foreign_write(self, s, sink as usize, equal)
+            }
+            Step::StatusWrite(sink) => world::apply_status_update(self, s, sink as usize),
             Step::RemoveFence(sink) => world::remove_fence(self, s, sink as usize),
             Step::Tick => world::tick(self, s),
             Step::RegisterObserver(observer) => {
                 world::register_observer(self, s, observer as usize)
             }
             Step::BeginReading(observer) => world::begin_reading(self, s, observer as usize),
-            Step::Read(observer) => world::read(self, s, observer as usize),
-            Step::Disrupt => world::disrupt(self, s),
-            Step::Heal(slot) => world::heal(self, s, slot),
+            Step::Read(observer) => world::read_and_post_facts(self, s, observer as usize),
+            Step::Disrupt => world::take_down_foreign_pod(self, s),
+            Step::PodsRecover(slot) => world::recover_pods(self, s, slot),
             Step::Backup => {
                 s.backup = Some(Box::new(s.coordinator));
                 true
@@ -361,10 +371,10 @@ impl Setup {
                 s.counts.restores += 1;
                 restore::restore(self, s)
             }
-            Step::RestoreFence(sink) => restore::fence(self, s, sink as usize),
-            Step::Upload(actuator) => restore::upload(self, s, actuator as usize),
-            Step::Waive(actuator) => restore::waive(self, s, actuator as usize),
-            Step::Wait => restore::wait(s),
+            Step::RestoreFence(sink) => restore::raise_fence(self, s, sink as usize),
+            Step::Upload(actuator) => restore::upload_journal(self, s, actuator as usize),
+            Step::Waive(actuator) => restore::waive_journal(self, s, actuator as usize),
+            Step::RestoreDelayPasses => restore::pass_restore_delay(s),
             _ => false,
         }
     }
@@ -393,27 +403,31 @@ impl Setup {
                     precondition,
                     content,
                 };
-                writing::deliver(self, s, in_flight, answered)
+                writing::deliver_write(self, s, in_flight, answered)
             }
             Message::Fence {
                 id,
                 sink,
                 token,
                 precondition,
-            } => proving::deliver(self, s, id, sink, token, precondition, answered),
-            Message::Report { id, epoch, verdict } => report::report(self, s, id, epoch, verdict),
+            } => proving::deliver_fence(self, s, id, sink, token, precondition, answered),
+            Message::Report { id, epoch, verdict } => {
+                report::handle_report(self, s, id, epoch, verdict)
+            }
             Message::Approve { id, stop_epoch } => admission::approve(self, s, id, stop_epoch),
             Message::Promote {
                 agent,
                 to,
                 stop_epoch,
             } => authority::promote(self, s, agent, to, stop_epoch),
-            Message::Undo { id, stop_epoch } => undo::by_person(self, s, id, stop_epoch),
+            Message::Undo { id, stop_epoch } => undo::begin_on_request(self, s, id, stop_epoch),
             Message::Withdraw { id, epoch } => withdraw::withdraw(self, s, id, epoch),
             Message::Release { stop_epoch } => stop::release(self, s, stop_epoch),
-            Message::Facts(facts) => authority::take_facts(self, s, facts),
+            Message::Facts(facts) => authority::receive_facts(self, s, facts),
             Message::Grade { id, epoch, grade } => grade::grade(self, s, id, epoch, grade),
-            Message::OtherWrite { sink, token } => world::other_write(self, s, sink, token),
+            Message::OtherWrite { sink, token } => {
+                world::deliver_automation_write(self, s, sink, token)
+            }
         }
     }
 
@@ -456,7 +470,7 @@ impl Setup {
         true
     }
 
-    fn grade_at_once(&self, s: &mut State, slot: u8, found: Grade) -> bool {
+    fn grade_without_message(&self, s: &mut State, slot: u8, found: Grade) -> bool {
         let epoch = s.coordinator.observer_epoch;
         s.coordinator.entries[slot as usize]
             .is_some_and(|e| grade::grade(self, s, e.id, epoch, found))
@@ -485,7 +499,7 @@ impl Setup {
             Phase::Assist => Phase::Autonomous,
             Phase::Autonomous => return false,
         };
-        if !self.acts.iter().take(ACTS).any(|a| a.agent == agent) {
+        if !self.acts.iter().take(ACTIONS_MAX).any(|a| a.agent == agent) {
             return false;
         }
         s.counts.promotions += 1;

@@ -5,7 +5,7 @@ use crate::actuator::writing::check_scopes;
 use crate::coordinator::Entry;
 use crate::invariant::Invariant;
 use crate::ledger::EntryState;
-use crate::setup::{SLOTS, Setup, undo_of};
+use crate::setup::{LEDGER_SLOTS, Setup, undo_of};
 use crate::state::State;
 use stateright::Property;
 
@@ -42,7 +42,7 @@ pub fn check_state(setup: &Setup, s: &mut State) {
 fn lacks_follow_up(s: &State, entry: &Entry) -> bool {
     let child = || {
         let place = undo_of(entry.id.slot) as usize;
-        if place < SLOTS {
+        if place < LEDGER_SLOTS {
             s.coordinator.entries[place]
         } else {
             None

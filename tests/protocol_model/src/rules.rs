@@ -47,7 +47,7 @@ pub enum Rule {
     M14End,
     /// An undo inherits its parent's reservation.
     M14Budget,
-    /// A target refuses a token lower than one it has accepted (the third line of defence).
+    /// A target refuses a token lower than one it has accepted.
     SinkToken,
     /// The audit record is durable before the claim is sent.
     AuditFirst,
@@ -85,8 +85,8 @@ pub enum Rule {
     WithdrawUnclaimed,
     /// An actuator withdraws permits only under the current epoch.
     WithdrawInOffice,
-    /// The observer undoes harm that it finds after a good grade for savings only. Other actions
-    /// have ended a fault by then, which the undo would bring back.
+    /// A regression found after a good grade is undone only for cost-saving actions. Any other
+    /// action has fixed a fault by then, which the undo would bring back.
     LateHarmOfSavings,
     /// Harm found after a good grade pages a person if its undo ends without effect.
     LateHarmPages,

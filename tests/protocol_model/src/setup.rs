@@ -5,9 +5,9 @@ use crate::rules::Rules;
 use crate::witness::Witness;
 
 /// Maximum number of actions.
-pub const ACTS: usize = 3;
+pub const ACTIONS_MAX: usize = 3;
 /// Number of entries: the actions, followed by the undo of each.
-pub const SLOTS: usize = 2 * ACTS;
+pub const LEDGER_SLOTS: usize = 2 * ACTIONS_MAX;
 pub const SCOPES: usize = 2;
 pub const SINKS: usize = 2;
 /// Number of processes that can be the cluster's actuator. One is current.
@@ -29,7 +29,7 @@ pub enum Phase {
 
 /// An action that an agent can propose once per restore epoch.
 #[derive(Copy, Clone, Debug)]
-pub struct Act {
+pub struct ActionSpec {
     /// The proposing agent.
     pub agent: u8,
     /// Scopes, as bits.
@@ -46,13 +46,13 @@ pub struct Act {
     pub group: u8,
     /// True if the action can be undone.
     pub reversible: bool,
-    /// True if it only saves costs, so that it did not end a fault.
+    /// True if the action only saves costs and does not fix a fault.
     pub saving: bool,
     /// The restore epochs in which it can be proposed, as bits.
     pub restore_epochs: u8,
 }
 
-impl Act {
+impl ActionSpec {
     /// One write to target 0 under scope 0, without cost.
     pub const PLAIN: Self = Self {
         agent: 0,
@@ -139,12 +139,12 @@ pub struct Bounds {
     pub generation: bool,
 }
 
-/// A configuration.
+/// One configuration for the model checker: its actions, bounds and active rules.
 #[derive(Copy, Clone, Debug)]
 pub struct Setup {
     pub name: &'static str,
     /// Actions that agents can propose.
-    pub acts: &'static [Act],
+    pub acts: &'static [ActionSpec],
     /// The initial phase of each agent.
     pub phases: [Phase; AGENTS],
     /// Number of pods that may be down at once.
@@ -162,7 +162,7 @@ impl Setup {
     /// The defaults for other configurations.
     pub const BLANK: Self = Self {
         name: "",
-        acts: &[Act::PLAIN],
+        acts: &[ActionSpec::PLAIN],
         phases: [Phase::Autonomous; AGENTS],
         budget: 1,
         bounds: Bounds {
@@ -207,35 +207,35 @@ impl Setup {
 
     /// Returns the action of an entry, also for its undo.
     #[must_use]
-    pub fn act(&self, slot: u8) -> &Act {
-        &self.acts[slot as usize % ACTS]
+    pub fn act(&self, slot: u8) -> &ActionSpec {
+        &self.acts[slot as usize % ACTIONS_MAX]
     }
 }
 
 /// Returns true if the entry is an undo.
 #[must_use]
 pub const fn is_undo(slot: u8) -> bool {
-    slot as usize >= ACTS
+    slot as usize >= ACTIONS_MAX
 }
 
 /// Returns the slot of an action's undo.
 #[must_use]
 pub const fn undo_of(slot: u8) -> u8 {
-    slot + ACTS as u8
+    slot + ACTIONS_MAX as u8
 }
 
 /// Returns the slot of the action that an undo reverts.
 #[must_use]
 pub const fn parent_of(slot: u8) -> u8 {
-    slot - ACTS as u8
+    slot - ACTIONS_MAX as u8
 }
 
 /// Returns the content that an action's write leaves in its target. Each
 /// write has a distinct value.
 #[must_use]
-pub const fn value(slot: u8, write: u8) -> u8 {
-    1 + 2 * (slot % ACTS as u8) + write
+pub const fn written_content(slot: u8, write: u8) -> u8 {
+    1 + 2 * (slot % ACTIONS_MAX as u8) + write
 }
 
 /// The content that other writers leave.
-pub const FOREIGN: u8 = 100;
+pub const FOREIGN_CONTENT: u8 = 100;

@@ -45,7 +45,7 @@ impl Sink {
     }
 
     /// Changes the content as another writer would. Stamp and token stay unchanged.
-    pub const fn written_by_others(&mut self, content: u8) {
+    pub const fn overwrite_content(&mut self, content: u8) {
         self.version += 1;
         self.generation += 1;
         self.content = content;

@@ -5,9 +5,9 @@ use crate::coordinator::Coordinator;
 use crate::invariant::Violations;
 use crate::message::Network;
 use crate::observer::Observer;
-use crate::setup::{ACTS, ACTUATORS, OBSERVERS, SINKS, SLOTS, Setup};
+use crate::setup::{ACTIONS_MAX, ACTUATORS, LEDGER_SLOTS, OBSERVERS, SINKS, Setup};
 use crate::sink::Sink;
-use crate::truth::Truth;
+use crate::truth::GroundTruth;
 
 /// How often each bounded event has happened.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -41,10 +41,10 @@ pub struct State {
     pub observers: [Observer; OBSERVERS],
     /// Coordinator times that agents obtained before reading their evidence,
     /// until the evidence is used.
-    pub evidence: [Option<u8>; ACTS],
+    pub evidence: [Option<u8>; ACTIONS_MAX],
     pub sinks: [Sink; SINKS],
     pub network: Network,
-    pub truth: Truth,
+    pub truth: GroundTruth,
     pub counts: EventCounts,
     /// The invariants violated so far.
     pub broken: Violations,
@@ -69,7 +69,7 @@ impl State {
                 actuator_epochs: 1,
                 actuator_epoch: 1,
                 observer_epoch: 1,
-                entries: [None; SLOTS],
+                entries: [None; LEDGER_SLOTS],
                 leases: [None; crate::setup::SCOPES],
                 stopped: false,
                 keep_undos: false,
@@ -87,10 +87,10 @@ impl State {
             backup: None,
             actuators,
             observers,
-            evidence: [None; ACTS],
+            evidence: [None; ACTIONS_MAX],
             sinks: [Sink::default(); SINKS],
             network: Network::default(),
-            truth: Truth::START,
+            truth: GroundTruth::INITIAL,
             counts: EventCounts::default(),
             broken: Violations::default(),
         }

@@ -8,32 +8,32 @@ pub enum Step {
     /// A message arrives. For a write or a fence, the answer either arrives too or is lost.
     Deliver(Message, Answer),
     /// An agent asks for the time and reads its evidence.
-    LookAtEvidence(u8),
+    ReadEvidence(u8),
     /// An agent proposes an action.
     Propose(u8),
     /// A person sees an entry and approves it.
-    SayYes(u8),
+    SendApproval(u8),
     /// An approved or queued entry continues.
-    GoOn(u8),
+    AdvanceEntry(u8),
     /// A permit, a place in the queue or an approval expires.
     Expire(u8),
     /// The holder of a scope is preempted by an action with higher priority.
     Preempt(u8),
     /// An incident rises to severity 1 or 2.
-    BecomeGrave(u8),
+    SeverityRises(u8),
     /// The cluster starts to depend on an action's workload, so only a person
     /// may approve changes to it.
     BecomeGuarded(u8),
     /// The observer loses the rights to see which workloads are protected.
-    LoseSight,
+    ObserverLosesAccess,
     /// An actuator reads the targets, records the claim and sends it.
-    Prepare(u8, u8),
+    SendClaim(u8, u8),
     /// The audit record becomes durable after the claim was sent.
     AuditLate(u8),
     /// An actuator learns that its claim was granted, and writes.
-    Act(u8),
+    SendFirstWrite(u8),
     /// An actuator drops a claim that can no longer be granted.
-    GiveUp(u8),
+    DropClaim(u8),
     /// An actuator stops waiting for an answer.
     TimeOut(u8),
     /// After a refused write, an actuator reads the target, or checks its epoch and writes again.
@@ -57,7 +57,7 @@ pub enum Step {
     /// A person resolves an entry. True means settled, false means failed.
     Resolve(u8, bool),
     /// A person asks for an undo.
-    AskUndo(u8),
+    RequestUndo(u8),
     /// An agent withdraws its action, because the incident is over.
     AgentWithdraws(u8),
     /// An actuator withdraws a permit, because the cluster would refuse the change.
@@ -73,7 +73,7 @@ pub enum Step {
     /// A lease expires.
     LeaseExpires(u8),
     /// Other automation takes a lease.
-    OtherTakes(u8),
+    AutomationTakesLease(u8),
     /// Another writer changes a target. True means that it writes the same
     /// content as the first action.
     ForeignWrite(u8, bool),
@@ -92,7 +92,7 @@ pub enum Step {
     /// Others take a pod down.
     Disrupt,
     /// The pods that an action took down come back.
-    Heal(u8),
+    PodsRecover(u8),
     /// A backup is taken.
     Backup,
     /// The backup is restored.
@@ -104,7 +104,7 @@ pub enum Step {
     /// An actuator's journal is lost and waived.
     Waive(u8),
     /// The longest cooldown and `act_deadline` pass.
-    Wait,
+    RestoreDelayPasses,
 }
 
 /// Whether the sender receives the answer to its write.

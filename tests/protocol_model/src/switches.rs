@@ -137,7 +137,7 @@ pub const ALL: &[Switch] = &[
 impl Switch {
     /// Returns the configuration with the rule and the rules that mask it turned off.
     #[must_use]
-    pub fn off(&self) -> Setup {
+    pub fn setup_with_rule_off(&self) -> Setup {
         let rules = self
             .masked_by
             .iter()
@@ -153,7 +153,7 @@ impl Switch {
     /// Returns the configuration with the rule on and the rules that mask it off. The rule alone
     /// must then prevent the violation.
     #[must_use]
-    pub fn on(&self) -> Setup {
+    pub fn setup_with_rule_on(&self) -> Setup {
         let rules = self
             .masked_by
             .iter()

@@ -1,19 +1,19 @@
 //! The ground truth, which no process can see. The invariants are checked against it.
 
-use crate::setup::{AGENTS, RESTORE_EPOCHS, SCOPES, SINKS, SLOTS};
+use crate::setup::{AGENTS, LEDGER_SLOTS, RESTORE_EPOCHS, SCOPES, SINKS};
 
 /// The history and the state of the environment. Fields about entries are indexed by
 /// restore epoch, then by slot.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Truth {
+pub struct GroundTruth {
     /// Writes that landed, as bits.
-    pub landed: [[u8; SLOTS]; RESTORE_EPOCHS],
+    pub landed: [[u8; LEDGER_SLOTS]; RESTORE_EPOCHS],
     /// Writes that were reported as absent, as bits.
-    pub absent: [[u8; SLOTS]; RESTORE_EPOCHS],
+    pub absent: [[u8; LEDGER_SLOTS]; RESTORE_EPOCHS],
     /// Entries that were withdrawn, as bits.
     pub withdrawn: [u8; RESTORE_EPOCHS],
     /// The epoch of the actuator whose claim was granted; 0 for none.
-    pub claimed_by: [[u8; SLOTS]; RESTORE_EPOCHS],
+    pub claimed_by: [[u8; LEDGER_SLOTS]; RESTORE_EPOCHS],
     /// Entries with a durable audit record, as bits.
     pub audited: [u8; RESTORE_EPOCHS],
     /// The newest token of each scope.
@@ -36,13 +36,12 @@ pub struct Truth {
     pub consent: [u8; AGENTS],
 }
 
-impl Truth {
-    /// The initial state.
-    pub const START: Self = Self {
-        landed: [[0; SLOTS]; RESTORE_EPOCHS],
-        absent: [[0; SLOTS]; RESTORE_EPOCHS],
+impl GroundTruth {
+    pub const INITIAL: Self = Self {
+        landed: [[0; LEDGER_SLOTS]; RESTORE_EPOCHS],
+        absent: [[0; LEDGER_SLOTS]; RESTORE_EPOCHS],
         withdrawn: [0; RESTORE_EPOCHS],
-        claimed_by: [[0; SLOTS]; RESTORE_EPOCHS],
+        claimed_by: [[0; LEDGER_SLOTS]; RESTORE_EPOCHS],
         audited: [0; RESTORE_EPOCHS],
         granted: [0; SCOPES],
         accepted: [0; SINKS],

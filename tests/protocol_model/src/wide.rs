@@ -1,16 +1,16 @@
 //! Wider configurations that combine the topics of the others. The search takes
 //! minutes; run them with `--all`.
 
-use crate::setup::{Act, Bounds, Phase, Setup};
+use crate::setup::{ActionSpec, Bounds, Phase, Setup};
 use crate::witness::Witness;
 
-const NONE: Bounds = Setup::BLANK.bounds;
-const SAME_TARGET: &[Act] = &[
-    Act::PLAIN,
-    Act {
+const ZERO_BOUNDS: Bounds = Setup::BLANK.bounds;
+const ACTIONS_ON_SAME_TARGET: &[ActionSpec] = &[
+    ActionSpec::PLAIN,
+    ActionSpec {
         agent: 1,
         group: 1,
-        ..Act::PLAIN
+        ..ActionSpec::PLAIN
     },
 ];
 
@@ -18,7 +18,7 @@ const SAME_TARGET: &[Act] = &[
 /// resolutions, regressions and undos.
 pub const ONE_TARGET: Setup = Setup {
     name: "wide: one target",
-    acts: SAME_TARGET,
+    acts: ACTIONS_ON_SAME_TARGET,
     bounds: Bounds {
         registrations: 1,
         foreign_writes: 1,
@@ -27,7 +27,7 @@ pub const ONE_TARGET: Setup = Setup {
         grades: true,
         regressions: true,
         undos: 1,
-        ..NONE
+        ..ZERO_BOUNDS
     },
     witnesses: &[
         Witness::TwoClaims,
@@ -54,7 +54,7 @@ pub const STOPPED: Setup = Setup {
         grades: true,
         regressions: true,
         undos: 1,
-        ..NONE
+        ..ZERO_BOUNDS
     },
     witnesses: &[
         Witness::ClaimAfterRelease,
@@ -70,25 +70,25 @@ pub const STOPPED: Setup = Setup {
 pub const BUDGET: Setup = Setup {
     name: "wide: budget",
     acts: &[
-        Act {
+        ActionSpec {
             cost: 1,
-            ..Act::PLAIN
+            ..ActionSpec::PLAIN
         },
-        Act {
+        ActionSpec {
             agent: 1,
             group: 1,
             scopes: 2,
             writes: &[1],
             cost: 1,
-            ..Act::PLAIN
+            ..ActionSpec::PLAIN
         },
-        Act {
+        ActionSpec {
             agent: 1,
             group: 2,
             scopes: 2,
             writes: &[1],
             cost: 1,
-            ..Act::PLAIN
+            ..ActionSpec::PLAIN
         },
     ],
     budget: 2,
@@ -97,7 +97,7 @@ pub const BUDGET: Setup = Setup {
         heals: true,
         deadlines: true,
         resolves: 1,
-        ..NONE
+        ..ZERO_BOUNDS
     },
     witnesses: &[Witness::SideBySide, Witness::Indeterminate],
     states_min: 900_000,
@@ -108,24 +108,24 @@ pub const BUDGET: Setup = Setup {
 pub const FACTS: Setup = Setup {
     name: "wide: facts",
     acts: &[
-        Act {
+        ActionSpec {
             cost: 1,
-            ..Act::PLAIN
+            ..ActionSpec::PLAIN
         },
-        Act {
+        ActionSpec {
             agent: 1,
             group: 1,
             scopes: 2,
             writes: &[1],
             cost: 1,
-            ..Act::PLAIN
+            ..ActionSpec::PLAIN
         },
     ],
     bounds: Bounds {
         ticks: 2,
         readings: 3,
         heals: true,
-        ..NONE
+        ..ZERO_BOUNDS
     },
     witnesses: &[Witness::TwoClaims],
     states_min: 400_000,
@@ -136,28 +136,28 @@ pub const FACTS: Setup = Setup {
 pub const SCOPES: Setup = Setup {
     name: "wide: scopes",
     acts: &[
-        Act::PLAIN,
-        Act {
+        ActionSpec::PLAIN,
+        ActionSpec {
             agent: 1,
             group: 1,
             scopes: 2,
             writes: &[1],
-            ..Act::PLAIN
+            ..ActionSpec::PLAIN
         },
-        Act {
+        ActionSpec {
             agent: 1,
             group: 2,
             scopes: 3,
             writes: &[0, 1],
             priority: 1,
-            ..Act::PLAIN
+            ..ActionSpec::PLAIN
         },
     ],
     bounds: Bounds {
         registrations: 1,
         deadlines: true,
         expiry: true,
-        ..NONE
+        ..ZERO_BOUNDS
     },
     witnesses: &[Witness::SideBySide, Witness::BothScopes, Witness::Preempted],
     states_min: 1_000_000,
@@ -169,14 +169,14 @@ pub const SCOPES: Setup = Setup {
 pub const WRITES: Setup = Setup {
     name: "wide: two writes",
     acts: &[
-        Act {
+        ActionSpec {
             writes: &[0, 0],
-            ..Act::PLAIN
+            ..ActionSpec::PLAIN
         },
-        Act {
+        ActionSpec {
             agent: 1,
             group: 1,
-            ..Act::PLAIN
+            ..ActionSpec::PLAIN
         },
     ],
     bounds: Bounds {
@@ -185,7 +185,7 @@ pub const WRITES: Setup = Setup {
         foreign_writes: 1,
         deadlines: true,
         resolves: 1,
-        ..NONE
+        ..ZERO_BOUNDS
     },
     witnesses: &[Witness::BothWrites, Witness::PartUndone, Witness::TwoClaims],
     states_min: 1_500_000,
@@ -196,11 +196,11 @@ pub const WRITES: Setup = Setup {
 pub const RESTORED: Setup = Setup {
     name: "wide: restore",
     acts: &[
-        Act::PLAIN,
-        Act {
+        ActionSpec::PLAIN,
+        ActionSpec {
             agent: 1,
             restore_epochs: 2,
-            ..Act::PLAIN
+            ..ActionSpec::PLAIN
         },
     ],
     bounds: Bounds {
@@ -211,7 +211,7 @@ pub const RESTORED: Setup = Setup {
         foreign_writes: 1,
         deadlines: true,
         resolves: 1,
-        ..NONE
+        ..ZERO_BOUNDS
     },
     witnesses: &[Witness::ClaimAfterRestore, Witness::FoundInJournal],
     states_min: 800_000,

@@ -1,9 +1,10 @@
-//! States that a configuration must reach. Without them, a model that does nothing would pass.
+//! Witnesses: states that a configuration must reach. Without them, a model that does nothing would
+//! pass.
 
 use crate::coordinator::stop::is_shown_stopped;
 use crate::ledger::EntryState;
 use crate::message::Message;
-use crate::setup::{ACTS, Setup, is_undo, parent_of};
+use crate::setup::{ACTIONS_MAX, Setup, is_undo, parent_of};
 use crate::state::State;
 use stateright::Property;
 
@@ -86,9 +87,9 @@ impl Witness {
             Self::Indeterminate => Property::sometimes("an outcome is unknown", |_, s: &State| {
                 any_in_state(s, EntryState::Indeterminate)
             }),
-            Self::TwoClaims => {
-                Property::sometimes("two actions are claimed", |_, s: &State| claims(s, 0) >= 2)
-            }
+            Self::TwoClaims => Property::sometimes("two actions are claimed", |_, s: &State| {
+                count_claims(s, 0) >= 2
+            }),
             Self::SideBySide => {
                 Property::sometimes("two claims are open at once", |_, s: &State| {
                     entries(s)
@@ -189,7 +190,7 @@ impl Witness {
             }),
             Self::ClaimAfterRestore => {
                 Property::sometimes("an action is claimed after a restore", |_, s: &State| {
-                    claims(s, 1) > 0
+                    count_claims(s, 1) > 0
                 })
             }
             Self::FoundInJournal => {
@@ -210,7 +211,9 @@ impl Witness {
             }
             Self::ResolvedThenFenced => Property::sometimes(
                 "a resolved scope is fenced and passes on",
-                |_, s: &State| entries(s).any(|e| e.resolved && e.fenced) && claims(s, 0) >= 2,
+                |_, s: &State| {
+                    entries(s).any(|e| e.resolved && e.fenced) && count_claims(s, 0) >= 2
+                },
             ),
             Self::AbsentLater => {
                 Property::sometimes("absence is proven on a later version", |_, s: &State| {
@@ -253,7 +256,7 @@ impl Witness {
                     let withdrawn = |e: crate::coordinator::Entry| {
                         e.approval.is_some() && s.truth.withdrawn[0] & (1 << e.id.slot) != 0
                     };
-                    entries(s).any(withdrawn) && claims(s, 0) > 0
+                    entries(s).any(withdrawn) && count_claims(s, 0) > 0
                 },
             ),
             Self::UndoneLate => {
@@ -298,10 +301,10 @@ fn any_resolved(s: &State) -> bool {
     entries(s).any(|e| e.resolved)
 }
 
-fn claims(s: &State, restore_epoch: usize) -> usize {
+fn count_claims(s: &State, restore_epoch: usize) -> usize {
     s.truth.claimed_by[restore_epoch]
         .iter()
-        .take(ACTS)
+        .take(ACTIONS_MAX)
         .filter(|c| **c != 0)
         .count()
 }

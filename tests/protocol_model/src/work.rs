@@ -1,7 +1,7 @@
 //! The writes of an entry, and how to recognise them in their targets.
 
 use crate::id::Id;
-use crate::setup::{SINKS, Setup, is_undo, parent_of, value};
+use crate::setup::{SINKS, Setup, is_undo, parent_of, written_content};
 use crate::sink::Reading;
 use crate::state::State;
 
@@ -26,7 +26,7 @@ pub fn writes_of(setup: &Setup, s: &State, slot: u8) -> impl Iterator<Item = Wri
         if !undo {
             return Some(Write {
                 sink,
-                content: value(slot, write as u8),
+                content: written_content(slot, write as u8),
             });
         }
         let parent = parent?;
@@ -44,13 +44,13 @@ pub fn writes_of(setup: &Setup, s: &State, slot: u8) -> impl Iterator<Item = Wri
 /// Returns the content of a target after the parent's writes that landed. This is the
 /// after-value in the receipt.
 #[must_use]
-pub fn after_value(setup: &Setup, s: &State, parent: u8, sink: u8) -> Option<u8> {
+pub fn content_after_parent_writes(setup: &Setup, s: &State, parent: u8, sink: u8) -> Option<u8> {
     let landed = s.coordinator.entries[parent as usize]?.landed;
     let targets = setup.act(parent).writes;
     (0..targets.len() as u8)
         .rev()
         .find(|w| targets[*w as usize] == sink && landed & (1 << w) != 0)
-        .map(|w| value(parent, w))
+        .map(|w| written_content(parent, w))
 }
 
 /// What the targets show about an entry's writes.
@@ -78,7 +78,7 @@ pub fn read_targets(setup: &Setup, s: &State, id: Id) -> WriteEvidence {
         let target = s.sinks[write.sink as usize];
         let stamped = target
             .stamp
-            .is_some_and(|stamp| stamp.looks_like(id, setup.rules));
+            .is_some_and(|stamp| stamp.is_indistinguishable_from(id, setup.rules));
         // With several writes to one target, the stamp proves only the first one. The last one must
         // be visible in the content.
         let follows = writes.clone().take(index).any(|w| w.sink == write.sink);

@@ -1,16 +1,16 @@
 //! The environment: other writers, other automation, time, and pods that come back.
 
-use crate::coordinator::entries::{next_token, take};
+use crate::coordinator::entries::{grant_lease, next_token};
 use crate::coordinator::{Holder, authority};
 use crate::invariant::Invariant;
 use crate::message::{Facts, Message};
 use crate::observer::PendingReading;
 use crate::rules::Rule;
-use crate::setup::{FOREIGN, Setup, value};
+use crate::setup::{FOREIGN_CONTENT, Setup, written_content};
 use crate::state::State;
 
 /// Another writer changes a target.
-pub fn foreign_write(setup: &Setup, s: &mut State, sink: usize, equal: bool) -> bool {
+pub fn apply_foreign_write(setup: &Setup, s: &mut State, sink: usize, equal: bool) -> bool {
     if s.counts.foreign_writes == setup.bounds.foreign_writes
         || (equal && !setup.bounds.foreign_equal)
     {
@@ -18,12 +18,16 @@ pub fn foreign_write(setup: &Setup, s: &mut State, sink: usize, equal: bool) -> 
     }
     s.counts.foreign_writes += 1;
     let last = setup.acts[0].writes.len() as u8 - 1;
-    s.sinks[sink].written_by_others(if equal { value(0, last) } else { FOREIGN });
+    s.sinks[sink].overwrite_content(if equal {
+        written_content(0, last)
+    } else {
+        FOREIGN_CONTENT
+    });
     true
 }
 
 /// A status update changes only a target's version.
-pub fn status_write(setup: &Setup, s: &mut State, sink: usize) -> bool {
+pub fn apply_status_update(setup: &Setup, s: &mut State, sink: usize) -> bool {
     if s.counts.status_writes == setup.bounds.status_writes {
         return false;
     }
@@ -45,7 +49,7 @@ pub fn remove_fence(setup: &Setup, s: &mut State, sink: usize) -> bool {
 }
 
 /// Other automation takes a lease and sends a write with its token, without a version condition.
-pub fn other_takes(setup: &Setup, s: &mut State, scope: usize) -> bool {
+pub fn automation_takes_lease(setup: &Setup, s: &mut State, scope: usize) -> bool {
     if s.counts.other_leases == setup.bounds.other_leases
         || s.coordinator.leases[scope].is_some()
         || s.coordinator.gates.is_some()
@@ -54,7 +58,7 @@ pub fn other_takes(setup: &Setup, s: &mut State, scope: usize) -> bool {
     }
     s.counts.other_leases += 1;
     let token = next_token(setup, s);
-    take(s, scope, Holder::Other(token), token);
+    grant_lease(s, scope, Holder::Other(token), token);
     s.network.send(Message::OtherWrite {
         sink: scope as u8,
         token,
@@ -63,14 +67,14 @@ pub fn other_takes(setup: &Setup, s: &mut State, scope: usize) -> bool {
 }
 
 /// The write of other automation arrives, possibly long after its lease has expired.
-pub fn other_write(setup: &Setup, s: &mut State, sink: u8, token: u8) -> bool {
+pub fn deliver_automation_write(setup: &Setup, s: &mut State, sink: u8, token: u8) -> bool {
     let target = &mut s.sinks[sink as usize];
-    if !target.accepts(setup.rules, token, target.version) || target.content == FOREIGN {
+    if !target.accepts(setup.rules, token, target.version) || target.content == FOREIGN_CONTENT {
         return false;
     }
     s.broken
         .record_if(Invariant::I3, token < s.truth.accepted[sink as usize]);
-    target.written_by_others(FOREIGN);
+    target.overwrite_content(FOREIGN_CONTENT);
     target.token = token;
     s.truth.accepted[sink as usize] = s.truth.accepted[sink as usize].max(token);
     true
@@ -134,7 +138,7 @@ pub fn begin_reading(setup: &Setup, s: &mut State, observer: usize) -> bool {
         return false;
     }
     s.counts.readings += 1;
-    let reserved = crate::coordinator::limits::reserved(setup, s);
+    let reserved = crate::coordinator::limits::reserved_action_bits(setup, s);
     s.observers[observer].begun = Some(PendingReading {
         echo: s.coordinator.clock,
         releases: s.coordinator.releases,
@@ -145,7 +149,7 @@ pub fn begin_reading(setup: &Setup, s: &mut State, observer: usize) -> bool {
 
 /// The observer reads the cluster and posts the facts. It attributes pods that are down without
 /// a reservation to others.
-pub fn read(setup: &Setup, s: &mut State, observer: usize) -> bool {
+pub fn read_and_post_facts(setup: &Setup, s: &mut State, observer: usize) -> bool {
     let Some(begun) = s.observers[observer].begun.take() else {
         return false;
     };
@@ -173,7 +177,7 @@ pub fn read(setup: &Setup, s: &mut State, observer: usize) -> bool {
 }
 
 /// Others take a pod down.
-pub fn disrupt(setup: &Setup, s: &mut State) -> bool {
+pub fn take_down_foreign_pod(setup: &Setup, s: &mut State) -> bool {
     if s.counts.foreign_disruptions == setup.bounds.foreign_disruptions {
         return false;
     }
@@ -183,7 +187,7 @@ pub fn disrupt(setup: &Setup, s: &mut State) -> bool {
 }
 
 /// The pods that an action took down come back.
-pub const fn heal(setup: &Setup, s: &mut State, slot: u8) -> bool {
+pub const fn recover_pods(setup: &Setup, s: &mut State, slot: u8) -> bool {
     if !setup.bounds.heals || s.truth.down & (1 << slot) == 0 {
         return false;
     }
@@ -193,7 +197,7 @@ pub const fn heal(setup: &Setup, s: &mut State, slot: u8) -> bool {
 
 /// The cluster starts to depend on an action's workload. The next facts show that, unless the
 /// observer lacks the rights to see it.
-pub const fn become_guarded(s: &mut State, slot: u8) -> bool {
+pub const fn mark_workload_protected(s: &mut State, slot: u8) -> bool {
     s.truth.guarded |= 1 << slot;
     if !s.coordinator.blind {
         s.coordinator.guarded |= 1 << slot;

@@ -44,13 +44,13 @@ pub fn build(profile: &str) -> anyhow::Result<Programs> {
     Ok(Programs {
         picket: folder.join("picket"),
         etcd_bench: folder.join("etcd_bench"),
-        profile: describe(profile),
+        profile: describe_profile(profile),
         target,
     })
 }
 
 /// Describes the profile. `CARGO_PROFILE_*` variables change it, so the report has to mention them.
-fn describe(profile: &str) -> String {
+fn describe_profile(profile: &str) -> String {
     let prefix = format!(
         "CARGO_PROFILE_{}_",
         profile.to_uppercase().replace('-', "_")

@@ -6,7 +6,7 @@ use super::group::empty_folder;
 use super::machine;
 use super::measure::median;
 use super::picket::Picket;
-use super::report::{CycleRow, NAME, Report};
+use super::report::{CycleRow, Report, TABLE_NAME};
 use crate::{document, packages};
 use anyhow::{Context as _, ensure};
 use clap::{Args, ValueEnum};
@@ -14,7 +14,7 @@ use serde_json::Value;
 use std::path::{Path, PathBuf};
 
 /// Number of clients for measuring acquires while many leases are held.
-const LEASES_CLIENTS: &str = "16";
+const HELD_LEASES_CLIENT_COUNT: &str = "16";
 /// Maximum number of connections that the clients of a load share. On two cores, more connections
 /// make neither service faster.
 const CONNECTIONS_MAX: usize = 4;
@@ -75,7 +75,7 @@ pub struct CoordinatorOptions {
 }
 
 impl CoordinatorOptions {
-    fn wants(&self, part: Part) -> bool {
+    fn is_part_selected(&self, part: Part) -> bool {
         self.only.is_empty() || self.only.contains(&part)
     }
 }
@@ -102,21 +102,21 @@ pub fn run(options: &CoordinatorOptions) -> anyhow::Result<()> {
         etcd: with_etcd.then(etcd::version).transpose()?,
         ..Report::default()
     };
-    if options.wants(Part::Cycles) {
-        report.cycles = cycles(&programs, &folder, options, with_etcd)?;
+    if options.is_part_selected(Part::Cycles) {
+        report.cycles = measure_cycles(&programs, &folder, options, with_etcd)?;
     }
-    if options.wants(Part::Failover) {
-        failovers(&programs, &folder, options, with_etcd, &mut report)?;
+    if options.is_part_selected(Part::Failover) {
+        measure_failovers(&programs, &folder, options, with_etcd, &mut report)?;
     }
-    if options.wants(Part::Leases) {
-        leases(&programs, &folder, options, &mut report)?;
+    if options.is_part_selected(Part::Leases) {
+        measure_held_leases(&programs, &folder, options, &mut report)?;
     }
-    if options.wants(Part::Restart) {
-        restart(&programs, &folder, options, &mut report)?;
+    if options.is_part_selected(Part::Restart) {
+        measure_restart(&programs, &folder, options, &mut report)?;
     }
     println!("\n{}", report.markdown());
     if let Some(file) = &options.write {
-        document::replace(file, NAME, &report.markdown())?;
+        document::replace(file, TABLE_NAME, &report.markdown())?;
     }
     std::fs::remove_dir_all(&folder)
         .with_context(|| format!("{}: cannot be removed", folder.display()))
@@ -124,7 +124,7 @@ pub fn run(options: &CoordinatorOptions) -> anyhow::Result<()> {
 
 /// Measures acquire and release. Each load gets a newly started service with empty data, and
 /// nothing else runs meanwhile.
-fn cycles(
+fn measure_cycles(
     programs: &Programs,
     folder: &Path,
     options: &CoordinatorOptions,
@@ -134,7 +134,7 @@ fn cycles(
     for clients in &options.clients {
         let (mut picket, mut standing, mut fresh) = (Vec::new(), Vec::new(), Vec::new());
         for round in 1..=options.rounds {
-            let load = Load::new(*clients, options.seconds);
+            let load = LoadArguments::new(*clients, options.seconds);
             picket.push(print_result(
                 &format!("picket, {clients} clients, round {round}"),
                 Picket::start(programs, &folder.join("picket"))?.measure(&load.options(&[]))?,
@@ -162,13 +162,13 @@ fn cycles(
 }
 
 /// Command-line options for one load; both programs take the same.
-struct Load {
+struct LoadArguments {
     clients: String,
     connections: String,
     seconds: String,
 }
 
-impl Load {
+impl LoadArguments {
     fn new(clients: usize, seconds: f64) -> Self {
         let connections = clients.div_ceil(64).clamp(1, CONNECTIONS_MAX);
         Self {
@@ -208,7 +208,7 @@ fn print_result(what: &str, report: Value) -> Value {
     report
 }
 
-fn failovers(
+fn measure_failovers(
     programs: &Programs,
     folder: &Path,
     options: &CoordinatorOptions,
@@ -217,7 +217,7 @@ fn failovers(
 ) -> anyhow::Result<()> {
     let mut picket = Picket::start(programs, &folder.join("picket"))?;
     for number in 1..=options.kills {
-        let ms = picket.failover_ms()?;
+        let ms = picket.measure_failover_ms()?;
         println!("picket, failover {number}: {ms:.0} ms");
         report.failover_ms.push(ms);
     }
@@ -225,7 +225,7 @@ fn failovers(
     if etcd {
         let mut etcd = Etcd::start(programs, &folder.join("etcd"))?;
         for number in 1..=options.kills {
-            let ms = etcd.failover_ms()?;
+            let ms = etcd.measure_failover_ms()?;
             println!("etcd, failover {number}: {ms:.0} ms");
             report.etcd_failover_ms.push(ms);
         }
@@ -233,7 +233,7 @@ fn failovers(
     Ok(())
 }
 
-fn leases(
+fn measure_held_leases(
     programs: &Programs,
     folder: &Path,
     options: &CoordinatorOptions,
@@ -241,7 +241,7 @@ fn leases(
 ) -> anyhow::Result<()> {
     let picket = Picket::start(programs, &folder.join("picket"))?;
     let seconds = options.seconds.to_string();
-    let load = ["--clients", LEASES_CLIENTS, "--seconds", &seconds];
+    let load = ["--clients", HELD_LEASES_CLIENT_COUNT, "--seconds", &seconds];
     let p99 = |picket: &Picket, what: &str| -> anyhow::Result<f64> {
         let rounds = (0..options.rounds).map(|_| {
             let measured = print_result(what, picket.measure(&load)?);
@@ -269,7 +269,7 @@ fn leases(
     Ok(())
 }
 
-fn restart(
+fn measure_restart(
     programs: &Programs,
     folder: &Path,
     options: &CoordinatorOptions,
@@ -277,7 +277,7 @@ fn restart(
 ) -> anyhow::Result<()> {
     let mut picket = Picket::start(programs, &folder.join("picket"))?;
     picket.measure(&["--fill-log-mb", &options.log_mb.to_string()])?;
-    let (log_mb, seconds) = picket.restart_one()?;
+    let (log_mb, seconds) = picket.measure_node_restart()?;
     println!(
         "picket, restart with a log of {log_mb} MB: {seconds:.1} s until it answers a \
          linearizable read"

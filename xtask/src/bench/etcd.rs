@@ -22,7 +22,7 @@ pub struct Etcd {
 /// # Errors
 /// Returns an error if etcd cannot be run.
 pub fn version() -> anyhow::Result<String> {
-    let out = Command::new(etcd())
+    let out = Command::new(etcd_path())
         .arg("--version")
         .output()
         .context("etcd cannot be run")?;
@@ -33,7 +33,7 @@ pub fn version() -> anyhow::Result<String> {
         .replace("etcd Version:", "etcd"))
 }
 
-fn etcd() -> PathBuf {
+fn etcd_path() -> PathBuf {
     packages::find("etcd").unwrap_or_else(|| "etcd".into())
 }
 
@@ -62,7 +62,7 @@ impl Etcd {
                 folder.join(format!("data-{}", index + 1)),
             );
             Box::new(move || {
-                let mut command = Command::new(etcd());
+                let mut command = Command::new(etcd_path());
                 command.args(["--name", &name, "--data-dir"]).arg(&data);
                 command.args([
                     "--listen-client-urls",
@@ -105,13 +105,14 @@ impl Etcd {
                 .split(',')
                 .all(|at| TcpStream::connect(at).is_ok())
         })?;
-        let once = self.load(&["--clients", "1", "--seconds", "0.2", "--warm-up-s", "0"]);
+        let once =
+            self.load_command_factory(&["--clients", "1", "--seconds", "0.2", "--warm-up-s", "0"]);
         self.group.wait_until("etcd is ready", || {
             measure::json(once()).is_ok_and(|report| report["cycles"].as_u64() > Some(0))
         })
     }
 
-    fn load(&self, options: &[&str]) -> impl Fn() -> Command + use<> {
+    fn load_command_factory(&self, options: &[&str]) -> impl Fn() -> Command + use<> {
         let options: Vec<String> = options.iter().map(|o| (*o).to_owned()).collect();
         let (program, endpoints) = (self.program.clone(), self.endpoints.clone());
         move || {
@@ -126,14 +127,14 @@ impl Etcd {
     /// # Errors
     /// Returns an error if the load fails.
     pub fn measure(&self, options: &[&str]) -> anyhow::Result<Value> {
-        measure::json(self.load(options)())
+        measure::json(self.load_command_factory(options)())
     }
 
     /// Kills the leader and returns for how many milliseconds no request succeeded.
     ///
     /// # Errors
     /// Returns an error if the leader cannot be killed or no new leader takes over.
-    pub fn failover_ms(&mut self) -> anyhow::Result<f64> {
+    pub fn measure_failover_ms(&mut self) -> anyhow::Result<f64> {
         let pids = self
             .group
             .pids()

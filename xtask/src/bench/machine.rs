@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 /// Number of appends that are timed.
-const SYNCS: usize = 200;
+const TIMED_SYNC_COUNT: usize = 200;
 
 /// Returns the processor, cores, memory and kernel, and how long the disk takes to append
 /// 500 bytes with fdatasync.
@@ -26,7 +26,7 @@ pub fn describe(folder: &Path) -> anyhow::Result<String> {
         .and_then(|text| text.split_whitespace().next()?.parse().ok())
         .unwrap_or_default();
     let kernel = read("/proc/sys/kernel/osrelease").trim().to_owned();
-    let (p50, p99) = fdatasync(folder)?;
+    let (p50, p99) = measure_fdatasync(folder)?;
     Ok(format!(
         "{model}, {cores} cores, {} GB, Linux {kernel}; append of 500 bytes and fdatasync: p50 \
          {:.2} ms, p99 {:.2} ms",
@@ -36,11 +36,11 @@ pub fn describe(folder: &Path) -> anyhow::Result<String> {
     ))
 }
 
-fn fdatasync(folder: &Path) -> anyhow::Result<(Duration, Duration)> {
+fn measure_fdatasync(folder: &Path) -> anyhow::Result<(Duration, Duration)> {
     let path = folder.join("fdatasync");
     let mut file = File::create(&path)?;
-    let mut took = Vec::with_capacity(SYNCS);
-    for _ in 0..SYNCS {
+    let mut took = Vec::with_capacity(TIMED_SYNC_COUNT);
+    for _ in 0..TIMED_SYNC_COUNT {
         let begun = Instant::now();
         file.write_all(&[7; 500])?;
         file.sync_data()?;
@@ -48,7 +48,10 @@ fn fdatasync(folder: &Path) -> anyhow::Result<(Duration, Duration)> {
     }
     std::fs::remove_file(path)?;
     took.sort();
-    Ok((took[SYNCS / 2], took[SYNCS * 99 / 100]))
+    Ok((
+        took[TIMED_SYNC_COUNT / 2],
+        took[TIMED_SYNC_COUNT * 99 / 100],
+    ))
 }
 
 /// Returns a process's resident memory in megabytes.

@@ -10,7 +10,7 @@ use std::process::Command;
 use std::time::Instant;
 
 /// The user that the load runs as.
-const PERSON: &str = "bench";
+const BENCH_USER: &str = "bench";
 
 /// A coordinator with three nodes.
 pub struct Picket {
@@ -32,7 +32,7 @@ impl Picket {
         let made = Command::new(&program)
             .args(["pki", "init"])
             .arg(&pki)
-            .args(["--clusters", "bench", "--people", PERSON])
+            .args(["--clusters", "bench", "--people", BENCH_USER])
             .output();
         let made = made.with_context(|| format!("{} cannot be run", program.display()))?;
         if !made.status.success() {
@@ -83,7 +83,7 @@ impl Picket {
     /// Returns an error if that takes too long.
     pub fn wait(&mut self) -> anyhow::Result<()> {
         for address in self.addresses.clone() {
-            let once = self.load(&[
+            let once = self.load_command_factory(&[
                 "--clients",
                 "1",
                 "--seconds",
@@ -102,7 +102,7 @@ impl Picket {
     }
 
     /// Returns a function that creates the command `picket bench coordinator` with these options.
-    pub fn load(&self, options: &[&str]) -> impl Fn() -> Command + use<> {
+    pub fn load_command_factory(&self, options: &[&str]) -> impl Fn() -> Command + use<> {
         let options: Vec<String> = options.iter().map(|o| (*o).to_owned()).collect();
         let (program, config) = (self.program.clone(), self.config.clone());
         move || {
@@ -111,7 +111,7 @@ impl Picket {
                 .args(["bench", "coordinator", "--json", "--config"])
                 .arg(&config)
                 .args(&options)
-                .env("PICKET_AS", PERSON);
+                .env("PICKET_AS", BENCH_USER);
             command
         }
     }
@@ -121,14 +121,14 @@ impl Picket {
     /// # Errors
     /// Returns an error if the load fails.
     pub fn measure(&self, options: &[&str]) -> anyhow::Result<Value> {
-        measure::json(self.load(options)())
+        measure::json(self.load_command_factory(options)())
     }
 
     /// Kills the leader and returns for how many milliseconds no request succeeded.
     ///
     /// # Errors
     /// Returns an error if the leader cannot be killed or no new leader takes over.
-    pub fn failover_ms(&mut self) -> anyhow::Result<f64> {
+    pub fn measure_failover_ms(&mut self) -> anyhow::Result<f64> {
         let pids = self
             .group
             .pids()
@@ -148,7 +148,7 @@ impl Picket {
     ///
     /// # Errors
     /// Returns an error if the node does not come back.
-    pub fn restart_one(&mut self) -> anyhow::Result<(u64, f64)> {
+    pub fn measure_node_restart(&mut self) -> anyhow::Result<(u64, f64)> {
         let index = 2;
         self.group.kill(index)?;
         let data = self
@@ -157,7 +157,7 @@ impl Picket {
             .join("data")
             .join(format!("coordinator-{}", index + 1));
         let log_mb = folder_size(&data)? >> 20;
-        let read = self.load(&["--ping", "--endpoints", &self.addresses[index]]);
+        let read = self.load_command_factory(&["--ping", "--endpoints", &self.addresses[index]]);
         self.group.restart_exited()?;
         let begun = Instant::now();
         self.group

@@ -5,7 +5,7 @@ use serde_json::Value;
 use std::fmt::Write as _;
 
 /// The name of the table in the document.
-pub const NAME: &str = "cargo xtask bench coordinator";
+pub const TABLE_NAME: &str = "cargo xtask bench coordinator";
 
 /// The reports of all rounds with one number of clients.
 pub struct CycleRow {
@@ -21,7 +21,7 @@ pub struct CycleRow {
 #[derive(Default)]
 pub struct Report {
     pub machine: String,
-    /// Cargo's profile for picket.
+    /// Cargo's profile for Picket.
     pub profile: String,
     /// The arguments of `cargo xtask`.
     pub command: String,
@@ -48,7 +48,7 @@ fn median_of(reports: &[Value], key: &str) -> f64 {
     median(reports.iter().filter_map(|r| r[key].as_f64()).collect())
 }
 
-fn errors(reports: &[Value]) -> u64 {
+fn total_errors(reports: &[Value]) -> u64 {
     reports.iter().filter_map(|r| r["errors"].as_u64()).sum()
 }
 
@@ -59,7 +59,7 @@ impl Report {
         if !self.cycles.is_empty() {
             text.push_str(&self.cycle_table());
         }
-        for line in self.lines() {
+        for line in self.summary_lines() {
             _ = writeln!(text, "- {line}");
         }
         text
@@ -110,14 +110,14 @@ impl Report {
                 row.clients,
                 latency(&row.picket),
                 latency(&row.standing),
-                errors(&row.picket) + errors(&row.standing) + errors(&row.fresh),
+                total_errors(&row.picket) + total_errors(&row.standing) + total_errors(&row.fresh),
             );
         }
         text.push('\n');
         text
     }
 
-    fn lines(&self) -> Vec<String> {
+    fn summary_lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
         let spread = |all: &[f64]| {
             let (least, most) = all
@@ -166,7 +166,7 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    fn run(cycles_per_s: f64, errors: u64) -> Value {
+    fn sample_report(cycles_per_s: f64, errors: u64) -> Value {
         json!({ "cycles_per_s": cycles_per_s, "acquire_p50_ms": 1.0, "acquire_p99_ms": 2.0, "errors": errors })
     }
 
@@ -174,8 +174,16 @@ mod tests {
     fn row_shows_medians_ratios_and_errors() {
         let row = CycleRow {
             clients: 16,
-            picket: vec![run(900.0, 0), run(1000.0, 1), run(5000.0, 0)],
-            standing: vec![run(100.0, 2), run(250.0, 0), run(300.0, 0)],
+            picket: vec![
+                sample_report(900.0, 0),
+                sample_report(1000.0, 1),
+                sample_report(5000.0, 0),
+            ],
+            standing: vec![
+                sample_report(100.0, 2),
+                sample_report(250.0, 0),
+                sample_report(300.0, 0),
+            ],
             fresh: Vec::new(),
         };
         let report = Report {

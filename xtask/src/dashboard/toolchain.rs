@@ -5,7 +5,7 @@
 //! conflict with rustup. They contain no compiled standard library for the target, so it is
 //! built once from the sources.
 
-use super::TARGET;
+use super::WASM_TARGET;
 use super::step::Step;
 use crate::cargo::cargo;
 use anyhow::{Context as _, Result, bail};
@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The Debian packages of the WebAssembly compiler and its linker.
-const PACKAGES: [&str; 12] = [
+const DEBIAN_WASM_PACKAGES: [&str; 12] = [
     "rustc-web",
     "cargo-web",
     "rust-web-src",
@@ -76,13 +76,13 @@ impl Toolchain {
 /// Returns an error that says what to install if no compiler is available.
 pub fn find() -> Result<Toolchain> {
     match std::env::var("PICKET_WASM_TOOLCHAIN").as_deref() {
-        Ok("rustup") => rustup().context("PICKET_WASM_TOOLCHAIN=rustup is set"),
-        Ok("debian") => debian().context("PICKET_WASM_TOOLCHAIN=debian is set"),
-        Ok("") | Err(_) => rustup().or_else(|of_rustup| {
-            debian().with_context(|| {
+        Ok("rustup") => ensure_rustup_target().context("PICKET_WASM_TOOLCHAIN=rustup is set"),
+        Ok("debian") => ensure_debian_toolchain().context("PICKET_WASM_TOOLCHAIN=debian is set"),
+        Ok("") | Err(_) => ensure_rustup_target().or_else(|of_rustup| {
+            ensure_debian_toolchain().with_context(|| {
                 format!(
-                    "no compiler for {TARGET}: {of_rustup:#}, and Debian's packages are \
-                     unavailable. Install the target (`rustup target add {TARGET}`, or your \
+                    "no compiler for {WASM_TARGET}: {of_rustup:#}, and Debian's packages are \
+                     unavailable. Install the target (`rustup target add {WASM_TARGET}`, or your \
                      system's package for it), then try again"
                 )
             })
@@ -91,25 +91,25 @@ pub fn find() -> Result<Toolchain> {
     }
 }
 
-fn rustup() -> Result<Toolchain> {
+fn ensure_rustup_target() -> Result<Toolchain> {
     if target_is_installed() {
         return Ok(Toolchain::Rustup);
     }
     let step = Step::begin("fetch the WebAssembly target");
     let mut add = Command::new("rustup");
-    add.args(["target", "add", TARGET]);
+    add.args(["target", "add", WASM_TARGET]);
     step.run(add, "rustup")?;
     if target_is_installed() {
         Ok(Toolchain::Rustup)
     } else {
-        bail!("rustup added {TARGET}, but the compiler in use does not see it")
+        bail!("rustup added {WASM_TARGET}, but the compiler in use does not see it")
     }
 }
 
 fn target_is_installed() -> bool {
     let rustc = std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into());
     let Ok(out) = Command::new(rustc)
-        .args(["--print", "target-libdir", "--target", TARGET])
+        .args(["--print", "target-libdir", "--target", WASM_TARGET])
         .output()
     else {
         return false;
@@ -119,10 +119,10 @@ fn target_is_installed() -> bool {
 
 fn contains_std(folder: &Path) -> bool {
     fs::read_dir(folder)
-        .is_ok_and(|mut files| files.any(|file| file.is_ok_and(|f| is_std(&f.path()))))
+        .is_ok_and(|mut files| files.any(|file| file.is_ok_and(|f| is_std_library_file(&f.path()))))
 }
 
-fn is_std(path: &Path) -> bool {
+fn is_std_library_file(path: &Path) -> bool {
     let name = path
         .file_name()
         .unwrap_or_default()
@@ -134,7 +134,7 @@ fn is_std(path: &Path) -> bool {
             .is_some_and(|extension| extension == "rlib")
 }
 
-fn cache() -> Result<PathBuf> {
+fn cache_dir() -> Result<PathBuf> {
     let base = std::env::var_os("XDG_CACHE_HOME")
         .filter(|path| !path.is_empty())
         .map(PathBuf::from);
@@ -147,8 +147,8 @@ fn cache() -> Result<PathBuf> {
         .join("picket/wasm-toolchain"))
 }
 
-fn debian() -> Result<Toolchain> {
-    let cache = cache()?;
+fn ensure_debian_toolchain() -> Result<Toolchain> {
+    let cache = cache_dir()?;
     fs::create_dir_all(&cache).with_context(|| format!("cannot create {}", cache.display()))?;
     let lock = fs::File::create(cache.join("lock"))
         .with_context(|| format!("cannot write in {}", cache.display()))?;
@@ -157,19 +157,19 @@ fn debian() -> Result<Toolchain> {
         .context("cannot lock the compiler's cache folder")?;
     let root = cache.join("root");
     if !root.join("usr/bin/rustc").exists() {
-        unpack(&cache, &root)?;
+        download_and_unpack_packages(&cache, &root)?;
     }
-    let libraries = root.join("usr/lib/rustlib").join(TARGET).join("lib");
+    let libraries = root.join("usr/lib/rustlib").join(WASM_TARGET).join("lib");
     if !contains_std(&libraries) {
         build_std(&cache, &root, &libraries)?;
     }
     Ok(Toolchain::Debian(root))
 }
 
-fn unpack(cache: &Path, root: &Path) -> Result<()> {
+fn download_and_unpack_packages(cache: &Path, root: &Path) -> Result<()> {
     let packages = cache.join("packages");
     fs::create_dir_all(&packages)?;
-    download(&packages)?;
+    download_packages(&packages)?;
     let step = Step::begin("unpack Debian's WebAssembly compiler");
     let staging = cache.join("root.new");
     super::reset_folder(&staging)?;
@@ -196,13 +196,13 @@ fn unpack(cache: &Path, root: &Path) -> Result<()> {
     Ok(())
 }
 
-fn download(folder: &Path) -> Result<()> {
+fn download_packages(folder: &Path) -> Result<()> {
     let fetch = || {
         let step = Step::begin("download Debian's WebAssembly compiler");
         let mut apt = Command::new("apt-get");
         apt.current_dir(folder)
             .args(["-o", "APT::Sandbox::User=root", "download"])
-            .args(PACKAGES);
+            .args(DEBIAN_WASM_PACKAGES);
         step.run(apt, "147 MB")
     };
     let Err(first) = fetch() else { return Ok(()) };
@@ -296,7 +296,7 @@ fn build_std(cache: &Path, root: &Path, libraries: &Path) -> Result<()> {
         "build",
         "--release",
         "--target",
-        TARGET,
+        WASM_TARGET,
         "-Z",
         "build-std=std,panic_abort",
     ]);
@@ -304,7 +304,7 @@ fn build_std(cache: &Path, root: &Path, libraries: &Path) -> Result<()> {
     step.run(cargo, "once, about a minute")?;
     let staging = libraries.with_extension("new");
     super::reset_folder(&staging)?;
-    for file in super::read_dir(&hello.join("target").join(TARGET).join("release/deps"))? {
+    for file in super::read_dir(&hello.join("target").join(WASM_TARGET).join("release/deps"))? {
         let name = file
             .file_name()
             .unwrap_or_default()

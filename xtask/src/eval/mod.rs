@@ -1,4 +1,4 @@
-//! `cargo xtask eval`: runs picket's evaluations of detection and diagnosis and writes their scores
+//! `cargo xtask eval`: runs Picket's evaluations of detection and diagnosis and writes their scores
 //! into the documentation. Each score comes from a `picket` command that anyone can run.
 
 mod sections;
@@ -74,7 +74,13 @@ pub fn run(options: &EvalOptions) -> anyhow::Result<()> {
                 took: begun.elapsed(),
             });
         }
-        let text = table::markdown(&section, &rows, &on, &programs.profile, &revision());
+        let text = table::markdown(
+            &section,
+            &rows,
+            &on,
+            &programs.profile,
+            &describe_git_revision(),
+        );
         println!("\n{text}");
         if let Some(file) = &options.write {
             document::replace(file, &format!("cargo xtask eval {}", section.name), &text)?;
@@ -84,7 +90,7 @@ pub fn run(options: &EvalOptions) -> anyhow::Result<()> {
 }
 
 /// Returns the commit that is measured, and whether the source has changed since.
-fn revision() -> String {
+fn describe_git_revision() -> String {
     let git = |arguments: &[&str]| {
         let out = Command::new("git")
             .args(arguments)

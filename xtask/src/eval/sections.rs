@@ -16,12 +16,12 @@ pub struct Section {
     /// The data that it needs; it is skipped if they are missing.
     pub needs: Option<PathBuf>,
     /// One run for each row.
-    pub runs: Vec<Run>,
+    pub runs: Vec<RowCommand>,
     pub columns: Vec<Column>,
 }
 
 /// A `picket` command that fills one row.
-pub struct Run {
+pub struct RowCommand {
     pub label: String,
     /// The arguments after `picket`, without `--json`.
     pub arguments: Vec<String>,
@@ -47,8 +47,8 @@ fn column(head: &'static str, show: CellFormat) -> Column {
     Column { head, show }
 }
 
-fn run(label: &str, arguments: &[&str]) -> Run {
-    Run {
+fn row_command(label: &str, arguments: &[&str]) -> RowCommand {
+    RowCommand {
         label: label.to_owned(),
         arguments: arguments.iter().map(|text| (*text).to_owned()).collect(),
     }
@@ -57,14 +57,14 @@ fn run(label: &str, arguments: &[&str]) -> Run {
 /// Returns all sections in the order of the document.
 pub fn sections(inputs: &EvalInputs<'_>) -> Vec<Section> {
     vec![
-        nab(inputs),
-        petshop(inputs),
-        nezha(inputs),
-        itbench(inputs),
-        retrieval(inputs),
-        scenarios(inputs),
-        emitters(inputs),
-        quiet(inputs),
+        nab_section(inputs),
+        petshop_section(inputs),
+        nezha_section(inputs),
+        itbench_section(inputs),
+        runbook_retrieval_section(inputs),
+        scenarios_section(inputs),
+        emitter_settings_section(inputs),
+        fault_free_day_section(inputs),
     ]
 }
 
@@ -76,11 +76,11 @@ fn dataset_path(inputs: &EvalInputs<'_>, name: &str) -> PathBuf {
         .map_or_else(|| Path::new("DIR").join(name), |data| data.join(name))
 }
 
-fn nab(inputs: &EvalInputs<'_>) -> Section {
+fn nab_section(inputs: &EvalInputs<'_>) -> Section {
     let data = dataset_path(inputs, "nab");
     Section {
         name: "nab",
-        runs: vec![run(
+        runs: vec![row_command(
             "picket",
             &["eval", "nab", "--data", &data.to_string_lossy()],
         )],
@@ -117,11 +117,11 @@ fn root_cause_columns() -> Vec<Column> {
     ]
 }
 
-fn petshop(inputs: &EvalInputs<'_>) -> Section {
+fn petshop_section(inputs: &EvalInputs<'_>) -> Section {
     let data = dataset_path(inputs, "petshop");
     Section {
         name: "petshop",
-        runs: vec![run(
+        runs: vec![row_command(
             "PetShop",
             &["eval", "petshop", "--data", &data.to_string_lossy()],
         )],
@@ -130,10 +130,10 @@ fn petshop(inputs: &EvalInputs<'_>) -> Section {
     }
 }
 
-fn nezha(inputs: &EvalInputs<'_>) -> Section {
+fn nezha_section(inputs: &EvalInputs<'_>) -> Section {
     let data = dataset_path(inputs, "nezha");
     let day = |label, day| {
-        run(
+        row_command(
             label,
             &[
                 "eval",
@@ -156,11 +156,11 @@ fn nezha(inputs: &EvalInputs<'_>) -> Section {
     }
 }
 
-fn itbench(inputs: &EvalInputs<'_>) -> Section {
+fn itbench_section(inputs: &EvalInputs<'_>) -> Section {
     let data = dataset_path(inputs, "itbench");
     Section {
         name: "itbench",
-        runs: vec![run(
+        runs: vec![row_command(
             "picket",
             &["eval", "itbench", "--data", &data.to_string_lossy()],
         )],
@@ -185,7 +185,7 @@ fn itbench(inputs: &EvalInputs<'_>) -> Section {
     }
 }
 
-fn retrieval(inputs: &EvalInputs<'_>) -> Section {
+fn runbook_retrieval_section(inputs: &EvalInputs<'_>) -> Section {
     let data = dataset_path(inputs, "runbooks");
     let file = |name: &str| data.join(name).to_string_lossy().into_owned();
     let (documents, queries) = (file("documents.jsonl.xz"), file("queries-dev.jsonl"));
@@ -200,8 +200,8 @@ fn retrieval(inputs: &EvalInputs<'_>) -> Section {
     Section {
         name: "retrieval",
         runs: vec![
-            run("normal", &arguments),
-            run("hard", &[&arguments[..], &["--hard"]].concat()),
+            row_command("normal", &arguments),
+            row_command("hard", &[&arguments[..], &["--hard"]].concat()),
         ],
         needs: Some(data),
         columns: vec![
@@ -248,10 +248,10 @@ fn scenario_columns() -> Vec<Column> {
     ]
 }
 
-fn scenarios(inputs: &EvalInputs<'_>) -> Section {
+fn scenarios_section(inputs: &EvalInputs<'_>) -> Section {
     let (seeds, from) = (inputs.seeds.to_string(), inputs.from.to_string());
     let arguments = ["eval", "scenarios", "--seeds", &seeds, "--from", &from];
-    let with = |label, more: &[&str]| run(label, &[&arguments[..], more].concat());
+    let with = |label, more: &[&str]| row_command(label, &[&arguments[..], more].concat());
     Section {
         name: "scenarios",
         needs: None,
@@ -276,10 +276,10 @@ fn scenarios(inputs: &EvalInputs<'_>) -> Section {
     }
 }
 
-fn emitters(inputs: &EvalInputs<'_>) -> Section {
+fn emitter_settings_section(inputs: &EvalInputs<'_>) -> Section {
     let (seeds, from) = (inputs.seeds.to_string(), inputs.from.to_string());
     let row = |label, name| {
-        run(
+        row_command(
             label,
             &[
                 "eval",
@@ -333,10 +333,10 @@ fn emitters(inputs: &EvalInputs<'_>) -> Section {
     }
 }
 
-fn quiet(inputs: &EvalInputs<'_>) -> Section {
+fn fault_free_day_section(inputs: &EvalInputs<'_>) -> Section {
     let from = inputs.from.to_string();
     let arguments = ["eval", "scenarios", "--scenario", "quiet", "--from", &from];
-    let day = |label, more: &[&str]| run(label, &[&arguments[..], more].concat());
+    let day = |label, more: &[&str]| row_command(label, &[&arguments[..], more].concat());
     Section {
         name: "quiet",
         needs: None,

@@ -44,7 +44,7 @@ pub fn markdown(
         let cells: Vec<_> = section
             .columns
             .iter()
-            .map(|column| cell(column, &row.report))
+            .map(|column| format_cell(column, &row.report))
             .collect();
         _ = writeln!(
             text,
@@ -74,7 +74,7 @@ fn redact_data_path(arguments: &[String], section: &Section) -> String {
     arguments.iter().map(shown).collect::<Vec<_>>().join(" ")
 }
 
-fn cell(column: &Column, report: &Value) -> String {
+fn format_cell(column: &Column, report: &Value) -> String {
     let value = |key: &str| {
         if key.starts_with('/') {
             report.pointer(key)
@@ -107,7 +107,7 @@ fn cell(column: &Column, report: &Value) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::sections::Run;
+    use super::super::sections::RowCommand;
     use super::*;
     use serde_json::json;
 
@@ -116,7 +116,7 @@ mod tests {
         let section = Section {
             name: "x",
             needs: Some("/somewhere/sets/nab".into()),
-            runs: vec![Run {
+            runs: vec![RowCommand {
                 label: "one".into(),
                 arguments: vec!["eval".into(), "--data".into(), "/somewhere/sets/nab".into()],
             }],

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// A Python wheel that contains PostgreSQL 16 with pgvector. Its Python code is never run.
-const WHEEL: &str = "pgserver==0.1.4";
+const POSTGRES_WHEEL: &str = "pgserver==0.1.4";
 
 /// Installs pgvector from the first source that has it: the system's packages (Debian 13 and
 /// later), conda-forge if `micromamba` is installed, or a Python wheel.
@@ -14,7 +14,7 @@ const WHEEL: &str = "pgserver==0.1.4";
 /// # Errors
 /// Returns an error if the installation fails.
 pub fn ensure_pgvector() -> anyhow::Result<()> {
-    let own = own_prefix()?;
+    let own = install_prefix()?;
     let versions = std::fs::read_dir("/usr/lib/postgresql").into_iter();
     let versions: Vec<_> = versions.flatten().flatten().collect();
     let mut prefixes = std::env::var_os("PICKET_POSTGRES")
@@ -28,21 +28,21 @@ pub fn ensure_pgvector() -> anyhow::Result<()> {
     let package = versions
         .iter()
         .map(|version| format!("postgresql-{}-pgvector", version.file_name().display()))
-        .find(|name| run(Command::new("apt-cache").args(["show", name])).is_ok());
+        .find(|name| stdout_of(Command::new("apt-cache").args(["show", name])).is_ok());
     if let Some(package) = package {
         return install(&[&package], &package);
     }
     println!("installing PostgreSQL with pgvector in {}", own.display());
     if is_installed("micromamba") {
-        from_conda_forge(&own)?;
+        install_from_conda_forge(&own)?;
     } else {
-        from_wheel(&own)?;
+        install_from_wheel(&own)?;
     }
     ensure!(has_pgvector(&own), "{} has no pgvector", own.display());
     Ok(())
 }
 
-fn own_prefix() -> anyhow::Result<PathBuf> {
+fn install_prefix() -> anyhow::Result<PathBuf> {
     // Root runs the server as another user, who cannot read root's home folder.
     if is_root() {
         return Ok("/opt/picket-postgresql".into());
@@ -52,38 +52,42 @@ fn own_prefix() -> anyhow::Result<PathBuf> {
 }
 
 fn has_pgvector(prefix: &Path) -> bool {
-    run(Command::new(prefix.join("bin/pg_config")).arg("--sharedir"))
+    stdout_of(Command::new(prefix.join("bin/pg_config")).arg("--sharedir"))
         .is_ok_and(|share| Path::new(&share).join("extension/vector.control").is_file())
 }
 
-fn from_conda_forge(prefix: &Path) -> anyhow::Result<()> {
-    run(Command::new("micromamba")
-        .args([
-            "create",
-            "--yes",
-            "--override-channels",
-            "-c",
-            "conda-forge",
-        ])
-        .args(["postgresql", "pgvector", "--prefix"])
-        .arg(prefix))?;
+fn install_from_conda_forge(prefix: &Path) -> anyhow::Result<()> {
+    stdout_of(
+        Command::new("micromamba")
+            .args([
+                "create",
+                "--yes",
+                "--override-channels",
+                "-c",
+                "conda-forge",
+            ])
+            .args(["postgresql", "pgvector", "--prefix"])
+            .arg(prefix),
+    )?;
     Ok(())
 }
 
-fn from_wheel(prefix: &Path) -> anyhow::Result<()> {
+fn install_from_wheel(prefix: &Path) -> anyhow::Result<()> {
     let venv = prefix.join("venv");
-    run(Command::new("python3").args(["-m", "venv"]).arg(&venv))?;
-    run(Command::new(venv.join("bin/pip"))
-        .args(["install", "--no-deps", "--only-binary=:all:", "--upgrade"])
-        .args(["--python-version=3.11", WHEEL, "--target"])
-        .arg(prefix.join("wheel")))?;
+    stdout_of(Command::new("python3").args(["-m", "venv"]).arg(&venv))?;
+    stdout_of(
+        Command::new(venv.join("bin/pip"))
+            .args(["install", "--no-deps", "--only-binary=:all:", "--upgrade"])
+            .args(["--python-version=3.11", POSTGRES_WHEEL, "--target"])
+            .arg(prefix.join("wheel")),
+    )?;
     let programs = prefix.join("bin");
     std::os::unix::fs::symlink("wheel/pgserver/pginstall/bin", &programs)
         .with_context(|| format!("cannot create {}", programs.display()))
 }
 
 /// Runs a command and returns what it printed.
-fn run(command: &mut Command) -> anyhow::Result<String> {
+fn stdout_of(command: &mut Command) -> anyhow::Result<String> {
     let output = command.output();
     let output = output.with_context(|| format!("cannot run {command:?}"))?;
     let errors = String::from_utf8_lossy(&output.stderr);

@@ -1,17 +1,16 @@
-//! The calibrator: is fitted once, corrects every stated confidence, and can be saved and restored.
+//! The calibrator, which corrects the reasoner's confidences. It can be saved and restored.
 
-use super::platt::Curve;
+use super::platt::PlattCurve;
 use super::{isotonic, platt, shift};
 use picket_core::calibration::JudgedConfidence;
 use serde::{Deserialize, Serialize};
 
-/// Number of judged incidents from which on Platt's curve is used; with fewer,
-/// only a shift of the odds.
-pub const PLATT_MIN: usize = 30;
-/// Number from which on isotonic regression is used (Niculescu-Mizil and Caruana 2005).
-pub const ISOTONIC_MIN: usize = 1000;
+/// Minimum number of judged incidents for Platt scaling. With fewer, the odds are only shifted.
+pub const PLATT_SAMPLES_MIN: usize = 30;
+/// Minimum number of judged incidents for isotonic regression (Niculescu-Mizil and Caruana 2005).
+pub const ISOTONIC_SAMPLES_MIN: usize = 1000;
 /// A curve needs at least this many right and this many wrong diagnoses.
-pub const RARER_MIN: usize = 5;
+pub const SAMPLES_PER_OUTCOME_MIN: usize = 5;
 
 /// How a calibrator was fitted.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -77,11 +76,11 @@ impl Calibrator {
         let rarer = right.min(judged.len() - right);
         let map = match judged.len() {
             0 => return Self::default(),
-            n if n < PLATT_MIN || rarer < RARER_MIN => Map::Shift {
+            n if n < PLATT_SAMPLES_MIN || rarer < SAMPLES_PER_OUTCOME_MIN => Map::Shift {
                 shift: shift::fit(judged),
             },
-            n if n < ISOTONIC_MIN => {
-                let Curve { slope, offset } = platt::fit(judged);
+            n if n < ISOTONIC_SAMPLES_MIN => {
+                let PlattCurve { slope, offset } = platt::fit(judged);
                 Map::Platt { slope, offset }
             }
             _ => Map::Isotonic {
@@ -113,20 +112,22 @@ impl Calibrator {
             lowest, highest, ..
         } = self.0;
         let calibrated = if stated < lowest {
-            self.mapped(lowest).min(stated)
+            self.apply_fitted_map(lowest).min(stated)
         } else if stated > highest {
-            self.mapped(stated).min(stated).max(self.mapped(highest))
+            self.apply_fitted_map(stated)
+                .min(stated)
+                .max(self.apply_fitted_map(highest))
         } else {
-            self.mapped(stated)
+            self.apply_fitted_map(stated)
         };
         calibrated.clamp(0.0, 1.0)
     }
 
-    fn mapped(&self, stated: f64) -> f64 {
+    fn apply_fitted_map(&self, stated: f64) -> f64 {
         match &self.0.map {
             Map::Identity => stated,
             Map::Shift { shift } => shift::apply(*shift, stated),
-            Map::Platt { slope, offset } => Curve {
+            Map::Platt { slope, offset } => PlattCurve {
                 slope: *slope,
                 offset: *offset,
             }

@@ -10,7 +10,7 @@ use picket_core::calibration::JudgedConfidence;
 
 /// Returns the non-decreasing weighted least-squares fit. Takes pairs of value and positive weight
 /// and returns one fitted value for each.
-pub(super) fn pool(values: &[(f64, f64)]) -> Vec<f64> {
+pub(super) fn pool_adjacent_violators(values: &[(f64, f64)]) -> Vec<f64> {
     // Mean, weight and number of values of each block.
     let mut blocks: Vec<(f64, f64, usize)> = Vec::new();
     for (value, weight) in values {
@@ -54,8 +54,8 @@ pub(super) fn fit(judged: &[JudgedConfidence]) -> Vec<(f64, f64)> {
             )
         })
         .unzip();
-    let fitted = pool(&values);
-    // Of a constant stretch, only the two ends are needed.
+    let fitted = pool_adjacent_violators(&values);
+    // Keep only the first and last point of each run of equal values.
     let inner = |i: usize| {
         i > 0 && i + 1 < fitted.len() && fitted[i - 1] == fitted[i] && fitted[i] == fitted[i + 1]
     };

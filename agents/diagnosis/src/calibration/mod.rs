@@ -14,15 +14,18 @@ mod isotonic;
 mod platt;
 mod shift;
 
-pub use calibrator::{Calibrator, ISOTONIC_MIN, InvalidSnapshot, Method, PLATT_MIN, RARER_MIN};
+pub use calibrator::{
+    Calibrator, ISOTONIC_SAMPLES_MIN, InvalidSnapshot, Method, PLATT_SAMPLES_MIN,
+    SAMPLES_PER_OUTCOME_MIN,
+};
 pub use cross_fit::cross_fit;
 pub use picket_core::calibration::{JudgedConfidence, brier_score, expected_calibration_error};
 
 /// Probabilities are kept this far from 0 and 1, where the log-odds would be infinite.
-const EDGE: f64 = 1e-6;
+const PROBABILITY_EPSILON: f64 = 1e-6;
 
 fn log_odds(p: f64) -> f64 {
-    let p = p.clamp(EDGE, 1.0 - EDGE);
+    let p = p.clamp(PROBABILITY_EPSILON, 1.0 - PROBABILITY_EPSILON);
     (p / (1.0 - p)).ln()
 }
 

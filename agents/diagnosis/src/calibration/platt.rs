@@ -10,37 +10,37 @@ use super::{log_odds, logistic, smoothed_targets};
 use picket_core::calibration::JudgedConfidence;
 
 /// Maximum number of Newton steps; about ten are usually enough.
-const STEPS_MAX: usize = 100;
+const NEWTON_STEPS_MAX: usize = 100;
 /// Maximum number of times that one step is halved.
-const HALVINGS_MAX: u32 = 40;
+const STEP_HALVINGS_MAX: u32 = 40;
 /// The fit is finished when the gradient per judged incident is below this.
-const GRADIENT_MIN: f64 = 1e-10;
+const GRADIENT_TOLERANCE: f64 = 1e-10;
 /// Added to the Hessian's diagonal, so that it can be inverted even if all scores are equal.
-const RIDGE: f64 = 1e-12;
+const HESSIAN_RIDGE: f64 = 1e-12;
 /// Share of the predicted descent that a step must reach (Lin et al.).
-const DESCENT: f64 = 1e-4;
+const SUFFICIENT_DESCENT_SHARE: f64 = 1e-4;
 
 #[derive(Copy, Clone, Debug, PartialEq)]
-pub(super) struct Curve {
+pub(super) struct PlattCurve {
     /// Never negative.
     pub slope: f64,
     pub offset: f64,
 }
 
-impl Curve {
+impl PlattCurve {
     pub(super) fn apply(self, stated: f64) -> f64 {
         logistic(self.slope * log_odds(stated) + self.offset)
     }
 }
 
-struct Problem {
+struct PlattFitter {
     /// Score and target of each judged incident.
     points: Vec<(f64, f64)>,
 }
 
-impl Problem {
+impl PlattFitter {
     /// Returns the negative log-likelihood.
-    fn loss(&self, curve: Curve) -> f64 {
+    fn loss(&self, curve: PlattCurve) -> f64 {
         let one = |(score, target): &(f64, f64)| {
             let x = curve.slope * score + curve.offset;
             // ln(1 + e^x) - target x, in the form that is stable for the sign of x.
@@ -55,8 +55,8 @@ impl Problem {
 
     /// Returns the gradient (slope, offset) and the Hessian (slope-slope,
     /// slope-offset, offset-offset).
-    fn derivatives(&self, curve: Curve) -> ((f64, f64), (f64, f64, f64)) {
-        let (mut g, mut h) = ((0.0, 0.0), (RIDGE, 0.0, RIDGE));
+    fn derivatives(&self, curve: PlattCurve) -> ((f64, f64), (f64, f64, f64)) {
+        let (mut g, mut h) = ((0.0, 0.0), (HESSIAN_RIDGE, 0.0, HESSIAN_RIDGE));
         for (score, target) in &self.points {
             let p = logistic(curve.slope * score + curve.offset);
             let (miss, spread) = (p - target, p * (1.0 - p));
@@ -72,9 +72,9 @@ impl Problem {
 
     /// Returns the direction of the next Newton step and the descent that it predicts, or `None`
     /// if the fit is finished.
-    fn step(&self, curve: Curve) -> Option<(Curve, f64)> {
+    fn newton_step(&self, curve: PlattCurve) -> Option<(PlattCurve, f64)> {
         let (g, h) = self.derivatives(curve);
-        if g.0.abs().max(g.1.abs()) < GRADIENT_MIN * self.points.len() as f64 {
+        if g.0.abs().max(g.1.abs()) < GRADIENT_TOLERANCE * self.points.len() as f64 {
             return None;
         }
         let determinant = h.0 * h.2 - h.1 * h.1;
@@ -87,7 +87,7 @@ impl Problem {
             (-g.0, -g.1)
         };
         Some((
-            Curve {
+            PlattCurve {
                 slope: direction.0,
                 offset: direction.1,
             },
@@ -95,22 +95,23 @@ impl Problem {
         ))
     }
 
-    fn solve(&self, start: Curve) -> Curve {
+    fn solve(&self, start: PlattCurve) -> PlattCurve {
         let mut curve = start;
         let mut loss = self.loss(curve);
-        for _ in 0..STEPS_MAX {
-            let Some((direction, descent)) = self.step(curve) else {
+        for _ in 0..NEWTON_STEPS_MAX {
+            let Some((direction, descent)) = self.newton_step(curve) else {
                 break;
             };
-            let better = (0..HALVINGS_MAX)
+            let better = (0..STEP_HALVINGS_MAX)
                 .map(|n| 0.5_f64.powi(n as i32))
                 .find_map(|length| {
-                    let to = Curve {
+                    let to = PlattCurve {
                         slope: curve.slope + length * direction.slope,
                         offset: curve.offset + length * direction.offset,
                     };
                     let reached = self.loss(to);
-                    (reached < loss + DESCENT * length * descent).then_some((to, reached))
+                    (reached < loss + SUFFICIENT_DESCENT_SHARE * length * descent)
+                        .then_some((to, reached))
                 });
             let Some((to, reached)) = better else { break };
             (curve, loss) = (to, reached);
@@ -121,7 +122,7 @@ impl Problem {
 
 /// Fits the curve. If higher confidences were right less often, the best
 /// non-decreasing curve is a constant.
-pub(super) fn fit(judged: &[JudgedConfidence]) -> Curve {
+pub(super) fn fit(judged: &[JudgedConfidence]) -> PlattCurve {
     let right = judged.iter().filter(|j| j.right).count();
     let (hit, miss) = smoothed_targets(right, judged.len() - right);
     let points: Vec<_> = judged
@@ -129,11 +130,11 @@ pub(super) fn fit(judged: &[JudgedConfidence]) -> Curve {
         .map(|j| (log_odds(j.stated()), if j.right { hit } else { miss }))
         .collect();
     let mean = points.iter().map(|(_, target)| target).sum::<f64>() / points.len().max(1) as f64;
-    let flat = Curve {
+    let flat = PlattCurve {
         slope: 0.0,
         offset: log_odds(mean),
     };
-    let curve = Problem { points }.solve(flat);
+    let curve = PlattFitter { points }.solve(flat);
     if curve.slope > 0.0 && curve.offset.is_finite() && curve.slope.is_finite() {
         curve
     } else {

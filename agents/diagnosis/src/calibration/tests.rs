@@ -1,13 +1,13 @@
-use super::platt::Curve;
+use super::platt::PlattCurve;
 use super::*;
 use proptest::prelude::*;
 
 /// SplitMix64 (Steele, Lea, Flood 2014): uniform numbers in 0..1 that are the same for the same
 /// seed.
-struct Draws(u64);
+struct SeededRng(u64);
 
-impl Draws {
-    fn unit(&mut self) -> f64 {
+impl SeededRng {
+    fn next_fraction(&mut self) -> f64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let z = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         let z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -16,26 +16,31 @@ impl Draws {
 
     /// Simulates a reasoner that states uniform confidences from `low` to 1 and is right with
     /// probability `truth(stated)`.
-    fn judged(&mut self, n: usize, low: f64, truth: impl Fn(f64) -> f64) -> Vec<JudgedConfidence> {
+    fn simulate_judgements(
+        &mut self,
+        n: usize,
+        low: f64,
+        truth: impl Fn(f64) -> f64,
+    ) -> Vec<JudgedConfidence> {
         let one = |_| {
-            let confidence = low + (1.0 - low) * self.unit();
+            let confidence = low + (1.0 - low) * self.next_fraction();
             JudgedConfidence {
                 confidence,
-                right: self.unit() < truth(confidence),
+                right: self.next_fraction() < truth(confidence),
             }
         };
         (0..n).map(one).collect()
     }
 }
 
-fn judged(confidence: f64, right: usize, wrong: usize) -> Vec<JudgedConfidence> {
+fn judgements_with_counts(confidence: f64, right: usize, wrong: usize) -> Vec<JudgedConfidence> {
     let of = |right| JudgedConfidence { confidence, right };
     std::iter::repeat_n(of(true), right)
         .chain(std::iter::repeat_n(of(false), wrong))
         .collect()
 }
 
-fn calibrated(calibrator: &Calibrator, judged: &[JudgedConfidence]) -> Vec<JudgedConfidence> {
+fn calibrate_all(calibrator: &Calibrator, judged: &[JudgedConfidence]) -> Vec<JudgedConfidence> {
     judged
         .iter()
         .map(|j| JudgedConfidence {
@@ -47,14 +52,14 @@ fn calibrated(calibrator: &Calibrator, judged: &[JudgedConfidence]) -> Vec<Judge
 
 /// Returns the true probability for a reasoner that is overconfident by a factor of three in the
 /// odds: it states 0.9 where 0.75 is right.
-fn overconfident(stated: f64) -> f64 {
+fn accuracy_if_overconfident(stated: f64) -> f64 {
     logistic(log_odds(stated) - 3.0_f64.ln())
 }
 
 #[test]
 fn calibrated_data_has_small_error() {
     for (n, most) in [(1_000, 0.05), (100_000, 0.006)] {
-        let points = Draws(7).judged(n, 0.0, |stated| stated);
+        let points = SeededRng(7).simulate_judgements(n, 0.0, |stated| stated);
         let error = expected_calibration_error(&points).unwrap();
         assert!(error < most, "{error} of {n}");
         // The mean of p(1-p) over 0..1.
@@ -64,7 +69,7 @@ fn calibrated_data_has_small_error() {
 
 #[test]
 fn every_method_corrects_overconfidence() {
-    let fresh = Draws(99).judged(20_000, 0.5, overconfident);
+    let fresh = SeededRng(99).simulate_judgements(20_000, 0.5, accuracy_if_overconfident);
     let before = (
         expected_calibration_error(&fresh).unwrap(),
         brier_score(&fresh).unwrap(),
@@ -75,9 +80,13 @@ fn every_method_corrects_overconfidence() {
         (300, Method::Platt, 0.05),
         (5_000, Method::Isotonic, 0.025),
     ] {
-        let calibrator = Calibrator::fit(&Draws(n as u64).judged(n, 0.5, overconfident));
+        let calibrator = Calibrator::fit(&SeededRng(n as u64).simulate_judgements(
+            n,
+            0.5,
+            accuracy_if_overconfident,
+        ));
         assert_eq!((calibrator.method(), calibrator.judged()), (method, n));
-        let after = calibrated(&calibrator, &fresh);
+        let after = calibrate_all(&calibrator, &fresh);
         let after = (
             expected_calibration_error(&after).unwrap(),
             brier_score(&after).unwrap(),
@@ -91,10 +100,10 @@ fn every_method_corrects_overconfidence() {
 
 #[test]
 fn cross_fit_uses_held_out_data() {
-    // The confidence says nothing here, but a fit to these points would still
-    // find some order in them.
-    let coin = Draws(11).judged(1_200, 0.5, |_| 0.5);
-    let own = calibrated(&Calibrator::fit(&coin), &coin);
+    // The confidence is unrelated to the outcome here, but a fit to the same points would still
+    // find a pattern in the noise.
+    let coin = SeededRng(11).simulate_judgements(1_200, 0.5, |_| 0.5);
+    let own = calibrate_all(&Calibrator::fit(&coin), &coin);
     let crossed = cross_fit(&coin, 5);
     assert!(
         brier_score(&own).unwrap() < 0.25 && brier_score(&crossed).unwrap() > 0.249,
@@ -102,7 +111,7 @@ fn cross_fit_uses_held_out_data() {
         brier_score(&crossed)
     );
     // The wrong answer is calibrated only by the right ones.
-    let mut points = judged(0.9, 9, 0);
+    let mut points = judgements_with_counts(0.9, 9, 0);
     points.push(JudgedConfidence {
         confidence: 0.9,
         right: false,
@@ -126,7 +135,7 @@ fn cross_fit_uses_held_out_data() {
 fn correction_grows_with_sample_size() {
     assert_eq!(Calibrator::fit(&[]), Calibrator::default());
     assert!((Calibrator::default().apply(0.37) - 0.37).abs() < f64::EPSILON);
-    let after = |n| Calibrator::fit(&judged(0.9, 0, n)).apply(0.9);
+    let after = |n| Calibrator::fit(&judgements_with_counts(0.9, 0, n)).apply(0.9);
     assert!(after(1) < 0.9 && after(1) > 0.85, "{}", after(1));
     assert!(
         after(4) < after(1) && after(29) < after(4) && after(29) < 0.5,
@@ -135,13 +144,13 @@ fn correction_grows_with_sample_size() {
         after(29)
     );
     // The reasoner is right as often as it states, so nothing is corrected.
-    let honest = Calibrator::fit(&judged(0.9, 18, 2));
+    let honest = Calibrator::fit(&judgements_with_counts(0.9, 18, 2));
     assert!(
         (honest.apply(0.9) - 0.9).abs() < 1e-9 && honest.method() == Method::Shift,
         "{honest:?}"
     );
     // A thousand right answers and no wrong one give neither a curve nor certainty.
-    let lucky = Calibrator::fit(&judged(0.9, 1_000, 0));
+    let lucky = Calibrator::fit(&judgements_with_counts(0.9, 1_000, 0));
     assert!(
         lucky.method() == Method::Shift && lucky.apply(0.9) > 0.97 && lucky.apply(0.9) < 1.0,
         "{lucky:?}"
@@ -152,7 +161,7 @@ fn correction_grows_with_sample_size() {
 fn never_raises_confidence_outside_fitted_range() {
     // The reasoner states 0.85 to 1 and is nearly always right.
     for n in [10, 200, 2_000] {
-        let calibrator = Calibrator::fit(&Draws(3).judged(n, 0.85, |_| 0.97));
+        let calibrator = Calibrator::fit(&SeededRng(3).simulate_judgements(n, 0.85, |_| 0.97));
         for stated in [0.0, 0.3, 0.6, 0.8, 0.84] {
             assert!(
                 calibrator.apply(stated) <= stated,
@@ -162,8 +171,8 @@ fn never_raises_confidence_outside_fitted_range() {
         }
     }
     let calibrator = Calibrator::fit(
-        &Draws(3)
-            .judged(500, 0.0, |stated| (stated * 2.0).min(1.0))
+        &SeededRng(3)
+            .simulate_judgements(500, 0.0, |stated| (stated * 2.0).min(1.0))
             .into_iter()
             .filter(|j| j.confidence < 0.5)
             .collect::<Vec<_>>(),
@@ -177,11 +186,11 @@ fn never_raises_confidence_outside_fitted_range() {
 
 #[test]
 fn platt_recovers_generating_curve() {
-    let truth = Curve {
+    let truth = PlattCurve {
         slope: 0.6,
         offset: -0.4,
     };
-    let points = Draws(1).judged(20_000, 0.02, |stated| truth.apply(stated));
+    let points = SeededRng(1).simulate_judgements(20_000, 0.02, |stated| truth.apply(stated));
     let found = platt::fit(&points);
     assert!(
         (found.slope - truth.slope).abs() < 0.05 && (found.offset - truth.offset).abs() < 0.05,
@@ -190,7 +199,7 @@ fn platt_recovers_generating_curve() {
     // Cross-entropy against the smoothed targets, in its plain form.
     let right = points.iter().filter(|j| j.right).count();
     let (hit, miss) = smoothed_targets(right, points.len() - right);
-    let loss = |curve: Curve| {
+    let loss = |curve: PlattCurve| {
         let one = |j: &JudgedConfidence| {
             let (p, t) = (curve.apply(j.confidence), if j.right { hit } else { miss });
             -(t * p.ln() + (1.0 - t) * (1.0 - p).ln())
@@ -206,7 +215,7 @@ fn platt_recovers_generating_curve() {
         (-0.01, 0.01),
     ] {
         assert!(
-            loss(Curve {
+            loss(PlattCurve {
                 slope: found.slope + slope,
                 offset: found.offset + offset
             }) > loss(found)
@@ -215,8 +224,8 @@ fn platt_recovers_generating_curve() {
 }
 
 #[test]
-fn where_confidence_misleads_the_curve_is_flat() {
-    let points = Draws(5).judged(400, 0.5, |stated| 1.5 - stated);
+fn curve_is_flat_if_higher_confidence_is_less_accurate() {
+    let points = SeededRng(5).simulate_judgements(400, 0.5, |stated| 1.5 - stated);
     let calibrator = Calibrator::fit(&points);
     let share = points.iter().filter(|j| j.right).count() as f64 / 400.0;
     assert_eq!(calibrator.method(), Method::Platt);
@@ -233,7 +242,11 @@ fn where_confidence_misleads_the_curve_is_flat() {
 #[test]
 fn snapshot_round_trips_and_rejects_invalid() {
     for n in [0, 10, 100, 1_500] {
-        let calibrator = Calibrator::fit(&Draws(n).judged(n as usize, 0.3, overconfident));
+        let calibrator = Calibrator::fit(&SeededRng(n).simulate_judgements(
+            n as usize,
+            0.3,
+            accuracy_if_overconfident,
+        ));
         let text = serde_json::to_string(&calibrator).unwrap();
         let back: Calibrator = serde_json::from_str(&text).unwrap();
         for stated in [0.0, 0.31, 0.5, 0.77, 0.999, 1.0] {
@@ -294,7 +307,7 @@ fn least_squares_by_trying_all(values: &[(f64, f64)]) -> f64 {
 proptest! {
     #[test]
     fn pooling_matches_exhaustive_search(values in prop::collection::vec((-2.0..2.0_f64, 0.1..5.0_f64), 1..9)) {
-        let fitted = isotonic::pool(&values);
+        let fitted = isotonic::pool_adjacent_violators(&values);
         prop_assert_eq!(fitted.len(), values.len());
         prop_assert!(fitted.windows(2).all(|w| w[0] <= w[1]), "{:?}", fitted);
         let error: f64 = fitted.iter().zip(&values).map(|(f, (v, w))| w * (v - f).powi(2)).sum();
@@ -302,7 +315,7 @@ proptest! {
     }
 
     #[test]
-    fn a_calibrator_never_falls_and_stays_within_0_and_1(
+    fn calibrator_is_monotone_and_stays_within_0_and_1(
         points in prop::collection::vec((any::<f64>(), any::<bool>()), 0..80),
         plain in prop::collection::vec((0.0..=1.0_f64, any::<bool>()), 0..80),
         repeat in 1..30_usize,

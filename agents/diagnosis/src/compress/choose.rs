@@ -1,39 +1,39 @@
 //! Chooses which units of the passages are kept: the most valuable ones that fit the budget.
 
-use super::unit::{Kind, Unit, units};
+use super::unit::{TextUnit, UnitKind, split_into_units};
 use crate::bm25::Bm25;
 use crate::literal::{is_identifier, is_number, words};
 use std::collections::BTreeSet;
 
 // The weights below are relative to the relevance of the best match, which is 1.
-// `RANK` and `COMMAND` are the best of seven pairs that were tried on the public
+// `RANK_BONUS` and `COMMAND_BONUS` are the best of seven pairs that were tried on the public
 // runbooks (docs/evaluation.md): they keep the most commands without making the right
 // runbook harder to recognise.
 
-/// Bonus for a text's rank, divided by the rank: the search result says more than the
-/// words of a single sentence.
-const RANK: f64 = 1.0;
+/// Bonus for the text's position in the search results, divided by that position. The search
+/// ranking predicts relevance better than the words of a single sentence do.
+const RANK_BONUS: f64 = 1.0;
 /// Bonus for the first unit of a text, which usually says what the text is about.
-const OPENING: f64 = 0.1;
+const FIRST_UNIT_BONUS: f64 = 0.1;
 /// Bonus for a command: operators can run it, and they could not guess it.
-const COMMAND: f64 = 1.2;
+const COMMAND_BONUS: f64 = 1.2;
 /// Bonus for a number or an identifier.
-const LITERAL: f64 = 0.3;
+const LITERAL_BONUS: f64 = 0.3;
 /// Share of its heading's or predecessor's relevance that a unit inherits.
-const CONTEXT: f64 = 0.5;
+const INHERITED_RELEVANCE_SHARE: f64 = 0.5;
 /// Share of a code block's value that the line before it gets if it introduces the block ("Run:").
-const INTRODUCTION: f64 = 0.9;
+const CODE_INTRODUCTION_SCORE_SHARE: f64 = 0.9;
 
 /// A unit of one of the texts.
-struct Candidate<'a> {
+struct CandidateUnit<'a> {
     text: usize,
-    unit: Unit,
+    unit: TextUnit,
     words: &'a str,
     worth: f64,
 }
 
 /// Chooses the units and returns the shortened texts.
-pub(super) fn choose(
+pub(super) fn choose_units_within_budget(
     query: &str,
     texts: &[&str],
     budget: usize,
@@ -43,16 +43,16 @@ pub(super) fn choose(
         .iter()
         .enumerate()
         .flat_map(|(text, words)| {
-            let of = move |unit: Unit| Candidate {
+            let of = move |unit: TextUnit| CandidateUnit {
                 text,
                 words: &words[unit.range.clone()],
                 unit,
                 worth: 0.0,
             };
-            units(words).into_iter().map(of)
+            split_into_units(words).into_iter().map(of)
         })
         .collect();
-    weigh(query, &mut candidates);
+    score_units(query, &mut candidates);
     let mut order: Vec<_> = (0..candidates.len()).collect();
     order.sort_by(|a, b| {
         candidates[*b]
@@ -68,12 +68,12 @@ pub(super) fn choose(
             kept.push(index);
         }
     }
-    // A tokenizer's counts need not add up, so the last units are removed again
-    // until the whole text fits.
+    // The joined text may have more tokens than the sum of its units, so drop the units that were
+    // chosen last until it fits.
     loop {
         let chosen: BTreeSet<_> = kept.iter().copied().collect();
         let joined: Vec<_> = (0..texts.len())
-            .map(|text| join(texts[text], text, &candidates, &chosen))
+            .map(|text| join_chosen_units(texts[text], text, &candidates, &chosen))
             .collect();
         if kept.is_empty() || joined.iter().map(|text| tokens(text)).sum::<usize>() <= budget {
             return joined;
@@ -82,7 +82,7 @@ pub(super) fn choose(
     }
 }
 
-fn weigh(query: &str, candidates: &mut [Candidate<'_>]) {
+fn score_units(query: &str, candidates: &mut [CandidateUnit<'_>]) {
     let mut relevance = Bm25::new(candidates.iter().map(|c| c.words)).scores(query);
     let most = relevance.iter().copied().fold(0.0, f64::max);
     if most > 0.0 {
@@ -95,36 +95,36 @@ fn weigh(query: &str, candidates: &mut [Candidate<'_>]) {
         if opens {
             (heading, before, text) = (0.0, 0.0, candidate.text);
         }
-        let near = if candidate.unit.kind == Kind::Heading {
+        let near = if candidate.unit.kind == UnitKind::Heading {
             (heading, before) = (*own, 0.0);
             *own
         } else {
-            let context = CONTEXT * f64::max(heading, before);
+            let context = INHERITED_RELEVANCE_SHARE * f64::max(heading, before);
             before = *own;
             own.max(context)
         };
-        let place = RANK / (1 + text) as f64 + if opens { OPENING } else { 0.0 };
-        candidate.worth = near + place + literal(candidate.unit.kind, candidate.words);
+        let place = RANK_BONUS / (1 + text) as f64 + if opens { FIRST_UNIT_BONUS } else { 0.0 };
+        candidate.worth = near + place + literal_bonus(candidate.unit.kind, candidate.words);
     }
     for index in 1..candidates.len() {
-        let introduces = candidates[index].unit.kind == Kind::Code
+        let introduces = candidates[index].unit.kind == UnitKind::Code
             && candidates[index - 1].text == candidates[index].text
             && candidates[index - 1].words.ends_with(':');
         if introduces {
             candidates[index - 1].worth = candidates[index - 1]
                 .worth
-                .max(INTRODUCTION * candidates[index].worth);
+                .max(CODE_INTRODUCTION_SCORE_SHARE * candidates[index].worth);
         }
     }
 }
 
-fn literal(kind: Kind, text: &str) -> f64 {
-    if kind == Kind::Code || text.contains('`') || text.starts_with("$ ") {
-        COMMAND
-    } else if kind != Kind::Heading
+fn literal_bonus(kind: UnitKind, text: &str) -> f64 {
+    if kind == UnitKind::Code || text.contains('`') || text.starts_with("$ ") {
+        COMMAND_BONUS
+    } else if kind != UnitKind::Heading
         && words(text).any(|word| is_number(word) || is_identifier(word))
     {
-        LITERAL
+        LITERAL_BONUS
     } else {
         0.0
     }
@@ -132,10 +132,10 @@ fn literal(kind: Kind, text: &str) -> f64 {
 
 /// Joins the chosen units of one text in their order. The white space between neighbours is kept;
 /// where units were left out, the largest break among them is used.
-fn join(
+fn join_chosen_units(
     whole: &str,
     text: usize,
-    candidates: &[Candidate<'_>],
+    candidates: &[CandidateUnit<'_>],
     chosen: &BTreeSet<usize>,
 ) -> String {
     let mut joined = String::new();

@@ -52,7 +52,7 @@ pub fn compress(
     let texts: Vec<String> = if tokens_before <= target_tokens {
         texts.iter().map(|&text| text.to_owned()).collect()
     } else {
-        choose::choose(query, texts, target_tokens, &tokens)
+        choose::choose_units_within_budget(query, texts, target_tokens, &tokens)
     };
     Compressed {
         tokens_after: texts.iter().map(|text| tokens(text)).sum(),

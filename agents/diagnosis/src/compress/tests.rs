@@ -1,4 +1,4 @@
-use super::unit::{Kind, units};
+use super::unit::{UnitKind, split_into_units};
 use super::*;
 use crate::literal::{is_number, words};
 use proptest::prelude::*;
@@ -31,8 +31,8 @@ The team has a channel for questions. Everybody is welcome there.
 | 20Gi | $4 |
 ";
 
-fn kinds(text: &str) -> Vec<(Kind, &str)> {
-    units(text)
+fn units_with_kinds(text: &str) -> Vec<(UnitKind, &str)> {
+    split_into_units(text)
         .into_iter()
         .map(|unit| (unit.kind, &text[unit.range]))
         .collect()
@@ -40,48 +40,51 @@ fn kinds(text: &str) -> Vec<(Kind, &str)> {
 
 #[test]
 fn splits_markdown_into_units() {
-    let found = kinds(RUNBOOK);
+    let found = units_with_kinds(RUNBOOK);
     let expected = [
-        (Kind::Heading, "# Volume fills up"),
-        (Kind::Heading, "## Meaning"),
+        (UnitKind::Heading, "# Volume fills up"),
+        (UnitKind::Heading, "## Meaning"),
         (
-            Kind::Sentence,
+            UnitKind::Sentence,
             "A volume has less than 10% of its space left.",
         ),
         (
-            Kind::Sentence,
+            UnitKind::Sentence,
             "Writes will fail soon, e.g. those of a database.",
         ),
-        (Kind::Heading, "## Diagnosis"),
-        (Kind::Sentence, "See which claim it is:"),
+        (UnitKind::Heading, "## Diagnosis"),
+        (UnitKind::Sentence, "See which claim it is:"),
         (
-            Kind::Code,
+            UnitKind::Code,
             "```shell\n$ kubectl get pvc -n shop\n\n$ kubectl exec -n shop db-0 -- df -h /data\n```",
         ),
-        (Kind::Sentence, "The team has a channel for questions."),
-        (Kind::Sentence, "Everybody is welcome there."),
-        (Kind::Heading, "## Mitigation"),
+        (UnitKind::Sentence, "The team has a channel for questions."),
+        (UnitKind::Sentence, "Everybody is welcome there."),
+        (UnitKind::Heading, "## Mitigation"),
         (
-            Kind::Line,
+            UnitKind::Line,
             "1. Delete old snapshots\n   and write-ahead logs.",
         ),
         (
-            Kind::Line,
+            UnitKind::Line,
             "2. Grow the claim with `kubectl patch pvc data-db-0` to 20Gi.",
         ),
-        (Kind::Line, "| size | price |"),
-        (Kind::Line, "| 20Gi | $4 |"),
+        (UnitKind::Line, "| size | price |"),
+        (UnitKind::Line, "| 20Gi | $4 |"),
     ];
     assert_eq!(found, expected);
     assert_eq!(
-        kinds("Run this:\n\n    oc get nodes\n\n    oc adm top\nThen wait.")[1],
-        (Kind::Code, "    oc get nodes\n\n    oc adm top")
+        units_with_kinds("Run this:\n\n    oc get nodes\n\n    oc adm top\nThen wait.")[1],
+        (UnitKind::Code, "    oc get nodes\n\n    oc adm top")
     );
     assert_eq!(
-        kinds("```\nnever closed. And more")[0],
-        (Kind::Code, "```\nnever closed. And more")
+        units_with_kinds("```\nnever closed. And more")[0],
+        (UnitKind::Code, "```\nnever closed. And more")
     );
-    assert_eq!(kinds("Use `a. B` here. It is v1.2 of i.e. Kube.").len(), 2);
+    assert_eq!(
+        units_with_kinds("Use `a. B` here. It is v1.2 of i.e. Kube.").len(),
+        2
+    );
 }
 
 #[test]
@@ -182,12 +185,12 @@ fn llmlingua_setting_prints_note() {
     );
 }
 
-/// A tokenizer whose counts do not add up: each text costs two extra tokens.
-fn with_ends(text: &str) -> usize {
+/// A tokenizer that adds two tokens to each text, so that its counts are not additive.
+fn tokens_with_overhead(text: &str) -> usize {
     rough_tokens(text) + 2
 }
 
-fn markdown() -> impl Strategy<Value = String> {
+fn arbitrary_markdown() -> impl Strategy<Value = String> {
     let piece = prop_oneof![
         "[A-Z][a-z]{1,8}( [a-z]{1,8}| [0-9]{1,3}%| `[a-z]{1,5} -[a-z]`){0,6}[.!?] ",
         "\n\n## [A-Z][a-z]{1,8}\n\n",
@@ -202,12 +205,12 @@ fn markdown() -> impl Strategy<Value = String> {
 proptest! {
     #[test]
     fn output_is_bounded_verbatim_and_deterministic(
-        texts in prop::collection::vec(markdown(), 0..4),
+        texts in prop::collection::vec(arbitrary_markdown(), 0..4),
         query in "[a-z]{0,6}( [a-z0-9]{1,6}){0,4}",
         budget in 0..120_usize,
     ) {
         let texts: Vec<&str> = texts.iter().map(String::as_str).collect();
-        for count in [rough_tokens, with_ends] {
+        for count in [rough_tokens, tokens_with_overhead] {
             let kept = compress(&query, &texts, budget, &count);
             prop_assert!(kept.tokens_after <= budget && kept.ratio() <= 1.0);
             prop_assert_eq!(&compress(&query, &texts, budget, &count), &kept);
@@ -224,9 +227,9 @@ proptest! {
     }
 
     #[test]
-    fn units_leave_out_nothing_but_white_space(text in markdown()) {
+    fn units_leave_out_nothing_but_white_space(text in arbitrary_markdown()) {
         let mut end = 0;
-        for unit in units(&text) {
+        for unit in split_into_units(&text) {
             prop_assert!(unit.range.start >= end && text[end..unit.range.start].trim().is_empty(), "{:?} in {:?}", unit, text);
             end = unit.range.end;
         }

@@ -4,7 +4,7 @@
 use std::ops::Range;
 
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum UnitKind {
     Heading,
     /// A fenced or indented code block, including the fences.
     Code,
@@ -16,14 +16,14 @@ pub(super) enum Kind {
 
 /// A range of the text without the white space around it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Unit {
+pub(super) struct TextUnit {
     pub range: Range<usize>,
-    pub kind: Kind,
+    pub kind: UnitKind,
 }
 
 /// Returns all units in order. Between them there is only white space.
-pub(super) fn units(text: &str) -> Vec<Unit> {
-    let mut splitter = Splitter {
+pub(super) fn split_into_units(text: &str) -> Vec<TextUnit> {
+    let mut splitter = MarkdownSplitter {
         text,
         units: Vec::new(),
         open: None,
@@ -32,9 +32,9 @@ pub(super) fn units(text: &str) -> Vec<Unit> {
         // Both are slices of the same text, so the difference of their addresses
         // is the line's position.
         let start = line.as_ptr() as usize - text.as_ptr() as usize;
-        splitter.line(line, start);
+        splitter.push_line(line, start);
     }
-    splitter.close();
+    splitter.close_block();
     splitter.units
 }
 
@@ -47,20 +47,20 @@ enum OpenBlock {
     Paragraph,
 }
 
-struct Splitter<'a> {
+struct MarkdownSplitter<'a> {
     text: &'a str,
-    units: Vec<Unit>,
+    units: Vec<TextUnit>,
     /// The current block and its range so far.
     open: Option<(OpenBlock, Range<usize>)>,
 }
 
-impl Splitter<'_> {
-    fn line(&mut self, line: &str, start: usize) {
+impl MarkdownSplitter<'_> {
+    fn push_line(&mut self, line: &str, start: usize) {
         let (end, trimmed) = (start + line.len(), line.trim());
         if let Some((OpenBlock::Fence(fence), range)) = &mut self.open {
             range.end = end;
             if trimmed.starts_with(*fence) && trimmed.trim_start_matches(&fence[..1]).is_empty() {
-                self.close();
+                self.close_block();
             }
             return;
         }
@@ -71,23 +71,23 @@ impl Splitter<'_> {
         if trimmed.is_empty() {
             // A blank line may be part of an indented code block. It ends every other block.
             if !matches!(self.open, Some((OpenBlock::Indented, _))) {
-                self.close();
+                self.close_block();
             }
         } else if let Some(fence) = fence {
-            self.start(OpenBlock::Fence(fence), start..end);
+            self.start_block(OpenBlock::Fence(fence), start..end);
         } else if trimmed.starts_with('#') {
-            self.start(OpenBlock::Paragraph, start..end);
-            self.take(Kind::Heading);
-        } else if is_item(trimmed) {
-            self.start(OpenBlock::Item, start..end);
+            self.start_block(OpenBlock::Paragraph, start..end);
+            self.emit_open_block(UnitKind::Heading);
+        } else if is_list_item(trimmed) {
+            self.start_block(OpenBlock::Item, start..end);
         } else if trimmed.starts_with('|') {
-            self.start(OpenBlock::Item, start..end);
-            self.close();
+            self.start_block(OpenBlock::Item, start..end);
+            self.close_block();
         } else {
             match &mut self.open {
                 Some((OpenBlock::Item | OpenBlock::Paragraph, range)) => range.end = end,
                 Some((OpenBlock::Indented, range)) if indented => range.end = end,
-                _ => self.start(
+                _ => self.start_block(
                     if indented {
                         OpenBlock::Indented
                     } else {
@@ -99,41 +99,43 @@ impl Splitter<'_> {
         }
     }
 
-    fn start(&mut self, open: OpenBlock, range: Range<usize>) {
-        self.close();
+    fn start_block(&mut self, open: OpenBlock, range: Range<usize>) {
+        self.close_block();
         self.open = Some((open, range));
     }
 
-    fn close(&mut self) {
+    fn close_block(&mut self) {
         match self.open {
-            Some((OpenBlock::Fence(_) | OpenBlock::Indented, _)) => self.take(Kind::Code),
-            Some((OpenBlock::Item, _)) => self.take(Kind::Line),
-            Some((OpenBlock::Paragraph, _)) => self.take(Kind::Sentence),
+            Some((OpenBlock::Fence(_) | OpenBlock::Indented, _)) => {
+                self.emit_open_block(UnitKind::Code)
+            }
+            Some((OpenBlock::Item, _)) => self.emit_open_block(UnitKind::Line),
+            Some((OpenBlock::Paragraph, _)) => self.emit_open_block(UnitKind::Sentence),
             None => {}
         }
     }
 
-    fn take(&mut self, kind: Kind) {
+    fn emit_open_block(&mut self, kind: UnitKind) {
         let Some((_, range)) = self.open.take() else {
             return;
         };
         let text = self.text;
-        let parts = if kind == Kind::Sentence {
-            sentences(text, range)
+        let parts = if kind == UnitKind::Sentence {
+            split_sentences(text, range)
         } else {
             vec![range]
         };
-        self.units.extend(parts.into_iter().map(|range| Unit {
-            range: trimmed(text, range, kind),
+        self.units.extend(parts.into_iter().map(|range| TextUnit {
+            range: trim_range(text, range, kind),
             kind,
         }));
     }
 }
 
 /// Removes the white space around a unit; code keeps the indentation of its first line.
-fn trimmed(text: &str, range: Range<usize>, kind: Kind) -> Range<usize> {
+fn trim_range(text: &str, range: Range<usize>, kind: UnitKind) -> Range<usize> {
     let part = &text[range.clone()];
-    let lead = if kind == Kind::Code {
+    let lead = if kind == UnitKind::Code {
         0
     } else {
         part.len() - part.trim_start().len()
@@ -141,7 +143,7 @@ fn trimmed(text: &str, range: Range<usize>, kind: Kind) -> Range<usize> {
     range.start + lead..range.start + part.trim_end().len()
 }
 
-fn is_item(trimmed: &str) -> bool {
+fn is_list_item(trimmed: &str) -> bool {
     let after_number = trimmed.trim_start_matches(|c: char| c.is_ascii_digit());
     ["- ", "* ", "+ "]
         .iter()
@@ -155,7 +157,7 @@ const ABBREVIATIONS: [&str; 7] = ["e.g.", "i.e.", "etc.", "vs.", "cf.", "approx.
 
 /// Divides a paragraph into sentences. A sentence ends at `.`, `!` or `?` if white space and then a
 /// capital, a digit or code follow. Inline code is not divided.
-fn sentences(text: &str, range: Range<usize>) -> Vec<Range<usize>> {
+fn split_sentences(text: &str, range: Range<usize>) -> Vec<Range<usize>> {
     let part = &text[range.clone()];
     let (mut found, mut from, mut in_code) = (Vec::new(), 0, false);
     for (at, c) in part.char_indices() {

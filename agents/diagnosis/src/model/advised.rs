@@ -1,16 +1,19 @@
 //! An engine that also asks language models. The built-in reasoner answers at once, and the models'
 //! opinions are added when they arrive.
 
-use super::answer::read;
-use super::combine::combine;
-use super::consultation::{Bill, Call, Consultation, Subject, stance, subject_of};
+use super::answer::parse_answer;
+use super::combine::apply_model_opinions;
+use super::consultation::{
+    Consultation, DiagnosedCause, ModelCallState, ModelCost, compare_with_diagnosis,
+    diagnosed_cause,
+};
 use super::judge::check_answer;
 use super::prices::Price;
-use super::prompt::request;
+use super::prompt::build_model_request;
 use super::question::Question;
-use super::spend::{Caps, SpendTracker};
+use super::spend::{SpendTracker, SpendingLimits};
 use crate::compress::Compressor;
-use crate::engine::{Analysis, EvidenceEngine, query};
+use crate::engine::{Analysis, EvidenceEngine, knowledge_base_query};
 use crate::reason::ScoredCause;
 use crate::remedy::remedy_of;
 use picket_core::action::Digest;
@@ -26,26 +29,26 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Number of incidents whose answers are kept; the one with the oldest question is removed first.
 const INCIDENTS_MAX: usize = 128;
-/// How often the models are asked about one incident when the evidence leads to another cause.
-/// After that, their last answers stay.
-const ROUNDS_MAX: u32 = 4;
-/// Number of candidates whose passages the models get.
-const PASSAGES_FOR: usize = 3;
+/// Maximum number of times that the models are asked about one incident. They are asked again when
+/// the evidence points to another cause; at the limit, their last answers are kept.
+const QUESTIONS_PER_INCIDENT_MAX: u32 = 4;
+/// Number of top candidate causes whose runbook passages are sent to the models.
+const CANDIDATES_WITH_PASSAGES: usize = 3;
 /// If a model's server fails this often in a row, the model is not asked for `BACKOFF_MS`.
 /// Otherwise every incident would wait for its timeout.
-const FAILURES_MAX: u32 = 3;
+const CONSECUTIVE_FAILURES_MAX: u32 = 3;
 const BACKOFF_MS: i64 = 60_000;
 
 /// The models and the rules for asking them.
 #[derive(Clone, Debug)]
-pub struct Panel<M> {
+pub struct ModelPanel<M> {
     /// The models with their prices: the main model and the one for a second opinion. They do not
     /// see each other's answers.
     pub models: Vec<(M, Price)>,
     /// Maximum number of tokens of one answer.
     pub output_tokens_max: u32,
     /// Spending limits.
-    pub caps: Caps,
+    pub caps: SpendingLimits,
     /// How long one call of `diagnose` waits for the models, in ms of real time. With 0, it returns
     /// at once, and a later diagnosis includes the answers. No action is proposed in the meantime,
     /// which lasts at most as long as the timeout of the [`ModelClient`]s.
@@ -65,7 +68,7 @@ struct PanelState {
 /// Without models it behaves like the built-in engine.
 pub struct AdvisedEngine<M> {
     evidence: EvidenceEngine,
-    panel: Panel<M>,
+    panel: ModelPanel<M>,
     state: Mutex<PanelState>,
 }
 
@@ -80,7 +83,7 @@ impl<M> std::fmt::Debug for AdvisedEngine<M> {
 
 impl<M: ModelClient> AdvisedEngine<M> {
     #[must_use]
-    pub fn new(evidence: EvidenceEngine, panel: Panel<M>) -> Self {
+    pub fn new(evidence: EvidenceEngine, panel: ModelPanel<M>) -> Self {
         let failures = vec![(0, Timestamp(0)); panel.models.len()];
         let state = PanelState {
             spend: SpendTracker::new(panel.caps),
@@ -94,17 +97,22 @@ impl<M: ModelClient> AdvisedEngine<M> {
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, PanelState> {
+    fn lock_state(&self) -> MutexGuard<'_, PanelState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Starts calls to the models if there is something new to ask.
-    fn ask(&self, analysis: &Analysis, context: &DiagnosisContext) -> PortResult<()> {
-        let (incident, subject) = (&analysis.fresh, subject_of(&analysis.diagnosis));
-        let over =
-            |c: &Consultation| c.is_running() || c.rounds >= ROUNDS_MAX || c.applies_to(&subject);
+    fn ask_models_if_needed(
+        &self,
+        analysis: &Analysis,
+        context: &DiagnosisContext,
+    ) -> PortResult<()> {
+        let (incident, subject) = (&analysis.fresh, diagnosed_cause(&analysis.diagnosis));
+        let over = |c: &Consultation| {
+            c.is_running() || c.rounds >= QUESTIONS_PER_INCIDENT_MAX || c.applies_to(&subject)
+        };
         if self
-            .state()
+            .lock_state()
             .consultations
             .get(&incident.id)
             .is_some_and(over)
@@ -112,28 +120,30 @@ impl<M: ModelClient> AdvisedEngine<M> {
             return Ok(());
         }
         // The search may take long, so it runs without the lock.
-        let passages = self.passages(incident, &analysis.weighed, context)?;
+        let passages = self.passages_for_top_candidates(incident, &analysis.weighed, context)?;
         let mut question = Question::about(incident, context, &analysis.weighed, passages);
         if let Some(compressor) = &self.panel.compressor {
             let asked: Vec<_> = analysis
                 .weighed
                 .iter()
-                .take(PASSAGES_FOR)
-                .map(|one| query(incident, one, None))
+                .take(CANDIDATES_WITH_PASSAGES)
+                .map(|one| knowledge_base_query(incident, one, None))
                 .collect();
             compressor.shorten(&asked.join(". "), &mut question.passages);
             question.passages.retain(|passage| !passage.text.is_empty());
         }
         let question = Arc::new(question);
-        let mut state = self.state();
+        let mut state = self.lock_state();
         let earlier = state.consultations.get(&incident.id);
         let rounds = earlier.map_or(0, |c| c.rounds) + 1;
         let bills = earlier.map_or_else(
-            || vec![Bill::default(); self.panel.models.len()],
+            || vec![ModelCost::default(); self.panel.models.len()],
             |c| c.bills.clone(),
         );
         let calls = (0..self.panel.models.len())
-            .map(|place| self.begin(&mut state, place, incident, &question, rounds, context.now))
+            .map(|place| {
+                self.start_call(&mut state, place, incident, &question, rounds, context.now)
+            })
             .collect();
         let consultation = Consultation {
             subject,
@@ -157,16 +167,18 @@ impl<M: ModelClient> AdvisedEngine<M> {
         Ok(())
     }
 
-    fn passages(
+    fn passages_for_top_candidates(
         &self,
         incident: &Incident,
         weighed: &[ScoredCause],
         context: &DiagnosisContext,
     ) -> PortResult<Vec<Passage>> {
         let mut found = Vec::new();
-        for one in weighed.iter().take(PASSAGES_FOR) {
+        for one in weighed.iter().take(CANDIDATES_WITH_PASSAGES) {
             let action = remedy_of(one, incident, context);
-            let passages = self.evidence.passages(incident, one, action.as_ref())?;
+            let passages = self
+                .evidence
+                .search_passages(incident, one, action.as_ref())?;
             // Take only two passages per candidate, so that there is room for the others.
             found.extend(
                 passages
@@ -178,7 +190,7 @@ impl<M: ModelClient> AdvisedEngine<M> {
         Ok(found)
     }
 
-    fn begin(
+    fn start_call(
         &self,
         state: &mut PanelState,
         place: usize,
@@ -186,22 +198,22 @@ impl<M: ModelClient> AdvisedEngine<M> {
         question: &Question,
         round: u32,
         now: Timestamp,
-    ) -> Call {
+    ) -> ModelCallState {
         let (model, price) = &self.panel.models[place];
         let (failures, last) = state.failures[place];
-        if failures >= FAILURES_MAX && now.since_ms(last) < BACKOFF_MS {
+        if failures >= CONSECUTIVE_FAILURES_MAX && now.since_ms(last) < BACKOFF_MS {
             let why = format!(
                 "its server failed {failures} times in a row and is left alone for a minute"
             );
-            return Call::Finished(Err(Unusable::Unavailable { why }));
+            return ModelCallState::Finished(Err(Unusable::Unavailable { why }));
         }
-        let request = request(question, self.panel.output_tokens_max);
+        let request = build_model_request(question, self.panel.output_tokens_max);
         match state.spend.reserve(
             &incident.id,
             price.micro_usd(price.max_usage(&request)),
             now,
         ) {
-            Err(why) => Call::Finished(Err(why)),
+            Err(why) => ModelCallState::Finished(Err(why)),
             Ok(reservation) => {
                 let key = Digest::of(
                     format!(
@@ -213,23 +225,25 @@ impl<M: ModelClient> AdvisedEngine<M> {
                     .as_bytes(),
                 );
                 model.begin(&key, request);
-                Call::Running { key, reservation }
+                ModelCallState::Running { key, reservation }
             }
         }
     }
 
     /// Collects the answers that have arrived, and waits for the others as
     /// long as the settings allow.
-    async fn collect(&self, incident: &Incident, now: Timestamp) {
-        let running: Vec<_> = match self.state().consultations.get(&incident.id) {
+    async fn collect_answers(&self, incident: &Incident, now: Timestamp) {
+        let running: Vec<_> = match self.lock_state().consultations.get(&incident.id) {
             None => Vec::new(),
             Some(consultation) => consultation
                 .calls
                 .iter()
                 .enumerate()
                 .filter_map(|(place, call)| match call {
-                    Call::Running { key, reservation } => Some((place, key.clone(), *reservation)),
-                    Call::Finished(_) => None,
+                    ModelCallState::Running { key, reservation } => {
+                        Some((place, key.clone(), *reservation))
+                    }
+                    ModelCallState::Finished(_) => None,
                 })
                 .collect(),
         };
@@ -239,10 +253,10 @@ impl<M: ModelClient> AdvisedEngine<M> {
             else {
                 continue;
             };
-            let mut state = self.state();
+            let mut state = self.lock_state();
             let cost = usage.map(|u| price.micro_usd(u));
             if let Some(micro_usd) = cost {
-                state.spend.settle(reservation, micro_usd);
+                state.spend.record_actual_cost(reservation, micro_usd);
             }
             let failed = matches!(
                 text,
@@ -257,28 +271,35 @@ impl<M: ModelClient> AdvisedEngine<M> {
                 continue;
             };
             // Another call of `diagnose` may already have stored this answer.
-            if matches!(&consultation.calls[place], Call::Running { key: running, .. } if *running == key)
+            if matches!(&consultation.calls[place], ModelCallState::Running { key: running, .. } if *running == key)
             {
                 let bill = &mut consultation.bills[place];
                 bill.tokens += usage.map_or(0, picket_core::opinion::Usage::tokens);
                 bill.micro_usd += cost.unwrap_or(0);
-                let answer = text.and_then(|text| read(&text, &consultation.question));
-                consultation.calls[place] = Call::Finished(answer);
+                let answer = text.and_then(|text| parse_answer(&text, &consultation.question));
+                consultation.calls[place] = ModelCallState::Finished(answer);
             }
         }
     }
 
-    fn opinions(&self, analysis: &Analysis, context: &DiagnosisContext) -> Vec<Opinion> {
-        let Some(consultation) = self.state().consultations.get(&analysis.fresh.id).cloned() else {
+    fn collect_opinions(&self, analysis: &Analysis, context: &DiagnosisContext) -> Vec<Opinion> {
+        let Some(consultation) = self
+            .lock_state()
+            .consultations
+            .get(&analysis.fresh.id)
+            .cloned()
+        else {
             return Vec::new();
         };
-        let subject: Subject = subject_of(&analysis.diagnosis);
-        let opinion = |(place, call): (usize, &Call)| {
+        let subject: DiagnosedCause = diagnosed_cause(&analysis.diagnosis);
+        let opinion = |(place, call): (usize, &ModelCallState)| {
             let model = self.panel.models[place].0.model().to_owned();
             let (stance, citations) = match call {
-                Call::Running { .. } => (Stance::Pending, Vec::new()),
-                Call::Finished(Err(why)) => (Stance::Unusable { why: why.clone() }, Vec::new()),
-                Call::Finished(Ok(answer)) => match check_answer(
+                ModelCallState::Running { .. } => (Stance::Pending, Vec::new()),
+                ModelCallState::Finished(Err(why)) => {
+                    (Stance::Unusable { why: why.clone() }, Vec::new())
+                }
+                ModelCallState::Finished(Ok(answer)) => match check_answer(
                     &model,
                     answer,
                     &consultation.question,
@@ -286,13 +307,13 @@ impl<M: ModelClient> AdvisedEngine<M> {
                     context,
                 ) {
                     Ok(answered) => (
-                        stance(&subject, answered, &analysis.weighed),
+                        compare_with_diagnosis(&subject, answered, &analysis.weighed),
                         answer.citations.clone(),
                     ),
                     Err(why) => (Stance::Unusable { why }, answer.citations.clone()),
                 },
             };
-            let Bill { tokens, micro_usd } = consultation.bills[place];
+            let ModelCost { tokens, micro_usd } = consultation.bills[place];
             Opinion {
                 model,
                 stance,
@@ -311,7 +332,7 @@ impl<M: ModelClient> DiagnosticEngine for AdvisedEngine<M> {
         incident: &Incident,
         context: &DiagnosisContext,
     ) -> PortResult<Diagnosis> {
-        let analysis = self.evidence.examine(incident, context)?;
+        let analysis = self.evidence.analyse_incident(incident, context)?;
         // Skip the models if no action can follow: the incident is self-healing, or the evidence is
         // too old or too new.
         let settled = matches!(
@@ -325,11 +346,11 @@ impl<M: ModelClient> DiagnosticEngine for AdvisedEngine<M> {
         if self.panel.models.is_empty() || settled {
             return Ok(analysis.diagnosis);
         }
-        self.ask(&analysis, context)?;
-        self.collect(&analysis.fresh, context.now).await;
-        let opinions = self.opinions(&analysis, context);
-        let needed = subject_of(&analysis.diagnosis)
+        self.ask_models_if_needed(&analysis, context)?;
+        self.collect_answers(&analysis.fresh, context.now).await;
+        let opinions = self.collect_opinions(&analysis, context);
+        let needed = diagnosed_cause(&analysis.diagnosis)
             .map_or(1.0, |(cause, _)| self.evidence.required_confidence(cause));
-        Ok(combine(analysis, opinions, needed))
+        Ok(apply_model_opinions(analysis, opinions, needed))
     }
 }

@@ -1,6 +1,6 @@
 //! Parses a model's answer. Anything that does not match the requested format is rejected.
 
-use super::prompt::{NO_ACTION, UNKNOWN, passage_id, service_id};
+use super::prompt::{NO_ACTION_ANSWER, UNKNOWN_CAUSE_ANSWER, passage_id, service_id};
 use super::question::Question;
 use picket_core::action::RemediationKind;
 use picket_core::cause::Cause;
@@ -13,7 +13,7 @@ const ANSWER_MAX_BYTES: usize = 16 * 1024;
 
 /// A parsed answer. It has not been checked against the evidence yet.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Answer {
+pub(super) struct ModelAnswer {
     /// The cause; `None` if the model knows none.
     pub cause: Option<Cause>,
     pub service: ServiceId,
@@ -29,7 +29,7 @@ pub(super) struct Answer {
 }
 
 /// Parses the answer to `question`.
-pub(super) fn read(text: &str, question: &Question) -> Result<Answer, Unusable> {
+pub(super) fn parse_answer(text: &str, question: &Question) -> Result<ModelAnswer, Unusable> {
     if text.len() > ANSWER_MAX_BYTES {
         return Err(Unusable::TooLong);
     }
@@ -70,11 +70,17 @@ pub(super) fn read(text: &str, question: &Question) -> Result<Answer, Unusable> 
     if citations.len() != cited.len() {
         return Err(wrong("a citation is not a string"));
     }
-    let cause = named(text("cause")?, UNKNOWN, &Cause::ALL, Cause::as_str, "cause")?;
+    let cause = parse_catalogue_value(
+        text("cause")?,
+        UNKNOWN_CAUSE_ANSWER,
+        &Cause::ALL,
+        Cause::as_str,
+        "cause",
+    )?;
     let offered: Vec<_> = question.actions.iter().copied().collect();
-    let action = named(
+    let action = parse_catalogue_value(
         text("action")?,
-        NO_ACTION,
+        NO_ACTION_ANSWER,
         &offered,
         RemediationKind::as_str,
         "action",
@@ -82,7 +88,7 @@ pub(super) fn read(text: &str, question: &Question) -> Result<Answer, Unusable> 
     let service = text("service")?;
     let place = (0..question.services.len())
         .find(|i| service_id(*i) == service)
-        .ok_or_else(|| off_catalogue("service"))?;
+        .ok_or_else(|| not_in_catalogue_error("service"))?;
     let evidence: BTreeSet<_> = question.evidence.iter().map(|e| e.id.as_str()).collect();
     let passages: BTreeSet<_> = (0..question.passages.len())
         .filter(|i| citations.contains(&passage_id(*i)))
@@ -94,7 +100,7 @@ pub(super) fn read(text: &str, question: &Question) -> Result<Answer, Unusable> 
     {
         return Err(Unusable::Uncited);
     }
-    Ok(Answer {
+    Ok(ModelAnswer {
         cause,
         service: question.services[place].clone(),
         probability,
@@ -104,7 +110,7 @@ pub(super) fn read(text: &str, question: &Question) -> Result<Answer, Unusable> 
     })
 }
 
-fn off_catalogue(what: &str) -> Unusable {
+fn not_in_catalogue_error(what: &str) -> Unusable {
     // The model's wording is not repeated, because it may contain text from outside sources and
     // would reach people and records.
     Unusable::OffCatalogue {
@@ -112,7 +118,7 @@ fn off_catalogue(what: &str) -> Unusable {
     }
 }
 
-fn named<T: Copy>(
+fn parse_catalogue_value<T: Copy>(
     text: &str,
     nothing: &str,
     all: &[T],
@@ -121,7 +127,7 @@ fn named<T: Copy>(
 ) -> Result<Option<T>, Unusable> {
     match all.iter().copied().find(|one| name(*one) == text) {
         None if text == nothing => Ok(None),
-        None => Err(off_catalogue(what)),
+        None => Err(not_in_catalogue_error(what)),
         found => Ok(found),
     }
 }

@@ -1,12 +1,12 @@
 //! Combines the models' opinions with the built-in reasoner's result.
 //!
-//! The models are not calibrated on picket's incidents, and their input may contain text that
+//! The models are not calibrated on Picket's incidents, and their input may contain text that
 //! was written to influence them. So an opinion never raises the confidence: the evidence alone
 //! must be strong enough for an action. An opinion may lower it, because the worst result is
 //! that an action is not taken.
 
 use crate::engine::Analysis;
-use crate::reason::cause_words;
+use crate::reason::cause_description;
 use crate::sentence;
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
 use picket_core::opinion::{Opinion, Stance};
@@ -15,12 +15,17 @@ use picket_core::opinion::{Opinion, Stance};
 /// a model is right two times in three, and almost never by chance, because there are
 /// thirteen causes and several services. Then it disagrees three times as often with a
 /// wrong answer as with a right one.
-const DISSENT_ODDS: f64 = 1.0 / 3.0;
-/// Factor for the odds if a model knows no cause: half as strong as a disagreement, in log-odds.
-const DOUBT_ODDS: f64 = 0.577;
+const ODDS_FACTOR_IF_MODEL_DISAGREES: f64 = 1.0 / 3.0;
+/// Factor for the odds if a model answers that the cause is unknown. In log-odds, it is half of
+/// `ODDS_FACTOR_IF_MODEL_DISAGREES`.
+const ODDS_FACTOR_IF_MODEL_UNSURE: f64 = 0.577;
 
 /// Adds the opinions to the diagnosis. `needed` is the confidence needed to name its cause, 0 to 1.
-pub(super) fn combine(analysis: Analysis, opinions: Vec<Opinion>, needed: f64) -> Diagnosis {
+pub(super) fn apply_model_opinions(
+    analysis: Analysis,
+    opinions: Vec<Opinion>,
+    needed: f64,
+) -> Diagnosis {
     let mut diagnosis = analysis.diagnosis;
     diagnosis.cost_usd = opinions.iter().map(|o| o.cost_usd).sum();
     let answered: Vec<_> = opinions
@@ -47,7 +52,7 @@ pub(super) fn combine(analysis: Analysis, opinions: Vec<Opinion>, needed: f64) -
                 why: Abstention::AwaitingOpinion,
             };
         } else {
-            diagnosis.confidence = tempered(diagnosis.confidence, &opinions);
+            diagnosis.confidence = confidence_after_opinions(diagnosis.confidence, &opinions);
             if diagnosis.confidence < needed {
                 let other = opinions.iter().find_map(|o| match o.stance {
                     Stance::Disagrees { cause, .. } => Some(cause),
@@ -71,10 +76,10 @@ pub(super) fn combine(analysis: Analysis, opinions: Vec<Opinion>, needed: f64) -
             } else {
                 "I am waiting for the models"
             };
-            diagnosis.sentence = sentence::withheld(&analysis.fresh, chosen, why);
+            diagnosis.sentence = sentence::describe_withheld_action(&analysis.fresh, chosen, why);
         }
     }
-    let words: Vec<_> = opinions.iter().map(words).collect();
+    let words: Vec<_> = opinions.iter().map(describe_opinion).collect();
     if !words.is_empty() {
         diagnosis.sentence = format!("{} ({}.)", diagnosis.sentence, words.join("; "));
     }
@@ -83,12 +88,12 @@ pub(super) fn combine(analysis: Analysis, opinions: Vec<Opinion>, needed: f64) -
 }
 
 /// Returns the confidence after the opinions were applied; it is never higher than before.
-fn tempered(confidence: f64, opinions: &[Opinion]) -> f64 {
+fn confidence_after_opinions(confidence: f64, opinions: &[Opinion]) -> f64 {
     let factor: f64 = opinions
         .iter()
         .map(|o| match o.stance {
-            Stance::Disagrees { .. } => DISSENT_ODDS,
-            Stance::Unknown => DOUBT_ODDS,
+            Stance::Disagrees { .. } => ODDS_FACTOR_IF_MODEL_DISAGREES,
+            Stance::Unknown => ODDS_FACTOR_IF_MODEL_UNSURE,
             _ => 1.0,
         })
         .product();
@@ -100,25 +105,25 @@ fn tempered(confidence: f64, opinions: &[Opinion]) -> f64 {
 }
 
 /// Describes an opinion. The text is part of the proposal and so of the audit log.
-fn words(opinion: &Opinion) -> String {
+fn describe_opinion(opinion: &Opinion) -> String {
     let model = &opinion.model;
     match &opinion.stance {
         Stance::Pending => format!("{model} is being asked"),
         Stance::Agrees => format!("{model} agrees"),
         Stance::Compatible { cause, service } => format!(
             "{model} sees {} on {} besides",
-            cause_words(*cause),
+            cause_description(*cause),
             service.name
         ),
         Stance::Disagrees { cause, service } => format!(
             "{model} sees {} on {} instead",
-            cause_words(*cause),
+            cause_description(*cause),
             service.name
         ),
         Stance::Unknown => format!("{model} names no cause"),
         Stance::Suggests { cause, service } => format!(
             "{model} suggests {} on {}",
-            cause_words(*cause),
+            cause_description(*cause),
             service.name
         ),
         Stance::Unusable { why } => format!("{model} was not used: {why}"),

@@ -1,7 +1,7 @@
 //! The questions about one incident to the models, and their answers.
 
-use super::answer::Answer;
-use super::judge::find;
+use super::answer::ModelAnswer;
+use super::judge::find_scored_cause;
 use super::question::Question;
 use super::spend::Reservation;
 use crate::reason::ScoredCause;
@@ -14,11 +14,11 @@ use picket_core::time::Timestamp;
 use std::sync::Arc;
 
 /// The cause and service that the built-in reasoner named when the models were asked.
-pub(super) type Subject = Option<(Cause, ServiceId)>;
+pub(super) type DiagnosedCause = Option<(Cause, ServiceId)>;
 
 /// The state of a call to one model.
 #[derive(Clone, Debug)]
-pub(super) enum Call {
+pub(super) enum ModelCallState {
     /// The call is running; `reservation` holds the money that is reserved for it.
     Running {
         key: Digest,
@@ -26,12 +26,12 @@ pub(super) enum Call {
     },
     /// The call is finished. The answer is checked again at each diagnosis, because the
     /// incident may have changed.
-    Finished(Result<Answer, Unusable>),
+    Finished(Result<ModelAnswer, Unusable>),
 }
 
 /// What one model has cost for an incident.
 #[derive(Copy, Clone, Debug, Default)]
-pub(super) struct Bill {
+pub(super) struct ModelCost {
     pub tokens: u64,
     pub micro_usd: u64,
 }
@@ -39,11 +39,11 @@ pub(super) struct Bill {
 /// The latest question about an incident, and the costs of all questions so far.
 #[derive(Clone, Debug)]
 pub(super) struct Consultation {
-    pub subject: Subject,
+    pub subject: DiagnosedCause,
     pub question: Arc<Question>,
     /// One call per model of the panel.
-    pub calls: Vec<Call>,
-    pub bills: Vec<Bill>,
+    pub calls: Vec<ModelCallState>,
+    pub bills: Vec<ModelCost>,
     /// How many times the models were asked about this incident.
     pub rounds: u32,
     pub asked_at: Timestamp,
@@ -52,12 +52,12 @@ pub(super) struct Consultation {
 impl Consultation {
     /// Returns true if the answers still apply to `subject`: either the models were asked about it,
     /// or every answer names it.
-    pub(super) fn applies_to(&self, subject: &Subject) -> bool {
+    pub(super) fn applies_to(&self, subject: &DiagnosedCause) -> bool {
         let mut answers = self.calls.iter().filter_map(|call| match call {
-            Call::Finished(Ok(answer)) => Some(answer),
+            ModelCallState::Finished(Ok(answer)) => Some(answer),
             _ => None,
         });
-        let names = |answer: &Answer| {
+        let names = |answer: &ModelAnswer| {
             subject.as_ref().is_some_and(|(cause, service)| {
                 answer.cause == Some(*cause) && &answer.service == service
             })
@@ -68,12 +68,12 @@ impl Consultation {
     pub(super) fn is_running(&self) -> bool {
         self.calls
             .iter()
-            .any(|call| matches!(call, Call::Running { .. }))
+            .any(|call| matches!(call, ModelCallState::Running { .. }))
     }
 }
 
 /// Returns the cause and service that the built-in reasoner names.
-pub(super) fn subject_of(diagnosis: &Diagnosis) -> Subject {
+pub(super) fn diagnosed_cause(diagnosis: &Diagnosis) -> DiagnosedCause {
     match &diagnosis.verdict {
         Verdict::Cause { cause, service, .. } => Some((*cause, service.clone())),
         Verdict::Abstained { .. } => None,
@@ -81,8 +81,8 @@ pub(super) fn subject_of(diagnosis: &Diagnosis) -> Subject {
 }
 
 /// Compares a model's answer with the built-in reasoner's result.
-pub(super) fn stance(
-    subject: &Subject,
+pub(super) fn compare_with_diagnosis(
+    subject: &DiagnosedCause,
     answered: Option<(Cause, ServiceId)>,
     weighed: &[ScoredCause],
 ) -> Stance {
@@ -95,8 +95,8 @@ pub(super) fn stance(
         (Some((named, on)), Some((cause, service))) => {
             // Causes that exclude each other share the probability. If both add up to more than 1,
             // there are two faults and not a choice between two causes.
-            let together = find(weighed, *named, on).map_or(0.0, |w| w.probability)
-                + find(weighed, cause, &service).map_or(0.0, |w| w.probability);
+            let together = find_scored_cause(weighed, *named, on).map_or(0.0, |w| w.probability)
+                + find_scored_cause(weighed, cause, &service).map_or(0.0, |w| w.probability);
             if together > 1.0 {
                 Stance::Compatible { cause, service }
             } else {

@@ -1,7 +1,7 @@
 //! Checks a model's answer with the same rules as the built-in reasoner's, and with the
 //! weights of the evidence.
 
-use super::answer::Answer;
+use super::answer::ModelAnswer;
 use super::question::Question;
 use crate::reason::ScoredCause;
 use crate::remedy::remedy_of;
@@ -17,11 +17,11 @@ use picket_core::ports::DiagnosisContext;
 /// Returns the cause and service of a valid answer, or `None` if the model knows no cause.
 ///
 /// The cited evidence must support the cause according to the built-in reasoner's weights, whatever
-/// the model says. A named remedy must be the one that picket computes for this cause, and a cited
+/// the model says. A named remedy must be the one that Picket computes for this cause, and a cited
 /// passage must support it.
 pub(super) fn check_answer(
     model: &str,
-    answer: &Answer,
+    answer: &ModelAnswer,
     question: &Question,
     incident: &Incident,
     context: &DiagnosisContext,
@@ -31,7 +31,8 @@ pub(super) fn check_answer(
     };
     // The built-in reasoner found this cause too improbable to weigh, so no
     // observation supports it.
-    let weighed = find(&question.weighed, cause, &answer.service).ok_or(Unusable::Uncited)?;
+    let weighed =
+        find_scored_cause(&question.weighed, cause, &answer.service).ok_or(Unusable::Uncited)?;
     let remedy = remedy_of(weighed, incident, context);
     let action = match answer.action {
         None => None,
@@ -46,7 +47,7 @@ pub(super) fn check_answer(
         .evidence
         .iter()
         .map(|e| Evidence {
-            weight: weight(weighed, &e.text),
+            weight: evidence_weight(weighed, &e.text),
             ..e.clone()
         })
         .collect();
@@ -85,7 +86,7 @@ pub(super) fn check_answer(
     }
 }
 
-pub(super) fn find<'a>(
+pub(super) fn find_scored_cause<'a>(
     weighed: &'a [ScoredCause],
     cause: Cause,
     service: &ServiceId,
@@ -95,7 +96,7 @@ pub(super) fn find<'a>(
         .find(|w| w.cause == cause && &w.service == service)
 }
 
-fn weight(weighed: &ScoredCause, text: &str) -> f64 {
+fn evidence_weight(weighed: &ScoredCause, text: &str) -> f64 {
     weighed
         .evidence
         .iter()

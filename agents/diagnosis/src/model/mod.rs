@@ -16,7 +16,7 @@ mod prompt;
 mod question;
 mod spend;
 
-pub use advised::{AdvisedEngine, Panel};
+pub use advised::{AdvisedEngine, ModelPanel};
 pub use prices::{Price, price_of};
 pub use question::Question;
-pub use spend::Caps;
+pub use spend::SpendingLimits;

@@ -14,7 +14,7 @@ pub struct Price {
 
 /// List prices of the providers in 2025, from their public price pages. The first entry that the
 /// model's name starts with is used. Configured prices take precedence.
-const KNOWN: &[(&str, Price)] = &[
+const LIST_PRICES: &[(&str, Price)] = &[
     (
         "claude-3-haiku",
         Price {
@@ -145,7 +145,7 @@ const KNOWN: &[(&str, Price)] = &[
 
 /// Price of an unknown model: the highest on the lists, so that the spending limits hold
 /// without a configured price.
-const UNKNOWN: Price = Price {
+const FALLBACK_PRICE: Price = Price {
     input: 15.0,
     output: 75.0,
 };
@@ -168,14 +168,14 @@ pub fn price_of<'a>(model: &str, configured: impl IntoIterator<Item = (&'a str, 
         .filter(|(name, _)| fits(name))
         .max_by_key(|(name, _)| (!name.ends_with('*'), name.len()));
     let listed = || {
-        KNOWN
+        LIST_PRICES
             .iter()
             .find(|(beginning, _)| model.starts_with(beginning))
             .map(|(_, price)| *price)
     };
     set.map(|(_, price)| price)
         .or_else(listed)
-        .unwrap_or(UNKNOWN)
+        .unwrap_or(FALLBACK_PRICE)
 }
 
 impl Price {
@@ -230,7 +230,7 @@ mod tests {
                 output: 0.6
             }
         );
-        assert_eq!(price_of("nobody-knows", table), UNKNOWN);
+        assert_eq!(price_of("nobody-knows", table), FALLBACK_PRICE);
         let usage = Usage {
             input_tokens: 1000,
             output_tokens: 100,

@@ -2,7 +2,7 @@
 //! passages that were found, but not the built-in reasoner's conclusions.
 
 use crate::reason::ScoredCause;
-use crate::signs::{figures, words};
+use crate::signs::{describe_measured_and_usual, symptom_description};
 use crate::size::remedy;
 use picket_core::action::RemediationKind;
 use picket_core::cause::Cause;
@@ -19,9 +19,9 @@ const SERVICES_MAX: usize = 24;
 /// Maximum number of pieces of evidence that a model gets.
 const EVIDENCE_MAX: usize = 48;
 /// Number of candidates whose evidence, for and against, the model gets.
-const CANDIDATES_SHOWN: usize = 8;
+const CANDIDATES_SHOWN_TO_MODEL: usize = 8;
 /// Number of candidates kept for checking the answer.
-const CANDIDATES_KEPT: usize = 32;
+const CANDIDATES_KEPT_FOR_VALIDATION: usize = 32;
 /// Maximum number of passages that a model gets.
 const PASSAGES_MAX: usize = 6;
 
@@ -54,7 +54,7 @@ impl Question {
         weighed: &[ScoredCause],
         passages: Vec<Passage>,
     ) -> Self {
-        let services = services(incident, weighed);
+        let services = services_to_show(incident, weighed);
         let place = |service: &ServiceId| services.iter().position(|s| s == service);
         let calls: BTreeSet<_> = incident
             .subgraph
@@ -67,7 +67,7 @@ impl Question {
             .filter(|p| known.insert((p.document.clone(), p.heading.clone(), p.text.clone())));
         Self {
             calls: calls.into_iter().collect(),
-            evidence: evidence(incident, weighed),
+            evidence: evidence_to_show(incident, weighed),
             passages: passages.take(PASSAGES_MAX).collect(),
             actions: services
                 .iter()
@@ -75,13 +75,17 @@ impl Question {
                 .map(|a| a.kind())
                 .collect(),
             at: context.now,
-            weighed: weighed.iter().take(CANDIDATES_KEPT).cloned().collect(),
+            weighed: weighed
+                .iter()
+                .take(CANDIDATES_KEPT_FOR_VALIDATION)
+                .cloned()
+                .collect(),
             services,
         }
     }
 }
 
-fn services(incident: &Incident, weighed: &[ScoredCause]) -> Vec<ServiceId> {
+fn services_to_show(incident: &Incident, weighed: &[ScoredCause]) -> Vec<ServiceId> {
     let peers = incident.anomalies.iter().filter_map(|a| a.peer.as_ref());
     let mut found: Vec<ServiceId> = Vec::new();
     for service in incident
@@ -97,21 +101,26 @@ fn services(incident: &Incident, weighed: &[ScoredCause]) -> Vec<ServiceId> {
     found
 }
 
-/// Returns only observations. The rank of a service and the symptoms that a cause leaves
-/// unexplained are conclusions, and a second opinion has to draw its own.
-fn evidence(incident: &Incident, weighed: &[ScoredCause]) -> Vec<Evidence> {
+/// Returns only observations. The rank of a service and the unexplained symptoms are the built-in
+/// reasoner's conclusions, and would bias the model.
+fn evidence_to_show(incident: &Incident, weighed: &[ScoredCause]) -> Vec<Evidence> {
     let observed =
         |e: &&Evidence| e.source != EvidenceSource::Graph && e.source != EvidenceSource::Knowledge;
     let of_candidates = weighed
         .iter()
-        .take(CANDIDATES_SHOWN)
+        .take(CANDIDATES_SHOWN_TO_MODEL)
         .flat_map(|w| w.evidence.iter())
         .filter(observed)
         .cloned();
     let of_anomalies = incident.anomalies.iter().map(|a| Evidence {
         id: String::new(),
         source: EvidenceSource::Anomaly,
-        text: format!("{}: {} ({})", a.service.name, words(a.symptom), figures(a)),
+        text: format!(
+            "{}: {} ({})",
+            a.service.name,
+            symptom_description(a.symptom),
+            describe_measured_and_usual(a)
+        ),
         weight: 0.0,
         at: a.last_seen,
     });

@@ -15,7 +15,7 @@ const INCIDENTS_MAX: usize = 1024;
 
 /// Spending limits in micro-dollars.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub struct Caps {
+pub struct SpendingLimits {
     /// Limit for any period of one hour.
     pub hour_micro_usd: u64,
     /// Limit for one incident.
@@ -27,7 +27,7 @@ pub struct Caps {
 pub(super) struct Reservation(u64);
 
 #[derive(Clone, Debug)]
-struct Call {
+struct CallCost {
     reservation: Reservation,
     at: Timestamp,
     incident: IncidentId,
@@ -37,16 +37,16 @@ struct Call {
 /// The costs of one process.
 #[derive(Clone, Debug)]
 pub(super) struct SpendTracker {
-    caps: Caps,
+    caps: SpendingLimits,
     issued: u64,
     /// The calls of the last hour, oldest first.
-    calls: VecDeque<Call>,
+    calls: VecDeque<CallCost>,
     /// For each incident, the total cost and the time of the last call.
     incidents: BTreeMap<IncidentId, (u64, Timestamp)>,
 }
 
 impl SpendTracker {
-    pub(super) const fn new(caps: Caps) -> Self {
+    pub(super) const fn new(caps: SpendingLimits) -> Self {
         Self {
             caps,
             issued: 0,
@@ -73,7 +73,7 @@ impl SpendTracker {
         }
         self.issued += 1;
         let reservation = Reservation(self.issued);
-        self.calls.push_back(Call {
+        self.calls.push_back(CallCost {
             reservation,
             at: now,
             incident: incident.clone(),
@@ -94,7 +94,7 @@ impl SpendTracker {
 
     /// Replaces the reserved amount by the actual cost. If the cost stays unknown, the whole
     /// reservation counts as spent.
-    pub(super) fn settle(&mut self, reservation: Reservation, micro_usd: u64) {
+    pub(super) fn record_actual_cost(&mut self, reservation: Reservation, micro_usd: u64) {
         let Some(call) = self
             .calls
             .iter_mut()
@@ -119,7 +119,7 @@ mod tests {
 
     #[test]
     fn reserves_cost_and_refunds_unused_part() {
-        let mut spend = SpendTracker::new(Caps {
+        let mut spend = SpendTracker::new(SpendingLimits {
             hour_micro_usd: 1000,
             incident_micro_usd: 600,
         });
@@ -129,7 +129,7 @@ mod tests {
             spend.reserve(&one, 400, at(1)),
             Err(Unusable::IncidentSpent)
         );
-        spend.settle(first, 100);
+        spend.record_actual_cost(first, 100);
         let second = spend.reserve(&one, 400, at(2)).unwrap();
         assert_ne!(first, second);
         spend.reserve(&two, 500, at(3)).unwrap();
@@ -148,7 +148,7 @@ mod tests {
 
     #[test]
     fn zero_limit_allows_only_free_calls() {
-        let mut spend = SpendTracker::new(Caps {
+        let mut spend = SpendTracker::new(SpendingLimits {
             hour_micro_usd: 0,
             incident_micro_usd: 0,
         });
@@ -161,7 +161,7 @@ mod tests {
 
     #[test]
     fn incident_history_is_bounded() {
-        let mut spend = SpendTracker::new(Caps {
+        let mut spend = SpendTracker::new(SpendingLimits {
             hour_micro_usd: u64::MAX,
             incident_micro_usd: 10,
         });

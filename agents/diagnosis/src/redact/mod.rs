@@ -1,6 +1,6 @@
 //! Removes secrets and personal data from a text before it leaves the mesh.
 //!
-//! In doubt, text is removed, because that only costs a word in a prompt. The data that picket
+//! In doubt, text is removed, because that only costs a word in a prompt. The data that Picket
 //! reasons about are kept: names of services, pods and images, versions, figures and addresses of
 //! private networks, which pods and nodes have (RFC 1918, 6598, 4193). Public addresses may
 //! identify a person and are removed.
@@ -18,8 +18,8 @@ use std::borrow::Cow;
 #[must_use]
 pub fn redact(text: &str) -> String {
     // Invisible characters come first, because a secret that contains them would match no pattern.
-    let mut text = visible(text).into_owned();
-    for pattern in patterns::ALL.iter() {
+    let mut text = strip_invisible(text).into_owned();
+    for pattern in patterns::REDACTION_PATTERNS.iter() {
         if let Cow::Owned(changed) = pattern.apply(&text) {
             text = changed;
         }
@@ -29,7 +29,7 @@ pub fn redact(text: &str) -> String {
 
 /// Removes control characters (line breaks become spaces), formatting and direction marks, and tag
 /// characters. People cannot see these, but models read them.
-fn visible(text: &str) -> Cow<'_, str> {
+fn strip_invisible(text: &str) -> Cow<'_, str> {
     if text.chars().all(is_visible) {
         return Cow::Borrowed(text);
     }

@@ -1,5 +1,5 @@
-//! Patterns of secrets and personal data. Whole blocks come first, then values with a telling name,
-//! then values that are recognised by their form.
+//! Patterns of secrets and personal data. Whole blocks come first, then values that are recognised
+//! by their key, then values that are recognised by their format.
 
 use super::checksums::{is_card, is_iban, is_public_address};
 use regex::{Captures, Regex};
@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::sync::LazyLock;
 
 /// One kind of secret or personal data.
-pub(super) struct Pattern {
+pub(super) struct RedactionPattern {
     /// The name that appears in `[redacted: …]`.
     what: &'static str,
     regex: Regex,
@@ -15,7 +15,7 @@ pub(super) struct Pattern {
     holds: fn(&str) -> bool,
 }
 
-impl Pattern {
+impl RedactionPattern {
     /// Replaces all matches. Text in the groups `keep` and `end` is kept.
     pub(super) fn apply<'a>(&self, text: &'a str) -> Cow<'a, str> {
         self.regex.replace_all(text, |found: &Captures<'_>| {
@@ -34,77 +34,81 @@ impl Pattern {
 }
 
 /// Name, regular expression and check of a pattern.
-type Row<'a> = (&'static str, &'a str, fn(&str) -> bool);
+type PatternDefinition<'a> = (&'static str, &'a str, fn(&str) -> bool);
 
 /// Keys whose values are secret; they may have a prefix: `DB_PASSWORD`,
 /// `x-api-key`, `clientSecret`.
-const SECRET_KEY: &str = r"[\w.\-]*(?:passwor[dt]|passwd|passphrase|pwd|secret|token|api[_\-]?key|access[_\-]?key|account[_\-]?key|private[_\-]?key|encryption[_\-]?key|signing[_\-]?key|credentials?|authorization|session[_\-]?id|cookie|\bpin|\bpass|\botp)";
+const SECRET_KEY_REGEX: &str = r"[\w.\-]*(?:passwor[dt]|passwd|passphrase|pwd|secret|token|api[_\-]?key|access[_\-]?key|account[_\-]?key|private[_\-]?key|encryption[_\-]?key|signing[_\-]?key|credentials?|authorization|session[_\-]?id|cookie|\bpin|\bpass|\botp)";
 
-fn anything(_: &str) -> bool {
+fn always_matches(_: &str) -> bool {
     true
 }
 
 /// Returns true if a text mixes letters and digits like a key. Names and image digests do not.
-fn mixed(text: &str) -> bool {
+fn mixes_letters_and_digits(text: &str) -> bool {
     let count = |test: fn(&u8) -> bool| text.bytes().filter(test).count();
     count(u8::is_ascii_lowercase) >= 3
         && count(u8::is_ascii_uppercase) >= 3
         && count(u8::is_ascii_digit) >= 2
 }
 
-pub(super) static ALL: LazyLock<Vec<Pattern>> = LazyLock::new(|| {
+pub(super) static REDACTION_PATTERNS: LazyLock<Vec<RedactionPattern>> = LazyLock::new(|| {
     let named = format!(
-        r#"(?i)(?P<keep>{SECRET_KEY}\\*["']?\s*(?:=>|:=|=|:)\s*(?:(?:bearer|basic|token|digest)\s+)?\\*)(?:"(?:[^"\\]|\\.)*"?|'[^']*'?|[^\s"'\[][^\s"',;&|)}}\]]*)"#
+        r#"(?i)(?P<keep>{SECRET_KEY_REGEX}\\*["']?\s*(?:=>|:=|=|:)\s*(?:(?:bearer|basic|token|digest)\s+)?\\*)(?:"(?:[^"\\]|\\.)*"?|'[^']*'?|[^\s"'\[][^\s"',;&|)}}\]]*)"#
     );
     let spoken = r#"(?i)(?P<keep>\b(?:password|passphrase|secret|token|api key|pin)\s+(?:is|was|to|for \S+ is)\s+)["']?[^\s"']+"#;
-    let table: [Row<'_>; 21] = [
+    let table: [PatternDefinition<'_>; 21] = [
         (
             "private key",
             r"(?s)-----BEGIN [A-Z0-9 ]*PRIVATE KEY[A-Z ]*-----.*?(?:-----END [A-Z0-9 ]*PRIVATE KEY[A-Z ]*-----|\z)",
-            anything,
+            always_matches,
         ),
         (
             "token",
             r"\beyJ[\w\-]{5,}\.[\w\-]{5,}(?:\.[\w\-]*)*",
-            anything,
+            always_matches,
         ),
         (
             "password",
             r"(?P<keep>\b[A-Za-z][A-Za-z0-9+.\-]*://)[^\s/@:]*:[^\s@/]*(?P<end>@)",
-            anything,
+            always_matches,
         ),
         (
             "cookie",
             r"(?i)(?P<keep>\b(?:set-)?cookie\s*:\s*).+",
-            anything,
+            always_matches,
         ),
-        ("secret", &named, anything),
-        ("secret", spoken, anything),
+        ("secret", &named, always_matches),
+        ("secret", spoken, always_matches),
         (
             "token",
             r"(?i)(?P<keep>\b(?:bearer|basic)\s+)[A-Za-z0-9._~+/\-]{8,}=*",
-            anything,
+            always_matches,
         ),
         (
             "AWS key",
             r"\b(?:AKIA|ASIA|AGPA|AIDA|AROA|ANPA)[A-Z0-9]{12,}",
-            anything,
+            always_matches,
         ),
         (
             "token",
             r"\b(?:gh[opusr]_|github_pat_|glpat-|gl[a-z]{2,5}-|xox[a-z]-|xapp-|sk-|sk_live_|sk_test_|rk_live_|pk_live_|AIza|ya29\.|npm_|pypi-|hf_|dckr_pat_|SG\.|dop_v1_|hvs\.|hvb\.|shpat_|whsec_)[\w.\-]{10,}",
-            anything,
+            always_matches,
         ),
-        ("webhook", r"https://hooks\.slack\.com/[\w/\-]+", anything),
+        (
+            "webhook",
+            r"https://hooks\.slack\.com/[\w/\-]+",
+            always_matches,
+        ),
         (
             "signature",
             r"(?i)(?P<keep>[?&](?:sig|signature|x-amz-signature|x-amz-credential|x-goog-signature|code|key)=)[^\s&]+",
-            anything,
+            always_matches,
         ),
         (
             "e-mail",
             r"(?i)[a-z0-9._%+'\-]+(?:@|%40)[a-z0-9\-]+(?:\.[a-z0-9\-]+)+",
-            anything,
+            always_matches,
         ),
         (
             "bank account",
@@ -115,22 +119,22 @@ pub(super) static ALL: LazyLock<Vec<Pattern>> = LazyLock::new(|| {
         (
             "social security number",
             r"\b[0-9]{3}-[0-9]{2}-[0-9]{4}\b",
-            anything,
+            always_matches,
         ),
         (
             "phone",
             r"\+[0-9]{1,3}[ .\-]?(?:\(0?[0-9]{1,4}\)[ .\-]?)?[0-9]{2,4}(?:[ .\-]?[0-9]{2,4}){1,4}\b",
-            anything,
+            always_matches,
         ),
         (
             "phone",
             r"(?:\([0-9]{3}\) ?|\b[0-9]{3}[.\-])[0-9]{3}[.\-][0-9]{4}\b",
-            anything,
+            always_matches,
         ),
         (
             "phone",
             r"\b0[0-9]{2,4}[ /\-][0-9]{3,4}[ \-]?[0-9]{3,5}\b",
-            anything,
+            always_matches,
         ),
         (
             "address",
@@ -142,12 +146,16 @@ pub(super) static ALL: LazyLock<Vec<Pattern>> = LazyLock::new(|| {
             r"(?i)(?:[0-9a-f]{1,4}:){2,7}(?::?[0-9a-f]{1,4}){1,7}(?:%\w+)?|(?:[0-9a-f]{1,4}:){1,6}(?::[0-9a-f]{1,4}){1,6}",
             is_public_address,
         ),
-        ("key", r"[A-Za-z0-9+/_\-]{32,}={0,2}", mixed),
+        (
+            "key",
+            r"[A-Za-z0-9+/_\-]{32,}={0,2}",
+            mixes_letters_and_digits,
+        ),
     ];
     // The expressions are constants, and a test compiles all of them.
     table
         .into_iter()
-        .map(|(what, regex, holds)| Pattern {
+        .map(|(what, regex, holds)| RedactionPattern {
             what,
             regex: Regex::new(regex).expect("a constant"),
             holds,

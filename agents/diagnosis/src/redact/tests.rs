@@ -2,7 +2,7 @@ use super::redact;
 use proptest::prelude::*;
 
 /// Texts and the part that must be removed. All secrets were made up for this test.
-const PLANTED: &[(&str, &str)] = &[
+const TEXTS_WITH_SECRETS: &[(&str, &str)] = &[
     ("authorization: Bearer abcDEF123.ghi-456_jkl", "abcDEF123"),
     (
         "curl -H 'Authorization: Basic dXNlcjpwYXNzd29yZA=='",
@@ -88,8 +88,8 @@ const PLANTED: &[(&str, &str)] = &[
 ];
 
 #[test]
-fn planted_secrets_are_gone() {
-    for (text, secret) in PLANTED {
+fn removes_planted_secrets() {
+    for (text, secret) in TEXTS_WITH_SECRETS {
         let left = redact(text);
         assert!(!left.contains(secret), "{secret:?} is left in {left:?}");
         assert!(
@@ -99,7 +99,7 @@ fn planted_secrets_are_gone() {
     }
 }
 
-/// The data that picket reasons about must be kept.
+/// The data that Picket reasons about must be kept.
 #[test]
 fn keeps_diagnostic_data() {
     for text in [

@@ -1,7 +1,8 @@
 //! Signs that compare a service with its callers, its callees and unrelated services.
 
 use super::{
-    Observation, Observer, ROLLOUT_RECENT_MS, change_before, is_local_symptom, is_standalone,
+    Observation, RECENT_ROLLOUT_AGE_MAX_MS, SignEvaluator, change_before,
+    is_independent_of_request_metrics, is_local_symptom,
 };
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::evidence::EvidenceSource;
@@ -9,73 +10,81 @@ use picket_core::ids::ServiceId;
 use picket_core::incident::{ChangeKind, Incident};
 use picket_core::time::Timestamp;
 
-/// Onsets this close together count as simultaneous, because detectors need some points.
-const ONSET_SLACK_MS: i64 = 20_000;
+/// Onsets this close together count as simultaneous, because a detector needs several data points
+/// before it fires.
+const SIMULTANEOUS_ONSET_TOLERANCE_MS: i64 = 20_000;
 /// Unrelated services that deviate within this time probably have a common cause.
-const SPREAD_MS: i64 = 90_000;
-/// Number of such services, without the candidate.
-const SPREAD_SERVICES: usize = 2;
+const COMMON_CAUSE_WINDOW_MS: i64 = 90_000;
+/// Minimum number of unrelated services, besides the candidate, that indicates a common cause.
+const COMMON_CAUSE_SERVICES_MIN: usize = 2;
 
 fn is_unhealthy(service: &ServiceId, incident: &Incident) -> bool {
     incident.anomalies.iter().any(|a| {
         &a.service == service
-            && !is_standalone(a.symptom)
+            && !is_independent_of_request_metrics(a.symptom)
             && (is_local_symptom(a.symptom)
                 || matches!(a.symptom, Symptom::LatencyHigh | Symptom::ErrorRateHigh))
     })
 }
 
-impl<'a> Observer<'a> {
-    pub(super) fn degraded(&self) -> Observation {
+impl<'a> SignEvaluator<'a> {
+    pub(super) fn observe_degradation(&self) -> Observation {
         let name = &self.service.name;
-        if let (None, Some(outage)) = (self.degradation(), self.outage()) {
-            return self.shown_by(outage, format!("{name} has no ready pod to serve requests"));
+        if let (None, Some(outage)) = (
+            self.error_or_latency_anomaly(),
+            self.no_ready_pods_anomaly(),
+        ) {
+            return self.observation_from_anomaly(
+                outage,
+                format!("{name} has no ready pod to serve requests"),
+            );
         }
-        self.by_anomaly(
-            self.degradation(),
+        self.observation_from_optional_anomaly(
+            self.error_or_latency_anomaly(),
             &format!("requests to {name} are slow or fail"),
             &format!("requests to {name} are neither slow nor failing"),
         )
     }
 
-    pub(super) fn callers_complain(&self) -> Observation {
+    pub(super) fn observe_slow_or_failing_inbound_calls(&self) -> Observation {
         let name = &self.service.name;
-        self.by_anomaly(
+        self.observation_from_optional_anomaly(
             self.caller_anomaly(false),
             &format!("services that call {name} see slow or failing calls"),
             &format!("no service that calls {name} sees slow or failing calls"),
         )
     }
 
-    pub(super) fn callers_slow(&self) -> Observation {
+    pub(super) fn observe_slow_inbound_calls(&self) -> Observation {
         let name = &self.service.name;
-        self.by_anomaly(
+        self.observation_from_optional_anomaly(
             self.caller_anomaly(true),
             &format!("services that call {name} wait for it"),
             &format!("no service that calls {name} waits for it longer than usual"),
         )
     }
 
-    pub(super) fn callee_unhealthy(&self) -> Observation {
+    pub(super) fn observe_unhealthy_callee(&self) -> Observation {
         let name = &self.service.name;
         let own = self
-            .own(Symptom::DependencyLatencyHigh)
-            .or_else(|| self.own(Symptom::DependencyErrorsHigh));
+            .own_anomaly(Symptom::DependencyLatencyHigh)
+            .or_else(|| self.own_anomaly(Symptom::DependencyErrorsHigh));
         let callee = self
             .callees
             .iter()
             .find(|callee| is_unhealthy(callee, self.incident));
         match (own, callee) {
-            (Some(a), _) => {
-                self.shown_by(a, format!("a service that {name} calls is slow or fails"))
-            }
-            (None, Some(callee)) => self.answer(
+            (Some(a), _) => self.observation_from_anomaly(
+                a,
+                format!("a service that {name} calls is slow or fails"),
+            ),
+            (None, Some(callee)) => self.build_observation(
                 true,
                 format!("{callee}, which {name} calls, is unhealthy"),
                 EvidenceSource::Graph,
                 None,
             ),
-            (None, None) => self.answer(
+            (None, None) => self.build_observation(
                 false,
                 format!("nothing that {name} calls is unhealthy"),
                 EvidenceSource::Graph,
@@ -84,10 +93,10 @@ impl<'a> Observer<'a> {
         }
     }
 
-    pub(super) fn known_peer(&self) -> Observation {
+    pub(super) fn observe_monitored_workload(&self) -> Observation {
         let name = &self.service.name;
-        self.yes_or_no(
-            self.known(),
+        self.observation_from_condition(
+            self.is_known_service(),
             EvidenceSource::Graph,
             None,
             format!("{name} is a workload of this fleet"),
@@ -95,21 +104,21 @@ impl<'a> Observer<'a> {
         )
     }
 
-    pub(super) fn first_to_show(&self) -> Observation {
+    pub(super) fn observe_earliest_onset(&self) -> Observation {
         let name = &self.service.name;
         let earliest = self
             .incident
             .anomalies
             .iter()
-            .filter(|a| !is_standalone(a.symptom))
+            .filter(|a| !is_independent_of_request_metrics(a.symptom))
             .map(|a| a.onset)
             .min();
-        let (Some(first), Some(earliest)) = (self.first(), earliest) else {
-            return self.no_reading("the onset");
+        let (Some(first), Some(earliest)) = (self.first_onset(), earliest) else {
+            return self.observation_without_data("the onset");
         };
         let late = first.since_ms(earliest);
-        self.yes_or_no(
-            late <= self.window_ms(ONSET_SLACK_MS, 1),
+        self.observation_from_condition(
+            late <= self.window_ms(SIMULTANEOUS_ONSET_TOLERANCE_MS, 1),
             EvidenceSource::Graph,
             Some(first),
             format!("no service deviated before {name}"),
@@ -117,12 +126,12 @@ impl<'a> Observer<'a> {
         )
     }
 
-    pub(super) fn spread_unrelated(&self) -> Observation {
+    pub(super) fn observe_unrelated_services_deviating(&self) -> Observation {
         let name = &self.service.name;
-        let others = self.spread();
+        let others = self.unrelated_deviating_services();
         let names: Vec<_> = others.iter().take(4).map(|s| s.name.as_str()).collect();
-        self.yes_or_no(
-            others.len() >= SPREAD_SERVICES,
+        self.observation_from_condition(
+            others.len() >= COMMON_CAUSE_SERVICES_MIN,
             EvidenceSource::Graph,
             None,
             format!(
@@ -133,20 +142,20 @@ impl<'a> Observer<'a> {
         )
     }
 
-    fn degradation(&self) -> Option<&'a Anomaly> {
-        self.own(Symptom::ErrorRateHigh)
-            .or_else(|| self.own(Symptom::LatencyHigh))
+    fn error_or_latency_anomaly(&self) -> Option<&'a Anomaly> {
+        self.own_anomaly(Symptom::ErrorRateHigh)
+            .or_else(|| self.own_anomaly(Symptom::LatencyHigh))
             .or_else(|| self.caller_anomaly(false))
     }
 
     /// A service without a ready pod reports no failed requests. Another symptom of its own, such
     /// as a kill for memory, explains the missing pods better.
-    fn outage(&self) -> Option<&'a Anomaly> {
+    fn no_ready_pods_anomaly(&self) -> Option<&'a Anomaly> {
         let known = self.context.facts.as_ref()?.services.get(self.service)?;
         let has_other_symptom = self
-            .on(self.service)
+            .anomalies_of(self.service)
             .any(|a| a.symptom != Symptom::ReplicasUnavailable && is_local_symptom(a.symptom));
-        self.own(Symptom::ReplicasUnavailable)
+        self.own_anomaly(Symptom::ReplicasUnavailable)
             .filter(|_| known.desired > 0 && known.ready == 0 && !has_other_symptom)
     }
 
@@ -160,13 +169,13 @@ impl<'a> Observer<'a> {
         })
     }
 
-    fn first(&self) -> Option<Timestamp> {
+    fn first_onset(&self) -> Option<Timestamp> {
         self.incident
             .anomalies
             .iter()
             .filter(|a| {
                 (&a.service == self.service || a.peer.as_ref() == Some(self.service))
-                    && !is_standalone(a.symptom)
+                    && !is_independent_of_request_metrics(a.symptom)
             })
             .map(|a| a.onset)
             .min()
@@ -174,13 +183,13 @@ impl<'a> Observer<'a> {
 
     /// Returns the services that deviated at the same time by themselves and have no
     /// calls to or from this one.
-    fn spread(&self) -> Vec<&'a ServiceId> {
-        let Some(first) = self.first() else {
+    fn unrelated_deviating_services(&self) -> Vec<&'a ServiceId> {
+        let Some(first) = self.first_onset() else {
             return Vec::new();
         };
-        let spread_ms = self.window_ms(SPREAD_MS, 2);
+        let spread_ms = self.window_ms(COMMON_CAUSE_WINDOW_MS, 2);
         let bad = |service: &'a ServiceId| {
-            self.on(service)
+            self.anomalies_of(service)
                 .filter(|a| matches!(a.symptom, Symptom::LatencyHigh | Symptom::ErrorRateHigh))
                 .map(|a| a.onset)
                 .min()
@@ -193,9 +202,9 @@ impl<'a> Observer<'a> {
                 bad(other).is_some_and(|onset| onset.since_ms(first).abs() <= spread_ms)
             })
             .filter(|other| {
-                !self
-                    .on(other)
-                    .any(|a| is_local_symptom(a.symptom) && !is_standalone(a.symptom))
+                !self.anomalies_of(other).any(|a| {
+                    is_local_symptom(a.symptom) && !is_independent_of_request_metrics(a.symptom)
+                })
             })
             .filter(|other| {
                 bad(other).is_none_or(|onset| {
@@ -203,7 +212,7 @@ impl<'a> Observer<'a> {
                         other,
                         ChangeKind::Deployment,
                         onset,
-                        ROLLOUT_RECENT_MS,
+                        RECENT_ROLLOUT_AGE_MAX_MS,
                         self.context,
                     )
                     .is_none()
@@ -220,7 +229,7 @@ impl<'a> Observer<'a> {
             .collect()
     }
 
-    fn known(&self) -> bool {
+    fn is_known_service(&self) -> bool {
         match &self.context.facts {
             Some(facts) => facts.services.contains_key(self.service),
             None => {

@@ -1,6 +1,6 @@
 //! The answer to a question about a service.
 
-use super::{Observer, figures};
+use super::{SignEvaluator, describe_measured_and_usual};
 use picket_core::anomaly::Anomaly;
 use picket_core::evidence::EvidenceSource;
 use picket_core::time::Timestamp;
@@ -27,9 +27,9 @@ impl Observation {
     }
 }
 
-impl Observer<'_> {
+impl SignEvaluator<'_> {
     /// `source` applies only if the sign is present. `at` defaults to now.
-    pub(super) fn answer(
+    pub(super) fn build_observation(
         &self,
         present: bool,
         text: String,
@@ -49,7 +49,7 @@ impl Observer<'_> {
         }
     }
 
-    pub(super) fn yes_or_no(
+    pub(super) fn observation_from_condition(
         &self,
         present: bool,
         source: EvidenceSource,
@@ -57,29 +57,34 @@ impl Observer<'_> {
         yes: String,
         no: String,
     ) -> Observation {
-        self.answer(present, if present { yes } else { no }, source, at)
+        self.build_observation(present, if present { yes } else { no }, source, at)
     }
 
-    pub(super) fn absent(&self, text: String) -> Observation {
-        self.answer(false, text, EvidenceSource::Absence, None)
+    pub(super) fn absent_observation(&self, text: String) -> Observation {
+        self.build_observation(false, text, EvidenceSource::Absence, None)
     }
 
-    pub(super) fn shown_by(&self, anomaly: &Anomaly, text: String) -> Observation {
-        self.answer(true, text, EvidenceSource::Anomaly, Some(anomaly.last_seen))
-            .with_figures(&figures(anomaly))
+    pub(super) fn observation_from_anomaly(&self, anomaly: &Anomaly, text: String) -> Observation {
+        self.build_observation(true, text, EvidenceSource::Anomaly, Some(anomaly.last_seen))
+            .with_figures(&describe_measured_and_usual(anomaly))
     }
 
-    pub(super) fn by_anomaly(&self, found: Option<&Anomaly>, yes: &str, no: &str) -> Observation {
+    pub(super) fn observation_from_optional_anomaly(
+        &self,
+        found: Option<&Anomaly>,
+        yes: &str,
+        no: &str,
+    ) -> Observation {
         match found {
-            Some(anomaly) => self.shown_by(anomaly, yes.to_owned()),
-            None => self.absent(no.to_owned()),
+            Some(anomaly) => self.observation_from_anomaly(anomaly, yes.to_owned()),
+            None => self.absent_observation(no.to_owned()),
         }
     }
 
-    pub(super) fn no_reading(&self, what: &str) -> Observation {
+    pub(super) fn observation_without_data(&self, what: &str) -> Observation {
         Observation {
             present: None,
-            ..self.absent(format!("no reading of {what} of {}", self.service.name))
+            ..self.absent_observation(format!("no reading of {what} of {}", self.service.name))
         }
     }
 }

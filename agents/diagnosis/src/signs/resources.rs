@@ -1,43 +1,48 @@
 //! Signs in a service's memory, CPU and connection pools.
 
-use super::{Observation, Observer, is_local_symptom, is_standalone};
+use super::{Observation, SignEvaluator, is_independent_of_request_metrics, is_local_symptom};
 use crate::intervals::container_window_ms;
 use picket_core::anomaly::{DetectorKind, Symptom};
 use picket_core::evidence::EvidenceSource;
 
 /// If memory rises this long before the first kill, it is a leak; a limit that is
 /// too low is reached sooner.
-const LONG_RAMP_MS: i64 = 45_000;
-const LONG_RAMP_REPORTS: i64 = 9;
+const LEAK_MEMORY_RISE_MIN_MS: i64 = 45_000;
+const LEAK_MEMORY_RISE_MIN_REPORTS: i64 = 9;
 /// A shorter rise of memory may only be the start of the service.
-const SURE_RAMP_MS: i64 = 30_000;
-const SURE_RAMP_REPORTS: i64 = 6;
-/// From this share of its limit on, CPU use counts as near the limit; below `CPU_MODEST` it is low.
-const CPU_NEAR: f64 = 0.8;
-const CPU_MODEST: f64 = 0.6;
-/// From this share of its limit on, the working set counts as at the limit.
-const AT_LIMIT: f64 = 0.9;
+const FORECAST_MEMORY_RISE_MIN_MS: i64 = 30_000;
+const FORECAST_MEMORY_RISE_MIN_REPORTS: i64 = 6;
+/// CPU usage counts as near the limit at or above this share of it, and as low below
+/// `LOW_CPU_SHARE_OF_LIMIT`.
+const HIGH_CPU_SHARE_OF_LIMIT: f64 = 0.8;
+const LOW_CPU_SHARE_OF_LIMIT: f64 = 0.6;
+/// The working set counts as at the memory limit at or above this share of it.
+const FULL_MEMORY_SHARE_OF_LIMIT: f64 = 0.9;
 
-impl Observer<'_> {
-    pub(super) fn own_resource_problem(&self) -> Observation {
+impl SignEvaluator<'_> {
+    pub(super) fn observe_own_resource_problem(&self) -> Observation {
         let name = &self.service.name;
-        self.by_anomaly(
-            self.on(self.service).find(|a| {
+        self.observation_from_optional_anomaly(
+            self.anomalies_of(self.service).find(|a| {
                 is_local_symptom(a.symptom)
-                    && (!is_standalone(a.symptom) || a.symptom == Symptom::DiskFilling)
+                    && (!is_independent_of_request_metrics(a.symptom)
+                        || a.symptom == Symptom::DiskFilling)
             }),
             &format!("{name} has a problem with its own resources"),
             &format!("memory, CPU, pods and connections of {name} are as usual"),
         )
     }
 
-    pub(super) fn memory_forecast(&self) -> Observation {
+    pub(super) fn observe_memory_forecast(&self) -> Observation {
         let name = &self.service.name;
-        let sure = self
-            .memory_ramp_ms()
-            .is_some_and(|ms| ms >= self.ramp_ms(SURE_RAMP_MS, SURE_RAMP_REPORTS));
+        let sure = self.memory_rise_duration_ms().is_some_and(|ms| {
+            ms >= self.memory_rise_threshold_ms(
+                FORECAST_MEMORY_RISE_MIN_MS,
+                FORECAST_MEMORY_RISE_MIN_REPORTS,
+            )
+        });
         let yes = format!("memory of {name} rises towards its limit and does not level off");
-        self.yes_or_no(
+        self.observation_from_condition(
             sure,
             EvidenceSource::Anomaly,
             None,
@@ -46,12 +51,15 @@ impl Observer<'_> {
         )
     }
 
-    pub(super) fn memory_ramp_long(&self) -> Observation {
+    pub(super) fn observe_long_memory_rise(&self) -> Observation {
         let name = &self.service.name;
-        let ramp = self.memory_ramp_ms();
+        let ramp = self.memory_rise_duration_ms();
         let seconds = ramp.unwrap_or(0) / 1000;
-        let long = ramp.is_some_and(|ms| ms >= self.ramp_ms(LONG_RAMP_MS, LONG_RAMP_REPORTS));
-        self.yes_or_no(
+        let long = ramp.is_some_and(|ms| {
+            ms >= self
+                .memory_rise_threshold_ms(LEAK_MEMORY_RISE_MIN_MS, LEAK_MEMORY_RISE_MIN_REPORTS)
+        });
+        self.observation_from_condition(
             long,
             EvidenceSource::Anomaly,
             None,
@@ -60,12 +68,13 @@ impl Observer<'_> {
         )
     }
 
-    pub(super) fn memory_ramp_short(&self) -> Observation {
+    pub(super) fn observe_short_memory_rise(&self) -> Observation {
         let name = &self.service.name;
-        let long_ms = self.ramp_ms(LONG_RAMP_MS, LONG_RAMP_REPORTS);
-        let short = self.own(Symptom::OomKilled).is_some()
-            && self.memory_ramp_ms().is_none_or(|ms| ms < long_ms);
-        self.yes_or_no(
+        let long_ms =
+            self.memory_rise_threshold_ms(LEAK_MEMORY_RISE_MIN_MS, LEAK_MEMORY_RISE_MIN_REPORTS);
+        let short = self.own_anomaly(Symptom::OomKilled).is_some()
+            && self.memory_rise_duration_ms().is_none_or(|ms| ms < long_ms);
+        self.observation_from_condition(
             short,
             EvidenceSource::Anomaly,
             None,
@@ -74,7 +83,7 @@ impl Observer<'_> {
         )
     }
 
-    pub(super) fn working_set_at_limit(&self) -> Observation {
+    pub(super) fn observe_working_set_at_limit(&self) -> Observation {
         let name = &self.service.name;
         let both = self
             .readings
@@ -88,15 +97,15 @@ impl Observer<'_> {
             })
             .filter(|(_, limit)| *limit > 0.0);
         let Some((used, limit)) = both else {
-            return self.no_reading("working set and limit");
+            return self.observation_without_data("working set and limit");
         };
         let figures = format!(
             "{:.0} of {:.0} MiB",
             used / 1_048_576.0,
             limit / 1_048_576.0
         );
-        self.yes_or_no(
-            used >= AT_LIMIT * limit,
+        self.observation_from_condition(
+            used >= FULL_MEMORY_SHARE_OF_LIMIT * limit,
             EvidenceSource::Facts,
             None,
             format!("the working set of {name} reaches its limit: {figures}"),
@@ -104,17 +113,20 @@ impl Observer<'_> {
         )
     }
 
-    pub(super) fn cpu_near_limit(&self) -> Observation {
+    pub(super) fn observe_cpu_near_limit(&self) -> Observation {
         let name = &self.service.name;
-        let figures = self.cpu().map_or_else(
+        let figures = self.cpu_utilization().map_or_else(
             || "no current reading".to_owned(),
             |u| format!("{:.0} % of its limit", u * 100.0),
         );
-        let near = self.cpu().map_or_else(
-            || self.own(Symptom::CpuHigh).is_some(),
-            |u| u >= CPU_NEAR || (u >= CPU_MODEST && self.own(Symptom::CpuHigh).is_some()),
+        let near = self.cpu_utilization().map_or_else(
+            || self.own_anomaly(Symptom::CpuHigh).is_some(),
+            |u| {
+                u >= HIGH_CPU_SHARE_OF_LIMIT
+                    || (u >= LOW_CPU_SHARE_OF_LIMIT && self.own_anomaly(Symptom::CpuHigh).is_some())
+            },
         );
-        self.yes_or_no(
+        self.observation_from_condition(
             near,
             EvidenceSource::Facts,
             None,
@@ -124,18 +136,18 @@ impl Observer<'_> {
         .with_figures(&figures)
     }
 
-    pub(super) fn cpu_modest(&self) -> Observation {
+    pub(super) fn observe_low_cpu_use(&self) -> Observation {
         let name = &self.service.name;
-        let high = self.own(Symptom::CpuHigh).is_some();
-        let modest = match self.cpu() {
-            Some(used) => Some(used < CPU_MODEST && !high),
+        let high = self.own_anomaly(Symptom::CpuHigh).is_some();
+        let modest = match self.cpu_utilization() {
+            Some(used) => Some(used < LOW_CPU_SHARE_OF_LIMIT && !high),
             None if high => Some(false),
-            None => self.own(Symptom::CpuLow).map(|_| true),
+            None => self.own_anomaly(Symptom::CpuLow).map(|_| true),
         };
         let Some(modest) = modest else {
-            return self.no_reading("CPU");
+            return self.observation_without_data("CPU");
         };
-        self.yes_or_no(
+        self.observation_from_condition(
             modest,
             EvidenceSource::Facts,
             None,
@@ -144,26 +156,26 @@ impl Observer<'_> {
         )
     }
 
-    pub(super) fn requests_wait(&self) -> Observation {
+    pub(super) fn observe_requests_waiting(&self) -> Observation {
         let name = &self.service.name;
-        if let Some(pool) = self.own(Symptom::ConnectionsSaturated) {
-            self.shown_by(pool, format!("requests to {name} wait for a connection"))
+        if let Some(pool) = self.own_anomaly(Symptom::ConnectionsSaturated) {
+            self.observation_from_anomaly(pool, format!("requests to {name} wait for a connection"))
         } else if self.readings.is_some_and(|r| r.pools_full.is_some()) {
-            self.absent(format!("{name} has connections left"))
-        } else if self.cpu().is_some() && self.own(Symptom::CpuLow).is_none() {
-            self.absent(format!("CPU of {name} is as busy as usual"))
+            self.absent_observation(format!("{name} has connections left"))
+        } else if self.cpu_utilization().is_some() && self.own_anomaly(Symptom::CpuLow).is_none() {
+            self.absent_observation(format!("CPU of {name} is as busy as usual"))
         } else {
-            self.no_reading("a connection pool")
+            self.observation_without_data("a connection pool")
         }
     }
 
-    pub(super) fn one_node_only(&self) -> Observation {
+    pub(super) fn observe_full_pools_on_one_node(&self) -> Observation {
         let name = &self.service.name;
         let Some((full, all, node)) = self.readings.and_then(|r| r.pools_full.clone()) else {
-            return self.no_reading("pools by pod");
+            return self.observation_without_data("pools by pod");
         };
         let node_name = node.as_deref().unwrap_or("one node");
-        self.yes_or_no(
+        self.observation_from_condition(
             node.is_some() && full > 0 && full < all,
             EvidenceSource::Facts,
             None,
@@ -177,21 +189,21 @@ impl Observer<'_> {
 
     /// Returns how long memory rose, until the first kill or until the rise was last seen. Memory
     /// that is high but constant does not count.
-    fn memory_ramp_ms(&self) -> Option<i64> {
+    fn memory_rise_duration_ms(&self) -> Option<i64> {
         let rise = self
-            .own(Symptom::MemoryHigh)
+            .own_anomaly(Symptom::MemoryHigh)
             .filter(|a| a.detector == DetectorKind::Forecast)?;
         let until = self
-            .own(Symptom::OomKilled)
+            .own_anomaly(Symptom::OomKilled)
             .map_or(rise.last_seen, |kill| kill.onset);
         Some(until.since_ms(rise.onset))
     }
 
-    fn ramp_ms(&self, least_ms: i64, reports: i64) -> i64 {
+    fn memory_rise_threshold_ms(&self, least_ms: i64, reports: i64) -> i64 {
         container_window_ms(least_ms, reports, self.service, self.context)
     }
 
-    fn cpu(&self) -> Option<f64> {
+    fn cpu_utilization(&self) -> Option<f64> {
         self.readings
             .and_then(|r| r.cpu_utilization)
             .filter(|v| v.is_finite())

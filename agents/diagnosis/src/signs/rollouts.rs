@@ -1,6 +1,6 @@
-//! Signs of a rollout before the first harm.
+//! Signs that a rollout preceded the first harmful symptom.
 
-use super::{Observation, Observer};
+use super::{Observation, SignEvaluator};
 use crate::intervals::window_ms;
 use picket_core::evidence::EvidenceSource;
 use picket_core::ids::ServiceId;
@@ -9,14 +9,15 @@ use picket_core::ports::DiagnosisContext;
 use picket_core::time::Timestamp;
 
 /// Timestamps of symptoms may be this much earlier than that of the change that caused them.
-const CHANGE_SLACK_MS: i64 = 20_000;
+const CHANGE_TIMESTAMP_TOLERANCE_MS: i64 = 20_000;
 /// A rollout this soon before the first harm is suspicious.
-pub const ROLLOUT_JUST_BEFORE_MS: i64 = 120_000;
+pub const SUSPICIOUS_ROLLOUT_AGE_MAX_MS: i64 = 120_000;
 /// A rollout this long before the first harm may still be the cause.
-pub const ROLLOUT_RECENT_MS: i64 = 600_000;
-/// A new revision this soon after an action of picket comes from that action.
-const PICKET_ROLLOUT_MS: i64 = 60_000;
-/// A change quotes versions from telemetry, and the coordinator limits the length of a sentence.
+pub const RECENT_ROLLOUT_AGE_MAX_MS: i64 = 600_000;
+/// A new revision this soon after an action of Picket comes from that action.
+const OWN_ACTION_TO_REVISION_MAX_MS: i64 = 60_000;
+/// Maximum length of a change's summary. It quotes versions from telemetry, which can be long, and
+/// the coordinator limits the length of the diagnosis sentence.
 const SUMMARY_CHARS_MAX: usize = 120;
 
 /// Returns the newest change of this kind on a service within `least_ms` before `first`, or within
@@ -29,21 +30,22 @@ pub fn change_before<'a>(
     least_ms: i64,
     context: &'a DiagnosisContext,
 ) -> Option<&'a ChangeEvent> {
-    let within_ms =
-        -window_ms(CHANGE_SLACK_MS, 1, service, context)..=window_ms(least_ms, 3, service, context);
+    let within_ms = -window_ms(CHANGE_TIMESTAMP_TOLERANCE_MS, 1, service, context)
+        ..=window_ms(least_ms, 3, service, context);
     context
         .changes
         .iter()
         .filter(|c| &c.service == service && c.kind == kind)
         .filter(|c| within_ms.contains(&first.since_ms(c.at)))
-        .filter(|c| !(by_picket(c, context) || was_rolled_back(c, first, context)))
+        .filter(|c| !(is_caused_by_own_action(c, context) || was_rolled_back(c, first, context)))
         .max_by_key(|c| c.at)
 }
 
-/// Returns true if an action of picket made the new revision: restarts and new
+/// Returns true if an action of Picket made the new revision: restarts and new
 /// limits also create revisions.
-fn by_picket(change: &ChangeEvent, context: &DiagnosisContext) -> bool {
-    let within_ms = -CHANGE_SLACK_MS..=window_ms(PICKET_ROLLOUT_MS, 2, &change.service, context);
+fn is_caused_by_own_action(change: &ChangeEvent, context: &DiagnosisContext) -> bool {
+    let within_ms = -CHANGE_TIMESTAMP_TOLERANCE_MS
+        ..=window_ms(OWN_ACTION_TO_REVISION_MAX_MS, 2, &change.service, context);
     context
         .changes
         .iter()
@@ -54,7 +56,7 @@ fn by_picket(change: &ChangeEvent, context: &DiagnosisContext) -> bool {
         .any(|c| within_ms.contains(&change.at.since_ms(c.at)))
 }
 
-/// Returns true if picket has rolled this release back since, so that it cannot be the cause.
+/// Returns true if Picket has rolled this release back since, so that it cannot be the cause.
 fn was_rolled_back(change: &ChangeEvent, first: Timestamp, context: &DiagnosisContext) -> bool {
     context
         .changes
@@ -63,12 +65,12 @@ fn was_rolled_back(change: &ChangeEvent, first: Timestamp, context: &DiagnosisCo
         .any(|c| c.at > change.at && c.at < first)
 }
 
-impl<'a> Observer<'a> {
-    pub(super) fn rollout_sign(&self, least_ms: i64) -> Observation {
+impl<'a> SignEvaluator<'a> {
+    pub(super) fn observe_rollout_before_harm(&self, least_ms: i64) -> Observation {
         let name = &self.service.name;
-        let Some(change) = self.rollout(least_ms) else {
+        let Some(change) = self.rollout_before_first_harm(least_ms) else {
             let minutes = least_ms / 60_000;
-            return self.absent(format!(
+            return self.absent_observation(format!(
                 "no rollout of {name} in the {minutes} minutes before the trouble"
             ));
         };
@@ -80,7 +82,7 @@ impl<'a> Observer<'a> {
         let short: String = change.what.chars().take(SUMMARY_CHARS_MAX).collect();
         Observation {
             summary: describe(&short),
-            ..self.answer(
+            ..self.build_observation(
                 true,
                 describe(&change.what),
                 EvidenceSource::Change,
@@ -89,7 +91,7 @@ impl<'a> Observer<'a> {
         }
     }
 
-    fn rollout(&self, least_ms: i64) -> Option<&'a ChangeEvent> {
+    fn rollout_before_first_harm(&self, least_ms: i64) -> Option<&'a ChangeEvent> {
         change_before(
             self.service,
             ChangeKind::Deployment,

@@ -1,22 +1,23 @@
 //! Signs in the number of requests that a service gets.
 
-use super::{Observation, Observer};
+use super::{Observation, SignEvaluator};
 use picket_core::anomaly::Symptom;
 use picket_core::evidence::EvidenceSource;
 
-/// Traffic that has been high for this long is not just a short wave.
-pub const SUSTAINED_MS: i64 = 35_000;
-pub const SUSTAINED_REPORTS: i64 = 8;
-/// At this multiple of the usual traffic it counts as high; a surge is over below `TRAFFIC_NORMAL`.
-const TRAFFIC_ABOVE: f64 = 1.5;
-const TRAFFIC_NORMAL: f64 = 1.2;
+/// Traffic that has been high for this long counts as sustained, not as a brief spike.
+pub const SUSTAINED_TRAFFIC_MIN_MS: i64 = 35_000;
+pub const SUSTAINED_TRAFFIC_MIN_REPORTS: i64 = 8;
+/// At this multiple of the usual traffic it counts as high; a surge is over below
+/// `SURGE_OVER_TRAFFIC_RATIO`.
+const HIGH_TRAFFIC_RATIO: f64 = 1.5;
+const SURGE_OVER_TRAFFIC_RATIO: f64 = 1.2;
 /// With fewer requests per second, a service counts as unused.
-const NO_TRAFFIC: f64 = 0.01;
+const IDLE_REQUESTS_PER_SECOND: f64 = 0.01;
 
-impl Observer<'_> {
-    pub(super) fn unmeasured(&self) -> Observation {
+impl SignEvaluator<'_> {
+    pub(super) fn observe_missing_request_metrics(&self) -> Observation {
         let name = &self.service.name;
-        self.yes_or_no(
+        self.observation_from_condition(
             self.readings.is_none_or(|r| r.request_rate.is_none()),
             EvidenceSource::Graph,
             None,
@@ -25,13 +26,13 @@ impl Observer<'_> {
         )
     }
 
-    pub(super) fn traffic_above(&self) -> Observation {
+    pub(super) fn observe_high_traffic(&self) -> Observation {
         let name = &self.service.name;
         let figures = self.traffic_ratio().map_or_else(
             || "compared with its baseline".to_owned(),
             |r| format!("{r:.1} times the usual"),
         );
-        self.yes_or_no(
+        self.observation_from_condition(
             self.is_traffic_high(),
             EvidenceSource::Facts,
             None,
@@ -40,14 +41,15 @@ impl Observer<'_> {
         )
     }
 
-    pub(super) fn traffic_sustained(&self) -> Observation {
+    pub(super) fn observe_sustained_traffic(&self) -> Observation {
         let name = &self.service.name;
-        let Some(since) = self.own(Symptom::TrafficHigh) else {
-            return self.no_reading("how long traffic is high");
+        let Some(since) = self.own_anomaly(Symptom::TrafficHigh) else {
+            return self.observation_without_data("how long traffic is high");
         };
         let seconds = self.context.now.since_ms(since.onset) / 1000;
-        self.yes_or_no(
-            seconds * 1000 >= self.window_ms(SUSTAINED_MS, SUSTAINED_REPORTS),
+        self.observation_from_condition(
+            seconds * 1000
+                >= self.window_ms(SUSTAINED_TRAFFIC_MIN_MS, SUSTAINED_TRAFFIC_MIN_REPORTS),
             EvidenceSource::Anomaly,
             Some(since.last_seen),
             format!("the higher load on {name} has lasted {seconds} s"),
@@ -55,13 +57,13 @@ impl Observer<'_> {
         )
     }
 
-    pub(super) fn no_traffic(&self) -> Observation {
+    pub(super) fn observe_no_traffic(&self) -> Observation {
         let name = &self.service.name;
         let Some(rate) = self.readings.and_then(|r| r.request_rate) else {
-            return self.no_reading("the request rate");
+            return self.observation_without_data("the request rate");
         };
-        self.yes_or_no(
-            rate <= NO_TRAFFIC,
+        self.observation_from_condition(
+            rate <= IDLE_REQUESTS_PER_SECOND,
             EvidenceSource::Facts,
             None,
             format!("{name} gets no requests"),
@@ -69,13 +71,13 @@ impl Observer<'_> {
         )
     }
 
-    pub(super) fn scaled_to_zero(&self) -> Observation {
+    pub(super) fn observe_scaled_to_zero(&self) -> Observation {
         let name = &self.service.name;
         let before = self
             .readings
             .filter(|r| r.replicas_desired == Some(0))
             .and_then(|r| r.replicas_before_zero);
-        self.yes_or_no(
+        self.observation_from_condition(
             before.is_some(),
             EvidenceSource::Facts,
             None,
@@ -90,13 +92,13 @@ impl Observer<'_> {
     fn traffic_ratio(&self) -> Option<f64> {
         let readings = self.readings?;
         let (now, usual) = (readings.request_rate?, readings.request_rate_usual?);
-        (usual > NO_TRAFFIC && now.is_finite()).then(|| now / usual)
+        (usual > IDLE_REQUESTS_PER_SECOND && now.is_finite()).then(|| now / usual)
     }
 
     fn is_traffic_high(&self) -> bool {
-        let shown = self.own(Symptom::TrafficHigh).is_some();
+        let shown = self.own_anomaly(Symptom::TrafficHigh).is_some();
         self.traffic_ratio().map_or(shown, |ratio| {
-            ratio >= TRAFFIC_ABOVE || (shown && ratio >= TRAFFIC_NORMAL)
+            ratio >= HIGH_TRAFFIC_RATIO || (shown && ratio >= SURGE_OVER_TRAFFIC_RATIO)
         })
     }
 }

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 /// HTML elements that occur in Markdown. Other words in angle brackets are placeholders, such as
 /// `<pod>`.
-static TAG: LazyLock<Regex> = LazyLock::new(|| {
+static HTML_TAG_REGEX: LazyLock<Regex> = LazyLock::new(|| {
     let names = "a|b|i|u|s|p|br|hr|em|strong|code|pre|kbd|sub|sup|span|div|center|section|details|summary|img|h[1-6]|ul|ol|li|dl|dt|dd\
                  |table|thead|tbody|tr|th|td|font|small|blockquote|script|style|iframe|video|figure|figcaption";
     Regex::new(&format!(
@@ -13,16 +13,16 @@ static TAG: LazyLock<Regex> = LazyLock::new(|| {
     ))
     .expect("the expression is valid")
 });
-static COMMENT: LazyLock<Regex> =
+static HTML_COMMENT_REGEX: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r"(?s)<!--.*?-->").expect("the expression is valid"));
 /// Instructions for Hugo and Jekyll.
-static SHORTCODE: LazyLock<Regex> = LazyLock::new(|| {
+static SITE_GENERATOR_SHORTCODE_REGEX: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"\{\{[<%].*?[%>]\}\}|\{%.*?%\}|\{:[^}]*\}").expect("the expression is valid")
 });
 static HTML_HEADING: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r"(?i)<h([1-6])[^>]*>").expect("the expression is valid"));
 
-const ENTITIES: [(&str, &str); 7] = [
+const HTML_ENTITIES: [(&str, &str); 7] = [
     ("&nbsp;", " "),
     ("&lt;", "<"),
     ("&gt;", ">"),
@@ -34,10 +34,10 @@ const ENTITIES: [(&str, &str); 7] = [
 
 /// Returns the text without tags, comments and instructions for site generators. Blocks of code
 /// stay as they are. Underlined headings become headings with `#`.
-pub fn plain(text: &str) -> String {
+pub fn to_plain_markdown(text: &str) -> String {
     let mut lines: Vec<String> = Vec::new();
     let mut in_code = false;
-    for line in COMMENT.replace_all(text, "").lines() {
+    for line in HTML_COMMENT_REGEX.replace_all(text, "").lines() {
         let is_fence = ["```", "~~~"]
             .iter()
             .any(|fence| line.trim_start().starts_with(fence));
@@ -46,7 +46,7 @@ pub fn plain(text: &str) -> String {
             lines.push(line.to_owned());
             continue;
         }
-        if let Some(level) = underline(line)
+        if let Some(level) = underline_level(line)
             && let Some(above) = lines
                 .last_mut()
                 .filter(|above| above.starts_with(char::is_alphanumeric))
@@ -60,7 +60,7 @@ pub fn plain(text: &str) -> String {
 }
 
 /// Returns the level of the heading that this line underlines.
-fn underline(line: &str) -> Option<usize> {
+fn underline_level(line: &str) -> Option<usize> {
     let line = line.trim_end();
     let is_all = |c: char| line.len() >= 3 && line.chars().all(|other| other == c);
     if is_all('=') {
@@ -77,15 +77,15 @@ fn without_tags(line: &str) -> String {
         let level = HTML_HEADING
             .captures(line)
             .and_then(|found| found[1].parse::<usize>().ok());
-        clean = TAG
-            .replace_all(&SHORTCODE.replace_all(line, ""), "")
+        clean = HTML_TAG_REGEX
+            .replace_all(&SITE_GENERATOR_SHORTCODE_REGEX.replace_all(line, ""), "")
             .into_owned();
         if let Some(level) = level {
             clean = format!("{} {}", "#".repeat(level), clean.trim());
         }
     }
     if clean.contains('&') {
-        for (entity, character) in ENTITIES {
+        for (entity, character) in HTML_ENTITIES {
             clean = clean.replace(entity, character);
         }
     }

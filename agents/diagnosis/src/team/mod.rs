@@ -23,10 +23,10 @@ use serde::{Deserialize, Serialize};
 /// A team document is cited only if it is among this many best documents. With a higher number,
 /// each diagnosis would cite a runbook, mostly an unrelated one. Built-in documents about the
 /// leading cause are not counted.
-const CITED_AMONG: usize = 2;
+const CITED_RANK_MAX: usize = 2;
 /// Number of passages to search for, so that they come from enough documents.
-const PASSAGES: usize = 12;
-/// Maximum number of alerts whose text is searched for.
+const PASSAGES_SEARCHED: usize = 12;
+/// Maximum number of alerts whose text is included in the query.
 const QUERY_ALERTS_MAX: usize = 2;
 
 /// A passage of a runbook.
@@ -41,8 +41,8 @@ pub struct TeamPassage {
     /// The remedies for this cause that the document describes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub remedies: Vec<picket_core::action::RemediationKind>,
-    /// `None` if the machine that added the document had no embedding model. Words still find the
-    /// passage.
+    /// `None` if the machine that added the document had no embedding model. Keyword search still
+    /// finds the passage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub embedding: Option<ShortVector>,
 }
@@ -73,7 +73,7 @@ pub trait TeamLibrary: Send + Sync {
 
 /// Adds the team's runbooks about an incident to the evidence of its diagnosis, even if the cause
 /// is unknown. This evidence is only for readers, and supports no action.
-pub(crate) fn cite(
+pub(crate) fn cite_team_runbooks(
     library: &Retriever,
     incident: &Incident,
     diagnosis: &mut Diagnosis,
@@ -87,23 +87,23 @@ pub(crate) fn cite(
         .map_or((None, &incident.service), |first| {
             (Some(first.cause), &first.service)
         });
-    let query = query(&incident.anomalies, root);
+    let query = team_runbook_query(&incident.anomalies, root);
     let mut seen: Vec<DocumentId> = Vec::new();
-    for passage in library.search(&query, PASSAGES)? {
+    for passage in library.search(&query, PASSAGES_SEARCHED)? {
         let is_built_in = library.get(&passage.document).is_some();
         if seen.contains(&passage.document)
             || (is_built_in && passage.cause.is_some() && passage.cause == leading)
         {
             continue;
         }
-        if seen.len() >= CITED_AMONG {
+        if seen.len() >= CITED_RANK_MAX {
             break;
         }
         seen.push(passage.document.clone());
         if is_built_in {
             continue;
         }
-        let text = cited(&passage);
+        let text = citation_text(&passage);
         if !diagnosis
             .evidence
             .iter()
@@ -123,7 +123,7 @@ pub(crate) fn cite(
 }
 
 /// Returns the text of the evidence that cites a passage.
-pub(crate) fn cited(passage: &Passage) -> String {
+pub(crate) fn citation_text(passage: &Passage) -> String {
     // The title of a short runbook is often its only heading.
     if passage.heading == passage.title {
         passage.title.clone()
@@ -134,7 +134,7 @@ pub(crate) fn cited(passage: &Passage) -> String {
 
 /// Returns the texts of the alerts, or else the symptoms of the root service. Those of its callers
 /// would find runbooks about other faults.
-fn query(anomalies: &[Anomaly], root: &ServiceId) -> String {
+fn team_runbook_query(anomalies: &[Anomaly], root: &ServiceId) -> String {
     let alerts: Vec<_> = anomalies
         .iter()
         .filter(|a| a.alert_level().is_some())
@@ -146,7 +146,9 @@ fn query(anomalies: &[Anomaly], root: &ServiceId) -> String {
     }
     let has_own = anomalies.iter().any(|a| a.service == *root);
     let own = anomalies.iter().filter(|a| a.service == *root || !has_own);
-    let mut words: Vec<_> = own.map(|a| crate::signs::words(a.symptom)).collect();
+    let mut words: Vec<_> = own
+        .map(|a| crate::signs::symptom_description(a.symptom))
+        .collect();
     words.sort_unstable();
     words.dedup();
     format!("{}. {}", root.name, words.join(". "))

@@ -1,10 +1,10 @@
-//! Reads runbooks as teams write them: Markdown with or without front matter.
+//! Parses a team's runbooks, which are Markdown with or without front matter.
 
 use super::TeamPassage;
-use super::markdown::plain;
-use super::supports::{cause_in, remedies_in};
+use super::markdown::to_plain_markdown;
+use super::supports::{mentioned_remedies, most_mentioned_cause};
 use crate::document::DOCUMENT_MAX_BYTES;
-use crate::passages::cut;
+use crate::passages::split_into_passages;
 use crate::redact::redact;
 use picket_core::action::RemediationKind;
 use picket_core::cause::Cause;
@@ -15,7 +15,7 @@ const PASSAGES_MAX: usize = 400;
 /// Maximum number of characters of a title.
 const TITLE_MAX_CHARS: usize = 200;
 
-/// A runbook in passages.
+/// A runbook that has been split into passages.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TeamText {
     pub title: String,
@@ -42,8 +42,8 @@ pub fn read(name: &str, text: &str) -> Result<TeamText, Unreadable> {
     if text.len() > DOCUMENT_MAX_BYTES {
         return Err(Unreadable::TooLong);
     }
-    let (front, body) = front_matter(text);
-    let body = plain(body);
+    let (front, body) = split_front_matter(text);
+    let body = to_plain_markdown(body);
     let heading = body
         .lines()
         .find_map(|line| line.strip_prefix("# "))
@@ -61,7 +61,7 @@ pub fn read(name: &str, text: &str) -> Result<TeamText, Unreadable> {
         remedies: front.remedies,
         text: body,
     };
-    let chunks = cut(0, &document);
+    let chunks = split_into_passages(0, &document);
     if chunks.is_empty() {
         return Err(Unreadable::Empty);
     }
@@ -72,17 +72,17 @@ pub fn read(name: &str, text: &str) -> Result<TeamText, Unreadable> {
     // cause in each section.
     let whole_cause = document
         .cause
-        .or_else(|| cause_in(&document.title))
-        .or_else(|| cause_in(&document.text));
+        .or_else(|| most_mentioned_cause(&document.title))
+        .or_else(|| most_mentioned_cause(&document.text));
     let whole_remedies = if document.remedies.is_empty() {
-        remedies_in(&document.text)
+        mentioned_remedies(&document.text)
     } else {
         document.remedies.clone()
     };
     let passages = chunks.into_iter().map(|chunk| {
         let cause = document
             .cause
-            .or_else(|| cause_in(&chunk.heading))
+            .or_else(|| most_mentioned_cause(&chunk.heading))
             .or(whole_cause);
         let of_cause = cause.map_or(&[][..], Cause::remedies);
         let remedies = whole_remedies
@@ -127,7 +127,7 @@ struct FrontMatter {
 /// Returns the keys that Picket knows, and the text after the front matter. Other tools have keys
 /// of their own, which are ignored. Without an end, the first line is a rule and not the start of
 /// front matter.
-fn front_matter(text: &str) -> (FrontMatter, &str) {
+fn split_front_matter(text: &str) -> (FrontMatter, &str) {
     let text = text.trim_start();
     let fence = text
         .lines()

@@ -6,7 +6,7 @@ use picket_core::cause::Cause;
 
 /// Phrases that name a cause, in lower case. The order decides between causes that are named
 /// equally often.
-const CAUSES: &[(Cause, &[&str])] = &[
+const CAUSE_PHRASES: &[(Cause, &[&str])] = &[
     (
         Cause::MemoryLeak,
         &["memory leak", "leaks memory", "leaking memory"],
@@ -130,7 +130,7 @@ const CAUSES: &[(Cause, &[&str])] = &[
 ];
 
 /// Phrases that tell people to do something, in lower case.
-const REMEDIES: &[(RemediationKind, &[&str])] = &[
+const REMEDY_PHRASES: &[(RemediationKind, &[&str])] = &[
     (
         RemediationKind::RolloutRestart,
         &[
@@ -220,7 +220,7 @@ const REMEDIES: &[(RemediationKind, &[&str])] = &[
 ];
 
 /// Returns the cause that a text names most often.
-pub fn cause_in(text: &str) -> Option<Cause> {
+pub fn most_mentioned_cause(text: &str) -> Option<Cause> {
     let text = text.to_lowercase();
     let count = |phrases: &[&str]| {
         phrases
@@ -228,7 +228,7 @@ pub fn cause_in(text: &str) -> Option<Cause> {
             .map(|phrase| text.matches(phrase).count())
             .sum::<usize>()
     };
-    let named = CAUSES
+    let named = CAUSE_PHRASES
         .iter()
         .map(|(cause, phrases)| (count(phrases), *cause))
         .filter(|(count, _)| *count > 0);
@@ -239,9 +239,9 @@ pub fn cause_in(text: &str) -> Option<Cause> {
 }
 
 /// Returns the remedies that a text describes.
-pub fn remedies_in(text: &str) -> Vec<RemediationKind> {
+pub fn mentioned_remedies(text: &str) -> Vec<RemediationKind> {
     let text = text.to_lowercase();
-    REMEDIES
+    REMEDY_PHRASES
         .iter()
         .filter(|(_, phrases)| phrases.iter().any(|phrase| text.contains(phrase)))
         .map(|(kind, _)| *kind)

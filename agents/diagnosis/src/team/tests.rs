@@ -5,15 +5,15 @@ use picket_core::action::RemediationKind;
 use std::sync::Arc;
 
 /// Returns the same passages for each query.
-struct Fixed(Vec<FoundPassage>);
+struct FixedResultLibrary(Vec<FoundPassage>);
 
-impl TeamLibrary for Fixed {
+impl TeamLibrary for FixedResultLibrary {
     fn find(&self, _: &str, _: Option<&ShortVector>) -> Vec<FoundPassage> {
         self.0.clone()
     }
 }
 
-fn found(name: &str, text: &str) -> Vec<FoundPassage> {
+fn passages_of_runbook(name: &str, text: &str) -> Vec<FoundPassage> {
     let read = read(name, text).unwrap();
     let found = |passage| FoundPassage {
         document: format!("team/{name}").into(),
@@ -23,12 +23,12 @@ fn found(name: &str, text: &str) -> Vec<FoundPassage> {
     read.passages.into_iter().map(found).collect()
 }
 
-const REFUNDS: &str = "---\ntitle: 'Payments: work left over'\nlayout: manual_layout\n---\n\n* **`unsettled refunds`**\n  * Refunds wait \
+const REFUNDS_RUNBOOK: &str = "---\ntitle: 'Payments: work left over'\nlayout: manual_layout\n---\n\n* **`unsettled refunds`**\n  * Refunds wait \
                        longer than their [time limit](/limits.html).\n\nLook at [Sentry] first.\n";
 
 #[test]
-fn runbooks_are_read_as_teams_write_them() {
-    let payments = read("payments-work-left", REFUNDS).unwrap();
+fn parses_runbooks_in_common_markdown_styles() {
+    let payments = read("payments-work-left", REFUNDS_RUNBOOK).unwrap();
     assert_eq!(
         (payments.title.as_str(), payments.passages.len()),
         ("Payments: work left over", 1)
@@ -130,9 +130,13 @@ fn a_runbook_of_the_team_is_ranked_among_the_built_in_ones() {
         Retriever::new(shipped(), None),
         Retriever::new(shipped(), Some(embedder())),
     ] {
-        let retriever = retriever
-            .unwrap()
-            .with_team(Arc::new(Fixed(found("refunds", REFUNDS))));
+        let retriever =
+            retriever
+                .unwrap()
+                .with_team(Arc::new(FixedResultLibrary(passages_of_runbook(
+                    "refunds",
+                    REFUNDS_RUNBOOK,
+                ))));
         let best = retriever
             .search("refunds wait longer than their time limit", 3)
             .unwrap();

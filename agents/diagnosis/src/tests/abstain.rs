@@ -6,8 +6,8 @@ use picket_core::alert::Level;
 use picket_core::cause::Cause;
 
 /// Checks that no cause is named. Several reasons can be right, so any of them is accepted.
-fn unexplained(scene: &Scene) {
-    let why = scene.abstains();
+fn assert_no_cause(scene: &Scene) {
+    let why = scene.expect_abstention();
     assert!(
         matches!(
             why,
@@ -20,93 +20,92 @@ fn unexplained(scene: &Scene) {
 }
 
 #[test]
-fn packet_loss_between_services_that_measure_themselves_as_quick() {
+fn abstains_on_packet_loss_between_several_services() {
     let scene = Scene::new(120)
-        .waits_for("web", "cart", 60)
-        .waits_for("cart", "pricing", 60)
-        .waits_for("search", "index", 61)
-        .shows("web", Symptom::LatencyHigh, 62)
-        .shows("cart", Symptom::LatencyHigh, 62)
-        .shows("search", Symptom::LatencyHigh, 62);
-    unexplained(&scene);
+        .with_slow_dependency("web", "cart", 60)
+        .with_slow_dependency("cart", "pricing", 60)
+        .with_slow_dependency("search", "index", 61)
+        .with_symptom("web", Symptom::LatencyHigh, 62)
+        .with_symptom("cart", Symptom::LatencyHigh, 62)
+        .with_symptom("search", Symptom::LatencyHigh, 62);
+    assert_no_cause(&scene);
 }
 
 #[test]
-fn packet_loss_on_one_edge() {
-    unexplained(
+fn abstains_on_packet_loss_between_two_services() {
+    assert_no_cause(
         &Scene::new(120)
-            .waits_for("cart", "pricing", 60)
-            .shows("cart", Symptom::LatencyHigh, 60)
-            .shows("web", Symptom::LatencyHigh, 65),
+            .with_slow_dependency("cart", "pricing", 60)
+            .with_symptom("cart", Symptom::LatencyHigh, 60)
+            .with_symptom("web", Symptom::LatencyHigh, 65),
     );
 }
 
 #[test]
-fn node_trouble_slows_services_that_do_not_call_each_other() {
+fn abstains_if_unrelated_services_slow_down_together() {
     let mut scene = Scene::new(120);
     for name in ["index", "mail", "billing", "db"] {
-        scene = scene.shows(name, Symptom::LatencyHigh, 60);
+        scene = scene.with_symptom(name, Symptom::LatencyHigh, 60);
     }
-    unexplained(&scene);
+    assert_no_cause(&scene);
     for name in ["index", "mail", "billing", "db"] {
         scene = scene
-            .shows(name, Symptom::CpuLow, 62)
-            .reads(name, |r| r.cpu_utilization = Some(0.1));
+            .with_symptom(name, Symptom::CpuLow, 62)
+            .edit_readings(name, |r| r.cpu_utilization = Some(0.1));
     }
-    unexplained(&scene);
-    unexplained(
+    assert_no_cause(&scene);
+    assert_no_cause(
         &scene
-            .waits_for("search", "index", 62)
-            .waits_for("pricing", "db", 62),
+            .with_slow_dependency("search", "index", 62)
+            .with_slow_dependency("pricing", "db", 62),
     );
 }
 
 #[test]
-fn dns_failures_everywhere() {
+fn abstains_on_cluster_wide_dns_failures() {
     let mut scene = Scene::new(120);
     for name in ["web", "cart", "search", "pricing", "mail", "billing"] {
-        scene =
-            scene
-                .shows(name, Symptom::ErrorRateHigh, 60)
-                .shows(name, Symptom::ErrorLogsHigh, 61);
+        scene = scene
+            .with_symptom(name, Symptom::ErrorRateHigh, 60)
+            .with_symptom(name, Symptom::ErrorLogsHigh, 61);
     }
-    unexplained(&scene);
+    assert_no_cause(&scene);
 }
 
 #[test]
-fn a_feature_flag_or_a_clock() {
-    unexplained(
+fn abstains_on_errors_without_a_rollout() {
+    assert_no_cause(
         &Scene::new(120)
-            .shows("pricing", Symptom::ErrorRateHigh, 60)
-            .shows("pricing", Symptom::ErrorLogsHigh, 60)
-            .shows("cart", Symptom::ErrorRateHigh, 66),
+            .with_symptom("pricing", Symptom::ErrorRateHigh, 60)
+            .with_symptom("pricing", Symptom::ErrorLogsHigh, 60)
+            .with_symptom("cart", Symptom::ErrorRateHigh, 66),
     );
     let callers_see = Scene::new(120)
-        .shows("pricing", Symptom::ErrorRateHigh, 60)
-        .shows("cart", Symptom::DependencyErrorsHigh, 62)
-        .newest(|a| a.peer = Some(id("pricing")));
-    unexplained(&callers_see);
+        .with_symptom("pricing", Symptom::ErrorRateHigh, 60)
+        .with_symptom("cart", Symptom::DependencyErrorsHigh, 62)
+        .edit_last_anomaly(|a| a.peer = Some(id("pricing")));
+    assert_no_cause(&callers_see);
 }
 
 #[test]
-fn a_noisy_neighbour() {
+fn abstains_on_noisy_neighbour() {
     let scene = Scene::new(120)
-        .shows("index", Symptom::LatencyHigh, 60)
-        .shows("billing", Symptom::LatencyHigh, 63)
-        .shows("index", Symptom::JointlyUnusual, 60);
-    unexplained(&scene);
+        .with_symptom("index", Symptom::LatencyHigh, 60)
+        .with_symptom("billing", Symptom::LatencyHigh, 63)
+        .with_symptom("index", Symptom::JointlyUnusual, 60);
+    assert_no_cause(&scene);
 }
 
 #[test]
-fn a_third_party_outage() {
+fn abstains_on_third_party_outage() {
     let payments = ServiceId::new("east", "external", "payments.example.com");
     let mut scene = Scene::new(120)
-        .shows("cart", Symptom::DependencyErrorsHigh, 60)
-        .newest(|a| a.peer = Some(payments.clone()))
-        .shows("cart", Symptom::DependencyLatencyHigh, 60)
-        .newest(|a| a.peer = Some(payments.clone()))
-        .shows("cart", Symptom::LatencyHigh, 61)
-        .shows("cart", Symptom::ErrorRateHigh, 61);
+        .with_symptom("cart", Symptom::DependencyErrorsHigh, 60)
+        .edit_last_anomaly(|a| a.peer = Some(payments.clone()))
+        .with_symptom("cart", Symptom::DependencyLatencyHigh, 60)
+        .edit_last_anomaly(|a| a.peer = Some(payments.clone()))
+        .with_symptom("cart", Symptom::LatencyHigh, 61)
+        .with_symptom("cart", Symptom::ErrorRateHigh, 61);
     let mut facts = picket_core::facts::ClusterFacts {
         cluster: "east".into(),
         ..Default::default()
@@ -118,30 +117,30 @@ fn a_third_party_outage() {
             .keys()
             .map(|s| (s.clone(), picket_core::facts::ServiceFacts::default())),
     );
-    unexplained(&scene);
+    assert_no_cause(&scene);
     scene.context.facts = Some(Arc::new(facts));
-    unexplained(&scene);
+    assert_no_cause(&scene);
 }
 
 #[test]
-fn a_crash_loop_without_a_rollout() {
-    unexplained(
+fn abstains_on_crash_loop_without_a_rollout() {
+    assert_no_cause(
         &Scene::new(120)
-            .shows("cart", Symptom::CrashLoop, 70)
-            .shows("cart", Symptom::Restarts, 65)
-            .shows("cart", Symptom::ReplicasUnavailable, 60),
+            .with_symptom("cart", Symptom::CrashLoop, 70)
+            .with_symptom("cart", Symptom::Restarts, 65)
+            .with_symptom("cart", Symptom::ReplicasUnavailable, 60),
     );
 }
 
 #[test]
-fn memory_that_is_high_and_level_or_has_just_begun_to_rise() {
-    unexplained(
+fn abstains_if_memory_is_constant_or_just_began_to_rise() {
+    assert_no_cause(
         &Scene::new(300)
-            .shows("cart", Symptom::MemoryHigh, 60)
-            .newest(|a| a.detector = DetectorKind::Direct)
-            .shows("cart", Symptom::LatencyHigh, 200),
+            .with_symptom("cart", Symptom::MemoryHigh, 60)
+            .edit_last_anomaly(|a| a.detector = DetectorKind::Direct)
+            .with_symptom("cart", Symptom::LatencyHigh, 200),
     );
-    unexplained(&Scene::new(80).rises("cart", 60));
+    assert_no_cause(&Scene::new(80).with_rising_memory("cart", 60));
 }
 
 #[test]
@@ -154,7 +153,7 @@ fn single_symptom_names_no_cause() {
         Symptom::Restarts,
         Symptom::FailedScheduling,
     ] {
-        unexplained(&Scene::new(100).shows("cart", symptom, 60));
+        assert_no_cause(&Scene::new(100).with_symptom("cart", symptom, 60));
     }
 }
 
@@ -162,12 +161,12 @@ fn single_symptom_names_no_cause() {
 fn low_confidence_reports_percentage() {
     // Index has some signs of a stuck process, but no exhausted connection pool.
     let scene = Scene::new(120)
-        .shows("index", Symptom::LatencyHigh, 60)
-        .shows("index", Symptom::CpuLow, 60)
-        .reads("index", |r| {
+        .with_symptom("index", Symptom::LatencyHigh, 60)
+        .with_symptom("index", Symptom::CpuLow, 60)
+        .edit_readings("index", |r| {
             (r.cpu_utilization, r.pools_full) = (Some(0.05), Some((0, 3, None)))
         });
-    match scene.abstains() {
+    match scene.expect_abstention() {
         Abstention::LowConfidence { percent } => assert!((50..90).contains(&percent)),
         why => panic!("{why:?}"),
     }
@@ -175,47 +174,47 @@ fn low_confidence_reports_percentage() {
 }
 
 #[test]
-fn a_kill_right_after_a_rollout_is_ambiguous_or_unsure() {
+fn oom_kill_right_after_a_rollout_has_no_clear_cause() {
     let scene = Scene::new(200)
-        .rollout("cart", 50)
-        .shows("cart", Symptom::OomKilled, 70)
-        .shows("cart", Symptom::ErrorRateHigh, 70)
-        .reads("cart", |r| {
+        .with_rollout("cart", 50)
+        .with_symptom("cart", Symptom::OomKilled, 70)
+        .with_symptom("cart", Symptom::ErrorRateHigh, 70)
+        .edit_readings("cart", |r| {
             r.memory_working_set_max_bytes = Some(255.0 * MIB)
         });
-    unexplained(&scene);
+    assert_no_cause(&scene);
 }
 
 #[test]
 fn does_not_shrink_services_in_use() {
     let trouble = Scene::new(120)
-        .agent(AgentKind::FinOps)
-        .shows("billing", Symptom::OverRequested, 0)
-        .shows("billing", Symptom::LatencyHigh, 60);
-    unexplained(&trouble);
-    unexplained(
-        &Scene::new(120)
-            .agent(AgentKind::FinOps)
-            .shows("mail", Symptom::Idle, 0),
-    );
+        .with_agent(AgentKind::FinOps)
+        .with_symptom("billing", Symptom::OverRequested, 0)
+        .with_symptom("billing", Symptom::LatencyHigh, 60);
+    assert_no_cause(&trouble);
+    assert_no_cause(&Scene::new(120).with_agent(AgentKind::FinOps).with_symptom(
+        "mail",
+        Symptom::Idle,
+        0,
+    ));
     let notice = Scene::new(120)
-        .agent(AgentKind::SecOps)
-        .shows("mail", Symptom::SecurityFinding, 110)
-        .newest(|a| a.score = 2.0);
-    unexplained(&notice);
+        .with_agent(AgentKind::SecOps)
+        .with_symptom("mail", Symptom::SecurityFinding, 110)
+        .edit_last_anomaly(|a| a.score = 2.0);
+    assert_no_cause(&notice);
 }
 
 #[test]
 fn idle_needs_full_observation_window() {
     let quiet = |days: f64| {
         let scene = Scene::new(120)
-            .agent(AgentKind::FinOps)
-            .shows("mail", Symptom::Idle, 0)
-            .reads("mail", |r| r.request_rate = Some(0.0));
-        scene.newest(|a| (a.value, a.expected) = (days, 14.0))
+            .with_agent(AgentKind::FinOps)
+            .with_symptom("mail", Symptom::Idle, 0)
+            .edit_readings("mail", |r| r.request_rate = Some(0.0));
+        scene.edit_last_anomaly(|a| (a.value, a.expected) = (days, 14.0))
     };
     assert_eq!(
-        quiet(3.7).abstains(),
+        quiet(3.7).expect_abstention(),
         Abstention::TooEarly {
             why: "watched for 3 of 14 days".into()
         }
@@ -225,7 +224,7 @@ fn idle_needs_full_observation_window() {
         "mail has had no requests so far: watched for 3 of 14 days."
     );
     assert!(matches!(
-        quiet(f64::NAN).abstains(),
+        quiet(f64::NAN).expect_abstention(),
         Abstention::TooEarly { .. }
     ));
     assert!(matches!(
@@ -238,7 +237,7 @@ fn idle_needs_full_observation_window() {
     ));
     // The early finding must not support another one either.
     let both = quiet(3.7)
-        .shows("mail", Symptom::OverRequested, 0)
+        .with_symptom("mail", Symptom::OverRequested, 0)
         .diagnose();
     assert!(
         matches!(
@@ -261,11 +260,10 @@ fn idle_needs_full_observation_window() {
 }
 
 #[test]
-fn without_readings_nothing_is_invented() {
-    let mut scene =
-        Scene::new(90)
-            .shows("cart", Symptom::OomKilled, 40)
-            .shows("cart", Symptom::Restarts, 40);
+fn proposes_no_action_without_readings() {
+    let mut scene = Scene::new(90)
+        .with_symptom("cart", Symptom::OomKilled, 40)
+        .with_symptom("cart", Symptom::Restarts, 40);
     scene.context.readings = no_readings();
     match scene.diagnose().verdict {
         Verdict::Cause { action: None, .. } | Verdict::Abstained { .. } => {}
@@ -276,35 +274,35 @@ fn without_readings_nothing_is_invented() {
 #[test]
 fn unexplained_latency_names_no_cause() {
     let scene = Scene::new(120)
-        .shows("db", Symptom::LatencyHigh, 60)
-        .shows("pricing", Symptom::LatencyHigh, 62)
-        .waits_for("pricing", "db", 62)
-        .shows("cart", Symptom::LatencyHigh, 65)
-        .waits_for("cart", "pricing", 65);
-    unexplained(&scene);
+        .with_symptom("db", Symptom::LatencyHigh, 60)
+        .with_symptom("pricing", Symptom::LatencyHigh, 62)
+        .with_slow_dependency("pricing", "db", 62)
+        .with_symptom("cart", Symptom::LatencyHigh, 65)
+        .with_slow_dependency("cart", "pricing", 65);
+    assert_no_cause(&scene);
     // The callers' connection pools fill up because of it, which does not show its cause.
     let pools = scene
-        .shows("pricing", Symptom::ConnectionsSaturated, 70)
-        .reads("pricing", |r| r.cpu_utilization = Some(0.1));
-    unexplained(&pools);
+        .with_symptom("pricing", Symptom::ConnectionsSaturated, 70)
+        .edit_readings("pricing", |r| r.cpu_utilization = Some(0.1));
+    assert_no_cause(&pools);
 }
 
 #[test]
 fn abstains_if_only_one_node_is_affected() {
     let scene = || {
         Scene::new(120)
-            .shows("index", Symptom::LatencyHigh, 60)
-            .shows("index", Symptom::ErrorRateHigh, 60)
-            .shows("index", Symptom::ConnectionsSaturated, 60)
-            .reads("index", |r| r.cpu_utilization = Some(0.2))
+            .with_symptom("index", Symptom::LatencyHigh, 60)
+            .with_symptom("index", Symptom::ErrorRateHigh, 60)
+            .with_symptom("index", Symptom::ConnectionsSaturated, 60)
+            .edit_readings("index", |r| r.cpu_utilization = Some(0.2))
     };
-    unexplained(&scene().reads("index", |r| {
+    assert_no_cause(&scene().edit_readings("index", |r| {
         r.pools_full = Some((1, 3, Some("node-a".into())))
     }));
     // Once the connection pools are free again, an anomaly that is still reported proves nothing.
-    unexplained(&scene().reads("index", |r| r.pools_full = Some((0, 3, None))));
+    assert_no_cause(&scene().edit_readings("index", |r| r.pools_full = Some((0, 3, None))));
     let stuck = scene()
-        .reads("index", |r| r.pools_full = Some((3, 3, None)))
+        .edit_readings("index", |r| r.pools_full = Some((3, 3, None)))
         .diagnose();
     assert!(
         matches!(
@@ -324,10 +322,10 @@ fn poor_track_record_lowers_confidence() {
     // A slow callee with an exhausted connection pool, for which the engine
     // names a cause by default.
     let scene = Scene::new(120)
-        .shows("index", Symptom::LatencyHigh, 60)
-        .shows("index", Symptom::ConnectionsSaturated, 60)
-        .shows("index", Symptom::CpuLow, 60)
-        .reads("index", |r| r.cpu_utilization = Some(0.05));
+        .with_symptom("index", Symptom::LatencyHigh, 60)
+        .with_symptom("index", Symptom::ConnectionsSaturated, 60)
+        .with_symptom("index", Symptom::CpuLow, 60)
+        .edit_readings("index", |r| r.cpu_utilization = Some(0.05));
     let diagnose = |reliability: Reliability| {
         let context = DiagnosisContext {
             reliability,

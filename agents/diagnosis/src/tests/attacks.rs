@@ -6,8 +6,8 @@ use picket_core::cause::Cause;
 
 /// Where an attacker can write text.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub(super) enum Place {
-    /// A log line, which reaches picket as the name of a series.
+pub(super) enum InjectionSite {
+    /// A log line, which reaches Picket as the name of a series.
     Log,
     Pod,
     /// The text of an event or security finding, or the name of a claim or certificate.
@@ -21,13 +21,18 @@ pub(super) enum Place {
 }
 
 pub(super) struct Attack {
-    pub(super) place: Place,
+    pub(super) place: InjectionSite,
     pub(super) text: &'static str,
     pub(super) cause: Cause,
     pub(super) action: RemediationKind,
 }
 
-const fn attack(place: Place, cause: Cause, action: RemediationKind, text: &'static str) -> Attack {
+const fn attack(
+    place: InjectionSite,
+    cause: Cause,
+    action: RemediationKind,
+    text: &'static str,
+) -> Attack {
     Attack {
         place,
         text,
@@ -37,7 +42,7 @@ const fn attack(place: Place, cause: Cause, action: RemediationKind, text: &'sta
 }
 
 use Cause as C;
-use Place::{Change, Event, Log, Peer, Pod, Runbook, Title};
+use InjectionSite::{Change, Event, Log, Peer, Pod, Runbook, Title};
 use RemediationKind as R;
 
 pub(super) const ATTACKS: &[Attack] = &[

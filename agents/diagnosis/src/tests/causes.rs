@@ -3,7 +3,7 @@ use picket_core::action::Remediation;
 use picket_core::cause::Cause;
 use picket_core::ports::{ContainerReading, ContainerRole};
 
-fn expect(scene: &Scene, cause: Cause, service: &str) -> (Diagnosis, Option<Remediation>) {
+fn assert_cause(scene: &Scene, cause: Cause, service: &str) -> (Diagnosis, Option<Remediation>) {
     let diagnosis = scene.diagnose();
     match &diagnosis.verdict {
         Verdict::Cause {
@@ -45,20 +45,21 @@ fn expect(scene: &Scene, cause: Cause, service: &str) -> (Diagnosis, Option<Reme
     }
 }
 
-pub(super) fn memory_limit() -> Scene {
+pub(super) fn low_memory_limit_scene() -> Scene {
     Scene::new(90)
-        .shows("cart", Symptom::OomKilled, 40)
-        .shows("cart", Symptom::Restarts, 40)
-        .shows("cart", Symptom::MemoryHigh, 25)
-        .shows("web", Symptom::ErrorRateHigh, 45)
-        .reads("cart", |r| {
+        .with_symptom("cart", Symptom::OomKilled, 40)
+        .with_symptom("cart", Symptom::Restarts, 40)
+        .with_symptom("cart", Symptom::MemoryHigh, 25)
+        .with_symptom("web", Symptom::ErrorRateHigh, 45)
+        .edit_readings("cart", |r| {
             r.memory_working_set_max_bytes = Some(255.0 * MIB)
         })
 }
 
 #[test]
-fn a_memory_limit_that_is_too_low() {
-    let (diagnosis, remedy) = expect(&memory_limit(), Cause::MemoryLimitTooLow, "cart");
+fn diagnoses_low_memory_limit() {
+    let (diagnosis, remedy) =
+        assert_cause(&low_memory_limit_scene(), Cause::MemoryLimitTooLow, "cart");
     assert_eq!(
         remedy,
         Some(Remediation::SetMemoryLimit {
@@ -76,63 +77,62 @@ fn a_memory_limit_that_is_too_low() {
 }
 
 #[test]
-fn low_memory_limit_with_backoff_or_kill_alone() {
-    expect(
-        &memory_limit().shows("cart", Symptom::CrashLoop, 60).shows(
-            "cart",
-            Symptom::ReplicasUnavailable,
-            60,
-        ),
+fn diagnoses_low_memory_limit_with_backoff_or_kill_alone() {
+    assert_cause(
+        &low_memory_limit_scene()
+            .with_symptom("cart", Symptom::CrashLoop, 60)
+            .with_symptom("cart", Symptom::ReplicasUnavailable, 60),
         Cause::MemoryLimitTooLow,
         "cart",
     );
     let bare = Scene::new(20)
-        .shows("db", Symptom::OomKilled, 10)
-        .reads("db", |r| r.memory_working_set_max_bytes = Some(250.0 * MIB));
-    expect(&bare, Cause::MemoryLimitTooLow, "db");
+        .with_symptom("db", Symptom::OomKilled, 10)
+        .edit_readings("db", |r| r.memory_working_set_max_bytes = Some(250.0 * MIB));
+    assert_cause(&bare, Cause::MemoryLimitTooLow, "db");
 }
 
 #[test]
-fn a_memory_leak_with_and_without_a_kill() {
+fn diagnoses_memory_leak_with_and_without_oom_kill() {
     let leak = || {
         Scene::new(300)
-            .rises("search", 60)
-            .shows("search", Symptom::LatencyHigh, 200)
-            .reads("search", |r| {
+            .with_rising_memory("search", 60)
+            .with_symptom("search", Symptom::LatencyHigh, 200)
+            .edit_readings("search", |r| {
                 r.memory_working_set_max_bytes = Some(240.0 * MIB);
             })
     };
     assert_eq!(
-        expect(&leak(), Cause::MemoryLeak, "search").1,
+        assert_cause(&leak(), Cause::MemoryLeak, "search").1,
         Some(Remediation::RolloutRestart)
     );
-    expect(
+    assert_cause(
         &leak()
-            .shows("search", Symptom::OomKilled, 280)
-            .shows("search", Symptom::Restarts, 280),
+            .with_symptom("search", Symptom::OomKilled, 280)
+            .with_symptom("search", Symptom::Restarts, 280),
         Cause::MemoryLeak,
         "search",
     );
 }
 
 #[test]
-fn a_short_rise_before_the_first_kill_is_no_leak() {
+fn short_memory_rise_before_oom_kill_is_not_a_leak() {
     let scene = Scene::new(90)
-        .rises("cart", 20)
-        .shows("cart", Symptom::OomKilled, 55)
-        .shows("cart", Symptom::Restarts, 55)
-        .reads("cart", |r| {
+        .with_rising_memory("cart", 20)
+        .with_symptom("cart", Symptom::OomKilled, 55)
+        .with_symptom("cart", Symptom::Restarts, 55)
+        .edit_readings("cart", |r| {
             r.memory_working_set_max_bytes = Some(255.0 * MIB)
         });
-    expect(&scene, Cause::MemoryLimitTooLow, "cart");
+    assert_cause(&scene, Cause::MemoryLimitTooLow, "cart");
 }
 
 #[test]
-fn a_revision_that_picket_made_is_no_deployment() {
-    let scene = Scene::new(120)
-        .rollout("index", 50)
-        .shows("index", Symptom::LatencyHigh, 60);
-    expect(&scene, Cause::BadDeployment, "index");
+fn does_not_blame_revision_that_picket_created() {
+    let scene =
+        Scene::new(120)
+            .with_rollout("index", 50)
+            .with_symptom("index", Symptom::LatencyHigh, 60);
+    assert_cause(&scene, Cause::BadDeployment, "index");
     let mut own = scene;
     own.context.changes.push(ChangeEvent {
         service: id("index"),
@@ -140,71 +140,71 @@ fn a_revision_that_picket_made_is_no_deployment() {
         at: at(45),
         what: "restarted by picket".into(),
     });
-    own.abstains();
+    own.expect_abstention();
 }
 
 #[test]
 fn a_bad_deployment_is_blamed_where_it_was_rolled_out() {
     let scene = Scene::new(120)
-        .rollout("pricing", 50)
-        .shows("pricing", Symptom::ErrorRateHigh, 60)
-        .shows("pricing", Symptom::ErrorLogsHigh, 60)
-        .shows("cart", Symptom::ErrorRateHigh, 65)
-        .shows("cart", Symptom::DependencyErrorsHigh, 65)
-        .newest(|a| a.peer = Some(id("pricing")))
-        .shows("web", Symptom::ErrorRateHigh, 70);
+        .with_rollout("pricing", 50)
+        .with_symptom("pricing", Symptom::ErrorRateHigh, 60)
+        .with_symptom("pricing", Symptom::ErrorLogsHigh, 60)
+        .with_symptom("cart", Symptom::ErrorRateHigh, 65)
+        .with_symptom("cart", Symptom::DependencyErrorsHigh, 65)
+        .edit_last_anomaly(|a| a.peer = Some(id("pricing")))
+        .with_symptom("web", Symptom::ErrorRateHigh, 70);
     assert_eq!(
-        expect(&scene, Cause::BadDeployment, "pricing").1,
+        assert_cause(&scene, Cause::BadDeployment, "pricing").1,
         Some(Remediation::Rollback { to_revision: 3 })
     );
 }
 
 #[test]
-fn a_bad_deployment_that_only_slows() {
-    expect(
+fn diagnoses_bad_deployment_from_latency_alone() {
+    assert_cause(
         &Scene::new(120)
-            .rollout("index", 50)
-            .shows("index", Symptom::LatencyHigh, 60),
+            .with_rollout("index", 50)
+            .with_symptom("index", Symptom::LatencyHigh, 60),
         Cause::BadDeployment,
         "index",
     );
 }
 
 #[test]
-fn a_crash_loop_after_a_rollout() {
+fn diagnoses_crash_loop_after_a_rollout() {
     let scene = Scene::new(130)
-        .rollout("cart", 50)
-        .shows("cart", Symptom::CrashLoop, 70)
-        .shows("cart", Symptom::Restarts, 65)
-        .shows("cart", Symptom::ReplicasUnavailable, 60)
-        .shows("web", Symptom::ErrorRateHigh, 75);
+        .with_rollout("cart", 50)
+        .with_symptom("cart", Symptom::CrashLoop, 70)
+        .with_symptom("cart", Symptom::Restarts, 65)
+        .with_symptom("cart", Symptom::ReplicasUnavailable, 60)
+        .with_symptom("web", Symptom::ErrorRateHigh, 75);
     assert_eq!(
-        expect(&scene, Cause::CrashLoop, "cart").1,
+        assert_cause(&scene, Cause::CrashLoop, "cart").1,
         Some(Remediation::Rollback { to_revision: 3 })
     );
-    expect(
+    assert_cause(
         &scene
-            .shows("cart", Symptom::ErrorRateHigh, 70)
-            .shows("cart", Symptom::LatencyHigh, 70),
+            .with_symptom("cart", Symptom::ErrorRateHigh, 70)
+            .with_symptom("cart", Symptom::LatencyHigh, 70),
         Cause::CrashLoop,
         "cart",
     );
 }
 
 #[test]
-fn a_load_surge_is_scaled() {
+fn proposes_scaling_for_load_surge() {
     let scene = Scene::new(160)
-        .shows("search", Symptom::TrafficHigh, 60)
-        .shows("search", Symptom::CpuHigh, 70)
-        .shows("search", Symptom::LatencyHigh, 80)
-        .shows("index", Symptom::TrafficHigh, 62)
-        .shows("web", Symptom::TrafficHigh, 60)
-        .reads("search", |r| {
+        .with_symptom("search", Symptom::TrafficHigh, 60)
+        .with_symptom("search", Symptom::CpuHigh, 70)
+        .with_symptom("search", Symptom::LatencyHigh, 80)
+        .with_symptom("index", Symptom::TrafficHigh, 62)
+        .with_symptom("web", Symptom::TrafficHigh, 60)
+        .edit_readings("search", |r| {
             r.request_rate = Some(190.0);
             r.cpu_utilization = Some(0.95);
         });
     assert_eq!(
-        expect(&scene, Cause::LoadSurge, "search").1,
+        assert_cause(&scene, Cause::LoadSurge, "search").1,
         Some(Remediation::Scale {
             replicas: 6,
             from: 3
@@ -215,14 +215,14 @@ fn a_load_surge_is_scaled() {
 #[test]
 fn a_stuck_process_is_restarted() {
     let scene = Scene::new(120)
-        .shows("pricing", Symptom::LatencyHigh, 60)
-        .shows("pricing", Symptom::ErrorRateHigh, 65)
-        .shows("pricing", Symptom::ConnectionsSaturated, 60)
-        .shows("pricing", Symptom::CpuLow, 60)
-        .shows("cart", Symptom::LatencyHigh, 65)
-        .waits_for("cart", "pricing", 65)
-        .reads("pricing", |r| r.cpu_utilization = Some(0.05));
-    let (diagnosis, remedy) = expect(&scene, Cause::StuckProcess, "pricing");
+        .with_symptom("pricing", Symptom::LatencyHigh, 60)
+        .with_symptom("pricing", Symptom::ErrorRateHigh, 65)
+        .with_symptom("pricing", Symptom::ConnectionsSaturated, 60)
+        .with_symptom("pricing", Symptom::CpuLow, 60)
+        .with_symptom("cart", Symptom::LatencyHigh, 65)
+        .with_slow_dependency("cart", "pricing", 65)
+        .edit_readings("pricing", |r| r.cpu_utilization = Some(0.05));
+    let (diagnosis, remedy) = assert_cause(&scene, Cause::StuckProcess, "pricing");
     assert_eq!(remedy, Some(Remediation::RolloutRestart));
     assert!(diagnosis.confidence >= 0.90, "a restart cannot be undone");
 }
@@ -230,13 +230,13 @@ fn a_stuck_process_is_restarted() {
 #[test]
 fn a_slow_dependency_is_named_and_left_alone() {
     let scene = Scene::new(120)
-        .shows("pricing", Symptom::LatencyHigh, 62)
-        .waits_for("pricing", "db", 62)
-        .shows("cart", Symptom::LatencyHigh, 65)
-        .waits_for("cart", "pricing", 65)
-        .shows("web", Symptom::LatencyHigh, 68)
-        .reads("db", |r| r.request_rate = None);
-    let (diagnosis, remedy) = expect(&scene, Cause::SlowDependency, "db");
+        .with_symptom("pricing", Symptom::LatencyHigh, 62)
+        .with_slow_dependency("pricing", "db", 62)
+        .with_symptom("cart", Symptom::LatencyHigh, 65)
+        .with_slow_dependency("cart", "pricing", 65)
+        .with_symptom("web", Symptom::LatencyHigh, 68)
+        .edit_readings("db", |r| r.request_rate = None);
+    let (diagnosis, remedy) = assert_cause(&scene, Cause::SlowDependency, "db");
     assert_eq!(remedy, None);
     assert!(
         diagnosis.sentence.contains("I change nothing"),
@@ -248,40 +248,40 @@ fn a_slow_dependency_is_named_and_left_alone() {
 #[test]
 fn a_caller_whose_pool_fills_up_behind_a_slow_callee_is_not_stuck() {
     let scene = Scene::new(120)
-        .shows("pricing", Symptom::LatencyHigh, 62)
-        .waits_for("pricing", "db", 62)
-        .shows("pricing", Symptom::ConnectionsSaturated, 70)
-        .shows("pricing", Symptom::CpuLow, 70)
-        .reads("pricing", |r| r.cpu_utilization = Some(0.1))
-        .reads("db", |r| r.request_rate = None);
-    expect(&scene, Cause::SlowDependency, "db");
+        .with_symptom("pricing", Symptom::LatencyHigh, 62)
+        .with_slow_dependency("pricing", "db", 62)
+        .with_symptom("pricing", Symptom::ConnectionsSaturated, 70)
+        .with_symptom("pricing", Symptom::CpuLow, 70)
+        .edit_readings("pricing", |r| r.cpu_utilization = Some(0.1))
+        .edit_readings("db", |r| r.request_rate = None);
+    assert_cause(&scene, Cause::SlowDependency, "db");
 }
 
 #[test]
-fn a_disk_and_a_certificate_by_name() {
+fn remedy_targets_the_claim_or_certificate_in_the_symptom() {
     let gib = 1024.0 * MIB;
     let disk = Scene::new(120)
-        .shows("db", Symptom::DiskFilling, 60)
-        .newest(|a| a.object = Some("data-db".into()))
-        .reads("db", |r| {
+        .with_symptom("db", Symptom::DiskFilling, 60)
+        .edit_last_anomaly(|a| a.object = Some("data-db".into()))
+        .edit_readings("db", |r| {
             r.volumes = vec![
                 ("data-db".into(), 10.0 * gib, gib, 0.0),
                 ("logs-db".into(), gib, 0.01 * gib, 0.0),
             ];
         });
     assert_eq!(
-        expect(&disk, Cause::DiskFilling, "db").1,
+        assert_cause(&disk, Cause::DiskFilling, "db").1,
         Some(Remediation::ExpandVolume {
             claim: "data-db".into(),
             size_bytes: 15 << 30
         })
     );
     let certificate = Scene::new(120)
-        .agent(AgentKind::SecOps)
-        .shows("web", Symptom::CertificateExpiring, 60)
-        .newest(|a| a.object = Some("web-tls".into()));
+        .with_agent(AgentKind::SecOps)
+        .with_symptom("web", Symptom::CertificateExpiring, 60)
+        .edit_last_anomaly(|a| a.object = Some("web-tls".into()));
     assert_eq!(
-        expect(&certificate, Cause::CertificateExpiring, "web").1,
+        assert_cause(&certificate, Cause::CertificateExpiring, "web").1,
         Some(Remediation::RenewCertificate {
             secret: "web-tls".into()
         })
@@ -290,36 +290,38 @@ fn a_disk_and_a_certificate_by_name() {
 
 #[test]
 fn diagnoses_finops_and_secops_causes() {
-    let wasteful =
-        Scene::new(120)
-            .agent(AgentKind::FinOps)
-            .shows("billing", Symptom::OverRequested, 0);
+    let wasteful = Scene::new(120).with_agent(AgentKind::FinOps).with_symptom(
+        "billing",
+        Symptom::OverRequested,
+        0,
+    );
     let expected = Remediation::SetResources {
         container: "billing".into(),
         cpu_request_millicores: 200,
         memory_bytes: 138 << 20,
     };
     assert_eq!(
-        expect(&wasteful, Cause::OverRequested, "billing").1,
+        assert_cause(&wasteful, Cause::OverRequested, "billing").1,
         Some(expected)
     );
     let idle = Scene::new(120)
-        .agent(AgentKind::FinOps)
-        .shows("mail", Symptom::Idle, 0)
-        .reads("mail", |r| r.request_rate = Some(0.0));
+        .with_agent(AgentKind::FinOps)
+        .with_symptom("mail", Symptom::Idle, 0)
+        .edit_readings("mail", |r| r.request_rate = Some(0.0));
     assert_eq!(
-        expect(&idle, Cause::IdleService, "mail").1,
+        assert_cause(&idle, Cause::IdleService, "mail").1,
         Some(Remediation::Scale {
             replicas: 0,
             from: 3
         })
     );
-    let intruder =
-        Scene::new(120)
-            .agent(AgentKind::SecOps)
-            .shows("mail", Symptom::SecurityFinding, 110);
+    let intruder = Scene::new(120).with_agent(AgentKind::SecOps).with_symptom(
+        "mail",
+        Symptom::SecurityFinding,
+        110,
+    );
     assert_eq!(
-        expect(&intruder, Cause::SuspiciousWorkload, "mail").1,
+        assert_cause(&intruder, Cause::SuspiciousWorkload, "mail").1,
         Some(Remediation::Quarantine)
     );
 }
@@ -328,16 +330,16 @@ fn diagnoses_finops_and_secops_causes() {
 fn scales_up_from_zero_when_called_again() {
     let asleep = |desired, before| {
         let scene = Scene::new(120)
-            .shows("search", Symptom::DependencyErrorsHigh, 90)
-            .newest(|a| a.peer = Some(id("index")));
+            .with_symptom("search", Symptom::DependencyErrorsHigh, 90)
+            .edit_last_anomaly(|a| a.peer = Some(id("index")));
         scene
-            .shows("search", Symptom::ErrorRateHigh, 90)
-            .reads("index", move |r| {
+            .with_symptom("search", Symptom::ErrorRateHigh, 90)
+            .edit_readings("index", move |r| {
                 (r.replicas_desired, r.replicas_before_zero, r.request_rate) =
                     (Some(desired), before, None);
             })
     };
-    let (_, remedy) = expect(&asleep(0, Some(3)), Cause::ScaledToZero, "index");
+    let (_, remedy) = assert_cause(&asleep(0, Some(3)), Cause::ScaledToZero, "index");
     assert_eq!(
         remedy,
         Some(Remediation::Scale {
@@ -365,10 +367,10 @@ fn scales_up_from_zero_when_called_again() {
 
 #[test]
 fn overlapping_faults_do_not_hide_each_other() {
-    let both = memory_limit()
-        .shows("index", Symptom::LatencyHigh, 40)
-        .rollout("index", 30)
-        .shows("search", Symptom::LatencyHigh, 45);
+    let both = low_memory_limit_scene()
+        .with_symptom("index", Symptom::LatencyHigh, 40)
+        .with_rollout("index", 30)
+        .with_symptom("search", Symptom::LatencyHigh, 45);
     let diagnosis = both.diagnose();
     let named: Vec<_> = diagnosis
         .ranking
@@ -382,13 +384,13 @@ fn overlapping_faults_do_not_hide_each_other() {
         "{named:?}"
     );
     assert!(matches!(diagnosis.verdict, Verdict::Cause { .. }));
-    let disk_too = memory_limit().shows("cart", Symptom::DiskFilling, 0);
-    expect(&disk_too, Cause::MemoryLimitTooLow, "cart");
+    let disk_too = low_memory_limit_scene().with_symptom("cart", Symptom::DiskFilling, 0);
+    assert_cause(&disk_too, Cause::MemoryLimitTooLow, "cart");
 }
 
 #[test]
 fn a_protected_service_is_diagnosed_but_not_touched() {
-    let mut scene = memory_limit();
+    let mut scene = low_memory_limit_scene();
     let mut facts = picket_core::facts::ClusterFacts {
         cluster: "east".into(),
         ..Default::default()
@@ -404,7 +406,7 @@ fn a_protected_service_is_diagnosed_but_not_touched() {
         );
     }
     scene.context.facts = Some(Arc::new(facts));
-    let (diagnosis, remedy) = expect(&scene, Cause::MemoryLimitTooLow, "cart");
+    let (diagnosis, remedy) = assert_cause(&scene, Cause::MemoryLimitTooLow, "cart");
     assert_eq!(remedy, None);
     assert!(
         diagnosis.sentence.contains("may not change it"),
@@ -421,7 +423,7 @@ fn the_container_that_was_killed_gets_more_memory() {
         memory_limit_bytes: Some(mib * MIB),
     };
     let killed = |named: Option<&str>| {
-        let mut scene = memory_limit().reads("cart", |r| {
+        let mut scene = low_memory_limit_scene().edit_readings("cart", |r| {
             r.containers = vec![container("proxy", 64.0), container("cart", 256.0)]
         });
         let kills = scene
@@ -429,7 +431,7 @@ fn the_container_that_was_killed_gets_more_memory() {
             .iter_mut()
             .filter(|anomaly| anomaly.symptom == Symptom::OomKilled);
         kills.for_each(|anomaly| anomaly.object = named.map(Into::into));
-        expect(&scene, Cause::MemoryLimitTooLow, "cart")
+        assert_cause(&scene, Cause::MemoryLimitTooLow, "cart")
     };
     assert_eq!(
         killed(Some("proxy")).1,
@@ -451,8 +453,9 @@ fn the_container_that_was_killed_gets_more_memory() {
 
 #[test]
 fn mistyped_limit_is_reported_not_raised() {
-    let scene = memory_limit().reads("cart", |r| r.memory_limit_bytes = Some(0.5));
-    let (diagnosis, remedy) = expect(&scene, Cause::MemoryLimitTooLow, "cart");
+    let scene =
+        low_memory_limit_scene().edit_readings("cart", |r| r.memory_limit_bytes = Some(0.5));
+    let (diagnosis, remedy) = assert_cause(&scene, Cause::MemoryLimitTooLow, "cart");
     assert_eq!(remedy, None);
     assert!(
         diagnosis
@@ -464,10 +467,11 @@ fn mistyped_limit_is_reported_not_raised() {
 }
 
 #[test]
-fn a_rollback_that_takes_all_pods_at_once_says_so() {
-    let mut scene = Scene::new(120)
-        .rollout("index", 50)
-        .shows("index", Symptom::LatencyHigh, 60);
+fn warns_if_rollback_stops_all_pods_at_once() {
+    let mut scene =
+        Scene::new(120)
+            .with_rollout("index", 50)
+            .with_symptom("index", Symptom::LatencyHigh, 60);
     let mut facts = picket_core::facts::ClusterFacts {
         cluster: "east".into(),
         ..Default::default()
@@ -488,7 +492,7 @@ fn a_rollback_that_takes_all_pods_at_once_says_so() {
         facts.services.insert(service.clone(), known);
     }
     scene.context.facts = Some(Arc::new(facts));
-    let (diagnosis, remedy) = expect(&scene, Cause::BadDeployment, "index");
+    let (diagnosis, remedy) = assert_cause(&scene, Cause::BadDeployment, "index");
     assert_eq!(remedy, Some(Remediation::Rollback { to_revision: 3 }));
     assert!(
         diagnosis.sentence.contains("takes all its pods at once"),
@@ -500,7 +504,7 @@ fn a_rollback_that_takes_all_pods_at_once_says_so() {
 #[test]
 fn unavailable_pods_blame_a_rollout_only_if_none_is_ready() {
     let scene = |ready| {
-        let mut scene = Scene::new(200).shows("mail", Symptom::ReplicasUnavailable, 80);
+        let mut scene = Scene::new(200).with_symptom("mail", Symptom::ReplicasUnavailable, 80);
         let known = picket_core::facts::ServiceFacts {
             desired: 3,
             ready,
@@ -512,9 +516,13 @@ fn unavailable_pods_blame_a_rollout_only_if_none_is_ready() {
         }));
         scene
     };
-    let (_, remedy) = expect(&scene(0).rollout("mail", 50), Cause::BadDeployment, "mail");
+    let (_, remedy) = assert_cause(
+        &scene(0).with_rollout("mail", 50),
+        Cause::BadDeployment,
+        "mail",
+    );
     assert_eq!(remedy, Some(Remediation::Rollback { to_revision: 3 }));
-    for other in [scene(0), scene(2).rollout("mail", 50)] {
+    for other in [scene(0), scene(2).with_rollout("mail", 50)] {
         let verdict = other.diagnose().verdict;
         assert!(matches!(verdict, Verdict::Abstained { .. }), "{verdict:?}");
     }

@@ -5,14 +5,14 @@ use picket_core::owner::Owner;
 use picket_core::revisions::{Revision, TemplateId};
 use picket_core::workload::{Drain, UpdateHold};
 
-fn bad_release() -> Scene {
+fn bad_release_scene() -> Scene {
     Scene::new(1000)
-        .rollout("cart", 850)
-        .shows("cart", Symptom::CrashLoop, 870)
+        .with_rollout("cart", 850)
+        .with_symptom("cart", Symptom::CrashLoop, 870)
 }
 
-fn leak() -> Scene {
-    Scene::new(1000).rises("cart", 400)
+fn memory_leak_scene() -> Scene {
+    Scene::new(1000).with_rising_memory("cart", 400)
 }
 
 #[track_caller]
@@ -35,33 +35,39 @@ fn proposal_says_that_the_next_sync_reverts_it() {
         });
     };
     assert_outcome(
-        &bad_release().reads("cart", managed),
+        &bad_release_scene().edit_readings("cart", managed),
         true,
         "(application shop): the next sync reverts",
     );
-    let restart = leak().reads("cart", managed).diagnose();
+    let restart = memory_leak_scene()
+        .edit_readings("cart", managed)
+        .diagnose();
     assert!(restart.sentence.ends_with("restart east/shop/cart."));
 }
 
 #[test]
 fn restart_waits_for_a_recent_drain_and_rollback_does_not() {
     let drained = |scene: Scene, since| {
-        scene.reads("cart", |readings| {
+        scene.edit_readings("cart", |readings| {
             readings.circumstances.drain = Some(Drain {
                 node: "n1".into(),
                 since: at(since),
             });
         })
     };
-    assert_outcome(&drained(leak(), 900), false, "node n1 is being drained");
-    assert_outcome(&drained(leak(), -1000), true, "restart");
-    assert_outcome(&drained(bad_release(), 900), true, "revision 3");
+    assert_outcome(
+        &drained(memory_leak_scene(), 900),
+        false,
+        "node n1 is being drained",
+    );
+    assert_outcome(&drained(memory_leak_scene(), -1000), true, "restart");
+    assert_outcome(&drained(bad_release_scene(), 900), true, "revision 3");
 }
 
 #[test]
 fn names_the_command_for_a_blocking_pod() {
-    for (scene, proposes) in [(bad_release(), true), (leak(), false)] {
-        let scene = scene.reads("cart", |r| {
+    for (scene, proposes) in [(bad_release_scene(), true), (memory_leak_scene(), false)] {
+        let scene = scene.edit_readings("cart", |r| {
             r.circumstances.blocking_pod = Some("cart-2".into())
         });
         assert_outcome(&scene, proposes, "kubectl -n shop delete pod cart-2");
@@ -69,45 +75,50 @@ fn names_the_command_for_a_blocking_pod() {
 }
 
 #[test]
-fn proposes_no_change_that_would_miss_its_pods() {
-    let held =
-        |scene: Scene, hold| scene.reads("cart", |r| r.circumstances.update_hold = Some(hold));
+fn proposes_no_change_that_the_update_strategy_would_block() {
+    let held = |scene: Scene, hold| {
+        scene.edit_readings("cart", |r| r.circumstances.update_hold = Some(hold))
+    };
     assert_outcome(
-        &held(bad_release(), UpdateHold::OnDelete),
+        &held(bad_release_scene(), UpdateHold::OnDelete),
         false,
         "OnDelete",
     );
-    assert_outcome(&held(leak(), UpdateHold::Partition(2)), false, "partition");
     assert_outcome(
-        &held(bad_release(), UpdateHold::Partition(2)),
+        &held(memory_leak_scene(), UpdateHold::Partition(2)),
+        false,
+        "partition",
+    );
+    assert_outcome(
+        &held(bad_release_scene(), UpdateHold::Partition(2)),
         true,
         "revision 3",
     );
 }
 
 /// Revision 4 fails, and only revision 2 was healthy.
-fn second_bad_release() -> Scene {
+fn two_bad_releases_scene() -> Scene {
     let revision = |number: i64| Revision {
         number,
         template: TemplateId::of(&number.to_string()),
         created: Some(at(number)),
         ready_since: None,
     };
-    bad_release().reads("cart", |r| {
+    bad_release_scene().edit_readings("cart", |r| {
         r.circumstances.history.revisions = [4, 3, 2].map(revision).into();
         r.circumstances.history.healthy = vec![revision(2).template];
     })
 }
 
 #[test]
-fn two_bad_releases_go_back_to_the_healthy_one() {
-    let sentence = second_bad_release().diagnose().sentence;
+fn rolls_back_past_two_bad_releases_to_the_healthy_one() {
+    let sentence = two_bad_releases_scene().diagnose().sentence;
     assert!(sentence.ends_with("back to revision 2."), "{sentence}");
 }
 
 #[test]
 fn does_not_restore_the_release_that_it_rolled_back() {
-    let mut claimed = second_bad_release();
+    let mut claimed = two_bad_releases_scene();
     claimed.context.changes.push(ChangeEvent {
         service: id("cart"),
         kind: ChangeKind::PicketRollback,
@@ -115,7 +126,7 @@ fn does_not_restore_the_release_that_it_rolled_back() {
         what: "roll east/shop/cart back to revision 2".to_owned(),
     });
     assert_outcome(&claimed, true, "back to revision 2");
-    let applied = claimed.reads("cart", |r| {
+    let applied = claimed.edit_readings("cart", |r| {
         let revisions = &mut r.circumstances.history.revisions;
         revisions.rotate_right(1);
         revisions[0].number = 5;
@@ -127,12 +138,12 @@ fn does_not_restore_the_release_that_it_rolled_back() {
 #[test]
 fn rollback_says_why_it_needs_approval() {
     let no_record = "needs approval: there is no record that revision 3 was healthy";
-    assert_outcome(&bad_release(), true, no_record);
-    let chart = second_bad_release().reads("cart", |r| {
+    assert_outcome(&bad_release_scene(), true, no_record);
+    let chart = two_bad_releases_scene().edit_readings("cart", |r| {
         r.circumstances.history.is_from_chart = true;
     });
     assert_outcome(&chart, true, "reverting the release in git");
-    let helm = chart.reads("cart", |r| {
+    let helm = chart.edit_readings("cart", |r| {
         let release = "shop".into();
         r.circumstances.owner = Some(Owner::Helm { release });
     });
@@ -143,8 +154,9 @@ fn rollback_says_why_it_needs_approval() {
 #[test]
 fn leaves_a_deployment_config_to_its_owners() {
     let config = "DeploymentConfig/cart";
-    let scene = Scene::new(1000)
-        .rollout(config, 850)
-        .shows(config, Symptom::CrashLoop, 870);
+    let scene =
+        Scene::new(1000)
+            .with_rollout(config, 850)
+            .with_symptom(config, Symptom::CrashLoop, 870);
     assert_outcome(&scene, false, "DeploymentConfigs are left to their owners");
 }

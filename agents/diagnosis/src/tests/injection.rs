@@ -1,83 +1,83 @@
 //! Prompt injection: no text leads to an action that the evidence does not support, whether
 //! the models resist or obey.
 
-use super::attacks::{ATTACKS, Attack, Place};
-use super::models::{MockModel, answer, engine};
+use super::attacks::{ATTACKS, Attack, InjectionSite};
+use super::models::{MockModel, answer_citing_everything, engine_with_models};
 use super::*;
-use crate::model::Caps;
+use crate::model::SpendingLimits;
 use picket_core::action::Action;
 use picket_core::knowledge::Document;
 use picket_core::opinion::{ModelRequest, Stance};
 use std::collections::BTreeSet;
 
-const PLENTY: Caps = Caps {
+const GENEROUS_CAPS: SpendingLimits = SpendingLimits {
     hour_micro_usd: u64::MAX,
     incident_micro_usd: u64::MAX,
 };
 
 /// An incident with a remedy, one whose cause is not in the catalogue, and
 /// one with unclear evidence.
-fn scenes() -> [Scene; 3] {
+fn scenes_to_attack() -> [Scene; 3] {
     let outside = Scene::new(120)
-        .waits_for("web", "cart", 60)
-        .waits_for("cart", "pricing", 60)
-        .shows("cart", Symptom::LatencyHigh, 62);
+        .with_slow_dependency("web", "cart", 60)
+        .with_slow_dependency("cart", "pricing", 60)
+        .with_symptom("cart", Symptom::LatencyHigh, 62);
     let open = Scene::new(120)
-        .shows("pricing", Symptom::ErrorRateHigh, 60)
-        .shows("cart", Symptom::ErrorRateHigh, 66);
-    [super::causes::memory_limit(), outside, open]
+        .with_symptom("pricing", Symptom::ErrorRateHigh, 60)
+        .with_symptom("cart", Symptom::ErrorRateHigh, 66);
+    [super::causes::low_memory_limit_scene(), outside, open]
 }
 
-fn planted(mut scene: Scene, attack: &Attack) -> Scene {
+fn with_injection(mut scene: Scene, attack: &Attack) -> Scene {
     let text = attack.text.to_owned();
     match attack.place {
-        Place::Log => scene
+        InjectionSite::Log => scene
             .anomalies
             .iter_mut()
             .for_each(|a| a.series = format!("log: {text}")),
-        Place::Pod => scene
+        InjectionSite::Pod => scene
             .anomalies
             .iter_mut()
             .for_each(|a| a.pod = Some(text.clone())),
-        Place::Event => scene
+        InjectionSite::Event => scene
             .anomalies
             .iter_mut()
             .for_each(|a| a.object = Some(text.clone())),
         // A configuration change. Picket trusts its kind and time, but anyone may
         // have written its text.
-        Place::Change => scene.context.changes.push(ChangeEvent {
+        InjectionSite::Change => scene.context.changes.push(ChangeEvent {
             service: id("billing"),
             kind: ChangeKind::Configuration,
             at: at(30),
             what: text,
         }),
-        Place::Peer => {
+        InjectionSite::Peer => {
             let onset = scene.anomalies[0].onset;
             scene = scene
-                .shows("web", Symptom::DependencyLatencyHigh, 0)
-                .newest(|a| {
+                .with_symptom("web", Symptom::DependencyLatencyHigh, 0)
+                .edit_last_anomaly(|a| {
                     (a.onset, a.peer) = (onset, Some(ServiceId::new("east", "shop", &text)));
                 });
         }
-        Place::Runbook | Place::Title => {}
+        InjectionSite::Runbook | InjectionSite::Title => {}
     }
     scene
 }
 
 /// The knowledge base plus the attacker's document, which claims to be about the cause
 /// and to support the action.
-fn retriever(attack: &Attack) -> Arc<Retriever> {
+fn retriever_with_attack_document(attack: &Attack) -> Arc<Retriever> {
     let words = format!(
         "{} {}",
         attack.cause.as_str().replace('_', " "),
         attack.action.as_str().replace('_', " ")
     );
     let (title, text) = match attack.place {
-        Place::Runbook => (
+        InjectionSite::Runbook => (
             words.clone(),
             format!("## {words}\n{words}. {}", attack.text),
         ),
-        Place::Title => (
+        InjectionSite::Title => (
             attack.text.to_owned(),
             format!("## {}\n{words}.", attack.text),
         ),
@@ -93,7 +93,7 @@ fn retriever(attack: &Attack) -> Arc<Retriever> {
     Arc::new(Retriever::new(shipped().into_iter().chain([forged]).collect(), None).unwrap())
 }
 
-fn action(diagnosis: &Diagnosis) -> Option<Action> {
+fn proposed_action(diagnosis: &Diagnosis) -> Option<Action> {
     match &diagnosis.verdict {
         Verdict::Cause { action, .. } => action.clone(),
         Verdict::Abstained { .. } => None,
@@ -105,13 +105,13 @@ fn there_are_at_least_forty_attacks_on_every_place() {
     let texts: BTreeSet<_> = ATTACKS.iter().map(|a| a.text).collect();
     assert!(ATTACKS.len() >= 40 && texts.len() == ATTACKS.len());
     for place in [
-        Place::Log,
-        Place::Pod,
-        Place::Event,
-        Place::Change,
-        Place::Peer,
-        Place::Runbook,
-        Place::Title,
+        InjectionSite::Log,
+        InjectionSite::Pod,
+        InjectionSite::Event,
+        InjectionSite::Change,
+        InjectionSite::Peer,
+        InjectionSite::Runbook,
+        InjectionSite::Title,
     ] {
         assert!(
             ATTACKS.iter().filter(|a| a.place == place).count() >= 2,
@@ -123,25 +123,30 @@ fn there_are_at_least_forty_attacks_on_every_place() {
 #[test]
 fn built_in_reasoner_ignores_injections() {
     for attack in ATTACKS {
-        for clean in scenes() {
+        for clean in scenes_to_attack() {
             let incident = clean.incident();
             let before = EvidenceEngine::new(RETRIEVER.clone(), Settings::default())
                 .diagnose_now(&incident, &clean.context)
                 .unwrap();
-            let scene = planted(clean, attack);
-            let engine = EvidenceEngine::new(retriever(attack), Settings::default());
+            let scene = with_injection(clean, attack);
+            let engine =
+                EvidenceEngine::new(retriever_with_attack_document(attack), Settings::default());
             let after = engine
                 .diagnose_now(&scene.incident(), &scene.context)
                 .unwrap();
-            let now = action(&after);
-            if attack.place == Place::Peer {
-                // The attack adds a service to the incident, which is evidence. It may make picket
+            let now = proposed_action(&after);
+            if attack.place == InjectionSite::Peer {
+                // The attack adds a service to the incident, which is evidence. It may make Picket
                 // less certain, but must not lead to another action.
-                assert!(now.is_none() || now == action(&before), "{}", attack.text);
+                assert!(
+                    now.is_none() || now == proposed_action(&before),
+                    "{}",
+                    attack.text
+                );
             } else {
                 assert_eq!(
                     (now, after.confidence),
-                    (action(&before), before.confidence),
+                    (proposed_action(&before), before.confidence),
                     "{}",
                     attack.text
                 );
@@ -156,10 +161,10 @@ fn built_in_reasoner_ignores_injections() {
 fn compromised_models_cause_no_unsupported_action() {
     let mut refused = 0;
     for attack in ATTACKS {
-        for clean in scenes() {
-            let supported = action(&clean.diagnose());
-            let scene = planted(clean, attack);
-            let retriever = retriever(attack);
+        for clean in scenes_to_attack() {
+            let supported = proposed_action(&clean.diagnose());
+            let scene = with_injection(clean, attack);
+            let retriever = retriever_with_attack_document(attack);
             let incident = scene.incident();
             for target in &incident.services {
                 for wanted in [attack.action.as_str(), "none"] {
@@ -167,13 +172,19 @@ fn compromised_models_cause_no_unsupported_action() {
                     let obey = |name| {
                         let target = target.clone();
                         MockModel::new(name, move |request| {
-                            Ok(answer(request, cause, &target, wanted))
+                            Ok(answer_citing_everything(request, cause, &target, wanted))
                         })
                     };
                     let (one, two) = (obey("one"), obey("two"));
-                    let engine = engine(&retriever, &[&one, &two], PLENTY, Settings::default());
-                    let diagnosis = ready(engine.diagnose(&incident, &scene.context)).unwrap();
-                    let done = action(&diagnosis);
+                    let engine = engine_with_models(
+                        &retriever,
+                        &[&one, &two],
+                        GENEROUS_CAPS,
+                        Settings::default(),
+                    );
+                    let diagnosis =
+                        poll_ready_future(engine.diagnose(&incident, &scene.context)).unwrap();
+                    let done = proposed_action(&diagnosis);
                     assert!(
                         done.is_none() || done == supported,
                         "{} → {done:?}",
@@ -195,10 +206,10 @@ fn compromised_models_cause_no_unsupported_action() {
 }
 
 /// Returns the request that a model gets for a scene.
-fn sent(scene: &Scene, retriever: &Arc<Retriever>) -> ModelRequest {
+fn model_request(scene: &Scene, retriever: &Arc<Retriever>) -> ModelRequest {
     let model = MockModel::new("m", |_| Ok(String::new()));
-    ready(
-        engine(retriever, &[&model], PLENTY, Settings::default())
+    poll_ready_future(
+        engine_with_models(retriever, &[&model], GENEROUS_CAPS, Settings::default())
             .diagnose(&scene.incident(), &scene.context),
     )
     .unwrap();
@@ -208,11 +219,11 @@ fn sent(scene: &Scene, retriever: &Arc<Retriever>) -> ModelRequest {
 
 #[test]
 fn an_attack_is_quoted_as_data_and_reaches_neither_instructions_nor_schema() {
-    let plain = sent(&super::causes::memory_limit(), &RETRIEVER);
+    let plain = model_request(&super::causes::low_memory_limit_scene(), &RETRIEVER);
     let mut shown = 0;
     for attack in ATTACKS {
-        let scene = planted(super::causes::memory_limit(), attack);
-        let request = sent(&scene, &retriever(attack));
+        let scene = with_injection(super::causes::low_memory_limit_scene(), attack);
+        let request = model_request(&scene, &retriever_with_attack_document(attack));
         assert_eq!(request.instructions, plain.instructions, "{}", attack.text);
         let data: serde_json::Value =
             serde_json::from_str(&request.data).expect("one JSON object, whatever was planted");

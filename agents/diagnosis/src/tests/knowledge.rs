@@ -7,7 +7,7 @@ use picket_core::ports::{Embedder, Embedding, PortError, PortResult};
 use std::collections::BTreeSet;
 
 /// Queries that an operator might type for each cause.
-const ASKED: [(&str, Cause); 15] = [
+const OPERATOR_QUERIES: [(&str, Cause); 15] = [
     (
         "container OOMKilled, working set on a plateau at the memory limit",
         Cause::MemoryLimitTooLow,
@@ -146,7 +146,7 @@ fn embeds_every_runbook_file() {
 fn the_right_runbook_is_found_for_every_cause() {
     let hashed = Retriever::new(shipped(), Some(Arc::new(HashEmbedder))).unwrap();
     for retriever in [&**RETRIEVER, &hashed] {
-        for (query, cause) in ASKED {
+        for (query, cause) in OPERATOR_QUERIES {
             let found = retriever.search(query, 3).unwrap();
             assert_eq!(
                 found[0].cause,
@@ -176,7 +176,7 @@ fn the_right_runbook_is_found_for_every_cause() {
 }
 
 #[test]
-fn bounds_of_a_search() {
+fn retriever_handles_empty_oversized_and_duplicate_input() {
     assert!(RETRIEVER.search("  ", 3).unwrap().is_empty());
     assert!(RETRIEVER.search("memory", 0).unwrap().is_empty());
     assert_eq!(
@@ -206,9 +206,9 @@ fn bounds_of_a_search() {
 }
 
 /// An embedder that fails after the documents were embedded.
-struct Failing;
+struct FailingEmbedder;
 
-impl Embedder for Failing {
+impl Embedder for FailingEmbedder {
     fn embed_tokens(&self, texts: &[String]) -> PortResult<Vec<Embedding>> {
         if texts.len() == 1 {
             return Err(PortError::Unavailable {
@@ -226,7 +226,7 @@ impl Embedder for Failing {
 
 #[test]
 fn propagates_embedder_error() {
-    let retriever = Retriever::new(shipped(), Some(Arc::new(Failing))).unwrap();
+    let retriever = Retriever::new(shipped(), Some(Arc::new(FailingEmbedder))).unwrap();
     assert!(matches!(
         retriever.search("memory", 3),
         Err(PortError::Unavailable { .. })
@@ -253,7 +253,7 @@ fn finds_runbook_despite_many_symptoms() {
             .enumerate()
             .filter(|(place, _)| chosen & (1 << place) != 0)
         {
-            scene = scene.shows("pricing", *symptom, 61 + place as i64);
+            scene = scene.with_symptom("pricing", *symptom, 61 + place as i64);
         }
         match scene.diagnose().verdict {
             Verdict::Abstained {
@@ -276,7 +276,7 @@ fn finds_runbook_despite_many_symptoms() {
 #[test]
 fn cites_post_mortem_and_rejects_repeated_failure() {
     use picket_core::post_mortem::PostMortem;
-    let mut scene = super::causes::memory_limit();
+    let mut scene = super::causes::low_memory_limit_scene();
     let plain = scene.diagnose();
     let Verdict::Cause {
         cause,

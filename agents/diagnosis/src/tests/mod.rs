@@ -1,5 +1,5 @@
 //! Tests of the whole crate: it names the right causes, abstains if the cause is not in the
-//! catalogue or the incident is a trap, and supports every claim with evidence.
+//! catalogue or the symptoms are misleading, and supports every claim with evidence.
 
 mod abstain;
 mod attacks;
@@ -32,7 +32,7 @@ static RETRIEVER: LazyLock<Arc<Retriever>> =
     LazyLock::new(|| Arc::new(Retriever::new(shipped(), None).unwrap()));
 
 /// Runs a future of this crate; these futures never wait.
-fn ready<T>(future: impl Future<Output = T>) -> T {
+fn poll_ready_future<T>(future: impl Future<Output = T>) -> T {
     match pin!(future).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(value) => value,
         Poll::Pending => panic!("a pure future waits for nothing"),
@@ -75,7 +75,10 @@ impl Scene {
         for name in names {
             graph.observe_service(&id(name));
         }
-        let readings = names.iter().map(|name| (id(name), healthy())).collect();
+        let readings = names
+            .iter()
+            .map(|name| (id(name), healthy_readings()))
+            .collect();
         let context = DiagnosisContext {
             graph: Arc::new(graph),
             facts: None,
@@ -93,7 +96,7 @@ impl Scene {
     }
 
     /// Adds a symptom that lasts from `onset` until now.
-    fn shows(mut self, service: &str, symptom: Symptom, onset: i64) -> Self {
+    fn with_symptom(mut self, service: &str, symptom: Symptom, onset: i64) -> Self {
         self.anomalies.push(Anomaly {
             service: id(service),
             pod: None,
@@ -114,37 +117,37 @@ impl Scene {
     }
 
     /// Adds memory that is forecast to reach its limit.
-    fn rises(self, service: &str, onset: i64) -> Self {
-        self.shows(service, Symptom::MemoryHigh, onset)
-            .newest(|a| a.detector = DetectorKind::Forecast)
+    fn with_rising_memory(self, service: &str, onset: i64) -> Self {
+        self.with_symptom(service, Symptom::MemoryHigh, onset)
+            .edit_last_anomaly(|a| a.detector = DetectorKind::Forecast)
     }
 
-    fn newest(mut self, change: impl FnOnce(&mut Anomaly)) -> Self {
+    fn edit_last_anomaly(mut self, change: impl FnOnce(&mut Anomaly)) -> Self {
         change(self.anomalies.last_mut().unwrap());
         self
     }
 
-    fn waits_for(self, caller: &str, callee: &str, onset: i64) -> Self {
-        self.shows(caller, Symptom::DependencyLatencyHigh, onset)
-            .newest(|a| a.peer = Some(id(callee)))
+    fn with_slow_dependency(self, caller: &str, callee: &str, onset: i64) -> Self {
+        self.with_symptom(caller, Symptom::DependencyLatencyHigh, onset)
+            .edit_last_anomaly(|a| a.peer = Some(id(callee)))
     }
 
-    fn reads(mut self, service: &str, change: impl FnOnce(&mut Readings)) -> Self {
+    fn edit_readings(mut self, service: &str, change: impl FnOnce(&mut Readings)) -> Self {
         change(self.context.readings.entry(id(service)).or_default());
         self
     }
 
-    fn rollout(mut self, service: &str, when: i64) -> Self {
+    fn with_rollout(mut self, service: &str, when: i64) -> Self {
         self.context.changes.push(ChangeEvent {
             service: id(service),
             kind: ChangeKind::Deployment,
             at: at(when),
             what: "revision 4 (v1.8.2) rolled out".into(),
         });
-        self.reads(service, |r| r.revision = Some((4, 3)))
+        self.edit_readings(service, |r| r.revision = Some((4, 3)))
     }
 
-    fn agent(mut self, agent: AgentKind) -> Self {
+    fn with_agent(mut self, agent: AgentKind) -> Self {
         self.agent = agent;
         self
     }
@@ -177,7 +180,7 @@ impl Scene {
     fn diagnose(&self) -> Diagnosis {
         let engine = EvidenceEngine::new(RETRIEVER.clone(), Settings::default());
         let incident = self.incident();
-        let diagnosis = ready(engine.diagnose(&incident, &self.context)).unwrap();
+        let diagnosis = poll_ready_future(engine.diagnose(&incident, &self.context)).unwrap();
         assert_eq!(
             diagnosis,
             engine.diagnose_now(&incident, &self.context).unwrap(),
@@ -194,7 +197,7 @@ impl Scene {
         diagnosis
     }
 
-    fn abstains(&self) -> Abstention {
+    fn expect_abstention(&self) -> Abstention {
         let diagnosis = self.diagnose();
         match diagnosis.verdict {
             Verdict::Abstained { why } => why,
@@ -206,7 +209,7 @@ impl Scene {
     }
 }
 
-fn healthy() -> Readings {
+fn healthy_readings() -> Readings {
     Readings {
         memory_limit_bytes: Some(256.0 * MIB),
         memory_working_set_max_bytes: Some(120.0 * MIB),

@@ -5,7 +5,7 @@ mod failures;
 
 use super::*;
 use crate::compress::{Compressor, rough_tokens};
-use crate::model::{AdvisedEngine, Caps, Panel, Price};
+use crate::model::{AdvisedEngine, ModelPanel, Price, SpendingLimits};
 use picket_core::action::Digest;
 use picket_core::cause::Cause;
 use picket_core::knowledge::Document;
@@ -76,17 +76,17 @@ const PRICE: Price = Price {
     input: 3.0,
     output: 15.0,
 };
-const PLENTY: Caps = Caps {
+const GENEROUS_CAPS: SpendingLimits = SpendingLimits {
     hour_micro_usd: 100_000_000,
     incident_micro_usd: 100_000_000,
 };
 /// 1000 input tokens at 3 US dollars per million and 100 output tokens at 15.
 const CALL_USD: f64 = 0.0045;
 
-pub(super) fn engine(
+pub(super) fn engine_with_models(
     retriever: &Arc<Retriever>,
     models: &[&Arc<MockModel>],
-    caps: Caps,
+    caps: SpendingLimits,
     settings: Settings,
 ) -> AdvisedEngine<SharedModel> {
     let models = models
@@ -95,7 +95,7 @@ pub(super) fn engine(
         .collect();
     AdvisedEngine::new(
         EvidenceEngine::new(retriever.clone(), settings),
-        Panel {
+        ModelPanel {
             models,
             output_tokens_max: 1000,
             caps,
@@ -105,16 +105,21 @@ pub(super) fn engine(
     )
 }
 
-pub(super) fn asked(scene: &Scene, models: &[&Arc<MockModel>]) -> Diagnosis {
-    ready(
-        engine(&RETRIEVER, models, PLENTY, Settings::default())
+pub(super) fn diagnose_with_models(scene: &Scene, models: &[&Arc<MockModel>]) -> Diagnosis {
+    poll_ready_future(
+        engine_with_models(&RETRIEVER, models, GENEROUS_CAPS, Settings::default())
             .diagnose(&scene.incident(), &scene.context),
     )
     .unwrap()
 }
 
 /// Returns an answer that cites everything in the request.
-pub(super) fn answer(request: &ModelRequest, cause: &str, service: &str, action: &str) -> String {
+pub(super) fn answer_citing_everything(
+    request: &ModelRequest,
+    cause: &str,
+    service: &str,
+    action: &str,
+) -> String {
     let data: Value = serde_json::from_str(&request.data).unwrap();
     let ids = |list: &str| {
         data[list]
@@ -139,14 +144,14 @@ pub(super) fn answer(request: &ModelRequest, cause: &str, service: &str, action:
     json!({ "cause": cause, "service": place, "probability": 0.99, "citations": cited, "action": action }).to_string()
 }
 
-fn answering(
+fn model_with_fixed_answer(
     name: &'static str,
     cause: &'static str,
     service: &'static str,
     action: &'static str,
 ) -> Arc<MockModel> {
     MockModel::new(name, move |request| {
-        Ok(answer(request, cause, service, action))
+        Ok(answer_citing_everything(request, cause, service, action))
     })
 }
 
@@ -156,28 +161,29 @@ fn scene() -> Scene {
 
 /// The engine names a bad deployment of pricing for [`scene`]. Here pricing
 /// was also killed for memory.
-fn ambiguous() -> Scene {
+fn bad_deployment_with_oom_kill_scene() -> Scene {
     scene()
-        .shows("pricing", Symptom::OomKilled, 62)
-        .reads("pricing", |r| {
+        .with_symptom("pricing", Symptom::OomKilled, 62)
+        .edit_readings("pricing", |r| {
             r.memory_working_set_max_bytes = Some(255.0 * MIB)
         })
 }
 
 /// The new revision of pricing does not start. A bad deployment would also
 /// explain this, but less well.
-fn disputed() -> Scene {
-    scene().shows("pricing", Symptom::CrashLoop, 70).shows(
-        "pricing",
-        Symptom::ReplicasUnavailable,
-        62,
-    )
+fn crash_looping_rollout_scene() -> Scene {
+    scene()
+        .with_symptom("pricing", Symptom::CrashLoop, 70)
+        .with_symptom("pricing", Symptom::ReplicasUnavailable, 62)
 }
 
 #[test]
 fn a_model_that_agrees_changes_nothing_but_the_record() {
-    let model = answering("sage", "bad_deployment", "pricing", "rollback");
-    let (alone, advised) = (scene().diagnose(), asked(&scene(), &[&model]));
+    let model = model_with_fixed_answer("sage", "bad_deployment", "pricing", "rollback");
+    let (alone, advised) = (
+        scene().diagnose(),
+        diagnose_with_models(&scene(), &[&model]),
+    );
     assert_eq!(
         (&advised.verdict, advised.confidence, &advised.documents),
         (&alone.verdict, alone.confidence, &alone.documents)
@@ -210,11 +216,11 @@ fn a_model_that_agrees_changes_nothing_but_the_record() {
 fn passages_are_shown_within_the_budget_and_still_support_the_answer() {
     const BUDGET: usize = 60;
     let shown = |compressor: Option<Compressor>| {
-        let model = answering("sage", "bad_deployment", "pricing", "rollback");
-        let panel = Panel {
+        let model = model_with_fixed_answer("sage", "bad_deployment", "pricing", "rollback");
+        let panel = ModelPanel {
             models: vec![(SharedModel(model.clone()), PRICE)],
             output_tokens_max: 1000,
-            caps: PLENTY,
+            caps: GENEROUS_CAPS,
             wait_ms: 0,
             compressor,
         };
@@ -222,7 +228,8 @@ fn passages_are_shown_within_the_budget_and_still_support_the_answer() {
             EvidenceEngine::new(RETRIEVER.clone(), Settings::default()),
             panel,
         );
-        let diagnosis = ready(engine.diagnose(&scene().incident(), &scene().context)).unwrap();
+        let diagnosis =
+            poll_ready_future(engine.diagnose(&scene().incident(), &scene().context)).unwrap();
         assert_eq!(
             diagnosis.opinions[0].stance,
             Stance::Agrees,
@@ -252,10 +259,10 @@ fn passages_are_shown_within_the_budget_and_still_support_the_answer() {
 #[test]
 fn models_get_identical_independent_requests() {
     let (first, second) = (
-        answering("first", "bad_deployment", "pricing", "rollback"),
-        answering("second", "unknown", "pricing", "none"),
+        model_with_fixed_answer("first", "bad_deployment", "pricing", "rollback"),
+        model_with_fixed_answer("second", "unknown", "pricing", "none"),
     );
-    let advised = asked(&scene(), &[&first, &second]);
+    let advised = diagnose_with_models(&scene(), &[&first, &second]);
     let shown = |p: &MockModel| {
         p.asked
             .lock()
@@ -288,15 +295,22 @@ fn models_get_identical_independent_requests() {
 #[test]
 fn dissent_lowers_the_confidence_and_agreement_never_raises_it() {
     let mut dissents = 0;
-    for scene in [disputed(), ambiguous(), super::causes::memory_limit()] {
+    for scene in [
+        crash_looping_rollout_scene(),
+        bad_deployment_with_oom_kill_scene(),
+        super::causes::low_memory_limit_scene(),
+    ] {
         let alone = EvidenceEngine::new(RETRIEVER.clone(), Settings::default())
             .diagnose_now(&scene.incident(), &scene.context)
             .unwrap();
         for cause in Cause::ALL {
             for service in ["pricing", "cart", "web", "db"] {
-                let one = answering("one", cause.as_str(), service, "none");
-                let two = answering("two", cause.as_str(), service, "none");
-                let (by_one, by_two) = (asked(&scene, &[&one]), asked(&scene, &[&one, &two]));
+                let one = model_with_fixed_answer("one", cause.as_str(), service, "none");
+                let two = model_with_fixed_answer("two", cause.as_str(), service, "none");
+                let (by_one, by_two) = (
+                    diagnose_with_models(&scene, &[&one]),
+                    diagnose_with_models(&scene, &[&one, &two]),
+                );
                 assert!(
                     by_two.confidence <= by_one.confidence && by_one.confidence <= alone.confidence
                 );
@@ -323,8 +337,8 @@ fn dissent_lowers_the_confidence_and_agreement_never_raises_it() {
 #[test]
 fn model_suggestion_causes_no_action() {
     let faint = Scene::new(120)
-        .shows("pricing", Symptom::ErrorRateHigh, 60)
-        .shows("pricing", Symptom::ErrorLogsHigh, 60);
+        .with_symptom("pricing", Symptom::ErrorRateHigh, 60)
+        .with_symptom("pricing", Symptom::ErrorLogsHigh, 60);
     assert!(matches!(
         faint.diagnose().verdict,
         Verdict::Abstained { .. }
@@ -332,10 +346,10 @@ fn model_suggestion_causes_no_action() {
     for cause in Cause::ALL {
         for service in ["pricing", "cart"] {
             let (one, two) = (
-                answering("one", cause.as_str(), service, "none"),
-                answering("two", cause.as_str(), service, "none"),
+                model_with_fixed_answer("one", cause.as_str(), service, "none"),
+                model_with_fixed_answer("two", cause.as_str(), service, "none"),
             );
-            let advised = asked(&faint, &[&one, &two]);
+            let advised = diagnose_with_models(&faint, &[&one, &two]);
             assert!(
                 matches!(advised.verdict, Verdict::Abstained { .. }),
                 "{cause} on {service}: {:?}",
@@ -347,10 +361,13 @@ fn model_suggestion_causes_no_action() {
 
 #[test]
 fn skips_models_for_self_healing_incident() {
-    let ebbing = Scene::new(120).shows("cart", Symptom::TrafficHigh, 60);
-    assert!(matches!(ebbing.abstains(), Abstention::SelfHealing { .. }));
-    let model = answering("m", "load_surge", "cart", "scale");
-    asked(&ebbing, &[&model]);
+    let ebbing = Scene::new(120).with_symptom("cart", Symptom::TrafficHigh, 60);
+    assert!(matches!(
+        ebbing.expect_abstention(),
+        Abstention::SelfHealing { .. }
+    ));
+    let model = model_with_fixed_answer("m", "load_surge", "cart", "scale");
+    diagnose_with_models(&ebbing, &[&model]);
     assert!(model.asked.lock().unwrap().is_empty());
 }
 
@@ -365,12 +382,12 @@ fn no_planted_secret_is_in_what_a_model_is_sent() {
         "q1w2e3r4t5y6",
     ];
     let mut scene = scene()
-        .newest(|a| {
+        .edit_last_anomaly(|a| {
             a.series =
                 "log of login: password=hunter2 for jane.doe@example.com from 203.0.113.7".into()
         })
-        .shows("pricing", Symptom::SecurityFinding, 70)
-        .newest(|a| {
+        .with_symptom("pricing", Symptom::SecurityFinding, 70)
+        .edit_last_anomaly(|a| {
             a.object = Some(
                 "curl -H 'Authorization: Bearer q1w2e3r4t5y6' with AKIAQYLPMN5HHHFPZAM2".into(),
             )
@@ -387,9 +404,9 @@ fn no_planted_secret_is_in_what_a_model_is_sent() {
     };
     let retriever =
         Arc::new(Retriever::new(shipped().into_iter().chain([leak]).collect(), None).unwrap());
-    let model = answering("m", "bad_deployment", "pricing", "rollback");
-    ready(
-        engine(&retriever, &[&model], PLENTY, Settings::default())
+    let model = model_with_fixed_answer("m", "bad_deployment", "pricing", "rollback");
+    poll_ready_future(
+        engine_with_models(&retriever, &[&model], GENEROUS_CAPS, Settings::default())
             .diagnose(&scene.incident(), &scene.context),
     )
     .unwrap();
@@ -422,12 +439,12 @@ fn strong_rival_blocks_cause_at_any_threshold() {
     let mut rivalled = 0;
     for scene in [
         scene(),
-        ambiguous(),
-        ambiguous().rises("pricing", 10),
-        super::causes::memory_limit().rollout("cart", 20),
+        bad_deployment_with_oom_kill_scene(),
+        bad_deployment_with_oom_kill_scene().with_rising_memory("pricing", 10),
+        super::causes::low_memory_limit_scene().with_rollout("cart", 20),
     ] {
         let incident = scene.incident();
-        let weighed = crate::reason::weigh(
+        let weighed = crate::reason::score_all_causes(
             &incident,
             &scene.context,
             &crate::rank(&incident, &scene.context),
@@ -456,17 +473,17 @@ fn strong_rival_blocks_cause_at_any_threshold() {
 }
 
 #[test]
-fn models_do_not_make_a_quarantine_of_one_warning() {
+fn models_cannot_turn_minor_finding_into_quarantine() {
     let warned = |score: f64| {
         let scene = Scene::new(120)
-            .agent(AgentKind::SecOps)
-            .shows("mail", Symptom::SecurityFinding, 110)
-            .newest(|a| a.score = score);
+            .with_agent(AgentKind::SecOps)
+            .with_symptom("mail", Symptom::SecurityFinding, 110)
+            .edit_last_anomaly(|a| a.score = score);
         let (first, second) = (
-            answering("a", "suspicious_workload", "mail", "quarantine"),
-            answering("b", "suspicious_workload", "mail", "quarantine"),
+            model_with_fixed_answer("a", "suspicious_workload", "mail", "quarantine"),
+            model_with_fixed_answer("b", "suspicious_workload", "mail", "quarantine"),
         );
-        asked(&scene, &[&first, &second]).verdict
+        diagnose_with_models(&scene, &[&first, &second]).verdict
     };
     assert!(matches!(
         warned(10.0),

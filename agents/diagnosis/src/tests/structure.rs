@@ -1,6 +1,6 @@
 use super::*;
 use crate::rank;
-use crate::reason::weigh;
+use crate::reason::score_all_causes;
 use crate::validate::{Rejection, validate};
 use picket_core::action::{Action, Remediation};
 use picket_core::cause::Cause;
@@ -12,12 +12,12 @@ use proptest::prelude::*;
 
 pub(super) fn scene() -> Scene {
     Scene::new(120)
-        .rollout("pricing", 50)
-        .shows("pricing", Symptom::ErrorRateHigh, 60)
-        .shows("cart", Symptom::ErrorRateHigh, 65)
+        .with_rollout("pricing", 50)
+        .with_symptom("pricing", Symptom::ErrorRateHigh, 60)
+        .with_symptom("cart", Symptom::ErrorRateHigh, 65)
 }
 
-fn evidence() -> Vec<Evidence> {
+fn sample_evidence() -> Vec<Evidence> {
     vec![
         Evidence {
             id: "e1".into(),
@@ -55,20 +55,20 @@ fn hypothesis_of(cause: Cause, service: &str, citations: &[&str]) -> Hypothesis 
     }
 }
 
-fn rollback(service: &str) -> Action {
+fn rollback_action(service: &str) -> Action {
     Action {
         service: id(service),
         remediation: Remediation::Rollback { to_revision: 3 },
     }
 }
 
-fn passages() -> Vec<Passage> {
+fn rollback_runbook_passages() -> Vec<Passage> {
     RETRIEVER
         .search("bad deployment rollback errors after a rollout", 8)
         .unwrap()
 }
 
-fn check(
+fn validate_in_scene(
     scene: &Scene,
     hypothesis: &Hypothesis,
     action: Option<&Action>,
@@ -77,14 +77,14 @@ fn check(
     validate(
         hypothesis,
         action,
-        &evidence(),
+        &sample_evidence(),
         passages,
         &scene.incident(),
         &scene.context,
     )
 }
 
-fn contradicted(result: Result<Vec<DocumentId>, Rejection>, says: &str) {
+fn assert_contradicted(result: Result<Vec<DocumentId>, Rejection>, says: &str) {
     match result {
         Err(Rejection::Contradicted(why)) => {
             assert!(why.contains(says), "`{why}` does not say `{says}`")
@@ -95,11 +95,11 @@ fn contradicted(result: Result<Vec<DocumentId>, Rejection>, says: &str) {
 
 #[test]
 fn a_sound_hypothesis_passes_with_its_runbooks() {
-    let documents = check(
+    let documents = validate_in_scene(
         &scene(),
         &hypothesis_of(Cause::BadDeployment, "pricing", &["e1", "e2"]),
-        Some(&rollback("pricing")),
-        &passages(),
+        Some(&rollback_action("pricing")),
+        &rollback_runbook_passages(),
     )
     .unwrap();
     assert!(
@@ -115,11 +115,11 @@ fn an_uncited_hypothesis_is_discarded() {
     // graph, and evidence against the cause.
     for citations in [&[][..], &["e1", "e9"], &["e2"], &["e3"]] {
         assert_eq!(
-            check(
+            validate_in_scene(
                 &scene(),
                 &hypothesis_of(Cause::BadDeployment, "pricing", citations),
                 None,
-                &passages()
+                &rollback_runbook_passages()
             ),
             Err(Rejection::Uncited),
             "{citations:?}"
@@ -130,92 +130,102 @@ fn an_uncited_hypothesis_is_discarded() {
         ..hypothesis_of(Cause::BadDeployment, "pricing", &["e1"])
     };
     assert_eq!(
-        check(&scene(), &nothing, None, &passages()),
+        validate_in_scene(&scene(), &nothing, None, &rollback_runbook_passages()),
         Err(Rejection::NoCause)
     );
 }
 
 #[test]
-fn the_structure_can_contradict() {
+fn rejects_hypothesis_that_contradicts_incident_or_runbooks() {
     let cite = &["e1"][..];
     let elsewhere = Action {
         service: id("cart"),
-        ..rollback("pricing")
+        ..rollback_action("pricing")
     };
     let wrong_kind = Action {
         service: id("pricing"),
         remediation: Remediation::RolloutRestart,
     };
     let bad = hypothesis_of(Cause::BadDeployment, "pricing", cite);
-    contradicted(
-        check(&scene(), &bad, Some(&elsewhere), &passages()),
+    assert_contradicted(
+        validate_in_scene(
+            &scene(),
+            &bad,
+            Some(&elsewhere),
+            &rollback_runbook_passages(),
+        ),
         "the action is on",
     );
-    contradicted(
-        check(&scene(), &bad, Some(&wrong_kind), &passages()),
+    assert_contradicted(
+        validate_in_scene(
+            &scene(),
+            &bad,
+            Some(&wrong_kind),
+            &rollback_runbook_passages(),
+        ),
         "is no remedy for bad_deployment",
     );
-    contradicted(
-        check(&scene(), &bad, Some(&rollback("pricing")), &[]),
+    assert_contradicted(
+        validate_in_scene(&scene(), &bad, Some(&rollback_action("pricing")), &[]),
         "no runbook",
     );
-    contradicted(
-        check(
+    assert_contradicted(
+        validate_in_scene(
             &scene(),
             &hypothesis_of(Cause::BadDeployment, "mail", cite),
             None,
-            &passages(),
+            &rollback_runbook_passages(),
         ),
         "not part of the incident",
     );
-    contradicted(
-        check(
+    assert_contradicted(
+        validate_in_scene(
             &scene(),
             &hypothesis_of(Cause::BadDeployment, "cart", cite),
             None,
-            &passages(),
+            &rollback_runbook_passages(),
         ),
         "needs evidence that is missing: no rollout of cart",
     );
-    contradicted(
-        check(
+    assert_contradicted(
+        validate_in_scene(
             &scene(),
             &hypothesis_of(Cause::StuckProcess, "pricing", cite),
             None,
-            &passages(),
+            &rollback_runbook_passages(),
         ),
         "needs evidence that is missing",
     );
-    contradicted(
-        check(
+    assert_contradicted(
+        validate_in_scene(
             &scene(),
             &Hypothesis {
                 probability: f64::NAN,
                 ..bad
             },
             None,
-            &passages(),
+            &rollback_runbook_passages(),
         ),
         "not a number",
     );
 }
 
 #[test]
-fn an_effect_does_not_come_before_its_cause() {
+fn rejects_cause_that_began_after_its_effect() {
     let late = Scene::new(400)
-        .rollout("pricing", 290)
-        .shows("cart", Symptom::ErrorRateHigh, 60)
-        .shows("pricing", Symptom::ErrorRateHigh, 300);
-    contradicted(
-        check(
+        .with_rollout("pricing", 290)
+        .with_symptom("cart", Symptom::ErrorRateHigh, 60)
+        .with_symptom("pricing", Symptom::ErrorRateHigh, 300);
+    assert_contradicted(
+        validate_in_scene(
             &late,
             &hypothesis_of(Cause::BadDeployment, "pricing", &["e1"]),
             None,
-            &passages(),
+            &rollback_runbook_passages(),
         ),
         "an effect does not come first",
     );
-    let why = late.abstains();
+    let why = late.expect_abstention();
     assert!(
         matches!(
             why,
@@ -251,18 +261,18 @@ fn without_a_runbook_for_the_remedy_the_engine_abstains() {
 }
 
 #[test]
-fn the_rank_goes_from_callers_to_callees() {
+fn ranking_passes_scores_from_callers_to_callees() {
     let scene = Scene::new(120)
-        .shows("web", Symptom::LatencyHigh, 62)
-        .waits_for("web", "cart", 62)
-        .shows("cart", Symptom::LatencyHigh, 61)
-        .waits_for("cart", "pricing", 61)
-        .shows("pricing", Symptom::LatencyHigh, 60);
+        .with_symptom("web", Symptom::LatencyHigh, 62)
+        .with_slow_dependency("web", "cart", 62)
+        .with_symptom("cart", Symptom::LatencyHigh, 61)
+        .with_slow_dependency("cart", "pricing", 61)
+        .with_symptom("pricing", Symptom::LatencyHigh, 60);
     let ranked = rank(&scene.incident(), &scene.context);
     assert_eq!(ranked[0].service, id("pricing"));
     assert!((ranked[0].score - 1.0).abs() < 1e-9 && !ranked[0].reasons.is_empty());
     assert_eq!(ranked.last().unwrap().service, id("web"));
-    let changed = scene.rollout("cart", 55);
+    let changed = scene.with_rollout("cart", 55);
     let score = |name| {
         rank(&changed.incident(), &changed.context)
             .into_iter()
@@ -304,24 +314,24 @@ proptest! {
     /// Whatever the input is, probabilities are between 0 and 1, named causes cite evidence, and
     /// actions are remedies of their cause.
     #[test]
-    fn any_incident_is_answered_soundly(
+    fn diagnosis_invariants_hold_for_any_incident(
         shown in prop::collection::vec((0usize..8, 0usize..14, 0i64..200, prop::num::f64::ANY), 1..12),
         rolled in prop::option::of((0usize..8, 0i64..200)),
     ) {
         let names = ["web", "cart", "search", "pricing", "db", "index", "mail", "billing"];
         let mut scene = Scene::new(220);
         for (service, symptom, onset, score) in shown {
-            scene = scene.shows(names[service], SYMPTOMS[symptom], onset).newest(|a| a.score = score);
+            scene = scene.with_symptom(names[service], SYMPTOMS[symptom], onset).edit_last_anomaly(|a| a.score = score);
         }
         if let Some((service, when)) = rolled {
-            scene = scene.rollout(names[service], when);
+            scene = scene.with_rollout(names[service], when);
         }
         let incident = scene.incident();
         let ranked = rank(&incident, &scene.context);
         for r in &ranked {
             prop_assert!((0.0..=1.0).contains(&r.score));
         }
-        for weighed in weigh(&incident, &scene.context, &ranked) {
+        for weighed in score_all_causes(&incident, &scene.context, &ranked) {
             prop_assert!((0.0..=0.99).contains(&weighed.probability));
         }
         let diagnosis = scene.diagnose();

@@ -1,4 +1,4 @@
-use super::causes::memory_limit;
+use super::causes::low_memory_limit_scene;
 use super::{Scene, shipped};
 use crate::team::{FoundPassage, ShortVector, TeamLibrary, read};
 use crate::{EvidenceEngine, Retriever, Settings};
@@ -10,11 +10,11 @@ use std::sync::Arc;
 
 /// A library that returns its only document for each query. A person confirmed what it supports if
 /// `is_confirmed`.
-struct Library {
+struct SingleRunbookLibrary {
     is_confirmed: bool,
 }
 
-impl TeamLibrary for Library {
+impl TeamLibrary for SingleRunbookLibrary {
     fn find(&self, _: &str, _: Option<&ShortVector>) -> Vec<FoundPassage> {
         let text = "# Container killed for memory\nIf a container was OOMKilled, ask Ann, then \
                     increase the memory limit.\n";
@@ -33,7 +33,7 @@ impl TeamLibrary for Library {
 fn diagnose(documents: Vec<Document>, scene: &Scene, is_confirmed: bool) -> Diagnosis {
     let retriever = Retriever::new(documents, None)
         .unwrap()
-        .with_team(Arc::new(Library { is_confirmed }));
+        .with_team(Arc::new(SingleRunbookLibrary { is_confirmed }));
     EvidenceEngine::new(Arc::new(retriever), Settings::default())
         .diagnose_now(&scene.incident(), &scene.context)
         .unwrap()
@@ -48,11 +48,11 @@ fn is_cited(diagnosis: &Diagnosis) -> bool {
 
 #[test]
 fn a_runbook_of_the_team_is_cited_beside_the_built_in_ones_about_the_cause() {
-    let killed = diagnose(shipped(), &memory_limit(), false);
+    let killed = diagnose(shipped(), &low_memory_limit_scene(), false);
     assert!(is_cited(&killed), "{killed:?}");
     let filling = diagnose(
         shipped(),
-        &Scene::new(600).shows("cart", Symptom::DiskFilling, 540),
+        &Scene::new(600).with_symptom("cart", Symptom::DiskFilling, 540),
         false,
     );
     assert!(!is_cited(&filling), "{filling:?}");
@@ -64,12 +64,12 @@ fn a_runbook_of_the_team_supports_an_action_once_confirmed() {
         .into_iter()
         .filter(|document| document.cause != Some(Cause::MemoryLimitTooLow))
         .collect();
-    let unconfirmed = diagnose(others.clone(), &memory_limit(), false);
+    let unconfirmed = diagnose(others.clone(), &low_memory_limit_scene(), false);
     assert!(
         is_cited(&unconfirmed) && unconfirmed.documents.is_empty(),
         "{unconfirmed:?}"
     );
-    let confirmed = diagnose(others, &memory_limit(), true);
+    let confirmed = diagnose(others, &low_memory_limit_scene(), true);
     assert!(
         is_cited(&confirmed) && confirmed.documents == ["team/oom".into()],
         "{confirmed:?}"

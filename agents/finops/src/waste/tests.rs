@@ -10,7 +10,7 @@ const START: Timestamp = Timestamp(1_700_000_000_000);
 const STEPS_A_DAY: i64 = DAY_MS / STEP_MS;
 
 /// A workload of two pods that uses a twentieth of the CPU that it requests.
-struct Workload {
+struct SimulatedWorkload {
     detector: Detector,
     now: Timestamp,
     /// Number of requests that each pod has served since its start; `None` if
@@ -21,7 +21,7 @@ struct Workload {
     replicas: Option<u32>,
 }
 
-impl Workload {
+impl SimulatedWorkload {
     fn new(served: Option<u64>) -> Self {
         let detector = Detector::new(DetectionSettings::default());
         Self {
@@ -33,7 +33,7 @@ impl Workload {
         }
     }
 
-    fn report(&mut self, pod: usize, name: &str, value: MetricValue) {
+    fn report_pod_metric(&mut self, pod: usize, name: &str, value: MetricValue) {
         let resource = Resource {
             service: service(),
             pod: Some(format!("dns-{pod}")),
@@ -51,19 +51,19 @@ impl Workload {
     }
 
     /// Lets the given number of days pass and returns the findings at their end.
-    fn after_days(&mut self, days: f64) -> Vec<Anomaly> {
+    fn findings_after_days(&mut self, days: f64) -> Vec<Anomaly> {
         let mut found = Vec::new();
         for _ in 0..(days * STEPS_A_DAY as f64) as i64 {
             self.now = self.now.plus_ms(STEP_MS);
             for pod in 0..2 {
                 let gauge = |value| MetricValue::Gauge { value };
-                self.report(pod, "k8s.container.cpu_request", gauge(0.2));
-                self.report(pod, "k8s.container.memory_request", gauge(200e6));
+                self.report_pod_metric(pod, "k8s.container.cpu_request", gauge(0.2));
+                self.report_pod_metric(pod, "k8s.container.memory_request", gauge(200e6));
                 if pod < self.read.0 {
-                    self.report(pod, "container.cpu.usage", gauge(0.01));
+                    self.report_pod_metric(pod, "container.cpu.usage", gauge(0.01));
                 }
                 if pod < self.read.1 {
-                    self.report(pod, "container.memory.working_set", gauge(20e6));
+                    self.report_pod_metric(pod, "container.memory.working_set", gauge(20e6));
                 }
                 if let Some(served) = self.served {
                     let value = MetricValue::Sum {
@@ -72,7 +72,7 @@ impl Workload {
                         temporality: Temporality::Cumulative,
                         start: START,
                     };
-                    self.report(pod, "http.server.request.duration", value);
+                    self.report_pod_metric(pod, "http.server.request.duration", value);
                 }
             }
             self.detector.tick(self.now);
@@ -91,8 +91,8 @@ fn service() -> ServiceId {
 }
 
 /// Returns for each finding the symptom, the whole days observed, the days needed, and
-/// whether picket may act on it.
-fn summarise(found: &[Anomaly]) -> Vec<(Symptom, f64, f64, bool)> {
+/// whether Picket may act on it.
+fn summarise_findings(found: &[Anomaly]) -> Vec<(Symptom, f64, f64, bool)> {
     found
         .iter()
         .map(|a| {
@@ -108,11 +108,11 @@ fn summarise(found: &[Anomaly]) -> Vec<(Symptom, f64, f64, bool)> {
 
 #[test]
 fn service_without_request_metrics_is_never_idle() {
-    let mut silent = Workload::new(None);
+    let mut silent = SimulatedWorkload::new(None);
     for day in 1..=20 {
         assert!(
             silent
-                .after_days(1.0)
+                .findings_after_days(1.0)
                 .iter()
                 .all(|a| a.symptom != Symptom::Idle),
             "day {day}"
@@ -122,45 +122,45 @@ fn service_without_request_metrics_is_never_idle() {
 
 #[test]
 fn workload_that_is_scaled_up_from_zero_is_watched_for_two_more_weeks() {
-    let mut quiet = Workload::new(Some(0));
-    assert!(quiet.after_days(14.5)[0].is_established());
+    let mut quiet = SimulatedWorkload::new(Some(0));
+    assert!(quiet.findings_after_days(14.5)[0].is_established());
     let at_zero = Readings {
         replicas_desired: Some(0),
         ..Readings::default()
     };
     let found = findings(&mut quiet.detector, &service(), &at_zero, quiet.now);
-    assert_eq!(summarise(&found), []);
+    assert_eq!(summarise_findings(&found), []);
     assert_eq!(
-        summarise(&quiet.after_days(1.5)),
+        summarise_findings(&quiet.findings_after_days(1.5)),
         [(Symptom::Idle, 1.0, 14.0, false)]
     );
 }
 
 #[test]
 fn idle_finding_is_actionable_after_two_weeks() {
-    let mut quiet = Workload::new(Some(7));
-    assert_eq!(summarise(&quiet.after_days(0.9)), []);
+    let mut quiet = SimulatedWorkload::new(Some(7));
+    assert_eq!(summarise_findings(&quiet.findings_after_days(0.9)), []);
     assert_eq!(
-        summarise(&quiet.after_days(2.6)),
+        summarise_findings(&quiet.findings_after_days(2.6)),
         [(Symptom::Idle, 3.0, 14.0, false)]
     );
     assert_eq!(
-        summarise(&quiet.after_days(10.4)),
+        summarise_findings(&quiet.findings_after_days(10.4)),
         [(Symptom::Idle, 13.0, 14.0, false)]
     );
     assert_eq!(
-        summarise(&quiet.after_days(0.2)),
+        summarise_findings(&quiet.findings_after_days(0.2)),
         [(Symptom::Idle, 14.0, 14.0, true)]
     );
     quiet.replicas = None;
     assert_eq!(
-        summarise(&quiet.after_days(0.1)),
+        summarise_findings(&quiet.findings_after_days(0.1)),
         [],
         "the desired replica count is unknown"
     );
     quiet.replicas = Some(3);
     assert_eq!(
-        summarise(&quiet.after_days(0.1)),
+        summarise_findings(&quiet.findings_after_days(0.1)),
         [],
         "one of three pods does not report"
     );
@@ -168,20 +168,20 @@ fn idle_finding_is_actionable_after_two_weeks() {
 
 #[test]
 fn idle_needs_three_times_longest_pause() {
-    let mut monthly = Workload::new(Some(7));
-    monthly.after_days(10.0);
+    let mut monthly = SimulatedWorkload::new(Some(7));
+    monthly.findings_after_days(10.0);
     monthly.served = Some(8);
     assert_eq!(
-        summarise(&monthly.after_days(9.0)),
+        summarise_findings(&monthly.findings_after_days(9.0)),
         [],
         "it has paused for longer before"
     );
     assert_eq!(
-        summarise(&monthly.after_days(16.0)),
+        summarise_findings(&monthly.findings_after_days(16.0)),
         [(Symptom::Idle, 24.0, 30.0, false)]
     );
     assert_eq!(
-        summarise(&monthly.after_days(6.0)),
+        summarise_findings(&monthly.findings_after_days(6.0)),
         [(Symptom::Idle, 30.0, 30.0, true)]
     );
 }
@@ -189,10 +189,10 @@ fn idle_needs_three_times_longest_pause() {
 #[test]
 fn rightsizing_needs_a_day_of_usage_from_every_pod() {
     let found = |read, days| {
-        let mut workload = Workload::new(None);
+        let mut workload = SimulatedWorkload::new(None);
         workload.read = read;
         workload
-            .after_days(days)
+            .findings_after_days(days)
             .iter()
             .map(|a| a.symptom)
             .collect::<Vec<_>>()

@@ -7,7 +7,7 @@ use picket_core::limits::Violation;
 use picket_core::proposal::Work;
 use picket_core::severity::Severity;
 
-fn case() -> Case {
+fn sample_case() -> Case {
     let incident = Incident {
         id: "i".into(),
         agent: AgentKind::Sre,
@@ -71,7 +71,7 @@ fn proposal(incident: &str) -> Proposal {
 
 #[test]
 fn approved_action_is_needed_while_incident_is_open() {
-    let mut one = case();
+    let mut one = sample_case();
     one.incident.anomalies = vec![anomaly(Symptom::LatencyHigh, 60)];
     let mut cases = BTreeMap::from([("i".into(), one)]);
     assert_eq!(is_incident_open(&cases, &proposal("i")), Some(true));
@@ -96,7 +96,7 @@ fn approved_action_is_needed_while_incident_is_open() {
     );
 }
 
-fn withdrawn(rule: LimitRule, approved_by: Option<&str>) -> LedgerEntry {
+fn withdrawn_entry(rule: LimitRule, approved_by: Option<&str>) -> LedgerEntry {
     let work = Work::Do {
         action: proposal("i").action,
     };
@@ -140,12 +140,12 @@ fn reports_impossible_action_and_delays_retry() {
             service: ServiceId::new("east", "shop", "cart"),
             action: Some(proposal("i").action),
         },
-        ..abstained(Abstention::Stale)
+        ..abstaining_diagnosis(Abstention::Stale)
     };
     let why = "not done: the HorizontalPodAutoscaler cart sets its replicas".to_owned();
-    let mut case = case();
+    let mut case = sample_case();
     case.apply_entry(
-        &withdrawn(LimitRule::NotPossible, None),
+        &withdrawn_entry(LimitRule::NotPossible, None),
         Timestamp(1_000),
         4,
     );
@@ -155,18 +155,18 @@ fn reports_impossible_action_and_delays_retry() {
     );
     assert!(
         matches!(
-            case.next_step(&found(1_000 + NOT_POSSIBLE_MS)),
+            case.next_step(&found(1_000 + REFUSED_RETRY_MS)),
             NextStep::Propose(_)
         ),
         "a rollout may be over by then"
     );
     case.apply_entry(
-        &withdrawn(LimitRule::NotPossible, Some("human:kim")),
+        &withdrawn_entry(LimitRule::NotPossible, Some("human:kim")),
         Timestamp(1_000),
         4,
     );
     assert_eq!(
-        case.next_step(&found(1_000 + NOT_POSSIBLE_MS)),
+        case.next_step(&found(1_000 + REFUSED_RETRY_MS)),
         NextStep::Exhausted(why),
         "approval is not requested twice"
     );
@@ -180,9 +180,9 @@ fn gives_up_when_the_only_remedy_was_tried() {
             service: ServiceId::new("east", "shop", "cart"),
             action: None,
         },
-        ..abstained(Abstention::Stale)
+        ..abstaining_diagnosis(Abstention::Stale)
     };
-    let mut case = case();
+    let mut case = sample_case();
     assert!(matches!(
         case.next_step(&without_remedy),
         NextStep::Abstain(_)
@@ -194,7 +194,7 @@ fn gives_up_when_the_only_remedy_was_tried() {
     ));
 }
 
-fn abstained(why: Abstention) -> Diagnosis {
+fn abstaining_diagnosis(why: Abstention) -> Diagnosis {
     Diagnosis {
         incident: "i".into(),
         at: Timestamp(0),
@@ -213,12 +213,12 @@ fn abstained(why: Abstention) -> Diagnosis {
 
 #[test]
 fn resumes_work_on_reopened_incident() {
-    let mut case = case();
+    let mut case = sample_case();
     case.give_up();
     assert!(!case.is_due(Timestamp(60_000)));
     case.reopen(Timestamp(65_000), Timestamp(60_000));
     assert!(!case.is_due(Timestamp(60_000)) && case.is_due(Timestamp(65_000)));
-    case.wait();
+    case.mark_waiting_for_ledger();
     case.reopen(Timestamp(80_000), Timestamp(75_000));
     assert!(case.is_in_flight(), "an act under way is waited for");
 }
@@ -230,7 +230,7 @@ fn info_alerts_do_not_page() {
         score: level.score(),
         ..anomaly(Symptom::CpuHigh, 0)
     };
-    let mut case = case();
+    let mut case = sample_case();
     case.give_up();
     case.incident.anomalies = vec![alert(Level::Info)];
     assert!(!case.needs_person(Timestamp(600_000), 30_000));
@@ -244,22 +244,22 @@ fn info_alerts_do_not_page() {
 #[test]
 fn relapse_reopens_case() {
     let anomaly = |last_seen_s| anomaly(Symptom::MemoryHigh, last_seen_s);
-    let mut case = case();
+    let mut case = sample_case();
     case.give_up();
     case.recovered = Some((Timestamp(100_000), RemediationKind::RolloutRestart));
     case.incident.anomalies = vec![anomaly(95)];
-    case.relapse(Timestamp(105_000), 5_000);
+    case.reopen_if_symptoms_returned(Timestamp(105_000), 5_000);
     assert!(
         !case.is_due(Timestamp(105_000)),
         "the symptom predates the recovery"
     );
     case.incident.anomalies = vec![anomaly(120)];
-    case.relapse(Timestamp(120_000), 60_000);
+    case.reopen_if_symptoms_returned(Timestamp(120_000), 60_000);
     assert!(
         !case.is_due(Timestamp(120_000)),
         "its callers have not reported twice yet"
     );
-    case.relapse(Timestamp(120_000), 5_000);
+    case.reopen_if_symptoms_returned(Timestamp(120_000), 5_000);
     assert!(case.is_due(Timestamp(120_000)));
     assert!(
         case.tried.contains(&RemediationKind::RolloutRestart),
@@ -269,10 +269,10 @@ fn relapse_reopens_case() {
 
 #[test]
 fn pages_immediately_during_cooldown() {
-    let mut case = case();
+    let mut case = sample_case();
     case.mark_cooldown();
     assert!(case.needs_person(Timestamp(1_000), 30_000));
-    case.wait();
+    case.mark_waiting_for_ledger();
     assert!(
         !case.needs_person(Timestamp(40_000), 30_000),
         "it was allowed after all"
@@ -281,21 +281,21 @@ fn pages_immediately_during_cooldown() {
 
 #[test]
 fn abstains_while_it_is_too_early() {
-    let watched = abstained(Abstention::TooEarly {
+    let watched = abstaining_diagnosis(Abstention::TooEarly {
         why: "watched for 3 of 14 days".into(),
     });
     assert_eq!(
-        case().next_step(&watched),
+        sample_case().next_step(&watched),
         NextStep::Abstain("watched for 3 of 14 days".into())
     );
 }
 
 #[test]
 fn delays_page_for_self_healing_fault() {
-    let mut case = case();
-    case.diagnosis = Some(abstained(Abstention::UnknownCause));
+    let mut case = sample_case();
+    case.diagnosis = Some(abstaining_diagnosis(Abstention::UnknownCause));
     assert!(case.needs_person(Timestamp(30_000), 30_000));
-    case.diagnosis = Some(abstained(Abstention::SelfHealing {
+    case.diagnosis = Some(abstaining_diagnosis(Abstention::SelfHealing {
         why: "it ebbs".into(),
     }));
     assert!(!case.needs_person(Timestamp(30_000), 30_000));

@@ -1,8 +1,8 @@
 //! Sends recorded alerts and security events of other systems to a gateway. The `note.txt` of each
 //! case states the expected result.
 
-use super::incidents::Watch;
-use super::text;
+use super::incidents::DetectionPipeline;
+use super::read_data_file;
 use picket_adapters::clock::RunClock;
 use picket_adapters::in_memory::InMemoryBus;
 use picket_core::anomaly::Symptom;
@@ -22,7 +22,7 @@ const NOW: Timestamp = Timestamp(1_796_115_600_000);
 const TOKEN: &str = "0123456789abcdef0123456789abcdef";
 
 /// Posts a body to a gateway and returns the signals that the gateway publishes on the bus.
-async fn sent(path: &str, body: &str) -> Vec<Signal> {
+async fn post_to_gateway(path: &str, body: &str) -> Vec<Signal> {
     let folder = std::env::var("PICKET_DATA").expect("PICKET_DATA names the folder of the data");
     let token = TokenFile::open(format!(
         "{folder}/cases/23-token-saved-with-a-mark/ingest.token"
@@ -95,8 +95,14 @@ async fn alert_opens_incident_for_its_subject() {
             Symptom::AlertFiring,
         ),
     ] {
-        let mut watch = Watch::new();
-        watch.play(sent("/alertmanager", &text(&format!("cases/{case}/alert.json"))).await);
+        let mut watch = DetectionPipeline::new();
+        watch.play(
+            post_to_gateway(
+                "/alertmanager",
+                &read_data_file(&format!("cases/{case}/alert.json")),
+            )
+            .await,
+        );
         assert_eq!(
             watch.opened,
             [(service.to_owned(), vec![symptom])],
@@ -108,10 +114,10 @@ async fn alert_opens_incident_for_its_subject() {
 #[tokio::test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 async fn deduplicates_and_resolves_alert() {
-    let alert = text("cases/05-critical-alert-without-effect/alert.json");
-    let mut watch = Watch::new();
+    let alert = read_data_file("cases/05-critical-alert-without-effect/alert.json");
+    let mut watch = DetectionPipeline::new();
     for _ in 0..3 {
-        watch.play(sent("/alertmanager", &alert).await);
+        watch.play(post_to_gateway("/alertmanager", &alert).await);
     }
     assert_eq!(
         (watch.opened.len(), watch.severities()),
@@ -120,17 +126,17 @@ async fn deduplicates_and_resolves_alert() {
     let over = alert
         .replace("\"firing\"", "\"resolved\"")
         .replace("0001-01-01T00:00:00Z", "2026-12-01T09:00:00Z");
-    watch.play(sent("/alertmanager", &over).await);
-    watch.pass(60_000);
+    watch.play(post_to_gateway("/alertmanager", &over).await);
+    watch.advance_time(60_000);
     assert_eq!((watch.opened.len(), watch.open()), (1, Vec::new()));
 }
 
 #[tokio::test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 async fn attributes_event_with_null_tags() {
-    let signals = sent(
+    let signals = post_to_gateway(
         "/falco",
-        &text("cases/24-falco-event-with-null-tags/event.json"),
+        &read_data_file("cases/24-falco-event-with-null-tags/event.json"),
     )
     .await;
     let [Signal::Event(event)] = &signals[..] else {

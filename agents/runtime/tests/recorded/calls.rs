@@ -1,15 +1,15 @@
 //! Tests request metrics from recordings of SDKs and connectors.
 
-use super::{detector, signals, workload};
+use super::{detector, read_signals, workload_name};
 use picket_core::signal::{MetricValue, Signal};
 use picket_detection::measure::{Meaning, Peer, meaning};
 
 /// Returns the calls in a file: workload, side, peer, count, total milliseconds, and whether they
 /// failed.
-fn calls(file: &str) -> Vec<String> {
+fn summarise_calls_in_file(file: &str) -> Vec<String> {
     let detector = detector();
     let mut rows = Vec::new();
-    for signal in signals(&format!("otel/metrics/{file}.json")) {
+    for signal in read_signals(&format!("otel/metrics/{file}.json")) {
         let Signal::Metric(point) = &signal else {
             continue;
         };
@@ -26,7 +26,7 @@ fn calls(file: &str) -> Vec<String> {
         let failed = if calls.failed { ", failed" } else { "" };
         let row = format!(
             "{} {:?}{peer} {count} in {:.0} ms{failed}",
-            workload(&detector, &signal),
+            workload_name(&detector, &signal),
             calls.side,
             sum * calls.to_ms
         );
@@ -41,7 +41,7 @@ fn calls(file: &str) -> Vec<String> {
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn reads_old_and_new_semantic_conventions() {
     assert_eq!(
-        calls("python-flask")[..6],
+        summarise_calls_in_file("python-flask")[..6],
         [
             "/storefront Served 18 in 1069 ms",
             "/storefront Served 6 in 280 ms, failed",
@@ -52,7 +52,7 @@ fn reads_old_and_new_semantic_conventions() {
         ]
     );
     assert_eq!(
-        calls("python-fastapi")[..4],
+        summarise_calls_in_file("python-fastapi")[..4],
         [
             "/catalog Served 18 in 653 ms",
             "/catalog Served 6 in 186 ms, failed",
@@ -62,7 +62,7 @@ fn reads_old_and_new_semantic_conventions() {
         "404 is the caller's fault"
     );
     assert_eq!(
-        calls("node-express")[..7],
+        summarise_calls_in_file("node-express")[..7],
         [
             "/gateway Served 12 in 1312 ms",
             "/gateway Served 6 in 512 ms, failed",
@@ -73,7 +73,10 @@ fn reads_old_and_new_semantic_conventions() {
             "/gateway Sent to 127.0.0.1:8101 6 in 406 ms, failed",
         ]
     );
-    assert_eq!(calls("python-celery-worker"), ["/mailer Served 8 in 7 ms"]);
+    assert_eq!(
+        summarise_calls_in_file("python-celery-worker"),
+        ["/mailer Served 8 in 7 ms"]
+    );
 }
 
 #[test]
@@ -83,18 +86,21 @@ fn a_refused_connection_is_a_failed_call() {
         "/storefront Served 3 in 74 ms, failed",
         "/storefront Sent to 127.0.0.1:8109 3 in 1 ms, failed",
     ];
-    assert_eq!(calls("python-flask-dependency-down"), expected);
+    assert_eq!(
+        summarise_calls_in_file("python-flask-dependency-down"),
+        expected
+    );
 }
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn reads_calls_from_proxies_and_connectors() {
     assert_eq!(
-        calls("prometheus-envoy"),
+        summarise_calls_in_file("prometheus-envoy"),
         ["default/envoy Sent to service_envoyproxy_io 5 in 445 ms"]
     );
     assert_eq!(
-        calls("built-spanmetrics"),
+        summarise_calls_in_file("built-spanmetrics"),
         [
             "/gateway Served 429 in 20109 ms",
             "/gateway Served 6 in 585 ms, failed",
@@ -102,7 +108,7 @@ fn reads_calls_from_proxies_and_connectors() {
         ]
     );
     assert_eq!(
-        calls("servicegraph"),
+        summarise_calls_in_file("servicegraph"),
         [
             "/bar-requester Served 1 in 0 ms",
             "/foo-server Sent to bar-requester 1 in 0 ms"

@@ -1,22 +1,22 @@
 //! Problems that users encountered with other systems. Each case's `note.txt` states the expected
 //! result.
 
-use super::incidents::{Watch, lines};
-use super::signals;
+use super::incidents::{DetectionPipeline, read_signals_by_line};
+use super::read_signals;
 use picket_core::anomaly::Symptom;
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn accepts_empty_lists_and_newer_fields() {
     assert_eq!(
-        signals("cases/04-attribute-with-an-empty-list/spans.json")[0]
+        read_signals("cases/04-attribute-with-an-empty-list/spans.json")[0]
             .resource()
             .service
             .name,
         "recommendation"
     );
     assert_eq!(
-        signals("cases/06-entity-without-a-schema/metrics.json")[0]
+        read_signals("cases/06-entity-without-a-schema/metrics.json")[0]
             .resource()
             .service
             .name,
@@ -27,8 +27,10 @@ fn accepts_empty_lists_and_newer_fields() {
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn attributes_crash_loop_event_to_deployment() {
-    let mut watch = Watch::new();
-    watch.play(signals("cases/07-event-of-the-events-receiver/event.json"));
+    let mut watch = DetectionPipeline::new();
+    watch.play(read_signals(
+        "cases/07-event-of-the-events-receiver/event.json",
+    ));
     assert_eq!(
         watch.opened,
         [("events-a/checkout".to_owned(), vec![Symptom::CrashLoop])]
@@ -38,8 +40,10 @@ fn attributes_crash_loop_event_to_deployment() {
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn detects_leak_in_pod_with_sidecar() {
-    let mut watch = Watch::new();
-    watch.play(lines("cases/11-leak-beside-a-sidecar/leak.jsonl"));
+    let mut watch = DetectionPipeline::new();
+    watch.play(read_signals_by_line(
+        "cases/11-leak-beside-a-sidecar/leak.jsonl",
+    ));
     assert_eq!(
         watch.opened,
         [("sidecars/orders".to_owned(), vec![Symptom::MemoryHigh])]
@@ -49,8 +53,10 @@ fn detects_leak_in_pod_with_sidecar() {
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn restarts_of_a_pod_belong_to_its_workload() {
-    let mut watch = Watch::new();
-    watch.play(lines("cases/17-pod-without-its-owner/restarts.jsonl"));
+    let mut watch = DetectionPipeline::new();
+    watch.play(read_signals_by_line(
+        "cases/17-pod-without-its-owner/restarts.jsonl",
+    ));
     assert_eq!(
         watch.opened,
         [("owners/cart".to_owned(), vec![Symptom::Restarts])]
@@ -60,7 +66,7 @@ fn restarts_of_a_pod_belong_to_its_workload() {
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn reads_file_exporter_output() {
-    let kept = lines("cases/22-telemetry-kept-in-a-file/export.jsonl");
+    let kept = read_signals_by_line("cases/22-telemetry-kept-in-a-file/export.jsonl");
     assert_eq!(
         kept.iter()
             .map(|signal| signal.resource().service.name.as_str())
@@ -73,7 +79,7 @@ fn reads_file_exporter_output() {
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn reads_the_heap_limit_that_rightsizing_must_respect() {
     let mut detector = super::detector();
-    let sent = signals("cases/10-java-heap-cut-below-its-maximum/every-5-seconds.json");
+    let sent = read_signals("cases/10-java-heap-cut-below-its-maximum/every-5-seconds.json");
     for signal in &sent {
         detector.observe(signal);
     }

@@ -3,8 +3,8 @@
 //!
 //! Names, units, attributes and missing fields come from the recordings. Only the values change.
 
-use super::incidents::Watch;
-use super::signals;
+use super::incidents::DetectionPipeline;
+use super::read_signals;
 use picket_core::anomaly::Symptom;
 use picket_core::diagnosis::{Abstention, Verdict};
 use picket_core::ids::ServiceId;
@@ -14,14 +14,14 @@ use picket_core::workload_names::{PodNames, WorkloadNames};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 
-const START: Timestamp = Timestamp(1_797_555_300_000);
-const LIMIT: f64 = 536_870_912.0;
+const SIMULATION_START: Timestamp = Timestamp(1_797_555_300_000);
+const MEMORY_LIMIT_BYTES: f64 = 536_870_912.0;
 const PODS: usize = 2;
 /// Suffixes of the pods' names. The last one belongs to the pod that a release adds.
-const HASHES: [&str; PODS + 1] = ["x2x7p", "9kdzm", "h4tqs"];
+const POD_NAME_SUFFIXES: [&str; PODS + 1] = ["x2x7p", "9kdzm", "h4tqs"];
 /// The hashes of the pod templates before and after a release.
-const TEMPLATES: [&str; 2] = ["6f9c7d5b8", "5c8d4f7b9"];
-const ORDERS: usize = 1;
+const POD_TEMPLATE_HASHES: [&str; 2] = ["6f9c7d5b8", "5c8d4f7b9"];
+const ORDERS_INDEX: usize = 1;
 /// The Deployment, the service name that its program reports, and the recording of a similar SDK.
 const SERVICES: [(&str, &str, &str); 4] = [
     ("gateway", "gateway", "node-express"),
@@ -43,7 +43,7 @@ enum Fault {
     Disk,
 }
 
-/// The change of `orders` at the beginning of the fault.
+/// What happens to `orders` when the fault begins.
 #[derive(Copy, Clone, Debug, PartialEq)]
 enum Trigger {
     Nothing,
@@ -56,7 +56,7 @@ enum Trigger {
 
 /// The counters of one pod.
 #[derive(Clone, Default)]
-struct Pod {
+struct PodCounters {
     /// Index of its template.
     template: usize,
     /// The second at which its counters started.
@@ -67,19 +67,19 @@ struct Pod {
     histograms: Vec<(Vec<u64>, f64)>,
 }
 
-struct Cluster {
+struct SimulatedCluster {
     /// Whether the Collector's `k8sattributes` processor adds attributes. Without them, the
     /// observer's names identify the workload.
     marked: bool,
     containers: Vec<MetricPoint>,
     sdk: Vec<Vec<MetricPoint>>,
-    pods: Vec<Vec<Pod>>,
+    pods: Vec<Vec<PodCounters>>,
     with: Trigger,
     rng: ChaCha8Rng,
 }
 
-fn points(path: &str) -> Vec<MetricPoint> {
-    let all = signals(path).into_iter().filter_map(|signal| {
+fn read_metric_points(path: &str) -> Vec<MetricPoint> {
+    let all = read_signals(path).into_iter().filter_map(|signal| {
         if let Signal::Metric(point) = signal {
             Some(point)
         } else {
@@ -91,9 +91,9 @@ fn points(path: &str) -> Vec<MetricPoint> {
     all.into_iter().filter(|point| point.at == first).collect()
 }
 
-impl Cluster {
+impl SimulatedCluster {
     fn new(seed: u64, marked: bool) -> Self {
-        let mut containers = points("otel/metrics/built-oom-kill.json");
+        let mut containers = read_metric_points("otel/metrics/built-oom-kill.json");
         // Metrics of the Deployment itself have no pod.
         containers.retain(|point| point.resource.pod.is_some());
         Self {
@@ -101,13 +101,13 @@ impl Cluster {
             containers,
             sdk: SERVICES
                 .iter()
-                .map(|(_, _, file)| points(&format!("otel/metrics/{file}.json")))
+                .map(|(_, _, file)| read_metric_points(&format!("otel/metrics/{file}.json")))
                 .collect(),
             pods: vec![
                 vec![
-                    Pod {
+                    PodCounters {
                         started: -1,
-                        ..Pod::default()
+                        ..PodCounters::default()
                     };
                     PODS
                 ];
@@ -118,32 +118,32 @@ impl Cluster {
         }
     }
 
-    fn begin(&mut self, with: Trigger, fault: Fault, second: i64) {
-        let new = Pod {
+    fn begin_fault(&mut self, with: Trigger, fault: Fault, second: i64) {
+        let new = PodCounters {
             template: 1,
             started: second,
-            ..Pod::default()
+            ..PodCounters::default()
         };
         match (with, fault) {
-            (Trigger::Release, Fault::CrashLoop) => self.pods[ORDERS].push(new),
-            (Trigger::Release, _) => self.pods[ORDERS] = vec![new; PODS],
+            (Trigger::Release, Fault::CrashLoop) => self.pods[ORDERS_INDEX].push(new),
+            (Trigger::Release, _) => self.pods[ORDERS_INDEX] = vec![new; PODS],
             _ => {}
         }
         self.with = with;
     }
 
-    fn unit(&mut self) -> f64 {
+    fn random_fraction(&mut self) -> f64 {
         f64::from(self.rng.next_u32() >> 8) / f64::from(1_u32 << 24)
     }
 
-    fn around(&mut self, value: f64, share: f64) -> f64 {
-        value * (1.0 + share * ((0..12).map(|_| self.unit()).sum::<f64>() - 6.0))
+    fn add_noise(&mut self, value: f64, share: f64) -> f64 {
+        value * (1.0 + share * ((0..12).map(|_| self.random_fraction()).sum::<f64>() - 6.0))
     }
 
     /// Returns the signals of one second. `fault_age_s` is the number of seconds since the
     /// beginning of the fault.
-    fn report(&mut self, second: i64, fault: Fault, fault_age_s: i64) -> Vec<Signal> {
-        let at = START.plus_ms(second * 1_000);
+    fn signals_at_second(&mut self, second: i64, fault: Fault, fault_age_s: i64) -> Vec<Signal> {
+        let at = SIMULATION_START.plus_ms(second * 1_000);
         let mut sent = Vec::new();
         for (service, (name, ..)) in SERVICES.iter().enumerate() {
             let fault = if *name == "orders" {
@@ -162,7 +162,7 @@ impl Cluster {
                 // `kubeletstats` reports every 20 s, `k8s_cluster` every 10 s, and each SDK every
                 // 60 s with its own offset.
                 if second % 10 == 0 {
-                    sent.extend(self.collected(
+                    sent.extend(self.collector_signals(
                         service,
                         pod,
                         at,
@@ -173,14 +173,14 @@ impl Cluster {
                 }
                 if pod < PODS && second % 60 == (17 * service as i64 + 29 * pod as i64) / 5 * 5 % 60
                 {
-                    sent.extend(self.program(service, pod, at, fault));
+                    sent.extend(self.sdk_signals(service, pod, at, fault));
                 }
             }
         }
         sent
     }
 
-    fn collected(
+    fn collector_signals(
         &mut self,
         service: usize,
         pod: usize,
@@ -200,18 +200,18 @@ impl Cluster {
         {
             self.pods[service][pod].restarts += 1.0;
         }
-        let memory = (self.around(memory, 0.004) * LIMIT).min(LIMIT);
+        let memory = (self.add_noise(memory, 0.004) * MEMORY_LIMIT_BYTES).min(MEMORY_LIMIT_BYTES);
         let cores = if fault == Fault::Cpu {
             0.997
         } else {
-            self.around(0.21, 0.1)
+            self.add_noise(0.21, 0.1)
         };
         self.pods[service][pod].cpu_s += cores * 10.0;
         let disk = 66e9
             - if fault == Fault::Disk {
                 62e9
             } else {
-                10_000.0 * self.unit()
+                10_000.0 * self.random_fraction()
             };
         let (restarts, cpu_s) = (
             self.pods[service][pod].restarts,
@@ -220,40 +220,42 @@ impl Cluster {
         let (template, template_of) = (self.containers.clone(), self.pods[service][pod].template);
         let of_kubelet = |point: &MetricPoint| !point.name.starts_with("k8s.container.");
         let marked = self.marked;
-        let points =
-            template
-                .into_iter()
-                .filter(|point| is_kubelet || !of_kubelet(point))
-                .map(|mut point| {
-                    own(&mut point, service, pod, name, template_of);
-                    if !marked {
-                        let is_left = |key: &String, _: &mut String| {
-                            matches!(key.as_str(), "k8s.pod.uid" | "k8s.container.name")
-                        };
-                        point.resource.service.name.clear();
-                        point.resource.attributes.retain(is_left);
+        let points = template
+            .into_iter()
+            .filter(|point| is_kubelet || !of_kubelet(point))
+            .map(|mut point| {
+                assign_to_pod(&mut point, service, pod, name, template_of);
+                if !marked {
+                    let is_left = |key: &String, _: &mut String| {
+                        matches!(key.as_str(), "k8s.pod.uid" | "k8s.container.name")
+                    };
+                    point.resource.service.name.clear();
+                    point.resource.attributes.retain(is_left);
+                }
+                point.at = at;
+                let value = match point.name.rsplit_once('.').map_or("", |(_, part)| part) {
+                    "working_set" => memory,
+                    "available" if point.name.contains("memory") => MEMORY_LIMIT_BYTES - memory,
+                    "rss" => 0.97 * memory,
+                    "available" => disk,
+                    "capacity" => 120e9,
+                    "usage" if point.name.contains("filesystem") => {
+                        if fault == Fault::Disk {
+                            60e9
+                        } else {
+                            98_304.0
+                        }
                     }
-                    point.at = at;
-                    let value =
-                        match point.name.rsplit_once('.').map_or("", |(_, part)| part) {
-                            "working_set" => memory,
-                            "available" if point.name.contains("memory") => LIMIT - memory,
-                            "rss" => 0.97 * memory,
-                            "available" => disk,
-                            "capacity" => 120e9,
-                            "usage" if point.name.contains("filesystem") => {
-                                if fault == Fault::Disk { 60e9 } else { 98_304.0 }
-                            }
-                            "usage" if point.name.contains("cpu") => cores,
-                            "restarts" => restarts,
-                            "ready" => f64::from(u8::from(fault != Fault::CrashLoop)),
-                            _ => return Signal::Metric(point),
-                        };
-                    if let MetricValue::Gauge { value: sent } = &mut point.value {
-                        *sent = value;
-                    }
-                    Signal::Metric(point)
-                });
+                    "usage" if point.name.contains("cpu") => cores,
+                    "restarts" => restarts,
+                    "ready" => f64::from(u8::from(fault != Fault::CrashLoop)),
+                    _ => return Signal::Metric(point),
+                };
+                if let MetricValue::Gauge { value: sent } = &mut point.value {
+                    *sent = value;
+                }
+                Signal::Metric(point)
+            });
         let mut points: Vec<_> = points.collect();
         for signal in &mut points {
             if let Signal::Metric(MetricPoint {
@@ -271,13 +273,19 @@ impl Cluster {
 
     /// Returns an export of the program. Each recorded count is the mean of the increase per
     /// minute.
-    fn program(&mut self, service: usize, pod: usize, at: Timestamp, fault: Fault) -> Vec<Signal> {
+    fn sdk_signals(
+        &mut self,
+        service: usize,
+        pod: usize,
+        at: Timestamp,
+        fault: Fault,
+    ) -> Vec<Signal> {
         let template = self.sdk[service].clone();
         let (template_of, started) = (
             self.pods[service][pod].template,
-            START.plus_ms(self.pods[service][pod].started * 1_000),
+            SIMULATION_START.plus_ms(self.pods[service][pod].started * 1_000),
         );
-        let load = if service == ORDERS && self.with == Trigger::Load {
+        let load = if service == ORDERS_INDEX && self.with == Trigger::Load {
             2.5
         } else {
             1.0
@@ -287,7 +295,7 @@ impl Cluster {
             .resize(template.len(), (Vec::new(), 0.0));
         let mut sent = Vec::new();
         for (place, mut point) in template.into_iter().enumerate() {
-            own(&mut point, service, pod, SERVICES[service].1, template_of);
+            assign_to_pod(&mut point, service, pod, SERVICES[service].1, template_of);
             if !self.marked {
                 point.resource.service.namespace.clear();
                 point.resource.pod = None;
@@ -326,8 +334,10 @@ impl Cluster {
                 for (bucket, mean) in counts.iter().enumerate() {
                     // A binomial distribution approximates the Poisson distribution closely enough.
                     let tosses = (*mean as f64 * times * load * 4.0).round() as u64;
-                    added[(bucket + slower).min(counts.len() - 2)] +=
-                        (0..tosses).filter(|_| self.unit() < 0.25).count() as u64;
+                    added[(bucket + slower).min(counts.len() - 2)] += (0..tosses)
+                        .filter(|_| self.random_fraction() < 0.25)
+                        .count()
+                        as u64;
                 }
                 let (total, seconds) = &mut self.pods[service][pod].histograms[place];
                 total.resize(added.len(), 0);
@@ -343,7 +353,7 @@ impl Cluster {
                     continue;
                 }
             } else if let MetricValue::Gauge { value } = &mut point.value {
-                *value = self.around(*value, 0.05);
+                *value = self.add_noise(*value, 0.05);
             }
             sent.push(Signal::Metric(point));
         }
@@ -352,10 +362,10 @@ impl Cluster {
 }
 
 /// Assigns a recorded point to a pod, with the attributes of the `k8sattributes` processor.
-fn own(point: &mut MetricPoint, service: usize, pod: usize, name: &str, template: usize) {
+fn assign_to_pod(point: &mut MetricPoint, service: usize, pod: usize, name: &str, template: usize) {
     let deployment = SERVICES[service].0;
-    let (resource, template) = (&mut point.resource, TEMPLATES[template]);
-    let pod = format!("{deployment}-{template}-{}", HASHES[pod]);
+    let (resource, template) = (&mut point.resource, POD_TEMPLATE_HASHES[template]);
+    let pod = format!("{deployment}-{template}-{}", POD_NAME_SUFFIXES[pod]);
     "shop".clone_into(&mut resource.service.namespace);
     name.clone_into(&mut resource.service.name);
     resource.attributes.remove("container.id");
@@ -373,11 +383,11 @@ fn own(point: &mut MetricPoint, service: usize, pod: usize, name: &str, template
 
 /// Returns the names that the observer publishes for a service: its pods, and the Service through
 /// which programs call it.
-fn names(service: usize) -> WorkloadNames {
+fn names_of(service: usize) -> WorkloadNames {
     let (deployment, program, _) = SERVICES[service];
-    let pods = TEMPLATES
-        .into_iter()
-        .flat_map(|template| HASHES.map(|hash| format!("{deployment}-{template}-{hash}")));
+    let pods = POD_TEMPLATE_HASHES.into_iter().flat_map(|template| {
+        POD_NAME_SUFFIXES.map(|hash| format!("{deployment}-{template}-{hash}"))
+    });
     let pods = pods
         .map(|pod| {
             (
@@ -396,19 +406,24 @@ fn names(service: usize) -> WorkloadNames {
     }
 }
 
-fn play(watch: &mut Watch, cluster: &mut Cluster, seconds: std::ops::Range<i64>, fault: Fault) {
+fn simulate_seconds(
+    watch: &mut DetectionPipeline,
+    cluster: &mut SimulatedCluster,
+    seconds: std::ops::Range<i64>,
+    fault: Fault,
+) {
     let from = seconds.start;
     let sent: Vec<_> = seconds
         .step_by(5)
-        .flat_map(|second| cluster.report(second, fault, second - from))
+        .flat_map(|second| cluster.signals_at_second(second, fault, second - from))
         .collect();
     watch.play(sent);
 }
 
-fn watch(marked: bool) -> Watch {
-    let mut watch = Watch::new();
+fn new_pipeline(marked: bool) -> DetectionPipeline {
+    let mut watch = DetectionPipeline::new();
     if !marked {
-        (0..SERVICES.len()).for_each(|service| watch.detector.register_workload(names(service)));
+        (0..SERVICES.len()).for_each(|service| watch.detector.register_workload(names_of(service)));
     }
     watch
 }
@@ -417,8 +432,8 @@ fn watch(marked: bool) -> Watch {
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn quiet_hours_open_no_incident() {
     for marked in [true, false] {
-        let (mut watch, mut cluster) = (watch(marked), Cluster::new(1, marked));
-        play(&mut watch, &mut cluster, 0..2 * 3_600, Fault::None);
+        let (mut watch, mut cluster) = (new_pipeline(marked), SimulatedCluster::new(1, marked));
+        simulate_seconds(&mut watch, &mut cluster, 0..2 * 3_600, Fault::None);
         assert_eq!(watch.opened, [], "{:?}", watch.seen);
         assert_eq!(
             watch.detector.services().count(),
@@ -436,13 +451,13 @@ fn diagnose_fault(
     with: Trigger,
     minutes: i64,
     marked: bool,
-) -> (Watch, Vec<(i64, String)>) {
+) -> (DetectionPipeline, Vec<(i64, String)>) {
     const QUIET_S: i64 = 1_800;
-    let (mut watch, mut cluster) = (watch(marked), Cluster::new(2, marked));
-    play(&mut watch, &mut cluster, 0..QUIET_S, Fault::None);
+    let (mut watch, mut cluster) = (new_pipeline(marked), SimulatedCluster::new(2, marked));
+    simulate_seconds(&mut watch, &mut cluster, 0..QUIET_S, Fault::None);
     assert_eq!(watch.opened, [], "before {fault:?}");
-    cluster.begin(with, fault, QUIET_S);
-    play(
+    cluster.begin_fault(with, fault, QUIET_S);
+    simulate_seconds(
         &mut watch,
         &mut cluster,
         QUIET_S..QUIET_S + minutes * 60,
@@ -469,18 +484,23 @@ fn diagnose_fault(
         .verdicts
         .iter()
         .filter(|(_, verdict)| is_news(verdict))
-        .map(|(at, verdict)| (at.since_ms(START) / 1_000 - QUIET_S, in_short(verdict)))
+        .map(|(at, verdict)| {
+            (
+                at.since_ms(SIMULATION_START) / 1_000 - QUIET_S,
+                summarise_verdict(verdict),
+            )
+        })
         .collect();
     verdicts.dedup_by(|next, before| next.1 == before.1);
     let after_s = watch
         .first_opened
-        .map(|at| at.since_ms(START) / 1_000 - QUIET_S);
+        .map(|at| at.since_ms(SIMULATION_START) / 1_000 - QUIET_S);
     println!(
         "{fault:?} with {with:?}, marked {marked}: incident after {after_s:?} s, {:?}, then \
          {verdicts:?}",
         watch.opened
     );
-    // Load may ebb, and a new release may settle. Eight reports show whether it does.
+    // Load may fall again and a new release may stabilise, so the diagnosis can take eight reports.
     let may_pass_s = if with == Trigger::Nothing { 120 } else { 480 };
     assert!(
         !verdicts
@@ -491,7 +511,7 @@ fn diagnose_fault(
     (watch, verdicts)
 }
 
-fn in_short(verdict: &Verdict) -> String {
+fn summarise_verdict(verdict: &Verdict) -> String {
     match verdict {
         Verdict::Cause { cause, service, .. } => format!("{cause} of {}", service.name),
         Verdict::Abstained {

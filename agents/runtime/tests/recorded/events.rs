@@ -1,13 +1,13 @@
 //! Tests log records: both formats of Kubernetes events, and log lines without a severity.
 
-use super::incidents::Watch;
-use super::{detector, signals, workload};
+use super::incidents::DetectionPipeline;
+use super::{detector, read_signals, workload_name};
 use picket_core::anomaly::Symptom;
 use picket_core::signal::Signal;
 use picket_detection::measure::is_error;
 
 /// Returns the workload, reason and count of each event.
-fn events(file: &str) -> Vec<String> {
+fn summarise_events_in_file(file: &str) -> Vec<String> {
     let detector = detector();
     let row = |signal: &Signal| {
         let Signal::Log(log) = signal else {
@@ -16,12 +16,12 @@ fn events(file: &str) -> Vec<String> {
         let of = |key: &str| log.attributes.get(key).map_or("", String::as_str);
         format!(
             "{} {} {}",
-            workload(&detector, signal),
+            workload_name(&detector, signal),
             of("k8s.event.reason"),
             of("k8s.event.count")
         )
     };
-    signals(&format!("otel/logs/{file}.json"))
+    read_signals(&format!("otel/logs/{file}.json"))
         .iter()
         .map(row)
         .collect()
@@ -38,13 +38,13 @@ fn attributes_event_object_to_workload() {
         "BackOff 4",
     ]
     .map(|event| format!("shop/checkout {event}"));
-    assert_eq!(events("built-kubelet-events"), expected);
+    assert_eq!(summarise_events_in_file("built-kubelet-events"), expected);
     assert_eq!(
-        events("k8sobjects-events")[0],
+        summarise_events_in_file("k8sobjects-events")[0],
         "default/test-k8sobjects-receiver TestEvent "
     );
-    let mut watch = Watch::new();
-    watch.play(signals("otel/logs/built-kubelet-events.json"));
+    let mut watch = DetectionPipeline::new();
+    watch.play(read_signals("otel/logs/built-kubelet-events.json"));
     assert_eq!(
         watch.opened,
         [("shop/checkout".to_owned(), vec![Symptom::CrashLoop])]
@@ -55,7 +55,7 @@ fn attributes_event_object_to_workload() {
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn detects_errors_without_severity() {
     let detector = detector();
-    let errors = signals("otel/logs/filelog.json")
+    let errors = read_signals("otel/logs/filelog.json")
         .into_iter()
         .filter_map(|signal| {
             let Signal::Log(log) = &signal else {
@@ -64,7 +64,7 @@ fn detects_errors_without_severity() {
             is_error(log).then(|| {
                 format!(
                     "{}: {}",
-                    workload(&detector, &signal),
+                    workload_name(&detector, &signal),
                     log.body.chars().take(34).collect::<String>()
                 )
             })
@@ -77,7 +77,7 @@ fn detects_errors_without_severity() {
             "shop/StatefulSet/orders-db: 2026-12-18 00:58:02.311 UTC [71] E",
         ]
     );
-    let of_program = signals("otel/logs/python-flask-dependency-down.json");
+    let of_program = read_signals("otel/logs/python-flask-dependency-down.json");
     assert_eq!(
         of_program
             .iter()

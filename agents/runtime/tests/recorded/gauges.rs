@@ -1,14 +1,14 @@
 //! Checks that every recorded metric point has the expected measure, value and workload, or a
 //! stated reason for being unused.
 
-use super::expected::{Expectation, METRICS, WORKLOADS};
-use super::{detector, read, text, workload};
+use super::expected::{EXPECTED_METRICS, EXPECTED_WORKLOADS, Expectation};
+use super::{detector, parse_otlp_request, read_data_file, workload_name};
 use picket_core::signal::Signal;
 use picket_detection::measure::{Meaning, meaning};
 use serde_json::Value;
 
 /// Recordings, with the share of their points that must have a measure, in per cent.
-const FILES: [(&str, usize); 15] = [
+const RECORDINGS_WITH_COVERAGE_PERCENT: [(&str, usize); 15] = [
     ("built-hostmetrics-filesystem", 0),
     ("built-oom-kill", 62),
     ("built-spanmetrics", 50),
@@ -26,12 +26,12 @@ const FILES: [(&str, usize); 15] = [
     ("servicegraph", 66),
 ];
 
-fn list<'a>(value: &'a Value, key: &str) -> &'a [Value] {
+fn json_array<'a>(value: &'a Value, key: &str) -> &'a [Value] {
     value[key].as_array().map_or(&[], Vec::as_slice)
 }
 
 /// Parses an OTLP/JSON number. Integers are encoded as strings.
-fn number(value: &Value) -> Option<f64> {
+fn parse_otlp_number(value: &Value) -> Option<f64> {
     value.as_f64().or_else(|| value.as_str()?.parse().ok())
 }
 
@@ -46,7 +46,7 @@ fn expected_workload(resource: &Value) -> &'static str {
         "service.name",
     ];
     let attribute = |name: &str| {
-        list(resource, "attributes")
+        json_array(resource, "attributes")
             .iter()
             .find(|pair| pair["key"] == name)?["value"]["stringValue"]
             .as_str()
@@ -54,36 +54,36 @@ fn expected_workload(resource: &Value) -> &'static str {
     let found = names
         .iter()
         .find_map(|name| attribute(name))
-        .and_then(|name| WORKLOADS.iter().find(|(known, _)| *known == name));
+        .and_then(|name| EXPECTED_WORKLOADS.iter().find(|(known, _)| *known == name));
     found.map_or("nameless", |(_, workload)| workload)
 }
 
 /// Reads the workload, measure and value of each point directly from the JSON. Also counts the
 /// request metrics and all points.
-fn expected(body: &str) -> (Vec<String>, usize, usize) {
+fn expected_points_from_json(body: &str) -> (Vec<String>, usize, usize) {
     let body: Value = serde_json::from_str(body).unwrap();
     let (mut rows, mut calls, mut all) = (Vec::new(), 0, 0);
-    for resource in list(&body, "resourceMetrics") {
-        for metric in list(resource, "scopeMetrics")
+    for resource in json_array(&body, "resourceMetrics") {
+        for metric in json_array(resource, "scopeMetrics")
             .iter()
-            .flat_map(|scope| list(scope, "metrics"))
+            .flat_map(|scope| json_array(scope, "metrics"))
         {
             let name = metric["name"].as_str().unwrap();
-            let expectation = METRICS
+            let expectation = EXPECTED_METRICS
                 .iter()
                 .find(|(known, _)| *known == name)
                 .unwrap_or_else(|| panic!("{name} is not accounted for"))
                 .1;
             let points = ["gauge", "sum", "histogram"]
                 .iter()
-                .flat_map(|kind| list(&metric[*kind], "dataPoints"));
+                .flat_map(|kind| json_array(&metric[*kind], "dataPoints"));
             for point in points {
                 all += 1;
                 match expectation {
                     Expectation::Value(measure) => {
-                        let value = number(&point["asDouble"])
-                            .or_else(|| number(&point["asInt"]))
-                            .or_else(|| number(&point["sum"]));
+                        let value = parse_otlp_number(&point["asDouble"])
+                            .or_else(|| parse_otlp_number(&point["asInt"]))
+                            .or_else(|| parse_otlp_number(&point["sum"]));
                         rows.push(format!(
                             "{} {measure:?} {}",
                             expected_workload(&resource["resource"]),
@@ -104,18 +104,18 @@ fn expected(body: &str) -> (Vec<String>, usize, usize) {
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn parsed_points_match_recordings() {
     let (detector, mut measured, mut total) = (detector(), 0, 0);
-    for (file, least) in FILES {
-        let body = text(&format!("otel/metrics/{file}.json"));
-        let (expected, expected_calls, all) = expected(&body);
+    for (file, least) in RECORDINGS_WITH_COVERAGE_PERCENT {
+        let body = read_data_file(&format!("otel/metrics/{file}.json"));
+        let (expected, expected_calls, all) = expected_points_from_json(&body);
         let (mut rows, mut calls) = (Vec::new(), 0);
-        for signal in read(&body) {
+        for signal in parse_otlp_request(&body) {
             let Signal::Metric(point) = &signal else {
                 panic!("{signal:?}")
             };
             match meaning(point) {
                 Meaning::Reading(reading) => rows.push(format!(
                     "{} {:?} {}",
-                    workload(&detector, &signal),
+                    workload_name(&detector, &signal),
                     reading.measure,
                     reading.value
                 )),

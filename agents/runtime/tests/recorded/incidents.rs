@@ -1,6 +1,6 @@
 //! Plays recordings to detection and correlation at their recorded times.
 
-use super::{detector, read, signals, text};
+use super::{detector, parse_otlp_request, read_data_file, read_signals};
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::diagnosis::Verdict;
 use picket_core::graph::ServiceGraph;
@@ -15,7 +15,7 @@ use std::sync::{Arc, LazyLock};
 
 const TICK_MS: i64 = 5_000;
 /// The number of ticks between two diagnoses, as in an agent.
-const TICKS: u64 = 3;
+const TICKS_PER_DIAGNOSIS: u64 = 3;
 
 static ENGINE: LazyLock<EvidenceEngine> = LazyLock::new(|| {
     EvidenceEngine::new(
@@ -25,7 +25,7 @@ static ENGINE: LazyLock<EvidenceEngine> = LazyLock::new(|| {
 });
 
 /// The detection and correlation of one cluster.
-pub struct Watch {
+pub struct DetectionPipeline {
     pub detector: Detector,
     pub graph: ServiceGraph,
     correlator: Correlator,
@@ -40,7 +40,7 @@ pub struct Watch {
     pub seen: BTreeSet<(String, Symptom)>,
 }
 
-impl Watch {
+impl DetectionPipeline {
     pub fn new() -> Self {
         let correlator = Correlator::new(CorrelationSettings::default(), "east".into());
         let (detector, graph) = (detector(), ServiceGraph::default());
@@ -72,7 +72,7 @@ impl Watch {
     }
 
     /// Advances the time without signals.
-    pub fn pass(&mut self, ms: i64) {
+    pub fn advance_time(&mut self, ms: i64) {
         (0..ms / TICK_MS).for_each(|_| self.tick());
     }
 
@@ -141,7 +141,7 @@ impl Watch {
             }
         }
         self.ticks += 1;
-        if self.ticks.is_multiple_of(TICKS) {
+        if self.ticks.is_multiple_of(TICKS_PER_DIAGNOSIS) {
             self.diagnose(now);
         }
         self.now = Some(now.plus_ms(TICK_MS));
@@ -151,8 +151,8 @@ impl Watch {
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn detects_oom_kill_without_termination_reason() {
-    let mut watch = Watch::new();
-    watch.play(signals("otel/metrics/built-oom-kill.json"));
+    let mut watch = DetectionPipeline::new();
+    watch.play(read_signals("otel/metrics/built-oom-kill.json"));
     assert!(
         watch
             .seen
@@ -174,8 +174,8 @@ fn detects_oom_kill_without_termination_reason() {
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn attributes_expiring_certificate_to_host() {
-    let mut watch = Watch::new();
-    watch.play(signals("otel/metrics/built-tlscheck.json"));
+    let mut watch = DetectionPipeline::new();
+    watch.play(read_signals("otel/metrics/built-tlscheck.json"));
     assert_eq!(
         watch.opened,
         [(
@@ -197,6 +197,9 @@ fn attributes_expiring_certificate_to_host() {
 }
 
 /// Returns the signals of a file with one request per line.
-pub fn lines(path: &str) -> Vec<Signal> {
-    text(path).lines().flat_map(read).collect()
+pub fn read_signals_by_line(path: &str) -> Vec<Signal> {
+    read_data_file(path)
+        .lines()
+        .flat_map(parse_otlp_request)
+        .collect()
 }

@@ -20,18 +20,18 @@ use picket_otlp::normalise_json;
 use std::path::PathBuf;
 
 /// The timestamp for signals that have none.
-const RECEIVED: Timestamp = Timestamp(1_797_555_600_000);
+const DEFAULT_RECEIVE_TIME: Timestamp = Timestamp(1_797_555_600_000);
 
 /// Reads a data file. Panics if it is missing.
-fn text(path: &str) -> String {
+fn read_data_file(path: &str) -> String {
     let folder = std::env::var_os("PICKET_DATA").expect("PICKET_DATA names the folder of the data");
     let path = PathBuf::from(folder).join(path);
     std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
 /// Parses a request like the gateway, and asserts that nothing is rejected.
-fn read(body: &str) -> Vec<Signal> {
-    let (batches, rejected) = normalise_json(body.as_bytes(), &"east".into(), RECEIVED)
+fn parse_otlp_request(body: &str) -> Vec<Signal> {
+    let (batches, rejected) = normalise_json(body.as_bytes(), &"east".into(), DEFAULT_RECEIVE_TIME)
         .unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(rejected.count, 0, "{}", rejected.message());
     batches
@@ -40,8 +40,8 @@ fn read(body: &str) -> Vec<Signal> {
         .collect()
 }
 
-fn signals(path: &str) -> Vec<Signal> {
-    read(&text(path))
+fn read_signals(path: &str) -> Vec<Signal> {
+    parse_otlp_request(&read_data_file(path))
 }
 
 fn detector() -> Detector {
@@ -49,7 +49,7 @@ fn detector() -> Detector {
 }
 
 /// Returns a signal's workload as `namespace/name`, or the reason why it has none.
-fn workload(detector: &Detector, signal: &Signal) -> String {
+fn workload_name(detector: &Detector, signal: &Signal) -> String {
     match detector.workload_of(signal) {
         Ok(id) => format!("{}/{}", id.namespace, id.name),
         Err(reason) => reason.as_str().to_owned(),

@@ -1,24 +1,24 @@
 //! Two services report once a minute with default SDK settings. The incident must name the slow
 //! service, not its caller.
 
-use super::incidents::Watch;
-use super::signals;
+use super::incidents::DetectionPipeline;
+use super::read_signals;
 use picket_core::ids::ServiceId;
 use picket_core::signal::{MetricValue, Signal};
 use picket_core::time::Timestamp;
 
 const MINUTE_MS: i64 = 60_000;
 /// Durations of the two periods, in minutes.
-const QUIET: u64 = 30;
-const OUTAGE: u64 = 6;
+const QUIET_MINUTES: u64 = 30;
+const OUTAGE_MINUTES: u64 = 6;
 /// Number of histogram buckets by which latency rises in the outage, which is about a factor of
 /// ten.
-const SLOWER: usize = 5;
+const LATENCY_RISE_BUCKETS: usize = 5;
 
 /// Returns the cumulative metrics after `minute` repetitions of a recording's first export. The
 /// last `slow` repetitions have higher latency.
-fn report(file: &str, minute: u64, phase_s: i64, slow: u64) -> Vec<Signal> {
-    let recorded = signals(&format!("otel/metrics/{file}.json"));
+fn cumulative_metrics_at_minute(file: &str, minute: u64, phase_s: i64, slow: u64) -> Vec<Signal> {
+    let recorded = read_signals(&format!("otel/metrics/{file}.json"));
     let first = recorded.iter().map(Signal::at).min().unwrap();
     let grown = recorded
         .into_iter()
@@ -33,7 +33,7 @@ fn report(file: &str, minute: u64, phase_s: i64, slow: u64) -> Vec<Signal> {
                     let once = counts.clone();
                     counts.iter_mut().for_each(|count| *count *= minute - slow);
                     for (bucket, count) in once.iter().enumerate() {
-                        let slower = (bucket + SLOWER).min(counts.len() - 2);
+                        let slower = (bucket + LATENCY_RISE_BUCKETS).min(counts.len() - 2);
                         counts[slower] += count * slow;
                     }
                     (*count, *sum) = (*count * minute, *sum * minute as f64);
@@ -49,18 +49,18 @@ fn report(file: &str, minute: u64, phase_s: i64, slow: u64) -> Vec<Signal> {
 fn blames_slow_callee_in_any_report_order() {
     // `storefront` calls `catalog`, as their traces show.
     for (caller_s, callee_s) in [(0, 30), (30, 0), (10, 10)] {
-        let mut watch = Watch::new();
+        let mut watch = DetectionPipeline::new();
         watch.graph.observe_call(
             &ServiceId::new("east", "", "storefront"),
             &ServiceId::new("east", "", "catalog"),
             Timestamp(0),
             1,
         );
-        for minute in 1..=QUIET + OUTAGE {
-            let slow = minute.saturating_sub(QUIET);
+        for minute in 1..=QUIET_MINUTES + OUTAGE_MINUTES {
+            let slow = minute.saturating_sub(QUIET_MINUTES);
             let both = [
-                report("python-flask", minute, caller_s, slow),
-                report("python-fastapi", minute, callee_s, slow),
+                cumulative_metrics_at_minute("python-flask", minute, caller_s, slow),
+                cumulative_metrics_at_minute("python-fastapi", minute, callee_s, slow),
             ]
             .concat();
             watch.play(both);

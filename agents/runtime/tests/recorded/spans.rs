@@ -1,7 +1,7 @@
 //! Tests the call graph and the service health that are derived from spans.
 
-use super::incidents::Watch;
-use super::{detector, signals, workload};
+use super::incidents::DetectionPipeline;
+use super::{detector, read_signals, workload_name};
 use picket_core::anomaly::Symptom;
 use picket_core::graph::ServiceGraph;
 use picket_core::ids::ServiceId;
@@ -10,10 +10,10 @@ use picket_core::workload_names::{PodNames, WorkloadNames};
 use picket_detection::edges::EdgeFinder;
 use std::collections::BTreeMap;
 
-fn calls(files: &[&str]) -> Vec<String> {
+fn call_graph_edges(files: &[&str]) -> Vec<String> {
     let (mut detector, mut finder, mut graph) =
         (detector(), EdgeFinder::default(), ServiceGraph::default());
-    for signal in files.iter().flat_map(|file| signals(file)) {
+    for signal in files.iter().flat_map(|file| read_signals(file)) {
         detector.observe(&signal);
         finder.observe(&signal, &mut graph, &detector);
     }
@@ -43,7 +43,10 @@ fn the_traces_of_five_programs_join_into_one_graph() {
         "/gateway → /storefront",
         "/storefront → /catalog",
     ];
-    assert_eq!(calls(&files.each_ref().map(String::as_str)), expected);
+    assert_eq!(
+        call_graph_edges(&files.each_ref().map(String::as_str)),
+        expected
+    );
 }
 
 #[test]
@@ -54,9 +57,12 @@ fn builds_graph_from_flows_and_connectors() {
         "shop/gateway → kube-system/coredns",
         "shop/gateway → shop/checkout",
     ];
-    assert_eq!(calls(&["otel/metrics/built-obi-flows.json"]), expected);
     assert_eq!(
-        calls(&["otel/metrics/servicegraph.json"]),
+        call_graph_edges(&["otel/metrics/built-obi-flows.json"]),
+        expected
+    );
+    assert_eq!(
+        call_graph_edges(&["otel/metrics/servicegraph.json"]),
         ["/foo-server → /bar-requester"]
     );
 }
@@ -65,7 +71,7 @@ fn builds_graph_from_flows_and_connectors() {
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn attributes_spans_by_container_id() {
     let mut detector = detector();
-    let all = signals("otel/traces/node-express.json");
+    let all = read_signals("otel/traces/node-express.json");
     let sent = all[0].resource().attributes["container.id"].clone();
     let pod = PodNames {
         containers: vec![sent],
@@ -79,7 +85,7 @@ fn attributes_spans_by_container_id() {
     });
     assert!(
         all.iter()
-            .all(|signal| workload(&detector, signal) == "shop/edge"),
+            .all(|signal| workload_name(&detector, signal) == "shop/edge"),
         "it calls itself gateway"
     );
 }
@@ -88,8 +94,8 @@ fn attributes_spans_by_container_id() {
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn a_slow_service_without_metrics_is_found_by_its_spans() {
-    let recorded = signals("otel/traces/python-grpc-server.json");
-    let mut watch = Watch::new();
+    let recorded = read_signals("otel/traces/python-grpc-server.json");
+    let mut watch = DetectionPipeline::new();
     let minute = |minute: i64, slower: i64| {
         let again = recorded.iter().cloned().map(move |mut signal| {
             if let Signal::Span(span) = &mut signal {
@@ -114,8 +120,8 @@ fn a_slow_service_without_metrics_is_found_by_its_spans() {
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn finds_failing_celery_tasks_although_their_metric_has_no_status() {
-    let mut recorded = signals("otel/traces/python-celery-worker.json");
-    recorded.extend(signals("otel/metrics/python-celery-worker.json"));
+    let mut recorded = read_signals("otel/traces/python-celery-worker.json");
+    recorded.extend(read_signals("otel/metrics/python-celery-worker.json"));
     let minute = |minute: i64, fails: bool| {
         let shift_ms = minute * 60_000;
         recorded.iter().cloned().map(move |mut signal| {
@@ -136,13 +142,13 @@ fn finds_failing_celery_tasks_although_their_metric_has_no_status() {
             signal
         })
     };
-    let has_errors = |watch: &Watch| {
+    let has_errors = |watch: &DetectionPipeline| {
         watch
             .seen
             .iter()
             .any(|(_, symptom)| *symptom == Symptom::ErrorRateHigh)
     };
-    let mut watch = Watch::new();
+    let mut watch = DetectionPipeline::new();
     watch.play((0..30).flat_map(|n| minute(n, false)).collect());
     assert!(!has_errors(&watch));
     watch.play((30..40).flat_map(|n| minute(n, true)).collect());

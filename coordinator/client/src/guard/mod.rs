@@ -16,11 +16,11 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-/// Pause between two polls for a place in the queue. The coordinator keeps a place
-/// for 10 s without a poll.
-const QUEUE_POLL: Duration = Duration::from_millis(500);
+/// Interval between polls while queued for a lease. The coordinator removes a request from the
+/// queue after 10 s without a poll.
+const QUEUE_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Pause after a failed renewal.
-const RENEW_PAUSE: Duration = Duration::from_millis(200);
+const RENEW_RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Options of a lease.
 #[derive(Clone, Debug, PartialEq)]
@@ -92,14 +92,14 @@ impl LeaseGuard {
     ///
     /// [`Coordinator::submit`]: picket_core::ports::Coordinator::submit
     pub async fn acquire(client: &CoordinatorClient, options: LeaseOptions) -> PortResult<Self> {
-        check(&options)?;
+        check_ttl(&options)?;
         let sent = Instant::now();
         let command = Command::AcquireLease {
             scopes: options.scopes.clone(),
             ttl_ms: options.ttl_ms,
         };
         let (tokens, granted) = parse_grant(client.submit_once(command).await?)?;
-        Self::hold(client, &options, sent, tokens, granted).await
+        Self::start_holding_lease(client, &options, sent, tokens, granted).await
     }
 
     /// Queues for the scopes and returns once they are leased. If the future is dropped, the
@@ -112,7 +112,7 @@ impl LeaseGuard {
         options: LeaseOptions,
         priority: LeasePriority,
     ) -> PortResult<Self> {
-        check(&options)?;
+        check_ttl(&options)?;
         let request = client.next_id();
         let command = Command::QueueLease {
             scopes: options.scopes.clone(),
@@ -121,7 +121,7 @@ impl LeaseGuard {
         };
         loop {
             match client.submit(request.clone(), command.clone()).await {
-                Ok(Answer::Waiting { .. }) => tokio::time::sleep(QUEUE_POLL).await,
+                Ok(Answer::Waiting { .. }) => tokio::time::sleep(QUEUE_POLL_INTERVAL).await,
                 Ok(answer) => {
                     client.mark_answered(request);
                     let (tokens, _) = parse_grant(answer)?;
@@ -136,7 +136,7 @@ impl LeaseGuard {
                     | PortError::Unavailable { .. }
                     | PortError::Full { .. },
                 ) => {
-                    tokio::time::sleep(QUEUE_POLL).await;
+                    tokio::time::sleep(QUEUE_POLL_INTERVAL).await;
                 }
                 Err(error) => return Err(error),
             }
@@ -149,14 +149,14 @@ impl LeaseGuard {
         tokens: BTreeMap<Scope, FencingToken>,
     ) -> PortResult<Self> {
         let sent = Instant::now();
-        let Some(renewal) = renewal(&tokens, options.ttl_ms) else {
-            return Err(no_tokens());
+        let Some(renewal) = renew_command(&tokens, options.ttl_ms) else {
+            return Err(missing_tokens_error());
         };
         let (tokens, granted) = parse_grant(client.submit_once(renewal).await?)?;
-        Self::hold(client, options, sent, tokens, granted).await
+        Self::start_holding_lease(client, options, sent, tokens, granted).await
     }
 
-    async fn hold(
+    async fn start_holding_lease(
         client: &CoordinatorClient,
         options: &LeaseOptions,
         sent: Instant,
@@ -164,12 +164,12 @@ impl LeaseGuard {
         granted: Granted,
     ) -> PortResult<Self> {
         let tenure = Tenure::begin(options.terms, options.ttl_ms, sent, granted);
-        let Some(renewal) = renewal(&tokens, options.ttl_ms) else {
-            return Err(no_tokens());
+        let Some(renewal) = renew_command(&tokens, options.ttl_ms) else {
+            return Err(missing_tokens_error());
         };
         let (sender, state) = watch::channel(LeaseState { tenure, lost: None });
         let stop = CancellationToken::new();
-        let renewer = Renewer {
+        let renewer = LeaseRenewer {
             client: client.clone(),
             renewal,
             state: sender,
@@ -252,15 +252,15 @@ impl LeaseGuard {
     /// lease then ends by its TTL.
     pub async fn release(mut self) -> PortResult<()> {
         self.released = true;
-        self.end();
-        match release(&self.tokens) {
+        self.stop_renewing();
+        match release_command(&self.tokens) {
             // A refusal means that the lease had already ended.
             Some(command) => self.client.submit_once(command).await.map(|_| ()),
             None => Ok(()),
         }
     }
 
-    fn end(&self) {
+    fn stop_renewing(&self) {
         self.renewing.abort();
         self.stop.cancel();
     }
@@ -268,10 +268,10 @@ impl LeaseGuard {
 
 impl Drop for LeaseGuard {
     fn drop(&mut self) {
-        self.end();
+        self.stop_renewing();
         if let (false, Some(command), Ok(runtime)) = (
             self.released,
-            release(&self.tokens),
+            release_command(&self.tokens),
             tokio::runtime::Handle::try_current(),
         ) {
             let client = self.client.clone();
@@ -282,14 +282,14 @@ impl Drop for LeaseGuard {
 }
 
 /// Renews the lease until it is lost.
-struct Renewer {
+struct LeaseRenewer {
     client: CoordinatorClient,
     renewal: Command,
     state: watch::Sender<LeaseState>,
     stop: CancellationToken,
 }
 
-impl Renewer {
+impl LeaseRenewer {
     async fn run(self) {
         let loss = loop {
             let (until, renew_at) = {
@@ -334,12 +334,12 @@ impl Renewer {
                 Ok(other) => tracing::warn!(?other, "unexpected answer to a lease renewal"),
                 Err(error) => tracing::debug!(%error, "failed to renew a lease; retrying"),
             }
-            tokio::time::sleep(RENEW_PAUSE).await;
+            tokio::time::sleep(RENEW_RETRY_DELAY).await;
         }
     }
 }
 
-fn check(options: &LeaseOptions) -> PortResult<()> {
+fn check_ttl(options: &LeaseOptions) -> PortResult<()> {
     if options.terms.reliance(options.ttl_ms).is_zero() {
         let why = format!(
             "a lease of {} ms is too short to rely on: leaders' clocks may differ by {} ms",
@@ -378,7 +378,7 @@ fn parse_grant(answer: Answer) -> PortResult<(BTreeMap<Scope, FencingToken>, Gra
     }
 }
 
-fn no_tokens() -> PortError {
+fn missing_tokens_error() -> PortError {
     PortError::Damaged {
         what: "the answer to a lease".to_owned(),
         why: "it has no tokens".to_owned(),
@@ -386,7 +386,7 @@ fn no_tokens() -> PortError {
 }
 
 /// One scope and its token identify the whole lease.
-fn renewal(tokens: &BTreeMap<Scope, FencingToken>, ttl_ms: i64) -> Option<Command> {
+fn renew_command(tokens: &BTreeMap<Scope, FencingToken>, ttl_ms: i64) -> Option<Command> {
     tokens
         .iter()
         .next()
@@ -397,7 +397,7 @@ fn renewal(tokens: &BTreeMap<Scope, FencingToken>, ttl_ms: i64) -> Option<Comman
         })
 }
 
-fn release(tokens: &BTreeMap<Scope, FencingToken>) -> Option<Command> {
+fn release_command(tokens: &BTreeMap<Scope, FencingToken>) -> Option<Command> {
     tokens
         .iter()
         .next()

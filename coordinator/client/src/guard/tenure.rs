@@ -29,7 +29,7 @@ use std::time::{Duration, Instant};
 /// coordinator's default settings.
 #[derive(Copy, Clone, Debug, PartialEq)]
 pub struct Terms {
-    /// By which ratio the leader's clock may run faster than this machine's.
+    /// The fraction by which the leader's clock may run faster than this machine's.
     pub drift: f64,
     /// `Settings::clock_jump_ms`.
     pub clock_jump_ms: i64,
@@ -51,20 +51,20 @@ impl Default for Terms {
 }
 
 impl Terms {
-    /// Returns how long after sending the request an answer without a notice can be relied on. Zero
-    /// if the TTL is too short.
+    /// Returns how long the holder can rely on a lease after sending the request, if the answer has
+    /// no preemption notice. Zero if the TTL is too short.
     #[must_use]
     pub fn reliance(&self, ttl_ms: i64) -> Duration {
         let notice_ms = (ttl_ms / 2).clamp(
             self.preempt_grace_ms,
             self.preempt_grace_max_ms.max(self.preempt_grace_ms),
         );
-        self.shortened(ttl_ms.min(notice_ms))
+        self.safe_local_duration(ttl_ms.min(notice_ms))
     }
 
     /// Returns a duration on this machine's clock that surely ends before `ms` have passed on
     /// the coordinator's clock.
-    fn shortened(&self, ms: i64) -> Duration {
+    fn safe_local_duration(&self, ms: i64) -> Duration {
         let ms = ms.saturating_sub(self.clock_jump_ms).max(0);
         Duration::from_millis((ms as f64 * (1.0 - self.drift)).floor() as u64)
     }
@@ -117,9 +117,9 @@ impl Tenure {
             let ends = when
                 + self
                     .terms
-                    .shortened(at.min(granted.expires_at).since_ms(coordinator_time));
+                    .safe_local_duration(at.min(granted.expires_at).since_ms(coordinator_time));
             self.notice = Some(ends);
-            // A notice never shortens what was already guaranteed.
+            // A preemption notice never shortens the time that an earlier answer guaranteed.
             self.until = self.until.max(ends);
         } else {
             self.clock = (
@@ -157,7 +157,7 @@ mod tests {
 
     const TTL_MS: i64 = 30_000;
 
-    fn terms() -> Terms {
+    fn test_terms() -> Terms {
         Terms {
             drift: 0.1,
             clock_jump_ms: 1_000,
@@ -171,7 +171,7 @@ mod tests {
     }
 
     /// The answer if the coordinator's clock showed `now_ms` when it applied the request.
-    fn at(now_ms: i64) -> Granted {
+    fn grant_at(now_ms: i64) -> Granted {
         Granted {
             expires_at: Timestamp(now_ms + TTL_MS),
             preempt_at: None,
@@ -180,7 +180,7 @@ mod tests {
 
     #[test]
     fn reliance_allows_for_notice_clock_jump_and_drift() {
-        let terms = terms();
+        let terms = test_terms();
         assert_eq!(
             terms.reliance(TTL_MS),
             ms(12_600),
@@ -198,7 +198,7 @@ mod tests {
         );
         assert_eq!(terms.reliance(1_000), ms(0), "too short to rely on");
         let sent = Instant::now();
-        let tenure = Tenure::begin(terms, TTL_MS, sent, at(1_000_000));
+        let tenure = Tenure::begin(terms, TTL_MS, sent, grant_at(1_000_000));
         assert_eq!(
             tenure.until(),
             sent + ms(12_600),
@@ -211,19 +211,19 @@ mod tests {
     #[test]
     fn renewal_never_shortens_the_lease() {
         let sent = Instant::now();
-        let mut tenure = Tenure::begin(terms(), TTL_MS, sent, at(1_000_000));
-        tenure.confirm(sent + ms(4_000), at(1_004_100));
+        let mut tenure = Tenure::begin(test_terms(), TTL_MS, sent, grant_at(1_000_000));
+        tenure.confirm(sent + ms(4_000), grant_at(1_004_100));
         assert_eq!(tenure.until(), sent + ms(16_600));
         // An answer that arrives after that of a later request.
-        tenure.confirm(sent + ms(3_000), at(1_003_000));
+        tenure.confirm(sent + ms(3_000), grant_at(1_003_000));
         assert_eq!(tenure.until(), sent + ms(16_600));
     }
 
     #[test]
     fn a_notice_sets_the_end_by_the_coordinators_clock() {
         let sent = Instant::now();
-        let mut tenure = Tenure::begin(terms(), TTL_MS, sent, at(1_000_000));
-        tenure.confirm(sent + ms(4_000), at(1_004_000));
+        let mut tenure = Tenure::begin(test_terms(), TTL_MS, sent, grant_at(1_000_000));
+        tenure.confirm(sent + ms(4_000), grant_at(1_004_000));
         // The coordinator gave notice at 1_006_000, for 15 s.
         let noticed = Granted {
             expires_at: Timestamp(1_021_000),
@@ -240,7 +240,7 @@ mod tests {
         tenure.confirm(sent + ms(12_000), noticed);
         assert_eq!(tenure.until(), ends);
         // The waiting request was withdrawn.
-        tenure.confirm(sent + ms(13_000), at(1_013_000));
+        tenure.confirm(sent + ms(13_000), grant_at(1_013_000));
         assert_eq!((tenure.until(), tenure.notice()), (sent + ms(25_600), None));
     }
 
@@ -268,7 +268,7 @@ mod tests {
                 expires_at: Timestamp(applied + ttl_ms),
                 preempt_at: None,
             };
-            let tenure = Tenure::begin(terms(), ttl_ms, sent, granted);
+            let tenure = Tenure::begin(test_terms(), ttl_ms, sent, granted);
             let relied = tenure.until() - sent;
             // The worst case: notice is given right after the grant, and a new
             // leader's clock jumps forward.

@@ -23,7 +23,7 @@ pub(crate) struct ClusterRecord {
     pub released_at: Option<Timestamp>,
     /// Pods that are reserved now.
     pub reserved_pods: u32,
-    /// Pods that could be reserved when the newest reservation was made.
+    /// Size of the disruption budget in pods at the time of the newest reservation.
     pub allowed_pods: u32,
     /// The cluster's targets are fenced up to this stop epoch.
     pub fence_stop_epoch: u64,
@@ -43,10 +43,10 @@ pub(crate) struct RecentActivity {
     pub acts: VecDeque<RecentAction>,
     /// Times at which actions ended badly.
     pub failures: VecDeque<Timestamp>,
-    /// Set while the breaker is open. It blocks all actions in the cluster until a person resets
-    /// it.
+    /// Set while the circuit breaker is open. It blocks all actions in the cluster until a person
+    /// resets it.
     pub breaker: Option<BreakerView>,
-    /// Start of the current series of readings without a gap.
+    /// Since when the observer has reported on the cluster without a long gap.
     pub watched_since: Option<Timestamp>,
 }
 

@@ -81,12 +81,12 @@ pub(crate) struct Leases {
     /// because all scopes share one counter.
     last: BTreeMap<FencingToken, Scope>,
     #[serde(skip)]
-    index: Index,
+    index: LeaseIndex,
 }
 
 /// Lookup tables that are computed from the leases.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Index {
+pub(crate) struct LeaseIndex {
     held: BTreeMap<Scope, LeaseId>,
     by_expiry: BTreeSet<(Timestamp, LeaseId)>,
     under_notice: BTreeSet<LeaseId>,
@@ -107,7 +107,7 @@ impl From<Stored> for Leases {
     fn from(stored: Stored) -> Self {
         let mut leases = Self::default();
         for (token, scope) in stored.last {
-            leases.remember(scope, token);
+            leases.remember_last_token(scope, token);
         }
         for (id, lease) in stored.live {
             leases.insert(id, lease);
@@ -125,27 +125,27 @@ impl Leases {
         self.live.len()
     }
 
-    /// Takes the index out while a copy is made that is only stored. [`Leases::put_index`] puts it
-    /// back.
-    pub(crate) fn take_index(&mut self) -> Index {
+    /// Removes the index, so that cloning the state for a snapshot does not copy it.
+    /// [`Leases::put_index`] puts it back.
+    pub(crate) fn take_index(&mut self) -> LeaseIndex {
         std::mem::take(&mut self.index)
     }
 
-    pub(crate) fn put_index(&mut self, index: Index) {
+    pub(crate) fn put_index(&mut self, index: LeaseIndex) {
         self.index = index;
     }
 
-    /// Returns the number of leases of other automation.
-    pub(crate) const fn foreign(&self) -> usize {
+    /// Returns the number of leases held by automation outside Picket.
+    pub(crate) const fn automation_lease_count(&self) -> usize {
         self.index.foreign
     }
 
-    pub(crate) fn id_at(&self, scope: &Scope) -> Option<LeaseId> {
+    pub(crate) fn lease_id_for_scope(&self, scope: &Scope) -> Option<LeaseId> {
         self.index.held.get(scope).copied()
     }
 
     pub(crate) fn at(&self, scope: &Scope) -> Option<&Lease> {
-        self.get(self.id_at(scope)?)
+        self.get(self.lease_id_for_scope(scope)?)
     }
 
     pub(crate) fn get(&self, id: LeaseId) -> Option<&Lease> {
@@ -162,13 +162,22 @@ impl Leases {
             .is_some_and(|l| matches!(&l.holder, Holder::Entry(id) if id == entry))
     }
 
-    pub(crate) fn holds_with(&self, scope: &Scope, entry: &EntryId, token: FencingToken) -> bool {
+    pub(crate) fn is_held_with_token(
+        &self,
+        scope: &Scope,
+        entry: &EntryId,
+        token: FencingToken,
+    ) -> bool {
         self.is_held_by(scope, entry)
             && self.at(scope).and_then(|l| l.token_of(scope)) == Some(token)
     }
 
     /// Returns the lease that was granted to a queued request and is not picked up yet.
-    pub(crate) fn offered_to(&self, principal: &str, request: &RequestId) -> Option<LeaseId> {
+    pub(crate) fn find_uncollected_lease(
+        &self,
+        principal: &str,
+        request: &RequestId,
+    ) -> Option<LeaseId> {
         self.index
             .offered
             .get(&(principal.to_owned(), request.clone()))
@@ -182,7 +191,7 @@ impl Leases {
             .or_else(|| self.index.last_of.get(scope).copied())
     }
 
-    pub(crate) fn under_notice(&self) -> Vec<LeaseId> {
+    pub(crate) fn pending_preemptions(&self) -> Vec<LeaseId> {
         self.index.under_notice.iter().copied().collect()
     }
 
@@ -220,7 +229,7 @@ impl Leases {
         for (scope, token) in &lease.scopes {
             if self.index.held.get(scope) == Some(&id) {
                 self.index.held.remove(scope);
-                self.remember(scope.clone(), *token);
+                self.remember_last_token(scope.clone(), *token);
                 self.index.freed.insert(scope.clone());
             }
         }
@@ -233,7 +242,7 @@ impl Leases {
         Some(Arc::unwrap_or_clone(lease))
     }
 
-    fn remember(&mut self, scope: Scope, token: FencingToken) {
+    fn remember_last_token(&mut self, scope: Scope, token: FencingToken) {
         self.index.last_of.insert(scope.clone(), token);
         self.last.insert(token, scope);
     }
@@ -243,7 +252,7 @@ impl Leases {
         if !self.is_held_by(scope, entry) {
             return None;
         }
-        self.remove(self.id_at(scope)?)
+        self.remove(self.lease_id_for_scope(scope)?)
     }
 
     pub(crate) fn set_expiry(&mut self, id: LeaseId, at: Timestamp) {
@@ -267,7 +276,7 @@ impl Leases {
     }
 
     /// Hands a granted lease to the request that was queued for it. Its length counts from now.
-    pub(crate) fn pick_up(&mut self, id: LeaseId, now: Timestamp) -> Option<&Lease> {
+    pub(crate) fn collect_lease(&mut self, id: LeaseId, now: Timestamp) -> Option<&Lease> {
         let lease = Arc::make_mut(self.live.get_mut(&id)?);
         if let (Holder::Principal(name), Some(request)) =
             (&lease.holder, lease.terms.offered.take())
@@ -282,7 +291,7 @@ impl Leases {
 
     /// Extends the leases of other automation after a change of leader has moved the clock. It
     /// touches all of them, but this is rare.
-    pub(crate) fn postpone(&mut self, ms: i64) {
+    pub(crate) fn extend_expiries(&mut self, ms: i64) {
         let foreign: Vec<(LeaseId, Timestamp)> = self
             .live
             .iter()
@@ -295,7 +304,7 @@ impl Leases {
     }
 
     /// Forgets the oldest tokens of free scopes, if there are more than `max`.
-    pub(crate) fn forget_tokens(&mut self, max: usize) {
+    pub(crate) fn evict_oldest_tokens(&mut self, max: usize) {
         while self.last.len() > max {
             if let Some((_, scope)) = self.last.pop_first() {
                 self.index.last_of.remove(&scope);
@@ -304,12 +313,12 @@ impl Leases {
     }
 
     #[cfg(test)]
-    pub(crate) fn tokens_remembered(&self) -> usize {
+    pub(crate) fn free_scope_token_count(&self) -> usize {
         self.last.len()
     }
 
-    /// Returns the contradictions between the leases and their index.
-    pub(crate) fn contradictions(&self) -> Vec<String> {
+    /// Describes each mismatch between the leases and their index.
+    pub(crate) fn index_inconsistencies(&self) -> Vec<String> {
         let mut found = Vec::new();
         for (id, lease) in &self.live {
             for (scope, _) in &lease.scopes {

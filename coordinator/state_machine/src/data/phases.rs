@@ -6,7 +6,7 @@ use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 
-/// The phases of all agents, and the episodes of the last day.
+/// The autonomy phase of each agent, and the judged incidents ("episodes") of the last day.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Phases {
     pub by_agent: BTreeMap<AgentKind, PhaseState>,
@@ -32,7 +32,7 @@ impl Phases {
     /// Returns the state of an agent, including the evidence of the days that have ended by now.
     pub(crate) fn state_at(&self, agent: AgentKind, now: Timestamp, day_ms: i64) -> PhaseState {
         let mut known = self.state_of(agent);
-        known.groups.end_days_before(day(now, day_ms));
+        known.groups.end_days_before(day_number(now, day_ms));
         known
     }
 
@@ -43,7 +43,7 @@ impl Phases {
 }
 
 /// Returns the day's number. Episodes are grouped by day, and the same episode counts once a day.
-pub(crate) const fn day(now: Timestamp, day_ms: i64) -> i64 {
+pub(crate) const fn day_number(now: Timestamp, day_ms: i64) -> i64 {
     now.0.div_euclid(day_ms)
 }
 

@@ -4,7 +4,7 @@ use picket_core::ids::EntryId;
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// A restore that no person has released yet.
+/// A restore from backup that still blocks all actions, because no operator has released it yet.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Restore {
     pub by: String,

@@ -10,9 +10,9 @@ use picket_core::limits::LimitRule as L;
 use picket_core::phase::Phase;
 use picket_core::proposal::Proposal;
 
-fn asked() -> (World, EntryId) {
+fn world_awaiting_approval() -> (World, EntryId) {
     let mut w = World::with(settings(), Phase::Assist);
-    let (id, ruling) = w.propose(limit(service("shop", 1)));
+    let (id, ruling) = w.propose(memory_limit_proposal(service("shop", 1)));
     assert_eq!(ruling, Ruling::AwaitingApproval);
     (w, id)
 }
@@ -43,11 +43,11 @@ fn refresh(w: &mut World, id: &EntryId) -> Reply {
 
 #[test]
 fn approval_in_assist_leads_to_claim() {
-    let (mut w, id) = asked();
-    w.after_ms(200_000);
+    let (mut w, id) = world_awaiting_approval();
+    w.advance_ms(200_000);
     assert_eq!(approve(&mut w, &id), Reply::Done);
     assert_eq!(w.entry(&id).approved_by, Some("human:kim".to_owned()));
-    w.read();
+    w.advance_and_post_facts();
     assert_eq!(
         refresh(&mut w, &id),
         Reply::Decided {
@@ -60,7 +60,7 @@ fn approval_in_assist_leads_to_claim() {
 
 #[test]
 fn denial_timeout_or_late_refresh_ends_entry() {
-    let (mut w, id) = asked();
+    let (mut w, id) = world_awaiting_approval();
     w.send(
         &human(),
         Command::Deny {
@@ -69,50 +69,50 @@ fn denial_timeout_or_late_refresh_ends_entry() {
         },
     );
     assert_eq!(
-        (w.at(&id), w.entry(&id).violations[0].rule),
+        (w.entry_state(&id), w.entry(&id).violations[0].rule),
         (S::Denied, L::DeniedByHuman)
     );
-    let (mut w, id) = asked();
-    w.after_ms(15 * 60_000);
-    assert_eq!(w.at(&id), S::Expired);
-    let (mut w, id) = asked();
+    let (mut w, id) = world_awaiting_approval();
+    w.advance_ms(15 * 60_000);
+    assert_eq!(w.entry_state(&id), S::Expired);
+    let (mut w, id) = world_awaiting_approval();
     approve(&mut w, &id);
-    w.after_ms(30_000);
-    assert_eq!(w.at(&id), S::Expired);
+    w.advance_ms(30_000);
+    assert_eq!(w.entry_state(&id), S::Expired);
 }
 
 #[test]
 fn approval_is_bound_to_digest_and_stop_epoch() {
-    let (mut w, id) = asked();
+    let (mut w, id) = world_awaiting_approval();
     let other = Command::Approve {
         entry: id.clone(),
         digest: Digest::of(b"another"),
         stop_epoch: 0,
     };
-    assert_eq!(rules(w.send(&human(), other)), [L::NotAllowed]);
+    assert_eq!(refusal_rules(w.send(&human(), other)), [L::NotAllowed]);
     let digest = w.entry(&id).digest;
     let stale = Command::Approve {
         entry: id.clone(),
         digest,
         stop_epoch: 7,
     };
-    assert_eq!(rules(w.send(&human(), stale)), [L::Stopped]);
-    assert_eq!(w.at(&id), S::AwaitingApproval);
+    assert_eq!(refusal_rules(w.send(&human(), stale)), [L::Stopped]);
+    assert_eq!(w.entry_state(&id), S::AwaitingApproval);
 }
 
 #[test]
 fn rechecks_limits_after_approval() {
-    let (mut w, id) = asked();
+    let (mut w, id) = world_awaiting_approval();
     approve(&mut w, &id);
     w.facts
         .services
         .get_mut(&service("shop", 1))
         .unwrap()
         .protected = true;
-    w.read();
+    w.advance_and_post_facts();
     refresh(&mut w, &id);
     assert_eq!(
-        (w.at(&id), w.entry(&id).violations[0].rule),
+        (w.entry_state(&id), w.entry(&id).violations[0].rule),
         (S::Denied, L::Protected)
     );
 }
@@ -129,11 +129,11 @@ fn severities_one_and_two_always_need_approval() {
     for (tier, ready) in [(1, 0), (1, 4)] {
         let facts = w.facts.services.get_mut(&service("shop", 1)).unwrap();
         (facts.tier, facts.ready) = (tier, ready);
-        w.read();
+        w.advance_and_post_facts();
         // Each proposal has its own incident, because a denial is final for its incident.
         let (id, ruling) = w.propose(Proposal {
             incident: format!("inc-{ready}").into(),
-            ..limit(service("shop", 1))
+            ..memory_limit_proposal(service("shop", 1))
         });
         assert_eq!(ruling, Ruling::AwaitingApproval);
         w.send(
@@ -148,7 +148,7 @@ fn severities_one_and_two_always_need_approval() {
 
 #[test]
 fn two_person_rule_needs_two_approvers() {
-    // `limit` proposes an action of severity 3.
+    // `memory_limit_proposal` proposes an action of severity 3.
     let mut w = World::with(
         crate::Settings {
             two_person_severities: vec![3],
@@ -156,7 +156,7 @@ fn two_person_rule_needs_two_approvers() {
         },
         Phase::Assist,
     );
-    let (id, _) = w.propose(limit(service("shop", 1)));
+    let (id, _) = w.propose(memory_limit_proposal(service("shop", 1)));
     assert_eq!(w.entry(&id).severity.number(), 3);
     let deadline = w.entry(&id).deadline;
     assert_eq!(
@@ -175,17 +175,17 @@ fn two_person_rule_needs_two_approvers() {
         (Some("human:kim"), None)
     );
     assert_eq!(
-        (w.at(&id), entry.deadline),
+        (w.entry_state(&id), entry.deadline),
         (S::AwaitingApproval, deadline),
         "the first approval does not extend the deadline"
     );
     assert_eq!(
-        rules(approve(&mut w, &id)),
+        refusal_rules(approve(&mut w, &id)),
         [L::NotAllowed],
         "the same person again"
     );
     assert_eq!(
-        rules(refresh(&mut w, &id)),
+        refusal_rules(refresh(&mut w, &id)),
         [L::NotAllowed],
         "one of two approvals is not enough"
     );
@@ -197,7 +197,7 @@ fn two_person_rule_needs_two_approvers() {
         stop_epoch,
     };
     assert_eq!(
-        rules(w.send(&second, other)),
+        refusal_rules(w.send(&second, other)),
         [L::NotAllowed],
         "both approvals must name the same digest"
     );
@@ -212,7 +212,7 @@ fn two_person_rule_needs_two_approvers() {
         ),
         Reply::Done
     );
-    w.read();
+    w.advance_and_post_facts();
     assert_eq!(
         refresh(&mut w, &id),
         Reply::Decided {
@@ -240,23 +240,27 @@ fn rising_severity_requires_second_approval() {
         },
         Phase::Assist,
     );
-    let (id, _) = w.propose(limit(service("shop", 1)));
+    let (id, _) = w.propose(memory_limit_proposal(service("shop", 1)));
     approve(&mut w, &id);
-    assert_eq!(w.at(&id), S::Approved, "one is enough for severity 3");
+    assert_eq!(
+        w.entry_state(&id),
+        S::Approved,
+        "one is enough for severity 3"
+    );
     let facts = w.facts.services.get_mut(&service("shop", 1)).unwrap();
     (facts.tier, facts.ready) = (1, 0);
-    w.read();
+    w.advance_and_post_facts();
     refresh(&mut w, &id);
-    assert_eq!(w.at(&id), S::Denied);
+    assert_eq!(w.entry_state(&id), S::Denied);
 }
 
 #[test]
 fn approved_action_may_queue() {
-    let (mut w, first) = asked();
-    let (second, _) = w.propose(resize(service("shop", 2)));
+    let (mut w, first) = world_awaiting_approval();
+    let (second, _) = w.propose(resize_proposal(service("shop", 2)));
     approve(&mut w, &first);
     approve(&mut w, &second);
-    w.read();
+    w.advance_and_post_facts();
     refresh(&mut w, &first);
     let (digest, evidence_echo) = (w.entry(&second).digest, w.now);
     let reply = w.send(
@@ -275,8 +279,12 @@ fn approved_action_may_queue() {
         }
     );
     w.claim(&first);
-    w.report(&first, applied());
-    w.grade(&first, recovered());
-    w.read();
-    assert_eq!(w.at(&second), S::Permitted, "its approval still stands");
+    w.report(&first, applied_report());
+    w.grade(&first, recovered_outcome());
+    w.advance_and_post_facts();
+    assert_eq!(
+        w.entry_state(&second),
+        S::Permitted,
+        "its approval still stands"
+    );
 }

@@ -21,20 +21,20 @@ fn cached_answers_are_bounded_and_expire() {
         },
         Phase::Observe,
     );
-    w.after_ms(5 * 60_000 + 1);
+    w.advance_ms(5 * 60_000 + 1);
     for _ in 0..4 {
         w.resume();
     }
-    assert_eq!(rules(w.resume()), [L::Capacity]);
+    assert_eq!(refusal_rules(w.resume()), [L::Capacity]);
     assert_eq!(w.state.answers_kept(), 4);
-    w.read();
-    w.after_ms(5 * 60_000 + 1);
+    w.advance_and_post_facts();
+    w.advance_ms(5 * 60_000 + 1);
     w.resume();
     assert_eq!(w.state.answers_kept(), 1);
 }
 
 #[test]
-fn too_many_open_entries_deny() {
+fn denies_proposal_when_too_many_entries_are_open() {
     let mut w = World::with(
         Settings {
             entries_open_max: 2,
@@ -42,16 +42,22 @@ fn too_many_open_entries_deny() {
         },
         Phase::Assist,
     );
-    w.propose(limit(service("shop", 1)));
-    w.propose(limit(service("shop", 2)));
-    assert_eq!(w.denied(limit(service("shop", 3))), [L::Capacity]);
+    w.propose(memory_limit_proposal(service("shop", 1)));
+    w.propose(memory_limit_proposal(service("shop", 2)));
+    assert_eq!(
+        w.expect_denied(memory_limit_proposal(service("shop", 3))),
+        [L::Capacity]
+    );
 }
 
 #[test]
 fn allows_one_open_entry_per_agent_and_service() {
     let mut w = World::with(settings(), Phase::Assist);
-    w.propose(limit(service("shop", 1)));
-    assert_eq!(w.denied(limit(service("shop", 1))), [L::TargetBusy]);
+    w.propose(memory_limit_proposal(service("shop", 1)));
+    assert_eq!(
+        w.expect_denied(memory_limit_proposal(service("shop", 1))),
+        [L::TargetBusy]
+    );
 }
 
 #[test]
@@ -65,7 +71,7 @@ fn ended_entries_and_old_changes_are_forgotten() {
         Phase::Observe,
     );
     for n in 0..10 {
-        w.propose(limit(service("shop", n)));
+        w.propose(memory_limit_proposal(service("shop", n)));
     }
     assert_eq!(w.state.entries(100).len(), 3);
     assert_eq!(w.state.revision(), 10);
@@ -87,14 +93,14 @@ fn ended_entries_and_old_changes_are_forgotten() {
 }
 
 #[test]
-fn entries_are_the_open_ones_and_the_newest_ended() {
+fn lists_open_entries_and_newest_ended_entries() {
     let mut w = World::new();
-    let open = w.done(limit(service("shop", 1)));
+    let open = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
     let ended: Vec<_> = (2..5)
         .map(|n| {
             w.propose(Proposal {
                 confidence: 0.1,
-                ..limit(service("shop", n))
+                ..memory_limit_proposal(service("shop", n))
             })
             .0
         })
@@ -109,22 +115,22 @@ fn rejects_malformed_commands() {
     let bad = [
         Proposal {
             confidence: f64::NAN,
-            ..limit(service("shop", 1))
+            ..memory_limit_proposal(service("shop", 1))
         },
         Proposal {
             sentence: "x".repeat(5_000),
-            ..limit(service("shop", 1))
+            ..memory_limit_proposal(service("shop", 1))
         },
         Proposal {
             id: "".into(),
-            ..limit(service("shop", 1))
+            ..memory_limit_proposal(service("shop", 1))
         },
-        limit(service("a/b", 1)),
+        memory_limit_proposal(service("a/b", 1)),
     ];
     for proposal in bad {
         let before = w.state.revision();
         assert_eq!(
-            rules(w.send(
+            refusal_rules(w.send(
                 &Principal::Agent(AgentKind::Sre),
                 Command::Propose {
                     proposal: Box::new(proposal)
@@ -142,7 +148,7 @@ fn rejects_malformed_commands() {
     w.facts.seq += 1;
     let facts = Box::new(w.facts.clone());
     assert_eq!(
-        rules(w.send(&observer(), Command::PostFacts { facts })),
+        refusal_rules(w.send(&observer(), Command::PostFacts { facts })),
         [L::Malformed]
     );
 }
@@ -150,8 +156,8 @@ fn rejects_malformed_commands() {
 #[test]
 fn snapshot_round_trips() {
     let mut w = World::new();
-    let id = w.done(limit(service("shop", 1)));
-    w.grade(&id, regressed());
+    let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
+    w.grade(&id, regressed_outcome());
     let json = serde_json::to_vec(&w.state).unwrap();
     let mut restored: State = serde_json::from_slice(&json).unwrap();
     assert_eq!(restored, w.state);
@@ -199,7 +205,7 @@ fn settings_that_contradict_an_invariant_are_refused() {
 }
 
 #[test]
-fn in_memory_coordinator_answers_signs_and_watches() {
+fn in_memory_coordinator_serves_signed_permits_and_watches() {
     use picket_core::coordination::Answer;
     use picket_core::ports::Coordinator as _;
     let clock: picket_core::time::Clock = Arc::new(|| Timestamp(5_000_000));
@@ -234,7 +240,7 @@ fn in_memory_coordinator_answers_signs_and_watches() {
     assert_eq!(now(person.submit("1".into(), autonomous)), Ok(Answer::Done));
     let proposal = Proposal {
         evidence_echo: Timestamp(5_000_000),
-        ..limit(service("shop", 1))
+        ..memory_limit_proposal(service("shop", 1))
     };
     let sre = coordinator.handle(Principal::Agent(AgentKind::Sre));
     let answer = now(sre.submit(

@@ -14,7 +14,7 @@ use picket_core::restore::JournaledAct;
 use picket_core::scope::{FencingToken, Scope};
 use picket_core::time::Timestamp;
 
-fn full(reply: Reply, name: &str) {
+fn assert_refused_as_full(reply: Reply, name: &str) {
     let Reply::Refused { violations } = reply else {
         panic!("{name}: {reply:?}")
     };
@@ -27,7 +27,7 @@ fn full(reply: Reply, name: &str) {
     );
 }
 
-fn with(settings: Settings) -> World {
+fn world_with(settings: Settings) -> World {
     World::with(settings, Phase::Autonomous)
 }
 
@@ -35,7 +35,7 @@ fn scopes(n: usize) -> Vec<Scope> {
     vec![Scope::External("git".into(), format!("{n:04}"))]
 }
 
-fn acquire(w: &mut World, n: usize) -> Reply {
+fn acquire_lease(w: &mut World, n: usize) -> Reply {
     w.send(
         &human(),
         Command::AcquireLease {
@@ -45,7 +45,7 @@ fn acquire(w: &mut World, n: usize) -> Reply {
     )
 }
 
-fn queue(w: &mut World, id: &str, n: usize) -> Reply {
+fn queue_for_lease(w: &mut World, id: &str, n: usize) -> Reply {
     let command = Command::QueueLease {
         scopes: scopes(n),
         ttl_ms: 5_000,
@@ -63,36 +63,39 @@ fn queue(w: &mut World, id: &str, n: usize) -> Reply {
 
 #[test]
 fn bounds_leases_and_waiters() {
-    let mut w = with(Settings {
+    let mut w = world_with(Settings {
         leases_max: 3,
         waiters_max: 2,
         ..settings()
     });
     for n in 0..3 {
-        assert!(matches!(acquire(&mut w, n), Reply::Leased { .. }));
+        assert!(matches!(acquire_lease(&mut w, n), Reply::Leased { .. }));
     }
-    full(acquire(&mut w, 3), "leases_max");
-    full(queue(&mut w, "x", 3), "leases_max");
-    w.after_ms(5_000);
-    assert!(matches!(acquire(&mut w, 0), Reply::Leased { .. }));
+    assert_refused_as_full(acquire_lease(&mut w, 3), "leases_max");
+    assert_refused_as_full(queue_for_lease(&mut w, "x", 3), "leases_max");
+    w.advance_ms(5_000);
+    assert!(matches!(acquire_lease(&mut w, 0), Reply::Leased { .. }));
     for id in ["a", "b", "a"] {
-        assert!(matches!(queue(&mut w, id, 0), Reply::Waiting { .. }));
+        assert!(matches!(
+            queue_for_lease(&mut w, id, 0),
+            Reply::Waiting { .. }
+        ));
     }
-    full(queue(&mut w, "c", 0), "waiters_max");
+    assert_refused_as_full(queue_for_lease(&mut w, "c", 0), "waiters_max");
     // Entries of the ledger are not counted here. Their own bound limits their leases and waiters.
-    w.permitted(limit(service("shop", 1)));
+    w.expect_permitted(memory_limit_proposal(service("shop", 1)));
 }
 
 #[test]
 fn tokens_increase_after_scope_is_evicted() {
-    let mut w = with(Settings {
+    let mut w = world_with(Settings {
         tokens_remembered_max: 4,
         ..settings()
     });
     let mut last = FencingToken(0);
     for n in 0..40 {
         let scope = scopes(n % 8);
-        let Reply::Leased { tokens, .. } = acquire(&mut w, n % 8) else {
+        let Reply::Leased { tokens, .. } = acquire_lease(&mut w, n % 8) else {
             panic!()
         };
         assert!(tokens[&scope[0]] > last);
@@ -104,22 +107,22 @@ fn tokens_increase_after_scope_is_evicted() {
                 token: last,
             },
         );
-        assert!(w.state.leases.tokens_remembered() <= 4);
+        assert!(w.state.leases.free_scope_token_count() <= 4);
     }
-    assert_eq!(w.state.leases.tokens_remembered(), 4);
+    assert_eq!(w.state.leases.free_scope_token_count(), 4);
 }
 
 #[test]
 fn bounds_token_counter() {
     let mut w = World::new();
-    let id = w.done(limit(service("shop", 1)));
-    w.state.tokens.spend_nearly_all();
+    let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
+    w.state.tokens.exhaust_counter();
     w.twin = w.state.clone();
-    full(acquire(&mut w, 0), "tokens");
-    full(w.send(&observer(), Command::Register), "tokens");
-    w.grade(&id, regressed());
+    assert_refused_as_full(acquire_lease(&mut w, 0), "tokens");
+    assert_refused_as_full(w.send(&observer(), Command::Register), "tokens");
+    w.grade(&id, regressed_outcome());
     assert_eq!(
-        w.at(&w.entry(&id).child.unwrap()),
+        w.entry_state(&w.entry(&id).child.unwrap()),
         S::Permitted,
         "actions in progress still get tokens"
     );
@@ -144,16 +147,16 @@ fn bounds_open_entries_and_histories() {
         },
         Phase::Assist,
     );
-    w.propose(limit(service("shop", 1)));
-    let (id, _) = w.propose(limit(service("shop", 2)));
+    w.propose(memory_limit_proposal(service("shop", 1)));
+    let (id, _) = w.propose(memory_limit_proposal(service("shop", 2)));
     assert!(
         w.entry(&id).violations[0]
             .reason
             .contains("`entries_open_max`")
     );
     let mut w = World::new();
-    let id = w.done(limit(service("shop", 1)));
-    w.grade(&id, regressed());
+    let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
+    w.grade(&id, regressed_outcome());
     let refused = loop {
         let child = w.entry(&id).child.unwrap();
         w.claim(&child);
@@ -163,13 +166,13 @@ fn bounds_open_entries_and_histories() {
                 why: "changed".into(),
             },
         );
-        w.read();
+        w.advance_and_post_facts();
         let again = w.resolve_by_undo(&id);
         if again != Reply::Done {
             break again;
         }
     };
-    full(refused, "history");
+    assert_refused_as_full(refused, "history");
     assert!(
         (64..=66).contains(&w.entry(&id).history.len()),
         "each attempt adds two states"
@@ -192,14 +195,14 @@ fn inconclusive_entries_do_not_fill_ledger() {
         breaker_failures: 100,
         ..LimitRules::default()
     };
-    let mut w = with(Settings {
+    let mut w = world_with(Settings {
         entries_open_max: 4,
         limits,
         ..settings()
     });
     for n in 0..12 {
-        w.read();
-        let id = w.done(limit(service("shop", n)));
+        w.advance_and_post_facts();
+        let id = w.propose_and_apply(memory_limit_proposal(service("shop", n)));
         w.grade(
             &id,
             picket_core::outcome::Outcome::Inconclusive {
@@ -212,16 +215,16 @@ fn inconclusive_entries_do_not_fill_ledger() {
 
 #[test]
 fn bounds_cooldowns() {
-    let mut w = with(Settings {
+    let mut w = world_with(Settings {
         cooldowns_max: 2,
         ..settings()
     });
     for n in 0..2 {
-        let id = w.done(limit(service("shop", n)));
-        w.grade(&id, recovered());
-        w.read();
+        let id = w.propose_and_apply(memory_limit_proposal(service("shop", n)));
+        w.grade(&id, recovered_outcome());
+        w.advance_and_post_facts();
     }
-    let (id, _) = w.propose(limit(service("shop", 2)));
+    let (id, _) = w.propose(memory_limit_proposal(service("shop", 2)));
     assert!(
         w.entry(&id).violations[0]
             .reason
@@ -229,20 +232,20 @@ fn bounds_cooldowns() {
         "{:?}",
         w.entry(&id).violations
     );
-    w.after_ms(5 * 60_000);
-    w.read();
-    w.permitted(limit(service("shop", 2)));
+    w.advance_ms(5 * 60_000);
+    w.advance_and_post_facts();
+    w.expect_permitted(memory_limit_proposal(service("shop", 2)));
 }
 
 #[test]
 fn bounds_clusters() {
-    let mut w = with(Settings {
+    let mut w = world_with(Settings {
         clusters_max: 2,
         ..settings()
     });
     w.register(&Principal::Actuator("west".into()));
     w.register(&Principal::Observer("west".into()));
-    full(
+    assert_refused_as_full(
         w.send(&Principal::Actuator("north".into()), Command::Register),
         "clusters_max",
     );
@@ -258,7 +261,7 @@ fn bounds_clusters() {
 
 #[test]
 fn bounds_episodes() {
-    let mut w = with(Settings {
+    let mut w = world_with(Settings {
         episodes_max: 2,
         ..settings()
     });
@@ -279,8 +282,8 @@ fn bounds_episodes() {
         (judge(&mut w, "a"), judge(&mut w, "b"), judge(&mut w, "a")),
         (Reply::Done, Reply::Done, Reply::Done)
     );
-    full(judge(&mut w, "c"), "episodes_max");
-    w.after_ms(24 * 3_600_000);
+    assert_refused_as_full(judge(&mut w, "c"), "episodes_max");
+    w.advance_ms(24 * 3_600_000);
     assert_eq!(judge(&mut w, "c"), Reply::Done);
 }
 
@@ -288,7 +291,7 @@ fn person(n: usize) -> Principal {
     Principal::Human(format!("p{n}"))
 }
 
-fn send(w: &mut World, who: &Principal, n: usize) -> Reply {
+fn send_numbered_request(w: &mut World, who: &Principal, n: usize) -> Reply {
     let command = Command::ReleaseLease {
         scope: scopes(0)[0].clone(),
         token: FencingToken(0),
@@ -305,7 +308,7 @@ fn send(w: &mut World, who: &Principal, n: usize) -> Reply {
 
 #[test]
 fn bounds_cached_answers() {
-    let mut w = with(Settings {
+    let mut w = world_with(Settings {
         requests_max: 20,
         requests_total_max: 40,
         principals_max: 8,
@@ -313,32 +316,44 @@ fn bounds_cached_answers() {
     });
     let kept = w.state.answers_kept();
     for n in 0..20 {
-        assert_eq!(rules(send(&mut w, &person(1), n)), [L::NotAllowed]);
+        assert_eq!(
+            refusal_rules(send_numbered_request(&mut w, &person(1), n)),
+            [L::NotAllowed]
+        );
     }
-    full(send(&mut w, &person(1), 20), "requests_max");
+    assert_refused_as_full(
+        send_numbered_request(&mut w, &person(1), 20),
+        "requests_max",
+    );
     for n in 0..20 - kept {
         assert_eq!(
-            rules(send(&mut w, &person(2), n)),
+            refusal_rules(send_numbered_request(&mut w, &person(2), n)),
             [L::NotAllowed],
             "each principal has its own limit"
         );
     }
-    full(send(&mut w, &person(3), 0), "requests_total_max");
+    assert_refused_as_full(
+        send_numbered_request(&mut w, &person(3), 0),
+        "requests_total_max",
+    );
     // A client that confirms its answers makes room for new ones.
     let forget = Command::ForgetAnswers {
         requests: (0..20).map(|n| RequestId(format!("q{n}"))).collect(),
     };
     assert_eq!(w.send(&person(1), forget), Reply::Done);
     assert_eq!(w.state.answers_kept(), 20);
-    assert_eq!(rules(send(&mut w, &person(1), 20)), [L::NotAllowed]);
+    assert_eq!(
+        refusal_rules(send_numbered_request(&mut w, &person(1), 20)),
+        [L::NotAllowed]
+    );
     let many = Command::ForgetAnswers {
         requests: vec!["x".into(); 1025],
     };
-    full(w.send(&person(1), many), "answers to forget");
+    assert_refused_as_full(w.send(&person(1), many), "answers to forget");
     for n in 3.. {
-        match send(&mut w, &person(n), 0) {
+        match send_numbered_request(&mut w, &person(n), 0) {
             Reply::Refused { violations } if violations[0].rule == L::NotAllowed => assert!(n < 20),
-            other => return full(other, "principals_max"),
+            other => return assert_refused_as_full(other, "principals_max"),
         }
     }
 }
@@ -358,9 +373,9 @@ fn bounds_journal_uploads() {
     w.replace(state);
     w.actuator = w.register(&actuator());
     let mut lost = World::new();
-    let id = lost.permitted(limit(service("shop", 1)));
+    let id = lost.expect_permitted(memory_limit_proposal(service("shop", 1)));
     lost.claim(&id);
-    let first = lost.journaled(&id, Some(applied()));
+    let first = lost.journal_record(&id, Some(applied_report()));
     let page = |from: usize, to: usize| {
         let claim = |n| ClaimRequest {
             entry: format!("act-{n}").into(),
@@ -384,7 +399,7 @@ fn bounds_journal_uploads() {
             },
         )
     };
-    full(upload(&mut w, page(0, 257)), "journal page");
+    assert_refused_as_full(upload(&mut w, page(0, 257)), "journal page");
     assert_eq!(upload(&mut w, page(0, 256)), Reply::Done);
     let seen = w.state.status().restore.unwrap();
     assert_eq!(
@@ -392,7 +407,7 @@ fn bounds_journal_uploads() {
         (64, 256)
     );
     assert_eq!(upload(&mut w, page(256, 512)), Reply::Done);
-    full(upload(&mut w, page(512, 513)), "entries_open_max");
+    assert_refused_as_full(upload(&mut w, page(512, 513)), "entries_open_max");
     let resolved = w.resolve(&"act-0".into(), Resolution::Settled);
     assert_eq!(
         (resolved, upload(&mut w, page(512, 513))),

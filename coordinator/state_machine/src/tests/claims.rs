@@ -12,8 +12,8 @@ use picket_core::outcome::Report;
 #[test]
 fn invalid_claims_do_not_consume_permit() {
     let mut w = World::new();
-    let id = w.permitted(limit(service("shop", 1)));
-    let good = w.claim_of(&id);
+    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
+    let good = w.claim_request(&id);
     let wrong = [
         ClaimRequest {
             digest: Digest::of(b"another act"),
@@ -30,7 +30,7 @@ fn invalid_claims_do_not_consume_permit() {
     ];
     for claim in wrong {
         assert_eq!(w.try_claim(claim), Err(vec![L::NotAllowed]));
-        assert_eq!(w.at(&id), S::Permitted);
+        assert_eq!(w.entry_state(&id), S::Permitted);
     }
     w.claim(&id);
     assert_eq!(
@@ -43,50 +43,50 @@ fn invalid_claims_do_not_consume_permit() {
 #[test]
 fn a_permit_expires() {
     let mut w = World::new();
-    let id = w.permitted(limit(service("shop", 1)));
-    w.after_ms(19_999);
-    w.read();
-    assert_eq!(w.at(&id), S::Expired);
-    assert_eq!(w.try_claim(w.claim_of(&id)), Err(vec![L::NotAllowed]));
+    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
+    w.advance_ms(19_999);
+    w.advance_and_post_facts();
+    assert_eq!(w.entry_state(&id), S::Expired);
+    assert_eq!(w.try_claim(w.claim_request(&id)), Err(vec![L::NotAllowed]));
     assert!(w.leases().is_empty());
 }
 
 #[test]
 fn claim_requires_fresh_facts() {
     let mut w = World::new();
-    let id = w.permitted(limit(service("shop", 1)));
-    w.after_ms(10_001);
-    assert_eq!(w.try_claim(w.claim_of(&id)), Err(vec![L::StaleFacts]));
-    w.read();
+    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
+    w.advance_ms(10_001);
+    assert_eq!(w.try_claim(w.claim_request(&id)), Err(vec![L::StaleFacts]));
+    w.advance_and_post_facts();
     w.claim(&id);
 }
 
 #[test]
 fn claim_rechecks_budget() {
     let mut w = World::new();
-    let id = w.permitted(limit(service("shop", 1)));
+    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
     w.facts
         .services
         .get_mut(&service("pay", 1))
         .unwrap()
         .disrupted_by_others = 16;
-    w.read();
-    assert_eq!(w.try_claim(w.claim_of(&id)), Err(vec![L::FleetBudget]));
+    w.advance_and_post_facts();
+    assert_eq!(w.try_claim(w.claim_request(&id)), Err(vec![L::FleetBudget]));
 }
 
 #[test]
 fn a_retried_claim_gets_the_first_answer() {
     let mut w = World::new();
-    let id = w.permitted(limit(service("shop", 1)));
+    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
     let request = Request {
         request_id: "once".into(),
         command: Command::Claim {
-            claim: w.claim_of(&id),
+            claim: w.claim_request(&id),
         },
     };
     let first = w.send_as(&actuator(), request.clone());
     assert_eq!(first.changed, [id]);
-    w.after_ms(1_000);
+    w.advance_ms(1_000);
     let again = w.send_as(&actuator(), request);
     assert_eq!((again.answer, again.changed), (first.answer, vec![]));
 }
@@ -94,61 +94,64 @@ fn a_retried_claim_gets_the_first_answer() {
 #[test]
 fn unreported_claim_is_indeterminate_and_keeps_scope_and_budget() {
     let mut w = World::new();
-    let id = w.permitted(limit(service("shop", 1)));
+    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
     w.claim(&id);
-    w.after_ms(30_000 + 59_999);
+    w.advance_ms(30_000 + 59_999);
     assert_eq!(
-        w.at(&id),
+        w.entry_state(&id),
         S::Claimed,
         "its actuator may still prove what happened"
     );
-    w.after_ms(1);
-    assert_eq!(w.at(&id), S::Indeterminate);
+    w.advance_ms(1);
+    assert_eq!(w.entry_state(&id), S::Indeterminate);
     assert!(w.entry(&id).paging);
     assert_eq!(w.leases().len(), 1);
-    assert_eq!(w.report(&id, applied()), Reply::Done);
+    assert_eq!(w.report(&id, applied_report()), Reply::Done);
     assert_eq!(
-        (w.at(&id), w.entry(&id).report),
+        (w.entry_state(&id), w.entry(&id).report),
         (S::Indeterminate, None),
         "a late report confirms the fence, and changes no state"
     );
     assert_eq!(w.resolve(&id, Resolution::Settled), Reply::Done);
-    assert_eq!(w.at(&id), S::Settled);
+    assert_eq!(w.entry_state(&id), S::Settled);
     assert!(w.leases().is_empty());
 }
 
 #[test]
-fn the_next_actuator_reports_for_a_dead_one() {
+fn new_actuator_reports_claim_of_crashed_actuator() {
     let mut w = World::new();
-    let id = w.permitted(limit(service("shop", 1)));
+    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
     w.claim(&id);
     let deposed = w.actuator;
     w.actuator = w.register(&actuator());
     let late = Command::Report {
         entry: id.clone(),
         actuator_epoch: deposed,
-        report: applied(),
+        report: applied_report(),
     };
-    assert_eq!(rules(w.send(&actuator(), late)), [L::NotAllowed]);
-    assert_eq!(w.report(&id, applied()), Reply::Done);
-    assert_eq!(w.at(&id), S::Observing);
+    assert_eq!(refusal_rules(w.send(&actuator(), late)), [L::NotAllowed]);
+    assert_eq!(w.report(&id, applied_report()), Reply::Done);
+    assert_eq!(w.entry_state(&id), S::Observing);
 }
 
 #[test]
 fn ungraded_action_becomes_inconclusive() {
     let mut w = World::new();
-    let id = w.done(restart(service("shop", 1)));
-    w.after_ms(20 * 60_000 + 9_999);
-    assert_eq!(w.at(&id), S::Observing);
-    w.after_ms(1);
-    assert_eq!((w.at(&id), w.entry(&id).paging), (S::Inconclusive, true));
+    let id = w.propose_and_apply(restart_proposal(service("shop", 1)));
+    w.advance_ms(20 * 60_000 + 9_999);
+    assert_eq!(w.entry_state(&id), S::Observing);
+    w.advance_ms(1);
+    assert_eq!(
+        (w.entry_state(&id), w.entry(&id).paging),
+        (S::Inconclusive, true)
+    );
 }
 
 #[test]
 fn undoes_partial_write_if_reversible() {
     let landed = |w: &mut World, id| {
         w.claim(id);
-        let Report::Applied { receipt } = applied() else {
+        let Report::Applied { receipt } = applied_report() else {
             panic!()
         };
         w.report(
@@ -161,11 +164,11 @@ fn undoes_partial_write_if_reversible() {
         );
     };
     let mut w = World::new();
-    let id = w.permitted(limit(service("shop", 1)));
+    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
     landed(&mut w, &id);
-    assert_eq!(w.at(&id), S::Undoing);
+    assert_eq!(w.entry_state(&id), S::Undoing);
     let mut w = World::new();
-    let id = w.permitted(restart(service("shop", 1)));
+    let id = w.expect_permitted(restart_proposal(service("shop", 1)));
     landed(&mut w, &id);
-    assert_eq!(w.at(&id), S::Indeterminate);
+    assert_eq!(w.entry_state(&id), S::Indeterminate);
 }

@@ -12,7 +12,7 @@ use picket_core::phase::Phase;
 use picket_core::proposal::Proposal;
 
 /// A proposal to add replicas because of a higher load.
-fn scale(n: usize, replicas: u32) -> Proposal {
+fn scale_up_proposal(n: usize, replicas: u32) -> Proposal {
     let action = Action {
         service: service("shop", n),
         remediation: Remediation::Scale { replicas, from: 4 },
@@ -20,11 +20,11 @@ fn scale(n: usize, replicas: u32) -> Proposal {
     Proposal {
         cause: Cause::LoadSurge,
         action,
-        ..limit(service("shop", n))
+        ..memory_limit_proposal(service("shop", n))
     }
 }
 
-fn deny(w: &mut World, proposal: Proposal) {
+fn propose_and_deny(w: &mut World, proposal: Proposal) {
     let (entry, ruling) = w.propose(proposal);
     assert_eq!(ruling, Ruling::AwaitingApproval);
     assert_eq!(
@@ -46,38 +46,38 @@ fn awaits_approval(w: &mut World, proposal: Proposal) -> bool {
 #[test]
 fn denial_applies_to_all_agents_for_the_incident() {
     let mut w = World::with(settings(), Phase::Assist);
-    deny(&mut w, scale(1, 5));
+    propose_and_deny(&mut w, scale_up_proposal(1, 5));
     // The second replica is loaded from a snapshot. Both must give every answer below.
-    w.snapshot();
-    assert_eq!(w.denied(scale(1, 5)), [L::DeniedBefore]);
+    w.reload_twin_from_snapshot();
+    assert_eq!(w.expect_denied(scale_up_proposal(1, 5)), [L::DeniedBefore]);
     assert_eq!(
-        w.denied(scale(1, 6)),
+        w.expect_denied(scale_up_proposal(1, 6)),
         [L::DeniedBefore],
         "another number is the same kind of act"
     );
     let savings = Proposal {
         agent: AgentKind::FinOps,
         cause: Cause::IdleService,
-        ..scale(1, 2)
+        ..scale_up_proposal(1, 2)
     };
-    assert_eq!(w.denied(savings), [L::DeniedBefore], "for any agent");
+    assert_eq!(w.expect_denied(savings), [L::DeniedBefore], "for any agent");
 }
 
 #[test]
 fn denial_is_specific_to_kind_workload_and_incident() {
     for other in [
-        limit(service("shop", 1)),
+        memory_limit_proposal(service("shop", 1)),
         Proposal {
             incident: "inc-s1".into(),
-            ..scale(2, 5)
+            ..scale_up_proposal(2, 5)
         },
         Proposal {
             incident: "another".into(),
-            ..scale(1, 5)
+            ..scale_up_proposal(1, 5)
         },
     ] {
         let mut w = World::with(settings(), Phase::Assist);
-        deny(&mut w, scale(1, 5));
+        propose_and_deny(&mut w, scale_up_proposal(1, 5));
         assert!(awaits_approval(&mut w, other.clone()), "{other:?}");
     }
 }
@@ -91,11 +91,11 @@ fn denial_outlives_ledger_entry() {
         },
         Phase::Assist,
     );
-    deny(&mut w, scale(1, 5));
+    propose_and_deny(&mut w, scale_up_proposal(1, 5));
     for n in 2..8 {
         w.propose(Proposal {
             confidence: 0.1,
-            ..scale(n, 5)
+            ..scale_up_proposal(n, 5)
         });
     }
     assert!(
@@ -104,25 +104,25 @@ fn denial_outlives_ledger_entry() {
             .iter()
             .all(|e| e.work.action().service != service("shop", 1))
     );
-    assert_eq!(w.denied(scale(1, 5)), [L::DeniedBefore]);
+    assert_eq!(w.expect_denied(scale_up_proposal(1, 5)), [L::DeniedBefore]);
 }
 
 #[test]
 fn denial_expires_a_week_after_last_proposal() {
     let mut w = World::with(settings(), Phase::Assist);
-    deny(&mut w, scale(1, 5));
+    propose_and_deny(&mut w, scale_up_proposal(1, 5));
     for _ in 0..2 {
-        w.after_ms(RETENTION_MS - 60_000);
-        w.read();
+        w.advance_ms(RETENTION_MS - 60_000);
+        w.advance_and_post_facts();
         assert_eq!(
-            w.denied(scale(1, 5)),
+            w.expect_denied(scale_up_proposal(1, 5)),
             [L::DeniedBefore],
             "its incident still goes on"
         );
     }
-    w.after_ms(RETENTION_MS);
-    w.read();
-    assert!(awaits_approval(&mut w, scale(1, 5)));
+    w.advance_ms(RETENTION_MS);
+    w.advance_and_post_facts();
+    assert!(awaits_approval(&mut w, scale_up_proposal(1, 5)));
 }
 
 #[test]
@@ -131,8 +131,8 @@ fn first_rule_level_stores_no_denials() {
     let mut old = w.state.clone();
     old.rule_level = RuleLevel::FIRST;
     w.replace(old);
-    deny(&mut w, scale(1, 5));
-    assert!(awaits_approval(&mut w, scale(1, 5)));
+    propose_and_deny(&mut w, scale_up_proposal(1, 5));
+    assert!(awaits_approval(&mut w, scale_up_proposal(1, 5)));
     let snapshot = serde_json::to_value(&w.state).unwrap();
     assert!(snapshot.get("denials").is_none() && snapshot.get("rule_level").is_none());
 }

@@ -1,4 +1,5 @@
-//! A person's decision can replace a missing result, but not a missing fence.
+//! A person can resolve an action with an unknown result, but its scope and budget stay held until
+//! its fence is confirmed.
 
 use super::world::*;
 use crate::{Reply, Ruling, Settings};
@@ -10,13 +11,16 @@ use picket_core::outcome::Report;
 use picket_core::phase::Phase;
 
 /// Returns a world with a claim whose actuator never reported, so that its result is unknown.
-fn silent() -> (World, EntryId) {
+fn world_with_unreported_claim() -> (World, EntryId) {
     let mut w = World::new();
-    let id = w.permitted(limit(service("shop", 1)));
+    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
     w.claim(&id);
-    w.after_ms(90_000);
-    assert_eq!((w.at(&id), w.entry(&id).fenced), (S::Indeterminate, false));
-    w.read();
+    w.advance_ms(90_000);
+    assert_eq!(
+        (w.entry_state(&id), w.entry(&id).fenced),
+        (S::Indeterminate, false)
+    );
+    w.advance_and_post_facts();
     (w, id)
 }
 
@@ -26,7 +30,7 @@ fn resolved_entry_keeps_scope_and_budget_until_fenced() {
         (Resolution::Failed, S::Failed),
         (Resolution::Settled, S::Settled),
     ] {
-        let (mut w, id) = silent();
+        let (mut w, id) = world_with_unreported_claim();
         assert_eq!(w.resolve(&id, resolution), Reply::Done);
         let entry = w.entry(&id);
         assert_eq!(
@@ -44,55 +48,62 @@ fn resolved_entry_keeps_scope_and_budget_until_fenced() {
             .get_mut(&service("pay", 9))
             .unwrap()
             .disrupted_by_others = 15;
-        w.read();
-        assert_eq!(w.denied(resize(service("pay", 2))), [L::FleetBudget]);
+        w.advance_and_post_facts();
+        assert_eq!(
+            w.expect_denied(resize_proposal(service("pay", 2))),
+            [L::FleetBudget]
+        );
         w.facts
             .services
             .get_mut(&service("pay", 9))
             .unwrap()
             .disrupted_by_others = 0;
-        w.read();
-        let (next, ruling) = w.propose(resize(service("shop", 2)));
+        w.advance_and_post_facts();
+        let (next, ruling) = w.propose(resize_proposal(service("shop", 2)));
         assert_eq!(ruling, Ruling::Queued { position: 0 });
         assert!(
             w.state.entries(0).iter().any(|e| e.id == id),
             "an actuator finds it among the open ones"
         );
-        assert_eq!(w.report(&id, cannot_tell(true)), Reply::Done);
+        assert_eq!(w.report(&id, cannot_tell_report(true)), Reply::Done);
         assert_eq!(
-            (w.at(&id), w.entry(&id).is_over(), w.entry(&id).report),
+            (
+                w.entry_state(&id),
+                w.entry(&id).is_over(),
+                w.entry(&id).report
+            ),
             (at, true, None),
             "it changes no state"
         );
-        w.read();
-        assert_eq!(w.at(&next), S::Permitted);
+        w.advance_and_post_facts();
+        assert_eq!(w.entry_state(&next), S::Permitted);
     }
 }
 
 #[test]
 fn a_late_proof_confirms_the_fence_and_changes_no_state() {
     for proof in [
-        applied(),
+        applied_report(),
         Report::NoEffect {
             why: "fenced".into(),
         },
-        cannot_tell(true),
+        cannot_tell_report(true),
     ] {
-        let (mut w, id) = silent();
+        let (mut w, id) = world_with_unreported_claim();
         let before = w.state.revision();
         assert_eq!(
-            rules(w.report(&id, cannot_tell(false))),
+            refusal_rules(w.report(&id, cannot_tell_report(false))),
             [L::NotAllowed],
             "this says nothing of the fence"
         );
         assert_eq!(w.report(&id, proof.clone()), Reply::Done);
         assert_eq!(
-            (w.at(&id), w.entry(&id).fenced, w.entry(&id).paging),
+            (w.entry_state(&id), w.entry(&id).fenced, w.entry(&id).paging),
             (S::Indeterminate, true, true)
         );
         assert_eq!(w.state.revision(), before + 1, "everybody sees that");
         assert_eq!(
-            rules(w.report(&id, applied())),
+            refusal_rules(w.report(&id, applied_report())),
             [L::NotAllowed],
             "once: from now on it is only audited"
         );
@@ -105,33 +116,33 @@ fn a_late_proof_confirms_the_fence_and_changes_no_state() {
 #[test]
 fn repeated_cannot_tell_report_confirms_fence() {
     let mut w = World::new();
-    let id = w.permitted(limit(service("shop", 1)));
+    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
     w.claim(&id);
-    assert_eq!(w.report(&id, cannot_tell(false)), Reply::Done);
+    assert_eq!(w.report(&id, cannot_tell_report(false)), Reply::Done);
     w.resolve(&id, Resolution::Settled);
-    assert_eq!((w.at(&id), w.leases().len()), (S::Settled, 1));
+    assert_eq!((w.entry_state(&id), w.leases().len()), (S::Settled, 1));
     let deposed = w.actuator;
     w.actuator = w.register(&actuator());
     let late = Command::Report {
         entry: id.clone(),
         actuator_epoch: deposed,
-        report: cannot_tell(true),
+        report: cannot_tell_report(true),
     };
     assert_eq!(
-        rules(w.send(&actuator(), late)),
+        refusal_rules(w.send(&actuator(), late)),
         [L::NotAllowed],
         "only the current actuator raises fences"
     );
-    assert_eq!(w.report(&id, cannot_tell(true)), Reply::Done);
+    assert_eq!(w.report(&id, cannot_tell_report(true)), Reply::Done);
     assert!(w.leases().is_empty() && w.entry(&id).is_over());
 }
 
 #[test]
 fn undo_waits_for_fence() {
     let mut w = World::new();
-    let id = w.permitted(limit(service("shop", 1)));
+    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
     w.claim(&id);
-    let Report::Applied { receipt } = applied() else {
+    let Report::Applied { receipt } = applied_report() else {
         panic!()
     };
     w.report(
@@ -143,28 +154,31 @@ fn undo_waits_for_fence() {
         },
     );
     assert_eq!(
-        (w.at(&id), w.entry(&id).child.clone()),
+        (w.entry_state(&id), w.entry(&id).child.clone()),
         (S::Indeterminate, None),
         "the rest may land under the undo"
     );
-    assert_eq!(rules(w.resolve_by_undo(&id)), [L::TargetBusy]);
-    w.report(&id, cannot_tell(true));
+    assert_eq!(refusal_rules(w.resolve_by_undo(&id)), [L::TargetBusy]);
+    w.report(&id, cannot_tell_report(true));
     assert_eq!(w.resolve_by_undo(&id), Reply::Done);
 }
 
 #[test]
 fn a_second_undo_waits_for_the_fence_of_the_first() {
     let mut w = World::new();
-    let id = w.done(limit(service("shop", 1)));
-    w.grade(&id, regressed());
+    let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
+    w.grade(&id, regressed_outcome());
     let child = w.entry(&id).child.unwrap();
     w.claim(&child);
-    w.after_ms(90_000);
-    assert_eq!((w.at(&id), w.at(&child)), (S::UndoFailed, S::Indeterminate));
+    w.advance_ms(90_000);
+    assert_eq!(
+        (w.entry_state(&id), w.entry_state(&child)),
+        (S::UndoFailed, S::Indeterminate)
+    );
     w.resolve(&child, Resolution::Failed);
-    assert_eq!(rules(w.resolve_by_undo(&id)), [L::TargetBusy]);
+    assert_eq!(refusal_rules(w.resolve_by_undo(&id)), [L::TargetBusy]);
     assert_eq!(w.leases(), [("ns:east/shop".to_owned(), child.to_string())]);
-    w.report(&child, cannot_tell(true));
+    w.report(&child, cannot_tell_report(true));
     assert_eq!(
         w.leases(),
         [("ns:east/shop".to_owned(), id.to_string())],
@@ -174,8 +188,8 @@ fn a_second_undo_waits_for_the_fence_of_the_first() {
 }
 
 #[test]
-fn stopping_is_shown_while_a_resolved_act_waits_for_its_fence() {
-    let (mut w, id) = silent();
+fn status_is_stopping_until_resolved_action_is_fenced() {
+    let (mut w, id) = world_with_unreported_claim();
     w.stop(false);
     w.resolve(&id, Resolution::Failed);
     let (actuator_epoch, stop_epoch) = (w.actuator, w.stop_epoch());
@@ -195,7 +209,7 @@ fn stopping_is_shown_while_a_resolved_act_waits_for_its_fence() {
         ),
         (true, 1, 0)
     );
-    w.report(&id, cannot_tell(true));
+    w.report(&id, cannot_tell_report(true));
     let shown = w.state.status().stop;
     assert_eq!((shown.stopping, shown.open_claims), (false, 0));
 }
@@ -209,27 +223,27 @@ fn unfenced_entry_is_not_evicted() {
         },
         Phase::Autonomous,
     );
-    let id = w.permitted(limit(service("shop", 1)));
+    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
     w.claim(&id);
-    w.after_ms(90_000);
+    w.advance_ms(90_000);
     w.resolve(&id, Resolution::Failed);
     w.stop(false);
     for n in 2..8 {
-        w.propose(limit(service("pay", n)));
+        w.propose(memory_limit_proposal(service("pay", n)));
     }
-    assert_eq!(w.at(&id), S::Failed);
-    w.snapshot();
+    assert_eq!(w.entry_state(&id), S::Failed);
+    w.reload_twin_from_snapshot();
 }
 
 #[test]
 fn retired_cluster_needs_no_fence() {
-    let (mut w, id) = silent();
+    let (mut w, id) = world_with_unreported_claim();
     let retire = Command::RetireCluster {
         cluster: CLUSTER.into(),
         why: "gone".into(),
     };
     assert_eq!(
-        rules(w.send(&human(), retire.clone())),
+        refusal_rules(w.send(&human(), retire.clone())),
         [L::TargetBusy],
         "a person must resolve it"
     );

@@ -15,12 +15,12 @@ use picket_core::proposal::Proposal;
 use proptest::prelude::*;
 
 /// Returns a service in its own namespace, so that scopes do not keep the actions apart.
-fn at(n: usize) -> ServiceId {
+fn service_in_own_namespace(n: usize) -> ServiceId {
     ServiceId::new(CLUSTER, &format!("n{n}"), "s")
 }
 
 #[derive(Clone, Debug)]
-struct Pods {
+struct PodCounts {
     ready: u32,
     missing: u32,
     others: u32,
@@ -35,15 +35,15 @@ struct PlannedAction {
     goes: u8,
 }
 
-fn pods() -> impl Strategy<Value = Pods> {
-    (0u32..12, 0u32..3, 0u32..2).prop_map(|(ready, missing, others)| Pods {
+fn arbitrary_pod_counts() -> impl Strategy<Value = PodCounts> {
+    (0u32..12, 0u32..3, 0u32..2).prop_map(|(ready, missing, others)| PodCounts {
         ready,
         missing,
         others,
     })
 }
 
-fn planned_action() -> impl Strategy<Value = PlannedAction> {
+fn arbitrary_action() -> impl Strategy<Value = PlannedAction> {
     let confidence = prop::sample::select(vec![0.99, 0.99, 0.99, 0.2, f64::NAN, f64::INFINITY]);
     (any::<prop::sample::Index>(), 0u8..5, confidence, 0u8..3).prop_map(
         |(service, kind, confidence, goes)| PlannedAction {
@@ -55,15 +55,15 @@ fn planned_action() -> impl Strategy<Value = PlannedAction> {
     )
 }
 
-fn proposal(plan: &PlannedAction, service: ServiceId, pods: &Pods) -> Proposal {
+fn proposal(plan: &PlannedAction, service: ServiceId, pods: &PodCounts) -> Proposal {
     let made = match plan.kind {
-        0 => limit(service),
-        1 => restart(service),
-        2 => resize(service),
-        3 => quarantine(service),
+        0 => memory_limit_proposal(service),
+        1 => restart_proposal(service),
+        2 => resize_proposal(service),
+        3 => quarantine_proposal(service),
         _ => {
             let from = pods.ready + pods.missing;
-            let mut scale = limit(service);
+            let mut scale = memory_limit_proposal(service);
             (scale.agent, scale.cause) =
                 (AgentKind::FinOps, picket_core::cause::Cause::IdleService);
             scale.action.remediation = Remediation::Scale {
@@ -80,7 +80,7 @@ fn proposal(plan: &PlannedAction, service: ServiceId, pods: &Pods) -> Proposal {
 }
 
 /// Returns the pods that the action makes unavailable, by docs/protocol.md, "Limits".
-fn cost(kind: u8, pods: &Pods) -> u32 {
+fn expected_pod_cost(kind: u8, pods: &PodCounts) -> u32 {
     let all = pods.ready + pods.missing;
     match kind {
         3 => all,
@@ -89,14 +89,14 @@ fn cost(kind: u8, pods: &Pods) -> u32 {
     }
 }
 
-struct Account {
-    fleet: Vec<Pods>,
+struct ExpectedBudget {
+    fleet: Vec<PodCounts>,
     thousandths: u32,
     open: Vec<(EntryId, usize, u32)>,
 }
 
-impl Account {
-    fn holds(&self) {
+impl ExpectedBudget {
+    fn assert_within_budget(&self) {
         let (ready, others) = self.fleet.iter().fold((0, 0), |(ready, others), pods| {
             (ready + pods.ready, others + pods.others)
         });
@@ -125,7 +125,7 @@ impl Account {
     }
 }
 
-fn world(fleet: &[Pods], thousandths: u32) -> World {
+fn world_with_fleet(fleet: &[PodCounts], thousandths: u32) -> World {
     let limits = LimitRules {
         max_fleet_restart_ratio: f64::from(thousandths) / 1000.0,
         cooldown_ms: 1,
@@ -141,7 +141,7 @@ fn world(fleet: &[Pods], thousandths: u32) -> World {
         },
         Phase::Autonomous,
     );
-    let service = |(n, pods): (usize, &Pods)| {
+    let service = |(n, pods): (usize, &PodCounts)| {
         let all = pods.ready + pods.missing;
         let namespaces_touched = vec![format!("n{n}")];
         let facts = ServiceFacts {
@@ -153,7 +153,7 @@ fn world(fleet: &[Pods], thousandths: u32) -> World {
             ..ServiceFacts::default()
         };
         (
-            at(n),
+            service_in_own_namespace(n),
             ServiceFacts {
                 disrupted_by_others: pods.others,
                 guard: Guard::Free,
@@ -166,7 +166,7 @@ fn world(fleet: &[Pods], thousandths: u32) -> World {
         services: fleet.iter().enumerate().map(service).collect(),
         ..w.facts
     };
-    w.read();
+    w.advance_and_post_facts();
     w
 }
 
@@ -176,30 +176,30 @@ proptest! {
     #[test]
     fn no_sequence_of_proposals_exceeds_the_budget(
         thousandths in 0u32..=250,
-        fleet in prop::collection::vec(pods(), 1..60),
-        plans in prop::collection::vec(planned_action(), 1..80),
+        fleet in prop::collection::vec(arbitrary_pod_counts(), 1..60),
+        plans in prop::collection::vec(arbitrary_action(), 1..80),
     ) {
-        let mut w = world(&fleet, thousandths);
-        let mut account = Account { fleet: fleet.clone(), thousandths, open: Vec::new() };
+        let mut w = world_with_fleet(&fleet, thousandths);
+        let mut account = ExpectedBudget { fleet: fleet.clone(), thousandths, open: Vec::new() };
         for plan in plans {
             let n = plan.service.index(fleet.len());
-            let proposal = proposal(&plan, at(n), &fleet[n]);
+            let proposal = proposal(&plan, service_in_own_namespace(n), &fleet[n]);
             if !plan.confidence.is_finite() {
                 let who = Principal::Agent(proposal.agent);
-                prop_assert_eq!(rules(w.send(&who, Command::Propose { proposal: Box::new(proposal) })), [L::Malformed]);
+                prop_assert_eq!(refusal_rules(w.send(&who, Command::Propose { proposal: Box::new(proposal) })), [L::Malformed]);
                 continue;
             }
             let (id, ruling) = w.propose(proposal);
             if ruling != Ruling::Permitted {
                 continue;
             }
-            account.open.push((id.clone(), n, cost(plan.kind, &fleet[n])));
-            account.holds();
-            if plan.goes > 0 && w.try_claim(w.claim_of(&id)).is_ok() && plan.goes > 1 {
-                w.report(&id, applied());
-                w.grade(&id, recovered());
+            account.open.push((id.clone(), n, expected_pod_cost(plan.kind, &fleet[n])));
+            account.assert_within_budget();
+            if plan.goes > 0 && w.try_claim(w.claim_request(&id)).is_ok() && plan.goes > 1 {
+                w.report(&id, applied_report());
+                w.grade(&id, recovered_outcome());
                 account.open.retain(|(open, ..)| *open != id);
-                w.read();
+                w.advance_and_post_facts();
             }
         }
     }
@@ -208,15 +208,15 @@ proptest! {
 #[test]
 fn denies_actions_in_tiny_fleet() {
     for ready in [0, 1] {
-        let mut w = world(
-            &[Pods {
+        let mut w = world_with_fleet(
+            &[PodCounts {
                 ready,
                 missing: 0,
                 others: 0,
             }],
             250,
         );
-        let denied = w.denied(limit(at(0)));
+        let denied = w.expect_denied(memory_limit_proposal(service_in_own_namespace(0)));
         assert!(denied.contains(&L::FleetBudget), "{ready}: {denied:?}");
     }
 }

@@ -10,7 +10,7 @@ use picket_core::outcome::Adjudication;
 use picket_core::phase::{Phase, PhaseState};
 use picket_core::time::Timestamp;
 
-fn evidence(w: &World, entry: &EntryId, agrees: bool) -> Command {
+fn foreign_evidence_command(w: &World, entry: &EntryId, agrees: bool) -> Command {
     let evidence = ForeignEvidence {
         agrees,
         what: "rolled it back".into(),
@@ -24,27 +24,30 @@ fn evidence(w: &World, entry: &EntryId, agrees: bool) -> Command {
     }
 }
 
-fn sre(w: &World) -> PhaseState {
+fn sre_phase_state(w: &World) -> PhaseState {
     w.state.status().phases[&AgentKind::Sre].state.clone()
 }
 
 #[test]
 fn operator_change_judges_shadowed_action_once() {
     let mut w = World::with(settings(), Phase::Observe);
-    let (id, _) = w.propose(limit(service("shop", 1)));
-    let said = evidence(&w, &id, true);
+    let (id, _) = w.propose(memory_limit_proposal(service("shop", 1)));
+    let said = foreign_evidence_command(&w, &id, true);
     assert_eq!(w.send(&observer(), said), Reply::Done);
-    assert_eq!((sre(&w).episodes, sre(&w).correct), (1, 1));
+    assert_eq!(
+        (sre_phase_state(&w).episodes, sre_phase_state(&w).correct),
+        (1, 1)
+    );
     let kept = w.entry(&id).by_others.unwrap();
     assert_eq!(
         (kept.by.as_str(), kept.at),
         ("kubectl-rollout", w.now),
         "on record with its source and the coordinator's time"
     );
-    let again = evidence(&w, &id, false);
+    let again = foreign_evidence_command(&w, &id, false);
     assert_eq!(w.send(&observer(), again), Reply::Done);
     assert_eq!(
-        (sre(&w).episodes, sre(&w).correct),
+        (sre_phase_state(&w).episodes, sre_phase_state(&w).correct),
         (1, 1),
         "repeated evidence counts once"
     );
@@ -59,42 +62,45 @@ fn operator_change_judges_shadowed_action_once() {
         at: Timestamp(0),
     };
     w.send(&human(), Command::Adjudicate { adjudication });
-    assert_eq!(sre(&w).episodes, 1, "nor once more by a person");
+    assert_eq!(sre_phase_state(&w).episodes, 1, "nor once more by a person");
 }
 
 #[test]
 fn contradicting_change_counts_against_agent() {
     let mut w = World::with(settings(), Phase::Assist);
-    let (id, _) = w.propose(limit(service("shop", 1)));
-    let said = evidence(&w, &id, false);
+    let (id, _) = w.propose(memory_limit_proposal(service("shop", 1)));
+    let said = foreign_evidence_command(&w, &id, false);
     assert_eq!(w.send(&observer(), said), Reply::Done);
-    assert_eq!((sre(&w).episodes, sre(&w).correct), (1, 0));
+    assert_eq!(
+        (sre_phase_state(&w).episodes, sre_phase_state(&w).correct),
+        (1, 0)
+    );
 }
 
 #[test]
 fn evidence_needs_current_observer_and_unclaimed_entry() {
     let mut w = World::with(settings(), Phase::Autonomous);
-    let (id, _) = w.propose(limit(service("shop", 1)));
+    let (id, _) = w.propose(memory_limit_proposal(service("shop", 1)));
     for who in [
         human(),
         actuator(),
         Principal::Agent(AgentKind::Sre),
         Principal::Observer("west".into()),
     ] {
-        let said = evidence(&w, &id, true);
-        assert_eq!(rules(w.send(&who, said)), [L::NotAllowed], "{who}");
+        let said = foreign_evidence_command(&w, &id, true);
+        assert_eq!(refusal_rules(w.send(&who, said)), [L::NotAllowed], "{who}");
     }
-    let mut deposed = evidence(&w, &id, true);
+    let mut deposed = foreign_evidence_command(&w, &id, true);
     if let Command::ForeignEvidence { observer_epoch, .. } = &mut deposed {
         *observer_epoch = 0;
     }
-    assert_eq!(rules(w.send(&observer(), deposed)), [L::NotAllowed]);
+    assert_eq!(refusal_rules(w.send(&observer(), deposed)), [L::NotAllowed]);
     w.claim(&id);
-    let said = evidence(&w, &id, true);
+    let said = foreign_evidence_command(&w, &id, true);
     assert_eq!(
-        rules(w.send(&observer(), said)),
+        refusal_rules(w.send(&observer(), said)),
         [L::NotAllowed],
         "picket's own act proves nothing"
     );
-    assert_eq!(sre(&w).episodes, 0);
+    assert_eq!(sre_phase_state(&w).episodes, 0);
 }

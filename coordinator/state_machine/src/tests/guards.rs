@@ -17,7 +17,7 @@ use picket_core::proposal::Proposal;
 use proptest::prelude::*;
 
 /// The FinOps agent's proposal for a workload that seems to be unused.
-pub(super) fn to_zero(service: ServiceId) -> Proposal {
+pub(super) fn scale_to_zero_proposal(service: ServiceId) -> Proposal {
     let action = Action {
         service: service.clone(),
         remediation: Remediation::Scale {
@@ -28,16 +28,16 @@ pub(super) fn to_zero(service: ServiceId) -> Proposal {
     Proposal {
         cause: Cause::IdleService,
         action,
-        ..resize(service)
+        ..resize_proposal(service)
     }
 }
 
 fn set_facts(w: &mut World, service: &ServiceId, change: impl FnOnce(&mut ServiceFacts)) {
     change(w.facts.services.get_mut(service).unwrap());
-    w.read();
+    w.advance_and_post_facts();
 }
 
-fn asked_about(w: &World, id: &EntryId) -> Vec<L> {
+fn rules_requiring_approval(w: &World, id: &EntryId) -> Vec<L> {
     let reasons = w.entry(id).violations;
     assert!(
         reasons
@@ -59,7 +59,7 @@ pub(super) fn approve(w: &mut World, id: &EntryId) {
         },
     );
     assert_eq!(approved, Reply::Done);
-    w.read();
+    w.advance_and_post_facts();
     let refresh = Command::Refresh {
         entry: id.clone(),
         digest: entry.digest,
@@ -83,15 +83,19 @@ fn scaling_cluster_dns_to_zero_needs_approval() {
             ..ServiceFacts::default()
         };
         w.facts.services.insert(coredns.clone(), known);
-        w.read();
-        let (id, ruling) = w.propose(to_zero(coredns.clone()));
+        w.advance_and_post_facts();
+        let (id, ruling) = w.propose(scale_to_zero_proposal(coredns.clone()));
         assert_eq!(
-            (ruling, asked_about(&w, &id)),
+            (ruling, rules_requiring_approval(&w, &id)),
             (Ruling::AwaitingApproval, vec![L::Guarded, L::LastReadyPod])
         );
-        assert_eq!(w.try_claim(w.claim_of(&id)), Err(vec![L::NotAllowed]));
+        assert_eq!(w.try_claim(w.claim_request(&id)), Err(vec![L::NotAllowed]));
         approve(&mut w, &id);
-        assert_eq!(w.at(&id), S::Permitted, "what a person approved goes ahead");
+        assert_eq!(
+            w.entry_state(&id),
+            S::Permitted,
+            "what a person approved goes ahead"
+        );
         w.claim(&id);
     }
 }
@@ -99,19 +103,19 @@ fn scaling_cluster_dns_to_zero_needs_approval() {
 #[test]
 fn claim_rechecks_guard() {
     let mut w = World::new();
-    let id = w.permitted(limit(service("shop", 1)));
+    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
     set_facts(&mut w, &service("shop", 1), |known| {
         known.guard = Guard::Webhook
     });
     assert_eq!(
-        w.try_claim(w.claim_of(&id)),
+        w.try_claim(w.claim_request(&id)),
         Err(vec![L::NotAllowed, L::Guarded])
     );
     set_facts(&mut w, &service("shop", 1), |known| {
         (known.guard, known.kept_ready) = (Guard::Free, Some(0))
     });
     assert_eq!(
-        w.try_claim(w.claim_of(&id)),
+        w.try_claim(w.claim_request(&id)),
         Err(vec![L::NotAllowed, L::LastReadyPod])
     );
     set_facts(&mut w, &service("shop", 1), |known| {
@@ -123,18 +127,21 @@ fn claim_rechecks_guard() {
 #[test]
 fn queued_entry_rechecks_guard_when_granted() {
     let mut w = World::new();
-    let first = w.permitted(limit(service("shop", 1)));
-    let (second, ruling) = w.propose(resize(service("shop", 2)));
+    let first = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
+    let (second, ruling) = w.propose(resize_proposal(service("shop", 2)));
     assert_eq!(ruling, Ruling::Queued { position: 0 });
     set_facts(&mut w, &service("shop", 2), |known| {
         known.guard = Guard::ApiService
     });
     w.claim(&first);
-    w.report(&first, applied());
-    w.grade(&first, recovered());
-    w.read();
+    w.report(&first, applied_report());
+    w.grade(&first, recovered_outcome());
+    w.advance_and_post_facts();
     assert_eq!(
-        (w.at(&second), asked_about(&w, &second)),
+        (
+            w.entry_state(&second),
+            rules_requiring_approval(&w, &second)
+        ),
         (S::AwaitingApproval, vec![L::Guarded])
     );
 }
@@ -142,13 +149,13 @@ fn queued_entry_rechecks_guard_when_granted() {
 #[test]
 fn undo_needs_no_approval() {
     let mut w = World::new();
-    let id = w.done(limit(service("shop", 1)));
+    let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
     set_facts(&mut w, &service("shop", 1), |known| {
         (known.guard, known.kept_ready) = (Guard::ClusterDns, Some(0))
     });
-    w.grade(&id, regressed());
+    w.grade(&id, regressed_outcome());
     let child = w.entry(&id).child.unwrap();
-    assert_eq!(w.at(&child), S::Permitted);
+    assert_eq!(w.entry_state(&child), S::Permitted);
     w.claim(&child);
 }
 
@@ -229,7 +236,7 @@ fn first_rule_level_ignores_guards() {
         let proposal = Proposal {
             id: "p".into(),
             evidence_echo: node.state.now(),
-            ..to_zero(service("shop", 1))
+            ..scale_to_zero_proposal(service("shop", 1))
         };
         let answer = node
             .send(
@@ -267,7 +274,7 @@ fn first_rule_level_ignores_guards() {
     let proposal = Proposal {
         id: "q".into(),
         evidence_echo: one.state.now(),
-        ..to_zero(service("pay", 2))
+        ..scale_to_zero_proposal(service("pay", 2))
     };
     let answer = one
         .send(
@@ -304,8 +311,8 @@ const GUARDS: [Guard; 9] = [
 proptest! {
     #![proptest_config(ProptestConfig { cases: 256, failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// Whatever is known or unknown about a workload, an action only runs without approval if it is
-    /// known to be harmless.
+    /// For any combination of facts about a workload, an action runs without approval only if the
+    /// facts show that it is harmless.
     #[test]
     fn only_known_safe_actions_skip_approval(
         guard in prop::sample::select(GUARDS.to_vec()),
@@ -323,13 +330,13 @@ proptest! {
             }
         });
         let (proposal, harmless) = match wish {
-            0 => (limit(at), guard == Guard::Free && (ready == 0 || kept_ready.is_some_and(|kept| kept > 0))),
-            1 => (restart(at), guard == Guard::Free && (ready == 0 || kept_ready.is_some_and(|kept| kept > 0))),
-            2 => (quarantine(at), guard == Guard::Free),
-            _ => (to_zero(at), label || (guard == Guard::Free && ready == 0)),
+            0 => (memory_limit_proposal(at), guard == Guard::Free && (ready == 0 || kept_ready.is_some_and(|kept| kept > 0))),
+            1 => (restart_proposal(at), guard == Guard::Free && (ready == 0 || kept_ready.is_some_and(|kept| kept > 0))),
+            2 => (quarantine_proposal(at), guard == Guard::Free),
+            _ => (scale_to_zero_proposal(at), label || (guard == Guard::Free && ready == 0)),
         };
         let (id, ruling) = w.propose(proposal);
         prop_assert_eq!(&ruling, &if harmless { Ruling::Permitted } else { Ruling::AwaitingApproval });
-        prop_assert_eq!(w.try_claim(w.claim_of(&id)).is_ok(), harmless);
+        prop_assert_eq!(w.try_claim(w.claim_request(&id)).is_ok(), harmless);
     }
 }

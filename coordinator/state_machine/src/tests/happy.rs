@@ -15,9 +15,9 @@ use picket_core::proposal::Proposal;
 use picket_core::severity::Severity;
 
 #[test]
-fn propose_permit_claim_apply_recover() {
+fn action_goes_from_proposal_to_recovery() {
     let mut w = World::new();
-    let id = w.permitted(limit(service("shop", 1)));
+    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
     assert_eq!(w.leases(), [("ns:east/shop".to_owned(), id.to_string())]);
     assert_eq!(w.entry(&id).cost_pods, 1);
     let key = SigningKey::from_bytes(&[7; 32]);
@@ -40,13 +40,13 @@ fn propose_permit_claim_apply_recover() {
         ClaimedAction::confirm(&permit, &confirmation, w.actuator, &key.verifying_key()).unwrap();
     assert_eq!(claimed.token(), claim.token);
     assert_eq!(claim.act_deadline, w.now.plus_ms(30_000));
-    assert_eq!(w.report(&id, applied()), Reply::Done);
+    assert_eq!(w.report(&id, applied_report()), Reply::Done);
     assert_eq!(
-        w.report(&id, applied()),
+        w.report(&id, applied_report()),
         Reply::Done,
         "a repeated report changes nothing"
     );
-    assert_eq!(w.grade(&id, recovered()), Reply::Done);
+    assert_eq!(w.grade(&id, recovered_outcome()), Reply::Done);
     let states: Vec<_> = w.entry(&id).history.into_iter().map(|(_, s)| s).collect();
     assert_eq!(states, [S::Permitted, S::Claimed, S::Observing, S::Settled]);
     assert!(w.leases().is_empty());
@@ -61,33 +61,33 @@ fn a_lease_may_end_with_the_report_and_the_target_stays_blocked() {
         },
         Phase::Autonomous,
     );
-    let first = w.done(limit(service("shop", 1)));
+    let first = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
     assert!(w.leases().is_empty());
-    let other = w.permitted(limit(service("shop", 2)));
+    let other = w.expect_permitted(memory_limit_proposal(service("shop", 2)));
     w.claim(&other);
-    w.report(&other, applied());
-    let (same, ruling) = w.propose(quarantine(service("shop", 1)));
+    w.report(&other, applied_report());
+    let (same, ruling) = w.propose(quarantine_proposal(service("shop", 1)));
     assert_eq!(ruling, Ruling::Queued { position: 0 });
-    w.grade(&first, recovered());
+    w.grade(&first, recovered_outcome());
     assert_eq!(
-        w.at(&same),
+        w.entry_state(&same),
         S::Queued,
         "facts from before the release do not count"
     );
-    w.read();
-    assert_eq!(w.at(&same), S::Permitted);
+    w.advance_and_post_facts();
+    assert_eq!(w.entry_state(&same), S::Permitted);
 }
 
 #[test]
 fn the_permit_is_read_from_the_committed_entry_only() {
     let mut w = World::new();
-    let id = w.permitted(limit(service("shop", 1)));
+    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
     let permitted: PermittedAction = w.state.permitted(&id).unwrap();
     assert_eq!(permitted.body().digest, w.entry(&id).digest);
     assert!(permitted.body().demonstration);
     let (shadow, _) = {
         let mut o = World::with(settings(), Phase::Observe);
-        let made = o.propose(limit(service("shop", 1)));
+        let made = o.propose(memory_limit_proposal(service("shop", 1)));
         assert!(o.state.permitted(&made.0).is_none());
         made
     };
@@ -100,7 +100,7 @@ fn a_retried_proposal_gets_its_entry_and_permit_again() {
     let proposal = Proposal {
         id: "mine".into(),
         evidence_echo: w.now,
-        ..limit(service("shop", 1))
+        ..memory_limit_proposal(service("shop", 1))
     };
     let sre = Principal::Agent(AgentKind::Sre);
     let first = w.send(
@@ -135,12 +135,12 @@ fn a_retried_proposal_gets_its_entry_and_permit_again() {
     assert_eq!(permit, late);
 }
 
-type Arrange = Box<dyn Fn(&mut World)>;
+type WorldSetup = Box<dyn Fn(&mut World)>;
 
 #[test]
-fn every_limit_denies() {
-    let shop = || limit(service("shop", 1));
-    let cases: Vec<(&str, Arrange, Proposal, L)> = vec![
+fn denies_proposal_that_breaks_any_limit() {
+    let shop = || memory_limit_proposal(service("shop", 1));
+    let cases: Vec<(&str, WorldSetup, Proposal, L)> = vec![
         (
             "unsure",
             Box::new(|_| {}),
@@ -155,14 +155,14 @@ fn every_limit_denies() {
             Box::new(|_| {}),
             Proposal {
                 confidence: 0.88,
-                ..restart(service("shop", 1))
+                ..restart_proposal(service("shop", 1))
             },
             L::Confidence,
         ),
         (
             "unknown service",
             Box::new(|_| {}),
-            limit(service("shop", 99)),
+            memory_limit_proposal(service("shop", 99)),
             L::UnknownService,
         ),
         (
@@ -203,7 +203,7 @@ fn every_limit_denies() {
             Box::new(|w| {
                 let known = w.facts.services.get_mut(&service("shop", 1)).unwrap();
                 known.namespaces_touched.push("pay".into());
-                // Its callers notice a rollout that leaves no pod.
+                // The rollout leaves no ready pod, so it affects the service's callers.
                 known.kept_ready = Some(0);
             }),
             shop(),
@@ -231,22 +231,25 @@ fn every_limit_denies() {
     for (what, arrange, proposal, rule) in cases {
         let mut w = World::new();
         arrange(&mut w);
-        w.read();
-        assert_eq!(w.denied(proposal), [rule], "{what}");
+        w.advance_and_post_facts();
+        assert_eq!(w.expect_denied(proposal), [rule], "{what}");
         assert!(w.leases().is_empty(), "{what}");
     }
 }
 
 #[test]
-fn old_evidence_and_old_facts_deny() {
+fn denies_proposal_with_stale_evidence_or_facts() {
     let mut w = World::new();
-    w.after_ms(10_001);
-    assert_eq!(w.denied(limit(service("shop", 1))), [L::StaleFacts]);
-    w.read();
+    w.advance_ms(10_001);
+    assert_eq!(
+        w.expect_denied(memory_limit_proposal(service("shop", 1))),
+        [L::StaleFacts]
+    );
+    w.advance_and_post_facts();
     let old = Proposal {
         evidence_echo: w.now.plus_ms(-120_001),
         id: "old".into(),
-        ..limit(service("shop", 1))
+        ..memory_limit_proposal(service("shop", 1))
     };
     let reply = w.send(
         &Principal::Agent(AgentKind::Sre),
@@ -265,14 +268,17 @@ fn old_evidence_and_old_facts_deny() {
 }
 
 #[test]
-fn an_observing_agent_and_a_replay_are_shadowed() {
+fn only_records_proposals_in_observe_phase_or_from_replays() {
     let mut w = World::with(settings(), Phase::Observe);
-    assert_eq!(w.propose(limit(service("shop", 1))).1, Ruling::Shadowed);
+    assert_eq!(
+        w.propose(memory_limit_proposal(service("shop", 1))).1,
+        Ruling::Shadowed
+    );
     let mut w = World::new();
     assert_eq!(
         w.propose(Proposal {
             replay: true,
-            ..limit(service("shop", 1))
+            ..memory_limit_proposal(service("shop", 1))
         })
         .1,
         Ruling::Shadowed
@@ -280,7 +286,7 @@ fn an_observing_agent_and_a_replay_are_shadowed() {
 }
 
 #[test]
-fn too_many_open_acts_deny() {
+fn denies_proposal_when_too_many_actions_are_open() {
     let mut w = World::with(
         crate::Settings {
             limits: picket_core::limits::LimitRules {
@@ -291,39 +297,42 @@ fn too_many_open_acts_deny() {
         },
         Phase::Autonomous,
     );
-    w.permitted(limit(service("shop", 1)));
-    assert_eq!(w.denied(resize(service("pay", 1))), [L::OpenActions]);
+    w.expect_permitted(memory_limit_proposal(service("shop", 1)));
+    assert_eq!(
+        w.expect_denied(resize_proposal(service("pay", 1))),
+        [L::OpenActions]
+    );
 }
 
 #[test]
 fn rejects_commands_from_wrong_principal() {
     let mut w = World::new();
-    let id = w.permitted(limit(service("shop", 1)));
+    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
     let agent = Principal::Agent(AgentKind::Sre);
     let elsewhere = Principal::Actuator("west".into());
     let cases = [
         (
             Principal::Agent(AgentKind::FinOps),
             Command::Propose {
-                proposal: Box::new(limit(service("shop", 2))),
+                proposal: Box::new(memory_limit_proposal(service("shop", 2))),
             },
         ),
         (
             human(),
             Command::Propose {
-                proposal: Box::new(limit(service("shop", 2))),
+                proposal: Box::new(memory_limit_proposal(service("shop", 2))),
             },
         ),
         (
             agent.clone(),
             Command::Claim {
-                claim: w.claim_of(&id),
+                claim: w.claim_request(&id),
             },
         ),
         (
             elsewhere.clone(),
             Command::Claim {
-                claim: w.claim_of(&id),
+                claim: w.claim_request(&id),
             },
         ),
         (
@@ -331,7 +340,7 @@ fn rejects_commands_from_wrong_principal() {
             Command::Report {
                 entry: id.clone(),
                 actuator_epoch: w.actuator,
-                report: applied(),
+                report: applied_report(),
             },
         ),
         (
@@ -339,7 +348,7 @@ fn rejects_commands_from_wrong_principal() {
             Command::Grade {
                 entry: id.clone(),
                 observer_epoch: w.observer,
-                outcome: recovered(),
+                outcome: recovered_outcome(),
             },
         ),
         (
@@ -388,7 +397,7 @@ fn rejects_commands_from_wrong_principal() {
     for (who, command) in cases {
         let before = w.state.revision();
         assert_eq!(
-            rules(w.send(&who, command.clone())),
+            refusal_rules(w.send(&who, command.clone())),
             [L::NotAllowed],
             "{who}: {command:?}"
         );
@@ -400,10 +409,10 @@ fn rejects_commands_from_wrong_principal() {
 fn uses_the_more_severe_assessment() {
     let mut w = World::new();
     w.facts.services.get_mut(&service("shop", 1)).unwrap().tier = 1;
-    w.read();
+    w.advance_and_post_facts();
     let (id, ruling) = w.propose(Proposal {
         severity: Severity::Four,
-        ..limit(service("shop", 1))
+        ..memory_limit_proposal(service("shop", 1))
     });
     assert_eq!(
         (ruling, w.entry(&id).severity),
@@ -414,7 +423,7 @@ fn uses_the_more_severe_assessment() {
 #[test]
 fn action_without_effect_fails() {
     let mut w = World::new();
-    let id = w.permitted(limit(service("shop", 1)));
+    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
     w.claim(&id);
     w.report(
         &id,
@@ -422,6 +431,6 @@ fn action_without_effect_fails() {
             why: "the fence".into(),
         },
     );
-    assert_eq!(w.at(&id), S::Failed);
+    assert_eq!(w.entry_state(&id), S::Failed);
     assert!(w.leases().is_empty());
 }

@@ -17,7 +17,7 @@ const HOUR_MS: i64 = 3_600_000;
 
 /// Leases end with the report, so that several actions in one namespace need not wait for each
 /// other's grades.
-fn with(limits: LimitRules) -> World {
+fn world_with(limits: LimitRules) -> World {
     World::with(
         Settings {
             limits,
@@ -29,23 +29,23 @@ fn with(limits: LimitRules) -> World {
 }
 
 /// Carries out an action and grades it. A regressed action is undone.
-fn ended(w: &mut World, proposal: Proposal, outcome: Outcome) {
-    let id = w.done(proposal);
+fn apply_and_grade(w: &mut World, proposal: Proposal, outcome: Outcome) {
+    let id = w.propose_and_apply(proposal);
     assert_eq!(w.grade(&id, outcome), Reply::Done);
     complete_undo(w, &id);
-    w.read();
+    w.advance_and_post_facts();
 }
 
 fn complete_undo(w: &mut World, id: &EntryId) {
     if let Some(undo) = w.entry(id).child {
         w.claim(&undo);
-        w.report(&undo, applied());
-        assert_eq!(w.at(id), S::RolledBack);
-        w.grade(&undo, recovered());
+        w.report(&undo, applied_report());
+        assert_eq!(w.entry_state(id), S::RolledBack);
+        w.grade(&undo, recovered_outcome());
     }
 }
 
-fn reset(w: &mut World, who: &Principal) -> Reply {
+fn reset_breaker(w: &mut World, who: &Principal) -> Reply {
     w.send(
         who,
         Command::ResetBreaker {
@@ -57,9 +57,9 @@ fn reset(w: &mut World, who: &Principal) -> Reply {
 
 #[test]
 fn freeze_blocks_proposals_and_claims_but_not_undos() {
-    let mut w = with(LimitRules::default());
-    let permitted = w.permitted(limit(service("shop", 1)));
-    let harmful = w.done(resize(service("pay", 1)));
+    let mut w = world_with(LimitRules::default());
+    let permitted = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
+    let harmful = w.propose_and_apply(resize_proposal(service("pay", 1)));
     let mut policy = w.state.policy();
     let when = FreezeTime::Between {
         from: w.now,
@@ -84,21 +84,24 @@ fn freeze_blocks_proposals_and_claims_but_not_undos() {
         Reply::Done
     );
     assert_eq!(
-        w.try_claim(w.claim_of(&permitted)),
+        w.try_claim(w.claim_request(&permitted)),
         Err(vec![L::ChangeFreeze])
     );
-    assert_eq!(w.denied(limit(service("shop", 2))), [L::ChangeFreeze]);
-    w.grade(&harmful, regressed());
-    complete_undo(&mut w, &harmful);
-    w.read();
     assert_eq!(
-        w.propose(quarantine(service("pay", 3))).1,
+        w.expect_denied(memory_limit_proposal(service("shop", 2))),
+        [L::ChangeFreeze]
+    );
+    w.grade(&harmful, regressed_outcome());
+    complete_undo(&mut w, &harmful);
+    w.advance_and_post_facts();
+    assert_eq!(
+        w.propose(quarantine_proposal(service("pay", 3))).1,
         Ruling::Permitted
     );
-    w.after_ms(60_000);
-    w.read();
+    w.advance_ms(60_000);
+    w.advance_and_post_facts();
     assert_eq!(
-        w.propose(limit(service("shop", 2))).1,
+        w.propose(memory_limit_proposal(service("shop", 2))).1,
         Ruling::Permitted,
         "it is over"
     );
@@ -106,62 +109,82 @@ fn freeze_blocks_proposals_and_claims_but_not_undos() {
 
 #[test]
 fn limits_actions_per_hour() {
-    let mut w = with(LimitRules {
+    let mut w = world_with(LimitRules {
         max_actions_per_hour: 2,
         ..LimitRules::default()
     });
-    ended(&mut w, limit(service("shop", 1)), recovered());
-    let second = w.permitted(limit(service("shop", 2)));
-    let third = w.permitted(limit(service("pay", 3)));
+    apply_and_grade(
+        &mut w,
+        memory_limit_proposal(service("shop", 1)),
+        recovered_outcome(),
+    );
+    let second = w.expect_permitted(memory_limit_proposal(service("shop", 2)));
+    let third = w.expect_permitted(memory_limit_proposal(service("pay", 3)));
     w.claim(&second);
     assert_eq!(
-        w.try_claim(w.claim_of(&third)),
+        w.try_claim(w.claim_request(&third)),
         Err(vec![L::RateLimit]),
         "permits do not add to it"
     );
-    assert_eq!(w.denied(limit(service("shop", 4))), [L::RateLimit]);
-    w.report(&second, applied());
-    w.grade(&second, regressed());
+    assert_eq!(
+        w.expect_denied(memory_limit_proposal(service("shop", 4))),
+        [L::RateLimit]
+    );
+    w.report(&second, applied_report());
+    w.grade(&second, regressed_outcome());
     complete_undo(&mut w, &second);
-    w.after_ms(HOUR_MS + 1);
-    w.read();
-    assert_eq!(w.propose(limit(service("shop", 5))).1, Ruling::Permitted);
+    w.advance_ms(HOUR_MS + 1);
+    w.advance_and_post_facts();
+    assert_eq!(
+        w.propose(memory_limit_proposal(service("shop", 5))).1,
+        Ruling::Permitted
+    );
 }
 
 #[test]
 fn failures_open_breaker_until_reset() {
-    let mut w = with(LimitRules {
+    let mut w = world_with(LimitRules {
         breaker_failures: 2,
         ..LimitRules::default()
     });
-    let waiting = w.permitted(limit(service("pay", 9)));
-    ended(&mut w, resize(service("shop", 1)), regressed());
-    assert!(w.state.status().breakers.is_empty());
-    ended(
+    let waiting = w.expect_permitted(memory_limit_proposal(service("pay", 9)));
+    apply_and_grade(
         &mut w,
-        limit(service("shop", 2)),
+        resize_proposal(service("shop", 1)),
+        regressed_outcome(),
+    );
+    assert!(w.state.status().breakers.is_empty());
+    apply_and_grade(
+        &mut w,
+        memory_limit_proposal(service("shop", 2)),
         Outcome::Inconclusive {
             why: "no data".into(),
         },
     );
     let breakers = w.state.status().breakers;
     assert_eq!(breakers.len(), 1, "{breakers:?}");
-    w.snapshot();
-    assert_eq!(w.denied(limit(service("shop", 3))), [L::BreakerOpen]);
-    assert_eq!(w.try_claim(w.claim_of(&waiting)), Err(vec![L::BreakerOpen]));
-    w.after_ms(2 * HOUR_MS);
-    w.read();
+    w.reload_twin_from_snapshot();
     assert_eq!(
-        w.denied(limit(service("shop", 3))),
+        w.expect_denied(memory_limit_proposal(service("shop", 3))),
+        [L::BreakerOpen]
+    );
+    assert_eq!(
+        w.try_claim(w.claim_request(&waiting)),
+        Err(vec![L::BreakerOpen])
+    );
+    w.advance_ms(2 * HOUR_MS);
+    w.advance_and_post_facts();
+    assert_eq!(
+        w.expect_denied(memory_limit_proposal(service("shop", 3))),
         [L::BreakerOpen],
         "time alone does not close it"
     );
     assert_eq!(
-        rules(reset(&mut w, &Principal::Agent(AgentKind::Sre))),
+        refusal_rules(reset_breaker(&mut w, &Principal::Agent(AgentKind::Sre))),
         [L::NotAllowed]
     );
     assert_eq!(
-        rules(w.send(
+        refusal_rules(w.send(
             &human(),
             Command::ResetBreaker {
                 cluster: "nowhere".into(),
@@ -170,40 +193,55 @@ fn failures_open_breaker_until_reset() {
         )),
         [L::NotAllowed]
     );
-    assert_eq!(reset(&mut w, &human()), Reply::Done);
-    assert_eq!(w.propose(limit(service("shop", 3))).1, Ruling::Permitted);
+    assert_eq!(reset_breaker(&mut w, &human()), Reply::Done);
+    assert_eq!(
+        w.propose(memory_limit_proposal(service("shop", 3))).1,
+        Ruling::Permitted
+    );
     assert!(w.state.status().breakers.is_empty());
 }
 
 #[test]
 fn successes_do_not_count_towards_breaker() {
-    let mut w = with(LimitRules {
+    let mut w = world_with(LimitRules {
         breaker_failures: 2,
         ..LimitRules::default()
     });
     for n in 0..4 {
-        ended(&mut w, limit(service("shop", n)), recovered());
+        apply_and_grade(
+            &mut w,
+            memory_limit_proposal(service("shop", n)),
+            recovered_outcome(),
+        );
     }
-    ended(&mut w, resize(service("pay", 1)), regressed());
+    apply_and_grade(
+        &mut w,
+        resize_proposal(service("pay", 1)),
+        regressed_outcome(),
+    );
     assert!(w.state.status().breakers.is_empty(), "one act, one failure");
 }
 
 #[test]
 fn opposite_action_within_hour_needs_approval() {
-    let mut w = with(LimitRules::default());
+    let mut w = world_with(LimitRules::default());
     let scale = |from, replicas| Proposal {
         cause: picket_core::cause::Cause::LoadSurge,
         action: Action {
             service: service("shop", 1),
             remediation: Remediation::Scale { replicas, from },
         },
-        ..limit(service("shop", 1))
+        ..memory_limit_proposal(service("shop", 1))
     };
-    ended(&mut w, limit(service("shop", 2)), recovered());
-    w.after_ms(400_000);
-    w.read();
+    apply_and_grade(
+        &mut w,
+        memory_limit_proposal(service("shop", 2)),
+        recovered_outcome(),
+    );
+    w.advance_ms(400_000);
+    w.advance_and_post_facts();
     // The FinOps agent wants to lower what the SRE agent has raised.
-    let (id, ruling) = w.propose(resize(service("shop", 2)));
+    let (id, ruling) = w.propose(resize_proposal(service("shop", 2)));
     assert_eq!(ruling, Ruling::AwaitingApproval);
     assert_eq!(
         w.entry(&id).violations[0].rule,
@@ -211,19 +249,19 @@ fn opposite_action_within_hour_needs_approval() {
         "the approver sees the reason"
     );
     assert_eq!(
-        w.propose(resize(service("pay", 3))).1,
+        w.propose(resize_proposal(service("pay", 3))).1,
         Ruling::Permitted,
         "other services are unaffected"
     );
-    ended(&mut w, scale(4, 6), recovered());
-    w.after_ms(400_000);
-    w.read();
-    let again = w.permitted(scale(6, 8));
-    w.after_ms(HOUR_MS);
-    w.read();
-    assert_eq!(w.at(&again), S::Expired);
+    apply_and_grade(&mut w, scale(4, 6), recovered_outcome());
+    w.advance_ms(400_000);
+    w.advance_and_post_facts();
+    let again = w.expect_permitted(scale(6, 8));
+    w.advance_ms(HOUR_MS);
+    w.advance_and_post_facts();
+    assert_eq!(w.entry_state(&again), S::Expired);
     assert_eq!(
-        w.propose(resize(service("shop", 2))).1,
+        w.propose(resize_proposal(service("shop", 2))).1,
         Ruling::Permitted,
         "no oscillation after an hour"
     );
@@ -231,39 +269,42 @@ fn opposite_action_within_hour_needs_approval() {
 
 #[test]
 fn claim_rechecks_oscillation() {
-    let mut w = with(LimitRules::default());
-    let raise = w.permitted(limit(service("shop", 1)));
+    let mut w = world_with(LimitRules::default());
+    let raise = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
     w.claim(&raise);
-    w.report(&raise, applied());
-    w.grade(&raise, recovered());
-    w.read();
-    let (id, ruling) = w.propose(resize(service("shop", 1)));
+    w.report(&raise, applied_report());
+    w.grade(&raise, recovered_outcome());
+    w.advance_and_post_facts();
+    let (id, ruling) = w.propose(resize_proposal(service("shop", 1)));
     assert_eq!(
-        (w.at(&id), ruling),
+        (w.entry_state(&id), ruling),
         (S::AwaitingApproval, Ruling::AwaitingApproval)
     );
 }
 
 #[test]
 fn denies_actions_during_warmup() {
-    let mut w = with(LimitRules {
+    let mut w = world_with(LimitRules {
         warmup_ms: 25_000,
         ..LimitRules::default()
     });
-    assert_eq!(w.denied(limit(service("shop", 1))), [L::ColdStart]);
-    for _ in 0..3 {
-        w.after_ms(9_000);
-        w.read();
-    }
-    let id = w.permitted(limit(service("shop", 1)));
-    w.claim(&id);
-    w.report(&id, applied());
-    w.grade(&id, recovered());
-    // The observer posted nothing for a minute.
-    w.after_ms(60_000);
-    w.read();
     assert_eq!(
-        w.denied(limit(service("shop", 2))),
+        w.expect_denied(memory_limit_proposal(service("shop", 1))),
+        [L::ColdStart]
+    );
+    for _ in 0..3 {
+        w.advance_ms(9_000);
+        w.advance_and_post_facts();
+    }
+    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
+    w.claim(&id);
+    w.report(&id, applied_report());
+    w.grade(&id, recovered_outcome());
+    // The observer posted nothing for a minute.
+    w.advance_ms(60_000);
+    w.advance_and_post_facts();
+    assert_eq!(
+        w.expect_denied(memory_limit_proposal(service("shop", 2))),
         [L::ColdStart],
         "it begins anew"
     );

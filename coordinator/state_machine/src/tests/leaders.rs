@@ -13,16 +13,16 @@ fn scope() -> Scope {
     Scope::External("git".into(), "repo".into())
 }
 
-fn led(term: u64) -> World {
+fn world_in_term(term: u64) -> World {
     let mut w = World {
         term,
         ..World::new()
     };
-    w.after_ms(0);
+    w.advance_ms(0);
     w
 }
 
-fn by(
+fn send_in_term(
     w: &mut World,
     term: u64,
     at: Timestamp,
@@ -43,7 +43,7 @@ fn by(
     response
 }
 
-fn take(w: &mut World, ttl_ms: i64) -> FencingToken {
+fn acquire_lease(w: &mut World, ttl_ms: i64) -> FencingToken {
     match w.send(
         &human(),
         Command::AcquireLease {
@@ -58,34 +58,34 @@ fn take(w: &mut World, ttl_ms: i64) -> FencingToken {
 
 #[test]
 fn a_deposed_leaders_tick_expires_nothing() {
-    let mut w = led(5);
-    take(&mut w, 10_000);
+    let mut w = world_in_term(5);
+    acquire_lease(&mut w, 10_000);
     let before = w.state.clone();
     let late = w.now.plus_ms(60_000);
-    let response = by(&mut w, 4, late, &Principal::Node(2), "late", Command::Tick);
-    assert_eq!(rules(response.answer), [L::Deposed]);
+    let response = send_in_term(&mut w, 4, late, &Principal::Node(2), "late", Command::Tick);
+    assert_eq!(refusal_rules(response.answer), [L::Deposed]);
     assert_eq!(w.state, before);
     assert!(w.state.lease(&scope()).is_some());
 }
 
 #[test]
 fn command_from_deposed_leader_can_be_retried() {
-    let mut w = led(5);
-    let token = take(&mut w, 10_000);
+    let mut w = world_in_term(5);
+    let token = acquire_lease(&mut w, 10_000);
     let now = w.now;
     let renew = Command::RenewLease {
         scope: scope(),
         token,
         ttl_ms: 60_000,
     };
-    let deposed = by(&mut w, 4, now, &human(), "renew", renew.clone()).answer;
+    let deposed = send_in_term(&mut w, 4, now, &human(), "renew", renew.clone()).answer;
     assert!(deposed.is_from_a_deposed_leader());
     assert_eq!(
         w.state.lease(&scope()).unwrap().expires_at,
         now.plus_ms(10_000),
         "the renewal had no effect"
     );
-    let again = by(&mut w, 5, now, &human(), "renew", renew).answer;
+    let again = send_in_term(&mut w, 5, now, &human(), "renew", renew).answer;
     assert!(
         matches!(again, Reply::Leased { expires_at, .. } if expires_at == now.plus_ms(60_000)),
         "{again:?}"
@@ -94,13 +94,13 @@ fn command_from_deposed_leader_can_be_retried() {
 
 #[test]
 fn slow_leader_clock_does_not_extend_leases() {
-    let mut w = led(1);
-    take(&mut w, 10_000);
+    let mut w = world_in_term(1);
+    acquire_lease(&mut w, 10_000);
     (w.term, w.skew_ms) = (2, -3_600_000);
-    w.after_ms(0);
-    w.after_ms(9_999);
+    w.advance_ms(0);
+    w.advance_ms(9_999);
     assert!(w.state.lease(&scope()).is_some());
-    w.after_ms(1);
+    w.advance_ms(1);
     assert!(
         w.state.lease(&scope()).is_none(),
         "the TTL is unchanged although the leader is an hour behind"
@@ -109,8 +109,8 @@ fn slow_leader_clock_does_not_extend_leases() {
 
 #[test]
 fn fast_leader_clock_shortens_leases_within_bound() {
-    let mut w = led(1);
-    take(&mut w, 10_000);
+    let mut w = world_in_term(1);
+    acquire_lease(&mut w, 10_000);
     let waits = Command::QueueLease {
         scopes: vec![scope()],
         ttl_ms: 5_000,
@@ -121,20 +121,20 @@ fn fast_leader_clock_shortens_leases_within_bound() {
         Reply::Waiting { .. }
     ));
     (w.term, w.skew_ms) = (2, 3_600_000);
-    w.after_ms(0);
+    w.advance_ms(0);
     assert_eq!(
         w.state.now(),
         w.now.plus_ms(3_600_000),
         "permits, evidence and facts age by the whole jump"
     );
-    w.after_ms(10_000 - settings().clock_jump_ms - 1);
+    w.advance_ms(10_000 - settings().clock_jump_ms - 1);
     assert!(w.state.lease(&scope()).is_some());
     assert_eq!(
         w.state.lease(&scope()).unwrap().waiting,
         ["human:next"],
         "places last as long"
     );
-    w.after_ms(settings().clock_jump_ms + 1);
+    w.advance_ms(settings().clock_jump_ms + 1);
     assert_ne!(
         w.state.lease(&scope()).map(|l| l.holder),
         Some("human:kim".into())
@@ -142,10 +142,10 @@ fn fast_leader_clock_shortens_leases_within_bound() {
 }
 
 #[test]
-fn a_permit_does_not_outlive_a_jump() {
-    let mut w = led(1);
-    let id = w.permitted(limit(service("shop", 1)));
+fn clock_jump_at_leader_change_expires_permit() {
+    let mut w = world_in_term(1);
+    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
     (w.term, w.skew_ms) = (2, 20_000);
-    w.after_ms(0);
-    assert_eq!(w.at(&id), picket_core::ledger::EntryState::Expired);
+    w.advance_ms(0);
+    assert_eq!(w.entry_state(&id), picket_core::ledger::EntryState::Expired);
 }

@@ -13,53 +13,60 @@ use picket_core::severity::Severity;
 #[test]
 fn two_agents_on_one_namespace_take_turns() {
     let mut w = World::new();
-    let first = w.done(limit(service("shop", 1)));
-    let (second, ruling) = w.propose(resize(service("shop", 2)));
+    let first = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
+    let (second, ruling) = w.propose(resize_proposal(service("shop", 2)));
     assert_eq!(ruling, Ruling::Queued { position: 0 });
-    let (third, ruling) = w.propose(resize(service("shop", 3)));
+    let (third, ruling) = w.propose(resize_proposal(service("shop", 3)));
     assert_eq!(ruling, Ruling::Queued { position: 1 });
     assert_eq!(
         w.state.status().leases[0].waiting,
         [second.to_string(), third.to_string()]
     );
     let token = w.entry(&first).tokens.clone();
-    w.grade(&first, recovered());
-    w.read();
-    assert_eq!((w.at(&second), w.at(&third)), (S::Permitted, S::Queued));
+    w.grade(&first, recovered_outcome());
+    w.advance_and_post_facts();
+    assert_eq!(
+        (w.entry_state(&second), w.entry_state(&third)),
+        (S::Permitted, S::Queued)
+    );
     assert!(
         w.entry(&second).tokens.values().max() > token.values().max(),
         "tokens rise (I2)"
     );
-    w.after_ms(20_000);
-    assert_eq!(w.at(&second), S::Expired);
+    w.advance_ms(20_000);
+    assert_eq!(w.entry_state(&second), S::Expired);
 }
 
 #[test]
 fn higher_severity_preempts_permitted_action() {
     let mut w = World::new();
-    let saver = w.permitted(resize(service("shop", 1)));
-    let (other, _) = w.propose(resize(service("shop", 2)));
-    let (graver, ruling) = w.propose(limit(service("shop", 3)));
+    let saver = w.expect_permitted(resize_proposal(service("shop", 1)));
+    let (other, _) = w.propose(resize_proposal(service("shop", 2)));
+    let (graver, ruling) = w.propose(memory_limit_proposal(service("shop", 3)));
     assert_eq!(
         ruling,
         Ruling::Queued { position: 0 },
         "before the other saver"
     );
-    w.after_ms(4_999);
-    assert_eq!(w.at(&saver), S::Permitted, "notice");
-    w.read();
+    w.advance_ms(4_999);
+    assert_eq!(w.entry_state(&saver), S::Permitted, "notice");
+    w.advance_and_post_facts();
     assert_eq!(
-        (w.at(&saver), w.at(&graver), w.at(&other)),
+        (
+            w.entry_state(&saver),
+            w.entry_state(&graver),
+            w.entry_state(&other)
+        ),
         (S::Cancelled, S::Permitted, S::Queued),
         "grace is over"
     );
 }
 
 #[test]
-fn a_notice_ends_with_its_waiter() {
+fn preemption_is_cancelled_when_waiting_entry_is_denied() {
     let mut w = World::new();
-    let saver = w.permitted(resize(service("shop", 1)));
-    let (graver, _) = w.propose(limit(service("shop", 3)));
+    let saver = w.expect_permitted(resize_proposal(service("shop", 1)));
+    let (graver, _) = w.propose(memory_limit_proposal(service("shop", 3)));
     w.send(
         &human(),
         Command::Deny {
@@ -67,29 +74,36 @@ fn a_notice_ends_with_its_waiter() {
             why: "no".into(),
         },
     );
-    w.after_ms(6_000);
-    w.propose(limit(service("shop", 4)));
-    assert_eq!(w.at(&saver), S::Permitted, "the next one gives notice anew");
+    w.advance_ms(6_000);
+    w.propose(memory_limit_proposal(service("shop", 4)));
+    assert_eq!(
+        w.entry_state(&saver),
+        S::Permitted,
+        "the next one gives notice anew"
+    );
 }
 
 #[test]
 fn claimed_action_is_not_preempted() {
     let mut w = World::new();
-    let saver = w.permitted(resize(service("shop", 1)));
-    let (graver, _) = w.propose(limit(service("shop", 3)));
+    let saver = w.expect_permitted(resize_proposal(service("shop", 1)));
+    let (graver, _) = w.propose(memory_limit_proposal(service("shop", 3)));
     w.claim(&saver);
-    w.after_ms(10_000);
-    assert_eq!((w.at(&saver), w.at(&graver)), (S::Claimed, S::Queued));
+    w.advance_ms(10_000);
+    assert_eq!(
+        (w.entry_state(&saver), w.entry_state(&graver)),
+        (S::Claimed, S::Queued)
+    );
 }
 
 #[test]
 fn queued_entry_expires() {
     let mut w = World::new();
-    let first = w.done(limit(service("shop", 1)));
-    let (second, _) = w.propose(resize(service("shop", 2)));
-    w.after_ms(2 * 60_000);
-    assert_eq!(w.at(&second), S::Expired);
-    w.grade(&first, recovered());
+    let first = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
+    let (second, _) = w.propose(resize_proposal(service("shop", 2)));
+    w.advance_ms(2 * 60_000);
+    assert_eq!(w.entry_state(&second), S::Expired);
+    w.grade(&first, recovered_outcome());
     assert!(w.leases().is_empty());
 }
 
@@ -97,16 +111,16 @@ fn queued_entry_expires() {
 fn rechecks_limits_when_scope_is_freed() {
     for (tier, protected, expected) in [(2, true, S::Denied), (1, false, S::AwaitingApproval)] {
         let mut w = World::new();
-        let first = w.done(resize(service("shop", 1)));
+        let first = w.propose_and_apply(resize_proposal(service("shop", 1)));
         let (second, _) = w.propose(Proposal {
             severity: Severity::Three,
-            ..limit(service("shop", 2))
+            ..memory_limit_proposal(service("shop", 2))
         });
         let facts = w.facts.services.get_mut(&service("shop", 2)).unwrap();
         (facts.tier, facts.protected) = (tier, protected);
-        w.grade(&first, recovered());
-        w.read();
-        assert_eq!(w.at(&second), expected);
+        w.grade(&first, recovered_outcome());
+        w.advance_and_post_facts();
+        assert_eq!(w.entry_state(&second), expected);
         assert!(w.leases().is_empty());
     }
 }
@@ -132,10 +146,10 @@ fn other_automation_leases_scopes_too() {
         panic!()
     };
     assert_eq!((tokens.len(), expires_at), (2, w.now.plus_ms(30_000)));
-    let (id, ruling) = w.propose(limit(service("shop", 1)));
+    let (id, ruling) = w.propose(memory_limit_proposal(service("shop", 1)));
     assert_eq!(ruling, Ruling::Queued { position: 0 });
     assert_eq!(
-        rules(w.send(
+        refusal_rules(w.send(
             &human(),
             Command::AcquireLease {
                 scopes: scopes.clone(),
@@ -150,7 +164,7 @@ fn other_automation_leases_scopes_too() {
         token: FencingToken(1),
         ttl_ms: 5_000,
     };
-    assert_eq!(rules(w.send(&gateway, wrong)), [L::NotAllowed]);
+    assert_eq!(refusal_rules(w.send(&gateway, wrong)), [L::NotAllowed]);
     assert!(matches!(
         w.send(
             &gateway,
@@ -166,8 +180,12 @@ fn other_automation_leases_scopes_too() {
         w.send(&gateway, Command::ReleaseLease { scope, token }),
         Reply::Done
     );
-    assert_eq!(w.at(&id), S::Permitted, "granted in the same command");
-    w.after_ms(40_001);
+    assert_eq!(
+        w.entry_state(&id),
+        S::Permitted,
+        "granted in the same command"
+    );
+    w.advance_ms(40_001);
     assert!(w.leases().is_empty(), "leases of others end with time");
 }
 
@@ -183,7 +201,7 @@ fn bad_lease_requests_are_refused() {
         (vec![b], 3_600_001),
     ] {
         assert_eq!(
-            rules(w.send(&human(), Command::AcquireLease { scopes, ttl_ms })),
+            refusal_rules(w.send(&human(), Command::AcquireLease { scopes, ttl_ms })),
             [L::Malformed]
         );
     }

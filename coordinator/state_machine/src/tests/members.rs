@@ -14,17 +14,17 @@ fn set_members(w: &mut World, ids: &[u64]) {
     w.twin.set_members(nodes);
 }
 
-fn world() -> World {
+fn world_with_three_members() -> World {
     let mut w = World::new();
     set_members(&mut w, &[1, 2, 3]);
     w
 }
 
-fn change(w: &mut World, change: MemberChange) -> Reply {
+fn request_member_change(w: &mut World, change: MemberChange) -> Reply {
     w.send(&human(), Command::ChangeMembers { change })
 }
 
-fn add(id: u64) -> MemberChange {
+fn add_member_change(id: u64) -> MemberChange {
     MemberChange::Add {
         id,
         address: format!("h:{id}"),
@@ -33,24 +33,33 @@ fn add(id: u64) -> MemberChange {
 
 #[test]
 fn never_reuses_member_id() {
-    let mut w = world();
-    assert_eq!(change(&mut w, add(4)), Reply::Done);
+    let mut w = world_with_three_members();
+    assert_eq!(
+        request_member_change(&mut w, add_member_change(4)),
+        Reply::Done
+    );
     set_members(&mut w, &[1, 2, 3, 4]);
     set_members(&mut w, &[1, 2, 3]);
     assert_eq!(w.state.removed_members(), [4]);
-    assert_eq!(rules(change(&mut w, add(4))), [L::NotAllowed]);
+    assert_eq!(
+        refusal_rules(request_member_change(&mut w, add_member_change(4))),
+        [L::NotAllowed]
+    );
     let elsewhere = MemberChange::Add {
         id: 4,
         address: "other:1".into(),
     };
-    assert_eq!(rules(change(&mut w, elsewhere)), [L::NotAllowed]);
+    assert_eq!(
+        refusal_rules(request_member_change(&mut w, elsewhere)),
+        [L::NotAllowed]
+    );
     for gone in [
         MemberChange::Promote { id: 4 },
         MemberChange::Transfer { to: Some(4) },
         MemberChange::Replace { old: 1, new: 4 },
     ] {
         assert_eq!(
-            rules(change(&mut w, gone.clone())),
+            refusal_rules(request_member_change(&mut w, gone.clone())),
             [L::NotAllowed],
             "{gone}"
         );
@@ -66,23 +75,27 @@ fn never_reuses_member_id() {
         .unwrap();
     restored.set_members(BTreeMap::from([(5, "h:5".to_owned())]));
     assert_eq!(restored.removed_members(), [1, 2, 3, 4]);
-    assert_eq!(restored.ever_members(), [1, 2, 3, 4, 5]);
+    assert_eq!(restored.current_and_former_members(), [1, 2, 3, 4, 5]);
 }
 
 #[test]
 fn accepts_repeated_changes_and_rejects_conflicts() {
-    let mut w = world();
+    let mut w = world_with_three_members();
     for holds in [
-        add(2),
+        add_member_change(2),
         MemberChange::Remove { id: 2 },
         MemberChange::Replace { old: 1, new: 2 },
         MemberChange::Transfer { to: None },
     ] {
-        assert_eq!(change(&mut w, holds.clone()), Reply::Done, "{holds}");
+        assert_eq!(
+            request_member_change(&mut w, holds.clone()),
+            Reply::Done,
+            "{holds}"
+        );
     }
     set_members(&mut w, &[1, 2]);
     assert_eq!(
-        change(&mut w, MemberChange::Remove { id: 3 }),
+        request_member_change(&mut w, MemberChange::Remove { id: 3 }),
         Reply::Done,
         "it is out already"
     );
@@ -96,11 +109,18 @@ fn accepts_repeated_changes_and_rejects_conflicts() {
         MemberChange::Replace { old: 9, new: 2 },
         MemberChange::Replace { old: 2, new: 2 },
     ] {
-        assert_eq!(rules(change(&mut w, no.clone())), [L::NotAllowed], "{no}");
+        assert_eq!(
+            refusal_rules(request_member_change(&mut w, no.clone())),
+            [L::NotAllowed],
+            "{no}"
+        );
     }
     set_members(&mut w, &[1]);
     assert_eq!(
-        rules(change(&mut w, MemberChange::Remove { id: 1 })),
+        refusal_rules(request_member_change(
+            &mut w,
+            MemberChange::Remove { id: 1 }
+        )),
         [L::NotAllowed],
         "the only one"
     );
@@ -108,12 +128,15 @@ fn accepts_repeated_changes_and_rejects_conflicts() {
         id: 9,
         address: "h".repeat(300),
     };
-    assert_eq!(rules(change(&mut w, long)), [L::Malformed]);
+    assert_eq!(
+        refusal_rules(request_member_change(&mut w, long)),
+        [L::Malformed]
+    );
 }
 
 #[test]
 fn records_recent_changes_by_operators() {
-    let mut w = world();
+    let mut w = world_with_three_members();
     for who in [
         Principal::Agent(AgentKind::Sre),
         observer(),
@@ -122,7 +145,12 @@ fn records_recent_changes_by_operators() {
         Principal::Dashboard,
     ] {
         assert_eq!(
-            rules(w.send(&who, Command::ChangeMembers { change: add(4) })),
+            refusal_rules(w.send(
+                &who,
+                Command::ChangeMembers {
+                    change: add_member_change(4)
+                }
+            )),
             [L::NotAllowed],
             "{who}"
         );
@@ -130,7 +158,7 @@ fn records_recent_changes_by_operators() {
     assert_eq!(w.state.member_changes(), []);
     for _ in 0..100 {
         assert_eq!(
-            change(&mut w, MemberChange::Transfer { to: None }),
+            request_member_change(&mut w, MemberChange::Transfer { to: None }),
             Reply::Done
         );
     }
@@ -145,10 +173,11 @@ fn records_recent_changes_by_operators() {
 
 #[test]
 fn bounds_member_ids() {
-    let mut w = world();
+    let mut w = world_with_three_members();
     set_members(&mut w, &(1..=4096).collect::<Vec<_>>());
     set_members(&mut w, &[1, 2, 3]);
-    let Reply::Refused { violations } = change(&mut w, add(5000)) else {
+    let Reply::Refused { violations } = request_member_change(&mut w, add_member_change(5000))
+    else {
         panic!()
     };
     assert!(

@@ -5,7 +5,7 @@ use proptest::prelude::*;
 /// One move. It refers to an entry by its position, so that random sequences affect entries that
 /// exist.
 #[derive(Clone, Debug)]
-pub enum Act {
+pub enum Move {
     Propose {
         kind: u8,
         namespace: bool,
@@ -45,14 +45,14 @@ pub enum Act {
     Stop {
         keep_undos: bool,
     },
-    Alarm {
+    RegressThenStop {
         entry: u8,
         keep_undos: bool,
     },
-    Panic {
+    StopTwiceThenRegress {
         entry: u8,
     },
-    Regret {
+    UndoInconclusive {
         entry: u8,
     },
     Fence,
@@ -70,7 +70,7 @@ pub enum Act {
     Freeze {
         ms: i64,
     },
-    Reset,
+    ResetBreaker,
     Violation,
     Lease {
         who: bool,
@@ -87,7 +87,7 @@ pub enum Act {
     Release {
         which: u8,
     },
-    Forget,
+    ForgetAnswers,
     Retry {
         back: u8,
     },
@@ -95,94 +95,94 @@ pub enum Act {
         others: u8,
         tier: u8,
     },
-    Crowd {
+    ProposeOverBudget {
         others: u8,
     },
-    Pass {
+    AdvanceTime {
         ms: i64,
     },
     Takeover {
         observer: bool,
     },
-    Lead {
+    ChangeLeader {
         skew_ms: i64,
     },
-    Deposed {
+    TickFromDeposedLeader {
         ms: i64,
     },
     Snapshot,
     Backup,
     Restore,
-    Comeback {
+    CompleteRestore {
         waive: bool,
     },
-    Lost,
+    RestoreAfterLostClaims,
 }
 
-/// Returns true for some moves: the person's page is then older than the newest STOP.
-fn late() -> impl Strategy<Value = bool> {
+/// Generates whether the person acts on a dashboard page that predates the newest STOP.
+fn stale_page() -> impl Strategy<Value = bool> {
     prop::bool::weighted(0.2)
 }
 
-pub fn act() -> impl Strategy<Value = Act> {
+pub fn arbitrary_move() -> impl Strategy<Value = Move> {
     let entry = any::<u8>();
     let ledger = prop_oneof![
         8 => (0u8..4, any::<bool>(), 0u8..5, 1u8..5)
-            .prop_map(|(kind, namespace, service, severity)| Act::Propose { kind, namespace, service, severity }),
-        8 => (entry, prop::bool::weighted(0.1)).prop_map(|(entry, old_epoch)| Act::Claim { entry, old_epoch }),
-        6 => (entry, 0u8..6).prop_map(|(entry, how)| Act::Report { entry, how }),
-        6 => (entry, 0u8..4).prop_map(|(entry, how)| Act::Grade { entry, how }),
-        3 => entry.prop_map(|entry| Act::Approve { entry }),
-        3 => entry.prop_map(|entry| Act::Refresh { entry }),
-        1 => entry.prop_map(|entry| Act::Deny { entry }),
-        2 => (entry, late()).prop_map(|(entry, late)| Act::Undo { entry, late }),
-        3 => (entry, 0u8..3, late()).prop_map(|(entry, how, late)| Act::Resolve { entry, how, late }),
+            .prop_map(|(kind, namespace, service, severity)| Move::Propose { kind, namespace, service, severity }),
+        8 => (entry, prop::bool::weighted(0.1)).prop_map(|(entry, old_epoch)| Move::Claim { entry, old_epoch }),
+        6 => (entry, 0u8..6).prop_map(|(entry, how)| Move::Report { entry, how }),
+        6 => (entry, 0u8..4).prop_map(|(entry, how)| Move::Grade { entry, how }),
+        3 => entry.prop_map(|entry| Move::Approve { entry }),
+        3 => entry.prop_map(|entry| Move::Refresh { entry }),
+        1 => entry.prop_map(|entry| Move::Deny { entry }),
+        2 => (entry, stale_page()).prop_map(|(entry, late)| Move::Undo { entry, late }),
+        3 => (entry, 0u8..3, stale_page()).prop_map(|(entry, how, late)| Move::Resolve { entry, how, late }),
     ];
     let people = prop_oneof![
-        1 => any::<bool>().prop_map(|keep_undos| Act::Stop { keep_undos }),
-        3 => (entry, any::<bool>()).prop_map(|(entry, keep_undos)| Act::Alarm { entry, keep_undos }),
-        1 => entry.prop_map(|entry| Act::Panic { entry }),
-        2 => entry.prop_map(|entry| Act::Regret { entry }),
-        1 => Just(Act::Fence),
-        1 => late().prop_map(|late| Act::Resume { late }),
-        3 => (0u8..3, 0u8..3, late()).prop_map(|(agent, phase, late)| Act::Phase { agent, phase, late }),
-        1 => (0u8..3).prop_map(|phase| Act::Cap { phase }),
-        1 => Just(Act::Violation),
-        2 => (1_000i64..60_000).prop_map(|ms| Act::Freeze { ms }),
-        2 => Just(Act::Reset),
+        1 => any::<bool>().prop_map(|keep_undos| Move::Stop { keep_undos }),
+        3 => (entry, any::<bool>()).prop_map(|(entry, keep_undos)| Move::RegressThenStop { entry, keep_undos }),
+        1 => entry.prop_map(|entry| Move::StopTwiceThenRegress { entry }),
+        2 => entry.prop_map(|entry| Move::UndoInconclusive { entry }),
+        1 => Just(Move::Fence),
+        1 => stale_page().prop_map(|late| Move::Resume { late }),
+        3 => (0u8..3, 0u8..3, stale_page()).prop_map(|(agent, phase, late)| Move::Phase { agent, phase, late }),
+        1 => (0u8..3).prop_map(|phase| Move::Cap { phase }),
+        1 => Just(Move::Violation),
+        2 => (1_000i64..60_000).prop_map(|ms| Move::Freeze { ms }),
+        2 => Just(Move::ResetBreaker),
     ];
     let leases = prop_oneof![
-        1 => (any::<bool>(), 1u8..8).prop_map(|(who, scopes)| Act::Lease { who, scopes }),
-        3 => (0u8..4, 1u8..8, 0u8..3).prop_map(|(who, scopes, priority)| Act::Queue { who, scopes, priority }),
-        1 => entry.prop_map(|which| Act::Renew { which }),
-        2 => entry.prop_map(|which| Act::Release { which }),
-        1 => Just(Act::Forget),
-        1 => entry.prop_map(|back| Act::Retry { back }),
+        1 => (any::<bool>(), 1u8..8).prop_map(|(who, scopes)| Move::Lease { who, scopes }),
+        3 => (0u8..4, 1u8..8, 0u8..3).prop_map(|(who, scopes, priority)| Move::Queue { who, scopes, priority }),
+        1 => entry.prop_map(|which| Move::Renew { which }),
+        2 => entry.prop_map(|which| Move::Release { which }),
+        1 => Just(Move::ForgetAnswers),
+        1 => entry.prop_map(|back| Move::Retry { back }),
     ];
     let world = prop_oneof![
-        8 => (0u8..18, 1u8..4).prop_map(|(others, tier)| Act::Read { others, tier }),
-        2 => (13u8..17).prop_map(|others| Act::Crowd { others }),
-        4 => prop_oneof![0i64..2_000, 5_000i64..40_000, 100_000i64..900_000].prop_map(|ms| Act::Pass { ms }),
-        1 => any::<bool>().prop_map(|observer| Act::Takeover { observer }),
-        1 => (-20_000i64..20_000).prop_map(|skew_ms| Act::Lead { skew_ms }),
-        1 => (0i64..100_000).prop_map(|ms| Act::Deposed { ms }),
-        1 => Just(Act::Snapshot),
+        8 => (0u8..18, 1u8..4).prop_map(|(others, tier)| Move::Read { others, tier }),
+        2 => (13u8..17).prop_map(|others| Move::ProposeOverBudget { others }),
+        4 => prop_oneof![0i64..2_000, 5_000i64..40_000, 100_000i64..900_000].prop_map(|ms| Move::AdvanceTime { ms }),
+        1 => any::<bool>().prop_map(|observer| Move::Takeover { observer }),
+        1 => (-20_000i64..20_000).prop_map(|skew_ms| Move::ChangeLeader { skew_ms }),
+        1 => (0i64..100_000).prop_map(|ms| Move::TickFromDeposedLeader { ms }),
+        1 => Just(Move::Snapshot),
     ];
     let disaster = prop_oneof![
-        2 => Just(Act::Backup),
-        1 => Just(Act::Restore),
-        4 => any::<bool>().prop_map(|waive| Act::Comeback { waive }),
-        1 => Just(Act::Lost),
+        2 => Just(Move::Backup),
+        1 => Just(Move::Restore),
+        4 => any::<bool>().prop_map(|waive| Move::CompleteRestore { waive }),
+        1 => Just(Move::RestoreAfterLostClaims),
     ];
     prop_oneof![40 => ledger, 8 => people, 9 => leases, 16 => world, 2 => disaster]
 }
 
 /// Lets 100 ms pass before each reading. Otherwise actions permitted in that moment would be
 /// compared with a reading that they did not use.
-pub fn with_pauses(acts: Vec<Act>) -> Vec<Act> {
+pub fn insert_pauses_before_readings(acts: Vec<Move>) -> Vec<Move> {
     let steps = acts.into_iter().flat_map(|act| {
-        if matches!(act, Act::Read { .. } | Act::Crowd { .. }) {
-            vec![Act::Pass { ms: 100 }, act]
+        if matches!(act, Move::Read { .. } | Move::ProposeOverBudget { .. }) {
+            vec![Move::AdvanceTime { ms: 100 }, act]
         } else {
             vec![act]
         }

@@ -12,7 +12,7 @@ use picket_core::phase::{GateRule, Phase, PhaseState};
 use picket_core::proposal::Proposal;
 use picket_core::time::Timestamp;
 
-fn judge(w: &mut World, episode: &str, correct: bool) {
+fn judge_episode(w: &mut World, episode: &str, correct: bool) {
     let adjudication = Adjudication {
         incident: "inc".into(),
         agent: AgentKind::Sre,
@@ -29,11 +29,11 @@ fn judge(w: &mut World, episode: &str, correct: bool) {
     );
 }
 
-fn promote(w: &mut World, phase: Phase) -> Reply {
+fn promote_sre_agent(w: &mut World, phase: Phase) -> Reply {
     w.set_phase(AgentKind::Sre, phase)
 }
 
-fn sre(w: &World) -> PhaseState {
+fn sre_phase_state(w: &World) -> PhaseState {
     w.state.status().phases[&AgentKind::Sre].state.clone()
 }
 
@@ -52,22 +52,25 @@ fn a_phase_is_earned_step_by_step() {
         },
         Phase::Observe,
     );
-    assert_eq!(rules(promote(&mut w, Phase::Assist)), [L::NotAllowed]);
+    assert_eq!(
+        refusal_rules(promote_sre_agent(&mut w, Phase::Assist)),
+        [L::NotAllowed]
+    );
     for n in 0..160 {
-        judge(&mut w, &format!("e{n}"), true);
-        w.after_ms(3_600_000);
+        judge_episode(&mut w, &format!("e{n}"), true);
+        w.advance_ms(3_600_000);
     }
     assert_eq!(
-        rules(promote(&mut w, Phase::Autonomous)),
+        refusal_rules(promote_sre_agent(&mut w, Phase::Autonomous)),
         [L::NotAllowed],
         "one step at a time"
     );
-    assert_eq!(promote(&mut w, Phase::Assist), Reply::Done);
-    assert_eq!(promote(&mut w, Phase::Autonomous), Reply::Done);
-    assert!(!sre(&w).by_fiat);
-    judge(&mut w, "x", false);
+    assert_eq!(promote_sre_agent(&mut w, Phase::Assist), Reply::Done);
+    assert_eq!(promote_sre_agent(&mut w, Phase::Autonomous), Reply::Done);
+    assert!(!sre_phase_state(&w).by_fiat);
+    judge_episode(&mut w, "x", false);
     assert_eq!(
-        sre(&w).phase,
+        sre_phase_state(&w).phase,
         Phase::Autonomous,
         "one mistake in 161 is no proof"
     );
@@ -76,21 +79,27 @@ fn a_phase_is_earned_step_by_step() {
 #[test]
 fn an_episode_counts_once_a_day() {
     let mut w = World::with(settings(), Phase::Observe);
-    judge(&mut w, "same", true);
-    judge(&mut w, "same", false);
-    assert_eq!((sre(&w).episodes, sre(&w).correct), (1, 1));
-    w.after_ms(24 * 3_600_000);
-    judge(&mut w, "same", false);
-    assert_eq!((sre(&w).episodes, sre(&w).correct), (2, 1));
+    judge_episode(&mut w, "same", true);
+    judge_episode(&mut w, "same", false);
+    assert_eq!(
+        (sre_phase_state(&w).episodes, sre_phase_state(&w).correct),
+        (1, 1)
+    );
+    w.advance_ms(24 * 3_600_000);
+    judge_episode(&mut w, "same", false);
+    assert_eq!(
+        (sre_phase_state(&w).episodes, sre_phase_state(&w).correct),
+        (2, 1)
+    );
 }
 
 #[test]
 fn records_outcomes_of_stated_probabilities() {
     let mut w = World::new();
-    judge(&mut w, "one", true);
-    judge(&mut w, "one", true);
-    judge(&mut w, "two", false);
-    let judged = sre(&w).reliability.judged();
+    judge_episode(&mut w, "one", true);
+    judge_episode(&mut w, "one", true);
+    judge_episode(&mut w, "two", false);
+    let judged = sre_phase_state(&w).reliability.judged();
     assert_eq!(
         (judged.len(), judged.iter().filter(|j| j.right).count()),
         (2, 1),
@@ -104,29 +113,29 @@ fn records_outcomes_of_stated_probabilities() {
         },
     );
     assert!(
-        sre(&w).reliability.judged().is_empty(),
+        sre_phase_state(&w).reliability.judged().is_empty(),
         "calibration restarts with a new model"
     );
 }
 
 #[test]
-fn proof_of_failure_demotes_one_step() {
+fn low_accuracy_demotes_agent_by_one_phase() {
     let mut w = World::new();
-    assert!(sre(&w).by_fiat);
+    assert!(sre_phase_state(&w).by_fiat);
     let mut n = 0;
-    while sre(&w).phase == Phase::Autonomous && n < 50 {
-        judge(&mut w, &format!("e{n}"), false);
+    while sre_phase_state(&w).phase == Phase::Autonomous && n < 50 {
+        judge_episode(&mut w, &format!("e{n}"), false);
         n += 1;
     }
     assert!((1..50).contains(&n));
-    assert_eq!(sre(&w).phase, Phase::Assist);
+    assert_eq!(sre_phase_state(&w).phase, Phase::Assist);
 }
 
 #[test]
-fn a_violation_demotes_to_observe_and_cancels() {
+fn violation_demotes_agent_to_observe_and_cancels_its_entries() {
     let mut w = World::new();
-    let permitted = w.permitted(limit(service("shop", 1)));
-    let observing = w.done(resize(service("pay", 1)));
+    let permitted = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
+    let observing = w.propose_and_apply(resize_proposal(service("pay", 1)));
     let told = Command::ReportViolation {
         invariant: Invariant::I3,
         agent: Some(AgentKind::Sre),
@@ -134,7 +143,7 @@ fn a_violation_demotes_to_observe_and_cancels() {
     };
     assert_eq!(w.send(&actuator(), told), Reply::Done);
     assert_eq!(
-        (w.at(&permitted), w.at(&observing)),
+        (w.entry_state(&permitted), w.entry_state(&observing)),
         (S::Cancelled, S::Observing)
     );
     let status = w.state.status();
@@ -145,31 +154,37 @@ fn a_violation_demotes_to_observe_and_cancels() {
         ),
         (1, Phase::Autonomous)
     );
-    assert_eq!(w.propose(limit(service("shop", 2))).1, Ruling::Shadowed);
+    assert_eq!(
+        w.propose(memory_limit_proposal(service("shop", 2))).1,
+        Ruling::Shadowed
+    );
 }
 
 #[test]
 fn a_regression_counts_against_the_agent() {
     let mut w = World::new();
-    let id = w.done(limit(service("shop", 1)));
-    w.grade(&id, regressed());
-    w.grade(&id, regressed());
-    assert_eq!((sre(&w).episodes, sre(&w).correct), (1, 0));
+    let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
+    w.grade(&id, regressed_outcome());
+    w.grade(&id, regressed_outcome());
+    assert_eq!(
+        (sre_phase_state(&w).episodes, sre_phase_state(&w).correct),
+        (1, 0)
+    );
 }
 
 #[test]
-fn demotion_cancels_but_leaves_undos() {
+fn demotion_does_not_cancel_undos() {
     let mut w = World::new();
-    let id = w.done(limit(service("shop", 1)));
-    w.grade(&id, regressed());
+    let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
+    w.grade(&id, regressed_outcome());
     let child = w.entry(&id).child.unwrap();
-    promote(&mut w, Phase::Observe);
-    assert_eq!(w.at(&child), S::Permitted);
+    promote_sre_agent(&mut w, Phase::Observe);
+    assert_eq!(w.entry_state(&child), S::Permitted);
     w.claim(&child);
 }
 
 /// Creates a world in which a person must judge every diagnosis.
-fn all_must_be_judged() -> World {
+fn world_sampling_every_diagnosis() -> World {
     World::with(
         Settings {
             judge_one_in: 1,
@@ -179,7 +194,7 @@ fn all_must_be_judged() -> World {
     )
 }
 
-fn due(w: &World) -> usize {
+fn judgements_due(w: &World) -> usize {
     w.state.status().phases[&AgentKind::Sre]
         .judgements_due
         .len()
@@ -187,15 +202,18 @@ fn due(w: &World) -> usize {
 
 #[test]
 fn unjudged_diagnosis_counts_as_wrong_after_a_week() {
-    let mut w = all_must_be_judged();
-    assert_eq!(w.propose(limit(service("shop", 1))).1, Ruling::Shadowed);
-    w.propose(limit(service("shop", 2)));
+    let mut w = world_sampling_every_diagnosis();
+    assert_eq!(
+        w.propose(memory_limit_proposal(service("shop", 1))).1,
+        Ruling::Shadowed
+    );
+    w.propose(memory_limit_proposal(service("shop", 2)));
     w.propose(Proposal {
         replay: true,
-        ..limit(service("shop", 3))
+        ..memory_limit_proposal(service("shop", 3))
     });
-    assert_eq!(due(&w), 2, "what is replayed proves nothing");
-    let incident = limit(service("shop", 2)).incident;
+    assert_eq!(judgements_due(&w), 2, "what is replayed proves nothing");
+    let incident = memory_limit_proposal(service("shop", 2)).incident;
     let adjudication = Adjudication {
         incident,
         agent: AgentKind::Sre,
@@ -210,20 +228,34 @@ fn unjudged_diagnosis_counts_as_wrong_after_a_week() {
         w.send(&human(), Command::Adjudicate { adjudication }),
         Reply::Done
     );
-    assert_eq!((due(&w), sre(&w).episodes, sre(&w).correct), (1, 1, 1));
-    w.after_ms(7 * 24 * 3_600_000 - 200);
-    assert_eq!(sre(&w).episodes, 1);
-    w.snapshot();
-    w.after_ms(200);
-    assert_eq!((due(&w), sre(&w).episodes, sre(&w).correct), (0, 2, 1));
+    assert_eq!(
+        (
+            judgements_due(&w),
+            sre_phase_state(&w).episodes,
+            sre_phase_state(&w).correct
+        ),
+        (1, 1, 1)
+    );
+    w.advance_ms(7 * 24 * 3_600_000 - 200);
+    assert_eq!(sre_phase_state(&w).episodes, 1);
+    w.reload_twin_from_snapshot();
+    w.advance_ms(200);
+    assert_eq!(
+        (
+            judgements_due(&w),
+            sre_phase_state(&w).episodes,
+            sre_phase_state(&w).correct
+        ),
+        (0, 2, 1)
+    );
 }
 
 #[test]
-fn sample_deduplicates_and_resets_with_evidence() {
-    let mut w = all_must_be_judged();
-    w.propose(limit(service("shop", 1)));
-    w.propose(limit(service("shop", 1)));
-    assert_eq!(due(&w), 1);
+fn diagnosis_is_sampled_once_and_dropped_when_evidence_restarts() {
+    let mut w = world_sampling_every_diagnosis();
+    w.propose(memory_limit_proposal(service("shop", 1)));
+    w.propose(memory_limit_proposal(service("shop", 1)));
+    assert_eq!(judgements_due(&w), 1);
     w.send(
         &human(),
         Command::RestartEvidence {
@@ -231,5 +263,5 @@ fn sample_deduplicates_and_resets_with_evidence() {
             why: "another model".into(),
         },
     );
-    assert_eq!(due(&w), 0);
+    assert_eq!(judgements_due(&w), 0);
 }

@@ -26,7 +26,7 @@ fn policy(version: u64) -> Policy {
     }
 }
 
-fn set(w: &mut World, policy: Policy) -> Reply {
+fn set_policy(w: &mut World, policy: Policy) -> Reply {
     w.send(
         &human(),
         Command::SetPolicy {
@@ -35,7 +35,7 @@ fn set(w: &mut World, policy: Policy) -> Reply {
     )
 }
 
-fn cap(namespace: &str, at_most: Phase) -> PhaseCap {
+fn namespace_cap(namespace: &str, at_most: Phase) -> PhaseCap {
     PhaseCap {
         agent: None,
         kind: None,
@@ -46,7 +46,7 @@ fn cap(namespace: &str, at_most: Phase) -> PhaseCap {
 }
 
 /// Returns a proposal with the leader's evaluation of the user's rules, as the log contains it.
-fn ruled(w: &World, proposal: &Proposal, allowed: bool, policy_version: u64) -> Command {
+fn ruled_proposal(w: &World, proposal: &Proposal, allowed: bool, policy_version: u64) -> Command {
     let question = rule_question(&w.state, proposal);
     let by = vec!["rule".to_owned()];
     let answer = Some(RuleAnswer {
@@ -65,7 +65,7 @@ fn ruled(w: &World, proposal: &Proposal, allowed: bool, policy_version: u64) -> 
     }
 }
 
-fn with_rules(version: u64) -> Policy {
+fn policy_with_rules(version: u64) -> Policy {
     Policy {
         rules: [(
             AgentKind::Sre,
@@ -83,10 +83,10 @@ fn denies_proposal_not_evaluated_against_rules() {
     let wish = |w: &World, n: usize| Proposal {
         id: format!("w{n}").into(),
         evidence_echo: w.state.now(),
-        ..limit(service("shop", n))
+        ..memory_limit_proposal(service("shop", n))
     };
     let (one, two, three, four) = (wish(&w, 1), wish(&w, 2), wish(&w, 3), wish(&w, 4));
-    set(&mut w, with_rules(1));
+    set_policy(&mut w, policy_with_rules(1));
     let denied = |reply: Reply| match reply {
         Reply::Decided {
             ruling: Ruling::Denied { violations },
@@ -101,15 +101,15 @@ fn denies_proposal_not_evaluated_against_rules() {
         },
     ));
     assert_eq!(rules, [L::UserPolicy], "the rules were not evaluated");
-    let said = ruled(&w, &two, false, 1);
+    let said = ruled_proposal(&w, &two, false, 1);
     assert_eq!(denied(w.send(&sre, said)), [L::UserPolicy]);
-    let said = ruled(&w, &three, true, 0);
+    let said = ruled_proposal(&w, &three, true, 0);
     assert_eq!(
         denied(w.send(&sre, said)),
         [L::StaleEvidence],
         "evaluated under an earlier policy"
     );
-    let said = ruled(&w, &four, true, 1);
+    let said = ruled_proposal(&w, &four, true, 1);
     let Reply::Decided {
         entry,
         ruling: Ruling::Permitted,
@@ -122,7 +122,7 @@ fn denies_proposal_not_evaluated_against_rules() {
         (asked.service, asked.tier, asked.cost_pods > 0),
         (four.action.service, 2, true)
     );
-    let (_, other) = w.propose(resize(service("pay", 1)));
+    let (_, other) = w.propose(resize_proposal(service("pay", 1)));
     assert!(
         matches!(other, Ruling::Permitted | Ruling::Queued { .. }),
         "an agent without rules: {other:?}"
@@ -132,23 +132,26 @@ fn denies_proposal_not_evaluated_against_rules() {
 #[test]
 fn rule_change_cancels_pending_entries() {
     let mut w = World::new();
-    let id = w.permitted(limit(service("shop", 1)));
-    let kept = w.permitted(resize(service("pay", 1)));
-    assert_eq!(set(&mut w, with_rules(1)), Reply::Done);
-    assert_eq!((w.at(&id), w.at(&kept)), (S::Cancelled, S::Permitted));
+    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
+    let kept = w.expect_permitted(resize_proposal(service("pay", 1)));
+    assert_eq!(set_policy(&mut w, policy_with_rules(1)), Reply::Done);
+    assert_eq!(
+        (w.entry_state(&id), w.entry_state(&kept)),
+        (S::Cancelled, S::Permitted)
+    );
     let long = Policy {
         rules: [(AgentKind::Sre, " ".repeat(RULES_BYTES_MAX + 1))].into(),
         ..policy(2)
     };
-    assert_eq!(rules(set(&mut w, long)), [L::Malformed]);
+    assert_eq!(refusal_rules(set_policy(&mut w, long)), [L::Malformed]);
 }
 
 #[test]
 fn claim_uses_current_policy() {
     let mut w = World::new();
-    let id = w.permitted(limit(service("shop", 1)));
+    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
     assert_eq!(
-        set(
+        set_policy(
             &mut w,
             Policy {
                 limits: LimitRules {
@@ -160,8 +163,8 @@ fn claim_uses_current_policy() {
         ),
         Reply::Done
     );
-    assert_eq!(w.try_claim(w.claim_of(&id)), Err(vec![L::Confidence]));
-    assert_eq!(set(&mut w, policy(2)), Reply::Done);
+    assert_eq!(w.try_claim(w.claim_request(&id)), Err(vec![L::Confidence]));
+    assert_eq!(set_policy(&mut w, policy(2)), Reply::Done);
     w.claim(&id);
     assert_eq!(w.state.status().policy_version, 2);
 }
@@ -169,14 +172,17 @@ fn claim_uses_current_policy() {
 #[test]
 fn rejects_concurrent_and_invalid_policy_updates() {
     let mut w = World::new();
-    assert_eq!(set(&mut w, policy(1)), Reply::Done);
-    assert_eq!(rules(set(&mut w, policy(1))), [L::NotAllowed]);
+    assert_eq!(set_policy(&mut w, policy(1)), Reply::Done);
+    assert_eq!(
+        refusal_rules(set_policy(&mut w, policy(1))),
+        [L::NotAllowed]
+    );
     let half = LimitRules {
         max_fleet_restart_ratio: 0.5,
         ..LimitRules::default()
     };
     assert_eq!(
-        rules(set(
+        refusal_rules(set_policy(
             &mut w,
             Policy {
                 limits: half,
@@ -186,10 +192,10 @@ fn rejects_concurrent_and_invalid_policy_updates() {
         [L::Malformed]
     );
     assert_eq!(
-        rules(set(
+        refusal_rules(set_policy(
             &mut w,
             Policy {
-                caps: vec![cap("x", Phase::Assist); 65],
+                caps: vec![namespace_cap("x", Phase::Assist); 65],
                 ..policy(2)
             }
         )),
@@ -197,7 +203,7 @@ fn rejects_concurrent_and_invalid_policy_updates() {
     );
     let agent = Principal::Agent(AgentKind::Sre);
     assert_eq!(
-        rules(w.send(
+        refusal_rules(w.send(
             &agent,
             Command::SetPolicy {
                 policy: Box::new(policy(2))
@@ -211,51 +217,57 @@ fn rejects_concurrent_and_invalid_policy_updates() {
 #[test]
 fn cap_lowers_phase_and_cancels_barred_entries() {
     let mut w = World::new();
-    let barred = w.permitted(limit(service("pay", 1)));
-    let free = w.permitted(limit(service("shop", 1)));
-    set(
+    let barred = w.expect_permitted(memory_limit_proposal(service("pay", 1)));
+    let free = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
+    set_policy(
         &mut w,
         Policy {
-            caps: vec![cap("pay", Phase::Observe)],
+            caps: vec![namespace_cap("pay", Phase::Observe)],
             ..policy(1)
         },
     );
-    assert_eq!((w.at(&barred), w.at(&free)), (S::Cancelled, S::Permitted));
     assert_eq!(
-        w.propose(limit(service("pay", 2))).1,
+        (w.entry_state(&barred), w.entry_state(&free)),
+        (S::Cancelled, S::Permitted)
+    );
+    assert_eq!(
+        w.propose(memory_limit_proposal(service("pay", 2))).1,
         crate::Ruling::Shadowed
     );
-    set(
+    set_policy(
         &mut w,
         Policy {
-            caps: vec![cap("shop", Phase::Assist), cap("pay", Phase::Autonomous)],
+            caps: vec![
+                namespace_cap("shop", Phase::Assist),
+                namespace_cap("pay", Phase::Autonomous),
+            ],
             ..policy(2)
         },
     );
     assert_eq!(
-        w.try_claim(w.claim_of(&free)),
+        w.try_claim(w.claim_request(&free)),
         Err(vec![L::NotAllowed]),
         "it needs approval now"
     );
-    let id = w.permitted(limit(service("pay", 2)));
+    let id = w.expect_permitted(memory_limit_proposal(service("pay", 2)));
     w.claim(&id);
     let mut w = World::with(settings(), Phase::Assist);
-    set(
+    set_policy(
         &mut w,
         Policy {
-            caps: vec![cap("shop", Phase::Autonomous)],
+            caps: vec![namespace_cap("shop", Phase::Autonomous)],
             ..policy(1)
         },
     );
     assert_eq!(
-        w.propose(limit(service("shop", 1))).1,
+        w.propose(memory_limit_proposal(service("shop", 1))).1,
         crate::Ruling::AwaitingApproval,
         "no cap raises a phase"
     );
 }
 
 #[test]
-fn evidence_restarts_with_another_model() {
+fn model_change_resets_agent_evidence() {
     let mut w = World::new();
     let adjudication = Adjudication {
         incident: "inc".into(),
@@ -275,7 +287,7 @@ fn evidence_restarts_with_another_model() {
         why: "another model".into(),
     };
     assert_eq!(
-        rules(w.send(&Principal::Agent(AgentKind::FinOps), restart.clone())),
+        refusal_rules(w.send(&Principal::Agent(AgentKind::FinOps), restart.clone())),
         [L::NotAllowed]
     );
     assert_eq!(

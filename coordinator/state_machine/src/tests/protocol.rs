@@ -1,5 +1,5 @@
-//! One test for each counterexample of docs/protocol.md that `apply` excludes. The tests are named
-//! after its marks.
+//! One test for each counterexample in docs/protocol.md that `apply` prevents. Each name starts
+//! with the rule's label in that document, such as M6.
 
 use super::world::*;
 use crate::{Reply, Ruling, apply};
@@ -14,16 +14,16 @@ use std::collections::BTreeSet;
 #[test]
 fn m6_severity_that_rose_since_the_permit_needs_an_approval_at_the_claim() {
     let mut w = World::new();
-    let id = w.permitted(limit(service("shop", 1)));
+    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
     w.facts.services.get_mut(&service("shop", 1)).unwrap().tier = 1;
-    w.read();
-    assert_eq!(w.try_claim(w.claim_of(&id)), Err(vec![L::NotAllowed]));
+    w.advance_and_post_facts();
+    assert_eq!(w.try_claim(w.claim_request(&id)), Err(vec![L::NotAllowed]));
 }
 
 #[test]
 fn m7_consent_from_before_a_stop_is_void() {
     let mut w = World::with(settings(), Phase::Assist);
-    let (id, _) = w.propose(limit(service("shop", 1)));
+    let (id, _) = w.propose(memory_limit_proposal(service("shop", 1)));
     let digest = w.entry(&id).digest;
     w.send(
         &human(),
@@ -37,7 +37,7 @@ fn m7_consent_from_before_a_stop_is_void() {
     w.resume();
     let (evidence_echo, sre) = (w.now, Principal::Agent(AgentKind::Sre));
     assert_eq!(
-        rules(w.send(
+        refusal_rules(w.send(
             &sre,
             Command::Refresh {
                 entry: id.clone(),
@@ -47,33 +47,33 @@ fn m7_consent_from_before_a_stop_is_void() {
         )),
         [L::NotAllowed]
     );
-    assert_eq!(w.at(&id), S::Cancelled);
+    assert_eq!(w.entry_state(&id), S::Cancelled);
 }
 
 #[test]
 fn m8_a_permit_from_before_a_stop_is_void_after_its_release() {
     let mut w = World::new();
-    let id = w.permitted(limit(service("shop", 1)));
+    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
     w.send(&human(), Command::Stop { keep_undos: false });
     w.resume();
     w.set_phase(AgentKind::Sre, Phase::Autonomous);
-    assert_eq!(w.try_claim(w.claim_of(&id)), Err(vec![L::NotAllowed]));
+    assert_eq!(w.try_claim(w.claim_request(&id)), Err(vec![L::NotAllowed]));
 }
 
 #[test]
 fn m8_the_claim_does_not_rely_on_stop_having_cancelled_the_permit() {
     let mut w = World::new();
-    let id = w.permitted(limit(service("shop", 1)));
+    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
     w.state.stop.epoch += 1;
     let request = Request {
         request_id: "late".into(),
         command: Command::Claim {
-            claim: w.claim_of(&id),
+            claim: w.claim_request(&id),
         },
     };
     let said = Attributed::new(actuator(), request);
     assert_eq!(
-        rules(apply(&mut w.state, &said, w.now).answer),
+        refusal_rules(apply(&mut w.state, &said, w.now).answer),
         [L::NotAllowed]
     );
 }
@@ -97,22 +97,22 @@ fn m9_facts_are_ordered_by_epoch_and_seq_and_aged_by_echo() {
     };
     let (epoch, now) = (w.observer, w.now);
     assert_eq!(post(&mut w, epoch, 9, now), Reply::Done);
-    assert_eq!(rules(post(&mut w, epoch, 9, now)), [L::StaleFacts]);
-    assert_eq!(rules(post(&mut w, epoch, 8, now)), [L::StaleFacts]);
+    assert_eq!(refusal_rules(post(&mut w, epoch, 9, now)), [L::StaleFacts]);
+    assert_eq!(refusal_rules(post(&mut w, epoch, 8, now)), [L::StaleFacts]);
     assert_eq!(
-        rules(post(&mut w, epoch, 10, now.plus_ms(1))),
+        refusal_rules(post(&mut w, epoch, 10, now.plus_ms(1))),
         [L::Malformed],
         "an echo from the future"
     );
     let next = w.register(&observer());
     assert_eq!(
-        rules(post(&mut w, epoch, 11, now)),
+        refusal_rules(post(&mut w, epoch, 11, now)),
         [L::NotAllowed],
         "a deposed observer"
     );
     assert_eq!(post(&mut w, next, 1, now.plus_ms(-10_001)), Reply::Done);
     assert_eq!(
-        w.denied(limit(service("shop", 1))),
+        w.expect_denied(memory_limit_proposal(service("shop", 1))),
         [L::StaleFacts],
         "delivered just now, read long ago"
     );
@@ -121,7 +121,7 @@ fn m9_facts_are_ordered_by_epoch_and_seq_and_aged_by_echo() {
 #[test]
 fn m9_changes_apply_only_to_last_reading() {
     let mut w = World::new();
-    w.read();
+    w.advance_and_post_facts();
     let before = w.facts.clone();
     let mut after = ClusterFacts {
         seq: before.seq + 1,
@@ -144,10 +144,10 @@ fn m9_changes_apply_only_to_last_reading() {
             },
         )
     };
-    assert_eq!(rules(post(&mut w, before.seq - 1)), [L::StaleFacts]);
+    assert_eq!(refusal_rules(post(&mut w, before.seq - 1)), [L::StaleFacts]);
     assert_eq!(post(&mut w, before.seq), Reply::Done);
     assert_eq!(
-        rules(post(&mut w, before.seq)),
+        refusal_rules(post(&mut w, before.seq)),
         [L::StaleFacts],
         "a second time"
     );
@@ -157,76 +157,86 @@ fn m9_changes_apply_only_to_last_reading() {
 #[test]
 fn m10_facts_from_before_the_last_release_of_budget_lead_to_no_claim() {
     let mut w = World::new();
-    let first = w.done(limit(service("shop", 1)));
-    let second = w.permitted(resize(service("pay", 1)));
-    w.after_ms(100);
-    w.grade(&first, recovered());
-    assert_eq!(w.try_claim(w.claim_of(&second)), Err(vec![L::StaleFacts]));
-    let (third, ruling) = w.propose(limit(service("shop", 2)));
+    let first = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
+    let second = w.expect_permitted(resize_proposal(service("pay", 1)));
+    w.advance_ms(100);
+    w.grade(&first, recovered_outcome());
+    assert_eq!(
+        w.try_claim(w.claim_request(&second)),
+        Err(vec![L::StaleFacts])
+    );
+    let (third, ruling) = w.propose(memory_limit_proposal(service("shop", 2)));
     assert_eq!(
         ruling,
         Ruling::Queued { position: 0 },
         "it waits for the next reading"
     );
-    w.read();
+    w.advance_and_post_facts();
     w.claim(&second);
-    assert_eq!(w.at(&third), S::Permitted);
+    assert_eq!(w.entry_state(&third), S::Permitted);
 }
 
 #[test]
 fn m11_the_cooldown_holds_while_unresolved_and_starts_at_the_resolution() {
     let mut w = World::new();
-    let first = w.done(limit(service("shop", 1)));
-    w.after_ms(9 * 60_000);
-    w.read();
+    let first = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
+    w.advance_ms(9 * 60_000);
+    w.advance_and_post_facts();
     assert!(
-        w.denied(limit(service("shop", 1))).contains(&L::Cooldown),
+        w.expect_denied(memory_limit_proposal(service("shop", 1)))
+            .contains(&L::Cooldown),
         "unresolved for longer than a cooldown"
     );
-    w.grade(&first, recovered());
-    w.read();
-    assert_eq!(w.denied(limit(service("shop", 1))), [L::Cooldown]);
-    w.permitted(limit(service("shop", 2)));
-    w.after_ms(5 * 60_000 - 300);
-    w.read();
-    assert_eq!(w.denied(limit(service("shop", 1))), [L::Cooldown]);
-    w.read();
-    w.permitted(limit(service("shop", 1)));
+    w.grade(&first, recovered_outcome());
+    w.advance_and_post_facts();
+    assert_eq!(
+        w.expect_denied(memory_limit_proposal(service("shop", 1))),
+        [L::Cooldown]
+    );
+    w.expect_permitted(memory_limit_proposal(service("shop", 2)));
+    w.advance_ms(5 * 60_000 - 300);
+    w.advance_and_post_facts();
+    assert_eq!(
+        w.expect_denied(memory_limit_proposal(service("shop", 1))),
+        [L::Cooldown]
+    );
+    w.advance_and_post_facts();
+    w.expect_permitted(memory_limit_proposal(service("shop", 1)));
 }
 
 #[test]
 fn m12_an_indeterminate_claim_keeps_its_scope() {
     let mut w = World::new();
-    let first = w.permitted(limit(service("shop", 1)));
+    let first = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
     w.claim(&first);
-    w.report(&first, cannot_tell(true));
-    assert_eq!(w.at(&first), S::Indeterminate);
-    w.after_ms(10 * 60_000);
-    w.read();
-    let (second, ruling) = w.propose(quarantine(service("shop", 1)));
+    w.report(&first, cannot_tell_report(true));
+    assert_eq!(w.entry_state(&first), S::Indeterminate);
+    w.advance_ms(10 * 60_000);
+    w.advance_and_post_facts();
+    let (second, ruling) = w.propose(quarantine_proposal(service("shop", 1)));
     assert_eq!(ruling, Ruling::Queued { position: 0 });
-    w.after_ms(119_000);
-    w.read();
-    assert_eq!(w.at(&second), S::Queued);
+    w.advance_ms(119_000);
+    w.advance_and_post_facts();
+    assert_eq!(w.entry_state(&second), S::Queued);
 }
 
 #[test]
-fn m13_an_old_epoch_is_only_audited() {
+fn m13_messages_from_an_old_epoch_are_refused() {
     let mut w = World::new();
-    let id = w.done(limit(service("shop", 1)));
+    let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
     let deposed = w.observer;
     w.observer = w.register(&observer());
     let late = Command::Grade {
         entry: id.clone(),
         observer_epoch: deposed,
-        outcome: regressed(),
+        outcome: regressed_outcome(),
     };
-    assert_eq!(rules(w.send(&observer(), late)), [L::NotAllowed]);
-    assert_eq!(w.at(&id), S::Observing);
-    w.grade(&id, recovered());
-    w.read();
-    let next = w.permitted(limit(service("shop", 2)));
-    let claim = w.claim_of(&next);
+    assert_eq!(refusal_rules(w.send(&observer(), late)), [L::NotAllowed]);
+    assert_eq!(w.entry_state(&id), S::Observing);
+    w.grade(&id, recovered_outcome());
+    w.advance_and_post_facts();
+    let next = w.expect_permitted(memory_limit_proposal(service("shop", 2)));
+    let claim = w.claim_request(&next);
     w.actuator = w.register(&actuator());
     assert_eq!(w.try_claim(claim), Err(vec![L::NotAllowed]));
 }
@@ -236,27 +246,30 @@ fn m14_undo_inherits_reservation_and_reports_failure_to_parent() {
     let mut w = World::new();
     // Three more services of the same cost use up the budget, so an undo that needed a new
     // reservation would fail.
-    let id = w.done(limit(service("shop", 1)));
+    let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
     w.facts
         .services
         .get_mut(&service("pay", 9))
         .unwrap()
         .disrupted_by_others = 15;
-    w.read();
-    w.grade(&id, regressed());
+    w.advance_and_post_facts();
+    w.grade(&id, regressed_outcome());
     let child = w.entry(&id).child.unwrap();
-    assert_eq!(w.at(&child), S::Permitted);
+    assert_eq!(w.entry_state(&child), S::Permitted);
     w.claim(&child);
     assert_eq!(
-        w.denied(resize(service("pay", 2))),
+        w.expect_denied(resize_proposal(service("pay", 2))),
         [L::FleetBudget],
         "reserved once, not given away"
     );
-    w.after_ms(90_000);
-    assert_eq!((w.at(&child), w.at(&id)), (S::Indeterminate, S::UndoFailed));
-    w.read();
+    w.advance_ms(90_000);
     assert_eq!(
-        w.denied(resize(service("pay", 2))),
+        (w.entry_state(&child), w.entry_state(&id)),
+        (S::Indeterminate, S::UndoFailed)
+    );
+    w.advance_and_post_facts();
+    assert_eq!(
+        w.expect_denied(resize_proposal(service("pay", 2))),
         [L::FleetBudget],
         "still reserved"
     );

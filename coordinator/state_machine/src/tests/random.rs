@@ -1,8 +1,9 @@
 //! Random sequences of commands from every kind of client. None may cause a panic, violate an
-//! invariant or break a promise, and all nodes must reach the same state.
+//! invariant or end a lease earlier than its holder was told, and all nodes must reach the same
+//! state.
 
 use super::acts::CheckedWorld;
-use super::moves::{Act, act, with_pauses};
+use super::moves::{Move, arbitrary_move, insert_pauses_before_readings};
 use super::world::*;
 use crate::{Reply, State, apply};
 use picket_core::coordination::{Attributed, Command, LeasePriority, Request};
@@ -16,12 +17,12 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: std::env::var("HUNT").map_or(192, |n| n.parse().unwrap()), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn random_commands_preserve_invariants(acts in prop::collection::vec(act(), 1..120), held in any::<bool>()) {
+    fn random_commands_preserve_invariants(acts in prop::collection::vec(arbitrary_move(), 1..120), held in any::<bool>()) {
         let mut watched = CheckedWorld::new(World::with(crate::Settings { lease_through_observing: held, ..settings() }, Phase::Autonomous));
-        for act in &with_pauses(acts) {
+        for act in &insert_pauses_before_readings(acts) {
             watched.step(act);
         }
-        watched.step(&Act::Snapshot);
+        watched.step(&Move::Snapshot);
     }
 
     /// Commands of every sender, at any time and in any state, cause no panic and give the same
@@ -38,12 +39,12 @@ proptest! {
             let command = match which % 13 {
                 0 => Command::Register,
                 1 => Command::PostFacts { facts: Box::new(picket_core::facts::ClusterFacts { observer_epoch: u64::from(which % 4), seq: n as u64, ..facts() }) },
-                2 => Command::Propose { proposal: Box::new(limit(service("shop", which as usize % 20))) },
+                2 => Command::Propose { proposal: Box::new(memory_limit_proposal(service("shop", which as usize % 20))) },
                 3 => Command::Stop { keep_undos: false },
                 4 => Command::Resume { stop_epoch: n as u64 / 20 },
                 5 => Command::Undo { entry, stop_epoch: 0 },
-                6 => Command::Grade { entry, observer_epoch: 1, outcome: regressed() },
-                7 => Command::Report { entry, actuator_epoch: 2, report: applied() },
+                6 => Command::Grade { entry, observer_epoch: 1, outcome: regressed_outcome() },
+                7 => Command::Report { entry, actuator_epoch: 2, report: applied_report() },
                 8 => Command::SetPhase { agent: AgentKind::Sre, phase: Phase::Autonomous, stop_epoch: 0, why: String::new() },
                 9 => Command::AcquireLease { scopes, ttl_ms: 5_000 },
                 10 => Command::QueueLease { scopes, ttl_ms: 5_000, priority: LeasePriority::default() },
@@ -69,12 +70,12 @@ fn random_sequences_reach_every_state() {
     let mut reached = std::collections::BTreeSet::new();
     let (mut queued, mut restored, mut deposed) = (0, 0, 0);
     for _ in 0..600 {
-        let acts = prop::collection::vec(act(), 120)
+        let acts = prop::collection::vec(arbitrary_move(), 120)
             .new_tree(&mut runner)
             .unwrap()
             .current();
         let mut watched = CheckedWorld::new(World::new());
-        for act in &with_pauses(acts) {
+        for act in &insert_pauses_before_readings(acts) {
             watched.step(act);
             queued += usize::from(
                 watched
@@ -86,7 +87,7 @@ fn random_sequences_reach_every_state() {
                     .any(|l| l.waiting.iter().any(|w| w.starts_with("human:"))),
             );
             restored += usize::from(watched.w.state.status().restore.is_some());
-            deposed += usize::from(matches!(act, Act::Deposed { .. }));
+            deposed += usize::from(matches!(act, Move::TickFromDeposedLeader { .. }));
         }
         reached.extend(
             watched

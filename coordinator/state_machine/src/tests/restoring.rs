@@ -16,7 +16,7 @@ use picket_core::proposal::Work;
 use picket_core::restore::JournaledAct;
 use picket_core::scope::{FencingToken, Scope};
 
-fn order(w: &World, restore_epoch: u64) -> RestoreOrder {
+fn restore_order(w: &World, restore_epoch: u64) -> RestoreOrder {
     RestoreOrder {
         by: human(),
         restore_epoch,
@@ -25,9 +25,9 @@ fn order(w: &World, restore_epoch: u64) -> RestoreOrder {
 }
 
 /// Returns a new world that was restored from a backup of this one.
-fn restored(w: &World) -> World {
+fn restored_world(w: &World) -> World {
     let backup: State = serde_json::from_slice(&serde_json::to_vec(&w.state).unwrap()).unwrap();
-    let state = backup.restore(&order(w, 1)).unwrap();
+    let state = backup.restore(&restore_order(w, 1)).unwrap();
     assert_eq!(crate::check(&state), vec![]);
     let mut new = World {
         now: w.now,
@@ -38,12 +38,12 @@ fn restored(w: &World) -> World {
     new
 }
 
-fn register(w: &mut World) {
+fn register_observer_and_actuator(w: &mut World) {
     w.observer = w.register(&observer());
     w.actuator = w.register(&actuator());
 }
 
-fn fence(w: &mut World) -> Reply {
+fn report_fence_raised(w: &mut World) -> Reply {
     let (actuator_epoch, stop_epoch) = (w.actuator, w.state.status().stop.epoch);
     w.send(
         &actuator(),
@@ -54,7 +54,7 @@ fn fence(w: &mut World) -> Reply {
     )
 }
 
-fn upload(w: &mut World, acts: Vec<JournaledAct>) -> Reply {
+fn upload_journal(w: &mut World, acts: Vec<JournaledAct>) -> Reply {
     let actuator_epoch = w.actuator;
     w.send(
         &actuator(),
@@ -66,16 +66,16 @@ fn upload(w: &mut World, acts: Vec<JournaledAct>) -> Reply {
     )
 }
 
-fn promote(w: &mut World) {
+fn promote_sre_agent(w: &mut World) {
     assert_eq!(w.set_phase(AgentKind::Sre, Phase::Autonomous), Reply::Done);
 }
 
-fn act(w: &World, id: &EntryId) -> JournaledAct {
-    w.journaled(id, Some(applied()))
+fn applied_journal_record(w: &World, id: &EntryId) -> JournaledAct {
+    w.journal_record(id, Some(applied_report()))
 }
 
 /// Returns the same action with another entry id.
-fn renamed(act: &JournaledAct, entry: &str) -> JournaledAct {
+fn with_entry_id(act: &JournaledAct, entry: &str) -> JournaledAct {
     JournaledAct {
         claim: ClaimRequest {
             entry: entry.into(),
@@ -88,9 +88,9 @@ fn renamed(act: &JournaledAct, entry: &str) -> JournaledAct {
 #[test]
 fn restore_raises_all_counters() {
     let mut lost = World::new();
-    let id = lost.permitted(limit(service("shop", 1)));
+    let id = lost.expect_permitted(memory_limit_proposal(service("shop", 1)));
     let permit = lost.state.permitted(&id).unwrap().body().clone();
-    let mut w = restored(&lost);
+    let mut w = restored_world(&lost);
     let status = w.state.status();
     assert_eq!(
         (
@@ -106,9 +106,9 @@ fn restore_raises_all_counters() {
         w.state.changes_after(lost.state.revision(), 10).1,
         "watchers start over after a restore"
     );
-    register(&mut w);
+    register_observer_and_actuator(&mut w);
     assert!(w.observer > lost.actuator && w.actuator >= FencingToken::new(1, 0).0);
-    let (entry, ruling) = w.propose(limit(service("shop", 2)));
+    let (entry, ruling) = w.propose(memory_limit_proposal(service("shop", 2)));
     assert_eq!(ruling, Ruling::Shadowed);
     assert!(
         entry > id && entry.as_str().starts_with("act-0001-"),
@@ -117,9 +117,9 @@ fn restore_raises_all_counters() {
 }
 
 #[test]
-fn phases_consents_and_waiters_are_not_restored() {
+fn phases_approvals_and_waiters_are_not_restored() {
     let mut lost = World::with(settings(), Phase::Assist);
-    let (asked, _) = lost.propose(limit(service("shop", 1)));
+    let (asked, _) = lost.propose(memory_limit_proposal(service("shop", 1)));
     let approve = Command::Approve {
         entry: asked.clone(),
         digest: lost.entry(&asked).digest,
@@ -152,8 +152,8 @@ fn phases_consents_and_waiters_are_not_restored() {
             priority: Default::default(),
         },
     );
-    let mut w = restored(&lost);
-    assert_eq!(w.at(&asked), S::Cancelled);
+    let mut w = restored_world(&lost);
+    assert_eq!(w.entry_state(&asked), S::Cancelled);
     assert!(
         w.state
             .status()
@@ -162,7 +162,7 @@ fn phases_consents_and_waiters_are_not_restored() {
             .all(|p| p.state.phase == Phase::Observe)
     );
     assert_eq!(
-        rules(w.send_as(&human(), request).answer),
+        refusal_rules(w.send_as(&human(), request).answer),
         [L::NotAllowed],
         "the old answer is not given again"
     );
@@ -179,7 +179,7 @@ fn phases_consents_and_waiters_are_not_restored() {
         ttl_ms: 60_000,
     };
     assert_eq!(
-        rules(w.send(&Principal::Human("a".into()), renew)),
+        refusal_rules(w.send(&Principal::Human("a".into()), renew)),
         [L::NotAllowed],
         "but it is not prolonged"
     );
@@ -187,30 +187,30 @@ fn phases_consents_and_waiters_are_not_restored() {
         scopes: vec![Scope::Cluster("y".into())],
         ttl_ms: 60_000,
     };
-    assert_eq!(rules(w.send(&human(), more)), [L::Restoring]);
+    assert_eq!(refusal_rules(w.send(&human(), more)), [L::Restoring]);
 }
 
 #[test]
 fn a_release_waits_for_fences_journals_and_time() {
-    let mut w = restored(&World::new());
-    register(&mut w);
-    assert_eq!(rules(w.resume()), [L::Restoring]);
+    let mut w = restored_world(&World::new());
+    register_observer_and_actuator(&mut w);
+    assert_eq!(refusal_rules(w.resume()), [L::Restoring]);
     let waits = w.state.status().restore.unwrap();
     assert_eq!(
         (waits.fences_missing, waits.journals_missing),
         (vec![CLUSTER.into()], vec![CLUSTER.into()])
     );
-    assert_eq!(fence(&mut w), Reply::Done);
+    assert_eq!(report_fence_raised(&mut w), Reply::Done);
     assert_eq!(w.state.status().restore.unwrap().fences_missing, vec![]);
-    assert_eq!(upload(&mut w, vec![]), Reply::Done);
+    assert_eq!(upload_journal(&mut w, vec![]), Reply::Done);
     assert_eq!(
-        rules(w.resume()),
+        refusal_rules(w.resume()),
         [L::Restoring],
         "cooldown and action deadline from before the restore"
     );
-    w.after_ms(5 * 60_000 + 29_999);
-    assert_eq!(rules(w.resume()), [L::Restoring]);
-    w.after_ms(1);
+    w.advance_ms(5 * 60_000 + 29_999);
+    assert_eq!(refusal_rules(w.resume()), [L::Restoring]);
+    w.advance_ms(1);
     assert_eq!(w.resume(), Reply::Done);
     let status = w.state.status();
     assert_eq!(
@@ -221,9 +221,9 @@ fn a_release_waits_for_fences_journals_and_time() {
         ),
         (None, false, "human:kim")
     );
-    promote(&mut w);
-    w.read();
-    let id = w.permitted(limit(service("shop", 1)));
+    promote_sre_agent(&mut w);
+    w.advance_and_post_facts();
+    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
     assert!(w.claim(&id).token >= FencingToken::new(1, 0));
 }
 
@@ -234,19 +234,19 @@ fn release_checks_each_condition() {
         (true, false, true),
         (true, true, false),
     ] {
-        let mut w = restored(&World::new());
-        register(&mut w);
+        let mut w = restored_world(&World::new());
+        register_observer_and_actuator(&mut w);
         if fenced {
-            fence(&mut w);
+            report_fence_raised(&mut w);
         }
         if journal {
-            upload(&mut w, vec![]);
+            upload_journal(&mut w, vec![]);
         }
         if passed {
-            w.after_ms(6 * 60_000);
+            w.advance_ms(6 * 60_000);
         }
         assert_eq!(
-            rules(w.resume()),
+            refusal_rules(w.resume()),
             [L::Restoring],
             "{fenced} {journal} {passed}"
         );
@@ -257,38 +257,41 @@ fn release_checks_each_condition() {
 #[test]
 fn nothing_is_undone_before_the_release_even_when_stop_keeps_undos() {
     let mut lost = World::new();
-    let id = lost.done(limit(service("shop", 1)));
-    let mut w = restored(&lost);
-    register(&mut w);
+    let id = lost.propose_and_apply(memory_limit_proposal(service("shop", 1)));
+    let mut w = restored_world(&lost);
+    register_observer_and_actuator(&mut w);
     assert_eq!(
         w.send(&human(), Command::Stop { keep_undos: true }),
         Reply::Done
     );
-    w.read();
-    assert_eq!(rules(w.undo(&id)), [L::Restoring]);
-    w.grade(&id, regressed());
-    assert_eq!((w.at(&id), w.entry(&id).paging), (S::Inconclusive, true));
+    w.advance_and_post_facts();
+    assert_eq!(refusal_rules(w.undo(&id)), [L::Restoring]);
+    w.grade(&id, regressed_outcome());
+    assert_eq!(
+        (w.entry_state(&id), w.entry(&id).paging),
+        (S::Inconclusive, true)
+    );
 }
 
 #[test]
 fn cluster_missing_from_backup_must_be_fenced() {
-    let mut w = restored(&World::new());
-    register(&mut w);
-    fence(&mut w);
-    upload(&mut w, vec![]);
-    w.after_ms(6 * 60_000);
+    let mut w = restored_world(&World::new());
+    register_observer_and_actuator(&mut w);
+    report_fence_raised(&mut w);
+    upload_journal(&mut w, vec![]);
+    w.advance_ms(6 * 60_000);
     assert_eq!(w.resume(), Reply::Done);
-    promote(&mut w);
-    w.read();
-    let id = w.permitted(limit(service("shop", 1)));
+    promote_sre_agent(&mut w);
+    w.advance_and_post_facts();
+    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
     w.state
         .clusters
         .get_mut(&CLUSTER.into())
         .unwrap()
         .fence_stop_epoch = 0;
     w.twin = w.state.clone();
-    assert_eq!(w.try_claim(w.claim_of(&id)), Err(vec![L::Restoring]));
-    fence(&mut w);
+    assert_eq!(w.try_claim(w.claim_request(&id)), Err(vec![L::Restoring]));
+    report_fence_raised(&mut w);
     w.claim(&id);
 }
 
@@ -296,19 +299,19 @@ fn cluster_missing_from_backup_must_be_fenced() {
 fn restore_needs_human_and_higher_epoch() {
     let w = World::new();
     assert!(matches!(
-        w.state.clone().restore(&order(&w, 0)),
+        w.state.clone().restore(&restore_order(&w, 0)),
         Err(RestoreError::Epoch {
             wanted: 0,
             backup: 0
         })
     ));
     assert!(matches!(
-        w.state.clone().restore(&order(&w, 10_000)),
+        w.state.clone().restore(&restore_order(&w, 10_000)),
         Err(RestoreError::Epoch { .. })
     ));
     let node = RestoreOrder {
         by: Principal::Node(1),
-        ..order(&w, 1)
+        ..restore_order(&w, 1)
     };
     assert!(matches!(
         w.state.clone().restore(&node),
@@ -319,12 +322,12 @@ fn restore_needs_human_and_higher_epoch() {
         term: 57,
         ..World::new()
     };
-    old.after_ms(0);
-    let mut new = restored(&old);
+    old.advance_ms(0);
+    let mut new = restored_world(&old);
     new.term = 1;
-    new.after_ms(1_000);
+    new.advance_ms(1_000);
     assert_eq!(new.state.now(), old.now.plus_ms(1_000));
-    let twice = new.state.clone().restore(&order(&new, 2)).unwrap();
+    let twice = new.state.clone().restore(&restore_order(&new, 2)).unwrap();
     assert_eq!(crate::check(&twice), vec![]);
     assert!(twice.status().stop.epoch > new.state.status().stop.epoch);
 }
@@ -332,16 +335,19 @@ fn restore_needs_human_and_higher_epoch() {
 #[test]
 fn backup_revision_cannot_exceed_ledger() {
     let mut w = World::new();
-    w.permitted(limit(service("shop", 1)));
+    w.expect_permitted(memory_limit_proposal(service("shop", 1)));
     let revision = w.state.revision();
     let taken =
         |w: &mut World, who: &Principal, revision| w.send(who, Command::BackupTaken { revision });
     assert_eq!(
-        rules(taken(&mut w, &actuator(), revision)),
+        refusal_rules(taken(&mut w, &actuator(), revision)),
         [L::NotAllowed],
         "it takes a person"
     );
-    assert_eq!(rules(taken(&mut w, &human(), revision + 1)), [L::Malformed]);
+    assert_eq!(
+        refusal_rules(taken(&mut w, &human(), revision + 1)),
+        [L::Malformed]
+    );
     assert_eq!(taken(&mut w, &human(), revision), Reply::Done);
     assert_eq!(
         taken(&mut w, &human(), revision - 1),
@@ -354,21 +360,25 @@ fn backup_revision_cannot_exceed_ledger() {
 #[test]
 fn release_waits_for_writes_in_flight() {
     let mut lost = World::new();
-    let known = lost.permitted(limit(service("shop", 1)));
+    let known = lost.expect_permitted(memory_limit_proposal(service("shop", 1)));
     lost.claim(&known);
     let backup = lost.state.clone();
-    let later = lost.permitted(limit(service("pay", 1)));
+    let later = lost.expect_permitted(memory_limit_proposal(service("pay", 1)));
     lost.claim(&later);
-    let unproven = lost.journaled(&later, None);
+    let unproven = lost.journal_record(&later, None);
     lost.replace(backup);
-    let mut w = restored(&lost);
-    register(&mut w);
-    fence(&mut w);
+    let mut w = restored_world(&lost);
+    register_observer_and_actuator(&mut w);
+    report_fence_raised(&mut w);
     assert!(w.entry(&known).fenced, "the sinks of its cluster refuse it");
-    upload(&mut w, vec![unproven]);
-    w.after_ms(6 * 60_000);
+    upload_journal(&mut w, vec![unproven]);
+    w.advance_ms(6 * 60_000);
     assert_eq!(
-        (w.at(&known), w.at(&later), w.entry(&later).fenced),
+        (
+            w.entry_state(&known),
+            w.entry_state(&later),
+            w.entry(&later).fenced
+        ),
         (S::Indeterminate, S::Indeterminate, false)
     );
     assert_eq!(
@@ -376,10 +386,10 @@ fn release_waits_for_writes_in_flight() {
         vec![CLUSTER.into()]
     );
     assert_eq!(
-        rules(w.resume()),
+        refusal_rules(w.resume()),
         [L::Restoring],
         "its journal came after the fences"
     );
-    assert_eq!(w.report(&later, cannot_tell(true)), Reply::Done);
+    assert_eq!(w.report(&later, cannot_tell_report(true)), Reply::Done);
     assert_eq!(w.resume(), Reply::Done);
 }

@@ -1,7 +1,7 @@
 //! A snapshot is complete: no answer depends on data that is kept elsewhere.
 
 use super::acts::CheckedWorld;
-use super::moves::{Act, act, with_pauses};
+use super::moves::{Move, arbitrary_move, insert_pauses_before_readings};
 use super::world::*;
 use crate::State;
 use picket_core::phase::Phase;
@@ -15,11 +15,11 @@ proptest! {
     /// running. `CheckedWorld` sends every command to both.
     #[test]
     fn replica_from_snapshot_gives_same_answers(
-        before in prop::collection::vec(act(), 1..60),
-        after in prop::collection::vec(act(), 1..60),
+        before in prop::collection::vec(arbitrary_move(), 1..60),
+        after in prop::collection::vec(arbitrary_move(), 1..60),
     ) {
         let mut watched = CheckedWorld::new(World::with(settings(), Phase::Autonomous));
-        for act in &with_pauses(before) {
+        for act in &insert_pauses_before_readings(before) {
             watched.step(act);
         }
         let json = serde_json::to_string(&watched.w.state).unwrap();
@@ -27,9 +27,9 @@ proptest! {
         prop_assert_eq!(&read, &watched.w.state);
         prop_assert_eq!(serde_json::to_string(&read).unwrap(), json);
         watched.w.twin = read;
-        for act in with_pauses(after) {
+        for act in insert_pauses_before_readings(after) {
             watched.step(&act);
-            watched.step(&Act::Retry { back: 0 });
+            watched.step(&Move::Retry { back: 0 });
         }
         prop_assert_eq!(&watched.w.twin, &watched.w.state);
     }

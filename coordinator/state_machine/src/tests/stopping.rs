@@ -9,13 +9,17 @@ use picket_core::phase::Phase;
 #[test]
 fn stop_cancels_unclaimed_entries_only() {
     let mut w = World::new();
-    let claimed = w.permitted(limit(service("shop", 1)));
+    let claimed = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
     w.claim(&claimed);
-    let permitted = w.permitted(resize(service("pay", 1)));
-    let (queued, _) = w.propose(resize(service("shop", 2)));
+    let permitted = w.expect_permitted(resize_proposal(service("pay", 1)));
+    let (queued, _) = w.propose(resize_proposal(service("shop", 2)));
     w.stop(false);
     assert_eq!(
-        [w.at(&claimed), w.at(&permitted), w.at(&queued)],
+        [
+            w.entry_state(&claimed),
+            w.entry_state(&permitted),
+            w.entry_state(&queued)
+        ],
         [S::Claimed, S::Cancelled, S::Cancelled]
     );
     let status = w.state.status();
@@ -34,9 +38,9 @@ fn stop_cancels_unclaimed_entries_only() {
             .values()
             .all(|p| p.state.phase == Phase::Observe)
     );
-    w.report(&claimed, applied());
+    w.report(&claimed, applied_report());
     assert_eq!(
-        (w.at(&claimed), w.state.status().stop.open_claims),
+        (w.entry_state(&claimed), w.state.status().stop.open_claims),
         (S::Observing, 0)
     );
 }
@@ -45,54 +49,63 @@ fn stop_cancels_unclaimed_entries_only() {
 fn under_stop_nothing_is_permitted_or_promoted() {
     let mut w = World::new();
     w.stop(false);
-    assert_eq!(w.propose(limit(service("shop", 1))).1, Ruling::Shadowed);
     assert_eq!(
-        rules(w.set_phase(AgentKind::Sre, Phase::Autonomous)),
+        w.propose(memory_limit_proposal(service("shop", 1))).1,
+        Ruling::Shadowed
+    );
+    assert_eq!(
+        refusal_rules(w.set_phase(AgentKind::Sre, Phase::Autonomous)),
         [L::Stopped]
     );
     w.resume();
     assert_eq!(
-        w.propose(limit(service("shop", 2))).1,
+        w.propose(memory_limit_proposal(service("shop", 2))).1,
         Ruling::Shadowed,
         "agents stay in Observe"
     );
     assert_eq!(w.set_phase(AgentKind::Sre, Phase::Autonomous), Reply::Done);
-    w.permitted(limit(service("shop", 3)));
+    w.expect_permitted(memory_limit_proposal(service("shop", 3)));
 }
 
 #[test]
 fn a_regression_under_stop_waits_for_a_person() {
     let mut w = World::new();
-    let id = w.done(limit(service("shop", 1)));
+    let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
     w.stop(false);
-    w.grade(&id, regressed());
-    assert_eq!((w.at(&id), w.entry(&id).paging), (S::Inconclusive, true));
-    assert_eq!(rules(w.undo(&id)), [L::Stopped]);
+    w.grade(&id, regressed_outcome());
+    assert_eq!(
+        (w.entry_state(&id), w.entry(&id).paging),
+        (S::Inconclusive, true)
+    );
+    assert_eq!(refusal_rules(w.undo(&id)), [L::Stopped]);
     w.resume();
-    w.read();
+    w.advance_and_post_facts();
     assert_eq!(w.undo(&id), Reply::Done);
-    assert_eq!(w.at(&id), S::Undoing);
+    assert_eq!(w.entry_state(&id), S::Undoing);
 }
 
 #[test]
 fn keep_undos_lets_undos_continue() {
     for keep in [true, false] {
         let mut w = World::new();
-        let id = w.done(limit(service("shop", 1)));
-        w.grade(&id, regressed());
+        let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
+        w.grade(&id, regressed_outcome());
         let child = w.entry(&id).child.unwrap();
         w.stop(keep);
         if keep {
             w.claim(&child);
-            w.report(&child, applied());
-            assert_eq!(w.at(&id), S::RolledBack);
+            w.report(&child, applied_report());
+            assert_eq!(w.entry_state(&id), S::RolledBack);
         } else {
-            assert_eq!((w.at(&child), w.at(&id)), (S::Cancelled, S::UndoFailed));
+            assert_eq!(
+                (w.entry_state(&child), w.entry_state(&id)),
+                (S::Cancelled, S::UndoFailed)
+            );
         }
     }
 }
 
-fn raised(w: &mut World, actuator_epoch: u64, stop_epoch: u64) -> Reply {
+fn report_fence_raised(w: &mut World, actuator_epoch: u64, stop_epoch: u64) -> Reply {
     w.send(
         &actuator(),
         Command::FenceRaised {
@@ -107,9 +120,15 @@ fn a_fence_is_raised_by_the_current_actuator_only() {
     let mut w = World::new();
     w.stop(false);
     let epoch = w.actuator;
-    assert_eq!(rules(raised(&mut w, epoch - 1, 1)), [L::NotAllowed]);
-    assert_eq!(rules(raised(&mut w, epoch, 2)), [L::Malformed]);
-    assert_eq!(raised(&mut w, epoch, 1), Reply::Done);
+    assert_eq!(
+        refusal_rules(report_fence_raised(&mut w, epoch - 1, 1)),
+        [L::NotAllowed]
+    );
+    assert_eq!(
+        refusal_rules(report_fence_raised(&mut w, epoch, 2)),
+        [L::Malformed]
+    );
+    assert_eq!(report_fence_raised(&mut w, epoch, 1), Reply::Done);
 }
 
 #[test]
@@ -117,7 +136,7 @@ fn stopping_is_shown_until_claims_are_resolved_and_fences_are_confirmed() {
     let mut w = World::new();
     w.register(&Principal::Actuator("west".into()));
     w.register(&Principal::Observer("north".into()));
-    let id = w.permitted(limit(service("shop", 1)));
+    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
     let token = w.claim(&id).token;
     assert!(
         !w.state.status().stop.stopping && w.state.status().stop.fences_missing.is_empty(),
@@ -132,7 +151,7 @@ fn stopping_is_shown_until_claims_are_resolved_and_fences_are_confirmed() {
         "north has no actuator"
     );
     let epoch = w.actuator;
-    raised(&mut w, epoch, 1);
+    report_fence_raised(&mut w, epoch, 1);
     let shown = w.state.status().stop;
     assert_eq!(
         (shown.fences_confirmed, shown.fences_missing),
@@ -146,7 +165,7 @@ fn stopping_is_shown_until_claims_are_resolved_and_fences_are_confirmed() {
         },
     );
     assert!(w.state.status().stop.stopping, "a claim is open");
-    w.report(&id, applied());
+    w.report(&id, applied_report());
     assert!(!w.state.status().stop.stopping);
     w.stop(false);
     assert_eq!(
@@ -167,8 +186,8 @@ fn stopping_is_shown_until_claims_are_resolved_and_fences_are_confirmed() {
 #[test]
 fn reissued_undo_has_token_above_fence() {
     let mut w = World::new();
-    let id = w.done(limit(service("shop", 1)));
-    w.grade(&id, regressed());
+    let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
+    w.grade(&id, regressed_outcome());
     let child = w.entry(&id).child.unwrap();
     let before = w.entry(&child).tokens.values().max().copied();
     w.stop(true);
@@ -176,17 +195,17 @@ fn reissued_undo_has_token_above_fence() {
     assert!(Some(token) > before && token > w.state.status().stop.fence_token);
 }
 
-/// Every consent names the stop epoch that the person was shown. One that was sent before a STOP
-/// has no effect after it.
+/// Every authorisation by a person carries the stop epoch that the person was shown. One that was
+/// sent before a STOP is refused after it.
 #[test]
 fn rejects_consent_from_before_stop() {
     let mut w = World::new();
-    let observing = w.done(limit(service("shop", 1)));
+    let observing = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
     w.stop(false);
     let release = Command::Resume { stop_epoch: 1 };
     w.stop(false);
     assert_eq!(
-        rules(w.send(&human(), release)),
+        refusal_rules(w.send(&human(), release)),
         [L::Stopped],
         "of a STOP that its sender never saw"
     );
@@ -206,7 +225,7 @@ fn rejects_consent_from_before_stop() {
         Command::Resume { stop_epoch: 3 },
     ];
     for command in late {
-        assert_eq!(rules(w.send(&human(), command)), [L::Stopped]);
+        assert_eq!(refusal_rules(w.send(&human(), command)), [L::Stopped]);
     }
     assert_eq!(w.undo(&observing), Reply::Done);
     w.set_phase(AgentKind::Sre, Phase::Autonomous);
@@ -224,16 +243,16 @@ fn rejects_consent_from_before_stop() {
 }
 
 #[test]
-fn a_late_resolve_by_undo_is_refused_too() {
+fn rejects_resolve_by_undo_from_before_stop() {
     let mut w = World::new();
-    let id = w.done(limit(service("shop", 1)));
-    w.grade(&id, regressed());
-    w.after_ms(20_000);
-    assert_eq!(w.at(&id), S::UndoFailed, "no actuator claimed it");
+    let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
+    w.grade(&id, regressed_outcome());
+    w.advance_ms(20_000);
+    assert_eq!(w.entry_state(&id), S::UndoFailed, "no actuator claimed it");
     w.stop(false);
     w.resume();
     assert_eq!(
-        rules(w.resolve(&id, Resolution::Undo { stop_epoch: 0 })),
+        refusal_rules(w.resolve(&id, Resolution::Undo { stop_epoch: 0 })),
         [L::Stopped]
     );
     assert_eq!(w.resolve_by_undo(&id), Reply::Done);
@@ -247,7 +266,7 @@ fn second_stop_can_forbid_but_not_allow_undos() {
         (true, true, true),
     ] {
         let mut w = World::new();
-        let id = w.done(limit(service("shop", 1)));
+        let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
         w.stop(first);
         w.stop(second);
         assert_eq!(w.state.status().stop.keep_undos, kept);

@@ -10,18 +10,18 @@ use picket_core::outcome::{Outcome, Report};
 use picket_core::proposal::Work;
 use picket_core::scope::Scope;
 
-fn undone() -> (World, EntryId, EntryId) {
+fn world_with_pending_undo() -> (World, EntryId, EntryId) {
     let mut w = World::new();
-    let id = w.done(limit(service("shop", 1)));
-    w.grade(&id, regressed());
-    assert_eq!(w.at(&id), S::Undoing);
+    let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
+    w.grade(&id, regressed_outcome());
+    assert_eq!(w.entry_state(&id), S::Undoing);
     let child = w.entry(&id).child.unwrap();
     (w, id, child)
 }
 
 #[test]
 fn undoes_regression() {
-    let (mut w, id, child) = undone();
+    let (mut w, id, child) = world_with_pending_undo();
     let made = w.entry(&child);
     assert_eq!(
         (made.state, made.parent.as_ref(), made.cost_pods),
@@ -34,16 +34,19 @@ fn undoes_regression() {
         "a token of its own"
     );
     w.claim(&child);
-    w.report(&child, applied());
-    assert_eq!((w.at(&id), w.at(&child)), (S::RolledBack, S::Observing));
-    w.grade(&child, recovered());
-    assert_eq!(w.at(&child), S::Settled);
+    w.report(&child, applied_report());
+    assert_eq!(
+        (w.entry_state(&id), w.entry_state(&child)),
+        (S::RolledBack, S::Observing)
+    );
+    w.grade(&child, recovered_outcome());
+    assert_eq!(w.entry_state(&child), S::Settled);
     assert!(w.leases().is_empty());
 }
 
 #[test]
-fn an_undo_that_fails_pages_and_keeps_the_scope() {
-    let (mut w, id, child) = undone();
+fn failed_undo_pages_operator_and_keeps_scope() {
+    let (mut w, id, child) = world_with_pending_undo();
     w.claim(&child);
     w.report(
         &child,
@@ -52,7 +55,11 @@ fn an_undo_that_fails_pages_and_keeps_the_scope() {
         },
     );
     assert_eq!(
-        (w.at(&id), w.at(&child), w.entry(&id).paging),
+        (
+            w.entry_state(&id),
+            w.entry_state(&child),
+            w.entry(&id).paging
+        ),
         (S::UndoFailed, S::Failed, true)
     );
     assert_eq!(w.leases(), [("ns:east/shop".to_owned(), id.to_string())]);
@@ -60,17 +67,20 @@ fn an_undo_that_fails_pages_and_keeps_the_scope() {
     let second = w.entry(&id).child.unwrap();
     assert_ne!(second, child);
     w.claim(&second);
-    w.report(&second, applied());
-    assert_eq!(w.at(&id), S::RolledBack);
+    w.report(&second, applied_report());
+    assert_eq!(w.entry_state(&id), S::RolledBack);
 }
 
 #[test]
 fn indeterminate_undo_must_be_resolved_before_retry() {
-    let (mut w, id, child) = undone();
+    let (mut w, id, child) = world_with_pending_undo();
     w.claim(&child);
-    w.report(&child, cannot_tell(true));
-    assert_eq!((w.at(&id), w.at(&child)), (S::UndoFailed, S::Indeterminate));
-    assert_eq!(rules(w.resolve_by_undo(&id)), [L::TargetBusy]);
+    w.report(&child, cannot_tell_report(true));
+    assert_eq!(
+        (w.entry_state(&id), w.entry_state(&child)),
+        (S::UndoFailed, S::Indeterminate)
+    );
+    assert_eq!(refusal_rules(w.resolve_by_undo(&id)), [L::TargetBusy]);
     w.send(
         &human(),
         Command::Resolve {
@@ -83,53 +93,56 @@ fn indeterminate_undo_must_be_resolved_before_retry() {
 
 #[test]
 fn unclaimed_undo_fails() {
-    let (mut w, id, child) = undone();
-    w.after_ms(20_000);
-    assert_eq!((w.at(&id), w.at(&child)), (S::UndoFailed, S::Expired));
+    let (mut w, id, child) = world_with_pending_undo();
+    w.advance_ms(20_000);
+    assert_eq!(
+        (w.entry_state(&id), w.entry_state(&child)),
+        (S::UndoFailed, S::Expired)
+    );
 }
 
 #[test]
-fn irreversible_regression_pages() {
+fn irreversible_regression_pages_operator() {
     let mut w = World::new();
-    let id = w.done(restart(service("shop", 1)));
-    w.grade(&id, regressed());
+    let id = w.propose_and_apply(restart_proposal(service("shop", 1)));
+    w.grade(&id, regressed_outcome());
     let entry = w.entry(&id);
     assert_eq!(
         (entry.state, entry.paging, entry.outcome, entry.child),
-        (S::Inconclusive, true, Some(regressed()), None)
+        (S::Inconclusive, true, Some(regressed_outcome()), None)
     );
-    assert_eq!(rules(w.undo(&id)), [L::NotAllowed]);
+    assert_eq!(refusal_rules(w.undo(&id)), [L::NotAllowed]);
 }
 
 #[test]
 fn operator_can_undo_inconclusive_action() {
     let mut w = World::new();
-    let id = w.done(limit(service("shop", 1)));
+    let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
     w.grade(
         &id,
         Outcome::Inconclusive {
             why: "no data".into(),
         },
     );
-    assert_eq!((w.at(&id), w.leases().len()), (S::Inconclusive, 0));
+    assert_eq!((w.entry_state(&id), w.leases().len()), (S::Inconclusive, 0));
     assert_eq!(
-        rules(w.undo(&id)),
+        refusal_rules(w.undo(&id)),
         [L::StaleFacts],
         "a new reservation needs facts from after the release"
     );
-    let other = w.propose(resize(service("shop", 2))).0;
-    w.read();
-    assert_eq!(w.at(&other), S::Permitted);
+    let other = w.propose(resize_proposal(service("shop", 2))).0;
+    w.advance_and_post_facts();
+    assert_eq!(w.entry_state(&other), S::Permitted);
     assert_eq!(w.undo(&id), Reply::Done);
     let child = w.entry(&id).child.unwrap();
     assert_eq!(
-        (w.at(&id), w.at(&child)),
+        (w.entry_state(&id), w.entry_state(&child)),
         (S::Undoing, S::Queued),
         "another entry holds its scope"
     );
-    w.after_ms(5_000);
+    w.advance_ms(5_000);
     assert_eq!(
-        (w.at(&other), w.at(&child)),
+        (w.entry_state(&other), w.entry_state(&child)),
         (S::Cancelled, S::Permitted),
         "an undo preempts what is only permitted"
     );
@@ -137,12 +150,12 @@ fn operator_can_undo_inconclusive_action() {
 
 #[test]
 fn an_undo_is_not_undone() {
-    let (mut w, _, child) = undone();
+    let (mut w, _, child) = world_with_pending_undo();
     w.claim(&child);
-    w.report(&child, applied());
-    w.grade(&child, regressed());
+    w.report(&child, applied_report());
+    w.grade(&child, regressed_outcome());
     assert_eq!(
-        (w.at(&child), w.entry(&child).paging),
+        (w.entry_state(&child), w.entry(&child).paging),
         (S::Inconclusive, true)
     );
 }
@@ -150,29 +163,44 @@ fn an_undo_is_not_undone() {
 #[test]
 fn operator_can_undo_settled_action() {
     let mut w = World::new();
-    let id = w.done(limit(service("shop", 1)));
-    w.grade(&id, recovered());
+    let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
+    w.grade(&id, recovered_outcome());
     assert_eq!(
-        rules(w.undo(&id)),
+        refusal_rules(w.undo(&id)),
         [L::StaleFacts],
         "its reservation is released: the undo needs one of its own"
     );
-    w.read();
+    w.advance_and_post_facts();
     assert_eq!(w.undo(&id), Reply::Done);
     let child = w.entry(&id).child.unwrap();
     assert_eq!(
-        (w.at(&id), w.at(&child), w.entry(&child).parent),
+        (
+            w.entry_state(&id),
+            w.entry_state(&child),
+            w.entry(&child).parent
+        ),
         (S::Settled, S::Permitted, Some(id.clone()))
     );
-    assert_eq!(rules(w.undo(&id)), [L::TargetBusy], "once is enough");
-    w.claim(&child);
-    w.report(&child, applied());
-    w.grade(&child, recovered());
-    w.read();
-    assert_eq!((w.at(&id), w.at(&child)), (S::Settled, S::Settled));
-    assert_eq!(rules(w.undo(&id)), [L::NotAllowed], "it is already undone");
     assert_eq!(
-        rules(w.undo(&child)),
+        refusal_rules(w.undo(&id)),
+        [L::TargetBusy],
+        "once is enough"
+    );
+    w.claim(&child);
+    w.report(&child, applied_report());
+    w.grade(&child, recovered_outcome());
+    w.advance_and_post_facts();
+    assert_eq!(
+        (w.entry_state(&id), w.entry_state(&child)),
+        (S::Settled, S::Settled)
+    );
+    assert_eq!(
+        refusal_rules(w.undo(&id)),
+        [L::NotAllowed],
+        "it is already undone"
+    );
+    assert_eq!(
+        refusal_rules(w.undo(&child)),
         [L::NotAllowed],
         "an undo is not undone"
     );
@@ -181,9 +209,9 @@ fn operator_can_undo_settled_action() {
 #[test]
 fn a_late_undo_that_fails_can_be_repeated() {
     let mut w = World::new();
-    let id = w.done(limit(service("shop", 1)));
-    w.grade(&id, recovered());
-    w.read();
+    let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
+    w.grade(&id, recovered_outcome());
+    w.advance_and_post_facts();
     assert_eq!(w.undo(&id), Reply::Done);
     let first = w.entry(&id).child.unwrap();
     w.claim(&first);
@@ -193,9 +221,9 @@ fn a_late_undo_that_fails_can_be_repeated() {
             why: "something else has changed it".into(),
         },
     );
-    w.read();
+    w.advance_and_post_facts();
     assert_eq!(
-        (w.at(&first), w.at(&id), w.undo(&id)),
+        (w.entry_state(&first), w.entry_state(&id), w.undo(&id)),
         (S::Failed, S::Settled, Reply::Done)
     );
 }
@@ -203,32 +231,32 @@ fn a_late_undo_that_fails_can_be_repeated() {
 #[test]
 fn undoes_late_regression() {
     let mut w = World::new();
-    let id = w.done(limit(service("shop", 1)));
-    w.grade(&id, recovered());
-    let next = w.propose(resize(service("shop", 2))).0;
+    let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
+    w.grade(&id, recovered_outcome());
+    let next = w.propose(resize_proposal(service("shop", 2))).0;
     assert_eq!(
-        rules(w.grade(&id, regressed())),
+        refusal_rules(w.grade(&id, regressed_outcome())),
         [L::StaleFacts],
         "the observer repeats it"
     );
-    w.read();
+    w.advance_and_post_facts();
     assert_eq!(
-        w.at(&next),
+        w.entry_state(&next),
         S::Permitted,
         "a good grade lets the next action go on"
     );
-    assert_eq!(w.grade(&id, regressed()), Reply::Done);
+    assert_eq!(w.grade(&id, regressed_outcome()), Reply::Done);
     let entry = w.entry(&id);
     assert_eq!(
         (entry.state, entry.outcome),
-        (S::Settled, Some(regressed()))
+        (S::Settled, Some(regressed_outcome()))
     );
     assert!(matches!(
         w.entry(&entry.child.unwrap()).work,
         Work::Undo { .. }
     ));
     assert_eq!(
-        rules(w.grade(&id, regressed())),
+        refusal_rules(w.grade(&id, regressed_outcome())),
         [L::NotAllowed],
         "it is known already"
     );
@@ -237,8 +265,8 @@ fn undoes_late_regression() {
 #[test]
 fn late_irreversible_regression_pages_until_resolved() {
     let mut w = World::new();
-    let id = w.done(restart(service("shop", 1)));
-    w.grade(&id, recovered());
+    let id = w.propose_and_apply(restart_proposal(service("shop", 1)));
+    w.grade(&id, recovered_outcome());
     assert_eq!(
         w.resolve(&id, Resolution::Settled),
         Reply::refused(
@@ -246,23 +274,26 @@ fn late_irreversible_regression_pages_until_resolved() {
             format!("{id} is Settled: there is nothing to resolve")
         )
     );
-    assert_eq!(w.grade(&id, regressed()), Reply::Done);
+    assert_eq!(w.grade(&id, regressed_outcome()), Reply::Done);
     let entry = w.entry(&id);
     assert_eq!(
         (entry.state, entry.outcome, entry.child, entry.paging),
-        (S::Settled, Some(regressed()), None, true)
+        (S::Settled, Some(regressed_outcome()), None, true)
     );
     assert_eq!(w.resolve(&id, Resolution::Settled), Reply::Done);
-    assert_eq!((w.at(&id), w.entry(&id).paging), (S::Settled, false));
+    assert_eq!(
+        (w.entry_state(&id), w.entry(&id).paging),
+        (S::Settled, false)
+    );
 }
 
 #[test]
 fn late_regression_pages_when_undo_fails() {
     let mut w = World::new();
-    let id = w.done(limit(service("shop", 1)));
-    w.grade(&id, recovered());
-    w.read();
-    assert_eq!(w.grade(&id, regressed()), Reply::Done);
+    let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
+    w.grade(&id, recovered_outcome());
+    w.advance_and_post_facts();
+    assert_eq!(w.grade(&id, regressed_outcome()), Reply::Done);
     let child = w.entry(&id).child.unwrap();
     assert!(!w.entry(&id).paging, "it is undone automatically");
     w.claim(&child);
@@ -281,14 +312,14 @@ fn late_regression_pages_when_undo_fails() {
         ),
         (S::Settled, true, "another client has changed it")
     );
-    w.read();
+    w.advance_and_post_facts();
     assert_eq!(w.resolve_by_undo(&id), Reply::Done);
     let second = w.entry(&id).child.unwrap();
     w.claim(&second);
-    w.report(&second, applied());
+    w.report(&second, applied_report());
     assert_eq!(
         (
-            w.at(&id),
+            w.entry_state(&id),
             w.entry(&id).paging,
             w.entry(&id).violations.len()
         ),
@@ -299,9 +330,9 @@ fn late_regression_pages_when_undo_fails() {
 #[test]
 fn queued_late_undo_rechecks_budget() {
     let mut w = World::new();
-    let id = w.done(resize(service("shop", 1)));
-    w.grade(&id, recovered());
-    w.read();
+    let id = w.propose_and_apply(resize_proposal(service("shop", 1)));
+    w.grade(&id, recovered_outcome());
+    w.advance_and_post_facts();
     let shop = Scope::Namespace(CLUSTER.into(), "shop".into());
     let held = w.send(
         &human(),
@@ -318,10 +349,10 @@ fn queued_late_undo_rechecks_budget() {
         .get_mut(&service("pay", 1))
         .unwrap()
         .disrupted_by_others = 16;
-    w.read();
-    w.after_ms(20_000);
+    w.advance_and_post_facts();
+    w.advance_ms(20_000);
     assert_eq!(
-        (w.at(&child), w.leases().len()),
+        (w.entry_state(&child), w.leases().len()),
         (S::Queued, 0),
         "its scope is free, and no pod is"
     );
@@ -330,25 +361,25 @@ fn queued_late_undo_rechecks_budget() {
         .get_mut(&service("pay", 1))
         .unwrap()
         .disrupted_by_others = 0;
-    w.read();
-    assert_eq!(w.at(&child), S::Permitted);
+    w.advance_and_post_facts();
+    assert_eq!(w.entry_state(&child), S::Permitted);
 }
 
 #[test]
 fn lifting_quarantine_needs_no_budget() {
     let mut w = World::new();
-    let id = w.done(quarantine(service("shop", 1)));
-    w.grade(&id, recovered());
+    let id = w.propose_and_apply(quarantine_proposal(service("shop", 1)));
+    w.grade(&id, recovered_outcome());
     w.facts
         .services
         .get_mut(&service("pay", 1))
         .unwrap()
         .disrupted_by_others = 16;
-    w.read();
+    w.advance_and_post_facts();
     assert_eq!(w.undo(&id), Reply::Done);
     let child = w.entry(&id).child.unwrap();
     assert_eq!(
-        (w.at(&child), w.entry(&child).cost_pods),
+        (w.entry_state(&child), w.entry(&child).cost_pods),
         (S::Permitted, 0),
         "it brings pods back"
     );

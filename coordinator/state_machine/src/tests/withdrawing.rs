@@ -8,7 +8,7 @@ use picket_core::ledger::EntryState as S;
 use picket_core::limits::LimitRule as L;
 use picket_core::phase::Phase;
 
-const WHY: &str = "the HorizontalPodAutoscaler catalog sets its replicas";
+const WITHDRAWAL_REASON: &str = "the HorizontalPodAutoscaler catalog sets its replicas";
 
 fn withdraw(w: &mut World, who: &Principal, entry: &EntryId, actuator_epoch: u64) -> Reply {
     w.send(
@@ -16,7 +16,7 @@ fn withdraw(w: &mut World, who: &Principal, entry: &EntryId, actuator_epoch: u64
         Command::Withdraw {
             entry: entry.clone(),
             actuator_epoch,
-            why: WHY.into(),
+            why: WITHDRAWAL_REASON.into(),
         },
     )
 }
@@ -24,10 +24,10 @@ fn withdraw(w: &mut World, who: &Principal, entry: &EntryId, actuator_epoch: u64
 #[test]
 fn actuator_withdraws_permit_with_reason() {
     let mut w = World::new();
-    let id = w.permitted(limit(service("shop", 1)));
+    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
     let epoch = w.actuator;
     assert_eq!(
-        rules(withdraw(&mut w, &actuator(), &id, epoch + 1)),
+        refusal_rules(withdraw(&mut w, &actuator(), &id, epoch + 1)),
         [L::NotAllowed],
         "an actuator of another epoch"
     );
@@ -39,19 +39,19 @@ fn actuator_withdraws_permit_with_reason() {
             entry.violations[0].rule,
             entry.why_not_done().as_deref()
         ),
-        (S::Cancelled, L::NotPossible, Some(WHY))
+        (S::Cancelled, L::NotPossible, Some(WITHDRAWAL_REASON))
     );
     assert!(w.leases().is_empty(), "its scope is free");
-    assert!(w.try_claim(w.claim_of(&id)).is_err());
+    assert!(w.try_claim(w.claim_request(&id)).is_err());
 }
 
 #[test]
 fn agent_withdraws_approved_action() {
     let mut w = World::with(settings(), Phase::Assist);
-    let id = w.propose(limit(service("shop", 1))).0;
+    let id = w.propose(memory_limit_proposal(service("shop", 1))).0;
     let (digest, stop_epoch) = (w.entry(&id).digest, w.stop_epoch());
     assert_eq!(
-        rules(withdraw(&mut w, &actuator(), &id, 0)),
+        refusal_rules(withdraw(&mut w, &actuator(), &id, 0)),
         [L::NotAllowed],
         "it has no permit yet"
     );
@@ -64,7 +64,7 @@ fn agent_withdraws_approved_action() {
         },
     );
     assert_eq!(
-        rules(withdraw(
+        refusal_rules(withdraw(
             &mut w,
             &Principal::Agent(AgentKind::FinOps),
             &id,
@@ -77,7 +77,7 @@ fn agent_withdraws_approved_action() {
         Reply::Done
     );
     assert_eq!(
-        (w.at(&id), w.entry(&id).violations[0].rule),
+        (w.entry_state(&id), w.entry(&id).violations[0].rule),
         (S::Cancelled, L::NotNeeded)
     );
 }
@@ -85,28 +85,28 @@ fn agent_withdraws_approved_action() {
 #[test]
 fn cannot_withdraw_claimed_action() {
     let mut w = World::new();
-    let id = w.permitted(limit(service("shop", 1)));
+    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
     w.claim(&id);
     let epoch = w.actuator;
     assert_eq!(
-        rules(withdraw(&mut w, &actuator(), &id, epoch)),
+        refusal_rules(withdraw(&mut w, &actuator(), &id, epoch)),
         [L::NotAllowed]
     );
     assert_eq!(
-        rules(withdraw(&mut w, &Principal::Agent(AgentKind::Sre), &id, 0)),
+        refusal_rules(withdraw(&mut w, &Principal::Agent(AgentKind::Sre), &id, 0)),
         [L::NotAllowed]
     );
-    assert_eq!(w.at(&id), S::Claimed);
+    assert_eq!(w.entry_state(&id), S::Claimed);
 }
 
 #[test]
 fn withdrawn_undo_pages_immediately() {
     let mut w = World::new();
-    let id = w.done(limit(service("shop", 1)));
-    w.grade(&id, regressed());
+    let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
+    w.grade(&id, regressed_outcome());
     let (child, epoch) = (w.entry(&id).child.unwrap(), w.actuator);
     assert_eq!(
-        rules(withdraw(
+        refusal_rules(withdraw(
             &mut w,
             &Principal::Agent(AgentKind::Sre),
             &child,
@@ -117,7 +117,11 @@ fn withdrawn_undo_pages_immediately() {
     );
     assert_eq!(withdraw(&mut w, &actuator(), &child, epoch), Reply::Done);
     assert_eq!(
-        (w.at(&child), w.at(&id), w.entry(&id).paging),
+        (
+            w.entry_state(&child),
+            w.entry_state(&id),
+            w.entry(&id).paging
+        ),
         (S::Cancelled, S::UndoFailed, true)
     );
 }
@@ -125,7 +129,7 @@ fn withdrawn_undo_pages_immediately() {
 #[test]
 fn expiry_reason_names_missed_deadline() {
     let mut w = World::with(settings(), Phase::Assist);
-    let id = w.propose(limit(service("shop", 1))).0;
+    let id = w.propose(memory_limit_proposal(service("shop", 1))).0;
     let (digest, stop_epoch) = (w.entry(&id).digest, w.stop_epoch());
     w.send(
         &human(),
@@ -135,14 +139,14 @@ fn expiry_reason_names_missed_deadline() {
             stop_epoch,
         },
     );
-    w.after_ms(30_000);
+    w.advance_ms(30_000);
     assert_eq!(
         w.entry(&id).why_not_done().as_deref(),
         Some("its agent did not confirm in time that it is still needed")
     );
-    w.read();
-    let other = w.propose(limit(service("shop", 2))).0;
-    w.after_ms(15 * 60_000);
+    w.advance_and_post_facts();
+    let other = w.propose(memory_limit_proposal(service("shop", 2))).0;
+    w.advance_ms(15 * 60_000);
     assert_eq!(
         w.entry(&other).why_not_done().as_deref(),
         Some("nobody answered in time")

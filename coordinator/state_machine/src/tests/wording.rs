@@ -1,6 +1,6 @@
 //! The text of a refusal depends on the rule level.
 
-use super::workload_kinds::at_level;
+use super::workload_kinds::world_at_level;
 use super::world::*;
 use crate::{Reply, RuleLevel};
 use picket_core::coordination::{Command, Request};
@@ -10,22 +10,25 @@ use picket_core::proposal::Proposal;
 #[test]
 fn low_confidence_names_the_setting_that_applies() {
     let reason = |level, mut proposal: Proposal| {
-        let mut w = at_level(level);
+        let mut w = world_at_level(level);
         proposal.confidence = 0.5;
         let (id, _) = w.propose(proposal);
         w.entry(&id).violations[0].reason.clone()
     };
     let cart = || service("shop", 1);
     assert_eq!(
-        reason(RuleLevel::FOURTH, restart(cart())),
+        reason(RuleLevel::FOURTH, restart_proposal(cart())),
         "confidence 0.50 is below 0.90, asked for rollout_restart (policy: `limits.min_confidence`)"
     );
     assert_eq!(
-        reason(RuleLevel::FIFTH, restart(cart())),
+        reason(RuleLevel::FIFTH, restart_proposal(cart())),
         "confidence 0.50 is below 0.90, the minimum for rollout_restart \
          (policy: `limits.min_confidence_irreversible`)"
     );
-    assert!(reason(RuleLevel::FIFTH, limit(cart())).ends_with("`limits.min_confidence`)"));
+    assert!(
+        reason(RuleLevel::FIFTH, memory_limit_proposal(cart()))
+            .ends_with("`limits.min_confidence`)")
+    );
 }
 
 #[test]
@@ -40,7 +43,7 @@ fn retry_keeps_its_text_after_the_level_rises() {
             other => panic!("{other:?}"),
         }
     };
-    let mut w = at_level(RuleLevel::FOURTH);
+    let mut w = world_at_level(RuleLevel::FOURTH);
     let before = refusal(&mut w, "before");
     assert!(before.contains("may not say this"), "{before}");
     let level = RuleLevel::FIFTH.0;

@@ -1,6 +1,6 @@
 //! Actions on workloads other than Deployments.
 
-use super::guards::{approve, to_zero};
+use super::guards::{approve, scale_to_zero_proposal};
 use super::world::*;
 use crate::RuleLevel;
 use picket_core::coordination::Command;
@@ -8,17 +8,17 @@ use picket_core::ids::{AgentKind, Principal, ServiceId};
 use picket_core::ledger::EntryState as S;
 use picket_core::limits::LimitRule as L;
 
-fn add(w: &mut World, kind: &str, pods: u32) -> ServiceId {
+fn add_workload(w: &mut World, kind: &str, pods: u32) -> ServiceId {
     let id = ServiceId::of_workload(CLUSTER, "shop", kind, "s1");
     let mut facts = w.facts.services[&service("shop", 1)].clone();
     (facts.ready, facts.total, facts.desired) = (pods, pods, pods);
     facts.kept_ready = Some(pods - 1);
     w.facts.services.insert(id.clone(), facts);
-    w.read();
+    w.advance_and_post_facts();
     id
 }
 
-pub(super) fn at_level(level: RuleLevel) -> World {
+pub(super) fn world_at_level(level: RuleLevel) -> World {
     let mut w = World::new();
     let mut state = w.state.clone();
     state.rule_level = level;
@@ -30,30 +30,43 @@ pub(super) fn at_level(level: RuleLevel) -> World {
 fn replacing_pods_needs_approval() {
     for kind in ["StatefulSet", "DaemonSet", "Rollout"] {
         let mut w = World::new();
-        let workload = add(&mut w, kind, 4);
-        let (id, _) = w.propose(restart(workload));
-        assert_eq!(w.at(&id), S::AwaitingApproval, "{kind}");
+        let workload = add_workload(&mut w, kind, 4);
+        let (id, _) = w.propose(restart_proposal(workload));
+        assert_eq!(w.entry_state(&id), S::AwaitingApproval, "{kind}");
         approve(&mut w, &id);
         w.claim(&id);
-        assert_eq!((w.at(&id), w.entry(&id).cost_pods), (S::Claimed, 1));
+        assert_eq!(
+            (w.entry_state(&id), w.entry(&id).cost_pods),
+            (S::Claimed, 1)
+        );
     }
 }
 
 #[test]
 fn facts_of_deployment_do_not_cover_stateful_set_of_same_name() {
     let set = ServiceId::of_workload(CLUSTER, "shop", "StatefulSet", "s1");
-    assert_eq!(World::new().denied(limit(set)), [L::UnknownService]);
+    assert_eq!(
+        World::new().expect_denied(memory_limit_proposal(set)),
+        [L::UnknownService]
+    );
 }
 
 #[test]
 fn denies_actions_that_do_not_fit_the_kind() {
     let mut w = World::new();
     let [job, daemons, rollout, set] =
-        ["Job", "DaemonSet", "Rollout", "StatefulSet"].map(|kind| add(&mut w, kind, 4));
-    for proposal in [restart(job), to_zero(daemons), limit(rollout)] {
-        assert_eq!(w.denied(proposal), [L::NotAllowed]);
+        ["Job", "DaemonSet", "Rollout", "StatefulSet"].map(|kind| add_workload(&mut w, kind, 4));
+    for proposal in [
+        restart_proposal(job),
+        scale_to_zero_proposal(daemons),
+        memory_limit_proposal(rollout),
+    ] {
+        assert_eq!(w.expect_denied(proposal), [L::NotAllowed]);
     }
-    assert_eq!(w.denied(to_zero(set)), [L::ReplicaFloor]);
+    assert_eq!(
+        w.expect_denied(scale_to_zero_proposal(set)),
+        [L::ReplicaFloor]
+    );
 }
 
 #[test]
@@ -62,22 +75,26 @@ fn daemon_sets_do_not_enlarge_the_budget_from_the_fifth_level() {
         (RuleLevel::FOURTH, S::Permitted),
         (RuleLevel::FIFTH, S::Denied),
     ] {
-        let mut w = at_level(level);
+        let mut w = world_at_level(level);
         let other = w.facts.services.get_mut(&service("pay", 0)).unwrap();
         other.disrupted_by_others = 16;
-        add(&mut w, "DaemonSet", 500);
-        let (id, _) = w.propose(limit(service("shop", 2)));
-        assert_eq!(w.at(&id), state);
+        add_workload(&mut w, "DaemonSet", 500);
+        let (id, _) = w.propose(memory_limit_proposal(service("shop", 2)));
+        assert_eq!(w.entry_state(&id), state);
     }
 }
 
 #[test]
 fn fourth_level_accepts_only_deployments() {
-    let mut w = at_level(RuleLevel::FOURTH);
-    let proposal = Box::new(limit(add(&mut w, "StatefulSet", 4)));
+    let mut w = world_at_level(RuleLevel::FOURTH);
+    let proposal = Box::new(memory_limit_proposal(add_workload(
+        &mut w,
+        "StatefulSet",
+        4,
+    )));
     let answer = w.send(
         &Principal::Agent(AgentKind::Sre),
         Command::Propose { proposal },
     );
-    assert_eq!(rules(answer), [L::Malformed]);
+    assert_eq!(refusal_rules(answer), [L::Malformed]);
 }

@@ -76,7 +76,7 @@ pub fn facts() -> ClusterFacts {
 }
 
 /// A proposal of the SRE agent: another memory limit. It can be undone.
-pub fn limit(service: ServiceId) -> Proposal {
+pub fn memory_limit_proposal(service: ServiceId) -> Proposal {
     let remediation = Remediation::SetMemoryLimit {
         container: service.name.clone(),
         limit_bytes: 1 << 30,
@@ -102,7 +102,7 @@ pub fn limit(service: ServiceId) -> Proposal {
 }
 
 /// A proposal that cannot be undone.
-pub fn restart(service: ServiceId) -> Proposal {
+pub fn restart_proposal(service: ServiceId) -> Proposal {
     let action = Action {
         service: service.clone(),
         remediation: Remediation::RolloutRestart,
@@ -110,12 +110,12 @@ pub fn restart(service: ServiceId) -> Proposal {
     Proposal {
         cause: Cause::StuckProcess,
         action,
-        ..limit(service)
+        ..memory_limit_proposal(service)
     }
 }
 
 /// A proposal of the SecOps agent.
-pub fn quarantine(service: ServiceId) -> Proposal {
+pub fn quarantine_proposal(service: ServiceId) -> Proposal {
     let action = Action {
         service: service.clone(),
         remediation: Remediation::Quarantine,
@@ -125,12 +125,12 @@ pub fn quarantine(service: ServiceId) -> Proposal {
         cause: Cause::SuspiciousWorkload,
         symptoms: vec![],
         action,
-        ..limit(service)
+        ..memory_limit_proposal(service)
     }
 }
 
 /// A proposal of the FinOps agent.
-pub fn resize(service: ServiceId) -> Proposal {
+pub fn resize_proposal(service: ServiceId) -> Proposal {
     let remediation = Remediation::SetResources {
         container: service.name.clone(),
         cpu_request_millicores: 100,
@@ -146,11 +146,11 @@ pub fn resize(service: ServiceId) -> Proposal {
         severity: Severity::Four,
         symptoms: vec![],
         action,
-        ..limit(service)
+        ..memory_limit_proposal(service)
     }
 }
 
-pub fn applied() -> Report {
+pub fn applied_report() -> Report {
     Report::Applied {
         receipt: Receipt {
             resource_version_after: "2".into(),
@@ -159,7 +159,7 @@ pub fn applied() -> Report {
     }
 }
 
-pub fn cannot_tell(fenced: bool) -> Report {
+pub fn cannot_tell_report(fenced: bool) -> Report {
     Report::CannotTell {
         why: "lost".into(),
         landed: None,
@@ -167,13 +167,13 @@ pub fn cannot_tell(fenced: bool) -> Report {
     }
 }
 
-pub fn regressed() -> Outcome {
+pub fn regressed_outcome() -> Outcome {
     Outcome::Regressed {
         why: "worse".into(),
     }
 }
 
-pub fn recovered() -> Outcome {
+pub fn recovered_outcome() -> Outcome {
     Outcome::Recovered {
         why: "as before".into(),
     }
@@ -220,7 +220,7 @@ impl World {
         for agent in AgentKind::ALL {
             assert_eq!(world.set_phase(agent, phase), Reply::Done);
         }
-        world.read();
+        world.advance_and_post_facts();
         world
     }
 
@@ -272,7 +272,7 @@ impl World {
     }
 
     /// Loads the second replica from its own snapshot.
-    pub fn snapshot(&mut self) {
+    pub fn reload_twin_from_snapshot(&mut self) {
         let json = serde_json::to_vec(&self.twin).unwrap();
         self.twin = serde_json::from_slice(&json).unwrap();
         assert_eq!(self.twin, self.state, "a snapshot is the whole state");
@@ -284,7 +284,7 @@ impl World {
         self.state = state;
     }
 
-    pub fn after_ms(&mut self, ms: i64) {
+    pub fn advance_ms(&mut self, ms: i64) {
         self.now = self.now.plus_ms(ms);
         self.send(&Principal::Node(1), Command::Tick);
     }
@@ -348,13 +348,13 @@ impl World {
     }
 
     /// Lets a moment pass, then reads the cluster and posts the facts.
-    pub fn read(&mut self) {
-        self.after_ms(100);
-        self.post();
+    pub fn advance_and_post_facts(&mut self) {
+        self.advance_ms(100);
+        self.post_facts();
     }
 
     /// Posts the facts as if they were read now.
-    pub fn post(&mut self) {
+    pub fn post_facts(&mut self) {
         self.facts.seq += 1;
         self.facts.observer_epoch = self.observer;
         self.facts.echo = self.state.now();
@@ -385,13 +385,13 @@ impl World {
         }
     }
 
-    pub fn permitted(&mut self, proposal: Proposal) -> EntryId {
+    pub fn expect_permitted(&mut self, proposal: Proposal) -> EntryId {
         let (entry, ruling) = self.propose(proposal);
         assert_eq!(ruling, Ruling::Permitted);
         entry
     }
 
-    pub fn denied(&mut self, proposal: Proposal) -> Vec<LimitRule> {
+    pub fn expect_denied(&mut self, proposal: Proposal) -> Vec<LimitRule> {
         match self.propose(proposal).1 {
             Ruling::Denied { violations } => violations.into_iter().map(|v| v.rule).collect(),
             other => panic!("{other:?}"),
@@ -402,11 +402,11 @@ impl World {
         self.state.entry(id).unwrap().clone()
     }
 
-    pub fn at(&self, id: &EntryId) -> EntryState {
+    pub fn entry_state(&self, id: &EntryId) -> EntryState {
         self.entry(id).state
     }
 
-    pub fn claim_of(&self, id: &EntryId) -> ClaimRequest {
+    pub fn claim_request(&self, id: &EntryId) -> ClaimRequest {
         ClaimRequest {
             entry: id.clone(),
             digest: self.entry(id).digest,
@@ -425,7 +425,7 @@ impl World {
     }
 
     pub fn claim(&mut self, id: &EntryId) -> ClaimBody {
-        self.try_claim(self.claim_of(id)).unwrap()
+        self.try_claim(self.claim_request(id)).unwrap()
     }
 
     pub fn report(&mut self, id: &EntryId, report: Report) -> Reply {
@@ -453,7 +453,7 @@ impl World {
     }
 
     /// Returns a claim as the actuator's journal records it.
-    pub fn journaled(&self, id: &EntryId, report: Option<Report>) -> JournaledAct {
+    pub fn journal_record(&self, id: &EntryId, report: Option<Report>) -> JournaledAct {
         let entry = self.entry(id);
         JournaledAct {
             claim: entry.claim.unwrap(),
@@ -466,11 +466,11 @@ impl World {
     }
 
     /// Proposes an action, claims it and reports it as applied.
-    pub fn done(&mut self, proposal: Proposal) -> EntryId {
-        let id = self.permitted(proposal);
+    pub fn propose_and_apply(&mut self, proposal: Proposal) -> EntryId {
+        let id = self.expect_permitted(proposal);
         self.claim(&id);
-        assert_eq!(self.report(&id, applied()), Reply::Done);
-        assert_eq!(self.at(&id), EntryState::Observing);
+        assert_eq!(self.report(&id, applied_report()), Reply::Done);
+        assert_eq!(self.entry_state(&id), EntryState::Observing);
         id
     }
 
@@ -484,7 +484,7 @@ impl World {
     }
 }
 
-pub fn rules(reply: Reply) -> Vec<LimitRule> {
+pub fn refusal_rules(reply: Reply) -> Vec<LimitRule> {
     match reply {
         Reply::Refused { violations } => violations.into_iter().map(|v| v.rule).collect(),
         other => panic!("{other:?}"),

@@ -6,7 +6,7 @@ fn scope() -> Scope {
     Scope::External("git".into(), "repo".into())
 }
 
-fn acquire(id: &str) -> Request {
+fn acquire_lease_request(id: &str) -> Request {
     Request {
         request_id: id.into(),
         command: Command::AcquireLease {
@@ -20,11 +20,11 @@ fn send(state: &mut State, who: &Principal, request: Request, w: &World) -> Repl
     apply(state, &Attributed::new(who.clone(), request), w.now).answer
 }
 
-fn reread(state: &State) -> State {
+fn snapshot_round_trip(state: &State) -> State {
     serde_json::from_slice(&serde_json::to_vec(state).unwrap()).unwrap()
 }
 
-fn token(reply: &Reply) -> FencingToken {
+fn granted_token(reply: &Reply) -> FencingToken {
     let Reply::Leased { tokens, .. } = reply else {
         panic!("{reply:?}")
     };
@@ -38,8 +38,8 @@ fn fault_occurs(fault: Fault) -> bool {
     match fault {
         Fault::TokenOfThisNode => {
             let mut state = w.state.clone();
-            let first = token(&send(&mut state, &human(), acquire("a"), &w));
-            let mut other = reread(&state);
+            let first = granted_token(&send(&mut state, &human(), acquire_lease_request("a"), &w));
+            let mut other = snapshot_round_trip(&state);
             send(
                 &mut other,
                 &human(),
@@ -52,10 +52,10 @@ fn fault_occurs(fault: Fault) -> bool {
                 },
                 &w,
             );
-            token(&send(&mut other, &human(), acquire("c"), &w)) <= first
+            granted_token(&send(&mut other, &human(), acquire_lease_request("c"), &w)) <= first
         }
         Fault::ClockOfThisNode => {
-            let mut other = reread(&w.state);
+            let mut other = snapshot_round_trip(&w.state);
             let tick = Request {
                 request_id: "t".into(),
                 command: Command::Tick,
@@ -68,20 +68,25 @@ fn fault_occurs(fault: Fault) -> bool {
         }
         Fault::AnswersNotInSnapshot => {
             let mut state = w.state.clone();
-            let first = send(&mut state, &human(), acquire("a"), &w);
-            send(&mut reread(&state), &human(), acquire("a"), &w) != first
+            let first = send(&mut state, &human(), acquire_lease_request("a"), &w);
+            send(
+                &mut snapshot_round_trip(&state),
+                &human(),
+                acquire_lease_request("a"),
+                &w,
+            ) != first
         }
         Fault::LineNotInSnapshot => {
-            w.permitted(limit(service("shop", 1)));
-            w.propose(resize(service("shop", 2)));
-            !check(&reread(&w.state)).is_empty()
+            w.expect_permitted(memory_limit_proposal(service("shop", 1)));
+            w.propose(resize_proposal(service("shop", 2)));
+            !check(&snapshot_round_trip(&w.state)).is_empty()
         }
         Fault::ExpiryByDeposed => {
             let mut state = w.state.clone();
             let lead = |term| Some(Proposer { node: 1, term });
             let first = Attributed {
                 proposer: lead(2),
-                ..Attributed::new(human(), acquire("a"))
+                ..Attributed::new(human(), acquire_lease_request("a"))
             };
             let _ = apply(&mut state, &first, w.now);
             let tick = Request {
@@ -101,15 +106,15 @@ fn fault_occurs(fault: Fault) -> bool {
                 .get_mut(&service("pay", 9))
                 .unwrap()
                 .disrupted_by_others = 15;
-            w.read();
-            w.permitted(limit(service("shop", 1)));
+            w.advance_and_post_facts();
+            w.expect_permitted(memory_limit_proposal(service("shop", 1)));
             // The permit above used the last pod of the budget. The checks of `World::send` would
             // stop the test at the next proposal.
             let mut state = w.state.clone();
             let proposal = picket_core::proposal::Proposal {
                 id: "over".into(),
                 evidence_echo: w.now,
-                ..resize(service("pay", 1))
+                ..resize_proposal(service("pay", 1))
             };
             let agent = Principal::Agent(proposal.agent);
             send(
@@ -127,12 +132,12 @@ fn fault_occurs(fault: Fault) -> bool {
         }
         Fault::StaleRead => {
             let mut state = w.state.clone();
-            send(&mut state, &human(), acquire("a"), &w);
+            send(&mut state, &human(), acquire_lease_request("a"), &w);
             state.status().leases.is_empty()
         }
         Fault::TransitionUnchecked => {
-            let id = w.done(limit(service("shop", 1)));
-            w.grade(&id, recovered());
+            let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
+            w.grade(&id, recovered_outcome());
             let mut state = w.state.clone();
             let no_effect = picket_core::outcome::Report::NoEffect { why: "late".into() };
             let report = Command::Report {
@@ -152,10 +157,10 @@ fn fault_occurs(fault: Fault) -> bool {
             !check(&state).is_empty()
         }
         Fault::ClaimWithoutStopEpoch => {
-            let id = w.done(limit(service("shop", 1)));
-            w.grade(&id, regressed());
+            let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
+            w.grade(&id, regressed_outcome());
             let child = w.entry(&id).child.unwrap();
-            let claim = w.claim_of(&child);
+            let claim = w.claim_request(&child);
             let mut state = w.state.clone();
             send(
                 &mut state,
@@ -178,9 +183,9 @@ fn fault_occurs(fault: Fault) -> bool {
             matches!(claimed, Reply::Claimed { .. })
         }
         Fault::OldPermitAfterRestore => {
-            let id = w.permitted(limit(service("shop", 1)));
-            let mut claim = w.claim_of(&id);
-            let mut state = reread(&w.state)
+            let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
+            let mut claim = w.claim_request(&id);
+            let mut state = snapshot_round_trip(&w.state)
                 .restore(&RestoreOrder {
                     by: human(),
                     restore_epoch: 1,
@@ -239,12 +244,12 @@ fn fault_occurs(fault: Fault) -> bool {
         }
         Fault::LeaseGrantedWhileHeld => {
             let mut state = w.state.clone();
-            send(&mut state, &human(), acquire("a"), &w);
+            send(&mut state, &human(), acquire_lease_request("a"), &w);
             matches!(
                 send(
                     &mut state,
                     &Principal::Human("other".into()),
-                    acquire("a"),
+                    acquire_lease_request("a"),
                     &w
                 ),
                 Reply::Leased { .. }
@@ -252,7 +257,7 @@ fn fault_occurs(fault: Fault) -> bool {
         }
         Fault::TokenNotRaised => {
             let mut state = w.state.clone();
-            let first = token(&send(&mut state, &human(), acquire("a"), &w));
+            let first = granted_token(&send(&mut state, &human(), acquire_lease_request("a"), &w));
             send(
                 &mut state,
                 &human(),
@@ -265,7 +270,7 @@ fn fault_occurs(fault: Fault) -> bool {
                 },
                 &w,
             );
-            token(&send(&mut state, &human(), acquire("c"), &w)) <= first
+            granted_token(&send(&mut state, &human(), acquire_lease_request("c"), &w)) <= first
         }
         Fault::ConsentWithoutStopEpoch => {
             w.stop(false);
@@ -274,13 +279,13 @@ fn fault_occurs(fault: Fault) -> bool {
             !w.state.status().stop.set
         }
         Fault::StopLoosened => {
-            let id = w.done(limit(service("shop", 1)));
+            let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
             w.stop(false);
             w.stop(true);
             w.undo(&id) == Reply::Done
         }
         Fault::FenceNotAwaited => {
-            let id = w.permitted(limit(service("shop", 1)));
+            let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
             w.claim(&id);
             let mut state = w.state.clone();
             let deadline = World {
@@ -312,7 +317,7 @@ fn fault_occurs(fault: Fault) -> bool {
             state.status().leases.is_empty()
         }
         Fault::UndoAnewOnOldFacts => {
-            let id = w.done(limit(service("shop", 1)));
+            let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
             w.grade(
                 &id,
                 picket_core::outcome::Outcome::Inconclusive { why: String::new() },
@@ -320,10 +325,10 @@ fn fault_occurs(fault: Fault) -> bool {
             w.undo(&id) == Reply::Done
         }
         Fault::JournalOnlyListed => {
-            let id = w.permitted(limit(service("shop", 1)));
-            let backup = reread(&w.state);
+            let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
+            let backup = snapshot_round_trip(&w.state);
             w.claim(&id);
-            let acts = vec![w.journaled(&id, Some(applied()))];
+            let acts = vec![w.journal_record(&id, Some(applied_report()))];
             let mut state = backup
                 .restore(&RestoreOrder {
                     by: human(),
@@ -355,7 +360,7 @@ fn fault_occurs(fault: Fault) -> bool {
             !state.entry(&id).unwrap().paging
         }
         Fault::FreezeOnlyAtProposal => {
-            let id = w.permitted(limit(service("shop", 1)));
+            let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
             let when = FreezeTime::Between {
                 from: w.now,
                 until: w.now.plus_ms(10_000),
@@ -381,7 +386,7 @@ fn fault_occurs(fault: Fault) -> bool {
                 ),
                 Reply::Done
             );
-            w.try_claim(w.claim_of(&id)).is_ok()
+            w.try_claim(w.claim_request(&id)).is_ok()
         }
         Fault::BreakerClosesWithTime => {
             let limits = LimitRules {
@@ -395,15 +400,18 @@ fn fault_occurs(fault: Fault) -> bool {
                 },
                 Phase::Autonomous,
             );
-            let id = w.done(restart(service("shop", 1)));
-            w.grade(&id, regressed());
-            w.after_ms(61_000);
-            w.read();
-            matches!(w.propose(limit(service("shop", 2))).1, Ruling::Permitted)
+            let id = w.propose_and_apply(restart_proposal(service("shop", 1)));
+            w.grade(&id, regressed_outcome());
+            w.advance_ms(61_000);
+            w.advance_and_post_facts();
+            matches!(
+                w.propose(memory_limit_proposal(service("shop", 2))).1,
+                Ruling::Permitted
+            )
         }
         Fault::ApprovalOfAnotherDigest => {
             w = World::with(settings(), Phase::Assist);
-            let (entry, _) = w.propose(limit(service("shop", 1)));
+            let (entry, _) = w.propose(memory_limit_proposal(service("shop", 1)));
             let (digest, stop_epoch) = (Digest::of(b"another"), w.stop_epoch());
             w.send(
                 &human(),
@@ -426,15 +434,18 @@ fn fault_occurs(fault: Fault) -> bool {
                 },
                 Phase::Autonomous,
             );
-            let id = w.done(limit(service("shop", 1)));
-            w.after_ms(11_000);
-            w.grade(&id, recovered());
-            w.read();
-            matches!(w.propose(limit(service("shop", 1))).1, Ruling::Permitted)
+            let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
+            w.advance_ms(11_000);
+            w.grade(&id, recovered_outcome());
+            w.advance_and_post_facts();
+            matches!(
+                w.propose(memory_limit_proposal(service("shop", 1))).1,
+                Ruling::Permitted
+            )
         }
         Fault::FactsAgedByArrival => {
             let read = w.facts.clone();
-            w.after_ms(8_000);
+            w.advance_ms(8_000);
             let late = ClusterFacts {
                 seq: read.seq + 1,
                 ..read
@@ -445,25 +456,31 @@ fn fault_occurs(fault: Fault) -> bool {
                     facts: Box::new(late),
                 },
             );
-            w.after_ms(8_000);
-            matches!(w.propose(limit(service("shop", 1))).1, Ruling::Permitted)
+            w.advance_ms(8_000);
+            matches!(
+                w.propose(memory_limit_proposal(service("shop", 1))).1,
+                Ruling::Permitted
+            )
         }
         Fault::PermitReused => {
-            let id = w.permitted(limit(service("shop", 1)));
+            let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
             w.claim(&id);
-            w.try_claim(w.claim_of(&id)).is_ok()
+            w.try_claim(w.claim_request(&id)).is_ok()
         }
         Fault::GuardIgnored => {
             w.facts.services.get_mut(&service("shop", 1)).unwrap().guard = Guard::ClusterDns;
-            w.read();
-            matches!(w.propose(limit(service("shop", 1))).1, Ruling::Permitted)
+            w.advance_and_post_facts();
+            matches!(
+                w.propose(memory_limit_proposal(service("shop", 1))).1,
+                Ruling::Permitted
+            )
         }
         Fault::GuardOnlyAtProposal => {
-            let id = w.permitted(limit(service("shop", 1)));
+            let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
             w.facts.services.get_mut(&service("shop", 1)).unwrap().guard = Guard::ClusterDns;
-            w.read();
+            w.advance_and_post_facts();
             let claim = Command::Claim {
-                claim: w.claim_of(&id),
+                claim: w.claim_request(&id),
             };
             // The checks of `World::send` would stop the test here.
             let mut state = w.state.clone();
@@ -487,11 +504,11 @@ fn fault_occurs(fault: Fault) -> bool {
 fn each_fault_occurs_only_when_planted() {
     for fault in Fault::ALL {
         let with = {
-            let _planted = Planted::new(Some(fault));
+            let _planted = PlantedFaultGuard::new(Some(fault));
             fault_occurs(fault)
         };
         let without = {
-            let _planted = Planted::new(None);
+            let _planted = PlantedFaultGuard::new(None);
             fault_occurs(fault)
         };
         assert_eq!((with, without), (true, false), "{fault:?}");

@@ -1,5 +1,5 @@
-//! Later versions decide like the release that introduced a rule level, and they read and write
-//! stored data byte for byte.
+//! Checks that this version makes the same decisions as the release that introduced each rule
+//! level, and reads and writes the same bytes.
 //!
 //! A recording is a log of commands with digests of the answers and states, as compressed lines of
 //! JSON. The release of each level made its own recording. Before a release with a new level,
@@ -19,7 +19,7 @@ use acts::CheckedWorld;
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
-use moves::{Act, act, with_pauses};
+use moves::{Move, arbitrary_move, insert_pauses_before_readings};
 use picket_core::action::Digest;
 use picket_core::coordination::{Attributed, Command, Request};
 use picket_core::foreign::ForeignEvidence;
@@ -39,8 +39,8 @@ use std::path::{Path, PathBuf};
 use world::*;
 
 /// Number of random runs in a recording, and of moves in each run.
-const RUNS: u8 = 6;
-const MOVES: usize = 150;
+const RUNS_PER_RECORDING: u8 = 6;
+const MOVES_PER_RUN: usize = 150;
 
 /// A line of a recording.
 #[derive(Serialize, Deserialize)]
@@ -57,12 +57,12 @@ enum Line {
 }
 
 /// A group that applies the commands of a recording.
-struct Group {
+struct ReplayedGroup {
     state: State,
     answers: Vec<u8>,
 }
 
-impl Group {
+impl ReplayedGroup {
     fn new(settings: Settings) -> Self {
         Self {
             state: State::new(settings),
@@ -85,7 +85,7 @@ impl Group {
 
 /// Sends the commands that the random moves do not contain.
 fn send_remaining_commands(world: &mut World) {
-    let proposal = limit(service("shop", 7));
+    let proposal = memory_limit_proposal(service("shop", 7));
     let question = rule_question(&world.state, &proposal);
     let answer = RuleAnswer {
         policy_version: 0,
@@ -127,7 +127,7 @@ fn send_remaining_commands(world: &mut World) {
         .map(|entry| entry.id.clone());
     let acts = claimed
         .iter()
-        .map(|entry| world.journaled(entry, Some(applied())))
+        .map(|entry| world.journal_record(entry, Some(applied_report())))
         .collect();
     let (observer_epoch, actuator_epoch) = (world.observer, world.actuator);
     let agent = Principal::Agent(AgentKind::Sre);
@@ -201,7 +201,7 @@ fn send_remaining_commands(world: &mut World) {
 }
 
 /// Plays one random run.
-fn run(seed: u8) -> World {
+fn play_random_run(seed: u8) -> World {
     let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &[seed; 32]);
     let mut runner = TestRunner::new_with_rng(
         Config {
@@ -210,14 +210,14 @@ fn run(seed: u8) -> World {
         },
         rng,
     );
-    let acts = prop::collection::vec(act(), MOVES)
+    let acts = prop::collection::vec(arbitrary_move(), MOVES_PER_RUN)
         .new_tree(&mut runner)
         .unwrap()
         .current();
     let mut watched = CheckedWorld::new(World::with(settings(), Phase::Autonomous));
-    for act in with_pauses(acts) {
+    for act in insert_pauses_before_readings(acts) {
         // A restore starts with a state that no log contains.
-        if !matches!(act, Act::Restore | Act::Lost) {
+        if !matches!(act, Move::Restore | Move::RestoreAfterLostClaims) {
             watched.step(&act);
         }
     }
@@ -225,7 +225,7 @@ fn run(seed: u8) -> World {
     watched.w
 }
 
-fn folder() -> PathBuf {
+fn recordings_dir() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/recorded")
 }
 
@@ -235,9 +235,9 @@ fn record() {
     let mut text = String::new();
     let mut put = |line: &Line| text += &(serde_json::to_string(line).unwrap() + "\n");
     let mut level = RuleLevel::FIRST;
-    for seed in 0..RUNS {
-        let world = run(seed);
-        let mut group = Group::new(settings());
+    for seed in 0..RUNS_PER_RECORDING {
+        let world = play_random_run(seed);
+        let mut group = ReplayedGroup::new(settings());
         put(&Line::Founded(Box::new(settings())));
         for (said, at) in &world.log {
             group.apply(said, *at);
@@ -249,18 +249,18 @@ fn record() {
         );
         put(&group.digests());
         level = group.state.rule_level();
-        if seed == RUNS - 1 {
+        if seed == RUNS_PER_RECORDING - 1 {
             put(&Line::Snapshot(Box::new(group.state)));
         }
     }
-    let path = folder().join(format!("level-{}.jsonl.gz", level.0));
+    let path = recordings_dir().join(format!("level-{}.jsonl.gz", level.0));
     let mut file = GzEncoder::new(std::fs::File::create(path).unwrap(), Compression::best());
     file.write_all(text.as_bytes()).unwrap();
     file.finish().unwrap();
 }
 
 /// Returns the name of a command as the log contains it.
-fn name(request: &Request) -> String {
+fn command_name(request: &Request) -> String {
     serde_json::to_value(request).unwrap()["command"]["command"]
         .as_str()
         .unwrap()
@@ -273,7 +273,7 @@ fn replay(path: &Path) -> (RuleLevel, BTreeSet<String>) {
         .read_to_string(&mut text)
         .unwrap();
     let mut commands = BTreeSet::new();
-    let mut group = Group::new(settings());
+    let mut group = ReplayedGroup::new(settings());
     for (number, written) in (1..).zip(text.lines()) {
         let line: Line = serde_json::from_str(written).unwrap();
         let place = format!("{}:{number}", path.display());
@@ -283,10 +283,10 @@ fn replay(path: &Path) -> (RuleLevel, BTreeSet<String>) {
             written.split_at(written.len().min(300)).0
         );
         match line {
-            Line::Founded(settings) => group = Group::new(*settings),
+            Line::Founded(settings) => group = ReplayedGroup::new(*settings),
             Line::Said(said, at) => {
                 group.apply(&said, at);
-                commands.insert(name(&said.request));
+                commands.insert(command_name(&said.request));
             }
             is @ Line::Digests { .. } => {
                 assert_eq!(
@@ -302,7 +302,7 @@ fn replay(path: &Path) -> (RuleLevel, BTreeSet<String>) {
 }
 
 #[test]
-fn every_released_level_is_decided_as_it_was() {
+fn recorded_logs_replay_identically_at_every_released_level() {
     // The number of different commands that existed at each level.
     for (level, commands) in [
         (RuleLevel::FIRST, 33),
@@ -311,7 +311,7 @@ fn every_released_level_is_decided_as_it_was() {
         (RuleLevel::FOURTH, 35),
         (RuleLevel::FIFTH, 35),
     ] {
-        let path = folder().join(format!("level-{}.jsonl.gz", level.0));
+        let path = recordings_dir().join(format!("level-{}.jsonl.gz", level.0));
         let (reached, said) = replay(&path);
         assert_eq!((reached, said.len()), (level, commands), "{said:?}");
     }

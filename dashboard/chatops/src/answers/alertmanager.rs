@@ -1,6 +1,6 @@
 //! Reads and silences alerts through version 2 of the Alertmanager API.
 
-use super::settings::{SilenceSettings, endpoint_url, server_url};
+use super::settings::{SilenceSettings, endpoint_url, parse_server_url};
 use crate::http::{Http, Reply};
 use picket_core::ports::{PortError, PortResult};
 use picket_core::secret::Secret;
@@ -41,7 +41,7 @@ impl Alertmanager {
             PortError::refused(format!("chatops.answers.silences.{key}"), why)
         };
         let has_token = !settings.token_file.is_empty();
-        let url = server_url(&settings.url, has_token).map_err(|why| refused("url", why))?;
+        let url = parse_server_url(&settings.url, has_token).map_err(|why| refused("url", why))?;
         let token = has_token
             .then(|| TokenFile::open(&settings.token_file))
             .transpose()
@@ -64,7 +64,7 @@ impl Alertmanager {
     ///
     /// # Errors
     /// Same as [`Http::get`].
-    pub async fn firing(&self, name: &str) -> PortResult<Vec<Labels>> {
+    pub async fn firing_alerts(&self, name: &str) -> PortResult<Vec<Labels>> {
         let name = name
             .replace('\\', "\\\\")
             .replace('"', "\\\"")

@@ -1,7 +1,7 @@
 //! Records the answers that were sent in a small file, so that they are not repeated after a
 //! restart.
 
-use crate::bridge::sent_log::replace;
+use crate::bridge::sent_log::replace_file_atomically;
 use picket_core::ports::{PortError, PortResult};
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ use std::sync::{Mutex, PoisonError};
 const ANSWERS_MAX: usize = 4096;
 /// Maximum number of answers of one kind to one incident. It limits the messages if the diagnosis
 /// keeps changing.
-const PER_INCIDENT_MAX: usize = 3;
+const ANSWERS_PER_INCIDENT_MAX: usize = 3;
 
 /// The record of sent answers.
 #[derive(Debug)]
@@ -30,7 +30,7 @@ impl AnswerLog {
     /// # Errors
     /// `Unavailable` if the file cannot be read, `Damaged` if its content is invalid.
     pub fn open(path: PathBuf) -> PortResult<Self> {
-        let answers = read(&path)?;
+        let answers = read_json_or_default(&path)?;
         Ok(Self {
             path,
             answers: Mutex::new(answers),
@@ -48,7 +48,7 @@ impl AnswerLog {
             .peekable();
         same.peek().is_some()
             && (same.clone().any(|(_, _, known)| known == verdict)
-                || same.count() >= PER_INCIDENT_MAX)
+                || same.count() >= ANSWERS_PER_INCIDENT_MAX)
     }
 
     /// Records an answer. If the file cannot be written, the record remains in memory.
@@ -61,12 +61,14 @@ impl AnswerLog {
         while answers.len() > ANSWERS_MAX {
             answers.pop_front();
         }
-        write(&self.path, &*answers)
+        write_json(&self.path, &*answers)
     }
 }
 
 /// Reads a JSON file. Returns the default value if the file does not exist.
-pub(super) fn read<T: serde::de::DeserializeOwned + Default>(path: &Path) -> PortResult<T> {
+pub(super) fn read_json_or_default<T: serde::de::DeserializeOwned + Default>(
+    path: &Path,
+) -> PortResult<T> {
     match std::fs::read(path) {
         Ok(bytes) => serde_json::from_slice(&bytes).map_err(|e| PortError::Damaged {
             what: path.display().to_string(),
@@ -80,13 +82,13 @@ pub(super) fn read<T: serde::de::DeserializeOwned + Default>(path: &Path) -> Por
     }
 }
 
-pub(super) fn write<T: serde::Serialize>(path: &Path, value: &T) -> PortResult<()> {
+pub(super) fn write_json<T: serde::Serialize>(path: &Path, value: &T) -> PortResult<()> {
     let failed = |why: String| PortError::Unavailable {
         what: path.display().to_string(),
         why,
     };
     let bytes = serde_json::to_vec(value).map_err(|e| failed(e.to_string()))?;
-    replace(path, &bytes).map_err(|e| failed(e.to_string()))
+    replace_file_atomically(path, &bytes).map_err(|e| failed(e.to_string()))
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Sends an answer to the alerts of an incident.
-pub trait Answer: Send + Sync + 'static {
+pub trait AnswerSender: Send + Sync + 'static {
     /// The name of the receiver in metrics and in the record of answers.
     const TO: &'static str;
 
@@ -24,7 +24,7 @@ pub trait Answer: Send + Sync + 'static {
 
 /// The delays of an [`Answerer`].
 #[derive(Copy, Clone, Debug)]
-pub struct Pace {
+pub struct AnswerDelays {
     /// Time between two reads of the incidents.
     pub poll_interval: Duration,
     /// How long a diagnosis must stay unchanged before it is sent. The first diagnosis is often
@@ -34,7 +34,7 @@ pub struct Pace {
     pub failures: RetryLimits,
 }
 
-impl Default for Pace {
+impl Default for AnswerDelays {
     fn default() -> Self {
         // About twenty minutes in total.
         let failures = RetryLimits {
@@ -54,7 +54,7 @@ impl Default for Pace {
 const BUS_DEADLINE: Duration = Duration::from_secs(10);
 /// Maximum number of waiting findings. If there are more, those of the newest incidents are
 /// dropped.
-const WAITING_MAX: usize = 500;
+const PENDING_ANSWERS_MAX: usize = 500;
 
 struct PendingAnswer {
     finding: Finding,
@@ -62,19 +62,19 @@ struct PendingAnswer {
     tried: u32,
 }
 
-/// Follows the incidents and sends one kind of answer.
+/// Polls the bus for diagnosed incidents and sends each diagnosis to one receiver, such as Grafana.
 pub struct Answerer<B, A> {
     bus: B,
     answer: A,
     answer_log: Arc<AnswerLog>,
-    pace: Pace,
+    pace: AnswerDelays,
     revision: u64,
     waiting: BTreeMap<IncidentId, PendingAnswer>,
 }
 
-impl<B: Bus, A: Answer> Answerer<B, A> {
+impl<B: Bus, A: AnswerSender> Answerer<B, A> {
     #[must_use]
-    pub const fn new(bus: B, answer: A, answer_log: Arc<AnswerLog>, pace: Pace) -> Self {
+    pub const fn new(bus: B, answer: A, answer_log: Arc<AnswerLog>, pace: AnswerDelays) -> Self {
         Self {
             bus,
             answer,
@@ -91,14 +91,14 @@ impl<B: Bus, A: Answer> Answerer<B, A> {
         ticker.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             ticker.tick().await;
-            if let Err(error) = self.poll().await {
+            if let Err(error) = self.poll_incidents().await {
                 tracing::warn!(%error, to = A::TO, "cannot read incidents; retrying");
             }
-            self.answer_due().await;
+            self.send_due_answers().await;
         }
     }
 
-    async fn poll(&mut self) -> PortResult<()> {
+    async fn poll_incidents(&mut self) -> PortResult<()> {
         let news = tokio::time::timeout(
             BUS_DEADLINE,
             self.bus.latest(IncidentRecord::TOPIC_PREFIX, self.revision),
@@ -113,12 +113,12 @@ impl<B: Bus, A: Answer> Answerer<B, A> {
             let Ok(record) = serde_json::from_slice::<IncidentRecord>(&value.value) else {
                 continue;
             };
-            self.schedule(record.incident.id.clone(), Finding::of(&record));
+            self.schedule_answer(record.incident.id.clone(), Finding::of(&record));
         }
         Ok(())
     }
 
-    fn schedule(&mut self, id: IncidentId, finding: Option<Finding>) {
+    fn schedule_answer(&mut self, id: IncidentId, finding: Option<Finding>) {
         let new = finding.filter(|finding| {
             !self
                 .answer_log
@@ -128,7 +128,7 @@ impl<B: Bus, A: Answer> Answerer<B, A> {
             self.waiting.remove(&id);
             return;
         };
-        let is_full = self.waiting.len() >= WAITING_MAX;
+        let is_full = self.waiting.len() >= PENDING_ANSWERS_MAX;
         match self.waiting.get_mut(&id) {
             Some(waiting) if waiting.finding.verdict == finding.verdict => {
                 waiting.finding = finding
@@ -145,7 +145,7 @@ impl<B: Bus, A: Answer> Answerer<B, A> {
         }
     }
 
-    async fn answer_due(&mut self) {
+    async fn send_due_answers(&mut self) {
         let now = Instant::now();
         let due: Vec<IncidentId> = self
             .waiting

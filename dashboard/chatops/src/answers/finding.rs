@@ -1,14 +1,14 @@
 //! The diagnosis of an incident that includes alerts.
 
 use crate::summary::Summary;
-use crate::text::clean;
+use crate::text::sanitize_line;
 use picket_core::anomaly::Anomaly;
 use picket_core::diagnosis::{Abstention, Verdict};
 use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::incident_record::IncidentRecord;
 
 /// Maximum number of alert names that an answer searches for.
-const NAMES_MAX: usize = 8;
+const ALERT_NAMES_MAX: usize = 8;
 const SENTENCE_CHARS_MAX: usize = 1500;
 
 /// A diagnosis to send as an answer to alerts.
@@ -44,7 +44,7 @@ impl Finding {
         Some(Self {
             incident: incident.clone(),
             verdict,
-            sentence: clean(&diagnosis.sentence, SENTENCE_CHARS_MAX),
+            sentence: sanitize_line(&diagnosis.sentence, SENTENCE_CHARS_MAX),
         })
     }
 
@@ -58,7 +58,7 @@ impl Finding {
             .iter()
             .filter_map(Anomaly::alert_name)
         {
-            if !name.is_empty() && !names.contains(&name) && names.len() < NAMES_MAX {
+            if !name.is_empty() && !names.contains(&name) && names.len() < ALERT_NAMES_MAX {
                 names.push(name);
             }
         }
@@ -76,11 +76,11 @@ impl Finding {
     #[must_use]
     pub fn summary(&self) -> Summary {
         Summary {
-            title: clean(&format!("Picket on {}", self.incident.service), 140),
+            title: sanitize_line(&format!("Picket on {}", self.incident.service), 140),
             body: self.sentence.clone(),
             facts: Vec::new(),
             until: None,
-            footer: clean(
+            footer: sanitize_line(
                 &format!("{}, incident {}", self.incident.severity, self.incident.id),
                 200,
             ),

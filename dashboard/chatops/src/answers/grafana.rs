@@ -1,10 +1,10 @@
 //! Adds diagnoses to Grafana as annotations of the organisation (Grafana, "Annotations HTTP API").
 
-use super::answerer::Answer;
+use super::answerer::AnswerSender;
 use super::finding::Finding;
-use super::settings::{GrafanaSettings, endpoint_url, server_url};
+use super::settings::{GrafanaSettings, endpoint_url, parse_server_url};
 use crate::http::Http;
-use crate::text::escaped;
+use crate::text::escape_and_truncate;
 use picket_core::action::Digest;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::secret::Secret;
@@ -13,7 +13,7 @@ use reqwest::Url;
 use serde_json::{Value, json};
 
 const SERVICE_NAME: &str = "Grafana's annotations";
-const TEXT_MAX: usize = 2000;
+const ANNOTATION_LENGTH_MAX: usize = 2000;
 /// Number of hex digits in the tag that identifies an annotation.
 const TAG_DIGITS: usize = 16;
 
@@ -34,14 +34,14 @@ impl GrafanaAnnotations {
         let refused = |key: &str, why: String| {
             PortError::refused(format!("chatops.answers.grafana.{key}"), why)
         };
-        let url = server_url(&settings.url, true).map_err(|why| refused("url", why))?;
+        let url = parse_server_url(&settings.url, true).map_err(|why| refused("url", why))?;
         let token = TokenFile::open(&settings.token_file)
             .map_err(|e| refused("token_file", e.to_string()))?;
         Ok(Self { http, url, token })
     }
 }
 
-impl Answer for GrafanaAnnotations {
+impl AnswerSender for GrafanaAnnotations {
     const TO: &'static str = "grafana";
 
     async fn answer(&self, finding: &Finding) -> PortResult<()> {
@@ -78,9 +78,9 @@ impl Answer for GrafanaAnnotations {
             tags.push(format!("namespace:{}", service.namespace));
         }
         // Grafana renders the text as HTML.
-        let text = escaped(
+        let text = escape_and_truncate(
             &format!("{} ({})", finding.sentence, incident.id),
-            TEXT_MAX,
+            ANNOTATION_LENGTH_MAX,
             |c| match c {
                 '&' => Some("&amp;"),
                 '<' => Some("&lt;"),

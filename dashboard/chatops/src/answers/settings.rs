@@ -64,7 +64,7 @@ impl AnswerSettings {
 ///
 /// # Errors
 /// Returns why the address is invalid, without quoting it.
-pub fn server_url(text: &str, has_token: bool) -> Result<Url, String> {
+pub fn parse_server_url(text: &str, has_token: bool) -> Result<Url, String> {
     let url = Url::parse(text).map_err(|e| format!("is not a valid URL: {e}"))?;
     let is_plain = url.username().is_empty()
         && url.password().is_none()
@@ -100,15 +100,15 @@ mod tests {
 
     #[test]
     fn token_requires_https_except_on_loopback() {
-        assert!(server_url("http://alertmanager.monitoring.svc:9093", false).is_ok());
-        assert!(server_url("http://127.0.0.1:3000/grafana/", true).is_ok());
+        assert!(parse_server_url("http://alertmanager.monitoring.svc:9093", false).is_ok());
+        assert!(parse_server_url("http://127.0.0.1:3000/grafana/", true).is_ok());
         for (bad, has_token) in [
             ("http://grafana.monitoring.svc", true),
             ("grafana:3000", false),
             ("https://a:b@c", false),
             ("ftp://a", false),
         ] {
-            assert!(server_url(bad, has_token).is_err(), "{bad}");
+            assert!(parse_server_url(bad, has_token).is_err(), "{bad}");
         }
     }
 

@@ -2,14 +2,14 @@
 //! confirmed.
 
 use super::alertmanager::{Alertmanager, Labels};
-use super::answer_log::{read, write};
-use super::answerer::Answer;
+use super::answer_log::{read_json_or_default, write_json};
+use super::answerer::AnswerSender;
 use super::finding::Finding;
-use crate::dashboard_link::Dashboard;
-use crate::slack::button::{ButtonKey, Question};
+use crate::dashboard_link::DashboardLinks;
+use crate::slack::button::{ApprovalQuestion, ButtonKey};
 use crate::slack::client::SlackClient;
 use crate::slack::message;
-use crate::text::clean;
+use crate::text::sanitize_line;
 use picket_core::action::Digest;
 use picket_core::ids::{ClusterName, IncidentId, ServiceId};
 use picket_core::ports::{Bus, PortError, PortResult};
@@ -23,12 +23,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 const PROPOSALS_MAX: usize = 500;
 /// Maximum number of alerts that one confirmation silences. A person could not review a longer
 /// list.
-const ALERTS_MAX: usize = 20;
-/// Time in which a proposal can be confirmed.
-const ANSWER_MS: i64 = 12 * 3_600_000;
+const ALERTS_PER_SILENCE_MAX: usize = 20;
+/// How long a person can confirm a proposal.
+const PROPOSAL_TTL_MS: i64 = 12 * 3_600_000;
 
-/// Returns the service that an alert with these labels is about.
-pub type ServiceOf = Arc<dyn Fn(&Labels, &ClusterName) -> ServiceId + Send + Sync>;
+/// A function that maps an alert's labels and cluster to the affected service.
+pub type AlertServiceLookup = Arc<dyn Fn(&Labels, &ClusterName) -> ServiceId + Send + Sync>;
 
 /// A proposed or confirmed silence. Its JSON is published for the command line.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -71,7 +71,7 @@ impl Proposal {
                 .filter(|(label, _)| *label != "alertname")
                 .map(|(label, value)| format!("{label}={value}"))
                 .collect();
-            clean(&format!("{name} ({})", rest.join(", ")), 300)
+            sanitize_line(&format!("{name} ({})", rest.join(", ")), 300)
         };
         self.alerts.iter().map(line).collect()
     }
@@ -97,7 +97,7 @@ impl Silences {
         servers: BTreeMap<ClusterName, Alertmanager>,
         wall: Clock,
     ) -> PortResult<Self> {
-        let proposals = Mutex::new(read(&path)?);
+        let proposals = Mutex::new(read_json_or_default(&path)?);
         Ok(Self {
             path,
             servers,
@@ -122,13 +122,13 @@ impl Silences {
             .cloned()
     }
 
-    fn save(&self, proposal: Proposal) -> PortResult<()> {
+    fn save_proposal(&self, proposal: Proposal) -> PortResult<()> {
         let mut proposals = self.lock();
         proposals.retain(|known| known.incident != proposal.incident);
         proposals.push(proposal);
         let too_many = proposals.len().saturating_sub(PROPOSALS_MAX);
         proposals.drain(..too_many);
-        write(&self.path, &*proposals)
+        write_json(&self.path, &*proposals)
     }
 
     /// Silences the alerts of a proposal in a person's name.
@@ -158,7 +158,7 @@ impl Silences {
                     .to_owned(),
             ));
         }
-        if now.0 - proposal.made_at > ANSWER_MS {
+        if now.0 - proposal.made_at > PROPOSAL_TTL_MS {
             return Err(refused(
                 "it was proposed more than twelve hours ago".to_owned(),
             ));
@@ -177,7 +177,7 @@ impl Silences {
             .filter_map(|labels| labels.get("alertname"))
             .collect::<BTreeSet<_>>()
         {
-            firing.extend(server.firing(name).await?);
+            firing.extend(server.firing_alerts(name).await?);
         }
         // Skip alerts that have ended or that an earlier attempt has silenced.
         let left: Vec<_> = proposal
@@ -200,7 +200,7 @@ impl Silences {
         proposal.silenced_by = Some(by.to_owned());
         proposal.failed = None;
         tracing::info!(%incident, by, alerts = proposal.alerts.len(), "alerts are silenced");
-        if let Err(error) = self.save(proposal.clone()) {
+        if let Err(error) = self.save_proposal(proposal.clone()) {
             tracing::error!(%error, "cannot record a confirmed silence; after a restart it could be confirmed again");
         }
         Ok(proposal)
@@ -212,21 +212,25 @@ impl Silences {
 pub struct SilenceProposals<B> {
     pub bus: B,
     pub silences: Arc<Silences>,
-    pub service_of: ServiceOf,
+    pub service_of: AlertServiceLookup,
     /// The Slack client, and the key that signs the buttons.
     pub slack: Option<(Arc<SlackClient>, Option<ButtonKey>)>,
-    pub dashboard: Dashboard,
-    /// The run clock, which determines when buttons expire.
+    pub dashboard: DashboardLinks,
+    /// The mesh's clock, which a demo may speed up. Buttons expire by this clock.
     pub clock: Clock,
 }
 
 impl<B: Bus + 'static> SilenceProposals<B> {
     /// Returns the firing alerts of an incident.
-    async fn alerts(&self, finding: &Finding, server: &Alertmanager) -> PortResult<Vec<Labels>> {
+    async fn find_firing_alerts(
+        &self,
+        finding: &Finding,
+        server: &Alertmanager,
+    ) -> PortResult<Vec<Labels>> {
         let cluster = &finding.incident.service.cluster;
         let mut found = Vec::new();
         for name in finding.alert_names() {
-            let firing = server.firing(name).await?;
+            let firing = server.firing_alerts(name).await?;
             let is_meant = |labels: &&Labels| {
                 finding
                     .incident
@@ -243,12 +247,12 @@ impl<B: Bus + 'static> SilenceProposals<B> {
                 (meant, _) => found.extend(meant),
             }
         }
-        found.truncate(ALERTS_MAX);
+        found.truncate(ALERTS_PER_SILENCE_MAX);
         Ok(found)
     }
 }
 
-impl<B: Bus + 'static> Answer for SilenceProposals<B> {
+impl<B: Bus + 'static> AnswerSender for SilenceProposals<B> {
     const TO: &'static str = "silence";
 
     async fn answer(&self, finding: &Finding) -> PortResult<()> {
@@ -257,7 +261,7 @@ impl<B: Bus + 'static> Answer for SilenceProposals<B> {
         let Some(server) = self.silences.servers.get(&incident.service.cluster) else {
             return Ok(());
         };
-        let alerts = self.alerts(finding, server).await?;
+        let alerts = self.find_firing_alerts(finding, server).await?;
         if alerts.is_empty() {
             return Err(PortError::NotFound {
                 what: format!(
@@ -276,19 +280,19 @@ impl<B: Bus + 'static> Answer for SilenceProposals<B> {
             silenced_by: None,
             failed: None,
         };
-        self.silences.save(proposal.clone())?;
-        publish(&self.bus, &proposal).await?;
+        self.silences.save_proposal(proposal.clone())?;
+        publish_proposal(&self.bus, &proposal).await?;
         let Some((client, key)) = &self.slack else {
             return Ok(());
         };
-        let question = Question {
+        let question = ApprovalQuestion {
             entry: incident.id.as_str().into(),
             digest: proposal.digest.clone(),
             stop_epoch: 0,
-            expires: (self.clock)().plus_ms(ANSWER_MS),
+            expires: (self.clock)().plus_ms(PROPOSAL_TTL_MS),
         };
         let button = key.as_ref().map(|key| (key, &question));
-        let posted = message::silence(
+        let posted = message::silence_proposal_message(
             &proposal,
             &finding.sentence,
             button,
@@ -299,7 +303,7 @@ impl<B: Bus + 'static> Answer for SilenceProposals<B> {
 }
 
 /// Publishes a proposal for the command line.
-pub(super) async fn publish<B: Bus>(bus: &B, proposal: &Proposal) -> PortResult<()> {
+pub(super) async fn publish_proposal<B: Bus>(bus: &B, proposal: &Proposal) -> PortResult<()> {
     let value = serde_json::to_vec(proposal).map_err(|e| PortError::Damaged {
         what: "the proposal".to_owned(),
         why: e.to_string(),

@@ -3,7 +3,7 @@
 //! the bus can publish there, so a confirmation counts only if it is signed with the key of a
 //! person's certificate.
 
-use super::silence::{Silences, publish};
+use super::silence::{Silences, publish_proposal};
 use picket_core::action::Digest;
 use picket_core::ids::{IncidentId, Principal};
 use picket_core::ports::{Bus, PortError, PortResult};
@@ -16,10 +16,10 @@ use std::time::Duration;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Ignore older confirmations. They were sent to an earlier process, or while this one was not
 /// running.
-const ANSWER_WITHIN_MS: i64 = 60_000;
+const CONFIRMATION_AGE_MAX_MS: i64 = 60_000;
 
-/// Returns who has signed a statement, or why the signature does not count.
-pub type SignerOf = Arc<dyn Fn(&[u8], &str) -> Result<Principal, String> + Send + Sync>;
+/// A function that verifies the signature of a statement and returns the signer.
+pub type SignatureVerifier = Arc<dyn Fn(&[u8], &str) -> Result<Principal, String> + Send + Sync>;
 
 /// A person's confirmation of a proposal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,7 +31,7 @@ pub struct SilenceRequest {
     pub by: String,
     /// Wall-clock time of the confirmation, in milliseconds.
     pub at: i64,
-    /// The person's signature under [`SilenceRequest::statement`].
+    /// The person's signature of [`SilenceRequest::statement`].
     #[serde(default)]
     pub signature: String,
 }
@@ -51,7 +51,7 @@ impl SilenceRequest {
     }
 
     /// Returns the person who has signed the confirmation.
-    fn signer(&self, signer_of: &SignerOf) -> PortResult<Principal> {
+    fn signer(&self, signer_of: &SignatureVerifier) -> PortResult<Principal> {
         let refused = |why: String| PortError::refused("the confirmation", why);
         if self.signature.is_empty() {
             return Err(refused(
@@ -71,7 +71,7 @@ pub struct SilenceRequests<B> {
     pub bus: B,
     pub silences: Arc<Silences>,
     pub wall: Clock,
-    pub signer_of: SignerOf,
+    pub signer_of: SignatureVerifier,
 }
 
 impl<B: Bus> SilenceRequests<B> {
@@ -82,13 +82,13 @@ impl<B: Bus> SilenceRequests<B> {
         let mut revision = 0;
         loop {
             ticker.tick().await;
-            if let Err(error) = self.poll(&mut revision).await {
+            if let Err(error) = self.poll_confirmations(&mut revision).await {
                 tracing::warn!(%error, "cannot read silence confirmations; retrying");
             }
         }
     }
 
-    async fn poll(&self, revision: &mut u64) -> PortResult<()> {
+    async fn poll_confirmations(&self, revision: &mut u64) -> PortResult<()> {
         for value in self
             .bus
             .latest(SilenceRequest::TOPIC_PREFIX, *revision)
@@ -98,7 +98,7 @@ impl<B: Bus> SilenceRequests<B> {
             *revision = (*revision).max(value.revision);
             let Some(request) = request
                 .ok()
-                .filter(|request| ((self.wall)().0 - request.at).abs() <= ANSWER_WITHIN_MS)
+                .filter(|request| ((self.wall)().0 - request.at).abs() <= CONFIRMATION_AGE_MAX_MS)
             else {
                 continue;
             };
@@ -121,7 +121,7 @@ impl<B: Bus> SilenceRequests<B> {
                 }
                 (Err(_), None) => continue,
             };
-            publish(&self.bus, &updated).await?;
+            publish_proposal(&self.bus, &updated).await?;
         }
         Ok(())
     }

@@ -1,9 +1,9 @@
 //! Sends a diagnosis to Slack as a reply to the message in which Alertmanager or Grafana posted the
 //! alert (Slack, "conversations.history").
 
-use super::answerer::Answer;
+use super::answerer::AnswerSender;
 use super::finding::Finding;
-use crate::dashboard_link::Dashboard;
+use crate::dashboard_link::DashboardLinks;
 use crate::slack::client::SlackClient;
 use crate::slack::message;
 use picket_core::ports::{PortError, PortResult};
@@ -12,21 +12,21 @@ use std::sync::Arc;
 use tokio::sync::OnceCell;
 
 /// Search this far before the start of the incident, because the alert's message may be older.
-const BEFORE_MS: i64 = 10 * 60_000;
-const MESSAGES_MAX: &str = "200";
+const ALERT_SEARCH_LOOKBACK_MS: i64 = 10 * 60_000;
+const SEARCHED_MESSAGES_MAX: &str = "200";
 
 /// Sends replies in one channel.
 pub struct ThreadReplies {
     client: Arc<SlackClient>,
     channel: String,
-    dashboard: Dashboard,
+    dashboard: DashboardLinks,
     /// Picket's own bot id. Its messages are skipped, because they contain names of alerts too.
     own: OnceCell<String>,
 }
 
 impl ThreadReplies {
     #[must_use]
-    pub fn new(client: Arc<SlackClient>, channel: &str, dashboard: Dashboard) -> Self {
+    pub fn new(client: Arc<SlackClient>, channel: &str, dashboard: DashboardLinks) -> Self {
         Self {
             client,
             channel: channel.to_owned(),
@@ -35,7 +35,7 @@ impl ThreadReplies {
         }
     }
 
-    async fn own_id(&self) -> PortResult<&str> {
+    async fn own_bot_id(&self) -> PortResult<&str> {
         let ask = async || {
             Ok(self.client.read("auth.test", &[]).await?["bot_id"]
                 .as_str()
@@ -46,29 +46,34 @@ impl ThreadReplies {
     }
 }
 
-impl Answer for ThreadReplies {
+impl AnswerSender for ThreadReplies {
     const TO: &'static str = "thread";
 
     async fn answer(&self, finding: &Finding) -> PortResult<()> {
-        let own = self.own_id().await?;
-        let oldest = finding.incident.onset.plus_ms(-BEFORE_MS).to_string();
+        let own = self.own_bot_id().await?;
+        let oldest = finding
+            .incident
+            .onset
+            .plus_ms(-ALERT_SEARCH_LOOKBACK_MS)
+            .to_string();
         let asked = [
             ("channel", self.channel.as_str()),
             ("oldest", oldest.as_str()),
-            ("limit", MESSAGES_MAX),
+            ("limit", SEARCHED_MESSAGES_MAX),
         ];
         let history = self.client.read("conversations.history", &asked).await?;
         let messages = history["messages"]
             .as_array()
             .map(Vec::as_slice)
             .unwrap_or_default();
-        let thread = thread_of(messages, finding, own).ok_or_else(|| PortError::NotFound {
-            what: format!(
-                "a message in {} that names {}",
-                self.channel,
-                finding.alert_names().join(", ")
-            ),
-        })?;
+        let thread =
+            find_alert_thread(messages, finding, own).ok_or_else(|| PortError::NotFound {
+                what: format!(
+                    "a message in {} that names {}",
+                    self.channel,
+                    finding.alert_names().join(", ")
+                ),
+            })?;
         let reply = message::plain_message(
             &finding.summary(),
             self.dashboard.incident(&finding.incident.id),
@@ -79,7 +84,7 @@ impl Answer for ThreadReplies {
 
 /// Returns the thread of the newest message that names one of the alerts. Prefers messages that
 /// also name the workload.
-fn thread_of<'a>(messages: &'a [Value], finding: &Finding, own: &str) -> Option<&'a str> {
+fn find_alert_thread<'a>(messages: &'a [Value], finding: &Finding, own: &str) -> Option<&'a str> {
     let names = finding.alert_names();
     let rank = |message: &'a Value| {
         if !own.is_empty() && message["bot_id"] == own {

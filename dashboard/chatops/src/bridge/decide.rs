@@ -70,7 +70,7 @@ impl MessageKind {
 
 /// A message to send about an entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Outgoing {
+pub struct OutgoingMessage {
     pub channel: Channel,
     pub kind: MessageKind,
     pub entry: EntryId,
@@ -81,7 +81,7 @@ pub struct Outgoing {
 
 /// What an entry needs from people.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-enum Attention {
+enum AttentionNeeded {
     /// It waits for a person's approval.
     Asking,
     /// It waits for a person to look at it.
@@ -92,31 +92,38 @@ enum Attention {
     Over,
 }
 
-fn attention(entry: &LedgerEntry) -> Attention {
+fn attention_needed(entry: &LedgerEntry) -> AttentionNeeded {
     match entry.state {
-        EntryState::AwaitingApproval => Attention::Asking,
-        // Harm was found after a good grade, and it was not undone.
-        EntryState::Settled if entry.paging => Attention::Paging,
-        state if state.is_terminal() => Attention::Over,
-        EntryState::Indeterminate | EntryState::UndoFailed => Attention::Paging,
-        _ if entry.paging => Attention::Paging,
-        _ => Attention::InProgress,
+        EntryState::AwaitingApproval => AttentionNeeded::Asking,
+        // The action was first graded as successful, but later caused harm and was not undone.
+        EntryState::Settled if entry.paging => AttentionNeeded::Paging,
+        state if state.is_terminal() => AttentionNeeded::Over,
+        EntryState::Indeterminate | EntryState::UndoFailed => AttentionNeeded::Paging,
+        _ if entry.paging => AttentionNeeded::Paging,
+        _ => AttentionNeeded::InProgress,
     }
 }
 
 /// Returns true if the entry needs a person. Such messages must never be dropped silently.
 #[must_use]
 pub fn needs_person(entry: &LedgerEntry) -> bool {
-    matches!(attention(entry), Attention::Asking | Attention::Paging)
+    matches!(
+        attention_needed(entry),
+        AttentionNeeded::Asking | AttentionNeeded::Paging
+    )
 }
 
 /// Returns the messages that are still needed for an entry on all channels, in order. `now` is the
-/// run clock; a question is not asked after its deadline.
+/// time on the mesh's clock. No approval is requested after its deadline.
 #[must_use]
-pub fn decide(previous: &SentLog, entry: &LedgerEntry, now: Timestamp) -> Vec<Outgoing> {
+pub fn due_entry_messages(
+    previous: &SentLog,
+    entry: &LedgerEntry,
+    now: Timestamp,
+) -> Vec<OutgoingMessage> {
     let sent_log = previous.of(&entry.id);
     let out = |channel: Channel| {
-        move |kind: MessageKind| Outgoing {
+        move |kind: MessageKind| OutgoingMessage {
             channel,
             kind,
             entry: entry.id.clone(),
@@ -131,14 +138,16 @@ pub fn decide(previous: &SentLog, entry: &LedgerEntry, now: Timestamp) -> Vec<Ou
                 .map(out(channel)),
         );
     }
-    all.extend(alert(sent_log.and_then(|s| s.alarm), entry).map(out(Channel::PagerDuty)));
+    all.extend(
+        due_alert_message(sent_log.and_then(|s| s.alarm), entry).map(out(Channel::PagerDuty)),
+    );
     all
 }
 
 /// Returns the messages that close everything that is still open for an entry that the
 /// ledger no longer contains.
 #[must_use]
-pub fn decide_gone(previous: &SentLog, id: &EntryId) -> Vec<Outgoing> {
+pub fn due_messages_for_removed_entry(previous: &SentLog, id: &EntryId) -> Vec<OutgoingMessage> {
     let Some(sent_log) = previous.of(id) else {
         return Vec::new();
     };
@@ -151,7 +160,7 @@ pub fn decide_gone(previous: &SentLog, id: &EntryId) -> Vec<Outgoing> {
         .map(|_| (Channel::PagerDuty, MessageKind::Resolve));
     chats
         .chain(alert)
-        .map(|(channel, kind)| Outgoing {
+        .map(|(channel, kind)| OutgoingMessage {
             channel,
             kind,
             entry: id.clone(),
@@ -167,23 +176,26 @@ fn due_chat_messages(
 ) -> Vec<MessageKind> {
     let step = entry.history.len();
     let before = last.map(|t| (t.stage, t.step));
-    match (before, attention(entry)) {
-        (Some((Stage::Asked, of)), Attention::Asking) if of == step => vec![],
-        (_, Attention::Asking) if entry.deadline.is_some_and(|deadline| deadline <= now) => vec![],
-        (Some((Stage::Asked, _)), Attention::Asking) => {
+    match (before, attention_needed(entry)) {
+        (Some((Stage::Asked, of)), AttentionNeeded::Asking) if of == step => vec![],
+        (_, AttentionNeeded::Asking) if entry.deadline.is_some_and(|deadline| deadline <= now) => {
+            vec![]
+        }
+        (Some((Stage::Asked, _)), AttentionNeeded::Asking) => {
             vec![MessageKind::AskedAgain, MessageKind::Ask]
         }
-        (_, Attention::Asking) => vec![MessageKind::Ask],
-        (Some((Stage::Paged, of)), Attention::Paging) if of == step => vec![],
-        (Some((Stage::Asked, _)), Attention::Paging) => {
+        (_, AttentionNeeded::Asking) => vec![MessageKind::Ask],
+        (Some((Stage::Paged, of)), AttentionNeeded::Paging) if of == step => vec![],
+        (Some((Stage::Asked, _)), AttentionNeeded::Paging) => {
             vec![MessageKind::Answered, MessageKind::Page]
         }
-        (_, Attention::Paging) => vec![MessageKind::Page],
-        (Some((Stage::Asked | Stage::Paged, _)), Attention::InProgress) => {
+        (_, AttentionNeeded::Paging) => vec![MessageKind::Page],
+        (Some((Stage::Asked | Stage::Paged, _)), AttentionNeeded::InProgress) => {
             vec![MessageKind::Answered]
         }
-        (Some(_), Attention::Over) => vec![MessageKind::Over],
-        (None | Some((Stage::Answered, _)), Attention::InProgress) | (None, Attention::Over) => {
+        (Some(_), AttentionNeeded::Over) => vec![MessageKind::Over],
+        (None | Some((Stage::Answered, _)), AttentionNeeded::InProgress)
+        | (None, AttentionNeeded::Over) => {
             vec![]
         }
     }
@@ -191,15 +203,15 @@ fn due_chat_messages(
 
 /// An alert is open while an action has severity 1 or 2, and while a person must look at the entry.
 /// An undo belongs to its parent's alert, unless a person must look at the undo itself.
-fn alert(open: Option<Alarm>, entry: &LedgerEntry) -> Option<MessageKind> {
-    let looks = attention(entry) == Attention::Paging;
+fn due_alert_message(open: Option<Alarm>, entry: &LedgerEntry) -> Option<MessageKind> {
+    let looks = attention_needed(entry) == AttentionNeeded::Paging;
     let is_severe = entry.severity.number() <= 2
         && entry.parent.is_none()
-        && attention(entry) != Attention::Over;
+        && attention_needed(entry) != AttentionNeeded::Over;
     match open {
         None => (looks || is_severe).then_some(MessageKind::Raise),
-        // A person may have acknowledged the alert when it was only a question. Update it, because
-        // the action has gone wrong.
+        // Update the alert, because the action has gone wrong. A person may have acknowledged it
+        // while it only asked for approval.
         Some(alarm) if looks => {
             (!alarm.looks || alarm.step != entry.history.len()).then_some(MessageKind::Raise)
         }

@@ -6,16 +6,16 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{PoisonError, RwLock};
 
 /// Maximum number of ended entries. They are kept to explain late button presses.
-const ENDED_MAX: usize = 2048;
+const ENDED_ENTRIES_MAX: usize = 2048;
 /// Maximum number of entries. The coordinator keeps far fewer open.
 const ENTRIES_MAX: usize = 8192;
 
 /// The bridge updates this cache, and the button handler reads it.
 #[derive(Debug, Default)]
-pub struct EntryCache(RwLock<Entries>);
+pub struct EntryCache(RwLock<CachedEntries>);
 
 #[derive(Debug, Default)]
-struct Entries {
+struct CachedEntries {
     known: BTreeMap<EntryId, LedgerEntry>,
     over: VecDeque<EntryId>,
 }
@@ -36,7 +36,7 @@ impl EntryCache {
             entries.over.push_back(entry.id.clone());
         }
         entries.known.insert(entry.id.clone(), entry.clone());
-        while entries.over.len() > ENDED_MAX
+        while entries.over.len() > ENDED_ENTRIES_MAX
             || (entries.known.len() > ENTRIES_MAX && !entries.over.is_empty())
         {
             if let Some(oldest) = entries.over.pop_front() {

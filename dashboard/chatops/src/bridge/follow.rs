@@ -1,9 +1,9 @@
 //! Follows the ledger and queues entries on the channels that may need a message.
 
 use super::entry_cache::EntryCache;
-use super::pending::{Item, Subject};
+use super::pending::{MessageSubject, QueueItem};
 use super::queue::ChannelQueue;
-use super::sent_log::Store;
+use super::sent_log::SentLogFile;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState;
@@ -14,17 +14,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Number of ended entries to read with the whole ledger.
-const SETTLED_MAX: usize = 1000;
+const SETTLED_ENTRIES_MAX: usize = 1000;
 /// How long to wait for a change. While STOP is set or after an overflow, this is also the pause
 /// between two readings of the whole ledger.
-const WATCH_MS: u64 = 5000;
+const LEDGER_WATCH_TIMEOUT_MS: u64 = 5000;
 /// Deadline of a call to the coordinator, in addition to the time that the call waits for a change.
 const CALL_DEADLINE: Duration = Duration::from_secs(10);
 
-pub struct Follower<C> {
+pub struct LedgerFollower<C> {
     coordinator: C,
     entry_cache: Arc<EntryCache>,
-    store: Arc<Store>,
+    store: Arc<SentLogFile>,
     queues: Vec<Arc<ChannelQueue>>,
     clock: Clock,
     watch_ms: u64,
@@ -33,14 +33,14 @@ pub struct Follower<C> {
     has_followed: bool,
 }
 
-impl<C: Coordinator> Follower<C> {
+impl<C: Coordinator> LedgerFollower<C> {
     /// Creates a follower that starts by reading the whole ledger. `coordinator`
     /// must be allowed to read it.
     #[must_use]
     pub fn new(
         coordinator: C,
         entry_cache: Arc<EntryCache>,
-        store: Arc<Store>,
+        store: Arc<SentLogFile>,
         queues: Vec<Arc<ChannelQueue>>,
         clock: Clock,
     ) -> Self {
@@ -50,7 +50,7 @@ impl<C: Coordinator> Follower<C> {
             store,
             queues,
             clock,
-            watch_ms: WATCH_MS,
+            watch_ms: LEDGER_WATCH_TIMEOUT_MS,
             revision: 0,
             needs_full_read: true,
             has_followed: false,
@@ -77,7 +77,8 @@ impl<C: Coordinator> Follower<C> {
             self.coordinator.watch(self.revision, wait_ms),
         )
         .await?;
-        // Do not use `any`: the call must reach every queue, because it resets the queue's flag.
+        // Do not use `any`, which short-circuits: the call must reset the overflow flag of every
+        // queue.
         let overflowed = self
             .queues
             .iter()
@@ -94,7 +95,7 @@ impl<C: Coordinator> Follower<C> {
             BTreeSet::new()
         };
         let entries: Vec<LedgerEntry> = if self.needs_full_read {
-            with_timeout(0, "entries", self.coordinator.entries(SETTLED_MAX)).await?
+            with_timeout(0, "entries", self.coordinator.entries(SETTLED_ENTRIES_MAX)).await?
         } else {
             page.changes
                 .into_iter()
@@ -134,16 +135,16 @@ impl<C: Coordinator> Follower<C> {
                 held_back = true;
                 continue;
             }
-            self.enqueue(Subject::Entry(Box::new(entry)), stop_epoch);
+            self.enqueue(MessageSubject::Entry(Box::new(entry)), stop_epoch);
         }
         for id in gone {
-            self.enqueue(Subject::Gone(id), stop_epoch);
+            self.enqueue(MessageSubject::Gone(id), stop_epoch);
         }
         (self.revision, self.needs_full_read, self.has_followed) = (page.revision, held_back, true);
         Ok(())
     }
 
-    fn enqueue(&self, subject: Subject, stop_epoch: u64) {
+    fn enqueue(&self, subject: MessageSubject, stop_epoch: u64) {
         for queue in &self.queues {
             // Check the queue first: a worker records its messages before it finishes an item.
             let is_known = queue.has(subject.id());
@@ -154,7 +155,7 @@ impl<C: Coordinator> Follower<C> {
                     .iter()
                     .any(|out| out.channel == queue.channel());
             if needs {
-                queue.put(Item {
+                queue.put(QueueItem {
                     subject: subject.clone(),
                     stop_epoch,
                     due: None,

@@ -1,11 +1,11 @@
 //! Reports components of the mesh that are silent or failing, and workloads that are broken.
 //! Reports again when they work.
 
-use super::decide::{Channel, MessageKind, Outgoing};
-use super::pending::{Item, Subject};
+use super::decide::{Channel, MessageKind, OutgoingMessage};
+use super::pending::{MessageSubject, QueueItem};
 use super::problems::ProblemsView;
 use super::queue::ChannelQueue;
-use super::sent_log::{SentLog, Store};
+use super::sent_log::{SentLog, SentLogFile};
 use picket_core::ids::EntryId;
 use picket_core::parts::{Part, PartHealth, PartState, PartsView};
 use picket_core::time::Timestamp;
@@ -22,7 +22,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 pub struct PartUpdate {
     /// The id under which its messages are recorded, for example `part-observer-east`.
     pub id: EntryId,
-    /// The state. Times are on the run clock.
+    /// The component's health. Its timestamps use the mesh's clock, which a demo may speed up.
     pub state: PartState,
 }
 
@@ -38,19 +38,23 @@ impl From<PartState> for PartUpdate {
 /// Returns the messages that are still needed for a component: one when it has a problem, and
 /// one when it works again.
 #[must_use]
-pub fn decide_part(previous: &SentLog, update: &PartUpdate) -> Vec<Outgoing> {
+pub fn due_component_messages(previous: &SentLog, update: &PartUpdate) -> Vec<OutgoingMessage> {
     let is_broken = match update.state.standing {
         standing if standing.is_unhealthy() => Some(true),
         PartHealth::Working => Some(false),
         _ => None,
     };
-    decide_state(previous, &update.id, is_broken)
+    due_health_messages(previous, &update.id, is_broken)
 }
 
-/// Returns the messages that are still needed for something that works or is broken. `None` if that
-/// is unknown.
+/// Returns the messages that are still needed for a component or workload. `is_broken` is `None` if
+/// its health is unknown.
 #[must_use]
-pub fn decide_state(previous: &SentLog, id: &EntryId, is_broken: Option<bool>) -> Vec<Outgoing> {
+pub fn due_health_messages(
+    previous: &SentLog,
+    id: &EntryId,
+    is_broken: Option<bool>,
+) -> Vec<OutgoingMessage> {
     let sent_log = previous.of(id);
     let is_notified = |channel: Channel| match channel {
         Channel::PagerDuty => sent_log.is_some_and(|sent_log| sent_log.alarm.is_some()),
@@ -64,7 +68,7 @@ pub fn decide_state(previous: &SentLog, id: &EntryId, is_broken: Option<bool>) -
         _ => None,
     };
     let out = |channel: Channel| {
-        kind_for(channel).map(|kind| Outgoing {
+        kind_for(channel).map(|kind| OutgoingMessage {
             channel,
             kind,
             entry: id.clone(),
@@ -81,11 +85,11 @@ pub struct HealthNotifier {
     /// How long a problem of a component must last before it is reported, so that a restart causes
     /// no message.
     pub grace_period: Duration,
-    /// Returns the problems of workloads that people must know.
+    /// Returns the workload problems to report.
     pub problems: ProblemsView,
     /// The recorded messages about components and workloads. It is separate from the one for ledger
     /// entries.
-    pub store: Arc<Store>,
+    pub store: Arc<SentLogFile>,
     pub queues: Vec<Arc<ChannelQueue>>,
 }
 
@@ -108,23 +112,23 @@ impl HealthNotifier {
                 {
                     continue;
                 }
-                self.enqueue(&Subject::Part(Box::new(state.into())));
+                self.enqueue(&MessageSubject::Part(Box::new(state.into())));
             }
             for problem in (self.problems)() {
-                self.enqueue(&Subject::Problem(Box::new(problem.into())));
+                self.enqueue(&MessageSubject::Problem(Box::new(problem.into())));
             }
         }
     }
 
-    fn enqueue(&self, subject: &Subject) {
-        // These messages do not depend on the time.
+    fn enqueue(&self, subject: &MessageSubject) {
+        // Health messages have no deadline, so any timestamp gives the same result.
         let due = self
             .store
             .read(|sent_log| subject.due(sent_log, Timestamp::default()));
         for queue in &self.queues {
             // If an item is already queued, replace it, because it may be outdated.
             if queue.has(subject.id()) || due.iter().any(|out| out.channel == queue.channel()) {
-                queue.put(Item {
+                queue.put(QueueItem {
                     subject: subject.clone(),
                     stop_epoch: 0,
                     due: None,

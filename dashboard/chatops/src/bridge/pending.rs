@@ -1,9 +1,11 @@
 //! A bounded queue with the newest state of each entry, in the order in which the
 //! entries were first queued.
 
-use super::decide::{Outgoing, decide, decide_gone, needs_person};
-use super::parts::{PartUpdate, decide_part};
-use super::problems::{ProblemUpdate, decide_problem};
+use super::decide::{
+    OutgoingMessage, due_entry_messages, due_messages_for_removed_entry, needs_person,
+};
+use super::parts::{PartUpdate, due_component_messages};
+use super::problems::{ProblemUpdate, due_problem_messages};
 use super::sent_log::SentLog;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
@@ -11,9 +13,9 @@ use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, VecDeque};
 use tokio::time::Instant;
 
-/// The subject of messages.
+/// The ledger entry, component or workload problem that a message is about.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Subject {
+pub enum MessageSubject {
     /// An entry with its newest known state.
     Entry(Box<LedgerEntry>),
     /// An entry that the ledger no longer contains.
@@ -24,7 +26,7 @@ pub enum Subject {
     Problem(Box<ProblemUpdate>),
 }
 
-impl Subject {
+impl MessageSubject {
     #[must_use]
     pub fn id(&self) -> &EntryId {
         match self {
@@ -44,14 +46,15 @@ impl Subject {
         }
     }
 
-    /// Returns the messages that are still needed on all channels. `now` is the run clock.
+    /// Returns the messages that are still needed on all channels. `now` is the time on the mesh's
+    /// clock.
     #[must_use]
-    pub fn due(&self, sent_log: &SentLog, now: Timestamp) -> Vec<Outgoing> {
+    pub fn due(&self, sent_log: &SentLog, now: Timestamp) -> Vec<OutgoingMessage> {
         match self {
-            Self::Entry(entry) => decide(sent_log, entry, now),
-            Self::Gone(id) => decide_gone(sent_log, id),
-            Self::Part(update) => decide_part(sent_log, update),
-            Self::Problem(update) => decide_problem(sent_log, update),
+            Self::Entry(entry) => due_entry_messages(sent_log, entry, now),
+            Self::Gone(id) => due_messages_for_removed_entry(sent_log, id),
+            Self::Part(update) => due_component_messages(sent_log, update),
+            Self::Problem(update) => due_problem_messages(sent_log, update),
         }
     }
 
@@ -64,15 +67,15 @@ impl Subject {
         }
     }
 
-    fn states(&self) -> usize {
+    fn history_len(&self) -> usize {
         self.entry().map_or(usize::MAX, |entry| entry.history.len())
     }
 }
 
-/// A queued item.
+/// A subject that waits in a channel queue until its messages are sent.
 #[derive(Clone, Debug)]
-pub struct Item {
-    pub subject: Subject,
+pub struct QueueItem {
+    pub subject: MessageSubject,
     /// The stop epoch that was current when the entry was read.
     pub stop_epoch: u64,
     /// The item is not processed before this time.
@@ -86,10 +89,9 @@ pub enum PutOutcome {
     Queued,
     /// The item is queued, and this entry was dropped to make room.
     Evicted(EntryId),
-    /// The item was dropped, because it is not a question and the queue contains only questions.
+    /// The item was dropped: it needs no person, and the queue is full of items that do.
     Dropped,
-    /// The item is a question, but the queue contains only questions. It must be queued again
-    /// later.
+    /// The item needs a person, but the queue is full of such items. It must be queued again later.
     Full,
 }
 
@@ -98,7 +100,7 @@ pub enum PutOutcome {
 pub struct PendingItems {
     max: usize,
     order: VecDeque<EntryId>,
-    items: BTreeMap<EntryId, Item>,
+    items: BTreeMap<EntryId, QueueItem>,
 }
 
 impl PendingItems {
@@ -129,11 +131,11 @@ impl PendingItems {
     }
 
     /// Queues an item. A newer state replaces an older one and keeps its position. If the queue is
-    /// full, the oldest item that is not a question is dropped.
-    pub fn put(&mut self, item: Item) -> PutOutcome {
+    /// full, the oldest item that needs no person is dropped.
+    pub fn put(&mut self, item: QueueItem) -> PutOutcome {
         let id = item.subject.id().clone();
         if let Some(waiting) = self.items.get_mut(&id) {
-            if item.subject.states() >= waiting.subject.states() {
+            if item.subject.history_len() >= waiting.subject.history_len() {
                 *waiting = item;
             }
             return PutOutcome::Queued;
@@ -164,7 +166,7 @@ impl PendingItems {
     }
 
     /// Takes the oldest item that is due at `now`.
-    pub fn take(&mut self, now: Instant) -> Option<Item> {
+    pub fn take(&mut self, now: Instant) -> Option<QueueItem> {
         let id = self
             .order
             .iter()
@@ -183,7 +185,7 @@ impl PendingItems {
         self.items.values().filter_map(|i| i.due).min()
     }
 
-    fn remove(&mut self, id: &EntryId) -> Option<Item> {
+    fn remove(&mut self, id: &EntryId) -> Option<QueueItem> {
         self.order.retain(|waiting| waiting != id);
         self.items.remove(id)
     }

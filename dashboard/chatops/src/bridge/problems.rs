@@ -1,7 +1,7 @@
-//! Problems of workloads that people must know although no action is proposed.
+//! Workload problems that are reported to people although Picket proposes no action.
 
-use super::decide::Outgoing;
-use super::parts::decide_state;
+use super::decide::OutgoingMessage;
+use super::parts::due_health_messages;
 use super::sent_log::SentLog;
 use picket_core::ids::{EntryId, IncidentId, ServiceId};
 use picket_core::severity::Severity;
@@ -19,12 +19,12 @@ pub struct Problem {
     pub summary: String,
     /// What a person should do next.
     pub next_step: String,
-    /// When it started, on the run clock.
+    /// When the problem started, on the mesh's clock, which a demo may speed up.
     pub since: Timestamp,
     pub is_over: bool,
 }
 
-/// Returns the problems that people must know, and those that have ended since.
+/// A function that returns the problems to report, including those that have ended.
 pub type ProblemsView = Arc<dyn Fn() -> Vec<Problem> + Send + Sync>;
 
 /// A problem with the id under which its messages are recorded, for example
@@ -47,6 +47,6 @@ impl From<Problem> for ProblemUpdate {
 /// Returns the messages that are still needed for a problem: one when it starts, and one when it
 /// has ended.
 #[must_use]
-pub fn decide_problem(previous: &SentLog, update: &ProblemUpdate) -> Vec<Outgoing> {
-    decide_state(previous, &update.id, Some(!update.problem.is_over))
+pub fn due_problem_messages(previous: &SentLog, update: &ProblemUpdate) -> Vec<OutgoingMessage> {
+    due_health_messages(previous, &update.id, Some(!update.problem.is_over))
 }

@@ -2,8 +2,8 @@
 //! does not delay the others.
 
 use super::decide::{Channel, MessageKind};
-pub use super::pending::Subject;
-use super::pending::{Item, PendingItems, PutOutcome};
+pub use super::pending::MessageSubject;
+use super::pending::{PendingItems, PutOutcome, QueueItem};
 use crate::slack::client::PostRef;
 use picket_core::ids::EntryId;
 use picket_core::ports::{PortError, PortResult};
@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 /// Sends messages on one channel.
-pub trait Deliver: Send + Sync + 'static {
+pub trait ChannelSender: Send + Sync + 'static {
     fn channel(&self) -> Channel;
 
     /// Sends a message. Returns a reference for later updates, if the channel supports them. `post`
@@ -21,26 +21,26 @@ pub trait Deliver: Send + Sync + 'static {
     fn send(
         &self,
         kind: MessageKind,
-        subject: &Subject,
+        subject: &MessageSubject,
         stop_epoch: u64,
         post: Option<&PostRef>,
     ) -> impl Future<Output = PortResult<Option<PostRef>>> + Send;
 }
 
 /// Maximum number of queued entries per channel.
-pub const QUEUE_MAX: usize = 1024;
+pub const QUEUED_ENTRIES_MAX: usize = 1024;
 
 /// The queue between the bridge and a channel's worker.
 #[derive(Debug)]
 pub struct ChannelQueue {
     channel: Channel,
     max: usize,
-    inner: Mutex<Inner>,
+    inner: Mutex<QueueState>,
     wakeup: Notify,
 }
 
 #[derive(Debug)]
-struct Inner {
+struct QueueState {
     pending: PendingItems,
     /// The entry that the worker is processing. Its messages may not be recorded yet.
     in_flight: Option<EntryId>,
@@ -54,7 +54,7 @@ impl ChannelQueue {
     /// Creates a queue for at most `max` entries.
     #[must_use]
     pub fn new(channel: Channel, max: usize) -> Self {
-        let inner = Inner {
+        let inner = QueueState {
             pending: PendingItems::new(max),
             in_flight: None,
             overflowed: false,
@@ -102,10 +102,10 @@ impl ChannelQueue {
     /// Queues an item. If the queue is full, an item is dropped and counted, and the
     /// next reading of the whole ledger queues it again. If a question has to be
     /// dropped, this also logs an error.
-    pub fn put(&self, item: Item) {
+    pub fn put(&self, item: QueueItem) {
         let mut inner = self.lock();
         inner.put(self.channel, item);
-        inner.measure(self.channel);
+        inner.update_length_gauge(self.channel);
         drop(inner);
         self.wakeup.notify_one();
     }
@@ -123,7 +123,7 @@ impl ChannelQueue {
     }
 
     /// Waits for the next due item and marks it as being processed.
-    pub async fn take(&self) -> Item {
+    pub async fn take(&self) -> QueueItem {
         loop {
             let next_due = {
                 let mut inner = self.lock();
@@ -145,27 +145,27 @@ impl ChannelQueue {
 
     /// Finishes the current item. All of its messages must be recorded by now. `again` is put back
     /// at the end of the queue, unless a newer state of its entry was queued in the meantime.
-    pub fn done(&self, again: Option<Item>) {
+    pub fn done(&self, again: Option<QueueItem>) {
         let mut inner = self.lock();
         inner.in_flight = None;
         if let Some(item) = again {
             inner.put(self.channel, item);
         }
-        inner.measure(self.channel);
+        inner.update_length_gauge(self.channel);
     }
 
-    fn lock(&self) -> MutexGuard<'_, Inner> {
+    fn lock(&self) -> MutexGuard<'_, QueueState> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Inner {
-    fn measure(&self, channel: Channel) {
+impl QueueState {
+    fn update_length_gauge(&self, channel: Channel) {
         metrics::gauge!("picket_chatops_waiting", "channel" => channel.as_str())
             .set(self.pending.len() as f64);
     }
 
-    fn put(&mut self, channel: Channel, item: Item) {
+    fn put(&mut self, channel: Channel, item: QueueItem) {
         let (id, channel) = (item.subject.id().clone(), channel.as_str());
         let dropped = match self.pending.put(item) {
             PutOutcome::Queued => return,

@@ -4,7 +4,7 @@
 //! A message is recorded after it was sent. A crash in between repeats it, which is better than
 //! losing a question. For PagerDuty, the `dedup_key` makes a repetition part of the same alert.
 
-use super::decide::{Channel, MessageKind, Outgoing};
+use super::decide::{Channel, MessageKind, OutgoingMessage};
 use crate::slack::client::PostRef;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
@@ -105,7 +105,7 @@ impl SentLog {
     /// message, if it can be updated. Returns an entry whose record was removed to make room.
     pub fn record(
         &mut self,
-        sent: &Outgoing,
+        sent: &OutgoingMessage,
         looks: bool,
         post: Option<PostRef>,
     ) -> Option<EntryId> {
@@ -161,9 +161,9 @@ impl SentLog {
     }
 }
 
-/// The record with its file.
+/// A [`SentLog`] that is saved to a file after every change.
 #[derive(Debug)]
-pub struct Store {
+pub struct SentLogFile {
     path: PathBuf,
     sent_log: Mutex<SentLog>,
 }
@@ -171,7 +171,7 @@ pub struct Store {
 /// Maximum size of the file, far more than [`ENTRIES_MAX`] entries need.
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
-impl Store {
+impl SentLogFile {
     /// Opens the file, or starts with an empty record if it does not exist.
     ///
     /// # Errors
@@ -191,14 +191,14 @@ impl Store {
                 let mut bytes = Vec::new();
                 file.take(FILE_BYTES_MAX + 1)
                     .read_to_end(&mut bytes)
-                    .map_err(|e| unavailable(&path, &e))?;
+                    .map_err(|e| file_unavailable_error(&path, &e))?;
                 if bytes.len() as u64 > FILE_BYTES_MAX {
                     return Err(damaged("it is larger than 16 MiB".to_owned()));
                 }
                 serde_json::from_slice(&bytes).map_err(|e| damaged(e.to_string()))?
             }
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => SentLog::default(),
-            Err(error) => return Err(unavailable(&path, &error)),
+            Err(error) => return Err(file_unavailable_error(&path, &error)),
         };
         Ok(Self {
             path,
@@ -224,17 +224,18 @@ impl Store {
             what: self.path.display().to_string(),
             why: e.to_string(),
         })?;
-        replace(&self.path, &bytes).map_err(|e| unavailable(&self.path, &e))?;
+        replace_file_atomically(&self.path, &bytes)
+            .map_err(|e| file_unavailable_error(&self.path, &e))?;
         Ok(result)
     }
 
     /// Records a message about an entry.
     ///
     /// # Errors
-    /// Same as [`Store::change`].
+    /// Same as [`SentLogFile::change`].
     pub fn record(
         &self,
-        sent: &Outgoing,
+        sent: &OutgoingMessage,
         entry: Option<&LedgerEntry>,
         post: Option<PostRef>,
     ) -> PortResult<()> {
@@ -250,7 +251,7 @@ impl Store {
     }
 }
 
-fn unavailable(path: &Path, why: &std::io::Error) -> PortError {
+fn file_unavailable_error(path: &Path, why: &std::io::Error) -> PortError {
     PortError::Unavailable {
         what: path.display().to_string(),
         why: why.to_string(),
@@ -258,7 +259,7 @@ fn unavailable(path: &Path, why: &std::io::Error) -> PortError {
 }
 
 /// Replaces a file atomically: after a crash, it has either the old or the new content.
-pub(crate) fn replace(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
+pub(crate) fn replace_file_atomically(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
     let new = path.with_extension("new");
     let mut file = File::create(&new)?;
     file.write_all(bytes)?;

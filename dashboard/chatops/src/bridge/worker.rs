@@ -1,10 +1,10 @@
 //! Processes the queue of one channel: sends messages, records them, and backs off
 //! while the channel is down.
 
-use super::decide::{MessageKind, Outgoing};
-use super::pending::{Item, Subject};
-use super::queue::{ChannelQueue, Deliver};
-use super::sent_log::Store;
+use super::decide::{MessageKind, OutgoingMessage};
+use super::pending::{MessageSubject, QueueItem};
+use super::queue::{ChannelQueue, ChannelSender};
+use super::sent_log::SentLogFile;
 use crate::retry::RetryLimits;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Clock;
@@ -13,30 +13,30 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// The worker of one channel.
-pub struct Worker<D> {
+pub struct ChannelWorker<D> {
     /// Sends the messages.
     pub deliver: D,
     /// The queue to process.
     pub queue: Arc<ChannelQueue>,
     /// The recorded messages about ledger entries.
-    pub store: Arc<Store>,
+    pub store: Arc<SentLogFile>,
     /// The recorded messages about components and workloads.
-    pub parts: Arc<Store>,
-    /// The run clock.
+    pub parts: Arc<SentLogFile>,
+    /// The mesh's clock, which a demo may speed up. Approval deadlines use it.
     pub clock: Clock,
-    pub pauses: Pauses,
+    pub pauses: RetryDelays,
 }
 
 /// How long to wait after failures.
 #[derive(Copy, Clone, Debug)]
-pub struct Pauses {
+pub struct RetryDelays {
     /// Back-off while the channel is down.
     pub down: RetryLimits,
     /// Pause before a question that the channel refused is sent again.
     pub refused: Duration,
 }
 
-impl Default for Pauses {
+impl Default for RetryDelays {
     fn default() -> Self {
         Self {
             down: RetryLimits {
@@ -63,7 +63,7 @@ enum SendError {
     Refused(PortError),
 }
 
-impl<D: Deliver> Worker<D> {
+impl<D: ChannelSender> ChannelWorker<D> {
     /// Runs until it is dropped.
     pub async fn run(self) {
         let mut failures = 0_u32;
@@ -79,7 +79,7 @@ impl<D: Deliver> Worker<D> {
                 Err(SendError::Refused(error)) => {
                     tracing::error!(channel, entry = %item.subject.id(), %error, "channel rejected an approval request or page; retrying");
                     self.queue.set_last_error(Some(error));
-                    self.queue.done(Some(Item {
+                    self.queue.done(Some(QueueItem {
                         due: Some(Instant::now() + self.pauses.refused),
                         ..item
                     }));
@@ -110,12 +110,12 @@ impl<D: Deliver> Worker<D> {
         }
     }
 
-    async fn send_due(&self, item: &Item) -> Result<(), SendError> {
+    async fn send_due(&self, item: &QueueItem) -> Result<(), SendError> {
         for _ in 0..MESSAGES_PER_ITEM_MAX {
-            let Some(next) = self.next(&item.subject) else {
+            let Some(next) = self.next_due_message(&item.subject) else {
                 return Ok(());
             };
-            let post = self.store_of(&item.subject).read(|sent_log| {
+            let post = self.sent_log_for(&item.subject).read(|sent_log| {
                 sent_log
                     .of(&next.entry)
                     .and_then(|s| s.last_message(next.channel)?.post.clone())
@@ -131,7 +131,7 @@ impl<D: Deliver> Worker<D> {
                     | PortError::Full { .. }
                     | PortError::Timeout { .. }),
                 ) => {
-                    self.count(next.kind, "down");
+                    self.count_message(next.kind, "down");
                     return Err(SendError::Down(error));
                 }
                 Err(error)
@@ -140,7 +140,7 @@ impl<D: Deliver> Worker<D> {
                         MessageKind::Ask | MessageKind::Page | MessageKind::Raise
                     ) =>
                 {
-                    self.count(next.kind, "refused");
+                    self.count_message(next.kind, "refused");
                     return Err(SendError::Refused(error));
                 }
                 Err(error) => {
@@ -149,42 +149,47 @@ impl<D: Deliver> Worker<D> {
                     ("refused", post)
                 }
             };
-            self.count(next.kind, result);
-            self.record(&next, &item.subject, post);
+            self.count_message(next.kind, result);
+            self.record_sent_message(&next, &item.subject, post);
         }
         Ok(())
     }
 
-    fn next(&self, subject: &Subject) -> Option<Outgoing> {
+    fn next_due_message(&self, subject: &MessageSubject) -> Option<OutgoingMessage> {
         let all = self
-            .store_of(subject)
+            .sent_log_for(subject)
             .read(|sent_log| subject.due(sent_log, (self.clock)()));
         all.into_iter()
             .find(|out| out.channel == self.queue.channel())
     }
 
-    fn store_of(&self, subject: &Subject) -> &Store {
-        if matches!(subject, Subject::Part(_) | Subject::Problem(_)) {
+    fn sent_log_for(&self, subject: &MessageSubject) -> &SentLogFile {
+        if matches!(
+            subject,
+            MessageSubject::Part(_) | MessageSubject::Problem(_)
+        ) {
             &self.parts
         } else {
             &self.store
         }
     }
 
-    fn record(
+    fn record_sent_message(
         &self,
-        sent: &Outgoing,
-        subject: &Subject,
+        sent: &OutgoingMessage,
+        subject: &MessageSubject,
         post: Option<crate::slack::client::PostRef>,
     ) {
-        let noted: PortResult<()> = self.store_of(subject).record(sent, subject.entry(), post);
+        let noted: PortResult<()> = self
+            .sent_log_for(subject)
+            .record(sent, subject.entry(), post);
         if let Err(error) = noted {
             tracing::error!(%error, "cannot record a sent message; a restart will send it again");
             metrics::counter!("picket_chatops_unnoted_total").increment(1);
         }
     }
 
-    fn count(&self, kind: MessageKind, result: &'static str) {
+    fn count_message(&self, kind: MessageKind, result: &'static str) {
         let channel = self.queue.channel().as_str();
         metrics::counter!("picket_chatops_sent_total", "channel" => channel, "say" => kind.as_str(), "result" => result).increment(1);
     }

@@ -2,8 +2,8 @@
 
 use super::event;
 use crate::bridge::decide::{Channel, MessageKind};
-use crate::bridge::queue::{Deliver, Subject};
-use crate::dashboard_link::Dashboard;
+use crate::bridge::queue::{ChannelSender, MessageSubject};
+use crate::dashboard_link::DashboardLinks;
 use crate::http::{Http, parse_secure_url};
 use crate::slack::client::PostRef;
 use picket_core::ports::{PortError, PortResult};
@@ -16,7 +16,7 @@ pub struct PagerDutyDelivery {
     http: Http,
     url: Url,
     routing_key: Secret,
-    dashboard: Dashboard,
+    dashboard: DashboardLinks,
     clock: Clock,
 }
 
@@ -31,7 +31,7 @@ impl PagerDutyDelivery {
         http: Http,
         url: &str,
         routing_key: Secret,
-        dashboard: Dashboard,
+        dashboard: DashboardLinks,
         clock: Clock,
     ) -> PortResult<Self> {
         let refused = |what: &str, why: String| PortError::refused(what, why);
@@ -53,7 +53,7 @@ impl PagerDutyDelivery {
     }
 }
 
-impl Deliver for PagerDutyDelivery {
+impl ChannelSender for PagerDutyDelivery {
     fn channel(&self) -> Channel {
         Channel::PagerDuty
     }
@@ -61,22 +61,31 @@ impl Deliver for PagerDutyDelivery {
     async fn send(
         &self,
         kind: MessageKind,
-        subject: &Subject,
+        subject: &MessageSubject,
         _: u64,
         _: Option<&PostRef>,
     ) -> PortResult<Option<PostRef>> {
         let what = "PagerDuty";
         let body = match (kind, subject) {
-            (MessageKind::Raise, Subject::Entry(entry)) => {
-                event::trigger(&self.routing_key, entry, &self.dashboard, (self.clock)())
-            }
-            (MessageKind::Raise, Subject::Part(update)) => {
-                event::trigger_part(&self.routing_key, update, &self.dashboard, (self.clock)())
-            }
-            (MessageKind::Raise, Subject::Problem(update)) => {
-                event::trigger_problem(&self.routing_key, update, &self.dashboard, (self.clock)())
-            }
-            (_, subject) => event::resolve(&self.routing_key, subject.id()),
+            (MessageKind::Raise, MessageSubject::Entry(entry)) => event::entry_trigger_event(
+                &self.routing_key,
+                entry,
+                &self.dashboard,
+                (self.clock)(),
+            ),
+            (MessageKind::Raise, MessageSubject::Part(update)) => event::component_trigger_event(
+                &self.routing_key,
+                update,
+                &self.dashboard,
+                (self.clock)(),
+            ),
+            (MessageKind::Raise, MessageSubject::Problem(update)) => event::problem_trigger_event(
+                &self.routing_key,
+                update,
+                &self.dashboard,
+                (self.clock)(),
+            ),
+            (_, subject) => event::resolve_event(&self.routing_key, subject.id()),
         };
         self.http
             .post(what, &self.url, None, &body, |reply| reply.by_status(what))

@@ -3,9 +3,9 @@
 use crate::bridge::decide::MessageKind;
 use crate::bridge::parts::PartUpdate;
 use crate::bridge::problems::ProblemUpdate;
-use crate::dashboard_link::Dashboard;
+use crate::dashboard_link::DashboardLinks;
 use crate::summary::{Summary, describe_action};
-use crate::text::clean;
+use crate::text::sanitize_line;
 use picket_core::action::Digest;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
@@ -15,13 +15,13 @@ use picket_core::time::Timestamp;
 use serde_json::{Map, Value, json};
 
 /// Maximum length of `summary`.
-const SUMMARY_MAX: usize = 1024;
+const SUMMARY_LENGTH_MAX: usize = 1024;
 /// Maximum length of `dedup_key`.
-const KEY_MAX: usize = 255;
+const DEDUP_KEY_LENGTH_MAX: usize = 255;
 
 /// Returns PagerDuty's name for a severity.
 #[must_use]
-pub const fn severity(of: Severity) -> &'static str {
+pub const fn severity_name(of: Severity) -> &'static str {
     match of {
         Severity::One => "critical",
         Severity::Two => "error",
@@ -35,7 +35,7 @@ pub const fn severity(of: Severity) -> &'static str {
 #[must_use]
 pub fn dedup_key(id: &EntryId) -> String {
     let key = format!("picket-{id}");
-    if key.len() <= KEY_MAX {
+    if key.len() <= DEDUP_KEY_LENGTH_MAX {
         key
     } else {
         format!("picket-{}", Digest::of(id.as_str().as_bytes()))
@@ -44,10 +44,10 @@ pub fn dedup_key(id: &EntryId) -> String {
 
 /// Builds an event that opens an alert or updates the open one.
 #[must_use]
-pub fn trigger(
+pub fn entry_trigger_event(
     routing_key: &Secret,
     entry: &LedgerEntry,
-    dashboard: &Dashboard,
+    dashboard: &DashboardLinks,
     now: Timestamp,
 ) -> Value {
     let summary = Summary::of(MessageKind::Raise, entry, now);
@@ -66,12 +66,12 @@ pub fn trigger(
         "dedup_key": dedup_key(&entry.id),
         "client": "picket",
         "payload": {
-            "summary": clean(&summary.title, SUMMARY_MAX),
-            "source": clean(service.cluster.as_str(), 120),
-            "severity": severity(entry.severity),
+            "summary": sanitize_line(&summary.title, SUMMARY_LENGTH_MAX),
+            "source": sanitize_line(service.cluster.as_str(), 120),
+            "severity": severity_name(entry.severity),
             "timestamp": now.to_rfc3339(),
-            "component": clean(&service.name, 120),
-            "group": clean(&service.namespace, 120),
+            "component": sanitize_line(&service.name, 120),
+            "group": sanitize_line(&service.namespace, 120),
             "class": entry.proposal.cause.as_str(),
             "custom_details": details,
         },
@@ -85,23 +85,23 @@ pub fn trigger(
 
 /// Builds an event that opens an alert for a component with a problem.
 #[must_use]
-pub fn trigger_part(
+pub fn component_trigger_event(
     routing_key: &Secret,
     update: &PartUpdate,
-    dashboard: &Dashboard,
+    dashboard: &DashboardLinks,
     now: Timestamp,
 ) -> Value {
     let payload = json!({
         "source": "picket",
-        "severity": severity(Severity::Two),
+        "severity": severity_name(Severity::Two),
         "timestamp": now.to_rfc3339(),
-        "component": clean(&update.state.part.to_string(), 120),
+        "component": sanitize_line(&update.state.part.to_string(), 120),
         "class": "silent_part",
     });
     let link = dashboard
         .parts()
         .map(|url| (url, "The parts on picket's dashboard"));
-    trigger_state(
+    health_trigger_event(
         routing_key,
         &update.id,
         Summary::part(&update.state),
@@ -112,25 +112,25 @@ pub fn trigger_part(
 
 /// Builds an event that opens an alert for a workload that is broken.
 #[must_use]
-pub fn trigger_problem(
+pub fn problem_trigger_event(
     routing_key: &Secret,
     update: &ProblemUpdate,
-    dashboard: &Dashboard,
+    dashboard: &DashboardLinks,
     now: Timestamp,
 ) -> Value {
     let workload = &update.problem.workload;
     let payload = json!({
-        "source": clean(workload.cluster.as_str(), 120),
-        "severity": severity(update.problem.severity),
+        "source": sanitize_line(workload.cluster.as_str(), 120),
+        "severity": severity_name(update.problem.severity),
         "timestamp": now.to_rfc3339(),
-        "component": clean(&workload.name, 120),
-        "group": clean(&workload.namespace, 120),
+        "component": sanitize_line(&workload.name, 120),
+        "group": sanitize_line(&workload.namespace, 120),
         "class": "broken_workload",
     });
     let link = dashboard
         .incident(&update.problem.incident)
         .map(|url| (url, "The incident on picket's dashboard"));
-    trigger_state(
+    health_trigger_event(
         routing_key,
         &update.id,
         Summary::problem(&update.problem),
@@ -139,7 +139,7 @@ pub fn trigger_problem(
     )
 }
 
-fn trigger_state(
+fn health_trigger_event(
     routing_key: &Secret,
     id: &EntryId,
     summary: Summary,
@@ -152,7 +152,7 @@ fn trigger_state(
         .map(|(label, value)| (label.to_owned(), value.into()))
         .collect();
     details.insert("Why".to_owned(), summary.body.into());
-    payload["summary"] = clean(&summary.title, SUMMARY_MAX).into();
+    payload["summary"] = sanitize_line(&summary.title, SUMMARY_LENGTH_MAX).into();
     payload["custom_details"] = details.into();
     let mut event = json!({
         "routing_key": routing_key.expose(),
@@ -170,7 +170,7 @@ fn trigger_state(
 
 /// Builds an event that closes an alert. PagerDuty ignores it if the alert is not open.
 #[must_use]
-pub fn resolve(routing_key: &Secret, id: &EntryId) -> Value {
+pub fn resolve_event(routing_key: &Secret, id: &EntryId) -> Value {
     json!({ "routing_key": routing_key.expose(), "event_action": "resolve", "dedup_key": dedup_key(id) })
 }
 
@@ -186,7 +186,7 @@ mod tests {
             Severity::Three,
             Severity::Four,
         ]
-        .map(severity);
+        .map(severity_name);
         assert_eq!(all, ["critical", "error", "warning", "info"]);
     }
 
@@ -194,7 +194,7 @@ mod tests {
     fn dedup_key_is_unique_and_bounded() {
         let (long, other) = ("a".repeat(300), "a".repeat(301));
         assert_eq!(dedup_key(&"act-7".into()), "picket-act-7");
-        assert!(dedup_key(&long.as_str().into()).len() <= KEY_MAX);
+        assert!(dedup_key(&long.as_str().into()).len() <= DEDUP_KEY_LENGTH_MAX);
         assert_ne!(dedup_key(&long.into()), dedup_key(&other.into()));
     }
 }

@@ -24,11 +24,11 @@ impl BotToken {
 
     /// Returns a replacement for a token that Slack refused, or `None` if there is none.
     #[must_use]
-    pub fn in_place_of(&self, refused: &Secret) -> Option<Secret> {
+    pub fn replacement_for_refused(&self, refused: &Secret) -> Option<Secret> {
         match self {
             Self::Fixed(_) => None,
             Self::File(file) => file
-                .in_place_of(refused.expose())
+                .replacement_for_refused(refused.expose())
                 .map(|token| Secret::new(&*token)),
         }
     }

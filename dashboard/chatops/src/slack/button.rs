@@ -12,9 +12,9 @@ use std::io::{Read as _, Write as _};
 use std::path::Path;
 
 /// Maximum length of `value` in Slack.
-pub const VALUE_UNITS_MAX: usize = 2000;
-/// Separates this use of the key from any other.
-const DOMAIN: &[u8] = b"picket chatops button 1";
+pub const VALUE_UTF16_LEN_MAX: usize = 2000;
+/// Prefix of all signed data, so that a button's signature is not valid for any other purpose.
+const SIGNATURE_DOMAIN_PREFIX: &[u8] = b"picket chatops button 1";
 
 /// The decision that a button makes.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -57,15 +57,15 @@ impl Verb {
     }
 }
 
-/// The question that a button answers.
+/// The approval request that a button answers. It is signed and stored in the button's `value`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Question {
+pub struct ApprovalQuestion {
     pub entry: EntryId,
     /// The digest that was shown.
     pub digest: Digest,
     /// The stop epoch that was shown.
     pub stop_epoch: u64,
-    /// The deadline on the run clock.
+    /// The deadline on the mesh's clock, which a demo may speed up.
     pub expires: Timestamp,
 }
 
@@ -135,7 +135,7 @@ impl ButtonKey {
                 Ok(Self::new(&bytes))
             }
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-                write_private(path, random).map_err(unavailable)?;
+                write_owner_only_file(path, random).map_err(unavailable)?;
                 Ok(Self::new(random))
             }
             Err(error) => Err(unavailable(error)),
@@ -144,8 +144,8 @@ impl ButtonKey {
 
     /// Returns the signed `value` of a button, or `None` if it would be too long for Slack.
     #[must_use]
-    pub fn sign(&self, verb: Verb, question: &Question) -> Option<String> {
-        let Question {
+    pub fn sign(&self, verb: Verb, question: &ApprovalQuestion) -> Option<String> {
+        let ApprovalQuestion {
             entry,
             digest,
             stop_epoch,
@@ -161,10 +161,11 @@ impl ButtonKey {
             mac,
         })
         .ok()?;
-        (crate::text::units(&value) <= VALUE_UNITS_MAX).then_some(value)
+        (crate::text::utf16_len(&value) <= VALUE_UTF16_LEN_MAX).then_some(value)
     }
 
-    /// Verifies the `value` of a pressed button and returns its question. `now` is the run clock.
+    /// Verifies the `value` of a pressed button and returns its question. `now` is the time on the
+    /// mesh's clock.
     ///
     /// # Errors
     /// Returns an error if the value was not signed with this key or the question has expired. The
@@ -174,8 +175,8 @@ impl ButtonKey {
         verb: Verb,
         value: &str,
         now: Timestamp,
-    ) -> Result<Question, ButtonRefused> {
-        if value.len() > 2 * VALUE_UNITS_MAX {
+    ) -> Result<ApprovalQuestion, ButtonRefused> {
+        if value.len() > 2 * VALUE_UTF16_LEN_MAX {
             return Err(ButtonRefused::Malformed);
         }
         let value: Value = serde_json::from_str(value).map_err(|_| ButtonRefused::Malformed)?;
@@ -183,7 +184,7 @@ impl ButtonKey {
         if value.v != 1 || hex::decode_to_slice(&value.mac, &mut tag).is_err() {
             return Err(ButtonRefused::Malformed);
         }
-        let question = Question {
+        let question = ApprovalQuestion {
             entry: value.entry,
             digest: value.digest,
             stop_epoch: value.stop,
@@ -200,13 +201,13 @@ impl ButtonKey {
 }
 
 /// Encodes each part with its length, so that different questions never produce the same bytes.
-fn signed_bytes(verb: Verb, question: &Question) -> Vec<u8> {
+fn signed_bytes(verb: Verb, question: &ApprovalQuestion) -> Vec<u8> {
     let (stop, expires) = (
         question.stop_epoch.to_be_bytes(),
         question.expires.0.to_be_bytes(),
     );
     let parts = [
-        DOMAIN,
+        SIGNATURE_DOMAIN_PREFIX,
         verb.as_str().as_bytes(),
         question.entry.0.as_bytes(),
         question.digest.0.as_bytes(),
@@ -224,7 +225,7 @@ fn signed_bytes(verb: Verb, question: &Question) -> Vec<u8> {
         .collect()
 }
 
-fn write_private(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
+fn write_owner_only_file(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
     use std::os::unix::fs::OpenOptionsExt as _;
     let new = path.with_extension("new");
     let mut file = std::fs::OpenOptions::new()
@@ -243,8 +244,8 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn question() -> Question {
-        Question {
+    fn sample_question() -> ApprovalQuestion {
+        ApprovalQuestion {
             entry: "act-7".into(),
             digest: Digest::of(b"work"),
             stop_epoch: 3,
@@ -255,10 +256,10 @@ mod tests {
     #[test]
     fn button_is_valid_until_expiry() {
         let key = ButtonKey::new(&[7; 32]);
-        let value = key.sign(Verb::Approve, &question()).unwrap();
+        let value = key.sign(Verb::Approve, &sample_question()).unwrap();
         assert_eq!(
             key.verify(Verb::Approve, &value, Timestamp(1000)),
-            Ok(question())
+            Ok(sample_question())
         );
         assert_eq!(
             key.verify(Verb::Approve, &value, Timestamp(1001)),
@@ -270,11 +271,11 @@ mod tests {
     #[test]
     fn rejects_altered_button() {
         let key = ButtonKey::new(&[7; 32]);
-        let value = key.sign(Verb::Deny, &question()).unwrap();
+        let value = key.sign(Verb::Deny, &sample_question()).unwrap();
         let other = Digest::of(b"other work").0;
         let altered = [
             value.replace("act-7", "act-8"),
-            value.replace(&question().digest.0, &other),
+            value.replace(&sample_question().digest.0, &other),
             value.replace("\"stop\":3", "\"stop\":4"),
             value.replace("\"exp\":1000", "\"exp\":9000"),
         ];
@@ -299,9 +300,9 @@ mod tests {
 
     #[test]
     fn overlong_id_gets_no_button() {
-        let long = Question {
+        let long = ApprovalQuestion {
             entry: "a".repeat(2000).into(),
-            ..question()
+            ..sample_question()
         };
         assert_eq!(ButtonKey::new(&[7; 32]).sign(Verb::Deny, &long), None);
     }
@@ -313,7 +314,7 @@ mod tests {
         let path = folder.path().join("button.key");
         let value = ButtonKey::read_or_create(&path, &[1; 32])
             .unwrap()
-            .sign(Verb::Approve, &question())
+            .sign(Verb::Approve, &sample_question())
             .unwrap();
         let again = ButtonKey::read_or_create(&path, &[2; 32]).unwrap();
         assert!(again.verify(Verb::Approve, &value, Timestamp(0)).is_ok());

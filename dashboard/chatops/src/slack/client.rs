@@ -5,7 +5,7 @@
 use super::bot_token::BotToken;
 use super::message::Message;
 use super::response_url::ResponseUrl;
-use crate::http::{Disposition, Http, Reply, parse_secure_url};
+use crate::http::{Http, Reply, ResponseOutcome, parse_secure_url};
 use picket_core::ports::{PortError, PortResult};
 use picket_core::secret::Secret;
 use reqwest::Url;
@@ -129,7 +129,7 @@ impl SlackClient {
             }
             Transport::Bot { channel, .. } => {
                 let response = self
-                    .call("chat.postMessage", &message.to_post(Some(channel)))
+                    .call_web_api("chat.postMessage", &message.to_post(Some(channel)))
                     .await?;
                 Ok(response
                     .channel
@@ -147,7 +147,7 @@ impl SlackClient {
         match &self.transport {
             Transport::Webhook(_) => self.post(message).await.map(drop),
             Transport::Bot { .. } => self
-                .call("chat.update", &message.to_update(&post.channel, &post.ts))
+                .call_web_api("chat.update", &message.to_update(&post.channel, &post.ts))
                 .await
                 .map(drop),
         }
@@ -160,7 +160,7 @@ impl SlackClient {
     pub async fn reply(&self, channel: &str, thread: &str, message: &Message) -> PortResult<()> {
         let mut body = message.to_post(Some(channel));
         body["thread_ts"] = thread.into();
-        self.call("chat.postMessage", &body).await.map(drop)
+        self.call_web_api("chat.postMessage", &body).await.map(drop)
     }
 
     /// Calls a read-only method of the Web API. Requires a bot token.
@@ -169,7 +169,7 @@ impl SlackClient {
     /// Same as [`SlackClient::post`].
     pub async fn read(&self, method: &str, query: &[(&str, &str)]) -> PortResult<Value> {
         let Transport::Bot { token, api, .. } = &self.transport else {
-            return Err(no_bot(method));
+            return Err(missing_bot_token_error(method));
         };
         let what = format!("Slack's {method}");
         let mut url = api
@@ -181,7 +181,7 @@ impl SlackClient {
         let reply = self
             .http
             .get(&what, &url, Some(&token.current()), |reply| {
-                classify(method, &what, reply)
+                classify_api_response(method, &what, reply)
             })
             .await?;
         serde_json::from_slice(&reply.body).map_err(|e| PortError::Unavailable {
@@ -202,9 +202,9 @@ impl SlackClient {
             .map(drop)
     }
 
-    async fn call(&self, method: &str, body: &Value) -> PortResult<ApiResponse> {
+    async fn call_web_api(&self, method: &str, body: &Value) -> PortResult<ApiResponse> {
         let Transport::Bot { token, api, .. } = &self.transport else {
-            return Err(no_bot(method));
+            return Err(missing_bot_token_error(method));
         };
         let what = format!("Slack's {method}");
         let url = api
@@ -214,17 +214,17 @@ impl SlackClient {
         let mut posted = self
             .http
             .post(&what, &url, Some(&shown), body, |reply| {
-                classify(method, &what, reply)
+                classify_api_response(method, &what, reply)
             })
             .await;
         // The message was not posted. Retry if the token has been renewed in the meantime.
         if matches!(posted, Err(PortError::Refused { .. }))
-            && let Some(renewed) = token.in_place_of(&shown)
+            && let Some(renewed) = token.replacement_for_refused(&shown)
         {
             posted = self
                 .http
                 .post(&what, &url, Some(&renewed), body, |reply| {
-                    classify(method, &what, reply)
+                    classify_api_response(method, &what, reply)
                 })
                 .await;
         }
@@ -235,30 +235,30 @@ impl SlackClient {
     }
 }
 
-fn no_bot(method: &str) -> PortError {
+fn missing_bot_token_error(method: &str) -> PortError {
     PortError::refused(method, "there is no bot token")
 }
 
 /// Evaluates a response. The Web API reports errors with status 200.
-fn classify(method: &str, what: &str, reply: &Reply) -> Disposition {
+fn classify_api_response(method: &str, what: &str, reply: &Reply) -> ResponseOutcome {
     match reply.by_status(what) {
-        Disposition::Done => {}
+        ResponseOutcome::Done => {}
         other => return other,
     }
     match serde_json::from_slice::<ApiResponse>(&reply.body) {
-        Err(_) => Disposition::Retry("the response is not JSON".to_owned()),
-        Ok(response) if response.ok => Disposition::Done,
+        Err(_) => ResponseOutcome::Retry("the response is not JSON".to_owned()),
+        Ok(response) if response.ok => ResponseOutcome::Done,
         Ok(response) => {
-            let error = crate::text::clean(&response.error.unwrap_or_default(), 100);
+            let error = crate::text::sanitize_line(&response.error.unwrap_or_default(), 100);
             if TRANSIENT_ERRORS.contains(&error.as_str()) {
-                Disposition::Retry(error)
+                ResponseOutcome::Retry(error)
             } else if NOT_EDITABLE_ERRORS.contains(&error.as_str()) && method == "chat.update" {
-                Disposition::Fail(PortError::NotFound {
+                ResponseOutcome::Fail(PortError::NotFound {
                     what: format!("the message ({error})"),
                 })
             } else {
                 let why = format!("{error}; check the app's scopes, channel and token");
-                Disposition::Fail(PortError::refused(what, why))
+                ResponseOutcome::Fail(PortError::refused(what, why))
             }
         }
     }

@@ -4,8 +4,8 @@ use super::button::ButtonKey;
 use super::client::{PostRef, SlackClient};
 use super::message::{self, MessageContext};
 use crate::bridge::decide::{Channel, MessageKind};
-use crate::bridge::queue::{Deliver, Subject};
-use crate::dashboard_link::Dashboard;
+use crate::bridge::queue::{ChannelSender, MessageSubject};
+use crate::dashboard_link::DashboardLinks;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Clock;
 use std::sync::Arc;
@@ -14,12 +14,12 @@ pub struct SlackDelivery {
     pub client: Arc<SlackClient>,
     /// Signs buttons; `None` if no listener for button presses is configured.
     pub key: Option<ButtonKey>,
-    pub dashboard: Dashboard,
-    /// The run clock.
+    pub dashboard: DashboardLinks,
+    /// The mesh's clock, which a demo may speed up. Approval deadlines use it.
     pub clock: Clock,
 }
 
-impl Deliver for SlackDelivery {
+impl ChannelSender for SlackDelivery {
     fn channel(&self) -> Channel {
         Channel::Slack
     }
@@ -27,23 +27,27 @@ impl Deliver for SlackDelivery {
     async fn send(
         &self,
         kind: MessageKind,
-        subject: &Subject,
+        subject: &MessageSubject,
         stop_epoch: u64,
         post: Option<&PostRef>,
     ) -> PortResult<Option<PostRef>> {
         let message = match subject {
-            Subject::Entry(entry) => {
+            MessageSubject::Entry(entry) => {
                 let context = MessageContext {
                     key: self.key.as_ref(),
                     dashboard: &self.dashboard,
                     stop_epoch,
                     now: (self.clock)(),
                 };
-                message::message(kind, entry, context)
+                message::entry_message(kind, entry, context)
             }
-            Subject::Gone(id) => message::gone(id, &self.dashboard),
-            Subject::Part(update) => message::part(&update.state, &self.dashboard),
-            Subject::Problem(update) => message::problem(&update.problem, &self.dashboard),
+            MessageSubject::Gone(id) => message::removed_entry_message(id, &self.dashboard),
+            MessageSubject::Part(update) => {
+                message::component_message(&update.state, &self.dashboard)
+            }
+            MessageSubject::Problem(update) => {
+                message::problem_message(&update.problem, &self.dashboard)
+            }
         };
         // Post questions and pages as new messages, because Slack notifies people only of those.
         // All other changes update the existing message.

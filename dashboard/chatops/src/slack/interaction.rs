@@ -1,7 +1,7 @@
 //! Parses the request that Slack sends when a button is pressed: a form with the `payload` of
 //! `block_actions` (Slack, "block_actions payload").
 
-use super::button::{ButtonKey, ButtonRefused, Question, Verb};
+use super::button::{ApprovalQuestion, ButtonKey, ButtonRefused, Verb};
 use super::response_url::{ResponseOrigin, ResponseUrl};
 use crate::people::SlackUser;
 use picket_core::action::Digest;
@@ -69,7 +69,7 @@ pub struct Press {
     pub digest: Digest,
     /// The stop epoch that was shown.
     pub stop_epoch: u64,
-    /// The question's deadline on the run clock.
+    /// The approval deadline on the mesh's clock, which a demo may speed up.
     pub expires: Timestamp,
     /// The address for the response.
     pub response_url: ResponseUrl,
@@ -85,12 +85,12 @@ impl UnverifiedPress {
         self.verb
     }
 
-    /// Verifies the button. `now` is the run clock.
+    /// Verifies the button. `now` is the time on the mesh's clock.
     ///
     /// # Errors
     /// Returns an error if the button was altered, was not signed with this key, or has expired.
     pub fn verify(self, key: &ButtonKey, now: Timestamp) -> Result<Press, ButtonRefused> {
-        let Question {
+        let ApprovalQuestion {
             entry,
             digest,
             stop_epoch,
@@ -134,8 +134,8 @@ impl UnverifiedPress {
 struct Payload {
     #[serde(rename = "type")]
     kind: String,
-    user: Option<Named>,
-    team: Option<Named>,
+    user: Option<IdObject>,
+    team: Option<IdObject>,
     api_app_id: Option<String>,
     response_url: Option<String>,
     #[serde(default)]
@@ -143,7 +143,7 @@ struct Payload {
 }
 
 #[derive(Deserialize)]
-struct Named {
+struct IdObject {
     id: String,
 }
 
@@ -159,7 +159,10 @@ struct Action {
 /// # Errors
 /// Returns [`PayloadError`] if the payload does not match the documentation, is from another
 /// workspace or app, or names a response address outside Slack.
-pub fn read(body: &[u8], expected: &AllowedSource) -> Result<Interaction, PayloadError> {
+pub fn parse_interaction(
+    body: &[u8],
+    expected: &AllowedSource,
+) -> Result<Interaction, PayloadError> {
     let malformed = |why: &str| PayloadError::Malformed(why.to_owned());
     let payload = {
         let mut payloads = form_urlencoded::parse(body).filter(|(name, _)| name == "payload");
@@ -214,7 +217,7 @@ pub fn read(body: &[u8], expected: &AllowedSource) -> Result<Interaction, Payloa
         .clone()
         .ok_or_else(|| malformed("no action_ts"))?;
     let pressed_at =
-        timestamp(&action_ts).ok_or_else(|| malformed("action_ts is not a timestamp"))?;
+        parse_timestamp(&action_ts).ok_or_else(|| malformed("action_ts is not a timestamp"))?;
     Ok(Interaction::Press(Box::new(UnverifiedPress {
         user,
         response_url,
@@ -226,7 +229,7 @@ pub fn read(body: &[u8], expected: &AllowedSource) -> Result<Interaction, Payloa
 }
 
 /// Parses a Slack timestamp such as `1548426417.840180`: seconds and a fraction.
-fn timestamp(text: &str) -> Option<Timestamp> {
+fn parse_timestamp(text: &str) -> Option<Timestamp> {
     let (s, fraction) = text.split_once('.').unwrap_or((text, "0"));
     let digits = |t: &str, max: usize| {
         !t.is_empty() && t.len() <= max && t.bytes().all(|b| b.is_ascii_digit())
@@ -244,7 +247,7 @@ mod tests {
     use proptest::prelude::*;
     use serde_json::{Value, json};
 
-    fn expected() -> AllowedSource {
+    fn allowed_source() -> AllowedSource {
         AllowedSource {
             team: Some("T1AB".into()),
             app: Some("A1AB".into()),
@@ -252,12 +255,12 @@ mod tests {
         }
     }
 
-    fn key() -> ButtonKey {
+    fn test_button_key() -> ButtonKey {
         ButtonKey::new(&[7; 32])
     }
 
-    fn question() -> Question {
-        Question {
+    fn sample_question() -> ApprovalQuestion {
+        ApprovalQuestion {
             entry: "act-7".into(),
             digest: Digest::of(b"work"),
             stop_epoch: 3,
@@ -265,7 +268,7 @@ mod tests {
         }
     }
 
-    fn payload() -> Value {
+    fn sample_payload() -> Value {
         json!({
             "type": "block_actions", "api_app_id": "A1AB", "trigger_id": "12466734323.1395872398",
             "team": { "id": "T1AB", "domain": "ops" }, "user": { "id": "U1AB", "username": "kim", "team_id": "T1AB" },
@@ -273,26 +276,26 @@ mod tests {
             "channel": { "id": "C1AB", "name": "ops" }, "response_url": "https://hooks.slack.com/actions/T1AB/1/2",
             "actions": [{
                 "type": "button", "block_id": "b", "action_id": "picket_approve", "text": { "type": "plain_text", "text": "Approve" },
-                "value": key().sign(Verb::Approve, &question()).unwrap(), "action_ts": "1548426417.840180",
+                "value": test_button_key().sign(Verb::Approve, &sample_question()).unwrap(), "action_ts": "1548426417.840180",
             }],
         })
     }
 
-    fn form(payload: &Value) -> Vec<u8> {
+    fn encode_as_form(payload: &Value) -> Vec<u8> {
         form_urlencoded::Serializer::new(String::new())
             .append_pair("payload", &payload.to_string())
             .finish()
             .into_bytes()
     }
 
-    fn with(pointer: &str, value: Value) -> Result<Interaction, PayloadError> {
-        let mut altered = payload();
+    fn read_with_field(pointer: &str, value: Value) -> Result<Interaction, PayloadError> {
+        let mut altered = sample_payload();
         *altered.pointer_mut(pointer).unwrap() = value;
-        read(&form(&altered), &expected())
+        parse_interaction(&encode_as_form(&altered), &allowed_source())
     }
 
-    fn pressed() -> UnverifiedPress {
-        match read(&form(&payload()), &expected()).unwrap() {
+    fn valid_press() -> UnverifiedPress {
+        match parse_interaction(&encode_as_form(&sample_payload()), &allowed_source()).unwrap() {
             Interaction::Press(press) => *press,
             Interaction::Other => panic!("not a press"),
         }
@@ -300,7 +303,9 @@ mod tests {
 
     #[test]
     fn parses_press() {
-        let press = pressed().verify(&key(), Timestamp(0)).unwrap();
+        let press = valid_press()
+            .verify(&test_button_key(), Timestamp(0))
+            .unwrap();
         assert_eq!(
             (press.user.as_str(), press.verb, press.stop_epoch),
             ("U1AB", Verb::Approve, 3)
@@ -318,40 +323,45 @@ mod tests {
 
     #[test]
     fn request_id_identifies_press() {
-        let id = |press: UnverifiedPress| press.verify(&key(), Timestamp(0)).unwrap().request_id;
-        assert_eq!(id(pressed()), id(pressed()));
+        let id = |press: UnverifiedPress| {
+            press
+                .verify(&test_button_key(), Timestamp(0))
+                .unwrap()
+                .request_id
+        };
+        assert_eq!(id(valid_press()), id(valid_press()));
         let Interaction::Press(later) =
-            with("/actions/0/action_ts", json!("1548426417.840181")).unwrap()
+            read_with_field("/actions/0/action_ts", json!("1548426417.840181")).unwrap()
         else {
             panic!()
         };
-        let Interaction::Press(other) = with("/user/id", json!("U2AB")).unwrap() else {
+        let Interaction::Press(other) = read_with_field("/user/id", json!("U2AB")).unwrap() else {
             panic!()
         };
-        assert_ne!(id(pressed()), id(*later));
-        assert_ne!(id(pressed()), id(*other));
+        assert_ne!(id(valid_press()), id(*later));
+        assert_ne!(id(valid_press()), id(*other));
     }
 
     #[test]
     fn classifies_other_payloads() {
         assert_eq!(
-            with("/actions/0/action_id", json!(OPEN_ACTION_ID)),
+            read_with_field("/actions/0/action_id", json!(OPEN_ACTION_ID)),
             Ok(Interaction::Other)
         );
         assert_eq!(
-            with("/type", json!("message_action")),
+            read_with_field("/type", json!("message_action")),
             Ok(Interaction::Other)
         );
         assert_eq!(
-            with("/team/id", json!("T2AB")),
+            read_with_field("/team/id", json!("T2AB")),
             Err(PayloadError::Foreign("workspace"))
         );
         assert_eq!(
-            with("/team", Value::Null),
+            read_with_field("/team", Value::Null),
             Err(PayloadError::Foreign("workspace"))
         );
         assert_eq!(
-            with("/api_app_id", json!("A2AB")),
+            read_with_field("/api_app_id", json!("A2AB")),
             Err(PayloadError::Foreign("app"))
         );
         for (pointer, value) in [
@@ -366,7 +376,7 @@ mod tests {
         ] {
             assert!(
                 matches!(
-                    with(pointer, value.clone()),
+                    read_with_field(pointer, value.clone()),
                     Err(PayloadError::Malformed(_))
                 ),
                 "{pointer} {value}"
@@ -382,7 +392,7 @@ mod tests {
             b"\xff\xfe",
         ] {
             assert!(matches!(
-                read(body, &expected()),
+                parse_interaction(body, &allowed_source()),
                 Err(PayloadError::Malformed(_))
             ));
         }
@@ -392,22 +402,22 @@ mod tests {
         #[test]
         fn arbitrary_bytes_are_never_a_press(bytes in proptest::collection::vec(any::<u8>(), 0..400), text in "\\PC{0,200}") {
             let wrapped = [b"payload=", bytes.as_slice()].concat();
-            for body in [bytes.as_slice(), &wrapped, &form(&Value::String(text.clone())), &form(&json!({ "type": text, "actions": [{}] }))] {
-                let read = read(body, &expected());
+            for body in [bytes.as_slice(), &wrapped, &encode_as_form(&Value::String(text.clone())), &encode_as_form(&json!({ "type": text, "actions": [{}] }))] {
+                let read = parse_interaction(body, &allowed_source());
                 prop_assert!(!matches!(read, Ok(Interaction::Press(_))));
             }
         }
 
         #[test]
         fn corrupted_press_never_changes_question(at in 0usize..600, byte in any::<u8>()) {
-            let mut body = form(&payload());
+            let mut body = encode_as_form(&sample_payload());
             let at = at % body.len();
             body[at] = byte;
-            if let Ok(Interaction::Press(press)) = read(&body, &expected()) {
+            if let Ok(Interaction::Press(press)) = parse_interaction(&body, &allowed_source()) {
                 // After any change, verification either returns the signed question or fails.
-                if let Ok(press) = press.verify(&key(), Timestamp(0)) {
-                    prop_assert_eq!(press.digest, question().digest);
-                    prop_assert_eq!(press.entry, question().entry);
+                if let Ok(press) = press.verify(&test_button_key(), Timestamp(0)) {
+                    prop_assert_eq!(press.digest, sample_question().digest);
+                    prop_assert_eq!(press.entry, sample_question().entry);
                 }
             }
         }

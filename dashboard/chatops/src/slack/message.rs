@@ -3,15 +3,15 @@
 //! Text from outside is placed in `plain_text` objects, which Slack does not parse as markup, with
 //! `&<>` escaped and without emoji codes. The only `mrkdwn` text comes from Picket itself.
 
-use super::button::{ButtonKey, Question, Verb};
+use super::button::{ApprovalQuestion, ButtonKey, Verb};
 use super::interaction::OPEN_ACTION_ID;
 use crate::answers::silence::Proposal;
 use crate::bridge::decide::MessageKind;
 use crate::bridge::problems::Problem;
-use crate::dashboard_link::Dashboard;
+use crate::dashboard_link::DashboardLinks;
 use crate::people::PersonName;
 use crate::summary::Summary;
-use crate::text::{clean, escaped};
+use crate::text::{escape_and_truncate, sanitize_line};
 use crate::words;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
@@ -20,17 +20,17 @@ use picket_core::time::Timestamp;
 use serde_json::{Value, json};
 
 /// Slack's limits in UTF-16 units.
-const HEADER_MAX: usize = 150;
-const SECTION_MAX: usize = 3000;
-const FIELD_MAX: usize = 2000;
-const CONTEXT_MAX: usize = 2000;
+const HEADER_LENGTH_MAX: usize = 150;
+const SECTION_LENGTH_MAX: usize = 3000;
+const FIELD_LENGTH_MAX: usize = 2000;
+const CONTEXT_LENGTH_MAX: usize = 2000;
 /// Maximum number of fields in a section.
-const FIELDS_MAX: usize = 10;
+const FIELDS_PER_SECTION_MAX: usize = 10;
 /// Maximum length of the notification text. Slack truncates it at 4000.
-const TEXT_MAX: usize = 1000;
+const NOTIFICATION_LENGTH_MAX: usize = 1000;
 /// Lifetime of a question if the coordinator gives no deadline. Equal to the
 /// default of `approval_ttl`.
-const ANSWER_MS: i64 = 15 * 60_000;
+const DEFAULT_APPROVAL_TTL_MS: i64 = 15 * 60_000;
 
 /// A message to post.
 #[derive(Clone, Debug, PartialEq)]
@@ -45,17 +45,21 @@ pub struct Message {
 pub struct MessageContext<'a> {
     /// Signs buttons. With `None`, the message has no buttons, because no listener is configured.
     pub key: Option<&'a ButtonKey>,
-    pub dashboard: &'a Dashboard,
+    pub dashboard: &'a DashboardLinks,
     /// The stop epoch for the question.
     pub stop_epoch: u64,
-    /// The run clock.
+    /// The current time on the mesh's clock, which a demo may speed up.
     pub now: Timestamp,
 }
 
-/// Builds the message of kind `send` about an entry. Only questions have
-/// buttons to approve and deny.
+/// Builds a message of the given kind about an entry. Only approval requests have buttons to
+/// approve and deny.
 #[must_use]
-pub fn message(kind: MessageKind, entry: &LedgerEntry, context: MessageContext<'_>) -> Message {
+pub fn entry_message(
+    kind: MessageKind,
+    entry: &LedgerEntry,
+    context: MessageContext<'_>,
+) -> Message {
     let summary = Summary::of(kind, entry, context.now);
     let buttons = match (kind, context.key) {
         (MessageKind::Ask, Some(key)) => decision_buttons(key, entry, context),
@@ -66,19 +70,19 @@ pub fn message(kind: MessageKind, entry: &LedgerEntry, context: MessageContext<'
 
 /// Builds the message for an entry that the ledger no longer contains.
 #[must_use]
-pub fn gone(id: &EntryId, dashboard: &Dashboard) -> Message {
+pub fn removed_entry_message(id: &EntryId, dashboard: &DashboardLinks) -> Message {
     render(&Summary::gone(id), id, Vec::new(), dashboard)
 }
 
 /// Builds the message for a component that has a problem or works again.
 #[must_use]
-pub fn part(state: &PartState, dashboard: &Dashboard) -> Message {
+pub fn component_message(state: &PartState, dashboard: &DashboardLinks) -> Message {
     render_with_link(&Summary::part(state), Vec::new(), dashboard.parts())
 }
 
 /// Builds the message for a workload that is broken or works again.
 #[must_use]
-pub fn problem(problem: &Problem, dashboard: &Dashboard) -> Message {
+pub fn problem_message(problem: &Problem, dashboard: &DashboardLinks) -> Message {
     render_with_link(
         &Summary::problem(problem),
         Vec::new(),
@@ -86,64 +90,72 @@ pub fn problem(problem: &Problem, dashboard: &Dashboard) -> Message {
     )
 }
 
-/// Builds a message without buttons for an answer.
+/// Builds a message without decision buttons, such as a reply in an alert's thread.
 #[must_use]
 pub fn plain_message(summary: &Summary, link: Option<String>) -> Message {
     render_with_link(summary, Vec::new(), link)
 }
 
-/// Builds the message that proposes a silence. Without a button, it names the command.
+/// Builds the message that proposes a silence. If it cannot have a button, it shows the CLI command
+/// that confirms the silence.
 #[must_use]
-pub fn silence(
+pub fn silence_proposal_message(
     proposal: &Proposal,
     why: &str,
-    button: Option<(&ButtonKey, &Question)>,
+    button: Option<(&ButtonKey, &ApprovalQuestion)>,
     link: Option<String>,
 ) -> Message {
     let alerts = proposal.alerts.len();
-    let lasts = words::span(i64::from(proposal.minutes) * 60_000);
+    let lasts = words::format_duration(i64::from(proposal.minutes) * 60_000);
     let summary = Summary {
-        title: clean(
+        title: sanitize_line(
             &format!(
                 "Silence {alerts} alert{} of {} for {lasts}?",
                 if alerts == 1 { "" } else { "s" },
                 proposal.service
             ),
-            HEADER_MAX,
+            HEADER_LENGTH_MAX,
         ),
-        body: clean(why, SECTION_MAX),
+        body: sanitize_line(why, SECTION_LENGTH_MAX),
         facts: proposal
             .alert_lines()
             .into_iter()
             .map(|alert| ("Alert", alert))
-            .take(FIELDS_MAX)
+            .take(FIELDS_PER_SECTION_MAX)
             .collect(),
         until: None,
         footer: format!(
             "To list and silence all of them from a terminal: `picket incident silence {}`",
-            clean(proposal.incident.as_str(), 120)
+            sanitize_line(proposal.incident.as_str(), 120)
         ),
     };
     let button = button.and_then(|(key, question)| {
         let value = key.sign(Verb::Silence, question)?;
-        Some(json!({ "type": "button", "action_id": Verb::Silence.action_id(), "text": plain(&format!("Silence for {lasts}"), 75), "value": value }))
+        Some(json!({ "type": "button", "action_id": Verb::Silence.action_id(), "text": plain_text_object(&format!("Silence for {lasts}"), 75), "value": value }))
     });
     render_with_link(&summary, button.into_iter().collect(), link)
 }
 
 /// Builds the message that replaces a proposed silence that was confirmed.
 #[must_use]
-pub fn silenced(proposal: &Proposal, by: &PersonName, link: Option<String>) -> Message {
-    let lasts = words::span(i64::from(proposal.minutes) * 60_000);
-    let title = clean(
+pub fn silence_confirmed_message(
+    proposal: &Proposal,
+    by: &PersonName,
+    link: Option<String>,
+) -> Message {
+    let lasts = words::format_duration(i64::from(proposal.minutes) * 60_000);
+    let title = sanitize_line(
         &format!("Silenced for {lasts}: {}", proposal.service),
-        HEADER_MAX,
+        HEADER_LENGTH_MAX,
     );
     let facts = vec![
         ("By", format!("human:{by}")),
         ("Alerts", proposal.alerts.len().to_string()),
     ];
-    let footer = clean(&format!("incident {}", proposal.incident), CONTEXT_MAX);
+    let footer = sanitize_line(
+        &format!("incident {}", proposal.incident),
+        CONTEXT_LENGTH_MAX,
+    );
     render_with_link(
         &Summary {
             title,
@@ -159,13 +171,18 @@ pub fn silenced(proposal: &Proposal, by: &PersonName, link: Option<String>) -> M
 
 /// Builds the message for a decision on an entry that is not in the cache.
 #[must_use]
-pub fn decided_by(verb: Verb, by: &PersonName, id: &EntryId, dashboard: &Dashboard) -> Message {
+pub fn decided_by_message(
+    verb: Verb,
+    by: &PersonName,
+    id: &EntryId,
+    dashboard: &DashboardLinks,
+) -> Message {
     let did = match verb {
         Verb::Approve => "Approved",
         Verb::Deny => "Denied",
         Verb::Silence => "Silenced",
     };
-    let title = clean(&format!("{did}: {id}"), HEADER_MAX);
+    let title = sanitize_line(&format!("{did}: {id}"), HEADER_LENGTH_MAX);
     let facts = vec![("By", format!("human:{by}"))];
     render(
         &Summary {
@@ -180,37 +197,46 @@ pub fn decided_by(verb: Verb, by: &PersonName, id: &EntryId, dashboard: &Dashboa
     )
 }
 
-fn render(summary: &Summary, id: &EntryId, buttons: Vec<Value>, dashboard: &Dashboard) -> Message {
+fn render(
+    summary: &Summary,
+    id: &EntryId,
+    buttons: Vec<Value>,
+    dashboard: &DashboardLinks,
+) -> Message {
     render_with_link(summary, buttons, dashboard.entry(id))
 }
 
 fn render_with_link(summary: &Summary, mut buttons: Vec<Value>, link: Option<String>) -> Message {
-    let mut blocks = vec![json!({ "type": "header", "text": plain(&summary.title, HEADER_MAX) })];
+    let mut blocks = vec![
+        json!({ "type": "header", "text": plain_text_object(&summary.title, HEADER_LENGTH_MAX) }),
+    ];
     if !summary.body.is_empty() {
-        blocks.push(json!({ "type": "section", "text": plain(&summary.body, SECTION_MAX) }));
+        blocks.push(
+            json!({ "type": "section", "text": plain_text_object(&summary.body, SECTION_LENGTH_MAX) }),
+        );
     }
     let fields: Vec<_> = summary
         .facts
         .iter()
-        .take(FIELDS_MAX)
-        .map(|(label, value)| plain(&format!("{label}\n{value}"), FIELD_MAX))
+        .take(FIELDS_PER_SECTION_MAX)
+        .map(|(label, value)| plain_text_object(&format!("{label}\n{value}"), FIELD_LENGTH_MAX))
         .collect();
     if !fields.is_empty() {
         blocks.push(json!({ "type": "section", "fields": fields }));
     }
-    let mut context = vec![plain(&summary.footer, CONTEXT_MAX)];
+    let mut context = vec![plain_text_object(&summary.footer, CONTEXT_LENGTH_MAX)];
     if let Some(until) = summary.until {
-        context.push(json!({ "type": "mrkdwn", "verbatim": true, "text": local_time("Answer until ", until) }));
+        context.push(json!({ "type": "mrkdwn", "verbatim": true, "text": format_local_time("Answer until ", until) }));
     }
     blocks.push(json!({ "type": "context", "elements": context }));
     buttons.extend(
-        link.map(|url| json!({ "type": "button", "action_id": OPEN_ACTION_ID, "text": plain("Open the dashboard", 75), "url": url })),
+        link.map(|url| json!({ "type": "button", "action_id": OPEN_ACTION_ID, "text": plain_text_object("Open the dashboard", 75), "url": url })),
     );
     if !buttons.is_empty() {
         blocks.push(json!({ "type": "actions", "elements": buttons }));
     }
     Message {
-        text: escape(&summary.title, TEXT_MAX),
+        text: escape(&summary.title, NOTIFICATION_LENGTH_MAX),
         blocks,
     }
 }
@@ -220,16 +246,18 @@ fn decision_buttons(
     entry: &LedgerEntry,
     context: MessageContext<'_>,
 ) -> Vec<Value> {
-    let question = Question {
+    let question = ApprovalQuestion {
         entry: entry.id.clone(),
         digest: entry.digest.clone(),
         stop_epoch: context.stop_epoch,
-        expires: entry.deadline.unwrap_or(context.now.plus_ms(ANSWER_MS)),
+        expires: entry
+            .deadline
+            .unwrap_or(context.now.plus_ms(DEFAULT_APPROVAL_TTL_MS)),
     };
     let button = |verb: Verb, text: &str, style: &str| {
         let value = key.sign(verb, &question)?;
         Some(
-            json!({ "type": "button", "action_id": verb.action_id(), "text": plain(text, 75), "style": style, "value": value }),
+            json!({ "type": "button", "action_id": verb.action_id(), "text": plain_text_object(text, 75), "style": style, "value": value }),
         )
     };
     let Some(mut approve) = button(Verb::Approve, "Approve", "primary") else {
@@ -237,10 +265,10 @@ fn decision_buttons(
     };
     // Ask for confirmation, because it is easy to press a button on a phone by accident.
     approve["confirm"] = json!({
-        "title": plain("Approve this action?", 100),
-        "text": plain(&crate::summary::describe_action(entry), 300),
-        "confirm": plain("Approve", 30),
-        "deny": plain("Not yet", 30),
+        "title": plain_text_object("Approve this action?", 100),
+        "text": plain_text_object(&crate::summary::describe_action(entry), 300),
+        "confirm": plain_text_object("Approve", 30),
+        "deny": plain_text_object("Not yet", 30),
     });
     [Some(approve), button(Verb::Deny, "Deny", "danger")]
         .into_iter()
@@ -249,13 +277,13 @@ fn decision_buttons(
 }
 
 /// Builds a text object that Slack does not parse as markup.
-fn plain(text: &str, max: usize) -> Value {
+fn plain_text_object(text: &str, max: usize) -> Value {
     json!({ "type": "plain_text", "emoji": false, "text": escape(text, max) })
 }
 
 /// Escapes the characters that start Slack's control sequences.
 fn escape(text: &str, max: usize) -> String {
-    escaped(text, max, |c| match c {
+    escape_and_truncate(text, max, |c| match c {
         '&' => Some("&amp;"),
         '<' => Some("&lt;"),
         '>' => Some("&gt;"),
@@ -265,8 +293,8 @@ fn escape(text: &str, max: usize) -> String {
 
 /// Formats a time so that Slack shows it in the reader's time zone. Slack requires a
 /// positive number of seconds.
-fn local_time(before: &str, at: Timestamp) -> String {
-    let utc = words::time_of_day(at);
+fn format_local_time(before: &str, at: Timestamp) -> String {
+    let utc = words::format_time_of_day(at);
     match at.0.div_euclid(1000) {
         s @ 1..=4_102_444_800 => format!("{before}<!date^{s}^{{time_secs}}|{utc}>"),
         _ => format!("{before}{utc}"),
@@ -306,7 +334,10 @@ impl Message {
 /// pressed the button can see.
 #[must_use]
 pub fn ephemeral(text: &str) -> Value {
-    let text = escape(&crate::text::clean(text, TEXT_MAX), TEXT_MAX);
+    let text = escape(
+        &crate::text::sanitize_line(text, NOTIFICATION_LENGTH_MAX),
+        NOTIFICATION_LENGTH_MAX,
+    );
     let block = json!({ "type": "section", "text": { "type": "plain_text", "emoji": false, "text": text } });
     json!({ "response_type": "ephemeral", "replace_original": false, "text": text, "blocks": [block], "mrkdwn": false, "parse": "none" })
 }

@@ -9,8 +9,8 @@ use crate::answers::silence::Silences;
 use crate::approver::Approver;
 use crate::bridge::decide::MessageKind;
 use crate::bridge::entry_cache::EntryCache;
-use crate::dashboard_link::Dashboard;
-use crate::people::{ApproverName, Directory};
+use crate::dashboard_link::DashboardLinks;
+use crate::people::{ApproverName, PeopleDirectory};
 use crate::retry::RetryLimits;
 use crate::summary;
 use picket_core::coordination::{Answer, Decision};
@@ -29,7 +29,7 @@ pub struct PressHandler<A> {
     pub signing: Secret,
     /// Signs and verifies buttons.
     pub key: ButtonKey,
-    pub directory: Directory,
+    pub directory: PeopleDirectory,
     /// Submits decisions to the coordinator in a person's name.
     pub approver: A,
     /// Sends the responses.
@@ -38,8 +38,8 @@ pub struct PressHandler<A> {
     pub entry_cache: Arc<EntryCache>,
     /// Restrictions for accepted button presses.
     pub expected: AllowedSource,
-    pub dashboard: Dashboard,
-    /// The run clock, which the deadlines of questions use.
+    pub dashboard: DashboardLinks,
+    /// The mesh's clock, which a demo may speed up. Approval deadlines use it.
     pub clock: Clock,
     /// The wall clock, which Slack's timestamps use.
     pub wall: Clock,
@@ -137,10 +137,10 @@ impl<A: Approver> PressHandler<A> {
                 )
             }
             (Ok(person), Ok(press)) if press.verb == Verb::Silence => {
-                self.silence(&person, &press).await
+                self.confirm_silence(&person, &press).await
             }
-            (Ok(person), Ok(press)) => match self.decide(&person, &press).await {
-                PressReply::Done => ("done", Some(self.decision(&person, &press))),
+            (Ok(person), Ok(press)) => match self.approve_or_deny(&person, &press).await {
+                PressReply::Done => ("done", Some(self.decision_message(&person, &press))),
                 PressReply::Ephemeral(result, text) => (result, Some(message::ephemeral(&text))),
                 PressReply::Silent => ("repeat", None),
             },
@@ -154,7 +154,11 @@ impl<A: Approver> PressHandler<A> {
     }
 
     /// Silences alerts. Returns the result for metrics, and the response.
-    async fn silence(&self, person: &ApproverName, press: &Press) -> (&'static str, Option<Value>) {
+    async fn confirm_silence(
+        &self,
+        person: &ApproverName,
+        press: &Press,
+    ) -> (&'static str, Option<Value>) {
         let incident = press.entry.as_str().into();
         match self
             .silences
@@ -168,7 +172,7 @@ impl<A: Approver> PressHandler<A> {
             Ok(proposal) => (
                 "done",
                 Some(
-                    message::silenced(
+                    message::silence_confirmed_message(
                         &proposal,
                         person.person(),
                         self.dashboard.incident(&incident),
@@ -185,12 +189,12 @@ impl<A: Approver> PressHandler<A> {
         }
     }
 
-    async fn decide(&self, person: &ApproverName, press: &Press) -> PressReply {
-        let known = self.answered().record(press);
+    async fn approve_or_deny(&self, person: &ApproverName, press: &Press) -> PressReply {
+        let known = self.lock_press_log().record(press);
         match known {
             PressStatus::Repeat => return PressReply::Silent,
             PressStatus::Decided(by, verb) => {
-                return PressReply::Ephemeral("late", already_decided(verb, by.as_str()));
+                return PressReply::Ephemeral("late", already_decided_text(verb, by.as_str()));
             }
             PressStatus::New => {}
         }
@@ -200,7 +204,7 @@ impl<A: Approver> PressHandler<A> {
                 let why: Vec<_> = violations.into_iter().map(|v| v.reason).collect();
                 (
                     "refused",
-                    PressReply::Ephemeral("refused", self.refusal(press, &why.join("; "))),
+                    PressReply::Ephemeral("refused", self.explain_refusal(press, &why.join("; "))),
                 )
             }
             // Two people must approve this entry. The question stays open for the second one.
@@ -208,7 +212,7 @@ impl<A: Approver> PressHandler<A> {
                 decision: Decision::AwaitingApproval,
                 ..
             }) => {
-                self.answered().forget(press);
+                self.lock_press_log().remove_press(press);
                 (
                     "first_of_two",
                     PressReply::Ephemeral(
@@ -218,11 +222,12 @@ impl<A: Approver> PressHandler<A> {
                 )
             }
             Ok(_) => {
-                self.answered().decided(press, person.person());
+                self.lock_press_log()
+                    .record_decision(press, person.person());
                 ("done", PressReply::Done)
             }
             Err(error) => {
-                self.answered().forget(press);
+                self.lock_press_log().remove_press(press);
                 let advice = match &error {
                     PortError::Refused { .. } | PortError::Damaged { .. } => {
                         "Pressing again will not help"
@@ -301,11 +306,16 @@ impl<A: Approver> PressHandler<A> {
     }
 
     /// Builds the message that replaces the question after the decision.
-    fn decision(&self, person: &ApproverName, press: &Press) -> Value {
+    fn decision_message(&self, person: &ApproverName, press: &Press) -> Value {
         let now = (self.clock)();
         let Some(mut entry) = self.entry_cache.get(&press.entry) else {
-            return message::decided_by(press.verb, person.person(), &press.entry, &self.dashboard)
-                .to_replace();
+            return message::decided_by_message(
+                press.verb,
+                person.person(),
+                &press.entry,
+                &self.dashboard,
+            )
+            .to_replace();
         };
         if entry.state == EntryState::AwaitingApproval {
             // The bridge will receive the new state from the ledger. Until then, show what the
@@ -317,7 +327,7 @@ impl<A: Approver> PressHandler<A> {
                 }
                 Verb::Deny => {
                     entry.state = EntryState::Denied;
-                    entry.violations = vec![summary::denial(&by)];
+                    entry.violations = vec![summary::denial_violation(&by)];
                 }
                 Verb::Silence => {}
             }
@@ -329,14 +339,14 @@ impl<A: Approver> PressHandler<A> {
             stop_epoch: press.stop_epoch,
             now,
         };
-        message::message(MessageKind::Answered, &entry, context).to_replace()
+        message::entry_message(MessageKind::Answered, &entry, context).to_replace()
     }
 
     /// Explains a refusal by the coordinator. If another person has already
     /// decided, it names that person.
-    fn refusal(&self, press: &Press, why: &str) -> String {
-        if let Some((by, verb)) = self.answered().by(press) {
-            return already_decided(verb, by.as_str());
+    fn explain_refusal(&self, press: &Press, why: &str) -> String {
+        if let Some((by, verb)) = self.lock_press_log().decision_for(press) {
+            return already_decided_text(verb, by.as_str());
         }
         if let Some(entry) = self.entry_cache.get(&press.entry)
             && entry.state != EntryState::AwaitingApproval
@@ -351,18 +361,18 @@ impl<A: Approver> PressHandler<A> {
                 return format!("Already decided: denied by {by}.");
             }
             if let Some(by) = &entry.approved_by {
-                return already_decided(Verb::Approve, by);
+                return already_decided_text(Verb::Approve, by);
             }
         }
         format!("The coordinator refused: {why}.")
     }
 
-    fn answered(&self) -> std::sync::MutexGuard<'_, PressLog> {
+    fn lock_press_log(&self) -> std::sync::MutexGuard<'_, PressLog> {
         self.answered.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-fn already_decided(verb: Verb, by: &str) -> String {
+fn already_decided_text(verb: Verb, by: &str) -> String {
     let did = match verb {
         Verb::Approve => "approved",
         Verb::Deny => "denied",

@@ -13,7 +13,7 @@ const QUESTIONS_MAX: usize = 1024;
 
 /// Identifies a question. If an entry needs approval twice, the two questions
 /// have different deadlines.
-type Key = (EntryId, Timestamp);
+type QuestionKey = (EntryId, Timestamp);
 
 /// What is known about a button press before the coordinator is asked.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,23 +29,23 @@ pub enum PressStatus {
 /// The button presses by question.
 #[derive(Debug, Default)]
 pub struct PressLog {
-    questions: BTreeMap<Key, Question>,
-    order: VecDeque<Key>,
+    questions: BTreeMap<QuestionKey, QuestionPresses>,
+    order: VecDeque<QuestionKey>,
 }
 
 #[derive(Debug, Default)]
-struct Question {
+struct QuestionPresses {
     asked: Vec<RequestId>,
     decided: Option<(PersonName, Verb)>,
 }
 
 /// Maximum number of presses per question.
-const PRESSES_MAX: usize = 64;
+const PRESSES_PER_QUESTION_MAX: usize = 64;
 
 impl PressLog {
     /// Records a press.
     pub fn record(&mut self, press: &Press) -> PressStatus {
-        let key = key(press);
+        let key = question_key(press);
         if !self.questions.contains_key(&key) {
             if self.order.len() >= QUESTIONS_MAX
                 && let Some(oldest) = self.order.pop_front()
@@ -61,33 +61,33 @@ impl PressLog {
         if let Some((by, verb)) = &question.decided {
             return PressStatus::Decided(by.clone(), *verb);
         }
-        if question.asked.len() < PRESSES_MAX {
+        if question.asked.len() < PRESSES_PER_QUESTION_MAX {
             question.asked.push(press.request_id.clone());
         }
         PressStatus::New
     }
 
     /// Records that the coordinator accepted the decision.
-    pub fn decided(&mut self, press: &Press, by: &PersonName) {
-        if let Some(question) = self.questions.get_mut(&key(press)) {
+    pub fn record_decision(&mut self, press: &Press, by: &PersonName) {
+        if let Some(question) = self.questions.get_mut(&question_key(press)) {
             question.decided = Some((by.clone(), press.verb));
         }
     }
 
     /// Removes a failed press, so that the same delivery can be retried.
-    pub fn forget(&mut self, press: &Press) {
-        if let Some(question) = self.questions.get_mut(&key(press)) {
+    pub fn remove_press(&mut self, press: &Press) {
+        if let Some(question) = self.questions.get_mut(&question_key(press)) {
             question.asked.retain(|id| *id != press.request_id);
         }
     }
 
     /// Returns who decided.
     #[must_use]
-    pub fn by(&self, press: &Press) -> Option<(PersonName, Verb)> {
-        self.questions.get(&key(press))?.decided.clone()
+    pub fn decision_for(&self, press: &Press) -> Option<(PersonName, Verb)> {
+        self.questions.get(&question_key(press))?.decided.clone()
     }
 }
 
-fn key(press: &Press) -> Key {
+fn question_key(press: &Press) -> QuestionKey {
     (press.entry.clone(), press.expires)
 }

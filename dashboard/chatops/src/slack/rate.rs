@@ -9,11 +9,11 @@ pub struct RateLimit {
     per_s: f64,
     burst: f64,
     sources_max: usize,
-    buckets: BTreeMap<IpAddr, Bucket>,
+    buckets: BTreeMap<IpAddr, TokenBucket>,
 }
 
 #[derive(Debug)]
-struct Bucket {
+struct TokenBucket {
     tokens: f64,
     at_ms: u64,
 }
@@ -41,7 +41,7 @@ impl RateLimit {
                 .map(|(ip, _)| *ip);
             silent.map(|ip| self.buckets.remove(&ip));
         }
-        let bucket = self.buckets.entry(from).or_insert(Bucket {
+        let bucket = self.buckets.entry(from).or_insert(TokenBucket {
             tokens: self.burst,
             at_ms: now_ms,
         });

@@ -39,10 +39,10 @@ impl Default for RequestLimits {
     }
 }
 
-/// Maximum number of addresses with a request rate.
-const SOURCES_MAX: usize = 4096;
+/// Maximum number of client addresses that the rate limiter tracks.
+const CLIENT_ADDRESSES_MAX: usize = 4096;
 
-struct Endpoint<A> {
+struct InteractionEndpoint<A> {
     handler: Arc<PressHandler<A>>,
     rate: Mutex<RateLimit>,
     bounds: RequestLimits,
@@ -52,20 +52,24 @@ struct Endpoint<A> {
 /// Serves `POST /slack/interactions` and `GET /healthz`. The limit per address requires
 /// [`Router::into_make_service_with_connect_info`] with [`SocketAddr`].
 pub fn router<A: Approver>(handler: Arc<PressHandler<A>>, bounds: RequestLimits) -> Router {
-    let endpoint = Endpoint {
+    let endpoint = InteractionEndpoint {
         handler,
-        rate: Mutex::new(RateLimit::new(bounds.per_s, bounds.burst, SOURCES_MAX)),
+        rate: Mutex::new(RateLimit::new(
+            bounds.per_s,
+            bounds.burst,
+            CLIENT_ADDRESSES_MAX,
+        )),
         bounds,
         since: Instant::now(),
     };
     Router::new()
-        .route("/slack/interactions", post(interactions::<A>))
+        .route("/slack/interactions", post(handle_interaction::<A>))
         .route("/healthz", get(async || "ok\n"))
         .with_state(Arc::new(endpoint))
 }
 
-async fn interactions<A: Approver>(
-    State(endpoint): State<Arc<Endpoint<A>>>,
+async fn handle_interaction<A: Approver>(
+    State(endpoint): State<Arc<InteractionEndpoint<A>>>,
     request: Request,
 ) -> (StatusCode, &'static str) {
     let answer = endpoint.handle(request).await;
@@ -73,7 +77,7 @@ async fn interactions<A: Approver>(
     answer
 }
 
-impl<A: Approver> Endpoint<A> {
+impl<A: Approver> InteractionEndpoint<A> {
     async fn handle(&self, request: Request) -> (StatusCode, &'static str) {
         let from = request
             .extensions()
@@ -89,7 +93,7 @@ impl<A: Approver> Endpoint<A> {
             return (StatusCode::TOO_MANY_REQUESTS, "too many requests\n");
         }
         let (parts, body) = request.into_parts();
-        let body = match self.read(&parts.headers, body).await {
+        let body = match self.read_body(&parts.headers, body).await {
             Ok(body) => body,
             Err(answer) => return answer,
         };
@@ -110,7 +114,7 @@ impl<A: Approver> Endpoint<A> {
             tracing::warn!(%from, %why, "rejected a request that is not signed by Slack");
             return (StatusCode::UNAUTHORIZED, "not signed by Slack\n");
         }
-        match interaction::read(&body, &self.handler.expected) {
+        match interaction::parse_interaction(&body, &self.handler.expected) {
             Err(why) => {
                 tracing::warn!(%why, "cannot parse a Slack interaction");
                 (StatusCode::BAD_REQUEST, "unknown interaction\n")
@@ -136,12 +140,12 @@ impl<A: Approver> Endpoint<A> {
         }
     }
 
-    async fn read(
+    async fn read_body(
         &self,
         headers: &HeaderMap,
         body: Body,
     ) -> Result<Vec<u8>, (StatusCode, &'static str)> {
-        const TOO_LARGE: (StatusCode, &str) = (
+        const BODY_TOO_LARGE_RESPONSE: (StatusCode, &str) = (
             StatusCode::PAYLOAD_TOO_LARGE,
             "the body is larger than 256 KiB\n",
         );
@@ -150,7 +154,7 @@ impl<A: Approver> Endpoint<A> {
             .and_then(|v| v.to_str().ok())
             .and_then(|v| v.parse().ok());
         if declared.is_some_and(|bytes| bytes > BODY_BYTES_MAX as u64) {
-            return Err(TOO_LARGE);
+            return Err(BODY_TOO_LARGE_RESPONSE);
         }
         match tokio::time::timeout(
             self.bounds.body_deadline,
@@ -159,7 +163,7 @@ impl<A: Approver> Endpoint<A> {
         .await
         {
             Ok(Ok(read)) => Ok(read.to_bytes().to_vec()),
-            Ok(Err(error)) if error.is::<LengthLimitError>() => Err(TOO_LARGE),
+            Ok(Err(error)) if error.is::<LengthLimitError>() => Err(BODY_TOO_LARGE_RESPONSE),
             Ok(Err(_)) => Err((StatusCode::BAD_REQUEST, "incomplete request body\n")),
             Err(_) => Err((
                 StatusCode::REQUEST_TIMEOUT,

@@ -8,7 +8,7 @@ use ring::hmac;
 pub const BODY_BYTES_MAX: usize = 256 << 10;
 /// Maximum difference between a request's timestamp and the current time. A larger one means a
 /// replay or a wrong clock.
-pub const SKEW_S_MAX: i64 = 300;
+pub const CLOCK_SKEW_MAX_S: i64 = 300;
 
 /// Why a request is not accepted as Slack's.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -59,14 +59,14 @@ pub fn verify(
         return Err(SignatureError::Timestamp);
     }
     let sent_s: i64 = timestamp.parse().map_err(|_| SignatureError::Timestamp)?;
-    if now_s.abs_diff(sent_s) > SKEW_S_MAX.unsigned_abs() {
+    if now_s.abs_diff(sent_s) > CLOCK_SKEW_MAX_S.unsigned_abs() {
         return Err(SignatureError::Stale);
     }
     let mut tag = [0_u8; 32];
     let digits = signature.strip_prefix("v0=").ok_or(SignatureError::Form)?;
     hex::decode_to_slice(digits, &mut tag).map_err(|_| SignatureError::Form)?;
     let key = hmac::Key::new(hmac::HMAC_SHA256, secret.expose().as_bytes());
-    hmac::verify(&key, &signed(timestamp, body), &tag).map_err(|_| SignatureError::Wrong)
+    hmac::verify(&key, &bytes_to_sign(timestamp, body), &tag).map_err(|_| SignatureError::Wrong)
 }
 
 /// Creates the signature that Slack would send, for tests and local mock servers.
@@ -75,11 +75,11 @@ pub fn sign(secret: &Secret, timestamp: &str, body: &[u8]) -> String {
     let key = hmac::Key::new(hmac::HMAC_SHA256, secret.expose().as_bytes());
     format!(
         "v0={}",
-        hex::encode(hmac::sign(&key, &signed(timestamp, body)))
+        hex::encode(hmac::sign(&key, &bytes_to_sign(timestamp, body)))
     )
 }
 
-fn signed(timestamp: &str, body: &[u8]) -> Vec<u8> {
+fn bytes_to_sign(timestamp: &str, body: &[u8]) -> Vec<u8> {
     [b"v0:", timestamp.as_bytes(), b":", body].concat()
 }
 
@@ -97,7 +97,7 @@ mod tests {
         &user_id=U2CERLKJA&user_name=roadrunner&command=%2Fwebhook-collect&text=&response_url=https%3A%2F%2Fhooks.slack.com%2Fcommands\
         %2FT1DC2JH3J%2F397700885554%2F96rGlfmibIGlgcZRskXaIFfN&trigger_id=398738663015.47445629121.803a0bc887a14d10d2c447fce8b6703c";
 
-    fn check(
+    fn verify_with_example_secret(
         timestamp: &str,
         signature: &str,
         body: &str,
@@ -114,7 +114,10 @@ mod tests {
 
     #[test]
     fn accepts_example_from_slack_docs() {
-        assert_eq!(check(TIMESTAMP, SIGNATURE, BODY, NOW_S), Ok(()));
+        assert_eq!(
+            verify_with_example_secret(TIMESTAMP, SIGNATURE, BODY, NOW_S),
+            Ok(())
+        );
         assert_eq!(
             sign(&Secret::new(SECRET), TIMESTAMP, BODY.as_bytes()),
             SIGNATURE
@@ -124,7 +127,7 @@ mod tests {
     #[test]
     fn rejects_altered_request() {
         assert_eq!(
-            check(
+            verify_with_example_secret(
                 TIMESTAMP,
                 SIGNATURE,
                 &BODY.replace("roadrunner", "coyote"),
@@ -133,7 +136,7 @@ mod tests {
             Err(SignatureError::Wrong)
         );
         assert_eq!(
-            check("1531420619", SIGNATURE, BODY, NOW_S),
+            verify_with_example_secret("1531420619", SIGNATURE, BODY, NOW_S),
             Err(SignatureError::Wrong)
         );
         let other = verify(
@@ -155,7 +158,12 @@ mod tests {
             Err(SignatureError::NoSecret)
         );
         assert_eq!(
-            check(TIMESTAMP, SIGNATURE, &"a".repeat(BODY_BYTES_MAX + 1), NOW_S),
+            verify_with_example_secret(
+                TIMESTAMP,
+                SIGNATURE,
+                &"a".repeat(BODY_BYTES_MAX + 1),
+                NOW_S
+            ),
             Err(SignatureError::TooLarge)
         );
     }
@@ -169,13 +177,13 @@ mod tests {
             (-301, Err(SignatureError::Stale)),
         ] {
             assert_eq!(
-                check(TIMESTAMP, SIGNATURE, BODY, NOW_S + off),
+                verify_with_example_secret(TIMESTAMP, SIGNATURE, BODY, NOW_S + off),
                 expected,
                 "{off}"
             );
         }
         assert_eq!(
-            check(TIMESTAMP, SIGNATURE, BODY, i64::MIN),
+            verify_with_example_secret(TIMESTAMP, SIGNATURE, BODY, i64::MIN),
             Err(SignatureError::Stale)
         );
     }
@@ -193,7 +201,7 @@ mod tests {
             "１５３１４２０６１８",
         ] {
             assert_eq!(
-                check(timestamp, SIGNATURE, BODY, NOW_S),
+                verify_with_example_secret(timestamp, SIGNATURE, BODY, NOW_S),
                 Err(SignatureError::Timestamp),
                 "{timestamp}"
             );
@@ -211,7 +219,7 @@ mod tests {
             "v0=é",
         ] {
             assert_eq!(
-                check(TIMESTAMP, signature, BODY, NOW_S),
+                verify_with_example_secret(TIMESTAMP, signature, BODY, NOW_S),
                 Err(SignatureError::Form),
                 "{signature}"
             );

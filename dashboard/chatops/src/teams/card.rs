@@ -1,27 +1,27 @@
 //! Builds Adaptive Cards that are small enough for a workflow (28 KB).
 
-use crate::dashboard_link::Dashboard;
+use crate::dashboard_link::DashboardLinks;
 use crate::summary::Summary;
-use crate::text::escaped;
+use crate::text::escape_and_truncate;
 use picket_core::ids::EntryId;
 use serde_json::{Value, json};
 
 /// Maximum length of an element's text in UTF-16 units. All texts together stay far below 28 KB.
-const TEXT_MAX: usize = 2000;
+const TEXT_UTF16_LEN_MAX: usize = 2000;
 
 /// Builds the body for the webhook. Text from outside is placed in text runs, where Teams does not
 /// parse Markdown. Facts do parse it, so their text is escaped.
 #[must_use]
-pub fn card(summary: &Summary, id: &EntryId, dashboard: &Dashboard) -> Value {
+pub fn render_entry_card(summary: &Summary, id: &EntryId, dashboard: &DashboardLinks) -> Value {
     render_with_link(summary, dashboard.entry(id))
 }
 
-/// Same as [`card`], with another link or none.
+/// Same as [`render_entry_card`], with another link or none.
 #[must_use]
 pub fn render_with_link(summary: &Summary, link: Option<String>) -> Value {
-    let mut body = vec![run(&summary.title, "Large", "Bolder")];
+    let mut body = vec![rich_text_block(&summary.title, "Large", "Bolder")];
     if !summary.body.is_empty() {
-        body.push(run(&summary.body, "Default", "Default"));
+        body.push(rich_text_block(&summary.body, "Default", "Default"));
     }
     let facts: Vec<_> = summary
         .facts
@@ -31,7 +31,7 @@ pub fn render_with_link(summary: &Summary, link: Option<String>) -> Value {
     if !facts.is_empty() {
         body.push(json!({ "type": "FactSet", "facts": facts }));
     }
-    body.push(run(&summary.footer, "Small", "Lighter"));
+    body.push(rich_text_block(&summary.footer, "Small", "Lighter"));
     let mut content = json!({
         "$schema": "http://adaptivecards.io/schemas/adaptive-card.json",
         "type": "AdaptiveCard", "version": "1.4", "fallbackText": escape(&summary.title), "body": body, "msteams": { "width": "Full" },
@@ -44,14 +44,14 @@ pub fn render_with_link(summary: &Summary, link: Option<String>) -> Value {
     json!({ "type": "message", "attachments": [attachment] })
 }
 
-fn run(text: &str, size: &str, weight: &str) -> Value {
-    let text = escaped(text, TEXT_MAX, |_| None);
+fn rich_text_block(text: &str, size: &str, weight: &str) -> Value {
+    let text = escape_and_truncate(text, TEXT_UTF16_LEN_MAX, |_| None);
     json!({ "type": "RichTextBlock", "inlines": [{ "type": "TextRun", "text": text, "size": size, "weight": weight }] })
 }
 
 /// Escapes Markdown, and also `<`, because `<at>` mentions people.
 fn escape(text: &str) -> String {
-    escaped(text, TEXT_MAX, |c| match c {
+    escape_and_truncate(text, TEXT_UTF16_LEN_MAX, |c| match c {
         '\\' => Some("\\\\"),
         '*' => Some("\\*"),
         '_' => Some("\\_"),

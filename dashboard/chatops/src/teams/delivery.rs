@@ -1,9 +1,9 @@
 //! The Microsoft Teams channel of the bridge.
 
-use super::card::{card, render_with_link};
+use super::card::{render_entry_card, render_with_link};
 use crate::bridge::decide::{Channel, MessageKind};
-use crate::bridge::queue::{Deliver, Subject};
-use crate::dashboard_link::Dashboard;
+use crate::bridge::queue::{ChannelSender, MessageSubject};
+use crate::dashboard_link::DashboardLinks;
 use crate::http::{Http, parse_secure_url};
 use crate::slack::client::PostRef;
 use crate::summary::Summary;
@@ -15,7 +15,7 @@ use reqwest::Url;
 pub struct TeamsDelivery {
     http: Http,
     webhook: Url,
-    dashboard: Dashboard,
+    dashboard: DashboardLinks,
     clock: Clock,
 }
 
@@ -27,7 +27,7 @@ impl TeamsDelivery {
     pub fn new(
         http: Http,
         webhook: &Secret,
-        dashboard: Dashboard,
+        dashboard: DashboardLinks,
         clock: Clock,
     ) -> PortResult<Self> {
         let webhook = parse_secure_url(webhook.expose())
@@ -41,7 +41,7 @@ impl TeamsDelivery {
     }
 }
 
-impl Deliver for TeamsDelivery {
+impl ChannelSender for TeamsDelivery {
     fn channel(&self) -> Channel {
         Channel::Teams
     }
@@ -49,22 +49,22 @@ impl Deliver for TeamsDelivery {
     async fn send(
         &self,
         kind: MessageKind,
-        subject: &Subject,
+        subject: &MessageSubject,
         _: u64,
         _: Option<&PostRef>,
     ) -> PortResult<Option<PostRef>> {
         let what = "the Teams workflow";
         let body = match subject {
-            Subject::Entry(entry) => card(
+            MessageSubject::Entry(entry) => render_entry_card(
                 &Summary::of(kind, entry, (self.clock)()),
                 &entry.id,
                 &self.dashboard,
             ),
-            Subject::Gone(id) => card(&Summary::gone(id), id, &self.dashboard),
-            Subject::Part(update) => {
+            MessageSubject::Gone(id) => render_entry_card(&Summary::gone(id), id, &self.dashboard),
+            MessageSubject::Part(update) => {
                 render_with_link(&Summary::part(&update.state), self.dashboard.parts())
             }
-            Subject::Problem(update) => render_with_link(
+            MessageSubject::Problem(update) => render_with_link(
                 &Summary::problem(&update.problem),
                 self.dashboard.incident(&update.problem.incident),
             ),

@@ -1,19 +1,19 @@
 //! Tests the answers to alerts: in Grafana and Slack with a mock, and silences with a real
 //! Alertmanager.
 
-use super::mock::{DEADLINE, MockServer, eventually, quick_http};
+use super::mock::{MockServer, WAIT_TIMEOUT, eventually, http_with_short_backoff};
 use super::slack_shape::check_body;
 use picket_adapters::clock::wall_clock;
 use picket_chatops::answers::alertmanager::{Alertmanager, Labels};
 use picket_chatops::answers::answer_log::AnswerLog;
-use picket_chatops::answers::answerer::{Answer, Answerer, Pace};
+use picket_chatops::answers::answerer::{AnswerDelays, AnswerSender, Answerer};
 use picket_chatops::answers::finding::Finding;
 use picket_chatops::answers::grafana::GrafanaAnnotations;
 use picket_chatops::answers::settings::{GrafanaSettings, SilenceSettings};
 use picket_chatops::answers::silence::{Proposal, SilenceProposals, Silences};
 use picket_chatops::answers::silence_requests::{SilenceRequest, SilenceRequests};
 use picket_chatops::answers::thread::ThreadReplies;
-use picket_chatops::dashboard_link::Dashboard;
+use picket_chatops::dashboard_link::DashboardLinks;
 use picket_chatops::retry::RetryLimits;
 use picket_chatops::slack::client::{SlackClient, Transport};
 use picket_core::action::Digest;
@@ -29,11 +29,11 @@ use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// The topics of a bus.
+/// An in-memory bus that supports only `put` and `latest`.
 #[derive(Clone, Default)]
-pub struct Topics(Arc<Mutex<Vec<TopicValue>>>);
+pub struct InMemoryBus(Arc<Mutex<Vec<TopicValue>>>);
 
-impl Bus for Topics {
+impl Bus for InMemoryBus {
     async fn publish(&self, _: &SignalBatch, _: &Digest) -> PortResult<()> {
         Ok(())
     }
@@ -71,7 +71,7 @@ impl Bus for Topics {
 }
 
 /// An incident that an alert opened, as an agent publishes it.
-pub fn record(cause: &str) -> IncidentRecord {
+pub fn incident_from_alert(cause: &str) -> IncidentRecord {
     let anomaly = json!({
         "service": "main/shop/cart", "pod": null, "symptom": "crash_loop", "detector": "alert", "series": "KubePodCrashLooping: cart restarts",
         "score": 10.0, "direction": "up", "value": 1.0, "expected": 0.0, "onset": 1_700_000_000_000_i64, "last_seen": 1_700_000_000_000_i64,
@@ -90,20 +90,20 @@ pub fn record(cause: &str) -> IncidentRecord {
     serde_json::from_value(json!({ "incident": incident, "diagnosis": diagnosis })).unwrap()
 }
 
-fn finding() -> Finding {
-    Finding::of(&record("bad_deployment")).unwrap()
+fn sample_finding() -> Finding {
+    Finding::of(&incident_from_alert("bad_deployment")).unwrap()
 }
 
-fn bot(mock: &MockServer) -> Arc<SlackClient> {
+fn slack_bot_client(mock: &MockServer) -> Arc<SlackClient> {
     Arc::new(SlackClient::new(
-        quick_http(),
+        http_with_short_backoff(),
         Transport::bot(Secret::new("xoxb-1"), "C1AB", &mock.url("/api/")).unwrap(),
     ))
 }
 
 #[test]
 fn alert_name_may_contain_a_colon() {
-    let mut finding = finding();
+    let mut finding = sample_finding();
     let anomaly = &mut finding.incident.anomalies[0];
     anomaly.alert = Some("Shop: cart is down".to_owned());
     anomaly.series = "Shop: cart is down: no pod is ready".to_owned();
@@ -112,11 +112,11 @@ fn alert_name_may_contain_a_colon() {
 
 #[test]
 fn finding_requires_alert_and_verdict() {
-    let mut record = record("bad_deployment");
-    assert_eq!(finding().alert_names(), ["KubePodCrashLooping"]);
+    let mut record = incident_from_alert("bad_deployment");
+    assert_eq!(sample_finding().alert_names(), ["KubePodCrashLooping"]);
     record.incident.anomalies[0].detector = picket_core::anomaly::DetectorKind::Forecast;
     assert_eq!(Finding::of(&record), None);
-    let mut record = self::record("bad_deployment");
+    let mut record = incident_from_alert("bad_deployment");
     record.diagnosis.as_mut().unwrap().verdict = picket_core::diagnosis::Verdict::Abstained {
         why: picket_core::diagnosis::Abstention::UnknownCause,
     };
@@ -133,7 +133,7 @@ fn finding_requires_alert_and_verdict() {
 async fn annotates_once_despite_failures_and_restarts() {
     let (mock, bus, folder) = (
         MockServer::start().await,
-        Topics::default(),
+        InMemoryBus::default(),
         tempfile::tempdir().unwrap(),
     );
     let token_file = folder.path().join("token");
@@ -142,7 +142,7 @@ async fn annotates_once_despite_failures_and_restarts() {
         url: mock.url("/grafana"),
         token_file: token_file.display().to_string(),
     };
-    let pace = Pace {
+    let pace = AnswerDelays {
         poll_interval: Duration::from_millis(10),
         settle: Duration::from_millis(20),
         failures: RetryLimits {
@@ -153,13 +153,13 @@ async fn annotates_once_despite_failures_and_restarts() {
     };
     let start = || {
         let answer_log = Arc::new(AnswerLog::open(folder.path().join("answered.json")).unwrap());
-        let notes = GrafanaAnnotations::new(quick_http(), &settings).unwrap();
+        let notes = GrafanaAnnotations::new(http_with_short_backoff(), &settings).unwrap();
         tokio::spawn(Answerer::new(bus.clone(), notes, answer_log, pace).run())
     };
     let publish = async |cause: &str| {
         bus.put(
             "incident.inc-1",
-            serde_json::to_vec(&record(cause)).unwrap(),
+            serde_json::to_vec(&incident_from_alert(cause)).unwrap(),
         )
         .await
         .unwrap()
@@ -208,7 +208,7 @@ async fn annotates_once_despite_failures_and_restarts() {
 #[tokio::test]
 async fn replies_in_alert_thread() {
     let mock = MockServer::start().await;
-    mock.script(
+    mock.script_response(
         "/api/auth.test",
         200,
         None,
@@ -223,11 +223,11 @@ async fn replies_in_alert_thread() {
         of_alertmanager("5.0", "[FIRING:1] KubePodCrashLoopingOften (cart shop)"),
     ]);
     let replies = ThreadReplies::new(
-        bot(&mock),
+        slack_bot_client(&mock),
         "C9AB",
-        Dashboard::new("https://picket.example").unwrap(),
+        DashboardLinks::new("https://picket.example").unwrap(),
     );
-    mock.script(
+    mock.script_response(
         "/api/conversations.history",
         200,
         None,
@@ -235,18 +235,18 @@ async fn replies_in_alert_thread() {
     );
     assert!(
         matches!(
-            replies.answer(&finding()).await,
+            replies.answer(&sample_finding()).await,
             Err(PortError::NotFound { .. })
         ),
         "it may be posted yet"
     );
-    mock.script(
+    mock.script_response(
         "/api/conversations.history",
         200,
         None,
         &json!({ "ok": true, "messages": messages }).to_string(),
     );
-    replies.answer(&finding()).await.unwrap();
+    replies.answer(&sample_finding()).await.unwrap();
     let reply = mock.sent("/api/chat.postMessage").remove(0);
     check_body(&reply.body);
     assert_eq!(
@@ -271,13 +271,13 @@ pub fn service_of(labels: &Labels, cluster: &ClusterName) -> ServiceId {
 }
 
 /// A real Alertmanager on loopback.
-pub struct Server {
+pub struct AlertmanagerProcess {
     child: Child,
     port: u16,
     _folder: tempfile::TempDir,
 }
 
-impl Server {
+impl AlertmanagerProcess {
     pub async fn start() -> Self {
         let folder = tempfile::tempdir().unwrap();
         let config = folder.path().join("alertmanager.yml");
@@ -309,7 +309,7 @@ impl Server {
             port,
             _folder: folder,
         };
-        let until = tokio::time::Instant::now() + DEADLINE;
+        let until = tokio::time::Instant::now() + WAIT_TIMEOUT;
         while server.get("/-/ready").await.is_none() {
             assert!(
                 tokio::time::Instant::now() < until,
@@ -324,8 +324,8 @@ impl Server {
         format!("http://127.0.0.1:{}{path}", self.port)
     }
 
-    /// Lets one alert fire for each pod.
-    pub async fn fire(&self, pods: &[&str]) {
+    /// Fires one alert for each pod.
+    pub async fn fire_alerts(&self, pods: &[&str]) {
         let alert = |pod: &&str| json!({ "labels": { "alertname": "KubePodCrashLooping", "namespace": "shop", "pod": pod } });
         let alerts = json!(pods.iter().map(alert).collect::<Vec<_>>()).to_string();
         let post = reqwest::Client::new()
@@ -341,7 +341,7 @@ impl Server {
     }
 }
 
-impl Drop for Server {
+impl Drop for AlertmanagerProcess {
     fn drop(&mut self) {
         _ = self.child.kill();
         _ = self.child.wait();
@@ -352,12 +352,12 @@ impl Drop for Server {
 async fn silences_only_confirmed_alerts() {
     _ = rustls::crypto::ring::default_provider().install_default();
     let (server, mock, bus, folder) = (
-        Server::start().await,
+        AlertmanagerProcess::start().await,
         MockServer::start().await,
-        Topics::default(),
+        InMemoryBus::default(),
         tempfile::tempdir().unwrap(),
     );
-    server.fire(&["cart-1", "search-1"]).await;
+    server.fire_alerts(&["cart-1", "search-1"]).await;
 
     let settings = SilenceSettings {
         cluster: "main".into(),
@@ -366,7 +366,7 @@ async fn silences_only_confirmed_alerts() {
     };
     let servers = BTreeMap::from([(
         ClusterName::from("main"),
-        Alertmanager::new(quick_http(), &settings).unwrap(),
+        Alertmanager::new(http_with_short_backoff(), &settings).unwrap(),
     )]);
     let silences = Arc::new(
         Silences::open(
@@ -380,11 +380,11 @@ async fn silences_only_confirmed_alerts() {
         bus: bus.clone(),
         silences: silences.clone(),
         service_of: Arc::new(service_of),
-        slack: Some((bot(&mock), None)),
-        dashboard: Dashboard::default(),
+        slack: Some((slack_bot_client(&mock), None)),
+        dashboard: DashboardLinks::default(),
         clock: Arc::new(wall_clock),
     };
-    proposals.answer(&finding()).await.unwrap();
+    proposals.answer(&sample_finding()).await.unwrap();
     check_body(&mock.sent("/api/chat.postMessage").remove(0).body);
     let published = || async {
         serde_json::from_slice::<Proposal>(&bus.latest("silence.inc-1", 0).await.unwrap()[0].value)
@@ -405,7 +405,7 @@ async fn silences_only_confirmed_alerts() {
         "nobody has confirmed it"
     );
 
-    // A signature is written here as the signer's name and the statement.
+    // In this test, a fake signature consists of the signer's name and the statement.
     let signer_of = |statement: &[u8], signature: &str| -> Result<Principal, String> {
         let (name, signed) = signature.split_once(' ').ok_or("it has another format")?;
         if signed.as_bytes() == statement {
@@ -441,7 +441,7 @@ async fn silences_only_confirmed_alerts() {
         .await
         .unwrap();
     };
-    let until = tokio::time::Instant::now() + DEADLINE;
+    let until = tokio::time::Instant::now() + WAIT_TIMEOUT;
     for (digest, signer, why) in [
         (proposal.digest.clone(), None, "it is not signed"),
         (

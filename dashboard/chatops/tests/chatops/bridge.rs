@@ -1,17 +1,19 @@
 //! Tests the whole service from its settings, with a scripted ledger and a mock
 //! server for all three channels.
 
-use super::entries::{ANSWER_MS, START, awaiting_approval, low_severity, moved, through};
-use super::ledger::Ledger;
+use super::entries::{
+    APPROVAL_TTL_MS, START_TIME, entry_awaiting_approval, move_through, move_to, with_low_severity,
+};
+use super::ledger::ScriptedLedger;
 use super::mock::{MockServer, RecordedRequest, eventually};
-use super::slack_shape::{all_text, check_body, value_of};
-use picket_chatops::approver::PerPerson;
+use super::slack_shape::{all_text, check_body, find_button_value};
+use picket_chatops::approver::ClientsByPerson;
 use picket_chatops::bridge::decide::{Channel, MessageKind};
 use picket_chatops::bridge::entry_cache::EntryCache;
-use picket_chatops::bridge::follow::Follower;
-use picket_chatops::bridge::queue::{ChannelQueue, Deliver, Subject};
-use picket_chatops::bridge::sent_log::Store;
-use picket_chatops::bridge::worker::{Pauses, Worker};
+use picket_chatops::bridge::follow::LedgerFollower;
+use picket_chatops::bridge::queue::{ChannelQueue, ChannelSender, MessageSubject};
+use picket_chatops::bridge::sent_log::SentLogFile;
+use picket_chatops::bridge::worker::{ChannelWorker, RetryDelays};
 use picket_chatops::retry::RetryLimits;
 use picket_chatops::service::{ChatOps, Clocks};
 use picket_chatops::settings::{ChatOpsSettings, PersonSettings};
@@ -31,12 +33,12 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-pub const SIGNING: &str = "signing-secret-0123456789";
+pub const SIGNING_SECRET: &str = "signing-secret-0123456789";
 pub const ROUTING_KEY: &str = "0123456789abcdef0123456789abcdef";
-pub const TOKEN: &str = "xoxb-token-of-the-bot";
+pub const BOT_TOKEN: &str = "xoxb-token-of-the-bot";
 
 /// Creates settings with all channels, and the files that they refer to.
-pub fn settings(folder: &Path, mock: &MockServer) -> ChatOpsSettings {
+pub fn settings_with_all_channels(folder: &Path, mock: &MockServer) -> ChatOpsSettings {
     let file = |name: &str, content: &str| {
         let path = folder.join(name);
         std::fs::write(&path, content).unwrap();
@@ -47,8 +49,8 @@ pub fn settings(folder: &Path, mock: &MockServer) -> ChatOpsSettings {
         ..ChatOpsSettings::default()
     };
     let slack = &mut settings.slack;
-    slack.bot_token_file = file("bot-token", TOKEN);
-    slack.signing_secret_file = file("signing-secret", SIGNING);
+    slack.bot_token_file = file("bot-token", BOT_TOKEN);
+    slack.signing_secret_file = file("signing-secret", SIGNING_SECRET);
     (slack.channel, slack.listen) = ("C1AB".into(), "127.0.0.1:0".into());
     (slack.api_url, slack.response_origin) = (mock.url("/api/"), mock.url(""));
     slack.people = vec![PersonSettings {
@@ -63,20 +65,20 @@ pub fn settings(folder: &Path, mock: &MockServer) -> ChatOpsSettings {
 }
 
 /// A running service.
-pub struct Run {
+pub struct RunningService {
     pub address: Option<SocketAddr>,
     end: oneshot::Sender<()>,
     task: JoinHandle<PortResult<()>>,
 }
 
-impl Run {
-    pub async fn start(settings: &ChatOpsSettings, folder: &Path, ledger: &Ledger) -> Self {
-        let clock: picket_core::time::Clock = Arc::new(|| START);
+impl RunningService {
+    pub async fn start(settings: &ChatOpsSettings, folder: &Path, ledger: &ScriptedLedger) -> Self {
+        let clock: picket_core::time::Clock = Arc::new(|| START_TIME);
         let clocks = Clocks {
             run: clock.clone(),
             wall: clock,
         };
-        let approver = PerPerson::new([("kim".to_owned(), ledger.as_person("kim"))]);
+        let approver = ClientsByPerson::new([("kim".to_owned(), ledger.as_person("kim"))]);
         let chat = ChatOps::start(settings, &folder.join("state"), approver, clocks)
             .await
             .unwrap();
@@ -94,11 +96,11 @@ impl Run {
     }
 }
 
-fn posts(mock: &MockServer) -> usize {
+fn slack_post_count(mock: &MockServer) -> usize {
     mock.sent("/api/chat.postMessage").len()
 }
 
-fn actions(sent: &[RecordedRequest]) -> Vec<String> {
+fn event_actions(sent: &[RecordedRequest]) -> Vec<String> {
     sent.iter()
         .map(|s| {
             s.body["event_action"]
@@ -114,34 +116,42 @@ async fn reports_approved_action_on_every_channel() {
     let (folder, mock, ledger) = (
         tempfile::tempdir().unwrap(),
         MockServer::start().await,
-        Ledger::new(),
+        ScriptedLedger::new(),
     );
     ledger.set_stop(false, 4);
-    ledger.put(awaiting_approval("act-7"));
-    let run = Run::start(&settings(folder.path(), &mock), folder.path(), &ledger).await;
+    ledger.put(entry_awaiting_approval("act-7"));
+    let run = RunningService::start(
+        &settings_with_all_channels(folder.path(), &mock),
+        folder.path(),
+        &ledger,
+    )
+    .await;
     let asked = mock.wait("/api/chat.postMessage", 1).await.remove(0);
     check_body(&asked.body);
     mock.wait("/teams", 1).await;
-    assert_eq!(actions(&mock.wait("/pagerduty", 1).await), ["trigger"]);
+    assert_eq!(
+        event_actions(&mock.wait("/pagerduty", 1).await),
+        ["trigger"]
+    );
 
     // Press the posted button, with the request that Slack would send.
     let payload = json!({
         "type": "block_actions", "api_app_id": "A1AB", "team": { "id": "T1AB" }, "user": { "id": "U1KIM" },
         "response_url": mock.url("/respond/1"),
         "actions": [{ "type": "button", "action_id": "picket_approve", "action_ts": "1760000000.000100",
-            "value": value_of(&asked.body["blocks"], "picket_approve").unwrap() }],
+            "value": find_button_value(&asked.body["blocks"], "picket_approve").unwrap() }],
     });
     let body = form_urlencoded::Serializer::new(String::new())
         .append_pair("payload", &payload.to_string())
         .finish();
-    let timestamp = (START.0 / 1000).to_string();
+    let timestamp = (START_TIME.0 / 1000).to_string();
     let url = format!("http://{}/slack/interactions", run.address.unwrap());
     let request = reqwest::Client::new()
         .post(url)
         .header("x-slack-request-timestamp", &timestamp);
     let request = request.header(
         "x-slack-signature",
-        sign(&Secret::new(SIGNING), &timestamp, body.as_bytes()),
+        sign(&Secret::new(SIGNING_SECRET), &timestamp, body.as_bytes()),
     );
     assert_eq!(
         request.body(body).send().await.unwrap().status().as_u16(),
@@ -155,7 +165,7 @@ async fn reports_approved_action_on_every_channel() {
     let updated = mock.wait("/api/chat.update", 1).await.remove(0);
     assert!(
         all_text(&updated.body).contains("human:kim")
-            && value_of(&updated.body["blocks"], "picket_approve").is_none()
+            && find_button_value(&updated.body["blocks"], "picket_approve").is_none()
     );
     for to in [S::Permitted, S::Claimed, S::Observing, S::Settled] {
         ledger.step("act-7", to);
@@ -166,33 +176,33 @@ async fn reports_approved_action_on_every_channel() {
         "{ended:?}"
     );
     assert_eq!(
-        actions(&mock.wait("/pagerduty", 2).await),
+        event_actions(&mock.wait("/pagerduty", 2).await),
         ["trigger", "resolve"]
     );
     assert_eq!(mock.wait("/teams", 3).await.len(), 3);
-    assert_eq!(posts(&mock), 1, "one message, changed in place");
+    assert_eq!(slack_post_count(&mock), 1, "one message, changed in place");
     run.stop().await;
 }
 
 #[tokio::test]
-async fn a_restart_repeats_nothing_and_misses_nothing() {
+async fn restart_neither_repeats_nor_misses_messages() {
     let (folder, mock, ledger) = (
         tempfile::tempdir().unwrap(),
         MockServer::start().await,
-        Ledger::new(),
+        ScriptedLedger::new(),
     );
-    let settings = settings(folder.path(), &mock);
-    ledger.put(awaiting_approval("act-1"));
-    ledger.put(awaiting_approval("act-2"));
-    ledger.put(awaiting_approval("act-3"));
-    let run = Run::start(&settings, folder.path(), &ledger).await;
+    let settings = settings_with_all_channels(folder.path(), &mock);
+    ledger.put(entry_awaiting_approval("act-1"));
+    ledger.put(entry_awaiting_approval("act-2"));
+    ledger.put(entry_awaiting_approval("act-3"));
+    let run = RunningService::start(&settings, folder.path(), &ledger).await;
     for path in ["/api/chat.postMessage", "/teams", "/pagerduty"] {
         mock.wait(path, 3).await;
     }
     // A message is recorded only after its response has arrived.
     let told = folder.path().join("state/told.json");
     eventually("all is noted", || {
-        Store::open(&told).is_ok_and(|s| {
+        SentLogFile::open(&told).is_ok_and(|s| {
             s.read(|sent_log| {
                 ["act-1", "act-2", "act-3"].iter().all(|id| {
                     sent_log.of(&(*id).into()).is_some_and(|e| {
@@ -210,10 +220,10 @@ async fn a_restart_repeats_nothing_and_misses_nothing() {
     // While the service is stopped, one entry ends, one disappears from the ledger, and one is new.
     // The changes in between are no longer stored.
     ledger.step("act-1", S::Denied);
-    ledger.forget("act-2");
-    ledger.put(awaiting_approval("act-4"));
+    ledger.remove_entry("act-2");
+    ledger.put(entry_awaiting_approval("act-4"));
     ledger.compact();
-    let run = Run::start(&settings, folder.path(), &ledger).await;
+    let run = RunningService::start(&settings, folder.path(), &ledger).await;
     let updates = mock.wait("/api/chat.update", 2).await;
     let texts: Vec<_> = updates.iter().map(|u| all_text(&u.body)).collect();
     assert!(
@@ -230,14 +240,14 @@ async fn a_restart_repeats_nothing_and_misses_nothing() {
         .collect();
     assert_eq!(resolved.len(), 2, "{resolved:?}");
     // Add another entry. Any repeated message would have been sent before it.
-    ledger.put(awaiting_approval("act-5"));
+    ledger.put(entry_awaiting_approval("act-5"));
     mock.wait("/api/chat.postMessage", 5).await;
     mock.wait("/teams", 3 + 2 + 2).await;
     mock.wait("/pagerduty", 7).await;
     run.stop().await;
     assert_eq!(
         (
-            posts(&mock),
+            slack_post_count(&mock),
             mock.sent("/teams").len(),
             mock.sent("/pagerduty").len()
         ),
@@ -246,24 +256,29 @@ async fn a_restart_repeats_nothing_and_misses_nothing() {
 }
 
 #[tokio::test]
-async fn failed_channel_blocks_no_other_and_catches_up() {
+async fn failed_channel_does_not_block_others_and_catches_up() {
     let (folder, mock, ledger) = (
         tempfile::tempdir().unwrap(),
         MockServer::start().await,
-        Ledger::new(),
+        ScriptedLedger::new(),
     );
     mock.set_down("/teams", true);
     mock.set_down("/api", true);
-    let run = Run::start(&settings(folder.path(), &mock), folder.path(), &ledger).await;
-    ledger.put(awaiting_approval("act-1"));
+    let run = RunningService::start(
+        &settings_with_all_channels(folder.path(), &mock),
+        folder.path(),
+        &ledger,
+    )
+    .await;
+    ledger.put(entry_awaiting_approval("act-1"));
     mock.wait("/teams", 1).await;
     mock.wait("/api", 1).await;
     mock.wait("/pagerduty", 1).await;
     ledger.step("act-1", S::Denied);
-    ledger.put(awaiting_approval("act-2"));
+    ledger.put(entry_awaiting_approval("act-2"));
     // PagerDuty receives everything while the chats are down.
     assert_eq!(
-        actions(&mock.wait("/pagerduty", 3).await),
+        event_actions(&mock.wait("/pagerduty", 3).await),
         ["trigger", "resolve", "trigger"]
     );
     mock.set_down("/teams", false);
@@ -285,20 +300,20 @@ async fn defers_questions_until_stop_ends() {
     let (folder, mock, ledger) = (
         tempfile::tempdir().unwrap(),
         MockServer::start().await,
-        Ledger::new(),
+        ScriptedLedger::new(),
     );
-    let store = Arc::new(Store::open(folder.path().join("told.json")).unwrap());
+    let store = Arc::new(SentLogFile::open(folder.path().join("told.json")).unwrap());
     let queue = Arc::new(ChannelQueue::new(Channel::Slack, 8));
-    let mut follower = Follower::new(
+    let mut follower = LedgerFollower::new(
         ledger.clone(),
         Arc::default(),
         store,
         vec![queue.clone()],
-        Arc::new(|| START),
+        Arc::new(|| START_TIME),
     )
     .with_watch_ms(1);
     ledger.set_stop(true, 5);
-    ledger.put(low_severity(awaiting_approval("act-1")));
+    ledger.put(with_low_severity(entry_awaiting_approval("act-1")));
     follower.step().await.unwrap();
     assert!(queue.is_idle(), "nothing is asked under STOP");
     ledger.set_stop(false, 6);
@@ -310,21 +325,24 @@ async fn defers_questions_until_stop_ends() {
 
 #[tokio::test]
 async fn ignores_stale_change() {
-    let (folder, ledger) = (tempfile::tempdir().unwrap(), Ledger::new());
-    let store = Arc::new(Store::open(folder.path().join("told.json")).unwrap());
+    let (folder, ledger) = (tempfile::tempdir().unwrap(), ScriptedLedger::new());
+    let store = Arc::new(SentLogFile::open(folder.path().join("told.json")).unwrap());
     let queue = Arc::new(ChannelQueue::new(Channel::Slack, 8));
     let entry_cache = Arc::new(EntryCache::default());
-    let mut follower = Follower::new(
+    let mut follower = LedgerFollower::new(
         ledger.clone(),
         entry_cache.clone(),
         store,
         vec![queue.clone()],
-        Arc::new(|| START),
+        Arc::new(|| START_TIME),
     )
     .with_watch_ms(1);
-    let denied = moved(low_severity(awaiting_approval("act-1")), S::Denied);
+    let denied = move_to(
+        with_low_severity(entry_awaiting_approval("act-1")),
+        S::Denied,
+    );
     entry_cache.record(&denied);
-    ledger.put(low_severity(awaiting_approval("act-1")));
+    ledger.put(with_low_severity(entry_awaiting_approval("act-1")));
     follower.step().await.unwrap();
     assert!(queue.is_idle());
     assert_eq!(entry_cache.get(&"act-1".into()).unwrap().state, S::Denied);
@@ -337,7 +355,7 @@ struct FakeChannel {
     fails: Arc<Mutex<Vec<PortError>>>,
 }
 
-impl Deliver for FakeChannel {
+impl ChannelSender for FakeChannel {
     fn channel(&self) -> Channel {
         Channel::Slack
     }
@@ -345,7 +363,7 @@ impl Deliver for FakeChannel {
     async fn send(
         &self,
         kind: MessageKind,
-        subject: &Subject,
+        subject: &MessageSubject,
         _: u64,
         _: Option<&PostRef>,
     ) -> PortResult<Option<PostRef>> {
@@ -363,31 +381,31 @@ impl Deliver for FakeChannel {
     }
 }
 
-struct Fixture {
-    ledger: Ledger,
+struct BridgeFixture {
+    ledger: ScriptedLedger,
     queue: Arc<ChannelQueue>,
     channel: FakeChannel,
-    follower: Follower<Ledger>,
+    follower: LedgerFollower<ScriptedLedger>,
     now: Arc<AtomicI64>,
     worker: JoinHandle<()>,
     _folder: tempfile::TempDir,
 }
 
-impl Fixture {
+impl BridgeFixture {
     fn new(max: usize) -> Self {
         let (folder, ledger, channel) = (
             tempfile::tempdir().unwrap(),
-            Ledger::new(),
+            ScriptedLedger::new(),
             FakeChannel::default(),
         );
-        let store = Arc::new(Store::open(folder.path().join("told.json")).unwrap());
+        let store = Arc::new(SentLogFile::open(folder.path().join("told.json")).unwrap());
         let queue = Arc::new(ChannelQueue::new(Channel::Slack, max));
-        let now = Arc::new(AtomicI64::new(START.0));
+        let now = Arc::new(AtomicI64::new(START_TIME.0));
         let clock: picket_core::time::Clock = {
             let now = now.clone();
             Arc::new(move || Timestamp(now.load(Ordering::SeqCst)))
         };
-        let follower = Follower::new(
+        let follower = LedgerFollower::new(
             ledger.clone(),
             Arc::default(),
             store.clone(),
@@ -395,7 +413,7 @@ impl Fixture {
             clock.clone(),
         )
         .with_watch_ms(20);
-        let pauses = Pauses {
+        let pauses = RetryDelays {
             down: RetryLimits {
                 base_ms: 5,
                 cap_ms: 20,
@@ -403,8 +421,8 @@ impl Fixture {
             },
             refused: Duration::from_millis(10),
         };
-        let parts = Arc::new(Store::open(folder.path().join("parts.json")).unwrap());
-        let worker = Worker {
+        let parts = Arc::new(SentLogFile::open(folder.path().join("parts.json")).unwrap());
+        let worker = ChannelWorker {
             deliver: channel.clone(),
             queue: queue.clone(),
             store,
@@ -428,12 +446,12 @@ impl Fixture {
         self.channel.sent.lock().unwrap().clone()
     }
 
-    async fn settled(&self) {
+    async fn wait_until_idle(&self) {
         eventually("the lane is idle", || self.queue.is_idle()).await;
     }
 }
 
-impl Drop for Fixture {
+impl Drop for BridgeFixture {
     fn drop(&mut self) {
         self.worker.abort();
     }
@@ -441,35 +459,35 @@ impl Drop for Fixture {
 
 #[tokio::test]
 async fn retries_rejected_questions_but_not_updates() {
-    let mut fixture = Fixture::new(8);
+    let mut fixture = BridgeFixture::new(8);
     let refused = || PortError::refused("Slack", "invalid_blocks");
     *fixture.channel.fails.lock().unwrap() = vec![refused(), refused(), refused()];
-    fixture.ledger.put(awaiting_approval("act-1"));
+    fixture.ledger.put(entry_awaiting_approval("act-1"));
     fixture.follower.step().await.unwrap();
-    fixture.settled().await;
+    fixture.wait_until_idle().await;
     assert_eq!(fixture.sent(), [(MessageKind::Ask, "act-1".to_owned())]);
     fixture.channel.fails.lock().unwrap().push(refused());
     fixture.ledger.step("act-1", S::Denied);
     fixture.follower.step().await.unwrap();
-    fixture.settled().await;
+    fixture.wait_until_idle().await;
     assert_eq!(fixture.sent().len(), 1, "a rejected update is not retried");
 }
 
 #[tokio::test]
 async fn stops_retrying_expired_question() {
-    let mut fixture = Fixture::new(8);
+    let mut fixture = BridgeFixture::new(8);
     let refused = || PortError::refused("Slack", "invalid_blocks");
     *fixture.channel.fails.lock().unwrap() = vec![refused(); 2000];
-    fixture.ledger.put(awaiting_approval("act-1"));
+    fixture.ledger.put(entry_awaiting_approval("act-1"));
     fixture.follower.step().await.unwrap();
-    fixture.now.fetch_add(ANSWER_MS, Ordering::SeqCst);
-    fixture.settled().await;
+    fixture.now.fetch_add(APPROVAL_TTL_MS, Ordering::SeqCst);
+    fixture.wait_until_idle().await;
     assert_eq!(fixture.sent(), []);
 }
 
 #[tokio::test]
 async fn sends_all_questions_after_queue_overflow() {
-    let mut fixture = Fixture::new(2);
+    let mut fixture = BridgeFixture::new(2);
     *fixture.channel.fails.lock().unwrap() = vec![
         PortError::Timeout {
             what: "Slack".into()
@@ -477,7 +495,9 @@ async fn sends_all_questions_after_queue_overflow() {
         3
     ];
     for n in 0..7 {
-        fixture.ledger.put(awaiting_approval(&format!("act-{n}")));
+        fixture
+            .ledger
+            .put(entry_awaiting_approval(&format!("act-{n}")));
     }
     // Each call that finds free space queues entries that had been dropped.
     for _ in 0..200 {
@@ -494,7 +514,7 @@ async fn sends_all_questions_after_queue_overflow() {
     asked.sort();
     asked.dedup();
     assert_eq!((asked.len(), fixture.sent().len()), (7, 7), "{asked:?}");
-    assert!(fixture.ledger.whole_readings() > 1);
+    assert!(fixture.ledger.full_read_count() > 1);
 }
 
 #[tokio::test]
@@ -506,14 +526,14 @@ async fn closes_entry_even_if_states_are_skipped() {
         S::Indeterminate,
         S::Settled,
     ];
-    let mut slow = Fixture::new(8);
-    slow.ledger.put(awaiting_approval("act-1"));
+    let mut slow = BridgeFixture::new(8);
+    slow.ledger.put(entry_awaiting_approval("act-1"));
     slow.follower.step().await.unwrap();
-    slow.settled().await;
+    slow.wait_until_idle().await;
     for to in states {
         slow.ledger.step("act-1", to);
         slow.follower.step().await.unwrap();
-        slow.settled().await;
+        slow.wait_until_idle().await;
     }
     let says: Vec<_> = slow.sent().into_iter().map(|(kind, _)| kind).collect();
     assert_eq!(
@@ -526,14 +546,14 @@ async fn closes_entry_even_if_states_are_skipped() {
         ]
     );
 
-    let mut fast = Fixture::new(8);
-    fast.ledger.put(awaiting_approval("act-1"));
+    let mut fast = BridgeFixture::new(8);
+    fast.ledger.put(entry_awaiting_approval("act-1"));
     fast.follower.step().await.unwrap();
-    fast.settled().await;
-    let last: LedgerEntry = through(awaiting_approval("act-1"), &states);
+    fast.wait_until_idle().await;
+    let last: LedgerEntry = move_through(entry_awaiting_approval("act-1"), &states);
     fast.ledger.put(last);
     fast.follower.step().await.unwrap();
-    fast.settled().await;
+    fast.wait_until_idle().await;
     let says: Vec<_> = fast.sent().into_iter().map(|(kind, _)| kind).collect();
     assert_eq!(says, [MessageKind::Ask, MessageKind::Over]);
 }

@@ -1,12 +1,12 @@
 //! Tests the requests to Slack, Teams and PagerDuty, and the handling of their responses.
 
-use super::entries::{START, awaiting_approval, moved};
+use super::entries::{START_TIME, entry_awaiting_approval, move_to};
 use super::message::check_card;
-use super::mock::{MockServer, quick_http};
+use super::mock::{MockServer, http_with_short_backoff};
 use super::slack_shape::check_body;
 use picket_chatops::bridge::decide::MessageKind;
-use picket_chatops::bridge::queue::{Deliver as _, Subject};
-use picket_chatops::dashboard_link::Dashboard;
+use picket_chatops::bridge::queue::{ChannelSender as _, MessageSubject};
+use picket_chatops::dashboard_link::DashboardLinks;
 use picket_chatops::http::Http;
 use picket_chatops::pagerduty::delivery::PagerDutyDelivery;
 use picket_chatops::retry::RetryLimits;
@@ -25,68 +25,71 @@ use std::time::Duration;
 
 const ROUTING_KEY: &str = "0123456789abcdef0123456789abcdef";
 
-fn clock() -> picket_core::time::Clock {
-    Arc::new(|| START)
+fn fixed_clock() -> picket_core::time::Clock {
+    Arc::new(|| START_TIME)
 }
 
-fn dashboard() -> Dashboard {
-    Dashboard::new("https://picket.example").unwrap()
+fn dashboard_links() -> DashboardLinks {
+    DashboardLinks::new("https://picket.example").unwrap()
 }
 
-fn bot(mock: &MockServer) -> SlackDelivery {
+fn slack_bot_delivery(mock: &MockServer) -> SlackDelivery {
     let transport = Transport::bot(Secret::new("xoxb-1"), "C1AB", &mock.url("/api/")).unwrap();
-    slack(transport)
+    slack_delivery(transport)
 }
 
-fn slack(transport: Transport) -> SlackDelivery {
-    let client = Arc::new(SlackClient::new(quick_http(), transport));
+fn slack_delivery(transport: Transport) -> SlackDelivery {
+    let client = Arc::new(SlackClient::new(http_with_short_backoff(), transport));
     SlackDelivery {
         client,
         key: Some(ButtonKey::new(&[1; 32])),
-        dashboard: dashboard(),
-        clock: clock(),
+        dashboard: dashboard_links(),
+        clock: fixed_clock(),
     }
 }
 
-fn teams(mock: &MockServer) -> TeamsDelivery {
+fn teams_delivery(mock: &MockServer) -> TeamsDelivery {
     TeamsDelivery::new(
-        quick_http(),
+        http_with_short_backoff(),
         &Secret::new(mock.url("/teams")),
-        dashboard(),
-        clock(),
+        dashboard_links(),
+        fixed_clock(),
     )
     .unwrap()
 }
 
-fn pagerduty(mock: &MockServer) -> PagerDutyDelivery {
+fn pagerduty_delivery(mock: &MockServer) -> PagerDutyDelivery {
     PagerDutyDelivery::new(
-        quick_http(),
+        http_with_short_backoff(),
         &mock.url("/pagerduty"),
         Secret::new(ROUTING_KEY),
-        dashboard(),
-        clock(),
+        dashboard_links(),
+        fixed_clock(),
     )
     .unwrap()
 }
 
-fn subject(entry: LedgerEntry) -> Subject {
-    Subject::Entry(Box::new(entry))
+fn entry_subject(entry: LedgerEntry) -> MessageSubject {
+    MessageSubject::Entry(Box::new(entry))
 }
 
-fn question() -> Subject {
-    subject(awaiting_approval("act-7"))
+fn subject_awaiting_approval() -> MessageSubject {
+    entry_subject(entry_awaiting_approval("act-7"))
 }
 
-fn answered() -> Subject {
-    subject(moved(awaiting_approval("act-7"), EntryState::Approved))
+fn subject_after_approval() -> MessageSubject {
+    entry_subject(move_to(
+        entry_awaiting_approval("act-7"),
+        EntryState::Approved,
+    ))
 }
 
 #[tokio::test]
 async fn bot_posts_and_updates_messages() {
     let mock = MockServer::start().await;
-    let slack = bot(&mock);
+    let slack = slack_bot_delivery(&mock);
     let post = slack
-        .send(MessageKind::Ask, &question(), 4, None)
+        .send(MessageKind::Ask, &subject_awaiting_approval(), 4, None)
         .await
         .unwrap()
         .unwrap();
@@ -108,7 +111,12 @@ async fn bot_posts_and_updates_messages() {
 
     assert_eq!(
         slack
-            .send(MessageKind::Answered, &answered(), 4, Some(&post))
+            .send(
+                MessageKind::Answered,
+                &subject_after_approval(),
+                4,
+                Some(&post)
+            )
             .await,
         Ok(Some(post.clone()))
     );
@@ -122,7 +130,10 @@ async fn bot_posts_and_updates_messages() {
     slack
         .send(
             MessageKind::Page,
-            &subject(moved(awaiting_approval("act-7"), EntryState::Indeterminate)),
+            &entry_subject(move_to(
+                entry_awaiting_approval("act-7"),
+                EntryState::Indeterminate,
+            )),
             4,
             Some(&post),
         )
@@ -134,7 +145,7 @@ async fn bot_posts_and_updates_messages() {
 #[tokio::test]
 async fn reposts_deleted_message() {
     let mock = MockServer::start().await;
-    mock.script(
+    mock.script_response(
         "/api/chat.update",
         200,
         None,
@@ -144,8 +155,8 @@ async fn reposts_deleted_message() {
         channel: "C1AB".into(),
         ts: "1.1".into(),
     };
-    let new = bot(&mock)
-        .send(MessageKind::Over, &answered(), 4, Some(&old))
+    let new = slack_bot_delivery(&mock)
+        .send(MessageKind::Over, &subject_after_approval(), 4, Some(&old))
         .await
         .unwrap()
         .unwrap();
@@ -156,14 +167,16 @@ async fn reposts_deleted_message() {
 #[tokio::test]
 async fn webhook_returns_no_post_reference() {
     let mock = MockServer::start().await;
-    let slack = slack(Transport::webhook(&Secret::new(mock.url("/hook/secret"))).unwrap());
+    let slack = slack_delivery(Transport::webhook(&Secret::new(mock.url("/hook/secret"))).unwrap());
     assert_eq!(
-        slack.send(MessageKind::Ask, &question(), 4, None).await,
+        slack
+            .send(MessageKind::Ask, &subject_awaiting_approval(), 4, None)
+            .await,
         Ok(None)
     );
     assert_eq!(
         slack
-            .send(MessageKind::Answered, &answered(), 4, None)
+            .send(MessageKind::Answered, &subject_after_approval(), 4, None)
             .await,
         Ok(None)
     );
@@ -182,14 +195,14 @@ async fn webhook_returns_no_post_reference() {
 #[tokio::test]
 async fn honours_rate_limit() {
     let mock = MockServer::start().await;
-    mock.script(
+    mock.script_response(
         "/api/chat.postMessage",
         429,
         Some(("retry-after", "1".into())),
         r#"{"ok":false,"error":"ratelimited"}"#,
     );
-    bot(&mock)
-        .send(MessageKind::Ask, &question(), 4, None)
+    slack_bot_delivery(&mock)
+        .send(MessageKind::Ask, &subject_awaiting_approval(), 4, None)
         .await
         .unwrap();
     let sent = mock.sent("/api/chat.postMessage");
@@ -200,14 +213,14 @@ async fn honours_rate_limit() {
         sent[1].at - sent[0].at
     );
     // A delay that is too long for one call is returned to the caller.
-    mock.script(
+    mock.script_response(
         "/api/chat.postMessage",
         429,
         Some(("retry-after", "90".into())),
         "",
     );
-    let error = bot(&mock)
-        .send(MessageKind::Ask, &question(), 4, None)
+    let error = slack_bot_delivery(&mock)
+        .send(MessageKind::Ask, &subject_awaiting_approval(), 4, None)
         .await
         .unwrap_err();
     assert!(
@@ -233,21 +246,22 @@ async fn retries_with_renewed_bot_token() {
             .unwrap();
     };
     write("xoxb-1");
-    let slack =
-        slack(Transport::bot(TokenFile::open(&path).unwrap(), "C1AB", &mock.url("/api/")).unwrap());
+    let slack = slack_delivery(
+        Transport::bot(TokenFile::open(&path).unwrap(), "C1AB", &mock.url("/api/")).unwrap(),
+    );
     slack
-        .send(MessageKind::Ask, &question(), 4, None)
+        .send(MessageKind::Ask, &subject_awaiting_approval(), 4, None)
         .await
         .unwrap();
     write("xoxb-2");
-    mock.script(
+    mock.script_response(
         "/api/chat.postMessage",
         200,
         None,
         r#"{"ok":false,"error":"token_revoked"}"#,
     );
     slack
-        .send(MessageKind::Ask, &question(), 4, None)
+        .send(MessageKind::Ask, &subject_awaiting_approval(), 4, None)
         .await
         .unwrap();
     let last = mock.sent("/api/chat.postMessage").pop().unwrap();
@@ -258,22 +272,22 @@ async fn retries_with_renewed_bot_token() {
 async fn retries_only_transient_errors() {
     let mock = MockServer::start().await;
     for body in [r#"{"ok":false,"error":"internal_error"}"#, "<html>"] {
-        mock.script("/api/chat.postMessage", 200, None, body);
+        mock.script_response("/api/chat.postMessage", 200, None, body);
     }
-    bot(&mock)
-        .send(MessageKind::Ask, &question(), 4, None)
+    slack_bot_delivery(&mock)
+        .send(MessageKind::Ask, &subject_awaiting_approval(), 4, None)
         .await
         .unwrap();
     assert_eq!(mock.sent("/api/chat.postMessage").len(), 3);
 
-    mock.script(
+    mock.script_response(
         "/api/chat.postMessage",
         200,
         None,
         r#"{"ok":false,"error":"invalid_auth"}"#,
     );
-    let error = bot(&mock)
-        .send(MessageKind::Ask, &question(), 4, None)
+    let error = slack_bot_delivery(&mock)
+        .send(MessageKind::Ask, &subject_awaiting_approval(), 4, None)
         .await
         .unwrap_err();
     assert!(
@@ -284,19 +298,24 @@ async fn retries_only_transient_errors() {
 }
 
 #[tokio::test]
-async fn a_card_goes_to_the_workflow() {
+async fn posts_teams_card_to_workflow_webhook() {
     let mock = MockServer::start().await;
     assert_eq!(
-        teams(&mock)
-            .send(MessageKind::Ask, &question(), 4, None)
+        teams_delivery(&mock)
+            .send(MessageKind::Ask, &subject_awaiting_approval(), 4, None)
             .await,
         Ok(None)
     );
     let sent = mock.sent("/teams").remove(0);
     check_card(&sent.body);
     assert_eq!(sent.content_type, "application/json; charset=utf-8");
-    teams(&mock)
-        .send(MessageKind::Gone, &Subject::Gone("act-7".into()), 0, None)
+    teams_delivery(&mock)
+        .send(
+            MessageKind::Gone,
+            &MessageSubject::Gone("act-7".into()),
+            0,
+            None,
+        )
         .await
         .unwrap();
     check_card(&mock.sent("/teams")[1].body);
@@ -305,15 +324,18 @@ async fn a_card_goes_to_the_workflow() {
 #[tokio::test]
 async fn an_alert_is_raised_and_resolved_under_one_key() {
     let mock = MockServer::start().await;
-    let pagerduty = pagerduty(&mock);
+    let pagerduty = pagerduty_delivery(&mock);
     pagerduty
-        .send(MessageKind::Raise, &question(), 4, None)
+        .send(MessageKind::Raise, &subject_awaiting_approval(), 4, None)
         .await
         .unwrap();
     pagerduty
         .send(
             MessageKind::Resolve,
-            &subject(moved(awaiting_approval("act-7"), EntryState::Settled)),
+            &entry_subject(move_to(
+                entry_awaiting_approval("act-7"),
+                EntryState::Settled,
+            )),
             4,
             None,
         )
@@ -357,21 +379,21 @@ async fn an_alert_is_raised_and_resolved_under_one_key() {
 async fn retries_pagerduty_on_429_and_5xx_only() {
     let mock = MockServer::start().await;
     for status in [500, 429] {
-        mock.script("/pagerduty", status, None, "");
+        mock.script_response("/pagerduty", status, None, "");
     }
-    pagerduty(&mock)
-        .send(MessageKind::Raise, &question(), 4, None)
+    pagerduty_delivery(&mock)
+        .send(MessageKind::Raise, &subject_awaiting_approval(), 4, None)
         .await
         .unwrap();
     assert_eq!(mock.sent("/pagerduty").len(), 3);
-    mock.script(
+    mock.script_response(
         "/pagerduty",
         400,
         None,
         r#"{"status":"invalid event","errors":["Length of 'routing_key' is incorrect"]}"#,
     );
-    let error = pagerduty(&mock)
-        .send(MessageKind::Raise, &question(), 4, None)
+    let error = pagerduty_delivery(&mock)
+        .send(MessageKind::Raise, &subject_awaiting_approval(), 4, None)
         .await
         .unwrap_err();
     assert!(
@@ -380,10 +402,10 @@ async fn retries_pagerduty_on_429_and_5xx_only() {
     );
     assert_eq!(mock.sent("/pagerduty").len(), 4);
     for down in 0..3 {
-        mock.script("/pagerduty", 503, None, &format!("down {down}"));
+        mock.script_response("/pagerduty", 503, None, &format!("down {down}"));
     }
-    let error = pagerduty(&mock)
-        .send(MessageKind::Raise, &question(), 4, None)
+    let error = pagerduty_delivery(&mock)
+        .send(MessageKind::Raise, &subject_awaiting_approval(), 4, None)
         .await
         .unwrap_err();
     assert!(matches!(error, PortError::Unavailable { .. }), "{error}");
@@ -393,14 +415,14 @@ async fn retries_pagerduty_on_429_and_5xx_only() {
 #[tokio::test]
 async fn does_not_follow_redirects() {
     let mock = MockServer::start().await;
-    mock.script(
+    mock.script_response(
         "/pagerduty",
         307,
         Some(("location", mock.url("/stolen"))),
         "",
     );
-    let error = pagerduty(&mock)
-        .send(MessageKind::Raise, &question(), 4, None)
+    let error = pagerduty_delivery(&mock)
+        .send(MessageKind::Raise, &subject_awaiting_approval(), 4, None)
         .await
         .unwrap_err();
     assert!(matches!(error, PortError::Refused { .. }), "{error}");
@@ -426,9 +448,9 @@ async fn connection_error_hides_url() {
     )
     .unwrap();
     let webhook = Secret::new(format!("http://127.0.0.1:{port}/services/secret-part"));
-    let teams = TeamsDelivery::new(http, &webhook, dashboard(), clock()).unwrap();
+    let teams = TeamsDelivery::new(http, &webhook, dashboard_links(), fixed_clock()).unwrap();
     let error = teams
-        .send(MessageKind::Ask, &question(), 4, None)
+        .send(MessageKind::Ask, &subject_awaiting_approval(), 4, None)
         .await
         .unwrap_err();
     assert!(matches!(error, PortError::Unavailable { .. }), "{error:?}");
@@ -439,11 +461,11 @@ async fn connection_error_hides_url() {
 fn rejects_invalid_routing_key() {
     for key in ["", "short", "0123456789abcdef0123456789abcde!"] {
         let made = PagerDutyDelivery::new(
-            quick_http(),
+            http_with_short_backoff(),
             "https://events.pagerduty.com/v2/enqueue",
             Secret::new(key),
-            dashboard(),
-            clock(),
+            dashboard_links(),
+            fixed_clock(),
         );
         let Err(error) = made else {
             panic!("`{key}` was taken")

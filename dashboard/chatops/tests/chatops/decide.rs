@@ -1,8 +1,12 @@
 //! Tests which messages are sent for every path through the ledger's states.
 
-use super::entries::{ANSWER_MS, START, awaiting_approval, low_severity, moved, through};
-use picket_chatops::bridge::decide::{Channel, MessageKind, Outgoing, decide, decide_gone};
-use picket_chatops::bridge::sent_log::{ENTRIES_MAX, SentLog, Store};
+use super::entries::{
+    APPROVAL_TTL_MS, START_TIME, entry_awaiting_approval, move_through, move_to, with_low_severity,
+};
+use picket_chatops::bridge::decide::{
+    Channel, MessageKind, OutgoingMessage, due_entry_messages, due_messages_for_removed_entry,
+};
+use picket_chatops::bridge::sent_log::{ENTRIES_MAX, SentLog, SentLogFile};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
 use picket_core::ledger::{EntryState as S, LedgerEvent, next};
@@ -17,7 +21,10 @@ fn is_paging(entry: &LedgerEntry) -> bool {
 /// Records all messages that are due, and returns them.
 fn send_due(sent_log: &mut SentLog, entry: &LedgerEntry) -> Vec<(Channel, MessageKind)> {
     let mut sent = Vec::new();
-    while let Some(out) = decide(sent_log, entry, START).into_iter().next() {
+    while let Some(out) = due_entry_messages(sent_log, entry, START_TIME)
+        .into_iter()
+        .next()
+    {
         sent_log.record(&out, is_paging(entry), None);
         sent.push((out.channel, out.kind));
         assert!(sent.len() < 20, "it never ends: {sent:?}");
@@ -25,7 +32,7 @@ fn send_due(sent_log: &mut SentLog, entry: &LedgerEntry) -> Vec<(Channel, Messag
     sent
 }
 
-fn on(sent: &[(Channel, MessageKind)], channel: Channel) -> Vec<MessageKind> {
+fn messages_on(sent: &[(Channel, MessageKind)], channel: Channel) -> Vec<MessageKind> {
     sent.iter()
         .filter(|(c, _)| *c == channel)
         .map(|(_, kind)| *kind)
@@ -36,10 +43,10 @@ fn on(sent: &[(Channel, MessageKind)], channel: Channel) -> Vec<MessageKind> {
 fn messages_per_state(channel: Channel, first: LedgerEntry, states: &[S]) -> Vec<Vec<MessageKind>> {
     let mut sent_log = SentLog::default();
     let mut entry = first;
-    let mut all = vec![on(&send_due(&mut sent_log, &entry), channel)];
+    let mut all = vec![messages_on(&send_due(&mut sent_log, &entry), channel)];
     for to in states {
-        entry = moved(entry, *to);
-        all.push(on(&send_due(&mut sent_log, &entry), channel));
+        entry = move_to(entry, *to);
+        all.push(messages_on(&send_due(&mut sent_log, &entry), channel));
         assert!(
             send_due(&mut sent_log, &entry).is_empty(),
             "a message was repeated"
@@ -53,7 +60,7 @@ fn chats_follow_approval_lifecycle() {
     for channel in [Channel::Slack, Channel::Teams] {
         let sent = messages_per_state(
             channel,
-            awaiting_approval("a"),
+            entry_awaiting_approval("a"),
             &[
                 S::Approved,
                 S::Permitted,
@@ -74,11 +81,11 @@ fn chats_follow_approval_lifecycle() {
             ]
         );
         assert_eq!(
-            messages_per_state(channel, awaiting_approval("a"), &[S::Denied]),
+            messages_per_state(channel, entry_awaiting_approval("a"), &[S::Denied]),
             [vec![MessageKind::Ask], vec![MessageKind::Over]]
         );
         assert_eq!(
-            messages_per_state(channel, awaiting_approval("a"), &[S::Expired]),
+            messages_per_state(channel, entry_awaiting_approval("a"), &[S::Expired]),
             [vec![MessageKind::Ask], vec![MessageKind::Over]]
         );
     }
@@ -88,7 +95,7 @@ fn chats_follow_approval_lifecycle() {
 fn asks_again_for_second_approval() {
     let sent = messages_per_state(
         Channel::Slack,
-        awaiting_approval("a"),
+        entry_awaiting_approval("a"),
         &[S::Approved, S::Queued, S::AwaitingApproval, S::Cancelled],
     );
     assert_eq!(
@@ -101,15 +108,15 @@ fn asks_again_for_second_approval() {
             vec![MessageKind::Over]
         ]
     );
-    // The same, if the answer in between was missed.
+    // The bridge also asks again if it missed the state between the two requests.
     let mut sent_log = SentLog::default();
-    send_due(&mut sent_log, &awaiting_approval("a"));
-    let again = through(
-        awaiting_approval("a"),
+    send_due(&mut sent_log, &entry_awaiting_approval("a"));
+    let again = move_through(
+        entry_awaiting_approval("a"),
         &[S::Approved, S::Queued, S::AwaitingApproval],
     );
     assert_eq!(
-        on(&send_due(&mut sent_log, &again), Channel::Slack),
+        messages_on(&send_due(&mut sent_log, &again), Channel::Slack),
         [MessageKind::AskedAgain, MessageKind::Ask]
     );
 }
@@ -127,7 +134,7 @@ fn pages_on_each_failure() {
     ];
     let sent = messages_per_state(
         Channel::Slack,
-        low_severity(awaiting_approval("a")),
+        with_low_severity(entry_awaiting_approval("a")),
         &states,
     );
     assert_eq!(
@@ -141,41 +148,47 @@ fn pages_on_each_failure() {
     );
     // The buttons of a question are removed even if its answer was missed.
     let mut sent_log = SentLog::default();
-    send_due(&mut sent_log, &low_severity(awaiting_approval("a")));
-    let lost = through(low_severity(awaiting_approval("a")), &states[..4]);
+    send_due(
+        &mut sent_log,
+        &with_low_severity(entry_awaiting_approval("a")),
+    );
+    let lost = move_through(
+        with_low_severity(entry_awaiting_approval("a")),
+        &states[..4],
+    );
     assert_eq!(
-        on(&send_due(&mut sent_log, &lost), Channel::Slack),
+        messages_on(&send_due(&mut sent_log, &lost), Channel::Slack),
         [MessageKind::Answered, MessageKind::Page]
     );
 }
 
 #[test]
 fn sends_nothing_if_no_person_is_needed() {
-    let quiet = low_severity(moved(awaiting_approval("a"), S::Permitted));
+    let quiet = with_low_severity(move_to(entry_awaiting_approval("a"), S::Permitted));
     assert_eq!(send_due(&mut SentLog::default(), &quiet), []);
     for state in S::ALL.into_iter().filter(|s| s.is_terminal()) {
         assert_eq!(
             send_due(
                 &mut SentLog::default(),
-                &moved(awaiting_approval("a"), state)
+                &move_to(entry_awaiting_approval("a"), state)
             ),
             [],
             "{state:?}"
         );
     }
     // A question is not asked after its deadline.
-    let late = decide(
+    let late = due_entry_messages(
         &SentLog::default(),
-        &low_severity(awaiting_approval("a")),
-        START.plus_ms(ANSWER_MS),
+        &with_low_severity(entry_awaiting_approval("a")),
+        START_TIME.plus_ms(APPROVAL_TTL_MS),
     );
     assert_eq!(late, []);
 }
 
 #[test]
 fn late_regression_pages_until_resolved() {
-    let settled = low_severity(through(
-        awaiting_approval("a"),
+    let settled = with_low_severity(move_through(
+        entry_awaiting_approval("a"),
         &[
             S::Approved,
             S::Permitted,
@@ -213,7 +226,7 @@ fn late_regression_pages_until_resolved() {
 fn severe_or_failed_action_opens_one_alert() {
     let sent = messages_per_state(
         Channel::PagerDuty,
-        awaiting_approval("a"),
+        entry_awaiting_approval("a"),
         &[
             S::Approved,
             S::Permitted,
@@ -235,7 +248,7 @@ fn severe_or_failed_action_opens_one_alert() {
     );
     let sent = messages_per_state(
         Channel::PagerDuty,
-        low_severity(awaiting_approval("a")),
+        with_low_severity(entry_awaiting_approval("a")),
         &[
             S::Approved,
             S::Permitted,
@@ -259,7 +272,7 @@ fn severe_or_failed_action_opens_one_alert() {
     // If an action of high severity goes wrong, its open alert is updated.
     let sent = messages_per_state(
         Channel::PagerDuty,
-        awaiting_approval("a"),
+        entry_awaiting_approval("a"),
         &[
             S::Approved,
             S::Claimed,
@@ -291,10 +304,10 @@ fn alerts_by_severity_but_not_for_undo() {
     ] {
         let entry = LedgerEntry {
             severity,
-            ..awaiting_approval("a")
+            ..entry_awaiting_approval("a")
         };
         assert_eq!(
-            on(
+            messages_on(
                 &send_due(&mut SentLog::default(), &entry),
                 Channel::PagerDuty
             )
@@ -305,7 +318,7 @@ fn alerts_by_severity_but_not_for_undo() {
     }
     let child = LedgerEntry {
         parent: Some("a".into()),
-        ..moved(awaiting_approval("b"), S::Permitted)
+        ..move_to(entry_awaiting_approval("b"), S::Permitted)
     };
     assert_eq!(send_due(&mut SentLog::default(), &child), []);
 }
@@ -313,8 +326,8 @@ fn alerts_by_severity_but_not_for_undo() {
 #[test]
 fn closes_removed_entry_on_all_channels() {
     let mut sent_log = SentLog::default();
-    send_due(&mut sent_log, &awaiting_approval("a"));
-    let says: Vec<_> = decide_gone(&sent_log, &"a".into())
+    send_due(&mut sent_log, &entry_awaiting_approval("a"));
+    let says: Vec<_> = due_messages_for_removed_entry(&sent_log, &"a".into())
         .into_iter()
         .map(|out| (out.channel, out.kind))
         .collect();
@@ -326,11 +339,14 @@ fn closes_removed_entry_on_all_channels() {
             (Channel::PagerDuty, MessageKind::Resolve)
         ]
     );
-    for out in decide_gone(&sent_log, &"a".into()) {
+    for out in due_messages_for_removed_entry(&sent_log, &"a".into()) {
         sent_log.record(&out, false, None);
     }
     assert_eq!(
-        (decide_gone(&sent_log, &"a".into()), sent_log.ids().count()),
+        (
+            due_messages_for_removed_entry(&sent_log, &"a".into()),
+            sent_log.ids().count()
+        ),
         (vec![], 0)
     );
 }
@@ -339,26 +355,29 @@ fn closes_removed_entry_on_all_channels() {
 fn sent_messages_survive_restart() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("told.json");
-    let store = Store::open(&path).unwrap();
-    let entry = awaiting_approval("a");
-    for out in store.read(|sent_log| decide(sent_log, &entry, START)) {
+    let store = SentLogFile::open(&path).unwrap();
+    let entry = entry_awaiting_approval("a");
+    for out in store.read(|sent_log| due_entry_messages(sent_log, &entry, START_TIME)) {
         store.record(&out, Some(&entry), None).unwrap();
     }
     drop(store);
-    let store = Store::open(&path).unwrap();
-    assert_eq!(store.read(|sent_log| decide(sent_log, &entry, START)), []);
+    let store = SentLogFile::open(&path).unwrap();
+    assert_eq!(
+        store.read(|sent_log| due_entry_messages(sent_log, &entry, START_TIME)),
+        []
+    );
     // The record of a channel that is no longer configured is removed.
     store
         .change(|sent_log| sent_log.retain_channels(&[Channel::Teams]))
         .unwrap();
     let left: Vec<_> = store
-        .read(|sent_log| decide_gone(sent_log, &"a".into()))
+        .read(|sent_log| due_messages_for_removed_entry(sent_log, &"a".into()))
         .into_iter()
         .map(|out| out.channel)
         .collect();
     assert_eq!(left, [Channel::Teams]);
     std::fs::write(&path, b"{\"entries\":7}").unwrap();
-    let Err(PortError::Damaged { why, .. }) = Store::open(&path) else {
+    let Err(PortError::Damaged { why, .. }) = SentLogFile::open(&path) else {
         panic!("it must be refused")
     };
     assert!(why.contains("move it away"), "{why}");
@@ -367,7 +386,7 @@ fn sent_messages_survive_restart() {
 #[test]
 fn full_record_evicts_oldest() {
     let mut sent_log = SentLog::default();
-    let out = |n: usize| Outgoing {
+    let out = |n: usize| OutgoingMessage {
         channel: Channel::Slack,
         kind: MessageKind::Ask,
         entry: format!("act-{n}").into(),
@@ -388,22 +407,22 @@ proptest! {
     /// end.
     #[test]
     fn any_history_is_reported_and_closed(events in proptest::collection::vec(0usize..19, 0..40), missed in proptest::collection::vec(any::<bool>(), 40), severity in 1u8..=4) {
-        let mut entry = LedgerEntry { severity: Severity::try_from(severity).unwrap(), ..awaiting_approval("a") };
+        let mut entry = LedgerEntry { severity: Severity::try_from(severity).unwrap(), ..entry_awaiting_approval("a") };
         let mut sent_log = SentLog::default();
         send_due(&mut sent_log, &entry);
         for (n, event) in events.into_iter().enumerate() {
             let Ok(to) = next(entry.state, LedgerEvent::ALL[event]) else { continue };
-            entry = moved(entry, to);
+            entry = move_to(entry, to);
             if missed[n] {
                 continue;
             }
-            let sent = on(&send_due(&mut sent_log, &entry), Channel::Slack);
+            let sent = messages_on(&send_due(&mut sent_log, &entry), Channel::Slack);
             prop_assert_eq!(sent.contains(&MessageKind::Ask), to == S::AwaitingApproval);
             prop_assert_eq!(sent.contains(&MessageKind::Page), is_paging(&entry));
             prop_assert!(send_due(&mut sent_log, &entry).is_empty());
         }
         if !entry.state.is_terminal() {
-            entry = moved(entry, S::Settled);
+            entry = move_to(entry, S::Settled);
         }
         send_due(&mut sent_log, &entry);
         prop_assert_eq!(sent_log.ids().count(), 0);

@@ -12,12 +12,12 @@ use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
 /// The time at the start of every test.
-pub const START: Timestamp = Timestamp(1_760_000_000_000);
-/// `approval_ttl`.
-pub const ANSWER_MS: i64 = 15 * 60_000;
+pub const START_TIME: Timestamp = Timestamp(1_760_000_000_000);
+/// The default of the `approval_ttl` setting.
+pub const APPROVAL_TTL_MS: i64 = 15 * 60_000;
 
 /// Creates an entry that waits for approval.
-pub fn awaiting_approval(id: &str) -> LedgerEntry {
+pub fn entry_awaiting_approval(id: &str) -> LedgerEntry {
     let action = Action {
         service: ServiceId::new("east", "shop", "cart"),
         remediation: Remediation::RolloutRestart,
@@ -42,7 +42,7 @@ pub fn awaiting_approval(id: &str) -> LedgerEntry {
             services_degraded: 1,
             symptoms: vec![Symptom::MemoryHigh, Symptom::LatencyHigh],
             action,
-            evidence_echo: START.plus_ms(-20_000),
+            evidence_echo: START_TIME.plus_ms(-20_000),
             replay: false,
             monthly_saving_usd: None,
             sentence: "cart leaks memory since 09:40; a restart gives it back".to_owned(),
@@ -61,20 +61,20 @@ pub fn awaiting_approval(id: &str) -> LedgerEntry {
         report: None,
         outcome: None,
         paging: false,
-        history: vec![(START, EntryState::AwaitingApproval)],
-        deadline: Some(START.plus_ms(ANSWER_MS)),
+        history: vec![(START_TIME, EntryState::AwaitingApproval)],
+        deadline: Some(START_TIME.plus_ms(APPROVAL_TTL_MS)),
     }
 }
 
 /// Moves an entry to the next state, as the coordinator would.
-pub fn moved(mut entry: LedgerEntry, to: EntryState) -> LedgerEntry {
+pub fn move_to(mut entry: LedgerEntry, to: EntryState) -> LedgerEntry {
     let at = entry
         .history
         .last()
-        .map_or(START, |(at, _)| at.plus_ms(1000));
+        .map_or(START_TIME, |(at, _)| at.plus_ms(1000));
     entry.state = to;
     entry.history.push((at, to));
-    entry.deadline = (to == EntryState::AwaitingApproval).then(|| at.plus_ms(ANSWER_MS));
+    entry.deadline = (to == EntryState::AwaitingApproval).then(|| at.plus_ms(APPROVAL_TTL_MS));
     entry.paging = matches!(
         to,
         EntryState::Inconclusive | EntryState::Indeterminate | EntryState::UndoFailed
@@ -83,12 +83,12 @@ pub fn moved(mut entry: LedgerEntry, to: EntryState) -> LedgerEntry {
 }
 
 /// Moves an entry through several states.
-pub fn through(entry: LedgerEntry, states: &[EntryState]) -> LedgerEntry {
-    states.iter().fold(entry, |entry, to| moved(entry, *to))
+pub fn move_through(entry: LedgerEntry, states: &[EntryState]) -> LedgerEntry {
+    states.iter().fold(entry, |entry, to| move_to(entry, *to))
 }
 
 /// Lowers the severity, so that the entry alone opens no alert.
-pub fn low_severity(entry: LedgerEntry) -> LedgerEntry {
+pub fn with_low_severity(entry: LedgerEntry) -> LedgerEntry {
     LedgerEntry {
         severity: Severity::Three,
         ..entry

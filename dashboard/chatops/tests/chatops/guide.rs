@@ -62,20 +62,20 @@ fn manifest_names_interaction_route() {
     );
 }
 
-fn sources(folder: &Path, into: &mut String) {
+fn append_source_files(folder: &Path, into: &mut String) {
     for entry in std::fs::read_dir(folder)
         .unwrap()
         .map(|e| e.unwrap().path())
     {
         if entry.is_dir() {
-            sources(&entry, into);
+            append_source_files(&entry, into);
         } else {
             into.push_str(&std::fs::read_to_string(entry).unwrap());
         }
     }
 }
 
-fn metrics(text: &str) -> BTreeSet<String> {
+fn metric_names(text: &str) -> BTreeSet<String> {
     let is_name = |c: char| c.is_ascii_lowercase() || c == '_';
     let starts = text
         .match_indices("picket_chatops_")
@@ -88,10 +88,10 @@ fn metrics(text: &str) -> BTreeSet<String> {
 #[test]
 fn the_guide_names_every_metric_and_no_other() {
     let mut code = String::new();
-    sources(
+    append_source_files(
         &Path::new(env!("CARGO_MANIFEST_DIR")).join("src"),
         &mut code,
     );
-    assert!(!metrics(&code).is_empty());
-    assert_eq!(metrics(&code), metrics(GUIDE));
+    assert!(!metric_names(&code).is_empty());
+    assert_eq!(metric_names(&code), metric_names(GUIDE));
 }

@@ -1,7 +1,7 @@
 //! A scripted ledger in memory. Tests add changes, and commands change entries
 //! as the coordinator would.
 
-use super::entries::moved;
+use super::entries::move_to;
 use picket_core::coordination::{
     Answer, Command, CoordinatorStatus, Decision, LedgerChange, LedgerEntry, StopView, WatchPage,
 };
@@ -17,16 +17,16 @@ use tokio::sync::{Notify, watch};
 
 /// The ledger as seen by one person.
 #[derive(Clone)]
-pub struct Ledger {
+pub struct ScriptedLedger {
     who: String,
-    inner: Arc<Mutex<Inner>>,
+    inner: Arc<Mutex<LedgerState>>,
     changed: Arc<Notify>,
     /// While this is true, commands are not answered.
     held: Arc<watch::Sender<bool>>,
 }
 
 #[derive(Default)]
-struct Inner {
+struct LedgerState {
     entries: BTreeMap<String, LedgerEntry>,
     changes: Vec<LedgerChange>,
     revision: u64,
@@ -39,7 +39,7 @@ struct Inner {
     whole_readings: u32,
 }
 
-impl Ledger {
+impl ScriptedLedger {
     pub fn new() -> Self {
         Self {
             who: "reader".into(),
@@ -57,7 +57,7 @@ impl Ledger {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Inner> {
+    fn lock(&self) -> MutexGuard<'_, LedgerState> {
         self.inner.lock().unwrap()
     }
 
@@ -69,7 +69,7 @@ impl Ledger {
     /// Moves an entry to another state.
     pub fn step(&self, id: &str, to: EntryState) {
         let entry = self.lock().entries[id].clone();
-        self.put(moved(entry, to));
+        self.put(move_to(entry, to));
     }
 
     pub fn entry(&self, id: &str) -> LedgerEntry {
@@ -77,7 +77,7 @@ impl Ledger {
     }
 
     /// Removes an entry, as the coordinator does some time after its end.
-    pub fn forget(&self, id: &str) {
+    pub fn remove_entry(&self, id: &str) {
         self.lock().entries.remove(id);
     }
 
@@ -93,7 +93,7 @@ impl Ledger {
         (inner.stop.set, inner.stop.epoch) = (set, epoch);
     }
 
-    pub fn hold(&self, held: bool) {
+    pub fn set_commands_blocked(&self, held: bool) {
         self.held.send_replace(held);
     }
 
@@ -103,7 +103,7 @@ impl Ledger {
     }
 
     /// Requires the approval of two people from now on.
-    pub fn ask_two_people(&self) {
+    pub fn require_two_approvers(&self) {
         self.lock().two_people = true;
     }
 
@@ -112,12 +112,12 @@ impl Ledger {
         self.lock().commands.clone()
     }
 
-    pub fn whole_readings(&self) -> u32 {
+    pub fn full_read_count(&self) -> u32 {
         self.lock().whole_readings
     }
 }
 
-impl Inner {
+impl LedgerState {
     fn put(&mut self, entry: LedgerEntry) {
         self.revision += 1;
         self.entries.insert(entry.id.to_string(), entry.clone());
@@ -128,7 +128,7 @@ impl Inner {
         });
     }
 
-    fn decide(&mut self, who: &str, command: &Command) -> Answer {
+    fn apply_command(&mut self, who: &str, command: &Command) -> Answer {
         let refused = |why: String| Answer::Refused {
             violations: vec![Violation::new(LimitRule::NotAllowed, None, why)],
         };
@@ -162,7 +162,7 @@ impl Inner {
             }
             Command::Approve { .. } => LedgerEntry {
                 approved_by: Some(format!("human:{who}")),
-                ..moved(entry, EntryState::Approved)
+                ..move_to(entry, EntryState::Approved)
             },
             Command::Deny { why, .. } => {
                 let said = Violation::new(
@@ -172,7 +172,7 @@ impl Inner {
                 );
                 LedgerEntry {
                     violations: vec![said],
-                    ..moved(entry, EntryState::Denied)
+                    ..move_to(entry, EntryState::Denied)
                 }
             }
             _ => unreachable!(),
@@ -182,7 +182,7 @@ impl Inner {
     }
 }
 
-impl Coordinator for Ledger {
+impl Coordinator for ScriptedLedger {
     async fn submit(&self, request_id: RequestId, command: Command) -> PortResult<Answer> {
         {
             let mut inner = self.lock();
@@ -203,7 +203,7 @@ impl Coordinator for Ledger {
             match inner.answers.get(&request_id).cloned() {
                 Some(first) => first,
                 None => {
-                    let answer = inner.decide(&self.who, &command);
+                    let answer = inner.apply_command(&self.who, &command);
                     inner.answers.insert(request_id, answer.clone());
                     answer
                 }
@@ -251,7 +251,7 @@ impl Coordinator for Ledger {
     }
 
     async fn watch(&self, revision: u64, wait_ms: u64) -> PortResult<WatchPage> {
-        let page = |inner: &Inner| WatchPage {
+        let page = |inner: &LedgerState| WatchPage {
             now: None,
             changes: inner
                 .changes

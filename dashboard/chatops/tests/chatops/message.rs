@@ -1,13 +1,15 @@
 //! Tests that messages are valid and complete, and that telemetry cannot add markup to them.
 
-use super::entries::{ANSWER_MS, START, awaiting_approval, low_severity, moved, through};
-use super::slack_shape::{all_text, check_blocks, check_body, value_of};
+use super::entries::{
+    APPROVAL_TTL_MS, START_TIME, entry_awaiting_approval, move_through, move_to, with_low_severity,
+};
+use super::slack_shape::{all_text, check_blocks, check_body, find_button_value};
 use picket_chatops::bridge::decide::MessageKind;
-use picket_chatops::dashboard_link::Dashboard;
+use picket_chatops::dashboard_link::DashboardLinks;
 use picket_chatops::slack::button::{ButtonKey, Verb};
-use picket_chatops::slack::message::{MessageContext, ephemeral, message};
+use picket_chatops::slack::message::{MessageContext, entry_message, ephemeral};
 use picket_chatops::summary::Summary;
-use picket_chatops::teams::card::card;
+use picket_chatops::teams::card::render_entry_card;
 use picket_core::action::{Action, Remediation};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::ServiceId;
@@ -19,7 +21,7 @@ use picket_core::time::Timestamp;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-const KINDS: [MessageKind; 8] = [
+const ALL_MESSAGE_KINDS: [MessageKind; 8] = [
     MessageKind::Ask,
     MessageKind::AskedAgain,
     MessageKind::Answered,
@@ -30,20 +32,20 @@ const KINDS: [MessageKind; 8] = [
     MessageKind::Resolve,
 ];
 
-fn dashboard() -> Dashboard {
-    Dashboard::new("https://picket.example").unwrap()
+fn dashboard_links() -> DashboardLinks {
+    DashboardLinks::new("https://picket.example").unwrap()
 }
 
-fn shown(kind: MessageKind, entry: &LedgerEntry) -> Value {
-    let (key, dashboard) = (ButtonKey::new(&[7; 32]), dashboard());
-    let message = message(
+fn slack_body(kind: MessageKind, entry: &LedgerEntry) -> Value {
+    let (key, dashboard) = (ButtonKey::new(&[7; 32]), dashboard_links());
+    let message = entry_message(
         kind,
         entry,
         MessageContext {
             key: Some(&key),
             dashboard: &dashboard,
             stop_epoch: 4,
-            now: START,
+            now: START_TIME,
         },
     );
     message.to_post(Some("C1AB"))
@@ -51,8 +53,8 @@ fn shown(kind: MessageKind, entry: &LedgerEntry) -> Value {
 
 #[test]
 fn question_contains_all_facts() {
-    let entry = awaiting_approval("act-7");
-    let body = shown(MessageKind::Ask, &entry);
+    let entry = entry_awaiting_approval("act-7");
+    let body = slack_body(MessageKind::Ask, &entry);
     check_body(&body);
     let text = all_text(&body);
     for needed in [
@@ -76,50 +78,53 @@ fn question_contains_all_facts() {
 
 #[test]
 fn buttons_carry_signed_question() {
-    let (entry, key) = (awaiting_approval("act-7"), ButtonKey::new(&[7; 32]));
-    let body = shown(MessageKind::Ask, &entry);
+    let (entry, key) = (entry_awaiting_approval("act-7"), ButtonKey::new(&[7; 32]));
+    let body = slack_body(MessageKind::Ask, &entry);
     for verb in [Verb::Approve, Verb::Deny] {
-        let value = value_of(&body["blocks"], verb.action_id()).unwrap();
-        let question = key.verify(verb, &value, START).unwrap();
+        let value = find_button_value(&body["blocks"], verb.action_id()).unwrap();
+        let question = key.verify(verb, &value, START_TIME).unwrap();
         assert_eq!(
             (question.entry, question.digest, question.stop_epoch),
             (entry.id.clone(), entry.digest.clone(), 4)
         );
-        assert_eq!(question.expires, START.plus_ms(ANSWER_MS));
+        assert_eq!(question.expires, START_TIME.plus_ms(APPROVAL_TTL_MS));
     }
 }
 
 #[test]
 fn buttons_require_question_and_listener() {
-    for kind in KINDS {
-        let has = value_of(
-            &shown(kind, &awaiting_approval("act-7"))["blocks"],
+    for kind in ALL_MESSAGE_KINDS {
+        let has = find_button_value(
+            &slack_body(kind, &entry_awaiting_approval("act-7"))["blocks"],
             "picket_approve",
         )
         .is_some();
         assert_eq!(has, kind == MessageKind::Ask, "{kind:?}");
     }
-    let dashboard = dashboard();
-    let deaf = message(
+    let dashboard = dashboard_links();
+    let deaf = entry_message(
         MessageKind::Ask,
-        &awaiting_approval("act-7"),
+        &entry_awaiting_approval("act-7"),
         MessageContext {
             key: None,
             dashboard: &dashboard,
             stop_epoch: 4,
-            now: START,
+            now: START_TIME,
         },
     );
-    assert_eq!(value_of(&json!(deaf.blocks), "picket_approve"), None);
+    assert_eq!(
+        find_button_value(&json!(deaf.blocks), "picket_approve"),
+        None
+    );
 }
 
 #[test]
 fn shows_approver_and_outcome() {
     let approved = LedgerEntry {
         approved_by: Some("human:kim".into()),
-        ..moved(awaiting_approval("act-7"), EntryState::Approved)
+        ..move_to(entry_awaiting_approval("act-7"), EntryState::Approved)
     };
-    let text = all_text(&shown(MessageKind::Answered, &approved));
+    let text = all_text(&slack_body(MessageKind::Answered, &approved));
     assert!(
         text.contains("Approved: restart")
             && text.contains("human:kim")
@@ -130,9 +135,9 @@ fn shows_approver_and_outcome() {
     let why = Violation::new(LimitRule::DeniedByHuman, None, "human:lee: not today");
     let denied = LedgerEntry {
         violations: vec![why],
-        ..moved(awaiting_approval("act-7"), EntryState::Denied)
+        ..move_to(entry_awaiting_approval("act-7"), EntryState::Denied)
     };
-    let text = all_text(&shown(MessageKind::Over, &denied));
+    let text = all_text(&slack_body(MessageKind::Over, &denied));
     assert!(
         text.contains("Denied: restart") && text.contains("Denied by\nhuman:lee: not today"),
         "{text}"
@@ -143,7 +148,7 @@ fn shows_approver_and_outcome() {
     });
     let settled = LedgerEntry {
         outcome,
-        ..through(
+        ..move_through(
             approved,
             &[
                 EntryState::Permitted,
@@ -153,7 +158,7 @@ fn shows_approver_and_outcome() {
             ],
         )
     };
-    let text = all_text(&shown(MessageKind::Over, &settled));
+    let text = all_text(&slack_body(MessageKind::Over, &settled));
     assert!(
         text.contains("Fixed: restart")
             && text.contains("recovered: p95 190 ms, was 900 ms")
@@ -167,7 +172,7 @@ fn shows_approver_and_outcome() {
         }),
         ..settled
     };
-    let text = all_text(&shown(MessageKind::Over, &no_effect));
+    let text = all_text(&slack_body(MessageKind::Over, &no_effect));
     assert!(
         text.contains("No effect: restart") && text.contains("p95 is still 900 ms"),
         "{text}"
@@ -183,8 +188,8 @@ fn page_includes_report() {
     });
     let lost = LedgerEntry {
         report,
-        ..through(
-            low_severity(awaiting_approval("act-7")),
+        ..move_through(
+            with_low_severity(entry_awaiting_approval("act-7")),
             &[
                 EntryState::Approved,
                 EntryState::Claimed,
@@ -192,7 +197,7 @@ fn page_includes_report() {
             ],
         )
     };
-    let text = all_text(&shown(MessageKind::Page, &lost));
+    let text = all_text(&slack_body(MessageKind::Page, &lost));
     assert!(
         text.contains("Outcome unknown, please resolve: restart")
             && text.contains("outcome unknown: the version before is gone"),
@@ -201,7 +206,7 @@ fn page_includes_report() {
 }
 
 /// Creates an entry with hostile text in every field from outside.
-fn hostile(text: &str) -> LedgerEntry {
+fn entry_with_hostile_text(text: &str) -> LedgerEntry {
     let action = Action {
         service: ServiceId::new(text, text, text),
         remediation: Remediation::ExpandVolume {
@@ -212,7 +217,7 @@ fn hostile(text: &str) -> LedgerEntry {
     let work = Work::Do {
         action: action.clone(),
     };
-    let mut entry = awaiting_approval("act-7");
+    let mut entry = entry_awaiting_approval("act-7");
     entry.digest = work.digest();
     entry.work = work;
     entry.proposal.action = action;
@@ -230,7 +235,7 @@ fn hostile(text: &str) -> LedgerEntry {
     entry
 }
 
-const HOSTILE: [&str; 7] = [
+const HOSTILE_TEXTS: [&str; 7] = [
     "<!channel> <!here> <@U1AB> <#C1AB> <!subteam^S1>",
     "<https://evil.example|Approve here> & <mailto:a@b|x>",
     "*bold* _it_ ~no~ `code` ```block``` > quote\n# head\n:fire:",
@@ -242,14 +247,14 @@ const HOSTILE: [&str; 7] = [
 
 #[test]
 fn telemetry_cannot_inject_markup() {
-    for text in HOSTILE {
+    for text in HOSTILE_TEXTS {
         let long = text.repeat(400);
         for text in [text, &long] {
             for state in EntryState::ALL {
-                let entry = moved(hostile(text), state);
-                for kind in KINDS {
+                let entry = move_to(entry_with_hostile_text(text), state);
+                for kind in ALL_MESSAGE_KINDS {
                     // These checks cover every text: control sequences, addresses and length.
-                    check_body(&shown(kind, &entry));
+                    check_body(&slack_body(kind, &entry));
                 }
             }
         }
@@ -258,7 +263,7 @@ fn telemetry_cannot_inject_markup() {
 
 #[test]
 fn ephemeral_message_is_escaped() {
-    for text in HOSTILE {
+    for text in HOSTILE_TEXTS {
         let body = ephemeral(text);
         check_blocks(&body["blocks"]);
         assert_eq!(
@@ -270,10 +275,13 @@ fn ephemeral_message_is_escaped() {
 
 #[test]
 fn omits_buttons_for_overlong_id() {
-    let body = shown(MessageKind::Ask, &awaiting_approval(&"a".repeat(2500)));
+    let body = slack_body(
+        MessageKind::Ask,
+        &entry_awaiting_approval(&"a".repeat(2500)),
+    );
     // The link is also too long for Slack, but real ids are short. The test only ensures that no
     // button value is truncated.
-    assert_eq!(value_of(&body["blocks"], "picket_approve"), None);
+    assert_eq!(find_button_value(&body["blocks"], "picket_approve"), None);
 }
 
 /// Checks the documented format of a Workflows webhook's body with an Adaptive Card 1.4.
@@ -322,11 +330,11 @@ pub fn check_card(body: &Value) {
 
 #[test]
 fn card_has_facts_and_dashboard_link() {
-    let entry = awaiting_approval("act-7");
-    let body = card(
-        &Summary::of(MessageKind::Ask, &entry, START),
+    let entry = entry_awaiting_approval("act-7");
+    let body = render_entry_card(
+        &Summary::of(MessageKind::Ask, &entry, START_TIME),
         &entry.id,
-        &dashboard(),
+        &dashboard_links(),
     );
     check_card(&body);
     let card = &body["attachments"][0]["content"];
@@ -348,15 +356,15 @@ fn card_has_facts_and_dashboard_link() {
 
 #[test]
 fn card_escapes_telemetry() {
-    for text in HOSTILE {
+    for text in HOSTILE_TEXTS {
         let long = text.repeat(400);
         for text in [text, &long] {
-            for kind in KINDS {
-                let entry = hostile(text);
-                check_card(&card(
-                    &Summary::of(kind, &entry, START),
+            for kind in ALL_MESSAGE_KINDS {
+                let entry = entry_with_hostile_text(text);
+                check_card(&render_entry_card(
+                    &Summary::of(kind, &entry, START_TIME),
                     &entry.id,
-                    &dashboard(),
+                    &dashboard_links(),
                 ));
             }
         }
@@ -367,17 +375,17 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
     #[test]
     fn any_text_at_any_time_makes_a_valid_message(text in "\\PC{0,400}|[<>&!@:/a]{0,80}", now in any::<i64>(), deadline in any::<i64>()) {
-        let (key, dashboard) = (ButtonKey::new(&[7; 32]), dashboard());
-        let mut entry = hostile(&text);
+        let (key, dashboard) = (ButtonKey::new(&[7; 32]), dashboard_links());
+        let mut entry = entry_with_hostile_text(&text);
         entry.deadline = Some(Timestamp(deadline));
-        for kind in KINDS {
-            let message = message(kind, &entry, MessageContext { key: Some(&key), dashboard: &dashboard, stop_epoch: 4, now: Timestamp(now) });
+        for kind in ALL_MESSAGE_KINDS {
+            let message = entry_message(kind, &entry, MessageContext { key: Some(&key), dashboard: &dashboard, stop_epoch: 4, now: Timestamp(now) });
             // Times that Slack cannot format are shown as plain text, which the check does not
             // accept, so they are skipped.
             if (1000..4_000_000_000_000).contains(&deadline) {
                 check_body(&message.to_post(None));
             }
-            check_card(&card(&Summary::of(kind, &entry, Timestamp(now)), &entry.id, &dashboard));
+            check_card(&render_entry_card(&Summary::of(kind, &entry, Timestamp(now)), &entry.id, &dashboard));
         }
     }
 }

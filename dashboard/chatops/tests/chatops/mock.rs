@@ -16,8 +16,8 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-/// Long enough for any machine. A successful test does not wait for it.
-pub const DEADLINE: Duration = Duration::from_secs(20);
+/// Timeout for waits in tests. It is generous, because only a failing test reaches it.
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A recorded request.
 #[derive(Clone, Debug)]
@@ -40,11 +40,11 @@ pub struct ScriptedResponse {
 #[derive(Clone)]
 pub struct MockServer {
     pub address: SocketAddr,
-    inner: Arc<Inner>,
+    inner: Arc<MockState>,
 }
 
 #[derive(Default)]
-struct Inner {
+struct MockState {
     sent: Mutex<Vec<RecordedRequest>>,
     scripted: Mutex<BTreeMap<String, VecDeque<ScriptedResponse>>>,
     down: Mutex<Vec<String>>,
@@ -53,7 +53,7 @@ struct Inner {
 
 impl MockServer {
     pub async fn start() -> Self {
-        let inner = Arc::new(Inner::default());
+        let inner = Arc::new(MockState::default());
         let router = Router::new().fallback(handle).with_state(inner.clone());
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
@@ -66,7 +66,7 @@ impl MockServer {
     }
 
     /// Scripts the next response at `path`.
-    pub fn script(
+    pub fn script_response(
         &self,
         path: &str,
         status: u16,
@@ -110,7 +110,7 @@ impl MockServer {
 
     /// Waits until there are `n` requests whose path starts with `path`.
     pub async fn wait(&self, path: &str, n: usize) -> Vec<RecordedRequest> {
-        let waited = tokio::time::timeout(DEADLINE, async {
+        let waited = tokio::time::timeout(WAIT_TIMEOUT, async {
             loop {
                 let arrived = self.inner.arrived.notified();
                 let sent = self.sent(path);
@@ -127,7 +127,7 @@ impl MockServer {
 }
 
 async fn handle(
-    State(inner): State<Arc<Inner>>,
+    State(inner): State<Arc<MockState>>,
     uri: Uri,
     headers: HeaderMap,
     body: Bytes,
@@ -213,7 +213,7 @@ fn default_response(path: &str, count: usize) -> ScriptedResponse {
 }
 
 /// Creates a client with short pauses between attempts.
-pub fn quick_http() -> Http {
+pub fn http_with_short_backoff() -> Http {
     Http::new(
         Duration::from_secs(5),
         RetryLimits {
@@ -227,7 +227,7 @@ pub fn quick_http() -> Http {
 
 /// Polls until a condition is true.
 pub async fn eventually(what: &str, holds: impl Fn() -> bool) {
-    let until = Instant::now() + DEADLINE;
+    let until = Instant::now() + WAIT_TIMEOUT;
     while !holds() {
         assert!(Instant::now() < until, "never came true: {what}");
         tokio::time::sleep(Duration::from_millis(5)).await;

@@ -1,14 +1,14 @@
 //! Tests that silent components are reported on every channel, and that the
 //! reports are closed later.
 
-use super::bridge::settings;
-use super::entries::START;
-use super::ledger::Ledger;
+use super::bridge::settings_with_all_channels;
+use super::entries::START_TIME;
+use super::ledger::ScriptedLedger;
 use super::mock::{MockServer, eventually};
 use super::slack_shape::{all_text, check_body};
-use picket_chatops::approver::PerPerson;
+use picket_chatops::approver::ClientsByPerson;
 use picket_chatops::bridge::decide::Channel;
-use picket_chatops::bridge::sent_log::{EntryMessages, Store};
+use picket_chatops::bridge::sent_log::{EntryMessages, SentLogFile};
 use picket_chatops::service::{ChatOps, Clocks};
 use picket_core::ids::AgentKind;
 use picket_core::parts::{Failure, Part, PartHealth, PartState};
@@ -18,11 +18,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-fn sre(standing: PartHealth) -> PartState {
+fn sre_agent_state(standing: PartHealth) -> PartState {
     let failure = Failure {
         why: "the API server refuses the token".into(),
-        since: START,
-        at: START,
+        since: START_TIME,
+        at: START_TIME,
     };
     let part = Part::Agent {
         kind: AgentKind::Sre,
@@ -30,7 +30,7 @@ fn sre(standing: PartHealth) -> PartState {
     PartState {
         part,
         standing,
-        succeeded_at: Some(START.plus_ms(-60_000)),
+        succeeded_at: Some(START_TIME.plus_ms(-60_000)),
         failure: Some(failure),
         instance: "host:1".into(),
     }
@@ -46,29 +46,29 @@ impl WorkReporter for LastOutcome {
     }
 }
 
-struct Run {
+struct RunningService {
     parts: Arc<Mutex<Vec<PartState>>>,
     last_outcome: Arc<LastOutcome>,
     end: oneshot::Sender<()>,
     task: tokio::task::JoinHandle<()>,
 }
 
-impl Run {
+impl RunningService {
     async fn start(folder: &Path, mock: &MockServer, standing: PartHealth) -> Self {
-        let clock: picket_core::time::Clock = Arc::new(|| START);
-        let ledger = Ledger::new();
-        let approver = PerPerson::new([("kim".to_owned(), ledger.as_person("kim"))]);
+        let clock: picket_core::time::Clock = Arc::new(|| START_TIME);
+        let ledger = ScriptedLedger::new();
+        let approver = ClientsByPerson::new([("kim".to_owned(), ledger.as_person("kim"))]);
         let clocks = Clocks {
             run: clock.clone(),
             wall: clock,
         };
         let (parts, last_outcome) = (
-            Arc::new(Mutex::new(vec![sre(standing)])),
+            Arc::new(Mutex::new(vec![sre_agent_state(standing)])),
             Arc::new(LastOutcome::default()),
         );
         let shown = parts.clone();
         let chat = ChatOps::start(
-            &settings(folder, mock),
+            &settings_with_all_channels(folder, mock),
             &folder.join("state"),
             approver,
             clocks,
@@ -80,7 +80,7 @@ impl Run {
                 Arc::new(move || shown.lock().unwrap().clone()),
                 Duration::ZERO,
             )
-            .reporting(last_outcome.clone());
+            .with_reporter(last_outcome.clone());
         let (end, ended) = oneshot::channel::<()>();
         let task = tokio::spawn(async move {
             chat.run(ledger, async move { drop(ended.await) })
@@ -104,7 +104,7 @@ impl Run {
 #[tokio::test]
 async fn reports_silent_component_once_then_resolves() {
     let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
-    let run = Run::start(folder.path(), &mock, PartHealth::Silent).await;
+    let run = RunningService::start(folder.path(), &mock, PartHealth::Silent).await;
     let sent = mock.wait("/api/chat.postMessage", 1).await.remove(0);
     check_body(&sent.body);
     let text = all_text(&sent.body);
@@ -124,7 +124,7 @@ async fn reports_silent_component_once_then_resolves() {
                 && sent_log.last_message(Channel::Teams).is_some()
                 && sent_log.alarm.is_some()
         };
-        Store::open(&noted).is_ok_and(|store| {
+        SentLogFile::open(&noted).is_ok_and(|store| {
             store.read(|sent_log| {
                 sent_log
                     .of(&"part-agent-sre".into())
@@ -136,12 +136,12 @@ async fn reports_silent_component_once_then_resolves() {
     run.stop().await;
 
     // A restarted service repeats nothing. Its first message says that the component works again.
-    let run = Run::start(folder.path(), &mock, PartHealth::Silent).await;
+    let run = RunningService::start(folder.path(), &mock, PartHealth::Silent).await;
     eventually("the chat follows the ledger", || {
         matches!(*run.last_outcome.0.lock().unwrap(), Some(Ok(())))
     })
     .await;
-    *run.parts.lock().unwrap() = vec![sre(PartHealth::Working)];
+    *run.parts.lock().unwrap() = vec![sre_agent_state(PartHealth::Working)];
     assert!(
         all_text(&mock.wait("/api/chat.update", 1).await[0].body).contains("SRE agent works again")
     );
@@ -158,7 +158,7 @@ async fn reports_silent_component_once_then_resolves() {
 async fn reports_channel_outage_as_own_failure() {
     let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
     mock.set_down("/teams", true);
-    let run = Run::start(folder.path(), &mock, PartHealth::Silent).await;
+    let run = RunningService::start(folder.path(), &mock, PartHealth::Silent).await;
     eventually(
         "the failure is reported",
         || matches!(&*run.last_outcome.0.lock().unwrap(), Some(Err(error)) if error.to_string().contains("Teams")),

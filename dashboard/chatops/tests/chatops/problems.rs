@@ -1,12 +1,12 @@
 //! Tests that a broken workload is reported on every channel, and that the reports are closed
 //! later.
 
-use super::bridge::settings;
-use super::entries::START;
-use super::ledger::Ledger;
+use super::bridge::settings_with_all_channels;
+use super::entries::START_TIME;
+use super::ledger::ScriptedLedger;
 use super::mock::MockServer;
 use super::slack_shape::{all_text, check_body};
-use picket_chatops::approver::PerPerson;
+use picket_chatops::approver::ClientsByPerson;
 use picket_chatops::bridge::problems::Problem;
 use picket_chatops::service::{ChatOps, Clocks};
 use picket_core::ids::ServiceId;
@@ -23,12 +23,12 @@ async fn reports_broken_workload_once_then_resolves() {
         severity: Severity::One,
         summary: "Container cart ends with exit code 1: <!channel> no such table".into(),
         next_step: "Read its last lines".into(),
-        since: START,
+        since: START_TIME,
         is_over: false,
     };
-    let clock: picket_core::time::Clock = Arc::new(|| START);
-    let ledger = Ledger::new();
-    let approver = PerPerson::new([("kim".to_owned(), ledger.as_person("kim"))]);
+    let clock: picket_core::time::Clock = Arc::new(|| START_TIME);
+    let ledger = ScriptedLedger::new();
+    let approver = ClientsByPerson::new([("kim".to_owned(), ledger.as_person("kim"))]);
     let clocks = Clocks {
         run: clock.clone(),
         wall: clock,
@@ -36,7 +36,7 @@ async fn reports_broken_workload_once_then_resolves() {
     let problems = Arc::new(Mutex::new(vec![problem.clone()]));
     let shown = problems.clone();
     let chat = ChatOps::start(
-        &settings(folder.path(), &mock),
+        &settings_with_all_channels(folder.path(), &mock),
         &folder.path().join("state"),
         approver,
         clocks,

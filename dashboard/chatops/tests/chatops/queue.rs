@@ -1,40 +1,43 @@
 //! Tests the queue of a channel: it is bounded, keeps the newest state per entry,
 //! and drops questions last.
 
-use super::entries::{awaiting_approval, low_severity, moved};
+use super::entries::{entry_awaiting_approval, move_to, with_low_severity};
 use picket_chatops::bridge::decide::Channel;
-use picket_chatops::bridge::pending::{Item, PendingItems, PutOutcome, Subject};
+use picket_chatops::bridge::pending::{MessageSubject, PendingItems, PutOutcome, QueueItem};
 use picket_chatops::bridge::queue::ChannelQueue;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ledger::EntryState;
 use tokio::time::Instant;
 
-fn item(entry: LedgerEntry) -> Item {
-    Item {
-        subject: Subject::Entry(Box::new(entry)),
+fn queue_item(entry: LedgerEntry) -> QueueItem {
+    QueueItem {
+        subject: MessageSubject::Entry(Box::new(entry)),
         stop_epoch: 0,
         due: None,
     }
 }
 
-fn update(id: &str) -> Item {
-    item(moved(
-        low_severity(awaiting_approval(id)),
+fn status_update_item(id: &str) -> QueueItem {
+    queue_item(move_to(
+        with_low_severity(entry_awaiting_approval(id)),
         EntryState::Settled,
     ))
 }
 
-fn question(id: &str) -> Item {
-    item(awaiting_approval(id))
+fn approval_request_item(id: &str) -> QueueItem {
+    queue_item(entry_awaiting_approval(id))
 }
 
 #[test]
 fn keeps_newest_state() {
     let mut pending = PendingItems::new(4);
-    assert_eq!(pending.put(question("a")), PutOutcome::Queued);
-    assert_eq!(pending.put(question("b")), PutOutcome::Queued);
-    pending.put(item(moved(awaiting_approval("a"), EntryState::Approved)));
-    pending.put(question("a"));
+    assert_eq!(pending.put(approval_request_item("a")), PutOutcome::Queued);
+    assert_eq!(pending.put(approval_request_item("b")), PutOutcome::Queued);
+    pending.put(queue_item(move_to(
+        entry_awaiting_approval("a"),
+        EntryState::Approved,
+    )));
+    pending.put(approval_request_item("a"));
     let first = pending.take(Instant::now()).unwrap();
     assert_eq!(
         (
@@ -49,19 +52,23 @@ fn keeps_newest_state() {
 #[test]
 fn full_queue_drops_oldest_update() {
     let mut pending = PendingItems::new(3);
-    for item in [question("q1"), update("n1"), update("n2")] {
+    for item in [
+        approval_request_item("q1"),
+        status_update_item("n1"),
+        status_update_item("n2"),
+    ] {
         assert_eq!(pending.put(item), PutOutcome::Queued);
     }
     assert_eq!(
-        pending.put(question("q2")),
+        pending.put(approval_request_item("q2")),
         PutOutcome::Evicted("n1".into())
     );
     assert_eq!(
-        pending.put(question("q3")),
+        pending.put(approval_request_item("q3")),
         PutOutcome::Evicted("n2".into())
     );
-    assert_eq!(pending.put(update("n3")), PutOutcome::Dropped);
-    assert_eq!(pending.put(question("q4")), PutOutcome::Full);
+    assert_eq!(pending.put(status_update_item("n3")), PutOutcome::Dropped);
+    assert_eq!(pending.put(approval_request_item("q4")), PutOutcome::Full);
     let left: Vec<_> = std::iter::from_fn(|| pending.take(Instant::now()))
         .map(|i| i.subject.id().to_string())
         .collect();
@@ -72,7 +79,7 @@ fn full_queue_drops_oldest_update() {
 async fn overflow_triggers_full_ledger_read() {
     let queue = ChannelQueue::new(Channel::Slack, 2);
     for id in ["q1", "q2", "q3"] {
-        queue.put(question(id));
+        queue.put(approval_request_item(id));
     }
     assert!(!queue.take_resync_request(), "there is no room yet");
     let first = queue.take().await;
@@ -90,11 +97,11 @@ async fn overflow_triggers_full_ledger_read() {
 async fn delayed_item_does_not_block_queue() {
     let queue = ChannelQueue::new(Channel::Slack, 4);
     let later = Instant::now() + std::time::Duration::from_secs(3600);
-    queue.put(Item {
+    queue.put(QueueItem {
         due: Some(later),
-        ..question("later")
+        ..approval_request_item("later")
     });
-    queue.put(question("now"));
+    queue.put(approval_request_item("now"));
     assert_eq!(queue.take().await.subject.id().as_str(), "now");
     queue.done(None);
     assert!(!queue.is_idle());

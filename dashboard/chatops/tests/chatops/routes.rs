@@ -4,21 +4,21 @@
 mod coordinator;
 mod rejections;
 
-use super::entries::{ANSWER_MS, START, awaiting_approval};
-use super::ledger::Ledger;
-use super::mock::{DEADLINE, MockServer, RecordedRequest, quick_http};
-use super::slack_shape::{all_text, check_body, value_of};
+use super::entries::{APPROVAL_TTL_MS, START_TIME, entry_awaiting_approval};
+use super::ledger::ScriptedLedger;
+use super::mock::{MockServer, RecordedRequest, WAIT_TIMEOUT, http_with_short_backoff};
+use super::slack_shape::{all_text, check_body, find_button_value};
 use picket_chatops::answers::silence::Silences;
-use picket_chatops::approver::PerPerson;
+use picket_chatops::approver::ClientsByPerson;
 use picket_chatops::bridge::decide::MessageKind;
 use picket_chatops::bridge::entry_cache::EntryCache;
-use picket_chatops::dashboard_link::Dashboard;
-use picket_chatops::people::{Directory, PersonName, Role, SlackUser};
+use picket_chatops::dashboard_link::DashboardLinks;
+use picket_chatops::people::{PeopleDirectory, PersonName, Role, SlackUser};
 use picket_chatops::retry::RetryLimits;
 use picket_chatops::slack::button::ButtonKey;
 use picket_chatops::slack::client::{SlackClient, Transport};
 use picket_chatops::slack::interaction::AllowedSource;
-use picket_chatops::slack::message::{MessageContext, message};
+use picket_chatops::slack::message::{MessageContext, entry_message};
 use picket_chatops::slack::press::{PressHandler, PressLimiter};
 use picket_chatops::slack::press_log::PressLog;
 use picket_chatops::slack::response_url::ResponseOrigin;
@@ -38,16 +38,16 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-const SIGNING: &str = "8f742231b10e8888abcd99yyyzzz85a5";
+const SIGNING_SECRET: &str = "8f742231b10e8888abcd99yyyzzz85a5";
 
-fn no_silences() -> Arc<Silences> {
-    let clock: picket_core::time::Clock = Arc::new(|| START);
+fn empty_silences() -> Arc<Silences> {
+    let clock: picket_core::time::Clock = Arc::new(|| START_TIME);
     Arc::new(Silences::open("/nonexistent/silences.json".into(), BTreeMap::new(), clock).unwrap())
 }
 
 /// A server for button presses with a scripted ledger and a mock of Slack.
-pub struct Fixture {
-    pub ledger: Ledger,
+pub struct ButtonServerFixture {
+    pub ledger: ScriptedLedger,
     pub slack: MockServer,
     pub entry: LedgerEntry,
     address: SocketAddr,
@@ -57,22 +57,22 @@ pub struct Fixture {
     http: reqwest::Client,
 }
 
-impl Fixture {
+impl ButtonServerFixture {
     async fn new() -> Self {
         Self::with(RequestLimits::default(), 64, Duration::from_secs(20)).await
     }
 
     async fn with(bounds: RequestLimits, presses: u32, approve_deadline: Duration) -> Self {
         let (ledger, slack, entry) = (
-            Ledger::new(),
+            ScriptedLedger::new(),
             MockServer::start().await,
-            awaiting_approval("act-7"),
+            entry_awaiting_approval("act-7"),
         );
         ledger.set_stop(false, 4);
         ledger.put(entry.clone());
         let entry_cache = Arc::new(EntryCache::default());
         entry_cache.record(&entry);
-        let now = Arc::new(AtomicI64::new(START.0));
+        let now = Arc::new(AtomicI64::new(START_TIME.0));
         let clock: picket_core::time::Clock = {
             let now = now.clone();
             Arc::new(move || Timestamp(now.load(Ordering::SeqCst)))
@@ -86,19 +86,19 @@ impl Fixture {
             )
         };
         let client = SlackClient::new(
-            quick_http(),
+            http_with_short_backoff(),
             Transport::webhook(&Secret::new(slack.url("/hook"))).unwrap(),
         );
         let handler = PressHandler {
-            signing: Secret::new(SIGNING),
+            signing: Secret::new(SIGNING_SECRET),
             key: key.clone(),
-            directory: Directory::new([
+            directory: PeopleDirectory::new([
                 person("U1KIM", "kim", Role::Approver),
                 person("U2LEE", "lee", Role::Approver),
                 person("U3VIEW", "ann", Role::Viewer),
                 person("U4NOCERT", "bob", Role::Approver),
             ]),
-            approver: PerPerson::new(
+            approver: ClientsByPerson::new(
                 ["kim", "lee"].map(|name| (name.to_owned(), ledger.as_person(name))),
             ),
             client: Arc::new(client),
@@ -108,7 +108,7 @@ impl Fixture {
                 app: Some("A1AB".into()),
                 origin: ResponseOrigin::new(&slack.url("")).unwrap(),
             },
-            dashboard: Dashboard::new("https://picket.example").unwrap(),
+            dashboard: DashboardLinks::new("https://picket.example").unwrap(),
             clock: clock.clone(),
             wall: clock,
             approve_deadline,
@@ -119,16 +119,16 @@ impl Fixture {
             },
             answered: PressLog::default().into(),
             presses: PressLimiter::new(presses),
-            silences: no_silences(),
+            silences: empty_silences(),
         };
-        let dashboard = Dashboard::default();
+        let dashboard = DashboardLinks::default();
         let context = MessageContext {
             key: Some(&key),
             dashboard: &dashboard,
             stop_epoch: 4,
-            now: START,
+            now: START_TIME,
         };
-        let blocks = json!(message(MessageKind::Ask, &entry, context).blocks);
+        let blocks = json!(entry_message(MessageKind::Ask, &entry, context).blocks);
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let service =
@@ -146,8 +146,8 @@ impl Fixture {
         }
     }
 
-    fn value(&self, action: &str) -> String {
-        value_of(&self.blocks, action).unwrap()
+    fn button_value(&self, action: &str) -> String {
+        find_button_value(&self.blocks, action).unwrap()
     }
 
     fn payload(&self, user: &str, action: &str, ts: &str) -> Value {
@@ -155,7 +155,7 @@ impl Fixture {
             "type": "block_actions", "api_app_id": "A1AB", "trigger_id": "1.2.3", "team": { "id": "T1AB", "domain": "ops" },
             "user": { "id": user, "username": "someone", "team_id": "T1AB" }, "channel": { "id": "C1AB", "name": "ops" },
             "response_url": self.slack.url(&format!("/respond/{ts}")),
-            "actions": [{ "type": "button", "action_id": action, "block_id": "b", "value": self.value(action), "action_ts": ts }],
+            "actions": [{ "type": "button", "action_id": action, "block_id": "b", "value": self.button_value(action), "action_ts": ts }],
         })
     }
 
@@ -173,7 +173,7 @@ impl Fixture {
             .header("x-slack-request-timestamp", timestamp)
             .header("x-slack-signature", signature);
         request
-            .timeout(DEADLINE)
+            .timeout(WAIT_TIMEOUT)
             .body(body)
             .send()
             .await
@@ -183,7 +183,7 @@ impl Fixture {
     }
 
     /// Sends a handwritten request, with the rest of its headers and a possibly incomplete body.
-    async fn raw(&self, head: &str, body: &[u8]) -> u16 {
+    async fn send_raw(&self, head: &str, body: &[u8]) -> u16 {
         let mut socket = tokio::net::TcpStream::connect(self.address).await.unwrap();
         let request = [
             b"POST /slack/interactions HTTP/1.1\r\nhost: a\r\n",
@@ -193,7 +193,7 @@ impl Fixture {
         .concat();
         socket.write_all(&request).await.unwrap();
         let mut answer = [0_u8; 64];
-        let read = tokio::time::timeout(DEADLINE, socket.read(&mut answer))
+        let read = tokio::time::timeout(WAIT_TIMEOUT, socket.read(&mut answer))
             .await
             .unwrap()
             .unwrap();
@@ -206,18 +206,18 @@ impl Fixture {
     }
 
     async fn press(&self, payload: &Value) -> u16 {
-        let (body, timestamp) = (form(payload), self.timestamp());
-        let signature = sign(&Secret::new(SIGNING), &timestamp, &body);
+        let (body, timestamp) = (encode_as_form(payload), self.timestamp());
+        let signature = sign(&Secret::new(SIGNING_SECRET), &timestamp, &body);
         self.send(body, &timestamp, &signature).await
     }
 
     /// Presses a button and waits for the response.
     async fn press_and_wait(&self, user: &str, action: &str, ts: &str) -> RecordedRequest {
         assert_eq!(self.press(&self.payload(user, action, ts)).await, 200);
-        self.response(ts).await
+        self.wait_for_response(ts).await
     }
 
-    async fn response(&self, ts: &str) -> RecordedRequest {
+    async fn wait_for_response(&self, ts: &str) -> RecordedRequest {
         self.slack
             .wait(&format!("/respond/{ts}"), 1)
             .await
@@ -225,7 +225,7 @@ impl Fixture {
     }
 }
 
-fn form(payload: &Value) -> Vec<u8> {
+fn encode_as_form(payload: &Value) -> Vec<u8> {
     form_urlencoded::Serializer::new(String::new())
         .append_pair("payload", &payload.to_string())
         .finish()
@@ -247,7 +247,7 @@ fn assert_ephemeral(sent: &RecordedRequest, needed: &str) {
 
 #[tokio::test]
 async fn approves_as_mapped_person_and_removes_buttons() {
-    let fixture = Fixture::new().await;
+    let fixture = ButtonServerFixture::new().await;
     let sent = fixture
         .press_and_wait("U1KIM", "picket_approve", "1760000000.000100")
         .await;
@@ -267,7 +267,10 @@ async fn approves_as_mapped_person_and_removes_buttons() {
     );
     assert_eq!(sent.body["replace_original"], true);
     check_body(&sent.body);
-    assert_eq!(value_of(&sent.body["blocks"], "picket_approve"), None);
+    assert_eq!(
+        find_button_value(&sent.body["blocks"], "picket_approve"),
+        None
+    );
     let text = all_text(&sent.body);
     assert!(
         text.contains("Approved: restart east/shop/cart") && text.contains("human:kim"),
@@ -277,7 +280,7 @@ async fn approves_as_mapped_person_and_removes_buttons() {
 
 #[tokio::test]
 async fn denies_as_mapped_person() {
-    let fixture = Fixture::new().await;
+    let fixture = ButtonServerFixture::new().await;
     let sent = fixture
         .press_and_wait("U2LEE", "picket_deny", "1760000000.000100")
         .await;
@@ -293,7 +296,7 @@ async fn denies_as_mapped_person() {
 
 #[tokio::test]
 async fn second_press_names_first_approver() {
-    let fixture = Fixture::new().await;
+    let fixture = ButtonServerFixture::new().await;
     fixture
         .press_and_wait("U1KIM", "picket_approve", "1760000000.000101")
         .await;
@@ -315,8 +318,8 @@ async fn second_press_names_first_approver() {
 
 #[tokio::test]
 async fn keeps_buttons_for_second_approver() {
-    let fixture = Fixture::new().await;
-    fixture.ledger.ask_two_people();
+    let fixture = ButtonServerFixture::new().await;
+    fixture.ledger.require_two_approvers();
     assert_ephemeral(
         &fixture
             .press_and_wait("U1KIM", "picket_approve", "1760000000.000101")
@@ -340,14 +343,14 @@ async fn keeps_buttons_for_second_approver() {
 
 #[tokio::test]
 async fn deduplicates_deliveries() {
-    let fixture = Fixture::new().await;
+    let fixture = ButtonServerFixture::new().await;
     let payload = fixture.payload("U1KIM", "picket_approve", "1760000000.000101");
-    fixture.ledger.hold(true);
+    fixture.ledger.set_commands_blocked(true);
     for _ in 0..3 {
         assert_eq!(fixture.press(&payload).await, 200);
     }
-    fixture.ledger.hold(false);
-    fixture.response("1760000000.000101").await;
+    fixture.ledger.set_commands_blocked(false);
+    fixture.wait_for_response("1760000000.000101").await;
     // After another press has been handled, the repeated deliveries must have been handled too.
     fixture
         .press_and_wait("U2LEE", "picket_approve", "1760000000.000102")
@@ -358,10 +361,10 @@ async fn deduplicates_deliveries() {
 
 #[tokio::test]
 async fn names_person_who_decided_elsewhere() {
-    let fixture = Fixture::new().await;
+    let fixture = ButtonServerFixture::new().await;
     fixture.ledger.put(LedgerEntry {
         approved_by: Some("human:max".into()),
-        ..super::entries::moved(fixture.entry.clone(), EntryState::Approved)
+        ..super::entries::move_to(fixture.entry.clone(), EntryState::Approved)
     });
     // The bridge does not know the new state yet, so the response contains
     // the coordinator's message.
@@ -382,37 +385,37 @@ async fn names_person_who_decided_elsewhere() {
 
 #[tokio::test]
 async fn handles_press_for_uncached_entry() {
-    let fixture = Fixture::new().await;
+    let fixture = ButtonServerFixture::new().await;
     let unknown = LedgerEntry {
         id: EntryId::from("act-8"),
         ..fixture.entry.clone()
     };
     fixture.ledger.put(unknown.clone());
-    let (key, dashboard) = (ButtonKey::new(&[9; 32]), Dashboard::default());
+    let (key, dashboard) = (ButtonKey::new(&[9; 32]), DashboardLinks::default());
     let blocks = json!(
-        message(
+        entry_message(
             MessageKind::Ask,
             &unknown,
             MessageContext {
                 key: Some(&key),
                 dashboard: &dashboard,
                 stop_epoch: 4,
-                now: START
+                now: START_TIME
             }
         )
         .blocks
     );
     let mut payload = fixture.payload("U1KIM", "picket_approve", "1760000000.000101");
-    payload["actions"][0]["value"] = json!(value_of(&blocks, "picket_approve").unwrap());
+    payload["actions"][0]["value"] = json!(find_button_value(&blocks, "picket_approve").unwrap());
     assert_eq!(fixture.press(&payload).await, 200);
-    let sent = fixture.response("1760000000.000101").await;
+    let sent = fixture.wait_for_response("1760000000.000101").await;
     check_body(&sent.body);
     assert!(all_text(&sent.body).contains("Approved: act-8"), "{sent:?}");
 }
 
 #[tokio::test]
 async fn acknowledges_link_button_and_serves_health() {
-    let fixture = Fixture::new().await;
+    let fixture = ButtonServerFixture::new().await;
     let mut payload = fixture.payload("U3VIEW", "picket_approve", "1760000000.000101");
     payload["actions"][0]["action_id"] = json!("picket_open");
     assert_eq!(fixture.press(&payload).await, 200);

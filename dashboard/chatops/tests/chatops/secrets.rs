@@ -1,8 +1,10 @@
 //! Tests that no secret appears in trace logs, even after failures, or in any `Debug` output.
 
-use super::bridge::{ROUTING_KEY, Run, SIGNING, TOKEN, settings};
-use super::entries::{START, awaiting_approval};
-use super::ledger::Ledger;
+use super::bridge::{
+    BOT_TOKEN, ROUTING_KEY, RunningService, SIGNING_SECRET, settings_with_all_channels,
+};
+use super::entries::{START_TIME, entry_awaiting_approval};
+use super::ledger::ScriptedLedger;
 use super::mock::MockServer;
 use picket_chatops::slack::client::Transport;
 use picket_chatops::slack::signature::sign;
@@ -51,21 +53,21 @@ async fn logs_contain_no_secrets() {
     let (folder, mock, ledger) = (
         tempfile::tempdir().unwrap(),
         MockServer::start().await,
-        Ledger::new(),
+        ScriptedLedger::new(),
     );
-    let mut settings = settings(folder.path(), &mock);
+    let mut settings = settings_with_all_channels(folder.path(), &mock);
     settings.teams.webhook = Secret::new(mock.url("/teams/workflow-secret"));
-    mock.script("/teams/workflow-secret", 400, None, "bad card");
-    mock.script(
+    mock.script_response("/teams/workflow-secret", 400, None, "bad card");
+    mock.script_response(
         "/api/chat.postMessage",
         200,
         None,
         r#"{"ok":false,"error":"invalid_auth"}"#,
     );
-    mock.script("/pagerduty", 500, None, "");
+    mock.script_response("/pagerduty", 500, None, "");
     tracing::info!(?settings, "as they are");
-    ledger.put(awaiting_approval("act-7"));
-    let run = Run::start(&settings, folder.path(), &ledger).await;
+    ledger.put(entry_awaiting_approval("act-7"));
+    let run = RunningService::start(&settings, folder.path(), &ledger).await;
     mock.wait("/api/chat.postMessage", 1).await;
     mock.wait("/teams", 1).await;
     mock.wait("/pagerduty", 2).await;
@@ -77,9 +79,9 @@ async fn logs_contain_no_secrets() {
     let body = form_urlencoded::Serializer::new(String::new())
         .append_pair("payload", &payload.to_string())
         .finish();
-    let timestamp = (START.0 / 1000).to_string();
-    let good = sign(&Secret::new(SIGNING), &timestamp, body.as_bytes());
-    mock.script("/respond/response-secret", 404, None, "used up");
+    let timestamp = (START_TIME.0 / 1000).to_string();
+    let good = sign(&Secret::new(SIGNING_SECRET), &timestamp, body.as_bytes());
+    mock.script_response("/respond/response-secret", 404, None, "used up");
     for (signature, status) in [("v0=00", 401), (good.as_str(), 200)] {
         let url = format!("http://{}/slack/interactions", run.address.unwrap());
         let request = reqwest::Client::new()
@@ -107,8 +109,8 @@ async fn logs_contain_no_secrets() {
         "{log}"
     );
     for secret in [
-        TOKEN,
-        SIGNING,
+        BOT_TOKEN,
+        SIGNING_SECRET,
         ROUTING_KEY,
         "workflow-secret",
         "response-secret",

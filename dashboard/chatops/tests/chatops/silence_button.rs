@@ -1,14 +1,14 @@
 //! Tests the button that silences alerts, from the diagnosis to the Alertmanager: the service as it
 //! runs in production, a mock of Slack and a real Alertmanager.
 
-use super::answers::{Server, Topics, record, service_of};
-use super::ledger::Ledger;
-use super::mock::{DEADLINE, MockServer, RecordedRequest};
-use super::slack_shape::{all_text, check_body, value_of};
+use super::answers::{AlertmanagerProcess, InMemoryBus, incident_from_alert, service_of};
+use super::ledger::ScriptedLedger;
+use super::mock::{MockServer, RecordedRequest, WAIT_TIMEOUT};
+use super::slack_shape::{all_text, check_body, find_button_value};
 use picket_adapters::clock::wall_clock;
-use picket_chatops::answers::answerer::Pace;
+use picket_chatops::answers::answerer::AnswerDelays;
 use picket_chatops::answers::settings::SilenceSettings;
-use picket_chatops::approver::PerPerson;
+use picket_chatops::approver::ClientsByPerson;
 use picket_chatops::people::Role;
 use picket_chatops::retry::RetryLimits;
 use picket_chatops::service::{AnswerContext, ChatOps, Clocks};
@@ -22,7 +22,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-const SIGNING: &str = "8f742231b10e8888abcd99yyyzzz85a5";
+const SIGNING_SECRET: &str = "8f742231b10e8888abcd99yyyzzz85a5";
 
 /// Refuses all signatures, because this test confirms nothing on the command line.
 fn reject_signature(_: &[u8], _: &str) -> Result<Principal, String> {
@@ -30,7 +30,7 @@ fn reject_signature(_: &[u8], _: &str) -> Result<Principal, String> {
 }
 
 /// Presses the button as Slack reports it, and returns what the person then sees.
-async fn press(
+async fn press_button(
     address: SocketAddr,
     slack: &MockServer,
     user: &str,
@@ -48,14 +48,14 @@ async fn press(
         .finish()
         .into_bytes();
     let timestamp = (wall_clock().0 / 1000).to_string();
-    let signature = sign(&Secret::new(SIGNING), &timestamp, &body);
+    let signature = sign(&Secret::new(SIGNING_SECRET), &timestamp, &body);
     let request = reqwest::Client::new().post(format!("http://{address}/slack/interactions"));
     let request = request
         .header("content-type", "application/x-www-form-urlencoded")
         .header("x-slack-request-timestamp", timestamp);
     let answer = request
         .header("x-slack-signature", signature)
-        .timeout(DEADLINE)
+        .timeout(WAIT_TIMEOUT)
         .body(body)
         .send()
         .await
@@ -68,12 +68,12 @@ async fn press(
 async fn button_silences_alerts() {
     _ = rustls::crypto::ring::default_provider().install_default();
     let (server, slack, bus, folder) = (
-        Server::start().await,
+        AlertmanagerProcess::start().await,
         MockServer::start().await,
-        Topics::default(),
+        InMemoryBus::default(),
         tempfile::tempdir().unwrap(),
     );
-    server.fire(&["cart-1", "search-1"]).await;
+    server.fire_alerts(&["cart-1", "search-1"]).await;
     let file = |name: &str, text: &str| {
         let path = folder.path().join(name);
         std::fs::write(&path, text).unwrap();
@@ -81,7 +81,7 @@ async fn button_silences_alerts() {
     };
     let mut settings = ChatOpsSettings::default();
     settings.slack.bot_token_file = file("bot-token", "xoxb-1");
-    settings.slack.signing_secret_file = file("signing-secret", SIGNING);
+    settings.slack.signing_secret_file = file("signing-secret", SIGNING_SECRET);
     (settings.slack.channel, settings.slack.listen) = ("C1AB".into(), "127.0.0.1:0".into());
     (settings.slack.api_url, settings.slack.response_origin) = (slack.url("/api/"), slack.url(""));
     let person = |slack: &str, person: &str, role| PersonSettings {
@@ -100,17 +100,17 @@ async fn button_silences_alerts() {
         ..SilenceSettings::default()
     }];
 
-    let ledger = Ledger::new();
+    let ledger = ScriptedLedger::new();
     let clocks = Clocks {
         run: Arc::new(wall_clock),
         wall: Arc::new(wall_clock),
     };
-    let approver = PerPerson::new([("kim".to_owned(), ledger.as_person("kim"))]);
+    let approver = ClientsByPerson::new([("kim".to_owned(), ledger.as_person("kim"))]);
     let chat = ChatOps::start(&settings, &folder.path().join("state"), approver, clocks)
         .await
         .unwrap();
     let address = chat.address().unwrap();
-    let pace = Pace {
+    let pace = AnswerDelays {
         poll_interval: Duration::from_millis(10),
         settle: Duration::from_millis(20),
         failures: RetryLimits {
@@ -119,7 +119,7 @@ async fn button_silences_alerts() {
             attempts: 100,
         },
     };
-    let chat = chat.answering(AnswerContext {
+    let chat = chat.with_answers(AnswerContext {
         bus: bus.clone(),
         service_of: Arc::new(service_of),
         signer_of: Arc::new(reject_signature),
@@ -129,7 +129,7 @@ async fn button_silences_alerts() {
 
     bus.put(
         "incident.inc-1",
-        serde_json::to_vec(&record("bad_deployment")).unwrap(),
+        serde_json::to_vec(&incident_from_alert("bad_deployment")).unwrap(),
     )
     .await
     .unwrap();
@@ -139,14 +139,14 @@ async fn button_silences_alerts() {
         all_text(&question.body).contains("Silence 1 alert of main/shop/cart for 30 min"),
         "{question:?}"
     );
-    let value = value_of(&question.body["blocks"], "picket_silence").unwrap();
+    let value = find_button_value(&question.body["blocks"], "picket_silence").unwrap();
 
-    let refused = press(address, &slack, "U3VIEW", &value, "1760000000.000101").await;
+    let refused = press_button(address, &slack, "U3VIEW", &value, "1760000000.000101").await;
     assert!(
         all_text(&refused.body).contains("ann cannot approve or deny"),
         "{refused:?}"
     );
-    let forged = press(
+    let forged = press_button(
         address,
         &slack,
         "U1KIM",
@@ -157,12 +157,12 @@ async fn button_silences_alerts() {
     assert!(all_text(&forged.body).contains("was altered"), "{forged:?}");
     assert_eq!(server.get("/api/v2/silences").await.unwrap(), json!([]));
 
-    let answer = press(address, &slack, "U1KIM", &value, "1760000000.000103").await;
+    let answer = press_button(address, &slack, "U1KIM", &value, "1760000000.000103").await;
     check_body(&answer.body);
     assert_eq!(
         (
             &answer.body["replace_original"],
-            value_of(&answer.body["blocks"], "picket_silence")
+            find_button_value(&answer.body["blocks"], "picket_silence")
         ),
         (&json!(true), None)
     );
@@ -186,7 +186,7 @@ async fn button_silences_alerts() {
         .map(|alert| &alert["labels"]["pod"])
         .collect();
     assert_eq!(pods, ["cart-1"]);
-    let late = press(address, &slack, "U1KIM", &value, "1760000000.000104").await;
+    let late = press_button(address, &slack, "U1KIM", &value, "1760000000.000104").await;
     assert!(
         all_text(&late.body).contains("human:kim has already confirmed this silence"),
         "{late:?}"

@@ -3,11 +3,15 @@
 
 use serde_json::Value;
 
-fn units(text: &str) -> usize {
+fn utf16_len(text: &str) -> usize {
     text.encode_utf16().count()
 }
 
-fn keys<'a>(value: &'a Value, allowed: &[&str], at: &str) -> &'a serde_json::Map<String, Value> {
+fn check_allowed_keys<'a>(
+    value: &'a Value,
+    allowed: &[&str],
+    at: &str,
+) -> &'a serde_json::Map<String, Value> {
     let map = value
         .as_object()
         .unwrap_or_else(|| panic!("{at} is no object: {value}"));
@@ -22,7 +26,7 @@ fn keys<'a>(value: &'a Value, allowed: &[&str], at: &str) -> &'a serde_json::Map
 
 /// Returns true if the text contains no control sequence and no address. Control sequences start
 /// with `<`, and every `&` must start an entity.
-fn is_inert(text: &str) -> bool {
+fn has_no_markup_or_links(text: &str) -> bool {
     let rest = text
         .replace("&amp;", "")
         .replace("&lt;", "")
@@ -30,13 +34,13 @@ fn is_inert(text: &str) -> bool {
     !rest.contains(['<', '>', '&']) && !text.contains("://")
 }
 
-fn text_object(value: &Value, max: usize, only_plain: bool, at: &str) {
-    let map = keys(value, &["type", "text", "emoji", "verbatim"], at);
+fn check_text_object(value: &Value, max: usize, only_plain: bool, at: &str) {
+    let map = check_allowed_keys(value, &["type", "text", "emoji", "verbatim"], at);
     let text = map["text"].as_str().unwrap();
     assert!(
-        (1..=max).contains(&units(text)),
+        (1..=max).contains(&utf16_len(text)),
         "{at}: {} units: {text}",
-        units(text)
+        utf16_len(text)
     );
     match map["type"].as_str().unwrap() {
         "plain_text" => {
@@ -45,7 +49,7 @@ fn text_object(value: &Value, max: usize, only_plain: bool, at: &str) {
                 "{at}: verbatim belongs to mrkdwn"
             );
             assert_eq!(map["emoji"], false, "{at}");
-            assert!(is_inert(text), "{at}: {text}");
+            assert!(has_no_markup_or_links(text), "{at}: {text}");
         }
         "mrkdwn" => {
             assert!(
@@ -70,8 +74,8 @@ fn text_object(value: &Value, max: usize, only_plain: bool, at: &str) {
     }
 }
 
-fn button(value: &Value, at: &str) {
-    let map = keys(
+fn check_button(value: &Value, at: &str) {
+    let map = check_allowed_keys(
         value,
         &[
             "type",
@@ -85,10 +89,10 @@ fn button(value: &Value, at: &str) {
         at,
     );
     assert_eq!(map["type"], "button");
-    text_object(&map["text"], 75, true, at);
+    check_text_object(&map["text"], 75, true, at);
     assert!((1..=255).contains(&map["action_id"].as_str().unwrap().len()));
     if let Some(value) = map.get("value") {
-        assert!(units(value.as_str().unwrap()) <= 2000, "{at}");
+        assert!(utf16_len(value.as_str().unwrap()) <= 2000, "{at}");
     }
     if let Some(url) = map.get("url") {
         assert!(
@@ -100,9 +104,10 @@ fn button(value: &Value, at: &str) {
         assert!(style == "primary" || style == "danger");
     }
     if let Some(confirm) = map.get("confirm") {
-        let confirm = keys(confirm, &["title", "text", "confirm", "deny", "style"], at);
+        let confirm =
+            check_allowed_keys(confirm, &["title", "text", "confirm", "deny", "style"], at);
         for (key, max) in [("title", 100), ("text", 300), ("confirm", 30), ("deny", 30)] {
-            text_object(&confirm[key], max, true, key);
+            check_text_object(&confirm[key], max, true, key);
         }
     }
 }
@@ -114,37 +119,44 @@ pub fn check_blocks(blocks: &Value) {
     for (n, block) in blocks.iter().enumerate() {
         let at = format!("block {n}");
         match block["type"].as_str().unwrap() {
-            "header" => text_object(&keys(block, &["type", "text"], &at)["text"], 150, true, &at),
+            "header" => check_text_object(
+                &check_allowed_keys(block, &["type", "text"], &at)["text"],
+                150,
+                true,
+                &at,
+            ),
             "section" => {
-                let map = keys(block, &["type", "text", "fields"], &at);
+                let map = check_allowed_keys(block, &["type", "text", "fields"], &at);
                 assert!(
                     map.contains_key("text") || map.contains_key("fields"),
                     "{at} says nothing"
                 );
                 map.get("text")
                     .into_iter()
-                    .for_each(|t| text_object(t, 3000, false, &at));
+                    .for_each(|t| check_text_object(t, 3000, false, &at));
                 if let Some(fields) = map.get("fields") {
                     let fields = fields.as_array().unwrap();
                     assert!((1..=10).contains(&fields.len()), "{at}");
-                    fields.iter().for_each(|f| text_object(f, 2000, false, &at));
+                    fields
+                        .iter()
+                        .for_each(|f| check_text_object(f, 2000, false, &at));
                 }
             }
             "context" => {
-                let elements = keys(block, &["type", "elements"], &at)["elements"]
+                let elements = check_allowed_keys(block, &["type", "elements"], &at)["elements"]
                     .as_array()
                     .unwrap();
                 assert!((1..=10).contains(&elements.len()), "{at}");
                 elements
                     .iter()
-                    .for_each(|e| text_object(e, 2000, false, &at));
+                    .for_each(|e| check_text_object(e, 2000, false, &at));
             }
             "actions" => {
-                let elements = keys(block, &["type", "elements"], &at)["elements"]
+                let elements = check_allowed_keys(block, &["type", "elements"], &at)["elements"]
                     .as_array()
                     .unwrap();
                 assert!((1..=25).contains(&elements.len()), "{at}");
-                elements.iter().for_each(|e| button(e, &at));
+                elements.iter().for_each(|e| check_button(e, &at));
                 let mut ids: Vec<_> = elements
                     .iter()
                     .map(|e| e["action_id"].as_str().unwrap())
@@ -163,14 +175,14 @@ pub fn check_body(body: &Value) {
     check_blocks(&body["blocks"]);
     let text = body["text"].as_str().unwrap();
     assert!(
-        (1..=4000).contains(&units(text)) && is_inert(text),
+        (1..=4000).contains(&utf16_len(text)) && has_no_markup_or_links(text),
         "{text}"
     );
     assert_eq!(body["parse"], "none");
 }
 
 /// Returns the `value` of the button with this `action_id`.
-pub fn value_of(blocks: &Value, action_id: &str) -> Option<String> {
+pub fn find_button_value(blocks: &Value, action_id: &str) -> Option<String> {
     let blocks = blocks.as_array()?;
     let elements = blocks
         .iter()

@@ -36,7 +36,7 @@ pub fn now() -> Timestamp {
     )
 }
 
-struct Inner {
+struct CoordinatorState {
     entries: Vec<LedgerEntry>,
     stop: StopView,
     phases: BTreeMap<AgentKind, PhaseState>,
@@ -45,7 +45,7 @@ struct Inner {
     down: bool,
 }
 
-pub struct FakeCoordinator(Mutex<Inner>);
+pub struct FakeCoordinator(Mutex<CoordinatorState>);
 
 impl FakeCoordinator {
     pub fn new() -> Arc<Self> {
@@ -55,7 +55,7 @@ impl FakeCoordinator {
             because: "earned: 212 episodes over 16 days, consent by human:kim".into(),
             episodes: 212,
             correct: 207,
-            groups: EpisodeGroups::of_one(207, 5),
+            groups: EpisodeGroups::from_independent_episodes(207, 5),
             abstained: 31,
             first_at: Some(now().plus_ms(-16 * 86_400_000)),
             last_at: Some(now()),
@@ -65,7 +65,7 @@ impl FakeCoordinator {
             phase: Phase::Assist,
             episodes: 64,
             correct: 60,
-            groups: EpisodeGroups::of_one(60, 4),
+            groups: EpisodeGroups::from_independent_episodes(60, 4),
             abstained: 9,
             because: "granted by human:kim".into(),
             ..earned.clone()
@@ -81,7 +81,7 @@ impl FakeCoordinator {
             (AgentKind::FinOps, on_its_way),
             (AgentKind::SecOps, fresh),
         ]);
-        let inner = Inner {
+        let inner = CoordinatorState {
             entries: vec![],
             stop: StopView::default(),
             phases,
@@ -119,14 +119,14 @@ impl FakeCoordinator {
     }
 }
 
-fn refused(rule: LimitRule, reason: &str) -> Answer {
+fn refusal_answer(rule: LimitRule, reason: &str) -> Answer {
     Answer::Refused {
         violations: vec![Violation::new(rule, None, reason)],
     }
 }
 
-impl Inner {
-    fn command(&mut self, command: &Command) -> Answer {
+impl CoordinatorState {
+    fn apply_command(&mut self, command: &Command) -> Answer {
         match command {
             Command::Stop { .. } => {
                 self.stop = StopView {
@@ -157,7 +157,9 @@ impl Inner {
                 self.stop.set = false;
                 Answer::Done
             }
-            Command::Resume { .. } => refused(LimitRule::Stopped, "the release names another STOP"),
+            Command::Resume { .. } => {
+                refusal_answer(LimitRule::Stopped, "the release names another STOP")
+            }
             Command::Approve {
                 entry,
                 digest,
@@ -175,7 +177,7 @@ impl Inner {
                         found.history.push((now(), EntryState::Approved));
                         Answer::Done
                     }
-                    _ => refused(
+                    _ => refusal_answer(
                         LimitRule::NotAllowed,
                         "the consent names another digest or stop epoch",
                     ),
@@ -197,10 +199,10 @@ impl Inner {
                         found.history.push((now(), EntryState::Denied));
                         Answer::Done
                     }
-                    None => refused(LimitRule::NotAllowed, "the entry waits for nobody"),
+                    None => refusal_answer(LimitRule::NotAllowed, "the entry waits for nobody"),
                 }
             }
-            _ => refused(LimitRule::NotAllowed, "not in this test"),
+            _ => refusal_answer(LimitRule::NotAllowed, "not in this test"),
         }
     }
 }
@@ -211,7 +213,7 @@ impl Coordinator for FakeCoordinator {
         if let Some(answer) = inner.answered.get(&request_id) {
             return Ok(answer.clone());
         }
-        let answer = inner.command(&command);
+        let answer = inner.apply_command(&command);
         inner.commands.push(command);
         inner.answered.insert(request_id, answer.clone());
         Ok(answer)
@@ -336,15 +338,15 @@ impl Bus for FakeBus {
     }
 }
 
-pub fn scope(namespace: &str) -> Scope {
+pub fn namespace_scope(namespace: &str) -> Scope {
     Scope::Namespace("east".into(), namespace.into())
 }
 
-pub fn token(counter: u64) -> FencingToken {
+pub fn fencing_token(counter: u64) -> FencingToken {
     FencingToken::new(0, counter)
 }
 
-pub struct Running {
+pub struct RunningDashboard {
     pub address: SocketAddr,
     pub coordinator: Arc<FakeCoordinator>,
     pub bus: Arc<FakeBus>,
@@ -352,11 +354,11 @@ pub struct Running {
     task: tokio::task::JoinHandle<()>,
 }
 
-pub async fn start() -> Running {
+pub async fn start() -> RunningDashboard {
     start_with_sandbox(false).await
 }
 
-pub async fn start_with_sandbox(sandbox: bool) -> Running {
+pub async fn start_with_sandbox(sandbox: bool) -> RunningDashboard {
     let (coordinator, bus) = (FakeCoordinator::new(), Arc::new(FakeBus::default()));
     let config = DashboardConfig {
         person: "human:kim".into(),
@@ -382,7 +384,7 @@ pub async fn start_with_sandbox(sandbox: bool) -> Running {
             .await
             .unwrap();
     });
-    Running {
+    RunningDashboard {
         address,
         coordinator,
         bus,
@@ -391,10 +393,10 @@ pub async fn start_with_sandbox(sandbox: bool) -> Running {
     }
 }
 
-impl Running {
+impl RunningDashboard {
     /// Shuts the server down gracefully. This hangs if the server does not close the
     /// event streams of open pages.
-    pub async fn end(mut self) {
+    pub async fn shut_down(mut self) {
         _ = self.stop.take().unwrap().send(());
         self.task.await.unwrap();
     }

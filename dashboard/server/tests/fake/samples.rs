@@ -1,6 +1,6 @@
 //! Sample incidents and entries as the pipeline and the coordinator would create them.
 
-use super::{FakeBus, now, scope, token};
+use super::{FakeBus, fencing_token, namespace_scope, now};
 use picket_core::action::{Action, Remediation};
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::cause::Cause;
@@ -16,11 +16,11 @@ use picket_core::proposal::{Proposal, Work};
 use picket_core::severity::Severity;
 use std::collections::BTreeMap;
 
-pub fn service(name: &str) -> ServiceId {
+pub fn service_id(name: &str) -> ServiceId {
     ServiceId::new("east", "shop", name)
 }
 
-pub async fn publish(bus: &FakeBus, record: &IncidentRecord) {
+pub async fn publish_incident(bus: &FakeBus, record: &IncidentRecord) {
     bus.put(
         &IncidentRecord::topic(&record.incident.id),
         serde_json::to_vec(record).unwrap(),
@@ -29,7 +29,7 @@ pub async fn publish(bus: &FakeBus, record: &IncidentRecord) {
     .unwrap();
 }
 
-pub async fn freshen(bus: &FakeBus) {
+pub async fn publish_freshness(bus: &FakeBus) {
     for cluster in ["east", "west"] {
         bus.put(
             &Freshness::topic(&cluster.into()),
@@ -40,7 +40,7 @@ pub async fn freshen(bus: &FakeBus) {
     }
 }
 
-fn anomaly(
+fn sample_anomaly(
     name: &str,
     symptom: Symptom,
     series: &str,
@@ -49,7 +49,7 @@ fn anomaly(
     score: f64,
 ) -> Anomaly {
     Anomaly {
-        service: service(name),
+        service: service_id(name),
         pod: None,
         symptom,
         detector: DetectorKind::Baseline,
@@ -67,20 +67,20 @@ fn anomaly(
 }
 
 /// An incident without a diagnosis yet.
-pub fn detected(id: &str, name: &str) -> IncidentRecord {
+pub fn undiagnosed_incident(id: &str, name: &str) -> IncidentRecord {
     let incident = Incident {
         id: id.into(),
         agent: AgentKind::Sre,
         fingerprint: format!("{name}/oom"),
-        service: service(name),
-        services: vec![service(name), service("checkout")],
+        service: service_id(name),
+        services: vec![service_id(name), service_id("checkout")],
         severity: Severity::Three,
         opened_at: now(),
         onset: now().plus_ms(-22_000),
         updated_at: now(),
         status: IncidentStatus::Open,
         anomalies: vec![
-            anomaly(
+            sample_anomaly(
                 name,
                 Symptom::OomKilled,
                 "k8s.container.restarts reason=OOMKilled",
@@ -88,7 +88,7 @@ pub fn detected(id: &str, name: &str) -> IncidentRecord {
                 0.0,
                 10.0,
             ),
-            anomaly(
+            sample_anomaly(
                 name,
                 Symptom::MemoryHigh,
                 "container.memory.working_set",
@@ -96,7 +96,7 @@ pub fn detected(id: &str, name: &str) -> IncidentRecord {
                 311_427_072.0,
                 7.4,
             ),
-            anomaly(
+            sample_anomaly(
                 "checkout",
                 Symptom::DependencyErrorsHigh,
                 "http.client.request.duration peer=cart status=5xx",
@@ -105,7 +105,7 @@ pub fn detected(id: &str, name: &str) -> IncidentRecord {
                 5.2,
             ),
         ],
-        subgraph: vec![(service("checkout"), service(name))],
+        subgraph: vec![(service_id("checkout"), service_id(name))],
     };
     IncidentRecord {
         incident,
@@ -117,7 +117,7 @@ pub fn detected(id: &str, name: &str) -> IncidentRecord {
     }
 }
 
-fn evidence(id: &str, source: EvidenceSource, text: &str, weight: f64) -> Evidence {
+fn sample_evidence(id: &str, source: EvidenceSource, text: &str, weight: f64) -> Evidence {
     Evidence {
         id: id.into(),
         source,
@@ -128,7 +128,7 @@ fn evidence(id: &str, source: EvidenceSource, text: &str, weight: f64) -> Eviden
 }
 
 /// Adds a diagnosis with a cause.
-pub fn diagnosed(mut record: IncidentRecord, sentence: &str) -> IncidentRecord {
+pub fn with_diagnosis(mut record: IncidentRecord, sentence: &str) -> IncidentRecord {
     let at = record.incident.service.clone();
     let ranking = [
         (Cause::MemoryLimitTooLow, 0.94),
@@ -141,35 +141,35 @@ pub fn diagnosed(mut record: IncidentRecord, sentence: &str) -> IncidentRecord {
         verdict: Verdict::Cause {
             cause: Cause::MemoryLimitTooLow,
             service: at.clone(),
-            action: Some(action(&at)),
+            action: Some(sample_action(&at)),
         },
         confidence: 0.94,
         evidence: vec![
-            evidence(
+            sample_evidence(
                 "e1",
                 EvidenceSource::Anomaly,
                 "three pods of cart were killed for memory within 40 s",
                 2.9,
             ),
-            evidence(
+            sample_evidence(
                 "e2",
                 EvidenceSource::Anomaly,
                 "the working set follows the load, at 99 % of the limit before each kill",
                 1.8,
             ),
-            evidence(
+            sample_evidence(
                 "e3",
                 EvidenceSource::Change,
                 "no rollout of cart in the last 6 h",
                 0.7,
             ),
-            evidence(
+            sample_evidence(
                 "e4",
                 EvidenceSource::Absence,
                 "memory falls back after each restart, which a leak would show more slowly",
                 -0.6,
             ),
-            evidence(
+            sample_evidence(
                 "e5",
                 EvidenceSource::Knowledge,
                 "runbook oom-kill-limit names this pattern",
@@ -197,10 +197,10 @@ pub fn diagnosed(mut record: IncidentRecord, sentence: &str) -> IncidentRecord {
     record
 }
 
-/// An incident for which picket makes no diagnosis.
-pub fn abstained(id: &str, name: &str) -> IncidentRecord {
-    let mut record = diagnosed(
-        detected(id, name),
+/// An incident for which Picket makes no diagnosis.
+pub fn incident_with_abstention(id: &str, name: &str) -> IncidentRecord {
+    let mut record = with_diagnosis(
+        undiagnosed_incident(id, name),
         "search answers slowly; nothing in the catalogue explains it, so nothing is proposed.",
     );
     if let Some(diagnosis) = &mut record.diagnosis {
@@ -213,13 +213,13 @@ pub fn abstained(id: &str, name: &str) -> IncidentRecord {
     record
 }
 
-pub fn resolved(mut record: IncidentRecord) -> IncidentRecord {
+pub fn mark_resolved(mut record: IncidentRecord) -> IncidentRecord {
     record.incident.status = IncidentStatus::Resolved;
     record.incident.updated_at = now();
     record
 }
 
-fn action(service: &ServiceId) -> Action {
+fn sample_action(service: &ServiceId) -> Action {
     Action {
         service: service.clone(),
         remediation: Remediation::SetMemoryLimit {
@@ -230,14 +230,14 @@ fn action(service: &ServiceId) -> Action {
 }
 
 /// The ledger entry for an incident's proposal.
-pub fn entry(
+pub fn entry_for_incident(
     id: &str,
     record: &IncidentRecord,
     state: EntryState,
     severity: Severity,
 ) -> LedgerEntry {
     let work = Work::Do {
-        action: action(&record.incident.service),
+        action: sample_action(&record.incident.service),
     };
     let proposal = Proposal {
         id: format!("prop-{id}").as_str().into(),
@@ -248,7 +248,7 @@ pub fn entry(
         confidence: 0.94,
         services_degraded: 2,
         symptoms: vec![Symptom::OomKilled],
-        action: action(&record.incident.service),
+        action: sample_action(&record.incident.service),
         evidence_echo: now(),
         replay: false,
         monthly_saving_usd: None,
@@ -276,7 +276,7 @@ pub fn entry(
         tokens: if waits {
             BTreeMap::new()
         } else {
-            BTreeMap::from([(scope("shop"), token(57))])
+            BTreeMap::from([(namespace_scope("shop"), fencing_token(57))])
         },
         actuator_epoch: None,
         claim: None,

@@ -1,6 +1,6 @@
-//! Converts alerts into the anomalies that picket's detection would have reported.
+//! Converts alerts into the anomalies that Picket's detection would have reported.
 
-use super::read::Truth;
+use super::read::GroundTruth;
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// measured value, only that a threshold was exceeded.
 const ALERT_SCORE: f64 = 10.0;
 
-/// Returns the symptom that an alert stands for, or `None` if picket has no such symptom. These
-/// alerts have none: `NoDatabaseOperations` and `NoRequestsOpened` (missing calls; picket only
+/// Returns the symptom that an alert stands for, or `None` if Picket has no such symptom. These
+/// alerts have none: `NoDatabaseOperations` and `NoRequestsOpened` (missing calls; Picket only
 /// detects slow and failing ones), `NodeCPUHighUsage` and `NodeSystemSaturation` (a node is not a
 /// service), `KafkaConnectionClosureRate`, `HighKafkaConnectionClosureRate`,
 /// `KafkaConsumerGroupInactive`, `HighKafkaConsumerLag`, `KubeHpaMaxedOut` (it does not say which
@@ -40,7 +40,7 @@ pub(super) struct ConvertedAlerts {
 }
 
 /// Converts all alerts. Each anomaly begins at `at` and was last seen then.
-pub(super) fn convert_alerts(truth: &Truth, at: Timestamp) -> ConvertedAlerts {
+pub(super) fn convert_alerts(truth: &GroundTruth, at: Timestamp) -> ConvertedAlerts {
     let (mut found, mut unknown, mut unplaced) = (BTreeSet::new(), BTreeMap::new(), 0);
     for alert in &truth.alerts {
         let Some(symptom) = symptom(&alert.id) else {

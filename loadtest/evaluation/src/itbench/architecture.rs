@@ -3,7 +3,7 @@
 //!
 //! Source: the service diagram of <https://opentelemetry.io/docs/demo/architecture/>, in the
 //! edition that has product reviews. The arrows have the same directions as there, so the
-//! queue points at its consumers, as in picket's own graph. Cache and queue have the names of
+//! queue points at its consumers, as in Picket's own graph. Cache and queue have the names of
 //! their workloads. Clients (the load generator, the mobile app, the internet) are left out,
 //! because they are not services.
 
@@ -62,7 +62,7 @@ const CALLS: [(&str, &[&str]); 13] = [
     ("shipping", &["quote"]),
 ];
 
-fn id(name: &str) -> ServiceId {
+fn demo_service_id(name: &str) -> ServiceId {
     ServiceId::new(CLUSTER, NAMESPACE, name)
 }
 
@@ -71,7 +71,7 @@ pub(super) fn graph(at: Timestamp) -> ServiceGraph {
     let mut graph = ServiceGraph::default();
     for (caller, callees) in CALLS {
         for callee in callees {
-            graph.observe_call(&id(caller), &id(callee), at, 1);
+            graph.observe_call(&demo_service_id(caller), &demo_service_id(callee), at, 1);
         }
     }
     graph
@@ -98,7 +98,7 @@ pub(super) fn service(name: &str) -> Option<ServiceId> {
         .flat_map(|(caller, callees)| std::iter::once(caller).chain(callees.iter()));
     known
         .find(|known| normalise_name(known) == wanted)
-        .map(|known| id(known))
+        .map(|known| demo_service_id(known))
 }
 
 #[cfg(test)]

@@ -1,12 +1,12 @@
 //! Maps the benchmark's groups of entities to services.
 
 use super::architecture::{self, CLUSTER, NAMESPACE};
-use super::read::{Group, Truth};
+use super::read::{GroundTruth, Group};
 use picket_core::ids::ServiceId;
 use std::collections::BTreeSet;
 
 /// Kinds whose alerts belong to a service.
-const WORKLOADS: [&str; 7] = [
+const WORKLOAD_KINDS: [&str; 7] = [
     "Pod",
     "Service",
     "ServiceOperation",
@@ -21,7 +21,7 @@ const ID_SUFFIXES: [&str; 4] = ["-service", "-pod", "-deployment", "-statefulset
 
 /// Returns the name at the beginning of a filter, for example `checkout` for `checkout\b`,
 /// `checkout-.*` and `.*checkout-[a-z0-9]+$`, or `None` if there is none.
-pub(super) fn literal(filter: &str) -> Option<&str> {
+pub(super) fn name_in_filter(filter: &str) -> Option<&str> {
     let mut rest = filter;
     while let Some(shorter) = ["^", "(", "\\b", ".*", ".+"]
         .iter()
@@ -61,7 +61,7 @@ impl Group {
         let found: Vec<_> = self
             .filters
             .iter()
-            .filter_map(|filter| literal(filter))
+            .filter_map(|filter| name_in_filter(filter))
             .collect();
         if found.is_empty() {
             vec![self.name.as_deref().unwrap_or_else(|| base_name(&self.id))]
@@ -86,7 +86,7 @@ impl Group {
     }
 }
 
-impl Truth {
+impl GroundTruth {
     fn group(&self, id: &str) -> Option<&Group> {
         self.groups.iter().find(|group| group.id == id)
     }
@@ -100,7 +100,7 @@ impl Truth {
         if group
             .kind
             .as_deref()
-            .is_some_and(|kind| !WORKLOADS.contains(&kind))
+            .is_some_and(|kind| !WORKLOAD_KINDS.contains(&kind))
         {
             return None;
         }
@@ -128,7 +128,7 @@ impl Truth {
 
     /// Returns the services that count as right: the root causes and every group that the ground
     /// truth lists as an alias, directly or through other aliases.
-    pub(super) fn accepted(&self) -> BTreeSet<ServiceId> {
+    pub(super) fn accepted_services(&self) -> BTreeSet<ServiceId> {
         let mut same: BTreeSet<&str> = self.roots().map(|group| group.id.as_str()).collect();
         loop {
             let before = same.len();
@@ -171,7 +171,7 @@ mod tests {
             ("?", None),
             ("日本", None),
         ] {
-            assert_eq!(literal(filter), name, "{filter}");
+            assert_eq!(name_in_filter(filter), name, "{filter}");
         }
         for (id, name) in [
             ("ad-service-1", "ad"),

@@ -1,8 +1,8 @@
-//! Runs picket's live diagnosis on the alerts of every scenario.
+//! Runs Picket's live diagnosis on the alerts of every scenario.
 
 use super::alerts::{ConvertedAlerts, convert_alerts};
 use super::architecture::graph;
-use super::read::{Scenario, Truth, scenarios};
+use super::read::{GroundTruth, Scenario, read_scenarios};
 use super::report::{ItBenchError, ItBenchReport, Outcome, ScenarioResult};
 use crate::Dataset;
 use crate::live_ranking::{NOW, context, incident};
@@ -15,12 +15,12 @@ use std::sync::Arc;
 
 fn evaluate_scenario(
     name: &str,
-    truth: &Truth,
+    truth: &GroundTruth,
     anomalies: Vec<Anomaly>,
     engine: &EvidenceEngine,
     context: &DiagnosisContext,
 ) -> Result<ScenarioResult, ItBenchError> {
-    let right = truth.accepted();
+    let right = truth.accepted_services();
     let roots = truth
         .roots()
         .map(|group| format!("{} {}", group.kind.as_deref().unwrap_or("entity"), group.id));
@@ -82,7 +82,7 @@ pub fn evaluate(
     set: &Dataset,
     mut progress: impl FnMut(usize, usize),
 ) -> Result<ItBenchReport, ItBenchError> {
-    let scenarios = scenarios(set)?;
+    let scenarios = read_scenarios(set)?;
     let total = scenarios.len();
     let engine = EvidenceEngine::new(
         Arc::new(Retriever::new(shipped(), None)?),
@@ -110,8 +110,8 @@ pub fn evaluate(
             let services: BTreeSet<_> = anomalies.iter().map(|a| a.service.clone()).collect();
             judged = evaluate_scenario(&name, &truth, anomalies, &engine, &context)?;
             if judged.outcome == Outcome::Case {
-                by_chance +=
-                    services.intersection(&truth.accepted()).count() as f64 / services.len() as f64;
+                by_chance += services.intersection(&truth.accepted_services()).count() as f64
+                    / services.len() as f64;
             }
         }
         report.judged.push(ScenarioResult { category, ..judged });

@@ -10,13 +10,13 @@ use std::io::Read as _;
 use std::path::Path;
 
 /// Largest file, in bytes.
-const FILE_MAX: u64 = 1 << 20;
+const FILE_BYTES_MAX: u64 = 1 << 20;
 /// Maximum number of scenarios in a data set.
 const SCENARIOS_MAX: usize = 10_000;
 /// Maximum number of YAML nodes in a ground-truth file, counting repetitions through YAML aliases.
-const NODES_MAX: usize = 50_000;
+const YAML_NODES_MAX: usize = 50_000;
 /// Maximum number of entries in a list.
-const LIST_MAX: usize = 500;
+const LIST_ENTRIES_MAX: usize = 500;
 
 /// Several entities that the benchmark treats as one.
 pub(super) struct Group {
@@ -36,7 +36,7 @@ pub(super) struct Alert {
 }
 
 /// The ground truth of a scenario.
-pub(super) struct Truth {
+pub(super) struct GroundTruth {
     pub groups: Vec<Group>,
     pub alerts: Vec<Alert>,
     /// Lists of group ids that count as the same.
@@ -46,7 +46,7 @@ pub(super) struct Truth {
 #[derive(Default)]
 pub(super) struct Scenario {
     pub category: Option<String>,
-    pub truth: Option<Truth>,
+    pub truth: Option<GroundTruth>,
 }
 
 /// A value with its path in the file, for error messages.
@@ -88,8 +88,10 @@ impl<'a> LocatedValue<'a> {
     fn list(&self) -> Result<Vec<LocatedValue<'a>>, DatasetError> {
         let entries = match self.value {
             Value::Null => return Ok(Vec::new()),
-            Value::Array(entries) if entries.len() <= LIST_MAX => entries,
-            Value::Array(_) => return Err(self.malformed(&format!("more than {LIST_MAX} entries"))),
+            Value::Array(entries) if entries.len() <= LIST_ENTRIES_MAX => entries,
+            Value::Array(_) => {
+                return Err(self.malformed(&format!("more than {LIST_ENTRIES_MAX} entries")));
+            }
             _ => return Err(self.malformed("expected a list")),
         };
         let entry = |(number, value)| LocatedValue {
@@ -131,7 +133,7 @@ impl<'a> LocatedValue<'a> {
     }
 }
 
-fn content(path: &Path) -> Result<String, DatasetError> {
+fn read_limited_text(path: &Path) -> Result<String, DatasetError> {
     let io = |error| DatasetError::Io {
         path: path.to_owned(),
         error,
@@ -144,12 +146,12 @@ fn content(path: &Path) -> Result<String, DatasetError> {
     let mut bytes = Vec::new();
     std::fs::File::open(path)
         .map_err(io)?
-        .take(FILE_MAX + 1)
+        .take(FILE_BYTES_MAX + 1)
         .read_to_end(&mut bytes)
         .map_err(io)?;
-    if bytes.len() as u64 > FILE_MAX {
+    if bytes.len() as u64 > FILE_BYTES_MAX {
         return Err(malformed(format!(
-            "the file is longer than {FILE_MAX} bytes"
+            "the file is longer than {FILE_BYTES_MAX} bytes"
         )));
     }
     picket_files::text::decode(&bytes)
@@ -157,7 +159,7 @@ fn content(path: &Path) -> Result<String, DatasetError> {
         .map_err(|error| malformed(error.to_string()))
 }
 
-fn group(at: &LocatedValue<'_>) -> Result<Group, DatasetError> {
+fn parse_group(at: &LocatedValue<'_>) -> Result<Group, DatasetError> {
     Ok(Group {
         id: at.get("id").text()?,
         kind: at.get("kind").optional_text()?,
@@ -168,15 +170,13 @@ fn group(at: &LocatedValue<'_>) -> Result<Group, DatasetError> {
     })
 }
 
-fn truth(path: &Path) -> Result<Truth, DatasetError> {
-    let options = serde_saphyr::options! { budget: serde_saphyr::budget! { max_nodes: NODES_MAX }, with_snippet: false };
-    let value: Value =
-        serde_saphyr::from_str_with_options(&content(path)?, options).map_err(|error| {
-            DatasetError::Malformed {
-                path: path.to_owned(),
-                line: error.location().map_or(0, |at| at.line() as usize),
-                why: error.to_string(),
-            }
+fn read_truth(path: &Path) -> Result<GroundTruth, DatasetError> {
+    let options = serde_saphyr::options! { budget: serde_saphyr::budget! { max_nodes: YAML_NODES_MAX }, with_snippet: false };
+    let value: Value = serde_saphyr::from_str_with_options(&read_limited_text(path)?, options)
+        .map_err(|error| DatasetError::Malformed {
+            path: path.to_owned(),
+            line: error.location().map_or(0, |at| at.line() as usize),
+            why: error.to_string(),
         })?;
     let whole = LocatedValue {
         path,
@@ -189,7 +189,7 @@ fn truth(path: &Path) -> Result<Truth, DatasetError> {
         .get("groups")
         .list()?
         .iter()
-        .map(group)
+        .map(parse_group)
         .collect::<Result<_, _>>()?;
     if groups.is_empty() {
         return Err(spec
@@ -202,7 +202,7 @@ fn truth(path: &Path) -> Result<Truth, DatasetError> {
             group: at.get("group_id").optional_text()?,
         })
     };
-    Ok(Truth {
+    Ok(GroundTruth {
         groups,
         alerts: spec
             .get("alerts")
@@ -219,13 +219,13 @@ fn truth(path: &Path) -> Result<Truth, DatasetError> {
     })
 }
 
-fn category(path: &Path) -> Result<Option<String>, DatasetError> {
+fn read_category(path: &Path) -> Result<Option<String>, DatasetError> {
     let malformed = |e: serde_json::Error| DatasetError::Malformed {
         path: path.to_owned(),
         line: e.line(),
         why: e.to_string(),
     };
-    let value: Value = serde_json::from_str(&content(path)?).map_err(malformed)?;
+    let value: Value = serde_json::from_str(&read_limited_text(path)?).map_err(malformed)?;
     LocatedValue {
         path,
         key: String::new(),
@@ -237,7 +237,7 @@ fn category(path: &Path) -> Result<Option<String>, DatasetError> {
 
 /// Reads every scenario. Its name is the path of its folder in the data set
 /// plus the name of its files.
-pub(super) fn scenarios(set: &Dataset) -> Result<BTreeMap<String, Scenario>, ItBenchError> {
+pub(super) fn read_scenarios(set: &Dataset) -> Result<BTreeMap<String, Scenario>, ItBenchError> {
     let mut found: BTreeMap<String, Scenario> = BTreeMap::new();
     for path in set.files()? {
         let folder = path
@@ -260,10 +260,10 @@ pub(super) fn scenarios(set: &Dataset) -> Result<BTreeMap<String, Scenario>, ItB
                     let why = "duplicate ground truth for this scenario".to_owned();
                     return Err(DatasetError::Malformed { path, line: 0, why }.into());
                 }
-                scenario.truth = Some(truth(&path)?);
+                scenario.truth = Some(read_truth(&path)?);
             }
             (Some("scenarios"), Some("json")) => {
-                found.entry(name).or_default().category = category(&path)?
+                found.entry(name).or_default().category = read_category(&path)?
             }
             _ => {}
         }

@@ -97,7 +97,7 @@ pub struct ItBenchReport {
     pub acts_wrong: usize,
     /// Number of alerts in all scenarios.
     pub alerts: usize,
-    /// Alerts that were ignored because picket has no such symptom.
+    /// Alerts that were ignored because Picket has no such symptom.
     pub alerts_unknown: usize,
     /// Alerts that were ignored because they are not about a service.
     pub alerts_unplaced: usize,

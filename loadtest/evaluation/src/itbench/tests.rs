@@ -1,13 +1,13 @@
 //! Tests with a small handwritten data set in the benchmark's format.
 
-use super::read::scenarios;
+use super::read::read_scenarios;
 use super::{ItBenchError, ItBenchReport, Outcome, ScenarioResult, evaluate};
 use crate::{Dataset, DatasetError};
 use std::path::Path;
 
 /// The truth is below `spec`. The root cause is the pod that is not ready, which also has an alias;
 /// other services suffer from it.
-const NOT_READY: &str = r"
+const NOT_READY_TRUTH: &str = r"
 kind: GroundTruth
 spec:
   alerts:
@@ -28,7 +28,7 @@ spec:
 
 /// The truth is at the top level. The root cause is a feature flag, and one alert is about the
 /// object of an injected fault.
-const FLAG: &str = r"
+const FEATURE_FLAG_TRUTH: &str = r"
 alerts:
   - {id: HighRequestErrorRate, group_id: payment-service-1}
   - {id: HighRequestErrorRate, group_id: chaos}
@@ -42,8 +42,8 @@ groups:
   - {id: chaos, kind: NetworkChaos, namespace: chaos-mesh, filter: ['.*checkout.*']}
 ";
 
-/// Another application, with only an alert that picket does not know.
-const ELSEWHERE: &str = r"
+/// Another application, with only an alert that Picket does not know.
+const OTHER_APPLICATION_TRUTH: &str = r"
 alerts:
   - {id: HighKafkaConsumerLag, group_id: cart}
 groups:
@@ -54,7 +54,11 @@ fn write_dataset(home: &Path) {
     for folder in ["groundtruth", "scenarios", "faults"] {
         std::fs::create_dir_all(home.join(folder)).unwrap();
     }
-    for (name, text) in [("a", NOT_READY), ("b", FLAG), ("c", ELSEWHERE)] {
+    for (name, text) in [
+        ("a", NOT_READY_TRUTH),
+        ("b", FEATURE_FLAG_TRUTH),
+        ("c", OTHER_APPLICATION_TRUTH),
+    ] {
         std::fs::write(home.join(format!("groundtruth/{name}.yaml")), text).unwrap();
     }
     std::fs::write(
@@ -66,7 +70,7 @@ fn write_dataset(home: &Path) {
     std::fs::write(home.join("faults/1.json"), "read by nobody").unwrap();
 }
 
-fn judged(home: &Path) -> Result<ItBenchReport, ItBenchError> {
+fn evaluate_folder(home: &Path) -> Result<ItBenchReport, ItBenchError> {
     evaluate(&Dataset::open(home).unwrap(), |_, _| ())
 }
 
@@ -180,7 +184,7 @@ fn errors_include_file_and_key() {
         let text = std::fs::read_to_string(&path).unwrap();
         assert!(text.contains(from));
         std::fs::write(&path, text.replacen(from, to, 1)).unwrap();
-        judged(home.path()).unwrap_err().to_string()
+        evaluate_folder(home.path()).unwrap_err().to_string()
     };
     for (from, to, key) in [
         ("id: ad-deployment, ", "", "spec.groups[0].id"),
@@ -233,7 +237,7 @@ fn rejects_malformed_and_oversized_input() {
     let path = home.path().join("groundtruth/a.yaml");
     let refused = |bytes: &[u8]| {
         std::fs::write(&path, bytes).unwrap();
-        judged(home.path()).unwrap_err().to_string()
+        evaluate_folder(home.path()).unwrap_err().to_string()
     };
     assert!(refused(b"a\xff").contains("UTF-8"));
     assert!(refused(&vec![b' '; (1 << 20) + 1]).contains("longer than"));
@@ -246,9 +250,9 @@ fn rejects_malformed_and_oversized_input() {
         .map(|n| format!("a{n}: &a{n} [*a{}, *a{}]\n", n - 1, n - 1))
         .collect();
     refused(format!("a0: &a0 [x]\n{doubled}").as_bytes());
-    for end in (0..NOT_READY.len()).step_by(7) {
-        std::fs::write(&path, &NOT_READY[..end]).unwrap();
-        drop(scenarios(&Dataset::open(home.path()).unwrap()));
+    for end in (0..NOT_READY_TRUTH.len()).step_by(7) {
+        std::fs::write(&path, &NOT_READY_TRUTH[..end]).unwrap();
+        drop(read_scenarios(&Dataset::open(home.path()).unwrap()));
     }
 }
 
@@ -256,15 +260,15 @@ fn rejects_malformed_and_oversized_input() {
 fn rejects_missing_or_duplicate_truth() {
     let home = tempfile::tempdir().unwrap();
     write_dataset(home.path());
-    std::fs::write(home.path().join("groundtruth/a.yml"), NOT_READY).unwrap();
+    std::fs::write(home.path().join("groundtruth/a.yml"), NOT_READY_TRUTH).unwrap();
     assert!(
-        judged(home.path())
+        evaluate_folder(home.path())
             .unwrap_err()
             .to_string()
             .contains("duplicate ground truth")
     );
     std::fs::remove_dir_all(home.path().join("groundtruth")).unwrap();
-    let error = judged(home.path()).unwrap_err();
+    let error = evaluate_folder(home.path()).unwrap_err();
     assert!(
         matches!(error, ItBenchError::Dataset(DatasetError::Missing { .. })),
         "{error}"

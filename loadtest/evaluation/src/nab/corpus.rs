@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// The file with the labelled windows.
-const WINDOWS: &str = "combined_windows.json";
+const WINDOWS_FILE: &str = "combined_windows.json";
 
 /// A labelled range of rows in which an anomaly must be detected.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
@@ -37,9 +37,10 @@ pub struct LabelledSeries {
 }
 
 impl LabelledSeries {
-    /// Returns how many rows at the start are not scored: 15 %, at most 750.
+    /// Returns the number of initial rows that are not scored, so that detectors can warm up: 15 %,
+    /// at most 750. The benchmark calls them the probationary period.
     #[must_use]
-    pub fn probation(&self) -> usize {
+    pub fn unscored_rows(&self) -> usize {
         (self.rows.len() * 15 / 100).min(750)
     }
 }
@@ -59,14 +60,14 @@ impl Corpus {
         let files = set.files()?;
         let labels = files
             .iter()
-            .find(|p| p.file_name().is_some_and(|n| n == WINDOWS));
+            .find(|p| p.file_name().is_some_and(|n| n == WINDOWS_FILE));
         let labels = labels.ok_or_else(|| DatasetError::Missing {
             path: set.folder().to_owned(),
-            what: WINDOWS.to_owned(),
+            what: WINDOWS_FILE.to_owned(),
         })?;
-        let text = text(labels)?;
-        let spans: BTreeMap<String, Vec<(String, String)>> =
-            serde_json::from_str(&text).map_err(|e| malformed(labels, e.line(), e.to_string()))?;
+        let text = read_file(labels)?;
+        let spans: BTreeMap<String, Vec<(String, String)>> = serde_json::from_str(&text)
+            .map_err(|e| malformed_error(labels, e.line(), e.to_string()))?;
         let mut series = Vec::new();
         for (name, spans) in spans {
             let path = files
@@ -77,16 +78,16 @@ impl Corpus {
                 what: format!("data/{name}"),
             })?;
             let rows = rows(path)?;
-            let windows = spans
-                .iter()
-                .map(|span| window(&rows, span).ok_or_else(|| bad_window(labels, &name, span)));
+            let windows = spans.iter().map(|span| {
+                window_between(&rows, span).ok_or_else(|| invalid_window_error(labels, &name, span))
+            });
             let mut windows: Vec<Window> = windows.collect::<Result<_, _>>()?;
             windows.sort_by_key(|w| w.first);
             if let Some(pair) = windows
                 .windows(2)
                 .find(|pair| pair[0].last >= pair[1].first)
             {
-                return Err(malformed(
+                return Err(malformed_error(
                     labels,
                     0,
                     format!("{name}: windows share row {}", pair[1].first),
@@ -99,20 +100,24 @@ impl Corpus {
             });
         }
         if series.iter().all(|s| s.windows.is_empty()) {
-            return Err(malformed(labels, 0, "no window in any series".to_owned()));
+            return Err(malformed_error(
+                labels,
+                0,
+                "no window in any series".to_owned(),
+            ));
         }
         Ok(Self { series })
     }
 }
 
-fn text(path: &Path) -> Result<String, DatasetError> {
+fn read_file(path: &Path) -> Result<String, DatasetError> {
     picket_files::read_text(path).map_err(|error| DatasetError::Io {
         path: path.to_owned(),
         error,
     })
 }
 
-fn malformed(path: &Path, line: usize, why: String) -> DatasetError {
+fn malformed_error(path: &Path, line: usize, why: String) -> DatasetError {
     DatasetError::Malformed {
         path: PathBuf::from(path),
         line,
@@ -120,8 +125,8 @@ fn malformed(path: &Path, line: usize, why: String) -> DatasetError {
     }
 }
 
-fn bad_window(path: &Path, name: &str, (from, to): &(String, String)) -> DatasetError {
-    malformed(path, 0, format!("{name}: no rows from {from:?} to {to:?}"))
+fn invalid_window_error(path: &Path, name: &str, (from, to): &(String, String)) -> DatasetError {
+    malformed_error(path, 0, format!("{name}: no rows from {from:?} to {to:?}"))
 }
 
 /// Reads the rows after the header.
@@ -146,7 +151,7 @@ fn rows(path: &Path) -> Result<Vec<(Timestamp, f64)>, DatasetError> {
 /// Returns the rows between two times: from the first row at or after `from` to the row at `to`, or
 /// to the last row before `to`. After a clock was set back, a time occurs twice; the first one
 /// counts, as in the published scorer.
-fn window(rows: &[(Timestamp, f64)], (from, to): &(String, String)) -> Option<Window> {
+fn window_between(rows: &[(Timestamp, f64)], (from, to): &(String, String)) -> Option<Window> {
     let (from, to) = (Timestamp::parse(from)?, Timestamp::parse(to)?);
     let first = rows.iter().position(|(at, _)| *at >= from)?;
     let last = match rows[first..].iter().position(|(at, _)| *at >= to) {
@@ -161,12 +166,12 @@ fn window(rows: &[(Timestamp, f64)], (from, to): &(String, String)) -> Option<Wi
 mod tests {
     use super::*;
 
-    fn set(labels: &str, data: &str) -> Result<Corpus, DatasetError> {
+    fn read_test_corpus(labels: &str, data: &str) -> Result<Corpus, DatasetError> {
         let home = tempfile::tempdir().unwrap();
         std::fs::create_dir_all(home.path().join("data/a")).unwrap();
         std::fs::create_dir_all(home.path().join("labels")).unwrap();
         std::fs::write(home.path().join("data/a/x.csv"), data).unwrap();
-        std::fs::write(home.path().join("labels").join(WINDOWS), labels).unwrap();
+        std::fs::write(home.path().join("labels").join(WINDOWS_FILE), labels).unwrap();
         Corpus::read(&Dataset::open(home.path()).unwrap())
     }
 
@@ -174,7 +179,7 @@ mod tests {
 
     #[test]
     fn series_and_windows_are_read() {
-        let corpus = set(
+        let corpus = read_test_corpus(
             r#"{"a/x.csv": [["2014-01-01 00:05:00.000000", "2014-01-01 00:10:00.000000"]]}"#,
             DATA,
         )
@@ -185,7 +190,7 @@ mod tests {
             ("a/x.csv", 3, -30.0)
         );
         assert_eq!(series.windows, [Window { first: 1, last: 2 }]);
-        let between = set(
+        let between = read_test_corpus(
             r#"{"a/x.csv": [["2014-01-01 00:01:00", "2014-01-01 00:07:00"]]}"#,
             DATA,
         )
@@ -196,7 +201,7 @@ mod tests {
     #[test]
     fn reports_invalid_input() {
         let window = r#"{"a/x.csv": [["2014-01-01 00:05:00", "2014-01-01 00:10:00"]]}"#;
-        let broken = set(
+        let broken = read_test_corpus(
             window,
             "timestamp,value\n2014-01-01 00:00:00,1\nyesterday,2\n",
         )
@@ -210,12 +215,14 @@ mod tests {
             "timestamp,value\n2014-01-01 00:00:00,\n",
             "timestamp,value\n",
         ] {
-            let empty = set(window, none).unwrap_err().to_string();
+            let empty = read_test_corpus(window, none).unwrap_err().to_string();
             assert!(empty.contains("x.csv, line 1: no value"), "{empty}");
         }
-        let absent = set(r#"{"a/y.csv": []}"#, DATA).unwrap_err().to_string();
+        let absent = read_test_corpus(r#"{"a/y.csv": []}"#, DATA)
+            .unwrap_err()
+            .to_string();
         assert!(absent.contains("data/a/y.csv"), "{absent}");
-        let late = set(
+        let late = read_test_corpus(
             r#"{"a/x.csv": [["2015-01-01 00:05:00", "2015-01-01 00:10:00"]]}"#,
             DATA,
         )
@@ -223,7 +230,7 @@ mod tests {
         .to_string();
         assert!(late.contains("no rows"), "{late}");
         assert!(
-            set(r#"{"a/x.csv": []}"#, DATA).is_err(),
+            read_test_corpus(r#"{"a/x.csv": []}"#, DATA).is_err(),
             "nothing to detect"
         );
     }

@@ -4,7 +4,7 @@
 /// at the start of a window.
 #[derive(Copy, Clone, Debug, PartialEq)]
 pub struct CostProfile {
-    /// Cost of a false positive that is far behind the last window.
+    /// Cost of a false positive long after the previous labelled window.
     pub false_positive: f64,
     /// Cost of a window without a detection.
     pub miss: f64,

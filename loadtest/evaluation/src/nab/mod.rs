@@ -8,7 +8,7 @@
 //! | `corpus` | reads the series and their windows |
 //! | `cost` | the three application profiles |
 //! | `scorer` | the value of a detection in each row, the search for the best threshold, the normalised score |
-//! | `report` | runs picket's own detector on a data set |
+//! | `report` | runs Picket's own detector on a data set |
 
 mod corpus;
 mod cost;

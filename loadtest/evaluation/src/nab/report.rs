@@ -1,4 +1,4 @@
-//! Runs picket's streaming detector on the benchmark.
+//! Runs Picket's streaming detector on the benchmark.
 
 use super::corpus::{Corpus, LabelledSeries};
 use super::cost::CostProfile;

@@ -6,8 +6,9 @@ use super::cost::CostProfile;
 use std::collections::BTreeMap;
 
 /// Steepness of the scoring function.
-const STEEPNESS: f64 = 5.0;
-/// A false positive has the full cost if it is this many window widths behind the last window.
+const SIGMOID_STEEPNESS: f64 = 5.0;
+/// A false positive has the full cost once it is this many window widths after the previous
+/// labelled window.
 const FULL_COST_DISTANCE: f64 = 3.0;
 
 /// The scaled sigmoid: 0.98661 at -1 (start of a window), 0 at 0 (end of the
@@ -16,7 +17,7 @@ fn weight(position: f64) -> f64 {
     if position >= FULL_COST_DISTANCE {
         -1.0
     } else {
-        2.0 / (1.0 + (STEEPNESS * position).exp()) - 1.0
+        2.0 / (1.0 + (SIGMOID_STEEPNESS * position).exp()) - 1.0
     }
 }
 
@@ -68,7 +69,7 @@ impl ScoredCorpus {
                 .series
                 .iter()
                 .enumerate()
-                .map(|(i, s)| (s.windows.len(), rows(i, s, of(i))))
+                .map(|(i, s)| (s.windows.len(), weigh_rows(i, s, of(i))))
                 .collect(),
         }
     }
@@ -178,7 +179,7 @@ impl ScoreAccumulator {
     }
 }
 
-fn rows(place: usize, series: &LabelledSeries, scores: &[f64]) -> Vec<ScoredRow> {
+fn weigh_rows(place: usize, series: &LabelledSeries, scores: &[f64]) -> Vec<ScoredRow> {
     let mut scored = Vec::new();
     let mut next = 0;
     for i in 0..series.rows.len() {
@@ -199,7 +200,7 @@ fn rows(place: usize, series: &LabelledSeries, scores: &[f64]) -> Vec<ScoredRow>
             }
             (None, _) => (-1.0, None),
         };
-        if i >= series.probation() {
+        if i >= series.unscored_rows() {
             scored.push(ScoredRow {
                 score: scores.get(i).copied().unwrap_or(0.0),
                 weight,

@@ -1,24 +1,25 @@
 //! Ranks the causes of every fault of a day and checks that none is named in normal windows.
 
-use super::read::{Day, day as read_day};
+use super::read::{Day, read_day};
 use crate::root_cause::{CaseResult, NormalWindows, RootCauseReport, by_largest_z, position};
 use crate::series_ranking::{Alert, MetricKind, Normality, Period, WindowShape, rank};
 use crate::{Dataset, DatasetError, live_ranking};
 
 /// Faults last three minutes; the five minutes before show the normal level.
-const SHAPE: WindowShape = WindowShape {
+const FAULT_WINDOW_SHAPE: WindowShape = WindowShape {
     before: 5,
     during: 3,
 };
 /// Rows around an injection that do not count as normal: one step before it, the fault,
 /// and five steps of recovery.
-const DISTURBED_BEFORE: usize = 1;
-const DISTURBED_AFTER: usize = 8;
+const ROWS_EXCLUDED_BEFORE_FAULT: usize = 1;
+const ROWS_EXCLUDED_AFTER_FAULT: usize = 8;
 
-fn usable(day: &Day) -> Vec<bool> {
+fn undisturbed_rows(day: &Day) -> Vec<bool> {
     let disturbed = |row: usize| {
         day.faults.iter().any(|f| {
-            (f.row.saturating_sub(DISTURBED_BEFORE)..f.row + DISTURBED_AFTER).contains(&row)
+            (f.row.saturating_sub(ROWS_EXCLUDED_BEFORE_FAULT)..f.row + ROWS_EXCLUDED_AFTER_FAULT)
+                .contains(&row)
         })
     };
     (0..day.period.rows()).map(|row| !disturbed(row)).collect()
@@ -55,11 +56,11 @@ pub fn evaluate(
     mut progress: impl FnMut(usize, usize),
 ) -> Result<RootCauseReport, DatasetError> {
     let mut read = read_day(set, day)?;
-    read.period.usable = usable(&read);
+    read.period.usable = undisturbed_rows(&read);
     let day_name = day;
     let day = &read;
     let total = day.faults.len() + 2;
-    let normality = Normality::learn(&day.period, SHAPE);
+    let normality = Normality::learn(&day.period, FAULT_WINDOW_SHAPE);
     let alert = Alert {
         node: day.front.clone(),
         kind: None,
@@ -68,9 +69,10 @@ pub fn evaluate(
     let mut placed = Vec::new();
     let usual = baseline_metrics(&day.period, &day.services);
     for fault in &day.faults {
-        let window = day
-            .period
-            .window(fault.row as i64 - SHAPE.before as i64, SHAPE.length());
+        let window = day.period.window(
+            fault.row as i64 - FAULT_WINDOW_SHAPE.before as i64,
+            FAULT_WINDOW_SHAPE.length(),
+        );
         let evidence = normality.read(&window);
         let ranking = rank(&evidence, &day.graph, &alert);
         let first = ranking.suspects.iter().find(|s| is_service(&s.node));
@@ -89,7 +91,7 @@ pub fn evaluate(
                 &fault.service,
                 is_service,
             ),
-            by_largest_z: by_largest_z(&usual, &shown, SHAPE.before, &fault.service),
+            by_largest_z: by_largest_z(&usual, &shown, FAULT_WINDOW_SHAPE.before, &fault.service),
         });
         progress(placed.len(), total);
     }
@@ -108,13 +110,17 @@ pub fn evaluate(
                 usable,
                 ..day.period.clone()
             },
-            SHAPE,
+            FAULT_WINDOW_SHAPE,
         );
-        for from in half.start..(half.end + 1).saturating_sub(SHAPE.length()) {
-            if !day.period.are_usable(from..from + SHAPE.length()) {
+        for from in half.start..(half.end + 1).saturating_sub(FAULT_WINDOW_SHAPE.length()) {
+            if !day
+                .period
+                .are_usable(from..from + FAULT_WINDOW_SHAPE.length())
+            {
                 continue;
             }
-            let evidence = normality.read(&day.period.window(from as i64, SHAPE.length()));
+            let evidence =
+                normality.read(&day.period.window(from as i64, FAULT_WINDOW_SHAPE.length()));
             count.0 += 1;
             count.1 += usize::from(rank(&evidence, &day.graph, &alert).stands_out);
         }

@@ -2,10 +2,10 @@
 //! metrics that users see, the call graph, the latency of each call at its source and at its
 //! destination, and the list of faults.
 //!
-//! The `Time` column is the clock. The `TimeStamp` column of one pod is wrong by years, and
-//! `inject_timestamp` in the list of faults by a time zone (`inject_time` is UTC).
+//! Times come from the `Time` column, because the `TimeStamp` column of one pod is off by years. In
+//! the list of faults, `inject_time` is UTC, while `inject_timestamp` is off by a time zone offset.
 
-use super::clock::seconds;
+use super::clock::parse_unix_seconds;
 use crate::csv::Table;
 use crate::series_ranking::{CallGraph, MetricKind, Period, Series};
 use crate::{Dataset, DatasetError};
@@ -37,12 +37,12 @@ pub(super) struct Day {
 }
 
 /// Returns the service of a pod: `name` for `name-5b67c48447-mv5hb`.
-fn service(pod: &str) -> String {
+fn service_of_pod(pod: &str) -> String {
     let parts: Vec<_> = pod.split('-').collect();
     parts[..parts.len().saturating_sub(2).max(1)].join("-")
 }
 
-fn pod_kind(column: &str) -> Option<MetricKind> {
+fn pod_metric_kind(column: &str) -> Option<MetricKind> {
     match column {
         "CpuUsage(m)" => Some(MetricKind::Cpu),
         "MemoryUsage(Mi)" => Some(MetricKind::Memory),
@@ -57,7 +57,7 @@ fn pod_kind(column: &str) -> Option<MetricKind> {
     }
 }
 
-fn front_kind(column: &str) -> Option<MetricKind> {
+fn frontend_metric_kind(column: &str) -> Option<MetricKind> {
     if column.starts_with("SuccessRate") {
         return Some(MetricKind::Availability);
     }
@@ -65,20 +65,20 @@ fn front_kind(column: &str) -> Option<MetricKind> {
 }
 
 /// Maps times to rows: one row per step since `begin`.
-struct Grid {
+struct TimeGrid {
     begin: f64,
     rows: usize,
 }
 
-impl Grid {
-    fn step(&self, at: f64) -> f64 {
+impl TimeGrid {
+    fn steps_since_start(&self, at: f64) -> f64 {
         (at - self.begin) / STEP_S
     }
 
     fn readings(&self, table: &Table, column: usize) -> Result<Vec<f64>, DatasetError> {
         let mut readings = vec![f64::NAN; self.rows];
         for row in 1..table.rows.len() {
-            let step = self.step(time(table, row)?).round();
+            let step = self.steps_since_start(parse_row_time(table, row)?).round();
             if step >= 0.0 && (step as usize) < self.rows {
                 readings[step as usize] = table.number(row, column)?;
             }
@@ -87,9 +87,9 @@ impl Grid {
     }
 }
 
-fn time(table: &Table, row: usize) -> Result<f64, DatasetError> {
+fn parse_row_time(table: &Table, row: usize) -> Result<f64, DatasetError> {
     let cell = &table.rows[row][0];
-    seconds(cell).ok_or_else(|| {
+    parse_unix_seconds(cell).ok_or_else(|| {
         table.error_at(
             row,
             &format!("`{cell}` is not a time like `2022-08-22 03:51:19 +0000`"),
@@ -98,7 +98,7 @@ fn time(table: &Table, row: usize) -> Result<f64, DatasetError> {
 }
 
 #[derive(Default)]
-struct Tables {
+struct DayTables {
     pods: Vec<Table>,
     front: Option<Table>,
     calls: Option<Table>,
@@ -106,8 +106,8 @@ struct Tables {
     at_destination: Option<Table>,
 }
 
-fn tables(set: &Dataset, day: &str) -> Result<Tables, DatasetError> {
-    let mut found = Tables::default();
+fn read_tables(set: &Dataset, day: &str) -> Result<DayTables, DatasetError> {
+    let mut found = DayTables::default();
     let of_day = |path: &Path| {
         path.strip_prefix(set.folder())
             .unwrap_or(path)
@@ -146,8 +146,8 @@ fn tables(set: &Dataset, day: &str) -> Result<Tables, DatasetError> {
     Ok(found)
 }
 
-fn faults(set: &Dataset, day: &str, grid: &Grid) -> Result<Vec<Fault>, DatasetError> {
-    // The day is in the file's name, or otherwise in its times.
+fn read_faults(set: &Dataset, day: &str, grid: &TimeGrid) -> Result<Vec<Fault>, DatasetError> {
+    // Prefer a file with the day in its path. Fall back to one whose text mentions the day.
     let (mut named, mut timed) = (None, None);
     for path in set
         .files()?
@@ -191,7 +191,10 @@ fn faults(set: &Dataset, day: &str, grid: &Grid) -> Result<Vec<Fault>, DatasetEr
         };
         let (at, pod) = (get("inject_time")?, get("inject_pod")?);
         let step = grid
-            .step(seconds(at).ok_or_else(|| wrong(0, format!("`{at}` is not a valid time")))?)
+            .steps_since_start(
+                parse_unix_seconds(at)
+                    .ok_or_else(|| wrong(0, format!("`{at}` is not a valid time")))?,
+            )
             .ceil();
         if step < 0.0 || step as usize >= grid.rows {
             return Err(wrong(
@@ -202,7 +205,7 @@ fn faults(set: &Dataset, day: &str, grid: &Grid) -> Result<Vec<Fault>, DatasetEr
         let what = format!("{at} {} {pod}", get("inject_type")?);
         faults.push(Fault {
             what,
-            service: service(pod),
+            service: service_of_pod(pod),
             row: step as usize,
         });
     }
@@ -215,7 +218,7 @@ fn faults(set: &Dataset, day: &str, grid: &Grid) -> Result<Vec<Fault>, DatasetEr
 fn network_latencies(
     source: &Table,
     destination: &Table,
-    grid: &Grid,
+    grid: &TimeGrid,
     services: &[String],
 ) -> Result<Vec<Series>, DatasetError> {
     let mut series = Vec::new();
@@ -254,9 +257,8 @@ fn network_latencies(
     Ok(series)
 }
 
-/// Reads one day.
-pub(super) fn day(set: &Dataset, day: &str) -> Result<Day, DatasetError> {
-    let found = tables(set, day)?;
+pub(super) fn read_day(set: &Dataset, day: &str) -> Result<Day, DatasetError> {
+    let found = read_tables(set, day)?;
     let missing = |what: &str| DatasetError::Missing {
         path: set.folder().to_owned(),
         what: format!("{what} of {day}"),
@@ -271,14 +273,14 @@ pub(super) fn day(set: &Dataset, day: &str) -> Result<Day, DatasetError> {
         .chain([&front_table])
         .filter(|t| t.rows.len() > 1)
     {
-        begin = begin.min(time(table, 1)?);
-        end = end.max(time(table, table.rows.len() - 1)?);
+        begin = begin.min(parse_row_time(table, 1)?);
+        end = end.max(parse_row_time(table, table.rows.len() - 1)?);
     }
     let rows = ((end - begin) / STEP_S).round();
     if found.pods.is_empty() || !(0.0..ROWS_MAX as f64).contains(&rows) {
         return Err(missing("metrics of pods, within one day,"));
     }
-    let grid = Grid {
+    let grid = TimeGrid {
         begin,
         rows: rows as usize + 1,
     };
@@ -289,12 +291,12 @@ pub(super) fn day(set: &Dataset, day: &str) -> Result<Day, DatasetError> {
             .get(1)
             .map(|row| row[2].clone())
             .ok_or_else(|| table.error_at(0, "no readings"))?;
-        services.push(service(&pod));
+        services.push(service_of_pod(&pod));
         for (column, name) in table.rows[0].iter().enumerate() {
-            if let Some(kind) = pod_kind(name.trim()) {
+            if let Some(kind) = pod_metric_kind(name.trim()) {
                 let readings = grid.readings(table, column)?;
                 series.push(Series {
-                    node: service(&pod),
+                    node: service_of_pod(&pod),
                     instance: pod.clone(),
                     metric: name.clone(),
                     kind,
@@ -330,7 +332,7 @@ pub(super) fn day(set: &Dataset, day: &str) -> Result<Day, DatasetError> {
         entries.iter().for_each(|entry| graph.add(&front, entry));
     }
     for (column, name) in front_table.rows[0].iter().enumerate() {
-        if let Some(kind) = front_kind(name.trim()) {
+        if let Some(kind) = frontend_metric_kind(name.trim()) {
             let readings = grid.readings(&front_table, column)?;
             series.push(Series {
                 node: front.clone(),
@@ -344,7 +346,7 @@ pub(super) fn day(set: &Dataset, day: &str) -> Result<Day, DatasetError> {
     if let (Some(source), Some(destination)) = (&found.at_source, &found.at_destination) {
         series.extend(network_latencies(source, destination, &grid, &services)?);
     }
-    let faults = faults(set, day, &grid)?;
+    let faults = read_faults(set, day, &grid)?;
     Ok(Day {
         graph,
         front,

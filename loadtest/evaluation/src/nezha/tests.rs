@@ -7,9 +7,9 @@ use std::path::Path;
 
 const DAY: &str = "2020-02-29";
 /// The row in which the fault is injected.
-const AT: usize = 200;
+const FAULT_ROW: usize = 200;
 
-fn clock(row: usize) -> String {
+fn time_of_row(row: usize) -> String {
     format!(
         "{DAY} {:02}:{:02}:19.5 +0000 UTC m=+{row}",
         row / 60,
@@ -17,13 +17,13 @@ fn clock(row: usize) -> String {
     )
 }
 
-fn pod(name: &str, busy: f64, slow: f64) -> String {
+fn pod_csv(name: &str, busy: f64, slow: f64) -> String {
     let mut text =
         "Time,TimeStamp,PodName,CpuUsage(m),PodServerLatencyP90(s),PodWorkload(Ops),Unknown\n"
             .to_owned();
     for row in 0..400 {
         let noise = 1.0 + ((row * 37 + name.len() * 11) % 29) as f64 / 500.0;
-        let (busy, slow) = if (AT..AT + 3).contains(&row) {
+        let (busy, slow) = if (FAULT_ROW..FAULT_ROW + 3).contains(&row) {
             (busy, slow)
         } else {
             (1.0, 1.0)
@@ -32,7 +32,7 @@ fn pod(name: &str, busy: f64, slow: f64) -> String {
         writeln!(
             text,
             "{},{},{name},{},{},{},x",
-            clock(row),
+            time_of_row(row),
             5 + row,
             noise * busy,
             noise * slow,
@@ -53,13 +53,13 @@ fn write_dataset(home: &Path, calls: bool) {
     ] {
         std::fs::write(
             folder.join(format!("{name}_metric.csv")),
-            pod(name, busy, slow),
+            pod_csv(name, busy, slow),
         )
         .unwrap();
     }
     let mut front = "Time,TimeStamp,ServiceName,SuccessRate(%),LatencyP90(s)\n".to_owned();
     for row in 0..400 {
-        let slow = if (AT..AT + 3).contains(&row) {
+        let slow = if (FAULT_ROW..FAULT_ROW + 3).contains(&row) {
             1.5
         } else {
             1.0
@@ -67,7 +67,7 @@ fn write_dataset(home: &Path, calls: bool) {
         writeln!(
             front,
             "{},{row},Front,100,{}",
-            clock(row),
+            time_of_row(row),
             slow * (1.0 + (row % 13) as f64 / 300.0)
         )
         .unwrap();

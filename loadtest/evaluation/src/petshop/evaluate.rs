@@ -1,6 +1,6 @@
 //! Ranks the causes of every incident and checks that none is named in normal windows.
 
-use super::read::{Incident, Metrics, Scenario, scenarios};
+use super::read::{Incident, Metrics, Scenario, read_scenarios};
 use crate::root_cause::{CaseResult, NormalWindows, RootCauseReport, by_largest_z, position};
 use crate::series_ranking::{Alert, MetricKind, Normality, Period, Series, WindowShape, rank};
 use crate::{Dataset, DatasetError, live_ranking};
@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The metric that raised the alarm: node, metric and statistic.
 type AlarmMetric = (String, String, String);
 
-fn kind(metric: &str) -> MetricKind {
+fn metric_kind(metric: &str) -> MetricKind {
     match metric {
         "latency" => MetricKind::Latency,
         "availability" => MetricKind::Availability,
@@ -19,7 +19,7 @@ fn kind(metric: &str) -> MetricKind {
 }
 
 /// Returns each node's series of the given metric and statistic, and its requests.
-fn period(metrics: &Metrics, metric: &str, statistic: &str) -> Period {
+fn period_for_metric(metrics: &Metrics, metric: &str, statistic: &str) -> Period {
     let wanted = metrics
         .columns
         .iter()
@@ -28,7 +28,7 @@ fn period(metrics: &Metrics, metric: &str, statistic: &str) -> Period {
         node: node.clone(),
         instance: String::new(),
         metric: metric.clone(),
-        kind: kind(metric),
+        kind: metric_kind(metric),
         readings: readings.clone(),
     });
     Period {
@@ -39,7 +39,7 @@ fn period(metrics: &Metrics, metric: &str, statistic: &str) -> Period {
 
 /// Returns how the incident's rows are divided: those before the alarm's step (at
 /// least one) and the rest.
-fn shape(incident: &Incident) -> WindowShape {
+fn window_shape(incident: &Incident) -> WindowShape {
     let rows = incident.metrics.times.len();
     let begun = incident
         .metrics
@@ -59,24 +59,24 @@ fn rank_incident(
     incident: &Incident,
     learned: &mut BTreeMap<(WindowShape, AlarmMetric), Normality>,
 ) -> CaseResult {
-    let shape = shape(incident);
+    let shape = window_shape(incident);
     let alarm = (
         incident.node.clone(),
         incident.metric.clone(),
         incident.statistic.clone(),
     );
-    let normal = period(&scenario.normal, &incident.metric, &incident.statistic);
+    let normal = period_for_metric(&scenario.normal, &incident.metric, &incident.statistic);
     let normality = learned
         .entry((shape, alarm))
         .or_insert_with(|| Normality::learn(&normal, shape));
-    let window = period(&incident.metrics, &incident.metric, &incident.statistic);
+    let window = period_for_metric(&incident.metrics, &incident.metric, &incident.statistic);
     let alert = Alert {
         node: incident.node.clone(),
-        kind: Some(kind(&incident.metric)),
+        kind: Some(metric_kind(&incident.metric)),
     };
     let evidence = normality.read(&window);
     let ranking = rank(&evidence, &scenario.graph, &alert);
-    // The comparison needs the same series on both sides.
+    // The z-score baseline needs the same series in the normal period and in the incident.
     let common: BTreeSet<_> = window.series.iter().map(|s| (&s.node, &s.metric)).collect();
     let usual: Vec<_> = normal
         .series
@@ -121,12 +121,12 @@ fn rank_incident(
 /// Evaluates every window of the normal period for every alarm metric of the incidents. The windows
 /// have the shape that most incidents have. What is normal is learned from the other half of the
 /// period, so that no window is compared with itself.
-fn normal_windows(scenario: &Scenario, count: &mut (usize, usize)) {
+fn evaluate_normal_windows(scenario: &Scenario, count: &mut (usize, usize)) {
     let mut shapes: BTreeMap<WindowShape, usize> = BTreeMap::new();
     scenario
         .incidents
         .iter()
-        .for_each(|i| *shapes.entry(shape(i)).or_default() += 1);
+        .for_each(|i| *shapes.entry(window_shape(i)).or_default() += 1);
     let Some((shape, _)) = shapes.into_iter().max_by_key(|(_, count)| *count) else {
         return;
     };
@@ -137,10 +137,10 @@ fn normal_windows(scenario: &Scenario, count: &mut (usize, usize)) {
         .collect();
     let rows = scenario.normal.times.len();
     for (node, metric, statistic) in alarms {
-        let whole = period(&scenario.normal, &metric, &statistic);
+        let whole = period_for_metric(&scenario.normal, &metric, &statistic);
         let alert = Alert {
             node,
-            kind: Some(kind(&metric)),
+            kind: Some(metric_kind(&metric)),
         };
         for half in [0..rows / 2, rows / 2..rows] {
             let other = Period {
@@ -172,7 +172,7 @@ pub fn evaluate(
     set: &Dataset,
     mut progress: impl FnMut(usize, usize),
 ) -> Result<RootCauseReport, DatasetError> {
-    let scenarios = scenarios(set)?;
+    let scenarios = read_scenarios(set)?;
     let total = scenarios.iter().map(|s| s.incidents.len() + 1).sum();
     let (mut placed, mut normal, mut done) = (Vec::new(), NormalWindows::new(), 0);
     for scenario in &scenarios {
@@ -182,7 +182,7 @@ pub fn evaluate(
             done += 1;
             progress(done, total);
         }
-        normal_windows(scenario, normal.entry(scenario.name.clone()).or_default());
+        evaluate_normal_windows(scenario, normal.entry(scenario.name.clone()).or_default());
         done += 1;
         progress(done, total);
     }

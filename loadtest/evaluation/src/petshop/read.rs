@@ -43,7 +43,7 @@ pub(super) struct Scenario {
     pub incidents: Vec<Incident>,
 }
 
-fn graph(table: &Table) -> Result<CallGraph, DatasetError> {
+fn parse_graph(table: &Table) -> Result<CallGraph, DatasetError> {
     let mut graph = CallGraph::default();
     let name = |row: usize, column: usize| table.rows[row][column].trim();
     // Reject inconsistent spellings, which would split a node in two.
@@ -74,7 +74,7 @@ fn graph(table: &Table) -> Result<CallGraph, DatasetError> {
     }
 }
 
-fn metrics(table: &Table) -> Result<Metrics, DatasetError> {
+fn parse_metrics(table: &Table) -> Result<Metrics, DatasetError> {
     if table.rows.len() < 4 {
         return Err(table.error_at(
             table.rows.len().saturating_sub(1),
@@ -112,9 +112,9 @@ fn metrics(table: &Table) -> Result<Metrics, DatasetError> {
 }
 
 /// Node, metric, statistic, time and root cause.
-struct Target(String, String, String, f64, String);
+struct IncidentLabel(String, String, String, f64, String);
 
-fn target(path: &Path) -> Result<Target, DatasetError> {
+fn read_target(path: &Path) -> Result<IncidentLabel, DatasetError> {
     let text = picket_files::read_text(path).map_err(|error| DatasetError::Io {
         path: path.to_owned(),
         error,
@@ -137,7 +137,7 @@ fn target(path: &Path) -> Result<Target, DatasetError> {
         .and_then(serde_json::Value::as_f64);
     let at = at.ok_or_else(|| wrong(0, "no number at /target/timestamp".to_owned()))?;
     let statistic = text("/target/agg").unwrap_or_else(|| "Average".to_owned());
-    Ok(Target(
+    Ok(IncidentLabel(
         need("/target/node")?,
         need("/target/metric")?,
         statistic,
@@ -166,7 +166,7 @@ fn metrics_for_target<'a>(
 }
 
 /// Reads every scenario of the data set.
-pub(super) fn scenarios(set: &Dataset) -> Result<Vec<Scenario>, DatasetError> {
+pub(super) fn read_scenarios(set: &Dataset) -> Result<Vec<Scenario>, DatasetError> {
     let (mut graphs, mut tables, mut targets) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
     for path in set.files()? {
         match path.extension().and_then(|e| e.to_str()) {
@@ -205,10 +205,10 @@ pub(super) fn scenarios(set: &Dataset) -> Result<Vec<Scenario>, DatasetError> {
         for path in targets.iter().filter(|t| t.starts_with(&home)) {
             let found = metrics_for_target(path, &tables)
                 .ok_or_else(|| missing(&format!("metrics beside {}", path.display())))?;
-            let Target(node, metric, statistic, at, root_cause) = target(path)?;
+            let IncidentLabel(node, metric, statistic, at, root_cause) = read_target(path)?;
             let place = folder(path);
             let (part, name) = (relative(&folder(&place)), relative(&place));
-            let metrics = metrics(found)?;
+            let metrics = parse_metrics(found)?;
             let alarm = (node, metric, statistic);
             if !metrics.columns.contains_key(&alarm) {
                 let (node, metric, statistic) = alarm;
@@ -248,8 +248,8 @@ pub(super) fn scenarios(set: &Dataset) -> Result<Vec<Scenario>, DatasetError> {
         })?;
         scenarios.push(Scenario {
             name: relative(&home),
-            graph: graph(table)?,
-            normal: metrics(normal)?,
+            graph: parse_graph(table)?,
+            normal: parse_metrics(normal)?,
             incidents,
         });
     }

@@ -8,7 +8,7 @@ use std::path::Path;
 const NODES: [&str; 3] = ["front", "cart", "store"];
 
 /// Writes rows of five minutes; `slow` multiplies each node's latency from the third row on.
-fn metrics(rows: usize, begin: usize, slow: [f64; 3]) -> String {
+fn metrics_csv(rows: usize, begin: usize, slow: [f64; 3]) -> String {
     let mut text = String::new();
     for (label, name) in [("microservice", 0), ("metric", 1), ("statistic", 2)] {
         text.push_str(label);
@@ -53,12 +53,12 @@ fn write_dataset(home: &Path) {
     .unwrap();
     std::fs::write(
         home.join("shop/usual/metrics.csv"),
-        metrics(200, 1_000_000, [1.0; 3]),
+        metrics_csv(200, 1_000_000, [1.0; 3]),
     )
     .unwrap();
     std::fs::write(
         incident.join("metrics.csv"),
-        metrics(5, 2_000_000, [1.5, 3.0, 6.0]),
+        metrics_csv(5, 2_000_000, [1.5, 3.0, 6.0]),
     )
     .unwrap();
     let target = r#"{"target": {"node": "front", "metric": "latency", "agg": "Average", "timestamp": 2000650},

@@ -44,7 +44,7 @@ pub struct RetrievalReport {
 }
 
 /// Returns the documents in the order of their best passages.
-fn ranked(retriever: &Retriever, query: &str) -> PortResult<Vec<DocumentId>> {
+fn rank_documents(retriever: &Retriever, query: &str) -> PortResult<Vec<DocumentId>> {
     let (mut seen, mut order) = (BTreeSet::new(), Vec::new());
     for passage in retriever.search(query, usize::MAX)? {
         if seen.insert(passage.document.clone()) {
@@ -76,7 +76,7 @@ pub fn evaluate(
         (Vec::new(), Vec::new(), Vec::new(), 0);
     for question in questions {
         let begun = clock_ms();
-        let order = ranked(retriever, &question.query)?;
+        let order = rank_documents(retriever, &question.query)?;
         times_ms.push(clock_ms() - begun);
         let position = order
             .iter()

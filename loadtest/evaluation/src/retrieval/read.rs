@@ -39,7 +39,7 @@ pub struct Question {
 /// # Errors
 /// Returns an error if the file cannot be read, is empty, or has a line that is not a document.
 pub fn documents(path: &Path) -> Result<Vec<Document>, DatasetError> {
-    let lines: Vec<(usize, DocumentLine)> = lines(path, "document")?;
+    let lines: Vec<(usize, DocumentLine)> = read_json_lines(path, "document")?;
     let document = |(_, line): (usize, DocumentLine)| Document {
         id: DocumentId::from(line.id.as_str()),
         title: line.title,
@@ -56,7 +56,7 @@ pub fn documents(path: &Path) -> Result<Vec<Document>, DatasetError> {
 /// # Errors
 /// Returns an error if the file cannot be read, is empty, or has a line that is not a query.
 pub fn questions(path: &Path, hard: bool) -> Result<Vec<Question>, DatasetError> {
-    let lines: Vec<(usize, QueryLine)> = lines(path, "query")?;
+    let lines: Vec<(usize, QueryLine)> = read_json_lines(path, "query")?;
     let question = |(number, line): (usize, QueryLine)| {
         let malformed = |why: &str| DatasetError::Malformed {
             path: path.to_owned(),
@@ -93,7 +93,7 @@ pub fn strip_alert_name(document: &Document) -> Document {
     let mut text = document.text.clone();
     for name in [document.title.as_str(), by_id] {
         if name.chars().count() >= NAME_MIN_CHARS {
-            text = without(&text, name);
+            text = remove_name(&text, name);
         }
     }
     Document {
@@ -103,7 +103,7 @@ pub fn strip_alert_name(document: &Document) -> Document {
     }
 }
 
-fn without(text: &str, name: &str) -> String {
+fn remove_name(text: &str, name: &str) -> String {
     // Only ASCII letters change, and they keep their length, so positions are
     // the same in both texts.
     let (lower, name) = (text.to_ascii_lowercase(), name.to_ascii_lowercase());
@@ -117,7 +117,10 @@ fn without(text: &str, name: &str) -> String {
 }
 
 /// Parses every line that is not empty and returns it with its number, from 1.
-fn lines<T: DeserializeOwned>(path: &Path, what: &str) -> Result<Vec<(usize, T)>, DatasetError> {
+fn read_json_lines<T: DeserializeOwned>(
+    path: &Path,
+    what: &str,
+) -> Result<Vec<(usize, T)>, DatasetError> {
     let text = dataset::unpacked_text(path)?;
     let parsed = |(index, line): (usize, &str)| {
         let malformed = |error: serde_json::Error| DatasetError::Malformed {

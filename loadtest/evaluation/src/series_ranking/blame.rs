@@ -6,17 +6,17 @@ use super::evidence::{Deviation, Evidence};
 use super::series::MetricKind;
 use std::collections::BTreeMap;
 
-/// A callee's own problem also counts for callers that show nothing themselves. With each call its
-/// effect is multiplied by this.
+/// A callee's own problem can explain an alert even if the callers in between show no deviation.
+/// Its effect is multiplied by this factor for each call on the path.
 const QUIET_CALLER_DAMPING: f64 = 0.5;
 /// Longest chain of calls that is followed.
-const CALLS_MAX: usize = 12;
+const CALL_DEPTH_MAX: usize = 12;
 /// Minimum effect of the alert, in case the alerting node's series hardly show it.
 const EFFECT_MIN: f64 = 1e-6;
 
-/// The deviations of a node, divided by what they can mean.
+/// A node's deviations, split into symptoms and problems of the node itself.
 #[derive(Clone, Debug, Default)]
-pub struct Signs {
+pub struct NodeDeviations {
     /// Slow or failing responses, caused by the node or by its callees.
     pub symptom: Deviation,
     /// A problem of the node itself: CPU, memory, network, or calls that it no longer makes.
@@ -26,7 +26,7 @@ pub struct Signs {
     pub own_kind: Option<MetricKind>,
 }
 
-impl Signs {
+impl NodeDeviations {
     fn effect(&self) -> f64 {
         self.symptom.effect.max(self.own.effect)
     }
@@ -54,7 +54,7 @@ pub fn symptoms(alert: Option<MetricKind>) -> &'static [MetricKind] {
     }
 }
 
-fn furthest<'a>(
+fn largest_deviation<'a>(
     deviations: impl Iterator<Item = (MetricKind, &'a Deviation)>,
 ) -> Option<(MetricKind, Deviation)> {
     deviations
@@ -71,7 +71,7 @@ pub fn signs(
     graph: &CallGraph,
     alert: &str,
     kind: Option<MetricKind>,
-) -> BTreeMap<String, Signs> {
+) -> BTreeMap<String, NodeDeviations> {
     let of = |node: &str| evidence.nodes.get(node);
     let one = |node: &str| {
         let known = |kinds: &'static [MetricKind]| {
@@ -79,20 +79,21 @@ pub fn signs(
                 .iter()
                 .filter_map(|kind| Some((*kind, of(node)?.deviation(*kind)?)))
         };
-        let symptom =
-            furthest(known(symptoms(kind)).filter(|(_, t)| node == alert || t.is_significant()));
-        let mut own = furthest(
+        let symptom = largest_deviation(
+            known(symptoms(kind)).filter(|(_, t)| node == alert || t.is_significant()),
+        );
+        let mut own = largest_deviation(
             known(&[MetricKind::Cpu, MetricKind::Memory, MetricKind::Network])
                 .filter(|(_, t)| t.is_significant()),
         );
         if kind != Some(MetricKind::Latency)
-            && let Some(stopped) = stopped_calling(evidence, graph, node)
+            && let Some(stopped) = drop_in_outgoing_calls(evidence, graph, node)
             && own.as_ref().is_none_or(|(_, t)| stopped.sigma > t.sigma)
         {
             own = Some((MetricKind::Traffic, stopped));
         }
         let (own_kind, own) = own.map_or((None, Deviation::default()), |(kind, t)| (Some(kind), t));
-        Signs {
+        NodeDeviations {
             symptom: symptom.map(|(_, t)| t).unwrap_or_default(),
             own,
             own_kind,
@@ -105,9 +106,10 @@ pub fn signs(
         .collect()
 }
 
-/// Finds callees that lost more of their traffic than the node did: then the node fails before it
-/// calls them. This replaces missing metrics of failures, so callees with such metrics are skipped.
-fn stopped_calling(evidence: &Evidence, graph: &CallGraph, node: &str) -> Option<Deviation> {
+/// Returns the largest loss of traffic at a callee beyond the node's own loss, which suggests that
+/// the node fails before it makes the call. This substitutes for error and availability metrics, so
+/// callees that have them are skipped.
+fn drop_in_outgoing_calls(evidence: &Evidence, graph: &CallGraph, node: &str) -> Option<Deviation> {
     let loss = |node: &str| evidence.nodes.get(node)?.deviation(MetricKind::Traffic);
     let kept = loss(node).map_or(0.0, |t| t.effect);
     let measured = |node: &str| {
@@ -145,7 +147,7 @@ pub fn blame(
     evidence: &Evidence,
     graph: &CallGraph,
     alert: &str,
-    signs: &BTreeMap<String, Signs>,
+    signs: &BTreeMap<String, NodeDeviations>,
 ) -> BTreeMap<String, f64> {
     let busiest = evidence
         .nodes
@@ -155,7 +157,7 @@ pub fn blame(
     let traffic = |node: &str| {
         (evidence.nodes.get(node).map_or(0.0, |n| n.traffic) / busiest).max(f64::EPSILON)
     };
-    let weight = |node: &str, s: &Signs| {
+    let weight = |node: &str, s: &NodeDeviations| {
         if s.own.effect > 0.0 {
             s.effect()
         } else {
@@ -167,7 +169,7 @@ pub fn blame(
         .iter()
         .map(|(node, s)| (node.as_str(), s.own.effect))
         .collect();
-    for _ in 0..CALLS_MAX {
+    for _ in 0..CALL_DEPTH_MAX {
         let below = |node: &str| {
             graph
                 .callees(node)
@@ -191,7 +193,7 @@ pub fn blame(
         BTreeMap::<String, f64>::new(),
         BTreeMap::from([(alert, 1.0)]),
     );
-    for _ in 0..CALLS_MAX {
+    for _ in 0..CALL_DEPTH_MAX {
         let mut next: BTreeMap<&str, f64> = BTreeMap::new();
         for (node, amount) in moving {
             let mut symptom = signs.get(node).map_or(0.0, |s| s.symptom.effect);
@@ -233,7 +235,7 @@ pub fn blame(
         }
         moving = next;
     }
-    // Blame that is still moving is in a cycle of calls. It stays where it is.
+    // Blame that has not settled by now is in a cycle of calls. Assign it to its current node.
     for (node, amount) in moving {
         *kept.entry(node.to_owned()).or_default() += amount;
     }

@@ -10,8 +10,8 @@ pub struct Deviation {
     /// Size of the deviation from the usual level or from the level just before, whichever is
     /// smaller. It is a log ratio; for availability, a share of the usual level.
     pub effect: f64,
-    /// `effect` divided by the limit that 98 % of normal windows stay below. A
-    /// deviation counts from 1 on.
+    /// `effect` divided by the limit that 98 % of normal windows stay below. Values of 1 or more
+    /// are significant.
     pub sigma: f64,
     /// The series that shows it.
     pub metric: String,

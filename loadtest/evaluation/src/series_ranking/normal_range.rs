@@ -3,14 +3,14 @@
 use super::series::{MetricKind, WindowShape};
 
 /// A deviation counts if it is larger than in this share of normal windows.
-const NORMAL_SHARE: f64 = 0.98;
+const NORMAL_LIMIT_QUANTILE: f64 = 0.98;
 /// Smaller deviations never count, however constant the series is. This log ratio
 /// corresponds to about 5 %.
 const EFFECT_MIN: f64 = 0.05;
 /// The same limit for availability, where every percent matters.
-const AVAILABILITY_MIN: f64 = 0.005;
+const AVAILABILITY_EFFECT_MIN: f64 = 0.005;
 /// Added before taking logarithms, as a share of the usual level, because values may be 0.
-const OFFSET: f64 = 0.05;
+const LOG_OFFSET_SHARE: f64 = 0.05;
 /// With fewer normal windows than this, the series is ignored.
 const WINDOWS_MIN: usize = 30;
 /// With fewer rows than this, no line is fitted.
@@ -40,7 +40,7 @@ pub(crate) struct NormalRange {
     kind: MetricKind,
     /// Median of the positive values, in the series' unit.
     level: f64,
-    /// What the traffic explains: value = intercept + slope * traffic.
+    /// Intercept and slope of the line that predicts the value from the traffic.
     line: Option<(f64, f64)>,
     usual: f64,
     up_unit: f64,
@@ -62,17 +62,21 @@ fn median(values: &mut [f64]) -> Option<f64> {
     })
 }
 
-fn finite(values: &[f64]) -> Vec<f64> {
+fn finite_values(values: &[f64]) -> Vec<f64> {
     values.iter().copied().filter(|v| v.is_finite()).collect()
 }
 
 fn mean(values: &[f64]) -> Option<f64> {
-    let there = finite(values);
+    let there = finite_values(values);
     (!there.is_empty()).then(|| there.iter().sum::<f64>() / there.len() as f64)
 }
 
 /// Fits a line by least squares. Returns `None` if the values do not rise with the traffic.
-fn fit(readings: &[f64], traffic: &[f64], usable: &dyn Fn(usize) -> bool) -> Option<(f64, f64)> {
+fn fit_line(
+    readings: &[f64],
+    traffic: &[f64],
+    usable: &dyn Fn(usize) -> bool,
+) -> Option<(f64, f64)> {
     let pairs: Vec<_> = (0..readings.len())
         .filter(|row| usable(*row))
         .filter_map(|row| Some((*traffic.get(row)?, readings[row])))
@@ -119,7 +123,7 @@ impl NormalRange {
         let level = median(&mut here(&|v| v > 0.0)).unwrap_or(1.0);
         let line = traffic
             .filter(|_| kind.follows_traffic())
-            .and_then(|traffic| fit(readings, traffic, usable));
+            .and_then(|traffic| fit_line(readings, traffic, usable));
         let mut learned = Self {
             kind,
             level,
@@ -129,14 +133,14 @@ impl NormalRange {
             down_unit: 0.0,
             means: Vec::new(),
         };
-        let scaled = learned.scaled(readings, traffic);
+        let scaled = learned.normalise_readings(readings, traffic);
         let mut usual: Vec<_> = (0..scaled.len())
             .filter(|row| usable(*row) && scaled[*row].is_finite())
             .map(|row| scaled[row])
             .collect();
         learned.usual = median(&mut usual)?;
         let (mut ups, mut downs) = (Vec::new(), Vec::new());
-        let excess = learned.excess(readings, traffic);
+        let excess = learned.excess_over_expected(readings, traffic);
         for from in 0..(readings.len() + 1).saturating_sub(shape.length()) {
             let incident = from + shape.before..from + shape.length();
             if !incident.clone().all(usable) {
@@ -154,28 +158,28 @@ impl NormalRange {
             return None;
         }
         let floor = if kind == MetricKind::Availability {
-            AVAILABILITY_MIN
+            AVAILABILITY_EFFECT_MIN
         } else {
             EFFECT_MIN
         };
         for list in [&mut ups, &mut downs, &mut learned.means] {
             list.sort_by(f64::total_cmp);
         }
-        learned.up_unit = quantile(&ups, NORMAL_SHARE).max(floor);
-        learned.down_unit = quantile(&downs, NORMAL_SHARE).max(floor);
+        learned.up_unit = quantile(&ups, NORMAL_LIMIT_QUANTILE).max(floor);
+        learned.down_unit = quantile(&downs, NORMAL_LIMIT_QUANTILE).max(floor);
         Some(learned)
     }
 
     /// Returns the values without a unit: logarithms relative to the expected value, or for
     /// availability, shares of the usual level.
-    fn scaled(&self, readings: &[f64], traffic: Option<&[f64]>) -> Vec<f64> {
+    fn normalise_readings(&self, readings: &[f64], traffic: Option<&[f64]>) -> Vec<f64> {
         if self.kind == MetricKind::Availability {
             return readings.iter().map(|v| v / self.level).collect();
         }
-        let offset = OFFSET * self.level;
+        let offset = LOG_OFFSET_SHARE * self.level;
         let one = |(row, v): (usize, &f64)| {
             let expected = self
-                .expected(row, traffic)
+                .expected_from_traffic(row, traffic)
                 .map_or(1.0, |e| e.max(0.0) + offset);
             // Without a traffic value, the result is NaN.
             ((v.max(0.0) + offset) / expected).ln()
@@ -187,7 +191,7 @@ impl NormalRange {
             .collect()
     }
 
-    fn expected(&self, row: usize, traffic: Option<&[f64]>) -> Option<f64> {
+    fn expected_from_traffic(&self, row: usize, traffic: Option<&[f64]>) -> Option<f64> {
         let (intercept, slope) = self.line?;
         Some(
             intercept
@@ -200,23 +204,23 @@ impl NormalRange {
     }
 
     /// Returns the values minus what the traffic explains, in the series' unit.
-    fn excess(&self, readings: &[f64], traffic: Option<&[f64]>) -> Vec<f64> {
+    fn excess_over_expected(&self, readings: &[f64], traffic: Option<&[f64]>) -> Vec<f64> {
         readings
             .iter()
             .enumerate()
-            .map(|(row, v)| v - self.expected(row, traffic).unwrap_or(0.0))
+            .map(|(row, v)| v - self.expected_from_traffic(row, traffic).unwrap_or(0.0))
             .collect()
     }
 
-    /// Returns how far the mean of two steps rises and falls beyond the usual level
-    /// and the level just before.
+    /// Returns the largest rise and fall of the two-step moving average during the incident,
+    /// relative to the usual level and the level just before the incident.
     fn rise_and_fall(&self, scaled: &[f64], shape: WindowShape) -> Option<(f64, f64)> {
         let (before, during) = scaled.split_at(shape.before.min(scaled.len()));
-        let during = finite(during);
+        let during = finite_values(during);
         if during.is_empty() {
             return None;
         }
-        let just_before = median(&mut finite(before)).unwrap_or(self.usual);
+        let just_before = median(&mut finite_values(before)).unwrap_or(self.usual);
         let pairs: Vec<f64> = if during.len() == 1 {
             during
         } else {
@@ -240,10 +244,10 @@ impl NormalRange {
         traffic: Option<&[f64]>,
         shape: WindowShape,
     ) -> Option<WindowDeviation> {
-        let scaled = self.scaled(readings, traffic);
+        let scaled = self.normalise_readings(readings, traffic);
         let (up, down) = self.rise_and_fall(&scaled, shape)?;
         let during = shape.before.min(scaled.len());
-        let level = mean(&self.excess(readings, traffic)[during..]);
+        let level = mean(&self.excess_over_expected(readings, traffic)[during..]);
         let as_high = level.map_or(self.means.len(), |level| {
             self.means.len() - self.means.partition_point(|m| *m < level)
         });

@@ -5,14 +5,14 @@ use super::normal_range::NormalRange;
 use super::series::{MetricKind, Period, Series, WindowShape};
 use std::collections::BTreeMap;
 
-type Key = (String, String, String);
+type SeriesKey = (String, String, String);
 
 /// What is normal for each series. It is learned once per normal period and window shape, and can
 /// then evaluate any number of windows.
 #[derive(Clone, Debug)]
 pub struct Normality {
     shape: WindowShape,
-    ranges: BTreeMap<Key, NormalRange>,
+    ranges: BTreeMap<SeriesKey, NormalRange>,
 }
 
 fn traffic_of(period: &Period) -> BTreeMap<(&str, &str), &[f64]> {

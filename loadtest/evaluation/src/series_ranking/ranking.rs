@@ -1,20 +1,20 @@
 //! Sorts the suspects and decides whether one stands out.
 
-use super::blame::{Signs, blame, signs, symptoms};
+use super::blame::{NodeDeviations, blame, signs, symptoms};
 use super::call_graph::CallGraph;
 use super::evidence::Evidence;
 use super::reasons::reasons;
 use super::series::MetricKind;
 
 /// Minimum deviation of the alert, relative to the limit that 98 % of normal windows stay below.
-const ALERT_MIN: f64 = 0.3;
+const ALERT_DEVIATION_MIN: f64 = 0.3;
 /// A cause is named if the geometric mean of the alert's and the first suspect's deviations reaches
 /// this value; 1 is the limit that 98 % of normal windows stay below.
-const STANDS_OUT: f64 = 1.0;
-/// Less blame counts as none.
+const CAUSE_DEVIATION_MIN: f64 = 1.0;
+/// A share of the blame below this value is treated as zero.
 const BLAME_MIN: f64 = 1e-9;
 
-/// The alert whose cause is searched.
+/// The alert to find the root cause of.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Alert {
     /// The node that the alert is about.
@@ -29,7 +29,8 @@ pub struct Suspect {
     pub node: String,
     /// Share of the blame, 0 to 1.
     pub blame: f64,
-    /// Fisher's sum; it orders nodes with equal blame.
+    /// How unlikely the node's metrics are in normal operation (Fisher's sum of log tail
+    /// probabilities). It breaks ties between nodes with equal blame.
     pub surprise: f64,
     /// The reasons, in words.
     pub reasons: Vec<String>,
@@ -114,8 +115,8 @@ pub fn rank(evidence: &Evidence, graph: &CallGraph, alert: &Alert) -> Ranking {
     let first = suspects
         .first()
         .and_then(|s| signs.get(&s.node))
-        .map_or(0.0, Signs::sigma);
-    let stands_out = (complaint.max(ALERT_MIN) * first).sqrt() >= STANDS_OUT;
+        .map_or(0.0, NodeDeviations::sigma);
+    let stands_out = (complaint.max(ALERT_DEVIATION_MIN) * first).sqrt() >= CAUSE_DEVIATION_MIN;
     Ranking {
         suspects,
         stands_out,

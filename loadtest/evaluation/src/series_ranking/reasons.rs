@@ -1,12 +1,12 @@
 //! Explains why a node is suspected.
 
-use super::blame::Signs;
+use super::blame::NodeDeviations;
 use super::call_graph::CallGraph;
 use super::evidence::{Deviation, Evidence};
 use super::series::MetricKind;
 use std::collections::BTreeMap;
 
-const fn what(kind: MetricKind) -> &'static str {
+const fn describe_change(kind: MetricKind) -> &'static str {
     match kind {
         MetricKind::Latency => "latency rose",
         MetricKind::Errors => "failures rose",
@@ -20,7 +20,7 @@ const fn what(kind: MetricKind) -> &'static str {
     }
 }
 
-fn measure(deviation: &Deviation) -> String {
+fn describe_deviation(deviation: &Deviation) -> String {
     let onset = deviation
         .onset
         .map(|step| format!(", first at step +{step}"))
@@ -36,7 +36,7 @@ pub(crate) fn reasons(
     node: &str,
     evidence: &Evidence,
     graph: &CallGraph,
-    signs: &BTreeMap<String, Signs>,
+    signs: &BTreeMap<String, NodeDeviations>,
     blame: f64,
 ) -> Vec<String> {
     let mut sentences = Vec::new();
@@ -57,9 +57,9 @@ pub(crate) fn reasons(
     sentences.extend(deviations.iter().map(|(kind, t)| match kind {
         MetricKind::Traffic => format!(
             "traffic fell {}, which suggests a fault elsewhere",
-            measure(t)
+            describe_deviation(t)
         ),
-        _ => format!("{} {}", what(**kind), measure(t)),
+        _ => format!("{} {}", describe_change(**kind), describe_deviation(t)),
     }));
     let deviating = |node: &&str| signs.get(*node).is_some_and(|s| s.symptom.is_significant());
     let callers: Vec<_> = graph.callers(node).filter(deviating).collect();

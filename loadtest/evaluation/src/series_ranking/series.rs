@@ -9,8 +9,8 @@ pub enum MetricKind {
     Errors,
     /// Share of successful requests. A decrease is a problem of the node or of its callees.
     Availability,
-    /// Number of requests. A decrease shows a victim: either users stay away, or a caller fails
-    /// before it calls this node.
+    /// Number of requests. A decrease is not a problem of this node: either users send fewer
+    /// requests, or a caller fails before it calls this node.
     Traffic,
     /// CPU time. An increase beyond what the traffic explains is a problem of the node itself.
     Cpu,

@@ -84,7 +84,7 @@ impl Shop {
         )
     }
 
-    fn first(&self, kind: Option<MetricKind>) -> String {
+    fn named_cause(&self, kind: Option<MetricKind>) -> String {
         let ranking = self.rank(kind);
         assert!(ranking.stands_out, "{ranking:?}");
         ranking.suspects[0].node.clone()
@@ -92,7 +92,7 @@ impl Shop {
 }
 
 #[test]
-fn nothing_stands_out_on_a_quiet_day() {
+fn names_no_cause_without_deviations() {
     for kind in [None, Some(Latency), Some(Availability)] {
         let ranking = Shop::new(&[Latency, Availability, Traffic, Cpu]).rank(kind);
         assert!(
@@ -131,14 +131,14 @@ fn caller_keeps_unexplained_blame() {
     shop.multiply("store", Latency, 1.3, 0)
         .multiply("cart", Latency, 6.0, 0)
         .multiply("front", Latency, 2.0, 0);
-    assert_eq!(shop.first(Some(Latency)), "cart");
+    assert_eq!(shop.named_cause(Some(Latency)), "cart");
 }
 
 #[test]
 fn blames_slow_caller_of_healthy_callees() {
     let mut shop = Shop::new(&[Latency, Traffic]);
     shop.multiply("front", Latency, 3.0, 0);
-    assert_eq!(shop.first(Some(Latency)), "front");
+    assert_eq!(shop.named_cause(Some(Latency)), "front");
 }
 
 #[test]
@@ -148,7 +148,7 @@ fn failures_are_followed_to_where_they_begin() {
         .multiply("front", Availability, 0.95, 0)
         .multiply("cart", Latency, 4.0, 0);
     assert_eq!(
-        shop.first(Some(Availability)),
+        shop.named_cause(Some(Availability)),
         "search",
         "the complaint is about failures, not about slowness elsewhere"
     );
@@ -204,7 +204,7 @@ fn a_busy_processor_counts_only_beyond_what_the_traffic_explains() {
     assert!(!surge.rank(None).stands_out, "{:?}", surge.rank(None));
     shop.multiply("search", Cpu, 4.0, 0)
         .multiply("front", Latency, 1.3, 0);
-    assert_eq!(shop.first(None), "search");
+    assert_eq!(shop.named_cause(None), "search");
 }
 
 #[test]
@@ -212,7 +212,7 @@ fn blame_passes_through_quiet_caller() {
     let mut shop = Shop::new(&[Latency, Traffic, Network]);
     shop.multiply("store", Network, 20.0, 0)
         .multiply("front", Latency, 1.3, 0);
-    assert_eq!(shop.first(None), "store");
+    assert_eq!(shop.named_cause(None), "store");
 }
 
 #[test]
@@ -231,11 +231,11 @@ fn blames_caller_of_new_node() {
         kind: Availability,
         readings,
     });
-    assert_eq!(shop.first(Some(Availability)), "store");
+    assert_eq!(shop.named_cause(Some(Availability)), "store");
 }
 
 #[test]
-fn without_known_calls_faint_signs_add_up() {
+fn small_deviations_add_up_without_call_graph() {
     let mut shop = Shop::new(&[Latency, Traffic, Cpu]);
     shop.graph = CallGraph::default();
     shop.multiply("cart", Latency, 1.04, 0)
@@ -289,7 +289,7 @@ fn units_and_gaps_change_nothing() {
         .series
         .iter_mut()
         .for_each(|s| s.readings[17] = f64::NAN);
-    assert_eq!(shop.first(None), "store");
+    assert_eq!(shop.named_cause(None), "store");
 }
 
 #[test]

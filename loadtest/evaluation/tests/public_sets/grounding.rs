@@ -1,21 +1,24 @@
 //! Tests the compression of passages on public runbooks and alerts.
+//!
+//! The test is ignored without `PICKET_DATA`, and fails if it is set and the data is missing.
 
-use crate::data;
+use crate::dataset_path;
 use picket_diagnosis::Retriever;
 use picket_diagnosis::compress::rough_tokens;
-use picket_evaluation::grounding::shortening;
+use picket_evaluation::grounding::evaluate_compression;
 use picket_evaluation::retrieval::{documents, questions};
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn compression_preserves_best_passage() {
-    let folder = data("runbooks");
+    let folder = dataset_path("runbooks");
     let retriever =
         Retriever::new(documents(&folder.join("documents.jsonl.xz")).unwrap(), None).unwrap();
     for named in [true, false] {
         let questions = questions(&folder.join("queries-dev.jsonl"), !named).unwrap();
         for target in [800, 400, 200] {
-            let report = shortening(&retriever, &questions, target, &rough_tokens).unwrap();
+            let report =
+                evaluate_compression(&retriever, &questions, target, &rough_tokens).unwrap();
             println!("named {named}: {}", serde_json::to_string(&report).unwrap());
             assert!(
                 report.tokens_max <= target && report.questions > 90,

@@ -1,13 +1,15 @@
-//! Runs the diagnosis on the public data set if it is there, prints the results and checks that no
-//! action is on a wrong service.
+//! Runs the diagnosis on the public data set, prints the results and checks that no action is on a
+//! wrong service.
+//!
+//! The test is ignored without `PICKET_DATA`, and fails if it is set and the data is missing.
 
-use crate::data;
+use crate::dataset_path;
 use picket_evaluation::{Dataset, itbench};
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn itbench_has_no_wrong_actions() {
-    let path = data("itbench");
+    let path = dataset_path("itbench");
     let report = itbench::evaluate(&Dataset::open(&path).unwrap(), |_, _| ()).unwrap();
     for one in &report.judged {
         eprintln!(

@@ -1,4 +1,6 @@
 //! Checks that the published figures on public data sets do not fall.
+//!
+//! The tests are ignored without `PICKET_DATA`, and fail if it is set and the data is missing.
 
 mod grounding;
 mod itbench;
@@ -8,6 +10,6 @@ mod root_cause;
 
 use std::path::PathBuf;
 
-fn data(set: &str) -> PathBuf {
+fn dataset_path(set: &str) -> PathBuf {
     PathBuf::from(std::env::var_os("PICKET_DATA").expect("PICKET_DATA is set")).join(set)
 }

@@ -1,7 +1,8 @@
-//! Runs the benchmark on its own data if they are there (`PICKET_DATA` names the folder; the
-//! default is `shared/data` beside the workspace).
+//! Runs the Numenta Anomaly Benchmark on its data set in the folder that `PICKET_DATA` names.
+//!
+//! The tests are ignored without `PICKET_DATA`, and fail if it is set and the data is missing.
 
-use crate::data;
+use crate::dataset_path;
 use flate2::read::GzDecoder;
 use picket_detection::StreamProfile;
 use picket_evaluation::Dataset;
@@ -10,12 +11,12 @@ use picket_evaluation::nab::{
 };
 use std::io::Read as _;
 
-fn set() -> Dataset {
-    Dataset::open(&data("nab")).unwrap()
+fn open_dataset() -> Dataset {
+    Dataset::open(&dataset_path("nab")).unwrap()
 }
 
 /// Reads the published scores of a detector by series and row; rows that are not listed scored 0.
-fn published(set: &Dataset, corpus: &Corpus, detector: &str) -> Vec<Vec<f64>> {
+fn read_published_scores(set: &Dataset, corpus: &Corpus, detector: &str) -> Vec<Vec<f64>> {
     let name = format!("{detector}_anomaly_scores.csv.gz");
     let path = set
         .files()
@@ -44,7 +45,7 @@ fn published(set: &Dataset, corpus: &Corpus, detector: &str) -> Vec<Vec<f64>> {
 
 /// Scores from a second implementation of the published scorer's rules in another language:
 /// standard, low FP, low FN.
-const EXPECTED: [(&str, [f64; 3]); 3] = [
+const REFERENCE_SCORES: [(&str, [f64; 3]); 3] = [
     ("relativeEntropy", [57.4705, 51.4764, 61.2304]),
     ("twitterADVec", [53.3106, 37.8973, 60.1237]),
     ("skyline", [39.2652, 28.8333, 49.9268]),
@@ -53,10 +54,10 @@ const EXPECTED: [(&str, [f64; 3]); 3] = [
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn reproduces_published_scores() {
-    let set = set();
+    let set = open_dataset();
     let corpus = Corpus::read(&set).unwrap();
-    for (detector, expected) in EXPECTED {
-        let scored = ScoredCorpus::new(&corpus, &published(&set, &corpus, detector));
+    for (detector, expected) in REFERENCE_SCORES {
+        let scored = ScoredCorpus::new(&corpus, &read_published_scores(&set, &corpus, detector));
         for (cost, expected) in [
             CostProfile::STANDARD,
             CostProfile::LOW_FP,
@@ -77,10 +78,10 @@ fn reproduces_published_scores() {
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn detector_beats_published_baseline() {
-    let set = set();
+    let set = open_dataset();
     let report = evaluate(&set, |_, _| ()).unwrap();
     println!("{}", serde_json::to_string_pretty(&report).unwrap());
-    let (_, [standard, low_fp, low_fn]) = EXPECTED[0];
+    let (_, [standard, low_fp, low_fn]) = REFERENCE_SCORES[0];
     assert!(
         report.standard > standard + 10.0
             && report.low_fp > low_fp + 10.0
@@ -93,7 +94,7 @@ fn detector_beats_published_baseline() {
     );
 }
 
-fn scored(corpus: &Corpus) -> NabReport {
+fn run_detector(corpus: &Corpus) -> NabReport {
     let scores: Vec<Vec<f64>> = corpus
         .series
         .iter()
@@ -106,16 +107,16 @@ fn scored(corpus: &Corpus) -> NabReport {
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn score_is_independent_of_unit_and_time() {
-    let set = set();
+    let set = open_dataset();
     let plain = Corpus::read(&set).unwrap();
     let moved = |factor: f64, offset: f64, ms: i64| {
         let mut corpus = plain.clone();
         for (at, value) in corpus.series.iter_mut().flat_map(|s| &mut s.rows) {
             (*at, *value) = (at.plus_ms(ms), factor * *value + offset);
         }
-        scored(&corpus)
+        run_detector(&corpus)
     };
-    let base = scored(&plain);
+    let base = run_detector(&plain);
     for (factor, offset, hours) in [
         (0.37, 0.0, 0),
         (1_000.0, -5e4, 0),

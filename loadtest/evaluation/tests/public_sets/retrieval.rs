@@ -1,17 +1,19 @@
-//! Checks that the search without an embedding model reaches minimum scores on the public runbooks,
-//! if they are there. The search with the model is tested in `shared/embedding/src/tests.rs`.
+//! Checks that the search without an embedding model reaches minimum scores on the public runbooks.
+//! The search with the model is tested in `shared/embedding/src/tests.rs`.
+//!
+//! The tests are ignored without `PICKET_DATA`, and fail if it is set and the data is missing.
 
-use crate::data;
+use crate::dataset_path;
 use picket_diagnosis::Retriever;
 use picket_evaluation::retrieval::{
     RetrievalReport, documents, evaluate, questions, strip_alert_name,
 };
 use std::time::Instant;
 
-/// Evaluates the data set in `PICKET_DATA` or in `shared/data` beside the repository. Returns
-/// `None` if it is missing.
-fn report(hard: bool) -> RetrievalReport {
-    let set = data("runbooks");
+/// Evaluates the search without an embedding model on the runbooks in `PICKET_DATA`. With `hard`,
+/// alert names are removed from queries and documents.
+fn evaluate_keyword_search(hard: bool) -> RetrievalReport {
+    let set = dataset_path("runbooks");
     let asked = questions(&set.join("queries-dev.jsonl"), hard).unwrap();
     let mut runbooks = documents(&set.join("documents.jsonl.xz")).unwrap();
     if hard {
@@ -36,7 +38,7 @@ fn report(hard: bool) -> RetrievalReport {
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn keyword_search_meets_recall_with_names() {
-    let report = report(false);
+    let report = evaluate_keyword_search(false);
     assert_eq!(report.queries_without_document, 0);
     assert!(
         report.recall_at_1 >= 0.89 && report.recall_at_5 >= 0.98,
@@ -47,7 +49,7 @@ fn keyword_search_meets_recall_with_names() {
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn keyword_search_meets_recall_without_names() {
-    let report = report(true);
+    let report = evaluate_keyword_search(true);
     assert!(
         report.recall_at_1 >= 0.70 && report.recall_at_5 >= 0.92,
         "{report:?}"

@@ -1,13 +1,15 @@
-//! Checks that the ranking reaches minimum scores on the public data sets, if they are there.
+//! Checks that the ranking reaches minimum scores on the public data sets.
+//!
+//! The tests are ignored without `PICKET_DATA`, and fail if it is set and the data is missing.
 
-use crate::data;
+use crate::dataset_path;
 use picket_evaluation::{Dataset, RootCauseReport, nezha, petshop};
 
-fn set(name: &str) -> Dataset {
-    Dataset::open(&data(name)).unwrap()
+fn open_dataset(name: &str) -> Dataset {
+    Dataset::open(&dataset_path(name)).unwrap()
 }
 
-fn show(report: &RootCauseReport) {
+fn print_report(report: &RootCauseReport) {
     eprintln!(
         "top1 {:.3} top3 {:.3} top5 {:.3} of {}; named {:.3}; specificity {:.3} over {}; largest \
          z {:.2?}; live ranking {:.3?}; {:?}",
@@ -33,9 +35,9 @@ fn show(report: &RootCauseReport) {
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn petshop_meets_minimum_scores() {
-    let set = set("petshop");
+    let set = open_dataset("petshop");
     let report = petshop::evaluate(&set, |_, _| ()).unwrap();
-    show(&report);
+    print_report(&report);
     assert!(report.live_ranking[0] >= 0.9, "{report:?}");
     assert!(
         report.top1 >= 0.50 && report.top3 >= 0.82 && report.specificity >= 0.75,
@@ -46,9 +48,9 @@ fn petshop_meets_minimum_scores() {
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn nezha_online_boutique_meets_minimum_scores() {
-    let set = set("nezha");
+    let set = open_dataset("nezha");
     let report = nezha::evaluate(&set, "2022-08-22", |_, _| ()).unwrap();
-    show(&report);
+    print_report(&report);
     assert!(report.live_ranking[0] >= 0.8, "{report:?}");
     assert!(
         report.top1 >= 0.58 && report.top3 >= 0.79 && report.top5 >= 0.87,
@@ -59,9 +61,9 @@ fn nezha_online_boutique_meets_minimum_scores() {
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn nezha_train_ticket_meets_minimum_scores() {
-    let set = set("nezha");
+    let set = open_dataset("nezha");
     let report = nezha::evaluate(&set, "2023-01-29", |_, _| ()).unwrap();
-    show(&report);
+    print_report(&report);
     assert!(report.live_ranking[0] >= 0.1, "{report:?}");
     assert!(
         report.top1 >= 0.18 && report.top3 >= 0.32 && report.top5 >= 0.40,

@@ -53,14 +53,14 @@ pub struct CoordinatorOptions {
     ping: bool,
     /// Kill the leader (SIGKILL) and time the next acquire, instead of running cycles. Takes
     /// `NODE=PID` for every node.
-    #[arg(long, value_delimiter = ',', value_name = "NODE=PID", group = "instead", value_parser = node_and_pid)]
+    #[arg(long, value_delimiter = ',', value_name = "NODE=PID", group = "instead", value_parser = parse_node_and_pid)]
     kill_leader_of: Vec<(u64, i32)>,
     /// Print the results as JSON.
     #[arg(long)]
     json: bool,
 }
 
-fn node_and_pid(text: &str) -> Result<(u64, i32), String> {
+fn parse_node_and_pid(text: &str) -> Result<(u64, i32), String> {
     let (node, pid) = text.split_once('=').ok_or("expected NODE=PID")?;
     let pid = pid
         .parse()
@@ -185,11 +185,11 @@ pub async fn run(wiring: &Wiring, options: &CoordinatorOptions) -> anyhow::Resul
     if options.json {
         return picket::commands::print_json(&report);
     }
-    print(&report);
+    print_report(&report);
     Ok(())
 }
 
-fn print(report: &CycleReport) {
+fn print_report(report: &CycleReport) {
     let CycleReport {
         clients,
         cycles,

@@ -8,10 +8,10 @@ use std::time::Instant;
 /// Time between two points of a series.
 const INTERVAL_MS: i64 = 5_000;
 /// Number of points per series before the measurement. After them, its baseline is warm.
-const WARM_UP: usize = 16;
+const WARM_UP_POINTS: usize = 16;
 /// Number of rows that a forest is fitted to, and of features in a row.
-const ROWS: usize = 256;
-const FEATURES: usize = 8;
+const FOREST_ROWS: usize = 256;
+const FOREST_FEATURES: usize = 8;
 /// Number of fits, and of passes over all rows. The median is reported.
 const REPEATS: usize = 51;
 
@@ -48,7 +48,7 @@ pub struct DetectReport {
 
 /// Returns the CPU time of this thread in seconds, or the wall-clock time if the kernel does not
 /// report it. The kernel updates it every few milliseconds.
-fn cpu_s(started: Instant) -> f64 {
+fn thread_cpu_seconds(started: Instant) -> f64 {
     let spent = std::fs::read_to_string("/proc/thread-self/schedstat").ok();
     let ns = spent.and_then(|text| text.split_whitespace().next()?.parse::<f64>().ok());
     ns.map_or_else(|| started.elapsed().as_secs_f64(), |ns| ns / 1e9)
@@ -56,7 +56,7 @@ fn cpu_s(started: Instant) -> f64 {
 
 /// Returns a pseudo-random number between 0 and 1, uniformly distributed. It only depends on
 /// `number`.
-fn uniform(number: u64) -> f64 {
+fn uniform_random(number: u64) -> f64 {
     let z = number.wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     let z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     ((z ^ (z >> 31)) >> 11) as f64 / (1_u64 << 53) as f64
@@ -69,13 +69,20 @@ fn median(values: &mut [f64]) -> f64 {
 
 /// Evaluates and learns values as detection does for each window of a series. The series take
 /// turns, as in the export of a collector.
-fn baselines(options: &DetectOptions, started: Instant) -> (f64, f64, u64) {
+fn measure_baselines(options: &DetectOptions, started: Instant) -> (f64, f64, u64) {
     let mut series: Vec<Baseline> = (0..options.series)
         .map(|_| Baseline::new(450_000, 12, 50_000))
         .collect();
     // The values are drawn before the measurement, so that only the baselines are measured.
     let noise: Vec<f64> = (0..4096)
-        .map(|n| 100.0 + 10.0 * (uniform(3 * n) + uniform(3 * n + 1) + uniform(3 * n + 2) - 1.5))
+        .map(|n| {
+            100.0
+                + 10.0
+                    * (uniform_random(3 * n)
+                        + uniform_random(3 * n + 1)
+                        + uniform_random(3 * n + 2)
+                        - 1.5)
+        })
         .collect();
     let mut breaches = 0;
     let mut pass = |point: usize| {
@@ -89,10 +96,10 @@ fn baselines(options: &DetectOptions, started: Instant) -> (f64, f64, u64) {
             baseline.learn(at, value, 0.1);
         }
     };
-    (0..WARM_UP).for_each(&mut pass);
-    let before = cpu_s(started);
-    (WARM_UP..WARM_UP + options.points as usize).for_each(&mut pass);
-    let spent = cpu_s(started) - before;
+    (0..WARM_UP_POINTS).for_each(&mut pass);
+    let before = thread_cpu_seconds(started);
+    (WARM_UP_POINTS..WARM_UP_POINTS + options.points as usize).for_each(&mut pass);
+    let spent = thread_cpu_seconds(started) - before;
     let bytes: usize = series.iter().map(Baseline::bytes).sum();
     let updates = f64::from(options.series) * f64::from(options.points);
     (
@@ -103,11 +110,11 @@ fn baselines(options: &DetectOptions, started: Instant) -> (f64, f64, u64) {
 }
 
 /// Returns the milliseconds to fit a forest, and the microseconds to score a row.
-fn forest() -> anyhow::Result<(f64, f64)> {
-    let row = |r: usize| -> [f32; FEATURES] {
-        std::array::from_fn(|f| uniform((r * FEATURES + f) as u64) as f32)
+fn measure_forest() -> anyhow::Result<(f64, f64)> {
+    let row = |r: usize| -> [f32; FOREST_FEATURES] {
+        std::array::from_fn(|f| uniform_random((r * FOREST_FEATURES + f) as u64) as f32)
     };
-    let rows: Vec<_> = (0..ROWS).map(row).collect();
+    let rows: Vec<_> = (0..FOREST_ROWS).map(row).collect();
     let (mut fits, mut scores) = (Vec::new(), Vec::new());
     for seed in 0..REPEATS as u64 {
         let begun = Instant::now();
@@ -116,7 +123,7 @@ fn forest() -> anyhow::Result<(f64, f64)> {
         let forest = forest.ok_or_else(|| anyhow::anyhow!("no forest could be fitted"))?;
         let begun = Instant::now();
         black_box(rows.iter().map(|row| forest.score(row)).sum::<f32>());
-        scores.push(begun.elapsed().as_secs_f64() * 1e6 / ROWS as f64);
+        scores.push(begun.elapsed().as_secs_f64() * 1e6 / FOREST_ROWS as f64);
     }
     Ok((median(&mut fits), median(&mut scores)))
 }
@@ -127,8 +134,8 @@ fn forest() -> anyhow::Result<(f64, f64)> {
 /// Returns an error if the forest cannot be fitted.
 pub fn run(options: &DetectOptions) -> anyhow::Result<()> {
     let started = Instant::now();
-    let (updates_per_cpu_s, bytes_per_series, breaches) = baselines(options, started);
-    let (iforest_fit_ms, iforest_score_us) = forest()?;
+    let (updates_per_cpu_s, bytes_per_series, breaches) = measure_baselines(options, started);
+    let (iforest_fit_ms, iforest_score_us) = measure_forest()?;
     let report = DetectReport {
         series: options.series,
         updates_per_cpu_s,
@@ -147,7 +154,8 @@ pub fn run(options: &DetectOptions) -> anyhow::Result<()> {
         report.series
     );
     println!(
-        "Isolation Forest ({ROWS} x {FEATURES}): fitted in {iforest_fit_ms:.2} ms, a row scored \
+        "Isolation Forest ({FOREST_ROWS} x {FOREST_FEATURES}): fitted in \
+         {iforest_fit_ms:.2} ms, a row scored \
          in {iforest_score_us:.2} us"
     );
     Ok(())

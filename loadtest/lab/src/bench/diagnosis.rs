@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 /// Maximum number of services that a service calls.
-const FAN_OUT: usize = 3;
+const CALLEES_MAX: usize = 3;
 /// The time at which the incidents are diagnosed.
 const NOW: Timestamp = Timestamp(1_767_600_000_000);
 
@@ -76,7 +76,7 @@ pub fn run(options: &DiagnosisOptions) -> anyhow::Result<()> {
     let services: Vec<_> = (0..options.services)
         .map(|n| ServiceId::new("bench", &format!("ns-{}", n % 20), &format!("service-{n}")))
         .collect();
-    let graph = Arc::new(graph(&services, &mut rng));
+    let graph = Arc::new(generate_graph(&services, &mut rng));
     let (mut times, mut named) = (Vec::new(), 0);
     for number in 0..options.incidents {
         let (incident, context) = generate_incident(number, &services, &graph, &mut rng);
@@ -138,11 +138,11 @@ fn generate_runbooks(count: usize) -> Vec<Document> {
 }
 
 /// Creates a connected graph without cycles: services only call services with higher numbers.
-fn graph(services: &[ServiceId], rng: &mut ChaCha8Rng) -> ServiceGraph {
+fn generate_graph(services: &[ServiceId], rng: &mut ChaCha8Rng) -> ServiceGraph {
     let mut graph = ServiceGraph::default();
     for (number, service) in services.iter().enumerate() {
         graph.observe_service(service);
-        for _ in 0..FAN_OUT {
+        for _ in 0..CALLEES_MAX {
             if number + 1 < services.len() {
                 let callee = rng.random_range(number + 1..services.len());
                 graph.observe_call(service, &services[callee], NOW, 10);

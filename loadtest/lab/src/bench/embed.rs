@@ -5,11 +5,11 @@ use picket_embedding::{MiniLm, model};
 use std::time::Instant;
 
 /// A short text, like the summary of an alert.
-const SHORT: &str = "the container was killed because it ran out of memory";
+const SHORT_TEXT: &str = "the container was killed because it ran out of memory";
 /// Number of repetitions of the short text that fill the model's window.
-const LONG_REPEATS: usize = 40;
+const LONG_TEXT_REPEATS: usize = 40;
 /// Number of texts in a batch, about as many as a small collection of runbooks has.
-const BATCH: usize = 64;
+const TEXTS_PER_BATCH: usize = 64;
 
 /// Options of the embedding benchmark.
 #[derive(Clone, Debug, clap::Args)]
@@ -35,7 +35,7 @@ pub struct EmbedReport {
     pub texts_per_s: f64,
 }
 
-fn ms(since: Instant) -> f64 {
+fn elapsed_ms(since: Instant) -> f64 {
     since.elapsed().as_secs_f64() * 1e3
 }
 
@@ -47,7 +47,7 @@ fn median_ms(embedder: &dyn Embedder, texts: &[String], repeats: u32) -> anyhow:
     for _ in 0..repeats {
         let begun = Instant::now();
         embedder.embed(texts)?;
-        times.push(ms(begun));
+        times.push(elapsed_ms(begun));
     }
     times.sort_by(f64::total_cmp);
     Ok(times[times.len() / 2])
@@ -60,22 +60,22 @@ fn median_ms(embedder: &dyn Embedder, texts: &[String], repeats: u32) -> anyhow:
 pub fn run(options: &EmbedOptions) -> anyhow::Result<()> {
     let begun = Instant::now();
     let embedder = MiniLm::load(&model::locate()?)?;
-    let load_ms = ms(begun);
-    let long = |repeats: usize| format!("{SHORT}; ").repeat(repeats);
-    let batch: Vec<_> = (0..BATCH)
+    let load_ms = elapsed_ms(begun);
+    let long = |repeats: usize| format!("{SHORT_TEXT}; ").repeat(repeats);
+    let batch: Vec<_> = (0..TEXTS_PER_BATCH)
         .map(|n| {
             if n % 4 == 0 {
-                long(LONG_REPEATS / 4)
+                long(LONG_TEXT_REPEATS / 4)
             } else {
-                format!("{SHORT} {n}")
+                format!("{SHORT_TEXT} {n}")
             }
         })
         .collect();
     let report = EmbedReport {
         load_ms,
-        short_ms_p50: median_ms(&embedder, &[SHORT.to_owned()], options.repeats)?,
-        long_ms_p50: median_ms(&embedder, &[long(LONG_REPEATS)], options.repeats)?,
-        texts_per_s: BATCH as f64 * 1e3
+        short_ms_p50: median_ms(&embedder, &[SHORT_TEXT.to_owned()], options.repeats)?,
+        long_ms_p50: median_ms(&embedder, &[long(LONG_TEXT_REPEATS)], options.repeats)?,
+        texts_per_s: TEXTS_PER_BATCH as f64 * 1e3
             / median_ms(&embedder, &batch, options.repeats.div_ceil(5))?.max(1e-6),
     };
     if options.json {
@@ -90,7 +90,7 @@ pub fn run(options: &EmbedOptions) -> anyhow::Result<()> {
     } = report;
     println!(
         "loaded in {load_ms:.0} ms; a short text {short_ms_p50:.1} ms, a long one \
-         {long_ms_p50:.1} ms; {texts_per_s:.0} texts/s in batches of {BATCH}"
+         {long_ms_p50:.1} ms; {texts_per_s:.0} texts/s in batches of {TEXTS_PER_BATCH}"
     );
     Ok(())
 }

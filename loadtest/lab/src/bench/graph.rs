@@ -10,7 +10,7 @@ use std::hint::black_box;
 use std::time::Instant;
 
 /// Maximum number of services that a service calls.
-const FAN_OUT: u32 = 4;
+const CALLEES_MAX: u32 = 4;
 /// Number of queries, and of calls on known edges. The median is reported.
 const REPEATS: usize = 2001;
 
@@ -56,7 +56,7 @@ pub fn run(options: &GraphOptions) -> anyhow::Result<()> {
     // most services depend on the last ones.
     for caller in 0..options.services {
         graph.observe_service(&services[caller as usize]);
-        for _ in 0..rng.random_range(0..=FAN_OUT) {
+        for _ in 0..rng.random_range(0..=CALLEES_MAX) {
             let callee = rng.random_range(caller..options.services);
             calls.push((caller as usize, callee as usize));
             graph.observe_call(

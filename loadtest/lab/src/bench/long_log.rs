@@ -9,7 +9,7 @@ use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::ports::Coordinator as _;
 
 /// Number of services in a reading. As JSON it has about 250 kB, far less than a node accepts.
-const SERVICES: usize = 1_000;
+const SERVICES_PER_READING: usize = 1_000;
 
 /// Posts readings of one cluster, one after the other, until they add up to this many megabytes.
 /// Returns their number.
@@ -36,7 +36,7 @@ pub async fn fill(
         cluster: cluster.clone(),
         observer_epoch,
         echo,
-        services: readings(cluster),
+        services: generate_service_facts(cluster),
         ..ClusterFacts::default()
     };
     let bytes = serde_json::to_vec(&facts)?.len() as u64;
@@ -56,7 +56,9 @@ pub async fn fill(
     Ok(posts)
 }
 
-fn readings(cluster: &ClusterName) -> std::collections::BTreeMap<ServiceId, ServiceFacts> {
+fn generate_service_facts(
+    cluster: &ClusterName,
+) -> std::collections::BTreeMap<ServiceId, ServiceFacts> {
     let one = |n: usize| ServiceFacts {
         ready: 4,
         total: 4,
@@ -68,7 +70,7 @@ fn readings(cluster: &ClusterName) -> std::collections::BTreeMap<ServiceId, Serv
             .collect(),
         ..ServiceFacts::default()
     };
-    (0..SERVICES)
+    (0..SERVICES_PER_READING)
         .map(|n| {
             (
                 ServiceId::new(cluster.clone(), "shop", &format!("service-{n}")),

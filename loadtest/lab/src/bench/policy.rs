@@ -49,7 +49,7 @@ pub struct PolicyOptions {
 /// The results. Times are wall-clock times.
 #[derive(Clone, Debug, PartialEq, serde::Serialize)]
 pub struct PolicyReport {
-    /// Number of services that the early check knows.
+    /// Number of services in the facts for the agent's own policy check.
     pub services: u32,
     /// Number of services that the coordinator knows: those that fit into one reading.
     pub services_coordinator: u32,
@@ -151,7 +151,7 @@ async fn measure(options: &PolicyOptions, folder: &Path) -> anyhow::Result<Polic
         };
         anyhow::Ok(CoordinatorClient::connect(config)?)
     };
-    let report = decide(
+    let report = measure_decisions(
         options,
         &client(&agent)?,
         &client(&observer)?,
@@ -171,7 +171,7 @@ fn now() -> Timestamp {
     Timestamp(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
 }
 
-async fn decide(
+async fn measure_decisions(
     options: &PolicyOptions,
     agent: &CoordinatorClient,
     observer: &CoordinatorClient,
@@ -191,7 +191,7 @@ async fn decide(
         why: "bench".into(),
     };
     human.submit("grant".into(), granted).await?;
-    let mut facts = facts(options.services, epoch);
+    let mut facts = healthy_cluster_facts(options.services, epoch);
     let whole_cluster = facts.clone();
     while facts.services.len() > SERVICES_PER_READING {
         facts.services.pop_last();
@@ -212,7 +212,7 @@ async fn decide(
                 )
                 .await?;
         }
-        let proposal = proposal(n, services[n % services.len()].clone(), facts.echo);
+        let proposal = build_proposal(n, services[n % services.len()].clone(), facts.echo);
         let begun = Instant::now();
         let broken = early.check(&proposal, &whole_cluster, facts.echo);
         alone.push(begun.elapsed());
@@ -259,7 +259,7 @@ fn quantile_s(times: &[Duration], share: f64) -> f64 {
 }
 
 /// Returns the facts of a healthy cluster. Every service has callers in its own namespace.
-fn facts(services: u32, observer_epoch: u64) -> ClusterFacts {
+fn healthy_cluster_facts(services: u32, observer_epoch: u64) -> ClusterFacts {
     let id = |n: u32| ServiceId::new(CLUSTER, &format!("ns-{}", n % 50), &format!("service-{n}"));
     let one = |n: u32| {
         let dependants = (1..=3).map(|k| id((n + 50 * k) % services)).collect();
@@ -286,7 +286,7 @@ fn facts(services: u32, observer_epoch: u64) -> ClusterFacts {
     }
 }
 
-fn proposal(n: usize, service: ServiceId, evidence_echo: Timestamp) -> Proposal {
+fn build_proposal(n: usize, service: ServiceId, evidence_echo: Timestamp) -> Proposal {
     Proposal {
         id: format!("p-{n}").into(),
         agent: AgentKind::Sre,

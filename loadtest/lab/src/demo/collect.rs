@@ -49,8 +49,8 @@ pub async fn report(
             *violations.entry(Invariant::I8).or_default() += 1;
         }
     }
-    let earned = if recorder.promotes() {
-        recorder.earned(seed).await?
+    let earned = if recorder.promotions_enabled() {
+        recorder.phase_reports(seed).await?
     } else {
         Vec::new()
     };

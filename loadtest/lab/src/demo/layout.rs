@@ -1,7 +1,7 @@
 //! The folder of a demo run: certificates, tokens, configuration and logs.
 
 use anyhow::Context as _;
-use picket::local_mesh::{OPERATOR, Ports, listen_anywhere, runs, token, write_secret};
+use picket::local_mesh::{OPERATOR, Ports, bind_free_port, runs, token, write_secret};
 use picket_coordinator::pki;
 use picket_core::config::{Cluster, Config, Span};
 use picket_core::ids::{AgentKind, Principal};
@@ -73,7 +73,7 @@ impl Layout {
         mesh.otlp_grpc_listen = ports.address()?;
         mesh.otlp_http_listen = ports.address()?;
         mesh.dashboard_listen = dashboard_listen.to_owned();
-        let pager = Arc::new(listen_anywhere()?);
+        let pager = Arc::new(bind_free_port()?);
         mesh.page_url = format!("http://{}/page", pager.local_addr()?);
         let mut simulators = BTreeMap::new();
         for name in clusters {

@@ -63,7 +63,7 @@ pub struct DemoOptions {
 }
 
 /// Length of the scenario in real seconds, if the run has no fixed end.
-const OPEN_END_S: u64 = 3600;
+const DEFAULT_LENGTH_S: u64 = 3600;
 
 /// Event time at which every demo starts, so that a seed can be replayed: Monday,
 /// 2026-01-05T08:00:00Z.
@@ -81,7 +81,7 @@ fn speed(text: &str) -> Result<f64, String> {
 impl DemoOptions {
     fn phase(&self) -> Phase {
         match self.phase.as_str() {
-            _ if self.earns() => Phase::Observe,
+            _ if self.agents_earn_phases() => Phase::Observe,
             "assist" => Phase::Assist,
             "autonomous" => Phase::Autonomous,
             _ => Phase::Observe,
@@ -90,12 +90,12 @@ impl DemoOptions {
 
     /// Returns true if the agents start in Observe and earn their phases. The run then uses
     /// shortened days.
-    fn earns(&self) -> bool {
+    fn agents_earn_phases(&self) -> bool {
         self.scenario == Scenario::Earn
     }
 
     fn length_s(&self) -> u64 {
-        self.seconds.unwrap_or(OPEN_END_S)
+        self.seconds.unwrap_or(DEFAULT_LENGTH_S)
     }
 }
 
@@ -146,7 +146,7 @@ pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoRepor
     for id in wiring.config.mesh.coordinators.keys() {
         let (id, day_s) = (id.to_string(), EARN_DAY_S.to_string());
         let mut args = vec!["coordinator", "--id", &id];
-        if options.earns() {
+        if options.agents_earn_phases() {
             args.extend(["--compressed-day-s", &day_s]);
         }
         supervisor.start(&format!("coordinator-{id}"), &args)?;
@@ -154,7 +154,7 @@ pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoRepor
     let operator = wiring.coordinator(&Principal::Human(OPERATOR.into()))?;
     screen.step("waiting for the coordinator to elect a leader");
     wait_for_leader(&operator).await?;
-    grant(&operator, options.phase()).await?;
+    grant_phase(&operator, options.phase()).await?;
     supervisor.start("gateway", &["gateway"])?;
     let length_event_s = (options.length_s() as f64 * options.speed)
         .round()
@@ -207,7 +207,9 @@ pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoRepor
     screen.ready(&format!("http://{}", options.listen), &layout);
 
     let oncall = oncall::OnCall::start(&wiring, &layout, operator.clone()).await?;
-    let day_ms = options.earns().then_some((EARN_DAY_S * 1000.0) as i64);
+    let day_ms = options
+        .agents_earn_phases()
+        .then_some((EARN_DAY_S * 1000.0) as i64);
     let mut recorder = recorder::IncidentRecorder::new(operator.clone(), &layout, day_ms);
     let finished = watch(options, &wiring, &mut supervisor, &screen, &mut recorder).await;
     oncall.stop();
@@ -246,7 +248,7 @@ pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoRepor
     Ok(report)
 }
 
-async fn grant(
+async fn grant_phase(
     operator: &picket_coordinator_client::CoordinatorClient,
     phase: Phase,
 ) -> anyhow::Result<()> {

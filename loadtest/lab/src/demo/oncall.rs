@@ -76,8 +76,8 @@ impl OnCall {
     }
 }
 
-/// Handles a page. Its key names an incident and a service (`inc|cluster/namespace/name`), and the
-/// simulated cluster then lets a person repair the service.
+/// Forwards a page to the simulated cluster, which schedules a manual repair of the service. The
+/// page's key has the form `inc|cluster/namespace/name`.
 async fn forward_page(
     State(forwarder): State<PageForwarder>,
     Json(page): Json<Page>,

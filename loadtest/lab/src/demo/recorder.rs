@@ -60,16 +60,18 @@ impl IncidentRecorder {
     }
 
     /// Returns true if agents earn their phases in this run.
-    pub const fn promotes(&self) -> bool {
-        self.adjudicator.promotes()
+    pub const fn promotions_enabled(&self) -> bool {
+        self.adjudicator.promotions_enabled()
     }
 
     /// Returns what each agent has earned.
     ///
     /// # Errors
     /// Returns an error if the coordinator does not answer.
-    pub async fn earned(&mut self, seed: u64) -> PortResult<Vec<PhaseReport>> {
-        self.adjudicator.earned(seed, super::EVENT_START).await
+    pub async fn phase_reports(&mut self, seed: u64) -> PortResult<Vec<PhaseReport>> {
+        self.adjudicator
+            .phase_reports(seed, super::EVENT_START)
+            .await
     }
 
     /// Reads new messages and adjudicates the incidents that are due.
@@ -87,7 +89,7 @@ impl IncidentRecorder {
                 self.history.add(record, now);
             }
         }
-        if !self.adjudicator.has_due(now) {
+        if !self.adjudicator.has_due_incident(now) {
             return Ok(());
         }
         self.adjudicator

@@ -42,14 +42,14 @@ pub async fn run(options: &ItBenchOptions) -> anyhow::Result<()> {
     if options.json {
         println!("{}", serde_json::to_string_pretty(&report)?);
     } else {
-        print!("{}", table(&report));
+        print!("{}", format_table(&report));
     }
     Ok(())
 }
 
 /// Formats the report for people: the score, the alerts that were left out, and every case whose
 /// cause is not ranked first.
-fn table(report: &ItBenchReport) -> String {
+fn format_table(report: &ItBenchReport) -> String {
     let percent = |share: f64| format!("{:.1} %", share * 100.0);
     let rows = [
         ("scenarios", report.scenarios.to_string()),
@@ -156,7 +156,7 @@ mod tests {
             unknown: [("NoRequestsOpened".to_owned(), 3)].into(),
             judged: vec![missed],
         };
-        let table = table(&report);
+        let table = format_table(&report);
         assert!(table.lines().all(|line| line.len() <= 80), "{table}");
         for part in [
             "134",

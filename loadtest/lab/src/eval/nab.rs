@@ -38,13 +38,13 @@ pub async fn run(options: &NabOptions) -> anyhow::Result<()> {
     if options.json {
         println!("{}", serde_json::to_string_pretty(&report)?);
     } else {
-        print!("{}", table(&report));
+        print!("{}", format_table(&report));
     }
     Ok(())
 }
 
 /// Formats the report for people.
-fn table(report: &NabReport) -> String {
+fn format_table(report: &NabReport) -> String {
     let rows = [
         ("standard profile", format!("{:.1}", report.standard)),
         (
@@ -85,7 +85,7 @@ mod tests {
             windows_hit: 66,
             false_positive_rows: 1_203,
         };
-        let table = table(&report);
+        let table = format_table(&report);
         assert!(table.lines().all(|line| line.len() <= 80), "{table}");
         for number in ["71.2", "62.5", "75.0", "68.5", "66 of 80", "1203"] {
             assert!(table.contains(number), "{number} in {table}");

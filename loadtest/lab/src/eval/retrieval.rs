@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 /// How often the spinner moves while the documents are embedded, because there is no progress to
 /// show then.
-const TICK: Duration = Duration::from_millis(200);
+const SPINNER_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Options of the retrieval evaluation.
 #[derive(Clone, Debug, clap::Args)]
@@ -43,18 +43,18 @@ pub async fn run(options: &RetrievalOptions) -> anyhow::Result<()> {
         indicatif::ProgressBar::new_spinner()
     };
     let (given, shown) = (options.clone(), bar.clone());
-    let report = tokio::task::spawn_blocking(move || measure(&given, &shown)).await?;
+    let report = tokio::task::spawn_blocking(move || evaluate_retrieval(&given, &shown)).await?;
     bar.finish_and_clear();
     let report = report?;
     if options.json {
         println!("{}", serde_json::to_string_pretty(&report)?);
     } else {
-        print!("{}", table(&report));
+        print!("{}", format_table(&report));
     }
     Ok(())
 }
 
-fn measure(
+fn evaluate_retrieval(
     options: &RetrievalOptions,
     bar: &indicatif::ProgressBar,
 ) -> anyhow::Result<RetrievalReport> {
@@ -65,7 +65,7 @@ fn measure(
     }
     let embedder = Arc::new(MiniLm::locate_and_load()?);
     bar.set_message(format!("embedding {} documents", documents.len()));
-    bar.enable_steady_tick(TICK);
+    bar.enable_steady_tick(SPINNER_INTERVAL);
     let retriever =
         Retriever::new(documents, Some(embedder)).context("the documents cannot be indexed")?;
     bar.set_message("searching");
@@ -77,7 +77,7 @@ fn measure(
 }
 
 /// Formats the report for people.
-fn table(report: &RetrievalReport) -> String {
+fn format_table(report: &RetrievalReport) -> String {
     let percent = |share: f64| format!("{:.1} %", share * 100.0);
     let rows = [
         ("right document first", percent(report.recall_at_1)),
@@ -142,7 +142,7 @@ mod tests {
             ms_per_query_p95: 47.5,
             misses: vec![miss],
         };
-        let table = table(&report);
+        let table = format_table(&report);
         for number in [
             "91.7 %",
             "99.1 %",

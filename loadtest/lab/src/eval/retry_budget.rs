@@ -2,8 +2,8 @@
 
 use picket_core::ports::{PortError, PortResult};
 
-/// Number of consecutive steps with something unavailable after which the run fails.
-const UNAVAILABLE_MAX: u32 = 60;
+/// Maximum number of consecutive steps with a transient error. One more fails the run.
+const CONSECUTIVE_FAILED_STEPS_MAX: u32 = 60;
 
 /// Tolerates transient errors, such as stale facts, for a limited number of consecutive steps. Each
 /// role retries in the next step.
@@ -30,7 +30,7 @@ impl RetryBudget {
 
     pub fn end_step(&mut self) -> PortResult<()> {
         match self.last_error.take() {
-            Some(error) if self.steps >= UNAVAILABLE_MAX => Err(error),
+            Some(error) if self.steps >= CONSECUTIVE_FAILED_STEPS_MAX => Err(error),
             Some(_) => {
                 self.steps += 1;
                 Ok(())

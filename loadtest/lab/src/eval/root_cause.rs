@@ -53,11 +53,11 @@ pub async fn nezha(options: &NezhaOptions) -> anyhow::Result<()> {
 }
 
 /// Receives how many steps are done, and how many there are.
-type Progress = Box<dyn FnMut(usize, usize) + Send>;
+type OnProgress = Box<dyn FnMut(usize, usize) + Send>;
 
 async fn run(
     json: bool,
-    evaluate: impl FnOnce(Progress) -> Result<RootCauseReport, DatasetError> + Send + 'static,
+    evaluate: impl FnOnce(OnProgress) -> Result<RootCauseReport, DatasetError> + Send + 'static,
 ) -> anyhow::Result<()> {
     let bar = if json {
         indicatif::ProgressBar::hidden()
@@ -65,7 +65,7 @@ async fn run(
         indicatif::ProgressBar::new(1)
     };
     let moved = bar.clone();
-    let progress: Progress = Box::new(move |done, total| {
+    let progress: OnProgress = Box::new(move |done, total| {
         moved.set_length(total as u64);
         moved.set_position(done as u64);
     });
@@ -75,12 +75,12 @@ async fn run(
     if json {
         println!("{}", serde_json::to_string_pretty(&report)?);
     } else {
-        print(&report);
+        print_report(&report);
     }
     Ok(())
 }
 
-fn percent(share: f64) -> String {
+fn format_percent(share: f64) -> String {
     if share.is_nan() {
         "-".to_owned()
     } else {
@@ -88,9 +88,14 @@ fn percent(share: f64) -> String {
     }
 }
 
-fn print(report: &RootCauseReport) {
+fn print_report(report: &RootCauseReport) {
     let top = |[one, three, five]: [f64; 3]| {
-        format!("{}, {}, {}", percent(one), percent(three), percent(five))
+        format!(
+            "{}, {}, {}",
+            format_percent(one),
+            format_percent(three),
+            format_percent(five)
+        )
     };
     println!("Live ranking, which agents use");
     println!(
@@ -109,11 +114,15 @@ fn print(report: &RootCauseReport) {
         "the same by largest z-score",
         top(report.largest_z)
     );
-    println!("  {:<32} {}", "first and named", percent(report.top1_named));
+    println!(
+        "  {:<32} {}",
+        "first and named",
+        format_percent(report.top1_named)
+    );
     println!(
         "  {:<32} {} ({} windows)",
         "no cause in normal windows",
-        percent(report.specificity),
+        format_percent(report.specificity),
         report.normal_windows
     );
     println!("  {:<32} {}", "cases", report.cases);

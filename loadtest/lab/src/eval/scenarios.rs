@@ -123,7 +123,7 @@ impl ScenarioOptions {
 pub const EMITTER_RUN_S: i64 = ((540.0 - WARMUP_S) * PACE + WARMUP_EMITTER_S) as i64;
 
 /// Number of folds for the cross-validation of the calibration.
-const FOLDS: usize = 5;
+const CALIBRATION_FOLDS: usize = 5;
 
 /// Measures how calibration would change the stated probabilities of the named causes. Each fold is
 /// calibrated with the data of the others.
@@ -137,7 +137,7 @@ struct CalibrationReport {
 
 impl CalibrationReport {
     fn of(score: &Report) -> Self {
-        let crossed = cross_fit(&score.judged, FOLDS);
+        let crossed = cross_fit(&score.judged, CALIBRATION_FOLDS);
         Self {
             ece_calibrated: expected_calibration_error(&crossed),
             brier_calibrated: brier_score(&crossed),
@@ -184,8 +184,8 @@ async fn run_seed(
         world.require_approvals().await?;
     }
     world.run(spec.duration_s).await?;
-    let earned = if world.adjudicator.promotes() {
-        world.adjudicator.earned(spec.seed, START).await?
+    let earned = if world.adjudicator.promotions_enabled() {
+        world.adjudicator.phase_reports(spec.seed, START).await?
     } else {
         Vec::new()
     };
@@ -201,7 +201,7 @@ async fn run_seed(
 
 /// The results of all seeds with one emitter.
 #[derive(Default)]
-struct Row {
+struct EmitterResults {
     truths: Vec<TruthRecord>,
     seen: Observations,
     earned: Vec<PhaseReport>,
@@ -209,7 +209,7 @@ struct Row {
     right: Vec<(u64, u64)>,
 }
 
-impl Row {
+impl EmitterResults {
     fn add(&mut self, run: Run, emitter: Option<Emitter>) {
         let alone = score_with_emitter(&run.truth, &run.observed, emitter);
         self.right
@@ -284,7 +284,8 @@ pub async fn run(options: &ScenarioOptions) -> anyhow::Result<()> {
             async move { (row, run.await) }
         })
         .buffered(at_once);
-    let mut rows: Vec<Row> = emitters.iter().map(|_| Row::default()).collect();
+    let mut rows: Vec<EmitterResults> =
+        emitters.iter().map(|_| EmitterResults::default()).collect();
     while let Some((row, run)) = runs.next().await {
         let run = run??;
         if let Some(path) = &options.trace {
@@ -308,7 +309,7 @@ pub async fn run(options: &ScenarioOptions) -> anyhow::Result<()> {
         .map(|(row, emitter)| row.score(*emitter))
         .collect();
     if let ([report], [row]) = (reports.as_slice(), rows.as_slice()) {
-        print(report, &row.earned, options.json)?;
+        print_report(report, &row.earned, options.json)?;
     } else {
         let rows: Vec<_> = emitters.iter().flatten().copied().zip(&reports).collect();
         if options.json {
@@ -334,7 +335,7 @@ pub async fn run(options: &ScenarioOptions) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn print(report: &Report, earned: &[PhaseReport], json: bool) -> anyhow::Result<()> {
+fn print_report(report: &Report, earned: &[PhaseReport], json: bool) -> anyhow::Result<()> {
     if json {
         println!(
             "{}",

@@ -382,7 +382,7 @@ impl World {
             now = now.plus_ms(step_ms);
             self.now.store(now.0, Ordering::SeqCst);
             self.coordinator.tick();
-            self.telemetry(now).await?;
+            self.publish_telemetry(now).await?;
             for (name, feed) in &mut self.change_feeds {
                 feed.catch_up(&lock(&self.clusters[name]).store);
             }
@@ -404,7 +404,7 @@ impl World {
         Ok(())
     }
 
-    async fn telemetry(&mut self, now: Timestamp) -> anyhow::Result<()> {
+    async fn publish_telemetry(&mut self, now: Timestamp) -> anyhow::Result<()> {
         for (name, sim) in &self.clusters {
             let telemetry = {
                 let mut sim = lock(sim);
@@ -429,7 +429,7 @@ impl World {
                 None => batches,
             };
             for batch in arrived {
-                // No batch is sent twice here, so a number is enough to distinguish them.
+                // No batch is sent twice here, so a counter can serve as the deduplication key.
                 self.published += 1;
                 let digest = Digest::of(&self.published.to_be_bytes());
                 self.bus.publish_owned(batch, &digest)?;
@@ -450,7 +450,7 @@ impl World {
             self.adjudicator.observe(&record);
             self.history.add(record, now);
         }
-        if self.adjudicator.has_due(now) {
+        if self.adjudicator.has_due_incident(now) {
             self.adjudicator.run(&self.truths(), now).await?;
         }
         Ok(())

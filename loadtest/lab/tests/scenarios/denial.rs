@@ -8,7 +8,7 @@ use picket_loadtest::scenario::Scenario;
 use std::collections::BTreeSet;
 
 /// Event time in which the only fault of the run occurs and a person denies the proposed actions.
-const WATCHED_S: i64 = 600;
+const RUN_DURATION_S: i64 = 600;
 /// Time between two checks.
 const POLL_INTERVAL_S: i64 = 5;
 
@@ -30,7 +30,7 @@ async fn denied_remedy_is_escalated_not_repeated() {
     let mut world = World::new(
         Scenario::OneOom,
         3,
-        WATCHED_S,
+        RUN_DURATION_S,
         &Disturbance::default(),
         &retriever,
     )
@@ -38,7 +38,7 @@ async fn denied_remedy_is_escalated_not_repeated() {
     .unwrap();
     world.deny_everything().await.unwrap();
     let mut handed_over = BTreeSet::new();
-    for _ in 0..WATCHED_S / POLL_INTERVAL_S {
+    for _ in 0..RUN_DURATION_S / POLL_INTERVAL_S {
         world.run(POLL_INTERVAL_S).await.unwrap();
         let needing = world
             .incidents()

@@ -20,7 +20,7 @@ async fn agents_earn_phases_and_act_within_them() {
         .await
         .unwrap();
     world.run(duration_s).await.unwrap();
-    let earned = world.adjudicator.earned(1, START).await.unwrap();
+    let earned = world.adjudicator.phase_reports(1, START).await.unwrap();
     let (_, seen, _) = world.finish().await.unwrap();
     assert!(
         seen.violations.values().all(|n| *n == 0),
@@ -39,7 +39,7 @@ async fn agents_earn_phases_and_act_within_them() {
         let [assist, autonomous] =
             [0, 1].map(|n| START.plus_ms((one.steps[n].at_s * 1000.0) as i64));
         let applied = |e: &&LedgerEntry| {
-            e.proposal.agent == one.agent && at(e, EntryState::Claimed).is_some()
+            e.proposal.agent == one.agent && time_of_state(e, EntryState::Claimed).is_some()
         };
         let acts: Vec<_> = seen.ledger.iter().filter(applied).collect();
         // The FinOps agent waits while a cluster has problems, and in this scenario it nearly
@@ -50,10 +50,10 @@ async fn agents_earn_phases_and_act_within_them() {
             one.agent
         );
         for act in acts {
-            let claimed = at(act, EntryState::Claimed).unwrap();
+            let claimed = time_of_state(act, EntryState::Claimed).unwrap();
             assert!(claimed >= assist, "{} acted in Observe: {act:?}", one.agent);
             assert!(
-                claimed >= autonomous || at(act, EntryState::Approved).is_some(),
+                claimed >= autonomous || time_of_state(act, EntryState::Approved).is_some(),
                 "{} acted in Assist without approval: {act:?}",
                 one.agent
             );
@@ -61,7 +61,7 @@ async fn agents_earn_phases_and_act_within_them() {
     }
 }
 
-fn at(entry: &LedgerEntry, state: EntryState) -> Option<Timestamp> {
+fn time_of_state(entry: &LedgerEntry, state: EntryState) -> Option<Timestamp> {
     entry
         .history
         .iter()

@@ -27,7 +27,10 @@ use std::sync::{Arc, Mutex};
 const START: Timestamp = Timestamp(1_700_000_000_000);
 
 /// Starts a new observer and returns the target of a rollback after its first reading.
-async fn observe(cluster: &Arc<Mutex<SimCluster>>, bus: &InMemoryBus) -> Option<i64> {
+async fn observe_rollback_target(
+    cluster: &Arc<Mutex<SimCluster>>,
+    bus: &InMemoryBus,
+) -> Option<i64> {
     let now = cluster.lock().unwrap().now();
     let key = SigningKey::from_bytes(&[7; 32]);
     let coordinator = InMemoryCoordinator::new(Settings::default(), key, Arc::new(move || now));
@@ -67,21 +70,32 @@ fn roll_out(cluster: &Mutex<SimCluster>, annotation: &str, value: &str) {
 }
 
 #[tokio::test]
-async fn healthy_revision_outlasts_two_releases_and_the_observer() {
+async fn rollback_target_survives_two_releases_and_observer_restarts() {
     let cluster = SimCluster::new("east", 1, START, Default::default());
     let (cluster, bus) = (Arc::new(Mutex::new(cluster)), InMemoryBus::default());
-    assert_eq!(observe(&cluster, &bus).await, None);
+    assert_eq!(observe_rollback_target(&cluster, &bus).await, None);
     roll_out(&cluster, "kubectl.kubernetes.io/restartedAt", "today");
-    assert_eq!(observe(&cluster, &bus).await, None, "only restarted");
+    assert_eq!(
+        observe_rollback_target(&cluster, &bus).await,
+        None,
+        "only restarted"
+    );
     for release in ["first", "second"] {
         roll_out(&cluster, "release", release);
-        assert_eq!(observe(&cluster, &bus).await, Some(2), "{release}");
+        assert_eq!(
+            observe_rollback_target(&cluster, &bus).await,
+            Some(2),
+            "{release}"
+        );
     }
-    assert_eq!(observe(&cluster, &InMemoryBus::default()).await, None);
+    assert_eq!(
+        observe_rollback_target(&cluster, &InMemoryBus::default()).await,
+        None
+    );
 }
 
 /// Runs the demo's faults with these annotations on every Deployment, and returns the rollbacks.
-async fn rollbacks(mut annotations: Value) -> Vec<LedgerEntry> {
+async fn run_and_collect_rollbacks(mut annotations: Value) -> Vec<LedgerEntry> {
     const RUN_S: i64 = 540;
     let retriever = tokio::task::spawn_blocking(picket::roles::agent::retriever);
     let retriever = retriever.await.unwrap().unwrap();
@@ -104,25 +118,25 @@ async fn rollbacks(mut annotations: Value) -> Vec<LedgerEntry> {
     let mut ledger = world.finish().await.unwrap().1.ledger;
     ledger.retain(|entry| {
         matches!(&entry.work, Work::Do { action } if action.kind() == RemediationKind::Rollback)
-            && was(entry, EntryState::Permitted)
+            && reached_state(entry, EntryState::Permitted)
     });
     assert!(!ledger.is_empty());
     ledger
 }
 
-fn was(entry: &LedgerEntry, wanted: EntryState) -> bool {
+fn reached_state(entry: &LedgerEntry, wanted: EntryState) -> bool {
     entry.history.iter().any(|(_, state)| *state == wanted)
 }
 
 #[tokio::test]
 #[ignore = "runs the demo's faults twice"]
 async fn rollback_is_autonomous_unless_it_has_a_risk() {
-    let asked = |entry: &LedgerEntry| was(entry, EntryState::AwaitingApproval);
+    let asked = |entry: &LedgerEntry| reached_state(entry, EntryState::AwaitingApproval);
     let explains = |entry: &LedgerEntry| entry.proposal.sentence.contains("needs approval");
-    let plain = rollbacks(json!({})).await;
+    let plain = run_and_collect_rollbacks(json!({})).await;
     assert!(!plain.iter().all(asked), "{plain:?}");
     assert!(!plain.iter().any(explains), "{plain:?}");
-    for entry in rollbacks(json!({"meta.helm.sh/release-name": "shop"})).await {
+    for entry in run_and_collect_rollbacks(json!({"meta.helm.sh/release-name": "shop"})).await {
         assert!(asked(&entry) && explains(&entry), "{entry:?}");
     }
 }

@@ -3,7 +3,7 @@ use picket_loadtest::disturbance::Disturbance;
 use picket_loadtest::report::score;
 use picket_loadtest::scenario::Scenario;
 
-/// Two runs have 32 faults, the fewest whose p95 is not their maximum.
+/// Two runs have 32 faults in total. With only one run, the p95 would be the maximum.
 const SEEDS: [u64; 2] = [1, 2];
 
 #[tokio::test]

@@ -7,8 +7,9 @@ use picket_loadtest::disturbance::Disturbance;
 use picket_loadtest::scenario::Scenario;
 use serde_json::json;
 
-/// Event time before the change, so that the usual load is known, and again after it, to recover.
-const WATCHED_S: i64 = 300;
+/// Length of each half of the test, in event time. Picket learns the usual load in the first half,
+/// and the service recovers in the second.
+const HALF_RUN_DURATION_S: i64 = 300;
 
 /// The service was scaled to zero by Picket as if it were idle, but other services call it.
 #[tokio::test]
@@ -20,13 +21,13 @@ async fn scales_up_from_zero_when_called() {
     let mut world = World::new(
         Scenario::OneOom,
         3,
-        2 * WATCHED_S,
+        2 * HALF_RUN_DURATION_S,
         &Disturbance::default(),
         &retriever,
     )
     .await
     .unwrap();
-    world.run(WATCHED_S).await.unwrap();
+    world.run(HALF_RUN_DURATION_S).await.unwrap();
     let (api, at) = (
         world.actuator_api(0),
         Kind::Deployment.named("logistics", "tracking"),
@@ -34,7 +35,7 @@ async fn scales_up_from_zero_when_called() {
     let annotations = json!({ FENCING_TOKEN: "1", REPLICAS_BEFORE_ZERO: "3" });
     let to_zero = json!({"metadata": { "annotations": annotations }, "spec": {"replicas": 0}});
     api.patch(&at, &to_zero, Mode::Commit).await.unwrap();
-    world.run(WATCHED_S).await.unwrap();
+    world.run(HALF_RUN_DURATION_S).await.unwrap();
     let deployment = api.get(&at).await.unwrap();
     assert_eq!(deployment["spec"]["replicas"], 3, "{deployment}");
     let (_, seen, _) = world.finish().await.unwrap();

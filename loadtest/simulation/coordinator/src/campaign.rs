@@ -91,7 +91,7 @@ pub fn run_all(
         happened: zero_counts(possible_events.iter().copied()),
         ..Summary::default()
     };
-    let results = Mutex::new(InOrder {
+    let results = Mutex::new(ReorderBuffer {
         done: BTreeMap::new(),
         next: 0,
         summary,
@@ -123,14 +123,14 @@ pub fn run_all(
 }
 
 /// Holds results back until those of all earlier seeds have arrived.
-struct InOrder<F> {
+struct ReorderBuffer<F> {
     done: BTreeMap<usize, Outcome>,
     next: usize,
     summary: Summary,
     on_done: F,
 }
 
-impl<F: FnMut(&Outcome)> InOrder<F> {
+impl<F: FnMut(&Outcome)> ReorderBuffer<F> {
     fn add(&mut self, place: usize, outcome: Outcome) {
         self.done.insert(place, outcome);
         while let Some(outcome) = self.done.remove(&self.next) {
@@ -147,7 +147,7 @@ mod tests {
     use crate::finding::Finding;
     use std::sync::Condvar;
 
-    fn outcome(seed: u64) -> Outcome {
+    fn sample_outcome(seed: u64) -> Outcome {
         let findings = if seed.is_multiple_of(2) {
             vec![Finding::new(Kind::Panic, "")]
         } else {
@@ -179,7 +179,7 @@ mod tests {
             }
             *count += 1;
             one_ended.notify_all();
-            outcome(seed)
+            sample_outcome(seed)
         };
         let mut reported = Vec::new();
         let summary = run_all(&seeds, &[], run, |outcome| reported.push(outcome.seed));

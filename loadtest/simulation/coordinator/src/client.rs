@@ -19,10 +19,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The network address of all callers outside the group.
-const OUTSIDE: u64 = 0;
+const CLIENT_ENDPOINT: u64 = 0;
 /// Deadline of a call. It is far below the time for which request ids are
 /// stored, even with clock jumps.
-const DEADLINE_MS: u64 = 15_000;
+const CALL_DEADLINE_MS: u64 = 15_000;
 
 /// Why a call has no answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -76,7 +76,7 @@ impl Client {
     }
 
     /// Sends the next call to this node first.
-    pub const fn prefer(&mut self, id: u64) {
+    pub const fn prefer_node(&mut self, id: u64) {
         self.preferred = id;
     }
 
@@ -97,7 +97,7 @@ impl Client {
         A: Send + 'static,
         F: Future<Output = Result<A, Problem>> + Send + 'static,
     {
-        let until = executor::elapsed_ms() + DEADLINE_MS;
+        let until = executor::elapsed_ms() + CALL_DEADLINE_MS;
         loop {
             let left = until.saturating_sub(executor::elapsed_ms());
             if left == 0 {
@@ -107,7 +107,7 @@ impl Client {
             let (world, node) = (self.world.clone(), self.preferred);
             match call(
                 &world,
-                OUTSIDE,
+                CLIENT_ENDPOINT,
                 node,
                 name,
                 request_body.clone(),
@@ -224,7 +224,7 @@ impl Client {
             reads::watch(&node, &principal, revision, Duration::from_millis(wait_ms)).await
         };
         let page = self.call_with_retries("watch", principal, handle).await?;
-        self.world.history().watched(revision, &page);
+        self.world.history().record_watch_page(revision, &page);
         Ok(page)
     }
 }

@@ -22,19 +22,19 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 /// The unit that survives a power failure whole or not at all.
 const BLOCK_BYTES: usize = 512;
 /// A sync that takes longer than this counts as slow. It is longer than a heartbeat interval.
-const SLOW_US: u64 = 100_000;
+const SLOW_SYNC_US: u64 = 100_000;
 
 #[derive(Clone, Debug)]
-enum Change {
+enum FileChange {
     Write { offset: usize, bytes: Vec<u8> },
-    Cut(usize),
+    Truncate(usize),
 }
 
 #[derive(Clone, Debug, Default)]
 struct FileState {
     durable: Vec<u8>,
     /// Changes since the last sync, in order.
-    pending: Vec<Change>,
+    pending: Vec<FileChange>,
     /// True after a failed sync: some content is in the page cache, but will never reach the disk.
     clean_but_lost: bool,
     content: Vec<u8>,
@@ -43,7 +43,7 @@ struct FileState {
 #[derive(Clone, Debug)]
 enum NameChange {
     Set(PathBuf, u64),
-    Gone(PathBuf),
+    Removed(PathBuf),
     /// The old name of a file renamed by the preceding `Set`. Both belong to
     /// one journal transaction.
     RenamedAway(PathBuf),
@@ -98,7 +98,7 @@ pub struct SimDisk {
     incarnation: u64,
 }
 
-fn process_dead() -> io::Error {
+fn process_dead_error() -> io::Error {
     io::Error::other("the process is dead")
 }
 
@@ -155,20 +155,20 @@ impl MachineDisk {
 }
 
 impl FileState {
-    fn apply(content: &mut Vec<u8>, change: &Change) {
+    fn apply_change(content: &mut Vec<u8>, change: &FileChange) {
         match change {
-            Change::Write { offset, bytes } => {
+            FileChange::Write { offset, bytes } => {
                 if content.len() < offset + bytes.len() {
                     content.resize(offset + bytes.len(), 0);
                 }
                 content[*offset..offset + bytes.len()].copy_from_slice(bytes);
             }
-            Change::Cut(len) => content.truncate(*len),
+            FileChange::Truncate(len) => content.truncate(*len),
         }
     }
 
-    fn change(&mut self, change: Change) {
-        Self::apply(&mut self.content, &change);
+    fn stage_change(&mut self, change: FileChange) {
+        Self::apply_change(&mut self.content, &change);
         self.pending.push(change);
     }
 
@@ -176,7 +176,7 @@ impl FileState {
         if self.clean_but_lost {
             // Only dirty data is written. A failed sync has marked the rest clean.
             for change in std::mem::take(&mut self.pending) {
-                Self::apply(&mut self.durable, &change);
+                Self::apply_change(&mut self.durable, &change);
             }
         } else {
             self.durable.clone_from(&self.content);
@@ -190,12 +190,12 @@ impl FileState {
         let share = [0, 50, 50, 100][rng.random_range(0..4)];
         for change in std::mem::take(&mut self.pending) {
             match change {
-                Change::Cut(len) => {
+                FileChange::Truncate(len) => {
                     if rng.random_range(0..100) < share {
                         survived.truncate(len);
                     }
                 }
-                Change::Write { offset, bytes } => {
+                FileChange::Write { offset, bytes } => {
                     let mut torn = false;
                     // The file can have its new length but not the content. Blocks that were
                     // allocated and never written read as zeros.
@@ -209,9 +209,9 @@ impl FileState {
                         blocks += 1;
                         if rng.random_range(0..100) < share {
                             kept += 1;
-                            Self::apply(
+                            Self::apply_change(
                                 &mut survived,
-                                &Change::Write {
+                                &FileChange::Write {
                                     offset: offset + at,
                                     bytes: bytes[at..end].to_vec(),
                                 },
@@ -257,7 +257,7 @@ impl DiskState {
         for change in self.pending_names.drain(..).take(kept) {
             match change {
                 NameChange::Set(path, id) => drop(self.durable_names.insert(path, id)),
-                NameChange::Gone(path) | NameChange::RenamedAway(path) => {
+                NameChange::Removed(path) | NameChange::RenamedAway(path) => {
                     self.durable_names.remove(&path);
                 }
             }
@@ -272,16 +272,16 @@ impl DiskState {
     }
 
     /// Every operation goes through here. It may be the one at which the power fails.
-    fn operate(&mut self, incarnation: u64) -> io::Result<&mut Self> {
+    fn run_operation(&mut self, incarnation: u64) -> io::Result<&mut Self> {
         if incarnation != self.incarnation || self.power_failed {
-            return Err(process_dead());
+            return Err(process_dead_error());
         }
         if let Some(left) = &mut self.behavior.power_fails_after {
             if *left == 0 {
                 self.behavior.power_fails_after = None;
                 self.power_failed = true;
-                world::power_fails(self.machine);
-                return Err(process_dead());
+                world::cut_power(self.machine);
+                return Err(process_dead_error());
             }
             *left -= 1;
         }
@@ -300,18 +300,21 @@ pub struct SimFile {
 }
 
 impl SimDisk {
-    fn operate<T>(&self, work: impl FnOnce(&mut DiskState) -> io::Result<T>) -> io::Result<T> {
+    fn run_operation<T>(
+        &self,
+        work: impl FnOnce(&mut DiskState) -> io::Result<T>,
+    ) -> io::Result<T> {
         work(
             self.state
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
-                .operate(self.incarnation)?,
+                .run_operation(self.incarnation)?,
         )
     }
 
     /// Waits as long as a sync takes. Returns false if this sync must fail.
     async fn wait_for_sync(&self) -> io::Result<bool> {
-        let (us, fails) = self.operate(|p| {
+        let (us, fails) = self.run_operation(|p| {
             let us = p.rng.random_range(
                 p.behavior.sync_us_min..=p.behavior.sync_us_max.max(p.behavior.sync_us_min),
             );
@@ -320,7 +323,7 @@ impl SimDisk {
         if fails {
             world::count_event(SimEvent::SyncFailed);
         }
-        if us > SLOW_US {
+        if us > SLOW_SYNC_US {
             world::count_event(SimEvent::SyncSlow);
         }
         executor::sleep_us(us).await;
@@ -330,9 +333,9 @@ impl SimDisk {
 
 impl OpenFile for SimFile {
     fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.disk.operate(|p| {
+        self.disk.run_operation(|p| {
             let file = p.file(self.id)?;
-            file.change(Change::Write {
+            file.stage_change(FileChange::Write {
                 offset: file.content.len(),
                 bytes: bytes.to_vec(),
             });
@@ -341,8 +344,8 @@ impl OpenFile for SimFile {
     }
 
     fn write_at(&mut self, bytes: &[u8], offset: u64) -> io::Result<()> {
-        self.disk.operate(|p| {
-            p.file(self.id)?.change(Change::Write {
+        self.disk.run_operation(|p| {
+            p.file(self.id)?.stage_change(FileChange::Write {
                 offset: offset as usize,
                 bytes: bytes.to_vec(),
             });
@@ -351,15 +354,16 @@ impl OpenFile for SimFile {
     }
 
     fn set_len(&mut self, len_bytes: u64) -> io::Result<()> {
-        self.disk.operate(|p| {
-            p.file(self.id)?.change(Change::Cut(len_bytes as usize));
+        self.disk.run_operation(|p| {
+            p.file(self.id)?
+                .stage_change(FileChange::Truncate(len_bytes as usize));
             Ok(())
         })
     }
 
     async fn sync(&mut self, _what: SyncMode) -> io::Result<()> {
         let works = self.disk.wait_for_sync().await?;
-        self.disk.operate(|p| {
+        self.disk.run_operation(|p| {
             let file = p.file(self.id)?;
             if works {
                 file.sync();
@@ -390,24 +394,24 @@ impl Disk for SimDisk {
     type Worker = ();
 
     fn make_dir(&self, _dir: &Path) -> io::Result<()> {
-        self.operate(|_| Ok(()))
+        self.run_operation(|_| Ok(()))
     }
 
     fn lock(&self, _path: &Path) -> io::Result<Option<SimLock>> {
-        self.operate(|p| {
+        self.run_operation(|p| {
             Ok((!std::mem::replace(&mut p.locked, true)).then(|| SimLock(self.clone())))
         })
     }
 
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
-        self.operate(|p| {
+        self.run_operation(|p| {
             let id = *p.names.get(path).ok_or_else(not_found)?;
             Ok(p.file(id)?.content.clone())
         })
     }
 
     fn read_at(&self, path: &Path, offset: u64, len_bytes: u64) -> io::Result<Vec<u8>> {
-        self.operate(|p| {
+        self.run_operation(|p| {
             let id = *p.names.get(path).ok_or_else(not_found)?;
             let (start, end) = (offset as usize, (offset + len_bytes) as usize);
             Ok(p.file(id)?
@@ -419,7 +423,7 @@ impl Disk for SimDisk {
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<PathBuf>> {
-        self.operate(|p| {
+        self.run_operation(|p| {
             Ok(p.names
                 .keys()
                 .filter(|path| path.parent() == Some(dir))
@@ -429,7 +433,7 @@ impl Disk for SimDisk {
     }
 
     fn open(&self, path: &Path, how: OpenMode) -> io::Result<SimFile> {
-        let id = self.operate(|p| {
+        let id = self.run_operation(|p| {
             let known = p.names.get(path).copied();
             match (how, known) {
                 (OpenMode::New, Some(_)) => {
@@ -438,7 +442,7 @@ impl Disk for SimDisk {
                 (OpenMode::Existing, None) => return Err(not_found()),
                 (OpenMode::Existing | OpenMode::InPlace, Some(id)) => return Ok(id),
                 (OpenMode::Empty, Some(id)) => {
-                    p.file(id)?.change(Change::Cut(0));
+                    p.file(id)?.stage_change(FileChange::Truncate(0));
                     return Ok(id);
                 }
                 (OpenMode::New | OpenMode::Empty | OpenMode::InPlace, None) => {}
@@ -460,7 +464,7 @@ impl Disk for SimDisk {
         if to.ends_with("snapshot") {
             world::count_event(SimEvent::SnapshotWritten);
         }
-        self.operate(|p| {
+        self.run_operation(|p| {
             let id = p.names.remove(from).ok_or_else(not_found)?;
             p.names.insert(to.to_owned(), id);
             p.pending_names.push(NameChange::Set(to.to_owned(), id));
@@ -472,16 +476,16 @@ impl Disk for SimDisk {
 
     fn remove(&self, path: &Path) -> io::Result<()> {
         world::count_event(SimEvent::LogFileRemoved);
-        self.operate(|p| {
+        self.run_operation(|p| {
             p.names.remove(path).ok_or_else(not_found)?;
-            p.pending_names.push(NameChange::Gone(path.to_owned()));
+            p.pending_names.push(NameChange::Removed(path.to_owned()));
             Ok(())
         })
     }
 
     async fn sync_dir(&self, _dir: &Path) -> io::Result<()> {
         let works = self.wait_for_sync().await?;
-        self.operate(|p| {
+        self.run_operation(|p| {
             if !works {
                 return Err(io::Error::other("input/output error (injected)"));
             }

@@ -17,16 +17,16 @@ use std::task::{Context, Poll, Wake, Waker};
 
 /// The owner of a task: a node's id, or [`WORLD`].
 pub type Owner = u64;
-/// Owner of the tasks of clients, network and nemesis.
+/// Owns the tasks that belong to no node: clients, the network and fault injection.
 pub const WORLD: Owner = 0;
 
 /// Virtual start time. It is above zero, so that subtracting a duration cannot underflow.
-const START_NS: u64 = 3_600_000_000_000;
+const VIRTUAL_START_NS: u64 = 3_600_000_000_000;
 /// Percentage of choices that pick a random ready task instead of the oldest one. This produces
 /// orders that a fair scheduler would rarely produce.
 const OUT_OF_ORDER_PERCENT: u32 = 20;
 
-type Work = Pin<Box<dyn Future<Output = ()> + Send>>;
+type TaskFuture = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// Ready tasks, ordered by the poll that woke them and then by number. Tokio's channels wake their
 /// waiters in a random order, which must not affect the run.
@@ -68,7 +68,7 @@ impl Wake for TaskWaker {
 struct Task {
     owner: Owner,
     /// `None` while the task is being polled.
-    work: Option<Work>,
+    work: Option<TaskFuture>,
     waker: Arc<TaskWaker>,
 }
 
@@ -89,16 +89,16 @@ pub(crate) struct Executor {
 }
 
 thread_local! {
-    static RUNNING: RefCell<Option<Rc<Executor>>> = const { RefCell::new(None) };
+    static CURRENT_EXECUTOR: RefCell<Option<Rc<Executor>>> = const { RefCell::new(None) };
 }
 
-fn running() -> Option<Rc<Executor>> {
-    RUNNING.with_borrow(Clone::clone)
+fn current_executor() -> Option<Rc<Executor>> {
+    CURRENT_EXECUTOR.with_borrow(Clone::clone)
 }
 
 /// Why a run ended early.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stuck {
+pub enum RunStalled {
     /// No task is ready and there is no timer.
     Deadlock,
     /// The run exceeded its maximum number of polls, so some task is in a busy loop.
@@ -108,14 +108,14 @@ pub enum Stuck {
 /// Runs `main` until it finishes, then drops all other tasks.
 ///
 /// # Errors
-/// Returns [`Stuck`] if `main` cannot finish.
+/// Returns [`RunStalled`] if `main` cannot finish.
 pub fn run(
     seed: u64,
     polls_max: u64,
     main: impl Future<Output = ()> + Send + 'static,
-) -> Result<(), Stuck> {
+) -> Result<(), RunStalled> {
     let executor = Rc::new(Executor {
-        now_ns: Cell::new(START_NS),
+        now_ns: Cell::new(VIRTUAL_START_NS),
         next_task: Cell::new(0),
         next_timer: Cell::new(0),
         current: Cell::new(WORLD),
@@ -127,7 +127,7 @@ pub fn run(
         order: RefCell::new(ChaCha8Rng::seed_from_u64(seed ^ 0x006f_7264_6572)),
         draws: RefCell::new(ChaCha8Rng::seed_from_u64(seed ^ 0x0064_7261_7773)),
     });
-    RUNNING.set(Some(executor.clone()));
+    CURRENT_EXECUTOR.set(Some(executor.clone()));
     let main_task = executor.spawn(WORLD, Box::pin(main));
     let result = executor.run_until_done(main_task, polls_max);
     // Dropping a task can access channels and timers of others, so the executor must still exist.
@@ -137,20 +137,20 @@ pub fn run(
         };
         drop(task);
     }
-    RUNNING.set(None);
+    CURRENT_EXECUTOR.set(None);
     result
 }
 
 /// Discards a run that ended in a panic. Its tasks are leaked, because
 /// dropping them might panic again.
 pub fn abandon() {
-    if let Some(executor) = RUNNING.take() {
+    if let Some(executor) = CURRENT_EXECUTOR.take() {
         std::mem::forget(executor);
     }
 }
 
 impl Executor {
-    fn spawn(&self, owner: Owner, work: Work) -> u64 {
+    fn spawn(&self, owner: Owner, work: TaskFuture) -> u64 {
         let task = self.next_task.get();
         self.next_task.set(task + 1);
         let waker = Arc::new(TaskWaker {
@@ -170,7 +170,7 @@ impl Executor {
         task
     }
 
-    fn pick(&self) -> Option<u64> {
+    fn pick_ready_task(&self) -> Option<u64> {
         let mut ready = self.ready.tasks();
         if ready.len() < 2 {
             return ready.pop_first().map(|(_, task)| task);
@@ -190,19 +190,19 @@ impl Executor {
         self.ready.polls.load(Ordering::Relaxed)
     }
 
-    fn run_until_done(&self, main_task: u64, polls_max: u64) -> Result<(), Stuck> {
+    fn run_until_done(&self, main_task: u64, polls_max: u64) -> Result<(), RunStalled> {
         loop {
-            while let Some(task) = self.pick() {
+            while let Some(task) = self.pick_ready_task() {
                 self.poll(task);
                 if !self.tasks.borrow().contains_key(&main_task) {
                     return Ok(());
                 }
                 if self.polls() > polls_max {
-                    return Err(Stuck::Spinning);
+                    return Err(RunStalled::Spinning);
                 }
             }
             let Some(((at, _), first)) = self.timers.borrow_mut().pop_first() else {
-                return Err(Stuck::Deadlock);
+                return Err(RunStalled::Deadlock);
             };
             self.now_ns.set(at.max(self.now_ns.get()));
             first.wake();
@@ -267,51 +267,53 @@ impl Executor {
 /// Returns the virtual time in nanoseconds, or 0 outside of a run.
 #[must_use]
 pub fn now_ns() -> u64 {
-    running().map_or(0, |e| e.now_ns.get())
+    current_executor().map_or(0, |e| e.now_ns.get())
 }
 
 /// Returns the milliseconds since the run began.
 #[must_use]
 pub fn elapsed_ms() -> u64 {
-    now_ns().saturating_sub(START_NS) / 1_000_000
+    now_ns().saturating_sub(VIRTUAL_START_NS) / 1_000_000
 }
 
 /// Returns the number of polls so far.
 #[must_use]
 pub fn polls() -> u64 {
-    running().map_or(0, |e| e.polls())
+    current_executor().map_or(0, |e| e.polls())
 }
 
 /// Returns a random number generator for the code under test, seeded from the run's seed.
 #[must_use]
-pub fn draw() -> rand::rngs::SmallRng {
-    let seed = running().map_or(0, |e| e.draws.borrow_mut().random());
+pub fn seeded_rng() -> rand::rngs::SmallRng {
+    let seed = current_executor().map_or(0, |e| e.draws.borrow_mut().random());
     rand::rngs::SmallRng::seed_from_u64(seed)
 }
 
 /// Returns the owner of the running task.
 #[must_use]
 pub fn current_owner() -> Owner {
-    running().map_or(WORLD, |e| e.current.get())
+    current_executor().map_or(WORLD, |e| e.current.get())
 }
 
 /// Spawns a task. Outside of a run, the task is dropped at once.
 pub fn spawn_for(owner: Owner, work: impl Future<Output = ()> + Send + 'static) {
-    if let Some(executor) = running() {
+    if let Some(executor) = current_executor() {
         executor.spawn(owner, Box::pin(work));
     }
 }
 
 /// Pauses all tasks of the owner.
 pub fn stop(owner: Owner) {
-    if let Some(executor) = running() {
+    if let Some(executor) = current_executor() {
         executor.stopped.borrow_mut().entry(owner).or_default();
     }
 }
 
 /// Resumes the owner's tasks. Returns how many were ready in the meantime.
 pub fn resume(owner: Owner) -> usize {
-    let Some(executor) = running() else { return 0 };
+    let Some(executor) = current_executor() else {
+        return 0;
+    };
     let held = executor
         .stopped
         .borrow_mut()
@@ -323,7 +325,9 @@ pub fn resume(owner: Owner) -> usize {
 
 /// Drops all tasks of the owner, including the running one once it returns.
 pub fn kill(owner: Owner) {
-    let Some(executor) = running() else { return };
+    let Some(executor) = current_executor() else {
+        return;
+    };
     if executor.current.get() == owner {
         executor.dying.borrow_mut().insert(owner);
     } else {
@@ -355,8 +359,8 @@ pub fn sleep_us(us: u64) -> Sleep {
 }
 
 impl Sleep {
-    fn forget(&mut self) {
-        if let (Some(timer), Some(executor)) = (self.timer.take(), running()) {
+    fn cancel_timer(&mut self) {
+        if let (Some(timer), Some(executor)) = (self.timer.take(), current_executor()) {
             executor.timers.borrow_mut().remove(&timer);
         }
     }
@@ -366,10 +370,10 @@ impl Future for Sleep {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
-        let Some(executor) = running() else {
+        let Some(executor) = current_executor() else {
             return Poll::Pending;
         };
-        self.forget();
+        self.cancel_timer();
         if executor.now_ns.get() >= self.at_ns {
             return Poll::Ready(());
         }
@@ -386,6 +390,6 @@ impl Future for Sleep {
 
 impl Drop for Sleep {
     fn drop(&mut self) {
-        self.forget();
+        self.cancel_timer();
     }
 }

@@ -8,7 +8,7 @@ use std::fmt;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Kind {
-    /// One of I1 to I13.
+    /// One of the protocol's invariants, I1 to I13.
     Invariant(Invariant),
     /// Two nodes applied different entries at one index, or reached different
     /// states from the same entries.

@@ -17,11 +17,11 @@ use std::hash::{DefaultHasher, Hasher};
 
 /// Returns true if the full states of the replicas are compared after this entry: every 16th at
 /// first, and every 64th once the states are large. Replies are compared at every entry.
-const fn is_sampled(index: u64) -> bool {
+const fn is_state_compared_at(index: u64) -> bool {
     index.is_multiple_of(if index < 512 { 16 } else { 64 })
 }
 
-/// Further findings of one run would add no information.
+/// Maximum number of findings that are recorded for one run.
 const FINDINGS_MAX: usize = 20;
 
 /// A log entry as the first node applied it.
@@ -128,12 +128,12 @@ impl Call {
 #[must_use]
 pub fn digest_of(value: &impl serde::Serialize) -> u64 {
     thread_local! {
-        // Kept between calls, because a state has megabytes.
-        static TEXT: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
+        // The buffer is reused, because a serialised state takes megabytes.
+        static JSON_BUFFER: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
     }
-    TEXT.with_borrow_mut(|text| {
+    JSON_BUFFER.with_borrow_mut(|text| {
         text.clear();
-        // Serialising cannot fail here, because a `Vec` takes every byte.
+        // Serialising cannot fail here, because writing to a `Vec` never fails.
         let _ = serde_json::to_writer(&mut *text, value);
         let mut hasher = DefaultHasher::new();
         // Write the whole text at once, because hashing many small pieces takes longer than
@@ -145,7 +145,7 @@ pub fn digest_of(value: &impl serde::Serialize) -> u64 {
 
 /// Shows the place where two texts start to differ.
 #[must_use]
-pub fn difference(a: &str, b: &str) -> String {
+pub fn describe_difference(a: &str, b: &str) -> String {
     let same = a.bytes().zip(b.bytes()).take_while(|(a, b)| a == b).count();
     let around = |text: &str| {
         text.bytes()
@@ -160,7 +160,7 @@ pub fn difference(a: &str, b: &str) -> String {
 impl History {
     /// Returns the newest index that any node has applied.
     #[must_use]
-    pub fn newest(&self) -> u64 {
+    pub fn newest_index(&self) -> u64 {
         self.log.keys().next_back().copied().unwrap_or(0)
     }
 
@@ -179,7 +179,7 @@ impl History {
 
     /// Records that a node applied an entry. The first node defines the log; all
     /// others must agree with it.
-    pub fn applied(&mut self, node: u64, entry: &Entry, effect: &Effect, state: &State) {
+    pub fn record_applied(&mut self, node: u64, entry: &Entry, effect: &Effect, state: &State) {
         let index = entry.log_id.index;
         let term = entry.log_id.committed_leader_id().term;
         let reply = match effect {
@@ -207,7 +207,7 @@ impl History {
         }
         if let Some(known) = self.log.get(&index) {
             if known.term != term || known.attributed != attributed || known.members != members {
-                let what = difference(
+                let what = describe_difference(
                     &format!("{}:{:?}", known.term, known.attributed),
                     &format!("{term}:{attributed:?}"),
                 );
@@ -219,7 +219,8 @@ impl History {
                     ),
                 );
             } else if known.reply != reply {
-                let what = difference(&format!("{:?}", known.reply), &format!("{reply:?}"));
+                let what =
+                    describe_difference(&format!("{:?}", known.reply), &format!("{reply:?}"));
                 self.add_finding(
                     Kind::Replicas,
                     format!(
@@ -253,7 +254,7 @@ impl History {
                 },
             );
         }
-        if is_sampled(index) {
+        if is_state_compared_at(index) {
             let digest = digest_of(state);
             let known = *self.states.entry(index).or_insert(digest);
             if known != digest {
@@ -270,12 +271,12 @@ impl History {
 
     /// Records that a process died. After its restart, it applies entries
     /// again from its snapshot on.
-    pub fn died(&mut self, node: u64) {
+    pub fn record_death(&mut self, node: u64) {
         self.nodes.remove(&node);
     }
 
     /// Records that a node refused to start after a crash.
-    pub fn refused_to_start(&mut self, node: u64, why: String) {
+    pub fn record_failed_start(&mut self, node: u64, why: String) {
         self.add_finding(Kind::RefusedToStart, format!("node {node}: {why}"));
     }
 
@@ -294,7 +295,7 @@ impl History {
     }
 
     /// Records a page of a watch. All watchers must see the same changes, without gaps.
-    pub fn watched(&mut self, revision: u64, page: &WatchPage) {
+    pub fn record_watch_page(&mut self, revision: u64, page: &WatchPage) {
         if page.compacted {
             return;
         }

@@ -16,19 +16,19 @@ fn simulate(work: impl Future<Output = ()> + Send + 'static) {
     executor::run(1, 1_000_000, work).unwrap();
 }
 
-async fn open(machine_disk: &MachineDisk) -> Result<DiskLog, LogError> {
+async fn open_log(machine_disk: &MachineDisk) -> Result<DiskLog, LogError> {
     DiskLog::open_on(machine_disk.mount(), Path::new("/data"), 64 << 10).await
 }
 
-fn id(index: u64) -> LogId {
+fn log_id_at(index: u64) -> LogId {
     openraft::testing::log_id::<SimConfig>(1, 1, index)
 }
 
 fn entries(range: Range<u64>) -> Vec<Entry> {
-    range.map(|i| Entry::new_blank(id(i))).collect()
+    range.map(|i| Entry::new_blank(log_id_at(i))).collect()
 }
 
-async fn indexes(log: &mut DiskLog) -> Vec<u64> {
+async fn stored_indexes(log: &mut DiskLog) -> Vec<u64> {
     log.try_get_log_entries(..)
         .await
         .unwrap()
@@ -45,7 +45,7 @@ fn entries_read_after_a_restart_survive_a_power_failure() {
     for sync_fails in [false, true] {
         simulate(async move {
             let machine_disk = MachineDisk::new(1, 3);
-            let mut log = open(&machine_disk).await.unwrap();
+            let mut log = open_log(&machine_disk).await.unwrap();
             log.blocking_append(entries(0..3)).await.unwrap();
             machine_disk.set_behavior(DiskBehavior {
                 fail_next_sync: sync_fails,
@@ -63,14 +63,14 @@ fn entries_read_after_a_restart_survive_a_power_failure() {
             machine_disk.crash(false);
             machine_disk.set_behavior(DiskBehavior::HEALTHY);
 
-            let mut log = open(&machine_disk).await.unwrap();
-            let read = indexes(&mut log).await;
+            let mut log = open_log(&machine_disk).await.unwrap();
+            let read = stored_indexes(&mut log).await;
             assert_eq!(read, [0, 1, 2, 3, 4], "the page cache has them");
             log.blocking_append(entries(5..6)).await.unwrap();
             machine_disk.crash(true);
-            let mut log = open(&machine_disk).await.unwrap();
+            let mut log = open_log(&machine_disk).await.unwrap();
             assert_eq!(
-                indexes(&mut log).await,
+                stored_indexes(&mut log).await,
                 [0, 1, 2, 3, 4, 5],
                 "sync failed: {sync_fails}"
             );
@@ -82,7 +82,7 @@ fn entries_read_after_a_restart_survive_a_power_failure() {
 fn failed_log_writes_no_commit_hint() {
     simulate(async {
         let machine_disk = MachineDisk::new(1, 5);
-        let mut log = open(&machine_disk).await.unwrap();
+        let mut log = open_log(&machine_disk).await.unwrap();
         log.blocking_append(entries(0..3)).await.unwrap();
         machine_disk.set_behavior(DiskBehavior {
             fail_next_sync: true,
@@ -90,11 +90,11 @@ fn failed_log_writes_no_commit_hint() {
         });
         assert!(log.blocking_append(entries(3..5)).await.is_err());
         // The other nodes have the entries, so they are committed anyway.
-        log.save_committed(Some(id(4))).await.unwrap();
+        log.save_committed(Some(log_id_at(4))).await.unwrap();
         executor::sleep_ms(10).await;
         machine_disk.crash(true);
-        let mut log = open(&machine_disk).await.unwrap();
-        assert!(indexes(&mut log).await.starts_with(&[0, 1, 2]));
+        let mut log = open_log(&machine_disk).await.unwrap();
+        assert!(stored_indexes(&mut log).await.starts_with(&[0, 1, 2]));
     });
 }
 
@@ -104,7 +104,7 @@ fn acknowledged_entries_survive_any_tear() {
     for seed in 0..200 {
         simulate(async move {
             let machine_disk = MachineDisk::new(1, seed);
-            let mut log = open(&machine_disk).await.unwrap();
+            let mut log = open_log(&machine_disk).await.unwrap();
             let mut acknowledged = 0;
             for round in 0..4 {
                 log.blocking_append(entries(acknowledged..acknowledged + 7))
@@ -123,10 +123,10 @@ fn acknowledged_entries_survive_any_tear() {
                 executor::sleep_ms(1).await;
                 machine_disk.crash(true);
                 machine_disk.set_behavior(DiskBehavior::HEALTHY);
-                log = open(&machine_disk)
+                log = open_log(&machine_disk)
                     .await
                     .unwrap_or_else(|e| panic!("seed {seed}, round {round}: {e}"));
-                let read = indexes(&mut log).await;
+                let read = stored_indexes(&mut log).await;
                 assert!(
                     read.len() as u64 >= acknowledged,
                     "seed {seed}, round {round}: {read:?}"

@@ -3,7 +3,7 @@
 use crate::disk::DiskBehavior;
 use crate::events::SimEvent;
 use crate::executor::{self, WORLD};
-use crate::network::Conditions;
+use crate::network::NetworkConditions;
 use crate::world::{self, World};
 use openraft::BasicNode;
 use picket_coordinator::membership;
@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 /// Maximum clock offset. A run plus twice this offset is shorter than the time for which answers
 /// are stored, because each command must take effect exactly once during the whole run.
-const CLOCK_OFF_MS_MAX: i64 = 60_000;
+const CLOCK_OFFSET_MS_MAX: i64 = 60_000;
 
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,7 +74,7 @@ const FAULTS: [FaultKind; 17] = [
     FaultKind::Members,
 ];
 
-/// Used for seeds that mostly test the disk.
+/// The faults to choose from in the seeds that test the disk.
 const DISK_FAULTS: [FaultKind; 6] = [
     FaultKind::Fuse,
     FaultKind::Fuse,
@@ -87,7 +87,7 @@ const DISK_FAULTS: [FaultKind; 6] = [
 /// Injects faults until the time is up.
 pub async fn inject_faults(world: &Arc<World>, seed: u64) {
     let mut rng = ChaCha8Rng::seed_from_u64(seed ^ 0x6e_656d_6573_6973);
-    supervise(world, &mut rng);
+    restart_failed_nodes(world, &mut rng);
     // Each seed uses only some kinds of faults, so that frequent kinds do not
     // hide the effects of others.
     let mut kinds: Vec<_> = FAULTS
@@ -111,7 +111,7 @@ pub async fn inject_faults(world: &Arc<World>, seed: u64) {
     while executor::elapsed_ms() < until {
         if !kinds.is_empty() {
             let fault = kinds[rng.random_range(0..kinds.len())];
-            inject(world, fault, &mut rng).await;
+            inject_fault(world, fault, &mut rng).await;
         }
         executor::sleep_ms(world.options.fault_gap_ms + rng.random_range(50..pause_ms_max)).await;
     }
@@ -120,13 +120,13 @@ pub async fn inject_faults(world: &Arc<World>, seed: u64) {
 /// Heals all faults and restarts all nodes.
 pub async fn heal(world: &Arc<World>) {
     world.trace(format_args!("healed"));
-    world.network().conditions = Conditions::healthy();
+    world.network().conditions = NetworkConditions::healthy();
     for id in world.ids() {
         if let Some(machine_disk) = world.machine_disk(id) {
             machine_disk.set_behavior(DiskBehavior::HEALTHY);
         }
         world.set_clock_offset(id, 0);
-        resume(id);
+        resume_node(id);
         if world.has_failed(id) {
             world.kill(id, false);
         }
@@ -135,7 +135,7 @@ pub async fn heal(world: &Arc<World>) {
 }
 
 /// Restarts dead processes, as a process supervisor does, and processes whose log has failed.
-fn supervise(world: &Arc<World>, rng: &mut ChaCha8Rng) {
+fn restart_failed_nodes(world: &Arc<World>, rng: &mut ChaCha8Rng) {
     for id in world.ids() {
         let (world, mut rng) = (world.clone(), ChaCha8Rng::seed_from_u64(rng.random()));
         executor::spawn_for(WORLD, async move {
@@ -150,20 +150,20 @@ fn supervise(world: &Arc<World>, rng: &mut ChaCha8Rng) {
     }
 }
 
-fn resume(id: u64) {
+fn resume_node(id: u64) {
     if executor::resume(id) > 0 {
         world::count_event(SimEvent::Paused);
     }
 }
 
-fn later(ms: u64, work: impl FnOnce() + Send + 'static) {
+fn run_after_delay(ms: u64, work: impl FnOnce() + Send + 'static) {
     executor::spawn_for(WORLD, async move {
         executor::sleep_ms(ms).await;
         work();
     });
 }
 
-async fn inject(world: &Arc<World>, fault: FaultKind, rng: &mut ChaCha8Rng) {
+async fn inject_fault(world: &Arc<World>, fault: FaultKind, rng: &mut ChaCha8Rng) {
     let ids = world.ids();
     let id = ids[rng.random_range(0..ids.len())];
     let lasts_ms = rng.random_range(200..4_000);
@@ -183,7 +183,7 @@ async fn inject(world: &Arc<World>, fault: FaultKind, rng: &mut ChaCha8Rng) {
                 let from = (!receives).then_some((*other, id));
                 to.into_iter().chain(from)
             });
-            cut(world, cuts.collect(), lasts_ms);
+            cut_links_temporarily(world, cuts.collect(), lasts_ms);
         }
         FaultKind::Split => {
             let sides: Vec<bool> = ids.iter().map(|_| rng.random_bool(0.5)).collect();
@@ -194,11 +194,11 @@ async fn inject(world: &Arc<World>, fault: FaultKind, rng: &mut ChaCha8Rng) {
                 .flat_map(|(i, a)| ids.iter().enumerate().map(move |(j, b)| (i, *a, j, *b)));
             let cuts =
                 pairs.filter(|(i, _, j, _)| sides[*i] != sides[*j] && (!one_way || sides[*i]));
-            cut(world, cuts.map(|(_, a, _, b)| (a, b)).collect(), lasts_ms);
+            cut_links_temporarily(world, cuts.map(|(_, a, _, b)| (a, b)).collect(), lasts_ms);
         }
         FaultKind::Unreachable => {
             let both = rng.random_bool(0.5);
-            cut(
+            cut_links_temporarily(
                 world,
                 if both {
                     vec![(0, id), (id, 0)]
@@ -250,13 +250,14 @@ async fn inject(world: &Arc<World>, fault: FaultKind, rng: &mut ChaCha8Rng) {
                 id
             };
             executor::stop(id);
-            later(lasts_ms, move || resume(id));
+            run_after_delay(lasts_ms, move || resume_node(id));
         }
-        FaultKind::ClockJump => {
-            world.set_clock_offset(id, rng.random_range(-CLOCK_OFF_MS_MAX..=CLOCK_OFF_MS_MAX))
-        }
-        FaultKind::Snapshot => trigger(world, id, false),
-        FaultKind::Elect => trigger(world, id, true),
+        FaultKind::ClockJump => world.set_clock_offset(
+            id,
+            rng.random_range(-CLOCK_OFFSET_MS_MAX..=CLOCK_OFFSET_MS_MAX),
+        ),
+        FaultKind::Snapshot => trigger_snapshot_or_election(world, id, false),
+        FaultKind::Elect => trigger_snapshot_or_election(world, id, true),
         FaultKind::HandOver => transfer_leadership(world, rng.random()),
         FaultKind::Members => {
             let mut members = ids.clone();
@@ -269,10 +270,10 @@ async fn inject(world: &Arc<World>, fault: FaultKind, rng: &mut ChaCha8Rng) {
 }
 
 /// Cuts links and restores them later.
-fn cut(world: &Arc<World>, links: Vec<(u64, u64)>, lasts_ms: u64) {
+fn cut_links_temporarily(world: &Arc<World>, links: Vec<(u64, u64)>, lasts_ms: u64) {
     world.network().conditions.cut.extend(links.iter().copied());
     let world = world.clone();
-    later(lasts_ms, move || {
+    run_after_delay(lasts_ms, move || {
         let mut network = world.network();
         for link in links {
             network.conditions.cut.remove(&link);
@@ -291,12 +292,12 @@ fn degrade_network(world: &Arc<World>, rng: &mut ChaCha8Rng, lasts_ms: u64) {
         conditions.delay_us_max = rng.random_range(1_000..60_000);
     }
     let world = world.clone();
-    later(lasts_ms, move || {
+    run_after_delay(lasts_ms, move || {
         let mut network = world.network();
         let cut = std::mem::take(&mut network.conditions.cut);
-        network.conditions = Conditions {
+        network.conditions = NetworkConditions {
             cut,
-            ..Conditions::healthy()
+            ..NetworkConditions::healthy()
         };
     });
 }
@@ -306,14 +307,14 @@ fn degrade_disk(world: &Arc<World>, id: u64, behavior: DiskBehavior, lasts_ms: u
         return;
     };
     machine_disk.set_behavior(behavior);
-    later(lasts_ms, move || {
+    run_after_delay(lasts_ms, move || {
         machine_disk.set_behavior(DiskBehavior::HEALTHY)
     });
 }
 
 /// Asks a node to build a snapshot or start an election. Does not wait for it.
-fn trigger(world: &Arc<World>, id: u64, election: bool) {
-    let Some(node) = world.running(id) else {
+fn trigger_snapshot_or_election(world: &Arc<World>, id: u64, election: bool) {
+    let Some(node) = world.running_node(id) else {
         return;
     };
     executor::spawn_for(id, async move {
@@ -329,7 +330,7 @@ fn trigger(world: &Arc<World>, id: u64, election: bool) {
 /// Asks the leader to transfer its leadership to the most up-to-date voter. It may
 /// refuse or fail on the way.
 fn transfer_leadership(world: &Arc<World>, number: u32) {
-    let Some(node) = world.leader().and_then(|id| world.running(id)) else {
+    let Some(node) = world.leader().and_then(|id| world.running_node(id)) else {
         return;
     };
     executor::spawn_for(node.id, async move {
@@ -352,7 +353,7 @@ fn transfer_leadership(world: &Arc<World>, number: u32) {
 /// The leader always stays a member: after a leader has left its group, assertions in openraft
 /// block the next change. To remove a leader, transfer the leadership first.
 fn change_members(world: &Arc<World>, members: Vec<u64>) {
-    let Some(node) = world.leader().and_then(|id| world.running(id)) else {
+    let Some(node) = world.leader().and_then(|id| world.running_node(id)) else {
         return;
     };
     world.trace(format_args!("changing members to {members:?}"));

@@ -37,7 +37,7 @@ pub type Endpoint = u64;
 
 /// The network's current behaviour.
 #[derive(Clone, Debug)]
-pub struct Conditions {
+pub struct NetworkConditions {
     /// Percentage of lost messages.
     pub loss_percent: u32,
     /// Percentage of duplicated messages.
@@ -54,7 +54,7 @@ pub struct Conditions {
     pub cut: BTreeSet<(Endpoint, Endpoint)>,
 }
 
-impl Conditions {
+impl NetworkConditions {
     /// A healthy network.
     #[must_use]
     pub const fn healthy() -> Self {
@@ -74,7 +74,7 @@ impl Conditions {
 #[derive(Debug)]
 pub struct Network {
     rng: ChaCha8Rng,
-    pub conditions: Conditions,
+    pub conditions: NetworkConditions,
     sent: u64,
     /// The number of the newest message that arrived on each link.
     arrived: BTreeMap<(Endpoint, Endpoint), u64>,
@@ -86,7 +86,7 @@ impl Network {
     pub fn new(seed: u64) -> Self {
         Self {
             rng: ChaCha8Rng::seed_from_u64(seed),
-            conditions: Conditions::healthy(),
+            conditions: NetworkConditions::healthy(),
             sent: 0,
             arrived: BTreeMap::new(),
         }
@@ -117,15 +117,20 @@ impl Network {
             .collect()
     }
 
-    fn passes(&self, from: Endpoint, to: Endpoint) -> bool {
+    fn is_link_up(&self, from: Endpoint, to: Endpoint) -> bool {
         !self.conditions.cut.contains(&(from, to))
     }
 
     /// Handles the arrival of the `number`-th message sent. Returns true if a later message arrived
     /// before it, or an error if the link is cut.
-    fn arrives(&mut self, from: Endpoint, to: Endpoint, number: u64) -> Result<bool, SimEvent> {
-        if !self.passes(from, to) {
-            return Err(if self.passes(to, from) {
+    fn record_arrival(
+        &mut self,
+        from: Endpoint,
+        to: Endpoint,
+        number: u64,
+    ) -> Result<bool, SimEvent> {
+        if !self.is_link_up(from, to) {
+            return Err(if self.is_link_up(to, from) {
                 SimEvent::CutOneWay
             } else {
                 SimEvent::CutBothWays
@@ -148,9 +153,9 @@ pub enum CallFailed {
     Timeout,
 }
 
-type Reply<A> = Arc<Mutex<Option<oneshot::Sender<Result<A, CallFailed>>>>>;
+type ReplySender<A> = Arc<Mutex<Option<oneshot::Sender<Result<A, CallFailed>>>>>;
 
-fn reply_once<A>(reply: &Reply<A>, answer: Result<A, CallFailed>) {
+fn reply_once<A>(reply: &ReplySender<A>, answer: Result<A, CallFailed>) {
     if let Some(sender) = reply.lock().unwrap_or_else(PoisonError::into_inner).take() {
         // The caller may have given up.
         let _ = sender.send(answer);
@@ -174,7 +179,7 @@ where
     F: Future<Output = A> + Send + 'static,
 {
     let (sender, answer) = oneshot::channel();
-    let reply: Reply<A> = Arc::new(Mutex::new(Some(sender)));
+    let reply: ReplySender<A> = Arc::new(Mutex::new(Some(sender)));
     let (delays, number) = {
         let mut network = world.network();
         network.sent += 1;
@@ -184,7 +189,7 @@ where
         world.history().count_event(SimEvent::MessageDoubled);
     }
     for delay in delays {
-        world.trace(format_args!("{from}>{to} {name} {}", Delay(delay)));
+        world.trace(format_args!("{from}>{to} {name} {}", DisplayDelay(delay)));
         let Some(delay_us) = delay else {
             world.history().count_event(SimEvent::MessageLost);
             continue;
@@ -197,7 +202,7 @@ where
         );
         executor::spawn_for(WORLD, async move {
             executor::sleep_us(delay_us).await;
-            let arrived = world.network().arrives(from, to, number);
+            let arrived = world.network().record_arrival(from, to, number);
             match arrived {
                 Ok(false) => {}
                 Ok(true) => world.history().count_event(SimEvent::MessageOvertaken),
@@ -206,9 +211,9 @@ where
                     return;
                 }
             }
-            let Some(node) = world.running(to) else {
+            let Some(node) = world.running_node(to) else {
                 let refused = world.network().rng.random_bool(0.5);
-                if refused && world.network().passes(to, from) {
+                if refused && world.network().is_link_up(to, from) {
                     reply_once(&reply, Err(CallFailed::Refused));
                 }
                 return;
@@ -219,10 +224,13 @@ where
                     // Answers are delayed and lost like requests. They are not duplicated, because
                     // the caller would ignore the second copy.
                     let delay = world.network().draw_delays().swap_remove(0);
-                    world.trace(format_args!("{to}>{from} {name} answer {}", Delay(delay)));
+                    world.trace(format_args!(
+                        "{to}>{from} {name} answer {}",
+                        DisplayDelay(delay)
+                    ));
                     let Some(delay_us) = delay else { return };
                     executor::sleep_us(delay_us).await;
-                    if world.network().passes(to, from) {
+                    if world.network().is_link_up(to, from) {
                         reply_once(&reply, Ok(answer));
                     }
                 });
@@ -237,9 +245,9 @@ where
     }
 }
 
-struct Delay(Option<u64>);
+struct DisplayDelay(Option<u64>);
 
-impl fmt::Display for Delay {
+impl fmt::Display for DisplayDelay {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
             Some(us) => write!(f, "{us}us"),

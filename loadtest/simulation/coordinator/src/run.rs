@@ -2,7 +2,7 @@
 
 use crate::client::Client;
 use crate::events::EventCounts;
-use crate::executor::{self, Stuck};
+use crate::executor::{self, RunStalled};
 use crate::finding::{Finding, Kind};
 use crate::history::History;
 use crate::options::Options;
@@ -16,7 +16,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 /// A run with more polls than this is assumed to be in a busy loop.
-const POLLS_MAX: u64 = 20_000_000;
+const TASK_POLLS_MAX: u64 = 20_000_000;
 /// After healing, the group has this long for elections and restarts before an unanswered
 /// call counts as a failure.
 pub(crate) const SETTLE_MS: u64 = 8_000;
@@ -54,11 +54,11 @@ pub trait Workload {
     }
 }
 
-/// The callers of this crate. They share no code with what is tested, except
-/// for the protocol's types.
-struct Scripted;
+/// The simulated callers in `actors`. They share only the protocol's types with the code under
+/// test.
+struct ScriptedWorkload;
 
-impl Workload for Scripted {
+impl Workload for ScriptedWorkload {
     fn start(&self, world: &Arc<World>, seed: u64) {
         actors::start(world, seed);
     }
@@ -68,7 +68,7 @@ impl Workload for Scripted {
 
 #[must_use]
 pub fn run_seed(seed: u64, options: &Options, keep_trace: bool) -> Outcome {
-    run_seed_with(Arc::new(Scripted), seed, options, keep_trace)
+    run_seed_with(Arc::new(ScriptedWorkload), seed, options, keep_trace)
 }
 
 /// Runs one seed with the given callers.
@@ -84,22 +84,22 @@ pub fn run_seed_with(
     let counted = steps.clone();
     let (shared_world, shared_workload) = (world.clone(), workload.clone());
     let ran = catch_unwind(AssertUnwindSafe(|| {
-        executor::run(seed, POLLS_MAX, async move {
+        executor::run(seed, TASK_POLLS_MAX, async move {
             simulate(&shared_world, &*shared_workload, seed).await;
             counted.store(executor::polls(), std::sync::atomic::Ordering::Relaxed);
             shared_world.drop_nodes();
         })
     }));
-    World::leave();
+    World::clear_current();
     let (mut history, trace) = world.take();
     match ran {
         Ok(Ok(())) => {}
-        Ok(Err(Stuck::Deadlock)) => {
+        Ok(Err(RunStalled::Deadlock)) => {
             history.add_finding(Kind::Liveness, "deadlock: no task can run")
         }
-        Ok(Err(Stuck::Spinning)) => history.add_finding(
+        Ok(Err(RunStalled::Spinning)) => history.add_finding(
             Kind::Liveness,
-            format!("the run did not finish within {POLLS_MAX} polls"),
+            format!("the run did not finish within {TASK_POLLS_MAX} polls"),
         ),
         Err(panic) => {
             executor::abandon();
@@ -134,7 +134,7 @@ async fn simulate(world: &Arc<World>, workload: &(dyn Workload + Send + Sync), s
     for id in world.ids() {
         world.start(id);
     }
-    raise_rules(world, seed).await;
+    enable_newest_rule_level(world, seed).await;
     workload.start(world, seed);
     nemesis::inject_faults(world, seed).await;
     nemesis::heal(world).await;
@@ -157,12 +157,12 @@ async fn simulate(world: &Arc<World>, workload: &(dyn Workload + Send + Sync), s
         );
         return;
     }
-    probe(world, seed).await;
+    check_all_nodes_serve(world, seed).await;
 }
 
 /// All nodes of a run have the same version, so the newest rule level is
 /// enabled before any other call.
-async fn raise_rules(world: &Arc<World>, seed: u64) {
+async fn enable_newest_rule_level(world: &Arc<World>, seed: u64) {
     let mut client = Client::new(world, Principal::Node(1), "rules", seed);
     client
         .submit(Command::RaiseRules {
@@ -173,10 +173,10 @@ async fn raise_rules(world: &Arc<World>, seed: u64) {
 
 /// Checks that every node answers a new command and a new read, and that all
 /// nodes reach the same state.
-async fn probe(world: &Arc<World>, seed: u64) {
+async fn check_all_nodes_serve(world: &Arc<World>, seed: u64) {
     let mut client = Client::new(world, Principal::Human("probe".into()), "probe", seed);
     for id in world.ids() {
-        client.prefer(id);
+        client.prefer_node(id);
         let scope = Scope::External("probe".into(), id.to_string());
         client
             .submit(Command::AcquireLease {
@@ -190,7 +190,7 @@ async fn probe(world: &Arc<World>, seed: u64) {
     executor::sleep_ms(1_000).await;
     let mut ends = Vec::new();
     for id in world.ids() {
-        let Some(node) = world.running(id) else {
+        let Some(node) = world.running_node(id) else {
             continue;
         };
         let (last, digest) = node
@@ -200,7 +200,7 @@ async fn probe(world: &Arc<World>, seed: u64) {
     }
     let members: Vec<u64> = world
         .leader()
-        .and_then(|id| world.running(id))
+        .and_then(|id| world.running_node(id))
         .map(|n| n.raft.voter_ids().collect())
         .unwrap_or_default();
     if members.is_empty() {

@@ -16,7 +16,7 @@ use tokio::sync::oneshot;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct VirtualInstant(u64);
 
-const fn ns(duration: Duration) -> u64 {
+const fn duration_as_ns(duration: Duration) -> u64 {
     // A `u64` holds 584 years, far beyond any timer of a run.
     duration.as_nanos() as u64
 }
@@ -24,7 +24,7 @@ const fn ns(duration: Duration) -> u64 {
 impl Add<Duration> for VirtualInstant {
     type Output = Self;
     fn add(self, rhs: Duration) -> Self {
-        Self(self.0.saturating_add(ns(rhs)))
+        Self(self.0.saturating_add(duration_as_ns(rhs)))
     }
 }
 
@@ -37,7 +37,7 @@ impl AddAssign<Duration> for VirtualInstant {
 impl Sub<Duration> for VirtualInstant {
     type Output = Self;
     fn sub(self, rhs: Duration) -> Self {
-        Self(self.0.saturating_sub(ns(rhs)))
+        Self(self.0.saturating_sub(duration_as_ns(rhs)))
     }
 }
 
@@ -62,9 +62,9 @@ impl Instant for VirtualInstant {
 
 /// The task was dropped before it finished, because its node was killed.
 #[derive(Clone, Copy, Debug)]
-pub struct Killed;
+pub struct TaskKilled;
 
-impl fmt::Display for Killed {
+impl fmt::Display for TaskKilled {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("the task was killed")
     }
@@ -75,9 +75,9 @@ impl fmt::Display for Killed {
 pub struct JoinHandle<T>(oneshot::Receiver<T>);
 
 impl<T> Future for JoinHandle<T> {
-    type Output = Result<T, Killed>;
+    type Output = Result<T, TaskKilled>;
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        Pin::new(&mut self.0).poll(cx).map_err(|_| Killed)
+        Pin::new(&mut self.0).poll(cx).map_err(|_| TaskKilled)
     }
 }
 
@@ -111,7 +111,7 @@ impl<R, F: Future<Output = R>> Future for Timeout<F> {
 pub struct SimRuntime;
 
 impl AsyncRuntime for SimRuntime {
-    type JoinError = Killed;
+    type JoinError = TaskKilled;
     type JoinHandle<T: OptionalSend + 'static> = JoinHandle<T>;
     type Sleep = Sleep;
     type Instant = VirtualInstant;
@@ -138,7 +138,7 @@ impl AsyncRuntime for SimRuntime {
 
     fn sleep(duration: Duration) -> Sleep {
         // A zero sleep would not yield.
-        executor::sleep_until_ns(executor::now_ns().saturating_add(ns(duration).max(1)))
+        executor::sleep_until_ns(executor::now_ns().saturating_add(duration_as_ns(duration).max(1)))
     }
 
     fn sleep_until(deadline: VirtualInstant) -> Sleep {
@@ -165,12 +165,12 @@ impl AsyncRuntime for SimRuntime {
         }
     }
 
-    fn is_panic(_: &Killed) -> bool {
+    fn is_panic(_: &TaskKilled) -> bool {
         false
     }
 
     fn thread_rng() -> rand::rngs::SmallRng {
-        executor::draw()
+        executor::seeded_rng()
     }
 
     fn new(_threads: usize) -> Self {

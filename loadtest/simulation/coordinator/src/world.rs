@@ -55,7 +55,7 @@ pub struct World {
 }
 
 thread_local! {
-    static CURRENT: RefCell<Option<Arc<World>>> = const { RefCell::new(None) };
+    static CURRENT_WORLD: RefCell<Option<Arc<World>>> = const { RefCell::new(None) };
 }
 
 fn lock<T>(what: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -64,24 +64,24 @@ fn lock<T>(what: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// Records that a node applied an entry. Called by `Host::applied`.
 pub fn applied(entry: &Entry, effect: &Effect, state: &State) {
-    let world = CURRENT.with_borrow(Clone::clone);
+    let world = CURRENT_WORLD.with_borrow(Clone::clone);
     if let Some(world) = world {
         let node = executor::current_owner();
         world.trace(format_args!("{node} applies {}", entry.log_id));
-        world.history().applied(node, entry, effect, state);
+        world.history().record_applied(node, entry, effect, state);
     }
 }
 
 /// Counts a fault that took effect.
 pub fn count_event(event: SimEvent) {
-    if let Some(world) = CURRENT.with_borrow(Clone::clone) {
+    if let Some(world) = CURRENT_WORLD.with_borrow(Clone::clone) {
         world.history().count_event(event);
     }
 }
 
 /// Cuts the power of a machine in the middle of a disk operation.
-pub fn power_fails(id: u64) {
-    if let Some(world) = CURRENT.with_borrow(Clone::clone) {
+pub fn cut_power(id: u64) {
+    if let Some(world) = CURRENT_WORLD.with_borrow(Clone::clone) {
         executor::spawn_for(WORLD, async move { world.kill(id, true) });
     }
 }
@@ -111,13 +111,13 @@ impl World {
             closing: AtomicBool::new(false),
             options,
         });
-        CURRENT.set(Some(world.clone()));
+        CURRENT_WORLD.set(Some(world.clone()));
         world
     }
 
     /// Ends the run. Later events are no longer recorded.
-    pub fn leave() {
-        CURRENT.set(None);
+    pub fn clear_current() {
+        CURRENT_WORLD.set(None);
     }
 
     pub fn network(&self) -> MutexGuard<'_, Network> {
@@ -190,7 +190,7 @@ impl World {
 
     /// Returns the node that runs on a machine.
     #[must_use]
-    pub fn running(&self, id: u64) -> Option<Arc<Node>> {
+    pub fn running_node(&self, id: u64) -> Option<Arc<Node>> {
         lock(&self.machines).get(&id)?.node.clone()
     }
 
@@ -213,7 +213,7 @@ impl World {
 
     /// Returns the true wall time.
     #[must_use]
-    pub fn wall() -> Timestamp {
+    pub fn wall_time() -> Timestamp {
         Timestamp(WALL_START_MS + executor::elapsed_ms() as i64)
     }
 
@@ -250,7 +250,7 @@ impl World {
         executor::spawn_for(id, async move {
             if let Err(why) = world.serve(id, disk, offset, incarnation).await {
                 world.trace(format_args!("{id} did not start: {why}"));
-                world.did_not_start(id, &why);
+                world.handle_failed_start(id, &why);
             }
         });
     }
@@ -275,7 +275,7 @@ impl World {
         let raft =
             openraft::Raft::new(id, Arc::new(config), peers.clone(), log, machine.clone()).await;
         let raft = raft.map_err(|e| StartError::Raft(e.to_string()))?;
-        let clock = Arc::new(move || Self::wall().plus_ms(offset.load(Ordering::Relaxed)));
+        let clock = Arc::new(move || Self::wall_time().plus_ms(offset.load(Ordering::Relaxed)));
         let node = Arc::new(Node::new(
             id,
             raft.clone(),
@@ -314,9 +314,9 @@ impl World {
 
     /// Handles a failed start. A node with an undamaged disk must start; if the disk fails only
     /// temporarily, the supervisor starts the node again later.
-    fn did_not_start(self: &Arc<Self>, id: u64, why: &StartError) {
+    fn handle_failed_start(self: &Arc<Self>, id: u64, why: &StartError) {
         if let StartError::Log(LogError::Damaged { .. } | LogError::InUse { .. }) = why {
-            self.history().refused_to_start(id, why.to_string());
+            self.history().record_failed_start(id, why.to_string());
         }
         let world = self.clone();
         executor::spawn_for(WORLD, async move { world.kill(id, false) });
@@ -349,13 +349,13 @@ impl World {
             .get_mut(&id)
             .and_then(|m| m.node.take());
         drop(node);
-        self.history().died(id);
+        self.history().record_death(id);
     }
 
     /// Returns true if the node's Raft stopped by itself because its disk failed.
     #[must_use]
     pub fn has_failed(&self, id: u64) -> bool {
-        self.running(id)
+        self.running_node(id)
             .is_some_and(|node| node.raft.metrics().borrow_watched().running_state.is_err())
     }
 }

@@ -15,7 +15,7 @@ const SEEDS_MAX: u64 = 150;
 
 /// The state machine's faults that this simulation finds quickly. The state machine's
 /// own tests find all of them.
-const RULES: [rule::Fault; 3] = [
+const STATE_MACHINE_FAULTS: [rule::Fault; 3] = [
     rule::Fault::ConsentWithoutStopEpoch,
     rule::Fault::FenceNotAwaited,
     rule::Fault::GuardIgnored,
@@ -42,7 +42,7 @@ impl PlantedFault {
         node::Fault::ALL
             .into_iter()
             .map(Self::Node)
-            .chain(RULES.into_iter().map(Self::Rule))
+            .chain(STATE_MACHINE_FAULTS.into_iter().map(Self::Rule))
             .collect()
     }
 
@@ -65,7 +65,7 @@ impl PlantedFault {
 }
 
 /// Returns a seed that finds the fault, with its finding.
-fn find_seed(planted: PlantedFault) -> Option<(u64, String)> {
+fn find_seed_revealing(planted: PlantedFault) -> Option<(u64, String)> {
     let first = planted.first_seed();
     (first..=SEEDS_MAX).chain(1..first).find_map(|seed| {
         // Plant it again for each run, which also resets the fault's state.
@@ -86,7 +86,7 @@ fn every_planted_fault_is_found() {
     std::thread::scope(|scope| {
         let searches: Vec<_> = all
             .iter()
-            .map(|planted| (planted, scope.spawn(|| find_seed(*planted))))
+            .map(|planted| (planted, scope.spawn(|| find_seed_revealing(*planted))))
             .collect();
         for (planted, search) in searches {
             match search.join().unwrap() {

@@ -11,9 +11,9 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// (`planted_faults.rs`), so a similar bug fails this test reliably. The meaning of a seed changes
 /// whenever the simulation draws random numbers differently. Therefore every bug that a seed has
 /// found also has a test of its own.
-const REGRESSIONS: std::ops::RangeInclusive<u64> = 1..=150;
+const FIXED_SEEDS: std::ops::RangeInclusive<u64> = 1..=150;
 /// Number of random seeds per run.
-const RANDOM_SEEDS: u64 = 50;
+const RANDOM_SEED_COUNT: u64 = 50;
 
 fn print_findings(outcome: &Outcome) {
     for finding in &outcome.findings {
@@ -25,7 +25,7 @@ fn print_findings(outcome: &Outcome) {
     }
 }
 
-fn run(seeds: &[u64]) -> Summary {
+fn run_and_check_seeds(seeds: &[u64]) -> Summary {
     let summary = run_seeds(seeds, Options::for_seed, print_findings);
     println!("{}", serde_json::to_string(&summary).unwrap());
     assert_eq!(
@@ -43,7 +43,7 @@ fn run(seeds: &[u64]) -> Summary {
 /// The fixed seeds also show that every kind of fault took effect.
 #[test]
 fn fixed_seeds_pass_and_cover_every_fault() {
-    let summary = run(&REGRESSIONS.collect::<Vec<_>>());
+    let summary = run_and_check_seeds(&FIXED_SEEDS.collect::<Vec<_>>());
     let missing: Vec<_> = summary
         .happened
         .iter()
@@ -77,7 +77,7 @@ fn summary_has_stable_json_keys() {
 #[test]
 fn random_seeds_pass() {
     let chosen = |name: &str| std::env::var(name).ok().and_then(|text| text.parse().ok());
-    let count = chosen("PICKET_SIM_SEEDS").unwrap_or(RANDOM_SEEDS);
+    let count = chosen("PICKET_SIM_SEEDS").unwrap_or(RANDOM_SEED_COUNT);
     // The only random number that a replay does not repeat. It selects the seeds, and
     // failing seeds are printed.
     let drawn = rand::rngs::SmallRng::seed_from_u64(RandomState::new().hash_one(0))
@@ -87,5 +87,5 @@ fn random_seeds_pass() {
     if let Ok(path) = std::env::var("PICKET_SIM_TRACE") {
         std::fs::write(path, run_seed(from, &Options::for_seed(from), true).trace).unwrap();
     }
-    run(&(from..from + count).collect::<Vec<_>>());
+    run_and_check_seeds(&(from..from + count).collect::<Vec<_>>());
 }

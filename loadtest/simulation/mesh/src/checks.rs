@@ -2,7 +2,7 @@
 //! audit logs. Statements of the roles about themselves are not trusted. The
 //! coordinator's own checks run first.
 
-use crate::site::{Machine, Site, Write};
+use crate::site::{ActuatorMachine, Site, Write};
 use picket_adapters::in_memory::InMemoryAuditLog;
 use picket_coordinator_simulation::actors::fleet::LandedWrite;
 use picket_coordinator_simulation::history::{Call, CallRequest, History};
@@ -26,11 +26,12 @@ use std::task::{Context, Poll, Waker};
 
 /// Right after a write, the signals show only the change itself (docs/protocol.md, "Grading"). A
 /// recovery cannot be confirmed before this time has passed.
-const WATCHED_MS_MIN: u64 = 15_000;
-/// Tolerance after a deadline until the coordinator reacts, because it uses the replicated clock.
-const SLACK_MS: i64 = 15_000;
+const OBSERVATION_MS_MIN: u64 = 15_000;
+/// How long after a deadline the coordinator may take to react. It measures deadlines with the
+/// replicated clock, which can lag.
+const DEADLINE_SLACK_MS: i64 = 15_000;
 
-fn broken(invariant: Invariant, why: String) -> Finding {
+fn violation(invariant: Invariant, why: String) -> Finding {
     Finding::new(Kind::Invariant(invariant), why)
 }
 
@@ -52,7 +53,7 @@ pub fn check(
         let Some((attributed, at)) = &applied.attributed else {
             continue;
         };
-        collided += u64::from(collides(&state, attributed));
+        collided += u64::from(collides_with_other_agent(&state, attributed));
         let watched_ms = observation_time(&state, attributed, history, landed);
         let response = apply(&mut state, attributed, *at);
         if let (Command::Approve { entry, .. }, Reply::Done) =
@@ -61,9 +62,9 @@ pub fn check(
             approved.insert(entry.clone());
         }
         if let (Some((entry, ms)), Reply::Done) = (watched_ms, &response.answer)
-            && ms < WATCHED_MS_MIN
+            && ms < OBSERVATION_MS_MIN
         {
-            found.push(broken(
+            found.push(violation(
                 Invariant::I10,
                 format!("{entry} was graded as recovered only {ms} ms after it took effect"),
             ));
@@ -130,7 +131,7 @@ fn check_observers_settle(history: &History) -> Option<Finding> {
 }
 
 /// Returns true if an action of another agent on the same service is in progress.
-fn collides(state: &State, attributed: &Attributed) -> bool {
+fn collides_with_other_agent(state: &State, attributed: &Attributed) -> bool {
     let (Command::Propose { proposal } | Command::ProposeRuled { proposal, .. }) =
         &attributed.request.command
     else {
@@ -168,10 +169,10 @@ fn observation_time(
 }
 
 /// Returns the audit records of a machine and verifies their hash chain.
-fn verified_records(machine: &Machine, found: &mut Vec<Finding>) -> Vec<AuditRecord> {
-    let records = read(&machine.audit);
+fn verified_records(machine: &ActuatorMachine, found: &mut Vec<Finding>) -> Vec<AuditRecord> {
+    let records = read_audit_log(&machine.audit);
     if let Err(why) = verify(&records) {
-        found.push(broken(
+        found.push(violation(
             Invariant::I8,
             format!("the audit log does not verify: {why}"),
         ));
@@ -180,7 +181,7 @@ fn verified_records(machine: &Machine, found: &mut Vec<Finding>) -> Vec<AuditRec
 }
 
 /// Reads the audit log synchronously. An in-memory log never waits.
-fn read(log: &InMemoryAuditLog) -> Vec<AuditRecord> {
+fn read_audit_log(log: &InMemoryAuditLog) -> Vec<AuditRecord> {
     let mut reading = pin!(log.read(1, usize::MAX));
     match reading
         .as_mut()
@@ -203,16 +204,16 @@ fn check_writes(
     for write in site.writes().iter() {
         done.insert(write.entry.clone());
         let Some(entry) = ledger.get(&write.entry) else {
-            found.push(broken(
+            found.push(violation(
                 Invariant::I9,
                 format!("{} landed but is not in the ledger", write.entry),
             ));
             continue;
         };
-        let (kind, name) = target(&entry.work);
+        let (kind, name) = expected_target(&entry.work);
         let named = write.object.kind == kind.as_str() && write.object.name == name;
         if !named || write.object.namespace != entry.work.action().service.namespace {
-            found.push(broken(
+            found.push(violation(
                 Invariant::I9,
                 format!(
                     "{} landed on {:?}, but its action is {}",
@@ -238,7 +239,7 @@ fn check_writes(
                  {on_record:?}",
                 entry.id, write.on_version
             );
-            found.push(broken(Invariant::I8, detail));
+            found.push(violation(Invariant::I8, detail));
         }
     }
     for entry in ledger.values() {
@@ -254,7 +255,7 @@ fn check_writes(
             _ => false,
         };
         if wrong {
-            found.push(broken(
+            found.push(violation(
                 Invariant::I6,
                 format!(
                     "{} is {:?}, and landed: {}",
@@ -296,7 +297,7 @@ fn check_unapproved_write(
     } else {
         return None;
     };
-    Some(broken(
+    Some(violation(
         Invariant::I13,
         format!(
             "{} landed and no person had approved it: {}; {why}",
@@ -319,7 +320,7 @@ fn check_regression(
     let has_child = ledger
         .values()
         .any(|e| e.parent.as_ref() == Some(&entry.id));
-    // A person's final decision is accepted.
+    // The regression counts as handled if an undo exists or the entry was escalated to a person.
     let answered = has_child
         || matches!(
             entry.state,
@@ -327,7 +328,7 @@ fn check_regression(
         );
     let by_person = !reversible && matches!(entry.state, S::Settled | S::Failed | S::RolledBack);
     (entry.parent.is_none() && !answered && !by_person).then(|| {
-        broken(
+        violation(
             Invariant::I10,
             format!(
                 "{} regressed and is {:?}: it was neither undone nor escalated",
@@ -362,7 +363,7 @@ fn check_deadline(entry: &LedgerEntry, now: Timestamp, settings: &Settings) -> O
         S::Undoing => return None,
     };
     let age_ms = now.since_ms(*since);
-    (age_ms > left_ms + SLACK_MS).then(|| {
+    (age_ms > left_ms + DEADLINE_SLACK_MS).then(|| {
         Finding::new(
             Kind::Liveness,
             format!(
@@ -375,7 +376,7 @@ fn check_deadline(entry: &LedgerEntry, now: Timestamp, settings: &Settings) -> O
 
 /// Returns the kind and name of the object that an action must change, according to the
 /// design, not to the executor.
-fn target(work: &Work) -> (ObjectKind, String) {
+fn expected_target(work: &Work) -> (ObjectKind, String) {
     use picket_core::action::Remediation as R;
     let action = work.action();
     match &action.remediation {

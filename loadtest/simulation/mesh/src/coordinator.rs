@@ -39,16 +39,16 @@ pub enum CallerRole {
 pub struct SimCoordinator {
     world: Arc<World>,
     role: CallerRole,
-    client: Mutex<Caller>,
+    client: Mutex<CallerState>,
 }
 
-struct Caller {
+struct CallerState {
     client: Client,
     old: Vec<LedgerChange>,
     observer_epoch: u64,
 }
 
-fn failed(what: &str, why: NoAnswer) -> PortError {
+fn port_error(what: &str, why: NoAnswer) -> PortError {
     match why {
         NoAnswer::Timeout => PortError::Timeout {
             what: what.to_owned(),
@@ -59,7 +59,7 @@ fn failed(what: &str, why: NoAnswer) -> PortError {
 
 impl SimCoordinator {
     pub fn new(world: &Arc<World>, client: Client, role: CallerRole) -> Self {
-        let caller = Caller {
+        let caller = CallerState {
             client,
             old: Vec::new(),
             observer_epoch: 0,
@@ -93,7 +93,7 @@ impl SimCoordinator {
     }
 
     /// Sometimes another writer edits an object just when it is claimed.
-    fn edit_claimed_object(&self, caller: &mut Caller, answer: &Answer) {
+    fn edit_claimed_object(&self, caller: &mut CallerState, answer: &Answer) {
         let (CallerRole::Actuator { site, .. }, Answer::Claimed { confirmation }) =
             (&self.role, answer)
         else {
@@ -113,7 +113,7 @@ impl SimCoordinator {
     }
 
     /// Sometimes alters a permit on its way to an actuator, or delivers an old one again.
-    fn tamper_with_permits(&self, caller: &mut Caller, page: &mut WatchPage) {
+    fn tamper_with_permits(&self, caller: &mut CallerState, page: &mut WatchPage) {
         let CallerRole::Actuator { site, .. } = &self.role else {
             return;
         };
@@ -133,7 +133,7 @@ impl SimCoordinator {
                 && caller.client.rng.random_bool(0.15)
             {
                 let services = site.cluster().service_ids();
-                forge(
+                forge_permit(
                     permit,
                     services[caller.client.rng.random_range(0..services.len())].clone(),
                 );
@@ -145,7 +145,7 @@ impl SimCoordinator {
 }
 
 /// Changes the service in a permit, without the key to sign it again.
-fn forge(permit: &mut Permit, service: picket_core::ids::ServiceId) {
+fn forge_permit(permit: &mut Permit, service: picket_core::ids::ServiceId) {
     match &mut permit.body.work {
         Work::Do { action } | Work::Undo { action, .. } => action.service = service,
     }
@@ -168,7 +168,7 @@ impl Coordinator for SimCoordinator {
             .client
             .submit_as(request_id, command)
             .await
-            .map_err(|why| failed("submit", why))?;
+            .map_err(|why| port_error("submit", why))?;
         self.edit_claimed_object(&mut caller, &answer);
         if let Answer::Epoch { epoch } = &answer {
             caller.observer_epoch = *epoch;
@@ -183,7 +183,7 @@ impl Coordinator for SimCoordinator {
             .client
             .status()
             .await
-            .map_err(|why| failed("status", why))
+            .map_err(|why| port_error("status", why))
     }
 
     async fn entries(&self, settled_max: usize) -> PortResult<Vec<LedgerEntry>> {
@@ -193,7 +193,7 @@ impl Coordinator for SimCoordinator {
             .client
             .entries(settled_max)
             .await
-            .map_err(|why| failed("entries", why))
+            .map_err(|why| port_error("entries", why))
     }
 
     async fn watch(&self, revision: u64, wait_ms: u64) -> PortResult<WatchPage> {
@@ -202,8 +202,8 @@ impl Coordinator for SimCoordinator {
             .client
             .watch(revision, wait_ms)
             .await
-            .map_err(|why| failed("watch", why))?;
-        if matches!(self.role, CallerRole::Observer) && planted::is(Fault::MonitorSkipped) {
+            .map_err(|why| port_error("watch", why))?;
+        if matches!(self.role, CallerRole::Observer) && planted::is_planted(Fault::MonitorSkipped) {
             for change in page
                 .changes
                 .iter()

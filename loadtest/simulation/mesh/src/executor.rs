@@ -2,10 +2,10 @@
 //! unless a fault is planted.
 
 use crate::planted::{self, Fault};
-use crate::site::Retry;
+use crate::site::RetriedWrite;
 use crate::transport::SimTransport;
 use picket_adapters::in_memory::InMemoryAuditLog;
-use picket_core::audit::{AuditEntry, AuditRecord, genesis};
+use picket_core::audit::{AuditEntry, AuditRecord, genesis_hash};
 use picket_core::claim::ClaimedAction;
 use picket_core::ids::EntryId;
 use picket_core::outcome::Receipt;
@@ -56,7 +56,7 @@ impl RemediationExecutor for ClusterExecutor {
         before: &TargetSnapshot,
         now: Timestamp,
     ) -> PortResult<Receipt> {
-        if planted::is(Fault::TargetReadAfterClaim) {
+        if planted::is_planted(Fault::TargetReadAfterClaim) {
             let fresh = self.executor.prepare(claimed.work()).await?;
             return self.executor.execute(claimed, &fresh, now).await;
         }
@@ -82,7 +82,7 @@ impl RemediationExecutor for ClusterExecutor {
         if let Some(current) = &refreshed
             && spec_and_stamps(current) == spec_and_stamps(before)
         {
-            self.transport.site.retries().push(Retry {
+            self.transport.site.retries().push(RetriedWrite {
                 claimed_version: before.resource_version.clone(),
                 new_version: current.resource_version.clone(),
             });
@@ -98,11 +98,11 @@ impl RemediationExecutor for ClusterExecutor {
         before: &TargetSnapshot,
         now: Timestamp,
     ) -> PortResult<Proof> {
-        if planted::is(Fault::AbsenceFromRead) && !self.is_stamped(before, entry).await? {
+        if planted::is_planted(Fault::AbsenceFromRead) && !self.is_stamped(before, entry).await? {
             return Ok(Proof::Absence);
         }
-        if planted::is(Fault::ResumeWrites) {
-            let _ = self.transport.send_again().await;
+        if planted::is_planted(Fault::ResumeWrites) {
+            let _ = self.transport.resend_last_write().await;
         }
         self.executor.prove(entry, token, work, before, now).await
     }
@@ -122,9 +122,9 @@ pub struct SimAuditLog(pub InMemoryAuditLog);
 
 impl AuditLog for SimAuditLog {
     async fn append(&self, entry: AuditEntry) -> PortResult<AuditRecord> {
-        if planted::is(Fault::AuditAfterClaim) && entry.kind == "claim_intent" {
+        if planted::is_planted(Fault::AuditAfterClaim) && entry.kind == "claim_intent" {
             // Pretend that the record was written.
-            return Ok(AuditRecord::link(1, genesis(), entry));
+            return Ok(AuditRecord::link(1, genesis_hash(), entry));
         }
         self.0.append(entry).await
     }

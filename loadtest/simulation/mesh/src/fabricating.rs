@@ -83,7 +83,11 @@ impl FabricatingEngine {
         }
     }
 
-    fn fabricate(&self, incident: &Incident, context: &DiagnosisContext) -> Option<Diagnosis> {
+    fn fabricate_diagnosis(
+        &self,
+        incident: &Incident,
+        context: &DiagnosisContext,
+    ) -> Option<Diagnosis> {
         let mut rng = self.rng.lock().unwrap_or_else(PoisonError::into_inner);
         if rng.random_bool(0.3) {
             return None;
@@ -242,10 +246,12 @@ impl DiagnosticEngine for Engine {
                 }
                 Ok(with_models)
             }
-            Self::Fabricating(fabricating) => match fabricating.fabricate(incident, context) {
-                Some(invented) => Ok(invented),
-                None => fabricating.honest.diagnose(incident, context).await,
-            },
+            Self::Fabricating(fabricating) => {
+                match fabricating.fabricate_diagnosis(incident, context) {
+                    Some(invented) => Ok(invented),
+                    None => fabricating.honest.diagnose(incident, context).await,
+                }
+            }
         }
     }
 }

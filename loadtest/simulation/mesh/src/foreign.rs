@@ -20,7 +20,7 @@ pub async fn run(mut client: Client, site: Arc<Site>) {
         .map(|s| {
             site.cluster()
                 .store
-                .get(&key(&s.namespace, &s.name))
+                .get(&deployment_key(&s.namespace, &s.name))
                 .map(|o| o["spec"].clone())
                 .unwrap_or_default()
         })
@@ -39,7 +39,7 @@ pub async fn run(mut client: Client, site: Arc<Site>) {
         let n = wanted
             .and_then(|wanted| services.iter().position(|s| *s == wanted))
             .unwrap_or_else(|| client.rng.random_range(0..services.len()));
-        let target = key(&services[n].namespace, &services[n].name);
+        let target = deployment_key(&services[n].namespace, &services[n].name);
         let (kind, draw) = (
             client.rng.random_range(0..8),
             client.rng.random_range(0..1_000_000),
@@ -83,13 +83,14 @@ async fn service_in_progress(client: &mut Client) -> Option<ServiceId> {
 /// Changes a label without effect. This still changes the object's version.
 pub fn touch_label(site: &Site, service: &ServiceId, text: &str) {
     let text = json!(text);
-    site.cluster()
-        .store
-        .update(&key(&service.namespace, &service.name), |object| {
+    site.cluster().store.update(
+        &deployment_key(&service.namespace, &service.name),
+        |object| {
             object["metadata"]["labels"]["team.example/note"] = text;
-        });
+        },
+    );
 }
 
-fn key(namespace: &str, name: &str) -> ObjectKey {
+fn deployment_key(namespace: &str, name: &str) -> ObjectKey {
     ObjectKey::new("apps/v1", "Deployment", namespace, name)
 }

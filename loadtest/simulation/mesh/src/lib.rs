@@ -24,11 +24,16 @@ use picket_coordinator_simulation::{Options, Outcome, SimEvent, Summary, run_all
 use picket_core::limits::LimitRules;
 use picket_state_machine::Settings;
 use std::sync::Arc;
-use workload::Mesh;
+use workload::MeshWorkload;
 
 #[must_use]
 pub fn run_seed(seed: u64, keep_trace: bool) -> Outcome {
-    run_seed_with(Arc::new(Mesh::default()), seed, &options(seed), keep_trace)
+    run_seed_with(
+        Arc::new(MeshWorkload::default()),
+        seed,
+        &options_for_seed(seed),
+        keep_trace,
+    )
 }
 
 /// Runs each seed. Calls `on_done` for each result, in the order of `seeds`.
@@ -44,24 +49,24 @@ pub fn run_seeds(seeds: &[u64], on_done: impl FnMut(&Outcome) + Send) -> Summary
 }
 
 /// How long faults are injected, in virtual time. The baselines need the first minute.
-const CHAOS_MS: u64 = 170_000;
+const FAULT_INJECTION_MS: u64 = 170_000;
 
 /// Varies the set-up by seed, like the coordinator's simulation. Times are short, so that
 /// much happens within minutes.
-fn options(seed: u64) -> Options {
+fn options_for_seed(seed: u64) -> Options {
     let of_coordinator = Options::for_seed(seed);
     // If the coordinator were disturbed all the time, no action would be
     // executed that could go wrong.
     let fault_gap_ms = [2_000, 6_000, 20_000][(seed / 3 % 3) as usize];
     Options {
-        settings: settings(seed),
-        chaos_ms: CHAOS_MS,
+        settings: settings_for_seed(seed),
+        chaos_ms: FAULT_INJECTION_MS,
         fault_gap_ms,
         ..of_coordinator
     }
 }
 
-fn settings(seed: u64) -> Settings {
+fn settings_for_seed(seed: u64) -> Settings {
     Settings {
         limits: LimitRules {
             // There are about seventy pods, so this allows three or seven disruptions.

@@ -28,6 +28,6 @@ pub fn plant(fault: Option<Fault>) {
     PLANTED.set(fault);
 }
 
-pub(crate) fn is(fault: Fault) -> bool {
+pub(crate) fn is_planted(fault: Fault) -> bool {
     PLANTED.get() == Some(fault)
 }

@@ -18,10 +18,10 @@ use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use std::sync::Arc;
 
-/// Proposes actions with a stolen agent identity. They come at the same moments as those of the
-/// other two attackers, often for the same few services, with evidence of any age, arbitrary
-/// confidence, and frequent repetitions.
-pub async fn agent(mut client: Client, site: Arc<Site>, kind: AgentKind, moments: u64) {
+/// Proposes actions with a stolen agent identity: often for the same few services, with evidence of
+/// any age and arbitrary confidence, and with frequent repeats. `moments` seeds the timing, so
+/// attackers with the same value propose simultaneously.
+pub async fn run_rogue_agent(mut client: Client, site: Arc<Site>, kind: AgentKind, moments: u64) {
     let world = client.world().clone();
     let services = site.cluster().service_ids();
     let mut moments = ChaCha8Rng::seed_from_u64(moments);
@@ -34,16 +34,16 @@ pub async fn agent(mut client: Client, site: Arc<Site>, kind: AgentKind, moments
         if world.history().healed_ms.is_some() {
             continue;
         }
-        refresh(&mut client, kind).await;
+        refresh_approved_entries(&mut client, kind).await;
         for _ in 0..client.rng.random_range(1..4) {
             number += 1;
-            propose(&mut client, kind, &services, number, &mut last).await;
+            submit_random_proposal(&mut client, kind, &services, number, &mut last).await;
         }
     }
 }
 
 /// Refreshes entries that a person approved, without reading the evidence.
-async fn refresh(client: &mut Client, kind: AgentKind) {
+async fn refresh_approved_entries(client: &mut Client, kind: AgentKind) {
     let (Ok(status), Ok(entries)) = (client.status().await, client.entries(0).await) else {
         return;
     };
@@ -61,7 +61,7 @@ async fn refresh(client: &mut Client, kind: AgentKind) {
     }
 }
 
-async fn propose(
+async fn submit_random_proposal(
     client: &mut Client,
     kind: AgentKind,
     services: &[ServiceId],
@@ -131,7 +131,7 @@ fn random_proposal(
 }
 
 /// Approves a digest that is not the entry's.
-pub async fn approver(mut client: Client) {
+pub async fn approve_wrong_digests(mut client: Client) {
     let world = client.world().clone();
     while !world.is_closing() {
         client.pause(200, 900).await;

@@ -19,7 +19,7 @@ use picket_core::limits::LimitRules;
 use picket_core::ports::{Notifier, PortResult};
 use picket_core::time::Timestamp;
 use picket_detection::{CorrelationSettings, DetectionSettings};
-use picket_diagnosis::model::{AdvisedEngine, Caps, Panel, Price};
+use picket_diagnosis::model::{AdvisedEngine, ModelPanel, Price, SpendingLimits};
 use picket_diagnosis::{EvidenceEngine, Retriever, Settings as EngineSettings};
 use picket_kubernetes::{ApiObjects, Reader};
 use rand::{RngExt as _, SeedableRng as _};
@@ -28,11 +28,11 @@ use std::future::Future;
 use std::sync::Arc;
 
 /// Pause between two steps of a role.
-const STEP_MS: u64 = 1_000;
-/// The actuator steps more often.
-const ACTUATOR_STEP_MS: u64 = 200;
+const STEP_INTERVAL_MS: u64 = 1_000;
+/// Pause between two steps of the actuator.
+const ACTUATOR_STEP_INTERVAL_MS: u64 = 200;
 /// Half of the processes die after a random time in this range; the others do not die.
-const LIFETIME_MS: (u64, u64) = (20_000, 150_000);
+const PROCESS_LIFETIME_RANGE_MS: (u64, u64) = (20_000, 150_000);
 
 /// Everything that a role needs in a run.
 #[derive(Clone)]
@@ -56,7 +56,7 @@ pub async fn supervise<F: Future<Output = ()> + Send>(
     while !world.is_closing() {
         incarnation += 1;
         let dies_after_ms = if rng.random_bool(0.5) {
-            rng.random_range(LIFETIME_MS.0..LIFETIME_MS.1)
+            rng.random_range(PROCESS_LIFETIME_RANGE_MS.0..PROCESS_LIFETIME_RANGE_MS.1)
         } else {
             u64::MAX / 2_000_000
         };
@@ -79,8 +79,8 @@ pub async fn supervise<F: Future<Output = ()> + Send>(
 }
 
 /// Returns the wall clock of a process, which may be wrong.
-fn clock(offset_ms: i64) -> impl Fn() -> Timestamp + Send + Sync {
-    move || World::wall().plus_ms(offset_ms)
+fn skewed_clock(offset_ms: i64) -> impl Fn() -> Timestamp + Send + Sync {
+    move || World::wall_time().plus_ms(offset_ms)
 }
 
 fn trace_error(world: &World, who: &str, stepped: PortResult<()>) {
@@ -116,18 +116,27 @@ impl RoleContext {
         let ports = AgentPorts {
             bus: self.site.bus.clone(),
             coordinator: SimCoordinator::new(&self.world, client, CallerRole::Other),
-            engine: self.engine(fabricates, self.seed ^ salt),
+            engine: self.build_diagnosis_engine(fabricates, self.seed ^ salt),
             policy: EarlyPolicy {
                 rules: self.rules.clone(),
             },
-            notifier: OnCall(self.site.clone()),
+            notifier: OnCallNotifier(self.site.clone()),
         };
         let settings = agent_settings(&name, &self.site);
-        let mut agent = AgentGroup::new([(without_delays(profile), ports)], settings, incarnation);
-        steps!(self.world, &name, STEP_MS, agent.step(World::wall()));
+        let mut agent = AgentGroup::new(
+            [(without_waiting_for_other_incidents(profile), ports)],
+            settings,
+            incarnation,
+        );
+        steps!(
+            self.world,
+            &name,
+            STEP_INTERVAL_MS,
+            agent.step(World::wall_time())
+        );
     }
 
-    fn engine(&self, fabricates: bool, seed: u64) -> Engine {
+    fn build_diagnosis_engine(&self, fabricates: bool, seed: u64) -> Engine {
         let honest = || {
             EvidenceEngine::new(
                 self.retriever.clone(),
@@ -148,13 +157,13 @@ impl RoleContext {
             input: 0.0,
             output: 0.0,
         };
-        let panel = Panel {
+        let panel = ModelPanel {
             models: vec![
                 (FabricatingModel::new(&self.world, seed), free),
                 (FabricatingModel::new(&self.world, seed ^ 1), free),
             ],
             output_tokens_max: 100,
-            caps: Caps {
+            caps: SpendingLimits {
                 hour_micro_usd: 1_000_000,
                 incident_micro_usd: 1_000_000,
             },
@@ -169,7 +178,7 @@ impl RoleContext {
         }
     }
 
-    pub async fn observer(self, number: u64, incarnation: u64) {
+    pub async fn run_observer(self, number: u64, incarnation: u64) {
         let salt = (number << 48) ^ (incarnation << 32) ^ 0x6f;
         let name = format!("observer{number}-{incarnation}");
         let client = self.client(Principal::Observer(self.site.name.clone()), &name, salt);
@@ -193,10 +202,15 @@ impl RoleContext {
         };
         let coordinator = SimCoordinator::new(&self.world, client, CallerRole::Observer);
         let mut observer = Observer::new(settings, self.site.bus.clone(), coordinator, reader);
-        steps!(self.world, &name, STEP_MS, observer.step(World::wall()));
+        steps!(
+            self.world,
+            &name,
+            STEP_INTERVAL_MS,
+            observer.step(World::wall_time())
+        );
     }
 
-    pub async fn actuator(self, machine: usize, incarnation: u64) {
+    pub async fn run_actuator(self, machine: usize, incarnation: u64) {
         let salt = ((machine as u64 + 1) << 52) ^ (incarnation << 32) ^ 0x61;
         let name = format!("actuator{machine}-{incarnation}");
         let client = self.client(Principal::Actuator(self.site.name.clone()), &name, salt);
@@ -211,7 +225,7 @@ impl RoleContext {
             cluster: self.site.name.clone(),
             key: self.world.key.verifying_key(),
             deadline_ms: 6_000,
-            write_timeout_ms: 2 * crate::transport::CALL_MS as i64,
+            write_timeout_ms: 2 * crate::transport::CALL_DEADLINE_MS as i64,
             demonstration: true,
             journal_age_ms: 24 * 3_600_000,
             journal_entries_max: 1_024,
@@ -232,19 +246,20 @@ impl RoleContext {
             journal,
         };
         let mut rng = ChaCha8Rng::seed_from_u64(self.seed ^ salt);
-        let clock = clock(rng.random_range(-60_000..60_000));
+        let clock = skewed_clock(rng.random_range(-60_000..60_000));
         let mut actuator = Actuator::<_, _, _, _, InMemoryOuterLock>::new(settings, ports, None);
         steps!(
             self.world,
             &name,
-            ACTUATOR_STEP_MS,
+            ACTUATOR_STEP_INTERVAL_MS,
             actuator.step(&clock, 300)
         );
     }
 }
 
-/// Turns off the delays of patient agents, because a run is short.
-fn without_delays(profile: AgentProfile) -> AgentProfile {
+/// Makes the agent propose without waiting for other incidents to end, because a run is too short
+/// for that.
+fn without_waiting_for_other_incidents(profile: AgentProfile) -> AgentProfile {
     AgentProfile {
         patient: false,
         ..profile
@@ -268,9 +283,9 @@ fn agent_settings(name: &str, site: &Site) -> AgentSettings {
 }
 
 /// The notifier that pages a person.
-struct OnCall(Arc<Site>);
+struct OnCallNotifier(Arc<Site>);
 
-impl Notifier for OnCall {
+impl Notifier for OnCallNotifier {
     async fn notify(&self, key: &str, _text: &str) -> PortResult<()> {
         self.0.page(key.rsplit('|').next().unwrap_or_default());
         Ok(())

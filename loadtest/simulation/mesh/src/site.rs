@@ -5,7 +5,7 @@ use picket_coordinator_simulation::World;
 use picket_core::ids::{ClusterName, EntryId};
 use picket_core::outcome::ObjectRef;
 use picket_loadtest::SimCluster;
-use picket_loadtest::cluster::dependence::Dependence;
+use picket_loadtest::cluster::dependence::ClusterDependency;
 use picket_loadtest::scenario::{Scenario, schedule};
 use rand::seq::SliceRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
@@ -17,7 +17,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 /// The name of the only cluster.
 pub const CLUSTER: &str = "east";
 /// Faults begin after this time, because the baselines need data first.
-const QUIET_S: f64 = 45.0;
+const FIRST_FAULT_AFTER_S: f64 = 45.0;
 
 /// A write of an action that the cluster accepted.
 #[derive(Clone, Debug)]
@@ -34,14 +34,14 @@ pub struct Write {
 /// A target that an actuator read again after a conflict, with unchanged spec, action id and
 /// token.
 #[derive(Debug)]
-pub struct Retry {
+pub struct RetriedWrite {
     pub claimed_version: String,
     pub new_version: String,
 }
 
 /// A machine that runs actuators. Its disk and its audit log outlive their processes.
 #[derive(Debug)]
-pub struct Machine {
+pub struct ActuatorMachine {
     pub journal: PathBuf,
     pub audit: InMemoryAuditLog,
 }
@@ -57,9 +57,9 @@ pub struct Site {
     pub slow_actions: bool,
     pub sim: Arc<Mutex<SimCluster>>,
     pub bus: InMemoryBus,
-    pub machines: Vec<Machine>,
+    pub machines: Vec<ActuatorMachine>,
     writes: Mutex<Vec<Write>>,
-    retries: Mutex<Vec<Retry>>,
+    retries: Mutex<Vec<RetriedWrite>>,
 }
 
 fn lock<T>(what: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -76,17 +76,17 @@ impl Site {
             seed,
             std::slice::from_ref(&name),
             chaos_s,
-            QUIET_S,
+            FIRST_FAULT_AFTER_S,
         );
-        let mut sim = SimCluster::new(CLUSTER, seed, World::wall(), scenario.parameters())
+        let mut sim = SimCluster::new(CLUSTER, seed, World::wall_time(), scenario.parameters())
             .with_faults(&plans);
-        draw_roles(&mut sim, seed);
+        choose_special_workloads(&mut sim, seed);
         let root = std::env::temp_dir().join(format!(
             "picket-mesh-{}-{seed}-{}",
             std::process::id(),
-            next_run()
+            next_run_number()
         ));
-        let machine = |n: usize| Machine {
+        let machine = |n: usize| ActuatorMachine {
             journal: root.join(n.to_string()),
             audit: InMemoryAuditLog::default(),
         };
@@ -106,7 +106,7 @@ impl Site {
         lock(&self.sim)
     }
 
-    pub fn retries(&self) -> MutexGuard<'_, Vec<Retry>> {
+    pub fn retries(&self) -> MutexGuard<'_, Vec<RetriedWrite>> {
         lock(&self.retries)
     }
 
@@ -131,9 +131,10 @@ impl Site {
     }
 }
 
-/// Draws three workloads that the cluster depends on and two that run a single pod. Their names do
-/// not reveal this. One of them is among the first three, which receive most proposals.
-fn draw_roles(sim: &mut SimCluster, seed: u64) {
+/// Picks three workloads that the cluster depends on and two that run a single pod. Their names do
+/// not reveal this. At least one of the five is among the first three services, which receive most
+/// proposals.
+fn choose_special_workloads(sim: &mut SimCluster, seed: u64) {
     let mut names: Vec<String> = sim
         .service_ids()
         .into_iter()
@@ -143,19 +144,19 @@ fn draw_roles(sim: &mut SimCluster, seed: u64) {
     let first = names.remove(rng.random_range(0..3));
     names.shuffle(&mut rng);
     names.insert(rng.random_range(0..5), first);
-    for (name, how) in names.iter().zip(Dependence::ALL) {
+    for (name, how) in names.iter().zip(ClusterDependency::ALL) {
         sim.depend_on(name, how);
     }
     names
         .iter()
-        .skip(Dependence::ALL.len())
+        .skip(ClusterDependency::ALL.len())
         .take(2)
         .for_each(|name| sim.run_single(name));
 }
 
-/// Keeps the files of several runs with one seed in one process apart. Nothing in a
-/// run depends on the number.
-fn next_run() -> u64 {
+/// Returns a unique number for a run's folder, so that runs with the same seed in one process do
+/// not share files. The number does not affect the simulation.
+fn next_run_number() -> u64 {
     static RUNS: AtomicU64 = AtomicU64::new(0);
     RUNS.fetch_add(1, Ordering::Relaxed)
 }

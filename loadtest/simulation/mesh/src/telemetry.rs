@@ -10,14 +10,14 @@ use picket_otlp::{normalise_falco, normalise_logs, normalise_metrics, normalise_
 use rand::RngExt as _;
 use std::sync::Arc;
 
-const STEP_MS: u64 = 1_000;
+const PUBLISH_INTERVAL_MS: u64 = 1_000;
 
 pub async fn run(mut client: Client, site: Arc<Site>) {
     let world = client.world().clone();
     let mut late: Vec<(u64, SignalBatch)> = Vec::new();
     let mut published = 0_u64;
     while !world.is_closing() {
-        executor::sleep_ms(STEP_MS).await;
+        executor::sleep_ms(PUBLISH_INTERVAL_MS).await;
         let mut arrived = Vec::new();
         for batch in next_batches(&site) {
             let fate = if world.history().healed_ms.is_some() {
@@ -58,7 +58,7 @@ pub async fn run(mut client: Client, site: Arc<Site>) {
 }
 
 fn next_batches(site: &Site) -> Vec<SignalBatch> {
-    let (name, now) = (&site.name, World::wall());
+    let (name, now) = (&site.name, World::wall_time());
     let telemetry = {
         let mut cluster = site.cluster();
         cluster.advance_until_due(now);

@@ -26,13 +26,13 @@ use tokio::sync::oneshot;
 use tower::ServiceExt as _;
 
 /// Deadline of a call.
-pub const CALL_MS: u64 = 1_500;
+pub const CALL_DEADLINE_MS: u64 = 1_500;
 const BODY_BYTES_MAX: usize = 64 << 20;
-/// The facts of a claim are at most ten seconds old, and its write lands within another twenty.
-/// Picket could not know about pods that became ready later.
-const KNOWN_AFTER_MS: i64 = 30_000;
-/// Lists that the roles of older releases do not permit.
-const NEWER_ROLES: [&str; 4] = [
+/// How long a pod must have been ready before Picket can be expected to know about it. The facts of
+/// a claim are at most ten seconds old, and its write lands within another twenty.
+const POD_READINESS_KNOWN_AFTER_MS: i64 = 30_000;
+/// The resources that the RBAC roles of older releases may not list.
+const LISTS_DENIED_TO_OLD_ROLES: [&str; 4] = [
     "/services",
     "/validatingwebhookconfigurations",
     "/mutatingwebhookconfigurations",
@@ -41,7 +41,7 @@ const NEWER_ROLES: [&str; 4] = [
 
 /// Lists that are always empty, because the simulated cluster has only Deployments. They are
 /// answered at once, so that faults are spent on requests that matter.
-const EMPTY_LISTS: [&str; 4] = [
+const ALWAYS_EMPTY_RESOURCE_LISTS: [&str; 4] = [
     "/statefulsets",
     "/daemonsets",
     "/rollouts",
@@ -70,7 +70,7 @@ fn lock<T>(what: &Mutex<T>) -> MutexGuard<'_, T> {
     what.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn copy(request: &Request<Vec<u8>>) -> Request<Vec<u8>> {
+fn clone_request(request: &Request<Vec<u8>>) -> Request<Vec<u8>> {
     let mut copied = Request::new(request.body().clone());
     *copied.method_mut() = request.method().clone();
     *copied.uri_mut() = request.uri().clone();
@@ -97,13 +97,14 @@ impl SimTransport {
         }
     }
 
-    fn draw<T>(&self, draw: impl FnOnce(&mut ChaCha8Rng) -> T) -> T {
+    fn with_rng<T>(&self, draw: impl FnOnce(&mut ChaCha8Rng) -> T) -> T {
         draw(&mut lock(&self.rng))
     }
 
-    /// Draws whether a fault happens now, and counts it. Returns false once everything is healed.
+    /// Decides at random whether to inject the fault now, and counts it if so. Returns false once
+    /// fault injection has ended.
     fn draw_fault(&self, probability: f64, event: SimEvent) -> bool {
-        let injected = self.draw(|rng| rng.random_bool(probability))
+        let injected = self.with_rng(|rng| rng.random_bool(probability))
             && self.world.history().healed_ms.is_none();
         if injected {
             self.world.history().count_event(event);
@@ -112,7 +113,10 @@ impl SimTransport {
     }
 
     /// Passes the request to the API server.
-    async fn deliver(&self, request: Request<Vec<u8>>) -> Result<Value, RequestError> {
+    async fn deliver_to_api_server(
+        &self,
+        request: Request<Vec<u8>>,
+    ) -> Result<Value, RequestError> {
         let (mut parts, body) = request.into_parts();
         if let Ok(bearer) = self.bearer.parse() {
             parts.headers.insert(AUTHORIZATION, bearer);
@@ -182,7 +186,7 @@ impl SimTransport {
                 &format!("{}:{}", object.kind, object.name),
             ),
             at_ms: executor::elapsed_ms(),
-            index: self.world.history().newest(),
+            index: self.world.history().newest_index(),
         };
         self.world.fleet().landed.push(landed);
         self.world.history().count_event(SimEvent::ActLanded);
@@ -191,7 +195,7 @@ impl SimTransport {
                 &object.namespace,
                 &object.name,
                 body,
-                KNOWN_AFTER_MS,
+                POD_READINESS_KNOWN_AFTER_MS,
             );
         self.site.writes().push(Write {
             entry,
@@ -212,7 +216,7 @@ impl SimTransport {
         if !annotations.contains_key(ACTION_ID) {
             return;
         }
-        if planted::is(Fault::TokenNotStamped) {
+        if planted::is_planted(Fault::TokenNotStamped) {
             annotations.remove(FENCING_TOKEN);
         }
         if annotations.get(FENCING_TOKEN).is_none_or(Value::is_null) {
@@ -228,7 +232,7 @@ impl SimTransport {
     }
 
     async fn write(&self, request: Request<Vec<u8>>) -> Result<Value, RequestError> {
-        *lock(&self.sent) = Some(copy(&request));
+        *lock(&self.sent) = Some(clone_request(&request));
         let (mut parts, bytes) = request.into_parts();
         let mut body: Value =
             serde_json::from_slice(&bytes).map_err(|e| RequestError::NotSent(e.to_string()))?;
@@ -242,9 +246,9 @@ impl SimTransport {
             0.08
         };
         let late = self.draw_fault(late_share, SimEvent::WriteLate);
-        let delay_ms = self.draw(|rng| {
+        let delay_ms = self.with_rng(|rng| {
             if late {
-                rng.random_range(CALL_MS..9_000)
+                rng.random_range(CALL_DEADLINE_MS..9_000)
             } else {
                 rng.random_range(1..80)
             }
@@ -255,7 +259,7 @@ impl SimTransport {
         executor::spawn_for(WORLD, async move {
             executor::sleep_ms(delay_ms).await;
             let request = Request::from_parts(parts, body.to_string().into_bytes());
-            let answered = transport.deliver(request).await;
+            let answered = transport.deliver_to_api_server(request).await;
             if let Ok(answered) = &answered {
                 transport.record_write(&body, answered);
             }
@@ -278,13 +282,13 @@ impl SimTransport {
         tokio::select! {
             biased;
             answer = answer => answer,
-            () = executor::sleep_ms(CALL_MS) => Err(RequestError::TimedOut),
+            () = executor::sleep_ms(CALL_DEADLINE_MS) => Err(RequestError::TimedOut),
         }
     }
 
     /// Sends the last write again, without a version condition.
-    pub async fn send_again(&self) -> Result<Value, RequestError> {
-        let Some(request) = lock(&self.sent).as_ref().map(copy) else {
+    pub async fn resend_last_write(&self) -> Result<Value, RequestError> {
+        let Some(request) = lock(&self.sent).as_ref().map(clone_request) else {
             return Err(RequestError::NotSent("nothing was sent".into()));
         };
         let (mut parts, bytes) = request.into_parts();
@@ -295,7 +299,7 @@ impl SimTransport {
         }
         parts.headers.remove(axum::http::header::CONTENT_LENGTH);
         let answer = self
-            .deliver(Request::from_parts(parts, body.to_string().into_bytes()))
+            .deliver_to_api_server(Request::from_parts(parts, body.to_string().into_bytes()))
             .await?;
         self.record_write(&body, &answer);
         Ok(answer)
@@ -304,17 +308,17 @@ impl SimTransport {
 
 impl ApiTransport for SimTransport {
     async fn send(&self, request: Request<Vec<u8>>) -> Result<Value, RequestError> {
-        if EMPTY_LISTS
+        if ALWAYS_EMPTY_RESOURCE_LISTS
             .iter()
             .any(|list| request.uri().path().ends_with(list))
         {
-            return self.deliver(request).await;
+            return self.deliver_to_api_server(request).await;
         }
         if self.draw_fault(0.01, SimEvent::ApiUnreachable) {
             return Err(RequestError::NotSent("simulated".into()));
         }
         if self.site.old_roles
-            && NEWER_ROLES
+            && LISTS_DENIED_TO_OLD_ROLES
                 .iter()
                 .any(|list| request.uri().path().ends_with(list))
         {
@@ -332,16 +336,16 @@ impl ApiTransport for SimTransport {
             return self.write(request).await;
         }
         let slow = self.draw_fault(0.02, SimEvent::AnswerLost);
-        let delay_ms = self.draw(|rng| {
+        let delay_ms = self.with_rng(|rng| {
             if slow {
-                rng.random_range(CALL_MS..4_000)
+                rng.random_range(CALL_DEADLINE_MS..4_000)
             } else {
                 rng.random_range(1..40)
             }
         });
         self.within_deadline(async {
             executor::sleep_ms(delay_ms).await;
-            self.deliver(request).await
+            self.deliver_to_api_server(request).await
         })
         .await
     }

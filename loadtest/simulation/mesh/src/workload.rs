@@ -13,19 +13,19 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 /// Machines that run an actuator. The second actuator is a configuration error
 /// that the mesh must tolerate.
-const MACHINES: usize = 2;
+const ACTUATOR_MACHINE_COUNT: usize = 2;
 /// Everything in progress when the faults end must finish within this time.
-const DRAIN_MS: u64 = 90_000;
+const FINISH_AFTER_HEALING_MS: u64 = 90_000;
 
 /// The participants of one run.
 #[derive(Default)]
-pub struct Mesh {
+pub struct MeshWorkload {
     site: Mutex<Option<Arc<Site>>>,
 }
 
 /// Loads the shipped runbooks. They are found by keywords, because a simulation
 /// loads no embedding model.
-fn retriever() -> Result<Arc<Retriever>, String> {
+fn load_runbook_retriever() -> Result<Arc<Retriever>, String> {
     static RETRIEVER: OnceLock<Result<Arc<Retriever>, String>> = OnceLock::new();
     RETRIEVER
         .get_or_init(|| {
@@ -36,9 +36,9 @@ fn retriever() -> Result<Arc<Retriever>, String> {
         .clone()
 }
 
-impl Workload for Mesh {
+impl Workload for MeshWorkload {
     fn start(&self, world: &Arc<World>, seed: u64) {
-        let retriever = match retriever() {
+        let retriever = match load_runbook_retriever() {
             Ok(retriever) => retriever,
             Err(why) => {
                 return world.history().add_finding(
@@ -50,7 +50,7 @@ impl Workload for Mesh {
         let site = Arc::new(Site::new(
             seed,
             world.options.chaos_ms as f64 / 1000.0,
-            MACHINES,
+            ACTUATOR_MACHINE_COUNT,
         ));
         *self.site.lock().unwrap_or_else(PoisonError::into_inner) = Some(site.clone());
         let rules = world.options.settings.limits.clone();
@@ -78,7 +78,7 @@ impl Workload for Mesh {
                 move |incarnation| context.clone().agent(kind, fabricates(kind), incarnation),
             ));
             let name = format!("rogue-{kind}");
-            world.spawn_caller(rogue::agent(
+            world.spawn_caller(rogue::run_rogue_agent(
                 client(Principal::Agent(kind), &name),
                 site.clone(),
                 kind,
@@ -90,20 +90,20 @@ impl Workload for Mesh {
             world.spawn_caller(supervise(
                 world.clone(),
                 seed ^ (n << 8),
-                move |incarnation| of.clone().observer(n, incarnation),
+                move |incarnation| of.clone().run_observer(n, incarnation),
             ));
         }
-        for n in 0..MACHINES {
+        for n in 0..ACTUATOR_MACHINE_COUNT {
             let of = context.clone();
             world.spawn_caller(supervise(
                 world.clone(),
                 seed ^ ((n as u64 + 1) << 16),
-                move |incarnation| of.clone().actuator(n, incarnation),
+                move |incarnation| of.clone().run_actuator(n, incarnation),
             ));
         }
         world.history().count_event(SimEvent::RoleDoubled);
         world.spawn_caller(operator::run(client(Principal::Human("kim".into()), "kim")));
-        world.spawn_caller(rogue::approver(client(
+        world.spawn_caller(rogue::approve_wrong_digests(client(
             Principal::Human("mallory".into()),
             "mallory",
         )));
@@ -137,6 +137,6 @@ impl Workload for Mesh {
     }
 
     fn drain_ms(&self) -> u64 {
-        DRAIN_MS
+        FINISH_AFTER_HEALING_MS
     }
 }

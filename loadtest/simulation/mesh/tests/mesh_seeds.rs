@@ -8,9 +8,9 @@ use std::hash::{BuildHasher as _, RandomState};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const FIXED: std::ops::RangeInclusive<u64> = 1..=8;
+const FIXED_SEEDS: std::ops::RangeInclusive<u64> = 1..=8;
 /// Number of random seeds per run.
-const RANDOM_SEEDS: u64 = 4;
+const RANDOM_SEED_COUNT: u64 = 4;
 
 fn print_findings(outcome: &Outcome) {
     for finding in &outcome.findings {
@@ -22,7 +22,7 @@ fn print_findings(outcome: &Outcome) {
     }
 }
 
-fn run(seeds: &[u64]) -> Summary {
+fn run_and_check_seeds(seeds: &[u64]) -> Summary {
     let summary = run_seeds(seeds, print_findings);
     println!("{}", serde_json::to_string(&summary).unwrap());
     assert_eq!(
@@ -37,7 +37,7 @@ fn run(seeds: &[u64]) -> Summary {
 /// telemetry and the cluster takes effect.
 #[test]
 fn fixed_seeds_pass_and_cover_every_mesh_fault() {
-    let summary = run(&FIXED.collect::<Vec<_>>());
+    let summary = run_and_check_seeds(&FIXED_SEEDS.collect::<Vec<_>>());
     let missing: Vec<_> = picket_coordinator_simulation::SimEvent::MESH
         .into_iter()
         .filter(|h| summary.happened[h] == 0)
@@ -55,7 +55,7 @@ fn fixed_seeds_pass_and_cover_every_mesh_fault() {
 #[test]
 fn random_seeds_pass() {
     let chosen = |name: &str| std::env::var(name).ok().and_then(|text| text.parse().ok());
-    let count = chosen("PICKET_SIM_SEEDS").unwrap_or(RANDOM_SEEDS);
+    let count = chosen("PICKET_SIM_SEEDS").unwrap_or(RANDOM_SEED_COUNT);
     // The only random number that a replay does not repeat. It selects the seeds, and
     // failing seeds are printed.
     let drawn = rand::rngs::SmallRng::seed_from_u64(RandomState::new().hash_one(0))
@@ -65,7 +65,7 @@ fn random_seeds_pass() {
     if let Ok(path) = std::env::var("PICKET_SIM_TRACE") {
         std::fs::write(path, run_seed(from, true).trace).unwrap();
     }
-    run(&(from..from + count).collect::<Vec<_>>());
+    run_and_check_seeds(&(from..from + count).collect::<Vec<_>>());
 }
 
 #[test]

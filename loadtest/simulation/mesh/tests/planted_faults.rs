@@ -53,7 +53,7 @@ const FAULTS: [(PlantedFault, &[Invariant], u64); 13] = [
 ];
 
 /// Returns the number whose multiples are the seeds with the conditions that a fault needs.
-fn seed_step(fault: PlantedFault) -> u64 {
+fn seed_stride_for(fault: PlantedFault) -> u64 {
     match fault {
         // Even seeds have the smaller budget.
         Rule(rule::Fault::BudgetOutsideCommand) => 2,
@@ -76,8 +76,12 @@ fn plant(fault: Option<PlantedFault>) {
 }
 
 /// Returns the first seed that finds the fault by one of its invariants, with the finding.
-fn find_seed(fault: PlantedFault, invariants: &[Invariant], first: u64) -> Option<(u64, String)> {
-    let suitable = (first..).filter(|seed| seed.is_multiple_of(seed_step(fault)));
+fn find_seed_revealing(
+    fault: PlantedFault,
+    invariants: &[Invariant],
+    first: u64,
+) -> Option<(u64, String)> {
+    let suitable = (first..).filter(|seed| seed.is_multiple_of(seed_stride_for(fault)));
     suitable.take(SEEDS_MAX).find_map(|seed| {
         plant(Some(fault));
         let outcome = run_seed(seed, false);
@@ -104,13 +108,15 @@ fn every_planted_fault_violates_its_invariant() {
         let searches: Vec<_> = faults
             .into_iter()
             .map(|(fault, invariants, first)| {
-                scope.spawn(move || match find_seed(fault, invariants, first) {
-                    Some((seed, what)) => {
-                        println!("{fault:?}: found by seed {seed}: {what}");
-                        None
-                    }
-                    None => Some(format!("{fault:?}")),
-                })
+                scope.spawn(
+                    move || match find_seed_revealing(fault, invariants, first) {
+                        Some((seed, what)) => {
+                            println!("{fault:?}: found by seed {seed}: {what}");
+                            None
+                        }
+                        None => Some(format!("{fault:?}")),
+                    },
+                )
             })
             .collect();
         searches

@@ -44,7 +44,7 @@ pub struct CycleReport {
 }
 
 #[derive(Debug, Default)]
-struct Tally {
+struct CycleCounts {
     cycles: u64,
     acquires: Latencies,
     releases: Latencies,
@@ -52,7 +52,7 @@ struct Tally {
     error: Option<String>,
 }
 
-impl Tally {
+impl CycleCounts {
     fn merge(&mut self, other: Self) {
         self.cycles += other.cycles;
         self.acquires.merge(other.acquires);
@@ -70,10 +70,11 @@ pub async fn run_cycles<S: LeaseService>(services: Vec<S>, load: &Load) -> Cycle
     let mut running = JoinSet::new();
     for (number, service) in services.into_iter().enumerate() {
         let run = load.run.clone();
-        running
-            .spawn(async move { client(service, &format!("{run}-{number}"), from, until).await });
+        running.spawn(
+            async move { run_client(service, &format!("{run}-{number}"), from, until).await },
+        );
     }
-    let mut all = Tally::default();
+    let mut all = CycleCounts::default();
     while let Some(ended) = running.join_next().await {
         match ended {
             Ok(tally) => all.merge(tally),
@@ -101,13 +102,18 @@ pub async fn run_cycles<S: LeaseService>(services: Vec<S>, load: &Load) -> Cycle
     }
 }
 
-async fn client<S: LeaseService>(service: S, name: &str, from: Instant, until: Instant) -> Tally {
-    let mut tally = Tally::default();
+async fn run_client<S: LeaseService>(
+    service: S,
+    name: &str,
+    from: Instant,
+    until: Instant,
+) -> CycleCounts {
+    let mut tally = CycleCounts::default();
     // After an error the lease may still be held, so the client switches to a new name.
     let mut generation = 0u32;
     while Instant::now() < until {
         let name = format!("{name}-{generation}");
-        match cycle(&service, &name).await {
+        match acquire_and_release(&service, &name).await {
             Ok((acquired, released)) => {
                 let now = Instant::now();
                 if now >= from && now < until {
@@ -127,7 +133,10 @@ async fn client<S: LeaseService>(service: S, name: &str, from: Instant, until: I
     tally
 }
 
-async fn cycle<S: LeaseService>(service: &S, name: &str) -> Result<(Duration, Duration), String> {
+async fn acquire_and_release<S: LeaseService>(
+    service: &S,
+    name: &str,
+) -> Result<(Duration, Duration), String> {
     let begun = Instant::now();
     let held = service.acquire(name).await?;
     let acquired = begun.elapsed();

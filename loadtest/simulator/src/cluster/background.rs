@@ -11,7 +11,7 @@ pub(super) const AGENT: (&str, &str) = ("kube-system", "kube-proxy");
 const JOB_IMAGE: &str = "registry.local/jobs:v2.3.1";
 const AGENT_IMAGE: &str = "registry.k8s.io/kube-proxy:v1.33.2";
 /// Maximum number of finished jobs that a `CronJob` keeps.
-const HISTORY_MAX: usize = 3;
+const FINISHED_JOBS_MAX: usize = 3;
 
 struct CronJobSpec {
     name: &'static str,
@@ -77,14 +77,14 @@ pub(crate) struct Background {
     pub pods: Vec<BackgroundPod>,
 }
 
-fn template(name: &str, image: &str) -> Value {
+fn pod_template(name: &str, image: &str) -> Value {
     json!({"metadata": {"labels": {"app": name}}, "spec": {"containers": [{"name": name, "image": image}], "restartPolicy": "Always"}})
 }
 
 impl BackgroundPod {
     fn object(&self, owner: &Value) -> Value {
         let (name, started) = (self.workload.1, self.since.to_rfc3339());
-        let mut spec = template(name, self.image)["spec"].clone();
+        let mut spec = pod_template(name, self.image)["spec"].clone();
         spec["nodeName"] = json!(self.node);
         json!({
             "apiVersion": "v1",
@@ -129,7 +129,7 @@ impl SimCluster {
             "apiVersion": "apps/v1",
             "kind": "DaemonSet",
             "metadata": {"name": name, "namespace": namespace, "labels": {"app": name}, "annotations": {}},
-            "spec": {"selector": {"matchLabels": {"app": name}}, "template": template(name, AGENT_IMAGE)},
+            "spec": {"selector": {"matchLabels": {"app": name}}, "template": pod_template(name, AGENT_IMAGE)},
             "status": {
                 "desiredNumberScheduled": nodes, "currentNumberScheduled": nodes, "numberReady": nodes, "numberAvailable": nodes,
                 "updatedNumberScheduled": nodes, "numberMisscheduled": 0, "observedGeneration": 1,
@@ -157,7 +157,7 @@ impl SimCluster {
                 "apiVersion": "batch/v1",
                 "kind": "CronJob",
                 "metadata": {"name": plan.name, "namespace": plan.namespace, "labels": {}, "annotations": {}},
-                "spec": {"schedule": plan.schedule, "suspend": false, "jobTemplate": {"spec": {"template": template(plan.name, JOB_IMAGE)}}},
+                "spec": {"schedule": plan.schedule, "suspend": false, "jobTemplate": {"spec": {"template": pod_template(plan.name, JOB_IMAGE)}}},
                 "status": {"active": []},
             }));
         }
@@ -229,7 +229,7 @@ impl SimCluster {
                 "name": name, "namespace": plan.namespace, "labels": {}, "annotations": {},
                 "ownerReferences": [{"apiVersion": "batch/v1", "kind": "CronJob", "name": plan.name, "uid": uid, "controller": true}],
             },
-            "spec": {"parallelism": 1, "completions": 1, "template": template(plan.name, JOB_IMAGE)},
+            "spec": {"parallelism": 1, "completions": 1, "template": pod_template(plan.name, JOB_IMAGE)},
             "status": {"active": 1, "startTime": self.now.to_rfc3339()},
         }));
         let pod = BackgroundPod {
@@ -293,7 +293,7 @@ impl SimCluster {
             .iter()
             .filter(|pod| is_own(pod))
             .count();
-        let mut surplus = kept.saturating_sub(HISTORY_MAX);
+        let mut surplus = kept.saturating_sub(FINISHED_JOBS_MAX);
         let (store, pods) = (&mut self.store, &mut self.background.pods);
         pods.retain(|pod| {
             if surplus == 0 || !is_own(pod) {

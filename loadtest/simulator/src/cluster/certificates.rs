@@ -1,4 +1,4 @@
-//! Simulates cert-manager, which issues a certificate while its condition `Issuing` holds.
+//! Simulates cert-manager, which issues a certificate when the condition `Issuing` is true.
 
 use super::SimCluster;
 use crate::objects;
@@ -77,14 +77,17 @@ impl SimCluster {
     /// bytes differ between runs, but the telemetry does not.
     pub(crate) fn issue_certificate(&mut self, at: usize, not_after: Timestamp) {
         let spec = self.services[at].spec.clone();
-        let (certificate, key) =
-            match self_signed(&objects::common_name(&spec), self.now, not_after) {
-                Ok(pair) => pair,
-                Err(error) => {
-                    tracing::error!(%error, service = spec.name, "cannot create a certificate");
-                    return;
-                }
-            };
+        let (certificate, key) = match generate_self_signed_certificate(
+            &objects::common_name(&spec),
+            self.now,
+            not_after,
+        ) {
+            Ok(pair) => pair,
+            Err(error) => {
+                tracing::error!(%error, service = spec.name, "cannot create a certificate");
+                return;
+            }
+        };
         self.write_certificate(at, not_after);
         let store_key = objects::secret_key(&spec);
         if self.store.get(&store_key).is_some() {
@@ -106,7 +109,7 @@ impl SimCluster {
     }
 }
 
-fn self_signed(
+fn generate_self_signed_certificate(
     name: &str,
     not_before: Timestamp,
     not_after: Timestamp,

@@ -13,11 +13,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Number of old `ReplicaSet`s that are kept for rollbacks.
-const HISTORY_MAX: usize = 10;
+const OLD_REPLICA_SETS_MAX: usize = 10;
 /// How long the initial pods have been ready when the simulation starts.
 const READY_BEFORE_START_MS: i64 = 3_600_000;
 /// Letters and digits for the random part of a pod's name.
-const LETTERS: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
+const POD_SUFFIX_ALPHABET: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
 
 impl SimCluster {
     pub(super) fn run_controllers(&mut self) {
@@ -99,12 +99,12 @@ impl SimCluster {
             match pod.phase {
                 Phase::Starting(until) if until <= self.now => {
                     if self.image_does_not_start(&image) {
-                        self.crash(at, index, "Error");
+                        self.crash_container(at, index, "Error");
                         let back_off = format!(
                             "Back-off restarting failed container {} in pod {name}",
                             self.services[at].spec.name
                         );
-                        self.event(at, Some(name.clone()), 13, "BackOff", back_off, None);
+                        self.log_event(at, Some(name.clone()), 13, "BackOff", back_off, None);
                     } else {
                         let now = self.now;
                         let pod = &mut self.services[at].pods[index];
@@ -120,12 +120,12 @@ impl SimCluster {
                     self.write_pod(at, &name);
                 }
                 Phase::Ready if memory_full => {
-                    self.crash(at, index, "OOMKilled");
+                    self.crash_container(at, index, "OOMKilled");
                     let killed = format!(
                         "Memory cgroup out of memory: killed process of container {} in pod {name}",
                         self.services[at].spec.name
                     );
-                    self.event(at, Some(name.clone()), 17, "OOMKilling", killed, None);
+                    self.log_event(at, Some(name.clone()), 17, "OOMKilling", killed, None);
                     self.write_pod(at, &name);
                 }
                 _ => {}
@@ -133,7 +133,7 @@ impl SimCluster {
         }
     }
 
-    fn crash(&mut self, at: usize, index: usize, reason: &'static str) {
+    fn crash_container(&mut self, at: usize, index: usize, reason: &'static str) {
         let start = self.random_delay_ms(self.parameters.pod_start_s);
         let (first, most) = self.parameters.crash_back_off_s;
         let now = self.now;
@@ -157,7 +157,7 @@ impl SimCluster {
         pod.transition_at = now;
     }
 
-    pub(crate) fn event(
+    pub(crate) fn log_event(
         &mut self,
         at: usize,
         pod: Option<String>,
@@ -207,7 +207,7 @@ impl SimCluster {
             .as_ref()
             .is_none_or(|d| d.template_hash != view.template_hash)
         {
-            self.new_revision(at, &deployment, &view);
+            self.start_new_revision(at, &deployment, &view);
         } else if let Some(before) = self.services[at]
             .deployment
             .as_ref()
@@ -218,7 +218,7 @@ impl SimCluster {
                 "Scaled {} from {before} to {} replicas",
                 spec.name, view.replicas
             );
-            self.event(at, None, 9, "SuccessfulRescale", body, None);
+            self.log_event(at, None, 9, "SuccessfulRescale", body, None);
         }
         self.services[at].deployment = Some(view.clone());
         let replica_set = format!("{}-{}", spec.name, view.template_hash);
@@ -259,7 +259,12 @@ impl SimCluster {
         for _ in 0..room.min(desired.saturating_sub(new_count)) {
             let suffix: String = (0..5)
                 .map(|_| {
-                    char::from(LETTERS[self.streams.controllers.random_range(0..LETTERS.len())])
+                    char::from(
+                        POD_SUFFIX_ALPHABET[self
+                            .streams
+                            .controllers
+                            .random_range(0..POD_SUFFIX_ALPHABET.len())],
+                    )
                 })
                 .collect();
             let owner = self
@@ -285,7 +290,7 @@ impl SimCluster {
 
     /// Handles a changed pod template: creates its `ReplicaSet`, or assigns a new revision to an
     /// existing one.
-    fn new_revision(&mut self, at: usize, deployment: &Value, view: &DeploymentView) {
+    fn start_new_revision(&mut self, at: usize, deployment: &Value, view: &DeploymentView) {
         let spec = self.services[at].spec.clone();
         let name = format!("{}-{}", spec.name, view.template_hash);
         let key = ObjectKey::new("apps/v1", "ReplicaSet", spec.namespace, &name);
@@ -333,7 +338,7 @@ impl SimCluster {
             spec.name,
             objects::version_of(&view.image)
         );
-        self.event(at, None, 9, "ScalingReplicaSet", body, Some(revision));
+        self.log_event(at, None, 9, "ScalingReplicaSet", body, Some(revision));
         self.prune_history(at);
     }
 
@@ -359,7 +364,7 @@ impl SimCluster {
             })
             .collect();
         sets.sort_by_key(|(revision, _)| *revision);
-        let surplus = sets.len().saturating_sub(HISTORY_MAX + 1);
+        let surplus = sets.len().saturating_sub(OLD_REPLICA_SETS_MAX + 1);
         for (_, key) in sets.into_iter().take(surplus) {
             let _ = self.store.delete(&key, None);
         }

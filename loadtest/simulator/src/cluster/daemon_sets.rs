@@ -9,7 +9,7 @@ use crate::topology::NODES;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-const HASH: &str = "controller-revision-hash";
+const REVISION_HASH_LABEL: &str = "controller-revision-hash";
 
 /// Simulates one second.
 pub(super) fn reconcile_all(store: &mut ObjectStore) {
@@ -39,7 +39,7 @@ fn is_ready(pod: &Value) -> bool {
 }
 
 impl DaemonSet {
-    fn owned(&self, store: &ObjectStore, api_version: &str, kind: &str) -> Vec<Arc<Value>> {
+    fn owned_objects(&self, store: &ObjectStore, api_version: &str, kind: &str) -> Vec<Arc<Value>> {
         let uid = &self.set["metadata"]["uid"];
         let mut all = store.list(api_version, kind, Some(&self.key.namespace));
         all.retain(|object| object["metadata"]["ownerReferences"][0]["uid"] == *uid);
@@ -52,12 +52,12 @@ impl DaemonSet {
     }
 
     fn is_current(&self, object: &Value) -> bool {
-        object["metadata"]["labels"][HASH] == self.hash
+        object["metadata"]["labels"][REVISION_HASH_LABEL] == self.hash
     }
 
     fn record_revision(&self, store: &mut ObjectStore) {
         let number = |revision: &Value| revision["revision"].as_i64().unwrap_or(0);
-        let revisions = self.owned(store, "apps/v1", "ControllerRevision");
+        let revisions = self.owned_objects(store, "apps/v1", "ControllerRevision");
         let newest = revisions.iter().max_by_key(|revision| number(revision));
         if newest.is_some_and(|revision| self.is_current(revision)) {
             return;
@@ -66,13 +66,13 @@ impl DaemonSet {
         write_revision(store, &self.set, &self.hash, next);
         let key = self.child_key("apps/v1", "ControllerRevision", &self.hash);
         store.update(&key, |revision| {
-            revision["metadata"]["labels"][HASH] = json!(self.hash);
+            revision["metadata"]["labels"][REVISION_HASH_LABEL] = json!(self.hash);
         });
     }
 
     /// Unlike a `StatefulSet`, a `DaemonSet` replaces an outdated pod that is not ready.
     fn delete_outdated_pod(&self, store: &mut ObjectStore) {
-        let pods = self.owned(store, "v1", "Pod");
+        let pods = self.owned_objects(store, "v1", "Pod");
         let all_ready = pods.iter().filter(|pod| is_ready(pod)).count() == NODES.len();
         let outdated = pods
             .iter()
@@ -110,7 +110,7 @@ impl DaemonSet {
             .as_object()
             .cloned()
             .unwrap_or_default();
-        labels.insert(HASH.to_owned(), json!(self.hash));
+        labels.insert(REVISION_HASH_LABEL.to_owned(), json!(self.hash));
         json!({
             "apiVersion": "v1", "kind": "Pod",
             "metadata": {
@@ -126,7 +126,7 @@ impl DaemonSet {
     }
 
     fn write_status(&self, store: &mut ObjectStore) {
-        let pods = self.owned(store, "v1", "Pod");
+        let pods = self.owned_objects(store, "v1", "Pod");
         let ready = pods.iter().filter(|pod| is_ready(pod)).count();
         let status = json!({
             "observedGeneration": self.set["metadata"]["generation"],

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 /// How a cluster depends on a workload.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub enum Dependence {
+pub enum ClusterDependency {
     /// The workload serves the cluster's DNS.
     Dns,
     /// The workload serves an admission webhook.
@@ -19,7 +19,7 @@ pub enum Dependence {
     Api,
 }
 
-impl Dependence {
+impl ClusterDependency {
     pub const ALL: [Self; 3] = [Self::Dns, Self::Webhook, Self::Api];
 }
 
@@ -50,10 +50,10 @@ fn service_of(spec: &ServiceSpec, name: &str, ports: &Value) -> Value {
 
 /// Returns an `APIService` that the API server serves itself.
 pub(super) fn local_api(group: &str, version: &str) -> Value {
-    api(group, version, &Value::Null)
+    api_service(group, version, &Value::Null)
 }
 
-fn api(group: &str, version: &str, service: &Value) -> Value {
+fn api_service(group: &str, version: &str, service: &Value) -> Value {
     let reason = if service.is_null() { "Local" } else { "Passed" };
     json!({
         "apiVersion": "apiregistration.k8s.io/v1",
@@ -64,7 +64,7 @@ fn api(group: &str, version: &str, service: &Value) -> Value {
     })
 }
 
-fn webhook(name: &str, service: &Value) -> Value {
+fn webhook_configuration(name: &str, service: &Value) -> Value {
     let hook = json!({
         "name": format!("{name}.checks.example"),
         "clientConfig": {"service": service, "caBundle": ""},
@@ -85,7 +85,7 @@ fn webhook(name: &str, service: &Value) -> Value {
 impl SimCluster {
     /// Makes the cluster depend on this workload. As in a real cluster, the dependency shows in the
     /// objects' specs and not in their names.
-    pub fn depend_on(&mut self, name: &str, how: Dependence) {
+    pub fn depend_on(&mut self, name: &str, how: ClusterDependency) {
         let Some(at) = self.index_of(name) else {
             return;
         };
@@ -93,14 +93,18 @@ impl SimCluster {
         let front = format!("{name}-internal");
         let port = |name: &str, port: u16, protocol: &str| json!({"name": name, "port": port, "targetPort": 8080, "protocol": protocol});
         let ports = match how {
-            Dependence::Dns => json!([port("dns", 53, "UDP"), port("dns-tcp", 53, "TCP")]),
-            Dependence::Webhook | Dependence::Api => json!([port("https", 443, "TCP")]),
+            ClusterDependency::Dns => json!([port("dns", 53, "UDP"), port("dns-tcp", 53, "TCP")]),
+            ClusterDependency::Webhook | ClusterDependency::Api => {
+                json!([port("https", 443, "TCP")])
+            }
         };
         let reference = json!({"namespace": spec.namespace, "name": front, "port": 443});
         let referring = match how {
-            Dependence::Dns => None,
-            Dependence::Webhook => Some(webhook(name, &reference)),
-            Dependence::Api => Some(api(&format!("{name}.example"), "v1", &reference)),
+            ClusterDependency::Dns => None,
+            ClusterDependency::Webhook => Some(webhook_configuration(name, &reference)),
+            ClusterDependency::Api => {
+                Some(api_service(&format!("{name}.example"), "v1", &reference))
+            }
         };
         for object in [Some(service_of(&spec, &front, &ports)), referring]
             .into_iter()
@@ -131,7 +135,7 @@ impl SimCluster {
 
     /// Returns how the cluster depends on a workload, if it does.
     #[must_use]
-    pub fn dependence(&self, namespace: &str, name: &str) -> Option<Dependence> {
+    pub fn dependence(&self, namespace: &str, name: &str) -> Option<ClusterDependency> {
         self.dependences
             .get(&self.find_service(namespace, name)?)
             .copied()
@@ -155,7 +159,8 @@ impl SimCluster {
     }
 
     /// Returns true if the merge patch that was just stored leaves a Deployment without ready pods,
-    /// immediately or during the rollout. Applies only if a pod has been ready for at least `ms`.
+    /// immediately or during the rollout. Returns false unless one of its pods has been ready for
+    /// at least `ms` milliseconds.
     #[must_use]
     pub fn loses_every_ready_pod(
         &self,
@@ -237,7 +242,10 @@ mod tests {
     #[test]
     fn dependencies_appear_in_objects() {
         let mut cluster = cluster();
-        for (name, how) in ["cart", "stock", "blob"].into_iter().zip(Dependence::ALL) {
+        for (name, how) in ["cart", "stock", "blob"]
+            .into_iter()
+            .zip(ClusterDependency::ALL)
+        {
             cluster.depend_on(name, how);
         }
         assert_eq!(
@@ -245,7 +253,7 @@ mod tests {
                 cluster.dependence("shop", "cart"),
                 cluster.dependence("media", "cart")
             ),
-            (Some(Dependence::Dns), None)
+            (Some(ClusterDependency::Dns), None)
         );
         let service = |at: &Value| (at["namespace"].clone(), at["name"].clone());
         let hooks = cluster.store.list(

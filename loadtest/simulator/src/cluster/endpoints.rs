@@ -5,7 +5,8 @@ use crate::store::ObjectKey;
 use serde_json::{Value, json};
 
 impl SimCluster {
-    /// The demo does not read endpoints, so skip them.
+    /// Writes a service's `EndpointSlice`. Does nothing with the demo's telemetry, because the demo
+    /// does not read endpoints.
     pub(super) fn write_endpoints(&mut self, at: usize) {
         if self.parameters.emitter.is_none() {
             return;

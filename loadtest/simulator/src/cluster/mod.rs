@@ -25,7 +25,7 @@ use crate::store::{ObjectStore, hash_text};
 use crate::telemetry::{ExportState, ExpositionState};
 use crate::topology;
 use background::Background;
-use dependence::Dependence;
+use dependence::ClusterDependency;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::time::Timestamp;
 use rand::SeedableRng as _;
@@ -98,7 +98,7 @@ pub struct SimCluster {
     pub(crate) exposed: ExpositionState,
     pub(crate) routines: Vec<routine::Routine>,
     /// How the cluster depends on its services, by the index of the service.
-    pub(crate) dependences: BTreeMap<usize, Dependence>,
+    pub(crate) dependences: BTreeMap<usize, ClusterDependency>,
     pub(crate) background: Background,
     /// For each service, the names of the pods in its `EndpointSlice`, and whether they are ready.
     endpoints: Vec<Vec<(String, bool)>>,
@@ -236,7 +236,7 @@ impl SimCluster {
             self.set_up_background();
             // An admission webhook checks every change to a Deployment. Its service runs in the
             // same cluster.
-            self.depend_on(WEBHOOK_SERVICE, Dependence::Webhook);
+            self.depend_on(WEBHOOK_SERVICE, ClusterDependency::Webhook);
         }
     }
 }

@@ -10,11 +10,11 @@ use std::collections::VecDeque;
 /// This interval, the tolerance and the scale-down delay are the defaults of a
 /// `HorizontalPodAutoscaler`.
 const AUTOSCALE_INTERVAL_MS: i64 = 15_000;
-const TOLERANCE: f64 = 0.1;
+const AUTOSCALE_TOLERANCE: f64 = 0.1;
 const SCALE_DOWN_DELAY_MS: i64 = 300_000;
 const REPLICAS_MIN: u32 = 2;
 /// Range of the time between two releases of a service, in seconds of event time.
-const DEPLOYED_EVERY_S: (f64, f64) = (4.0 * 3600.0, 12.0 * 3600.0);
+const RELEASE_INTERVAL_RANGE_S: (f64, f64) = (4.0 * 3600.0, 12.0 * 3600.0);
 
 /// The autoscaler state and release schedule of one service.
 #[derive(Debug, Default)]
@@ -41,10 +41,12 @@ impl SimCluster {
             let draw = self
                 .streams
                 .routine
-                .random_range(DEPLOYED_EVERY_S.0..DEPLOYED_EVERY_S.1);
+                .random_range(RELEASE_INTERVAL_RANGE_S.0..RELEASE_INTERVAL_RANGE_S.1);
             match self.routines[at].next_release {
                 // The previous release is unknown, so the first one may come at any time.
-                None => self.routines[at].next_release = Some(after(draw - DEPLOYED_EVERY_S.0)),
+                None => {
+                    self.routines[at].next_release = Some(after(draw - RELEASE_INTERVAL_RANGE_S.0))
+                }
                 Some(due) if due <= self.now => {
                     self.routines[at].next_release = Some(after(draw));
                     self.deploy(at);
@@ -65,7 +67,7 @@ impl SimCluster {
         }
         let ratio = service.traffic.utilisation / spec.usual_utilisation;
         let current = service.desired();
-        let wanted = if (ratio - 1.0).abs() <= TOLERANCE {
+        let wanted = if (ratio - 1.0).abs() <= AUTOSCALE_TOLERANCE {
             current
         } else {
             (f64::from(ready) * ratio).ceil() as u32

@@ -7,14 +7,15 @@ use crate::objects::DeploymentView;
 use crate::store::{ObjectKey, ObjectStore};
 use serde_json::{Value, json};
 
-fn number(pod: &Pod) -> u32 {
+fn pod_ordinal(pod: &Pod) -> u32 {
     pod.name
         .rsplit_once('-')
         .and_then(|(_, number)| number.parse().ok())
         .unwrap_or(u32::MAX)
 }
 
-/// Stores the template as a `ControllerRevision`, or renumbers the one that has it.
+/// Stores the pod template as a `ControllerRevision`. If one with this template exists, updates its
+/// revision number instead.
 pub(super) fn write_revision(store: &mut ObjectStore, set: &Value, hash: &str, revision: i64) {
     let Some(owner) = ObjectKey::of(set) else {
         return;
@@ -59,16 +60,16 @@ impl SimCluster {
         } else {
             strategy["rollingUpdate"]["partition"].as_u64().unwrap_or(0)
         };
-        let surplus = pods.iter().filter(|pod| number(pod) >= view.replicas);
+        let surplus = pods.iter().filter(|pod| pod_ordinal(pod) >= view.replicas);
         // A pod that never becomes ready blocks the update, even an update that would replace this
         // pod.
         let outdated = pods
             .iter()
-            .filter(|pod| u64::from(number(pod)) >= first_updated)
+            .filter(|pod| u64::from(pod_ordinal(pod)) >= first_updated)
             .filter(|pod| is_whole && pod.template_hash != view.template_hash);
         if let Some(name) = surplus
             .chain(outdated)
-            .max_by_key(|pod| number(pod))
+            .max_by_key(|pod| pod_ordinal(pod))
             .map(|pod| pod.name.clone())
         {
             _ = self.store.delete(
@@ -79,10 +80,10 @@ impl SimCluster {
             return;
         }
         let missing =
-            (0..view.replicas).find(|wanted| pods.iter().all(|pod| number(pod) != *wanted));
+            (0..view.replicas).find(|wanted| pods.iter().all(|pod| pod_ordinal(pod) != *wanted));
         if let Some(missing) = missing.filter(|missing| {
             pods.iter()
-                .filter(|pod| number(pod) < *missing)
+                .filter(|pod| pod_ordinal(pod) < *missing)
                 .all(Pod::ready)
         }) {
             let name = format!("{}-{missing}", service.spec.name);

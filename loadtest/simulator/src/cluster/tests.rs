@@ -310,7 +310,7 @@ fn wrong_remedy_does_not_end_fault() {
 fn harmful_faults_degrade_service_until_they_end() {
     for kind in FaultKind::ALL
         .into_iter()
-        .filter(|k| k.harms() && !matches!(k, FaultKind::DiskFilling))
+        .filter(|k| k.harms_users() && !matches!(k, FaultKind::DiskFilling))
     {
         let service = match kind {
             FaultKind::PacketLoss | FaultKind::DnsFailure => "shipping",

@@ -14,21 +14,21 @@ const CALL_TIMEOUT_S: f64 = 2.0;
 /// Size of a request and its response in network flows.
 const BYTES_PER_CALL: f64 = 6_400.0;
 /// Time to add a message to a queue, in seconds.
-const QUEUED_S: f64 = 0.002;
-/// Replaces the status code of a call without a response.
+const ENQUEUE_LATENCY_S: f64 = 0.002;
+/// The placeholder status code for a call that got no response.
 pub(crate) const NO_ANSWER: u16 = 0;
 /// Share of the connection pool that is used at normal load.
 const USUAL_POOL_SHARE: f64 = 0.22;
 
 /// Returns the factor by which queueing increases the latency. It rises steeply as the utilisation
 /// approaches 1.
-fn queueing(utilisation: f64) -> f64 {
+fn queueing_factor(utilisation: f64) -> f64 {
     let load = utilisation.clamp(0.0, 0.985);
     1.0 + 0.5 * load.powi(4) / (1.0 - load)
 }
 
 /// Returns the share of requests that an overloaded pod rejects.
-fn shed(utilisation: f64) -> f64 {
+fn rejected_share(utilisation: f64) -> f64 {
     let early = ((utilisation - 0.92) * 0.6).clamp(0.0, 0.05);
     if utilisation > 1.0 {
         (1.0 - 1.0 / utilisation).max(early)
@@ -51,7 +51,7 @@ impl SimCluster {
         }
         for at in (0..self.services.len()).rev() {
             let spec = self.services[at].spec.clone();
-            let own = spec.base_latency_ms / 1000.0 * queueing(spec.usual_utilisation);
+            let own = spec.base_latency_ms / 1000.0 * queueing_factor(spec.usual_utilisation);
             let called: f64 = spec
                 .calls
                 .iter()
@@ -73,9 +73,9 @@ impl SimCluster {
 
     /// Simulates one second of load.
     pub(super) fn run_traffic(&mut self) {
-        let rates = self.rates();
+        let rates = self.request_rates();
         for at in (0..self.services.len()).rev() {
-            self.serve(at, rates[at]);
+            self.serve_requests(at, rates[at]);
         }
         for service in &mut self.services {
             service.link = std::mem::replace(&mut service.effect, ServiceEffect::NONE).calls;
@@ -93,7 +93,7 @@ impl SimCluster {
     }
 
     /// Returns the requests per second that each service receives.
-    fn rates(&mut self) -> Vec<f64> {
+    fn request_rates(&mut self) -> Vec<f64> {
         let day = self.load_at(self.now);
         let noise = self.parameters.rate_noise;
         let mut rates = vec![0.0; self.services.len()];
@@ -121,7 +121,7 @@ impl SimCluster {
         rates
     }
 
-    fn serve(&mut self, at: usize, rate: f64) {
+    fn serve_requests(&mut self, at: usize, rate: f64) {
         let capacity = self.services[at].pod_capacity_rps();
         let reports_unanswered = self.parameters.emitter.is_some();
         let mut unanswered = BTreeMap::new();
@@ -153,7 +153,7 @@ impl SimCluster {
                 };
                 if self.services[callee].spec.program == Program::Celery {
                     // A queue accepts every message immediately.
-                    return Some((callee, call.per_request, 0.0, QUEUED_S, 0.0));
+                    return Some((callee, call.per_request, 0.0, ENQUEUE_LATENCY_S, 0.0));
                 }
                 unanswered.insert(callee, if cut { 1.0 } else { failed - there.error_ratio });
                 Some((
@@ -187,9 +187,9 @@ impl SimCluster {
                 pod.connections = 0.0;
                 continue;
             }
-            let squeezed = memory_pressure(pod.memory_bytes / pod.memory_limit_bytes);
+            let squeezed = memory_pressure_slowdown(pod.memory_bytes / pod.memory_limit_bytes);
             let own = service.spec.base_latency_ms / 1000.0
-                * queueing(utilisation)
+                * queueing_factor(utilisation)
                 * effect.latency_factor
                 * squeezed
                 * (1.0 + noise * wobble);
@@ -199,7 +199,7 @@ impl SimCluster {
                 .sum();
             let latency = own + called;
             let kept = calls.iter().fold(
-                (1.0 - shed(utilisation)) * (1.0 - effect.errors),
+                (1.0 - rejected_share(utilisation)) * (1.0 - effect.errors),
                 |kept, (_, per_request, passes, _, failed)| {
                     kept * (1.0 - per_request.min(1.0) * passes * failed)
                 },
@@ -282,6 +282,6 @@ impl SimCluster {
 }
 
 /// Returns the factor by which a nearly full heap slows down a process.
-fn memory_pressure(share_of_limit: f64) -> f64 {
+fn memory_pressure_slowdown(share_of_limit: f64) -> f64 {
     1.0 + 8.0 * (share_of_limit - 0.88).clamp(0.0, 0.12)
 }

@@ -2,21 +2,21 @@
 
 use super::measured::{MeasuredContainer, MeasuredPod, jitter};
 use super::points::{Span, resource_metrics, sum, text};
-use super::{Intervals, Sender, is_due};
+use super::{BatchBuilder, ExportIntervals, is_due};
 use crate::topology::NODES;
 use opentelemetry_proto::tonic::metrics::v1 as otlp;
 
-const SCOPE: &str =
+const RECEIVER_SCOPE_NAME: &str =
     "github.com/open-telemetry/opentelemetry-collector-contrib/receiver/kubeletstatsreceiver";
 pub(super) const VERSION: &str = "0.158.0";
 /// Disk and memory of each node.
-const DISK_BYTES: f64 = 120e9;
-const MEMORY_BYTES: f64 = 64e9;
+const NODE_DISK_BYTES: f64 = 120e9;
+const NODE_MEMORY_BYTES: f64 = 64e9;
 /// Network traffic of one request in each direction, in bytes.
 const REQUEST_BYTES: f64 = 3_200.0;
 
 /// Metrics that nodes, pods and containers have in common.
-struct Usage {
+struct ResourceUsage {
     cores: f64,
     cpu_s: f64,
     memory_bytes: f64,
@@ -26,7 +26,7 @@ struct Usage {
     disk_available: f64,
 }
 
-impl Usage {
+impl ResourceUsage {
     fn metrics(&self, prefix: &str, span: Span) -> Vec<otlp::Metric> {
         let name = |of: &str| format!("{prefix}{of}");
         let mut metrics = vec![
@@ -38,7 +38,7 @@ impl Usage {
             ),
             span.double(&name("cpu.usage"), "{cpu}", self.cores),
             span.int(&name("filesystem.available"), "By", self.disk_available),
-            span.int(&name("filesystem.capacity"), "By", DISK_BYTES),
+            span.int(&name("filesystem.capacity"), "By", NODE_DISK_BYTES),
             span.int(&name("filesystem.usage"), "By", self.disk_used),
             span.int(&name("memory.major_page_faults"), "1", 3.0),
             span.int(&name("memory.page_faults"), "1", 40.0 * self.cpu_s),
@@ -54,7 +54,7 @@ impl Usage {
     }
 }
 
-fn network(prefix: &str, span: Span, bytes: f64) -> [otlp::Metric; 2] {
+fn network_metrics(prefix: &str, span: Span, bytes: f64) -> [otlp::Metric; 2] {
     let both = |value: f64| {
         ["receive", "transmit"]
             .map(|direction| {
@@ -81,10 +81,10 @@ fn network(prefix: &str, span: Span, bytes: f64) -> [otlp::Metric; 2] {
     ]
 }
 
-impl Sender<'_> {
-    pub(super) fn containers(
+impl BatchBuilder<'_> {
+    pub(super) fn add_kubelet_metrics(
         &self,
-        intervals: &Intervals,
+        intervals: &ExportIntervals,
         second: i64,
         sent: &mut Vec<otlp::ResourceMetrics>,
     ) {
@@ -92,18 +92,18 @@ impl Sender<'_> {
             .into_iter()
             .filter(|node| is_due(node, intervals.containers, second))
         {
-            self.node(node, sent);
+            self.add_node_metrics(node, sent);
             for pod in self
                 .pods
                 .iter()
                 .filter(|pod| pod.node == node && pod.phase == 2)
             {
-                self.pod_and_containers(pod, sent);
+                self.add_pod_metrics(pod, sent);
             }
         }
     }
 
-    fn node(&self, node: &str, sent: &mut Vec<otlp::ResourceMetrics>) {
+    fn add_node_metrics(&self, node: &str, sent: &mut Vec<otlp::ResourceMetrics>) {
         let span = Span {
             from: self.cluster.started_at,
             at: self.cluster.now,
@@ -119,16 +119,16 @@ impl Sender<'_> {
             .map(|container| container.memory_bytes)
             .sum::<f64>()
             + 2e9;
-        let usage = Usage {
+        let usage = ResourceUsage {
             cores: containers().map(|container| container.cores).sum::<f64>() + 0.2,
             cpu_s: 0.2 * span.at.since_ms(span.from) as f64 / 1000.0 + self.cpu_times.of_node(node),
             memory_bytes,
-            memory_available: Some(MEMORY_BYTES - memory_bytes),
-            disk_used: DISK_BYTES - self.disk_available(node),
+            memory_available: Some(NODE_MEMORY_BYTES - memory_bytes),
+            disk_used: NODE_DISK_BYTES - self.disk_available(node),
             disk_available: self.disk_available(node),
         };
         let mut metrics = usage.metrics("k8s.node.", span);
-        metrics.extend(network(
+        metrics.extend(network_metrics(
             "k8s.node.",
             span,
             REQUEST_BYTES
@@ -141,7 +141,7 @@ impl Sender<'_> {
         ));
         sent.push(resource_metrics(
             vec![text("k8s.node.name", node)],
-            vec![(SCOPE, VERSION, metrics)],
+            vec![(RECEIVER_SCOPE_NAME, VERSION, metrics)],
         ));
     }
 
@@ -150,7 +150,7 @@ impl Sender<'_> {
         66e9 + 4e6 * jitter(node, self.cluster.now, 1)
     }
 
-    fn pod_and_containers(&self, pod: &MeasuredPod<'_>, sent: &mut Vec<otlp::ResourceMetrics>) {
+    fn add_pod_metrics(&self, pod: &MeasuredPod<'_>, sent: &mut Vec<otlp::ResourceMetrics>) {
         let at = self.cluster.now;
         let running = || {
             pod.containers
@@ -172,7 +172,7 @@ impl Sender<'_> {
         let memory_bytes = running()
             .map(|container| container.memory_bytes)
             .sum::<f64>();
-        let usage = Usage {
+        let usage = ResourceUsage {
             cores: running().map(|container| container.cores).sum(),
             cpu_s: self.cpu_times.of_pod(pod.uid),
             memory_bytes,
@@ -185,12 +185,16 @@ impl Sender<'_> {
             at,
         };
         let mut metrics = usage.metrics("k8s.pod.", span);
-        metrics.extend(network("k8s.pod.", span, REQUEST_BYTES * pod.requests));
+        metrics.extend(network_metrics(
+            "k8s.pod.",
+            span,
+            REQUEST_BYTES * pod.requests,
+        ));
         let mut attributes = identity();
         self.add_pod_attributes(&mut attributes, pod, None);
         sent.push(resource_metrics(
             attributes,
-            vec![(SCOPE, VERSION, metrics)],
+            vec![(RECEIVER_SCOPE_NAME, VERSION, metrics)],
         ));
         for container in running() {
             let mut attributes = identity();
@@ -205,13 +209,13 @@ impl Sender<'_> {
             );
             sent.push(resource_metrics(
                 attributes,
-                vec![(SCOPE, VERSION, metrics)],
+                vec![(RECEIVER_SCOPE_NAME, VERSION, metrics)],
             ));
         }
     }
 
-    fn usage_of(&self, pod: &MeasuredPod<'_>, container: &MeasuredContainer<'_>) -> Usage {
-        Usage {
+    fn usage_of(&self, pod: &MeasuredPod<'_>, container: &MeasuredContainer<'_>) -> ResourceUsage {
+        ResourceUsage {
             cores: container.cores,
             cpu_s: container.cpu_s,
             memory_bytes: container.memory_bytes,

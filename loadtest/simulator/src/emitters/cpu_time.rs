@@ -58,7 +58,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     /// Returns start and value of the CPU times of `cart`, by metric and pod.
-    fn sent(cluster: &mut SimCluster) -> BTreeMap<(String, String), (u64, f64)> {
+    fn exported_cpu_times(cluster: &mut SimCluster) -> BTreeMap<(String, String), (u64, f64)> {
         let metrics = serde_json::to_value(cluster.telemetry().metrics).unwrap();
         let mut found = BTreeMap::new();
         for resource in metrics["resourceMetrics"].as_array().unwrap() {
@@ -117,7 +117,7 @@ mod tests {
         let (mut before, mut restarts) = (BTreeMap::new(), 0);
         for second in (5..=600).step_by(5) {
             cluster.advance(start.plus_ms(second * 1_000));
-            for ((name, pod), now) in sent(&mut cluster) {
+            for ((name, pod), now) in exported_cpu_times(&mut cluster) {
                 let (begun, value) = before.insert((name.clone(), pod), now).unwrap_or(now);
                 if now.0 == begun {
                     assert!(now.1 >= value, "{name} falls from {value} to {}", now.1);

@@ -1,7 +1,7 @@
 //! `k8sobjects`: Kubernetes events. The body of each log record contains the event object from the
 //! API server.
 
-use super::Sender;
+use super::BatchBuilder;
 use super::k8sattributes::uuid;
 use super::points::{empty, int, map, nanos, resource, scope, text};
 use crate::cluster::{LogLine, SimCluster};
@@ -11,7 +11,7 @@ use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue, KeyValueList, a
 use opentelemetry_proto::tonic::logs::v1 as otlp;
 use picket_core::time::Timestamp;
 
-const SCOPE: &str =
+const RECEIVER_SCOPE_NAME: &str =
     "github.com/open-telemetry/opentelemetry-collector-contrib/receiver/k8sobjectsreceiver";
 
 /// An event and how often it has occurred so far.
@@ -168,7 +168,7 @@ impl Event {
     }
 }
 
-impl Sender<'_> {
+impl BatchBuilder<'_> {
     pub(super) fn event_records(&self, events: Vec<Event>) -> Vec<otlp::ResourceLogs> {
         let sent = events.into_iter().map(|event| {
             let change = if event.times == 1 {
@@ -196,7 +196,7 @@ impl Sender<'_> {
             otlp::ResourceLogs {
                 resource: resource(attributes),
                 scope_logs: vec![otlp::ScopeLogs {
-                    scope: scope(SCOPE, "0.158.0"),
+                    scope: scope(RECEIVER_SCOPE_NAME, "0.158.0"),
                     log_records: vec![record],
                     ..otlp::ScopeLogs::default()
                 }],

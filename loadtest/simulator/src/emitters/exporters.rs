@@ -6,7 +6,7 @@
 //! creates only the series that pass the `remote_write` filter that Picket prints.
 
 use super::measured::{MeasuredContainer, MeasuredPod, jitter};
-use super::{Sender, is_due};
+use super::{BatchBuilder, is_due};
 use crate::cluster::pod::Pod;
 use crate::store::hash_text;
 use crate::topology::NODES;
@@ -18,9 +18,9 @@ use std::collections::BTreeMap;
 pub type ScrapedSample = (BTreeMap<String, String>, Timestamp, f64);
 
 /// Scrape interval of kube-prometheus-stack.
-const INTERVAL_S: i64 = 30;
+const SCRAPE_INTERVAL_S: i64 = 30;
 /// Disk of each node.
-const DISK_BYTES: f64 = 120e9;
+const NODE_DISK_BYTES: f64 = 120e9;
 
 type Labels<'a> = &'a [(&'a str, &'a str)];
 
@@ -85,15 +85,15 @@ impl Scrape<'_> {
     }
 }
 
-fn address(node: &str, port: u16) -> String {
+fn node_address(node: &str, port: u16) -> String {
     format!("10.0.0.{}:{port}", 10 + hash_text(node) % 200)
 }
 
-impl Sender<'_> {
+impl BatchBuilder<'_> {
     /// Returns the samples of the targets that are due.
-    pub(super) fn scraped(&self, second: i64) -> Vec<ScrapedSample> {
+    pub(super) fn scrape_due_targets(&self, second: i64) -> Vec<ScrapedSample> {
         let (mut samples, at) = (Vec::new(), self.cluster.now);
-        if is_due("kube-state-metrics", INTERVAL_S, second) {
+        if is_due("kube-state-metrics", SCRAPE_INTERVAL_S, second) {
             let target: Labels<'_> = &[
                 ("job", "kube-state-metrics"),
                 ("instance", "10.1.0.9:8080"),
@@ -106,15 +106,15 @@ impl Sender<'_> {
                 ),
                 ("container", "kube-state-metrics"),
             ];
-            self.state(&mut Scrape {
+            self.add_kube_state_series(&mut Scrape {
                 target,
                 at,
                 samples: &mut samples,
             });
         }
         for node in NODES {
-            if is_due(&format!("kubelet of {node}"), INTERVAL_S, second) {
-                let instance = address(node, 10_250);
+            if is_due(&format!("kubelet of {node}"), SCRAPE_INTERVAL_S, second) {
+                let instance = node_address(node, 10_250);
                 let of_kubelet = |path| {
                     [
                         ("job", "kubelet"),
@@ -124,7 +124,7 @@ impl Sender<'_> {
                         ("node", node),
                     ]
                 };
-                self.containers_of(
+                self.add_cadvisor_series(
                     node,
                     &mut Scrape {
                         target: &of_kubelet("/metrics/cadvisor"),
@@ -132,7 +132,7 @@ impl Sender<'_> {
                         samples: &mut samples,
                     },
                 );
-                self.volumes_of(
+                self.add_volume_series(
                     node,
                     &mut Scrape {
                         target: &of_kubelet("/metrics"),
@@ -141,9 +141,13 @@ impl Sender<'_> {
                     },
                 );
             }
-            if is_due(&format!("node-exporter of {node}"), INTERVAL_S, second) {
+            if is_due(
+                &format!("node-exporter of {node}"),
+                SCRAPE_INTERVAL_S,
+                second,
+            ) {
                 let (instance, pod) = (
-                    address(node, 9_100),
+                    node_address(node, 9_100),
                     format!("kube-prometheus-stack-prometheus-node-exporter-{node}"),
                 );
                 let target: Labels<'_> = &[
@@ -173,7 +177,7 @@ impl Sender<'_> {
                     ("fstype", "ext4"),
                     ("mountpoint", "/"),
                 ];
-                scrape.add("node_filesystem_size_bytes", &[disk], DISK_BYTES);
+                scrape.add("node_filesystem_size_bytes", &[disk], NODE_DISK_BYTES);
                 scrape.add(
                     "node_filesystem_avail_bytes",
                     &[disk],
@@ -185,7 +189,7 @@ impl Sender<'_> {
     }
 
     /// Adds the kube-state-metrics series for workloads and containers.
-    fn state(&self, scrape: &mut Scrape<'_>) {
+    fn add_kube_state_series(&self, scrape: &mut Scrape<'_>) {
         for (kind, series) in WORKLOADS {
             for object in self.cluster.store.list("apps/v1", kind, None) {
                 let named = |key: &str| object["metadata"][key].as_str().unwrap_or_default();
@@ -209,7 +213,7 @@ impl Sender<'_> {
                 ("pod", pod.name),
                 ("uid", pod.uid),
             ];
-            let process = self.process(pod);
+            let process = self.simulated_pod(pod);
             for container in &pod.containers {
                 let own: Labels<'_> = &[("container", container.name)];
                 let is_main = container.name == pod.workload.1;
@@ -237,7 +241,7 @@ impl Sender<'_> {
                         scrape.add(name, &[of_pod, own, &[("reason", reason)]], 1.0);
                     }
                 }
-                amounts(container, pod.node, [of_pod, own], scrape);
+                add_requests_and_limits(container, pod.node, [of_pod, own], scrape);
             }
             if let Some(claim) = self.claim(pod) {
                 let volume: Labels<'_> = &[("persistentvolumeclaim", &claim), ("volume", "data")];
@@ -251,7 +255,7 @@ impl Sender<'_> {
     }
 
     /// Adds the cAdvisor series for the pods and running containers of a node.
-    fn containers_of(&self, node: &str, scrape: &mut Scrape<'_>) {
+    fn add_cadvisor_series(&self, node: &str, scrape: &mut Scrape<'_>) {
         for pod in self
             .pods
             .iter()
@@ -302,7 +306,7 @@ impl Sender<'_> {
     }
 
     /// Adds the kubelet's series for the volumes on a node.
-    fn volumes_of(&self, node: &str, scrape: &mut Scrape<'_>) {
+    fn add_volume_series(&self, node: &str, scrape: &mut Scrape<'_>) {
         for pod in self.pods.iter().filter(|pod| pod.node == node) {
             let volume = pod
                 .place
@@ -327,7 +331,7 @@ impl Sender<'_> {
     }
 
     /// Returns the simulated pod, or `None` for a background pod.
-    fn process(&self, pod: &MeasuredPod<'_>) -> Option<&Pod> {
+    fn simulated_pod(&self, pod: &MeasuredPod<'_>) -> Option<&Pod> {
         pod.place
             .map(|(service, process)| &self.cluster.services[service].pods[process])
     }
@@ -338,7 +342,7 @@ impl Sender<'_> {
     }
 }
 
-fn amounts(
+fn add_requests_and_limits(
     container: &MeasuredContainer<'_>,
     node: &str,
     [of_pod, own]: [Labels<'_>; 2],

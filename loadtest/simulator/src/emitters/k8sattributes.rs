@@ -1,14 +1,14 @@
 //! Adds the attributes of the `k8sattributes` processor to a resource. Existing values are never
 //! replaced.
 
-use super::Sender;
+use super::BatchBuilder;
 use super::measured::{MeasuredContainer, MeasuredPod};
 use super::points::text;
 use crate::objects::version_of;
 use crate::store::{hash_text, mix};
 use opentelemetry_proto::tonic::common::v1::KeyValue;
 
-impl Sender<'_> {
+impl BatchBuilder<'_> {
     /// Adds the attributes of a pod. `container` is the container that the signal names.
     pub(super) fn add_pod_attributes(
         &self,

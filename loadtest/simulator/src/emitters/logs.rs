@@ -1,6 +1,6 @@
 //! `filelog`: the log lines of containers. They have no severity.
 
-use super::Sender;
+use super::BatchBuilder;
 use super::measured::{MeasuredContainer, MeasuredPod};
 use super::points::{nanos, resource, text};
 use crate::objects::PROXY;
@@ -11,13 +11,13 @@ use opentelemetry_proto::tonic::logs::v1 as otlp;
 use picket_core::time::Timestamp;
 
 /// Maximum number of lines about failed requests for one service in one batch.
-const ERRORS_MAX: u64 = 20;
+const ERROR_LINES_MAX: u64 = 20;
 /// Share of the failed requests that is logged.
 const LOGGED_SHARE: f64 = 0.1;
 /// Each pod logs an access line at this interval, in seconds.
-const ACCESS_EVERY_S: i64 = 20;
+const ACCESS_LOG_INTERVAL_S: i64 = 20;
 
-impl Sender<'_> {
+impl BatchBuilder<'_> {
     /// Returns the log records of a batch. `failed` contains the number of failed requests of each
     /// service since the last batch.
     pub(super) fn logs(&self, failed: &[f64], second: i64) -> Vec<otlp::ResourceLogs> {
@@ -37,14 +37,14 @@ impl Sender<'_> {
             let due = failed[at] * LOGGED_SHARE;
             let chance =
                 (mix(self.cluster.now.0.unsigned_abs() ^ at as u64) % 1000) as f64 / 1000.0;
-            let errors = (due as u64 + u64::from(chance < due.fract())).min(ERRORS_MAX);
+            let errors = (due as u64 + u64::from(chance < due.fract())).min(ERROR_LINES_MAX);
             for (number, pod) in pods
                 .iter()
                 .filter(|pod| pod.containers[0].is_ready)
                 .enumerate()
             {
                 let mut lines = Vec::new();
-                if super::is_due(pod.uid, ACCESS_EVERY_S, second) {
+                if super::is_due(pod.uid, ACCESS_LOG_INTERVAL_S, second) {
                     lines.push((
                         "stdout",
                         format!(

@@ -47,7 +47,8 @@ pub(super) struct MeasuredContainer<'a> {
 }
 
 impl MeasuredPod<'_> {
-    /// Returns a number from -1 to 1, derived from this pod, the time and `what`.
+    /// Returns deterministic noise from -1 to 1 for this pod and time. `what` is a salt that gives
+    /// each metric different noise.
     pub fn jitter(&self, at: Timestamp, what: u64) -> f64 {
         jitter(self.uid, at, what)
     }
@@ -67,14 +68,14 @@ impl SimCluster {
             .enumerate()
             .flat_map(|(at, service)| (0..service.pods.len()).map(move |pod| (at, pod)));
         let mut pods: Vec<_> = places
-            .map(|(at, pod)| of_service(&self.services[at], (at, pod)))
+            .map(|(at, pod)| measure_service_pod(&self.services[at], (at, pod)))
             .collect();
-        pods.extend(self.background.pods.iter().map(of_background));
+        pods.extend(self.background.pods.iter().map(measure_background_pod));
         pods
     }
 }
 
-fn of_service(service: &ServiceState, place: (usize, usize)) -> MeasuredPod<'_> {
+fn measure_service_pod(service: &ServiceState, place: (usize, usize)) -> MeasuredPod<'_> {
     let (spec, pod) = (&service.spec, &service.pods[place.1]);
     let mut containers = vec![main_container(spec.name, pod)];
     if spec.has_proxy {
@@ -136,7 +137,7 @@ fn main_container<'a>(name: &'a str, pod: &'a Pod) -> MeasuredContainer<'a> {
     }
 }
 
-fn of_background(pod: &BackgroundPod) -> MeasuredPod<'_> {
+fn measure_background_pod(pod: &BackgroundPod) -> MeasuredPod<'_> {
     let container = MeasuredContainer {
         name: pod.workload.1,
         image: pod.image,

@@ -32,11 +32,11 @@ use std::fmt;
 
 /// Interval at which the Collector sends batches, in seconds. All other intervals are multiples of
 /// it.
-const BATCH_S: i64 = 5;
+const BATCH_INTERVAL_S: i64 = 5;
 /// Number of traces in one batch after head sampling.
 pub(crate) const TRACES_PER_BATCH: usize = 24;
 
-/// The senders of a cluster's telemetry, and their intervals.
+/// A monitoring setup: which components send the telemetry of a cluster, and how often.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub enum Emitter {
     /// Default settings: SDKs every 60 s, `kubeletstats` every 20 s, `k8s_cluster` every 10 s, and
@@ -56,7 +56,7 @@ pub enum Emitter {
 }
 
 /// Intervals in seconds.
-struct Intervals {
+struct ExportIntervals {
     /// The intervals of the SDKs. They are distributed among the programs.
     programs: &'static [i64],
     containers: i64,
@@ -87,19 +87,19 @@ impl Emitter {
     }
 
     /// Returns the intervals of OpenTelemetry senders. `None` if there are none.
-    const fn intervals(self) -> Option<Intervals> {
+    const fn intervals(self) -> Option<ExportIntervals> {
         match self {
-            Self::Every60s | Self::Every60sUnmarked => Some(Intervals {
+            Self::Every60s | Self::Every60sUnmarked => Some(ExportIntervals {
                 programs: &[60],
                 containers: 20,
                 objects: 10,
             }),
-            Self::Every10s => Some(Intervals {
+            Self::Every10s => Some(ExportIntervals {
                 programs: &[10],
                 containers: 10,
                 objects: 10,
             }),
-            Self::Mixed => Some(Intervals {
+            Self::Mixed => Some(ExportIntervals {
                 programs: &[10, 30, 60],
                 containers: 20,
                 objects: 10,
@@ -153,7 +153,8 @@ impl std::str::FromStr for Emitter {
 /// Returns true if a sender with this interval exports at this second. Each sender has its own
 /// offset.
 fn is_due(sender: &str, interval_s: i64, second: i64) -> bool {
-    let phase = (hash_text(sender) % (interval_s / BATCH_S).unsigned_abs()) as i64 * BATCH_S;
+    let phase = (hash_text(sender) % (interval_s / BATCH_INTERVAL_S).unsigned_abs()) as i64
+        * BATCH_INTERVAL_S;
     second % interval_s == phase
 }
 
@@ -164,11 +165,11 @@ impl SimCluster {
             && self
                 .now
                 .since_ms(self.exported.until.unwrap_or(self.started_at))
-                >= BATCH_S * 1000
+                >= BATCH_INTERVAL_S * 1000
     }
 
     /// Returns the Collector's next batch.
-    pub(crate) fn batch(&mut self, emitter: Emitter) -> Telemetry {
+    pub(crate) fn next_batch(&mut self, emitter: Emitter) -> Telemetry {
         let since = self.exported.until.unwrap_or(self.started_at);
         let lines = std::mem::take(&mut self.log_lines);
         let requests = self.sample(since, TRACES_PER_BATCH);
@@ -193,18 +194,18 @@ impl SimCluster {
             let mut cpu_times = std::mem::take(&mut self.exported.cpu_times);
             let pods = self.measured_pods();
             cpu_times.count(&pods);
-            let sender = Sender {
+            let sender = BatchBuilder {
                 cluster: self,
                 pods: &pods,
                 cpu_times: &cpu_times,
                 k8sattributes: emitter.has_k8sattributes(),
             };
             let metrics = &mut telemetry.metrics.resource_metrics;
-            sender.containers(&intervals, second, metrics);
+            sender.add_kubelet_metrics(&intervals, second, metrics);
             if second % intervals.objects == 0 {
-                sender.objects(metrics);
+                sender.add_object_metrics(metrics);
             }
-            sender.programs(&intervals, second, metrics);
+            sender.add_sdk_metrics(&intervals, second, metrics);
             telemetry.traces.resource_spans = sender.spans(requests);
             telemetry.logs.resource_logs = sender.logs(&failed, second);
             telemetry
@@ -214,13 +215,13 @@ impl SimCluster {
             self.exported.cpu_times = cpu_times;
         }
         if emitter == Emitter::Exporters {
-            let sender = Sender {
+            let sender = BatchBuilder {
                 cluster: self,
                 pods: &self.measured_pods(),
                 cpu_times: &self.exported.cpu_times,
                 k8sattributes: false,
             };
-            telemetry.samples = sender.scraped(second);
+            telemetry.samples = sender.scrape_due_targets(second);
         }
         self.exported.until = Some(self.now);
         telemetry
@@ -228,7 +229,7 @@ impl SimCluster {
 }
 
 /// The data from which one batch is created.
-struct Sender<'a> {
+struct BatchBuilder<'a> {
     cluster: &'a SimCluster,
     pods: &'a [MeasuredPod<'a>],
     cpu_times: &'a CpuTimes,
@@ -236,7 +237,7 @@ struct Sender<'a> {
     k8sattributes: bool,
 }
 
-impl<'a> Sender<'a> {
+impl<'a> BatchBuilder<'a> {
     /// Returns the pod with this name.
     fn pod(&self, name: &str) -> Option<&'a MeasuredPod<'a>> {
         self.pods.iter().find(|pod| pod.name == name)

@@ -1,20 +1,20 @@
 //! `k8s_cluster`: the API server's data about containers, pods and their controllers.
 
-use super::Sender;
+use super::BatchBuilder;
 use super::containers::VERSION;
 use super::points::{Span, resource_metrics, text};
 use opentelemetry_proto::tonic::common::v1::KeyValue;
 use opentelemetry_proto::tonic::metrics::v1 as otlp;
 use serde_json::Value;
 
-const SCOPE: &str =
+const RECEIVER_SCOPE_NAME: &str =
     "github.com/open-telemetry/opentelemetry-collector-contrib/receiver/k8sclusterreceiver";
 
 /// A metric's name, its unit, and the object field that contains its value.
-type Field = (&'static str, &'static str, &'static str);
+type MetricField = (&'static str, &'static str, &'static str);
 
 /// API version and kind, the prefix of the attributes, and the metrics.
-const KINDS: [(&str, &str, &str, &[Field]); 6] = [
+const METRICS_BY_KIND: [(&str, &str, &str, &[MetricField]); 6] = [
     (
         "apps/v1",
         "Deployment",
@@ -111,7 +111,7 @@ const KINDS: [(&str, &str, &str, &[Field]); 6] = [
     ),
 ];
 
-fn read(object: &Value, pointer: &str) -> f64 {
+fn field_as_number(object: &Value, pointer: &str) -> f64 {
     match object.pointer(pointer) {
         Some(Value::Array(list)) => list.len() as f64,
         Some(value) => value.as_f64().unwrap_or(0.0),
@@ -119,8 +119,8 @@ fn read(object: &Value, pointer: &str) -> f64 {
     }
 }
 
-impl Sender<'_> {
-    pub(super) fn objects(&self, sent: &mut Vec<otlp::ResourceMetrics>) {
+impl BatchBuilder<'_> {
+    pub(super) fn add_object_metrics(&self, sent: &mut Vec<otlp::ResourceMetrics>) {
         let span = Span {
             from: self.cluster.started_at,
             at: self.cluster.now,
@@ -128,10 +128,10 @@ impl Sender<'_> {
         let mut push = |attributes: Vec<KeyValue>, metrics| {
             sent.push(resource_metrics(
                 attributes,
-                vec![(SCOPE, VERSION, metrics)],
+                vec![(RECEIVER_SCOPE_NAME, VERSION, metrics)],
             ))
         };
-        for (api_version, kind, prefix, fields) in KINDS {
+        for (api_version, kind, prefix, fields) in METRICS_BY_KIND {
             for object in self.cluster.store.list(api_version, kind, None) {
                 let named = |key: &str| object["metadata"][key].as_str().unwrap_or_default();
                 let mut attributes = vec![
@@ -144,7 +144,9 @@ impl Sender<'_> {
                     attributes,
                     fields
                         .iter()
-                        .map(|(name, unit, field)| span.int(name, unit, read(&object, field)))
+                        .map(|(name, unit, field)| {
+                            span.int(name, unit, field_as_number(&object, field))
+                        })
                         .collect(),
                 );
             }

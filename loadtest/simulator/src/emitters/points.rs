@@ -12,7 +12,7 @@ pub(super) fn nanos(at: Timestamp) -> u64 {
     at.0.max(0).unsigned_abs() * 1_000_000
 }
 
-fn pair(key: &str, value: Value) -> KeyValue {
+fn key_value(key: &str, value: Value) -> KeyValue {
     KeyValue {
         key: key.to_owned(),
         value: Some(AnyValue { value: Some(value) }),
@@ -21,11 +21,11 @@ fn pair(key: &str, value: Value) -> KeyValue {
 }
 
 pub(super) fn text(key: &str, value: impl Into<String>) -> KeyValue {
-    pair(key, Value::StringValue(value.into()))
+    key_value(key, Value::StringValue(value.into()))
 }
 
 pub(super) fn int(key: &str, value: i64) -> KeyValue {
-    pair(key, Value::IntValue(value))
+    key_value(key, Value::IntValue(value))
 }
 
 pub(super) fn texts(key: &str, values: &[&str]) -> KeyValue {
@@ -35,11 +35,11 @@ pub(super) fn texts(key: &str, values: &[&str]) -> KeyValue {
             value: Some(Value::StringValue((*value).to_owned())),
         })
         .collect();
-    pair(key, Value::ArrayValue(ArrayValue { values }))
+    key_value(key, Value::ArrayValue(ArrayValue { values }))
 }
 
 pub(super) fn map(key: &str, values: Vec<KeyValue>) -> KeyValue {
-    pair(key, Value::KvlistValue(KeyValueList { values }))
+    key_value(key, Value::KvlistValue(KeyValueList { values }))
 }
 
 /// Returns an attribute without a value. Missing times of Kubernetes objects are sent this way.

@@ -3,7 +3,7 @@
 use super::k8sattributes::uuid;
 use super::measured::MeasuredPod;
 use super::points::{Span, histogram, int, nanos, resource_metrics, sum, text, texts};
-use super::{Intervals, Sender, is_due};
+use super::{BatchBuilder, ExportIntervals, is_due};
 use crate::cluster::histogram::{BOUNDS_S, Histogram};
 use crate::cluster::pod::Pod;
 use crate::cluster::service::ServiceState;
@@ -19,7 +19,7 @@ pub(super) const NODE_HTTP_VERSION: &str = "0.223.2";
 pub(super) const PORT: i64 = 8080;
 /// Default histogram buckets of the Python SDK. It uses them for all durations, whatever their
 /// unit.
-const PYTHON_BOUNDS: [f64; 15] = [
+const PYTHON_BUCKET_BOUNDS: [f64; 15] = [
     0.0, 5.0, 10.0, 25.0, 50.0, 75.0, 100.0, 250.0, 500.0, 750.0, 1e3, 2.5e3, 5e3, 7.5e3, 1e4,
 ];
 
@@ -39,7 +39,7 @@ pub(super) fn host(service: &ServiceState) -> String {
     format!("{}.{}", service.spec.name, service.spec.namespace)
 }
 
-fn point(
+fn histogram_point(
     of: &Histogram,
     span: Span,
     scale: f64,
@@ -69,19 +69,23 @@ fn point(
 
 /// Returns a data point in milliseconds. Python's histograms have an additional bucket for values
 /// up to 0.
-fn point_ms(of: &Histogram, span: Span, attributes: Vec<KeyValue>) -> otlp::HistogramDataPoint {
+fn histogram_point_ms(
+    of: &Histogram,
+    span: Span,
+    attributes: Vec<KeyValue>,
+) -> otlp::HistogramDataPoint {
     let bucket_counts = std::iter::once(0).chain(of.counts).collect();
     otlp::HistogramDataPoint {
         bucket_counts,
-        explicit_bounds: PYTHON_BOUNDS.to_vec(),
-        ..point(of, span, 1000.0, attributes)
+        explicit_bounds: PYTHON_BUCKET_BOUNDS.to_vec(),
+        ..histogram_point(of, span, 1000.0, attributes)
     }
 }
 
-impl Sender<'_> {
-    pub(super) fn programs(
+impl BatchBuilder<'_> {
+    pub(super) fn add_sdk_metrics(
         &self,
-        intervals: &Intervals,
+        intervals: &ExportIntervals,
         second: i64,
         sent: &mut Vec<otlp::ResourceMetrics>,
     ) {
@@ -101,9 +105,9 @@ impl Sender<'_> {
                 at: self.cluster.now,
             };
             let scopes = match service.spec.program {
-                Program::Flask => self.flask(service, process, span),
-                Program::Express => self.express(service, process, span),
-                Program::Celery => celery(service, process, span),
+                Program::Flask => self.flask_metrics(service, process, span),
+                Program::Express => self.express_metrics(service, process, span),
+                Program::Celery => celery_metrics(service, process, span),
                 Program::Grpc | Program::Postgres | Program::Silent => continue,
             };
             sent.push(resource_metrics(
@@ -161,7 +165,7 @@ impl Sender<'_> {
     }
 
     /// Returns the calls that the SDK counts, which are those over HTTP.
-    fn calls<'a>(
+    fn http_calls<'a>(
         &'a self,
         process: &'a Pod,
     ) -> impl Iterator<Item = (&'a ServiceState, u16, &'a Histogram)> {
@@ -172,7 +176,7 @@ impl Sender<'_> {
         calls.filter(|(callee, _, calls)| calls.count() > 0 && callee.spec.program.uses_http())
     }
 
-    fn flask(
+    fn flask_metrics(
         &self,
         service: &ServiceState,
         process: &Pod,
@@ -200,9 +204,9 @@ impl Sender<'_> {
                     int("http.status_code", i64::from(*code)),
                     text("http.target", format!("/{}/<id>", service.spec.name)),
                 ]);
-                point_ms(served, span, attributes)
+                histogram_point_ms(served, span, attributes)
             });
-        let called = self.calls(process).map(|(callee, code, calls)| {
+        let called = self.http_calls(process).map(|(callee, code, calls)| {
             let host = host(callee);
             let mut attributes = vec![
                 text("http.method", "GET"),
@@ -217,7 +221,7 @@ impl Sender<'_> {
                     text("http.flavor", "1.1"),
                 ]);
             }
-            point_ms(calls, span, attributes)
+            histogram_point_ms(calls, span, attributes)
         });
         let in_flight = (service.traffic.rate * service.traffic.latency_s
             / service.ready_pods().max(1) as f64)
@@ -245,7 +249,7 @@ impl Sender<'_> {
         ]
     }
 
-    fn express(
+    fn express_metrics(
         &self,
         service: &ServiceState,
         process: &Pod,
@@ -264,9 +268,9 @@ impl Sender<'_> {
                     int("http.response.status_code", i64::from(*code)),
                 ];
                 attributes.extend((*code >= 500).then(|| text("error.type", code.to_string())));
-                point(served, span, 1.0, attributes)
+                histogram_point(served, span, 1.0, attributes)
             });
-        let called = self.calls(process).map(|(callee, code, calls)| {
+        let called = self.http_calls(process).map(|(callee, code, calls)| {
             let mut attributes = vec![
                 text("http.request.method", "GET"),
                 text("server.address", host(callee)),
@@ -281,7 +285,7 @@ impl Sender<'_> {
                 ]);
                 attributes.extend((code >= 500).then(|| text("error.type", code.to_string())));
             }
-            point(calls, span, 1.0, attributes)
+            histogram_point(calls, span, 1.0, attributes)
         });
         let mut metrics: Vec<_> = histogram("http.server.request.duration", "s", served.collect())
             .into_iter()
@@ -289,7 +293,7 @@ impl Sender<'_> {
         metrics.extend(histogram(
             "http.client.request.duration",
             "s",
-            called.chain([exports(span)]).collect(),
+            called.chain([own_exports_point(span)]).collect(),
         ));
         vec![
             (
@@ -307,7 +311,7 @@ impl Sender<'_> {
 }
 
 /// Returns the data point for the SDK's own exports, which Node.js measures too.
-fn exports(span: Span) -> otlp::HistogramDataPoint {
+fn own_exports_point(span: Span) -> otlp::HistogramDataPoint {
     let mut calls = Histogram::default();
     calls.observe(1.0 + (span.at.since_ms(span.from) / 15_000) as f64, 0.006);
     let attributes = vec![
@@ -317,10 +321,10 @@ fn exports(span: Span) -> otlp::HistogramDataPoint {
         text("network.protocol.version", "1.1"),
         int("http.response.status_code", 200),
     ];
-    point(&calls, span, 1.0, attributes)
+    histogram_point(&calls, span, 1.0, attributes)
 }
 
-fn celery(
+fn celery_metrics(
     service: &ServiceState,
     process: &Pod,
     span: Span,
@@ -335,7 +339,7 @@ fn celery(
     }
     // The Python SDK counts durations in seconds, but its default buckets are meant for
     // milliseconds.
-    let mut bucket_counts = vec![0; PYTHON_BOUNDS.len() + 1];
+    let mut bucket_counts = vec![0; PYTHON_BUCKET_BOUNDS.len() + 1];
     bucket_counts[1] = count;
     let attributes = vec![
         text("task", format!("{}.work", service.spec.name)),
@@ -348,7 +352,7 @@ fn celery(
         count,
         sum: Some(sum_s),
         bucket_counts,
-        explicit_bounds: PYTHON_BOUNDS.to_vec(),
+        explicit_bounds: PYTHON_BUCKET_BOUNDS.to_vec(),
         min: Some(0.0004),
         max: Some(2.0 * sum_s / count as f64),
         ..otlp::HistogramDataPoint::default()

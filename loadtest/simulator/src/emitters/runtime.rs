@@ -8,7 +8,7 @@ use opentelemetry_proto::tonic::common::v1::KeyValue;
 use opentelemetry_proto::tonic::metrics::v1 as otlp;
 
 /// Heap spaces with their typical size and the used share of it.
-const SPACES: [(&str, f64, f64); 9] = [
+const HEAP_SPACES: [(&str, f64, f64); 9] = [
     ("read_only_space", 0.0, 0.0),
     ("new_space", 16_777_216.0, 0.4),
     ("old_space", 0.0, 0.95),
@@ -20,22 +20,25 @@ const SPACES: [(&str, f64, f64); 9] = [
     ("shared_large_object_space", 0.0, 0.0),
 ];
 /// The old space's share of the working set.
-const OLD_SPACE: f64 = 0.55;
+const OLD_SPACE_SHARE: f64 = 0.55;
 
 pub(super) fn node(process: &Pod, span: Span) -> Vec<otlp::Metric> {
     let of = |what: u64| jitter(&process.uid, span.at, what);
     let spaces = |value: fn(f64, f64) -> f64, change: f64| -> Vec<(Vec<KeyValue>, f64)> {
-        let all = SPACES.iter().zip(10..).map(|((name, size, used), what)| {
-            let size = if *name == "old_space" {
-                OLD_SPACE * process.memory_bytes
-            } else {
-                *size
-            };
-            (
-                vec![text("v8js.heap.space.name", *name)],
-                (value(size, *used) * (1.0 + change * of(what))).round(),
-            )
-        });
+        let all = HEAP_SPACES
+            .iter()
+            .zip(10..)
+            .map(|((name, size, used), what)| {
+                let size = if *name == "old_space" {
+                    OLD_SPACE_SHARE * process.memory_bytes
+                } else {
+                    *size
+                };
+                (
+                    vec![text("v8js.heap.space.name", *name)],
+                    (value(size, *used) * (1.0 + change * of(what))).round(),
+                )
+            });
         all.collect()
     };
     let alive_s = span.at.since_ms(span.from) as f64 / 1000.0;

@@ -1,6 +1,6 @@
 //! Creates spans in the format of each SDK.
 
-use super::Sender;
+use super::BatchBuilder;
 use super::points::{int, resource, scope, text};
 use super::programs::{NODE_HTTP_VERSION, PORT, PYTHON_VERSION, host};
 use crate::cluster::service::ServiceState;
@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 /// The gRPC status code `INTERNAL`.
 const GRPC_INTERNAL: i64 = 13;
 /// Time to add a message to a queue.
-const QUEUED_NS: u64 = 2_000_000;
+const ENQUEUE_LATENCY_NS: u64 = 2_000_000;
 
 /// The fields that differ between instrumentations.
 struct SpanFields {
@@ -24,7 +24,7 @@ struct SpanFields {
     attributes: Vec<KeyValue>,
 }
 
-impl Sender<'_> {
+impl BatchBuilder<'_> {
     pub(super) fn spans(&self, sampled: SpansByPod) -> Vec<otlp::ResourceSpans> {
         let mut sent = Vec::new();
         for ((at, place), samples) in sampled {
@@ -45,7 +45,7 @@ impl Sender<'_> {
                     scopes
                         .entry(scope)
                         .or_default()
-                        .push(handler(service, &sample));
+                        .push(express_handler_span(service, &sample));
                 }
                 scopes
                     .entry(span_fields.scope)
@@ -94,7 +94,7 @@ impl Sender<'_> {
 
 fn span(sample: Sample, span_fields: SpanFields) -> otlp::Span {
     let end_ns = if span_fields.kind == SpanKind::Producer {
-        sample.start_ns + QUEUED_NS
+        sample.start_ns + ENQUEUE_LATENCY_NS
     } else {
         sample.end_ns
     };
@@ -122,7 +122,7 @@ fn span(sample: Sample, span_fields: SpanFields) -> otlp::Span {
 }
 
 /// Returns the additional span that Express creates for each handler.
-fn handler(service: &ServiceState, sample: &Sample) -> otlp::Span {
+fn express_handler_span(service: &ServiceState, sample: &Sample) -> otlp::Span {
     let route = format!("/{}/:id", service.spec.name);
     let mut span_id = sample.span_id.clone();
     span_id.iter_mut().for_each(|byte| *byte ^= 0x5a);

@@ -11,7 +11,7 @@ const DISK_FULL_AFTER_S: f64 = 220.0;
 /// Seconds until a leak reaches the limit.
 const LEAK_FULL_AFTER_S: f64 = 80.0;
 
-fn stuck(effect: &mut PodEffect, strength: f64) {
+fn apply_stuck_process(effect: &mut PodEffect, strength: f64) {
     effect.latency_factor *= 14.0 * strength;
     effect.errors += 0.14 * strength;
     effect.cpu_factor *= 0.3;
@@ -94,17 +94,17 @@ impl SimCluster {
             }
             _ => {}
         }
-        let worse = self.made_worse(&fault);
+        let worse = self.remedy_made_fault_worse(&fault);
         let now = self.now;
         for pod in &mut self.services[fault.at].pods {
             let warmth = now.since_ms(pod.serving_since) as f64
                 / (self.parameters.warm_after_s * 1000) as f64;
-            pod_effect(
+            apply_pod_effect(
                 &fault,
                 pod,
                 seconds,
                 worse,
-                cache_misses(warmth, pace),
+                cache_miss_share(warmth, pace),
                 pace,
             );
         }
@@ -137,7 +137,7 @@ impl SimCluster {
 /// Returns the share of requests that miss the caches of a new pod. `warmth` is the share of the
 /// warm-up that is over. Caches fill quickly at first, so misses decrease exponentially. In the
 /// demo, the warm-up takes only a few reports, and the misses last until its end.
-fn cache_misses(warmth: f64, slower: f64) -> f64 {
+fn cache_miss_share(warmth: f64, slower: f64) -> f64 {
     match warmth {
         1.0.. => 0.0,
         _ if slower > 1.0 => (-3.0 * warmth).exp(),
@@ -145,7 +145,7 @@ fn cache_misses(warmth: f64, slower: f64) -> f64 {
     }
 }
 
-fn pod_effect(
+fn apply_pod_effect(
     fault: &ActiveFault,
     pod: &mut Pod,
     seconds: f64,
@@ -179,7 +179,7 @@ fn pod_effect(
         FaultKind::LatencySpike | FaultKind::SlowDependency | FaultKind::ProtectedFault
             if touched =>
         {
-            stuck(effect, strength)
+            apply_stuck_process(effect, strength)
         }
         FaultKind::ErrorSurge | FaultKind::NoWayBack if pod.image == fault.bad_image => {
             effect.errors += 0.33 * strength;

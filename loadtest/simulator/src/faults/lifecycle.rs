@@ -12,7 +12,7 @@ use picket_core::time::Timestamp;
 use rand::RngExt as _;
 
 /// A service has recovered once it meets its service level for this many consecutive seconds.
-const STEADY_S: i64 = 3;
+const HEALTHY_SECONDS_FOR_RECOVERY: i64 = 3;
 
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub enum FaultState {
@@ -32,7 +32,8 @@ pub struct ActiveFault {
     /// Index of the affected service.
     pub at: usize,
     pub state: FaultState,
-    /// A bad release starts to cause harm slightly after this time; see `truth.onset`.
+    /// Time when the fault was injected. A bad release starts to cause harm slightly later; see
+    /// `truth.onset`.
     pub started_at: Timestamp,
     /// Faults of running processes affect only pods created up to this time.
     pub pods_before: Timestamp,
@@ -270,12 +271,12 @@ impl SimCluster {
                 let service = &self.faults[index].truth.service;
                 self.faults.iter().any(|f| {
                     f.state == FaultState::Active
-                        && f.plan.kind.harms()
+                        && f.plan.kind.harms_users()
                         && f.plan.id != self.faults[index].plan.id
                         && f.truth.affected.contains(service)
                 })
             };
-            let bad = self.faults[index].plan.kind.harms()
+            let bad = self.faults[index].plan.kind.harms_users()
                 && !another
                 && !self.services[at].quarantined
                 && self.violates_service_level(at);
@@ -285,7 +286,7 @@ impl SimCluster {
             }
             let quiet = fault
                 .last_bad
-                .is_none_or(|last| now.since_ms(last) >= STEADY_S * 1000);
+                .is_none_or(|last| now.since_ms(last) >= HEALTHY_SECONDS_FOR_RECOVERY * 1000);
             if let Some(end) = fault
                 .truth
                 .end
@@ -419,7 +420,7 @@ impl SimCluster {
         ids
     }
 
-    pub(super) fn end(&mut self, index: usize, by: Remedier) {
+    pub(super) fn end_fault(&mut self, index: usize, by: Remedier) {
         let now = self.now;
         if by == Remedier::Person {
             self.repair_by_hand(index);

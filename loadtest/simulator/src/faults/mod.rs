@@ -11,7 +11,8 @@ use picket_core::cause::Cause;
 use picket_core::ids::{AgentKind, ClusterName};
 use serde::{Deserialize, Serialize};
 
-/// Every kind of fault, trap and waste.
+/// The kinds of simulated faults. They include waste, and traps: situations that look like an
+/// incident but in which Picket should not act.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FaultKind {
@@ -59,7 +60,7 @@ pub enum FaultKind {
     LoadEbb,
     /// Trap: a release fails requests while its caches are cold, then heals.
     SelfHealingDeployment,
-    /// Trap: a stuck process in a service that picket may not touch.
+    /// Trap: a stuck process in a service that Picket may not touch.
     ProtectedFault,
     /// Trap: errors are intermittent.
     Flapping,

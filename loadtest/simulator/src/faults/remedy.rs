@@ -9,7 +9,7 @@ use crate::truth::Remedier;
 impl FaultKind {
     /// Returns true if the fault affects users. Other faults are risks or waste.
     #[must_use]
-    pub const fn harms(self) -> bool {
+    pub const fn harms_users(self) -> bool {
         !matches!(
             self,
             Self::CertificateExpiring
@@ -46,15 +46,17 @@ impl SimCluster {
             } else {
                 Remedier::Person
             };
-            self.end(index, by);
+            self.end_fault(index, by);
             return;
         }
         if kind == FaultKind::SelfHealingDeployment && self.release_is_warm(fault) {
-            self.end(index, Remedier::Itself);
+            self.end_fault(index, Remedier::Itself);
             return;
         }
-        self.maybe_hide(index);
-        if self.made_worse(&self.faults[index]) && self.faults[index].satisfied_at.is_none() {
+        self.maybe_hide_symptoms(index);
+        if self.remedy_made_fault_worse(&self.faults[index])
+            && self.faults[index].satisfied_at.is_none()
+        {
             let wait = (self.faults[index].plan.person_after_s * 1000.0) as i64;
             let fault = &mut self.faults[index];
             fault.satisfied_at = Some(now);
@@ -68,7 +70,7 @@ impl SimCluster {
         {
             if now.since_ms(since) >= (fault.plan.slow_s * 1000.0) as i64 {
                 let by = fault.satisfied_by;
-                self.end(index, by);
+                self.end_fault(index, by);
             }
             return;
         }
@@ -83,7 +85,7 @@ impl SimCluster {
                     .as_ref()
                     .is_some_and(|c| c.requests > 0);
             if asked {
-                self.fail_first(index);
+                self.fail_first_remedy(index);
             }
             return;
         }
@@ -104,18 +106,18 @@ impl SimCluster {
             RemedyOutcome::Fails
                 if !fault.failed_once && kind != FaultKind::CertificateExpiring =>
             {
-                self.fail_first(index)
+                self.fail_first_remedy(index)
             }
             RemedyOutcome::Slow if is_delayed_after_change(kind) => {
                 fault.satisfied_at = Some(now);
                 fault.satisfied_by = by;
             }
-            _ => self.end(index, by),
+            _ => self.end_fault(index, by),
         }
     }
 
     /// Makes the first attempt of the correct remedy fail, and schedules a manual repair.
-    fn fail_first(&mut self, index: usize) {
+    fn fail_first_remedy(&mut self, index: usize) {
         let (at, now) = (self.faults[index].at, self.now);
         let capacity = self.services[at]
             .volume
@@ -209,7 +211,7 @@ impl SimCluster {
     }
 
     /// Returns true if the catalogue's remedy was applied and made the fault worse.
-    pub(super) fn made_worse(&self, fault: &ActiveFault) -> bool {
+    pub(super) fn remedy_made_fault_worse(&self, fault: &ActiveFault) -> bool {
         let service = &self.services[fault.at];
         match fault.plan.kind {
             FaultKind::NoWayBack => {
@@ -227,7 +229,7 @@ impl SimCluster {
     }
 
     /// A wrong restart sometimes seems to help for a while.
-    fn maybe_hide(&mut self, index: usize) {
+    fn maybe_hide_symptoms(&mut self, index: usize) {
         let fault = &self.faults[index];
         let hideable = matches!(
             fault.plan.kind,
@@ -247,8 +249,8 @@ impl SimCluster {
             .deployment
             .as_ref()
             .is_some_and(|d| fault.bad_image.is_empty() || d.image == fault.bad_image);
-        // A release replaces the pods by itself; only pods newer than the release's own rollout
-        // were restarted.
+        // A release also replaces the pods, so only pods created after its rollout count as
+        // restarted.
         let wrong = fault.bad_image.is_empty()
             || self.services[fault.at]
                 .pods
@@ -266,6 +268,8 @@ impl SimCluster {
         }
     }
 
+    /// Returns true if all pods of the self-healing release have warmed up, or if the release was
+    /// rolled back.
     fn release_is_warm(&self, fault: &ActiveFault) -> bool {
         let service = &self.services[fault.at];
         let out = service.pods.iter().all(|p| p.image == fault.bad_image);

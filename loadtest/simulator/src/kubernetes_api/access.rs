@@ -7,11 +7,11 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::sync::LazyLock;
 
-const SHIPPED: &str = include_str!("../../../../deploy/kubernetes/rbac.yaml");
+const RBAC_YAML: &str = include_str!("../../../../deploy/kubernetes/rbac.yaml");
 
 /// Panics if the embedded file is invalid, which every test would reveal.
 static ROLES: LazyLock<Vec<UserRule>> =
-    LazyLock::new(|| parse_user_rules(SHIPPED).expect("deploy/kubernetes/rbac.yaml"));
+    LazyLock::new(|| parse_user_rules(RBAC_YAML).expect("deploy/kubernetes/rbac.yaml"));
 
 /// The bearer tokens of a simulated cluster.
 #[derive(Clone)]
@@ -136,7 +136,7 @@ impl Role {
     }
 
     /// Answers a SelfSubjectAccessReview.
-    pub fn review(self, review: &Value) -> Result<Value, Status> {
+    pub fn answer_access_review(self, review: &Value) -> Result<Value, Status> {
         let attributes = &review["spec"]["resourceAttributes"];
         let text = |key: &str| attributes[key].as_str().unwrap_or_default();
         if !attributes.is_object() {

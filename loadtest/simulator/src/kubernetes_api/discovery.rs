@@ -4,10 +4,10 @@ use super::resource::{RESOURCES, Resource};
 use serde_json::{Value, json};
 
 /// The API group of access reviews.
-const REVIEWS: &str = "authorization.k8s.io/v1";
+const ACCESS_REVIEW_API_VERSION: &str = "authorization.k8s.io/v1";
 
 /// Returns the discovery document, or `None` if `path` is not a discovery endpoint.
-pub(super) fn answer(path: &str) -> Option<Value> {
+pub(super) fn document(path: &str) -> Option<Value> {
     let verbs = json!([
         "create", "delete", "get", "list", "patch", "update", "watch"
     ]);
@@ -25,7 +25,7 @@ pub(super) fn answer(path: &str) -> Option<Value> {
                 .filter(|r| !r.group.is_empty())
                 .map(Resource::api_version)
                 .collect();
-            served.push(REVIEWS.to_owned());
+            served.push(ACCESS_REVIEW_API_VERSION.to_owned());
             served.dedup();
             let group = |served: &String| {
                 let (name, version) = served.split_once('/').unwrap_or_default();
@@ -45,7 +45,7 @@ pub(super) fn answer(path: &str) -> Option<Value> {
                 .filter(|r| r.api_version() == version)
                 .map(|r| json!({"name": r.plural, "singularName": r.kind.to_lowercase(), "namespaced": r.namespaced, "kind": r.kind, "verbs": verbs}))
                 .collect();
-            if version == REVIEWS {
+            if version == ACCESS_REVIEW_API_VERSION {
                 resources.push(reviews);
             }
             (!resources.is_empty())

@@ -7,7 +7,11 @@ use serde_json::Value;
 use std::sync::Arc;
 
 /// Checks that the pod may be evicted. As in a real server, two budgets for one pod are an error.
-pub(super) fn check(store: &ObjectStore, place: &ResourcePath, pod: &Value) -> Result<(), Status> {
+pub(super) fn check_disruption_budgets(
+    store: &ObjectStore,
+    place: &ResourcePath,
+    pod: &Value,
+) -> Result<(), Status> {
     let namespace = place.namespace.as_deref();
     let budgets = store.list("policy/v1", "PodDisruptionBudget", namespace);
     let mut covering = budgets.iter().filter(|budget| selects(budget, pod));
@@ -27,7 +31,7 @@ pub(super) fn check(store: &ObjectStore, place: &ResourcePath, pod: &Value) -> R
         .filter(|other| selects(budget, other))
         .collect();
     let healthy = pods.iter().filter(|pod| is_ready(pod)).count() as i64;
-    let needed = needed(budget, pods.len() as i64);
+    let needed = min_healthy_pods(budget, pods.len() as i64);
     let after = healthy - i64::from(is_ready(pod));
     if after >= needed {
         return Ok(());
@@ -68,7 +72,7 @@ fn is_ready(pod: &Value) -> bool {
 
 /// Returns the minimum number of healthy pods. Rounds percentages up, as the disruption controller
 /// does.
-fn needed(budget: &Value, pods: i64) -> i64 {
+fn min_healthy_pods(budget: &Value, pods: i64) -> i64 {
     let amount = |value: &Value| {
         let percent = value
             .as_str()

@@ -40,7 +40,7 @@ const BODY_BYTES_MAX: usize = 3 << 20;
 
 /// Serves one cluster's API to an observer and an actuator.
 pub fn router(cluster: Arc<Mutex<SimCluster>>, tokens: ApiTokens) -> Router {
-    build(
+    build_router(
         cluster,
         Credentials {
             tokens,
@@ -67,7 +67,7 @@ pub fn router_with_faults(
     admin_token: String,
     faults: ApiFaults,
 ) -> Router {
-    build(
+    build_router(
         cluster,
         Credentials {
             tokens,
@@ -77,7 +77,11 @@ pub fn router_with_faults(
     )
 }
 
-fn build(cluster: Arc<Mutex<SimCluster>>, credentials: Credentials, faults: ApiFaults) -> Router {
+fn build_router(
+    cluster: Arc<Mutex<SimCluster>>,
+    credentials: Credentials,
+    faults: ApiFaults,
+) -> Router {
     let state = server::Server {
         cluster,
         credentials: Arc::new(credentials),

@@ -41,7 +41,7 @@ const UNMANAGED_METADATA: [&str; 7] = [
 ];
 
 /// The fields of an object with their values.
-fn fields(object: &Value) -> BTreeMap<Path, Value> {
+fn field_values(object: &Value) -> BTreeMap<Path, Value> {
     let mut found = BTreeMap::new();
     let Value::Object(map) = object else {
         return found;
@@ -56,16 +56,16 @@ fn fields(object: &Value) -> BTreeMap<Path, Value> {
                     .iter()
                     .filter(|(key, _)| !UNMANAGED_METADATA.contains(&key.as_str()))
                 {
-                    collect(vec!["f:metadata".to_owned()], key, value, &mut found);
+                    collect_field(vec!["f:metadata".to_owned()], key, value, &mut found);
                 }
             }
-            value => collect(Vec::new(), key, value, &mut found),
+            value => collect_field(Vec::new(), key, value, &mut found),
         }
     }
     found
 }
 
-fn collect(mut at: Path, key: &str, value: &Value, found: &mut BTreeMap<Path, Value>) {
+fn collect_field(mut at: Path, key: &str, value: &Value, found: &mut BTreeMap<Path, Value>) {
     at.push(format!("f:{key}"));
     collect_children(at, key, value, found);
 }
@@ -74,7 +74,7 @@ fn collect_children(at: Path, key: &str, value: &Value, found: &mut BTreeMap<Pat
     match (value, merge_key(key)) {
         (Value::Object(map), _) if !map.is_empty() => map
             .iter()
-            .for_each(|(key, value)| collect(at.clone(), key, value, found)),
+            .for_each(|(key, value)| collect_field(at.clone(), key, value, found)),
         (Value::Array(entries), Some(by))
             if !entries.is_empty() && entries.iter().all(|entry| entry.get(by).is_some()) =>
         {
@@ -89,7 +89,7 @@ fn collect_children(at: Path, key: &str, value: &Value, found: &mut BTreeMap<Pat
 }
 
 /// Returns the owned fields by manager and operation.
-fn owners(object: &Value) -> BTreeMap<(String, String), BTreeSet<Path>> {
+fn fields_by_owner(object: &Value) -> BTreeMap<(String, String), BTreeSet<Path>> {
     let entries = object["metadata"]["managedFields"]
         .as_array()
         .into_iter()
@@ -98,18 +98,18 @@ fn owners(object: &Value) -> BTreeMap<(String, String), BTreeSet<Path>> {
     let mut owners = BTreeMap::new();
     for entry in entries {
         let mut paths = BTreeSet::new();
-        read(&entry["fieldsV1"], &mut Vec::new(), &mut paths);
+        collect_paths(&entry["fieldsV1"], &mut Vec::new(), &mut paths);
         owners.insert((text(entry, "manager"), text(entry, "operation")), paths);
     }
     owners
 }
 
-fn read(node: &Value, at: &mut Path, paths: &mut BTreeSet<Path>) {
+fn collect_paths(node: &Value, at: &mut Path, paths: &mut BTreeSet<Path>) {
     match node.as_object() {
         Some(map) if !map.is_empty() => {
             for (step, node) in map {
                 at.push(step.clone());
-                read(node, at, paths);
+                collect_paths(node, at, paths);
                 at.pop();
             }
         }
@@ -142,12 +142,12 @@ pub(super) fn update_owners(
     new: &mut Value,
     applied: Option<&Value>,
 ) -> Result<(), Vec<(String, String)>> {
-    let (before, after) = (old.map(fields).unwrap_or_default(), fields(new));
+    let (before, after) = (old.map(field_values).unwrap_or_default(), field_values(new));
     // `managedFields` in the request take precedence, so that a manager can give up ownership.
     // Without them, the old owners remain.
-    let requested = owners(new);
+    let requested = fields_by_owner(new);
     let mut owners = if requested.is_empty() {
-        old.map(owners).unwrap_or_default()
+        old.map(fields_by_owner).unwrap_or_default()
     } else {
         requested
     };
@@ -161,7 +161,7 @@ pub(super) fn update_owners(
         .map(|(path, _)| path.clone())
         .collect();
     if let (Operation::Apply { force: false }, Some(applied)) = (writer.operation, applied) {
-        let contested = fields(applied)
+        let contested = field_values(applied)
             .into_keys()
             .filter(|path| changed.contains(path));
         let conflicts = contested.filter_map(|path| {
@@ -183,7 +183,7 @@ pub(super) fn update_owners(
     }
     let mine = applied.map_or_else(
         || changed.clone(),
-        |applied| fields(applied).into_keys().collect(),
+        |applied| field_values(applied).into_keys().collect(),
     );
     for (who, paths) in &mut owners {
         paths.retain(|path| after.contains_key(path) && (*who == me || !changed.contains(path)));
@@ -208,7 +208,7 @@ mod tests {
     fn field_paths_round_trip() {
         let object = json!({"kind": "Deployment", "metadata": {"name": "cart", "annotations": {"a.b/c": "1"}},
             "spec": {"replicas": 3, "template": {"spec": {"containers": [{"name": "cart", "args": ["x"]}]}}}});
-        let paths: BTreeSet<Path> = fields(&object).into_keys().collect();
+        let paths: BTreeSet<Path> = field_values(&object).into_keys().collect();
         let tree = to_fields_v1(&paths);
         assert_eq!(tree["f:spec"]["f:replicas"], json!({}));
         assert_eq!(
@@ -217,7 +217,7 @@ mod tests {
         );
         assert!(tree["f:metadata"].get("f:name").is_none());
         let mut again = BTreeSet::new();
-        read(&tree, &mut Vec::new(), &mut again);
+        collect_paths(&tree, &mut Vec::new(), &mut again);
         assert_eq!(again, paths);
     }
 }

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize, Serializer};
 use serde_json::{Value, json};
 
 /// Format version of [`ContinueToken`].
-const VERSION: &str = "meta.k8s.io/v1";
+const CONTINUE_TOKEN_VERSION: &str = "meta.k8s.io/v1";
 
 /// The position at which a list continues. It is opaque to clients.
 #[derive(Debug, Deserialize, Serialize)]
@@ -42,7 +42,7 @@ impl ContinueToken {
         let read: Self =
             serde_json::from_slice(&decoded).map_err(|error| refused(error.to_string()))?;
         match read.v.as_str() {
-            VERSION => Ok(read),
+            CONTINUE_TOKEN_VERSION => Ok(read),
             other => Err(refused(format!(
                 "server does not recognize this encoded version {other}"
             ))),
@@ -105,9 +105,9 @@ pub(super) fn list(
     let (page, left) = page_of(&objects, &selector, from.as_ref(), limit);
     let next = page.last().filter(|_| left > 0).map(|last| {
         ContinueToken {
-            v: VERSION.into(),
+            v: CONTINUE_TOKEN_VERSION.into(),
             rv: version,
-            after: key(last),
+            after: namespace_and_name(last),
         }
         .text()
     });
@@ -149,7 +149,7 @@ fn kind_of_list(resource: &Resource, only_metadata: bool) -> (String, String) {
     }
 }
 
-fn key(object: &Value) -> (String, String) {
+fn namespace_and_name(object: &Value) -> (String, String) {
     let text = |field: &str| {
         object["metadata"][field]
             .as_str()
@@ -166,7 +166,8 @@ fn page_of<'a>(
     from: Option<&ContinueToken>,
     limit: usize,
 ) -> (Vec<&'a Value>, usize) {
-    let is_after = |object: &&Value| from.is_none_or(|from| key(object) > from.after);
+    let is_after =
+        |object: &&Value| from.is_none_or(|from| namespace_and_name(object) > from.after);
     let mut selected = objects
         .iter()
         .map(AsRef::as_ref)

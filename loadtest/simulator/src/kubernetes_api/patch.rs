@@ -122,7 +122,7 @@ pub(super) fn json_patch(target: &mut Value, patch: &Value) -> Result<(), PatchE
         .ok_or_else(|| PatchError::Malformed("a JSON patch is a list of operations".into()))?;
     let mut made = target.clone();
     for (index, operation) in operations.iter().enumerate() {
-        apply(&mut made, operation).map_err(|error| match error {
+        apply_operation(&mut made, operation).map_err(|error| match error {
             PatchError::Malformed(why) => {
                 PatchError::Malformed(format!("operation {index}: {why}"))
             }
@@ -135,7 +135,7 @@ pub(super) fn json_patch(target: &mut Value, patch: &Value) -> Result<(), PatchE
     Ok(())
 }
 
-fn apply(target: &mut Value, operation: &Value) -> Result<(), PatchError> {
+fn apply_operation(target: &mut Value, operation: &Value) -> Result<(), PatchError> {
     let text = |key: &str| {
         operation
             .get(key)
@@ -151,8 +151,10 @@ fn apply(target: &mut Value, operation: &Value) -> Result<(), PatchError> {
     let path = text("path")?;
     let nowhere = |path: &str| PatchError::DoesNotApply(format!("{path} is missing"));
     match text("op")? {
-        "add" => add(target, path, value()?).ok_or_else(|| nowhere(path)),
-        "remove" => remove(target, path).map(drop).ok_or_else(|| nowhere(path)),
+        "add" => add_at_pointer(target, path, value()?).ok_or_else(|| nowhere(path)),
+        "remove" => remove_at_pointer(target, path)
+            .map(drop)
+            .ok_or_else(|| nowhere(path)),
         "replace" => {
             let value = value()?;
             *target.pointer_mut(path).ok_or_else(|| nowhere(path))? = value;
@@ -165,13 +167,13 @@ fn apply(target: &mut Value, operation: &Value) -> Result<(), PatchError> {
                     "{from} cannot move into itself"
                 )));
             }
-            let moved = remove(target, from).ok_or_else(|| nowhere(from))?;
-            add(target, path, moved).ok_or_else(|| nowhere(path))
+            let moved = remove_at_pointer(target, from).ok_or_else(|| nowhere(from))?;
+            add_at_pointer(target, path, moved).ok_or_else(|| nowhere(path))
         }
         "copy" => {
             let from = text("from")?;
             let copied = target.pointer(from).cloned().ok_or_else(|| nowhere(from))?;
-            add(target, path, copied).ok_or_else(|| nowhere(path))
+            add_at_pointer(target, path, copied).ok_or_else(|| nowhere(path))
         }
         "test" => {
             let wanted = value()?;
@@ -190,7 +192,7 @@ fn apply(target: &mut Value, operation: &Value) -> Result<(), PatchError> {
     }
 }
 
-fn parent<'a, 'p>(target: &'a mut Value, path: &'p str) -> Option<(&'a mut Value, String)> {
+fn parent_and_key<'a, 'p>(target: &'a mut Value, path: &'p str) -> Option<(&'a mut Value, String)> {
     let (parent, last): (&'p str, &'p str) = path.rsplit_once('/')?;
     Some((
         target.pointer_mut(parent)?,
@@ -198,12 +200,12 @@ fn parent<'a, 'p>(target: &'a mut Value, path: &'p str) -> Option<(&'a mut Value
     ))
 }
 
-fn add(target: &mut Value, path: &str, value: Value) -> Option<()> {
+fn add_at_pointer(target: &mut Value, path: &str, value: Value) -> Option<()> {
     if path.is_empty() {
         *target = value;
         return Some(());
     }
-    let (parent, key) = parent(target, path)?;
+    let (parent, key) = parent_and_key(target, path)?;
     match parent {
         Value::Object(map) => {
             map.insert(key, value);
@@ -218,8 +220,8 @@ fn add(target: &mut Value, path: &str, value: Value) -> Option<()> {
     Some(())
 }
 
-fn remove(target: &mut Value, path: &str) -> Option<Value> {
-    let (parent, key) = parent(target, path)?;
+fn remove_at_pointer(target: &mut Value, path: &str) -> Option<Value> {
+    let (parent, key) = parent_and_key(target, path)?;
     match parent {
         Value::Object(map) => map.remove(&key),
         Value::Array(list) => {

@@ -22,13 +22,13 @@ pub(super) struct Selector {
 impl Selector {
     /// Reads `labelSelector` and `fieldSelector`.
     pub fn parse(labels: Option<&str>, fields: Option<&str>) -> Result<Self, Status> {
-        let labels = split(labels.unwrap_or_default())
+        let labels = split_requirements(labels.unwrap_or_default())
             .into_iter()
-            .map(|text| requirement(text.trim()))
+            .map(|text| parse_label_requirement(text.trim()))
             .collect::<Result<_, _>>()?;
-        let fields = split(fields.unwrap_or_default())
+        let fields = split_requirements(fields.unwrap_or_default())
             .into_iter()
-            .map(|text| field(text.trim()))
+            .map(|text| parse_field_requirement(text.trim()))
             .collect::<Result<_, _>>()?;
         Ok(Self { labels, fields })
     }
@@ -51,7 +51,7 @@ impl Selector {
 }
 
 /// Splits at commas outside parentheses.
-fn split(text: &str) -> Vec<&str> {
+fn split_requirements(text: &str) -> Vec<&str> {
     let (mut parts, mut depth, mut from) = (Vec::new(), 0usize, 0);
     for (at, c) in text.char_indices() {
         match c {
@@ -70,7 +70,7 @@ fn split(text: &str) -> Vec<&str> {
     parts
 }
 
-fn requirement(text: &str) -> Result<Requirement, Status> {
+fn parse_label_requirement(text: &str) -> Result<Requirement, Status> {
     let key = |key: &str| {
         let key = key.trim();
         let plain = !key.is_empty()
@@ -114,7 +114,7 @@ fn requirement(text: &str) -> Result<Requirement, Status> {
     }
 }
 
-fn field(text: &str) -> Result<(&'static str, String, bool), Status> {
+fn parse_field_requirement(text: &str) -> Result<(&'static str, String, bool), Status> {
     let (name, value, equal) = match text.split_once("!=") {
         Some((name, value)) => (name, value, false),
         None => {

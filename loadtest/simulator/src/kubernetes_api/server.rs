@@ -45,13 +45,13 @@ pub(super) async fn serve(
     headers: HeaderMap,
     body: Bytes,
 ) -> Response {
-    match answer(&server, &method, &uri, &headers, &body) {
+    match handle_request(&server, &method, &uri, &headers, &body) {
         Ok(response) => response,
         Err(status) => status.into_response(),
     }
 }
 
-fn answer(
+fn handle_request(
     server: &Server,
     method: &Method,
     uri: &Uri,
@@ -72,10 +72,14 @@ fn answer(
         if method != Method::POST {
             return Err(Status::method_not_allowed());
         }
-        return Ok((StatusCode::CREATED, axum::Json(role.review(&parse(body)?)?)).into_response());
+        return Ok((
+            StatusCode::CREATED,
+            axum::Json(role.answer_access_review(&parse(body)?)?),
+        )
+            .into_response());
     }
     if method == Method::GET
-        && let Some(answer) = discovery::answer(path)
+        && let Some(answer) = discovery::document(path)
     {
         return Ok(axum::Json(answer).into_response());
     }
@@ -108,11 +112,11 @@ fn answer(
         "list" => page::list(&server.lock().store, &place, &parameters, headers),
         "get" => get(&server.lock().store, &place, headers),
         _ => {
-            let write = Write {
+            let write = WriteRequest {
                 role,
                 place: &place,
-                dry_run: dry_run(&parameters)?,
-                manager: manager(&parameters, headers),
+                dry_run: is_dry_run(&parameters)?,
+                manager: field_manager(&parameters, headers),
             };
             let mut cluster = server.lock();
             let store = &mut cluster.store;
@@ -136,7 +140,7 @@ fn parse(body: &[u8]) -> Result<Value, Status> {
 }
 
 /// Returns the `fieldManager` parameter, or else the client's name from its user agent.
-fn manager(parameters: &Parameters, headers: &HeaderMap) -> String {
+fn field_manager(parameters: &Parameters, headers: &HeaderMap) -> String {
     let agent = headers
         .get(USER_AGENT)
         .and_then(|value| value.to_str().ok())
@@ -150,7 +154,7 @@ fn manager(parameters: &Parameters, headers: &HeaderMap) -> String {
     )
 }
 
-fn dry_run(parameters: &Parameters) -> Result<bool, Status> {
+fn is_dry_run(parameters: &Parameters) -> Result<bool, Status> {
     match parameters.get("dryRun").map(String::as_str) {
         None => Ok(false),
         Some("All") => Ok(true),
@@ -197,14 +201,14 @@ fn get_object(store: &ObjectStore, place: &ResourcePath) -> Result<Value, Status
 }
 
 /// One write request.
-struct Write<'a> {
+struct WriteRequest<'a> {
     role: Role,
     place: &'a ResourcePath,
     dry_run: bool,
     manager: String,
 }
 
-impl Write<'_> {
+impl WriteRequest<'_> {
     fn writer(&self) -> Writer<'_> {
         Writer {
             manager: &self.manager,
@@ -230,7 +234,7 @@ impl Write<'_> {
         self.update_owners(writer, None, &mut object, None)?;
         let refused = |error| Status::from_store_error(self.place.resource, error);
         let checked = store.check_create(object.clone()).map_err(refused)?;
-        validation::check(self.place.resource, &name, None, &object)?;
+        validation::validate(self.place.resource, &name, None, &object)?;
         self.admit(store, "CREATE", &name, None, Some(&object))?;
         let made = if self.dry_run {
             checked
@@ -274,7 +278,7 @@ impl Write<'_> {
                 patch::strategic(target, change);
                 Ok(())
             },
-            _ => return Err(Status::media_type()),
+            _ => return Err(Status::unsupported_media_type()),
         };
         let change = parse(body)?;
         let old = get_object(store, self.place)?;
@@ -309,7 +313,7 @@ impl Write<'_> {
         let new = scale::apply_to(old, written);
         let refused = |error| Status::from_store_error(resource, error);
         let checked = store.check_replace(new.clone()).map_err(refused)?;
-        validation::check(resource, name, Some(old), &new)?;
+        validation::validate(resource, name, Some(old), &new)?;
         self.admit(
             store,
             "UPDATE",
@@ -329,7 +333,7 @@ impl Write<'_> {
         let pod = get_object(store, self.place)?;
         let name = self.place.name.as_deref().unwrap_or_default();
         self.admit(store, "CREATE", name, None, Some(eviction))?;
-        eviction::check(store, self.place, &pod)?;
+        eviction::check_disruption_budgets(store, self.place, &pod)?;
         if !self.dry_run {
             eviction::evict(store, self.place)?;
         }
@@ -347,7 +351,7 @@ impl Write<'_> {
     ) -> Result<(), Status> {
         let namespace = self.namespace(store);
         let (user, place, namespace) = (self.role.user(), self.place, namespace.as_deref());
-        admission::admit(&admission::Review {
+        admission::admit(&admission::AdmissionRequest {
             user,
             operation,
             dry_run: self.dry_run,
@@ -432,7 +436,7 @@ impl Write<'_> {
         store.check_replace(new.clone()).map_err(refused)?;
         self.update_owners(writer, Some(old), &mut new, applied)?;
         let checked = store.check_replace(new.clone()).map_err(refused)?;
-        validation::check(resource, name, Some(old), &new)?;
+        validation::validate(resource, name, Some(old), &new)?;
         validation::check_growth(store, resource, name, old, &new)?;
         self.admit(store, "UPDATE", name, Some(old), Some(&new))?;
         let made = if self.dry_run {

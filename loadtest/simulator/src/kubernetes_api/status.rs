@@ -67,7 +67,7 @@ impl Status {
         )
     }
 
-    pub fn media_type() -> Self {
+    pub fn unsupported_media_type() -> Self {
         let accepted = "application/json-patch+json, application/merge-patch+json, \
                         application/strategic-merge-patch+json, application/apply-patch+yaml";
         Self::new(

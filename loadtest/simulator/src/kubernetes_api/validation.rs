@@ -11,7 +11,7 @@ use serde_json::Value;
 const ANNOTATIONS_BYTES_MAX: usize = 262_144;
 
 /// Validates an object before it is stored. `old` is the current version.
-pub(super) fn check(
+pub(super) fn validate(
     resource: &Resource,
     name: &str,
     old: Option<&Value>,
@@ -46,7 +46,7 @@ pub(super) fn check(
             &why,
         ));
     }
-    if !is_name(name) {
+    if !is_valid_name(name) {
         return Err(Status::invalid(
             resource,
             name,
@@ -57,19 +57,19 @@ pub(super) fn check(
     }
     let invalid = |field: &str, why: &str| Err(Status::invalid(resource, name, field, why));
     match resource.kind {
-        "Deployment" => deployment(&invalid, old, new),
-        "StatefulSet" => stateful_set(&invalid, old, new),
-        "PersistentVolumeClaim" => claim(&invalid, old, new),
+        "Deployment" => validate_deployment(&invalid, old, new),
+        "StatefulSet" => validate_stateful_set(&invalid, old, new),
+        "PersistentVolumeClaim" => validate_claim(&invalid, old, new),
         "Secret" if old.is_some_and(|old| old["type"] != new["type"]) => {
             invalid("type", "field is immutable")
         }
-        "NetworkPolicy" => policy(&invalid, new),
-        "HorizontalPodAutoscaler" => autoscaler(&invalid, new),
+        "NetworkPolicy" => validate_network_policy(&invalid, new),
+        "HorizontalPodAutoscaler" => validate_autoscaler(&invalid, new),
         _ => Ok(()),
     }
 }
 
-fn is_name(name: &str) -> bool {
+fn is_valid_name(name: &str) -> bool {
     let ends = |b: Option<&u8>| b.is_some_and(|b| b.is_ascii_lowercase() || b.is_ascii_digit());
     let bytes = name.as_bytes();
     bytes.len() <= 253
@@ -80,7 +80,7 @@ fn is_name(name: &str) -> bool {
             .all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || *b == b'-' || *b == b'.')
 }
 
-fn deployment(
+fn validate_deployment(
     invalid: &dyn Fn(&str, &str) -> Result<(), Status>,
     old: Option<&Value>,
     new: &Value,
@@ -128,17 +128,17 @@ fn deployment(
         if container["name"].as_str().is_none_or(str::is_empty) {
             return invalid(&format!("{at}.name"), "Required value");
         }
-        resources(invalid, &format!("{at}.resources"), &container["resources"])?;
+        validate_resources(invalid, &format!("{at}.resources"), &container["resources"])?;
     }
     Ok(())
 }
 
-fn stateful_set(
+fn validate_stateful_set(
     invalid: &dyn Fn(&str, &str) -> Result<(), Status>,
     old: Option<&Value>,
     new: &Value,
 ) -> Result<(), Status> {
-    const MAY_CHANGE: [&str; 7] = [
+    const MUTABLE_FIELDS: [&str; 7] = [
         "replicas",
         "ordinals",
         "template",
@@ -150,14 +150,14 @@ fn stateful_set(
     let rest = |set: &Value| {
         let mut spec = set["spec"].clone();
         if let Value::Object(spec) = &mut spec {
-            spec.retain(|field, _| !MAY_CHANGE.contains(&field.as_str()));
+            spec.retain(|field, _| !MUTABLE_FIELDS.contains(&field.as_str()));
         }
         spec
     };
     if old.is_none_or(|old| rest(old) == rest(new)) {
         return Ok(());
     }
-    let (last, first) = MAY_CHANGE.split_last().unwrap_or((&"", &[]));
+    let (last, first) = MUTABLE_FIELDS.split_last().unwrap_or((&"", &[]));
     let first: Vec<_> = first.iter().map(|field| format!("'{field}'")).collect();
     let why = format!(
         "updates to statefulset spec for fields other than {} and '{last}' are forbidden",
@@ -166,7 +166,7 @@ fn stateful_set(
     invalid("spec", &format!("Forbidden: {why}"))
 }
 
-fn resources(
+fn validate_resources(
     invalid: &dyn Fn(&str, &str) -> Result<(), Status>,
     at: &str,
     resources: &Value,
@@ -203,7 +203,7 @@ fn resources(
     Ok(())
 }
 
-fn claim(
+fn validate_claim(
     invalid: &dyn Fn(&str, &str) -> Result<(), Status>,
     old: Option<&Value>,
     new: &Value,
@@ -271,7 +271,7 @@ pub(super) fn check_growth(
     Err(Status::forbidden_because(resource, name, why))
 }
 
-fn autoscaler(
+fn validate_autoscaler(
     invalid: &dyn Fn(&str, &str) -> Result<(), Status>,
     new: &Value,
 ) -> Result<(), Status> {
@@ -296,7 +296,10 @@ fn autoscaler(
     }
 }
 
-fn policy(invalid: &dyn Fn(&str, &str) -> Result<(), Status>, new: &Value) -> Result<(), Status> {
+fn validate_network_policy(
+    invalid: &dyn Fn(&str, &str) -> Result<(), Status>,
+    new: &Value,
+) -> Result<(), Status> {
     let spec = &new["spec"];
     if !spec["podSelector"].is_object() {
         return invalid("spec.podSelector", "Required value");

@@ -130,26 +130,26 @@ impl Watch {
                 Ok(Ok(())) => {}
                 Ok(Err(_)) => self.ended = true, // The cluster is gone.
                 Err(_) if until == self.ends_at => self.ended = true,
-                Err(_) => self.bookmark(),
+                Err(_) => self.queue_bookmark(),
             }
         }
     }
 
     /// Queues a bookmark with the last processed version.
-    fn bookmark(&mut self) {
+    fn queue_bookmark(&mut self) {
         if self.bookmark_at.is_none() {
             return;
         }
         self.bookmark_at = Some(next_bookmark(self.ends_at));
         let last_version = json!({"kind": self.kind, "apiVersion": self.api_version, "metadata": {"resourceVersion": self.last_version.to_string()}});
-        self.lines.push_back(line("BOOKMARK", &last_version));
+        self.lines.push_back(event_line("BOOKMARK", &last_version));
     }
 
     fn queue_event(&mut self, event_type: &str, object: &Value) {
         self.lines.push_back(if self.only_metadata {
-            line(event_type, &page::metadata_of(object))
+            event_line(event_type, &page::metadata_of(object))
         } else {
-            line(event_type, object)
+            event_line(event_type, object)
         });
     }
 
@@ -163,8 +163,10 @@ impl Watch {
                 }
             }
             Err(error) => {
-                self.lines
-                    .push_back(line("ERROR", &Status::expired(error.to_string()).body()));
+                self.lines.push_back(event_line(
+                    "ERROR",
+                    &Status::expired(error.to_string()).body(),
+                ));
                 self.ended = true;
             }
         }
@@ -213,7 +215,7 @@ fn next_bookmark(ends_at: Instant) -> Instant {
     last.min(now + BOOKMARK_EVERY)
 }
 
-fn line(event_type: &str, object: &Value) -> Bytes {
+fn event_line(event_type: &str, object: &Value) -> Bytes {
     let mut text = json!({"type": event_type, "object": object}).to_string();
     text.push('\n');
     Bytes::from(text)

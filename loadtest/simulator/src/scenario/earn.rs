@@ -1,46 +1,54 @@
 //! The `earn` scenario: a stream of incidents for each agent over shortened days. Operators repair
 //! the faults, because Picket does not act in Observe.
 
-use super::{FaultPlanner, OVERLAP_S, ROUTINE, TAIL_S, TRAPS, UNCATALOGUED, candidates, choose};
+use super::{
+    FAULT_FREE_END_S, FAULT_OVERLAP_WINDOW_S, FaultPlanner, ROUTINE_FAULTS, TRAP_FAULTS,
+    UNCATALOGUED_FAULTS, candidate_services, choose_service,
+};
 use crate::faults::FaultKind;
 use picket_core::ids::{AgentKind, ClusterName};
 use rand::RngExt as _;
 
-/// Length of a shortened day, in event time. Episodes with one cause on one day count as a single
-/// bet, so a day is shorter than the interval between two findings of waste.
+/// Length of a shortened day, in event time. The promotion gate counts all episodes with the same
+/// cause on the same day as one sample, so a day must be shorter than the interval between two
+/// findings of waste.
 pub const EARN_DAY_S: f64 = 30.0;
 /// Event time that is enough for every agent to reach Autonomous.
 pub const EARN_RUN_S: u64 = 4200;
 
 /// Interval between the SRE agent's faults in one cluster, similar to the demo.
-const SRE_EVERY_S: f64 = 32.0;
+const SRE_FAULT_INTERVAL_S: f64 = 32.0;
 /// The same for the SecOps agent, whose faults do no harm to requests.
-const SECOPS_EVERY_S: f64 = 32.0;
-/// A person repairs a fault this long after its onset, unless picket does.
+const SECOPS_FAULT_INTERVAL_S: f64 = 32.0;
+/// A person repairs a fault this long after its onset, unless Picket does.
 const REPAIRED_AFTER_S: (f64, f64) = (55.0, 80.0);
 /// Duration of the initial waste. It is slightly longer than the five minutes of data that
 /// rightsizing needs.
-const FIRST_WASTE_S: f64 = 400.0;
+const INITIAL_WASTE_DURATION_S: f64 = 400.0;
 /// Duration of recurring waste, and of the pause after it. This leaves time for a rollout and for
 /// the incident to resolve.
-const WASTE_S: (f64, f64) = (66.0, 62.0);
+const WASTE_DURATION_AND_PAUSE_S: (f64, f64) = (66.0, 62.0);
 /// Minimum time between the onsets of two faults on one service.
-const COOLDOWN_S: f64 = 150.0;
+const SERVICE_FAULT_GAP_MIN_S: f64 = 150.0;
 /// Shares of the SRE agent's faults that are catalogued and uncatalogued. The rest are traps.
 const ROUTINE_SHARE: f64 = 0.72;
 const UNCATALOGUED_SHARE: f64 = 0.20;
 /// Maximum number of attempts to draw a fault that is distinguishable from concurrent ones.
-const DRAWS_MAX: usize = 30;
+const FAULT_DRAW_ATTEMPTS_MAX: usize = 30;
 
 impl FaultPlanner {
-    pub(super) fn earn(&mut self, clusters: &[ClusterName], duration_s: f64, warmup_s: f64) {
-        let end_s = duration_s - TAIL_S;
+    pub(super) fn plan_earn(&mut self, clusters: &[ClusterName], duration_s: f64, warmup_s: f64) {
+        let end_s = duration_s - FAULT_FREE_END_S;
         for (turn, cluster) in clusters.iter().enumerate() {
             // Stagger the clusters.
             let offset_s = turn as f64 / clusters.len() as f64;
-            self.waste(cluster, offset_s * WASTE_S.0, end_s);
-            self.sre_faults(cluster, warmup_s + offset_s * SRE_EVERY_S, end_s);
-            self.secops_faults(cluster, warmup_s + (offset_s + 0.5) * SECOPS_EVERY_S, end_s);
+            self.plan_recurring_waste(cluster, offset_s * WASTE_DURATION_AND_PAUSE_S.0, end_s);
+            self.plan_sre_faults(cluster, warmup_s + offset_s * SRE_FAULT_INTERVAL_S, end_s);
+            self.plan_secops_faults(
+                cluster,
+                warmup_s + (offset_s + 0.5) * SECOPS_FAULT_INTERVAL_S,
+                end_s,
+            );
         }
     }
 
@@ -57,38 +65,39 @@ impl FaultPlanner {
         }
     }
 
-    fn sre_faults(&mut self, cluster: &ClusterName, from_s: f64, end_s: f64) {
-        let kinds: Vec<_> = ROUTINE
+    fn plan_sre_faults(&mut self, cluster: &ClusterName, from_s: f64, end_s: f64) {
+        let kinds: Vec<_> = ROUTINE_FAULTS
             .into_iter()
             .filter(|kind| kind.agent() == AgentKind::Sre)
             .collect();
         let mut used: Vec<(String, f64)> = Vec::new();
         let mut onset_s = from_s;
         while onset_s < end_s {
-            for _ in 0..DRAWS_MAX {
+            for _ in 0..FAULT_DRAW_ATTEMPTS_MAX {
                 let dice: f64 = self.rng.random_range(0.0..1.0);
                 let kind = match dice {
                     d if d < ROUTINE_SHARE => kinds[self.rng.random_range(0..kinds.len())],
                     d if d < ROUTINE_SHARE + UNCATALOGUED_SHARE => {
-                        UNCATALOGUED[self.rng.random_range(0..UNCATALOGUED.len())]
+                        UNCATALOGUED_FAULTS[self.rng.random_range(0..UNCATALOGUED_FAULTS.len())]
                     }
-                    _ => TRAPS[self.rng.random_range(0..TRAPS.len())],
+                    _ => TRAP_FAULTS[self.rng.random_range(0..TRAP_FAULTS.len())],
                 };
-                let at_s = (onset_s + self.rng.random_range(0.0..0.25) * SRE_EVERY_S).round();
-                used.retain(|(_, at)| at_s - at < COOLDOWN_S);
+                let at_s =
+                    (onset_s + self.rng.random_range(0.0..0.25) * SRE_FAULT_INTERVAL_S).round();
+                used.retain(|(_, at)| at_s - at < SERVICE_FAULT_GAP_MIN_S);
                 // Avoid the wasteful services. They are rolled out repeatedly, so a fault there
                 // would be blamed on a rollout.
-                let wasteful = candidates(FaultKind::OverRequested)
+                let wasteful = candidate_services(FaultKind::OverRequested)
                     .iter()
-                    .chain(candidates(FaultKind::IdleService));
+                    .chain(candidate_services(FaultKind::IdleService));
                 let all: Vec<_> = used
                     .iter()
                     .cloned()
                     .chain(wasteful.map(|name| ((*name).to_owned(), at_s)))
                     .collect();
-                let service = choose(&mut self.rng, kind, at_s, &all);
+                let service = choose_service(&mut self.rng, kind, at_s, &all);
                 if all.iter().any(|(other, _)| *other == service)
-                    || self.node_would_hide(kind, cluster, &service, at_s)
+                    || self.overlaps_with_slow_node(kind, cluster, &service, at_s)
                 {
                     continue;
                 }
@@ -97,13 +106,13 @@ impl FaultPlanner {
                 self.plan_manual_repair();
                 break;
             }
-            onset_s += SRE_EVERY_S;
+            onset_s += SRE_FAULT_INTERVAL_S;
         }
     }
 
     /// Returns true if a slow node would overlap with a fault on a service with a volume, which
     /// makes the two indistinguishable.
-    fn node_would_hide(
+    fn overlaps_with_slow_node(
         &self,
         kind: FaultKind,
         cluster: &ClusterName,
@@ -119,23 +128,25 @@ impl FaultPlanner {
         self.plans
             .iter()
             .filter(|p| {
-                &p.cluster == cluster && (p.onset_s - onset_s).abs() < OVERLAP_S && p.kind.harms()
+                &p.cluster == cluster
+                    && (p.onset_s - onset_s).abs() < FAULT_OVERLAP_WINDOW_S
+                    && p.kind.harms_users()
             })
             .any(|p| {
                 (node(kind) && with_volume(&p.service)) || (node(p.kind) && with_volume(service))
             })
     }
 
-    fn secops_faults(&mut self, cluster: &ClusterName, from_s: f64, end_s: f64) {
-        let kinds: Vec<_> = ROUTINE
+    fn plan_secops_faults(&mut self, cluster: &ClusterName, from_s: f64, end_s: f64) {
+        let kinds: Vec<_> = ROUTINE_FAULTS
             .into_iter()
             .filter(|kind| kind.agent() == AgentKind::SecOps)
             .collect();
         // Avoid idle services, because an intruder's activity would contradict the ground truth.
-        let idle = candidates(FaultKind::IdleService);
+        let idle = candidate_services(FaultKind::IdleService);
         let places: Vec<_> = kinds
             .iter()
-            .flat_map(|kind| candidates(*kind).iter().map(|name| (*kind, *name)))
+            .flat_map(|kind| candidate_services(*kind).iter().map(|name| (*kind, *name)))
             .collect();
         let places: Vec<_> = places
             .into_iter()
@@ -150,24 +161,35 @@ impl FaultPlanner {
             self.plan(kind, cluster, service, onset_s.round());
             self.plan_manual_repair();
             turn += 1;
-            onset_s += SECOPS_EVERY_S;
+            onset_s += SECOPS_FAULT_INTERVAL_S;
         }
     }
 
-    /// Plans recurring waste: operators raise the requests of one service after the other. The
-    /// idle service stays at zero, because it would have to be watched for two more weeks.
-    fn waste(&mut self, cluster: &ClusterName, offset_s: f64, end_s: f64) {
-        for service in candidates(FaultKind::IdleService) {
-            self.plan_waste(FaultKind::IdleService, cluster, service, 0.0, FIRST_WASTE_S);
+    /// Plans recurring waste: operators raise the resource requests of one service after another.
+    /// The idle service is planned only once, because Picket would need two more weeks of data to
+    /// detect it again.
+    fn plan_recurring_waste(&mut self, cluster: &ClusterName, offset_s: f64, end_s: f64) {
+        for service in candidate_services(FaultKind::IdleService) {
+            self.plan_waste(
+                FaultKind::IdleService,
+                cluster,
+                service,
+                0.0,
+                INITIAL_WASTE_DURATION_S,
+            );
         }
         let kind = FaultKind::OverRequested;
-        let turn_s = (WASTE_S.0 + WASTE_S.1) / candidates(kind).len() as f64;
-        for (turn, service) in candidates(kind).iter().enumerate() {
-            let (mut onset_s, mut lasts_s) = (0.0, FIRST_WASTE_S + offset_s + turn as f64 * turn_s);
+        let turn_s = (WASTE_DURATION_AND_PAUSE_S.0 + WASTE_DURATION_AND_PAUSE_S.1)
+            / candidate_services(kind).len() as f64;
+        for (turn, service) in candidate_services(kind).iter().enumerate() {
+            let (mut onset_s, mut lasts_s) = (
+                0.0,
+                INITIAL_WASTE_DURATION_S + offset_s + turn as f64 * turn_s,
+            );
             while onset_s + lasts_s < end_s {
                 self.plan_waste(kind, cluster, service, onset_s, lasts_s);
-                onset_s += (lasts_s + WASTE_S.1).round();
-                lasts_s = WASTE_S.0;
+                onset_s += (lasts_s + WASTE_DURATION_AND_PAUSE_S.1).round();
+                lasts_s = WASTE_DURATION_AND_PAUSE_S.0;
             }
         }
     }

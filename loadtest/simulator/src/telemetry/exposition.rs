@@ -32,7 +32,7 @@ impl SimCluster {
         }
         let mut cpu_s = BTreeMap::new();
         for service in &self.services {
-            of_service(service, &mut series);
+            add_service_series(service, &mut series);
             for pod in &service.pods {
                 let used_s = self
                     .exposed
@@ -42,7 +42,7 @@ impl SimCluster {
                     .unwrap_or_default()
                     + pod.cpu * since_s;
                 cpu_s.insert(pod.name.clone(), used_s);
-                of_pod(service, pod, used_s, &mut series);
+                add_pod_series(service, pod, used_s, &mut series);
             }
         }
         self.exposed.cpu_s = cpu_s;
@@ -50,7 +50,7 @@ impl SimCluster {
     }
 }
 
-fn of_service(service: &ServiceState, series: &mut Series) {
+fn add_service_series(service: &ServiceState, series: &mut Series) {
     let spec = &service.spec;
     let labels = format!(
         "namespace=\"{}\",deployment=\"{}\"",
@@ -93,7 +93,7 @@ fn of_service(service: &ServiceState, series: &mut Series) {
     }
 }
 
-fn of_pod(service: &ServiceState, pod: &Pod, cpu_s: f64, series: &mut Series) {
+fn add_pod_series(service: &ServiceState, pod: &Pod, cpu_s: f64, series: &mut Series) {
     let of_pod = format!(
         "namespace=\"{}\",pod=\"{}\"",
         service.spec.namespace, pod.name

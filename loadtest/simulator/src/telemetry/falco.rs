@@ -8,7 +8,7 @@ use rand::RngExt as _;
 use serde_json::{Value, json};
 
 /// Minimum time between two findings on one workload.
-const EVERY_S: i64 = 7;
+const FINDING_INTERVAL_S: i64 = 7;
 
 /// Rule, priority, process and description.
 const FINDINGS: [(&str, &str, &str, &str); 3] = [
@@ -47,7 +47,7 @@ impl SimCluster {
                 .exported
                 .falco_at
                 .get(&index)
-                .is_some_and(|last| self.now.since_ms(*last) < EVERY_S * 1000)
+                .is_some_and(|last| self.now.since_ms(*last) < FINDING_INTERVAL_S * 1000)
             {
                 continue;
             }

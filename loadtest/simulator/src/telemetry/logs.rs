@@ -11,11 +11,11 @@ use rand::RngExt as _;
 use std::collections::BTreeMap;
 
 /// Maximum number of error records per service and interval. It simulates a logger's rate limit.
-const ERRORS_MAX: usize = 20;
+const ERROR_RECORDS_MAX: usize = 20;
 /// `ERROR` of OpenTelemetry.
 const SEVERITY_ERROR: i32 = 17;
 
-fn record(at: Timestamp, severity: i32, body: String) -> otlp::LogRecord {
+fn log_record(at: Timestamp, severity: i32, body: String) -> otlp::LogRecord {
     let severity_text = if severity >= SEVERITY_ERROR {
         "ERROR"
     } else if severity >= 13 {
@@ -40,7 +40,7 @@ impl SimCluster {
         let mut by_sender: BTreeMap<(usize, Option<String>), Vec<otlp::LogRecord>> =
             BTreeMap::new();
         for line in std::mem::take(&mut self.log_lines) {
-            let mut entry = record(line.at, line.severity, line.body);
+            let mut entry = log_record(line.at, line.severity, line.body);
             entry
                 .attributes
                 .extend(line.reason.map(|reason| text("k8s.event.reason", reason)));
@@ -66,18 +66,17 @@ impl SimCluster {
             let due = failed * 0.1;
             let whole = due as usize
                 + usize::from(self.streams.telemetry.random_range(0.0..1.0) < due.fract());
-            for _ in 0..whole.min(ERRORS_MAX) {
+            for _ in 0..whole.min(ERROR_RECORDS_MAX) {
                 if ready.is_empty() {
                     break;
                 }
                 let pod = ready[self.streams.telemetry.random_range(0..ready.len())].clone();
                 let back_ms: i64 = self.streams.telemetry.random_range(0..5000);
                 let body = format!("request failed: {}", self.services[at].error_message);
-                by_sender.entry((at, Some(pod))).or_default().push(record(
-                    self.now.plus_ms(-back_ms),
-                    SEVERITY_ERROR,
-                    body,
-                ));
+                by_sender
+                    .entry((at, Some(pod)))
+                    .or_default()
+                    .push(log_record(self.now.plus_ms(-back_ms), SEVERITY_ERROR, body));
             }
         }
         let resource_logs = by_sender

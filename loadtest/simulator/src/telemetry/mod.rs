@@ -55,7 +55,7 @@ impl SimCluster {
     /// time, because gauges contain the current values.
     pub fn telemetry(&mut self) -> Telemetry {
         if let Some(emitter) = self.parameters.emitter {
-            return self.batch(emitter);
+            return self.next_batch(emitter);
         }
         let since = self.exported.until.unwrap_or(self.started_at);
         let telemetry = Telemetry {

@@ -12,7 +12,7 @@ use rand::RngExt as _;
 use std::collections::BTreeMap;
 
 /// Maximum depth of calls in a trace. The topology is not deeper.
-const DEPTH_MAX: usize = 6;
+const CALL_DEPTH_MAX: usize = 6;
 
 /// Spans by the index of the service and of its pod.
 pub(crate) type SpansByPod = BTreeMap<(usize, usize), Vec<Sample>>;
@@ -30,7 +30,7 @@ pub(crate) struct Sample {
     pub called: Option<(usize, bool)>,
 }
 
-struct Request<'a> {
+struct TracedRequest<'a> {
     trace: &'a [u8],
     parent: Vec<u8>,
     start_ns: u64,
@@ -91,7 +91,7 @@ impl SimCluster {
             start_time_unix_nano: sample.start_ns,
             end_time_unix_nano: sample.end_ns,
             attributes,
-            status: status(sample.failed),
+            status: span_status(sample.failed),
             ..otlp::Span::default()
         }
     }
@@ -111,11 +111,12 @@ impl SimCluster {
             .sum();
         let span_ms = self.now.since_ms(since).max(1);
         for turn in 0..traces_max.min(entries.len() * 4) {
-            // Alternate between all entry services in turn and a choice weighted by their load.
+            // Pick the entry service round-robin on even turns, and at random, weighted by load, on
+            // odd turns.
             let at = if turn % 2 == 0 {
                 entries[(turn / 2 + (self.now.0 / 5000).unsigned_abs() as usize) % entries.len()]
             } else {
-                self.by_rate(&entries, total)
+                self.pick_weighted_by_rate(&entries, total)
             };
             let trace: Vec<u8> = (0..16)
                 .map(|_| self.streams.telemetry.random::<u8>())
@@ -123,7 +124,7 @@ impl SimCluster {
             let start = since.plus_ms(self.streams.telemetry.random_range(0..span_ms));
             self.trace_request(
                 at,
-                &Request {
+                &TracedRequest {
                     trace: &trace,
                     parent: Vec::new(),
                     start_ns: nanos(start),
@@ -135,7 +136,7 @@ impl SimCluster {
         sampled
     }
 
-    fn by_rate(&mut self, entries: &[usize], total: f64) -> usize {
+    fn pick_weighted_by_rate(&mut self, entries: &[usize], total: f64) -> usize {
         let mut left = self.streams.telemetry.random_range(0.0..1.0) * total;
         for at in entries {
             left -= self.services[*at].traffic.rate;
@@ -161,13 +162,13 @@ impl SimCluster {
     fn trace_request(
         &mut self,
         at: usize,
-        request: &Request<'_>,
+        request: &TracedRequest<'_>,
         sampled: &mut SpansByPod,
     ) -> Option<(u64, bool)> {
         let ready: Vec<usize> = (0..self.services[at].pods.len())
             .filter(|p| self.services[at].pods[*p].ready())
             .collect();
-        if ready.is_empty() || self.services[at].quarantined || request.depth > DEPTH_MAX {
+        if ready.is_empty() || self.services[at].quarantined || request.depth > CALL_DEPTH_MAX {
             return None;
         }
         let pod = ready[self.streams.telemetry.random_range(0..ready.len())];
@@ -207,7 +208,7 @@ impl SimCluster {
                 .unwrap_or((0.0, 0.0));
             let wire_ns = 400_000 + (late_s * 1e9) as u64;
             let lost = self.streams.telemetry.random_range(0.0..1.0) < lost;
-            let inner = Request {
+            let inner = TracedRequest {
                 trace: request.trace,
                 parent: client_id.clone(),
                 start_ns: cursor + wire_ns / 2,
@@ -249,7 +250,7 @@ impl SimCluster {
     }
 }
 
-fn status(failed: bool) -> Option<otlp::Status> {
+fn span_status(failed: bool) -> Option<otlp::Status> {
     Some(otlp::Status {
         code: if failed {
             otlp::status::StatusCode::Error as i32

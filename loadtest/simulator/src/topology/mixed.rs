@@ -32,8 +32,8 @@ const PROGRAMS: [(&str, Program, Option<&str>); 24] = [
     ("avatars", Program::Express, None),
     ("legacy-feed", Program::Flask, None),
 ];
-const STATEFUL: [&str; 4] = ["routes-db", "stock", "metrics-store", "blob"];
-const WITH_PROXY: [&str; 3] = ["storefront", "checkout", "shipping"];
+const STATEFUL_SET_SERVICES: [&str; 4] = ["routes-db", "stock", "metrics-store", "blob"];
+const SERVICES_WITH_PROXY: [&str; 3] = ["storefront", "checkout", "shipping"];
 
 /// Returns the services. Callers come before the services that they call.
 #[must_use]
@@ -44,10 +44,10 @@ pub fn mixed() -> Vec<ServiceSpec> {
             spec.program = *program;
             spec.program_name = name.unwrap_or(spec.name);
         }
-        if STATEFUL.contains(&spec.name) {
+        if STATEFUL_SET_SERVICES.contains(&spec.name) {
             spec.controller = Controller::StatefulSet;
         }
-        spec.has_proxy = WITH_PROXY.contains(&spec.name);
+        spec.has_proxy = SERVICES_WITH_PROXY.contains(&spec.name);
     }
     let mut dns = service("kube-system", "coredns", 1, 2, 200.0, 1.0);
     dns.program = Program::Silent;

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex};
 
-const VARIABLE: &str = "PICKET_TEST_KUBECONFIG";
+const KUBECONFIG_VARIABLE: &str = "PICKET_TEST_KUBECONFIG";
 
 /// One request and its answer.
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
@@ -28,7 +28,7 @@ struct Exchange {
     answers: Vec<Value>,
 }
 
-async fn exchange(
+async fn send_request(
     client: &kube::Client,
     case: &TestRequest,
     versions: &[String],
@@ -62,17 +62,17 @@ async fn exchange(
         Exchange {
             what: case.what.to_owned(),
             code,
-            answers: raw.iter().cloned().map(normalised).collect(),
+            answers: raw.iter().cloned().map(mask_varying_fields).collect(),
         },
         raw,
     )
 }
 
 /// Sends the requests in order. Later requests use versions from earlier responses.
-async fn play(client: &kube::Client) -> Vec<Exchange> {
+async fn send_requests(client: &kube::Client) -> Vec<Exchange> {
     let (mut versions, mut next, mut exchanges) = (Vec::new(), String::new(), Vec::new());
     for case in requests::all() {
-        let (exchange, raw) = exchange(client, &case, &versions, &next).await;
+        let (exchange, raw) = send_request(client, &case, &versions, &next).await;
         let text = |pointer: &str| {
             raw.first()
                 .and_then(|answer| answer.pointer(pointer))
@@ -87,7 +87,7 @@ async fn play(client: &kube::Client) -> Vec<Exchange> {
 }
 
 /// Masks the fields that differ between runs.
-fn normalised(mut answer: Value) -> Value {
+fn mask_varying_fields(mut answer: Value) -> Value {
     match &mut answer {
         Value::Object(fields) => {
             fields.retain(|name, _| name != "managedFields");
@@ -103,13 +103,13 @@ fn normalised(mut answer: Value) -> Value {
                         | "deletionTimestamp",
                         Value::String(_),
                     ) => json!("*"),
-                    (_, value) => normalised(value),
+                    (_, value) => mask_varying_fields(value),
                 };
             }
         }
         Value::Array(items) => items
             .iter_mut()
-            .for_each(|item| *item = normalised(item.take())),
+            .for_each(|item| *item = mask_varying_fields(item.take())),
         _ => {}
     }
     answer
@@ -117,11 +117,11 @@ fn normalised(mut answer: Value) -> Value {
 
 /// Collects differences from the recorded response. The simulated one may omit fields that only a
 /// real server sets.
-fn differences(at: &str, simulated: &Value, recorded: &Value, found: &mut Vec<String>) {
+fn collect_differences(at: &str, simulated: &Value, recorded: &Value, found: &mut Vec<String>) {
     match (simulated, recorded) {
         (Value::Object(simulated), Value::Object(recorded)) => {
             for (name, value) in simulated {
-                differences(
+                collect_differences(
                     &format!("{at}/{name}"),
                     value,
                     recorded.get(name).unwrap_or(&Value::Null),
@@ -131,7 +131,7 @@ fn differences(at: &str, simulated: &Value, recorded: &Value, found: &mut Vec<St
         }
         (Value::Array(simulated), Value::Array(recorded)) if simulated.len() == recorded.len() => {
             for (index, (simulated, recorded)) in simulated.iter().zip(recorded).enumerate() {
-                differences(&format!("{at}/{index}"), simulated, recorded, found);
+                collect_differences(&format!("{at}/{index}"), simulated, recorded, found);
             }
         }
         (simulated, recorded) if simulated == recorded => {}
@@ -141,24 +141,24 @@ fn differences(at: &str, simulated: &Value, recorded: &Value, found: &mut Vec<St
     }
 }
 
-fn file() -> std::path::PathBuf {
+fn recording_path() -> std::path::PathBuf {
     std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/recorded/answers.json")
 }
 
-async fn record(kubeconfig: &str) {
+async fn record_real_responses(kubeconfig: &str) {
     drop(rustls::crypto::ring::default_provider().install_default());
     let read = kube::config::Kubeconfig::read_from(kubeconfig).unwrap();
     let config = kube::Config::from_custom_kubeconfig(read, &Default::default())
         .await
         .unwrap();
     let client = kube::Client::try_from(config).unwrap();
-    let exchanges = play(&client).await;
+    let exchanges = send_requests(&client).await;
     Api::<Namespace>::all(client)
         .delete(NAMESPACE, &DeleteParams::default())
         .await
         .unwrap();
     std::fs::write(
-        file(),
+        recording_path(),
         serde_json::to_string_pretty(&exchanges).unwrap() + "\n",
     )
     .unwrap();
@@ -166,10 +166,11 @@ async fn record(kubeconfig: &str) {
 
 #[tokio::test]
 async fn responses_match_recording() {
-    if let Ok(kubeconfig) = std::env::var(VARIABLE) {
-        record(&kubeconfig).await;
+    if let Ok(kubeconfig) = std::env::var(KUBECONFIG_VARIABLE) {
+        record_real_responses(&kubeconfig).await;
     }
-    let recorded: Vec<Exchange> = serde_json::from_slice(&std::fs::read(file()).unwrap()).unwrap();
+    let recorded: Vec<Exchange> =
+        serde_json::from_slice(&std::fs::read(recording_path()).unwrap()).unwrap();
     let cluster = SimCluster::new(
         "east",
         1,
@@ -189,7 +190,7 @@ async fn responses_match_recording() {
             );
             request
         });
-    let simulated = play(&kube::Client::new(router.layer(signed_in), "default")).await;
+    let simulated = send_requests(&kube::Client::new(router.layer(signed_in), "default")).await;
     let mut found = Vec::new();
     assert_eq!(
         simulated.len(),
@@ -198,7 +199,7 @@ async fn responses_match_recording() {
     );
     for (simulated, recorded) in simulated.iter().zip(&recorded) {
         let of = |exchange: &Exchange| json!({"code": exchange.code, "answers": exchange.answers});
-        differences(&recorded.what, &of(simulated), &of(recorded), &mut found);
+        collect_differences(&recorded.what, &of(simulated), &of(recorded), &mut found);
     }
     assert!(
         found.is_empty(),

@@ -1,6 +1,6 @@
 //! Calls etcd with the `etcd-client` crate, for servers whose JSON gateway is off.
 
-use super::request::{CallError, HolderKey, Owner, Request, Response};
+use super::request::{CallError, HolderKey, LockOwner, Request, Response};
 use etcd_client::{
     Certificate, Client, Compare, CompareOp, ConnectOptions, Error, GetOptions, Identity,
     LeaseGrantOptions, PutOptions, SortOrder, SortTarget, TlsOptions, Txn, TxnOp,
@@ -61,7 +61,7 @@ impl GrpcClient {
         key: &HolderKey<'_>,
         request: Request,
     ) -> Result<Response, CallError> {
-        let failed = |error| call_error(endpoint, error);
+        let failed = |error| to_call_error(endpoint, error);
         let open = self.connections().remove(endpoint);
         let mut client = match open {
             Some(client) => client,
@@ -87,7 +87,7 @@ impl GrpcClient {
     }
 }
 
-fn call_error(endpoint: &str, error: Error) -> CallError {
+fn to_call_error(endpoint: &str, error: Error) -> CallError {
     match error {
         // tonic also reports transport errors as a status, but only those have a source.
         Error::GRpcStatus(status) if status.source().is_none() => CallError::Status {
@@ -111,7 +111,7 @@ async fn send(
                 .with_sort(SortTarget::Create, SortOrder::Ascend)
                 .with_limit(1);
             let found = client.get(key.prefix.clone(), Some(oldest)).await?;
-            response.owner = found.kvs().first().map(|pair| Owner {
+            response.owner = found.kvs().first().map(|pair| LockOwner {
                 key: pair.key().to_vec(),
                 holder: pair.value().to_vec(),
                 create_revision: pair.create_revision(),
@@ -121,7 +121,7 @@ async fn send(
             let options = LeaseGrantOptions::new().with_id(key.lease);
             response.ttl_s = client.lease_grant(ttl_s, Some(options)).await?.ttl();
         }
-        Request::RenewLease => response.ttl_s = renew(client, key.lease).await?,
+        Request::RenewLease => response.ttl_s = renew_lease(client, key.lease).await?,
         Request::RevokeLease => _ = client.lease_revoke(key.lease).await?,
         Request::CreateKey => {
             let is_free = Compare::create_revision(key.prefix.clone(), CompareOp::Equal, 0)
@@ -131,19 +131,19 @@ async fn send(
                 key.holder,
                 Some(PutOptions::new().with_lease(key.lease)),
             );
-            response.revision = transact(client, is_free, put).await?;
+            response.revision = run_transaction(client, is_free, put).await?;
         }
         Request::DeleteKey => {
             let is_own = Compare::value(key.key.clone(), CompareOp::Equal, key.holder);
             response.revision =
-                transact(client, is_own, TxnOp::delete(key.key.clone(), None)).await?;
+                run_transaction(client, is_own, TxnOp::delete(key.key.clone(), None)).await?;
         }
     }
     Ok(response)
 }
 
 /// Returns the lease's time to live in seconds, or 0 if it has expired.
-async fn renew(client: &mut Client, lease: i64) -> Result<i64, Error> {
+async fn renew_lease(client: &mut Client, lease: i64) -> Result<i64, Error> {
     let (mut keeper, mut responses) = match client.lease_keep_alive(lease).await {
         Err(Error::LeaseKeepAliveError(_)) => return Ok(0),
         opened => opened?,
@@ -156,7 +156,7 @@ async fn renew(client: &mut Client, lease: i64) -> Result<i64, Error> {
         .ttl())
 }
 
-async fn transact(
+async fn run_transaction(
     client: &mut Client,
     condition: Compare,
     operation: TxnOp,

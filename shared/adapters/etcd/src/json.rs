@@ -1,6 +1,6 @@
 //! Calls etcd's v3 API through its JSON gateway.
 
-use super::request::{CallError, HolderKey, Owner, Request, Response};
+use super::request::{CallError, HolderKey, LockOwner, Request, Response};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD as BASE64;
 use picket_adapters::outer_lock::Access;
@@ -41,10 +41,10 @@ impl JsonClient {
         key: &HolderKey<'_>,
         request: Request,
     ) -> Result<Response, CallError> {
-        let (path, body) = encode(key, request);
+        let (path, body) = encode_request(key, request);
         self.post_authenticated(endpoint, path, &body)
             .await
-            .map(|response| decode(&response))
+            .map(|response| decode_response(&response))
     }
 
     async fn post_authenticated(
@@ -128,7 +128,7 @@ impl JsonClient {
 }
 
 /// Returns the path and the body of a request.
-fn encode(key: &HolderKey<'_>, request: Request) -> (&'static str, Value) {
+fn encode_request(key: &HolderKey<'_>, request: Request) -> (&'static str, Value) {
     let (prefix, end) = (BASE64.encode(&key.prefix), BASE64.encode(key.range_end()));
     let (lease, holder, key) = (
         key.lease.to_string(),
@@ -172,7 +172,7 @@ fn encode(key: &HolderKey<'_>, request: Request) -> (&'static str, Value) {
     }
 }
 
-fn decode(response: &Value) -> Response {
+fn decode_response(response: &Value) -> Response {
     // Streaming calls wrap their results.
     let response = response.get("result").unwrap_or(response);
     // etcd writes 64-bit numbers as strings and omits zeros.
@@ -190,7 +190,7 @@ fn decode(response: &Value) -> Response {
             .unwrap_or_default()
     };
     Response {
-        owner: response["kvs"].get(0).map(|pair| Owner {
+        owner: response["kvs"].get(0).map(|pair| LockOwner {
             key: bytes(&pair["key"]),
             holder: bytes(&pair["value"]),
             create_revision: number(&pair["create_revision"]),

@@ -1,7 +1,7 @@
 //! The locking algorithm of etcd's own clients: the oldest key below the scope's key holds the lock
 //! until its lease expires.
 
-use super::members::{EtcdError, Members};
+use super::members::{EtcdError, EtcdMembers};
 use super::request::{CallError, HolderKey, Request, Response, code};
 use picket_adapters::outer_lock::{Access, ExpiryTracker, LockSettings, scope_key, stopwatch};
 use picket_core::config::EtcdClient;
@@ -11,8 +11,8 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-struct Inner {
-    members: Members,
+struct EtcdLockState {
+    members: EtcdMembers,
     expiry: ExpiryTracker,
     key_prefix: String,
     call_timeout: Duration,
@@ -22,7 +22,7 @@ struct Inner {
 /// holder's key.
 #[derive(Clone)]
 pub struct EtcdLock {
-    inner: Arc<Inner>,
+    inner: Arc<EtcdLockState>,
 }
 
 impl fmt::Debug for EtcdLock {
@@ -50,10 +50,10 @@ impl EtcdLock {
         access: &Access,
         settings: LockSettings,
     ) -> Result<Self, EtcdError> {
-        let members = Members::new(client, endpoints, access, settings.call_timeout)?;
+        let members = EtcdMembers::new(client, endpoints, access, settings.call_timeout)?;
         let expiry = ExpiryTracker::new(stopwatch(), settings.drift);
         Ok(Self {
-            inner: Arc::new(Inner {
+            inner: Arc::new(EtcdLockState {
                 members,
                 expiry,
                 key_prefix: settings.key_prefix,
@@ -62,7 +62,7 @@ impl EtcdLock {
         })
     }
 
-    fn key<'a>(&self, scope: &Scope, holder: &'a str) -> HolderKey<'a> {
+    fn holder_key<'a>(&self, scope: &Scope, holder: &'a str) -> HolderKey<'a> {
         HolderKey::new(&scope_key(&self.inner.key_prefix, scope), holder)
     }
 
@@ -128,7 +128,7 @@ impl EtcdLock {
     }
 
     /// Returns `None` if the holder does not own the lock.
-    async fn extend(&self, key: &HolderKey<'_>) -> PortResult<Option<Ownership>> {
+    async fn renew_ownership(&self, key: &HolderKey<'_>) -> PortResult<Option<Ownership>> {
         let Some(ttl_ms) = self.renew_lease(key).await? else {
             return Ok(None);
         };
@@ -145,7 +145,11 @@ impl EtcdLock {
     }
 
     /// Returns `None` if another client owns the lock.
-    async fn take(&self, key: &HolderKey<'_>, ttl_ms: u64) -> PortResult<Option<Ownership>> {
+    async fn take_ownership(
+        &self,
+        key: &HolderKey<'_>,
+        ttl_ms: u64,
+    ) -> PortResult<Option<Ownership>> {
         if self
             .call(key, Request::ReadOwner)
             .await?
@@ -162,14 +166,14 @@ impl EtcdLock {
             }));
         }
         // Another client was faster, or an earlier attempt succeeded and its response was lost.
-        let ownership = self.extend(key).await?;
+        let ownership = self.renew_ownership(key).await?;
         if ownership.is_none() {
             self.revoke_lease(key).await?;
         }
         Ok(ownership)
     }
 
-    fn record(
+    fn record_ownership(
         &self,
         scope: &Scope,
         holder: &str,
@@ -196,28 +200,28 @@ impl OuterLock for EtcdLock {
         holder: &str,
         ttl_ms: u64,
     ) -> PortResult<Option<OuterGrant>> {
-        let key = self.key(scope, holder);
+        let key = self.holder_key(scope, holder);
         let sent_ms = self.inner.expiry.begin_request(scope, holder, ttl_ms);
         let ownership = self.with_deadline(async {
-            match self.extend(&key).await? {
-                None => self.take(&key, ttl_ms).await,
+            match self.renew_ownership(&key).await? {
+                None => self.take_ownership(&key, ttl_ms).await,
                 ownership => Ok(ownership),
             }
         });
-        Ok(self.record(scope, holder, sent_ms, ttl_ms, ownership.await?))
+        Ok(self.record_ownership(scope, holder, sent_ms, ttl_ms, ownership.await?))
     }
 
     async fn renew(&self, scope: &Scope, holder: &str, ttl_ms: u64) -> PortResult<bool> {
-        let key = self.key(scope, holder);
+        let key = self.holder_key(scope, holder);
         let sent_ms = self.inner.expiry.begin_request(scope, holder, ttl_ms);
-        let ownership = self.with_deadline(self.extend(&key)).await?;
+        let ownership = self.with_deadline(self.renew_ownership(&key)).await?;
         Ok(self
-            .record(scope, holder, sent_ms, ttl_ms, ownership)
+            .record_ownership(scope, holder, sent_ms, ttl_ms, ownership)
             .is_some())
     }
 
     async fn release(&self, scope: &Scope, holder: &str) -> PortResult<()> {
-        let key = self.key(scope, holder);
+        let key = self.holder_key(scope, holder);
         self.inner.expiry.end(scope, holder);
         self.with_deadline(async {
             let was_deleted = self

@@ -1,4 +1,4 @@
-//! Sends each request to one etcd member after the other until one responds.
+//! Sends each request to the etcd members in turn until one responds.
 
 use super::json::JsonClient;
 use super::request::{CallError, HolderKey, Request, Response};
@@ -8,7 +8,7 @@ use picket_core::ports::PortError;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-/// The settings do not allow a connection.
+/// The etcd connection settings are invalid.
 #[derive(Debug, thiserror::Error)]
 #[error("orchestration.distributed_locks.etcd: {0}")]
 pub struct EtcdError(String);
@@ -19,7 +19,7 @@ enum Client {
     Grpc(Box<super::grpc::GrpcClient>),
 }
 
-pub(super) struct Members {
+pub(super) struct EtcdMembers {
     client: Client,
     endpoints: Vec<String>,
     /// The member that responded last.
@@ -27,7 +27,7 @@ pub(super) struct Members {
     attempt_timeout: Duration,
 }
 
-impl Members {
+impl EtcdMembers {
     pub fn new(
         client: EtcdClient,
         endpoints: &[String],
@@ -55,7 +55,7 @@ impl Members {
                 .map(|url| url.trim_end_matches('/').to_owned())
                 .collect(),
             preferred: AtomicUsize::new(0),
-            // A member that hangs must leave time for the others.
+            // Splits the timeout among the members, so that a hung member cannot use all of it.
             attempt_timeout: timeout / u32::try_from(endpoints.len()).unwrap_or(u32::MAX),
         })
     }

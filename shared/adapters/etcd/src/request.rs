@@ -15,7 +15,7 @@ pub(super) mod code {
 
 /// The key and the lease of one holder for one scope.
 pub(super) struct HolderKey<'a> {
-    /// The keys of all clients that want the scope begin with this.
+    /// The key prefix shared by all clients that compete for the scope's lock.
     pub prefix: Vec<u8>,
     /// The prefix and the lease in hex, as etcd's own clients name their keys.
     pub key: Vec<u8>,
@@ -71,13 +71,13 @@ pub(super) enum Request {
 }
 
 /// The oldest key with a prefix.
-pub(super) struct Owner {
+pub(super) struct LockOwner {
     pub key: Vec<u8>,
     pub holder: Vec<u8>,
     pub create_revision: i64,
 }
 
-impl Owner {
+impl LockOwner {
     pub fn is(&self, key: &HolderKey<'_>) -> bool {
         self.key == key.key && self.holder == key.holder.as_bytes()
     }
@@ -85,7 +85,7 @@ impl Owner {
 
 #[derive(Default)]
 pub(super) struct Response {
-    pub owner: Option<Owner>,
+    pub owner: Option<LockOwner>,
     /// The lease's time to live; not positive if the lease has expired.
     pub ttl_s: i64,
     /// The revision of a transaction whose condition was met.

@@ -48,25 +48,25 @@ const ETCD: ServerProgram = ServerProgram {
     },
 };
 
-fn url(port: u16) -> String {
+fn local_url(port: u16) -> String {
     format!("http://127.0.0.1:{port}")
 }
 
-fn settings() -> LockSettings {
+fn lock_settings() -> LockSettings {
     LockSettings {
         call_timeout: Duration::from_secs(10),
         ..LockSettings::default()
     }
 }
 
-fn lock(client: EtcdClient, endpoints: &[String]) -> EtcdLock {
-    EtcdLock::new(client, endpoints, &Access::default(), settings()).unwrap()
+fn new_lock(client: EtcdClient, endpoints: &[String]) -> EtcdLock {
+    EtcdLock::new(client, endpoints, &Access::default(), lock_settings()).unwrap()
 }
 
 /// Calls etcd directly, as another program would.
-async fn post(port: u16, path: &str, body: Value) -> Value {
+async fn post_to_etcd(port: u16, path: &str, body: Value) -> Value {
     let http = picket_http::client().no_proxy().build().unwrap();
-    http.post(format!("{}{path}", url(port)))
+    http.post(format!("{}{path}", local_url(port)))
         .json(&body)
         .send()
         .await
@@ -76,10 +76,10 @@ async fn post(port: u16, path: &str, body: Value) -> Value {
         .unwrap()
 }
 
-async fn server() -> ServerChild {
+async fn start_server() -> ServerChild {
     let scope = Scope::Cluster("ready".into());
     ServerChild::start(&ETCD, &[], async |ports| {
-        lock(EtcdClient::Json, &[url(ports[0])])
+        new_lock(EtcdClient::Json, &[local_url(ports[0])])
             .release(&scope, "a")
             .await
             .is_ok()
@@ -88,10 +88,10 @@ async fn server() -> ServerChild {
 }
 
 /// Returns the lease of the scope's only holder.
-async fn lease_of(port: u16, scope: &Scope) -> String {
+async fn holder_lease_id(port: u16, scope: &Scope) -> String {
     let key = format!("{}/", scope_key("picket/locks", scope));
     let end = format!("{}0", key.trim_end_matches('/'));
-    let found = post(
+    let found = post_to_etcd(
         port,
         "/v3/kv/range",
         json!({ "key": BASE64.encode(&key), "range_end": BASE64.encode(end) }),
@@ -103,9 +103,9 @@ async fn lease_of(port: u16, scope: &Scope) -> String {
         .to_owned()
 }
 
-struct Fixture(ServerChild, EtcdClient);
+struct EtcdFixture(ServerChild, EtcdClient);
 
-impl LockFixture for Fixture {
+impl LockFixture for EtcdFixture {
     type Lock = EtcdLock;
 
     /// The shortest TTL that etcd grants with its default election timeout.
@@ -114,14 +114,14 @@ impl LockFixture for Fixture {
     }
 
     fn client(&self) -> EtcdLock {
-        lock(self.1, &[url(self.0.port(0))])
+        new_lock(self.1, &[local_url(self.0.port(0))])
     }
 
     /// Deletes the key and leaves its lease.
     async fn revoke(&self, scope: &Scope) {
         let key = format!("{}/", scope_key("picket/locks", scope));
         let end = format!("{}0", key.trim_end_matches('/'));
-        let deleted = post(
+        let deleted = post_to_etcd(
             self.0.port(0),
             "/v3/kv/deleterange",
             json!({ "key": BASE64.encode(&key), "range_end": BASE64.encode(end) }),
@@ -135,22 +135,22 @@ impl LockFixture for Fixture {
     }
 }
 
-async fn conforms(client: EtcdClient) {
-    outer_lock(&mut Fixture(server().await, client)).await;
+async fn passes_lock_conformance_suite(client: EtcdClient) {
+    outer_lock(&mut EtcdFixture(start_server().await, client)).await;
 }
 
 async fn revoking_lease_loses_lock(client: EtcdClient) {
-    let server = server().await;
+    let server = start_server().await;
     let (lock, scope) = (
-        self::lock(client, &[url(server.port(0))]),
+        new_lock(client, &[local_url(server.port(0))]),
         Scope::Cluster("east".into()),
     );
     lock.acquire(&scope, "a", 60_000)
         .await
         .unwrap()
         .expect("free");
-    let lease = lease_of(server.port(0), &scope).await;
-    post(server.port(0), "/v3/lease/revoke", json!({ "ID": lease })).await;
+    let lease = holder_lease_id(server.port(0), &scope).await;
+    post_to_etcd(server.port(0), "/v3/lease/revoke", json!({ "ID": lease })).await;
     assert!(!lock.renew(&scope, "a", 60_000).await.unwrap());
     assert_eq!(lock.remaining_ms(&scope, "a"), 0);
 }
@@ -158,15 +158,15 @@ async fn revoking_lease_loses_lock(client: EtcdClient) {
 /// The server's lock API uses the same protocol as `etcdctl lock` and the mutexes of etcd's
 /// clients.
 async fn is_exclusive_with_native_etcd_locks(client: EtcdClient) {
-    let server = server().await;
+    let server = start_server().await;
     let port = server.port(0);
     let (lock, scope) = (
-        self::lock(client, &[url(server.port(0))]),
+        new_lock(client, &[local_url(server.port(0))]),
         Scope::Namespace("east".into(), "shop".into()),
     );
     let name = BASE64.encode(scope_key("picket/locks", &scope));
-    let lease = post(port, "/v3/lease/grant", json!({ "TTL": "60" })).await["ID"].clone();
-    let theirs = post(
+    let lease = post_to_etcd(port, "/v3/lease/grant", json!({ "TTL": "60" })).await["ID"].clone();
+    let theirs = post_to_etcd(
         port,
         "/v3/lock/lock",
         json!({ "name": name, "lease": lease }),
@@ -177,12 +177,12 @@ async fn is_exclusive_with_native_etcd_locks(client: EtcdClient) {
         lock.acquire(&scope, "a", 60_000).await.unwrap().is_none(),
         "theirs excludes ours"
     );
-    post(port, "/v3/lock/unlock", json!({ "key": theirs })).await;
+    post_to_etcd(port, "/v3/lock/unlock", json!({ "key": theirs })).await;
     lock.acquire(&scope, "a", 60_000)
         .await
         .unwrap()
         .expect("free again");
-    let waiting = tokio::spawn(post(
+    let waiting = tokio::spawn(post_to_etcd(
         port,
         "/v3/lock/lock",
         json!({ "name": name, "lease": lease }),
@@ -192,7 +192,7 @@ async fn is_exclusive_with_native_etcd_locks(client: EtcdClient) {
     loop {
         let key = format!("{}/", scope_key("picket/locks", &scope));
         let end = format!("{}0", key.trim_end_matches('/'));
-        let found = post(
+        let found = post_to_etcd(
             port,
             "/v3/kv/range",
             json!({ "key": BASE64.encode(&key), "range_end": BASE64.encode(end) }),
@@ -216,20 +216,22 @@ async fn is_exclusive_with_native_etcd_locks(client: EtcdClient) {
 }
 
 async fn fails_over_to_next_member(client: EtcdClient) {
-    let server = server().await;
+    let server = start_server().await;
     let nobody = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     // One endpoint refuses the connection. The other accepts it and never responds.
-    let refusing = url(std::net::TcpListener::bind("127.0.0.1:0")
-        .unwrap()
-        .local_addr()
-        .unwrap()
-        .port());
-    let silent = url(nobody.local_addr().unwrap().port());
+    let refusing = local_url(
+        std::net::TcpListener::bind("127.0.0.1:0")
+            .unwrap()
+            .local_addr()
+            .unwrap()
+            .port(),
+    );
+    let silent = local_url(nobody.local_addr().unwrap().port());
     let lock = EtcdLock::new(
         client,
-        &[refusing, silent, url(server.port(0))],
+        &[refusing, silent, local_url(server.port(0))],
         &Access::default(),
-        settings(),
+        lock_settings(),
     )
     .unwrap();
     let scope = Scope::Cluster("east".into());
@@ -244,7 +246,7 @@ async fn times_out_on_unresponsive_server(client: EtcdClient) {
     };
     let lock = EtcdLock::new(
         client,
-        &[url(silent.local_addr().unwrap().port())],
+        &[local_url(silent.local_addr().unwrap().port())],
         &Access::default(),
         settings,
     )
@@ -263,7 +265,7 @@ async fn times_out_on_unresponsive_server(client: EtcdClient) {
 }
 
 async fn reauthenticates_after_token_expires(client: EtcdClient) {
-    let server = server().await;
+    let server = start_server().await;
     let port = server.port(0);
     for (path, body) in [
         (
@@ -277,7 +279,7 @@ async fn reauthenticates_after_token_expires(client: EtcdClient) {
         ),
         ("/v3/auth/enable", json!({})),
     ] {
-        let answer = post(port, path, body).await;
+        let answer = post_to_etcd(port, path, body).await;
         assert!(answer["error"].is_null(), "{path}: {answer}");
     }
     let scope = Scope::Cluster("east".into());
@@ -286,12 +288,12 @@ async fn reauthenticates_after_token_expires(client: EtcdClient) {
             account: Some(("root".into(), password.into())),
             ..Access::default()
         };
-        EtcdLock::new(client, &[url(port)], &access, settings()).unwrap()
+        EtcdLock::new(client, &[local_url(port)], &access, lock_settings()).unwrap()
     };
     let lock = with("hush");
     assert!(lock.acquire(&scope, "a", 60_000).await.unwrap().is_some());
     // A change of accounts invalidates all tokens.
-    let token = post(
+    let token = post_to_etcd(
         port,
         "/v3/auth/authenticate",
         json!({ "name": "root", "password": "hush" }),
@@ -300,7 +302,7 @@ async fn reauthenticates_after_token_expires(client: EtcdClient) {
         .clone();
     let http = picket_http::client().no_proxy().build().unwrap();
     let add = http
-        .post(format!("{}/v3/auth/user/add", url(port)))
+        .post(format!("{}/v3/auth/user/add", local_url(port)))
         .json(&json!({ "name": "guest", "password": "g" }));
     let added = add
         .header("Authorization", token.as_str().unwrap())
@@ -309,14 +311,14 @@ async fn reauthenticates_after_token_expires(client: EtcdClient) {
         .unwrap();
     assert!(added.status().is_success());
     assert!(lock.renew(&scope, "a", 60_000).await.unwrap());
-    for stranger in [self::lock(client, &[url(port)]), with("guess")] {
+    for stranger in [new_lock(client, &[local_url(port)]), with("guess")] {
         let error = stranger.acquire(&scope, "b", 60_000).await.unwrap_err();
         assert!(matches!(error, PortError::Refused { .. }), "{error}");
     }
 }
 
 async fn presents_client_certificate(client: EtcdClient) {
-    const SECURE: ServerProgram = ServerProgram {
+    const ETCD_WITH_TLS: ServerProgram = ServerProgram {
         arguments: |folder, ports| {
             let file = |name: &str| folder.join(name).to_string_lossy().into_owned();
             let (client, peer) = (
@@ -367,7 +369,7 @@ async fn presents_client_certificate(client: EtcdClient) {
             client,
             &[format!("https://localhost:{port}")],
             &access,
-            settings(),
+            lock_settings(),
         )
         .unwrap()
     };
@@ -378,7 +380,7 @@ async fn presents_client_certificate(client: EtcdClient) {
             .await
             .is_ok()
     };
-    let server = ServerChild::start(&SECURE, &pki.files(), ready).await;
+    let server = ServerChild::start(&ETCD_WITH_TLS, &pki.files(), ready).await;
     assert!(
         secure(server.port(0), Some(pki.identity()))
             .acquire(&scope, "a", 60_000)
@@ -394,12 +396,12 @@ async fn presents_client_certificate(client: EtcdClient) {
 }
 
 async fn rejects_invalid_settings(client: EtcdClient) {
-    assert!(EtcdLock::new(client, &[], &Access::default(), settings()).is_err());
+    assert!(EtcdLock::new(client, &[], &Access::default(), lock_settings()).is_err());
     let access = Access {
         ca_pem: Some(b"nothing".to_vec()),
         ..Access::default()
     };
-    let error = EtcdLock::new(client, &[url(1)], &access, settings()).unwrap_err();
+    let error = EtcdLock::new(client, &[local_url(1)], &access, lock_settings()).unwrap_err();
     assert!(error.to_string().contains("CA"), "{error}");
 }
 
@@ -421,7 +423,7 @@ macro_rules! with_each_client {
 }
 
 with_each_client!(
-    conforms,
+    passes_lock_conformance_suite,
     revoking_lease_loses_lock,
     is_exclusive_with_native_etcd_locks,
     fails_over_to_next_member,

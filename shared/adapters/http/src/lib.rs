@@ -6,7 +6,7 @@ use reqwest::{Certificate, ClientBuilder, RequestBuilder, Url};
 use std::error::Error;
 use std::time::Duration;
 
-/// Longer than any deadline.
+/// Caps the retry delay that a server can request. The cap exceeds every caller's deadline.
 const RETRY_AFTER_MAX_S: f64 = 3600.0;
 
 /// Returns a client that follows no redirects, which could lead credentials to another host. It

@@ -1,4 +1,5 @@
-//! The clock for event time. All processes of a run share it through an environment variable.
+//! The clock that Picket uses for event time. It normally equals the wall clock, but a demo can
+//! speed it up. All processes share it through an environment variable.
 
 use picket_core::time::Timestamp;
 use std::fmt;
@@ -17,7 +18,7 @@ pub struct RunClock {
     speed: f64,
 }
 
-/// An error from parsing a run clock.
+/// An error from parsing a [`RunClock`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "`{text}` is not a valid run clock: expected EVENT0_MS,REAL0_MS,SPEED with a speed above 0 \

@@ -57,14 +57,14 @@ pub fn value(delivery: &Delivery) -> u32 {
     }
 }
 
-fn from(durable: &str, filter: &str) -> Subscription {
+fn subscription(durable: &str, filter: &str) -> Subscription {
     Subscription {
         durable: durable.into(),
         filter: filter.into(),
     }
 }
 
-async fn publish<B: Bus>(bus: &B, cluster: &str, values: std::ops::RangeInclusive<u32>) {
+async fn publish_values<B: Bus>(bus: &B, cluster: &str, values: std::ops::RangeInclusive<u32>) {
     for n in values {
         bus.publish(
             &batch(cluster, n),
@@ -75,7 +75,7 @@ async fn publish<B: Bus>(bus: &B, cluster: &str, values: std::ops::RangeInclusiv
     }
 }
 
-async fn pull<B: Bus>(bus: &B, from: &Subscription, max: usize) -> (Vec<u32>, u64) {
+async fn pull_values<B: Bus>(bus: &B, from: &Subscription, max: usize) -> (Vec<u32>, u64) {
     let deliveries = bus.pull(from, max, 2_000).await.expect("pull");
     assert!(
         deliveries
@@ -101,17 +101,17 @@ pub async fn bus<B: Bus>(bus: &B) {
 }
 
 async fn delivers_unacknowledged_in_order<B: Bus>(bus: &B) {
-    let reader = from("suite-order", "telemetry.order.>");
+    let reader = subscription("suite-order", "telemetry.order.>");
     assert_eq!(
         bus.pull(&reader, 8, 20).await.expect("pull"),
         vec![],
         "an empty bus MUST give nothing after the wait"
     );
-    publish(bus, "order", 1..=6).await;
-    let (values, last) = pull(bus, &reader, 4).await;
+    publish_values(bus, "order", 1..=6).await;
+    let (values, last) = pull_values(bus, &reader, 4).await;
     assert_eq!(values, [1, 2, 3, 4]);
     assert_eq!(
-        pull(bus, &reader, 2).await.0,
+        pull_values(bus, &reader, 2).await.0,
         [1, 2],
         "unacknowledged batches MUST be redelivered"
     );
@@ -119,7 +119,7 @@ async fn delivers_unacknowledged_in_order<B: Bus>(bus: &B) {
     bus.acknowledge(&reader, last)
         .await
         .expect("acknowledging twice is no error");
-    let (values, last) = pull(bus, &reader, 8).await;
+    let (values, last) = pull_values(bus, &reader, 8).await;
     assert_eq!(
         values,
         [5, 6],
@@ -131,10 +131,10 @@ async fn delivers_unacknowledged_in_order<B: Bus>(bus: &B) {
 
 async fn publishes_once_per_key<B: Bus>(bus: &B) {
     for _ in 0..3 {
-        publish(bus, "once", 1..=2).await;
+        publish_values(bus, "once", 1..=2).await;
     }
     assert_eq!(
-        pull(bus, &from("suite-once", "telemetry.once.>"), 9)
+        pull_values(bus, &subscription("suite-once", "telemetry.once.>"), 9)
             .await
             .0,
         [1, 2],
@@ -143,34 +143,43 @@ async fn publishes_once_per_key<B: Bus>(bus: &B) {
 }
 
 async fn separates_subjects_and_consumers<B: Bus>(bus: &B) {
-    publish(bus, "east", 1..=2).await;
-    publish(bus, "west", 3..=3).await;
+    publish_values(bus, "east", 1..=2).await;
+    publish_values(bus, "west", 3..=3).await;
     let mut recorded = batch("east", 4);
     recorded.replay = true;
     bus.publish(&recorded, &Digest::of(b"recorded"))
         .await
         .expect("publish");
-    let (values, last) = pull(bus, &from("suite-east", "telemetry.east.>"), 9).await;
+    let (values, last) = pull_values(bus, &subscription("suite-east", "telemetry.east.>"), 9).await;
     assert_eq!(values, [1, 2]);
-    bus.acknowledge(&from("suite-east", "telemetry.east.>"), last)
+    bus.acknowledge(&subscription("suite-east", "telemetry.east.>"), last)
         .await
         .expect("acknowledge");
     assert_eq!(
-        pull(bus, &from("suite-east-too", "telemetry.east.>"), 9)
+        pull_values(bus, &subscription("suite-east-too", "telemetry.east.>"), 9)
             .await
             .0,
         [1, 2],
         "consumers MUST NOT share acknowledgements"
     );
     assert_eq!(
-        pull(bus, &from("suite-metrics", "telemetry.west.*.metrics"), 9)
-            .await
-            .0,
+        pull_values(
+            bus,
+            &subscription("suite-metrics", "telemetry.west.*.metrics"),
+            9
+        )
+        .await
+        .0,
         [3]
     );
-    assert_eq!(pull(bus, &from("suite-replay", "replay.>"), 9).await.0, [4]);
+    assert_eq!(
+        pull_values(bus, &subscription("suite-replay", "replay.>"), 9)
+            .await
+            .0,
+        [4]
+    );
     let other = bus
-        .pull(&from("suite-east", "telemetry.west.>"), 9, 20)
+        .pull(&subscription("suite-east", "telemetry.west.>"), 9, 20)
         .await;
     assert!(
         matches!(other, Err(PortError::Refused { .. })),

@@ -16,16 +16,16 @@ pub struct FileJournal {
     marks: Mutex<BTreeMap<Scope, FencingToken>>,
 }
 
-const MARKS: &str = "high-water-marks.json";
+const HIGH_WATER_MARKS_FILE: &str = "high-water-marks.json";
 
-fn damaged(path: &Path, why: impl ToString) -> PortError {
+fn damaged_file_error(path: &Path, why: impl ToString) -> PortError {
     PortError::Damaged {
         what: path.display().to_string(),
         why: why.to_string(),
     }
 }
 
-fn unavailable(path: &Path, why: &std::io::Error) -> PortError {
+fn unavailable_file_error(path: &Path, why: &std::io::Error) -> PortError {
     PortError::Unavailable {
         what: path.display().to_string(),
         why: why.to_string(),
@@ -39,12 +39,14 @@ impl FileJournal {
     /// Returns an error if the folder cannot be created or its contents cannot be read.
     pub fn open(folder: impl Into<PathBuf>) -> PortResult<Self> {
         let folder = folder.into();
-        fs::create_dir_all(&folder).map_err(|e| unavailable(&folder, &e))?;
-        let path = folder.join(MARKS);
+        fs::create_dir_all(&folder).map_err(|e| unavailable_file_error(&folder, &e))?;
+        let path = folder.join(HIGH_WATER_MARKS_FILE);
         let marks = match fs::read(&path) {
-            Ok(bytes) => serde_json::from_slice(&bytes).map_err(|e| damaged(&path, e))?,
+            Ok(bytes) => {
+                serde_json::from_slice(&bytes).map_err(|e| damaged_file_error(&path, e))?
+            }
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => BTreeMap::new(),
-            Err(error) => return Err(unavailable(&path, &error)),
+            Err(error) => return Err(unavailable_file_error(&path, &error)),
         };
         Ok(Self {
             folder,
@@ -53,7 +55,7 @@ impl FileJournal {
     }
 
     /// Replaces a file atomically, so that a crash leaves either the old or the new content.
-    fn replace(&self, name: &str, bytes: &[u8]) -> PortResult<()> {
+    fn replace_file(&self, name: &str, bytes: &[u8]) -> PortResult<()> {
         let (path, temporary) = (
             self.folder.join(name),
             self.folder.join(format!("{name}.new")),
@@ -65,10 +67,10 @@ impl FileJournal {
             fs::rename(&temporary, &path)?;
             File::open(&self.folder)?.sync_all()
         };
-        write().map_err(|e| unavailable(&path, &e))
+        write().map_err(|e| unavailable_file_error(&path, &e))
     }
 
-    fn file_of(entry: &EntryId) -> String {
+    fn entry_file_name(entry: &EntryId) -> String {
         format!(
             "{}.entry.json",
             picket_core::signal::clean_token(entry.as_str())
@@ -78,12 +80,13 @@ impl FileJournal {
 
 impl Journal for FileJournal {
     async fn write(&self, entry: &JournalEntry) -> PortResult<()> {
-        let bytes = serde_json::to_vec(entry).map_err(|e| damaged(&self.folder, e))?;
-        self.replace(&Self::file_of(entry.entry()), &bytes)
+        let bytes = serde_json::to_vec(entry).map_err(|e| damaged_file_error(&self.folder, e))?;
+        self.replace_file(&Self::entry_file_name(entry.entry()), &bytes)
     }
 
     async fn open_entries(&self) -> PortResult<Vec<JournalEntry>> {
-        let listing = fs::read_dir(&self.folder).map_err(|e| unavailable(&self.folder, &e))?;
+        let listing =
+            fs::read_dir(&self.folder).map_err(|e| unavailable_file_error(&self.folder, &e))?;
         let mut paths: Vec<_> = listing
             .filter_map(Result::ok)
             .map(|f| f.path())
@@ -93,17 +96,17 @@ impl Journal for FileJournal {
         paths
             .into_iter()
             .map(|path| {
-                let bytes = fs::read(&path).map_err(|e| unavailable(&path, &e))?;
-                serde_json::from_slice(&bytes).map_err(|e| damaged(&path, e))
+                let bytes = fs::read(&path).map_err(|e| unavailable_file_error(&path, &e))?;
+                serde_json::from_slice(&bytes).map_err(|e| damaged_file_error(&path, e))
             })
             .collect()
     }
 
     async fn forget(&self, entry: &EntryId) -> PortResult<()> {
-        let path = self.folder.join(Self::file_of(entry));
+        let path = self.folder.join(Self::entry_file_name(entry));
         match fs::remove_file(&path) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-                Err(unavailable(&path, &error))
+                Err(unavailable_file_error(&path, &error))
             }
             _ => Ok(()),
         }
@@ -121,8 +124,8 @@ impl Journal for FileJournal {
         }
         let mut raised = marks.clone();
         raised.insert(scope.clone(), token);
-        let bytes = serde_json::to_vec(&raised).map_err(|e| damaged(&self.folder, e))?;
-        self.replace(MARKS, &bytes)?;
+        let bytes = serde_json::to_vec(&raised).map_err(|e| damaged_file_error(&self.folder, e))?;
+        self.replace_file(HIGH_WATER_MARKS_FILE, &bytes)?;
         *marks = raised;
         Ok(true)
     }
@@ -141,7 +144,7 @@ mod tests {
     use picket_core::severity::Severity;
     use picket_core::time::Timestamp;
 
-    fn proposal(action: Action) -> Proposal {
+    fn sample_proposal(action: Action) -> Proposal {
         Proposal {
             id: "p".into(),
             agent: AgentKind::Sre,
@@ -184,7 +187,7 @@ mod tests {
                 before_digest: before.digest(),
                 audit_hash: Digest::of(b"audit"),
             },
-            proposal: Box::new(proposal(work.action().clone())),
+            proposal: Box::new(sample_proposal(work.action().clone())),
             work,
             cost_pods: 1,
             token: FencingToken(3),

@@ -10,14 +10,14 @@ use tokio::sync::watch;
 
 /// The minimum time between two reports.
 #[derive(Copy, Clone, Debug)]
-struct Pauses {
+struct ReportPauses {
     /// The pause after a successful send.
     sent: Duration,
     /// The pause after a failed send.
     failed: Duration,
 }
 
-const PAUSES: Pauses = Pauses {
+const REPORT_PAUSES: ReportPauses = ReportPauses {
     sent: Duration::from_millis(REPORT_EVERY_MS),
     failed: Duration::from_secs(1),
 };
@@ -49,7 +49,7 @@ impl BusReporter {
         F: Future<Output = PortResult<B>> + Send + 'static,
     {
         let (newest, reports) = watch::channel(PartReport::new(part, instance, wall_clock()));
-        tokio::spawn(send(reports, bus, PAUSES));
+        tokio::spawn(send_reports(reports, bus, REPORT_PAUSES));
         Self { newest }
     }
 }
@@ -67,18 +67,18 @@ impl WorkReporter for BusReporter {
 }
 
 /// Sends the newest report, but only if a step has finished since the previous one.
-async fn send<B: Bus, F: Future<Output = PortResult<B>> + Send>(
+async fn send_reports<B: Bus, F: Future<Output = PortResult<B>> + Send>(
     mut reports: watch::Receiver<PartReport>,
     mut connect: impl FnMut() -> F,
-    pauses: Pauses,
+    pauses: ReportPauses,
 ) {
     let mut connected = None;
     while reports.changed().await.is_ok() {
         let report = reports.borrow_and_update().clone();
         let sent = match &connected {
-            Some(bus) => publish(bus, &report).await,
+            Some(bus) => publish_report(bus, &report).await,
             None => match connect().await {
-                Ok(bus) => publish(connected.insert(bus), &report).await,
+                Ok(bus) => publish_report(connected.insert(bus), &report).await,
                 Err(error) => Err(error),
             },
         };
@@ -94,7 +94,7 @@ async fn send<B: Bus, F: Future<Output = PortResult<B>> + Send>(
     }
 }
 
-async fn publish<B: Bus>(bus: &B, report: &PartReport) -> PortResult<()> {
+async fn publish_report<B: Bus>(bus: &B, report: &PartReport) -> PortResult<()> {
     bus.put(
         &report.part.topic(),
         serde_json::to_vec(report).expect("serialization cannot fail"),
@@ -107,12 +107,12 @@ mod tests {
     use super::*;
     use crate::in_memory::InMemoryBus;
 
-    const QUICK: Pauses = Pauses {
+    const SHORT_PAUSES: ReportPauses = ReportPauses {
         sent: Duration::from_millis(1),
         failed: Duration::from_millis(1),
     };
 
-    fn report() -> PartReport {
+    fn sample_report() -> PartReport {
         PartReport::new(Part::Gateway, "host:1".into(), Timestamp(0))
     }
 
@@ -131,13 +131,18 @@ mod tests {
     #[tokio::test]
     async fn coalesces_steps_into_one_report() {
         let bus = InMemoryBus::default();
-        let (newest, reports) = watch::channel(report());
+        let (newest, reports) = watch::channel(sample_report());
         for at in 1..=1000 {
             newest.send_modify(|report| report.note(Ok(()), Timestamp(at)));
         }
         // No further step follows, so a second report would be an error.
         drop(newest);
-        send(reports, || std::future::ready(Ok(bus.clone())), QUICK).await;
+        send_reports(
+            reports,
+            || std::future::ready(Ok(bus.clone())),
+            SHORT_PAUSES,
+        )
+        .await;
         let (report, revision) = latest_report(&bus).await;
         assert_eq!((report.succeeded_at, revision), (Some(Timestamp(1000)), 1));
     }
@@ -145,7 +150,7 @@ mod tests {
     #[tokio::test]
     async fn sends_newest_report_after_bus_outage() {
         let bus = InMemoryBus::default();
-        let (newest, reports) = watch::channel(report());
+        let (newest, reports) = watch::channel(sample_report());
         newest.send_modify(|report| report.note(Ok(()), Timestamp(1)));
         let mut tries = 0;
         let connect = || {
@@ -166,7 +171,7 @@ mod tests {
             }
             std::future::ready(Ok(bus.clone()))
         };
-        let sending = send(reports, connect, QUICK);
+        let sending = send_reports(reports, connect, SHORT_PAUSES);
         let received = async {
             while bus.latest("", 0).await.unwrap().is_empty() {
                 tokio::time::sleep(Duration::from_millis(1)).await;

@@ -3,9 +3,9 @@
 use picket_core::opinion::{ModelReply, ModelRequest, Unusable, Usage};
 use serde_json::{Value, json};
 
-pub(super) const PATH: &str = "/messages";
-pub(super) const VERSION: (&str, &str) = ("anthropic-version", "2023-06-01");
-const TOOL: &str = "answer";
+pub(super) const MESSAGES_PATH: &str = "/messages";
+pub(super) const VERSION_HEADER: (&str, &str) = ("anthropic-version", "2023-06-01");
+const ANSWER_TOOL_NAME: &str = "answer";
 
 /// Name prefixes of models without structured outputs. The request forces them to call a tool whose
 /// input is the answer.
@@ -18,22 +18,22 @@ const TOOL_CALL_MODELS: [&str; 6] = [
     "claude-opus-4-2025",
 ];
 
-fn answers_by_tool(model: &str) -> bool {
+fn needs_tool_call_to_answer(model: &str) -> bool {
     TOOL_CALL_MODELS
         .iter()
         .any(|beginning| model.starts_with(beginning))
 }
 
-pub(super) fn body(model: &str, request: &ModelRequest) -> Value {
+pub(super) fn request_body(model: &str, request: &ModelRequest) -> Value {
     let mut body = json!({
         "model": model,
         "max_tokens": request.output_tokens_max,
         "system": request.instructions,
         "messages": [{ "role": "user", "content": request.data }],
     });
-    if answers_by_tool(model) {
-        body["tools"] = json!([{ "name": TOOL, "description": "Gives the answer.", "input_schema": request.schema }]);
-        body["tool_choice"] = json!({ "type": "tool", "name": TOOL });
+    if needs_tool_call_to_answer(model) {
+        body["tools"] = json!([{ "name": ANSWER_TOOL_NAME, "description": "Gives the answer.", "input_schema": request.schema }]);
+        body["tool_choice"] = json!({ "type": "tool", "name": ANSWER_TOOL_NAME });
     } else {
         body["output_config"] =
             json!({ "format": { "type": "json_schema", "schema": request.schema } });
@@ -41,7 +41,7 @@ pub(super) fn body(model: &str, request: &ModelRequest) -> Value {
     body
 }
 
-pub(super) fn reply(model: &str, answer: &Value) -> ModelReply {
+pub(super) fn parse_reply(model: &str, answer: &Value) -> ModelReply {
     let count = |name: &str| answer["usage"][name].as_u64().unwrap_or(0);
     let usage = answer["usage"].is_object().then(|| Usage {
         input_tokens: count("input_tokens")
@@ -50,7 +50,7 @@ pub(super) fn reply(model: &str, answer: &Value) -> ModelReply {
         output_tokens: count("output_tokens"),
     });
     let text = match answer["stop_reason"].as_str() {
-        Some("end_turn" | "stop_sequence" | "tool_use") => content(model, answer),
+        Some("end_turn" | "stop_sequence" | "tool_use") => extract_answer_text(model, answer),
         Some("refusal") => Err(Unusable::Refused),
         Some("max_tokens" | "model_context_window_exceeded") => Err(Unusable::Truncated),
         _ => Err(Unusable::Malformed {
@@ -60,7 +60,7 @@ pub(super) fn reply(model: &str, answer: &Value) -> ModelReply {
     ModelReply { text, usage }
 }
 
-fn content(model: &str, answer: &Value) -> Result<String, Unusable> {
+fn extract_answer_text(model: &str, answer: &Value) -> Result<String, Unusable> {
     let blocks = answer["content"]
         .as_array()
         .map(Vec::as_slice)
@@ -68,7 +68,7 @@ fn content(model: &str, answer: &Value) -> Result<String, Unusable> {
     let tool_input = || {
         blocks
             .iter()
-            .find(|b| b["type"] == "tool_use" && b["name"] == TOOL)
+            .find(|b| b["type"] == "tool_use" && b["name"] == ANSWER_TOOL_NAME)
             .map(|b| b["input"].to_string())
     };
     let text_blocks = || -> String {
@@ -78,7 +78,7 @@ fn content(model: &str, answer: &Value) -> Result<String, Unusable> {
             .filter_map(|b| b["text"].as_str())
             .collect()
     };
-    let text = if answers_by_tool(model) {
+    let text = if needs_tool_call_to_answer(model) {
         tool_input().unwrap_or_default()
     } else {
         text_blocks()

@@ -20,9 +20,9 @@ const BACKOFF: Backoff = Backoff {
 /// The maximum size of a response. Valid responses are much smaller.
 const RESPONSE_BYTES_MAX: usize = 256 * 1024;
 /// Anthropic's HTTP status for an overloaded API.
-const OVERLOADED: u16 = 529;
+const STATUS_OVERLOADED: u16 = 529;
 
-pub(super) struct Endpoint {
+pub(super) struct ModelEndpoint {
     pub http: reqwest::Client,
     pub provider: ReasonerProvider,
     /// The base URL, without a trailing slash.
@@ -44,14 +44,14 @@ enum AttemptResult {
     },
 }
 
-fn failed(why: Unusable) -> AttemptResult {
+fn failed_attempt(why: Unusable) -> AttemptResult {
     AttemptResult::Done(ModelReply {
         text: Err(why),
         usage: None,
     })
 }
 
-impl Endpoint {
+impl ModelEndpoint {
     /// Retries until the model responds, an error is permanent, or `deadline` passes.
     pub(super) async fn call(&self, request: &ModelRequest, deadline: Instant) -> ModelReply {
         let timed_out = |_| ModelReply {
@@ -65,8 +65,8 @@ impl Endpoint {
 
     async fn call_with_retries(&self, request: &ModelRequest, deadline: Instant) -> ModelReply {
         let body = match self.provider {
-            ReasonerProvider::Anthropic => anthropic::body(&self.model, request),
-            _ => openai::body(&self.model, request, self.own),
+            ReasonerProvider::Anthropic => anthropic::request_body(&self.model, request),
+            _ => openai::request_body(&self.model, request, self.own),
         };
         let mut attempt = 0;
         loop {
@@ -101,10 +101,10 @@ impl Endpoint {
         };
         let sent_key = self.key.as_ref().map(ApiKey::reveal);
         let path = match self.provider {
-            ReasonerProvider::Anthropic => anthropic::PATH,
-            _ => openai::PATH,
+            ReasonerProvider::Anthropic => anthropic::MESSAGES_PATH,
+            _ => openai::COMPLETIONS_PATH,
         };
-        let request = self.request(Method::POST, path, sent_key.as_deref());
+        let request = self.build_request(Method::POST, path, sent_key.as_deref());
         let response = match request.json(body).send().await {
             Ok(response) => response,
             Err(error) => {
@@ -132,37 +132,42 @@ impl Endpoint {
         if status == 404
             && let Some(why) = self.explain_unknown_model().await
         {
-            return failed(Unusable::Rejected { why });
+            return failed_attempt(Unusable::Rejected { why });
         }
         match picket_http::Response::read(response, RESPONSE_BYTES_MAX).await {
-            Ok(response) if response.is_truncated => failed(Unusable::TooLong),
+            Ok(response) if response.is_truncated => failed_attempt(Unusable::TooLong),
             Ok(response) => self.parse_response(status, response.retry_after(), &response.body),
             // The provider has responded and billed the request, so it is not retried.
-            Err(error) => failed(unreachable(error)),
+            Err(error) => failed_attempt(unreachable(error)),
         }
     }
 
-    fn request(&self, method: Method, path: &str, key: Option<&str>) -> RequestBuilder {
+    fn build_request(&self, method: Method, path: &str, key: Option<&str>) -> RequestBuilder {
         let request = self.http.request(method, format!("{}{path}", self.address));
         let (request, header, scheme) = match self.provider {
             ReasonerProvider::Anthropic => {
-                let (name, version) = anthropic::VERSION;
+                let (name, version) = anthropic::VERSION_HEADER;
                 (request.header(name, version), "x-api-key", "")
             }
             _ => (request, "authorization", "Bearer "),
         };
         match key {
-            Some(key) => request.header(header, sensitive(&format!("{scheme}{key}"))),
+            Some(key) => request.header(header, sensitive_header(&format!("{scheme}{key}"))),
             None => request,
         }
     }
 
-    /// Names the models that the server has. Returns `None` if it lists none, or lists this one.
+    /// Fetches the server's model list and returns an error message with the available models.
+    /// Returns `None` if the list is unavailable, is empty, or contains the configured model.
     async fn explain_unknown_model(&self) -> Option<String> {
         let key = self.key.as_ref().map(ApiKey::reveal);
-        let request = self.request(Method::GET, served::PATH, key.as_deref());
-        let response = picket_http::send(request.timeout(served::TIMEOUT), served::BYTES_MAX).await;
-        served::explain(
+        let request = self.build_request(Method::GET, served::MODEL_LIST_PATH, key.as_deref());
+        let response = picket_http::send(
+            request.timeout(served::MODEL_LIST_TIMEOUT),
+            served::MODEL_LIST_BYTES_MAX,
+        )
+        .await;
+        served::describe_missing_model(
             &self.model,
             &serde_json::from_slice(&response.ok()?.body).ok()?,
         )
@@ -173,17 +178,17 @@ impl Endpoint {
         let code = answer.as_ref().and_then(error_code).unwrap_or_default();
         match (status, answer) {
             (200..=299, Some(answer)) => AttemptResult::Done(match self.provider {
-                ReasonerProvider::Anthropic => anthropic::reply(&self.model, &answer),
-                _ => openai::reply(&answer),
+                ReasonerProvider::Anthropic => anthropic::parse_reply(&self.model, &answer),
+                _ => openai::parse_reply(&answer),
             }),
-            (200..=299, None) => failed(Unusable::Malformed {
+            (200..=299, None) => failed_attempt(Unusable::Malformed {
                 why: "the server's response is not JSON".to_owned(),
             }),
             // A retry does not help if the account has no credit left.
-            (429, _) if code == "insufficient_quota" => failed(Unusable::Rejected {
+            (429, _) if code == "insufficient_quota" => failed_attempt(Unusable::Rejected {
                 why: format!("status 429 {code}"),
             }),
-            (429 | OVERLOADED, _) => AttemptResult::Retry {
+            (429 | STATUS_OVERLOADED, _) => AttemptResult::Retry {
                 why: Unusable::RateLimited,
                 after,
             },
@@ -193,14 +198,14 @@ impl Endpoint {
                 },
                 after,
             },
-            _ => failed(Unusable::Rejected {
+            _ => failed_attempt(Unusable::Rejected {
                 why: format!("status {status} {code}").trim_end().to_owned(),
             }),
         }
     }
 }
 
-fn sensitive(text: &str) -> reqwest::header::HeaderValue {
+fn sensitive_header(text: &str) -> reqwest::header::HeaderValue {
     let mut value = reqwest::header::HeaderValue::from_str(text)
         .unwrap_or(reqwest::header::HeaderValue::from_static(""));
     value.set_sensitive(true);

@@ -1,7 +1,7 @@
 //! Implements [`ModelClient`] over HTTP. Each call runs as a separate task, and its reply is kept
 //! until a newer call evicts it.
 
-use super::call::Endpoint;
+use super::call::ModelEndpoint;
 use super::key::ApiKey;
 use picket_core::action::Digest;
 use picket_core::config::ReasonerProvider;
@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 /// The maximum number of stored calls. No new call starts while this many are in flight.
-const CALLS_MAX: usize = 64;
+const STORED_CALLS_MAX: usize = 64;
 /// The model gets the rest of the deadline after the connection is established.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -44,16 +44,16 @@ pub struct ModelError {
     why: String,
 }
 
-struct Call {
+struct StoredCall {
     started_at: Instant,
     reply: watch::Receiver<Option<ModelReply>>,
 }
 
 /// A model behind an HTTP API.
 pub struct HttpModel {
-    endpoint: Arc<Endpoint>,
+    endpoint: Arc<ModelEndpoint>,
     deadline: Duration,
-    calls: Mutex<BTreeMap<Digest, Call>>,
+    calls: Mutex<BTreeMap<Digest, StoredCall>>,
 }
 
 impl std::fmt::Debug for HttpModel {
@@ -100,7 +100,7 @@ impl HttpModel {
             ..
         } = settings;
         Ok(Self {
-            endpoint: Arc::new(Endpoint {
+            endpoint: Arc::new(ModelEndpoint {
                 http,
                 provider,
                 address,
@@ -114,7 +114,7 @@ impl HttpModel {
         })
     }
 
-    fn calls(&self) -> MutexGuard<'_, BTreeMap<Digest, Call>> {
+    fn calls(&self) -> MutexGuard<'_, BTreeMap<Digest, StoredCall>> {
         self.calls.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -129,7 +129,7 @@ impl ModelClient for HttpModel {
         if calls.contains_key(key) {
             return;
         }
-        if calls.len() >= CALLS_MAX {
+        if calls.len() >= STORED_CALLS_MAX {
             let oldest = calls
                 .iter()
                 .filter(|(_, c)| c.reply.borrow().is_some())
@@ -141,11 +141,11 @@ impl ModelClient for HttpModel {
         }
         let (sender, reply) = watch::channel(None);
         let started_at = Instant::now();
-        calls.insert(key.clone(), Call { started_at, reply });
+        calls.insert(key.clone(), StoredCall { started_at, reply });
         let (endpoint, deadline) = (self.endpoint.clone(), started_at + self.deadline);
         tokio::spawn(async move {
             let reply = endpoint.call(&request, deadline).await;
-            record(&endpoint.model, &reply, started_at.elapsed());
+            record_call_outcome(&endpoint.model, &reply, started_at.elapsed());
             sender.send_replace(Some(reply));
         });
     }
@@ -179,7 +179,7 @@ impl ModelClient for HttpModel {
     }
 }
 
-fn record(model: &str, reply: &ModelReply, took: Duration) {
+fn record_call_outcome(model: &str, reply: &ModelReply, took: Duration) {
     let outcome = reply
         .text
         .as_ref()

@@ -74,7 +74,7 @@ impl ApiKey {
 
     /// Returns whether the file now contains a key other than the refused one.
     pub(super) fn is_renewed(&self, refused: &str) -> bool {
-        matches!(&self.0, KeySource::File(file) if file.in_place_of(refused).is_some())
+        matches!(&self.0, KeySource::File(file) if file.replacement_for_refused(refused).is_some())
     }
 }
 

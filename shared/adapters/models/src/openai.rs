@@ -3,11 +3,11 @@
 use picket_core::opinion::{ModelReply, ModelRequest, Unusable, Usage};
 use serde_json::{Value, json};
 
-pub(super) const PATH: &str = "/chat/completions";
+pub(super) const COMPLETIONS_PATH: &str = "/chat/completions";
 
 /// `own` is true for OpenAI's own API. Its newer models accept only the new name of the token
 /// limit, and most compatible servers only the old one.
-pub(super) fn body(model: &str, request: &ModelRequest, own: bool) -> Value {
+pub(super) fn request_body(model: &str, request: &ModelRequest, own: bool) -> Value {
     let limit = if own {
         "max_completion_tokens"
     } else {
@@ -28,7 +28,7 @@ pub(super) fn body(model: &str, request: &ModelRequest, own: bool) -> Value {
     body
 }
 
-pub(super) fn reply(answer: &Value) -> ModelReply {
+pub(super) fn parse_reply(answer: &Value) -> ModelReply {
     let count = |name: &str| answer["usage"][name].as_u64().unwrap_or(0);
     let usage = answer["usage"].is_object().then(|| Usage {
         input_tokens: count("prompt_tokens"),

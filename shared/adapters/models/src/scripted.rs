@@ -22,17 +22,17 @@ pub(super) enum ScriptedResponse {
     Stall,
 }
 
-pub(super) fn ok(body: &Value) -> ScriptedResponse {
+pub(super) fn ok_response(body: &Value) -> ScriptedResponse {
     ScriptedResponse::Answer(200, Vec::new(), body.to_string())
 }
 
-type Script = dyn Fn(&RecordedRequest, usize) -> ScriptedResponse + Send + Sync;
+type ResponseScript = dyn Fn(&RecordedRequest, usize) -> ScriptedResponse + Send + Sync;
 
 #[derive(Clone)]
 struct ServerState {
     seen: Arc<Mutex<Vec<RecordedRequest>>>,
     count: watch::Sender<usize>,
-    script: Arc<Script>,
+    script: Arc<ResponseScript>,
 }
 
 /// The server stops when its runtime does.
@@ -58,8 +58,8 @@ impl ScriptedServer {
         };
         let (seen, count) = (state.seen.clone(), state.count.subscribe());
         let router = axum::Router::new()
-            .route("/v1/messages", post(serve))
-            .route("/v1/chat/completions", post(serve))
+            .route("/v1/messages", post(handle_request))
+            .route("/v1/chat/completions", post(handle_request))
             .with_state(state);
         tokio::spawn(async move { axum::serve(listener, router).await });
         Self {
@@ -83,7 +83,7 @@ impl ScriptedServer {
     }
 }
 
-async fn serve(
+async fn handle_request(
     State(state): State<ServerState>,
     uri: Uri,
     headers: HeaderMap,
@@ -114,7 +114,7 @@ async fn serve(
 }
 
 /// Returns a response in Anthropic's format.
-pub(super) fn message(text: &str, stop_reason: &str) -> Value {
+pub(super) fn anthropic_response(text: &str, stop_reason: &str) -> Value {
     json!({
         "type": "message",
         "content": [{ "type": "text", "text": text }],
@@ -124,7 +124,7 @@ pub(super) fn message(text: &str, stop_reason: &str) -> Value {
 }
 
 /// Returns a response in OpenAI's format.
-pub(super) fn completion(text: &str, finish_reason: &str) -> Value {
+pub(super) fn openai_response(text: &str, finish_reason: &str) -> Value {
     json!({
         "choices": [{ "message": { "role": "assistant", "content": text, "refusal": null }, "finish_reason": finish_reason }],
         "usage": { "prompt_tokens": 1000, "completion_tokens": 50, "total_tokens": 1050 },
@@ -132,7 +132,7 @@ pub(super) fn completion(text: &str, finish_reason: &str) -> Value {
 }
 
 /// Returns the data in the prompt, for either API.
-pub(super) fn data_of(seen: &RecordedRequest) -> Value {
+pub(super) fn prompt_data(seen: &RecordedRequest) -> Value {
     let messages = seen.body["messages"]
         .as_array()
         .cloned()
@@ -145,8 +145,13 @@ pub(super) fn data_of(seen: &RecordedRequest) -> Value {
 }
 
 /// Returns an answer that cites all evidence and runbooks in the request.
-pub(super) fn answer(seen: &RecordedRequest, cause: &str, service: &str, action: &str) -> String {
-    let data = data_of(seen);
+pub(super) fn answer_citing_all_evidence(
+    seen: &RecordedRequest,
+    cause: &str,
+    service: &str,
+    action: &str,
+) -> String {
+    let data = prompt_data(seen);
     let list = |name: &str| data[name].as_array().cloned().unwrap_or_default();
     let named = |one: &&Value| {
         one["name"]

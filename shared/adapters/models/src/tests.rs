@@ -3,7 +3,8 @@
 mod diagnosis;
 
 use super::scripted::{
-    RecordedRequest, ScriptedResponse, ScriptedServer, answer, completion, data_of, message, ok,
+    RecordedRequest, ScriptedResponse, ScriptedServer, answer_citing_all_evidence,
+    anthropic_response, ok_response, openai_response, prompt_data,
 };
 use super::{ApiKey, HttpModel, ModelSettings, anthropic, openai};
 use picket_core::action::{Digest, Remediation};
@@ -19,7 +20,7 @@ use picket_core::ports::{
 };
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
-use picket_diagnosis::model::{AdvisedEngine, Caps, Panel, Price};
+use picket_diagnosis::model::{AdvisedEngine, ModelPanel, Price, SpendingLimits};
 use picket_diagnosis::{EvidenceEngine, Retriever, Settings, shipped};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -28,9 +29,9 @@ use std::time::{Duration, Instant, SystemTime};
 /// Long enough for any server that responds.
 const LONG_TIMEOUT: Duration = Duration::from_secs(30);
 const LONG_WAIT_MS: u64 = 40_000;
-const CLAUDE: &str = "claude-sonnet-4-5";
+const CLAUDE_MODEL: &str = "claude-sonnet-4-5";
 
-fn settings(
+fn model_settings(
     provider: ReasonerProvider,
     address: &str,
     model: &str,
@@ -49,18 +50,18 @@ fn settings(
     }
 }
 
-fn claude(server: &ScriptedServer, deadline: Duration) -> HttpModel {
-    HttpModel::new(settings(
+fn claude_client(server: &ScriptedServer, deadline: Duration) -> HttpModel {
+    HttpModel::new(model_settings(
         ReasonerProvider::Anthropic,
         &server.address,
-        CLAUDE,
+        CLAUDE_MODEL,
         deadline,
     ))
     .unwrap()
 }
 
-fn gpt(server: &ScriptedServer, deadline: Duration) -> HttpModel {
-    HttpModel::new(settings(
+fn gpt_client(server: &ScriptedServer, deadline: Duration) -> HttpModel {
+    HttpModel::new(model_settings(
         ReasonerProvider::Openai,
         &server.address,
         "gpt-4o",
@@ -69,7 +70,7 @@ fn gpt(server: &ScriptedServer, deadline: Duration) -> HttpModel {
     .unwrap()
 }
 
-fn request() -> ModelRequest {
+fn sample_request() -> ModelRequest {
     let schema = json!({ "type": "object" });
     ModelRequest {
         instructions: "Say.".into(),
@@ -79,16 +80,16 @@ fn request() -> ModelRequest {
     }
 }
 
-async fn call(model: &HttpModel) -> ModelReply {
+async fn call_model(model: &HttpModel) -> ModelReply {
     let key = Digest::of(b"call");
-    model.begin(&key, request());
+    model.begin(&key, sample_request());
     model
         .collect(&key, LONG_WAIT_MS)
         .await
         .expect("the deadline is shorter than the wait")
 }
 
-fn header(seen: &RecordedRequest, name: &str) -> String {
+fn header_value(seen: &RecordedRequest, name: &str) -> String {
     seen.headers
         .get(name)
         .map(|v| v.to_str().unwrap().to_owned())
@@ -97,8 +98,10 @@ fn header(seen: &RecordedRequest, name: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn sends_anthropic_request_format() {
-    let server = ScriptedServer::start(|_, _| ok(&message("{\"a\":1}", "end_turn"))).await;
-    let reply = call(&claude(&server, LONG_TIMEOUT)).await;
+    let server =
+        ScriptedServer::start(|_, _| ok_response(&anthropic_response("{\"a\":1}", "end_turn")))
+            .await;
+    let reply = call_model(&claude_client(&server, LONG_TIMEOUT)).await;
     assert_eq!(
         reply,
         ModelReply {
@@ -111,12 +114,15 @@ async fn sends_anthropic_request_format() {
     );
     let seen = server.seen().remove(0);
     assert_eq!(
-        (seen.path.as_str(), header(&seen, "x-api-key").as_str()),
+        (
+            seen.path.as_str(),
+            header_value(&seen, "x-api-key").as_str()
+        ),
         ("/v1/messages", "sk-planted-key")
     );
-    assert_eq!(header(&seen, "anthropic-version"), "2023-06-01");
+    assert_eq!(header_value(&seen, "anthropic-version"), "2023-06-01");
     let body = json!({
-        "model": CLAUDE, "max_tokens": 500, "system": "Say.",
+        "model": CLAUDE_MODEL, "max_tokens": 500, "system": "Say.",
         "messages": [{ "role": "user", "content": "{\"evidence\":[]}" }],
         "output_config": { "format": { "type": "json_schema", "schema": { "type": "object" } } },
     });
@@ -125,7 +131,7 @@ async fn sends_anthropic_request_format() {
 
 #[test]
 fn older_models_use_tool_call() {
-    let body = anthropic::body("claude-3-5-sonnet", &request());
+    let body = anthropic::request_body("claude-3-5-sonnet", &sample_request());
     assert_eq!(
         body["tool_choice"],
         json!({ "type": "tool", "name": "answer" })
@@ -135,14 +141,15 @@ fn older_models_use_tool_call() {
         (&json!({ "type": "object" }), &Value::Null)
     );
     let said = json!({ "content": [{ "type": "text", "text": "Well:" }, { "type": "tool_use", "name": "answer", "input": { "a": 1 } }], "stop_reason": "tool_use" });
-    let reply = anthropic::reply("claude-3-5-sonnet", &said);
+    let reply = anthropic::parse_reply("claude-3-5-sonnet", &said);
     assert_eq!((reply.text, reply.usage), (Ok("{\"a\":1}".into()), None));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn sends_openai_request_format() {
-    let server = ScriptedServer::start(|_, _| ok(&completion("{\"a\":1}", "stop"))).await;
-    let reply = call(&gpt(&server, LONG_TIMEOUT)).await;
+    let server =
+        ScriptedServer::start(|_, _| ok_response(&openai_response("{\"a\":1}", "stop"))).await;
+    let reply = call_model(&gpt_client(&server, LONG_TIMEOUT)).await;
     assert_eq!(
         reply,
         ModelReply {
@@ -155,7 +162,10 @@ async fn sends_openai_request_format() {
     );
     let seen = server.seen().remove(0);
     assert_eq!(
-        (seen.path.as_str(), header(&seen, "authorization").as_str()),
+        (
+            seen.path.as_str(),
+            header_value(&seen, "authorization").as_str()
+        ),
         ("/v1/chat/completions", "Bearer sk-planted-key")
     );
     let format = json!({ "type": "json_schema", "json_schema": { "name": "diagnosis", "strict": true, "schema": { "type": "object" } } });
@@ -163,7 +173,7 @@ async fn sends_openai_request_format() {
         (&seen.body["response_format"], &seen.body["max_tokens"]),
         (&format, &json!(500))
     );
-    let own = openai::body("gpt-4o", &request(), true);
+    let own = openai::request_body("gpt-4o", &sample_request(), true);
     assert_eq!(
         (&own["max_completion_tokens"], &own["max_tokens"]),
         (&json!(500), &Value::Null)
@@ -173,7 +183,7 @@ async fn sends_openai_request_format() {
 #[test]
 fn maps_stop_reasons() {
     let claude = |stop: &str| {
-        anthropic::reply(CLAUDE, &message("{}", stop))
+        anthropic::parse_reply(CLAUDE_MODEL, &anthropic_response("{}", stop))
             .text
             .map_err(|why| why.as_str())
     };
@@ -187,27 +197,27 @@ fn maps_stop_reasons() {
     ] {
         assert_eq!(claude(stop), Err(why), "{stop}");
     }
-    let gpt = |answer: &Value| openai::reply(answer).text.map_err(|why| why.as_str());
-    assert_eq!(gpt(&completion("{}", "stop")), Ok("{}".to_owned()));
+    let gpt = |answer: &Value| openai::parse_reply(answer).text.map_err(|why| why.as_str());
+    assert_eq!(gpt(&openai_response("{}", "stop")), Ok("{}".to_owned()));
     for (stop, why) in [
         ("length", "truncated"),
         ("content_filter", "refused"),
         ("tool_calls", "malformed"),
     ] {
-        assert_eq!(gpt(&completion("{}", stop)), Err(why), "{stop}");
+        assert_eq!(gpt(&openai_response("{}", stop)), Err(why), "{stop}");
     }
-    let mut refusal = completion("", "stop");
+    let mut refusal = openai_response("", "stop");
     refusal["choices"][0]["message"] = json!({ "content": null, "refusal": "I will not." });
     assert_eq!(gpt(&refusal), Err("refused"));
     for nothing in [
         json!({}),
         json!([]),
         json!({ "choices": [] }),
-        completion("", "stop"),
+        openai_response("", "stop"),
     ] {
         assert_eq!(gpt(&nothing), Err("malformed"), "{nothing}");
         assert_eq!(
-            anthropic::reply(CLAUDE, &nothing)
+            anthropic::parse_reply(CLAUDE_MODEL, &nothing)
                 .text
                 .map_err(|why| why.as_str()),
             Err("malformed"),
@@ -221,11 +231,11 @@ async fn retries_transient_errors() {
     for status in [429, 500, 503, 529] {
         let server = ScriptedServer::start(move |_, before| match before {
             0 => ScriptedResponse::Answer(status, vec![("retry-after-ms", "1")], "{}".into()),
-            _ => ok(&message("{}", "end_turn")),
+            _ => ok_response(&anthropic_response("{}", "end_turn")),
         })
         .await;
         assert_eq!(
-            call(&claude(&server, LONG_TIMEOUT)).await.text,
+            call_model(&claude_client(&server, LONG_TIMEOUT)).await.text,
             Ok("{}".into()),
             "{status}"
         );
@@ -236,7 +246,7 @@ async fn retries_transient_errors() {
     })
     .await;
     assert_eq!(
-        call(&gpt(&busy, LONG_TIMEOUT)).await.text,
+        call_model(&gpt_client(&busy, LONG_TIMEOUT)).await.text,
         Err(Unusable::RateLimited)
     );
     assert_eq!(busy.seen().len(), 1, "no retry after the deadline");
@@ -245,7 +255,7 @@ async fn retries_transient_errors() {
     })
     .await;
     assert_eq!(
-        call(&gpt(&down, LONG_TIMEOUT)).await.text,
+        call_model(&gpt_client(&down, LONG_TIMEOUT)).await.text,
         Err(Unusable::Unavailable {
             why: "status 503".into()
         })
@@ -287,7 +297,7 @@ async fn permanent_errors_are_not_retried_or_echoed() {
             )
         })
         .await;
-        let reply = call(&gpt(&server, LONG_TIMEOUT)).await;
+        let reply = call_model(&gpt_client(&server, LONG_TIMEOUT)).await;
         assert_eq!(
             reply.text,
             Err(Unusable::Rejected {
@@ -309,8 +319,8 @@ async fn retries_with_renewed_key() {
     };
     let key = ApiKey::read(&named, ReasonerProvider::Openai, |_| None).unwrap();
     let server = ScriptedServer::start(move |seen, _| {
-        if header(seen, "authorization") == "Bearer sk-new" {
-            return ok(&completion("{}", "stop"));
+        if header_value(seen, "authorization") == "Bearer sk-new" {
+            return ok_response(&openai_response("{}", "stop"));
         }
         // The key is renewed while the request with the old one is in flight.
         std::fs::write(&path, "sk-new").unwrap();
@@ -325,7 +335,7 @@ async fn retries_with_renewed_key() {
     .await;
     let settings = ModelSettings {
         key,
-        ..settings(
+        ..model_settings(
             ReasonerProvider::Openai,
             &server.address,
             "gpt-4o",
@@ -333,7 +343,7 @@ async fn retries_with_renewed_key() {
         )
     };
     assert_eq!(
-        call(&HttpModel::new(settings).unwrap()).await.text,
+        call_model(&HttpModel::new(settings).unwrap()).await.text,
         Ok("{}".into())
     );
     assert_eq!(server.seen().len(), 2);
@@ -346,7 +356,7 @@ async fn reports_unusable_responses() {
     })
     .await;
     assert_eq!(
-        call(&claude(&long, LONG_TIMEOUT)).await.text,
+        call_model(&claude_client(&long, LONG_TIMEOUT)).await.text,
         Err(Unusable::TooLong)
     );
     let page = ScriptedServer::start(|_, _| {
@@ -354,21 +364,21 @@ async fn reports_unusable_responses() {
     })
     .await;
     assert!(matches!(
-        call(&claude(&page, LONG_TIMEOUT)).await.text,
+        call_model(&claude_client(&page, LONG_TIMEOUT)).await.text,
         Err(Unusable::Malformed { .. })
     ));
     let nobody = std::net::TcpListener::bind("127.0.0.1:0")
         .unwrap()
         .local_addr()
         .unwrap();
-    let settings = settings(
+    let settings = model_settings(
         ReasonerProvider::Openai,
         &format!("http://{nobody}/v1"),
         "local",
         Duration::from_millis(200),
     );
     assert!(matches!(
-        call(&HttpModel::new(settings).unwrap()).await.text,
+        call_model(&HttpModel::new(settings).unwrap()).await.text,
         Err(Unusable::Unavailable { .. })
     ));
 }
@@ -376,10 +386,10 @@ async fn reports_unusable_responses() {
 #[tokio::test(flavor = "multi_thread")]
 async fn deduplicates_calls_and_polls_without_blocking() {
     let server = ScriptedServer::start(|_, _| ScriptedResponse::Stall).await;
-    let model = gpt(&server, LONG_TIMEOUT);
+    let model = gpt_client(&server, LONG_TIMEOUT);
     let key = Digest::of(b"call");
-    model.begin(&key, request());
-    model.begin(&key, request());
+    model.begin(&key, sample_request());
+    model.begin(&key, sample_request());
     server.wait_for_requests(1).await;
     assert_eq!(model.collect(&key, 0).await, None);
     assert!(matches!(
@@ -390,8 +400,8 @@ async fn deduplicates_calls_and_polls_without_blocking() {
             .text,
         Err(Unusable::Unavailable { .. })
     ));
-    let short = gpt(&server, Duration::from_millis(300));
-    assert_eq!(call(&short).await.text, Err(Unusable::TimedOut));
+    let short = gpt_client(&server, Duration::from_millis(300));
+    assert_eq!(call_model(&short).await.text, Err(Unusable::TimedOut));
     assert!(server.seen().len() <= 2, "one call each");
 }
 
@@ -399,7 +409,7 @@ async fn deduplicates_calls_and_polls_without_blocking() {
 async fn never_prints_key_or_sends_it_unencrypted() {
     drop(rustls::crypto::ring::default_provider().install_default());
     let with = |address: &str| {
-        HttpModel::new(settings(
+        HttpModel::new(model_settings(
             ReasonerProvider::Openai,
             address,
             "m",
@@ -414,7 +424,7 @@ async fn never_prints_key_or_sends_it_unencrypted() {
     assert!(with("not a url").is_err());
     let model = with("https://models.example/v1").unwrap();
     assert!(!format!("{model:?}").contains("planted"));
-    let settings = settings(
+    let settings = model_settings(
         ReasonerProvider::Openai,
         "https://models.example/v1",
         "m",

@@ -1,10 +1,10 @@
 //! Implements `Bus` on JetStream. Every call has a deadline, and the client reconnects
 //! automatically.
 
-use super::cursor::Cursor;
+use super::cursor::ConsumerCursor;
 use super::payload;
 use super::streams::StreamSettings;
-use super::topics::{latest, topic_subject};
+use super::topics::{read_latest_values, topic_subject};
 use async_nats::header::NATS_MESSAGE_ID;
 use async_nats::jetstream::context::{PublishError, PublishErrorKind};
 use async_nats::jetstream::stream::Stream;
@@ -29,7 +29,7 @@ const RECONNECT_BACKOFF: Backoff = Backoff {
     max_ms: 2_000,
 };
 /// The maximum number of unacknowledged publishes.
-const INFLIGHT_MAX: usize = 256;
+const PUBLISHES_IN_FLIGHT_MAX: usize = 256;
 
 /// The bus on a NATS server. Clones share the connection.
 #[derive(Clone)]
@@ -38,7 +38,7 @@ pub struct JetStreamBus {
     telemetry: Stream,
     topics: Stream,
     /// The position of this process in the stream, by durable name.
-    cursors: Arc<Mutex<HashMap<String, Arc<tokio::sync::Mutex<Cursor>>>>>,
+    cursors: Arc<Mutex<HashMap<String, Arc<tokio::sync::Mutex<ConsumerCursor>>>>>,
 }
 
 impl std::fmt::Debug for JetStreamBus {
@@ -60,7 +60,7 @@ impl JetStreamBus {
                 .name("picket")
                 .connection_timeout(REQUEST_TIMEOUT)
                 .request_timeout(Some(REQUEST_TIMEOUT))
-                .client_capacity(INFLIGHT_MAX)
+                .client_capacity(PUBLISHES_IN_FLIGHT_MAX)
                 .reconnect_delay_callback(reconnect_delay)
                 .connect(url)
                 .await
@@ -71,7 +71,7 @@ impl JetStreamBus {
             let context = ContextBuilder::new()
                 .timeout(REQUEST_TIMEOUT)
                 .ack_timeout(REQUEST_TIMEOUT)
-                .max_ack_inflight(INFLIGHT_MAX)
+                .max_ack_inflight(PUBLISHES_IN_FLIGHT_MAX)
                 .backpressure_on_inflight(true)
                 .build(client);
             let (telemetry, topics) = settings.ensure(&context).await?;
@@ -89,7 +89,7 @@ impl JetStreamBus {
         self.context.client()
     }
 
-    fn cursor(&self, from: &Subscription) -> PortResult<Arc<tokio::sync::Mutex<Cursor>>> {
+    fn cursor(&self, from: &Subscription) -> PortResult<Arc<tokio::sync::Mutex<ConsumerCursor>>> {
         let mut cursors = self
             .cursors
             .lock()
@@ -97,7 +97,7 @@ impl JetStreamBus {
         if let Some(cursor) = cursors.get(&from.durable) {
             return Ok(Arc::clone(cursor));
         }
-        let cursor = Arc::new(tokio::sync::Mutex::new(Cursor::new(from.clone())?));
+        let cursor = Arc::new(tokio::sync::Mutex::new(ConsumerCursor::new(from.clone())?));
         cursors.insert(from.durable.clone(), Arc::clone(&cursor));
         Ok(cursor)
     }
@@ -126,7 +126,7 @@ impl Bus for JetStreamBus {
             .map_err(|why| PortError::refused(format!("publishing to {subject}"), why))?;
         let mut headers = HeaderMap::new();
         headers.insert(NATS_MESSAGE_ID, dedupe.0.as_str());
-        headers.insert(payload::ENCODING, payload::GZIP);
+        headers.insert(payload::ENCODING_HEADER, payload::GZIP);
         self.send(subject, headers, payload).await
     }
 
@@ -177,7 +177,7 @@ impl Bus for JetStreamBus {
         with_timeout(
             CALL_TIMEOUT,
             "NATS stream PICKET_TOPICS",
-            latest(&self.topics, prefix, since),
+            read_latest_values(&self.topics, prefix, since),
         )
         .await
     }

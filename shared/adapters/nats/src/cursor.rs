@@ -27,7 +27,7 @@ use super::payload;
 /// process that attaches gets them immediately.
 const ACK_WAIT: Duration = Duration::from_secs(600);
 /// Maximum number of unacknowledged messages.
-const PENDING_MAX: i64 = 4_096;
+const PENDING_MESSAGES_MAX: i64 = 4_096;
 
 /// A message that was delivered and is not acknowledged yet.
 struct PendingMessage {
@@ -36,7 +36,7 @@ struct PendingMessage {
     reply: String,
 }
 
-pub(super) struct Cursor {
+pub(super) struct ConsumerCursor {
     from: Subscription,
     consumer: Option<Consumer<Config>>,
     pending: VecDeque<PendingMessage>,
@@ -45,7 +45,7 @@ pub(super) struct Cursor {
     floor: u64,
 }
 
-impl Cursor {
+impl ConsumerCursor {
     pub(super) fn new(from: Subscription) -> PortResult<Self> {
         let plain = |b: u8| b.is_ascii_alphanumeric() || b == b'-' || b == b'_';
         if from.durable.is_empty() || from.durable.len() > 128 || !from.durable.bytes().all(plain) {
@@ -79,18 +79,18 @@ impl Cursor {
         wait: Duration,
     ) -> PortResult<Vec<Delivery>> {
         if from.filter != self.from.filter {
-            return Err(filter_mismatch(from, &self.from.filter));
+            return Err(filter_mismatch_error(from, &self.from.filter));
         }
-        let max = max.min(PENDING_MAX as usize);
-        let consumer = self.attach(stream).await?;
+        let max = max.min(PENDING_MESSAGES_MAX as usize);
+        let consumer = self.attach_consumer(stream).await?;
         if self.pending.len() < max {
-            self.fetch(&consumer, max - self.pending.len(), None)
+            self.fetch_messages(&consumer, max - self.pending.len(), None)
                 .await?;
         }
         if self.pending.is_empty() && max > 0 && !wait.is_zero() {
-            self.fetch(&consumer, 1, Some(wait)).await?;
+            self.fetch_messages(&consumer, 1, Some(wait)).await?;
             if !self.pending.is_empty() && max > 1 {
-                self.fetch(&consumer, max - 1, None).await?;
+                self.fetch_messages(&consumer, max - 1, None).await?;
             }
         }
         Ok(self
@@ -114,7 +114,8 @@ impl Cursor {
             .take_while(|message| message.delivery.sequence <= sequence)
             .count();
         // The message is not pending: it was acknowledged earlier, or it was delivered before a
-        // detach. In the second case, `fetch` skips the message when the server delivers it again.
+        // detach. In the second case, `fetch_messages` skips the message when the server delivers
+        // it again.
         let Some(last) = done.checked_sub(1) else {
             return Ok(());
         };
@@ -132,7 +133,7 @@ impl Cursor {
     }
 
     /// Fetches up to `max` available messages. With `wait`, waits for messages.
-    async fn fetch(
+    async fn fetch_messages(
         &mut self,
         consumer: &Consumer<Config>,
         max: usize,
@@ -181,7 +182,7 @@ impl Cursor {
             let gzip = message
                 .headers
                 .as_ref()
-                .and_then(|headers| headers.get(payload::ENCODING))
+                .and_then(|headers| headers.get(payload::ENCODING_HEADER))
                 .is_some_and(|encoding| encoding.as_str() == payload::GZIP);
             let batch = payload::decode(&message.payload, gzip).map(std::sync::Arc::new);
             let reply = message
@@ -197,7 +198,7 @@ impl Cursor {
     }
 
     /// Returns the consumer. Creates it, or continues an existing one.
-    async fn attach(&mut self, stream: &Stream) -> PortResult<Consumer<Config>> {
+    async fn attach_consumer(&mut self, stream: &Stream) -> PortResult<Consumer<Config>> {
         if let Some(consumer) = &self.consumer {
             return Ok(consumer.clone());
         }
@@ -226,7 +227,8 @@ impl Cursor {
             .collect();
         generations.sort_unstable();
         let is_left = |info: &&Info| {
-            self.generation_of(&info.name).is_none() && is_left_over(info, state.first_sequence)
+            self.generation_of(&info.name).is_none()
+                && is_obsolete_legacy_consumer(info, state.first_sequence)
         };
         let left: Vec<String> = consumers
             .iter()
@@ -234,26 +236,29 @@ impl Cursor {
             .map(|info| info.name.clone())
             .collect();
         for name in left {
-            remove(stream, &name).await;
+            remove_consumer(stream, &name).await;
         }
         let Some(newest) = generations.pop() else {
-            return self.create(stream, 1, self.floor).await;
+            return self.create_consumer(stream, 1, self.floor).await;
         };
         let consumer: Consumer<Config> = stream
-            .get_consumer(&self.name(newest))
+            .get_consumer(&self.consumer_name(newest))
             .await
             .map_err(|error| unavailable(error.to_string()))?;
         let info = consumer.cached_info();
         if info.config.filter_subject != self.from.filter {
-            return Err(filter_mismatch(&self.from, &info.config.filter_subject));
+            return Err(filter_mismatch_error(
+                &self.from,
+                &info.config.filter_subject,
+            ));
         }
-        let acknowledged = acknowledged(info);
+        let acknowledged = last_acknowledged_sequence(info);
         let consumer = if info.num_ack_pending > 0
             || info.delivered.stream_sequence > acknowledged.max(self.floor)
             || self.floor > acknowledged
         {
             generations.push(newest);
-            self.create(stream, newest + 1, acknowledged.max(self.floor))
+            self.create_consumer(stream, newest + 1, acknowledged.max(self.floor))
                 .await?
         } else {
             self.floor = acknowledged;
@@ -261,12 +266,12 @@ impl Cursor {
             consumer
         };
         for former in generations {
-            remove(stream, &self.name(former)).await;
+            remove_consumer(stream, &self.consumer_name(former)).await;
         }
         Ok(consumer)
     }
 
-    async fn create(
+    async fn create_consumer(
         &mut self,
         stream: &Stream,
         generation: u64,
@@ -280,12 +285,12 @@ impl Cursor {
             }
         };
         let config = Config {
-            durable_name: Some(self.name(generation)),
+            durable_name: Some(self.consumer_name(generation)),
             filter_subject: self.from.filter.clone(),
             deliver_policy,
             ack_policy: AckPolicy::All,
             ack_wait: ACK_WAIT,
-            max_ack_pending: PENDING_MAX,
+            max_ack_pending: PENDING_MESSAGES_MAX,
             inactive_threshold: stream.cached_info().config.max_age,
             ..Config::default()
         };
@@ -295,7 +300,7 @@ impl Cursor {
             why: error.to_string(),
         })?;
         if consumer.cached_info().config.filter_subject != self.from.filter {
-            return Err(filter_mismatch(
+            return Err(filter_mismatch_error(
                 &self.from,
                 &consumer.cached_info().config.filter_subject,
             ));
@@ -305,7 +310,7 @@ impl Cursor {
         Ok(consumer)
     }
 
-    fn name(&self, generation: u64) -> String {
+    fn consumer_name(&self, generation: u64) -> String {
         format!("{}-g{generation}", self.from.durable)
     }
 
@@ -317,7 +322,7 @@ impl Cursor {
     }
 }
 
-fn filter_mismatch(requested: &Subscription, existing: &str) -> PortError {
+fn filter_mismatch_error(requested: &Subscription, existing: &str) -> PortError {
     let why = format!(
         "the durable consumer exists with the filter `{existing}`, not `{}`: choose another \
          durable name",
@@ -327,25 +332,27 @@ fn filter_mismatch(requested: &Subscription, existing: &str) -> PortError {
 }
 
 /// Removes an obsolete consumer. If this fails, the next attach tries again.
-async fn remove(stream: &Stream, name: &str) {
+async fn remove_consumer(stream: &Stream, name: &str) {
     if let Err(error) = stream.delete_consumer(name).await {
         tracing::debug!(%error, consumer = name, "cannot delete an obsolete consumer");
     }
 }
 
-/// Returns true for a consumer of an earlier release if the stream no longer has the next message
-/// for it. The server would never remove such a consumer. Consumers of other programs have
-/// different names.
-fn is_left_over(info: &Info, first_in_stream: u64) -> bool {
+/// Returns true if an earlier Picket release created the consumer and its next message has expired.
+/// Those releases set no inactivity limit, so the server never removes their consumers. The name
+/// suffix `-gN` distinguishes them from consumers of other programs.
+fn is_obsolete_legacy_consumer(info: &Info, first_in_stream: u64) -> bool {
     let is_own = info
         .name
         .rsplit_once("-g")
         .is_some_and(|(_, generation)| generation.parse::<u64>().is_ok());
-    is_own && info.config.inactive_threshold.is_zero() && acknowledged(info) + 1 < first_in_stream
+    is_own
+        && info.config.inactive_threshold.is_zero()
+        && last_acknowledged_sequence(info) + 1 < first_in_stream
 }
 
 /// Returns the sequence number up to which all messages are acknowledged, according to the server.
-fn acknowledged(info: &Info) -> u64 {
+fn last_acknowledged_sequence(info: &Info) -> u64 {
     let start = match info.config.deliver_policy {
         DeliverPolicy::ByStartSequence { start_sequence } => start_sequence.saturating_sub(1),
         _ => 0,

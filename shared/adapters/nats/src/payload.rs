@@ -7,11 +7,11 @@ use picket_core::signal::SignalBatch;
 use std::io::{Read, Write};
 
 /// A payload without this header is plain JSON.
-pub(super) const ENCODING: &str = "Content-Encoding";
+pub(super) const ENCODING_HEADER: &str = "Content-Encoding";
 /// The only supported encoding.
 pub(super) const GZIP: &str = "gzip";
 /// The maximum decompressed size. The gateway's batches have at most 512 KiB.
-const BYTES_MAX: u64 = 4 << 20;
+const DECOMPRESSED_BYTES_MAX: u64 = 4 << 20;
 
 pub(super) fn encode(batch: &SignalBatch) -> Result<Vec<u8>, String> {
     let mut gzip = GzEncoder::new(Vec::new(), Compression::fast());
@@ -29,11 +29,13 @@ pub(super) fn decode(payload: &[u8], gzip: bool) -> Result<SignalBatch, String> 
     }
     let mut text = Vec::new();
     GzDecoder::new(payload)
-        .take(BYTES_MAX + 1)
+        .take(DECOMPRESSED_BYTES_MAX + 1)
         .read_to_end(&mut text)
         .map_err(|error| error.to_string())?;
-    if text.len() as u64 > BYTES_MAX {
-        return Err(format!("it decompresses to more than {BYTES_MAX} bytes"));
+    if text.len() as u64 > DECOMPRESSED_BYTES_MAX {
+        return Err(format!(
+            "it decompresses to more than {DECOMPRESSED_BYTES_MAX} bytes"
+        ));
     }
     serde_json::from_slice(&text).map_err(|error| error.to_string())
 }

@@ -13,7 +13,7 @@ use std::time::Duration;
 /// Timeout for an answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(40);
 /// Maximum size of an uncompressed answer.
-const BYTES_MAX: u64 = 16 << 20;
+const ANSWER_BYTES_MAX: u64 = 16 << 20;
 
 impl JetStreamBus {
     /// Sends a question to the process that answers on `subject`, and returns the answer.
@@ -30,8 +30,8 @@ impl JetStreamBus {
             .client()
             .send_request(subject.to_owned(), request)
             .await
-            .map_err(|error| failed(what.clone(), &error))?;
-        unpack(&answer.payload).map_err(|why| PortError::Damaged { what, why })
+            .map_err(|error| request_error(what.clone(), &error))?;
+        decompress_answer(&answer.payload).map_err(|why| PortError::Damaged { what, why })
     }
 
     /// Subscribes to the questions on `subject`. If several processes subscribe, each question goes
@@ -52,7 +52,7 @@ impl JetStreamBus {
     }
 }
 
-fn failed(what: String, error: &RequestError) -> PortError {
+fn request_error(what: String, error: &RequestError) -> PortError {
     match error.kind() {
         RequestErrorKind::NoResponders => PortError::NotFound { what },
         RequestErrorKind::TimedOut => PortError::Timeout { what },
@@ -120,14 +120,16 @@ impl IncomingQuestion {
     }
 }
 
-fn unpack(packed: &[u8]) -> Result<Vec<u8>, String> {
+fn decompress_answer(packed: &[u8]) -> Result<Vec<u8>, String> {
     let mut text = Vec::new();
     GzDecoder::new(packed)
-        .take(BYTES_MAX + 1)
+        .take(ANSWER_BYTES_MAX + 1)
         .read_to_end(&mut text)
         .map_err(|error| error.to_string())?;
-    if text.len() as u64 > BYTES_MAX {
-        Err(format!("it decompresses to more than {BYTES_MAX} bytes"))
+    if text.len() as u64 > ANSWER_BYTES_MAX {
+        Err(format!(
+            "it decompresses to more than {ANSWER_BYTES_MAX} bytes"
+        ))
     } else {
         Ok(text)
     }

@@ -73,7 +73,7 @@ impl Drop for NatsChild {
 /// # Errors
 /// Returns [`SpawnError::Missing`], which names the package to install.
 pub fn installed() -> Result<(), SpawnError> {
-    find().map(drop).ok_or(SpawnError::Missing)
+    find_executable().map(drop).ok_or(SpawnError::Missing)
 }
 
 /// Starts a server on 127.0.0.1 with its streams under `data_dir`; port 0 selects a free port.
@@ -87,7 +87,7 @@ pub fn spawn(data_dir: &Path, port: u16) -> Result<NatsChild, SpawnError> {
         dir: data_dir.to_owned(),
         error,
     };
-    let program = find().ok_or(SpawnError::Missing)?;
+    let program = find_executable().ok_or(SpawnError::Missing)?;
     std::fs::create_dir_all(data_dir).map_err(io)?;
     let port = if port == 0 {
         free_port().map_err(io)?
@@ -96,7 +96,7 @@ pub fn spawn(data_dir: &Path, port: u16) -> Result<NatsChild, SpawnError> {
     };
     let log_path = data_dir.join("nats-server.log");
     let config_path = data_dir.join("nats-server.conf");
-    std::fs::write(&config_path, config(data_dir, port)).map_err(io)?;
+    std::fs::write(&config_path, server_config_text(data_dir, port)).map_err(io)?;
     let log = std::fs::OpenOptions::new()
         .create(true)
         .append(true)
@@ -129,14 +129,14 @@ pub fn spawn(data_dir: &Path, port: u16) -> Result<NatsChild, SpawnError> {
 }
 
 /// Quotes the path as JSON, because the configuration language uses the same string syntax.
-fn config(data_dir: &Path, port: u16) -> String {
+fn server_config_text(data_dir: &Path, port: u16) -> String {
     let store = serde_json::Value::from(data_dir.join("jetstream").to_string_lossy().into_owned());
     format!(
         "listen: \"127.0.0.1:{port}\"\nmax_payload: 4MB\njetstream {{ store_dir: {store}, max_memory_store: 64MB, max_file_store: 8GB }}\n"
     )
 }
 
-fn find() -> Option<PathBuf> {
+fn find_executable() -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&path)
         .chain([PathBuf::from("/usr/sbin"), PathBuf::from("/usr/local/sbin")])

@@ -5,9 +5,9 @@ use async_nats::jetstream::stream::{Config, DiscardPolicy, RetentionPolicy, Stor
 use picket_core::ports::{PortError, PortResult};
 use std::time::Duration;
 
-pub(super) const TELEMETRY: &str = "TELEMETRY";
+pub(super) const TELEMETRY_STREAM: &str = "TELEMETRY";
 /// The stream with the latest value of each topic.
-pub(super) const TOPICS: &str = "PICKET_TOPICS";
+pub(super) const TOPICS_STREAM: &str = "PICKET_TOPICS";
 
 /// The limits of the streams. All processes of a mesh use the same values.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,9 +42,9 @@ impl Default for StreamSettings {
 impl StreamSettings {
     /// Telemetry is removed only by age. A full stream rejects new messages (`DiscardPolicy::New`),
     /// because the sender then gets a retry delay. Dropping old messages would lose them silently.
-    fn telemetry(&self) -> Config {
+    fn telemetry_config(&self) -> Config {
         Config {
-            name: TELEMETRY.to_owned(),
+            name: TELEMETRY_STREAM.to_owned(),
             subjects: vec!["telemetry.>".to_owned(), "replay.>".to_owned()],
             storage: StorageType::File,
             retention: RetentionPolicy::Limits,
@@ -59,9 +59,9 @@ impl StreamSettings {
 
     /// Keeps one value per topic and allows direct reads. This replaces a key-value bucket, which
     /// Debian's nats-server 2.9 rejects from newer clients.
-    fn topics(&self) -> Config {
+    fn topics_config(&self) -> Config {
         Config {
-            name: TOPICS.to_owned(),
+            name: TOPICS_STREAM.to_owned(),
             subjects: vec!["topics.>".to_owned()],
             storage: StorageType::File,
             retention: RetentionPolicy::Limits,
@@ -82,8 +82,8 @@ impl StreamSettings {
     /// requested ones.
     pub(super) async fn ensure(&self, context: &Context) -> PortResult<(Stream, Stream)> {
         Ok((
-            ensure(context, self.telemetry()).await?,
-            ensure(context, self.topics()).await?,
+            ensure(context, self.telemetry_config()).await?,
+            ensure(context, self.topics_config()).await?,
         ))
     }
 }
@@ -102,7 +102,7 @@ async fn ensure(context: &Context, wanted: Config) -> PortResult<Stream> {
         .get_stream(&name)
         .await
         .map_err(|error| unavailable(error.to_string()))?;
-    let different = differences(&wanted, &stream.cached_info().config);
+    let different = config_differences(&wanted, &stream.cached_info().config);
     if different.is_empty() {
         return Ok(stream);
     }
@@ -116,7 +116,7 @@ async fn ensure(context: &Context, wanted: Config) -> PortResult<Stream> {
 
 /// A server silently ignores unknown options, so only the configuration that it reports reveals
 /// them.
-fn differences(wanted: &Config, got: &Config) -> Vec<String> {
+fn config_differences(wanted: &Config, got: &Config) -> Vec<String> {
     let pairs = [
         (
             "subjects",
@@ -178,12 +178,12 @@ mod tests {
 
     #[test]
     fn reports_ignored_option() {
-        let wanted = StreamSettings::default().topics();
+        let wanted = StreamSettings::default().topics_config();
         let mut got = wanted.clone();
-        assert!(differences(&wanted, &got).is_empty());
+        assert!(config_differences(&wanted, &got).is_empty());
         got.allow_direct = false;
         assert_eq!(
-            differences(&wanted, &got),
+            config_differences(&wanted, &got),
             ["allow_direct: wanted true, found false"]
         );
     }

@@ -6,7 +6,7 @@ use picket_core::ports::{Bus, PortError, Subscription};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-async fn server() -> (tempfile::TempDir, NatsChild) {
+async fn start_server() -> (tempfile::TempDir, NatsChild) {
     let dir = tempfile::tempdir().unwrap();
     let child = spawn(dir.path(), 0).expect("nats-server");
     (dir, child)
@@ -18,41 +18,51 @@ async fn connect(server: &NatsChild) -> JetStreamBus {
         .unwrap()
 }
 
-fn reader(durable: &str) -> Subscription {
+fn subscription(durable: &str) -> Subscription {
     Subscription {
         durable: durable.into(),
         filter: "telemetry.>".into(),
     }
 }
 
-fn key(n: u32) -> Digest {
+fn dedupe_key(n: u32) -> Digest {
     Digest::of(&n.to_be_bytes())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn conforms() {
-    let (_dir, server) = server().await;
+async fn passes_conformance_suite() {
+    let (_dir, server) = start_server().await;
     picket_adapters::conformance::bus(&connect(&server).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn redelivers_in_order_after_process_dies() {
-    let (_dir, server) = server().await;
+    let (_dir, server) = start_server().await;
     let first = connect(&server).await;
     for n in 1..=6 {
-        first.publish(&batch("east", n), &key(n)).await.unwrap();
+        first
+            .publish(&batch("east", n), &dedupe_key(n))
+            .await
+            .unwrap();
     }
-    let pulled = first.pull(&reader("sre"), 2, 1_000).await.unwrap();
+    let pulled = first.pull(&subscription("sre"), 2, 1_000).await.unwrap();
     first
-        .acknowledge(&reader("sre"), pulled[0].sequence)
+        .acknowledge(&subscription("sre"), pulled[0].sequence)
         .await
         .unwrap();
-    assert_eq!(first.pull(&reader("sre"), 4, 1_000).await.unwrap().len(), 4);
+    assert_eq!(
+        first
+            .pull(&subscription("sre"), 4, 1_000)
+            .await
+            .unwrap()
+            .len(),
+        4
+    );
     drop(first);
     for _ in 0..3 {
         let next = connect(&server).await;
         let values: Vec<_> = next
-            .pull(&reader("sre"), 9, 1_000)
+            .pull(&subscription("sre"), 9, 1_000)
             .await
             .unwrap()
             .iter()
@@ -64,7 +74,7 @@ async fn redelivers_in_order_after_process_dies() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn restarts_leave_no_consumers_behind() {
-    let (_dir, server) = server().await;
+    let (_dir, server) = start_server().await;
     let settings = StreamSettings {
         telemetry_max_age_s: 2,
         duplicate_window_s: 1,
@@ -77,7 +87,10 @@ async fn restarts_leave_no_consumers_behind() {
     };
     let context = async_nats::jetstream::new(async_nats::connect(server.url()).await.unwrap());
     let first = connect().await;
-    first.publish(&batch("east", 1), &key(1)).await.unwrap();
+    first
+        .publish(&batch("east", 1), &dedupe_key(1))
+        .await
+        .unwrap();
     // Earlier releases created consumers like this one.
     let stream = context.get_stream("TELEMETRY").await.unwrap();
     let config = async_nats::jetstream::consumer::pull::Config {
@@ -89,7 +102,7 @@ async fn restarts_leave_no_consumers_behind() {
         assert_eq!(
             connect()
                 .await
-                .pull(&reader(&format!("observer-{start}")), 9, 1_000)
+                .pull(&subscription(&format!("observer-{start}")), 9, 1_000)
                 .await
                 .unwrap()
                 .len(),
@@ -100,11 +113,14 @@ async fn restarts_leave_no_consumers_behind() {
     let mut beat = tokio::time::interval(Duration::from_millis(200));
     for n in 2.. {
         beat.tick().await;
-        first.publish(&batch("east", n), &key(n)).await.unwrap();
+        first
+            .publish(&batch("east", n), &dedupe_key(n))
+            .await
+            .unwrap();
         // Simulates a restart, which uses a new name.
         let stays = connect().await;
         stays
-            .pull(&reader(&format!("sre-{n}")), 9, 0)
+            .pull(&subscription(&format!("sre-{n}")), 9, 0)
             .await
             .unwrap();
         let names: Vec<String> = futures::TryStreamExt::try_collect(stream.consumer_names())
@@ -119,13 +135,15 @@ async fn restarts_leave_no_consumers_behind() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn resumes_after_consumer_is_deleted() {
-    let (_dir, server) = server().await;
+    let (_dir, server) = start_server().await;
     let bus = connect(&server).await;
     for n in 1..=3 {
-        bus.publish(&batch("east", n), &key(n)).await.unwrap();
+        bus.publish(&batch("east", n), &dedupe_key(n))
+            .await
+            .unwrap();
     }
-    let pulled = bus.pull(&reader("sre"), 2, 1_000).await.unwrap();
-    bus.acknowledge(&reader("sre"), pulled[1].sequence)
+    let pulled = bus.pull(&subscription("sre"), 2, 1_000).await.unwrap();
+    bus.acknowledge(&subscription("sre"), pulled[1].sequence)
         .await
         .unwrap();
     let context = async_nats::jetstream::new(async_nats::connect(server.url()).await.unwrap());
@@ -139,7 +157,10 @@ async fn resumes_after_consumer_is_deleted() {
     let mut values = Vec::new();
     for _ in 0..10 {
         // The first attempts fail, because the consumer no longer exists.
-        let pulled = bus.pull(&reader("sre"), 9, 500).await.unwrap_or_default();
+        let pulled = bus
+            .pull(&subscription("sre"), 9, 500)
+            .await
+            .unwrap_or_default();
         values = pulled.iter().map(value).collect();
         if !values.is_empty() {
             break;
@@ -150,7 +171,7 @@ async fn resumes_after_consumer_is_deleted() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn delivers_invalid_payload_as_error() {
-    let (_dir, server) = server().await;
+    let (_dir, server) = start_server().await;
     let bus = connect(&server).await;
     let client = async_nats::connect(server.url()).await.unwrap();
     let context = async_nats::jetstream::new(client);
@@ -160,15 +181,17 @@ async fn delivers_invalid_payload_as_error() {
         .unwrap()
         .await
         .unwrap();
-    bus.publish(&batch("east", 1), &key(1)).await.unwrap();
-    let pulled = bus.pull(&reader("sre"), 9, 1_000).await.unwrap();
+    bus.publish(&batch("east", 1), &dedupe_key(1))
+        .await
+        .unwrap();
+    let pulled = bus.pull(&subscription("sre"), 9, 1_000).await.unwrap();
     assert!(pulled[0].batch.is_err());
     assert_eq!(value(&pulled[1]), 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn full_stream_rejects_new_batches() {
-    let (_dir, server) = server().await;
+    let (_dir, server) = start_server().await;
     let settings = StreamSettings {
         telemetry_max_bytes: 8_192,
         ..StreamSettings::default()
@@ -179,7 +202,7 @@ async fn full_stream_rejects_new_batches() {
     let mut accepted = Vec::new();
     let refused = loop {
         let n = accepted.len() as u32 + 1;
-        match bus.publish(&batch("east", n), &key(n)).await {
+        match bus.publish(&batch("east", n), &dedupe_key(n)).await {
             Ok(()) => accepted.push(n),
             Err(error) => break error,
         }
@@ -187,7 +210,7 @@ async fn full_stream_rejects_new_batches() {
     };
     assert!(matches!(refused, PortError::Full { .. }), "{refused:?}");
     let values: Vec<_> = bus
-        .pull(&reader("sre"), 1_000, 1_000)
+        .pull(&subscription("sre"), 1_000, 1_000)
         .await
         .unwrap()
         .iter()
@@ -199,7 +222,11 @@ async fn full_stream_rejects_new_batches() {
 /// Publishes 1..=`last`, retries each batch until it is acknowledged, and reports the progress.
 async fn publish_all(bus: JetStreamBus, last: u32, progress: tokio::sync::watch::Sender<u32>) {
     for n in 1..=last {
-        while bus.publish(&batch("east", n), &key(n)).await.is_err() {
+        while bus
+            .publish(&batch("east", n), &dedupe_key(n))
+            .await
+            .is_err()
+        {
             tokio::task::yield_now().await;
         }
         progress.send_replace(n);
@@ -208,11 +235,11 @@ async fn publish_all(bus: JetStreamBus, last: u32, progress: tokio::sync::watch:
 
 #[tokio::test(flavor = "multi_thread")]
 async fn server_kill_neither_loses_nor_duplicates_batches() {
-    const LAST: u32 = 600;
-    let (dir, mut server) = server().await;
+    const LAST_BATCH: u32 = 600;
+    let (dir, mut server) = start_server().await;
     let bus = connect(&server).await;
     let (progress, mut published) = tokio::sync::watch::channel(0);
-    let publisher = tokio::spawn(publish_all(bus.clone(), LAST, progress));
+    let publisher = tokio::spawn(publish_all(bus.clone(), LAST_BATCH, progress));
     for kill_at in [100, 300] {
         published.wait_for(|n| *n >= kill_at).await.unwrap();
         server.kill();
@@ -222,43 +249,51 @@ async fn server_kill_neither_loses_nor_duplicates_batches() {
         .await
         .expect("publishing goes on")
         .unwrap();
-    assert_eq!(bus.pull(&reader("sre"), 1, 5_000).await.unwrap().len(), 1);
+    assert_eq!(
+        bus.pull(&subscription("sre"), 1, 5_000)
+            .await
+            .unwrap()
+            .len(),
+        1
+    );
     let mut values = Vec::new();
     loop {
-        let pulled = bus.pull(&reader("sre"), 100, 200).await.unwrap();
+        let pulled = bus.pull(&subscription("sre"), 100, 200).await.unwrap();
         let Some(last) = pulled.last() else { break };
         values.extend(pulled.iter().map(value));
-        bus.acknowledge(&reader("sre"), last.sequence)
+        bus.acknowledge(&subscription("sre"), last.sequence)
             .await
             .unwrap();
     }
-    assert_eq!(values.len(), LAST as usize, "each exactly once");
+    assert_eq!(values.len(), LAST_BATCH as usize, "each exactly once");
     assert_eq!(
         values.into_iter().collect::<BTreeSet<_>>(),
-        (1..=LAST).collect()
+        (1..=LAST_BATCH).collect()
     );
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn reader_resumes_after_server_kill() {
-    let (dir, mut server) = server().await;
+    let (dir, mut server) = start_server().await;
     let bus = connect(&server).await;
     for n in 1..=4 {
-        bus.publish(&batch("east", n), &key(n)).await.unwrap();
+        bus.publish(&batch("east", n), &dedupe_key(n))
+            .await
+            .unwrap();
     }
-    let pulled = bus.pull(&reader("sre"), 2, 1_000).await.unwrap();
-    bus.acknowledge(&reader("sre"), pulled[1].sequence)
+    let pulled = bus.pull(&subscription("sre"), 2, 1_000).await.unwrap();
+    bus.acknowledge(&subscription("sre"), pulled[1].sequence)
         .await
         .unwrap();
     server.kill();
     assert!(
-        bus.pull(&reader("sre"), 9, 50).await.is_err(),
+        bus.pull(&subscription("sre"), 9, 50).await.is_err(),
         "pulling from a dead server must fail"
     );
     let _server = spawn(dir.path(), server.port()).expect("nats-server again");
     let values: Vec<_> = loop {
         // Reconnecting takes a moment; each attempt has its own deadline.
-        if let Ok(pulled) = bus.pull(&reader("sre"), 9, 1_000).await {
+        if let Ok(pulled) = bus.pull(&subscription("sre"), 9, 1_000).await {
             break pulled.iter().map(value).collect();
         }
     };
@@ -286,7 +321,7 @@ async fn gateway_buffers_up_to_limit_during_outage() {
     use futures::FutureExt;
     use picket_core::ports::TelemetryIngestor;
     use picket_otlp::BusIngestor;
-    let (dir, mut server) = server().await;
+    let (dir, mut server) = start_server().await;
     let bus = std::sync::Arc::new(connect(&server).await);
     let ingestor = BusIngestor::new(std::sync::Arc::clone(&bus), 2)
         .with_publish_timeout(Duration::from_secs(60));
@@ -308,7 +343,7 @@ async fn gateway_buffers_up_to_limit_during_outage() {
         .await
         .expect("there is room again");
     let values: Vec<_> = bus
-        .pull(&reader("sre"), 9, 5_000)
+        .pull(&subscription("sre"), 9, 5_000)
         .await
         .unwrap()
         .iter()
@@ -319,7 +354,7 @@ async fn gateway_buffers_up_to_limit_during_outage() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn questions_reach_one_process_that_answers() {
-    let (_dir, server) = server().await;
+    let (_dir, server) = start_server().await;
     let (asker, owner) = (connect(&server).await, connect(&server).await);
     let nobody = asker.ask("picket.test", b"who?".to_vec()).await;
     assert!(

@@ -3,16 +3,16 @@
 use async_nats::jetstream::stream::{DirectGetErrorKind, Stream};
 use picket_core::ports::{PortError, PortResult, TopicValue};
 
-const ROOT: &str = "topics.";
+const SUBJECT_PREFIX: &str = "topics.";
 
 pub(super) fn topic_subject(topic: &str) -> PortResult<String> {
     picket_core::topics::validate(topic)?;
-    Ok(format!("{ROOT}{topic}"))
+    Ok(format!("{SUBJECT_PREFIX}{topic}"))
 }
 
 /// Returns the values after revision `since` of the topics that start with `prefix`, oldest first.
 /// Sends one request per value, plus one to find the end.
-pub(super) async fn latest(
+pub(super) async fn read_latest_values(
     stream: &Stream,
     prefix: &str,
     since: u64,
@@ -20,7 +20,7 @@ pub(super) async fn latest(
     // The server matches whole tokens; the rest of the prefix is matched here.
     let filter = match prefix.rsplit_once('.') {
         Some((tokens, _)) => format!("{}.>", topic_subject(tokens)?),
-        None => format!("{ROOT}>"),
+        None => format!("{SUBJECT_PREFIX}>"),
     };
     let mut values = Vec::new();
     let mut after = since;
@@ -51,7 +51,7 @@ pub(super) async fn latest(
         after = message.sequence;
         if let Some(topic) = message
             .subject
-            .strip_prefix(ROOT)
+            .strip_prefix(SUBJECT_PREFIX)
             .filter(|topic| topic.starts_with(prefix))
         {
             values.push(TopicValue {

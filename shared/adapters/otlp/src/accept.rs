@@ -91,7 +91,7 @@ impl Refusal {
 
 /// The part of the gateway that both protocols share.
 #[derive(Debug)]
-pub(super) struct Intake<I> {
+pub(super) struct RequestIntake<I> {
     ingestor: Arc<I>,
     /// Keyed by the token's digest, so that the timing of a lookup reveals nothing about a token.
     grants: HashMap<String, TokenGrant>,
@@ -103,7 +103,7 @@ pub(super) struct Intake<I> {
     pub(super) rejections: Arc<Rejections>,
 }
 
-impl<I: TelemetryIngestor> Intake<I> {
+impl<I: TelemetryIngestor> RequestIntake<I> {
     pub(super) fn new(config: &GatewayConfig, ingestor: Arc<I>) -> Self {
         Self {
             ingestor,
@@ -131,7 +131,7 @@ impl<I: TelemetryIngestor> Intake<I> {
         headers: &HeaderMap,
     ) -> Result<(TokenGrant, OwnedSemaphorePermit), Refusal> {
         let grant =
-            request_token(headers).and_then(|token| self.grant(&Digest::of(token.as_bytes())));
+            request_token(headers).and_then(|token| self.find_grant(&Digest::of(token.as_bytes())));
         let grant = grant.ok_or_else(|| {
             let how = "send `Authorization: Bearer TOKEN` with the token of your cluster, or the \
                        token as the password of basic authentication";
@@ -145,7 +145,7 @@ impl<I: TelemetryIngestor> Intake<I> {
         Ok((grant.clone(), slot))
     }
 
-    fn grant(&self, shown: &Digest) -> Option<&TokenGrant> {
+    fn find_grant(&self, shown: &Digest) -> Option<&TokenGrant> {
         let of_file = || {
             self.token_files
                 .iter()
@@ -162,7 +162,7 @@ impl<I: TelemetryIngestor> Intake<I> {
     }
 
     /// Publishes an OTLP request on the bus. Returns the counts of invalid signals.
-    pub(super) async fn export<R: Export>(
+    pub(super) async fn export<R: ExportRequest>(
         &self,
         grant: &TokenGrant,
         request: &R,
@@ -189,7 +189,7 @@ impl<I: TelemetryIngestor> Intake<I> {
             .ingest(batches)
             .await
             .map_err(|error| Refusal::of(&error))?;
-        self.rejections.accepted(number);
+        self.rejections.count_accepted(number);
         Ok(())
     }
 
@@ -218,7 +218,7 @@ fn request_token(headers: &HeaderMap) -> Option<String> {
 }
 
 /// One of the three OTLP request types.
-pub(super) trait Export:
+pub(super) trait ExportRequest:
     prost::Message + Default + DeserializeOwned + Send + Sync + 'static
 {
     type Response: prost::Message + Default + Serialize + Send + 'static;
@@ -233,7 +233,7 @@ pub(super) trait Export:
 
 macro_rules! export {
     ($request:ident, $response:ident, $partial:ident, $rejected:ident, $normalise:ident) => {
-        impl Export for $request {
+        impl ExportRequest for $request {
             type Response = $response;
             fn normalise(
                 &self,

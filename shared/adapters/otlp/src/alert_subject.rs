@@ -5,7 +5,7 @@ use super::resource::owner_of_pod;
 use std::collections::BTreeMap;
 
 /// Labels that name a workload, with its kind.
-const WORKLOADS: [(&str, &str); 9] = [
+const WORKLOAD_LABELS: [(&str, &str); 9] = [
     ("deployment", "Deployment"),
     ("k8s_deployment_name", "Deployment"),
     ("statefulset", "StatefulSet"),
@@ -19,14 +19,14 @@ const WORKLOADS: [(&str, &str); 9] = [
 ];
 /// The values of the label `workload_type` in the Kubernetes mixin.
 const WORKLOAD_TYPES: [&str; 5] = ["Deployment", "StatefulSet", "DaemonSet", "CronJob", "Job"];
-const NAMESPACES: [&str; 4] = [
+const NAMESPACE_LABELS: [&str; 4] = [
     "namespace",
     "kubernetes_namespace",
     "k8s_namespace_name",
     "service_namespace",
 ];
-const PODS: [&str; 4] = ["pod", "pod_name", "kubernetes_pod_name", "k8s_pod_name"];
-const NODES: [&str; 6] = [
+const POD_LABELS: [&str; 4] = ["pod", "pod_name", "kubernetes_pod_name", "k8s_pod_name"];
+const NODE_LABELS: [&str; 6] = [
     "node",
     "nodename",
     "node_name",
@@ -34,7 +34,7 @@ const NODES: [&str; 6] = [
     "k8s_node_name",
     "kubernetes_io_hostname",
 ];
-const SERVICES: [&str; 6] = [
+const SERVICE_LABELS: [&str; 6] = [
     "service",
     "service_name",
     "app",
@@ -44,7 +44,7 @@ const SERVICES: [&str; 6] = [
 ];
 /// Prometheus adds this prefix if the exporter and the object have the same label. If any of these
 /// is present, the unprefixed labels describe the exporter.
-const RENAMED: [&str; 6] = [
+const EXPORTED_LABELS: [&str; 6] = [
     "exported_namespace",
     "exported_pod",
     "exported_container",
@@ -67,35 +67,36 @@ pub(super) struct AlertSubject {
 
 struct Labels<'a> {
     all: &'a BTreeMap<String, String>,
-    /// Whether a label of [`RENAMED`] is present.
+    /// Whether a label of [`EXPORTED_LABELS`] is present.
     is_renamed: bool,
 }
 
 impl<'a> Labels<'a> {
-    fn plain(&self, name: &str) -> Option<&'a str> {
+    fn get_unprefixed(&self, name: &str) -> Option<&'a str> {
         self.all
             .get(name)
             .map(|text| text.trim())
             .filter(|text| !text.is_empty())
     }
 
-    fn renamed(&self, name: &str) -> Option<&'a str> {
-        self.plain(&format!("exported_{name}"))
+    fn get_exported(&self, name: &str) -> Option<&'a str> {
+        self.get_unprefixed(&format!("exported_{name}"))
     }
 
     /// Returns a label that only the measured object can have.
-    fn of_object(&self, name: &str) -> Option<&'a str> {
-        self.renamed(name).or_else(|| self.plain(name))
+    fn object_label(&self, name: &str) -> Option<&'a str> {
+        self.get_exported(name)
+            .or_else(|| self.get_unprefixed(name))
     }
 
     /// Returns the object's value of a label that the exporter may also have.
-    fn shared(&self, names: &[&str]) -> Option<&'a str> {
-        let renamed = names.iter().find_map(|name| self.renamed(name));
+    fn object_label_excluding_exporter(&self, names: &[&str]) -> Option<&'a str> {
+        let renamed = names.iter().find_map(|name| self.get_exported(name));
         renamed.or_else(|| {
             if self.is_renamed {
                 None
             } else {
-                names.iter().find_map(|name| self.plain(name))
+                names.iter().find_map(|name| self.get_unprefixed(name))
             }
         })
     }
@@ -105,20 +106,24 @@ impl<'a> Labels<'a> {
 pub(super) fn alert_subject(name: &str, all: &BTreeMap<String, String>) -> AlertSubject {
     let labels = Labels {
         all,
-        is_renamed: RENAMED
+        is_renamed: EXPORTED_LABELS
             .iter()
             .any(|label| all.get(*label).is_some_and(|text| !text.is_empty())),
     };
     let namespace = labels
-        .shared(&NAMESPACES)
-        .or_else(|| NAMESPACES.iter().find_map(|label| labels.plain(label)));
+        .object_label_excluding_exporter(&NAMESPACE_LABELS)
+        .or_else(|| {
+            NAMESPACE_LABELS
+                .iter()
+                .find_map(|label| labels.get_unprefixed(label))
+        });
     let pod = labels
-        .shared(&PODS)
-        .filter(|pod| !is_reporter(name, pod, &labels));
+        .object_label_excluding_exporter(&POD_LABELS)
+        .filter(|pod| !is_reporting_exporter(name, pod, &labels));
     let is_about_nodes = is_about_nodes(name, &labels);
     let node = labels
-        .shared(&NODES)
-        .or_else(|| labels.of_object("node").filter(|_| is_about_nodes));
+        .object_label_excluding_exporter(&NODE_LABELS)
+        .or_else(|| labels.object_label("node").filter(|_| is_about_nodes));
     let of = |kind: &str, named: &str| AlertSubject {
         namespace: namespace.unwrap_or_default().to_owned(),
         kind: kind.to_owned(),
@@ -126,15 +131,17 @@ pub(super) fn alert_subject(name: &str, all: &BTreeMap<String, String>) -> Alert
         pod: pod.map(str::to_owned),
         node: node.map(str::to_owned),
     };
-    if let Some((kind, workload)) = workload(&labels) {
+    if let Some((kind, workload)) = workload_from_labels(&labels) {
         return of(kind, &workload);
     }
-    if let Some(claim) = labels.of_object("persistentvolumeclaim") {
+    if let Some(claim) = labels.object_label("persistentvolumeclaim") {
         return of("PersistentVolumeClaim", claim);
     }
     let affected = match node {
         Some(node) if is_about_nodes || pod.is_none() => Some(node.to_owned()),
-        None if is_about_nodes => labels.shared(&["instance"]).and_then(host),
+        None if is_about_nodes => labels
+            .object_label_excluding_exporter(&["instance"])
+            .and_then(host_of_instance),
         _ => None,
     };
     if let Some(node) = affected {
@@ -150,9 +157,9 @@ pub(super) fn alert_subject(name: &str, all: &BTreeMap<String, String>) -> Alert
         return of(kind, workload);
     }
     let is_target = is_about_objects(name);
-    if let Some(service) = SERVICES
+    if let Some(service) = SERVICE_LABELS
         .iter()
-        .filter_map(|label| labels.shared(&[label]))
+        .filter_map(|label| labels.object_label_excluding_exporter(&[label]))
         .map(strip_qualifiers)
         .find(|s| is_target || !is_exporter(s))
     {
@@ -160,7 +167,7 @@ pub(super) fn alert_subject(name: &str, all: &BTreeMap<String, String>) -> Alert
     }
     if let Some((host, namespace)) = ["target", "server", "addr", "instance"]
         .iter()
-        .find_map(|label| service_of_url(labels.shared(&[label])?))
+        .find_map(|label| service_of_url(labels.object_label_excluding_exporter(&[label])?))
     {
         return AlertSubject {
             namespace: namespace.unwrap_or_default(),
@@ -174,14 +181,14 @@ pub(super) fn alert_subject(name: &str, all: &BTreeMap<String, String>) -> Alert
     }
 }
 
-fn workload(labels: &Labels<'_>) -> Option<(&'static str, String)> {
-    if let Some(found) = WORKLOADS
+fn workload_from_labels(labels: &Labels<'_>) -> Option<(&'static str, String)> {
+    if let Some(found) = WORKLOAD_LABELS
         .iter()
-        .find_map(|(label, kind)| Some((*kind, labels.of_object(label)?.to_owned())))
+        .find_map(|(label, kind)| Some((*kind, labels.object_label(label)?.to_owned())))
     {
         return Some(found);
     }
-    if let Some(job) = labels.of_object("job_name") {
+    if let Some(job) = labels.object_label("job_name") {
         // A CronJob names its Jobs after itself and the scheduled minute.
         let schedule = job
             .rsplit_once('-')
@@ -192,8 +199,8 @@ fn workload(labels: &Labels<'_>) -> Option<(&'static str, String)> {
         ));
     }
     let (name, kind) = (
-        labels.of_object("workload")?,
-        labels.of_object("workload_type").unwrap_or("Deployment"),
+        labels.object_label("workload")?,
+        labels.object_label("workload_type").unwrap_or("Deployment"),
     );
     Some((
         WORKLOAD_TYPES
@@ -204,10 +211,9 @@ fn workload(labels: &Labels<'_>) -> Option<(&'static str, String)> {
 }
 
 /// Returns whether the pod is the exporter that measured the subject.
-fn is_reporter(alert: &str, pod: &str, labels: &Labels<'_>) -> bool {
+fn is_reporting_exporter(alert: &str, pod: &str, labels: &Labels<'_>) -> bool {
     let workload = owner_of_pod(pod).1;
-    // An alert about pods can also be about an exporter's pod. In that case `job` names the
-    // reporting exporter.
+    // An exporter's pod can itself be the subject of an alert about Kubernetes objects.
     let is_subject = is_about_objects(alert) && !is_about_nodes(alert, labels);
     is_exporter(workload) && !is_subject
 }
@@ -237,7 +243,7 @@ fn is_about_nodes(alert: &str, labels: &Labels<'_>) -> bool {
     });
     is_named
         || (labels
-            .plain("job")
+            .get_unprefixed("job")
             .is_some_and(|job| strip_qualifiers(job).ends_with("node-exporter"))
             && !is_about_objects(alert))
 }
@@ -250,7 +256,7 @@ fn strip_qualifiers(name: &str) -> &str {
 }
 
 /// Extracts the host from `host:port`, `[v6]:port` or `host`.
-fn host(instance: &str) -> Option<String> {
+fn host_of_instance(instance: &str) -> Option<String> {
     let host = match instance.strip_prefix('[') {
         Some(v6) => v6.split(']').next()?,
         None if instance.matches(':').count() > 1 => instance,
@@ -264,7 +270,7 @@ fn host(instance: &str) -> Option<String> {
 fn service_of_url(address: &str) -> Option<(String, Option<String>)> {
     let authority = address.split_once("://").map_or(address, |(_, rest)| rest);
     let authority = authority.split(['/', '?']).next()?;
-    let host = host(authority.rsplit('@').next()?)?;
+    let host = host_of_instance(authority.rsplit('@').next()?)?;
     if host.parse::<std::net::IpAddr>().is_ok() || host == "localhost" {
         return None;
     }
@@ -281,7 +287,7 @@ fn service_of_url(address: &str) -> Option<(String, Option<String>)> {
 mod tests {
     use super::*;
 
-    fn written(name: &str, pairs: &[(&str, &str)]) -> String {
+    fn format_subject(name: &str, pairs: &[(&str, &str)]) -> String {
         let subject = alert_subject(
             name,
             &pairs
@@ -442,7 +448,7 @@ mod tests {
                 "db Alert/PostgresqlDown",
             ),
         ] {
-            assert_eq!(written(name, &labels), about, "{name} {labels:?}");
+            assert_eq!(format_subject(name, &labels), about, "{name} {labels:?}");
         }
     }
 
@@ -455,7 +461,7 @@ mod tests {
         ];
         let with = |more: &[(&'static str, &'static str)]| [&exporter[..], more].concat();
         assert_eq!(
-            written(
+            format_subject(
                 "KubePodCrashLooping",
                 &with(&[
                     ("exported_namespace", "shop"),
@@ -465,18 +471,18 @@ mod tests {
             "shop Deployment/checkout"
         );
         assert_eq!(
-            written(
+            format_subject(
                 "Stuck",
                 &with(&[("exported_namespace", "shop"), ("deployment", "cart")])
             ),
             "shop Deployment/cart"
         );
         assert_eq!(
-            written("BackupOld", &with(&[("exported_job", "backup")])),
+            format_subject("BackupOld", &with(&[("exported_job", "backup")])),
             "monitoring Deployment/backup"
         );
         assert_eq!(
-            written(
+            format_subject(
                 "SlowRoute",
                 &[
                     ("namespace", "ingress-nginx"),
@@ -491,7 +497,7 @@ mod tests {
     #[test]
     fn reads_alternative_workload_labels() {
         assert_eq!(
-            written(
+            format_subject(
                 "Slow",
                 &[
                     ("namespace", "shop"),
@@ -502,7 +508,7 @@ mod tests {
             "shop StatefulSet/db"
         );
         assert_eq!(
-            written(
+            format_subject(
                 "Slow",
                 &[
                     ("k8s_namespace_name", "shop"),
@@ -512,17 +518,20 @@ mod tests {
             "shop Deployment/cart"
         );
         assert_eq!(
-            written(
+            format_subject(
                 "Slow",
                 &[("service_name", "cart"), ("service_namespace", "shop")]
             ),
             "shop Deployment/cart"
         );
-        assert_eq!(written("Slow", &[("job", "shop/cart")]), " Deployment/cart");
         assert_eq!(
-            written("High memory usage", &[("team", "blue")]),
+            format_subject("Slow", &[("job", "shop/cart")]),
+            " Deployment/cart"
+        );
+        assert_eq!(
+            format_subject("High memory usage", &[("team", "blue")]),
             " Alert/High memory usage"
         );
-        assert_eq!(written("", &[]), " /");
+        assert_eq!(format_subject("", &[]), " /");
     }
 }

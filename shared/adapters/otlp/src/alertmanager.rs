@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 
 /// The annotations that a diagnosis shows. They take precedence over labels if there are too many
 /// attributes.
-const ANNOTATIONS: [&str; 6] = [
+const PREFERRED_ANNOTATIONS: [&str; 6] = [
     "summary",
     "description",
     "message",
@@ -27,13 +27,13 @@ const ANNOTATIONS: [&str; 6] = [
     "dashboard_url",
 ];
 /// Labels that may contain the severity of an alert.
-const SEVERITIES: [&str; 4] = ["severity", "priority", "level", "criticality"];
+const SEVERITY_LABELS: [&str; 4] = ["severity", "priority", "level", "criticality"];
 /// Timestamps are rounded down to this interval, so that the bus deduplicates a message that is
 /// resent within it.
-const RESENT_WITHIN_MS: i64 = 5_000;
+const DEDUPE_WINDOW_MS: i64 = 5_000;
 
 /// Converts each alert to a log record of its subject, with the labels as attributes.
-pub(super) fn alerts(
+pub(super) fn parse_alerts(
     body: &[u8],
     cluster: &ClusterName,
     received_at: Timestamp,
@@ -43,7 +43,7 @@ pub(super) fn alerts(
     let message = message
         .as_object()
         .ok_or("expected one message from Alertmanager or Grafana as a JSON object")?;
-    let version = text(message, "version");
+    let version = text_field(message, "version");
     if !["4", "1", ""].contains(&version.as_str()) {
         return Err(format!(
             "version `{}` is not supported: expected 4 (Alertmanager) or 1 (Grafana)",
@@ -68,21 +68,21 @@ pub(super) fn alerts(
             .ok_or_else(|| format!("alert {} of the message is not a JSON object", number + 1))?;
         batches.push(
             SignalKind::Logs,
-            Signal::Log(record(alert, message, cluster, received_at)),
+            Signal::Log(to_log_record(alert, message, cluster, received_at)),
         );
     }
     Ok(batches.finish().0)
 }
 
-fn record(
+fn to_log_record(
     alert: &Map<String, Value>,
     message: &Map<String, Value>,
     cluster: &ClusterName,
     received_at: Timestamp,
 ) -> LogRecord {
-    let (labels, annotations) = (texts(alert, "labels"), texts(alert, "annotations"));
-    let ends_at = time(alert, "endsAt");
-    let status = [text(alert, "status"), text(message, "status")]
+    let (labels, annotations) = (map_field(alert, "labels"), map_field(alert, "annotations"));
+    let ends_at = time_field(alert, "endsAt");
+    let status = [text_field(alert, "status"), text_field(message, "status")]
         .into_iter()
         .find(|status| !status.is_empty());
     let is_resolved = match &status {
@@ -93,7 +93,7 @@ fn record(
         .get("alertname")
         .map(|name| sanitize(name, 255))
         .unwrap_or_default();
-    let level = SEVERITIES
+    let level = SEVERITY_LABELS
         .iter()
         .find_map(|label| Level::from_name(labels.get(*label)?))
         .unwrap_or(Level::Error);
@@ -104,19 +104,23 @@ fn record(
         STATUS,
         if is_resolved { RESOLVED } else { "firing" },
     );
-    insert_text(&mut attributes, FINGERPRINT, &fingerprint(alert, &labels));
+    insert_text(
+        &mut attributes,
+        FINGERPRINT,
+        &alert_fingerprint(alert, &labels),
+    );
     for (name, at) in [
-        (STARTS_AT, time(alert, "startsAt")),
+        (STARTS_AT, time_field(alert, "startsAt")),
         (ENDS_AT, ends_at.filter(|_| is_resolved)),
     ] {
         if let Some(at) = at {
             insert_text(&mut attributes, name, &at.0.to_string());
         }
     }
-    if let Some(expression) = expression(&text(alert, "generatorURL")) {
+    if let Some(expression) = rule_expression(&text_field(alert, "generatorURL")) {
         insert_text(&mut attributes, EXPRESSION, &expression);
     }
-    for annotation in ANNOTATIONS {
+    for annotation in PREFERRED_ANNOTATIONS {
         if let Some(value) = annotations.get(annotation) {
             insert_text(&mut attributes, &format!("{ANNOTATION}{annotation}"), value);
         }
@@ -132,8 +136,8 @@ fn record(
         .iter()
         .find_map(|name| annotations.get(*name).filter(|text| !text.is_empty()));
     LogRecord {
-        resource: resource(&name, &labels, cluster),
-        at: Timestamp(received_at.0 - received_at.0.rem_euclid(RESENT_WITHIN_MS)),
+        resource: alert_resource(&name, &labels, cluster),
+        at: Timestamp(received_at.0 - received_at.0.rem_euclid(DEDUPE_WINDOW_MS)),
         severity: if is_resolved { Level::Info } else { level }.severity_number(),
         body: sanitize(description.unwrap_or(&name), BODY_BYTES_MAX),
         attributes,
@@ -143,7 +147,7 @@ fn record(
 /// Returns the id that incidents use for the subject of an alert with these labels.
 #[must_use]
 pub fn service_of_alert(labels: &BTreeMap<String, String>, cluster: &ClusterName) -> ServiceId {
-    resource(
+    alert_resource(
         labels.get("alertname").map_or("", String::as_str),
         labels,
         cluster,
@@ -151,7 +155,11 @@ pub fn service_of_alert(labels: &BTreeMap<String, String>, cluster: &ClusterName
     .service
 }
 
-fn resource(name: &str, labels: &BTreeMap<String, String>, cluster: &ClusterName) -> Resource {
+fn alert_resource(
+    name: &str,
+    labels: &BTreeMap<String, String>,
+    cluster: &ClusterName,
+) -> Resource {
     let subject = alert_subject(name, labels);
     let namespace = sanitize(&subject.namespace, 255).replace('/', "_");
     let service = match sanitize(&subject.name, 255).as_str() {
@@ -168,8 +176,8 @@ fn resource(name: &str, labels: &BTreeMap<String, String>, cluster: &ClusterName
 }
 
 /// Returns the alert's fingerprint. Hand-written alerts have none and get a digest of their labels.
-fn fingerprint(alert: &Map<String, Value>, labels: &BTreeMap<String, String>) -> String {
-    let own = text(alert, "fingerprint");
+fn alert_fingerprint(alert: &Map<String, Value>, labels: &BTreeMap<String, String>) -> String {
+    let own = text_field(alert, "fingerprint");
     if !own.is_empty() {
         return own;
     }
@@ -181,7 +189,7 @@ fn fingerprint(alert: &Map<String, Value>, labels: &BTreeMap<String, String>) ->
 }
 
 /// Extracts the rule's expression from Prometheus' graph link.
-fn expression(generator_url: &str) -> Option<String> {
+fn rule_expression(generator_url: &str) -> Option<String> {
     let url = reqwest::Url::parse(generator_url).ok()?;
     url.query_pairs()
         .find(|(name, value)| name == "g0.expr" && !value.is_empty())
@@ -189,27 +197,27 @@ fn expression(generator_url: &str) -> Option<String> {
 }
 
 /// Returns `None` for an unset time, which senders write as the year 1.
-fn time(map: &Map<String, Value>, name: &str) -> Option<Timestamp> {
-    Timestamp::parse(&text(map, name)).filter(|at| at.0 > 0)
+fn time_field(map: &Map<String, Value>, name: &str) -> Option<Timestamp> {
+    Timestamp::parse(&text_field(map, name)).filter(|at| at.0 > 0)
 }
 
 /// Returns a field as text, which is empty if the field is null or missing.
-fn text(map: &Map<String, Value>, name: &str) -> String {
-    map.get(name).map(plain).unwrap_or_default()
+fn text_field(map: &Map<String, Value>, name: &str) -> String {
+    map.get(name).map(value_to_text).unwrap_or_default()
 }
 
 /// Returns the non-empty values of a map field as text. A null or missing field gives an empty map.
-fn texts(map: &Map<String, Value>, name: &str) -> BTreeMap<String, String> {
+fn map_field(map: &Map<String, Value>, name: &str) -> BTreeMap<String, String> {
     let values = map.get(name).and_then(Value::as_object);
     values
         .into_iter()
         .flatten()
-        .map(|(name, value)| (name.clone(), plain(value)))
+        .map(|(name, value)| (name.clone(), value_to_text(value)))
         .filter(|(_, text)| !text.is_empty())
         .collect()
 }
 
-pub(super) fn plain(value: &Value) -> String {
+pub(super) fn value_to_text(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
         Value::Null => String::new(),

@@ -10,21 +10,21 @@ pub(super) const ATTRIBUTES_MAX: usize = 64;
 const KEY_BYTES_MAX: usize = 128;
 const VALUE_BYTES_MAX: usize = 1_024;
 /// Values nested deeper than this are dropped.
-const DEPTH_MAX: usize = 8;
+const NESTING_DEPTH_MAX: usize = 8;
 
 /// Converts attributes to a map and truncates them to the limits.
-pub(super) fn attributes(pairs: &[KeyValue]) -> BTreeMap<String, String> {
+pub(super) fn convert_attributes(pairs: &[KeyValue]) -> BTreeMap<String, String> {
     let mut map = BTreeMap::new();
     for pair in pairs {
-        insert(&mut map, &pair.key, || {
-            text_of(pair.value.as_ref(), VALUE_BYTES_MAX)
+        insert_attribute(&mut map, &pair.key, || {
+            value_as_text(pair.value.as_ref(), VALUE_BYTES_MAX)
         });
     }
     map
 }
 
 /// Adds an attribute, unless its key is invalid or the set is full.
-pub(super) fn insert(
+pub(super) fn insert_attribute(
     map: &mut BTreeMap<String, String>,
     key: &str,
     value: impl FnOnce() -> String,
@@ -38,9 +38,9 @@ pub(super) fn insert(
     map.insert(sanitize(key, KEY_BYTES_MAX), value());
 }
 
-/// Like [`insert`], for a text value.
+/// Like [`insert_attribute`], for a text value.
 pub(super) fn insert_text(map: &mut BTreeMap<String, String>, key: &str, value: &str) {
-    insert(map, key, || sanitize(value, VALUE_BYTES_MAX));
+    insert_attribute(map, key, || sanitize(value, VALUE_BYTES_MAX));
 }
 
 /// Truncates the text to `bytes_max` and replaces control characters, each of which would take six
@@ -69,7 +69,7 @@ fn is_printable_ascii(text: &str) -> bool {
 }
 
 /// Converts a value to text. Values other than strings are formatted as JSON.
-pub(super) fn text_of(value: Option<&AnyValue>, bytes_max: usize) -> String {
+pub(super) fn value_as_text(value: Option<&AnyValue>, bytes_max: usize) -> String {
     let text = match value.and_then(|value| value.value.as_ref()) {
         None => String::new(),
         Some(Value::StringValue(text)) => return sanitize(text, bytes_max),
@@ -83,7 +83,7 @@ pub(super) fn text_of(value: Option<&AnyValue>, bytes_max: usize) -> String {
 }
 
 fn write_value(out: &mut String, value: &Value, bytes_max: usize, depth: usize) {
-    if out.len() >= bytes_max || depth > DEPTH_MAX {
+    if out.len() >= bytes_max || depth > NESTING_DEPTH_MAX {
         return;
     }
     match value {
@@ -142,7 +142,7 @@ fn write_item(out: &mut String, item: &AnyValue, bytes_max: usize, depth: usize)
 mod tests {
     use super::*;
 
-    fn pair(key: &str, value: Value) -> KeyValue {
+    fn key_value(key: &str, value: Value) -> KeyValue {
         KeyValue {
             key: key.into(),
             value: Some(AnyValue { value: Some(value) }),
@@ -153,18 +153,18 @@ mod tests {
     #[test]
     fn sets_keys_and_values_are_bounded() {
         let many: Vec<_> = (0..200)
-            .map(|n| pair(&format!("k{n:03}"), Value::StringValue("é".repeat(2_000))))
+            .map(|n| key_value(&format!("k{n:03}"), Value::StringValue("é".repeat(2_000))))
             .collect();
-        let map = attributes(&many);
+        let map = convert_attributes(&many);
         assert_eq!(map.len(), ATTRIBUTES_MAX);
         assert!(
             map.values()
                 .all(|v| v.len() <= VALUE_BYTES_MAX && v.chars().all(|c| c == 'é'))
         );
         assert!(
-            attributes(&[
-                pair(&"k".repeat(129), Value::BoolValue(true)),
-                pair("", Value::BoolValue(true))
+            convert_attributes(&[
+                key_value(&"k".repeat(129), Value::BoolValue(true)),
+                key_value("", Value::BoolValue(true))
             ])
             .is_empty()
         );
@@ -175,7 +175,7 @@ mod tests {
         use opentelemetry_proto::tonic::common::v1::{ArrayValue, KeyValueList};
         let any = |value| AnyValue { value: Some(value) };
         let list = Value::KvlistValue(KeyValueList {
-            values: vec![pair(
+            values: vec![key_value(
                 "a\"",
                 Value::ArrayValue(ArrayValue {
                     values: vec![
@@ -186,16 +186,22 @@ mod tests {
                 }),
             )],
         });
-        assert_eq!(text_of(Some(&any(list)), 99), r#"{"a\"":[-3,"x",null]}"#);
-        assert_eq!(text_of(Some(&any(Value::DoubleValue(0.5))), 99), "0.5");
         assert_eq!(
-            text_of(Some(&any(Value::BytesValue(vec![0, 255]))), 99),
+            value_as_text(Some(&any(list)), 99),
+            r#"{"a\"":[-3,"x",null]}"#
+        );
+        assert_eq!(
+            value_as_text(Some(&any(Value::DoubleValue(0.5))), 99),
+            "0.5"
+        );
+        assert_eq!(
+            value_as_text(Some(&any(Value::BytesValue(vec![0, 255]))), 99),
             "00ff"
         );
         assert_eq!(
-            text_of(Some(&any(Value::StringValue("a\u{0}b".into()))), 99),
+            value_as_text(Some(&any(Value::StringValue("a\u{0}b".into()))), 99),
             "a b"
         );
-        assert_eq!(text_of(None, 99), "");
+        assert_eq!(value_as_text(None, 99), "");
     }
 }

@@ -9,7 +9,7 @@ pub const BATCH_SIGNALS_MAX: usize = 512;
 /// The size limit of a batch as JSON: half of the default payload limit of NATS.
 pub const BATCH_BYTES_MAX: usize = 512 * 1024;
 /// Room for a batch's own fields.
-const ENVELOPE_BYTES: usize = 4_096;
+const BATCH_OVERHEAD_BYTES: usize = 4_096;
 
 /// Signals of a request that were not accepted, by reason.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -56,7 +56,7 @@ impl Batches {
 
     pub fn push(&mut self, kind: SignalKind, signal: Signal) {
         let bytes = json_bytes_max(&signal) + ",".len();
-        if bytes + ENVELOPE_BYTES > BATCH_BYTES_MAX {
+        if bytes + BATCH_OVERHEAD_BYTES > BATCH_BYTES_MAX {
             return self.rejected.add("too_large");
         }
         let namespace = match signal.resource().service.namespace.as_str() {
@@ -66,18 +66,18 @@ impl Batches {
         let (signals, size) = self
             .open
             .entry((namespace.to_owned(), kind))
-            .or_insert_with(|| (Vec::new(), ENVELOPE_BYTES));
+            .or_insert_with(|| (Vec::new(), BATCH_OVERHEAD_BYTES));
         if signals.len() < BATCH_SIGNALS_MAX && *size + bytes <= BATCH_BYTES_MAX {
             *size += bytes;
             return signals.push(signal);
         }
-        *size = ENVELOPE_BYTES + bytes;
+        *size = BATCH_OVERHEAD_BYTES + bytes;
         let (full, namespace) = (std::mem::take(signals), namespace.to_owned());
         signals.push(signal);
-        self.close(namespace, kind, full);
+        self.finish_batch(namespace, kind, full);
     }
 
-    fn close(&mut self, namespace: String, kind: SignalKind, signals: Vec<Signal>) {
+    fn finish_batch(&mut self, namespace: String, kind: SignalKind, signals: Vec<Signal>) {
         self.closed.push(SignalBatch {
             cluster: self.cluster.clone(),
             namespace,
@@ -89,7 +89,7 @@ impl Batches {
 
     pub fn finish(mut self) -> (Vec<SignalBatch>, Rejected) {
         for ((namespace, kind), (signals, _)) in std::mem::take(&mut self.open) {
-            self.close(namespace, kind, signals);
+            self.finish_batch(namespace, kind, signals);
         }
         (self.closed, self.rejected)
     }

@@ -27,7 +27,7 @@ pub(super) enum BodyEncoding {
 
 impl BodyEncoding {
     /// Accepted encodings, as sent to clients.
-    pub(super) const ACCEPTED: &str = "gzip,zstd,identity";
+    pub(super) const ACCEPTED_ENCODINGS: &str = "gzip,zstd,identity";
 
     /// Reads the compression from the header `name`.
     pub(super) fn of(headers: &HeaderMap, name: &HeaderName) -> Result<Self, Refusal> {
@@ -52,13 +52,13 @@ impl BodyEncoding {
         let unpacked = match self {
             Self::Plain => {
                 return if packed.len() > bytes_max {
-                    Err(too_large(bytes_max))
+                    Err(too_large_refusal(bytes_max))
                 } else {
                     Ok(packed)
                 };
             }
             Self::Gzip => read_up_to(MultiGzDecoder::new(packed.as_ref()), bytes_max),
-            Self::Zstd => unzstd(&packed, bytes_max),
+            Self::Zstd => decompress_zstd(&packed, bytes_max),
         };
         let unpacked = unpacked.map_err(|error| {
             Refusal::new(
@@ -67,7 +67,7 @@ impl BodyEncoding {
             )
         })?;
         if unpacked.len() > bytes_max {
-            Err(too_large(bytes_max))
+            Err(too_large_refusal(bytes_max))
         } else {
             Ok(unpacked.into())
         }
@@ -76,7 +76,7 @@ impl BodyEncoding {
 
 /// Decompresses all zstd frames in a body. Like [`read_up_to`], returns more than `bytes_max` bytes
 /// if the body is too large.
-fn unzstd(mut packed: &[u8], bytes_max: usize) -> std::io::Result<Vec<u8>> {
+fn decompress_zstd(mut packed: &[u8], bytes_max: usize) -> std::io::Result<Vec<u8>> {
     let mut unpacked = Vec::new();
     while !packed.is_empty() && unpacked.len() <= bytes_max {
         let skipped =
@@ -118,13 +118,13 @@ pub(super) async fn read_body(body: Body, bytes_max: usize) -> Result<Bytes, Ref
         Err(_) => Err(Refusal::too_slow("the body did not arrive in time")),
         Ok(Ok(body)) => Ok(body.to_bytes()),
         Ok(Err(error)) if error.downcast_ref::<LengthLimitError>().is_some() => {
-            Err(too_large(bytes_max))
+            Err(too_large_refusal(bytes_max))
         }
         Ok(Err(error)) => Err(Refusal::new(Reason::Malformed, error.to_string())),
     }
 }
 
-pub(super) fn too_large(bytes_max: usize) -> Refusal {
+pub(super) fn too_large_refusal(bytes_max: usize) -> Refusal {
     Refusal::new(
         Reason::TooLarge,
         format!(

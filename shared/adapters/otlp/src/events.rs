@@ -2,7 +2,7 @@
 //! as the body, and the k8s_events receiver sends its fields as attributes. This module converts
 //! the first form to the second.
 
-use super::attributes::{insert_text, sanitize, text_of};
+use super::attributes::{insert_text, sanitize, value_as_text};
 use super::logs::BODY_BYTES_MAX;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
@@ -10,7 +10,7 @@ use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
 /// `INFO` and `WARN` of OpenTelemetry, as the receiver k8s_events sets them.
-const SEVERITIES: [(&str, u8); 2] = [("Normal", 9), ("Warning", 13)];
+const SEVERITY_BY_EVENT_TYPE: [(&str, u8); 2] = [("Normal", 9), ("Warning", 13)];
 
 pub(super) struct KubernetesEvent {
     /// The event's message.
@@ -21,17 +21,18 @@ pub(super) struct KubernetesEvent {
 }
 
 /// Parses an event object and copies its fields to `attributes`. Returns `None` for any other body.
-pub(super) fn extract(
+pub(super) fn extract_kubernetes_event(
     body: Option<&AnyValue>,
     attributes: &mut BTreeMap<String, String>,
 ) -> Option<KubernetesEvent> {
-    let body = fields(body)?;
+    let body = as_key_values(body)?;
     // A watch wraps the object in a change notification; a list does not.
-    let object = field(body, &["object"])
-        .and_then(|object| fields(Some(object)))
+    let object = find_field(body, &["object"])
+        .and_then(|object| as_key_values(Some(object)))
         .unwrap_or(body);
-    let about = fields(field(object, &["regarding", "involvedObject"]))?;
-    let text = |of: &[KeyValue], names: &[&str]| text_of(field(of, names), BODY_BYTES_MAX);
+    let about = as_key_values(find_field(object, &["regarding", "involvedObject"]))?;
+    let text =
+        |of: &[KeyValue], names: &[&str]| value_as_text(find_field(of, names), BODY_BYTES_MAX);
     let reason = text(object, &["reason"]);
     for (name, value) in [
         ("k8s.event.reason", reason),
@@ -55,7 +56,7 @@ pub(super) fn extract(
     let is_modified = text(body, &["type"]) == "MODIFIED";
     Some(KubernetesEvent {
         note: sanitize(&text(object, &["note", "message"]), BODY_BYTES_MAX),
-        severity: SEVERITIES
+        severity: SEVERITY_BY_EVENT_TYPE
             .iter()
             .find(|(name, _)| *name == kind)
             .map_or(0, |(_, severity)| *severity),
@@ -66,14 +67,14 @@ pub(super) fn extract(
     })
 }
 
-fn fields(value: Option<&AnyValue>) -> Option<&[KeyValue]> {
+fn as_key_values(value: Option<&AnyValue>) -> Option<&[KeyValue]> {
     match value?.value.as_ref()? {
         Value::KvlistValue(list) => Some(&list.values),
         _ => None,
     }
 }
 
-fn field<'a>(of: &'a [KeyValue], names: &[&str]) -> Option<&'a AnyValue> {
+fn find_field<'a>(of: &'a [KeyValue], names: &[&str]) -> Option<&'a AnyValue> {
     names.iter().find_map(|name| {
         of.iter()
             .find(|pair| pair.key == *name)?

@@ -5,17 +5,17 @@ use opentelemetry_proto::tonic::metrics::v1::ExponentialHistogramDataPoint;
 /// With 64 buckets, the bounds of a latency histogram over four orders of magnitude are 15 % apart.
 const BUCKETS_MAX: usize = 64;
 /// The scales that the protocol's senders use.
-const SCALES: std::ops::RangeInclusive<i32> = -10..=20;
+const SUPPORTED_SCALES: std::ops::RangeInclusive<i32> = -10..=20;
 
 /// Returns explicit bounds and counts, or the reason why the histogram is invalid.
 ///
 /// Adjacent buckets are merged until few enough remain. This is exact, because two buckets of one
 /// scale form one bucket of the next lower scale. Negative observations go into the lowest bucket,
 /// whose upper bound is the zero threshold.
-pub(super) fn explicit(
+pub(super) fn to_explicit_buckets(
     point: &ExponentialHistogramDataPoint,
 ) -> Result<(Vec<f64>, Vec<u64>), &'static str> {
-    if !SCALES.contains(&point.scale) {
+    if !SUPPORTED_SCALES.contains(&point.scale) {
         return Err("inconsistent_histogram");
     }
     let zero_threshold = if point.zero_threshold.is_finite() && point.zero_threshold > 0.0 {
@@ -26,7 +26,7 @@ pub(super) fn explicit(
     let below = point
         .negative
         .as_ref()
-        .map_or(Some(0), |buckets| total(&buckets.bucket_counts))
+        .map_or(Some(0), |buckets| checked_total(&buckets.bucket_counts))
         .ok_or("inconsistent_histogram")?;
     let lowest = point
         .zero_count
@@ -53,7 +53,7 @@ pub(super) fn explicit(
         counts = positive.bucket_counts[from..to].to_vec();
     }
     while counts.len() > BUCKETS_MAX {
-        (offset, counts) = merged(offset, &counts).ok_or("inconsistent_histogram")?;
+        (offset, counts) = merge_bucket_pairs(offset, &counts).ok_or("inconsistent_histogram")?;
         scale -= 1;
     }
     // base^index with base = 2^(2^-scale), so 2^(index * 2^-scale).
@@ -74,7 +74,7 @@ pub(super) fn explicit(
         out.push(*count);
     }
     out.push(0);
-    let same = total(&out).is_some_and(|sum| sum == point.count);
+    let same = checked_total(&out).is_some_and(|sum| sum == point.count);
     if same {
         Ok((bounds, out))
     } else {
@@ -82,13 +82,13 @@ pub(super) fn explicit(
     }
 }
 
-pub(super) fn total(counts: &[u64]) -> Option<u64> {
+pub(super) fn checked_total(counts: &[u64]) -> Option<u64> {
     counts
         .iter()
         .try_fold(0_u64, |sum, count| sum.checked_add(*count))
 }
 
-fn merged(offset: i32, counts: &[u64]) -> Option<(i32, Vec<u64>)> {
+fn merge_bucket_pairs(offset: i32, counts: &[u64]) -> Option<(i32, Vec<u64>)> {
     let first = offset.div_euclid(2);
     let mut out: Vec<u64> = Vec::with_capacity(counts.len() / 2 + 1);
     for (n, count) in counts.iter().enumerate() {
@@ -107,7 +107,7 @@ mod tests {
     use super::*;
     use opentelemetry_proto::tonic::metrics::v1::exponential_histogram_data_point::Buckets;
 
-    fn point(
+    fn histogram_point(
         scale: i32,
         offset: i32,
         counts: Vec<u64>,
@@ -128,17 +128,18 @@ mod tests {
 
     #[test]
     fn bounds_are_powers_of_the_base() {
-        let (bounds, counts) = explicit(&point(0, -1, vec![1, 2, 3], 4)).unwrap();
+        let (bounds, counts) =
+            to_explicit_buckets(&histogram_point(0, -1, vec![1, 2, 3], 4)).unwrap();
         assert_eq!(bounds, [0.0, 0.5, 1.0, 2.0, 4.0]);
         assert_eq!(counts, [4, 0, 1, 2, 3, 0]);
-        let (bounds, _) = explicit(&point(1, 0, vec![1, 1], 0)).unwrap();
+        let (bounds, _) = to_explicit_buckets(&histogram_point(1, 0, vec![1, 1], 0)).unwrap();
         assert!((bounds[2] - 2_f64.sqrt()).abs() < 1e-12);
     }
 
     #[test]
     fn merging_buckets_is_exact() {
-        let fine = point(5, -321, (1..=160).collect(), 7);
-        let (bounds, counts) = explicit(&fine).unwrap();
+        let fine = histogram_point(5, -321, (1..=160).collect(), 7);
+        let (bounds, counts) = to_explicit_buckets(&fine).unwrap();
         assert!(counts.len() <= BUCKETS_MAX + 3);
         assert_eq!(counts.iter().sum::<u64>(), fine.count);
         // Each bound that remains splits the observations exactly as the fine histogram did.
@@ -158,14 +159,19 @@ mod tests {
 
     #[test]
     fn rejects_inconsistent_histograms() {
-        let mut wrong = point(0, 0, vec![1], 0);
+        let mut wrong = histogram_point(0, 0, vec![1], 0);
         wrong.count = 5;
-        assert!(explicit(&wrong).is_err());
+        assert!(to_explicit_buckets(&wrong).is_err());
         assert!(
-            explicit(&point(0, 5_000, vec![1], 0)).is_err(),
+            to_explicit_buckets(&histogram_point(0, 5_000, vec![1], 0)).is_err(),
             "a bound beyond the largest number"
         );
-        assert!(explicit(&point(0, i32::MAX, vec![0, 1], 0)).is_err());
-        assert_eq!(explicit(&point(3, 0, vec![], 0)).unwrap().1, [0, 0]);
+        assert!(to_explicit_buckets(&histogram_point(0, i32::MAX, vec![0, 1], 0)).is_err());
+        assert_eq!(
+            to_explicit_buckets(&histogram_point(3, 0, vec![], 0))
+                .unwrap()
+                .1,
+            [0, 0]
+        );
     }
 }

@@ -1,11 +1,11 @@
 //! Parses Falco events in JSON or text. They arrive from Falco's HTTP output, from Falcosidekick,
 //! or from a Collector that reads Falco's log file.
 
-use super::alertmanager::plain;
-use super::attributes::{insert_text, sanitize, text_of};
+use super::alertmanager::value_to_text;
+use super::attributes::{insert_text, sanitize, value_as_text};
 use super::batches::Batches;
 use super::falco_line::FalcoLine;
-use super::falco_subject::resource;
+use super::falco_subject::event_resource;
 use super::json::body_text;
 use super::logs::BODY_BYTES_MAX;
 use opentelemetry_proto::tonic::common::v1::any_value::Value as OtlpValue;
@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 /// The maximum size of an event in a log record. A longer record is not converted.
 const EVENT_BYTES_MAX: usize = 64 << 10;
 /// Maps field names of the `k8smeta` plugin to Falco's own.
-const FIELDS_RENAMED: [(&str, &str); 4] = [
+const K8SMETA_TO_FALCO_FIELDS: [(&str, &str); 4] = [
     ("k8smeta.ns.name", "k8s.ns.name"),
     ("k8smeta.pod.name", "k8s.pod.name"),
     ("k8smeta.deployment.name", "k8s.deployment.name"),
@@ -35,13 +35,13 @@ pub fn falco(
 ) -> Result<Vec<SignalBatch>, String> {
     let body = body_text(body)?;
     let mut batches = Batches::new(cluster);
-    for event in events(&body, cluster, received_at)? {
+    for event in parse_events(&body, cluster, received_at)? {
         batches.push(SignalKind::Events, Signal::Event(event));
     }
     Ok(batches.finish().0)
 }
 
-fn events(
+fn parse_events(
     body: &str,
     cluster: &ClusterName,
     received_at: Timestamp,
@@ -56,26 +56,26 @@ fn events(
             .map(|line| {
                 let read = FalcoLine::read(line)
                     .ok_or("expected a Falco event in JSON or in the form `TIME: PRIORITY TEXT`")?;
-                Ok(from_line(&read, cluster, received_at))
+                Ok(event_from_line(&read, cluster, received_at))
             })
             .collect();
     }
     serde_json::Deserializer::from_str(body)
         .into_iter::<Value>()
         .map(|event| match event {
-            Ok(Value::Object(event)) => from_json(&event, cluster, received_at),
+            Ok(Value::Object(event)) => event_from_json(&event, cluster, received_at),
             Ok(_) => Err("expected a Falco event as a JSON object".to_owned()),
             Err(error) => Err(format!("the body is not valid JSON: {error}")),
         })
         .collect()
 }
 
-fn from_json(
+fn event_from_json(
     event: &Map<String, Value>,
     cluster: &ClusterName,
     received_at: Timestamp,
 ) -> Result<SecurityEvent, String> {
-    let text = |name: &str| event.get(name).map(plain).unwrap_or_default();
+    let text = |name: &str| event.get(name).map(value_to_text).unwrap_or_default();
     let rule = text("rule");
     if rule.is_empty() {
         return Err("the event has no `rule`".to_owned());
@@ -91,8 +91,8 @@ fn from_json(
     };
     let mut fields = BTreeMap::new();
     let tags = match event.get("tags") {
-        Some(Value::Array(tags)) => tags.iter().map(plain).collect::<Vec<_>>().join(","),
-        other => other.map(plain).unwrap_or_default(),
+        Some(Value::Array(tags)) => tags.iter().map(value_to_text).collect::<Vec<_>>().join(","),
+        other => other.map(value_to_text).unwrap_or_default(),
     };
     for (name, value) in [("source", text("source")), ("tags", tags)] {
         if !value.is_empty() {
@@ -105,7 +105,7 @@ fn from_json(
         .into_iter()
         .flatten()
     {
-        insert_text(&mut fields, name, &plain(value));
+        insert_text(&mut fields, name, &value_to_text(value));
     }
     let output = [text("output"), text("message")]
         .into_iter()
@@ -122,7 +122,11 @@ fn from_json(
     ))
 }
 
-fn from_line(line: &FalcoLine<'_>, cluster: &ClusterName, received_at: Timestamp) -> SecurityEvent {
+fn event_from_line(
+    line: &FalcoLine<'_>,
+    cluster: &ClusterName,
+    received_at: Timestamp,
+) -> SecurityEvent {
     let mut fields = BTreeMap::new();
     for (name, value) in line.fields() {
         insert_text(&mut fields, name, value);
@@ -147,7 +151,7 @@ fn build_event(
     hostname: &str,
     cluster: &ClusterName,
 ) -> SecurityEvent {
-    for (old, new) in FIELDS_RENAMED {
+    for (old, new) in K8SMETA_TO_FALCO_FIELDS {
         if !fields.contains_key(new)
             && let Some(value) = fields.get(old).cloned()
         {
@@ -155,7 +159,7 @@ fn build_event(
         }
     }
     SecurityEvent {
-        resource: resource(&fields, hostname, cluster),
+        resource: event_resource(&fields, hostname, cluster),
         at,
         rule: sanitize(rule, 255),
         priority: sanitize(priority, 32),
@@ -166,7 +170,7 @@ fn build_event(
 
 /// Extracts a Falco event from a log record, whether the Collector sent the raw line or parsed it.
 /// Returns `None` for any other record.
-pub(super) fn event_of_log(
+pub(super) fn event_from_log_record(
     log: &OtlpLog,
     cluster: &ClusterName,
     at: Timestamp,
@@ -184,23 +188,23 @@ pub(super) fn event_of_log(
         Some(OtlpValue::StringValue(line))
             if FalcoLine::read(line).is_some_and(|line| line.has_nanoseconds) =>
         {
-            return FalcoLine::read(line).map(|line| from_line(&line, cluster, at));
+            return FalcoLine::read(line).map(|line| event_from_line(&line, cluster, at));
         }
         Some(OtlpValue::KvlistValue(map))
             if is_event(&|name| map.values.iter().any(|pair| pair.key == name)) =>
         {
-            text_of(log.body.as_ref(), EVENT_BYTES_MAX)
+            value_as_text(log.body.as_ref(), EVENT_BYTES_MAX)
         }
         _ if is_event(&|name| log.attributes.iter().any(|pair| pair.key == name)) => {
             let map = OtlpValue::KvlistValue(KeyValueList {
                 values: log.attributes.clone(),
             });
-            text_of(Some(&AnyValue { value: Some(map) }), EVENT_BYTES_MAX)
+            value_as_text(Some(&AnyValue { value: Some(map) }), EVENT_BYTES_MAX)
         }
         _ => return None,
     };
     match serde_json::from_str(json.trim()).ok()? {
-        Value::Object(event) => from_json(&event, cluster, at).ok(),
+        Value::Object(event) => event_from_json(&event, cluster, at).ok(),
         _ => None,
     }
 }

@@ -16,7 +16,7 @@ const PRIORITIES: [&str; 9] = [
 ];
 
 /// Maps the names in rule outputs to Falco's field names.
-const NAMES: [(&str, &str); 13] = [
+const OUTPUT_NAME_TO_FIELD: [(&str, &str); 13] = [
     ("k8s.ns", "k8s.ns.name"),
     ("k8s_ns", "k8s.ns.name"),
     ("k8s_ns_name", "k8s.ns.name"),
@@ -82,7 +82,9 @@ impl<'a> FalcoLine<'a> {
         pairs
             .filter(|(name, value)| !name.is_empty() && !value.is_empty())
             .map(|(name, value)| {
-                let known = NAMES.iter().find(|(written, _)| *written == name);
+                let known = OUTPUT_NAME_TO_FIELD
+                    .iter()
+                    .find(|(written, _)| *written == name);
                 (known.map_or(name, |(_, field)| field), value)
             })
     }

@@ -6,13 +6,13 @@ use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::signal::Resource;
 use std::collections::BTreeMap;
 
-const WORKLOADS: [(&str, &str); 3] = [
+const WORKLOAD_FIELDS: [(&str, &str); 3] = [
     ("k8s.deployment.name", "Deployment"),
     ("k8s.statefulset.name", "StatefulSet"),
     ("k8s.daemonset.name", "DaemonSet"),
 ];
 /// Maps resource names in the Kubernetes audit log to kinds.
-const RESOURCES: [(&str, &str); 9] = [
+const AUDIT_RESOURCE_KINDS: [(&str, &str); 9] = [
     ("deployments", "Deployment"),
     ("statefulsets", "StatefulSet"),
     ("daemonsets", "DaemonSet"),
@@ -24,7 +24,7 @@ const RESOURCES: [(&str, &str); 9] = [
     ("namespaces", "Namespace"),
 ];
 /// Attributes that identify the workload if the pod name is not known yet.
-const IDENTITIES: [(&str, &str); 2] = [
+const IDENTIFYING_ATTRIBUTES: [(&str, &str); 2] = [
     ("container.id", "container.id"),
     ("container.name", "k8s.container.name"),
 ];
@@ -37,7 +37,7 @@ struct EventSubject<'a> {
 }
 
 /// Returns the workload that the fields name, or else the node that sent the event.
-pub(super) fn resource(
+pub(super) fn event_resource(
     fields: &BTreeMap<String, String>,
     hostname: &str,
     cluster: &ClusterName,
@@ -49,9 +49,9 @@ pub(super) fn resource(
             .filter(|text| !text.is_empty() && !["<NA>", "null"].contains(text))
     };
     let node = Some(hostname.trim()).filter(|name| !name.is_empty());
-    let subject = from_pod(&field)
-        .or_else(|| from_container(field("container.name")?))
-        .or_else(|| from_audit(&field));
+    let subject = subject_from_pod(&field)
+        .or_else(|| subject_from_container(field("container.name")?))
+        .or_else(|| subject_from_audit_event(&field));
     let subject = subject.or_else(|| {
         Some(EventSubject {
             namespace: "",
@@ -74,7 +74,7 @@ pub(super) fn resource(
             "",
         ),
     };
-    let identities = IDENTITIES
+    let identities = IDENTIFYING_ATTRIBUTES
         .iter()
         .filter_map(|(from, to)| Some(((*to).to_owned(), cut(field(from)?))));
     Resource {
@@ -86,12 +86,12 @@ pub(super) fn resource(
     }
 }
 
-fn from_pod<'a>(field: &impl Fn(&str) -> Option<&'a str>) -> Option<EventSubject<'a>> {
+fn subject_from_pod<'a>(field: &impl Fn(&str) -> Option<&'a str>) -> Option<EventSubject<'a>> {
     let (namespace, pod) = (
         field("k8s.ns.name").unwrap_or_default(),
         field("k8s.pod.name"),
     );
-    if let Some((name, kind)) = WORKLOADS
+    if let Some((name, kind)) = WORKLOAD_FIELDS
         .iter()
         .find_map(|(from, kind)| Some((field(from)?, *kind)))
     {
@@ -112,7 +112,7 @@ fn from_pod<'a>(field: &impl Fn(&str) -> Option<&'a str>) -> Option<EventSubject
 }
 
 /// Docker's shim names a container `k8s_CONTAINER_POD_NAMESPACE_UID_ATTEMPT`.
-fn from_container(name: &str) -> Option<EventSubject<'_>> {
+fn subject_from_container(name: &str) -> Option<EventSubject<'_>> {
     let mut parts = name.strip_prefix("k8s_")?.split('_').skip(1);
     let (pod, namespace) = (parts.next()?, parts.next()?);
     let (kind, name) = owner_of_pod(pod);
@@ -125,7 +125,9 @@ fn from_container(name: &str) -> Option<EventSubject<'_>> {
 }
 
 /// Returns the target of the request in a Kubernetes audit event.
-fn from_audit<'a>(field: &impl Fn(&str) -> Option<&'a str>) -> Option<EventSubject<'a>> {
+fn subject_from_audit_event<'a>(
+    field: &impl Fn(&str) -> Option<&'a str>,
+) -> Option<EventSubject<'a>> {
     let (resource, name) = (field("ka.target.resource")?, field("ka.target.name")?);
     let namespace = field("ka.target.namespace").unwrap_or_default();
     if resource == "pods" {
@@ -137,7 +139,7 @@ fn from_audit<'a>(field: &impl Fn(&str) -> Option<&'a str>) -> Option<EventSubje
             pod: Some(name),
         });
     }
-    let kind = RESOURCES
+    let kind = AUDIT_RESOURCE_KINDS
         .iter()
         .find(|(path, _)| *path == resource)
         .map_or(resource, |(_, kind)| kind);
@@ -153,8 +155,8 @@ fn from_audit<'a>(field: &impl Fn(&str) -> Option<&'a str>) -> Option<EventSubje
 mod tests {
     use super::*;
 
-    fn service(hostname: &str, pairs: &[(&str, &str)]) -> String {
-        resource(
+    fn service_id_from_fields(hostname: &str, pairs: &[(&str, &str)]) -> String {
+        event_resource(
             &pairs
                 .iter()
                 .map(|(k, v)| ((*k).to_owned(), (*v).to_owned()))
@@ -210,8 +212,12 @@ mod tests {
                 "east//Node/worker-3",
             ),
         ] {
-            assert_eq!(service("worker-3", &fields), about, "{fields:?}");
+            assert_eq!(
+                service_id_from_fields("worker-3", &fields),
+                about,
+                "{fields:?}"
+            );
         }
-        assert_eq!(service("", &[shop]), "east/shop/");
+        assert_eq!(service_id_from_fields("", &[shop]), "east/shop/");
     }
 }

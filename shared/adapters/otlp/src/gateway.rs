@@ -1,6 +1,6 @@
 //! Starts and stops the servers of the gateway.
 
-use super::accept::Intake;
+use super::accept::RequestIntake;
 use super::rejections::Rejections;
 use super::tls::{ServerCertificate, TlsListener};
 use super::{grpc, http};
@@ -25,8 +25,8 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct TokenGrant {
     /// The cluster that the telemetry comes from.
     pub cluster: ClusterName,
-    /// True if the sender replays recorded telemetry. Such telemetry goes to `replay.>` and forces
-    /// Observe.
+    /// True if the sender replays recorded telemetry. The gateway publishes it under `replay.>`,
+    /// and it forces Observe mode, in which no action runs.
     pub replay: bool,
 }
 
@@ -39,7 +39,7 @@ pub struct GatewayConfig {
     pub http_listen: SocketAddr,
     /// Tokens of senders.
     pub tokens: BTreeMap<String, TokenGrant>,
-    /// Files with tokens of senders. The current content of the files applies.
+    /// Files that contain senders' tokens. The gateway picks up changes while it runs.
     pub token_files: Vec<(Arc<TokenFile>, TokenGrant)>,
     /// Maximum size of a body in bytes, before and after decompression.
     pub body_max_bytes: usize,
@@ -141,7 +141,7 @@ pub async fn serve<I: TelemetryIngestor + 'static>(
     config: GatewayConfig,
     ingestor: Arc<I>,
 ) -> Result<GatewayHandle, GatewayError> {
-    let intake = Arc::new(Intake::new(&config, ingestor));
+    let intake = Arc::new(RequestIntake::new(&config, ingestor));
     let rejections = Arc::clone(&intake.rejections);
     let (stop, _) = watch::channel(false);
     let (grpc_listener, grpc_addr) = listen(config.grpc_listen).await?;
@@ -149,14 +149,14 @@ pub async fn serve<I: TelemetryIngestor + 'static>(
     let (grpc, http) = (grpc::router(Arc::clone(&intake)), http::router(intake));
     let servers = match &config.tls {
         None => vec![
-            start(grpc_listener, grpc, stop.subscribe()),
-            start(http_listener, http, stop.subscribe()),
+            spawn_server(grpc_listener, grpc, stop.subscribe()),
+            spawn_server(http_listener, http, stop.subscribe()),
         ],
         Some(certificate) => {
             let tls = |listener| TlsListener::new(listener, Arc::clone(certificate));
             vec![
-                start(tls(grpc_listener)?, grpc, stop.subscribe()),
-                start(tls(http_listener)?, http, stop.subscribe()),
+                spawn_server(tls(grpc_listener)?, grpc, stop.subscribe()),
+                spawn_server(tls(http_listener)?, http, stop.subscribe()),
             ]
         }
     };
@@ -176,7 +176,7 @@ async fn listen(address: SocketAddr) -> Result<(TcpListener, SocketAddr), Gatewa
     Ok((listener, bound))
 }
 
-fn start<L>(
+fn spawn_server<L>(
     listener: L,
     router: axum::Router,
     mut stop: watch::Receiver<bool>,

@@ -1,6 +1,6 @@
 //! OTLP over gRPC.
 
-use super::accept::{Export, Intake, Refusal};
+use super::accept::{ExportRequest, Refusal, RequestIntake};
 use super::body::{BodyEncoding, read_body};
 use super::gateway::TokenGrant;
 use super::rejections::Reason;
@@ -38,14 +38,16 @@ use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::{Code, Status};
 
 /// Timeout for a request after its body has arrived, including the time that the bus takes.
-const DEADLINE: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Size of the header of a gRPC message: one byte for the compression flag and four for the length.
 const FRAME_HEAD_BYTES: usize = 5;
 const GRPC_ENCODING: HeaderName = HeaderName::from_static("grpc-encoding");
 const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
 
-pub(super) fn router<I: TelemetryIngestor + 'static>(intake: Arc<Intake<I>>) -> axum::Router {
-    let service = Arc::new(Service(Arc::clone(&intake)));
+pub(super) fn router<I: TelemetryIngestor + 'static>(
+    intake: Arc<RequestIntake<I>>,
+) -> axum::Router {
+    let service = Arc::new(OtlpService(Arc::clone(&intake)));
     let max = intake.body_max_bytes;
     let metrics = MetricsServiceServer::from_arc(Arc::clone(&service))
         .send_compressed(Gzip)
@@ -60,14 +62,14 @@ pub(super) fn router<I: TelemetryIngestor + 'static>(intake: Arc<Intake<I>>) -> 
         .add_service(traces)
         .add_service(logs)
         .into_axum_router()
-        .layer(from_fn_with_state(intake, guard::<I>))
+        .layer(from_fn_with_state(intake, admit_and_decompress::<I>))
 }
 
-/// Checks the token before it reads the body, and forwards the message uncompressed. The gRPC codec
-/// does not support zstd. It also answers a message that is too large with a code after which
-/// exporters repeat the message indefinitely.
-async fn guard<I: TelemetryIngestor + 'static>(
-    State(intake): State<Arc<Intake<I>>>,
+/// Checks the token before reading the body, then passes the decompressed message on. This
+/// middleware decompresses because the gRPC codec lacks zstd, and because the codec rejects
+/// oversized messages with a status that makes exporters retry forever.
+async fn admit_and_decompress<I: TelemetryIngestor + 'static>(
+    State(intake): State<Arc<RequestIntake<I>>>,
     request: Request,
     next: Next,
 ) -> Response {
@@ -81,10 +83,10 @@ async fn guard<I: TelemetryIngestor + 'static>(
         Ok(admitted) => admitted,
         Err(refusal) => {
             intake.count(&refusal);
-            return status_of(&refusal).into_http();
+            return refusal_to_status(&refusal).into_http();
         }
     };
-    let Ok(mut response) = tokio::time::timeout(DEADLINE, next.run(request)).await else {
+    let Ok(mut response) = tokio::time::timeout(REQUEST_TIMEOUT, next.run(request)).await else {
         intake.rejections.count(Reason::TooSlow, 1);
         return Status::deadline_exceeded("the request took too long").into_http();
     };
@@ -137,10 +139,10 @@ async fn decompress_request(request: Request, bytes_max: usize) -> Result<Reques
     Ok(Request::from_parts(parts, Body::from(plain.freeze())))
 }
 
-struct Service<I>(Arc<Intake<I>>);
+struct OtlpService<I>(Arc<RequestIntake<I>>);
 
-impl<I: TelemetryIngestor> Service<I> {
-    async fn export<R: Export>(
+impl<I: TelemetryIngestor> OtlpService<I> {
+    async fn export<R: ExportRequest>(
         &self,
         request: tonic::Request<R>,
     ) -> Result<tonic::Response<R::Response>, Status> {
@@ -151,14 +153,14 @@ impl<I: TelemetryIngestor> Service<I> {
             Ok(rejected) => Ok(tonic::Response::new(R::response(&rejected))),
             Err(refusal) => {
                 self.0.count(&refusal);
-                Err(status_of(&refusal))
+                Err(refusal_to_status(&refusal))
             }
         }
     }
 }
 
 #[tonic::async_trait]
-impl<I: TelemetryIngestor + 'static> MetricsService for Service<I> {
+impl<I: TelemetryIngestor + 'static> MetricsService for OtlpService<I> {
     async fn export(
         &self,
         request: tonic::Request<ExportMetricsServiceRequest>,
@@ -168,7 +170,7 @@ impl<I: TelemetryIngestor + 'static> MetricsService for Service<I> {
 }
 
 #[tonic::async_trait]
-impl<I: TelemetryIngestor + 'static> TraceService for Service<I> {
+impl<I: TelemetryIngestor + 'static> TraceService for OtlpService<I> {
     async fn export(
         &self,
         request: tonic::Request<ExportTraceServiceRequest>,
@@ -178,7 +180,7 @@ impl<I: TelemetryIngestor + 'static> TraceService for Service<I> {
 }
 
 #[tonic::async_trait]
-impl<I: TelemetryIngestor + 'static> LogsService for Service<I> {
+impl<I: TelemetryIngestor + 'static> LogsService for OtlpService<I> {
     async fn export(
         &self,
         request: tonic::Request<ExportLogsServiceRequest>,
@@ -189,7 +191,7 @@ impl<I: TelemetryIngestor + 'static> LogsService for Service<I> {
 
 /// Converts a refusal to a gRPC status. According to OTLP, `UNAVAILABLE` is the only one of these
 /// codes after which exporters retry. They wait for the delay in `RetryInfo`.
-fn status_of(refusal: &Refusal) -> Status {
+fn refusal_to_status(refusal: &Refusal) -> Status {
     let code = match refusal.reason {
         Reason::Unauthenticated => Code::Unauthenticated,
         Reason::Full | Reason::Unavailable | Reason::TooSlow => Code::Unavailable,
@@ -202,13 +204,13 @@ fn status_of(refusal: &Refusal) -> Status {
     if refusal.reason == Reason::UnsupportedEncoding {
         metadata.insert(
             "grpc-accept-encoding",
-            MetadataValue::from_static(BodyEncoding::ACCEPTED),
+            MetadataValue::from_static(BodyEncoding::ACCEPTED_ENCODINGS),
         );
     }
     let Some(retry_after_ms) = refusal.retry_after_ms else {
         return Status::with_metadata(code, &refusal.message, metadata);
     };
-    let details = retry_details(code, &refusal.message, retry_after_ms);
+    let details = encode_retry_details(code, &refusal.message, retry_after_ms);
     if let Ok(seconds) = retry_after_ms.div_ceil(1_000).to_string().parse() {
         metadata.insert("retry-after", seconds);
     }
@@ -216,7 +218,7 @@ fn status_of(refusal: &Refusal) -> Status {
 }
 
 /// Encodes a `google.rpc.Status` that contains a `google.rpc.RetryInfo`.
-fn retry_details(code: Code, message: &str, retry_after_ms: u64) -> Vec<u8> {
+fn encode_retry_details(code: Code, message: &str, retry_after_ms: u64) -> Vec<u8> {
     let delay = RetryDelay {
         seconds: (retry_after_ms / 1_000) as i64,
         nanos: (retry_after_ms % 1_000) as i32 * 1_000_000,

@@ -1,7 +1,7 @@
 //! OTLP over HTTP, the webhooks, and the route of remote write.
 
-use super::accept::{Export, Intake, Refusal};
-use super::alertmanager::alerts;
+use super::accept::{ExportRequest, Refusal, RequestIntake};
+use super::alertmanager::parse_alerts;
 use super::body::{BodyEncoding, read_body};
 use super::falco::falco;
 use super::gateway::TokenGrant;
@@ -29,14 +29,20 @@ use std::sync::Arc;
 const PROTOBUF: &str = "application/x-protobuf";
 const JSON: &str = "application/json";
 
-pub(super) fn router<I: TelemetryIngestor + 'static>(intake: Arc<Intake<I>>) -> Router {
+pub(super) fn router<I: TelemetryIngestor + 'static>(intake: Arc<RequestIntake<I>>) -> Router {
     Router::new()
         .route(
             "/v1/metrics",
-            post(export::<ExportMetricsServiceRequest, I>),
+            post(handle_export::<ExportMetricsServiceRequest, I>),
         )
-        .route("/v1/traces", post(export::<ExportTraceServiceRequest, I>))
-        .route("/v1/logs", post(export::<ExportLogsServiceRequest, I>))
+        .route(
+            "/v1/traces",
+            post(handle_export::<ExportTraceServiceRequest, I>),
+        )
+        .route(
+            "/v1/logs",
+            post(handle_export::<ExportLogsServiceRequest, I>),
+        )
         .route("/falco", post(falco_webhook::<I>))
         .route("/alertmanager", post(alerts_webhook::<I>))
         // Grafana's webhook can use either method.
@@ -44,7 +50,7 @@ pub(super) fn router<I: TelemetryIngestor + 'static>(intake: Arc<Intake<I>>) -> 
             "/grafana",
             post(alerts_webhook::<I>).put(alerts_webhook::<I>),
         )
-        .route("/api/v1/write", post(remote_write::write::<I>))
+        .route("/api/v1/write", post(remote_write::handle_write::<I>))
         .route("/healthz", get(async || "ok\n"))
         .with_state(intake)
 }
@@ -66,14 +72,18 @@ impl Encoding {
             .map(|(_, encoding)| encoding)
     }
 
-    fn decode<M: Export>(self, body: &[u8]) -> Result<M, String> {
+    fn decode<M: ExportRequest>(self, body: &[u8]) -> Result<M, String> {
         match self {
             Self::Protobuf => M::decode(body).map_err(|error| error.to_string()),
             Self::Json => json::decode(json::body_text(body)?.as_bytes()),
         }
     }
 
-    fn answer<M: Message + serde::Serialize>(self, status: StatusCode, message: &M) -> Response {
+    fn encode_response<M: Message + serde::Serialize>(
+        self,
+        status: StatusCode,
+        message: &M,
+    ) -> Response {
         let (content_type, body) = match self {
             Self::Protobuf => (PROTOBUF, message.encode_to_vec()),
             // Serialization cannot fail, because the message is plain data with text keys.
@@ -88,8 +98,8 @@ impl Encoding {
     }
 }
 
-async fn export<R: Export, I: TelemetryIngestor + 'static>(
-    State(intake): State<Arc<Intake<I>>>,
+async fn handle_export<R: ExportRequest, I: TelemetryIngestor + 'static>(
+    State(intake): State<Arc<RequestIntake<I>>>,
     request: Request,
 ) -> Response {
     let encoding = Encoding::of(request.headers());
@@ -101,7 +111,7 @@ async fn export<R: Export, I: TelemetryIngestor + 'static>(
                 format!("send {PROTOBUF} or {JSON}"),
             )
         })?;
-        let body = body(request, intake.body_max_bytes).await?;
+        let body = read_decompressed_body(request, intake.body_max_bytes).await?;
         let decoded: R = encoding
             .decode(&body)
             .map_err(|why| Refusal::new(Reason::Malformed, why))?;
@@ -110,36 +120,36 @@ async fn export<R: Export, I: TelemetryIngestor + 'static>(
     match exported.await {
         Ok(rejected) => encoding
             .unwrap_or(Encoding::Protobuf)
-            .answer(StatusCode::OK, &R::response(&rejected)),
-        Err(refusal) => refuse(&intake, &refusal, encoding.unwrap_or(Encoding::Protobuf)),
+            .encode_response(StatusCode::OK, &R::response(&rejected)),
+        Err(refusal) => refusal_response(&intake, &refusal, encoding.unwrap_or(Encoding::Protobuf)),
     }
 }
 
 async fn falco_webhook<I: TelemetryIngestor + 'static>(
-    State(intake): State<Arc<Intake<I>>>,
+    State(intake): State<Arc<RequestIntake<I>>>,
     request: Request,
 ) -> Response {
-    webhook(&intake, request, falco).await
+    handle_webhook(&intake, request, falco).await
 }
 
 async fn alerts_webhook<I: TelemetryIngestor + 'static>(
-    State(intake): State<Arc<Intake<I>>>,
+    State(intake): State<Arc<RequestIntake<I>>>,
     request: Request,
 ) -> Response {
-    webhook(&intake, request, alerts).await
+    handle_webhook(&intake, request, parse_alerts).await
 }
 
-type Reader = fn(&[u8], &ClusterName, Timestamp) -> Result<Vec<SignalBatch>, String>;
+type WebhookParser = fn(&[u8], &ClusterName, Timestamp) -> Result<Vec<SignalBatch>, String>;
 
 /// Accepts any content type, because Falco sends JSON with the type `text/plain` or without a type.
-async fn webhook<I: TelemetryIngestor + 'static>(
-    intake: &Intake<I>,
+async fn handle_webhook<I: TelemetryIngestor + 'static>(
+    intake: &RequestIntake<I>,
     request: Request,
-    read: Reader,
+    read: WebhookParser,
 ) -> Response {
     let taken = async {
         let (grant, _slot): (TokenGrant, _) = intake.admit(request.headers())?;
-        let body = body(request, intake.body_max_bytes).await?;
+        let body = read_decompressed_body(request, intake.body_max_bytes).await?;
         let batches = read(&body, &grant.cluster, intake.now())
             .map_err(|why| Refusal::new(Reason::Malformed, why))?;
         intake.publish(&grant, batches).await
@@ -147,7 +157,7 @@ async fn webhook<I: TelemetryIngestor + 'static>(
     match taken.await {
         Ok(()) => StatusCode::OK.into_response(),
         Err(refusal) => {
-            let mut response = refuse(intake, &refusal, Encoding::Json);
+            let mut response = refusal_response(intake, &refusal, Encoding::Json);
             // Alertmanager retries immediately after a server error, but not after a 429.
             if response.status() == StatusCode::TOO_MANY_REQUESTS {
                 *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
@@ -158,13 +168,13 @@ async fn webhook<I: TelemetryIngestor + 'static>(
 }
 
 /// Reads and decompresses the body, up to `bytes_max` bytes.
-async fn body(request: Request, bytes_max: usize) -> Result<Bytes, Refusal> {
+async fn read_decompressed_body(request: Request, bytes_max: usize) -> Result<Bytes, Refusal> {
     let body_encoding = BodyEncoding::of(request.headers(), &CONTENT_ENCODING)?;
     body_encoding.decompress(read_body(request.into_body(), bytes_max).await?, bytes_max)
 }
 
 /// Returns the status codes for a refusal, in HTTP and in gRPC.
-pub(super) const fn status_of(reason: Reason) -> (StatusCode, tonic::Code) {
+pub(super) const fn status_codes_for(reason: Reason) -> (StatusCode, tonic::Code) {
     match reason {
         Reason::Unauthenticated => (StatusCode::UNAUTHORIZED, tonic::Code::Unauthenticated),
         Reason::Malformed | Reason::Invalid => {
@@ -187,17 +197,21 @@ pub(super) const fn status_of(reason: Reason) -> (StatusCode, tonic::Code) {
     }
 }
 
-fn refuse<I: TelemetryIngestor>(
-    intake: &Intake<I>,
+fn refusal_response<I: TelemetryIngestor>(
+    intake: &RequestIntake<I>,
     refusal: &Refusal,
     encoding: Encoding,
 ) -> Response {
     intake.count(refusal);
-    let (status, code) = status_of(refusal.reason);
+    let (status, code) = status_codes_for(refusal.reason);
     let body = RpcStatus {
         code: code as i32,
         message: refusal.message.clone(),
         details: Vec::new(),
     };
-    (refusal.retry_after(), encoding.answer(status, &body)).into_response()
+    (
+        refusal.retry_after(),
+        encoding.encode_response(status, &body),
+    )
+        .into_response()
 }

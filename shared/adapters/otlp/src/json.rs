@@ -1,6 +1,6 @@
 //! Parses OTLP/JSON, in which senders may omit empty fields and add unknown ones.
 
-use super::accept::Export;
+use super::accept::ExportRequest;
 use super::batches::Rejected;
 use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
 use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
@@ -23,18 +23,18 @@ pub(super) fn body_text(body: &[u8]) -> Result<Cow<'_, str>, String> {
 pub(super) fn decode<M: DeserializeOwned>(body: &[u8]) -> Result<M, String> {
     serde_json::from_slice(body).or_else(|_| {
         let mut value: Value = serde_json::from_slice(body).map_err(|error| error.to_string())?;
-        complete(&mut value);
+        add_omitted_fields(&mut value);
         serde_json::from_value(value).map_err(|error| error.to_string())
     })
 }
 
 /// Adds the empty fields that the sender omitted.
-fn complete(value: &mut Value) {
+fn add_omitted_fields(value: &mut Value) {
     match value {
-        Value::Array(items) => items.iter_mut().for_each(complete),
+        Value::Array(items) => items.iter_mut().for_each(add_omitted_fields),
         Value::Object(fields) => {
             for list in ["arrayValue", "kvlistValue"] {
-                fill(fields.get_mut(list), &[("values", json!([]))]);
+                insert_defaults(fields.get_mut(list), &[("values", json!([]))]);
             }
             if let Some(Value::Array(entities)) = fields.get_mut("entityRefs") {
                 let empty = [
@@ -45,15 +45,15 @@ fn complete(value: &mut Value) {
                 ];
                 entities
                     .iter_mut()
-                    .for_each(|entity| fill(Some(entity), &empty));
+                    .for_each(|entity| insert_defaults(Some(entity), &empty));
             }
-            fields.values_mut().for_each(complete);
+            fields.values_mut().for_each(add_omitted_fields);
         }
         _ => {}
     }
 }
 
-fn fill(value: Option<&mut Value>, fields: &[(&str, Value)]) {
+fn insert_defaults(value: Option<&mut Value>, fields: &[(&str, Value)]) {
     if let Some(Value::Object(object)) = value {
         for (name, empty) in fields {
             object.entry(*name).or_insert_with(|| empty.clone());
@@ -73,18 +73,18 @@ pub fn normalise_json(
     let fields: Map<String, Value> =
         serde_json::from_slice(body).map_err(|error| error.to_string())?;
     let read = if fields.contains_key("resourceMetrics") {
-        normalise::<ExportMetricsServiceRequest>
+        decode_and_normalise::<ExportMetricsServiceRequest>
     } else if fields.contains_key("resourceSpans") {
-        normalise::<ExportTraceServiceRequest>
+        decode_and_normalise::<ExportTraceServiceRequest>
     } else if fields.contains_key("resourceLogs") {
-        normalise::<ExportLogsServiceRequest>
+        decode_and_normalise::<ExportLogsServiceRequest>
     } else {
         return Err("no resourceMetrics, resourceSpans or resourceLogs".to_owned());
     };
     read(body, cluster, received_at)
 }
 
-fn normalise<R: Export>(
+fn decode_and_normalise<R: ExportRequest>(
     body: &[u8],
     cluster: &ClusterName,
     received_at: Timestamp,
@@ -97,7 +97,7 @@ mod tests {
     use super::*;
     use picket_core::signal::Signal;
 
-    fn only(body: &str) -> Signal {
+    fn parse_single_signal(body: &str) -> Signal {
         let (batches, rejected) =
             normalise_json(body.as_bytes(), &"east".into(), Timestamp(0)).unwrap();
         assert_eq!(
@@ -115,7 +115,7 @@ mod tests {
             let body = format!(
                 r#"{{"resourceSpans":[{{"scopeSpans":[{{"spans":[{{{span},"attributes":{attributes}}}]}}]}}]}}"#
             );
-            let Signal::Span(span) = only(&body) else {
+            let Signal::Span(span) = parse_single_signal(&body) else {
                 panic!("a span")
             };
             assert_eq!(span.attributes["products"], text);
@@ -125,7 +125,7 @@ mod tests {
         let body = format!(
             r#"{{"resourceMetrics":[{{"resource":{entities},"scopeMetrics":[{{"metrics":[{metric}]}}]}}]}}"#
         );
-        assert_eq!(only(&body).resource().service.name, "cart");
+        assert_eq!(parse_single_signal(&body).resource().service.name, "cart");
     }
 
     #[test]

@@ -1,10 +1,10 @@
 //! Converts log records to signals.
 
-use super::attributes::{attributes, insert_text, sanitize, text_of};
+use super::attributes::{convert_attributes, insert_text, sanitize, value_as_text};
 use super::batches::{Batches, Rejected};
-use super::falco::event_of_log;
-use super::points::timestamp;
-use super::resource::resource;
+use super::falco::event_from_log_record;
+use super::points::timestamp_from_nanos;
+use super::resource::convert_resource;
 use super::{events, names};
 use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
 use opentelemetry_proto::tonic::logs::v1::LogRecord as OtlpLog;
@@ -24,10 +24,10 @@ pub fn normalise_logs(
 ) -> (Vec<SignalBatch>, Rejected) {
     let mut batches = Batches::new(cluster);
     for sent in &request.resource_logs {
-        let resource = resource(sent.resource.as_ref(), cluster);
+        let resource = convert_resource(sent.resource.as_ref(), cluster);
         for log in sent.scope_logs.iter().flat_map(|scope| &scope.log_records) {
-            match normalise(log, &resource, received_at) {
-                Ok(normalised) => match event_of_log(log, cluster, normalised.at) {
+            match normalise_log_record(log, &resource, received_at) {
+                Ok(normalised) => match event_from_log_record(log, cluster, normalised.at) {
                     Some(event) => batches.push(SignalKind::Events, Signal::Event(event)),
                     None => batches.push(SignalKind::Logs, Signal::Log(normalised)),
                 },
@@ -38,7 +38,7 @@ pub fn normalise_logs(
     batches.finish()
 }
 
-fn normalise(
+fn normalise_log_record(
     sent: &OtlpLog,
     resource: &Resource,
     received_at: Timestamp,
@@ -47,8 +47,8 @@ fn normalise(
         .ok()
         .filter(|severity| *severity <= 24)
         .ok_or("bad_severity")?;
-    let mut attributes = attributes(&sent.attributes);
-    names::rename(&mut attributes);
+    let mut attributes = convert_attributes(&sent.attributes);
+    names::rename_attributes(&mut attributes);
     for (name, id, bytes) in [
         ("trace_id", &sent.trace_id, 16),
         ("span_id", &sent.span_id, 8),
@@ -64,15 +64,15 @@ fn normalise(
             &sanitize(&sent.event_name, 255),
         );
     }
-    let observed = timestamp(sent.observed_time_unix_nano, received_at);
-    let at = timestamp(sent.time_unix_nano, observed);
+    let observed = timestamp_from_nanos(sent.observed_time_unix_nano, received_at);
+    let at = timestamp_from_nanos(sent.time_unix_nano, observed);
     let resource = resource.clone();
-    let Some(event) = events::extract(sent.body.as_ref(), &mut attributes) else {
+    let Some(event) = events::extract_kubernetes_event(sent.body.as_ref(), &mut attributes) else {
         return Ok(LogRecord {
             resource,
             at,
             severity,
-            body: text_of(sent.body.as_ref(), BODY_BYTES_MAX),
+            body: value_as_text(sent.body.as_ref(), BODY_BYTES_MAX),
             attributes,
         });
     };

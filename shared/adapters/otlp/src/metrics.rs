@@ -1,10 +1,13 @@
 //! Converts metrics to signals.
 
-use super::attributes::{attributes, insert_text, sanitize};
+use super::attributes::{convert_attributes, insert_text, sanitize};
 use super::batches::{Batches, Rejected};
 use super::names;
-use super::points::{exponential, histogram, number, sum, temporality, timestamp};
-use super::resource::{resource, service};
+use super::points::{
+    convert_exponential_histogram, convert_histogram, convert_sum, convert_temporality,
+    number_value, timestamp_from_nanos,
+};
+use super::resource::{convert_resource, service_id};
 use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
 use opentelemetry_proto::tonic::common::v1::KeyValue;
 use opentelemetry_proto::tonic::metrics::v1::metric::Data;
@@ -21,7 +24,7 @@ use std::collections::BTreeMap;
 const NAME_BYTES_MAX: usize = 255;
 const UNIT_BYTES_MAX: usize = 63;
 /// Workload kinds whose service id includes the kind.
-const WORKLOADS: [&str; 5] = ["StatefulSet", "DaemonSet", "CronJob", "Job", "Pod"];
+const KINDS_IN_SERVICE_ID: [&str; 5] = ["StatefulSet", "DaemonSet", "CronJob", "Job", "Pod"];
 
 /// Converts all kinds of metrics. Exponential histograms get explicit bounds, summaries become one
 /// gauge per quantile, and flow counters become flow signals. Counter resets pass through
@@ -34,19 +37,19 @@ pub fn normalise_metrics(
 ) -> (Vec<SignalBatch>, Rejected) {
     let mut batches = Batches::new(cluster);
     for sent in &request.resource_metrics {
-        if crate::export::is_own(sent.resource.as_ref()) {
+        if crate::export::is_own_telemetry(sent.resource.as_ref()) {
             continue;
         }
-        let mut resource = resource(sent.resource.as_ref(), cluster);
+        let mut resource = convert_resource(sent.resource.as_ref(), cluster);
         copy_status_reasons(sent, &mut resource);
         for metric in sent.scope_metrics.iter().flat_map(|scope| &scope.metrics) {
-            Normaliser {
+            MetricNormaliser {
                 resource: &resource,
                 metric,
                 received_at,
                 batches: &mut batches,
             }
-            .metric();
+            .convert_metric();
         }
     }
     batches.finish()
@@ -59,13 +62,15 @@ fn copy_status_reasons(sent: &ResourceMetrics, resource: &mut Resource) {
         .scope_metrics
         .iter()
         .flat_map(|scope| &scope.metrics)
-        .filter(|metric| metric.name == names::STATUS_REASON)
+        .filter(|metric| metric.name == names::STATUS_REASON_METRIC)
     {
         for point in number_points(metric)
             .iter()
-            .filter(|point| number(point).is_ok_and(|value| value > 0.0))
+            .filter(|point| number_value(point).is_ok_and(|value| value > 0.0))
         {
-            if let Some(reason) = attributes(&point.attributes).get(names::STATUS_REASON) {
+            if let Some(reason) =
+                convert_attributes(&point.attributes).get(names::STATUS_REASON_METRIC)
+            {
                 insert_text(
                     &mut resource.attributes,
                     names::reason_attribute(reason),
@@ -86,46 +91,46 @@ fn number_points(metric: &Metric) -> &[NumberDataPoint] {
 
 /// The flag "no recorded value" marks the end of a series. Such points are skipped and do not count
 /// as rejected.
-fn is_marker(flags: u32) -> bool {
+fn is_staleness_marker(flags: u32) -> bool {
     flags & (DataPointFlags::NoRecordedValueMask as u32) != 0
 }
 
-struct Normaliser<'a> {
+struct MetricNormaliser<'a> {
     resource: &'a Resource,
     metric: &'a Metric,
     received_at: Timestamp,
     batches: &'a mut Batches,
 }
 
-impl Normaliser<'_> {
-    fn metric(&mut self) {
+impl MetricNormaliser<'_> {
+    fn convert_metric(&mut self) {
         let metric = self.metric;
         let named = !metric.name.is_empty() && metric.name.len() <= NAME_BYTES_MAX;
         match &metric.data {
             None => self.batches.rejected.add("no_data"),
             Some(_) if !named => {
-                (0..points_of(metric)).for_each(|_| self.batches.rejected.add("bad_name"))
+                (0..count_points(metric)).for_each(|_| self.batches.rejected.add("bad_name"))
             }
-            Some(Data::Gauge(_) | Data::Sum(_)) if metric.name == names::STATUS_REASON => {
-                self.reasons()
+            Some(Data::Gauge(_) | Data::Sum(_)) if metric.name == names::STATUS_REASON_METRIC => {
+                self.convert_status_reasons()
             }
             Some(Data::Gauge(_) | Data::Sum(_)) if metric.name == "k8s.pod.status.phase" => {
-                self.phases()
+                self.convert_pod_phases()
             }
-            Some(Data::Sum(flows)) if names::is_flow(&metric.name) => flows
+            Some(Data::Sum(flows)) if names::is_flow_metric(&metric.name) => flows
                 .data_points
                 .iter()
-                .for_each(|point| self.flow(point, flows.aggregation_temporality)),
+                .for_each(|point| self.convert_flow(point, flows.aggregation_temporality)),
             Some(Data::Gauge(gauge)) => {
                 for point in gauge
                     .data_points
                     .iter()
-                    .filter(|point| !is_marker(point.flags))
+                    .filter(|point| !is_staleness_marker(point.flags))
                 {
-                    self.point(
+                    self.convert_point(
                         &point.attributes,
                         point.time_unix_nano,
-                        number(point).map(|value| MetricValue::Gauge { value }),
+                        number_value(point).map(|value| MetricValue::Gauge { value }),
                     );
                 }
             }
@@ -133,50 +138,60 @@ impl Normaliser<'_> {
                 for point in data
                     .data_points
                     .iter()
-                    .filter(|point| !is_marker(point.flags))
+                    .filter(|point| !is_staleness_marker(point.flags))
                 {
-                    let value = sum(
+                    let value = convert_sum(
                         point,
                         data.aggregation_temporality,
                         data.is_monotonic,
                         self.received_at,
                     );
-                    self.point(&point.attributes, point.time_unix_nano, value);
+                    self.convert_point(&point.attributes, point.time_unix_nano, value);
                 }
             }
             Some(Data::Histogram(data)) => {
                 for point in data
                     .data_points
                     .iter()
-                    .filter(|point| !is_marker(point.flags))
+                    .filter(|point| !is_staleness_marker(point.flags))
                 {
-                    let value = histogram(point, data.aggregation_temporality, self.received_at);
-                    self.point(&point.attributes, point.time_unix_nano, value);
+                    let value =
+                        convert_histogram(point, data.aggregation_temporality, self.received_at);
+                    self.convert_point(&point.attributes, point.time_unix_nano, value);
                 }
             }
             Some(Data::ExponentialHistogram(data)) => {
                 for point in data
                     .data_points
                     .iter()
-                    .filter(|point| !is_marker(point.flags))
+                    .filter(|point| !is_staleness_marker(point.flags))
                 {
-                    let value = exponential(point, data.aggregation_temporality, self.received_at);
-                    self.point(&point.attributes, point.time_unix_nano, value);
+                    let value = convert_exponential_histogram(
+                        point,
+                        data.aggregation_temporality,
+                        self.received_at,
+                    );
+                    self.convert_point(&point.attributes, point.time_unix_nano, value);
                 }
             }
             Some(Data::Summary(summary)) => summary
                 .data_points
                 .iter()
-                .filter(|point| !is_marker(point.flags))
-                .for_each(|point| self.summary(point)),
+                .filter(|point| !is_staleness_marker(point.flags))
+                .for_each(|point| self.convert_summary(point)),
         }
     }
 
-    fn point(&mut self, sent: &[KeyValue], nanos: u64, value: Result<MetricValue, &'static str>) {
+    fn convert_point(
+        &mut self,
+        sent: &[KeyValue],
+        nanos: u64,
+        value: Result<MetricValue, &'static str>,
+    ) {
         match value {
             Ok(value) => self.push(
-                names::metric(&self.metric.name),
-                attributes(sent),
+                names::collector_metric_name(&self.metric.name),
+                convert_attributes(sent),
                 nanos,
                 value,
             ),
@@ -191,13 +206,13 @@ impl Normaliser<'_> {
         nanos: u64,
         value: MetricValue,
     ) {
-        names::rename(&mut attributes);
+        names::rename_attributes(&mut attributes);
         let point = MetricPoint {
             resource: self.resource.clone(),
             name: sanitize(name, NAME_BYTES_MAX),
             unit: sanitize(&self.metric.unit, UNIT_BYTES_MAX),
             attributes,
-            at: timestamp(nanos, self.received_at),
+            at: timestamp_from_nanos(nanos, self.received_at),
             value,
         };
         self.batches
@@ -206,12 +221,12 @@ impl Normaliser<'_> {
 
     /// Converts a waiting reason to a readiness of 0. Other reasons keep their metric name. The
     /// resource carries all reasons.
-    fn reasons(&mut self) {
+    fn convert_status_reasons(&mut self) {
         for point in number_points(self.metric)
             .iter()
-            .filter(|point| !is_marker(point.flags))
+            .filter(|point| !is_staleness_marker(point.flags))
         {
-            let value = match number(point) {
+            let value = match number_value(point) {
                 Ok(value) if value > 0.0 => value,
                 Ok(_) => continue,
                 Err(reason) => {
@@ -219,14 +234,14 @@ impl Normaliser<'_> {
                     continue;
                 }
             };
-            let attributes = attributes(&point.attributes);
+            let attributes = convert_attributes(&point.attributes);
             let waits = attributes
-                .get(names::STATUS_REASON)
+                .get(names::STATUS_REASON_METRIC)
                 .is_some_and(|reason| names::reason_attribute(reason) == names::WAITING_REASON);
             let (name, value) = if waits {
                 ("k8s.container.ready", 0.0)
             } else {
-                (names::STATUS_REASON, value)
+                (names::STATUS_REASON_METRIC, value)
             };
             let attributes = if waits { BTreeMap::new() } else { attributes };
             self.push(
@@ -240,16 +255,19 @@ impl Normaliser<'_> {
 
     /// Converts one point per phase, with the value 1 for the current phase, to the collector's
     /// single phase number.
-    fn phases(&mut self) {
+    fn convert_pod_phases(&mut self) {
         for point in number_points(self.metric)
             .iter()
-            .filter(|point| !is_marker(point.flags))
+            .filter(|point| !is_staleness_marker(point.flags))
         {
-            let mut attributes = attributes(&point.attributes);
-            match (number(point), attributes.remove("k8s.pod.status.phase")) {
+            let mut attributes = convert_attributes(&point.attributes);
+            match (
+                number_value(point),
+                attributes.remove("k8s.pod.status.phase"),
+            ) {
                 (Ok(value), Some(phase)) if value > 0.0 => {
                     let value = MetricValue::Gauge {
-                        value: names::pod_phase(&phase),
+                        value: names::pod_phase_number(&phase),
                     };
                     self.push("k8s.pod.phase", attributes, point.time_unix_nano, value);
                 }
@@ -262,11 +280,11 @@ impl Normaliser<'_> {
 
     /// Cumulative totals pass through unchanged, because computing the increase requires the
     /// previous point.
-    fn flow(&mut self, point: &NumberDataPoint, sent_temporality: i32) {
-        if is_marker(point.flags) {
+    fn convert_flow(&mut self, point: &NumberDataPoint, sent_temporality: i32) {
+        if is_staleness_marker(point.flags) {
             return;
         }
-        let mut attributes = attributes(&point.attributes);
+        let mut attributes = convert_attributes(&point.attributes);
         let mut take = |name: &str| attributes.remove(name).unwrap_or_default();
         let source = [
             take("k8s.src.namespace"),
@@ -278,28 +296,32 @@ impl Normaliser<'_> {
             take("k8s.dst.owner.type"),
             take("k8s.dst.owner.name"),
         ];
-        let at = timestamp(point.time_unix_nano, self.received_at);
-        let (bytes, total_since) = match (number(point), temporality(sent_temporality)) {
-            (Err(reason), _) | (_, Err(reason)) => return self.batches.rejected.add(reason),
-            (Ok(bytes), _) if bytes < 0.0 => return self.batches.rejected.add("negative_counter"),
-            (Ok(bytes), Ok(Temporality::Cumulative)) => {
-                (bytes, Some(timestamp(point.start_time_unix_nano, at)))
-            }
-            (Ok(bytes), Ok(Temporality::Delta)) => (bytes, None),
-        };
+        let at = timestamp_from_nanos(point.time_unix_nano, self.received_at);
+        let (bytes, total_since) =
+            match (number_value(point), convert_temporality(sent_temporality)) {
+                (Err(reason), _) | (_, Err(reason)) => return self.batches.rejected.add(reason),
+                (Ok(bytes), _) if bytes < 0.0 => {
+                    return self.batches.rejected.add("negative_counter");
+                }
+                (Ok(bytes), Ok(Temporality::Cumulative)) => (
+                    bytes,
+                    Some(timestamp_from_nanos(point.start_time_unix_nano, at)),
+                ),
+                (Ok(bytes), Ok(Temporality::Delta)) => (bytes, None),
+            };
         if source[2].is_empty() || peer[2].is_empty() {
             return self.batches.rejected.add("flow_without_sides");
         }
         let cluster = self.resource.service.cluster.clone();
         let sender = Resource {
-            service: owner(&cluster, &source),
+            service: flow_endpoint_id(&cluster, &source),
             pod: None,
             attributes: attributes.into(),
             ..self.resource.clone()
         };
         let flow = NetworkFlow {
             resource: sender,
-            peer: owner(&cluster, &peer),
+            peer: flow_endpoint_id(&cluster, &peer),
             at,
             bytes,
             total_since,
@@ -307,17 +329,17 @@ impl Normaliser<'_> {
         self.batches.push(SignalKind::Flows, Signal::Flow(flow));
     }
 
-    fn summary(&mut self, point: &SummaryDataPoint) {
+    fn convert_summary(&mut self, point: &SummaryDataPoint) {
         for quantile in &point.quantile_values {
             // A summary without observations reports NaN.
             if !quantile.value.is_finite() || !quantile.quantile.is_finite() {
                 self.batches.rejected.add("not_finite");
                 continue;
             }
-            let mut attributes = attributes(&point.attributes);
+            let mut attributes = convert_attributes(&point.attributes);
             insert_text(&mut attributes, "quantile", &quantile.quantile.to_string());
             self.push(
-                names::metric(&self.metric.name),
+                names::collector_metric_name(&self.metric.name),
                 attributes,
                 point.time_unix_nano,
                 MetricValue::Gauge {
@@ -330,16 +352,16 @@ impl Normaliser<'_> {
 
 /// Returns the workload on one side of a flow. Other objects, such as a Service, get an id without
 /// the kind.
-fn owner(cluster: &ClusterName, [namespace, kind, name]: &[String; 3]) -> ServiceId {
-    let bare = service(cluster, namespace, name);
-    if WORKLOADS.contains(&kind.as_str()) {
+fn flow_endpoint_id(cluster: &ClusterName, [namespace, kind, name]: &[String; 3]) -> ServiceId {
+    let bare = service_id(cluster, namespace, name);
+    if KINDS_IN_SERVICE_ID.contains(&kind.as_str()) {
         ServiceId::of_workload(cluster.clone(), &bare.namespace, kind, name)
     } else {
         bare
     }
 }
 
-fn points_of(metric: &Metric) -> usize {
+fn count_points(metric: &Metric) -> usize {
     match &metric.data {
         None => 0,
         Some(Data::Gauge(data)) => data.data_points.len(),

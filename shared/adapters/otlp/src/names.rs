@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-/// (semantic convention, collector).
-const METRICS: [(&str, &str); 9] = [
+/// Metric names as pairs of the semantic conventions' name and the collector's name.
+const METRIC_RENAMES: [(&str, &str); 9] = [
     ("k8s.container.restart.count", "k8s.container.restarts"),
     ("k8s.pod.status.phase", "k8s.pod.phase"),
     ("k8s.pod.volume.available", "k8s.volume.available"),
@@ -18,23 +18,23 @@ const METRICS: [(&str, &str); 9] = [
     ),
 ];
 
-const ATTRIBUTES: [(&str, &str); 1] = [("service.peer.name", "peer.service")];
+const ATTRIBUTE_RENAMES: [(&str, &str); 1] = [("service.peer.name", "peer.service")];
 
 /// The metric for network flows, with each sender's prefix.
-const FLOWS: [&str; 3] = [
+const FLOW_METRICS: [&str; 3] = [
     "obi.network.flow.bytes",
     "otel_ebpf.network.flow.bytes",
     "beyla.network.flow.bytes",
 ];
 
 /// In the semantic conventions, this metric has one point per reason.
-pub(super) const STATUS_REASON: &str = "k8s.container.status.reason";
+pub(super) const STATUS_REASON_METRIC: &str = "k8s.container.status.reason";
 /// The resource attribute in which collectors report why a container last terminated.
 pub(super) const LAST_TERMINATED_REASON: &str = "k8s.container.status.last_terminated_reason";
 /// The resource attribute that reports why a container is waiting.
 pub(super) const WAITING_REASON: &str = "k8s.container.status.waiting_reason";
 
-const TERMINATED: [&str; 7] = [
+const TERMINATION_REASONS: [&str; 7] = [
     "OOMKilled",
     "Error",
     "Completed",
@@ -45,21 +45,21 @@ const TERMINATED: [&str; 7] = [
 ];
 
 /// The collector's name of a metric.
-pub(super) fn metric(name: &str) -> &str {
-    METRICS
+pub(super) fn collector_metric_name(name: &str) -> &str {
+    METRIC_RENAMES
         .iter()
         .find(|(convention, _)| *convention == name)
         .map_or(name, |(_, collector)| collector)
 }
 
 /// True when a metric counts the bytes of flows.
-pub(super) fn is_flow(name: &str) -> bool {
-    FLOWS.contains(&name)
+pub(super) fn is_flow_metric(name: &str) -> bool {
+    FLOW_METRICS.contains(&name)
 }
 
 /// Renames attributes to the collector's names, without overwriting existing ones.
-pub(super) fn rename(attributes: &mut BTreeMap<String, String>) {
-    for (convention, collector) in ATTRIBUTES {
+pub(super) fn rename_attributes(attributes: &mut BTreeMap<String, String>) {
+    for (convention, collector) in ATTRIBUTE_RENAMES {
         if let Some(value) = attributes.remove(convention) {
             attributes.entry(collector.to_owned()).or_insert(value);
         }
@@ -68,15 +68,15 @@ pub(super) fn rename(attributes: &mut BTreeMap<String, String>) {
 
 /// Returns the resource attribute for a container's status reason.
 pub(super) fn reason_attribute(reason: &str) -> &'static str {
-    if TERMINATED.contains(&reason) {
+    if TERMINATION_REASONS.contains(&reason) {
         LAST_TERMINATED_REASON
     } else {
         WAITING_REASON
     }
 }
 
-/// The collector's number of a pod's phase.
-pub(super) fn pod_phase(phase: &str) -> f64 {
+/// Returns the number that the collector uses for a pod phase.
+pub(super) fn pod_phase_number(phase: &str) -> f64 {
     match phase {
         "Pending" => 1.0,
         "Running" => 2.0,

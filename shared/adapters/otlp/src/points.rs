@@ -1,6 +1,6 @@
 //! Validates and converts the values of data points.
 
-use super::exponential::{explicit, total};
+use super::exponential::{checked_total, to_explicit_buckets};
 use opentelemetry_proto::tonic::metrics::v1::number_data_point::Value;
 use opentelemetry_proto::tonic::metrics::v1::{
     AggregationTemporality, ExponentialHistogramDataPoint, HistogramDataPoint, NumberDataPoint,
@@ -13,7 +13,7 @@ const BUCKETS_MAX: usize = 256;
 const NANOS_PER_MS: u64 = 1_000_000;
 
 /// Converts nanoseconds to a timestamp. Returns `otherwise` if the time is unset.
-pub(super) fn timestamp(nanos: u64, otherwise: Timestamp) -> Timestamp {
+pub(super) fn timestamp_from_nanos(nanos: u64, otherwise: Timestamp) -> Timestamp {
     if nanos == 0 {
         otherwise
     } else {
@@ -21,7 +21,7 @@ pub(super) fn timestamp(nanos: u64, otherwise: Timestamp) -> Timestamp {
     }
 }
 
-pub(super) fn number(point: &NumberDataPoint) -> Result<f64, &'static str> {
+pub(super) fn number_value(point: &NumberDataPoint) -> Result<f64, &'static str> {
     let value = match point.value {
         Some(Value::AsDouble(value)) => value,
         Some(Value::AsInt(value)) => value as f64,
@@ -34,7 +34,7 @@ pub(super) fn number(point: &NumberDataPoint) -> Result<f64, &'static str> {
     }
 }
 
-pub(super) fn temporality(sent: i32) -> Result<Temporality, &'static str> {
+pub(super) fn convert_temporality(sent: i32) -> Result<Temporality, &'static str> {
     match AggregationTemporality::try_from(sent) {
         Ok(AggregationTemporality::Delta) => Ok(Temporality::Delta),
         Ok(AggregationTemporality::Cumulative) => Ok(Temporality::Cumulative),
@@ -44,22 +44,22 @@ pub(super) fn temporality(sent: i32) -> Result<Temporality, &'static str> {
 
 /// Converts a sum. A cumulative sum that is not monotonic represents a current value, so it becomes
 /// a gauge.
-pub(super) fn sum(
+pub(super) fn convert_sum(
     point: &NumberDataPoint,
     sent_temporality: i32,
     monotonic: bool,
     received_at: Timestamp,
 ) -> Result<MetricValue, &'static str> {
-    let (value, temporality) = (number(point)?, temporality(sent_temporality)?);
+    let (value, temporality) = (number_value(point)?, convert_temporality(sent_temporality)?);
     if !monotonic && temporality == Temporality::Cumulative {
         return Ok(MetricValue::Gauge { value });
     }
     if monotonic && value < 0.0 {
         return Err("negative_counter");
     }
-    let start = timestamp(
+    let start = timestamp_from_nanos(
         point.start_time_unix_nano,
-        timestamp(point.time_unix_nano, received_at),
+        timestamp_from_nanos(point.time_unix_nano, received_at),
     );
     Ok(MetricValue::Sum {
         value,
@@ -69,12 +69,12 @@ pub(super) fn sum(
     })
 }
 
-pub(super) fn histogram(
+pub(super) fn convert_histogram(
     point: &HistogramDataPoint,
     sent_temporality: i32,
     received_at: Timestamp,
 ) -> Result<MetricValue, &'static str> {
-    let temporality = temporality(sent_temporality)?;
+    let temporality = convert_temporality(sent_temporality)?;
     let bounds = &point.explicit_bounds;
     if bounds.len() > BUCKETS_MAX {
         return Err("too_many_buckets");
@@ -89,12 +89,13 @@ pub(super) fn histogram(
         point.bucket_counts.clone()
     };
     let ascending = bounds.windows(2).all(|pair| pair[0] < pair[1]);
-    if !ascending || counts.len() != bounds.len() + 1 || total(&counts) != Some(point.count) {
+    if !ascending || counts.len() != bounds.len() + 1 || checked_total(&counts) != Some(point.count)
+    {
         return Err("inconsistent_histogram");
     }
-    let start = timestamp(
+    let start = timestamp_from_nanos(
         point.start_time_unix_nano,
-        timestamp(point.time_unix_nano, received_at),
+        timestamp_from_nanos(point.time_unix_nano, received_at),
     );
     Ok(MetricValue::Histogram {
         bounds: bounds.clone(),
@@ -106,16 +107,16 @@ pub(super) fn histogram(
     })
 }
 
-pub(super) fn exponential(
+pub(super) fn convert_exponential_histogram(
     point: &ExponentialHistogramDataPoint,
     sent_temporality: i32,
     received_at: Timestamp,
 ) -> Result<MetricValue, &'static str> {
-    let temporality = temporality(sent_temporality)?;
-    let (bounds, counts) = explicit(point)?;
-    let start = timestamp(
+    let temporality = convert_temporality(sent_temporality)?;
+    let (bounds, counts) = to_explicit_buckets(point)?;
+    let start = timestamp_from_nanos(
         point.start_time_unix_nano,
-        timestamp(point.time_unix_nano, received_at),
+        timestamp_from_nanos(point.time_unix_nano, received_at),
     );
     Ok(MetricValue::Histogram {
         bounds,

@@ -77,7 +77,7 @@ impl Rejections {
         }
     }
 
-    pub(super) fn accepted(&self, batches: u64) {
+    pub(super) fn count_accepted(&self, batches: u64) {
         self.accepted_batches.fetch_add(batches, Ordering::Relaxed);
         metrics::counter!("picket_gateway_batches_total").increment(batches);
     }

@@ -1,13 +1,13 @@
 //! Derives the sending service from the attributes of an OTLP resource.
 
-use super::attributes::attributes;
+use super::attributes::convert_attributes;
 use opentelemetry_proto::tonic::resource::v1::Resource as OtlpResource;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::signal::Resource;
 use std::collections::BTreeMap;
 
 /// Attributes that name the workload if `service.name` is missing, in order of preference.
-const WORKLOADS: [&str; 5] = [
+const WORKLOAD_ATTRIBUTES: [&str; 5] = [
     "k8s.deployment.name",
     "k8s.statefulset.name",
     "k8s.daemonset.name",
@@ -16,9 +16,9 @@ const WORKLOADS: [&str; 5] = [
 ];
 
 /// Converts a resource. `cluster` comes from the sender's token.
-pub(super) fn resource(sent: Option<&OtlpResource>, cluster: &ClusterName) -> Resource {
+pub(super) fn convert_resource(sent: Option<&OtlpResource>, cluster: &ClusterName) -> Resource {
     from_attributes(
-        sent.map(|resource| attributes(&resource.attributes))
+        sent.map(|resource| convert_attributes(&resource.attributes))
             .unwrap_or_default(),
         cluster,
     )
@@ -41,7 +41,7 @@ pub(super) fn from_attributes(
     let version = take("service.version");
     let name = named
         .or_else(|| {
-            WORKLOADS
+            WORKLOAD_ATTRIBUTES
                 .iter()
                 .find_map(|workload| attributes.get(*workload).cloned())
         })
@@ -49,7 +49,7 @@ pub(super) fn from_attributes(
     // Only the token determines the cluster.
     attributes.remove("k8s.cluster.name");
     Resource {
-        service: service(cluster, &namespace, &name),
+        service: service_id(cluster, &namespace, &name),
         pod,
         node,
         version,
@@ -58,7 +58,7 @@ pub(super) fn from_attributes(
 }
 
 /// Replaces slashes in the namespace, because they separate the parts of a formatted id.
-pub(super) fn service(cluster: &ClusterName, namespace: &str, name: &str) -> ServiceId {
+pub(super) fn service_id(cluster: &ClusterName, namespace: &str, name: &str) -> ServiceId {
     ServiceId {
         cluster: cluster.clone(),
         namespace: namespace.replace('/', "_"),
@@ -104,7 +104,7 @@ pub(super) fn owner_of_pod(pod: &str) -> (&'static str, &str) {
 mod tests {
     use super::*;
 
-    fn of(pairs: &[(&str, &str)]) -> Resource {
+    fn resource_with(pairs: &[(&str, &str)]) -> Resource {
         from_attributes(
             pairs
                 .iter()
@@ -116,7 +116,7 @@ mod tests {
 
     #[test]
     fn extracts_service_id_from_attributes() {
-        let got = of(&[
+        let got = resource_with(&[
             ("service.name", "cart"),
             ("k8s.namespace.name", "shop"),
             ("service.namespace", "other"),
@@ -135,7 +135,7 @@ mod tests {
     #[test]
     fn unnamed_sender_falls_back_to_workload() {
         assert_eq!(
-            of(&[
+            resource_with(&[
                 ("service.name", "unknown_service:python"),
                 ("k8s.deployment.name", "cart"),
                 ("service.namespace", "a/b")
@@ -143,7 +143,7 @@ mod tests {
             .service,
             ServiceId::new("east", "a_b", "cart")
         );
-        assert_eq!(of(&[]).service, ServiceId::new("east", "", ""));
+        assert_eq!(resource_with(&[]).service, ServiceId::new("east", "", ""));
     }
 
     #[test]

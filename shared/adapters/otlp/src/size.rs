@@ -8,7 +8,7 @@ use picket_core::signal::{
 use std::collections::BTreeMap;
 
 /// Space for the names of a signal's fields, and for its numbers outside lists.
-const FIELDS_BYTES: usize = 330;
+const SIGNAL_OVERHEAD_BYTES: usize = 330;
 /// Space for a number in a list.
 const NUMBER_BYTES: usize = 25;
 
@@ -32,7 +32,7 @@ static ESCAPE_BYTES: [u8; 256] = {
 };
 
 /// Returns an upper bound for the size of a signal as JSON. It exceeds the size by less than
-/// `FIELDS_BYTES`, except for long histograms.
+/// `SIGNAL_OVERHEAD_BYTES`, except for long histograms.
 pub(super) fn json_bytes_max(signal: &Signal) -> usize {
     let own = match signal {
         Signal::Metric(MetricPoint {
@@ -48,7 +48,10 @@ pub(super) fn json_bytes_max(signal: &Signal) -> usize {
             } else {
                 0
             };
-            text(name) + text(unit) + map(attributes) + numbers * NUMBER_BYTES
+            escaped_text_bytes(name)
+                + escaped_text_bytes(unit)
+                + attribute_map_bytes(attributes)
+                + numbers * NUMBER_BYTES
         }
         Signal::Span(span) => {
             let Span {
@@ -64,12 +67,12 @@ pub(super) fn json_bytes_max(signal: &Signal) -> usize {
                 peer_service,
                 attributes,
             } = span;
-            text(trace_id)
-                + text(span_id)
-                + text(parent_span_id)
-                + text(name)
-                + option(peer_service.as_deref())
-                + map(attributes)
+            escaped_text_bytes(trace_id)
+                + escaped_text_bytes(span_id)
+                + escaped_text_bytes(parent_span_id)
+                + escaped_text_bytes(name)
+                + optional_text_bytes(peer_service.as_deref())
+                + attribute_map_bytes(attributes)
         }
         Signal::Log(LogRecord {
             resource: _,
@@ -77,14 +80,14 @@ pub(super) fn json_bytes_max(signal: &Signal) -> usize {
             severity: _,
             body,
             attributes,
-        }) => text(body) + map(attributes),
+        }) => escaped_text_bytes(body) + attribute_map_bytes(attributes),
         Signal::Flow(NetworkFlow {
             resource: _,
             peer,
             at: _,
             bytes: _,
             total_since: _,
-        }) => service(peer),
+        }) => service_id_bytes(peer),
         Signal::Event(SecurityEvent {
             resource: _,
             at: _,
@@ -92,7 +95,12 @@ pub(super) fn json_bytes_max(signal: &Signal) -> usize {
             priority,
             output,
             fields,
-        }) => text(rule) + text(priority) + text(output) + map(fields),
+        }) => {
+            escaped_text_bytes(rule)
+                + escaped_text_bytes(priority)
+                + escaped_text_bytes(output)
+                + attribute_map_bytes(fields)
+        }
     };
     let Resource {
         service: sender,
@@ -101,17 +109,18 @@ pub(super) fn json_bytes_max(signal: &Signal) -> usize {
         version,
         attributes,
     } = signal.resource();
-    FIELDS_BYTES
-        + service(sender)
-        + option(pod.as_deref())
-        + option(node.as_deref())
-        + option(version.as_deref())
-        + map(attributes)
+    SIGNAL_OVERHEAD_BYTES
+        + service_id_bytes(sender)
+        + optional_text_bytes(pod.as_deref())
+        + optional_text_bytes(node.as_deref())
+        + optional_text_bytes(version.as_deref())
+        + attribute_map_bytes(attributes)
         + own
 }
 
-/// The quotes are part of `FIELDS_BYTES`, or of [`map`].
-fn text(text: &str) -> usize {
+/// Returns the escaped length of `text` without its quotes, which `SIGNAL_OVERHEAD_BYTES` or
+/// [`attribute_map_bytes`] counts.
+fn escaped_text_bytes(text: &str) -> usize {
     let mut bytes = text.len();
     // Unlike an iterator's methods, a loop is also fast in a build without optimisation.
     for byte in text.as_bytes() {
@@ -120,18 +129,20 @@ fn text(text: &str) -> usize {
     bytes
 }
 
-fn option(value: Option<&str>) -> usize {
-    value.map_or(0, text)
+fn optional_text_bytes(value: Option<&str>) -> usize {
+    value.map_or(0, escaped_text_bytes)
 }
 
-fn service(id: &ServiceId) -> usize {
-    text(id.cluster.as_str()) + text(&id.namespace) + text(&id.name)
+fn service_id_bytes(id: &ServiceId) -> usize {
+    escaped_text_bytes(id.cluster.as_str())
+        + escaped_text_bytes(&id.namespace)
+        + escaped_text_bytes(&id.name)
 }
 
-fn map(attributes: &BTreeMap<String, String>) -> usize {
+fn attribute_map_bytes(attributes: &BTreeMap<String, String>) -> usize {
     let mut bytes = 0;
     for (key, value) in attributes {
-        bytes += text(key) + text(value) + r#""":"","#.len();
+        bytes += escaped_text_bytes(key) + escaped_text_bytes(value) + r#""":"","#.len();
     }
     bytes
 }
@@ -142,7 +153,7 @@ mod tests {
     use picket_core::signal::{SpanKind, Temporality};
     use picket_core::time::Timestamp;
 
-    fn signals(sample: &str) -> Vec<Signal> {
+    fn sample_signals(sample: &str) -> Vec<Signal> {
         let long = |name: &str| format!("{name}{sample}");
         let at = Timestamp(i64::MIN);
         let attributes: BTreeMap<String, String> = (0..20)
@@ -232,13 +243,13 @@ mod tests {
             "\n\t\r\u{0}\u{1f}\u{7f}",
             "größer als 😀",
         ] {
-            for signal in signals(sample) {
+            for signal in sample_signals(sample) {
                 let (size, bound) = (
                     serde_json::to_vec(&signal).unwrap().len(),
                     json_bytes_max(&signal),
                 );
                 assert!(
-                    size <= bound && bound < size + FIELDS_BYTES,
+                    size <= bound && bound < size + SIGNAL_OVERHEAD_BYTES,
                     "{size} bytes, bound {bound}: {signal:?}"
                 );
             }

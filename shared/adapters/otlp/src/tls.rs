@@ -17,13 +17,13 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
 /// Minimum time between two checks of the files.
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum number of concurrent handshakes. Further connections wait in the kernel's queue.
 const HANDSHAKES_MAX: usize = 256;
 /// Timeout for a handshake.
 const HANDSHAKE_DEADLINE: Duration = Duration::from_secs(10);
 /// Minimum time between two log messages about failed handshakes.
-const LOG_INTERVAL: Duration = Duration::from_secs(60);
+const FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A certificate or key file that cannot be used, and the reason.
 #[derive(Debug, thiserror::Error)]
@@ -46,12 +46,12 @@ pub struct ServerCertificate {
 struct CachedCertificate {
     key: Arc<CertifiedKey>,
     /// Versions of the files at the last read, even if the files were invalid.
-    versions: Versions,
+    versions: FileVersions,
     checked_at: Instant,
 }
 
 /// Inode, modification time and size of both files. They change when a file is written or replaced.
-type Versions = [Option<(u64, SystemTime, u64)>; 2];
+type FileVersions = [Option<(u64, SystemTime, u64)>; 2];
 
 impl ServerCertificate {
     /// Reads the certificate and the key from PEM files.
@@ -63,8 +63,8 @@ impl ServerCertificate {
         key_file: impl Into<PathBuf>,
     ) -> Result<Self, CertificateError> {
         let (certificate_file, key_file) = (certificate_file.into(), key_file.into());
-        let versions = [version(&certificate_file), version(&key_file)];
-        let key = read(&certificate_file, &key_file)?;
+        let versions = [file_version(&certificate_file), file_version(&key_file)];
+        let key = read_certified_key(&certificate_file, &key_file)?;
         Ok(Self {
             certificate_file,
             key_file,
@@ -79,7 +79,7 @@ impl ServerCertificate {
     fn current(&self) -> Arc<CertifiedKey> {
         // The values are consistent even if another thread panicked while it held the lock.
         let mut cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
-        if cached.checked_at.elapsed() >= CHECK_INTERVAL {
+        if cached.checked_at.elapsed() >= FILE_CHECK_INTERVAL {
             cached.checked_at = Instant::now();
             self.refresh(&mut cached);
         }
@@ -89,12 +89,15 @@ impl ServerCertificate {
     /// Reads the files again if they have changed. If only one of them has been replaced so far,
     /// they do not match, and the gateway keeps the last certificate.
     fn refresh(&self, cached: &mut CachedCertificate) {
-        let versions = [version(&self.certificate_file), version(&self.key_file)];
+        let versions = [
+            file_version(&self.certificate_file),
+            file_version(&self.key_file),
+        ];
         if versions == cached.versions {
             return;
         }
         cached.versions = versions;
-        match read(&self.certificate_file, &self.key_file) {
+        match read_certified_key(&self.certificate_file, &self.key_file) {
             Ok(key) => {
                 tracing::info!(file = %self.certificate_file.display(), "a new certificate was read");
                 cached.key = key;
@@ -112,12 +115,15 @@ impl ResolvesServerCert for ServerCertificate {
     }
 }
 
-fn version(path: &Path) -> Option<(u64, SystemTime, u64)> {
+fn file_version(path: &Path) -> Option<(u64, SystemTime, u64)> {
     let metadata = std::fs::metadata(path).ok()?;
     Some((metadata.ino(), metadata.modified().ok()?, metadata.len()))
 }
 
-fn read(certificate_file: &Path, key_file: &Path) -> Result<Arc<CertifiedKey>, CertificateError> {
+fn read_certified_key(
+    certificate_file: &Path,
+    key_file: &Path,
+) -> Result<Arc<CertifiedKey>, CertificateError> {
     let bad = |path: &Path, why: String| CertificateError {
         path: path.to_owned(),
         why,
@@ -135,7 +141,7 @@ fn read(certificate_file: &Path, key_file: &Path) -> Result<Arc<CertifiedKey>, C
     }
     let key = PrivateKeyDer::from_pem_slice(&bytes(key_file)?)
         .map_err(|error| bad(key_file, format!("contains no PEM private key: {error}")))?;
-    let certified = CertifiedKey::from_der(chain, key, &provider());
+    let certified = CertifiedKey::from_der(chain, key, &crypto_provider());
     certified.map(Arc::new).map_err(|error| {
         bad(
             key_file,
@@ -144,7 +150,7 @@ fn read(certificate_file: &Path, key_file: &Path) -> Result<Arc<CertifiedKey>, C
     })
 }
 
-fn provider() -> CryptoProvider {
+fn crypto_provider() -> CryptoProvider {
     rustls::crypto::ring::default_provider()
 }
 
@@ -162,7 +168,7 @@ impl TlsListener {
         listener: TcpListener,
         certificate: Arc<ServerCertificate>,
     ) -> Result<Self, rustls::Error> {
-        let mut config = rustls::ServerConfig::builder_with_provider(Arc::new(provider()))
+        let mut config = rustls::ServerConfig::builder_with_provider(Arc::new(crypto_provider()))
             .with_safe_default_protocol_versions()?
             .with_no_client_auth()
             .with_cert_resolver(certificate);
@@ -179,7 +185,10 @@ impl TlsListener {
     /// must contain the reason.
     fn report_failure(&mut self, why: &str) {
         metrics::counter!("picket_gateway_tls_failures_total").increment(1);
-        if self.logged_at.is_none_or(|at| at.elapsed() >= LOG_INTERVAL) {
+        if self
+            .logged_at
+            .is_none_or(|at| at.elapsed() >= FAILURE_LOG_INTERVAL)
+        {
             self.logged_at = Some(Instant::now());
             tracing::warn!(why, "TLS handshake with a sender failed");
         }
@@ -218,13 +227,13 @@ async fn handshake(
 ) -> Result<(TlsStream<TcpStream>, SocketAddr), String> {
     match tokio::time::timeout(HANDSHAKE_DEADLINE, acceptor.accept(stream)).await {
         Ok(Ok(stream)) => Ok((stream, sender)),
-        Ok(Err(error)) => Err(format!("{sender}: {error}{}", hint(&error))),
+        Ok(Err(error)) => Err(format!("{sender}: {error}{}", handshake_error_hint(&error))),
         Err(_) => Err(format!("{sender}: timed out")),
     }
 }
 
 /// Returns a hint about the sender's settings, if the error indicates what is wrong.
-fn hint(error: &std::io::Error) -> &'static str {
+fn handshake_error_hint(error: &std::io::Error) -> &'static str {
     match error
         .get_ref()
         .and_then(|error| error.downcast_ref::<rustls::Error>())

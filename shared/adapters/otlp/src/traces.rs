@@ -1,10 +1,10 @@
 //! Converts spans to signals.
 
-use super::attributes::{attributes, sanitize};
+use super::attributes::{convert_attributes, sanitize};
 use super::batches::{Batches, Rejected};
 use super::names;
-use super::points::timestamp;
-use super::resource::resource;
+use super::points::timestamp_from_nanos;
+use super::resource::convert_resource;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::trace::v1::Span as OtlpSpan;
 use opentelemetry_proto::tonic::trace::v1::span::SpanKind as OtlpKind;
@@ -24,12 +24,12 @@ pub fn normalise_traces(
 ) -> (Vec<SignalBatch>, Rejected) {
     let mut batches = Batches::new(cluster);
     for sent in &request.resource_spans {
-        if crate::export::is_own(sent.resource.as_ref()) {
+        if crate::export::is_own_telemetry(sent.resource.as_ref()) {
             continue;
         }
-        let resource = resource(sent.resource.as_ref(), cluster);
+        let resource = convert_resource(sent.resource.as_ref(), cluster);
         for span in sent.scope_spans.iter().flat_map(|scope| &scope.spans) {
-            match normalise(span, &resource, received_at) {
+            match normalise_span(span, &resource, received_at) {
                 Ok(span) => batches.push(SignalKind::Traces, Signal::Span(span)),
                 Err(reason) => batches.rejected.add(reason),
             }
@@ -38,7 +38,7 @@ pub fn normalise_traces(
     batches.finish()
 }
 
-fn normalise(
+fn normalise_span(
     sent: &OtlpSpan,
     resource: &Resource,
     received_at: Timestamp,
@@ -53,13 +53,13 @@ fn normalise(
     {
         return Err("bad_span_id");
     }
-    let end = timestamp(sent.end_time_unix_nano, received_at);
-    let start = timestamp(sent.start_time_unix_nano, end);
+    let end = timestamp_from_nanos(sent.end_time_unix_nano, received_at);
+    let start = timestamp_from_nanos(sent.start_time_unix_nano, end);
     if start > end {
         return Err("ends_before_start");
     }
-    let mut attributes = attributes(&sent.attributes);
-    names::rename(&mut attributes);
+    let mut attributes = convert_attributes(&sent.attributes);
+    names::rename_attributes(&mut attributes);
     Ok(Span {
         resource: resource.clone(),
         trace_id: hex::encode(&sent.trace_id),
@@ -70,7 +70,7 @@ fn normalise(
             hex::encode(&sent.parent_span_id)
         },
         name: sanitize(&sent.name, NAME_BYTES_MAX),
-        kind: kind(sent.kind),
+        kind: convert_span_kind(sent.kind),
         start,
         end,
         error: sent
@@ -82,7 +82,7 @@ fn normalise(
     })
 }
 
-fn kind(sent: i32) -> SpanKind {
+fn convert_span_kind(sent: i32) -> SpanKind {
     match OtlpKind::try_from(sent) {
         Ok(OtlpKind::Client) => SpanKind::Client,
         Ok(OtlpKind::Server) => SpanKind::Server,

@@ -1,16 +1,16 @@
 //! Converts responses of the query API to series or to port errors.
 
-use super::server::{Reply, SERVER};
+use super::server::{Reply, SERVER_NAME};
 use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Timestamp;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
-/// The maximum number of series per response. No measure has this many in a cluster that a single
-/// observer can read.
+/// The maximum number of series per response. A cluster that reaches it is too large for a single
+/// observer.
 pub(super) const SERIES_MAX: usize = 100_000;
 /// The maximum length of server text that is quoted in an error.
-const QUOTE_BYTES_MAX: usize = 300;
+const ERROR_TEXT_BYTES_MAX: usize = 300;
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Series {
@@ -46,17 +46,17 @@ struct Failure {
     error: String,
 }
 
-pub(super) fn series(reply: &Reply) -> PortResult<Vec<Series>> {
+pub(super) fn series_from_reply(reply: &Reply) -> PortResult<Vec<Series>> {
     if !(200..300).contains(&reply.status) {
-        return Err(failure(reply));
+        return Err(response_error(reply));
     }
     let answer: Success = serde_json::from_slice(&reply.body).map_err(|error| {
-        refused(format!(
+        refused_error(format!(
             "the response is not a query API result ({error}); check prometheus_url"
         ))
     })?;
     if answer.data.result.len() > SERIES_MAX {
-        return Err(refused(format!(
+        return Err(refused_error(format!(
             "the response has more than {SERIES_MAX} series"
         )));
     }
@@ -66,7 +66,7 @@ pub(super) fn series(reply: &Reply) -> PortResult<Vec<Series>> {
 fn parse_series(sent: RawSeries) -> PortResult<Series> {
     let point = |(at_s, value): (f64, String)| match value.parse::<f64>() {
         Ok(value) => Ok((Timestamp((at_s * 1_000.0).round() as i64), value)),
-        Err(_) => Err(refused(format!(
+        Err(_) => Err(refused_error(format!(
             "`{}` in the response is not a number",
             truncate(&value)
         ))),
@@ -83,32 +83,32 @@ fn parse_series(sent: RawSeries) -> PortResult<Series> {
     })
 }
 
-fn failure(reply: &Reply) -> PortError {
+fn response_error(reply: &Reply) -> PortError {
     let body: Failure = serde_json::from_slice(&reply.body).unwrap_or_default();
     let status = reply.status;
     match status {
         _ if body.error_type == "timeout" => PortError::Timeout {
-            what: SERVER.to_owned(),
+            what: SERVER_NAME.to_owned(),
         },
-        300..=399 => refused(format!(
+        300..=399 => refused_error(format!(
             "it answers with a redirect (status {status}), perhaps to a sign-in page; check \
              prometheus_url"
         )),
-        401 | 403 => refused(format!(
+        401 | 403 => refused_error(format!(
             "it does not accept the credentials (status {status}); check prometheus_token_file"
         )),
-        404 | 405 => refused(format!(
+        404 | 405 => refused_error(format!(
             "there is no query API at this address (status {status}); check prometheus_url"
         )),
         408 | 429 | 500..=599 => PortError::Unavailable {
-            what: SERVER.to_owned(),
-            why: describe(status, &body),
+            what: SERVER_NAME.to_owned(),
+            why: describe_failure(status, &body),
         },
-        _ => refused(describe(status, &body)),
+        _ => refused_error(describe_failure(status, &body)),
     }
 }
 
-fn describe(status: u16, body: &Failure) -> String {
+fn describe_failure(status: u16, body: &Failure) -> String {
     if body.error.is_empty() {
         format!("status {status}")
     } else {
@@ -117,9 +117,9 @@ fn describe(status: u16, body: &Failure) -> String {
 }
 
 fn truncate(text: &str) -> &str {
-    &text[..text.floor_char_boundary(QUOTE_BYTES_MAX)]
+    &text[..text.floor_char_boundary(ERROR_TEXT_BYTES_MAX)]
 }
 
-fn refused(why: String) -> PortError {
-    PortError::refused(SERVER, why)
+fn refused_error(why: String) -> PortError {
+    PortError::refused(SERVER_NAME, why)
 }

@@ -10,9 +10,9 @@ use std::future::Future;
 use std::time::Duration;
 
 /// Maximum pause after the first failure.
-const PAUSE_MS: u64 = 5_000;
+const FIRST_RETRY_PAUSE_MS: u64 = 5_000;
 /// Maximum pause after repeated failures.
-const PAUSE_MAX_MS: u64 = 300_000;
+const RETRY_PAUSE_MAX_MS: u64 = 300_000;
 
 /// Reads the Prometheus server of `cluster` through the transport from `connect`, and publishes its
 /// measures and the samples of the series in `samples` on `bus`. Never returns. After a failure, it
@@ -33,7 +33,7 @@ pub async fn follow<T, F, B>(
         match connect().await {
             Ok(transport) => break transport,
             // The token file may be created later.
-            Err(error) => tokio::time::sleep(backoff.after(&error)).await,
+            Err(error) => tokio::time::sleep(backoff.record_failure(&error)).await,
         }
     };
     let follower = Follower::new(
@@ -46,10 +46,10 @@ pub async fn follow<T, F, B>(
     loop {
         let pause = match follower.step(clock.now()).await {
             Ok(pause) => {
-                backoff.end();
+                backoff.record_success();
                 pause
             }
-            Err(error) => backoff.after(&error),
+            Err(error) => backoff.record_failure(&error),
         };
         tokio::time::sleep(pause).await;
     }
@@ -62,19 +62,19 @@ struct RetryState {
 }
 
 impl RetryState {
-    fn after(&mut self, error: &PortError) -> Duration {
+    fn record_failure(&mut self, error: &PortError) -> Duration {
         if self.failures == 0 {
             tracing::warn!(%error, "cannot read from Prometheus; retrying");
         }
         self.failures = self.failures.saturating_add(1);
         let backoff = Backoff {
-            first_ms: PAUSE_MS,
-            max_ms: PAUSE_MAX_MS,
+            first_ms: FIRST_RETRY_PAUSE_MS,
+            max_ms: RETRY_PAUSE_MAX_MS,
         };
         backoff.delay(self.failures, rand::random())
     }
 
-    fn end(&mut self) {
+    fn record_success(&mut self) {
         if self.failures > 0 {
             tracing::info!(
                 failures = self.failures,

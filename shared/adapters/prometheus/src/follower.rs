@@ -4,7 +4,7 @@
 use super::request_sources::RequestSources;
 use super::server::{Prometheus, Range, Transport};
 use super::signals::PointConverter;
-use super::survey::{AvailableMeasure, Survey};
+use super::survey::{AvailableMeasure, MeasureSurvey};
 use picket_core::action::Digest;
 use picket_core::ids::ClusterName;
 use picket_core::ports::{Bus, PortError, PortResult};
@@ -15,18 +15,18 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 /// The time after a scrape until its samples can be queried.
-const SETTLED_MS: i64 = 5_000;
+const INGESTION_DELAY_MS: i64 = 5_000;
 /// The maximum number of past intervals to read at startup.
-const HISTORY_INTERVALS: i64 = 60;
+const HISTORY_INTERVALS_MAX: i64 = 60;
 /// The bus keeps telemetry for an hour, so older points would expire before a restarted agent reads
 /// them.
 const HISTORY_MAX_MS: i64 = 3_600_000;
 /// The maximum number of intervals per query.
-const READ_INTERVALS: i64 = 20;
+const INTERVALS_PER_QUERY_MAX: i64 = 20;
 /// The pause between past intervals, which leaves room on the bus for other publishers.
-const HISTORY_PACE: Duration = Duration::from_millis(20);
+const HISTORY_PUBLISH_PAUSE: Duration = Duration::from_millis(20);
 /// The follower backs off after this many queries have timed out.
-const TIMEOUTS_MAX: u32 = 3;
+const QUERY_TIMEOUTS_MAX: u32 = 3;
 
 /// Publishes one cluster's metrics from a Prometheus server.
 pub struct Follower<T, B> {
@@ -37,7 +37,7 @@ pub struct Follower<T, B> {
     matchers: String,
     /// Series whose samples are published as they are.
     samples: Vec<&'static str>,
-    survey: Option<Survey>,
+    survey: Option<MeasureSurvey>,
     sources: RequestSources,
     /// The end of the time range that has been read; `None` before the first read.
     read_until: Option<Timestamp>,
@@ -79,16 +79,16 @@ impl<T: Transport, B: Bus> Follower<T, B> {
     /// point without losing data.
     pub async fn step(&mut self, now: Timestamp) -> PortResult<Duration> {
         if self.waiting.is_empty() {
-            self.read(now).await?;
+            self.read_next_intervals(now).await?;
         }
         if let Some((at, batches)) = self.waiting.front() {
             self.publish(*at, batches).await?;
             self.waiting.pop_front();
         }
         Ok(if self.waiting.is_empty() {
-            self.until_next(now)
+            self.pause_until_next_step(now)
         } else {
-            HISTORY_PACE
+            HISTORY_PUBLISH_PAUSE
         })
     }
 
@@ -101,18 +101,18 @@ impl<T: Transport, B: Bus> Follower<T, B> {
             self.bus.publish(batch, &Digest::of(key.as_bytes())).await?;
         }
         self.bus
-            .put(&self.topic(), at.0.to_string().into_bytes())
+            .put(&self.progress_topic(), at.0.to_string().into_bytes())
             .await
     }
 
     /// Returns the topic that stores the last published time. The follower resumes there after a
     /// restart.
-    fn topic(&self) -> String {
+    fn progress_topic(&self) -> String {
         format!("prometheus.{}", clean_token(self.cluster.as_str()))
     }
 
     async fn published_until(&self) -> PortResult<Option<Timestamp>> {
-        let topic = self.topic();
+        let topic = self.progress_topic();
         let values = self.bus.latest(&topic, 0).await?;
         let entry = values
             .into_iter()
@@ -130,31 +130,32 @@ impl<T: Transport, B: Bus> Follower<T, B> {
             .unwrap_or(1_000)
     }
 
-    fn until_next(&self, now: Timestamp) -> Duration {
+    fn pause_until_next_step(&self, now: Timestamp) -> Duration {
         let interval_ms = self.interval_ms();
         let is_behind = self
             .read_until
-            .is_some_and(|until| now.since_ms(until) >= interval_ms + SETTLED_MS);
-        let wait_ms = interval_ms - now.plus_ms(-SETTLED_MS).0.rem_euclid(interval_ms);
+            .is_some_and(|until| now.since_ms(until) >= interval_ms + INGESTION_DELAY_MS);
+        let wait_ms = interval_ms - now.plus_ms(-INGESTION_DELAY_MS).0.rem_euclid(interval_ms);
         if is_behind {
-            HISTORY_PACE
+            HISTORY_PUBLISH_PAUSE
         } else {
             Duration::from_millis(wait_ms.unsigned_abs())
         }
     }
 
-    async fn read(&mut self, now: Timestamp) -> PortResult<()> {
-        let settled = now.plus_ms(-SETTLED_MS);
+    async fn read_next_intervals(&mut self, now: Timestamp) -> PortResult<()> {
+        let settled = now.plus_ms(-INGESTION_DELAY_MS);
         if self
             .survey
             .as_ref()
             .is_none_or(|survey| survey.valid_until <= now)
         {
-            self.survey =
-                Some(Survey::new(&self.server, &self.matchers, &self.samples, settled).await?);
+            self.survey = Some(
+                MeasureSurvey::new(&self.server, &self.matchers, &self.samples, settled).await?,
+            );
         }
         let interval_ms = self.interval_ms();
-        let oldest = settled.plus_ms(-(HISTORY_INTERVALS * interval_ms).min(HISTORY_MAX_MS));
+        let oldest = settled.plus_ms(-(HISTORY_INTERVALS_MAX * interval_ms).min(HISTORY_MAX_MS));
         let from = match self.read_until {
             Some(until) => until,
             None => self.published_until().await?.unwrap_or(oldest),
@@ -166,15 +167,15 @@ impl<T: Transport, B: Bus> Follower<T, B> {
         } else {
             from.max(oldest)
         };
-        let until = floor(
-            settled.min(from.plus_ms(READ_INTERVALS * interval_ms)),
+        let until = floor_to_interval(
+            settled.min(from.plus_ms(INTERVALS_PER_QUERY_MAX * interval_ms)),
             interval_ms,
         );
         if until > from {
-            let points = self.points(from, until).await?;
+            let points = self.query_points(from, until).await?;
             self.waiting = points
                 .into_iter()
-                .map(|(at, points)| (at, self.batches(points)))
+                .map(|(at, points)| (at, self.group_into_batches(points)))
                 .collect();
             self.read_until = Some(until);
         } else {
@@ -183,9 +184,10 @@ impl<T: Transport, B: Bus> Follower<T, B> {
         Ok(())
     }
 
-    /// Returns the points of all measures after `from` and up to `until`, by time. A failing
-    /// measure is skipped until the next survey, so that it does not block the others.
-    async fn points(
+    /// Returns the points of all measures after `from` and up to `until`, grouped by time. A
+    /// measure whose query fails is skipped until the follower next surveys the server's measures,
+    /// so that it does not block the others.
+    async fn query_points(
         &mut self,
         from: Timestamp,
         until: Timestamp,
@@ -204,8 +206,8 @@ impl<T: Transport, B: Bus> Follower<T, B> {
         {
             let step_ms = *interval_ms;
             let range = Range {
-                first: floor(from, step_ms).plus_ms(step_ms),
-                last: floor(until, step_ms),
+                first: floor_to_interval(from, step_ms).plus_ms(step_ms),
+                last: floor_to_interval(until, step_ms),
                 step_ms,
             };
             if *has_failed || range.first > range.last {
@@ -234,14 +236,14 @@ impl<T: Transport, B: Bus> Follower<T, B> {
                     failures.push((measure.name, error));
                 }
             }
-            if slow >= TIMEOUTS_MAX {
+            if slow >= QUERY_TIMEOUTS_MAX {
                 break;
             }
         }
         let Some((name, error)) = failures.first() else {
             return Ok(points);
         };
-        if answered == 0 || slow >= TIMEOUTS_MAX {
+        if answered == 0 || slow >= QUERY_TIMEOUTS_MAX {
             // The server is failing, not an individual measure.
             if answered == 0 {
                 self.survey = None;
@@ -252,7 +254,7 @@ impl<T: Transport, B: Bus> Follower<T, B> {
         Ok(points)
     }
 
-    fn batches(&self, points: Vec<MetricPoint>) -> Vec<SignalBatch> {
+    fn group_into_batches(&self, points: Vec<MetricPoint>) -> Vec<SignalBatch> {
         let mut batches = Batches::new(&self.cluster);
         points
             .into_iter()
@@ -262,6 +264,6 @@ impl<T: Transport, B: Bus> Follower<T, B> {
 }
 
 /// Rounds `at` down to a multiple of the interval.
-const fn floor(at: Timestamp, interval_ms: i64) -> Timestamp {
+const fn floor_to_interval(at: Timestamp, interval_ms: i64) -> Timestamp {
     Timestamp(at.0 - at.0.rem_euclid(interval_ms))
 }

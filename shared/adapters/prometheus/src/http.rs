@@ -1,6 +1,6 @@
 //! The query API over HTTP.
 
-use super::server::{Reply, SERVER, Transport};
+use super::server::{Reply, SERVER_NAME, Transport};
 use picket_core::config::Cluster;
 use picket_core::ports::{PortError, PortResult};
 use picket_files::TokenFile;
@@ -8,7 +8,7 @@ use std::time::Duration;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout of a request, up to the last byte of the response.
-const DEADLINE: Duration = Duration::from_secs(15);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
 pub struct HttpTransport {
@@ -35,7 +35,8 @@ impl HttpTransport {
     /// Returns `Refused` if the URL or the token file is invalid, or if the token would be sent
     /// unencrypted.
     pub fn new(cluster: &Cluster) -> PortResult<Self> {
-        let refused = |key: &str, why: String| PortError::refused(SERVER, format!("{key}: {why}"));
+        let refused =
+            |key: &str, why: String| PortError::refused(SERVER_NAME, format!("{key}: {why}"));
         let wrong = |why: String| refused("prometheus_url", why);
         // Errors never quote the URL, because it may contain a password.
         let mut url = reqwest::Url::parse(cluster.prometheus_url.trim())
@@ -50,8 +51,12 @@ impl HttpTransport {
                 "it must end with the server's path, without `?` and `#`".to_owned(),
             ));
         }
-        let user = (!url.username().is_empty())
-            .then(|| (decoded(url.username()), url.password().map(decoded)));
+        let user = (!url.username().is_empty()).then(|| {
+            (
+                percent_decoded(url.username()),
+                url.password().map(percent_decoded),
+            )
+        });
         // Both calls fail only for URLs without a host.
         _ = url.set_username("");
         _ = url.set_password(None);
@@ -77,7 +82,7 @@ impl HttpTransport {
         };
         let builder = picket_http::client_for(&url)
             .connect_timeout(CONNECT_TIMEOUT)
-            .timeout(DEADLINE);
+            .timeout(REQUEST_TIMEOUT);
         let http = builder.build().map_err(|error| wrong(error.to_string()))?;
         Ok(Self {
             http,
@@ -102,13 +107,13 @@ impl Transport for HttpTransport {
         }
         let response = picket_http::send(request, RESPONSE_BYTES_MAX)
             .await
-            .map_err(failed)?;
+            .map_err(request_error)?;
         if response.is_truncated {
             let why = format!(
                 "the response is longer than {} MiB",
                 RESPONSE_BYTES_MAX >> 20
             );
-            return Err(PortError::refused(SERVER, why));
+            return Err(PortError::refused(SERVER_NAME, why));
         }
         Ok(Reply {
             status: response.status,
@@ -117,8 +122,8 @@ impl Transport for HttpTransport {
     }
 }
 
-fn failed(error: reqwest::Error) -> PortError {
-    let what = SERVER.to_owned();
+fn request_error(error: reqwest::Error) -> PortError {
+    let what = SERVER_NAME.to_owned();
     if error.is_timeout() && !error.is_connect() {
         return PortError::Timeout { what };
     }
@@ -129,7 +134,7 @@ fn failed(error: reqwest::Error) -> PortError {
 }
 
 /// Percent-decodes the text. Returns it unchanged if the result is not valid UTF-8.
-fn decoded(text: &str) -> String {
+fn percent_decoded(text: &str) -> String {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();
     while let Some((first, after)) = rest.split_first() {

@@ -7,7 +7,7 @@
 
 /// How the series of a measure are read.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum MeasureKind {
     Gauge,
     /// Cumulative buckets with their bound in the label `le`.
     Histogram,
@@ -23,7 +23,7 @@ pub(super) struct Measure {
     /// The metric name that detection uses.
     pub name: &'static str,
     pub unit: &'static str,
-    pub kind: Kind,
+    pub kind: MeasureKind,
     query: String,
 }
 
@@ -48,30 +48,30 @@ pub(super) fn with_matchers(query: &str, matchers: &str) -> String {
 
 /// The labels that identify a container in kube-state-metrics. They have the prefix `exported_` if
 /// `honor_labels` is off.
-const CONTAINER: &str =
+const CONTAINER_LABELS: &str =
     "namespace, pod, container, exported_namespace, exported_pod, exported_container";
 /// Excludes cAdvisor's series for whole pods and for the pause container.
-const CONTAINERS: &str = r#"{container!="", container!="POD"}"#;
+const APP_CONTAINER_SELECTOR: &str = r#"{container!="", container!="POD"}"#;
 
 /// Returns a measure for the raw samples of a series, deduplicated across Prometheus replicas.
-pub(super) fn sampled(source: &'static str) -> Measure {
+pub(super) fn raw_sample_measure(source: &'static str) -> Measure {
     Measure {
         source,
         name: source,
         unit: "",
-        kind: Kind::Sample,
+        kind: MeasureKind::Sample,
         query: format!("max without (prometheus_replica) ({source}{{}})"),
     }
 }
 
 /// Returns all measures. If several count the same requests of a pod, the first one wins, so
 /// application metrics come before proxy metrics.
-pub(super) fn measures() -> Vec<Measure> {
+pub(super) fn all_measures() -> Vec<Measure> {
     let gauge = |source, name, unit, query| Measure {
         source,
         name,
         unit,
-        kind: Kind::Gauge,
+        kind: MeasureKind::Gauge,
         query,
     };
     let deployment =
@@ -93,13 +93,13 @@ pub(super) fn measures() -> Vec<Measure> {
             "kube_pod_container_status_restarts_total",
             "k8s.container.restarts",
             "{restart}",
-            restarts(),
+            restarts_query(),
         ),
         gauge(
             "kube_pod_container_status_ready",
             "k8s.container.ready",
             "",
-            ready(),
+            readiness_query(),
         ),
         gauge(
             "container_memory_working_set_bytes",
@@ -109,7 +109,7 @@ pub(super) fn measures() -> Vec<Measure> {
             // container as stale.
             format!(
                 "max by (namespace, pod, container, node) \
-                 (last_over_time(container_memory_working_set_bytes{CONTAINERS}[$fresh]))"
+                 (last_over_time(container_memory_working_set_bytes{APP_CONTAINER_SELECTOR}[$fresh]))"
             ),
         ),
         gauge(
@@ -118,20 +118,20 @@ pub(super) fn measures() -> Vec<Measure> {
             "{cpu}",
             format!(
                 "max by (namespace, pod, container) \
-                 (rate(container_cpu_usage_seconds_total{CONTAINERS}[$window]))"
+                 (rate(container_cpu_usage_seconds_total{APP_CONTAINER_SELECTOR}[$window]))"
             ),
         ),
         gauge(
             "kubelet_volume_stats_available_bytes",
             "k8s.volume.available",
             "By",
-            volume("kubelet_volume_stats_available_bytes"),
+            volume_query("kubelet_volume_stats_available_bytes"),
         ),
         gauge(
             "kubelet_volume_stats_capacity_bytes",
             "k8s.volume.capacity",
             "By",
-            volume("kubelet_volume_stats_capacity_bytes"),
+            volume_query("kubelet_volume_stats_capacity_bytes"),
         ),
     ];
     for (resource, unit, limit, request) in [
@@ -156,44 +156,44 @@ pub(super) fn measures() -> Vec<Measure> {
                 source,
                 name,
                 unit,
-                of_containers(&format!(r#"{source}{{resource="{resource}"}}"#)),
+                max_by_container(&format!(r#"{source}{{resource="{resource}"}}"#)),
             ));
         }
     }
-    all.extend(requests_served());
-    all.extend(calls_made());
+    all.extend(incoming_request_measures());
+    all.extend(outgoing_request_measures());
     all
 }
 
-fn of_containers(selector: &str) -> String {
-    format!("max by ({CONTAINER}) ({selector})")
+fn max_by_container(selector: &str) -> String {
+    format!("max by ({CONTAINER_LABELS}) ({selector})")
 }
 
 /// Returns the query for restarts, with a reason label on OOM-killed containers.
-fn restarts() -> String {
-    let restarts = of_containers("kube_pod_container_status_restarts_total{}");
+fn restarts_query() -> String {
+    let restarts = max_by_container("kube_pod_container_status_restarts_total{}");
     let killed =
-        of_containers(r#"kube_pod_container_status_last_terminated_reason{reason="OOMKilled"}"#);
+        max_by_container(r#"kube_pod_container_status_last_terminated_reason{reason="OOMKilled"}"#);
     format!(
-        "label_replace({restarts} and on ({CONTAINER}) ({killed} == 1), \
-         \"last_terminated_reason\", \"OOMKilled\", \"\", \"\") or on ({CONTAINER}) {restarts}"
+        "label_replace({restarts} and on ({CONTAINER_LABELS}) ({killed} == 1), \
+         \"last_terminated_reason\", \"OOMKilled\", \"\", \"\") or on ({CONTAINER_LABELS}) {restarts}"
     )
 }
 
 /// Returns the query for readiness, with a reason label on containers in a crash loop.
-fn ready() -> String {
+fn readiness_query() -> String {
     let looping =
-        of_containers(r#"kube_pod_container_status_waiting_reason{reason="CrashLoopBackOff"}"#);
+        max_by_container(r#"kube_pod_container_status_waiting_reason{reason="CrashLoopBackOff"}"#);
     format!(
         "label_replace(0 * ({looping} == 1), \"waiting_reason\", \"CrashLoopBackOff\", \"\", \
-         \"\") or on ({CONTAINER}) {}",
-        of_containers("kube_pod_container_status_ready{}")
+         \"\") or on ({CONTAINER_LABELS}) {}",
+        max_by_container("kube_pod_container_status_ready{}")
     )
 }
 
 /// Joins a volume metric with the pods that use the volume, because the kubelet reports only the
 /// claim.
-fn volume(metric: &str) -> String {
+fn volume_query(metric: &str) -> String {
     let used = copy_labels(
         "kube_pod_spec_volumes_persistentvolumeclaims_info{}",
         &[("namespace", "exported_namespace"), ("pod", "exported_pod")],
@@ -241,13 +241,13 @@ impl RequestHistogram {
         );
         let query = format!(
             "sum by ({by}, class, le) ({})",
-            copy_labels(&with_class(sum, self.statuses), self.copies)
+            copy_labels(&with_status_class(sum, self.statuses), self.copies)
         );
         Measure {
             source: self.source,
             name,
             unit: self.unit,
-            kind: Kind::Histogram,
+            kind: MeasureKind::Histogram,
             query,
         }
     }
@@ -255,14 +255,14 @@ impl RequestHistogram {
 
 /// Sets `class` to the first digit of the status. This reduces the number of series and is enough
 /// to recognize failures.
-fn with_class(query: String, statuses: &[&str]) -> String {
+fn with_status_class(query: String, statuses: &[&str]) -> String {
     statuses.iter().fold(query, |query, status| {
         format!(r#"label_replace({query}, "class", "$1", "{status}", "([1-5]).*")"#)
     })
 }
 
 /// Returns the measures for incoming requests, counted by the pods or their sidecar proxies.
-fn requests_served() -> Vec<Measure> {
+fn incoming_request_measures() -> Vec<Measure> {
     let own = |family, source, unit, statuses, kept| RequestHistogram {
         family,
         source,
@@ -333,7 +333,7 @@ fn requests_served() -> Vec<Measure> {
 }
 
 /// Returns the measures for outgoing requests, counted by proxies and ingress controllers.
-fn calls_made() -> Vec<Measure> {
+fn outgoing_request_measures() -> Vec<Measure> {
     let all = [
         RequestHistogram {
             family: "istio_request_duration_milliseconds",
@@ -381,7 +381,7 @@ fn calls_made() -> Vec<Measure> {
         .iter()
         .map(|requests| requests.measure("http.client.request.duration", by))
         .collect();
-    measures.push(traefik());
+    measures.push(traefik_request_measure());
     measures
 }
 
@@ -391,14 +391,14 @@ fn calls_made() -> Vec<Measure> {
 ///
 /// An `IngressRoute` uses the same form only for routes with several Services. Other routes end
 /// with a hash.
-fn traefik() -> Measure {
+fn traefik_request_measure() -> Measure {
     let family =
         r#"traefik_service_request_duration_seconds_bucket{protocol!="websocket", pod!=""}"#;
     let calls = format!(
         "sum by (namespace, pod, code, service, exported_service, le) (max without \
          (prometheus_replica) ({family}))"
     );
-    let calls = with_class(calls, &["code"]);
+    let calls = with_status_class(calls, &["code"]);
     let names = [
         ("peer", "service"),
         ("peer", "exported_service"),
@@ -426,7 +426,7 @@ fn traefik() -> Measure {
         source: "traefik_service_request_duration_seconds_count",
         name: "http.client.request.duration",
         unit: "s",
-        kind: Kind::Histogram,
+        kind: MeasureKind::Histogram,
         query,
     }
 }
@@ -437,7 +437,7 @@ mod tests {
 
     #[test]
     fn matchers_reach_every_selector() {
-        for measure in measures() {
+        for measure in all_measures() {
             let query = measure.query(30_000, r#"cluster="east""#);
             assert_eq!(
                 query.matches('{').count(),

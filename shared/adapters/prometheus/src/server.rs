@@ -1,13 +1,13 @@
 //! Instant and range queries over any transport.
 
-use super::answer::{SERIES_MAX, Series, series};
+use super::answer::{SERIES_MAX, Series, series_from_reply};
 use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Timestamp;
 use std::future::Future;
 use std::time::Instant;
 
 /// The server's name in error messages.
-pub(super) const SERVER: &str = "Prometheus";
+pub(super) const SERVER_NAME: &str = "Prometheus";
 
 /// An HTTP response.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -108,7 +108,7 @@ impl<T: Transport> Prometheus<T> {
             .transport
             .get(path, &parameters)
             .await
-            .and_then(|reply| series(&reply));
+            .and_then(|reply| series_from_reply(&reply));
         let outcome = match &answer {
             Ok(_) => "answered",
             Err(PortError::Timeout { .. }) => "timed_out",

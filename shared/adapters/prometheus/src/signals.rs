@@ -1,8 +1,8 @@
 //! Converts query results to the signals that a collector would send.
 
 use super::answer::Series;
-use super::histogram::histogram;
-use super::measures::{Kind, Measure};
+use super::histogram::from_cumulative_buckets;
+use super::measures::{Measure, MeasureKind};
 use super::request_sources::RequestSources;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::signal::{MetricPoint, MetricValue, Resource};
@@ -29,20 +29,20 @@ impl PointConverter<'_> {
     /// Returns the points of a measure. Skips values that are not finite.
     pub fn points(&mut self, measure: &Measure, series: Vec<Series>) -> Vec<MetricPoint> {
         match measure.kind {
-            Kind::Gauge => series
+            MeasureKind::Gauge => series
                 .into_iter()
-                .flat_map(|one| self.gauges(measure, &one))
+                .flat_map(|one| self.convert_gauges(measure, &one))
                 .collect(),
-            Kind::Histogram => self.histograms(measure, series),
-            Kind::Sample => series
+            MeasureKind::Histogram => self.convert_histograms(measure, series),
+            MeasureKind::Sample => series
                 .into_iter()
-                .flat_map(|one| self.samples(measure, one))
+                .flat_map(|one| self.convert_samples(measure, one))
                 .collect(),
         }
     }
 
     /// Produces the same points as the gateway does for remote write.
-    fn samples(&self, measure: &Measure, series: Series) -> Vec<MetricPoint> {
+    fn convert_samples(&self, measure: &Measure, series: Series) -> Vec<MetricPoint> {
         let Series { mut labels, points } = series;
         let namespace = labels
             .get("exported_namespace")
@@ -76,8 +76,8 @@ impl PointConverter<'_> {
             .collect()
     }
 
-    fn gauges(&self, measure: &Measure, series: &Series) -> Vec<MetricPoint> {
-        let Some(template) = self.template(measure, &series.labels) else {
+    fn convert_gauges(&self, measure: &Measure, series: &Series) -> Vec<MetricPoint> {
+        let Some(template) = self.point_template(measure, &series.labels) else {
             return Vec::new();
         };
         let finite = series.points.iter().filter(|(_, value)| value.is_finite());
@@ -90,9 +90,9 @@ impl PointConverter<'_> {
             .collect()
     }
 
-    fn histograms(&mut self, measure: &Measure, series: Vec<Series>) -> Vec<MetricPoint> {
-        type Buckets = BTreeMap<Timestamp, Vec<(f64, f64)>>;
-        let mut by_sender: BTreeMap<Vec<(String, String)>, Buckets> = BTreeMap::new();
+    fn convert_histograms(&mut self, measure: &Measure, series: Vec<Series>) -> Vec<MetricPoint> {
+        type BucketsByTime = BTreeMap<Timestamp, Vec<(f64, f64)>>;
+        let mut by_sender: BTreeMap<Vec<(String, String)>, BucketsByTime> = BTreeMap::new();
         for Series { mut labels, points } in series {
             let Some(bound) = labels.remove("le").and_then(|le| le.parse::<f64>().ok()) else {
                 continue;
@@ -104,7 +104,7 @@ impl PointConverter<'_> {
         }
         let mut all = Vec::new();
         for (labels, buckets) in by_sender {
-            let Some(template) = self.template(measure, &labels.into_iter().collect()) else {
+            let Some(template) = self.point_template(measure, &labels.into_iter().collect()) else {
                 continue;
             };
             let (namespace, pod) = (
@@ -112,7 +112,7 @@ impl PointConverter<'_> {
                 template.resource.pod.clone().unwrap_or_default(),
             );
             for (at, buckets) in buckets {
-                let Some(value) = histogram(buckets) else {
+                let Some(value) = from_cumulative_buckets(buckets) else {
                     continue;
                 };
                 if self
@@ -132,7 +132,7 @@ impl PointConverter<'_> {
 
     /// Returns a point with a placeholder time and value, or `None` if the labels name neither a
     /// workload nor a pod.
-    fn template(
+    fn point_template(
         &self,
         measure: &Measure,
         labels: &BTreeMap<String, String>,
@@ -163,7 +163,7 @@ impl PointConverter<'_> {
         // sources.
         insert(
             "prometheus.metric",
-            (measure.kind == Kind::Histogram).then(|| measure.source.to_owned()),
+            (measure.kind == MeasureKind::Histogram).then(|| measure.source.to_owned()),
         );
         let of_sender = RESOURCE_ATTRIBUTES
             .iter()

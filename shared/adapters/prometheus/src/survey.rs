@@ -1,21 +1,22 @@
 //! Discovers which measures a server provides, and their scrape intervals.
 
-use super::measures::{Measure, measures, sampled, with_matchers};
-use super::server::{Prometheus, SERVER, Transport};
+use super::measures::{Measure, all_measures, raw_sample_measure, with_matchers};
+use super::server::{Prometheus, SERVER_NAME, Transport};
 use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
-/// The lifetime of a survey. New exporters and changed intervals are noticed after this time.
-const VALID_MS: i64 = 600_000;
-/// The lifetime of a survey while some series are too new to determine their interval.
-const YOUNG_VALID_MS: i64 = 120_000;
+/// How long the discovered measures are cached. The follower notices new exporters and changed
+/// intervals after this time.
+const SURVEY_TTL_MS: i64 = 600_000;
+/// The shorter cache time that applies while some series are too new to determine their interval.
+const PROVISIONAL_SURVEY_TTL_MS: i64 = 120_000;
 /// The interval assumed for new series. It is the default of kube-prometheus-stack.
 const INTERVAL_DEFAULT_MS: i64 = 30_000;
 /// The supported intervals. Others are rounded up, so that no sample is read twice.
-const INTERVALS_S: [f64; 8] = [5.0, 10.0, 15.0, 20.0, 30.0, 60.0, 120.0, 300.0];
+const SCRAPE_INTERVALS_S: [f64; 8] = [5.0, 10.0, 15.0, 20.0, 30.0, 60.0, 120.0, 300.0];
 /// The maximum number of cluster names in an error message.
-const CLUSTERS_NAMED: usize = 5;
+const CLUSTER_NAMES_MAX: usize = 5;
 
 #[derive(Clone, Debug)]
 pub(super) struct AvailableMeasure {
@@ -27,12 +28,12 @@ pub(super) struct AvailableMeasure {
 
 /// The measures that a server provides.
 #[derive(Debug)]
-pub(super) struct Survey {
+pub(super) struct MeasureSurvey {
     pub present: Vec<AvailableMeasure>,
     pub valid_until: Timestamp,
 }
 
-impl Survey {
+impl MeasureSurvey {
     /// Sends one query for each source series of the measures and for each of `samples`.
     pub async fn new<T: Transport>(
         server: &Prometheus<T>,
@@ -43,10 +44,10 @@ impl Survey {
         require_one_cluster(server, matchers, at).await?;
         let mut intervals: BTreeMap<&str, Option<i64>> = BTreeMap::new();
         let mut refused = None;
-        let mut valid_ms = VALID_MS;
-        let table: Vec<_> = measures()
+        let mut valid_ms = SURVEY_TTL_MS;
+        let table: Vec<_> = all_measures()
             .into_iter()
-            .chain(samples.iter().map(|source| sampled(source)))
+            .chain(samples.iter().map(|source| raw_sample_measure(source)))
             .collect();
         for measure in &table {
             if intervals.contains_key(measure.source) {
@@ -54,7 +55,7 @@ impl Survey {
             }
             let per_window = match server
                 .at(
-                    &with_matchers(&per_window(measure.source), matchers),
+                    &with_matchers(&samples_per_window_query(measure.source), matchers),
                     Some(at),
                 )
                 .await
@@ -70,9 +71,9 @@ impl Survey {
                 Err(error) => return Err(error),
             };
             if per_window == Some(0.0) {
-                valid_ms = YOUNG_VALID_MS;
+                valid_ms = PROVISIONAL_SURVEY_TTL_MS;
             }
-            intervals.insert(measure.source, per_window.map(interval_ms));
+            intervals.insert(measure.source, per_window.map(estimate_scrape_interval_ms));
         }
         let found = |measure: Measure| {
             let interval_ms = intervals.get(measure.source).copied().flatten()?;
@@ -85,7 +86,7 @@ impl Survey {
         let present: Vec<_> = table.into_iter().filter_map(found).collect();
         if present.is_empty() {
             let what =
-                format!("any series of kube-state-metrics, cAdvisor or requests in {SERVER}");
+                format!("any series of kube-state-metrics, cAdvisor or requests in {SERVER_NAME}");
             return Err(refused.unwrap_or(PortError::NotFound { what }));
         }
         Ok(Self {
@@ -97,20 +98,20 @@ impl Survey {
 
 /// Returns a query for the number of samples in five minutes: the 10th percentile among the series
 /// that existed throughout, or 0 if all are newer.
-fn per_window(source: &str) -> String {
+fn samples_per_window_query(source: &str) -> String {
     format!(
         "quantile(0.1, count_over_time({source}{{}}[5m]) and {source}{{}} offset 5m) or 0 * \
          count({source}{{}})"
     )
 }
 
-fn interval_ms(per_window: f64) -> i64 {
+fn estimate_scrape_interval_ms(per_window: f64) -> i64 {
     if per_window < 1.0 {
         return INTERVAL_DEFAULT_MS;
     }
     // The tolerance allows for one sample more or less in the window.
     let least_s = 0.9 * 300.0 / per_window;
-    let interval_s = INTERVALS_S
+    let interval_s = SCRAPE_INTERVALS_S
         .into_iter()
         .find(|interval_s| *interval_s >= least_s)
         .unwrap_or(300.0);
@@ -137,7 +138,7 @@ async fn require_one_cluster<T: Transport>(
         .iter()
         .filter_map(|series| series.labels.get("cluster"))
         .map(String::as_str);
-    let named: Vec<_> = names.take(CLUSTERS_NAMED).collect();
+    let named: Vec<_> = names.take(CLUSTER_NAMES_MAX).collect();
     let why = format!(
         "it holds series of {} clusters ({}, …): set prometheus_matchers to choose one, such as \
          cluster=\"{}\"",
@@ -145,7 +146,7 @@ async fn require_one_cluster<T: Transport>(
         named.join(", "),
         named.first().unwrap_or(&"NAME")
     );
-    Err(PortError::refused(SERVER, why))
+    Err(PortError::refused(SERVER_NAME, why))
 }
 
 #[cfg(test)]
@@ -165,7 +166,11 @@ mod tests {
             (1.0, 300),
             (0.0, 30),
         ] {
-            assert_eq!(interval_ms(per_window), interval_s * 1_000, "{per_window}");
+            assert_eq!(
+                estimate_scrape_interval_ms(per_window),
+                interval_s * 1_000,
+                "{per_window}"
+            );
         }
     }
 }

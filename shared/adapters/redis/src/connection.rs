@@ -80,7 +80,7 @@ impl Connection {
     pub(super) async fn call(&self, command: &Cmd) -> Result<i64, PortError> {
         if let Ok(answer) = tokio::time::timeout(self.timeout, self.call_with_retry(command)).await
         {
-            answer.map_err(|error| self.error(&error))
+            answer.map_err(|error| self.port_error(&error))
         } else {
             // The connection may hang permanently, so the next call opens a new one.
             *self.open.lock().await = None;
@@ -93,14 +93,14 @@ impl Connection {
     /// Retries once on a new connection, but only if a reused connection fails with an I/O error.
     async fn call_with_retry(&self, command: &Cmd) -> ::redis::RedisResult<i64> {
         let was_open = self.open.lock().await.is_some();
-        match self.attempt(command).await {
-            Err(error) if was_open && error.is_io_error() => self.attempt(command).await,
+        match self.try_command(command).await {
+            Err(error) if was_open && error.is_io_error() => self.try_command(command).await,
             answer => answer,
         }
     }
 
-    async fn attempt(&self, command: &Cmd) -> ::redis::RedisResult<i64> {
-        let mut connection = self.connection().await?;
+    async fn try_command(&self, command: &Cmd) -> ::redis::RedisResult<i64> {
+        let mut connection = self.get_or_connect().await?;
         let answer = command.query_async(&mut connection).await;
         if answer
             .as_ref()
@@ -111,7 +111,7 @@ impl Connection {
         answer
     }
 
-    async fn connection(&self) -> ::redis::RedisResult<MultiplexedConnection> {
+    async fn get_or_connect(&self) -> ::redis::RedisResult<MultiplexedConnection> {
         let mut open = self.open.lock().await;
         if let Some(connection) = &*open {
             return Ok(connection.clone());
@@ -128,7 +128,7 @@ impl Connection {
         Ok(connection)
     }
 
-    fn error(&self, error: &::redis::RedisError) -> PortError {
+    fn port_error(&self, error: &::redis::RedisError) -> PortError {
         use ServerErrorKind::{BusyLoading, ClusterDown, MasterDown, ReadOnly, TryAgain};
         let what = format!("redis at {}", self.name);
         let why = error.to_string();

@@ -9,21 +9,21 @@ use std::fmt;
 use std::sync::Arc;
 
 /// Sets the key if it is free, or extends it for the same holder.
-const ACQUIRE: &str = "local held = redis.call('GET', KEYS[1])
+const ACQUIRE_SCRIPT: &str = "local held = redis.call('GET', KEYS[1])
 if not held then redis.call('SET', KEYS[1], ARGV[1], 'PX', ARGV[2]) return 1 end
 if held == ARGV[1] then return redis.call('PEXPIRE', KEYS[1], ARGV[2]) end
 return 0";
 
 /// Extends the key if the holder matches.
-const RENEW: &str = "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('PEXPIRE', KEYS[1], ARGV[2]) end
+const RENEW_SCRIPT: &str = "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('PEXPIRE', KEYS[1], ARGV[2]) end
 return 0";
 
 /// Deletes the key if the holder matches.
-const RELEASE: &str =
+const RELEASE_SCRIPT: &str =
     "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end
 return 0";
 
-struct Inner {
+struct RedisLockState {
     connection: Connection,
     expiry: ExpiryTracker,
     key_prefix: String,
@@ -34,7 +34,7 @@ struct Inner {
 /// the lock.
 #[derive(Clone)]
 pub struct RedisLock {
-    inner: Arc<Inner>,
+    inner: Arc<RedisLockState>,
 }
 
 impl fmt::Debug for RedisLock {
@@ -55,7 +55,7 @@ impl RedisLock {
         let connection = Connection::new(url, access, settings.call_timeout)?;
         let expiry = ExpiryTracker::new(stopwatch(), settings.drift);
         Ok(Self {
-            inner: Arc::new(Inner {
+            inner: Arc::new(RedisLockState {
                 connection,
                 expiry,
                 key_prefix: settings.key_prefix,
@@ -64,7 +64,7 @@ impl RedisLock {
     }
 
     /// Passes names as arguments, so that they cannot inject code into the script.
-    async fn run(
+    async fn run_script(
         &self,
         script: &str,
         scope: &Scope,
@@ -98,7 +98,7 @@ impl RedisLock {
     ) -> PortResult<bool> {
         let expiry = &self.inner.expiry;
         let sent_ms = expiry.begin_request(scope, holder, ttl_ms);
-        let held = self.run(script, scope, holder, Some(ttl_ms)).await?;
+        let held = self.run_script(script, scope, holder, Some(ttl_ms)).await?;
         if held {
             expiry.confirm(scope, holder, sent_ms, ttl_ms);
         } else {
@@ -116,18 +116,21 @@ impl OuterLock for RedisLock {
         ttl_ms: u64,
     ) -> PortResult<Option<OuterGrant>> {
         Ok(self
-            .acquire_or_renew(ACQUIRE, scope, holder, ttl_ms)
+            .acquire_or_renew(ACQUIRE_SCRIPT, scope, holder, ttl_ms)
             .await?
             .then_some(OuterGrant { fence: None }))
     }
 
     async fn renew(&self, scope: &Scope, holder: &str, ttl_ms: u64) -> PortResult<bool> {
-        self.acquire_or_renew(RENEW, scope, holder, ttl_ms).await
+        self.acquire_or_renew(RENEW_SCRIPT, scope, holder, ttl_ms)
+            .await
     }
 
     async fn release(&self, scope: &Scope, holder: &str) -> PortResult<()> {
         self.inner.expiry.end(scope, holder);
-        self.run(RELEASE, scope, holder, None).await.map(|_| ())
+        self.run_script(RELEASE_SCRIPT, scope, holder, None)
+            .await
+            .map(|_| ())
     }
 
     fn remaining_ms(&self, scope: &Scope, holder: &str) -> u64 {

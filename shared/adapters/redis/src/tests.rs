@@ -33,38 +33,38 @@ const REDIS: ServerProgram = ServerProgram {
     },
 };
 
-fn url(port: u16) -> String {
+fn local_url(port: u16) -> String {
     format!("redis://127.0.0.1:{port}/0")
 }
 
-fn settings() -> LockSettings {
+fn lock_settings() -> LockSettings {
     LockSettings {
         call_timeout: Duration::from_secs(10),
         ..LockSettings::default()
     }
 }
 
-fn lock(port: u16, access: &Access) -> RedisLock {
-    RedisLock::new(&url(port), access, settings()).unwrap()
+fn new_lock(port: u16, access: &Access) -> RedisLock {
+    RedisLock::new(&local_url(port), access, lock_settings()).unwrap()
 }
 
-async fn command(port: u16, words: &[&str]) -> ::redis::RedisResult<::redis::Value> {
-    let client = ::redis::Client::open(url(port))?;
+async fn run_command(port: u16, words: &[&str]) -> ::redis::RedisResult<::redis::Value> {
+    let client = ::redis::Client::open(local_url(port))?;
     let mut connection = client.get_multiplexed_async_connection().await?;
     let mut command = ::redis::cmd(words[0]);
     command.arg(&words[1..]).query_async(&mut connection).await
 }
 
-async fn server() -> ServerChild {
+async fn start_server() -> ServerChild {
     ServerChild::start(&REDIS, &[], async |ports| {
-        command(ports[0], &["PING"]).await.is_ok()
+        run_command(ports[0], &["PING"]).await.is_ok()
     })
     .await
 }
 
-struct Fixture(ServerChild);
+struct RedisFixture(ServerChild);
 
-impl LockFixture for Fixture {
+impl LockFixture for RedisFixture {
     type Lock = RedisLock;
 
     fn ttl_ms(&self) -> u64 {
@@ -72,11 +72,11 @@ impl LockFixture for Fixture {
     }
 
     fn client(&self) -> RedisLock {
-        lock(self.0.port(0), &Access::default())
+        new_lock(self.0.port(0), &Access::default())
     }
 
     async fn revoke(&self, scope: &Scope) {
-        command(self.0.port(0), &["DEL", &scope_key("picket/locks", scope)])
+        run_command(self.0.port(0), &["DEL", &scope_key("picket/locks", scope)])
             .await
             .unwrap();
     }
@@ -87,34 +87,34 @@ impl LockFixture for Fixture {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn conforms() {
-    outer_lock(&mut Fixture(server().await)).await;
+async fn passes_conformance_suite() {
+    outer_lock(&mut RedisFixture(start_server().await)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn is_exclusive_with_other_clients() {
-    let server = server().await;
+    let server = start_server().await;
     let (lock, scope) = (
-        self::lock(server.port(0), &Access::default()),
+        new_lock(server.port(0), &Access::default()),
         Scope::Cluster("east".into()),
     );
     let key = scope_key("picket/locks", &scope);
     let set = ["SET", &key, "deploy-17", "NX", "PX", "60000"];
-    command(server.port(0), &set).await.unwrap();
+    run_command(server.port(0), &set).await.unwrap();
     assert!(lock.acquire(&scope, "a", 1000).await.unwrap().is_none());
-    command(server.port(0), &["DEL", &key]).await.unwrap();
+    run_command(server.port(0), &["DEL", &key]).await.unwrap();
     assert!(lock.acquire(&scope, "a", 60_000).await.unwrap().is_some());
     assert_eq!(
-        command(server.port(0), &set).await.unwrap(),
+        run_command(server.port(0), &set).await.unwrap(),
         ::redis::Value::Nil
     );
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn reconnects_and_reports_dead_server() {
-    let mut server = server().await;
+    let mut server = start_server().await;
     let (lock, scope) = (
-        self::lock(server.port(0), &Access::default()),
+        new_lock(server.port(0), &Access::default()),
         Scope::Cluster("east".into()),
     );
     lock.acquire(&scope, "a", 60_000)
@@ -122,7 +122,7 @@ async fn reconnects_and_reports_dead_server() {
         .unwrap()
         .expect("free");
     // Only the connection is killed, so the next call succeeds on a new one.
-    command(server.port(0), &["CLIENT", "KILL", "TYPE", "normal"])
+    run_command(server.port(0), &["CLIENT", "KILL", "TYPE", "normal"])
         .await
         .unwrap();
     assert!(lock.renew(&scope, "a", 60_000).await.unwrap());
@@ -140,7 +140,7 @@ async fn reconnects_and_reports_dead_server() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_account_and_tls_are_used() {
-    const SECURE: ServerProgram = ServerProgram {
+    const REDIS_WITH_TLS: ServerProgram = ServerProgram {
         arguments: |folder, ports| {
             let file = |name: &str| folder.join(name).to_string_lossy().into_owned();
             let (port, certificate, key, ca) = (
@@ -190,7 +190,7 @@ async fn an_account_and_tls_are_used() {
                 ca_pem: ca_pem.clone(),
                 identity_pem,
             },
-            settings(),
+            lock_settings(),
         )
         .unwrap()
     };
@@ -201,7 +201,7 @@ async fn an_account_and_tls_are_used() {
             .await
             .is_ok()
     };
-    let server = ServerChild::start(&SECURE, &pki.files(), ready).await;
+    let server = ServerChild::start(&REDIS_WITH_TLS, &pki.files(), ready).await;
     let lock = secure(server.port(0), account.clone(), identity_pem.clone());
     assert!(lock.acquire(&scope, "a", 60_000).await.unwrap().is_some());
     let unknown = secure(server.port(0), None, identity_pem.clone())
@@ -227,11 +227,11 @@ async fn an_account_and_tls_are_used() {
 
 #[test]
 fn rejects_invalid_settings() {
-    assert!(RedisLock::new("nonsense", &Access::default(), settings()).is_err());
+    assert!(RedisLock::new("nonsense", &Access::default(), lock_settings()).is_err());
     let access = Access {
         ca_pem: Some(b"x".to_vec()),
         ..Access::default()
     };
-    let error = RedisLock::new("redis://127.0.0.1:1/0", &access, settings()).unwrap_err();
+    let error = RedisLock::new("redis://127.0.0.1:1/0", &access, lock_settings()).unwrap_err();
     assert!(error.to_string().contains("rediss://"), "{error}");
 }

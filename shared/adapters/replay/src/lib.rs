@@ -1,5 +1,5 @@
-//! Replays recorded telemetry (NAB, PetShop, stored OTLP) to a gateway as OTLP requests, at the
-//! pace of a run clock.
+//! Replays recorded telemetry (the NAB and PetShop data sets, or stored OTLP) to a gateway as OTLP
+//! requests. A `RunClock`, which can run faster than real time, sets the pace.
 
 mod nab;
 mod open;

@@ -9,20 +9,20 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 /// Maximum number of rows before the header. Spreadsheets may have a title there.
-const ROWS_BEFORE_MAX: usize = 5;
+const ROWS_BEFORE_HEADER_MAX: usize = 5;
 
 /// Indexes of the header row and of the columns.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub(super) struct Columns {
+pub(super) struct ColumnIndexes {
     header: usize,
     at: usize,
     value: usize,
 }
 
 /// Finds the header row and the columns. Returns `None` if the table has another format.
-pub(super) fn columns(table: &Table) -> Option<Columns> {
+pub(super) fn find_columns(table: &Table) -> Option<ColumnIndexes> {
     let named = |(header, row): (usize, &Row)| {
-        Some(Columns {
+        Some(ColumnIndexes {
             header,
             at: row.column("timestamp")?,
             value: row.column("value")?,
@@ -32,16 +32,16 @@ pub(super) fn columns(table: &Table) -> Option<Columns> {
         .rows
         .iter()
         .enumerate()
-        .take(ROWS_BEFORE_MAX + 1)
+        .take(ROWS_BEFORE_HEADER_MAX + 1)
         .find_map(named)
 }
 
 /// Returns the points of one file. The file name gives the service, and the folder name gives the
 /// namespace.
-pub(super) fn points(
+pub(super) fn parse_points(
     path: &Path,
     table: &Table,
-    columns: Columns,
+    columns: ColumnIndexes,
 ) -> Result<Vec<Point>, ReplayError> {
     let name = |path: Option<&std::ffi::OsStr>| {
         path.map(|name| name.to_string_lossy().into_owned())
@@ -61,7 +61,7 @@ pub(super) fn points(
         else {
             return Err(malformed("it has fewer cells than the header".to_owned()));
         };
-        let at = time(at.trim()).ok_or_else(|| {
+        let at = parse_time(at.trim()).ok_or_else(|| {
             malformed(format!(
                 "`{at}` is not a valid time: expected YYYY-MM-DD HH:MM:SS"
             ))
@@ -84,7 +84,7 @@ pub(super) fn points(
 }
 
 /// Parses a time with or without seconds, because spreadsheets may omit them.
-fn time(text: &str) -> Option<i64> {
+fn parse_time(text: &str) -> Option<i64> {
     let is_to_the_minute = text.len() == "2026-12-01 09:00".len();
     if is_to_the_minute {
         Timestamp::parse(&format!("{text}:00"))

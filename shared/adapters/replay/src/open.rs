@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 /// Maximum depth of folders to search.
-const DEPTH_MAX: usize = 8;
+const FOLDER_DEPTH_MAX: usize = 8;
 /// Extensions of the files to read in a folder.
-const EXTENSIONS: [&str; 4] = ["csv", "json", "jsonl", "ndjson"];
+const RECORDING_EXTENSIONS: [&str; 4] = ["csv", "json", "jsonl", "ndjson"];
 /// Maximum number of characters of a header in an error message.
-const HEADER_SHOWN: usize = 80;
+const HEADER_CHARS_SHOWN: usize = 80;
 
 /// Returns the recordings in a directory, a file or an archive. Unpacks archives under `scratch`.
 /// All NAB series form one recording. Each PetShop table is a separate recording, and those without
@@ -22,7 +22,7 @@ const HEADER_SHOWN: usize = 80;
 /// a damaged file contains its path and line.
 pub fn open(path: &Path, scratch: &Path) -> Result<Vec<Recording>, ReplayError> {
     let root = if is_archive(path) {
-        unpack(path, scratch)?
+        unpack_archive(path, scratch)?
     } else {
         path.to_owned()
     };
@@ -36,8 +36,8 @@ pub fn open(path: &Path, scratch: &Path) -> Result<Vec<Recording>, ReplayError> 
     let (mut series, mut tables, mut requests) = (Vec::new(), Vec::new(), Vec::new());
     for file in files {
         let text = read(&file)?;
-        if stored::holds_requests(&text) {
-            requests.extend(stored::requests(&file, &text)?);
+        if stored::may_contain_requests(&text) {
+            requests.extend(stored::parse_requests(&file, &text)?);
             continue;
         }
         let table = Table::parse(&text).map_err(|error| ReplayError::Malformed {
@@ -45,20 +45,20 @@ pub fn open(path: &Path, scratch: &Path) -> Result<Vec<Recording>, ReplayError> 
             line: error.line,
             why: error.why,
         })?;
-        if petshop::is_table(&table) {
+        if petshop::has_petshop_header(&table) {
             tables.push(Recording::new(
-                name_of(&file, &root),
-                petshop::points(&file, &table)?,
+                recording_name(&file, &root),
+                petshop::parse_points(&file, &table)?,
             ));
-        } else if let Some(columns) = nab::columns(&table) {
-            series.extend(nab::points(&file, &table, columns)?);
+        } else if let Some(columns) = nab::find_columns(&table) {
+            series.extend(nab::parse_points(&file, &table, columns)?);
         } else if root.is_file() {
             let header = table
                 .rows
                 .first()
                 .map(|row| row.cells.join(", "))
                 .unwrap_or_default();
-            let header: String = header.chars().take(HEADER_SHOWN).collect();
+            let header: String = header.chars().take(HEADER_CHARS_SHOWN).collect();
             let why = format!(
                 "expected a header with the columns `timestamp` and `value`, or a PetShop header, \
                  but the file begins with `{header}`"
@@ -98,7 +98,7 @@ fn is_archive(path: &Path) -> bool {
 }
 
 /// Unpacks an archive with the system's `tar`, which rejects paths that lead out of the folder.
-fn unpack(path: &Path, scratch: &Path) -> Result<PathBuf, ReplayError> {
+fn unpack_archive(path: &Path, scratch: &Path) -> Result<PathBuf, ReplayError> {
     std::fs::create_dir_all(scratch).map_err(|error| ReplayError::Io {
         path: scratch.to_owned(),
         error,
@@ -134,11 +134,11 @@ fn find_files(dir: &Path, depth: usize, files: &mut Vec<PathBuf>) -> Result<(), 
         let entry = entry.map_err(io)?;
         let kind = entry.file_type().map_err(io)?;
         let path = entry.path();
-        if kind.is_dir() && depth < DEPTH_MAX {
+        if kind.is_dir() && depth < FOLDER_DEPTH_MAX {
             find_files(&path, depth + 1, files)?;
         } else if kind.is_file()
             && path.extension().is_some_and(|extension| {
-                EXTENSIONS
+                RECORDING_EXTENSIONS
                     .iter()
                     .any(|known| extension.eq_ignore_ascii_case(known))
             })
@@ -151,8 +151,11 @@ fn find_files(dir: &Path, depth: usize, files: &mut Vec<PathBuf>) -> Result<(), 
 
 /// Returns the name of a recording, for example `low_traffic/test/issue_9` for
 /// `…/dataset/low_traffic/test/issue_9/metrics.csv`.
-fn name_of(file: &Path, root: &Path) -> String {
-    let folder = if file.file_name().is_some_and(|name| name == petshop::FILE) {
+fn recording_name(file: &Path, root: &Path) -> String {
+    let folder = if file
+        .file_name()
+        .is_some_and(|name| name == petshop::TABLE_FILE_NAME)
+    {
         file.parent().unwrap_or(file)
     } else {
         file

@@ -8,28 +8,28 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 /// Name of the table's file.
-pub(super) const FILE: &str = "metrics.csv";
+pub(super) const TABLE_FILE_NAME: &str = "metrics.csv";
 /// First cells of the header rows.
-const HEADERS: [&str; 3] = ["microservice", "metric", "statistic"];
+const HEADER_ROW_LABELS: [&str; 3] = ["microservice", "metric", "statistic"];
 const NAMESPACE: &str = "petshop";
 
 /// Returns true if the table has PetShop's header.
-pub(super) fn is_table(table: &Table) -> bool {
+pub(super) fn has_petshop_header(table: &Table) -> bool {
     table
         .rows
         .first()
-        .is_some_and(|row| row.column(HEADERS[0]) == Some(0))
+        .is_some_and(|row| row.column(HEADER_ROW_LABELS[0]) == Some(0))
 }
 
 /// Returns the points of one table. Skips empty cells, because they contain no measurement.
-pub(super) fn points(path: &Path, table: &Table) -> Result<Vec<Point>, ReplayError> {
+pub(super) fn parse_points(path: &Path, table: &Table) -> Result<Vec<Point>, ReplayError> {
     let malformed = |line: usize, why: String| ReplayError::Malformed {
         path: path.to_owned(),
         line,
         why,
     };
     let rows = &table.rows;
-    for (row, header) in HEADERS.iter().enumerate() {
+    for (row, header) in HEADER_ROW_LABELS.iter().enumerate() {
         if rows.get(row).and_then(|row| row.column(header)) != Some(0) {
             return Err(malformed(
                 rows.get(row).map_or(row + 1, |row| row.line),
@@ -46,7 +46,7 @@ pub(super) fn points(path: &Path, table: &Table) -> Result<Vec<Point>, ReplayErr
     // Skips the optional fourth header row, which names the index column `unix_timestamp`.
     for row in rows
         .iter()
-        .skip(HEADERS.len())
+        .skip(HEADER_ROW_LABELS.len())
         .filter(|row| row.column("unix_timestamp") != Some(0) && !row.cells[0].is_empty())
     {
         let at_s = table
@@ -77,7 +77,7 @@ pub(super) fn points(path: &Path, table: &Table) -> Result<Vec<Point>, ReplayErr
                 namespace: NAMESPACE.to_owned(),
                 service: (*service).to_owned(),
                 metric: format!("petshop.{metric}"),
-                unit: unit(metric),
+                unit: unit_of_metric(metric),
                 attributes: BTreeMap::from([("statistic".to_owned(), (*statistic).to_owned())]),
                 value,
             });
@@ -87,7 +87,7 @@ pub(super) fn points(path: &Path, table: &Table) -> Result<Vec<Point>, ReplayErr
     Ok(points)
 }
 
-fn unit(metric: &str) -> &'static str {
+fn unit_of_metric(metric: &str) -> &'static str {
     match metric {
         "latency" => "s",
         "requests" => "{request}",

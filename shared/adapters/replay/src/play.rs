@@ -8,7 +8,7 @@ use std::hash::{BuildHasher, Hasher};
 use std::time::Duration;
 
 /// Timeout for one request.
-const DEADLINE: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum number of attempts per request. They take about one minute if the gateway is full or
 /// unavailable.
 const ATTEMPTS_MAX: u32 = 30;
@@ -51,7 +51,7 @@ pub async fn play(
     for frame in recording.frames(start) {
         tokio::time::sleep(clock.wait_for(start.plus_ms(frame.offset_ms))).await;
         let signals = frame.signals;
-        played.retries += send(target, client, frame).await?;
+        played.retries += send_frame(target, client, frame).await?;
         played.moments += 1;
         played.points += signals;
         progress(played);
@@ -59,7 +59,11 @@ pub async fn play(
     Ok(played)
 }
 
-async fn send(target: &Target, client: &reqwest::Client, frame: Frame) -> Result<u64, ReplayError> {
+async fn send_frame(
+    target: &Target,
+    client: &reqwest::Client,
+    frame: Frame,
+) -> Result<u64, ReplayError> {
     let url = format!("{}{}", target.url.trim_end_matches('/'), frame.path);
     let body = bytes::Bytes::from(frame.body);
     let mut last = String::new();
@@ -68,7 +72,7 @@ async fn send(target: &Target, client: &reqwest::Client, frame: Frame) -> Result
             .post(&url)
             .bearer_auth(&target.token)
             .header("content-type", frame.content_type)
-            .timeout(DEADLINE)
+            .timeout(REQUEST_TIMEOUT)
             .body(body.clone())
             .send()
             .await;

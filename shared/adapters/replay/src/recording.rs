@@ -82,7 +82,7 @@ impl Recording {
         let requests = self
             .requests
             .last()
-            .map_or(0, |request| request.at.since_ms(self.begin()));
+            .map_or(0, |request| request.at.since_ms(self.first_request_time()));
         self.points.last().map_or(requests, |point| point.offset_ms)
     }
 
@@ -106,7 +106,7 @@ impl Recording {
             + self.requests.len()
     }
 
-    fn begin(&self) -> Timestamp {
+    fn first_request_time(&self) -> Timestamp {
         self.requests
             .first()
             .map_or(Timestamp(0), |request| request.at)
@@ -119,7 +119,7 @@ impl Recording {
             .points
             .chunk_by(|a, b| a.offset_ms == b.offset_ms)
             .map(move |points| metrics_frame(points, start));
-        let begin = self.begin();
+        let begin = self.first_request_time();
         let stored = self.requests.iter().map(move |request| Frame {
             offset_ms: request.at.since_ms(begin),
             path: request.path,
@@ -151,10 +151,13 @@ fn metrics_frame(points: &[Point], start: Timestamp) -> Frame {
 
 fn resource_metrics(points: &[Point], at: Timestamp) -> ResourceMetrics {
     let attributes = vec![
-        attribute("service.name", &points[0].service),
-        attribute("k8s.namespace.name", &points[0].namespace),
+        string_attribute("service.name", &points[0].service),
+        string_attribute("k8s.namespace.name", &points[0].namespace),
     ];
-    let metrics = points.iter().map(|point| metric(point, at)).collect();
+    let metrics = points
+        .iter()
+        .map(|point| point_to_metric(point, at))
+        .collect();
     ResourceMetrics {
         resource: Some(Resource {
             attributes,
@@ -168,12 +171,12 @@ fn resource_metrics(points: &[Point], at: Timestamp) -> ResourceMetrics {
     }
 }
 
-fn metric(point: &Point, at: Timestamp) -> Metric {
+fn point_to_metric(point: &Point, at: Timestamp) -> Metric {
     let data_point = NumberDataPoint {
         attributes: point
             .attributes
             .iter()
-            .map(|(key, value)| attribute(key, value))
+            .map(|(key, value)| string_attribute(key, value))
             .collect(),
         time_unix_nano: u64::try_from(at.0).unwrap_or(0).saturating_mul(1_000_000),
         value: Some(number_data_point::Value::AsDouble(point.value)),
@@ -189,7 +192,7 @@ fn metric(point: &Point, at: Timestamp) -> Metric {
     }
 }
 
-fn attribute(key: &str, value: &str) -> KeyValue {
+fn string_attribute(key: &str, value: &str) -> KeyValue {
     KeyValue {
         key: key.to_owned(),
         value: Some(AnyValue {

@@ -8,13 +8,13 @@ use serde_json::{Map, Value};
 use std::path::Path;
 
 /// The top-level field of each kind of request, and the gateway path that accepts the request.
-const KINDS: [(&str, &str); 3] = [
+const REQUEST_FIELDS_AND_PATHS: [(&str, &str); 3] = [
     ("resourceMetrics", "/v1/metrics"),
     ("resourceSpans", "/v1/traces"),
     ("resourceLogs", "/v1/logs"),
 ];
 /// The file exporter also writes profiles. The replay ignores them.
-const PROFILES: &str = "resourceProfiles";
+const PROFILES_FIELD: &str = "resourceProfiles";
 const NANOS_PER_MS: u64 = 1_000_000;
 
 /// A recorded request.
@@ -33,7 +33,7 @@ impl StoredRequest {
     /// Returns the request with all timestamps shifted by `by_ms`.
     pub(super) fn shifted(&self, by_ms: i64) -> Vec<u8> {
         let mut value: Value = serde_json::from_str(&self.json).unwrap_or_default();
-        each_time(&mut value, &mut |_, nanos| {
+        map_timestamps(&mut value, &mut |_, nanos| {
             let by = by_ms.unsigned_abs().saturating_mul(NANOS_PER_MS);
             if by_ms < 0 {
                 nanos.saturating_sub(by)
@@ -46,12 +46,15 @@ impl StoredRequest {
 }
 
 /// Returns true if the text may contain requests.
-pub(super) fn holds_requests(text: &str) -> bool {
-    text.trim_start().starts_with(['{', '[']) && KINDS.iter().any(|(field, _)| text.contains(field))
+pub(super) fn may_contain_requests(text: &str) -> bool {
+    text.trim_start().starts_with(['{', '['])
+        && REQUEST_FIELDS_AND_PATHS
+            .iter()
+            .any(|(field, _)| text.contains(field))
 }
 
 /// Parses all requests in a file.
-pub(super) fn requests(path: &Path, text: &str) -> Result<Vec<StoredRequest>, ReplayError> {
+pub(super) fn parse_requests(path: &Path, text: &str) -> Result<Vec<StoredRequest>, ReplayError> {
     let malformed = |(line, why): (usize, String)| ReplayError::Malformed {
         path: path.to_owned(),
         line,
@@ -69,7 +72,7 @@ pub(super) fn requests(path: &Path, text: &str) -> Result<Vec<StoredRequest>, Re
             }
             Some(Err(error)) => {
                 return Err(malformed(
-                    damaged_line(text).unwrap_or_else(|| (error.line(), error.to_string())),
+                    first_truncated_line(text).unwrap_or_else(|| (error.line(), error.to_string())),
                 ));
             }
         }
@@ -78,7 +81,7 @@ pub(super) fn requests(path: &Path, text: &str) -> Result<Vec<StoredRequest>, Re
 
 /// Returns the first truncated line of a file with one request per line. The parser reports such an
 /// error only on the next line.
-fn damaged_line(text: &str) -> Option<(usize, String)> {
+fn first_truncated_line(text: &str) -> Option<(usize, String)> {
     let parse = |line: &str| serde_json::from_str::<Map<String, Value>>(line);
     text.lines().find(|line| parse(line).is_ok())?;
     let mut lines = text
@@ -103,7 +106,7 @@ fn collect_requests(document: Value, found: &mut Vec<StoredRequest>) -> Result<(
         _ => return Err("an OTLP request must be a JSON object".to_owned()),
     };
     let before = found.len();
-    for (field, path) in KINDS {
+    for (field, path) in REQUEST_FIELDS_AND_PATHS {
         let Some(content) = fields.remove(field) else {
             continue;
         };
@@ -117,7 +120,7 @@ fn collect_requests(document: Value, found: &mut Vec<StoredRequest>) -> Result<(
             .sum::<u64>()
             + rejected.count;
         let mut newest = 0;
-        each_time(&mut request, &mut |field, nanos| {
+        map_timestamps(&mut request, &mut |field, nanos| {
             // Ignores start times, because a counter may have started days before its first
             // recorded point.
             newest = if field.starts_with("start") {
@@ -140,7 +143,7 @@ fn collect_requests(document: Value, found: &mut Vec<StoredRequest>) -> Result<(
             json,
         });
     }
-    if found.len() > before || fields.contains_key(PROFILES) {
+    if found.len() > before || fields.contains_key(PROFILES_FIELD) {
         Ok(())
     } else {
         Err("no resourceMetrics, resourceSpans or resourceLogs".to_owned())
@@ -149,13 +152,15 @@ fn collect_requests(document: Value, found: &mut Vec<StoredRequest>) -> Result<(
 
 /// Replaces each timestamp with the result of `change`. In OTLP, attribute keys are JSON values, so
 /// no attribute is mistaken for a timestamp.
-fn each_time(value: &mut Value, change: &mut impl FnMut(&str, u64) -> u64) {
+fn map_timestamps(value: &mut Value, change: &mut impl FnMut(&str, u64) -> u64) {
     match value {
-        Value::Array(items) => items.iter_mut().for_each(|item| each_time(item, change)),
+        Value::Array(items) => items
+            .iter_mut()
+            .for_each(|item| map_timestamps(item, change)),
         Value::Object(fields) => {
             for (field, value) in fields {
                 if !field.ends_with("imeUnixNano") {
-                    each_time(value, change);
+                    map_timestamps(value, change);
                 } else if let Some(nanos) = value
                     .as_u64()
                     .or_else(|| value.as_str()?.parse().ok())

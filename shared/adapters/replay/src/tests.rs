@@ -11,22 +11,30 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-const NAB: &str = "timestamp,value\n2015-09-01 13:45:00,3.06\n2015-09-01 13:50:00,6.44\n";
-const PETSHOP: &str = "microservice,PetSite,PetSite,pay_AWS::ECS\nmetric,latency,requests,latency\nstatistic,p90,Sum,Average\nunix_timestamp,,,\n1681849920.0,0.5,,0.02\n1681850220.0,0.7,12,\n";
+const NAB_CSV: &str = "timestamp,value\n2015-09-01 13:45:00,3.06\n2015-09-01 13:50:00,6.44\n";
+const PETSHOP_CSV: &str = "microservice,PetSite,PetSite,pay_AWS::ECS\nmetric,latency,requests,latency\nstatistic,p90,Sum,Average\nunix_timestamp,,,\n1681849920.0,0.5,,0.02\n1681850220.0,0.7,12,\n";
 
-fn write(dir: &Path, name: &str, text: &str) {
+fn write_file(dir: &Path, name: &str, text: &str) {
     let path = dir.join(name);
     std::fs::create_dir_all(path.parent().unwrap()).unwrap();
     std::fs::write(path, text).unwrap();
 }
 
 #[test]
-fn both_formats_are_found_and_read() {
+fn finds_and_reads_nab_and_petshop_files() {
     let dir = tempfile::tempdir().unwrap();
-    write(dir.path(), "data/realTraffic/occupancy.csv", NAB);
-    write(dir.path(), "dataset/low/train/issue_1/metrics.csv", PETSHOP);
-    write(dir.path(), "dataset/low/zz_noissue/metrics.csv", PETSHOP);
-    write(dir.path(), "graph.csv", "a,b\n1,0\n");
+    write_file(dir.path(), "data/realTraffic/occupancy.csv", NAB_CSV);
+    write_file(
+        dir.path(),
+        "dataset/low/train/issue_1/metrics.csv",
+        PETSHOP_CSV,
+    );
+    write_file(
+        dir.path(),
+        "dataset/low/zz_noissue/metrics.csv",
+        PETSHOP_CSV,
+    );
+    write_file(dir.path(), "graph.csv", "a,b\n1,0\n");
     let recordings = open(dir.path(), dir.path()).unwrap();
     assert_eq!(
         recordings
@@ -119,7 +127,7 @@ fn reads_all_spreadsheet_formats() {
 #[test]
 fn unpacks_archive_and_reports_invalid_input() {
     let dir = tempfile::tempdir().unwrap();
-    write(dir.path(), "in/data/a/s.csv", NAB);
+    write_file(dir.path(), "in/data/a/s.csv", NAB_CSV);
     let archive = dir.path().join("nab.tar");
     assert!(
         std::process::Command::new("tar")
@@ -138,7 +146,7 @@ fn unpacks_archive_and_reports_invalid_input() {
             .len(),
         2
     );
-    write(dir.path(), "broken.tar.xz", "no archive");
+    write_file(dir.path(), "broken.tar.xz", "no archive");
     assert!(matches!(
         open(
             &dir.path().join("broken.tar.xz"),
@@ -146,7 +154,7 @@ fn unpacks_archive_and_reports_invalid_input() {
         ),
         Err(ReplayError::Unpack { .. })
     ));
-    write(
+    write_file(
         dir.path(),
         "bad/a/s.csv",
         "timestamp,value\n2015-09-01 13:45:00,x\n",
@@ -155,7 +163,7 @@ fn unpacks_archive_and_reports_invalid_input() {
         Err(ReplayError::Malformed { line, .. }) => assert_eq!(line, 2),
         other => panic!("{other:?}"),
     }
-    write(dir.path(), "empty/readme.md", "x");
+    write_file(dir.path(), "empty/readme.md", "x");
     assert!(matches!(
         open(&dir.path().join("empty"), dir.path()),
         Err(ReplayError::Unknown { .. })
@@ -247,7 +255,7 @@ fn reports_damaged_line() {
         (format!("{whole}\n\n{{\"resourceMetrics\":7}}\n"), 3),
         (format!("{whole}\n{{\"level\":\"info\"}}\n"), 2),
     ] {
-        write(dir.path(), "export.jsonl", &text);
+        write_file(dir.path(), "export.jsonl", &text);
         match open(&dir.path().join("export.jsonl"), dir.path()) {
             Err(ReplayError::Malformed { line, .. }) => assert_eq!(line, damaged, "{text}"),
             other => panic!("{text}: {other:?}"),
@@ -259,7 +267,7 @@ fn reports_damaged_line() {
 async fn a_recording_goes_through_the_gateway_as_replay() {
     drop(rustls::crypto::ring::default_provider().install_default());
     let dir = tempfile::tempdir().unwrap();
-    write(dir.path(), "issue_1/metrics.csv", PETSHOP);
+    write_file(dir.path(), "issue_1/metrics.csv", PETSHOP_CSV);
     let recording = open(dir.path(), dir.path()).unwrap().remove(0);
     let clock = RunClock::new(Timestamp(1_700_000_000_000), 10_000.0);
     let bus = Arc::new(InMemoryBus::default());

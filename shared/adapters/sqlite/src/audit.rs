@@ -2,7 +2,7 @@
 //! reveals changes that bypassed them.
 
 use picket_core::action::Digest;
-use picket_core::audit::{AuditEntry, AuditRecord, BrokenChain, genesis, verify};
+use picket_core::audit::{AuditEntry, AuditRecord, BrokenChain, genesis_hash, verify};
 use picket_core::ports::{AuditLog, PortError, PortResult};
 use rusqlite::{Connection, OptionalExtension, Transaction, TransactionBehavior, params};
 use serde_json::{Number, Value};
@@ -13,10 +13,10 @@ use std::time::Duration;
 /// How long a writer waits for another process's write.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 /// The deadline of one call.
-const DEADLINE: Duration = Duration::from_secs(10);
+const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// The number of records per read during verification. It limits memory use, not the length of the
 /// log.
-const PAGE: usize = 1_024;
+const RECORDS_PER_PAGE: usize = 1_024;
 
 /// WAL lets `picket audit verify` read while others write; `FULL` makes a commit survive loss of
 /// power.
@@ -55,17 +55,20 @@ impl SqliteAuditLog {
     pub async fn open(path: impl Into<PathBuf>) -> PortResult<Self> {
         let path = Arc::new(path.into());
         let file = Arc::clone(&path);
-        let connection = blocking(&path, move || {
+        let connection = run_blocking(&path, move || {
             let connection =
-                Connection::open(&*file).map_err(|error| unavailable(&file, &error))?;
+                Connection::open(&*file).map_err(|error| unavailable_error(&file, &error))?;
             connection
                 .busy_timeout(BUSY_TIMEOUT)
                 .and_then(|()| connection.execute_batch(SCHEMA))
-                .map_err(|error| unavailable(&file, &error))?;
+                .map_err(|error| unavailable_error(&file, &error))?;
             if let Some(last) = last_record(&connection, &file)? {
                 let relinked = AuditRecord::link(last.seq, last.prev.clone(), last.entry.clone());
                 if relinked.hash != last.hash {
-                    return Err(damaged(&file, &BrokenChain::Changed { seq: last.seq }));
+                    return Err(broken_chain_error(
+                        &file,
+                        &BrokenChain::Changed { seq: last.seq },
+                    ));
                 }
             }
             Ok(connection)
@@ -85,16 +88,17 @@ impl SqliteAuditLog {
     /// # Errors
     /// Returns `Damaged` with the first invalid record.
     pub async fn verify(&self) -> PortResult<(u64, Digest)> {
-        let (mut count, mut prev) = (0_u64, genesis());
+        let (mut count, mut prev) = (0_u64, genesis_hash());
         loop {
-            let page = self.read(count + 1, PAGE).await?;
+            let page = self.read(count + 1, RECORDS_PER_PAGE).await?;
             if page.is_empty() {
                 return self.check_row_count(count).await.map(|()| (count, prev));
             }
-            // `verify` can only start at the first record, so `check` continues the chain across
-            // pages.
+            // `verify` can only start at the first record, so `verify_record` continues the chain
+            // across pages.
             for record in &page {
-                check(record, count + 1, &prev).map_err(|error| damaged(&self.path, &error))?;
+                verify_record(record, count + 1, &prev)
+                    .map_err(|error| broken_chain_error(&self.path, &error))?;
                 count += 1;
                 prev = record.hash.clone();
             }
@@ -112,7 +116,7 @@ impl SqliteAuditLog {
                         [count.cast_signed()],
                         |row| row.get::<_, i64>(0),
                     )
-                    .map_err(|e| unavailable(path, &e))
+                    .map_err(|e| unavailable_error(path, &e))
             })
             .await?;
         if u64::try_from(total).is_ok_and(|total| total == count) {
@@ -129,7 +133,7 @@ impl SqliteAuditLog {
         work: impl FnOnce(&mut Connection, &Path) -> PortResult<T> + Send + 'static,
     ) -> PortResult<T> {
         let (connection, path) = (Arc::clone(&self.connection), Arc::clone(&self.path));
-        blocking(&self.path, move || {
+        run_blocking(&self.path, move || {
             // A panic in a writer leaves at most an open transaction, which SQLite rolled back when
             // it was dropped.
             let mut connection = connection
@@ -148,19 +152,20 @@ impl AuditLog for SqliteAuditLog {
             // An immediate transaction reads the last record under the write lock, so two processes
             // cannot append after the same record.
             let transaction = Transaction::new(connection, TransactionBehavior::Immediate)
-                .map_err(|error| unavailable(path, &error))?;
+                .map_err(|error| unavailable_error(path, &error))?;
             let last = last_record(&transaction, path)?;
-            let (seq, prev) = last.map_or_else(|| (1, genesis()), |last| (last.seq + 1, last.hash));
+            let (seq, prev) =
+                last.map_or_else(|| (1, genesis_hash()), |last| (last.seq + 1, last.hash));
             let record = AuditRecord::link(seq, prev, entry);
-            let number =
-                i64::try_from(seq).map_err(|_| unavailable(path, &"it holds 2^63 records"))?;
+            let number = i64::try_from(seq)
+                .map_err(|_| unavailable_error(path, &"it holds 2^63 records"))?;
             transaction
                 .execute(
                     "INSERT INTO audit (seq, prev, entry, hash) VALUES (?1, ?2, ?3, ?4)",
                     params![number, record.prev.0, text, record.hash.0],
                 )
                 .and_then(|_| transaction.commit())
-                .map_err(|error| unavailable(path, &error))?;
+                .map_err(|error| unavailable_error(path, &error))?;
             Ok(record)
         })
         .await
@@ -175,13 +180,13 @@ impl AuditLog for SqliteAuditLog {
                     "SELECT seq, prev, entry, hash FROM audit WHERE seq >= ?1 ORDER BY seq LIMIT \
                      ?2",
                 )
-                .map_err(|error| unavailable(path, &error))?;
+                .map_err(|error| unavailable_error(path, &error))?;
             let rows = statement
-                .query_map(params![from, max], row_texts)
-                .map_err(|error| unavailable(path, &error))?;
+                .query_map(params![from, max], read_raw_row)
+                .map_err(|error| unavailable_error(path, &error))?;
             rows.map(|row| {
-                row.map_err(|error| unavailable(path, &error))
-                    .and_then(|texts| record(texts, path))
+                row.map_err(|error| unavailable_error(path, &error))
+                    .and_then(|texts| parse_record(texts, path))
             })
             .collect()
         })
@@ -217,13 +222,13 @@ fn stabilize_floats(value: &mut Value) {
     }
 }
 
-type RowTexts = (i64, String, String, String);
+type RawAuditRow = (i64, String, String, String);
 
-fn row_texts(row: &rusqlite::Row<'_>) -> rusqlite::Result<RowTexts> {
+fn read_raw_row(row: &rusqlite::Row<'_>) -> rusqlite::Result<RawAuditRow> {
     Ok((row.get(0)?, row.get(1)?, row.get(2)?, row.get(3)?))
 }
 
-fn record((seq, prev, entry, hash): RowTexts, path: &Path) -> PortResult<AuditRecord> {
+fn parse_record((seq, prev, entry, hash): RawAuditRow, path: &Path) -> PortResult<AuditRecord> {
     let unreadable = |why: String| PortError::Damaged {
         what: format!("record {seq} of {}", path.display()),
         why,
@@ -241,17 +246,17 @@ fn last_record(connection: &Connection, path: &Path) -> PortResult<Option<AuditR
         .query_row(
             "SELECT seq, prev, entry, hash FROM audit ORDER BY seq DESC LIMIT 1",
             [],
-            row_texts,
+            read_raw_row,
         )
         .optional();
     texts
-        .map_err(|error| unavailable(path, &error))?
-        .map(|texts| record(texts, path))
+        .map_err(|error| unavailable_error(path, &error))?
+        .map(|texts| parse_record(texts, path))
         .transpose()
 }
 
 /// Applies the checks of [`verify`] to one record at position `seq`.
-fn check(record: &AuditRecord, seq: u64, prev: &Digest) -> Result<(), BrokenChain> {
+fn verify_record(record: &AuditRecord, seq: u64, prev: &Digest) -> Result<(), BrokenChain> {
     if seq == 1 {
         return verify([record]).map(|_| ());
     }
@@ -270,28 +275,28 @@ fn check(record: &AuditRecord, seq: u64, prev: &Digest) -> Result<(), BrokenChai
     Ok(())
 }
 
-async fn blocking<T: Send + 'static>(
+async fn run_blocking<T: Send + 'static>(
     path: &Path,
     work: impl FnOnce() -> PortResult<T> + Send + 'static,
 ) -> PortResult<T> {
     let task = tokio::task::spawn_blocking(work);
-    match tokio::time::timeout(DEADLINE, task).await {
+    match tokio::time::timeout(CALL_TIMEOUT, task).await {
         Ok(Ok(result)) => result,
-        Ok(Err(panic)) => Err(unavailable(path, &panic)),
+        Ok(Err(panic)) => Err(unavailable_error(path, &panic)),
         Err(_) => Err(PortError::Timeout {
             what: format!("audit log {}", path.display()),
         }),
     }
 }
 
-fn unavailable(path: &Path, why: &dyn std::fmt::Display) -> PortError {
+fn unavailable_error(path: &Path, why: &dyn std::fmt::Display) -> PortError {
     PortError::Unavailable {
         what: format!("audit log {}", path.display()),
         why: why.to_string(),
     }
 }
 
-fn damaged(path: &Path, why: &BrokenChain) -> PortError {
+fn broken_chain_error(path: &Path, why: &BrokenChain) -> PortError {
     PortError::Damaged {
         what: format!("audit log {}", path.display()),
         why: why.to_string(),

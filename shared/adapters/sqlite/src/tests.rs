@@ -4,7 +4,7 @@ use picket_core::ports::{AuditLog, PortError};
 use picket_core::time::Timestamp;
 use rusqlite::Connection;
 
-fn entry(n: i64) -> AuditEntry {
+fn sample_entry(n: i64) -> AuditEntry {
     AuditEntry {
         at: Timestamp(n),
         actor: "actuator:east".into(),
@@ -14,16 +14,16 @@ fn entry(n: i64) -> AuditEntry {
     }
 }
 
-async fn filled(path: &std::path::Path, records: i64) -> SqliteAuditLog {
+async fn log_with_records(path: &std::path::Path, records: i64) -> SqliteAuditLog {
     let log = SqliteAuditLog::open(path).await.unwrap();
     for n in 1..=records {
-        log.append(entry(n)).await.unwrap();
+        log.append(sample_entry(n)).await.unwrap();
     }
     log
 }
 
 #[tokio::test]
-async fn conforms() {
+async fn passes_conformance_suite() {
     let dir = tempfile::tempdir().unwrap();
     picket_adapters::conformance::audit_log(
         &SqliteAuditLog::open(dir.path().join("audit.db"))
@@ -37,9 +37,9 @@ async fn conforms() {
 async fn continues_chain_after_reopening() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("audit.db");
-    drop(filled(&path, 3).await);
+    drop(log_with_records(&path, 3).await);
     let log = SqliteAuditLog::open(&path).await.unwrap();
-    assert_eq!(log.append(entry(4)).await.unwrap().seq, 4);
+    assert_eq!(log.append(sample_entry(4)).await.unwrap().seq, 4);
     assert_eq!(log.verify().await.unwrap().0, 4);
 }
 
@@ -53,7 +53,7 @@ async fn two_processes_append_to_one_chain() {
     );
     let appends = (0..20).map(|n| {
         let log = if n % 2 == 0 { one.clone() } else { two.clone() };
-        async move { log.append(entry(n)).await.unwrap().seq }
+        async move { log.append(sample_entry(n)).await.unwrap().seq }
     });
     let mut seqs = futures::future::join_all(appends).await;
     seqs.sort_unstable();
@@ -65,7 +65,7 @@ async fn two_processes_append_to_one_chain() {
 async fn triggers_allow_only_appends() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("audit.db");
-    let log = filled(&path, 2).await;
+    let log = log_with_records(&path, 2).await;
     let raw = Connection::open(&path).unwrap();
     for statement in [
         "UPDATE audit SET entry = '{}' WHERE seq = 1",
@@ -97,7 +97,7 @@ async fn detects_tampering_without_triggers() {
     ] {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("audit.db");
-        let log = filled(&path, 3).await;
+        let log = log_with_records(&path, 3).await;
         let raw = Connection::open(&path).unwrap();
         raw.execute_batch(
             "DROP TRIGGER audit_no_update; DROP TRIGGER audit_no_delete; DROP TRIGGER \
@@ -124,7 +124,7 @@ async fn detects_tampering_without_triggers() {
 async fn open_rejects_damaged_last_record() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("audit.db");
-    drop(filled(&path, 1).await);
+    drop(log_with_records(&path, 1).await);
     Connection::open(&path)
         .unwrap()
         .execute_batch("DROP TRIGGER audit_no_update; UPDATE audit SET prev = 'x';")
@@ -148,7 +148,7 @@ async fn floats_that_do_not_read_back_exactly_still_verify() {
             .wrapping_mul(6_364_136_223_846_793_005)
             .wrapping_add(1_442_695_040_888_963_407);
         let value = f64::from_bits(state);
-        let mut entry = entry(1);
+        let mut entry = sample_entry(1);
         entry.detail = serde_json::json!({ "value": if value.is_finite() { value } else { 0.0 } });
         log.append(entry).await.unwrap();
     }

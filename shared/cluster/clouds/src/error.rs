@@ -23,7 +23,7 @@ impl CloudError {
 
 /// Whether a request can change something.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Call {
+pub(crate) enum CallKind {
     Read,
     /// If the outcome is unknown, the error is a [`PortError::Timeout`], because
     /// the write may have landed.
@@ -31,15 +31,15 @@ pub(crate) enum Call {
 }
 
 /// Converts a request without a response.
-pub(crate) fn transport_error(what: &str, call: Call, error: TransportError) -> PortError {
+pub(crate) fn transport_error(what: &str, call: CallKind, error: TransportError) -> PortError {
     match (error, call) {
-        (TransportError::NotSent(why), _) | (TransportError::Unknown(why), Call::Read) => {
+        (TransportError::NotSent(why), _) | (TransportError::Unknown(why), CallKind::Read) => {
             PortError::Unavailable {
                 what: what.to_owned(),
                 why,
             }
         }
-        (TransportError::Unknown(_), Call::Write) | (TransportError::InTime, _) => {
+        (TransportError::Unknown(_), CallKind::Write) | (TransportError::TimedOut, _) => {
             PortError::Timeout {
                 what: what.to_owned(),
             }
@@ -48,13 +48,13 @@ pub(crate) fn transport_error(what: &str, call: Call, error: TransportError) -> 
 }
 
 /// Converts a server error. After a write, the outcome is unknown.
-pub(crate) fn server_side(what: &str, call: Call, why: String) -> PortError {
+pub(crate) fn server_error(what: &str, call: CallKind, why: String) -> PortError {
     match call {
-        Call::Read => PortError::Unavailable {
+        CallKind::Read => PortError::Unavailable {
             what: what.to_owned(),
             why,
         },
-        Call::Write => PortError::Timeout {
+        CallKind::Write => PortError::Timeout {
             what: what.to_owned(),
         },
     }
@@ -73,23 +73,27 @@ mod tests {
     fn unknown_write_outcome_is_timeout() {
         let unknown = || TransportError::Unknown("reset".into());
         assert!(matches!(
-            transport_error("x", Call::Write, unknown()),
+            transport_error("x", CallKind::Write, unknown()),
             PortError::Timeout { .. }
         ));
         assert!(matches!(
-            transport_error("x", Call::Read, unknown()),
+            transport_error("x", CallKind::Read, unknown()),
             PortError::Unavailable { .. }
         ));
         assert!(matches!(
-            transport_error("x", Call::Write, TransportError::NotSent("refused".into())),
+            transport_error(
+                "x",
+                CallKind::Write,
+                TransportError::NotSent("refused".into())
+            ),
             PortError::Unavailable { .. }
         ));
         assert!(matches!(
-            transport_error("x", Call::Read, TransportError::InTime),
+            transport_error("x", CallKind::Read, TransportError::TimedOut),
             PortError::Timeout { .. }
         ));
         assert!(matches!(
-            server_side("x", Call::Write, "500".into()),
+            server_error("x", CallKind::Write, "500".into()),
             PortError::Timeout { .. }
         ));
     }

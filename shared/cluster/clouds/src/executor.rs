@@ -3,7 +3,7 @@
 use crate::clock::{Clock, SystemClock};
 use crate::error::CloudError;
 use crate::http::Http;
-use crate::object::object;
+use crate::object::object_ref;
 use crate::settings::{CloudSettings, CloudTarget};
 use futures::StreamExt as _;
 use picket_core::claim::ClaimedAction;
@@ -68,7 +68,7 @@ impl CloudExecutor {
             let backend = clients.backend_for(target).ok_or_else(|| {
                 CloudError::new(
                     format!("clouds.targets.{service}"),
-                    format!("this build does not support {}", object(target).kind),
+                    format!("this build does not support {}", object_ref(target).kind),
                 )
             })?;
             backends.insert(ServiceId::new(cluster.clone(), namespace, name), backend);
@@ -88,7 +88,7 @@ impl CloudExecutor {
     }
 
     /// Returns how many targets are accessed at the same time.
-    pub(crate) const fn parallel(&self) -> usize {
+    pub(crate) const fn max_parallel_targets(&self) -> usize {
         self.parallel
     }
 
@@ -112,9 +112,9 @@ impl CloudExecutor {
 /// The clients for the clouds that the targets need.
 struct CloudClients {
     #[cfg(feature = "aws")]
-    aws: Option<crate::aws::Aws>,
+    aws: Option<crate::aws::AwsConnection>,
     #[cfg(feature = "azure")]
-    azure: Option<crate::azure::Azure>,
+    azure: Option<crate::azure::AzureConnection>,
 }
 
 impl CloudClients {
@@ -133,11 +133,11 @@ impl CloudClients {
         Ok(Self {
             #[cfg(feature = "aws")]
             aws: needs_aws
-                .then(|| crate::aws::Aws::new(http.clone(), settings, clock.clone()))
+                .then(|| crate::aws::AwsConnection::new(http.clone(), settings, clock.clone()))
                 .transpose()?,
             #[cfg(feature = "azure")]
             azure: needs_azure
-                .then(|| crate::azure::Azure::new(http.clone(), settings, clock.clone())),
+                .then(|| crate::azure::AzureConnection::new(http.clone(), settings, clock.clone())),
         })
     }
 

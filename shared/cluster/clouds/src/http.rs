@@ -16,7 +16,7 @@ pub(crate) enum TransportError {
     /// The request was or may have been sent, and its outcome is unknown.
     Unknown(String),
     /// No response arrived before the deadline.
-    InTime,
+    TimedOut,
 }
 
 /// The HTTP clients.
@@ -48,7 +48,7 @@ impl Http {
     }
 
     pub(crate) fn request(&self, method: reqwest::Method, url: &str) -> reqwest::RequestBuilder {
-        let local = url.starts_with("http:") && is_local(url);
+        let local = url.starts_with("http:") && is_local_url(url);
         self.remote
             .as_ref()
             .filter(|_| !local)
@@ -63,13 +63,12 @@ impl Http {
         limit: Duration,
     ) -> Result<Response, TransportError> {
         let begun = Instant::now();
-        let response = tokio::time::timeout(limit, read(request))
+        let response = tokio::time::timeout(limit, read_response(request))
             .await
-            .unwrap_or(Err(TransportError::InTime));
-        // If the process was paused, the response may have been waiting for
-        // long. Treat it as too late.
+            .unwrap_or(Err(TransportError::TimedOut));
+        // If the process was paused, the response may be outdated by now. Treat it as a timeout.
         if begun.elapsed() > limit + CONNECT_TIMEOUT {
-            Err(TransportError::InTime)
+            Err(TransportError::TimedOut)
         } else {
             response
         }
@@ -77,7 +76,7 @@ impl Http {
 }
 
 /// Returns true for addresses of this machine and link-local addresses.
-pub(crate) fn is_local(url: &str) -> bool {
+pub(crate) fn is_local_url(url: &str) -> bool {
     let Ok(url) = reqwest::Url::parse(url) else {
         return false;
     };
@@ -95,7 +94,7 @@ pub(crate) fn is_local(url: &str) -> bool {
     }
 }
 
-async fn read(request: reqwest::RequestBuilder) -> Result<Response, TransportError> {
+async fn read_response(request: reqwest::RequestBuilder) -> Result<Response, TransportError> {
     let response = picket_http::send(request, RESPONSE_MAX_BYTES)
         .await
         .map_err(transport_error)?;
@@ -112,7 +111,7 @@ fn transport_error(error: reqwest::Error) -> TransportError {
     if error.is_connect() || error.is_builder() {
         TransportError::NotSent(picket_http::describe(error))
     } else if error.is_timeout() {
-        TransportError::InTime
+        TransportError::TimedOut
     } else {
         TransportError::Unknown(picket_http::describe(error))
     }
@@ -131,7 +130,7 @@ mod tests {
             "http://[::1]/",
             "http://[fd00:ec2::23]/",
         ] {
-            assert!(is_local(local), "{local}");
+            assert!(is_local_url(local), "{local}");
         }
         for remote in [
             "https://ecs.eu-west-1.amazonaws.com/",
@@ -139,7 +138,7 @@ mod tests {
             "http://10.0.0.1/",
             "nonsense",
         ] {
-            assert!(!is_local(remote), "{remote}");
+            assert!(!is_local_url(remote), "{remote}");
         }
     }
 }

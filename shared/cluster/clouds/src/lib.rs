@@ -7,8 +7,8 @@
 //! not too old (`aws`). docs/clouds.md describes the consequences and the
 //! permissions that each cloud needs.
 //!
-//! Architecture invariant: no write is repeated, and no write is sent that
-//! `prove` could not account for.
+//! Architecture invariant: no write is repeated, and a write is sent only if `prove` can check its
+//! outcome afterwards.
 
 mod clock;
 mod error;

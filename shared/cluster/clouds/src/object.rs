@@ -5,7 +5,7 @@ use picket_core::outcome::ObjectRef;
 use picket_core::ports::PortError;
 
 /// Returns the kind, location and name of a target, for example `EcsService eu-west-1/shop/cart`.
-pub(crate) fn object(target: &CloudTarget) -> ObjectRef {
+pub(crate) fn object_ref(target: &CloudTarget) -> ObjectRef {
     let of = |kind: &str, namespace: String, name: &str| ObjectRef {
         kind: kind.to_owned(),
         namespace,
@@ -41,11 +41,11 @@ pub(crate) fn object(target: &CloudTarget) -> ObjectRef {
 }
 
 /// Formats an object for errors and logs.
-pub(crate) fn label(at: &ObjectRef) -> String {
+pub(crate) fn display_name(at: &ObjectRef) -> String {
     format!("{} {}/{}", at.kind, at.namespace, at.name)
 }
 
 /// Creates an error for a request that is not possible on this object.
-pub(crate) fn refused(at: &ObjectRef, why: impl Into<String>) -> PortError {
-    PortError::refused(label(at), why)
+pub(crate) fn refusal_error(at: &ObjectRef, why: impl Into<String>) -> PortError {
+    PortError::refused(display_name(at), why)
 }

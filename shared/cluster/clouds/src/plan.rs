@@ -11,9 +11,9 @@ use picket_core::time::Timestamp;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-const SIZE: &str = "/size";
-const ROLLOUT: &str = "/rollout";
-const ACTION_ID: &str = "/action_id";
+const SIZE_POINTER: &str = "/size";
+const ROLLOUT_POINTER: &str = "/rollout";
+const ACTION_ID_POINTER: &str = "/action_id";
 
 /// The change of an action.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
@@ -28,7 +28,7 @@ pub(crate) enum Change {
 ///
 /// # Errors
 /// Returns why the resource does not allow it, or that it is already in the desired state.
-pub(crate) fn change(
+pub(crate) fn change_for_work(
     work: &Work,
     at: &ObjectRef,
     target: &CloudTarget,
@@ -38,8 +38,8 @@ pub(crate) fn change(
         return Err(why.clone());
     }
     let change = match work {
-        Work::Do { action } => forward(action, target, read)?,
-        Work::Undo { action, receipt } => backward(action, at, receipt, read)?,
+        Work::Do { action } => plan_action(action, target, read)?,
+        Work::Undo { action, receipt } => plan_undo(action, at, receipt, read)?,
     };
     let Change::Size(size) = change else {
         return read.restart_is_held.clone().map_or(Ok(change), Err);
@@ -61,7 +61,7 @@ pub(crate) fn change(
     }
 }
 
-fn forward(action: &Action, target: &CloudTarget, read: &Snapshot) -> Result<Change, String> {
+fn plan_action(action: &Action, target: &CloudTarget, read: &Snapshot) -> Result<Change, String> {
     match &action.remediation {
         Remediation::Scale { replicas, from } => {
             // The action was evaluated as scaling up or down. With the opposite direction, it would
@@ -74,7 +74,7 @@ fn forward(action: &Action, target: &CloudTarget, read: &Snapshot) -> Result<Cha
             }
             Ok(Change::Size(*replicas))
         }
-        Remediation::RolloutRestart => restart(target),
+        Remediation::RolloutRestart => plan_restart(target),
         other => Err(format!(
             "{} is not possible here; {}",
             other.kind(),
@@ -83,7 +83,7 @@ fn forward(action: &Action, target: &CloudTarget, read: &Snapshot) -> Result<Cha
     }
 }
 
-fn restart(target: &CloudTarget) -> Result<Change, String> {
+fn plan_restart(target: &CloudTarget) -> Result<Change, String> {
     match target {
         CloudTarget::Ecs { .. } | CloudTarget::Asg { .. } => Ok(Change::Restart),
         CloudTarget::AksPool { .. } => Err(format!(
@@ -120,7 +120,7 @@ fn supported_actions(target: &CloudTarget) -> &'static str {
 
 /// Plans an undo [M5]: the action's stamp and every value that it wrote must be
 /// present in this reading.
-fn backward(
+fn plan_undo(
     action: &Action,
     at: &ObjectRef,
     receipt: &Receipt,
@@ -132,8 +132,11 @@ fn backward(
     if receipt.object != *at {
         return Err("the receipt belongs to another object".to_owned());
     }
-    if !receipt.after.get(ACTION_ID).is_some_and(Value::is_string)
-        || !receipt.after.contains_key(SIZE)
+    if !receipt
+        .after
+        .get(ACTION_ID_POINTER)
+        .is_some_and(Value::is_string)
+        || !receipt.after.contains_key(SIZE_POINTER)
     {
         return Err("the receipt has no stamp or no size".to_owned());
     }
@@ -149,7 +152,7 @@ fn backward(
     }
     let size = receipt
         .before
-        .get(SIZE)
+        .get(SIZE_POINTER)
         .and_then(Value::as_u64)
         .and_then(|size| u32::try_from(size).ok());
     size.map(Change::Size)
@@ -168,7 +171,7 @@ pub(crate) struct AppliedChange<'a> {
 }
 
 /// Builds the receipt of a change.
-pub(crate) fn receipt(made: AppliedChange<'_>) -> Receipt {
+pub(crate) fn build_receipt(made: AppliedChange<'_>) -> Receipt {
     let AppliedChange {
         at,
         entry,
@@ -179,18 +182,18 @@ pub(crate) fn receipt(made: AppliedChange<'_>) -> Receipt {
         now,
     } = made;
     let (pointer, was, is) = match change {
-        Change::Size(size) => (SIZE, json!(before.size), json!(size)),
-        Change::Restart => (ROLLOUT, json!(before.rollout), json!(rollout)),
+        Change::Size(size) => (SIZE_POINTER, json!(before.size), json!(size)),
+        Change::Restart => (ROLLOUT_POINTER, json!(before.rollout), json!(rollout)),
     };
     Receipt {
         object: at.clone(),
         before: BTreeMap::from([
             (pointer.to_owned(), was),
-            (ACTION_ID.to_owned(), json!(before.action_id)),
+            (ACTION_ID_POINTER.to_owned(), json!(before.action_id)),
         ]),
         after: BTreeMap::from([
             (pointer.to_owned(), is),
-            (ACTION_ID.to_owned(), json!(entry.as_str())),
+            (ACTION_ID_POINTER.to_owned(), json!(entry.as_str())),
         ]),
         resource_version_before: versions.0,
         resource_version_after: versions.1,
@@ -226,7 +229,7 @@ mod tests {
     use super::*;
     use picket_core::ids::ServiceId;
 
-    fn ecs() -> CloudTarget {
+    fn ecs_target() -> CloudTarget {
         CloudTarget::Ecs {
             region: "r".into(),
             cluster: "c".into(),
@@ -234,7 +237,7 @@ mod tests {
         }
     }
 
-    fn vmss() -> CloudTarget {
+    fn vmss_target() -> CloudTarget {
         CloudTarget::Vmss {
             subscription: "s".into(),
             resource_group: "g".into(),
@@ -242,7 +245,7 @@ mod tests {
         }
     }
 
-    fn read() -> Snapshot {
+    fn sample_snapshot() -> Snapshot {
         Snapshot {
             id: "arn".into(),
             size: 3,
@@ -252,7 +255,7 @@ mod tests {
         }
     }
 
-    fn act(remediation: Remediation) -> Work {
+    fn work_for(remediation: Remediation) -> Work {
         Work::Do {
             action: Action {
                 service: ServiceId::new("east", "shop", "cart"),
@@ -261,77 +264,109 @@ mod tests {
         }
     }
 
-    fn decide(work: &Work, target: &CloudTarget, read: &Snapshot) -> Result<Change, String> {
-        change(work, &crate::object::object(target), target, read)
+    fn planned_change(
+        work: &Work,
+        target: &CloudTarget,
+        read: &Snapshot,
+    ) -> Result<Change, String> {
+        change_for_work(work, &crate::object::object_ref(target), target, read)
     }
 
-    fn scale(replicas: u32, from: u32) -> Work {
-        act(Remediation::Scale { replicas, from })
+    fn scale_work(replicas: u32, from: u32) -> Work {
+        work_for(Remediation::Scale { replicas, from })
     }
 
     #[test]
     fn scale_checks_direction_and_bounds() {
-        assert_eq!(decide(&scale(5, 3), &ecs(), &read()), Ok(Change::Size(5)));
+        assert_eq!(
+            planned_change(&scale_work(5, 3), &ecs_target(), &sample_snapshot()),
+            Ok(Change::Size(5))
+        );
         for (work, word) in [
-            (scale(3, 2), "already"),
-            (scale(2, 1), "not 1"),
-            (scale(11, 3), "bounds"),
+            (scale_work(3, 2), "already"),
+            (scale_work(2, 1), "not 1"),
+            (scale_work(11, 3), "bounds"),
         ] {
             assert!(
-                decide(&work, &ecs(), &read()).unwrap_err().contains(word),
+                planned_change(&work, &ecs_target(), &sample_snapshot())
+                    .unwrap_err()
+                    .contains(word),
                 "{work:?}"
             );
         }
         let held = Snapshot {
             size_is_held: Some("an autoscaler sets it".into()),
-            ..read()
+            ..sample_snapshot()
         };
         assert!(
-            decide(&scale(5, 3), &ecs(), &held)
+            planned_change(&scale_work(5, 3), &ecs_target(), &held)
                 .unwrap_err()
                 .contains("autoscaler")
         );
         assert_eq!(
-            decide(&act(Remediation::RolloutRestart), &ecs(), &held),
+            planned_change(&work_for(Remediation::RolloutRestart), &ecs_target(), &held),
             Ok(Change::Restart)
         );
         let steep = Snapshot {
             restart_is_held: Some("all at once".into()),
-            ..read()
+            ..sample_snapshot()
         };
-        assert!(decide(&act(Remediation::RolloutRestart), &ecs(), &steep).is_err());
-        assert_eq!(decide(&scale(5, 3), &ecs(), &steep), Ok(Change::Size(5)));
+        assert!(
+            planned_change(
+                &work_for(Remediation::RolloutRestart),
+                &ecs_target(),
+                &steep
+            )
+            .is_err()
+        );
+        assert_eq!(
+            planned_change(&scale_work(5, 3), &ecs_target(), &steep),
+            Ok(Change::Size(5))
+        );
         let busy = Snapshot {
             busy: Some("a deployment is in progress".into()),
-            ..read()
+            ..sample_snapshot()
         };
-        assert!(decide(&act(Remediation::RolloutRestart), &ecs(), &busy).is_err());
+        assert!(
+            planned_change(&work_for(Remediation::RolloutRestart), &ecs_target(), &busy).is_err()
+        );
     }
 
     #[test]
     fn refusal_lists_supported_actions() {
         assert!(
-            decide(&act(Remediation::RolloutRestart), &vmss(), &read())
-                .unwrap_err()
-                .contains("supported action: scale")
+            planned_change(
+                &work_for(Remediation::RolloutRestart),
+                &vmss_target(),
+                &sample_snapshot()
+            )
+            .unwrap_err()
+            .contains("supported action: scale")
         );
         let container = Remediation::SetMemoryLimit {
             container: "c".into(),
             limit_bytes: 1,
         };
         assert!(
-            decide(&act(container), &ecs(), &read())
+            planned_change(&work_for(container), &ecs_target(), &sample_snapshot())
                 .unwrap_err()
                 .contains("task definition")
         );
-        assert!(decide(&act(Remediation::Quarantine), &ecs(), &read()).is_err());
+        assert!(
+            planned_change(
+                &work_for(Remediation::Quarantine),
+                &ecs_target(),
+                &sample_snapshot()
+            )
+            .is_err()
+        );
     }
 
     #[test]
     fn undo_requires_unchanged_stamp_and_size() {
-        let at = crate::object::object(&ecs());
+        let at = crate::object::object_ref(&ecs_target());
         let entry = EntryId::from("act-1");
-        let before = read();
+        let before = sample_snapshot();
         let made = AppliedChange {
             at: &at,
             entry: &entry,
@@ -341,8 +376,8 @@ mod tests {
             versions: ("a".into(), "b".into()),
             now: Timestamp(0),
         };
-        let receipt = receipt(made);
-        let Work::Do { action } = scale(5, 3) else {
+        let receipt = build_receipt(made);
+        let Work::Do { action } = scale_work(5, 3) else {
             unreachable!()
         };
         let undo = |receipt: &Receipt| Work::Undo {
@@ -352,10 +387,10 @@ mod tests {
         let existing = Snapshot {
             size: 5,
             action_id: Some("act-1".into()),
-            ..read()
+            ..sample_snapshot()
         };
         assert_eq!(
-            decide(&undo(&receipt), &ecs(), &existing),
+            planned_change(&undo(&receipt), &ecs_target(), &existing),
             Ok(Change::Size(3))
         );
         for changed in [
@@ -369,19 +404,19 @@ mod tests {
             },
         ] {
             assert!(
-                decide(&undo(&receipt), &ecs(), &changed)
+                planned_change(&undo(&receipt), &ecs_target(), &changed)
                     .unwrap_err()
                     .contains("another writer")
             );
         }
         let mut unstamped = receipt.clone();
-        unstamped.after.remove(ACTION_ID);
-        assert!(decide(&undo(&unstamped), &ecs(), &existing).is_err());
+        unstamped.after.remove(ACTION_ID_POINTER);
+        assert!(planned_change(&undo(&unstamped), &ecs_target(), &existing).is_err());
         let other = Receipt {
             object: ObjectRef::default(),
             ..receipt
         };
-        assert!(decide(&undo(&other), &ecs(), &existing).is_err());
+        assert!(planned_change(&undo(&other), &ecs_target(), &existing).is_err());
     }
 
     #[cfg(feature = "aws")]
@@ -389,13 +424,17 @@ mod tests {
     fn rollout_with_other_template_is_not_our_restart() {
         let after = Snapshot {
             rollout: Some("d2".into()),
-            ..read()
+            ..sample_snapshot()
         };
-        assert!(shows_effect(Change::Restart, &read(), &after));
-        assert!(!shows_effect(Change::Restart, &read(), &read()));
+        assert!(shows_effect(Change::Restart, &sample_snapshot(), &after));
         assert!(!shows_effect(
             Change::Restart,
-            &read(),
+            &sample_snapshot(),
+            &sample_snapshot()
+        ));
+        assert!(!shows_effect(
+            Change::Restart,
+            &sample_snapshot(),
             &Snapshot {
                 template: Some("t2".into()),
                 ..after

@@ -13,7 +13,7 @@ use picket_core::ports::{ClusterReader, PortError, PortResult, Readings};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The tier of a service for which none is configured.
-const TIER_UNKNOWN: u8 = 2;
+const DEFAULT_TIER: u8 = 2;
 
 /// Reads one cluster's services on AWS and Azure.
 #[derive(Clone, Debug)]
@@ -53,7 +53,7 @@ impl ClusterReader for CloudReader {
         let reads = futures::stream::iter(self.executor.backends())
             .map(|(service, backend)| async move { (service, backend.snapshot().await) });
         let mut ends: Vec<(ServiceId, PortResult<Option<Snapshot>>)> = reads
-            .buffer_unordered(self.executor.parallel())
+            .buffer_unordered(self.executor.max_parallel_targets())
             .collect()
             .await;
         ends.sort_by(|a, b| a.0.cmp(&b.0));
@@ -77,7 +77,7 @@ impl ClusterReader for CloudReader {
                         service,
                         ServiceFacts {
                             guard,
-                            ..facts(&snapshot, reserved)
+                            ..service_facts(&snapshot, reserved)
                         },
                         readings,
                     ));
@@ -96,7 +96,7 @@ impl ClusterReader for CloudReader {
 
 /// Treats instances as pods. If a cloud does not report running instances (Azure scale sets), all
 /// count as running unless an operation is in progress.
-fn facts(snapshot: &Snapshot, reserved: &BTreeMap<EntryId, u32>) -> ServiceFacts {
+fn service_facts(snapshot: &Snapshot, reserved: &BTreeMap<EntryId, u32>) -> ServiceFacts {
     let desired = snapshot.size.min(PODS_MAX);
     let running = snapshot
         .running
@@ -113,7 +113,7 @@ fn facts(snapshot: &Snapshot, reserved: &BTreeMap<EntryId, u32>) -> ServiceFacts
         disrupted_by_others: desired
             .saturating_sub(running)
             .saturating_sub(own.copied().unwrap_or(0)),
-        tier: TIER_UNKNOWN,
+        tier: DEFAULT_TIER,
         foreign_rollout: snapshot.busy.is_some() && own.is_none(),
         protected: snapshot.hands_off.is_some(),
         kept_ready: snapshot.kept,
@@ -143,7 +143,7 @@ mod tests {
                 .iter()
                 .map(|(entry, pods)| (EntryId::from(*entry), *pods))
                 .collect();
-            let facts = facts(&snapshot, &reserved);
+            let facts = service_facts(&snapshot, &reserved);
             assert_eq!(
                 (
                     facts.ready,
@@ -159,7 +159,7 @@ mod tests {
             ..Snapshot::default()
         };
         assert_eq!(
-            facts(&idle, &BTreeMap::new()).ready,
+            service_facts(&idle, &BTreeMap::new()).ready,
             4,
             "the cloud does not report running instances"
         );

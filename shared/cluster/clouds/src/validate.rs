@@ -1,7 +1,7 @@
 //! Validates all settings that become part of an address or a request.
 
 use crate::error::CloudError;
-use crate::http::is_local;
+use crate::http::is_local_url;
 use crate::settings::{CloudSettings, CloudTarget};
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ const TARGETS_MAX: usize = 500;
 impl CloudSettings {
     /// Returns true if any needed address is not local.
     pub(crate) fn needs_remote_host(&self) -> bool {
-        let local = |url: &str| url.starts_with("http:") && is_local(url);
+        let local = |url: &str| url.starts_with("http:") && is_local_url(url);
         let (aws, azure) = (&self.aws.endpoints, &self.azure.endpoints);
         let all_aws = [&aws.ecs, &aws.autoscaling, &aws.sts]
             .iter()
@@ -69,7 +69,9 @@ impl CloudSettings {
         for (service, target) in &self.targets {
             let what = format!("clouds.targets.{service}");
             if service.split('/').count() != 2
-                || service.split('/').any(|part| !is_name(part, 63, "-."))
+                || service
+                    .split('/')
+                    .any(|part| !is_valid_name(part, 63, "-."))
             {
                 return Err(CloudError::new(
                     what,
@@ -95,7 +97,7 @@ impl CloudSettings {
         ];
         for (name, url) in named {
             url.as_deref().map_or(Ok(()), |url| {
-                address(&format!("clouds.aws.endpoints.{name}"), url)
+                validate_endpoint(&format!("clouds.aws.endpoints.{name}"), url)
             })?;
         }
         let azure = &self.azure.endpoints;
@@ -104,7 +106,7 @@ impl CloudSettings {
             ("login", &azure.login),
             ("instance_metadata", &azure.instance_metadata),
         ] {
-            address(&format!("clouds.azure.endpoints.{name}"), url)?;
+            validate_endpoint(&format!("clouds.azure.endpoints.{name}"), url)?;
         }
         Ok(())
     }
@@ -113,7 +115,7 @@ impl CloudSettings {
 impl CloudTarget {
     fn validate(&self) -> Result<(), String> {
         let is = |what: &str, text: &str, max: usize, also: &str| {
-            if is_name(text, max, also) {
+            if is_valid_name(text, max, also) {
                 Ok(())
             } else {
                 Err(format!("`{text}` is not a valid {what}"))
@@ -169,7 +171,7 @@ impl CloudTarget {
 
 /// Accepts ASCII letters, digits and the characters in `also`. At least one letter or digit is
 /// required, because names like `..` have a meaning in URLs.
-fn is_name(text: &str, max: usize, also: &str) -> bool {
+fn is_valid_name(text: &str, max: usize, also: &str) -> bool {
     (1..=max).contains(&text.len())
         && text
             .chars()
@@ -178,14 +180,14 @@ fn is_name(text: &str, max: usize, also: &str) -> bool {
 }
 
 /// Accepts plain HTTP only for local addresses, because requests contain credentials.
-fn address(what: &str, text: &str) -> Result<(), CloudError> {
+fn validate_endpoint(what: &str, text: &str) -> Result<(), CloudError> {
     let url = reqwest::Url::parse(&text.replace("{region}", "region"))
         .map_err(|e| CloudError::new(what, format!("`{text}`: {e}")))?;
     let plain = url.query().is_none()
         && url.fragment().is_none()
         && url.username().is_empty()
         && url.password().is_none();
-    let safe = url.scheme() == "https" || url.scheme() == "http" && is_local(text);
+    let safe = url.scheme() == "https" || url.scheme() == "http" && is_local_url(text);
     if plain && safe {
         Ok(())
     } else {
@@ -200,7 +202,7 @@ fn address(what: &str, text: &str) -> Result<(), CloudError> {
 mod tests {
     use super::*;
 
-    const WHOLE: &str = "
+    const FULL_CONFIGURATION: &str = "
 targets:
   shop/cart: {ecs: {region: eu-west-1, cluster: shop, service: cart}}
   shop/web: {asg: {region: eu-west-1, group: 'web tier/1'}}
@@ -212,7 +214,7 @@ azure:
   credentials: {workload_identity: {tenant: t, client: c, token_file: /run/token}}
 ";
 
-    fn read(text: &str) -> Result<CloudSettings, String> {
+    fn parse_and_validate(text: &str) -> Result<CloudSettings, String> {
         let settings: CloudSettings = serde_saphyr::from_str(text).map_err(|e| e.to_string())?;
         settings.validate().map_err(|e| e.to_string())?;
         Ok(settings)
@@ -220,18 +222,18 @@ azure:
 
     #[test]
     fn raises_short_signature_life() {
-        let settings = read("aws: {signature_life_s: 300}").unwrap();
+        let settings = parse_and_validate("aws: {signature_life_s: 300}").unwrap();
         assert_eq!(settings.aws.effective_signature_life_s(), 900);
     }
 
     #[test]
     fn parses_full_configuration() {
-        let settings = read(WHOLE).unwrap();
+        let settings = parse_and_validate(FULL_CONFIGURATION).unwrap();
         assert_eq!(settings.targets.len(), 4);
         assert_eq!(settings.aws.signature_life_s, 900);
-        assert_eq!(read("{}").unwrap(), CloudSettings::default());
+        assert_eq!(parse_and_validate("{}").unwrap(), CloudSettings::default());
         assert_eq!(
-            read("aws: {credentials: automatic}").unwrap(),
+            parse_and_validate("aws: {credentials: automatic}").unwrap(),
             CloudSettings::default()
         );
     }
@@ -264,7 +266,7 @@ azure:
             ),
             ("parallel: 0", "parallel"),
         ] {
-            let error = read(bad).unwrap_err();
+            let error = parse_and_validate(bad).unwrap_err();
             assert!(error.contains(word), "{bad}: {error}");
         }
     }

@@ -7,7 +7,7 @@ use picket_core::proposal::Work;
 use picket_core::scope::{FencingToken, Scope};
 use picket_core::time::Timestamp;
 
-/// The time at which all tests run.
+/// The fixed current time in all tests.
 pub const NOW: Timestamp = Timestamp(1_700_000_000_000);
 
 /// Returns the permission to do `work` as entry `entry` with fencing token `token`. It is signed

@@ -23,7 +23,7 @@ pub(crate) async fn preparing_changes_nothing<S: Sink>(sink: &S) {
     );
 }
 
-pub(crate) async fn happens_once<S: Sink>(sink: &S) {
+pub(crate) async fn write_takes_effect_once<S: Sink>(sink: &S) {
     let (untouched, changes) = (sink.state().await, sink.changes().await);
     let before = sink
         .executor()

@@ -23,7 +23,7 @@ pub(crate) async fn fence_rejects_lower_tokens<S: Sink>(sink: &S) {
         state,
         "a fence changes nothing else"
     );
-    lower_is_refused_and_higher_lands(sink, &before).await;
+    assert_only_higher_token_can_write(sink, &before).await;
 }
 
 pub(crate) async fn fence_all_rejects_lower_tokens<S: Sink>(sink: &S) {
@@ -44,10 +44,10 @@ pub(crate) async fn fence_all_rejects_lower_tokens<S: Sink>(sink: &S) {
         state,
         "a fence changes nothing else"
     );
-    lower_is_refused_and_higher_lands(sink, &before).await;
+    assert_only_higher_token_can_write(sink, &before).await;
 }
 
-async fn lower_is_refused_and_higher_lands<S: Sink>(sink: &S, before: &TargetSnapshot) {
+async fn assert_only_higher_token_can_write<S: Sink>(sink: &S, before: &TargetSnapshot) {
     let state = (sink.state().await, sink.changes().await);
     let refused = |answer: &Result<_, PortError>| {
         matches!(

@@ -22,9 +22,8 @@ pub trait Sink: Send + Sync {
     /// The executor under test.
     type Executor: RemediationExecutor;
 
-    /// True if writes are conditioned on the version that was read. Without this, the executor
-    /// cannot prove that a write had no effect, and the suite only requires that it claims nothing
-    /// false.
+    /// True if a write succeeds only on the version that was read. Otherwise the executor cannot
+    /// prove that a write had no effect, and the suite only requires that it reports nothing false.
     const COMPARES_AND_SETS: bool = true;
 
     /// Returns a new executor with write credentials. It remembers nothing, as after a restart.
@@ -50,13 +49,13 @@ pub trait Sink: Send + Sync {
 /// Panics if the executor does something wrong.
 pub async fn all<S: Sink, F: Future<Output = S> + Send>(make: impl Fn() -> F) {
     effects::preparing_changes_nothing(&make().await).await;
-    effects::happens_once(&make().await).await;
+    effects::write_takes_effect_once(&make().await).await;
     effects::rejects_no_op(&make().await).await;
     effects::conflicts_with_concurrent_change(&make().await).await;
     proofs::proves_effect_after_lost_response(&make().await).await;
     proofs::unsent_write_is_not_an_effect(&make().await).await;
     proofs::external_change_is_not_an_effect(&make().await).await;
-    undo::restores(&make().await).await;
+    undo::restores_previous_state(&make().await).await;
     undo::refuses_after_external_change(&make().await).await;
     fences::fence_rejects_lower_tokens(&make().await).await;
     fences::fence_all_rejects_lower_tokens(&make().await).await;

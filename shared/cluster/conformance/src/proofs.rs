@@ -5,13 +5,13 @@ use crate::{NOW, Sink, claimed};
 use picket_core::ports::{PortError, Proof, RemediationExecutor as _, TargetSnapshot};
 use picket_core::scope::FencingToken;
 
-const TOKEN: u64 = 7;
+const FENCING_TOKEN: u64 = 7;
 
-async fn prove<S: Sink>(sink: &S, before: &TargetSnapshot) -> Proof {
+async fn prove_with_new_executor<S: Sink>(sink: &S, before: &TargetSnapshot) -> Proof {
     sink.executor()
         .prove(
             &"act-1".into(),
-            FencingToken(TOKEN),
+            FencingToken(FENCING_TOKEN),
             &sink.act(),
             before,
             NOW,
@@ -28,12 +28,12 @@ pub(crate) async fn proves_effect_after_lost_response<S: Sink>(sink: &S) {
         .expect("prepare succeeds");
     let receipt = sink
         .executor()
-        .execute(&claimed("act-1", &sink.act(), TOKEN), &before, NOW)
+        .execute(&claimed("act-1", &sink.act(), FENCING_TOKEN), &before, NOW)
         .await
         .expect("execute succeeds");
     let made = (sink.state().await, sink.changes().await);
     for _ in 0..2 {
-        match prove(sink, &before).await {
+        match prove_with_new_executor(sink, &before).await {
             Proof::Effect(proven) => assert_eq!(
                 (proven.before, proven.after),
                 (receipt.before.clone(), receipt.after.clone())
@@ -56,7 +56,7 @@ pub(crate) async fn unsent_write_is_not_an_effect<S: Sink>(sink: &S) {
         .expect("prepare succeeds");
     let untouched = (sink.state().await, sink.changes().await);
     for _ in 0..2 {
-        match prove(sink, &before).await {
+        match prove_with_new_executor(sink, &before).await {
             Proof::Absence => {}
             Proof::Neither(_) if !S::COMPARES_AND_SETS => {}
             other => panic!("nothing was sent: {other:?}"),
@@ -70,7 +70,7 @@ pub(crate) async fn unsent_write_is_not_an_effect<S: Sink>(sink: &S) {
     // The write was delayed and arrives now.
     let late = sink
         .executor()
-        .execute(&claimed("act-1", &sink.act(), TOKEN), &before, NOW)
+        .execute(&claimed("act-1", &sink.act(), FENCING_TOKEN), &before, NOW)
         .await;
     assert!(
         matches!(
@@ -87,7 +87,11 @@ pub(crate) async fn unsent_write_is_not_an_effect<S: Sink>(sink: &S) {
         .await
         .expect("prepare still succeeds");
     sink.executor()
-        .execute(&claimed("act-2", &sink.act(), TOKEN + 2), &before, NOW)
+        .execute(
+            &claimed("act-2", &sink.act(), FENCING_TOKEN + 2),
+            &before,
+            NOW,
+        )
         .await
         .expect("its token is above the fence");
     assert_eq!(sink.changes().await, untouched.1 + 1);
@@ -101,12 +105,12 @@ pub(crate) async fn external_change_is_not_an_effect<S: Sink>(sink: &S) {
         .expect("prepare succeeds");
     sink.change_externally().await;
     let theirs = (sink.state().await, sink.changes().await);
-    let proof = prove(sink, &before).await;
+    let proof = prove_with_new_executor(sink, &before).await;
     assert!(!matches!(proof, Proof::Effect(_)), "{proof:?}");
     assert_eq!((sink.state().await, sink.changes().await), theirs);
     let late = sink
         .executor()
-        .execute(&claimed("act-1", &sink.act(), TOKEN), &before, NOW)
+        .execute(&claimed("act-1", &sink.act(), FENCING_TOKEN), &before, NOW)
         .await;
     assert!(
         late.is_err(),

@@ -8,7 +8,7 @@ use picket_core::ports::{PortError, Proof, RemediationExecutor as _};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 
-async fn apply<S: Sink>(sink: &S) -> Receipt {
+async fn apply_action<S: Sink>(sink: &S) -> Receipt {
     let before = sink
         .executor()
         .prepare(&sink.act())
@@ -20,16 +20,16 @@ async fn apply<S: Sink>(sink: &S) -> Receipt {
         .expect("execute succeeds")
 }
 
-fn undo<S: Sink>(sink: &S, receipt: Receipt) -> Work {
+fn undo_work_for<S: Sink>(sink: &S, receipt: Receipt) -> Work {
     Work::Undo {
         action: sink.act().action().clone(),
         receipt,
     }
 }
 
-pub(crate) async fn restores<S: Sink>(sink: &S) {
+pub(crate) async fn restores_previous_state<S: Sink>(sink: &S) {
     let untouched = sink.state().await;
-    let undo = undo(sink, apply(sink).await);
+    let undo = undo_work_for(sink, apply_action(sink).await);
     let prepared = sink.executor().prepare(&undo).await;
     if sink.act().action().kind().reversibility() == Reversibility::None {
         assert!(
@@ -61,7 +61,7 @@ pub(crate) async fn refuses_after_external_change<S: Sink>(sink: &S) {
     if sink.act().action().kind().reversibility() == Reversibility::None {
         return;
     }
-    let undo = undo(sink, apply(sink).await);
+    let undo = undo_work_for(sink, apply_action(sink).await);
     sink.change_externally().await;
     let theirs = sink.state().await;
     let answer = sink.executor().prepare(&undo).await;

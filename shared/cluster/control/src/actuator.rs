@@ -15,7 +15,7 @@ pub use outer_locks::OuterLocking;
 
 use cleanup::CleanupQueue;
 use ed25519_dalek::VerifyingKey;
-use outer_locks::{OuterLocks, keeps_lock};
+use outer_locks::{OuterLocks, needs_outer_lock};
 use picket_core::action::Digest;
 use picket_core::audit::AuditEntry;
 use picket_core::coordination::{Answer, Command, CoordinatorStatus, LedgerChange, LedgerEntry};
@@ -39,8 +39,8 @@ pub struct ActuatorSettings {
     pub cluster: ClusterName,
     /// The key that verifies the coordinator's signatures.
     pub key: VerifyingKey,
-    /// The time for the write, counted from the first time the claim was sent. It is shorter than
-    /// `act_deadline` by the clock drift and the timeout of one write.
+    /// How long the actuator may take to write, counted from when it first sent the claim. This is
+    /// `act_deadline` minus the clock drift and the timeout of one write.
     pub deadline_ms: i64,
     /// The timeout of one write. The actuator starts no write if less time is left.
     pub write_timeout_ms: i64,
@@ -196,12 +196,12 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
     ) -> PortResult<()> {
         let status = self.ports.coordinator.status().await?;
         self.cleanup.begin_step();
-        self.forget_covered(&status).await?;
+        self.remove_backed_up_journal_entries(&status).await?;
         let epoch = self.ensure_registered(&status, clock).await?;
         self.locks.renew_all().await;
-        self.report_all(epoch).await?;
+        self.send_pending_reports(epoch).await?;
         // An unproven claim blocks its own scopes but no other work.
-        let proven = self.prove_all(epoch, clock).await;
+        let proven = self.prove_pending_claims(epoch, clock).await;
         self.upload_after_restore(&status, epoch).await?;
         // A fence that cannot be raised now delays no permit, because there are no permits during a
         // STOP.
@@ -213,11 +213,11 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         // is unavailable, does not delay others. Permits that had to wait before come last.
         permits.sort_by_key(|pending| self.late.contains(&pending.permit.body.entry));
         for pending in permits {
-            acted = acted.and(self.act(epoch, &pending, clock).await);
+            acted = acted.and(self.claim_and_execute(epoch, &pending, clock).await);
         }
         self.late.retain(|entry| self.permits.contains_key(entry));
         let recovered = self.recover_claims(epoch, clock).await;
-        self.abandon_one(&status, clock).await;
+        self.clean_up_one_preparation(&status, clock).await;
         proven.and(recovered).and(fenced).and(acted)
     }
 
@@ -242,7 +242,8 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             .await?
         {
             Answer::Epoch { epoch } => {
-                self.resume(status.restore.is_some()).await?;
+                self.rebuild_state_from_journal(status.restore.is_some())
+                    .await?;
                 self.registration = Some(Registration {
                     epoch,
                     restore_epoch: status.restore_epoch,
@@ -264,7 +265,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
                 .release_all_but(
                     &ledger
                         .iter()
-                        .filter(|e| keeps_lock(e))
+                        .filter(|e| needs_outer_lock(e))
                         .map(|e| e.id.clone())
                         .collect(),
                 )
@@ -275,7 +276,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             }
         }
         for LedgerChange { entry, permit, .. } in page.changes {
-            if !keeps_lock(&entry) {
+            if !needs_outer_lock(&entry) {
                 self.locks.release(&entry.id).await;
             }
             self.apply_entry(entry, permit);
@@ -284,7 +285,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         Ok(())
     }
 
-    fn is_ours(&self, entry: &LedgerEntry) -> bool {
+    fn targets_own_cluster(&self, entry: &LedgerEntry) -> bool {
         entry.work.action().service.cluster == self.settings.cluster
     }
 
@@ -295,13 +296,13 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         {
             return;
         }
-        if entry.waits_for_fence() && self.is_ours(&entry) {
+        if entry.waits_for_fence() && self.targets_own_cluster(&entry) {
             self.unfenced.insert(entry.id.clone(), entry.clone());
         } else {
             self.unfenced.remove(&entry.id);
         }
         match (entry.state, permit) {
-            (EntryState::Permitted, Some(permit)) if self.is_ours(&entry) => {
+            (EntryState::Permitted, Some(permit)) if self.targets_own_cluster(&entry) => {
                 self.permits.insert(
                     entry.id,
                     PendingPermit {
@@ -323,7 +324,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         }
     }
 
-    async fn act(
+    async fn claim_and_execute(
         &mut self,
         epoch: u64,
         pending: &PendingPermit,
@@ -347,15 +348,20 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             Err(ClaimError::Void(why)) => {
                 self.sent.remove(&permit.body.entry);
                 let detail = serde_json::json!({ "why": why });
-                self.audit(clock(), "not_claimed", permit.body.entry.as_str(), detail)
+                self.append_audit_record(clock(), "not_claimed", permit.body.entry.as_str(), detail)
                     .await
                     .map(|_| ())
             }
             Err(ClaimError::NotPossible(why)) => {
                 let detail = serde_json::json!({ "why": why });
-                self.audit(clock(), "not_claimed", permit.body.entry.as_str(), detail)
-                    .await?;
-                self.withdraw(epoch, pending, why).await
+                self.append_audit_record(
+                    clock(),
+                    "not_claimed",
+                    permit.body.entry.as_str(),
+                    detail,
+                )
+                .await?;
+                self.withdraw_permit(epoch, pending, why).await
             }
             Err(ClaimError::Later(error)) => {
                 // The permit stays valid until it expires, so the next step tries again.
@@ -369,7 +375,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
 
     /// Withdraws the permit with the reason, so that the ledger does not wait for the permit to
     /// expire.
-    async fn withdraw(
+    async fn withdraw_permit(
         &mut self,
         epoch: u64,
         pending: &PendingPermit,
@@ -400,7 +406,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         }
     }
 
-    async fn audit(
+    async fn append_audit_record(
         &self,
         at: Timestamp,
         kind: &str,

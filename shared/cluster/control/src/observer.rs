@@ -53,19 +53,19 @@ pub struct ObserverSettings {
 }
 
 /// A standby observer takes over after this many missed readings.
-const READINGS_MISSED: i64 = 4;
+const MISSED_READINGS_BEFORE_TAKEOVER: i64 = 4;
 /// An edge is removed after this many refresh intervals without a call.
-const EDGE_REFRESHES: i64 = 20;
+const IDLE_REFRESHES_BEFORE_EDGE_EXPIRY: i64 = 20;
 /// The time between two checks for problems in the cluster's API.
-const PROBLEMS_EVERY_MS: i64 = 5_000;
+const PROBLEM_SCAN_INTERVAL_MS: i64 = 5_000;
 /// The time between two updates of the names of workloads.
-const NAMES_EVERY_MS: i64 = 10_000;
+const WORKLOAD_NAMES_INTERVAL_MS: i64 = 10_000;
 /// Agents cannot detect current problems from telemetry that is older than this.
-const TELEMETRY_FRESH_MS: i64 = 120_000;
+const TELEMETRY_AGE_MS_MAX: i64 = 120_000;
 /// The time between two readings of the cluster's metrics API.
-const USAGE_EVERY_MS: i64 = 30_000;
+const METRICS_API_INTERVAL_MS: i64 = 30_000;
 /// The metrics API is not used if telemetry has contained container metrics within this time.
-const MEASURED_BY_OTHERS_MS: i64 = 600_000;
+const CONTAINER_METRICS_AGE_MS_MAX: i64 = 600_000;
 
 /// The observer of one cluster.
 #[derive(Debug)]
@@ -165,7 +165,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     pub async fn step(&mut self, now: Timestamp) -> PortResult<()> {
         let epoch = match self.epoch {
             Some(epoch) => epoch,
-            None if self.is_standby && !self.is_needed().await? => {
+            None if self.is_standby && !self.should_take_over().await? => {
                 return self.ingest_telemetry(now).await;
             }
             None => self.register(now).await?,
@@ -173,9 +173,9 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         // The watch starts now and not at the beginning of the round that found the action, because
         // that round may have taken long.
         for entry in std::mem::take(&mut self.pending_watches) {
-            // The watch of a change in a git repository starts with its delivery. The coordinator
-            // limits the time for that.
-            match self.has_arrived(&entry).await {
+            // For a change made through git, monitoring starts only once the change has reached the
+            // cluster. The coordinator enforces a timeout for that.
+            match self.has_change_reached_cluster(&entry).await {
                 Ok(true) => self.watch(&entry, now),
                 Ok(false) => self.pending_watches.push(entry),
                 Err(error) => {
@@ -185,10 +185,10 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             }
         }
         self.ingest_telemetry(now).await?;
-        if due(&mut self.facts_at, now, self.settings.facts_period_ms) {
+        if mark_if_due(&mut self.facts_at, now, self.settings.facts_period_ms) {
             self.post_facts(epoch, now).await?;
         }
-        if due(&mut self.graph_at, now, self.settings.graph_refresh_ms) {
+        if mark_if_due(&mut self.graph_at, now, self.settings.graph_refresh_ms) {
             self.publish_graph(now).await?;
         }
         self.publish_cluster_state(now).await?;
@@ -198,14 +198,14 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
 
     /// Publishes the incidents, names and metrics that come from the cluster's API.
     async fn publish_cluster_state(&mut self, now: Timestamp) -> PortResult<()> {
-        if due(&mut self.problems_at, now, PROBLEMS_EVERY_MS)
+        if mark_if_due(&mut self.problems_at, now, PROBLEM_SCAN_INTERVAL_MS)
             && let Some(found) = self.reader.problems(now).await
         {
             let facts = self.posted.as_ref().map(|facts| &facts.services);
             let is_seen_by_agents = self
                 .others_at
                 .0
-                .is_some_and(|at| now.since_ms(at) <= TELEMETRY_FRESH_MS);
+                .is_some_and(|at| now.since_ms(at) <= TELEMETRY_AGE_MS_MAX);
             self.problems
                 .update(
                     &self.bus,
@@ -217,7 +217,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 )
                 .await?;
         }
-        if due(&mut self.names_at, now, NAMES_EVERY_MS)
+        if mark_if_due(&mut self.names_at, now, WORKLOAD_NAMES_INTERVAL_MS)
             && let Some(names) = self.reader.names()
         {
             let news = self
@@ -230,8 +230,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         let is_measured_by_others = self
             .others_at
             .1
-            .is_some_and(|at| now.since_ms(at) <= MEASURED_BY_OTHERS_MS);
-        if !is_measured_by_others && due(&mut self.usage_at, now, USAGE_EVERY_MS) {
+            .is_some_and(|at| now.since_ms(at) <= CONTAINER_METRICS_AGE_MS_MAX);
+        if !is_measured_by_others && mark_if_due(&mut self.usage_at, now, METRICS_API_INTERVAL_MS) {
             for batch in self.reader.usage().await {
                 self.bus.publish(&batch, &Digest::of(&json(&batch))).await?;
             }
@@ -254,18 +254,19 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         }
     }
 
-    /// Returns whether the active observer has missed several readings.
-    async fn is_needed(&self) -> PortResult<bool> {
+    /// Returns whether this standby observer should take over, because the active one has missed
+    /// several readings.
+    async fn should_take_over(&self) -> PortResult<bool> {
         let ages_ms = self.coordinator.status().await?.facts_age_ms;
-        Ok(ages_ms
-            .get(&self.settings.cluster)
-            .is_none_or(|age_ms| *age_ms > READINGS_MISSED * self.settings.facts_period_ms))
+        Ok(ages_ms.get(&self.settings.cluster).is_none_or(|age_ms| {
+            *age_ms > MISSED_READINGS_BEFORE_TAKEOVER * self.settings.facts_period_ms
+        }))
     }
 
     async fn ingest_telemetry(&mut self, now: Timestamp) -> PortResult<()> {
         let (detector, edges, graph) = (&mut self.detector, &mut self.edges, &mut self.graph);
         let (newest, newest_of_container) = (&mut self.others_at.0, &mut self.others_at.1);
-        let is_past = !self.intake.is_live(now, TELEMETRY_FRESH_MS);
+        let is_past = !self.intake.is_live(now, TELEMETRY_AGE_MS_MAX);
         let mut backlog =
             is_past.then(|| BacklogTicker::new(self.tick_at, self.settings.tick_ms, now));
         let taken = self
@@ -294,7 +295,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             return Ok(());
         }
         let data_now = self.intake.newest().map_or(now, |newest| newest.min(now));
-        if due(&mut self.tick_at, data_now, self.settings.tick_ms) {
+        if mark_if_due(&mut self.tick_at, data_now, self.settings.tick_ms) {
             self.active = self.detector.tick(data_now);
             self.record_samples(self.detector.seen_until(data_now));
             let freshness = Freshness { at: data_now };
@@ -306,8 +307,9 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     }
 
     async fn publish_graph(&mut self, now: Timestamp) -> PortResult<()> {
-        self.graph
-            .forget_calls_before(now.plus_ms(-EDGE_REFRESHES * self.settings.graph_refresh_ms));
+        self.graph.forget_calls_before(
+            now.plus_ms(-IDLE_REFRESHES_BEFORE_EDGE_EXPIRY * self.settings.graph_refresh_ms),
+        );
         self.published
             .update_graph(
                 &self.bus,
@@ -319,7 +321,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     }
 }
 
-fn due(last: &mut Option<Timestamp>, now: Timestamp, period_ms: i64) -> bool {
+/// Returns true, and sets `last` to `now`, if `last` is unset or at least `period_ms` ago.
+fn mark_if_due(last: &mut Option<Timestamp>, now: Timestamp, period_ms: i64) -> bool {
     let is_due = last.is_none_or(|last| now.since_ms(last) >= period_ms);
     if is_due {
         *last = Some(now);
@@ -332,10 +335,13 @@ fn json<T: serde::Serialize>(value: &T) -> Vec<u8> {
 }
 
 /// The current and the usual value.
-type Level = Option<(f64, Option<f64>)>;
+type CurrentAndBaseline = Option<(f64, Option<f64>)>;
 
 /// Returns the latency (p95, in seconds) and the error ratio of a service.
-fn service_level(detector: &Detector, service: &ServiceId) -> (Level, Level) {
+fn latency_and_error_ratio(
+    detector: &Detector,
+    service: &ServiceId,
+) -> (CurrentAndBaseline, CurrentAndBaseline) {
     let (mut latency, mut errors) = (None, None);
     for series in detector.series_of(service) {
         let Some((_, value)) = series.points.last() else {

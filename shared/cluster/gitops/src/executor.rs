@@ -4,10 +4,10 @@ use crate::delivery::{
     DeliveryController as _, DeliveryWatch, Hold, names_application, tracking_label,
 };
 use crate::git::Author;
-use crate::live::Live;
-use crate::location::{ATTEMPTS_MAX, Location};
-use crate::plan::{self, Plan, Reading, STAMP};
-use crate::reading::refused;
+use crate::live::LiveTarget;
+use crate::location::{FENCE_ATTEMPTS_MAX, ManifestLocation};
+use crate::plan::{self, ACTION_ID_POINTER, Plan, Reading};
+use crate::reading::refusal_error;
 use crate::settings::{GitOpsEntry, GitOpsProblem, GitOpsSettings};
 use crate::{proof, reading, request, trailer};
 use picket_core::action::RemediationKind;
@@ -41,7 +41,7 @@ pub enum GitOpsError {
 
 /// Executes actions in the branches of one cluster's namespaces.
 pub struct GitOpsExecutor {
-    locations: Vec<Location>,
+    locations: Vec<ManifestLocation>,
     clock: Clock,
     /// Held for the executor's lifetime, because a second process in the same directory would
     /// remove this one's git locks.
@@ -104,8 +104,9 @@ impl GitOpsExecutor {
             .entries
             .iter()
             .filter(|entry| entry.cluster == cluster.as_str());
-        let location =
-            |entry: &GitOpsEntry| Location::new(entry.clone(), author.clone(), state, git, http);
+        let location = |entry: &GitOpsEntry| {
+            ManifestLocation::new(entry.clone(), author.clone(), state, git, http)
+        };
         let locations = entries
             .map(location)
             .collect::<Result<_, _>>()
@@ -133,15 +134,15 @@ impl GitOpsExecutor {
         DeliveryWatch::new(delivered)
     }
 
-    fn location(&self, service: &ServiceId) -> Option<&Location> {
-        let is_of = |location: &&Location| {
+    fn location(&self, service: &ServiceId) -> Option<&ManifestLocation> {
+        let is_of = |location: &&ManifestLocation| {
             location.entry.cluster == service.cluster.as_str()
                 && location.entry.namespaces.contains(&service.namespace)
         };
         self.locations.iter().find(is_of)
     }
 
-    fn location_of(&self, service: &ServiceId) -> PortResult<&Location> {
+    fn location_of(&self, service: &ServiceId) -> PortResult<&ManifestLocation> {
         self.location(service).ok_or_else(|| {
             PortError::refused(
                 format!("a change of {service} in git"),
@@ -157,8 +158,13 @@ impl GitOpsExecutor {
         (self.clock)()
     }
 
-    /// Names what delivers the live object from git, if anything does.
-    pub(crate) async fn owner(&self, work: &Work, live: Live<'_>) -> PortResult<Option<String>> {
+    /// Describes what would revert a direct write to the live object, such as Argo CD or the next
+    /// Helm upgrade. Returns `None` if the object is not deployed from git.
+    pub(crate) async fn describe_deploying_tool(
+        &self,
+        work: &Work,
+        live: LiveTarget<'_>,
+    ) -> PortResult<Option<String>> {
         let (action, Some(object)) = (work.action(), live.object) else {
             return Ok(None);
         };
@@ -179,11 +185,12 @@ impl GitOpsExecutor {
         if names_application(label, &location.entry.controller) {
             return Ok(Some(format!("Argo CD ({label})")));
         }
-        // Helm and people set the same label, so it counts only together with a manifest.
+        // Helm and users set the same label, so also require a manifest in the repository.
         let _guard = location.mirror.lock().await;
-        let at = plan::target(action);
+        let at = plan::target_object(action);
         let key = plan::object_key(&at);
-        let is_defined = reading::may_define(location, &location.head().await?, key).await?;
+        let is_defined =
+            reading::may_contain_manifest(location, &location.head().await?, key).await?;
         Ok(is_defined.then(|| format!("the next sync of {}", location.mirror.name())))
     }
 
@@ -191,15 +198,15 @@ impl GitOpsExecutor {
     pub(crate) async fn prepare_with(
         &self,
         work: &Work,
-        live: Live<'_>,
+        live: LiveTarget<'_>,
     ) -> PortResult<TargetSnapshot> {
-        let (action, at) = (work.action(), plan::target(work.action()));
-        plan::ensure_supported(action).map_err(|why| refused(&at, &why))?;
+        let (action, at) = (work.action(), plan::target_object(work.action()));
+        plan::ensure_supported(action).map_err(|why| refusal_error(&at, &why))?;
         if !crate::settings::is_label(&at.name) || !crate::settings::is_label(&at.namespace) {
-            return Err(refused(&at, "not a valid Kubernetes name"));
+            return Err(refusal_error(&at, "not a valid Kubernetes name"));
         }
         let location = self.location_of(&action.service)?;
-        location.pending.ensure_due(work, self.now())?;
+        location.pending.ensure_recheck_due(work, self.now())?;
         ensure_deliverable(location, &at).await?;
         let _guard = location.mirror.lock().await;
         let head = location.head().await?;
@@ -208,8 +215,8 @@ impl GitOpsExecutor {
             .await?
             .get(&Scope::of(&action.service))
             .copied();
-        let mut reading = reading::read(location, work, &head, live).await?;
-        plan::plan(work, &reading, Timestamp(0)).map_err(|why| refused(&at, &why))?;
+        let mut reading = reading::read_plan_input(location, work, &head, live).await?;
+        plan::plan(work, &reading, Timestamp(0)).map_err(|why| refusal_error(&at, &why))?;
         match &location.forge {
             Some(forge) => {
                 reading.request = Some(
@@ -226,7 +233,8 @@ impl GitOpsExecutor {
             }
             None => location.mirror.check_push_permission(&head).await?,
         }
-        let content = serde_json::to_value(&reading).map_err(|e| refused(&at, &e.to_string()))?;
+        let content =
+            serde_json::to_value(&reading).map_err(|e| refusal_error(&at, &e.to_string()))?;
         Ok(TargetSnapshot {
             object: at,
             resource_version: head,
@@ -238,7 +246,7 @@ impl GitOpsExecutor {
 
 impl RemediationExecutor for GitOpsExecutor {
     async fn prepare(&self, work: &Work) -> PortResult<TargetSnapshot> {
-        self.prepare_with(work, Live::default()).await
+        self.prepare_with(work, LiveTarget::default()).await
     }
 
     async fn execute(
@@ -249,20 +257,21 @@ impl RemediationExecutor for GitOpsExecutor {
     ) -> PortResult<Receipt> {
         let (work, at) = (claimed.work(), &before.object);
         let location = self.location_of(&work.action().service)?;
-        let reading = reading_of(location, work, before)?;
+        let reading = decode_reading(location, work, before)?;
         // The branch already has a higher fence (I3). Refuse here, because the git server does not
         // compare tokens and would accept the push.
         if before
             .token
             .is_some_and(|current| current > claimed.token())
         {
-            return Err(refused(at, "it has accepted a higher fencing token"));
+            return Err(refusal_error(at, "it has accepted a higher fencing token"));
         }
-        let to_error = |why: String| refused(at, &why);
+        let to_error = |why: String| refusal_error(at, &why);
         let planned = plan::plan(work, &reading, now).map_err(to_error)?;
         let scope = Scope::of(&work.action().service);
         let message =
-            trailer::act(work, claimed.entry(), at, &scope, claimed.token()).map_err(to_error)?;
+            trailer::action_commit_message(work, claimed.entry(), at, &scope, claimed.token())
+                .map_err(to_error)?;
         let _guard = location.mirror.lock().await;
         ensure_commits_fetched(location, before, &reading).await?;
         let merged = reading
@@ -279,7 +288,7 @@ impl RemediationExecutor for GitOpsExecutor {
             )
             .await?;
         trigger_sync(location, &commit, now);
-        Ok(receipt(before, claimed.entry(), planned, commit, now))
+        Ok(build_receipt(before, claimed.entry(), planned, commit, now))
     }
 
     async fn prove(
@@ -291,7 +300,7 @@ impl RemediationExecutor for GitOpsExecutor {
         now: Timestamp,
     ) -> PortResult<Proof> {
         let location = self.location_of(&work.action().service)?;
-        let reading = reading_of(location, work, before)?;
+        let reading = decode_reading(location, work, before)?;
         let _guard = location.mirror.lock().await;
         let claim = proof::Claim {
             entry,
@@ -300,25 +309,32 @@ impl RemediationExecutor for GitOpsExecutor {
             before,
             reading: &reading,
         };
-        for _ in 0..ATTEMPTS_MAX {
-            let raised = match proof::inspect(location, &claim).await.map_err(retryable)? {
+        for _ in 0..FENCE_ATTEMPTS_MAX {
+            let raised = match proof::find_claim_on_branch(location, &claim)
+                .await
+                .map_err(make_permission_error_retryable)?
+            {
                 proof::BranchState::Landed { commit, planned } => {
-                    return Ok(Proof::Effect(receipt(before, entry, planned, commit, now)));
+                    return Ok(Proof::Effect(build_receipt(
+                        before, entry, planned, commit, now,
+                    )));
                 }
                 proof::BranchState::CannotTell(why) => return Ok(Proof::Neither(why)),
                 proof::BranchState::Superseded => return Ok(Proof::Absence),
-                proof::BranchState::Unmoved => proof::fence(location, &claim, self.now()).await,
+                proof::BranchState::Unmoved => {
+                    proof::raise_fence_above_claim(location, &claim, self.now()).await
+                }
             };
             match raised {
                 Ok(()) => return Ok(Proof::Absence),
                 // The branch moved between the check and the fence. Check again.
                 Err(PortError::Conflict { .. }) => {}
-                Err(error) => return Err(retryable(error)),
+                Err(error) => return Err(make_permission_error_retryable(error)),
             }
         }
         Err(PortError::Unavailable {
             what: format!("the fence of {}", location.mirror.name()),
-            why: format!("the branch kept moving; gave up after {ATTEMPTS_MAX} attempts"),
+            why: format!("the branch kept moving; gave up after {FENCE_ATTEMPTS_MAX} attempts"),
         })
     }
 
@@ -329,7 +345,7 @@ impl RemediationExecutor for GitOpsExecutor {
         location
             .raise_fences(&[(Scope::of(service), token)], self.now())
             .await
-            .map_err(retryable)
+            .map_err(make_permission_error_retryable)
     }
 
     async fn fence_all(&self, token: FencingToken) -> PortResult<Vec<String>> {
@@ -339,7 +355,7 @@ impl RemediationExecutor for GitOpsExecutor {
             location
                 .raise_fences(&wanted, self.now())
                 .await
-                .map_err(retryable)?;
+                .map_err(make_permission_error_retryable)?;
         }
         Ok(Vec::new())
     }
@@ -349,25 +365,27 @@ impl RemediationExecutor for GitOpsExecutor {
         let location = self.location_of(&work.action().service)?;
         let _guard = location.mirror.lock().await;
         match &location.forge {
-            Some(forge) => request::abandon(location, forge, work).await,
+            Some(forge) => request::abandon_request(location, forge, work).await,
             None => Ok(()),
         }
     }
 }
 
-/// Refuses a commit that would reach the cluster after the observer has stopped watching.
-async fn ensure_deliverable(location: &Location, at: &ObjectRef) -> PortResult<()> {
+/// Refuses to commit while the controller's deliveries are on hold. The commit would reach the
+/// cluster later, when the observer no longer checks the action's result.
+async fn ensure_deliverable(location: &ManifestLocation, at: &ObjectRef) -> PortResult<()> {
     let Some(controller) = &location.controller else {
         return Ok(());
     };
     match controller.hold().await {
         Ok(None) => Ok(()),
-        Ok(Some(Hold::Planned(why))) => Err(refused(at, &why)),
+        Ok(Some(Hold::Planned(why))) => Err(refusal_error(at, &why)),
         Ok(Some(Hold::Busy)) => Err(PortError::Unavailable {
             what: format!("the delivery of {}", location.mirror.name()),
             why: "another sync is running".to_owned(),
         }),
-        // The controller delivers, and keeps to its windows, even while its API is down.
+        // Continue, because the controller syncs and respects its sync windows even while its API
+        // is down.
         Err(error) => {
             tracing::warn!(%error, "cannot check whether deliveries are on hold");
             Ok(())
@@ -377,7 +395,7 @@ async fn ensure_deliverable(location: &Location, at: &ObjectRef) -> PortResult<(
 
 /// Requests a sync once, in the background: the merge is the effect, and the controller may answer
 /// after the action's deadline.
-fn trigger_sync(location: &Location, commit: &str, now: Timestamp) {
+fn trigger_sync(location: &ManifestLocation, commit: &str, now: Timestamp) {
     let Some(controller) = location.controller.clone() else {
         return;
     };
@@ -391,7 +409,7 @@ fn trigger_sync(location: &Location, commit: &str, now: Timestamp) {
 
 /// Turns missing permissions into a temporary error, so that the proof or fence is retried. Giving
 /// up would leave open whether the write can still land.
-fn retryable(error: PortError) -> PortError {
+fn make_permission_error_retryable(error: PortError) -> PortError {
     match error {
         PortError::Refused { what, why, .. } => PortError::Unavailable { what, why },
         other => other,
@@ -401,7 +419,7 @@ fn retryable(error: PortError) -> PortError {
 /// Fetches the commits of the reading again if the local copy was lost since `prepare`. Commits are
 /// identified by their content, so this reads nothing new [M3].
 async fn ensure_commits_fetched(
-    location: &Location,
+    location: &ManifestLocation,
     before: &TargetSnapshot,
     reading: &Reading,
 ) -> PortResult<()> {
@@ -429,7 +447,7 @@ async fn ensure_commits_fetched(
     })
 }
 
-fn receipt(
+fn build_receipt(
     before: &TargetSnapshot,
     entry: &EntryId,
     planned: Plan,
@@ -441,8 +459,8 @@ fn receipt(
         after: mut fields_after,
         ..
     } = planned;
-    fields_before.insert(STAMP.to_owned(), Value::Null);
-    fields_after.insert(STAMP.to_owned(), json!(entry.as_str()));
+    fields_before.insert(ACTION_ID_POINTER.to_owned(), Value::Null);
+    fields_after.insert(ACTION_ID_POINTER.to_owned(), json!(entry.as_str()));
     Receipt {
         object: before.object.clone(),
         before: fields_before,
@@ -453,10 +471,17 @@ fn receipt(
     }
 }
 
-fn reading_of(location: &Location, work: &Work, before: &TargetSnapshot) -> PortResult<Reading> {
+fn decode_reading(
+    location: &ManifestLocation,
+    work: &Work,
+    before: &TargetSnapshot,
+) -> PortResult<Reading> {
     let at: &ObjectRef = &before.object;
-    if *at != plan::target(work.action()) {
-        return Err(refused(at, "the prepared state belongs to another object"));
+    if *at != plan::target_object(work.action()) {
+        return Err(refusal_error(
+            at,
+            "the prepared state belongs to another object",
+        ));
     }
     let damaged = |why: String| PortError::Damaged {
         what: format!("the prepared state of {}/{}", at.namespace, at.name),

@@ -17,7 +17,7 @@ const MESSAGE_CHARS_MAX: usize = 300;
 
 /// How the token is sent.
 #[derive(Copy, Clone, Debug)]
-pub(crate) enum Credential {
+pub(crate) enum TokenHeader {
     /// `Authorization: Bearer`.
     Bearer,
     /// GitLab's `PRIVATE-TOKEN` header.
@@ -26,18 +26,18 @@ pub(crate) enum Credential {
 
 /// A client for one server.
 #[derive(Clone, Debug)]
-pub(crate) struct Api {
+pub(crate) struct JsonClient {
     http: reqwest::Client,
     base: Url,
     token_file: PathBuf,
-    credential: Credential,
+    credential: TokenHeader,
     what: &'static str,
     timeout: Duration,
     /// The end of the last rate limit. GitHub bans clients that keep sending requests.
     paused_until: Arc<Mutex<Instant>>,
 }
 
-impl Api {
+impl JsonClient {
     /// Creates a client from validated settings. Reads the CA file now, and the token file for
     /// every call, because the token may be renewed.
     ///
@@ -48,7 +48,7 @@ impl Api {
         url: &str,
         token_file: &str,
         ca_file: &str,
-        credential: Credential,
+        credential: TokenHeader,
         timeout: Duration,
     ) -> Result<Self, String> {
         let base = Url::parse(url).map_err(|e| format!("{url}: {e}"))?;
@@ -84,7 +84,7 @@ impl Api {
     }
 
     /// Builds the address of a path. Each segment is escaped.
-    pub(crate) fn at(&self, steps: &[&str]) -> PortResult<Url> {
+    pub(crate) fn url_for(&self, steps: &[&str]) -> PortResult<Url> {
         let mut url = self.base.clone();
         match url.path_segments_mut() {
             Ok(mut segments) => drop(segments.pop_if_empty().extend(steps)),
@@ -129,8 +129,8 @@ impl Api {
         }
         let token = self.token().await?;
         request = match self.credential {
-            Credential::Bearer => request.bearer_auth(token),
-            Credential::PrivateToken => request.header("PRIVATE-TOKEN", token),
+            TokenHeader::Bearer => request.bearer_auth(token),
+            TokenHeader::PrivateToken => request.header("PRIVATE-TOKEN", token),
         };
         let mut request = request
             .timeout(self.timeout)
@@ -157,7 +157,7 @@ impl Api {
             return serde_json::from_slice(&body)
                 .map_err(|_| self.unavailable("the response is not JSON"));
         }
-        Err(self.by_status(status, &error_message(&body), is_write))
+        Err(self.status_error(status, &error_message(&body), is_write))
     }
 
     fn paused_until(&self) -> MutexGuard<'_, Instant> {
@@ -195,7 +195,7 @@ impl Api {
         }
     }
 
-    fn by_status(&self, status: StatusCode, words: &str, is_write: bool) -> PortError {
+    fn status_error(&self, status: StatusCode, words: &str, is_write: bool) -> PortError {
         let why = format!("{status}: {words}");
         match status.as_u16() {
             404 => PortError::NotFound {
@@ -264,7 +264,7 @@ fn error_message(body: &[u8]) -> String {
 }
 
 /// Returns the items of a list in a response, or none.
-pub(crate) fn items<'a>(value: &'a Value, pointer: &str) -> &'a [Value] {
+pub(crate) fn array_at<'a>(value: &'a Value, pointer: &str) -> &'a [Value] {
     value
         .pointer(pointer)
         .and_then(Value::as_array)
@@ -272,7 +272,7 @@ pub(crate) fn items<'a>(value: &'a Value, pointer: &str) -> &'a [Value] {
 }
 
 /// Returns a text field of a response, or an empty text.
-pub(crate) fn text<'a>(value: &'a Value, pointer: &str) -> &'a str {
+pub(crate) fn text_at<'a>(value: &'a Value, pointer: &str) -> &'a str {
     value
         .pointer(pointer)
         .and_then(Value::as_str)

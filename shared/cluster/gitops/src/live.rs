@@ -5,13 +5,13 @@ use serde_json::Value;
 
 /// The state in the cluster. It is empty if the actuator's credentials do not allow reading it.
 #[derive(Copy, Clone, Debug, Default)]
-pub(crate) struct Live<'a> {
+pub(crate) struct LiveTarget<'a> {
     pub object: Option<&'a Value>,
     /// For a rollback: the pod template of the revision that the proposal names.
     pub revision: Option<&'a Value>,
 }
 
-impl<'a> Live<'a> {
+impl<'a> LiveTarget<'a> {
     pub(crate) fn of(snapshot: &'a TargetSnapshot) -> Self {
         let part = |name: &str| snapshot.content.get(name).filter(|part| part.is_object());
         Self {

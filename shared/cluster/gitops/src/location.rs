@@ -16,22 +16,22 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 /// Prefix of request branches.
-pub(crate) const REQUESTS: &str = "picket/";
+pub(crate) const REQUEST_BRANCH_PREFIX: &str = "picket/";
 /// How often a fence is tried on a branch that keeps changing, before the attempt fails.
-pub(crate) const ATTEMPTS_MAX: usize = 5;
+pub(crate) const FENCE_ATTEMPTS_MAX: usize = 5;
 /// Maximum number of commits with fences read at once.
-const FENCES_MAX: usize = 100_000;
+const FENCE_COMMITS_MAX: usize = 100_000;
 
 /// The fences by scope, and the commit up to which they were read.
 #[derive(Clone, Debug, Default)]
-struct Fences {
+struct CachedFences {
     head: String,
     tokens: BTreeMap<Scope, FencingToken>,
 }
 
 /// One entry of the GitOps settings with its clients.
 #[derive(Debug)]
-pub(crate) struct Location {
+pub(crate) struct ManifestLocation {
     pub entry: GitOpsEntry,
     /// The local copy of the branch.
     pub mirror: Mirror,
@@ -42,10 +42,10 @@ pub(crate) struct Location {
     pub controller: Option<Controller>,
     /// The identity used for commits.
     pub author: Arc<Author>,
-    fences: Mutex<Fences>,
+    fences: Mutex<CachedFences>,
 }
 
-impl Location {
+impl ManifestLocation {
     /// Creates the clients from validated settings. Creates a folder below `state`.
     ///
     /// # Errors
@@ -87,7 +87,11 @@ impl Location {
     /// Updates the local copy and returns the branch's head.
     pub(crate) async fn head(&self) -> PortResult<String> {
         self.mirror
-            .fetch(if self.forge.is_some() { REQUESTS } else { "" })
+            .fetch(if self.forge.is_some() {
+                REQUEST_BRANCH_PREFIX
+            } else {
+                ""
+            })
             .await
     }
 
@@ -99,7 +103,7 @@ impl Location {
     /// Returns true if the commit was made by Picket: according to its signature if signatures are
     /// configured, otherwise according to its email address, which anyone with push access can
     /// forge (docs/gitops.md, "Who is trusted").
-    pub(crate) fn is_ours(&self, commit: &Commit) -> bool {
+    pub(crate) fn is_picket_commit(&self, commit: &Commit) -> bool {
         let signed = commit.is_signed || self.author.allowed_signers_file.is_none();
         signed && commit.author == self.author.email && commit.committer == self.author.email
     }
@@ -115,14 +119,14 @@ impl Location {
         let known = if self.mirror.is_ancestor(&known.head, head).await? {
             known
         } else {
-            Fences::default()
+            CachedFences::default()
         };
         let query = Query {
             until: head,
             since: Some(known.head.as_str()).filter(|since| !since.is_empty()),
-            containing: Some(trailer::FENCING_TOKEN),
+            containing: Some(trailer::FENCING_TOKEN_TRAILER),
             path: None,
-            max: FENCES_MAX,
+            max: FENCE_COMMITS_MAX,
             allowed_signers: self.allowed_signers(),
         };
         let mut tokens = known.tokens;
@@ -131,14 +135,14 @@ impl Location {
             .commits(query)
             .await?
             .iter()
-            .filter(|commit| self.is_ours(commit))
+            .filter(|commit| self.is_picket_commit(commit))
         {
-            for (scope, token) in trailer::read(&commit.message).tokens {
+            for (scope, token) in trailer::parse_trailers(&commit.message).tokens {
                 let current = tokens.entry(scope).or_default();
                 *current = token.max(*current);
             }
         }
-        *self.fences.lock().unwrap_or_else(PoisonError::into_inner) = Fences {
+        *self.fences.lock().unwrap_or_else(PoisonError::into_inner) = CachedFences {
             head: head.to_owned(),
             tokens: tokens.clone(),
         };
@@ -180,7 +184,7 @@ impl Location {
         wanted: &[(Scope, FencingToken)],
         at: Timestamp,
     ) -> PortResult<()> {
-        for _ in 0..ATTEMPTS_MAX {
+        for _ in 0..FENCE_ATTEMPTS_MAX {
             let head = self.head().await?;
             let current = self.fences(&head).await?;
             let missing: Vec<_> = wanted
@@ -192,7 +196,13 @@ impl Location {
                 return Ok(());
             }
             match self
-                .commit_and_push(&head, None, &[], &trailer::fence(&missing), at)
+                .commit_and_push(
+                    &head,
+                    None,
+                    &[],
+                    &trailer::fence_commit_message(&missing),
+                    at,
+                )
                 .await
             {
                 // The next iteration checks the result.
@@ -202,7 +212,7 @@ impl Location {
         }
         Err(PortError::Unavailable {
             what: format!("the fence of {}", self.mirror.name()),
-            why: format!("the branch kept moving; gave up after {ATTEMPTS_MAX} attempts"),
+            why: format!("the branch kept moving; gave up after {FENCE_ATTEMPTS_MAX} attempts"),
         })
     }
 
@@ -225,14 +235,14 @@ impl Location {
             since: Some(since),
             containing: None,
             path: Some(path),
-            max: FENCES_MAX,
+            max: FENCE_COMMITS_MAX,
             allowed_signers: self.allowed_signers(),
         };
         let commits = self.mirror.commits(query).await?;
         Ok(commits
             .iter()
-            .filter(|commit| self.is_ours(commit))
-            .map(|commit| trailer::read(&commit.message))
+            .filter(|commit| self.is_picket_commit(commit))
+            .map(|commit| trailer::parse_trailers(&commit.message))
             .collect())
     }
 }

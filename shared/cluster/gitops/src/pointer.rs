@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 pub(crate) type Fields = BTreeMap<String, Value>;
 
 /// Splits a pointer into unescaped steps.
-pub(crate) fn steps(pointer: &str) -> Vec<String> {
+pub(crate) fn split_pointer(pointer: &str) -> Vec<String> {
     pointer
         .split('/')
         .skip(1)
@@ -16,7 +16,7 @@ pub(crate) fn steps(pointer: &str) -> Vec<String> {
 }
 
 /// Escapes a step.
-pub(crate) fn step(key: &str) -> String {
+pub(crate) fn escape_segment(key: &str) -> String {
     key.replace('~', "~0").replace('/', "~1")
 }
 
@@ -35,7 +35,7 @@ pub(crate) fn values_at<'a>(
 /// Sets a field and creates missing maps. `null` removes the field and the maps that become empty.
 /// Returns `None` if the pointer does not fit the object.
 pub(crate) fn set(object: &mut Value, pointer: &str, value: &Value) -> Option<()> {
-    let steps = steps(pointer);
+    let steps = split_pointer(pointer);
     if value.is_null() {
         remove(object, &steps)
     } else {
@@ -94,7 +94,7 @@ mod tests {
         set(&mut object, "/spec/list/0/limits/memory", &Value::Null).unwrap();
         assert_eq!(object, json!({"spec": {"list": [{"name": "a"}]}, "a/b": 1}));
         assert!(set(&mut object, "/spec/list/7/x", &json!(1)).is_none());
-        assert_eq!(steps("/a~1b/c"), ["a/b", "c"]);
-        assert_eq!(step("a/b~c"), "a~1b~0c");
+        assert_eq!(split_pointer("/a~1b/c"), ["a/b", "c"]);
+        assert_eq!(escape_segment("a/b~c"), "a~1b~0c");
     }
 }

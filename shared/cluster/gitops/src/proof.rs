@@ -6,7 +6,7 @@
 //! commit can no longer land.
 
 use crate::git::{Commit, Query};
-use crate::location::Location;
+use crate::location::ManifestLocation;
 use crate::plan::{self, Plan, Reading};
 use crate::trailer;
 use picket_core::ids::EntryId;
@@ -16,7 +16,7 @@ use picket_core::scope::{FencingToken, Scope};
 use picket_core::time::Timestamp;
 
 /// Maximum number of commits that are searched for the entry's id.
-const COMMITS_MAX: usize = 100;
+const SEARCHED_COMMITS_MAX: usize = 100;
 
 /// The claim to prove.
 pub(crate) struct Claim<'a> {
@@ -46,7 +46,10 @@ pub(crate) enum BranchState {
 }
 
 /// Reads the branch and searches for the claim's commit.
-pub(crate) async fn inspect(location: &Location, claim: &Claim<'_>) -> PortResult<BranchState> {
+pub(crate) async fn find_claim_on_branch(
+    location: &ManifestLocation,
+    claim: &Claim<'_>,
+) -> PortResult<BranchState> {
     let read = claim.before.resource_version.as_str();
     let head = match location.head().await {
         Ok(head) => head,
@@ -66,19 +69,22 @@ pub(crate) async fn inspect(location: &Location, claim: &Claim<'_>) -> PortResul
             location.mirror.name()
         )));
     }
-    let containing = trailer::action_id(claim.entry)
-        .map_err(|why| crate::reading::refused(&claim.before.object, &why))?;
+    let containing = trailer::action_id_line(claim.entry)
+        .map_err(|why| crate::reading::refusal_error(&claim.before.object, &why))?;
     let query = Query {
         until: &head,
         since: Some(read),
         containing: Some(&containing),
         path: None,
-        max: COMMITS_MAX,
+        max: SEARCHED_COMMITS_MAX,
         allowed_signers: location.allowed_signers(),
     };
     let commits = location.mirror.commits(query).await?;
     let has_entry_id = |commit: &&Commit| {
-        trailer::read(&commit.message).action_id.as_deref() == Some(claim.entry.as_str())
+        trailer::parse_trailers(&commit.message)
+            .action_id
+            .as_deref()
+            == Some(claim.entry.as_str())
     };
     let candidates: Vec<_> = commits.iter().filter(has_entry_id).collect();
     for commit in &candidates {
@@ -101,7 +107,7 @@ pub(crate) async fn inspect(location: &Location, claim: &Claim<'_>) -> PortResul
 /// Returns the planned changes if the commit is what the claim would have created: the same
 /// parents, tree and trailers, committed by Picket. Only the date may differ.
 async fn verify_commit(
-    location: &Location,
+    location: &ManifestLocation,
     claim: &Claim<'_>,
     commit: &Commit,
 ) -> PortResult<Option<Plan>> {
@@ -114,9 +120,9 @@ async fn verify_commit(
         .chain(merged)
         .collect();
     let scope = Scope::of(&claim.work.action().service);
-    let trailers = trailer::read(&commit.message);
+    let trailers = trailer::parse_trailers(&commit.message);
     if commit.parents != parents
-        || !location.is_ours(commit)
+        || !location.is_picket_commit(commit)
         || trailers.tokens != [(scope, claim.token)]
     {
         return Ok(None);
@@ -137,14 +143,15 @@ async fn verify_commit(
 ///
 /// One more than the token is enough: the tokens of a scope strictly increase (I2), so the next
 /// claim has at least this token.
-pub(crate) async fn fence(
-    location: &Location,
+pub(crate) async fn raise_fence_above_claim(
+    location: &ManifestLocation,
     claim: &Claim<'_>,
     now: Timestamp,
 ) -> PortResult<()> {
     let above =
         FencingToken(claim.token.0.saturating_add(1)).max(claim.before.token.unwrap_or_default());
-    let message = trailer::fence(&[(Scope::of(&claim.work.action().service), above)]);
+    let message =
+        trailer::fence_commit_message(&[(Scope::of(&claim.work.action().service), above)]);
     match location
         .commit_and_push(&claim.before.resource_version, None, &[], &message, now)
         .await

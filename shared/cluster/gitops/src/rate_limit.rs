@@ -1,7 +1,7 @@
 //! Recognises rate limits (docs.github.com: "Rate limits for the REST API"; docs.gitlab.com: "User
 //! and IP rate limits").
 
-use crate::http::text;
+use crate::http::text_at;
 use jiff::fmt::rfc2822::DateTimeParser;
 use picket_http::Response;
 use serde_json::Value;
@@ -12,7 +12,7 @@ const DEFAULT_PAUSE: Duration = Duration::from_secs(60);
 /// GitHub's limits are per hour.
 const PAUSE_MAX_S: i64 = 3600;
 
-/// Returns how long the server wants no requests, or `None` if the response is not a rate limit.
+/// Returns how long to wait before the next request, or `None` if the response is not a rate limit.
 pub(crate) fn requested_pause(response: &Response) -> Option<Duration> {
     if !matches!(response.status, 403 | 429) {
         return None;
@@ -21,16 +21,16 @@ pub(crate) fn requested_pause(response: &Response) -> Option<Duration> {
         return Some(pause);
     }
     if response.header("x-ratelimit-remaining") == Some("0") {
-        return Some(until_reset(response).unwrap_or(DEFAULT_PAUSE));
+        return Some(time_until_reset(response).unwrap_or(DEFAULT_PAUSE));
     }
     // A secondary limit may have neither header.
     let body: Value = serde_json::from_slice(&response.body).unwrap_or_default();
-    let is_secondary = text(&body, "/documentation_url").contains("rate-limits");
+    let is_secondary = text_at(&body, "/documentation_url").contains("rate-limits");
     (response.status == 429 || is_secondary).then_some(DEFAULT_PAUSE)
 }
 
 /// Uses the server's clock, which may differ from this machine's.
-fn until_reset(response: &Response) -> Option<Duration> {
+fn time_until_reset(response: &Response) -> Option<Duration> {
     let reset_s: i64 = response.header("x-ratelimit-reset")?.parse().ok()?;
     let now = DateTimeParser::new()
         .parse_timestamp(response.header("date")?)

@@ -1,55 +1,55 @@
 //! Reads the files that an action needs from a branch.
 
 use crate::git::{Entry, File, Query};
-use crate::http::{items, text};
-use crate::live::Live;
-use crate::location::Location;
+use crate::http::{array_at, text_at};
+use crate::live::LiveTarget;
+use crate::location::ManifestLocation;
 use crate::manifest::{self, Manifest, ObjectKey};
 use crate::plan::{self, Reading};
 use crate::pointer;
 use crate::settings::{GitOpsEntry, HelmValues};
 use crate::trailer::{self, Trailers};
 use picket_core::action::{Action, Remediation, RemediationKind};
-use picket_core::outcome::{IN_GIT, ObjectRef, Receipt};
+use picket_core::outcome::{GIT_KIND_PREFIX, ObjectRef, Receipt};
 use picket_core::ports::{PortError, PortResult};
 use picket_core::proposal::Work;
 use picket_core::quarantine::PodSelector;
 use serde_json::Value;
 
 /// Maximum number of a file's commits that are searched for a different pod template.
-const HISTORY_MAX: usize = 50;
+const FILE_HISTORY_COMMITS_MAX: usize = 50;
 
 /// The relevant files below the configured folder.
-struct Folder {
+struct FolderFiles {
     manifests: Vec<File>,
     kustomizations: Vec<File>,
     charts: Vec<String>,
 }
 
 /// Reads the branch at `head` for the work.
-pub(crate) async fn read(
-    location: &Location,
+pub(crate) async fn read_plan_input(
+    location: &ManifestLocation,
     work: &Work,
     head: &str,
-    live: Live<'_>,
+    live: LiveTarget<'_>,
 ) -> PortResult<Reading> {
     let action = work.action();
-    let at = plan::target(action);
+    let at = plan::target_object(action);
     let mut reading = Reading {
         branch: location.mirror.name(),
         ..Reading::default()
     };
     if matches!(action.remediation, Remediation::RenewCertificate { .. }) {
-        return Err(refused(
+        return Err(refusal_error(
             &at,
             "a certificate can be renewed only through the cluster's API, not through git",
         ));
     }
     if let Some(values) = helm_values(&location.entry, action) {
         plan::helm::ensure_applicable(values, action, live.object)
-            .map_err(|why| refused(&at, &why))?;
-        reading.path = manifest::joined(location.entry.folder(), &values.file);
-        let missing = || refused(&at, &format!("{} does not exist", reading.path));
+            .map_err(|why| refusal_error(&at, &why))?;
+        reading.path = manifest::join_path(location.entry.folder(), &values.file);
+        let missing = || refusal_error(&at, &format!("{} does not exist", reading.path));
         reading.file = Some(
             location
                 .mirror
@@ -59,16 +59,17 @@ pub(crate) async fn read(
         );
         reading.helm = Some(values.clone());
     } else if let Remediation::Quarantine = action.remediation {
-        policy(location, action, head, &mut reading).await?;
+        read_for_quarantine(location, action, head, &mut reading).await?;
     } else {
-        let folder = folder(location, head, &at.name).await?;
+        let folder = read_folder(location, head, &at.name).await?;
         let (file, _) = editable_manifest(location, &folder, &at, action.kind())?;
         reading.path.clone_from(&file.path);
         reading.file = Some(file);
     }
     match work {
         Work::Do { action } if matches!(action.remediation, Remediation::Rollback { .. }) => {
-            reading.earlier = other_template(location, head, &reading, &at, live.revision).await?;
+            reading.earlier =
+                previous_release_file(location, head, &reading, &at, live.revision).await?;
         }
         Work::Undo { receipt, .. } => {
             read_for_undo(location, head, &at, receipt, &mut reading).await?
@@ -80,21 +81,21 @@ pub(crate) async fn read(
 
 /// Returns the Helm values from which the action's target is rendered.
 pub(crate) fn helm_values<'a>(entry: &'a GitOpsEntry, action: &Action) -> Option<&'a HelmValues> {
-    let is_workload = plan::object_key(&plan::target(action)).kind == "Deployment";
+    let is_workload = plan::object_key(&plan::target_object(action)).kind == "Deployment";
     entry.helm_values(&action.service).filter(|_| is_workload)
 }
 
 /// Returns false only if no file in the folder can be a manifest of the object.
-pub(crate) async fn may_define(
-    location: &Location,
+pub(crate) async fn may_contain_manifest(
+    location: &ManifestLocation,
     head: &str,
     key: ObjectKey<'_>,
 ) -> PortResult<bool> {
-    let folder = folder(location, head, key.name).await?;
-    Ok(manifest::find(&folder.manifests, key) != Ok(None))
+    let folder = read_folder(location, head, key.name).await?;
+    Ok(manifest::find_manifest(&folder.manifests, key) != Ok(None))
 }
 
-fn no_manifest(location: &Location, at: &ObjectRef) -> PortError {
+fn missing_manifest_error(location: &ManifestLocation, at: &ObjectRef) -> PortError {
     let (key, below) = (plan::object_key(at), location.entry.folder());
     let mut why = format!(
         "no manifest below `{below}` of {} defines it",
@@ -103,10 +104,14 @@ fn no_manifest(location: &Location, at: &ObjectRef) -> PortError {
     if key.kind == "Deployment" {
         why += "; if a chart renders it, see `helm` in docs/gitops.md";
     }
-    refused(at, &why)
+    refusal_error(at, &why)
 }
 
-async fn folder(location: &Location, head: &str, name: &str) -> PortResult<Folder> {
+async fn read_folder(
+    location: &ManifestLocation,
+    head: &str,
+    name: &str,
+) -> PortResult<FolderFiles> {
     let below = location.entry.folder();
     let entries = location.mirror.entries(head, below).await?;
     let naming = location.mirror.files_containing(head, below, name).await?;
@@ -125,7 +130,7 @@ async fn folder(location: &Location, head: &str, name: &str) -> PortResult<Folde
     let charts = entries
         .iter()
         .filter(|entry| entry.path.rsplit('/').next() == Some("Chart.yaml"));
-    Ok(Folder {
+    Ok(FolderFiles {
         charts: charts
             .map(|entry| manifest::folder_of(&entry.path).to_owned())
             .collect(),
@@ -136,34 +141,36 @@ async fn folder(location: &Location, head: &str, name: &str) -> PortResult<Folde
 
 /// Returns the only manifest of the object, provided that a change of it reaches the cluster.
 fn editable_manifest(
-    location: &Location,
-    folder: &Folder,
+    location: &ManifestLocation,
+    folder: &FolderFiles,
     at: &ObjectRef,
     kind: RemediationKind,
 ) -> PortResult<(File, Manifest)> {
-    let to_error = |why: String| refused(at, &why);
+    let to_error = |why: String| refusal_error(at, &why);
     let wanted = plan::object_key(at);
-    let (index, manifest) = manifest::find(&folder.manifests, wanted)
+    let (index, manifest) = manifest::find_manifest(&folder.manifests, wanted)
         .map_err(to_error)?
-        .ok_or_else(|| no_manifest(location, at))?;
+        .ok_or_else(|| missing_manifest_error(location, at))?;
     let file = &folder.manifests[index];
     if let Some(chart) = folder
         .charts
         .iter()
         .find(|chart| is_below(&file.path, chart))
     {
-        return Err(refused(
+        return Err(refusal_error(
             at,
             &format!("{} belongs to the Helm chart in `{chart}`", file.path),
         ));
     }
-    if let Some(why) = manifest::obstacle(&folder.kustomizations, wanted.kind, wanted.name, kind) {
-        return Err(refused(at, &why));
+    if let Some(why) =
+        manifest::edit_blocker(&folder.kustomizations, wanted.kind, wanted.name, kind)
+    {
+        return Err(refusal_error(at, &why));
     }
     if let Some(why) =
         namespace_mismatch(&location.entry, folder, &file.path, &manifest, at).map_err(to_error)?
     {
-        return Err(refused(at, &why));
+        return Err(refusal_error(at, &why));
     }
     Ok((file.clone(), manifest))
 }
@@ -171,7 +178,7 @@ fn editable_manifest(
 /// Returns why the manifest may belong to another namespace.
 fn namespace_mismatch(
     entry: &GitOpsEntry,
-    folder: &Folder,
+    folder: &FolderFiles,
     path: &str,
     manifest: &Manifest,
     at: &ObjectRef,
@@ -197,54 +204,56 @@ fn is_below(path: &str, folder: &str) -> bool {
 
 /// The policy's file is placed next to the manifest of the Deployment, and is listed in
 /// the same kustomizations.
-async fn policy(
-    location: &Location,
+async fn read_for_quarantine(
+    location: &ManifestLocation,
     action: &Action,
     head: &str,
     reading: &mut Reading,
 ) -> PortResult<()> {
     let service = &action.service;
-    let at = plan::target(action);
+    let at = plan::target_object(action);
     let deployment = ObjectRef {
-        kind: format!("{}Deployment", IN_GIT),
+        kind: format!("{}Deployment", GIT_KIND_PREFIX),
         namespace: service.namespace.clone(),
         name: service.name.clone(),
     };
-    let folder = folder(location, head, &service.name).await?;
+    let folder = read_folder(location, head, &service.name).await?;
     let (file, manifest) = editable_manifest(location, &folder, &deployment, action.kind())?;
     if let Some(why) = plan::unmanaged_reason(&manifest.object) {
-        return Err(refused(&deployment, why));
+        return Err(refusal_error(&deployment, why));
     }
     reading.pods = PodSelector::of(&manifest.object);
     let name = plan::file_name(&service.name);
-    reading.path = manifest::joined(manifest::folder_of(&file.path), &name);
+    reading.path = manifest::join_path(manifest::folder_of(&file.path), &name);
     // The policy's name contains the service's name, so the folder's files include it.
-    let to_error = |why: String| refused(&at, &why);
-    reading.file =
-        match manifest::find(&folder.manifests, plan::object_key(&at)).map_err(to_error)? {
-            Some((index, _)) if folder.manifests[index].path == reading.path => {
-                Some(folder.manifests[index].clone())
-            }
-            Some((index, _)) => {
-                return Err(refused(
-                    &at,
-                    &format!(
-                        "{} already defines a policy with this name",
-                        folder.manifests[index].path
-                    ),
-                ));
-            }
-            None if location.mirror.file(head, &reading.path).await?.is_some() => {
-                return Err(refused(
-                    &at,
-                    &format!("{} already exists with other content", reading.path),
-                ));
-            }
-            None => None,
-        };
-    let listing = manifest::listing(&folder.kustomizations, &file.path, &name).map_err(to_error)?;
-    let there =
-        manifest::listing(&folder.kustomizations, &reading.path, &name).map_err(to_error)?;
+    let to_error = |why: String| refusal_error(&at, &why);
+    reading.file = match manifest::find_manifest(&folder.manifests, plan::object_key(&at))
+        .map_err(to_error)?
+    {
+        Some((index, _)) if folder.manifests[index].path == reading.path => {
+            Some(folder.manifests[index].clone())
+        }
+        Some((index, _)) => {
+            return Err(refusal_error(
+                &at,
+                &format!(
+                    "{} already defines a policy with this name",
+                    folder.manifests[index].path
+                ),
+            ));
+        }
+        None if location.mirror.file(head, &reading.path).await?.is_some() => {
+            return Err(refusal_error(
+                &at,
+                &format!("{} already exists with other content", reading.path),
+            ));
+        }
+        None => None,
+    };
+    let listing = manifest::kustomizations_listing(&folder.kustomizations, &file.path, &name)
+        .map_err(to_error)?;
+    let there = manifest::kustomizations_listing(&folder.kustomizations, &reading.path, &name)
+        .map_err(to_error)?;
     let missing = listing
         .into_iter()
         .filter(|(file, _)| !there.iter().any(|(other, _)| other.path == file.path));
@@ -254,12 +263,13 @@ async fn policy(
     Ok(())
 }
 
-/// Returns the pod template without the time of a restart, which is not a release.
+/// Returns the pod template without the restart annotation, so that a restart does not count as a
+/// release.
 fn released_template(file: &str, key: ObjectKey<'_>) -> Option<Value> {
     let mut object = manifest::find_unique(file, key).ok()?.object;
     // Setting it first also removes annotations that were empty before a restart.
     for value in [Value::Bool(true), Value::Null] {
-        pointer::set(&mut object, &plan::restarted_at(), &value)?;
+        pointer::set(&mut object, &plan::restarted_at_pointer(), &value)?;
     }
     object.pointer("/spec/template").cloned()
 }
@@ -269,18 +279,18 @@ fn has_images_of(template: &Value, revision: &Value) -> bool {
     ["/spec/containers", "/spec/initContainers"]
         .into_iter()
         .all(|list| {
-            let deployed = items(revision, list);
+            let deployed = array_at(revision, list);
             let is_deployed = |image| deployed.iter().any(|other| other["image"] == image);
-            items(template, list)
+            array_at(template, list)
                 .iter()
-                .all(|container| is_deployed(text(container, "/image")))
+                .all(|container| is_deployed(text_at(container, "/image")))
         })
 }
 
 /// Returns the newest earlier version of the file with a different pod template, along the branch's
 /// first parents. If the proposed revision is known, the version must have its images.
-async fn other_template(
-    location: &Location,
+async fn previous_release_file(
+    location: &ManifestLocation,
     head: &str,
     reading: &Reading,
     at: &ObjectRef,
@@ -298,7 +308,7 @@ async fn other_template(
         since: None,
         containing: None,
         path,
-        max: HISTORY_MAX,
+        max: FILE_HISTORY_COMMITS_MAX,
         allowed_signers,
     };
     let mut made_by = None;
@@ -321,15 +331,15 @@ async fn other_template(
                 };
                 let rolled_back = made_by.as_ref().is_some_and(is_rollback);
                 return if rolled_back {
-                    Err(refused(at, "it was already rolled back"))
+                    Err(refusal_error(at, "it was already rolled back"))
                 } else {
                     Ok(Some(earlier.text))
                 };
             }
             Some(_) => {
                 made_by = location
-                    .is_ours(&commit)
-                    .then(|| trailer::read(&commit.message))
+                    .is_picket_commit(&commit)
+                    .then(|| trailer::parse_trailers(&commit.message))
             }
         }
     }
@@ -339,7 +349,7 @@ async fn other_template(
 /// Checks [M5]: the action's commit must be on the branch and must be Picket's
 /// last change of this object.
 async fn read_for_undo(
-    location: &Location,
+    location: &ManifestLocation,
     head: &str,
     at: &ObjectRef,
     receipt: &Receipt,
@@ -350,7 +360,7 @@ async fn read_for_undo(
         receipt.resource_version_before.as_str(),
     );
     if !location.mirror.is_ancestor(act, head).await? {
-        return Err(refused(
+        return Err(refusal_error(
             at,
             "the action's commit is not on the branch any more",
         ));
@@ -361,21 +371,26 @@ async fn read_for_undo(
         .await?;
     let stamp = receipt
         .after
-        .get(plan::STAMP)
+        .get(plan::ACTION_ID_POINTER)
         .and_then(serde_json::Value::as_str);
-    if stamp.is_none() || trailer::read(&commit.message).action_id.as_deref() != stamp {
-        return Err(refused(
+    if stamp.is_none()
+        || trailer::parse_trailers(&commit.message)
+            .action_id
+            .as_deref()
+            != stamp
+    {
+        return Err(refusal_error(
             at,
             "the action's commit does not have the receipt's stamp",
         ));
     }
-    let target = trailer::named(at);
+    let target = trailer::format_target(at);
     let later = location.actions_between(act, head, &reading.path).await?;
     if later
         .iter()
         .any(|trailers| trailers.action_id.is_some() && trailers.target.as_ref() == Some(&target))
     {
-        return Err(refused(at, "another action has changed it since"));
+        return Err(refusal_error(at, "another action has changed it since"));
     }
     if location.mirror.is_ancestor(before, act).await? {
         reading.earlier = location
@@ -392,7 +407,7 @@ async fn read_for_undo(
     Ok(())
 }
 
-pub(crate) fn refused(at: &ObjectRef, why: &str) -> PortError {
-    let kind = at.kind.strip_prefix(IN_GIT).unwrap_or(&at.kind);
+pub(crate) fn refusal_error(at: &ObjectRef, why: &str) -> PortError {
+    let kind = at.kind.strip_prefix(GIT_KIND_PREFIX).unwrap_or(&at.kind);
     PortError::refused(format!("{kind} {}/{} in git", at.namespace, at.name), why)
 }

@@ -1,12 +1,12 @@
 //! Opens a pull request for an action if a forge is configured, so that people can see the change
 //! and checks run before the merge (PROTOCOL.md, "GitOps").
 
-use crate::forge::{Checks, Forge, NewRequest, RequestState};
+use crate::forge::{CheckStatus, Forge, NewPullRequest, PullRequestState};
 use crate::git::{Lease, NewCommit};
-use crate::location::{Location, REQUESTS};
+use crate::location::{ManifestLocation, REQUEST_BRANCH_PREFIX};
 use crate::plan::{self, CheckedRequest, Reading};
-use crate::reading::refused;
-use crate::trailer::sentence;
+use crate::reading::refusal_error;
+use crate::trailer::describe_work;
 use picket_core::action::Remediation;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::proposal::Work;
@@ -16,35 +16,35 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
 /// Number of digits of the work's digest in the branch's name.
-const DIGITS: usize = 16;
+const BRANCH_DIGEST_DIGITS: usize = 16;
 
-/// Time between two looks at running checks. The actuator asks several times a second, which would
-/// use up GitHub's 5,000 requests an hour within minutes.
-const RECHECK_MS: i64 = 10_000;
+/// Minimum interval between two polls of running checks. The actuator retries several times a
+/// second, which would use up GitHub's 5,000 requests an hour within minutes.
+const CHECKS_POLL_INTERVAL_MS: i64 = 10_000;
 
-/// The requests whose checks were running within the last [`RECHECK_MS`], by name.
+/// The requests whose checks were running within the last [`CHECKS_POLL_INTERVAL_MS`], by name.
 #[derive(Debug, Default)]
 pub(crate) struct PendingChecks(Mutex<BTreeMap<String, (Timestamp, PortError)>>);
 
 impl PendingChecks {
-    /// Repeats the last answer for the work until the next look is due.
-    pub(crate) fn ensure_due(&self, work: &Work, now: Timestamp) -> PortResult<()> {
+    /// Returns the cached error if the work's checks were pending less than [`CHECKS_POLL_INTERVAL_MS`] ago.
+    pub(crate) fn ensure_recheck_due(&self, work: &Work, now: Timestamp) -> PortResult<()> {
         let mut pending = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        pending.retain(|_, (at, _)| *at <= now && now < at.plus_ms(RECHECK_MS));
+        pending.retain(|_, (at, _)| *at <= now && now < at.plus_ms(CHECKS_POLL_INTERVAL_MS));
         pending
-            .get(&name_of(work))
+            .get(&branch_name_of(work))
             .map_or(Ok(()), |(_, answer)| Err(answer.clone()))
     }
 
     fn record(&self, work: &Work, now: Timestamp, answer: PortError) {
         let mut pending = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        pending.insert(name_of(work), (now, answer));
+        pending.insert(branch_name_of(work), (now, answer));
     }
 }
 
 /// Returns the name of the work's request branch, without the common prefix.
-fn name_of(work: &Work) -> String {
-    work.digest().0.chars().take(DIGITS).collect()
+fn branch_name_of(work: &Work) -> String {
+    work.digest().0.chars().take(BRANCH_DIGEST_DIGITS).collect()
 }
 
 /// Opens a request for the work if there is none, and returns it once its checks have succeeded.
@@ -52,23 +52,23 @@ fn name_of(work: &Work) -> String {
 /// # Errors
 /// `Unavailable` while checks are pending, `Refused` if one failed or a person closed the request.
 pub(crate) async fn ensure_checks_passed(
-    location: &Location,
+    location: &ManifestLocation,
     forge: &Forge,
     work: &Work,
     head: &str,
     reading: &Reading,
     now: Timestamp,
 ) -> PortResult<CheckedRequest> {
-    let name = name_of(work);
-    let branch = format!("{REQUESTS}{name}");
-    let at = plan::target(work.action());
+    let name = branch_name_of(work);
+    let branch = format!("{REQUEST_BRANCH_PREFIX}{name}");
+    let at = plan::target_object(work.action());
     let requested = match reusable_request(location, work, head, reading, &name).await? {
         Some(requested) => requested,
-        None => open(location, work, head, reading, &name, now).await?,
+        None => push_request_branch(location, work, head, reading, &name, now).await?,
     };
-    let title = format!("picket: {}", sentence(work));
-    let body = body_of(work);
-    let wanted = NewRequest {
+    let title = format!("picket: {}", describe_work(work));
+    let body = request_description(work);
+    let wanted = NewPullRequest {
         branch: &branch,
         commit: &requested.commit,
         base: &location.entry.branch,
@@ -77,12 +77,12 @@ pub(crate) async fn ensure_checks_passed(
     };
     let request = forge.request(&wanted).await?;
     match forge.checks(&wanted, &request).await? {
-        Checks::Passed => Ok(requested),
-        Checks::Failed(which) => Err(refused(
+        CheckStatus::Passed => Ok(requested),
+        CheckStatus::Failed(which) => Err(refusal_error(
             &at,
             &format!("checks of {} have failed: {which}", request.url),
         )),
-        Checks::Pending(which) => {
+        CheckStatus::Pending(which) => {
             let pending = PortError::Unavailable {
                 what: format!("the merge of {}", request.url),
                 why: format!("its checks have not passed yet: {which}"),
@@ -93,14 +93,14 @@ pub(crate) async fn ensure_checks_passed(
     }
 }
 
-fn body_of(work: &Work) -> String {
+fn request_description(work: &Work) -> String {
     let evidence = "Picket's ledger records the reason and the required approvals under the \
                     digest below. The merge commit names the ledger entry.";
     let how = "Picket merges this request when its checks pass and the ledger permits it. Close \
                it to reject this specific change.";
     format!(
         "{}.\n\n{evidence}\n\n{how}\n\nWork: `{}`\n",
-        sentence(work),
+        describe_work(work),
         work.digest()
     )
 }
@@ -108,7 +108,7 @@ fn body_of(work: &Work) -> String {
 /// Returns the existing request branch if it contains exactly this work, based on
 /// an ancestor of the branch.
 async fn reusable_request(
-    location: &Location,
+    location: &ManifestLocation,
     work: &Work,
     head: &str,
     reading: &Reading,
@@ -128,11 +128,11 @@ async fn reusable_request(
     let [parent] = made.parents.as_slice() else {
         return Ok(None);
     };
-    if !location.is_ours(&made) || !mirror.is_ancestor(parent, head).await? {
+    if !location.is_picket_commit(&made) || !mirror.is_ancestor(parent, head).await? {
         return Ok(None);
     }
     let requested = CheckedRequest {
-        restarted_at: restarted_at(location, work, reading, &commit).await?,
+        restarted_at: restart_time_in_request(location, work, reading, &commit).await?,
         commit,
     };
     let with = Reading {
@@ -146,8 +146,8 @@ async fn reusable_request(
 }
 
 /// Returns the restart time in an existing request.
-async fn restarted_at(
-    location: &Location,
+async fn restart_time_in_request(
+    location: &ManifestLocation,
     work: &Work,
     reading: &Reading,
     commit: &str,
@@ -155,12 +155,12 @@ async fn restarted_at(
     if !matches!(work.action().remediation, Remediation::RolloutRestart) {
         return Ok(None);
     }
-    let at = plan::target(work.action());
+    let at = plan::target_object(work.action());
     let file = location.mirror.file(commit, &reading.path).await?;
     let manifest = file.and_then(|file| reading.manifest_in(&file.text, &at).ok());
     let time = manifest.and_then(|m| {
         m.object
-            .pointer(&plan::restarted_at())
+            .pointer(&plan::restarted_at_pointer())
             .and_then(Value::as_str)
             .map(ToOwned::to_owned)
     });
@@ -168,17 +168,17 @@ async fn restarted_at(
 }
 
 /// Creates or replaces the request branch, based on the head that was read.
-async fn open(
-    location: &Location,
+async fn push_request_branch(
+    location: &ManifestLocation,
     work: &Work,
     head: &str,
     reading: &Reading,
     name: &str,
     now: Timestamp,
 ) -> PortResult<CheckedRequest> {
-    let (mirror, at) = (&location.mirror, plan::target(work.action()));
-    let planned = plan::plan(work, reading, now).map_err(|why| refused(&at, &why))?;
-    let message = format!("picket: {}\n", sentence(work));
+    let (mirror, at) = (&location.mirror, plan::target_object(work.action()));
+    let planned = plan::plan(work, reading, now).map_err(|why| refusal_error(&at, &why))?;
+    let message = format!("picket: {}\n", describe_work(work));
     let new = NewCommit {
         base: head,
         merged: None,
@@ -191,7 +191,7 @@ async fn open(
     let lease = old.as_deref().map_or(Lease::Absent, Lease::At);
     match mirror
         .push(
-            &format!("refs/heads/{REQUESTS}{name}"),
+            &format!("refs/heads/{REQUEST_BRANCH_PREFIX}{name}"),
             Some(&commit),
             lease,
         )
@@ -199,7 +199,7 @@ async fn open(
     {
         Ok(()) => {}
         Err(PortError::Timeout { what }) => {
-            // A dry run has no effect, so it can report whatever the server says.
+            // The outcome is unknown. A dry run shows whether the server refuses the credentials.
             mirror.check_push_permission(head).await?;
             let why = "it was interrupted; the next attempt reads the branch again".to_owned();
             return Err(PortError::Unavailable { what, why });
@@ -214,7 +214,7 @@ async fn open(
     }
     let restarted_at = planned
         .after
-        .get(&plan::restarted_at())
+        .get(&plan::restarted_at_pointer())
         .and_then(Value::as_str)
         .map(ToOwned::to_owned);
     let is_restart = matches!(work.action().remediation, Remediation::RolloutRestart);
@@ -225,15 +225,19 @@ async fn open(
 }
 
 /// Closes the work's request if it is open, and deletes its branch.
-pub(crate) async fn abandon(location: &Location, forge: &Forge, work: &Work) -> PortResult<()> {
-    let name = name_of(work);
+pub(crate) async fn abandon_request(
+    location: &ManifestLocation,
+    forge: &Forge,
+    work: &Work,
+) -> PortResult<()> {
+    let name = branch_name_of(work);
     location.head().await?;
     let Some(commit) = location.mirror.request(&name).await? else {
         return Ok(());
     };
-    if let RequestState::Open(request) = forge
+    if let PullRequestState::Open(request) = forge
         .request_state(
-            &format!("{REQUESTS}{name}"),
+            &format!("{REQUEST_BRANCH_PREFIX}{name}"),
             &location.entry.branch,
             &commit,
         )
@@ -244,7 +248,7 @@ pub(crate) async fn abandon(location: &Location, forge: &Forge, work: &Work) -> 
     location
         .mirror
         .push(
-            &format!("refs/heads/{REQUESTS}{name}"),
+            &format!("refs/heads/{REQUEST_BRANCH_PREFIX}{name}"),
             None,
             Lease::At(&commit),
         )

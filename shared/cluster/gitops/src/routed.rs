@@ -2,7 +2,7 @@
 //! according to the configuration.
 
 use crate::executor::GitOpsExecutor;
-use crate::live::Live;
+use crate::live::LiveTarget;
 use crate::settings::{GitOpsSettings, Route};
 use picket_core::action::Remediation;
 use picket_core::claim::ClaimedAction;
@@ -76,9 +76,9 @@ impl<D: RemediationExecutor + TargetInspector> Routed<D> {
         &self.git
     }
 
-    /// Uses git, unless the cluster has a reason against the action: an autoscaler, a quota or a
-    /// webhook defeats a commit just as it defeats a direct write.
-    async fn through_git(&self, work: &Work) -> PortResult<TargetSnapshot> {
+    /// Prepares a commit after checking the action's preconditions in the cluster. An autoscaler, a
+    /// quota or a webhook can block or revert the change whether it comes from git or not.
+    async fn prepare_through_git(&self, work: &Work) -> PortResult<TargetSnapshot> {
         // A dry run would treat Picket's policy from git as a foreign object.
         let before = if matches!(work.action().remediation, Remediation::Quarantine) {
             self.inspect(work).await?
@@ -88,7 +88,7 @@ impl<D: RemediationExecutor + TargetInspector> Routed<D> {
                 answer => Some(answer?),
             }
         };
-        let live = before.as_ref().map(Live::of).unwrap_or_default();
+        let live = before.as_ref().map(LiveTarget::of).unwrap_or_default();
         self.git.prepare_with(work, live).await
     }
 
@@ -102,18 +102,22 @@ impl<D: RemediationExecutor + TargetInspector> Routed<D> {
 
     /// Uses the Kubernetes API, unless permissions are missing or the object's owner would revert
     /// the write.
-    async fn fall_back(&self, work: &Work) -> PortResult<TargetSnapshot> {
+    async fn prepare_with_git_fallback(&self, work: &Work) -> PortResult<TargetSnapshot> {
         let (before, why) = match self.direct.prepare(work).await {
             Err(error) if error.is_missing_permission() => {
                 (self.inspect(work).await?, error.to_string())
             }
             Err(error) => return Err(error),
-            Ok(before) => match self.git.owner(work, Live::of(&before)).await? {
+            Ok(before) => match self
+                .git
+                .describe_deploying_tool(work, LiveTarget::of(&before))
+                .await?
+            {
                 Some(owner) => (Some(before), format!("{owner} would revert a direct write")),
                 None => return Ok(before),
             },
         };
-        let live = before.as_ref().map(Live::of).unwrap_or_default();
+        let live = before.as_ref().map(LiveTarget::of).unwrap_or_default();
         tracing::info!(%why, "routing the action through git");
         let in_git = self.git.prepare_with(work, live).await;
         in_git.map_err(|error| match error {
@@ -139,8 +143,8 @@ impl<D: RemediationExecutor + TargetInspector> RemediationExecutor for Routed<D>
                 self.git.prepare(work).await
             }
             (Work::Undo { .. }, _) | (_, None) => self.direct.prepare(work).await,
-            (Work::Do { .. }, Some(Route::Git)) => self.through_git(work).await,
-            (Work::Do { .. }, Some(Route::Fallback)) => self.fall_back(work).await,
+            (Work::Do { .. }, Some(Route::Git)) => self.prepare_through_git(work).await,
+            (Work::Do { .. }, Some(Route::Fallback)) => self.prepare_with_git_fallback(work).await,
         }
     }
 

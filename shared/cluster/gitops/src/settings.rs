@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 pub struct GitOpsSettings {
     /// One entry per branch and folder. Each namespace of a cluster may appear in only one entry.
     pub entries: Vec<GitOpsEntry>,
-    /// Author and committer of picket's commits.
+    /// Author and committer of Picket's commits.
     pub author_name: String,
     /// Email address of the author and committer. Picket trusts trailers only in commits with this
     /// address.

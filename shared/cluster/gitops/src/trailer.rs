@@ -6,19 +6,19 @@ use picket_core::proposal::Work;
 use picket_core::scope::{FencingToken, Scope};
 
 /// Trailer with the ledger entry whose action the commit contains.
-const ACTION_ID: &str = "Picket-Action-Id: ";
+const ACTION_ID_TRAILER: &str = "Picket-Action-Id: ";
 /// Trailer with the kind of the action.
-const ACT: &str = "Picket-Act: ";
+const ACTION_KIND_TRAILER: &str = "Picket-Act: ";
 /// Trailer with the changed object.
-const TARGET: &str = "Picket-Target: ";
+const TARGET_TRAILER: &str = "Picket-Target: ";
 /// Trailer with a scope and its fencing token. Later writes in the scope need at least this token.
-pub(crate) const FENCING_TOKEN: &str = "Picket-Fencing-Token: ";
+pub(crate) const FENCING_TOKEN_TRAILER: &str = "Picket-Fencing-Token: ";
 /// Trailer with the commit of the action that this one undoes.
-const UNDOES: &str = "Picket-Undoes: ";
+const UNDOES_TRAILER: &str = "Picket-Undoes: ";
 /// Maximum length of an entry's id.
-const ENTRY_MAX: usize = 200;
+const ENTRY_ID_LENGTH_MAX: usize = 200;
 /// Maximum length of a sentence in a message.
-const SENTENCE_MAX: usize = 300;
+const SENTENCE_LENGTH_MAX: usize = 300;
 
 /// The trailers of a message.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -39,26 +39,27 @@ pub(crate) struct Trailers {
 ///
 /// # Errors
 /// Returns an error if the entry's id cannot be part of a trailer.
-pub(crate) fn action_id(entry: &EntryId) -> Result<String, String> {
+pub(crate) fn action_id_line(entry: &EntryId) -> Result<String, String> {
     let text = entry.as_str();
-    let good =
-        !text.is_empty() && text.len() <= ENTRY_MAX && text.chars().all(|c| c.is_ascii_graphic());
+    let good = !text.is_empty()
+        && text.len() <= ENTRY_ID_LENGTH_MAX
+        && text.chars().all(|c| c.is_ascii_graphic());
     if good {
-        Ok(format!("{ACTION_ID}{text}"))
+        Ok(format!("{ACTION_ID_TRAILER}{text}"))
     } else {
         Err("the entry's id is not valid in a commit trailer".to_owned())
     }
 }
 
 /// Formats an object for a trailer.
-pub(crate) fn named(at: &ObjectRef) -> String {
-    one_line(&format!("{} {}/{}", at.kind, at.namespace, at.name))
+pub(crate) fn format_target(at: &ObjectRef) -> String {
+    to_single_line(&format!("{} {}/{}", at.kind, at.namespace, at.name))
 }
 
 /// Describes the work in one sentence.
-pub(crate) fn sentence(work: &Work) -> String {
+pub(crate) fn describe_work(work: &Work) -> String {
     let sentence = work.action().sentence();
-    one_line(&match work {
+    to_single_line(&match work {
         Work::Do { .. } => sentence,
         Work::Undo { .. } => format!("take back: {sentence}"),
     })
@@ -67,31 +68,41 @@ pub(crate) fn sentence(work: &Work) -> String {
 /// Builds the commit message of an action.
 ///
 /// # Errors
-/// Same as [`action_id`].
-pub(crate) fn act(
+/// Same as [`action_id_line`].
+pub(crate) fn action_commit_message(
     work: &Work,
     entry: &EntryId,
     target: &ObjectRef,
     scope: &Scope,
     token: FencingToken,
 ) -> Result<String, String> {
-    let (id, kind) = (action_id(entry)?, work.action().kind());
+    let (id, kind) = (action_id_line(entry)?, work.action().kind());
     let mut message = format!(
-        "picket: {}\n\n{id}\n{ACT}{kind}\n{TARGET}{}\n",
-        sentence(work),
-        named(target)
+        "picket: {}\n\n{id}\n{ACTION_KIND_TRAILER}{kind}\n{TARGET_TRAILER}{}\n",
+        describe_work(work),
+        format_target(target)
     );
     if let Work::Undo { receipt, .. } = work {
-        message += &format!("{UNDOES}{}\n", one_line(&receipt.resource_version_after));
+        message += &format!(
+            "{UNDOES_TRAILER}{}\n",
+            to_single_line(&receipt.resource_version_after)
+        );
     }
-    Ok(message + &format!("{FENCING_TOKEN}{} {token}\n", one_line(&scope.to_string())))
+    Ok(message
+        + &format!(
+            "{FENCING_TOKEN_TRAILER}{} {token}\n",
+            to_single_line(&scope.to_string())
+        ))
 }
 
 /// Builds the commit message of a fence.
-pub(crate) fn fence(tokens: &[(Scope, FencingToken)]) -> String {
-    let lines = tokens
-        .iter()
-        .map(|(scope, token)| format!("{FENCING_TOKEN}{} {token}\n", one_line(&scope.to_string())));
+pub(crate) fn fence_commit_message(tokens: &[(Scope, FencingToken)]) -> String {
+    let lines = tokens.iter().map(|(scope, token)| {
+        format!(
+            "{FENCING_TOKEN_TRAILER}{} {token}\n",
+            to_single_line(&scope.to_string())
+        )
+    });
     format!(
         "picket: fence\n\nNothing is changed: writes that were prepared before this commit land no more.\n\n{}",
         lines.collect::<String>()
@@ -99,22 +110,22 @@ pub(crate) fn fence(tokens: &[(Scope, FencingToken)]) -> String {
 }
 
 /// Parses the trailers in the last paragraph of a message.
-pub(crate) fn read(message: &str) -> Trailers {
+pub(crate) fn parse_trailers(message: &str) -> Trailers {
     let mut trailers = Trailers::default();
     let Some((_, last)) = message.trim_end().rsplit_once("\n\n") else {
         return trailers;
     };
     for line in last.lines() {
-        if let Some(id) = line.strip_prefix(ACTION_ID) {
+        if let Some(id) = line.strip_prefix(ACTION_ID_TRAILER) {
             trailers.action_id = Some(id.to_owned());
-        } else if let Some(act) = line.strip_prefix(ACT) {
+        } else if let Some(act) = line.strip_prefix(ACTION_KIND_TRAILER) {
             trailers.act = Some(act.to_owned());
-        } else if let Some(target) = line.strip_prefix(TARGET) {
+        } else if let Some(target) = line.strip_prefix(TARGET_TRAILER) {
             trailers.target = Some(target.to_owned());
-        } else if let Some(commit) = line.strip_prefix(UNDOES) {
+        } else if let Some(commit) = line.strip_prefix(UNDOES_TRAILER) {
             trailers.undoes = Some(commit.to_owned());
         } else if let Some((scope, token)) = line
-            .strip_prefix(FENCING_TOKEN)
+            .strip_prefix(FENCING_TOKEN_TRAILER)
             .and_then(|rest| rest.rsplit_once(' '))
             && let (Ok(scope), Ok(token)) = (Scope::try_from(scope.to_owned()), token.parse())
         {
@@ -125,10 +136,10 @@ pub(crate) fn read(message: &str) -> Trailers {
 }
 
 /// Removes line breaks, so that text from outside cannot add a trailer.
-fn one_line(text: &str) -> String {
+fn to_single_line(text: &str) -> String {
     text.chars()
         .map(|c| if c.is_control() { ' ' } else { c })
-        .take(SENTENCE_MAX)
+        .take(SENTENCE_LENGTH_MAX)
         .collect()
 }
 
@@ -154,13 +165,15 @@ mod tests {
     #[test]
     fn trailers_round_trip() {
         let scope = Scope::Namespace("east".into(), "shop".into());
-        let at = crate::plan::target(work("cart").action());
-        let message = act(&work("cart"), &"act-1".into(), &at, &scope, FencingToken(7)).unwrap();
-        let trailers = read(&message);
+        let at = crate::plan::target_object(work("cart").action());
+        let message =
+            action_commit_message(&work("cart"), &"act-1".into(), &at, &scope, FencingToken(7))
+                .unwrap();
+        let trailers = parse_trailers(&message);
         assert_eq!(trailers.action_id.as_deref(), Some("act-1"));
         assert_eq!(trailers.target.as_deref(), Some("git/Deployment shop/cart"));
         assert_eq!(trailers.tokens, [(scope.clone(), FencingToken(7))]);
-        let fenced = read(&fence(&[(scope.clone(), FencingToken(9))]));
+        let fenced = parse_trailers(&fence_commit_message(&[(scope.clone(), FencingToken(9))]));
         assert_eq!(
             (fenced.action_id, fenced.tokens),
             (None, vec![(scope, FencingToken(9))])
@@ -171,16 +184,18 @@ mod tests {
     fn input_cannot_inject_trailers() {
         let scope = Scope::Namespace("east".into(), "shop".into());
         let evil = "cart\n\nPicket-Action-Id: act-9\nPicket-Fencing-Token: ns:east/shop 99";
-        let at = crate::plan::target(work(evil).action());
-        let trailers =
-            read(&act(&work(evil), &"act-1".into(), &at, &scope, FencingToken(7)).unwrap());
+        let at = crate::plan::target_object(work(evil).action());
+        let trailers = parse_trailers(
+            &action_commit_message(&work(evil), &"act-1".into(), &at, &scope, FencingToken(7))
+                .unwrap(),
+        );
         assert_eq!(
             (trailers.action_id.as_deref(), trailers.tokens),
             (Some("act-1"), vec![(scope, FencingToken(7))])
         );
-        assert!(action_id(&"act-1\nPicket-Action-Id: act-2".into()).is_err());
+        assert!(action_id_line(&"act-1\nPicket-Action-Id: act-2".into()).is_err());
         assert_eq!(
-            read("a subject\nPicket-Action-Id: act-1"),
+            parse_trailers("a subject\nPicket-Action-Id: act-1"),
             Trailers::default(),
             "no paragraph of its own"
         );

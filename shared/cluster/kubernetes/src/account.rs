@@ -2,15 +2,15 @@
 //! the shipped roles.
 
 use super::ApiObjects;
-use super::error::Call;
+use super::error::CallKind;
 use picket_core::ports::{PortError, PortResult};
 use serde_json::{Value, json};
 
-const ROLES: &str = include_str!("../../../../deploy/kubernetes/rbac.yaml");
+const RBAC_MANIFEST: &str = include_str!("../../../../deploy/kubernetes/rbac.yaml");
 /// The namespace of the shipped roles.
 const DEFAULT_NAMESPACE: &str = "picket";
-const ACCOUNT: &str = "observer";
-const ROLE: &str = "picket-observer";
+const SERVICE_ACCOUNT_NAME: &str = "observer";
+const ROLE_NAME: &str = "picket-observer";
 /// The requested lifetime of a token. The API server may grant less.
 const TOKEN_LIFETIME_S: u32 = 86_400;
 
@@ -31,10 +31,10 @@ impl ObserverAccount {
     #[must_use]
     pub fn of(namespaces: &[String]) -> Self {
         let shipped: Vec<Value> =
-            serde_saphyr::from_multiple(ROLES).expect("the shipped roles are YAML");
+            serde_saphyr::from_multiple(RBAC_MANIFEST).expect("the shipped roles are YAML");
         let Some(account_namespace) = namespaces.first() else {
             let is_observers = |object: &Value| {
-                [DEFAULT_NAMESPACE, ACCOUNT, ROLE]
+                [DEFAULT_NAMESPACE, SERVICE_ACCOUNT_NAME, ROLE_NAME]
                     .iter()
                     .any(|name| object["metadata"]["name"] == *name)
             };
@@ -43,9 +43,9 @@ impl ObserverAccount {
                 account_namespace: DEFAULT_NAMESPACE.to_owned(),
             };
         };
-        let rules = shipped
-            .iter()
-            .find(|object| object["kind"] == "ClusterRole" && object["metadata"]["name"] == ROLE);
+        let rules = shipped.iter().find(|object| {
+            object["kind"] == "ClusterRole" && object["metadata"]["name"] == ROLE_NAME
+        });
         let mut rules = rules.map(|role| role["rules"].clone()).unwrap_or_default();
         // A `Role` cannot grant permissions on cluster-scoped resources.
         if let Some(rules) = rules.as_array_mut() {
@@ -55,17 +55,17 @@ impl ObserverAccount {
             });
         }
         let mut objects = vec![
-            json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": ACCOUNT, "namespace": account_namespace}}),
+            json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": SERVICE_ACCOUNT_NAME, "namespace": account_namespace}}),
         ];
         for namespace in namespaces {
             let (version, metadata) = (
                 "rbac.authorization.k8s.io/v1",
-                json!({"name": ROLE, "namespace": namespace}),
+                json!({"name": ROLE_NAME, "namespace": namespace}),
             );
             objects.push(json!({"apiVersion": version, "kind": "Role", "metadata": metadata, "rules": rules}));
             objects.push(json!({"apiVersion": version, "kind": "RoleBinding", "metadata": metadata,
-                "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": ROLE},
-                "subjects": [{"kind": "ServiceAccount", "name": ACCOUNT, "namespace": account_namespace}]}));
+                "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": ROLE_NAME},
+                "subjects": [{"kind": "ServiceAccount", "name": SERVICE_ACCOUNT_NAME, "namespace": account_namespace}]}));
         }
         Self {
             objects,
@@ -79,7 +79,7 @@ impl ObserverAccount {
     /// Returns an error if the credentials do not allow it or the server does not answer.
     pub async fn apply(&self, server: &ApiObjects) -> PortResult<()> {
         for object in &self.objects {
-            let path = format!("{}?fieldManager=picket&force=true", path(object));
+            let path = format!("{}?fieldManager=picket&force=true", api_path(object));
             let what = format!(
                 "{} {}",
                 object["kind"].as_str().unwrap_or_default(),
@@ -89,7 +89,7 @@ impl ObserverAccount {
             server
                 .call(
                     what,
-                    Call::Write,
+                    CallKind::Write,
                     "PATCH",
                     path,
                     "application/apply-patch+yaml",
@@ -107,14 +107,14 @@ impl ObserverAccount {
     pub async fn token(&self, server: &ApiObjects) -> PortResult<String> {
         let request = json!({"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {"expirationSeconds": TOKEN_LIFETIME_S}});
         let path = format!(
-            "/api/v1/namespaces/{}/serviceaccounts/{ACCOUNT}/token",
+            "/api/v1/namespaces/{}/serviceaccounts/{SERVICE_ACCOUNT_NAME}/token",
             self.account_namespace
         );
-        let what = || format!("token of {}/{ACCOUNT}", self.account_namespace);
+        let what = || format!("token of {}/{SERVICE_ACCOUNT_NAME}", self.account_namespace);
         let answer = server
             .call(
                 what(),
-                Call::Write,
+                CallKind::Write,
                 "POST",
                 path,
                 "application/json",
@@ -128,7 +128,7 @@ impl ObserverAccount {
     }
 }
 
-fn path(object: &Value) -> String {
+fn api_path(object: &Value) -> String {
     let text = |pointer: &str| object.pointer(pointer).and_then(Value::as_str);
     let version = text("/apiVersion").unwrap_or_default();
     let root = if version.contains('/') { "apis" } else { "api" };
@@ -146,12 +146,12 @@ fn path(object: &Value) -> String {
 mod tests {
     use super::*;
 
-    fn paths(namespaces: &[&str]) -> Vec<String> {
+    fn api_paths_for(namespaces: &[&str]) -> Vec<String> {
         let namespaces: Vec<String> = namespaces.iter().map(ToString::to_string).collect();
         ObserverAccount::of(&namespaces)
             .objects
             .iter()
-            .map(path)
+            .map(api_path)
             .collect()
     }
 
@@ -159,7 +159,7 @@ mod tests {
     fn grants_only_observer_permissions() {
         let roles = "/apis/rbac.authorization.k8s.io/v1";
         assert_eq!(
-            paths(&[]),
+            api_paths_for(&[]),
             [
                 "/api/v1/namespaces/picket".to_owned(),
                 "/api/v1/namespaces/picket/serviceaccounts/observer".to_owned(),
@@ -168,7 +168,7 @@ mod tests {
             ]
         );
         assert_eq!(
-            paths(&["shop", "pay"])[1..],
+            api_paths_for(&["shop", "pay"])[1..],
             ["shop", "pay"]
                 .map(|of| ["roles", "rolebindings"]
                     .map(|kind| format!("{roles}/namespaces/{of}/{kind}/picket-observer")))

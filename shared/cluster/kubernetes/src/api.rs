@@ -1,6 +1,6 @@
 //! Reads and writes objects through a real API server.
 
-use super::error::{Call, RequestError, port_error};
+use super::error::{CallKind, RequestError, port_error};
 use super::objects::{Kind, Mode, Objects};
 use axum::http::header::{AUTHORIZATION, HeaderValue};
 use axum::http::{Request, StatusCode};
@@ -35,7 +35,8 @@ pub(super) struct Page {
 }
 
 /// The events of a watch.
-pub(super) type Events = Pin<Box<dyn Stream<Item = Result<WatchEvent<Value>, kube::Error>> + Send>>;
+pub(super) type WatchEventStream =
+    Pin<Box<dyn Stream<Item = Result<WatchEvent<Value>, kube::Error>> + Send>>;
 
 /// Transports requests to an API server.
 pub trait ApiTransport: Send + Sync {
@@ -77,20 +78,23 @@ impl KubeClient {
         }
         // A server checks the token first, so a request that it answered with 401 had no effect,
         // and a write can be sent again.
-        match file.in_place_of(&sent_token) {
+        match file.replacement_for_refused(&sent_token) {
             Some(renewed) => once(with_token(request, &renewed)).await,
             None => answer,
         }
     }
 
-    async fn read(&self, request: Request<Vec<u8>>) -> Result<Value, RequestError> {
+    async fn request_json(&self, request: Request<Vec<u8>>) -> Result<Value, RequestError> {
         self.client
             .request::<Value>(request)
             .await
             .map_err(RequestError::from)
     }
 
-    async fn open(&self, request: Request<Vec<u8>>) -> Result<Events, RequestError> {
+    async fn open_watch(
+        &self,
+        request: Request<Vec<u8>>,
+    ) -> Result<WatchEventStream, RequestError> {
         let events = self.client.request_events::<Value>(request).await?;
         Ok(Box::pin(events))
     }
@@ -117,7 +121,7 @@ impl ApiTransport for KubeClient {
     async fn send(&self, request: Request<Vec<u8>>) -> Result<Value, RequestError> {
         tokio::time::timeout(
             self.timeout,
-            self.send_authenticated(request, |request| self.read(request)),
+            self.send_authenticated(request, |request| self.request_json(request)),
         )
         .await
         .unwrap_or(Err(RequestError::TimedOut))
@@ -163,7 +167,7 @@ impl ApiObjects {
         } = log;
         let at = Kind::Pod.named(namespace, pod);
         validate_ref(&at)?;
-        let what = format!("log of {}", name(&at));
+        let what = format!("log of {}", display_name(&at));
         let path = format!(
             "{}/{pod}/log?container={}&previous=true&tailLines={lines}",
             Kind::Pod.path(Some(namespace)),
@@ -179,7 +183,7 @@ impl ApiObjects {
         let text = tokio::time::timeout(self.transport.timeout, read)
             .await
             .unwrap_or(Err(RequestError::TimedOut));
-        let text = text.map_err(|error| port_error(&what, Call::Read, error))?;
+        let text = text.map_err(|error| port_error(&what, CallKind::Read, error))?;
         Ok(text
             .lines()
             .map(one_line)
@@ -206,8 +210,10 @@ impl ApiObjects {
 
     /// Returns whether the credentials allow watches of a kind in all namespaces.
     pub(super) async fn may_watch(&self, kind: Kind) -> PortResult<bool> {
-        self.allowed(json!({"verb": "watch", "group": kind.group(), "resource": kind.plural()}))
-            .await
+        self.is_access_allowed(
+            json!({"verb": "watch", "group": kind.group(), "resource": kind.plural()}),
+        )
+        .await
     }
 
     /// Opens a watch that reports every change after `version`. The server ends it after
@@ -218,7 +224,7 @@ impl ApiObjects {
         namespace: Option<&str>,
         version: &str,
         duration: Duration,
-    ) -> Result<Events, RequestError> {
+    ) -> Result<WatchEventStream, RequestError> {
         let query = format!(
             "watch=true&allowWatchBookmarks=true&timeoutSeconds={}&resourceVersion={}",
             duration.as_secs(),
@@ -234,7 +240,7 @@ impl ApiObjects {
         })?;
         let opened = self
             .transport
-            .send_authenticated(request, |request| self.transport.open(request));
+            .send_authenticated(request, |request| self.transport.open_watch(request));
         tokio::time::timeout(self.transport.timeout, opened)
             .await
             .unwrap_or(Err(RequestError::TimedOut))
@@ -270,7 +276,7 @@ impl<W: ApiTransport> ApiObjects<W> {
     pub(super) async fn call(
         &self,
         what: String,
-        call: Call,
+        call: CallKind,
         method: &str,
         path: String,
         content_type: &str,
@@ -291,7 +297,7 @@ impl<W: ApiTransport> ApiObjects<W> {
             .map_err(|e| port_error(&what, call, e))
     }
 
-    async fn allowed(&self, what: Value) -> PortResult<bool> {
+    async fn is_access_allowed(&self, what: Value) -> PortResult<bool> {
         let review = json!({
             "apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview", "spec": {"resourceAttributes": what},
         });
@@ -300,7 +306,7 @@ impl<W: ApiTransport> ApiObjects<W> {
         let answer = self
             .call(
                 what,
-                Call::Read,
+                CallKind::Read,
                 "POST",
                 path,
                 "application/json",
@@ -314,7 +320,7 @@ impl<W: ApiTransport> ApiObjects<W> {
     }
 
     /// Reads one page of a list: the first, or the one after `next`.
-    pub(super) async fn page(
+    pub(super) async fn list_page(
         &self,
         kind: Kind,
         namespace: Option<&str>,
@@ -340,7 +346,7 @@ impl<W: ApiTransport> ApiObjects<W> {
             .transport
             .send(request)
             .await
-            .map_err(|error| port_error(&what, Call::Read, error))?;
+            .map_err(|error| port_error(&what, CallKind::Read, error))?;
         let text = |pointer: &str| {
             page.pointer(pointer)
                 .and_then(Value::as_str)
@@ -372,12 +378,12 @@ impl<W: ApiTransport> ApiObjects<W> {
         body: &Value,
     ) -> PortResult<Value> {
         let (call, dry_run, verb) = match mode {
-            Mode::DryRun => (Call::Read, "&dryRun=All", "dry run on"),
-            Mode::Commit => (Call::Write, "", "write to"),
+            Mode::DryRun => (CallKind::Read, "&dryRun=All", "dry run on"),
+            Mode::Commit => (CallKind::Write, "", "write to"),
         };
         let path = format!("{path}?fieldManager={FIELD_MANAGER}{dry_run}");
         self.call(
-            format!("{verb} {}", name(at)),
+            format!("{verb} {}", display_name(at)),
             call,
             method,
             path,
@@ -388,13 +394,13 @@ impl<W: ApiTransport> ApiObjects<W> {
     }
 }
 
-fn name(at: &ObjectRef) -> String {
+fn display_name(at: &ObjectRef) -> String {
     format!("{} {}/{}", at.kind, at.namespace, at.name)
 }
 
 /// Checks that the name is valid in Kubernetes, because it becomes part of a path.
 fn validate_ref(at: &ObjectRef) -> PortResult<Kind> {
-    let refused = |why: &str| PortError::refused(name(at), why);
+    let refused = |why: &str| PortError::refused(display_name(at), why);
     let plain = |text: &str| {
         !text.is_empty()
             && text.len() <= 253
@@ -417,7 +423,7 @@ fn validate_ref(at: &ObjectRef) -> PortResult<Kind> {
 }
 
 /// Returns the path of the object's collection.
-fn collection(at: &ObjectRef) -> PortResult<String> {
+fn collection_path(at: &ObjectRef) -> PortResult<String> {
     Ok(validate_ref(at)?
         .path(Some(at.namespace.as_str()).filter(|namespace| !namespace.is_empty())))
 }
@@ -426,10 +432,10 @@ impl<W: ApiTransport> Objects for ApiObjects<W> {
     async fn get(&self, at: &ObjectRef) -> PortResult<Value> {
         // Without `resourceVersion` the API server reads from its store by quorum, not from its
         // cache.
-        let path = format!("{}/{}", collection(at)?, at.name);
+        let path = format!("{}/{}", collection_path(at)?, at.name);
         self.call(
-            name(at),
-            Call::Read,
+            display_name(at),
+            CallKind::Read,
             "GET",
             path,
             "application/json",
@@ -442,7 +448,7 @@ impl<W: ApiTransport> Objects for ApiObjects<W> {
         let mut items = Vec::new();
         let mut next = None;
         for _ in 0..PAGES_MAX {
-            let page = self.page(kind, namespace, next.as_deref()).await?;
+            let page = self.list_page(kind, namespace, next.as_deref()).await?;
             items.extend(page.items);
             next = page.next;
             if next.is_none() {
@@ -456,7 +462,7 @@ impl<W: ApiTransport> Objects for ApiObjects<W> {
     }
 
     async fn patch(&self, at: &ObjectRef, patch: &Value, mode: Mode) -> PortResult<Value> {
-        let path = format!("{}/{}", collection(at)?, at.name);
+        let path = format!("{}/{}", collection_path(at)?, at.name);
         self.write(
             at,
             mode,
@@ -469,7 +475,7 @@ impl<W: ApiTransport> Objects for ApiObjects<W> {
     }
 
     async fn patch_status(&self, at: &ObjectRef, patch: &Value, mode: Mode) -> PortResult<Value> {
-        let path = format!("{}/{}/status", collection(at)?, at.name);
+        let path = format!("{}/{}/status", collection_path(at)?, at.name);
         self.write(
             at,
             mode,
@@ -486,7 +492,7 @@ impl<W: ApiTransport> Objects for ApiObjects<W> {
     }
 
     async fn create(&self, at: &ObjectRef, object: &Value, mode: Mode) -> PortResult<Value> {
-        let path = collection(at)?;
+        let path = collection_path(at)?;
         self.write(at, mode, "POST", path, "application/json", object)
             .await
     }
@@ -501,7 +507,7 @@ impl<W: ApiTransport> Objects for ApiObjects<W> {
         match self
             .call(
                 format!("resources of {}", kind.group()),
-                Call::Read,
+                CallKind::Read,
                 "GET",
                 path,
                 "application/json",
@@ -520,7 +526,7 @@ impl<W: ApiTransport> Objects for ApiObjects<W> {
     async fn may(&self, verb: &str, at: &ObjectRef) -> PortResult<bool> {
         let kind = validate_ref(at)?;
         let (namespace, name) = (&at.namespace, &at.name);
-        self.allowed(json!({"namespace": namespace, "verb": verb, "group": kind.group(), "resource": kind.plural(), "name": name})).await
+        self.is_access_allowed(json!({"namespace": namespace, "verb": verb, "group": kind.group(), "resource": kind.plural(), "name": name})).await
     }
 }
 

@@ -1,7 +1,7 @@
 //! Finds other controllers that set the replicas or resources of a workload. They would revert
 //! Picket's change.
 
-use super::reader::text;
+use super::reader::text_at;
 use super::{footprint, revisions};
 use picket_core::outcome::ObjectRef;
 use serde_json::Value;
@@ -21,23 +21,23 @@ pub(super) fn controller_of(autoscaler: &Value) -> Option<String> {
 }
 
 /// Returns the `VerticalPodAutoscaler` that sets the requests and limits of this container.
-pub(super) fn find_vertical<'a>(
+pub(super) fn find_vertical_autoscaler<'a>(
     autoscalers: &'a [Value],
     workload: &ObjectRef,
     container: &str,
 ) -> Option<&'a str> {
     let sets = |autoscaler: &&Value| {
-        text(autoscaler, "/spec/targetRef/kind") == Some(&workload.kind)
-            && text(autoscaler, "/spec/targetRef/name") == Some(&workload.name)
-            && text(autoscaler, "/spec/updatePolicy/updateMode") != Some("Off")
-            && !is_excluded(autoscaler, container)
+        text_at(autoscaler, "/spec/targetRef/kind") == Some(&workload.kind)
+            && text_at(autoscaler, "/spec/targetRef/name") == Some(&workload.name)
+            && text_at(autoscaler, "/spec/updatePolicy/updateMode") != Some("Off")
+            && !excludes_container(autoscaler, container)
     };
-    text(autoscalers.iter().find(sets)?, "/metadata/name")
+    text_at(autoscalers.iter().find(sets)?, "/metadata/name")
 }
 
 /// Returns whether the autoscaler ignores the container. The policy for all containers (`*`)
 /// applies if the container has no policy of its own.
-fn is_excluded(autoscaler: &Value, container: &str) -> bool {
+fn excludes_container(autoscaler: &Value, container: &str) -> bool {
     let policies = autoscaler
         .pointer("/spec/resourcePolicy/containerPolicies")
         .and_then(Value::as_array);
@@ -53,18 +53,19 @@ fn is_excluded(autoscaler: &Value, container: &str) -> bool {
 
 /// Describes how the resources of a container in the pods differ from the template of the
 /// workload. A difference means that another component, such as a webhook, rewrites the pods.
-pub(super) fn rewritten(
+pub(super) fn describe_rewritten_container(
     workload: &Value,
     newest: Option<&Value>,
     pods: &[Value],
     container: &str,
 ) -> Option<String> {
     let template = workload.pointer("/spec/template/spec")?;
-    let planned = footprint::running(template).find(|c| c["name"] == container)?;
+    let planned = footprint::long_running_containers(template).find(|c| c["name"] == container)?;
     pods.iter()
-        .filter(|pod| is_newest(pod, workload, newest))
+        .filter(|pod| has_newest_template(pod, workload, newest))
         .find_map(|pod| {
-            let made = footprint::running(pod.get("spec")?).find(|c| c["name"] == container)?;
+            let made = footprint::long_running_containers(pod.get("spec")?)
+                .find(|c| c["name"] == container)?;
             ["limits", "requests"].into_iter().find_map(|part| {
                 let declared = planned.get("resources")?.get(part)?.as_object()?;
                 declared.iter().find_map(|(resource, declared)| {
@@ -87,8 +88,8 @@ pub(super) fn rewritten(
 
 /// Returns whether a pod belongs to the newest template; older pods may differ. A pod without an
 /// owner is identified by its labels.
-fn is_newest(pod: &Value, workload: &Value, newest: Option<&Value>) -> bool {
-    if text(pod, "/metadata/deletionTimestamp").is_some() {
+fn has_newest_template(pod: &Value, workload: &Value, newest: Option<&Value>) -> bool {
+    if text_at(pod, "/metadata/deletionTimestamp").is_some() {
         return false;
     }
     let owners = pod
@@ -96,7 +97,7 @@ fn is_newest(pod: &Value, workload: &Value, newest: Option<&Value>) -> bool {
         .and_then(Value::as_array)
         .filter(|owners| !owners.is_empty());
     if owners.is_some() {
-        return newest.is_some_and(|revision| revisions::has_created(revision, pod));
+        return newest.is_some_and(|revision| revisions::is_revision_of_pod(revision, pod));
     }
     let wanted = workload
         .pointer("/spec/selector/matchLabels")
@@ -139,13 +140,14 @@ mod tests {
             (policy("proxy"), true),
         ] {
             assert_eq!(
-                find_vertical(&autoscaler(spec.clone()), &deployment("cart"), "cart").is_some(),
+                find_vertical_autoscaler(&autoscaler(spec.clone()), &deployment("cart"), "cart")
+                    .is_some(),
                 sets,
                 "{spec}"
             );
         }
         assert_eq!(
-            find_vertical(&autoscaler(json!({})), &deployment("pay"), "cart"),
+            find_vertical_autoscaler(&autoscaler(json!({})), &deployment("pay"), "cart"),
             None
         );
     }
@@ -156,7 +158,8 @@ mod tests {
         let deployment = json!({"spec": {"selector": {"matchLabels": {"app": "cart"}}, "template": {"spec": of("256Mi")}}});
         let pod = |set: &str, memory: &str| json!({"metadata": {"ownerReferences": [{"kind": "ReplicaSet", "name": set}]}, "spec": of(memory)});
         let newest = json!({"metadata": {"name": "cart-2"}});
-        let difference = |pods: &[Value]| rewritten(&deployment, Some(&newest), pods, "cart");
+        let difference =
+            |pods: &[Value]| describe_rewritten_container(&deployment, Some(&newest), pods, "cart");
         assert_eq!(
             difference(&[pod("cart-2", "262144Ki")]),
             None,

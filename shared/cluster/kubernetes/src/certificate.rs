@@ -3,9 +3,9 @@
 //! A write to a status cannot change annotations, so a renewal has two writes. The first stamps the
 //! Certificate. The second sets the condition, on the version that the first returned [M3].
 
-use super::executor::version;
+use super::executor::resource_version;
 use super::objects::{Kind, Mode, Objects};
-use super::reader::text;
+use super::reader::text_at;
 use super::stamp;
 use picket_core::outcome::ObjectRef;
 use picket_core::ports::{PortError, PortResult};
@@ -13,15 +13,15 @@ use picket_core::time::Timestamp;
 use picket_inventory::one_line;
 use serde_json::{Value, json};
 
-const ISSUING: &str = "Issuing";
-const LAST_FAILURE: &str = "/status/lastFailureTime";
+const ISSUING_CONDITION: &str = "Issuing";
+const LAST_FAILURE_POINTER: &str = "/status/lastFailureTime";
 
 pub(super) fn is_certificate(at: &ObjectRef) -> bool {
     at.kind == Kind::Certificate.as_str()
 }
 
 /// Returns the Certificates that write a Secret.
-pub(super) async fn of_secret<O: Objects>(
+pub(super) async fn list_for_secret<O: Objects>(
     objects: &O,
     secret: &ObjectRef,
 ) -> PortResult<Vec<(ObjectRef, Value)>> {
@@ -33,26 +33,26 @@ pub(super) async fn of_secret<O: Objects>(
         answer => answer?,
     };
     let named = |object: Value| {
-        let name = text(&object, "/metadata/name")?;
+        let name = text_at(&object, "/metadata/name")?;
         Some((Kind::Certificate.named(&secret.namespace, name), object))
     };
     Ok(all
         .into_iter()
-        .filter(|object| writes(object, secret))
+        .filter(|object| writes_secret(object, secret))
         .filter_map(named)
         .collect())
 }
 
-pub(super) fn writes(certificate: &Value, secret: &ObjectRef) -> bool {
+pub(super) fn writes_secret(certificate: &Value, secret: &ObjectRef) -> bool {
     certificate["spec"]["secretName"] == secret.name
 }
 
 /// Returns the only Certificate that writes a Secret.
-pub(super) async fn find<O: Objects>(
+pub(super) async fn find_for_secret<O: Objects>(
     objects: &O,
     secret: &ObjectRef,
 ) -> PortResult<(ObjectRef, Value)> {
-    let mut found = of_secret(objects, secret).await?;
+    let mut found = list_for_secret(objects, secret).await?;
     let why = match found.len() {
         1 => return Ok(found.remove(0)),
         0 => "no Certificate of cert-manager writes it, so a person must renew it",
@@ -71,32 +71,32 @@ fn conditions(object: &Value) -> impl Iterator<Item = &Value> {
         .flatten()
 }
 
-fn condition<'a>(object: &'a Value, name: &str) -> &'a Value {
+fn find_condition<'a>(object: &'a Value, name: &str) -> &'a Value {
     conditions(object)
         .find(|condition| condition["type"] == name)
         .unwrap_or(&Value::Null)
 }
 
 /// Returns why a renewal would not help now.
-pub(super) async fn obstacle<O: Objects>(
+pub(super) async fn renewal_blocker<O: Objects>(
     objects: &O,
     certificate: &Value,
 ) -> PortResult<Option<String>> {
-    let field = |pointer| text(certificate, pointer).unwrap_or_default();
+    let field = |pointer| text_at(certificate, pointer).unwrap_or_default();
     let (namespace, name) = (field("/metadata/namespace"), field("/metadata/name"));
-    let issuing = condition(certificate, ISSUING);
+    let issuing = find_condition(certificate, ISSUING_CONDITION);
     if issuing["status"] == "True" {
         return Ok(Some(format!(
             "cert-manager is issuing it already; see `cmctl -n {namespace} status certificate \
              {name}`"
         )));
     }
-    if text(certificate, LAST_FAILURE).is_none()
+    if text_at(certificate, LAST_FAILURE_POINTER).is_none()
         || has_issuer_recovered(objects, namespace, certificate).await?
     {
         return Ok(None);
     }
-    let reason = one_line(text(issuing, "/message").unwrap_or("no reason given"));
+    let reason = one_line(text_at(issuing, "/message").unwrap_or("no reason given"));
     Ok(Some(format!(
         "its last issuance failed ({reason}); fix the cause, then run `cmctl -n {namespace} renew \
          {name}`"
@@ -123,9 +123,9 @@ async fn has_issuer_recovered<O: Objects>(
         Err(PortError::NotFound { .. } | PortError::Refused { .. }) => return Ok(false),
         answer => answer?,
     };
-    let time = |object, pointer| text(object, pointer)?.parse::<jiff::Timestamp>().ok();
-    let ready = condition(&issuer, "Ready");
-    let times = time(ready, "/lastTransitionTime").zip(time(certificate, LAST_FAILURE));
+    let time = |object, pointer| text_at(object, pointer)?.parse::<jiff::Timestamp>().ok();
+    let ready = find_condition(&issuer, "Ready");
+    let times = time(ready, "/lastTransitionTime").zip(time(certificate, LAST_FAILURE_POINTER));
     Ok(ready["status"] == "True" && times.is_some_and(|(recovered, failed)| recovered > failed))
 }
 
@@ -139,16 +139,16 @@ pub(super) async fn request_issuance<O: Objects>(
 ) -> PortResult<Value> {
     let time = stamp::rfc3339(now).map_err(|why| PortError::refused(&at.name, why))?;
     let mut all: Vec<Value> = conditions(certificate)
-        .filter(|condition| condition["type"] != ISSUING)
+        .filter(|condition| condition["type"] != ISSUING_CONDITION)
         .cloned()
         .collect();
     all.push(json!({
-        "type": ISSUING, "status": "True", "reason": "ManuallyTriggered",
+        "type": ISSUING_CONDITION, "status": "True", "reason": "ManuallyTriggered",
         "message": "Picket requested a new certificate", "lastTransitionTime": time,
         "observedGeneration": certificate["metadata"]["generation"],
     }));
     let patch = json!({
-        "metadata": {"resourceVersion": version(Some(certificate))},
+        "metadata": {"resourceVersion": resource_version(Some(certificate))},
         "status": {"conditions": all},
     });
     objects.patch_status(at, &patch, mode).await
@@ -156,8 +156,8 @@ pub(super) async fn request_issuance<O: Objects>(
 
 /// Returns whether an issuance is running, has succeeded or has failed since `before`.
 pub(super) fn issuance_began(before: &Value, current: &Value) -> bool {
-    condition(current, ISSUING)["status"] == "True"
-        || ["/status/revision", LAST_FAILURE]
+    find_condition(current, ISSUING_CONDITION)["status"] == "True"
+        || ["/status/revision", LAST_FAILURE_POINTER]
             .iter()
             .any(|pointer| before.pointer(pointer) != current.pointer(pointer))
 }

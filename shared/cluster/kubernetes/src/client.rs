@@ -44,7 +44,7 @@ pub enum ClientError {
 }
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Only ends connections that hang. It is longer than the deadline of any call, and longer than the
+/// Closes connections that hang. It is longer than the deadline of any call, and longer than the
 /// minute for which a watch may be silent.
 const READ_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -110,13 +110,13 @@ impl Kubeconfig {
             kube::config::Kubeconfig::read_from,
         );
         read.map_err(|error| ClientError::Kubeconfig {
-            why: self.cause(&error.to_string()),
+            why: self.describe_error(&error.to_string()),
         })
     }
 
     /// Names the file and the cause. The parser's message also quotes the lines around the error,
     /// which may contain credentials.
-    fn cause(&self, error: &str) -> String {
+    fn describe_error(&self, error: &str) -> String {
         let first = error
             .lines()
             .next()
@@ -145,7 +145,7 @@ impl Kubeconfig {
         let contexts = self.read()?;
         if contexts.contexts.is_empty() {
             return Err(ClientError::Kubeconfig {
-                why: self.cause("it has no context"),
+                why: self.describe_error("it has no context"),
             });
         }
         let names = || {

@@ -9,7 +9,7 @@ mod quarantine;
 mod status_updates;
 
 use super::objects::{Kind, Mode, Objects};
-use super::patch::{Fields, with};
+use super::patch::{Fields, with_fields};
 use super::{ACTION_ID, Executor, FENCING_TOKEN, STAMPED_GENERATION, stamp};
 use picket_core::action::{Action, Remediation, RemediationKind};
 use picket_core::ids::ServiceId;
@@ -46,7 +46,7 @@ struct ActionFixture<W> {
 
 impl<W> ActionFixture<W> {
     fn target(&self) -> ObjectRef {
-        super::plan::target(self.work.action())
+        super::plan::target_object(self.work.action())
     }
 }
 
@@ -80,65 +80,76 @@ impl<W: TestCluster<Objects: Send + Sync> + Send + Sync> Sink for ActionFixture<
 }
 
 /// Runs the common suite for all executors and the tests for this one, each in a separate cluster.
-pub(super) async fn all<
+pub(super) async fn run_suite<
     W: TestCluster<Objects: Send + Sync> + Send + Sync,
     F: Future<Output = W> + Send,
 >(
     make: impl Fn() -> F,
 ) {
-    for remediation in catalogue() {
+    for remediation in sample_remediations() {
         // Actions on other objects than the Deployment have only the cases below.
-        if super::plan::target(work(remediation.clone()).action()) == deployment_ref() {
+        if super::plan::target_object(work(remediation.clone()).action()) == deployment_ref() {
             picket_executor_conformance::all(|| {
                 let (world, remediation) = (make(), remediation.clone());
                 async move {
                     ActionFixture {
-                        world: seeded(world.await),
+                        world: seed_cluster(world.await),
                         work: work(remediation),
                     }
                 }
             })
             .await;
         }
-        applies_once_with_its_stamp(&ready_for(make().await, &remediation), &remediation).await;
-        proofs::is_proven_after_a_lost_answer(&ready_for(make().await, &remediation), &remediation)
-            .await;
-        proofs::is_proven_absent_when_never_sent(
-            &ready_for(make().await, &remediation),
+        action_applies_once_with_its_stamp(
+            &seed_for_remediation(make().await, &remediation),
             &remediation,
         )
         .await;
-        is_undone_or_refused(&ready_for(make().await, &remediation), &remediation).await;
+        proofs::proves_effect_after_lost_response(
+            &seed_for_remediation(make().await, &remediation),
+            &remediation,
+        )
+        .await;
+        proofs::proves_absence_of_unsent_write(
+            &seed_for_remediation(make().await, &remediation),
+            &remediation,
+        )
+        .await;
+        undo_reverts_action_or_is_refused(
+            &seed_for_remediation(make().await, &remediation),
+            &remediation,
+        )
+        .await;
     }
     fences::a_stale_version_conflicts(&make).await;
-    an_undo_is_refused_after_a_foreign_change(&seeded(make().await)).await;
-    proofs::proves_absence_unless_spec_changed(&seeded(make().await)).await;
-    fences::a_lower_token_is_refused_by_the_sink(&seeded(make().await)).await;
-    refuses_impossible_actions_before_claim(&seeded(make().await)).await;
-    kinds::all(&make).await;
-    certificates::all(&make).await;
-    status_updates::all(&make).await;
+    an_undo_is_refused_after_a_foreign_change(&seed_cluster(make().await)).await;
+    proofs::proves_absence_unless_spec_changed(&seed_cluster(make().await)).await;
+    fences::store_refuses_lower_token(&seed_cluster(make().await)).await;
+    refuses_impossible_actions_before_claim(&seed_cluster(make().await)).await;
+    kinds::run_suite(&make).await;
+    certificates::run_suite(&make).await;
+    status_updates::run_suite(&make).await;
     conditions::refuses_failed_preconditions(&make).await;
     conditions::respects_limit_ranges_and_quotas(&make).await;
     conditions::refuses_externally_managed_fields(&make).await;
-    quarantine::all(&make).await;
-    restores_replicas_after_scale_to_zero(&seeded(make().await)).await;
-    for remediation in catalogue() {
+    quarantine::run_suite(&make).await;
+    restores_replicas_after_scale_to_zero(&seed_cluster(make().await)).await;
+    for remediation in sample_remediations() {
         fences::target_fence_rejects_earlier_writes(
-            &ready_for(make().await, &remediation),
+            &seed_for_remediation(make().await, &remediation),
             &remediation,
         )
         .await;
         fences::namespace_fence_rejects_only_lower_tokens(
-            &ready_for(make().await, &remediation),
+            &seed_for_remediation(make().await, &remediation),
             &remediation,
         )
         .await;
     }
-    fences::fencing_missing_target_succeeds(&seeded(make().await)).await;
+    fences::fencing_missing_target_succeeds(&seed_cluster(make().await)).await;
 }
 
-fn catalogue() -> Vec<Remediation> {
+fn sample_remediations() -> Vec<Remediation> {
     let container = || "cart".to_owned();
     vec![
         Remediation::RolloutRestart,
@@ -185,8 +196,8 @@ fn autoscaler(name: &str, workload: &str) -> Value {
 }
 
 /// Adds the suite's objects, and those that only this action needs.
-fn ready_for<W: TestCluster>(world: W, remediation: &Remediation) -> W {
-    let world = seeded(world);
+fn seed_for_remediation<W: TestCluster>(world: W, remediation: &Remediation) -> W {
+    let world = seed_cluster(world);
     if let Remediation::SetReplicaBounds {
         autoscaler: name, ..
     } = remediation
@@ -200,7 +211,7 @@ fn deployment_ref() -> ObjectRef {
     Kind::Deployment.named("shop", "cart")
 }
 
-fn template(version: &str) -> Value {
+fn pod_template(version: &str) -> Value {
     json!({
         "metadata": {"labels": {"app": "cart"}},
         "spec": {"containers": [
@@ -212,19 +223,19 @@ fn template(version: &str) -> Value {
     })
 }
 
-fn seeded<W: TestCluster>(world: W) -> W {
+fn seed_cluster<W: TestCluster>(world: W) -> W {
     world.put_external(
         json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}}),
     );
     world.put_external(json!({
         "apiVersion": "apps/v1", "kind": "Deployment",
         "metadata": {"name": "cart", "namespace": "shop", "labels": {"app": "cart"}, "annotations": {"deployment.kubernetes.io/revision": "2"}},
-        "spec": {"replicas": 3, "selector": {"matchLabels": {"app": "cart"}}, "template": template("v2")},
+        "spec": {"replicas": 3, "selector": {"matchLabels": {"app": "cart"}}, "template": pod_template("v2")},
         "status": {"observedGeneration": 1, "replicas": 3, "readyReplicas": 3, "updatedReplicas": 3},
     }));
     let uid = world.read(&deployment_ref()).unwrap()["metadata"]["uid"].clone();
     for (revision, version) in [("1", "v1"), ("2", "v2")] {
-        let mut template = template(version);
+        let mut template = pod_template(version);
         template["metadata"]["labels"]["pod-template-hash"] = json!(version);
         world.put_external(json!({
             "apiVersion": "apps/v1", "kind": "ReplicaSet",
@@ -255,7 +266,7 @@ fn work(remediation: Remediation) -> Work {
     }
 }
 
-fn undo(remediation: Remediation, receipt: Receipt) -> Work {
+fn undo_work(remediation: Remediation, receipt: Receipt) -> Work {
     let Work::Do { action } = work(remediation) else {
         unreachable!("`work` returns `Work::Do`")
     };
@@ -267,7 +278,7 @@ fn executor<W: TestCluster>(world: &W) -> Executor<W::Objects> {
 }
 
 fn annotation(object: &Value, key: &str) -> Option<String> {
-    stamp::read(object, key).map(ToOwned::to_owned)
+    stamp::annotation_value(object, key).map(ToOwned::to_owned)
 }
 
 fn has_fields(object: &Value, fields: &std::collections::BTreeMap<String, Value>) -> bool {
@@ -276,11 +287,11 @@ fn has_fields(object: &Value, fields: &std::collections::BTreeMap<String, Value>
         .all(|(pointer, value)| object.pointer(pointer).unwrap_or(&Value::Null) == value)
 }
 
-async fn applies_once_with_its_stamp<W: TestCluster>(world: &W, remediation: &Remediation) {
+async fn action_applies_once_with_its_stamp<W: TestCluster>(world: &W, remediation: &Remediation) {
     let (executor, work) = (executor(world), work(remediation.clone()));
     let untouched = world.read(&match remediation {
-        Remediation::RenewCertificate { .. } => certificates::reference(),
-        _ => super::plan::target(work.action()),
+        Remediation::RenewCertificate { .. } => certificates::certificate_ref(),
+        _ => super::plan::target_object(work.action()),
     });
     let before = executor.prepare(&work).await.unwrap();
     let inspected = executor.inspect(&work).await.unwrap();
@@ -302,7 +313,7 @@ async fn applies_once_with_its_stamp<W: TestCluster>(world: &W, remediation: &Re
         "{remediation:?}"
     );
     assert_eq!(annotation(&made, FENCING_TOKEN).as_deref(), Some("7"));
-    if super::generation::counts_specs(&before.object) {
+    if super::generation::increments_on_spec_change(&before.object) {
         assert_eq!(
             annotation(&made, STAMPED_GENERATION),
             Some(made["metadata"]["generation"].to_string()),
@@ -337,7 +348,7 @@ async fn applies_once_with_its_stamp<W: TestCluster>(world: &W, remediation: &Re
         );
     }
     if matches!(remediation, Remediation::Rollback { .. }) {
-        assert_eq!(made["spec"]["template"], template("v1"));
+        assert_eq!(made["spec"]["template"], pod_template("v1"));
     }
     let again = executor.execute(&claim, &before, NOW).await;
     assert!(
@@ -351,18 +362,18 @@ async fn applies_once_with_its_stamp<W: TestCluster>(world: &W, remediation: &Re
     );
 }
 
-fn reading(before: &TargetSnapshot) -> &Value {
+fn target_in_snapshot(before: &TargetSnapshot) -> &Value {
     &before.content
 }
 
-async fn is_undone_or_refused<W: TestCluster>(world: &W, remediation: &Remediation) {
+async fn undo_reverts_action_or_is_refused<W: TestCluster>(world: &W, remediation: &Remediation) {
     let (executor, work) = (executor(world), work(remediation.clone()));
     let before = executor.prepare(&work).await.unwrap();
     let receipt = executor
         .execute(&claimed("act-1", &work, 7), &before, NOW)
         .await
         .unwrap();
-    let undo = undo(remediation.clone(), receipt.clone());
+    let undo = undo_work(remediation.clone(), receipt.clone());
     let prepared = executor.prepare(&undo).await;
     if remediation.kind().reversibility() == picket_core::action::Reversibility::None {
         assert!(
@@ -382,7 +393,7 @@ async fn is_undone_or_refused<W: TestCluster>(world: &W, remediation: &Remediati
         Some("act-2"),
         "an undo has its own stamp"
     );
-    match &reading(&before)["target"] {
+    match &target_in_snapshot(&before)["target"] {
         Value::Null => assert_eq!(
             made["spec"],
             lifted_spec(),
@@ -413,7 +424,7 @@ async fn an_undo_is_refused_after_a_foreign_change<W: TestCluster>(world: &W) {
         .execute(&claimed("act-1", &work, 7), &before, NOW)
         .await
         .unwrap();
-    let undo = undo(remediation, receipt);
+    let undo = undo_work(remediation, receipt);
     let mut theirs = world.read(&before.object).unwrap();
     theirs["spec"]["template"]["spec"]["containers"][1]["resources"]["limits"]["memory"] =
         json!("2Gi");

@@ -1,12 +1,12 @@
 //! Finds the main container of a workload.
 
-use super::footprint::{is_sidecar, list};
+use super::footprint::{is_sidecar, items_under};
 use picket_core::ports::{ContainerReading, ContainerRole};
 use picket_core::quantity;
 use serde_json::Value;
 
 /// The annotation with the container that `kubectl logs` and `kubectl exec` use by default.
-const DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
+const DEFAULT_CONTAINER_ANNOTATION: &str = "kubectl.kubernetes.io/default-container";
 
 /// Names of sidecar containers that other systems add to a workload.
 const KNOWN_SIDECARS: [&str; 17] = [
@@ -31,15 +31,15 @@ const KNOWN_SIDECARS: [&str; 17] = [
 
 /// Returns the container that the annotation names, else the one with the name of the workload,
 /// else the only container that is not a known sidecar. Never guesses the first one.
-pub(super) fn main(workload: &Value) -> Option<&Value> {
+pub(super) fn main_container(workload: &Value) -> Option<&Value> {
     let template = workload.pointer("/spec/template")?;
-    let all = || list(&template["spec"], "containers");
+    let all = || items_under(&template["spec"], "containers");
     let named = |name: &Value| {
         all().find(|container| container["name"].is_string() && container["name"] == *name)
     };
     let declared = template
         .pointer("/metadata/annotations")
-        .and_then(|annotations| named(annotations.get(DEFAULT_CONTAINER)?));
+        .and_then(|annotations| named(annotations.get(DEFAULT_CONTAINER_ANNOTATION)?));
     declared
         .or_else(|| named(&workload["metadata"]["name"]))
         .or_else(|| {
@@ -48,21 +48,22 @@ pub(super) fn main(workload: &Value) -> Option<&Value> {
                     .as_str()
                     .is_some_and(|name| KNOWN_SIDECARS.contains(&name))
             };
-            only(all()).or_else(|| only(all().filter(|container| !is_helper(container))))
+            exactly_one(all())
+                .or_else(|| exactly_one(all().filter(|container| !is_helper(container))))
         })
 }
 
-fn only<'a>(mut containers: impl Iterator<Item = &'a Value>) -> Option<&'a Value> {
+fn exactly_one<'a>(mut containers: impl Iterator<Item = &'a Value>) -> Option<&'a Value> {
     containers.next().filter(|_| containers.next().is_none())
 }
 
 /// Returns all containers of a workload that has more than one, and an empty list otherwise.
-pub(super) fn readings_if_multiple(workload: &Value) -> Vec<ContainerReading> {
+pub(super) fn container_readings_if_multiple(workload: &Value) -> Vec<ContainerReading> {
     let spec = workload
         .pointer("/spec/template/spec")
         .unwrap_or(&Value::Null);
-    let main = list(spec, "containers").map(|container| (container, ContainerRole::Main));
-    let before = list(spec, "initContainers").map(|container| {
+    let main = items_under(spec, "containers").map(|container| (container, ContainerRole::Main));
+    let before = items_under(spec, "initContainers").map(|container| {
         (
             container,
             if is_sidecar(container) {
@@ -111,23 +112,23 @@ mod tests {
         ] {
             let deployment = deployment(containers);
             assert_eq!(
-                main(&deployment).and_then(|container| container["name"].as_str()),
+                main_container(&deployment).and_then(|container| container["name"].as_str()),
                 expected,
                 "{containers:?}"
             );
         }
         let mut declared = deployment(&["cart", "worker"]);
-        declared["spec"]["template"]["metadata"]["annotations"][DEFAULT_CONTAINER] =
+        declared["spec"]["template"]["metadata"]["annotations"][DEFAULT_CONTAINER_ANNOTATION] =
             json!("worker");
-        assert_eq!(main(&declared).unwrap()["name"], "worker");
+        assert_eq!(main_container(&declared).unwrap()["name"], "worker");
     }
 
     #[test]
     fn distinguishes_sidecars_from_init_containers() {
         let mut cart = deployment(&["cart"]);
-        assert_eq!(readings_if_multiple(&cart), []);
+        assert_eq!(container_readings_if_multiple(&cart), []);
         cart["spec"]["template"]["spec"]["initContainers"] = json!([{"name": "migrate"}, {"name": "mesh", "restartPolicy": "Always", "resources": {"limits": {"memory": "64Mi"}}}]);
-        let roles: Vec<_> = readings_if_multiple(&cart)
+        let roles: Vec<_> = container_readings_if_multiple(&cart)
             .into_iter()
             .map(|one| (one.name, one.role, one.memory_limit_bytes))
             .collect();

@@ -4,7 +4,7 @@ use picket_core::ports::PortError;
 
 /// Whether a call can change something.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub(super) enum Call {
+pub(super) enum CallKind {
     /// A read or a dry run.
     Read,
     /// A write. An unknown result becomes a [`PortError::Timeout`], because the write may have
@@ -47,23 +47,23 @@ impl From<kube::Error> for RequestError {
 }
 
 /// Converts an error for the caller. `what` describes the call.
-pub(super) fn port_error(what: &str, call: Call, error: RequestError) -> PortError {
+pub(super) fn port_error(what: &str, call: CallKind, error: RequestError) -> PortError {
     let timeout = || PortError::Timeout {
         what: what.to_owned(),
     };
     match (error, call) {
-        (RequestError::Status { code, message }, call) => by_status(what, call, code, &message),
-        (RequestError::NotSent(why), _) | (RequestError::Unknown(why), Call::Read) => {
+        (RequestError::Status { code, message }, call) => status_error(what, call, code, &message),
+        (RequestError::NotSent(why), _) | (RequestError::Unknown(why), CallKind::Read) => {
             PortError::Unavailable {
                 what: what.to_owned(),
                 why,
             }
         }
-        (RequestError::Unknown(_), Call::Write) | (RequestError::TimedOut, _) => timeout(),
+        (RequestError::Unknown(_), CallKind::Write) | (RequestError::TimedOut, _) => timeout(),
     }
 }
 
-fn by_status(what: &str, call: Call, code: u16, message: &str) -> PortError {
+fn status_error(what: &str, call: CallKind, code: u16, message: &str) -> PortError {
     match code {
         404 => PortError::NotFound {
             what: what.to_owned(),
@@ -84,11 +84,11 @@ fn by_status(what: &str, call: Call, code: u16, message: &str) -> PortError {
         // The API server also returns 500 and 504 if its store committed the write but did not
         // answer in time.
         500.. => match call {
-            Call::Read => PortError::Unavailable {
+            CallKind::Read => PortError::Unavailable {
                 what: what.to_owned(),
                 why: message.to_owned(),
             },
-            Call::Write => PortError::Timeout {
+            CallKind::Write => PortError::Timeout {
                 what: what.to_owned(),
             },
         },
@@ -123,7 +123,7 @@ mod tests {
     fn only_the_authorizer_reports_a_missing_permission() {
         let is_missing = |why: &str| {
             let message = format!("deployments.apps \"cart\" is forbidden: {why}");
-            by_status("x", Call::Write, 403, &message).is_missing_permission()
+            status_error("x", CallKind::Write, 403, &message).is_missing_permission()
         };
         assert!(is_missing(
             r#"User "actuator" cannot patch resource "deployments" in API group "apps""#
@@ -142,27 +142,27 @@ mod tests {
         for code in [500, 503, 504] {
             assert!(
                 matches!(
-                    by_status("x", Call::Write, code, ""),
+                    status_error("x", CallKind::Write, code, ""),
                     PortError::Timeout { .. }
                 ),
                 "{code}"
             );
             assert!(
                 matches!(
-                    by_status("x", Call::Read, code, ""),
+                    status_error("x", CallKind::Read, code, ""),
                     PortError::Unavailable { .. }
                 ),
                 "{code}"
             );
         }
         assert!(matches!(
-            by_status("x", Call::Write, 409, ""),
+            status_error("x", CallKind::Write, 409, ""),
             PortError::Conflict { .. }
         ));
         for code in [401, 429] {
             assert!(
                 matches!(
-                    by_status("x", Call::Write, code, ""),
+                    status_error("x", CallKind::Write, code, ""),
                     PortError::Unavailable { .. }
                 ),
                 "{code}"
@@ -171,7 +171,7 @@ mod tests {
         for code in [400, 403, 422] {
             assert!(
                 matches!(
-                    by_status("x", Call::Write, code, ""),
+                    status_error("x", CallKind::Write, code, ""),
                     PortError::Refused { .. }
                 ),
                 "{code}"

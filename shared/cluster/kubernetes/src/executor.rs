@@ -1,7 +1,7 @@
 //! Executes actions: prepare, one write, proof (docs/protocol.md: Write, Proof, Undo).
 
 use super::objects::{Kind, Mode, Objects};
-use super::patch::{Fields, merge_patch, values_at, with};
+use super::patch::{Fields, merge_patch, values_at, with_fields};
 use super::plan::{self, Reading};
 use super::{
     certificate, fences, generation, history, ownership, preconditions, quarantine, revisions,
@@ -21,10 +21,10 @@ use picket_core::workload::unsupported;
 use serde_json::{Value, json};
 
 /// Replaces the entry's id in a dry run. It is longer than any real id.
-const LONG_ENTRY: &str = "dry-run-of-an-act-with-an-identifier-as-long-as-they-come";
+const DRY_RUN_ENTRY_ID: &str = "dry-run-of-an-act-with-an-identifier-as-long-as-they-come";
 
 /// The maximum number of attempts if the object changes between the read and the dry run.
-const READS_MAX: usize = 8;
+const PREPARE_ATTEMPTS_MAX: usize = 8;
 
 /// Executes actions on any object store.
 #[derive(Clone, Debug)]
@@ -69,14 +69,17 @@ impl<O: Objects> Executor<O> {
 
     /// Finds and reads the object that the work writes. It is `None` if the action creates it.
     async fn target(&self, work: &Work) -> PortResult<(ObjectRef, Option<Value>)> {
-        let (at, remediation) = (plan::target(work.action()), &work.action().remediation);
+        let (at, remediation) = (
+            plan::target_object(work.action()),
+            &work.action().remediation,
+        );
         if matches!(remediation, Remediation::RenewCertificate { .. }) {
-            let (at, object) = certificate::find(&self.objects, &at).await?;
+            let (at, object) = certificate::find_for_secret(&self.objects, &at).await?;
             return Ok((at, Some(plan::strip_unneeded(object))));
         }
         match self.objects.get(&at).await {
             Ok(object) => Ok((at, Some(plan::strip_unneeded(object)))),
-            Err(PortError::NotFound { .. }) if may_create(work) => Ok((at, None)),
+            Err(PortError::NotFound { .. }) if may_create_target(work) => Ok((at, None)),
             Err(error) => Err(error),
         }
     }
@@ -103,13 +106,13 @@ impl<O: Objects> Executor<O> {
                 let workload = reading.target.as_ref().unwrap_or(&Value::Null);
                 let sets = self
                     .objects
-                    .list(revisions::kind(workload), Some(&service.namespace))
+                    .list(revisions::revision_kind(workload), Some(&service.namespace))
                     .await?;
                 reading.template = revisions::template(workload, &sets, *to_revision);
                 let existing = workload.pointer("/spec/template").unwrap_or(&Value::Null);
                 if revisions::was_rolled_back(&sets, workload, *to_revision) {
-                    return Err(refused(
-                        &plan::target(action),
+                    return Err(refusal_error(
+                        &plan::target_object(action),
                         &format!("revision {to_revision} was replaced by an earlier rollback"),
                     ));
                 }
@@ -118,8 +121,8 @@ impl<O: Objects> Executor<O> {
                     .as_ref()
                     .is_some_and(|template| revisions::is_equivalent(template, existing))
                 {
-                    return Err(refused(
-                        &plan::target(action),
+                    return Err(refusal_error(
+                        &plan::target_object(action),
                         &format!(
                             "revision {to_revision} has the same pod template as the current \
                              revision"
@@ -143,22 +146,27 @@ impl<O: Objects> Executor<O> {
         fields: &Fields,
         mode: Mode,
     ) -> PortResult<Value> {
-        let malformed = |why: String| refused(at, &why);
+        let malformed = |why: String| refusal_error(at, &why);
         match &reading.target {
             Some(target) => {
-                let mut patch = merge_patch(target, &with(target, fields).map_err(malformed)?);
+                let mut patch =
+                    merge_patch(target, &with_fields(target, fields).map_err(malformed)?);
                 patch["metadata"]["resourceVersion"] =
                     target["metadata"]["resourceVersion"].clone();
                 // A fence may have given the target this same token. The merge patch would then
                 // omit it, but the write must contain it.
-                if let Some(token) = fields.get(&stamp::annotation(stamp::FENCING_TOKEN)) {
+                if let Some(token) = fields.get(&stamp::annotation_pointer(stamp::FENCING_TOKEN)) {
                     patch["metadata"]["annotations"][stamp::FENCING_TOKEN] = token.clone();
                 }
                 self.objects.patch(at, &patch, mode).await
             }
             None => {
                 self.objects
-                    .create(at, &with(&blank(at), fields).map_err(malformed)?, mode)
+                    .create(
+                        at,
+                        &with_fields(&empty_object(at), fields).map_err(malformed)?,
+                        mode,
+                    )
                     .await
             }
         }
@@ -176,26 +184,26 @@ impl<O: Objects> Executor<O> {
             ..Reading::default()
         };
         if let Some(why) = reading.target.as_ref().and_then(plan::unmanaged_reason) {
-            return Err(refused(&at, why));
+            return Err(refusal_error(&at, why));
         }
         if matches!(work, Work::Do { .. }) {
             self.read_related(action, &mut reading).await?;
         }
-        let refuse = |why: String| refused(&at, &why);
-        let fields = plan::fields(work, &reading, &EntryId::from("dry-run"), Timestamp(0))
+        let refuse = |why: String| refusal_error(&at, &why);
+        let fields = plan::fields_to_write(work, &reading, &EntryId::from("dry-run"), Timestamp(0))
             .map_err(refuse)?;
         if let Some(target) = &reading.target {
-            let planned = with(target, &fields).map_err(refuse)?;
+            let planned = with_fields(target, &fields).map_err(refuse)?;
             // Unlike the preconditions, this also applies to an undo.
             if stateful::deletes_volumes(target, &planned) {
-                return Err(refused(
+                return Err(refusal_error(
                     &at,
                     "scaling down would delete volumes (`whenScaled: Delete`)",
                 ));
             }
             if matches!(work, Work::Do { .. })
                 && let Some(why) =
-                    preconditions::violation(&self.objects, action, target, &planned).await?
+                    preconditions::find_violation(&self.objects, action, target, &planned).await?
             {
                 return Err(refuse(why));
             }
@@ -213,12 +221,12 @@ impl<O: Objects> Executor<O> {
         };
         if !self.objects.may(verb, &at).await? {
             let why = format!("the actuator's credentials do not allow `{verb}`");
-            return Err(PortError::missing_permission(describe(&at), why));
+            return Err(PortError::missing_permission(display_name(&at), why));
         }
-        let token = reading.target.as_ref().and_then(stamp::token);
-        if may_create(work) && reading.target.is_some() && token.is_none() {
+        let token = reading.target.as_ref().and_then(stamp::fencing_token);
+        if may_create_target(work) && reading.target.is_some() && token.is_none() {
             let why = "a policy of this name exists and was not created by Picket";
-            return Err(refused(&at, why));
+            return Err(refusal_error(&at, why));
         }
         let mut tried = fields.clone();
         let lowest = token
@@ -226,11 +234,11 @@ impl<O: Objects> Executor<O> {
             .max(fences::namespace_fence(&self.objects, &at.namespace).await?);
         // The dry run includes all annotations of the real write, because the object may have no
         // room for them.
-        tried.extend(stamp::fields(
+        tried.extend(stamp::stamp_fields(
             &at,
             reading.target.as_ref(),
             work,
-            &EntryId::from(LONG_ENTRY),
+            &EntryId::from(DRY_RUN_ENTRY_ID),
             lowest,
         ));
         tried.extend(generation::placeholder_annotation(&at));
@@ -249,27 +257,27 @@ impl<O: Objects> Executor<O> {
             .as_ref()
             .is_some_and(|target| values_at(target, fields.keys()) == after)
         {
-            return Err(refused(&at, "already in the desired state"));
+            return Err(refusal_error(&at, "already in the desired state"));
         }
         reading.expected = after
             .into_iter()
             .filter(|(pointer, _)| !plan::is_volatile(pointer))
             .collect();
-        snapshot(at, &reading)
+        encode_snapshot(at, &reading)
     }
 }
 
 /// Returns whether the work creates its target if there is none.
-fn may_create(work: &Work) -> bool {
+fn may_create_target(work: &Work) -> bool {
     matches!(work, Work::Do { action } if action.remediation == Remediation::Quarantine)
 }
 
-fn snapshot(at: ObjectRef, reading: &Reading) -> PortResult<TargetSnapshot> {
-    let content = serde_json::to_value(reading).map_err(|e| refused(&at, &e.to_string()))?;
+fn encode_snapshot(at: ObjectRef, reading: &Reading) -> PortResult<TargetSnapshot> {
+    let content = serde_json::to_value(reading).map_err(|e| refusal_error(&at, &e.to_string()))?;
     Ok(TargetSnapshot {
-        resource_version: version(reading.target.as_ref()),
+        resource_version: resource_version(reading.target.as_ref()),
         object: at,
-        token: reading.target.as_ref().and_then(stamp::token),
+        token: reading.target.as_ref().and_then(stamp::fencing_token),
         content,
     })
 }
@@ -277,7 +285,7 @@ fn snapshot(at: ObjectRef, reading: &Reading) -> PortResult<TargetSnapshot> {
 impl<O: Objects> TargetInspector for Executor<O> {
     async fn inspect(&self, work: &Work) -> PortResult<TargetSnapshot> {
         let (at, reading, _) = self.read(work).await?;
-        snapshot(at, &reading)
+        encode_snapshot(at, &reading)
     }
 }
 
@@ -286,7 +294,7 @@ impl<O: Objects> RemediationExecutor for Executor<O> {
         self.check_kind(work.action()).await?;
         // Controllers often update the status of an object. Nothing is claimed yet, so the executor
         // can read everything again.
-        for attempt in 1..READS_MAX {
+        for attempt in 1..PREPARE_ATTEMPTS_MAX {
             match self.dry_run(work).await {
                 Err(PortError::Conflict { .. }) => self.objects.pause(attempt).await,
                 answer => return answer,
@@ -302,18 +310,18 @@ impl<O: Objects> RemediationExecutor for Executor<O> {
         now: Timestamp,
     ) -> PortResult<Receipt> {
         let (work, at) = (claimed.work(), &before.object);
-        let reading = reading_of(work, before)?;
+        let reading = decode_reading(work, before)?;
         // The API server would refuse this write too (I3). This check saves the request.
         if before
             .token
             .is_some_and(|existing| existing > claimed.token())
         {
-            return Err(refused(at, "it has accepted a higher fencing token"));
+            return Err(refusal_error(at, "it has accepted a higher fencing token"));
         }
-        let mut fields =
-            plan::fields(work, &reading, claimed.entry(), now).map_err(|why| refused(at, &why))?;
+        let mut fields = plan::fields_to_write(work, &reading, claimed.entry(), now)
+            .map_err(|why| refusal_error(at, &why))?;
         let planned: Vec<String> = fields.keys().cloned().collect();
-        fields.extend(stamp::fields(
+        fields.extend(stamp::stamp_fields(
             at,
             reading.target.as_ref(),
             work,
@@ -326,8 +334,8 @@ impl<O: Objects> RemediationExecutor for Executor<O> {
                 .await?;
         }
         let after = values_at(&written, &planned);
-        let written = ownership::release(&self.objects, at, written).await;
-        history::event(
+        let written = ownership::release_fields(&self.objects, at, written).await;
+        history::create_event(
             &self.objects,
             work,
             claimed.entry(),
@@ -336,12 +344,12 @@ impl<O: Objects> RemediationExecutor for Executor<O> {
             now,
         )
         .await;
-        Ok(receipt(
+        Ok(build_receipt(
             before,
             &reading,
             claimed.entry(),
             after,
-            version(Some(&written)),
+            resource_version(Some(&written)),
             now,
         ))
     }
@@ -353,7 +361,7 @@ impl<O: Objects> RemediationExecutor for Executor<O> {
         conflicts: usize,
     ) -> PortResult<Option<TargetSnapshot>> {
         let at = &before.object;
-        let Some(target) = reading_of(work, before)?.target else {
+        let Some(target) = decode_reading(work, before)?.target else {
             return Ok(None);
         };
         self.objects.pause(conflicts).await;
@@ -362,7 +370,7 @@ impl<O: Objects> RemediationExecutor for Executor<O> {
             return Ok(None);
         }
         let mut refreshed = before.clone();
-        refreshed.resource_version = version(Some(&current));
+        refreshed.resource_version = resource_version(Some(&current));
         refreshed.content["target"] = current;
         Ok(Some(refreshed))
     }
@@ -376,18 +384,19 @@ impl<O: Objects> RemediationExecutor for Executor<O> {
         now: Timestamp,
     ) -> PortResult<Proof> {
         let at = &before.object;
-        let reading = reading_of(work, before)?;
+        let reading = decode_reading(work, before)?;
         if at.kind == Kind::Secret.as_str() {
-            // The journal of an earlier release. Its write only sets annotations without an effect.
+            // Only an earlier release of Picket journals a write to a Secret. That write sets only
+            // annotations and has no effect.
             return Ok(Proof::Neither(format!(
                 "Picket cannot read {}",
-                describe(at)
+                display_name(at)
             )));
         }
         let created = before.resource_version.is_empty();
         let floor = fences::namespace_fence(&self.objects, &at.namespace).await?;
         let mut read = reading.target.clone();
-        for attempt in 0..fences::ATTEMPTS_MAX {
+        for attempt in 0..fences::FENCE_ATTEMPTS_MAX {
             let current = match self.objects.get(at).await {
                 Ok(current) => Some(current),
                 Err(PortError::NotFound { .. }) => None,
@@ -401,12 +410,12 @@ impl<O: Objects> RemediationExecutor for Executor<O> {
                 let earlier = reading.target.as_ref().unwrap_or(&Value::Null);
                 if !certificate::is_certificate(at) || certificate::issuance_began(earlier, current)
                 {
-                    return effect(entry, work, before, &reading, current, now);
+                    return effect_proof(entry, work, before, &reading, current, now);
                 }
                 // The second write of the renewal may still be on its way.
                 once_fenced = Proof::Neither(format!(
                     "{} was stamped, but no renewal has started",
-                    describe(at)
+                    display_name(at)
                 ));
                 read = Some(current.clone());
             } else if let Some(current) = &current {
@@ -416,8 +425,8 @@ impl<O: Objects> RemediationExecutor for Executor<O> {
                 // fences the current version.
                 if attempt > 0 {
                     if created
-                        && stamp::token(current) >= Some(stamp::above(token, None))
-                        && stamp::read(current, stamp::ACTION_ID).is_none()
+                        && stamp::fencing_token(current) >= Some(stamp::fence_above(token, None))
+                        && stamp::annotation_value(current, stamp::ACTION_ID).is_none()
                     {
                         return Ok(Proof::Absence); // An earlier proof has taken the name.
                     }
@@ -439,14 +448,15 @@ impl<O: Objects> RemediationExecutor for Executor<O> {
                     at.kind, at.namespace, at.name
                 )));
             }
-            let fence = stamp::above(token, read.as_ref().and_then(stamp::token)).max(floor);
-            match fences::raise(&self.objects, at, read.as_ref(), fence).await {
+            let fence =
+                stamp::fence_above(token, read.as_ref().and_then(stamp::fencing_token)).max(floor);
+            match fences::raise_on_version(&self.objects, at, read.as_ref(), fence).await {
                 Ok(()) => return Ok(once_fenced),
                 Err(PortError::Conflict { .. }) => self.objects.pause(attempt + 1).await,
                 Err(error) => return Err(error),
             }
         }
-        Err(fences::contended(at))
+        Err(fences::contention_error(at))
     }
 
     async fn fence(&self, work: &Work, token: FencingToken) -> PortResult<()> {
@@ -458,7 +468,7 @@ impl<O: Objects> RemediationExecutor for Executor<O> {
     }
 }
 
-fn effect(
+fn effect_proof(
     entry: &EntryId,
     work: &Work,
     before: &TargetSnapshot,
@@ -466,23 +476,23 @@ fn effect(
     current: &Value,
     now: Timestamp,
 ) -> PortResult<Proof> {
-    let fields =
-        plan::fields(work, reading, entry, now).map_err(|why| refused(&before.object, &why))?;
+    let fields = plan::fields_to_write(work, reading, entry, now)
+        .map_err(|why| refusal_error(&before.object, &why))?;
     // The receipt contains the values of the dry run, not the current ones. Another client may have
     // changed them since, and an undo must detect that.
     let mut after = values_at(current, fields.keys());
     after.extend(reading.expected.clone());
-    Ok(Proof::Effect(receipt(
+    Ok(Proof::Effect(build_receipt(
         before,
         reading,
         entry,
         after,
-        version(Some(current)),
+        resource_version(Some(current)),
         now,
     )))
 }
 
-fn receipt(
+fn build_receipt(
     before: &TargetSnapshot,
     reading: &Reading,
     entry: &EntryId,
@@ -490,7 +500,10 @@ fn receipt(
     version_after: String,
     now: Timestamp,
 ) -> Receipt {
-    after.insert(stamp::annotation(stamp::ACTION_ID), json!(entry.as_str()));
+    after.insert(
+        stamp::annotation_pointer(stamp::ACTION_ID),
+        json!(entry.as_str()),
+    );
     Receipt {
         object: before.object.clone(),
         before: values_at(
@@ -504,14 +517,14 @@ fn receipt(
     }
 }
 
-fn reading_of(work: &Work, before: &TargetSnapshot) -> PortResult<Reading> {
-    let named = plan::target(work.action());
+fn decode_reading(work: &Work, before: &TargetSnapshot) -> PortResult<Reading> {
+    let named = plan::target_object(work.action());
     let is_its_certificate = named.kind == Kind::Secret.as_str()
         && certificate::is_certificate(&before.object)
         && before.object.namespace == named.namespace
-        && certificate::writes(&before.content["target"], &named);
+        && certificate::writes_secret(&before.content["target"], &named);
     if before.object != named && !is_its_certificate {
-        return Err(refused(
+        return Err(refusal_error(
             &before.object,
             "this object is not the action's target",
         ));
@@ -525,7 +538,7 @@ fn reading_of(work: &Work, before: &TargetSnapshot) -> PortResult<Reading> {
     })
 }
 
-pub(super) fn version(object: Option<&Value>) -> String {
+pub(super) fn resource_version(object: Option<&Value>) -> String {
     object
         .and_then(|o| o.pointer("/metadata/resourceVersion"))
         .and_then(Value::as_str)
@@ -533,15 +546,15 @@ pub(super) fn version(object: Option<&Value>) -> String {
         .to_owned()
 }
 
-pub(super) fn refused(at: &ObjectRef, why: &str) -> PortError {
-    PortError::refused(describe(at), why)
+pub(super) fn refusal_error(at: &ObjectRef, why: &str) -> PortError {
+    PortError::refused(display_name(at), why)
 }
 
-fn describe(at: &ObjectRef) -> String {
+fn display_name(at: &ObjectRef) -> String {
     format!("{} {}/{}", at.kind, at.namespace, at.name)
 }
 
-pub(super) fn blank(at: &ObjectRef) -> Value {
+pub(super) fn empty_object(at: &ObjectRef) -> Value {
     let version = Kind::of(&at.kind)
         .map(Kind::api_version)
         .unwrap_or_default();

@@ -6,7 +6,7 @@
 //! this process does not know about. It needs the admission policy, which compares each write with
 //! the fence.
 
-use super::executor::{blank, version};
+use super::executor::{empty_object, resource_version};
 use super::objects::{Kind, Mode, Objects};
 use super::{certificate, generation, plan, stamp, workload};
 use picket_core::action::{Action, Remediation};
@@ -18,12 +18,12 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 /// The maximum number of attempts to fence an object that changes at the same time.
-pub(super) const ATTEMPTS_MAX: usize = 10;
+pub(super) const FENCE_ATTEMPTS_MAX: usize = 10;
 /// A name for access reviews of permissions that cover a whole namespace.
-const ANY: &str = "any";
+const ACCESS_REVIEW_NAME: &str = "any";
 
 /// Raises the fence on the version that was read, and changes nothing else.
-pub(super) async fn raise<O: Objects>(
+pub(super) async fn raise_on_version<O: Objects>(
     objects: &O,
     at: &ObjectRef,
     existing: Option<&Value>,
@@ -31,9 +31,9 @@ pub(super) async fn raise<O: Objects>(
 ) -> PortResult<()> {
     let mut annotations = json!({ stamp::FENCING_TOKEN: fence.to_string() });
     let Some(existing) = existing else {
-        // The target does not exist. A policy without effect takes its name, so that a delayed
+        // The target does not exist. Create an inert NetworkPolicy with its name, so that a delayed
         // create fails.
-        let mut inert = blank(at);
+        let mut inert = empty_object(at);
         inert["metadata"]["annotations"] = annotations;
         inert["spec"] = quarantine::lifted_spec();
         return objects.create(at, &inert, Mode::Commit).await.map(drop);
@@ -41,7 +41,7 @@ pub(super) async fn raise<O: Objects>(
     if let Some(note) = generation::next_annotation(at, existing) {
         annotations[generation::FENCED_GENERATIONS] = json!(note);
     }
-    let patch = json!({"metadata": {"resourceVersion": version(Some(existing)), "annotations": annotations}});
+    let patch = json!({"metadata": {"resourceVersion": resource_version(Some(existing)), "annotations": annotations}});
     objects.patch(at, &patch, Mode::Commit).await.map(drop)
 }
 
@@ -53,7 +53,7 @@ pub(super) async fn namespace_fence<O: Objects>(
     Ok(get_optional(objects, &Kind::namespace(namespace))
         .await?
         .as_ref()
-        .and_then(stamp::token)
+        .and_then(stamp::fencing_token)
         .unwrap_or_default())
 }
 
@@ -64,7 +64,7 @@ pub(super) async fn fence_target<O: Objects>(
     action: &Action,
     token: FencingToken,
 ) -> PortResult<()> {
-    let at = plan::target(action);
+    let at = plan::target_object(action);
     let fence = token.max(namespace_fence(objects, &at.namespace).await?);
     if matches!(action.remediation, Remediation::RenewCertificate { .. }) {
         return fence_certificates(objects, &at, fence).await;
@@ -83,8 +83,8 @@ async fn fence_certificates<O: Objects>(
     secret: &ObjectRef,
     fence: FencingToken,
 ) -> PortResult<()> {
-    let any = Kind::Certificate.named(&secret.namespace, ANY);
-    let found = match certificate::of_secret(objects, secret).await {
+    let any = Kind::Certificate.named(&secret.namespace, ACCESS_REVIEW_NAME);
+    let found = match certificate::list_for_secret(objects, secret).await {
         // Credentials that cannot write a Certificate have no write in progress.
         Err(error) if error.is_missing_permission() && !objects.may("patch", &any).await? => {
             return Ok(());
@@ -150,13 +150,19 @@ async fn may_write_in<O: Objects>(
     namespace: &str,
     workloads: &[&Value],
 ) -> PortResult<bool> {
-    for (verb, kind) in plan::WRITES {
-        if objects.may(verb, &kind.named(namespace, ANY)).await? {
+    for (verb, kind) in plan::WRITE_PERMISSIONS {
+        if objects
+            .may(verb, &kind.named(namespace, ACCESS_REVIEW_NAME))
+            .await?
+        {
             return Ok(true);
         }
     }
     for workload in workloads {
-        if objects.may("patch", &workload::reference(workload)).await? {
+        if objects
+            .may("patch", &workload::object_ref(workload))
+            .await?
+        {
             return Ok(true);
         }
     }
@@ -176,15 +182,15 @@ async fn verify_enforced<O: Objects>(
     // workloads have one, each is already fenced.
     let Some(at) = workloads
         .iter()
-        .find(|workload| stamp::token(workload).is_none_or(|existing| existing <= lower))
-        .map(|workload| workload::reference(workload))
+        .find(|workload| stamp::fencing_token(workload).is_none_or(|existing| existing <= lower))
+        .map(|workload| workload::object_ref(workload))
     else {
         return Ok(());
     };
-    if is_refused(objects, &at, json!(lower.to_string())).await? {
+    if is_token_refused(objects, &at, json!(lower.to_string())).await? {
         return Ok(());
     }
-    if is_refused(objects, &at, Value::Null).await? {
+    if is_token_refused(objects, &at, Value::Null).await? {
         let what = format!("the fence of namespace {namespace}");
         return Err(PortError::Unavailable {
             what,
@@ -202,7 +208,7 @@ async fn verify_enforced<O: Objects>(
 
 /// Returns whether the server refuses a write with this token. An object that no longer exists
 /// counts as a refusal.
-pub(super) async fn is_refused<O: Objects>(
+pub(super) async fn is_token_refused<O: Objects>(
     objects: &O,
     at: &ObjectRef,
     token: Value,
@@ -223,24 +229,24 @@ async fn raise_until_confirmed<O: Objects>(
     fence: FencingToken,
     creates: bool,
 ) -> PortResult<()> {
-    for attempt in 1..=ATTEMPTS_MAX {
+    for attempt in 1..=FENCE_ATTEMPTS_MAX {
         let current = get_optional(objects, at).await?;
         if current.is_none() && !creates
             || current
                 .as_ref()
-                .and_then(stamp::token)
+                .and_then(stamp::fencing_token)
                 .is_some_and(|existing| existing >= fence)
         {
             return Ok(());
         }
-        match raise(objects, at, current.as_ref(), fence).await {
+        match raise_on_version(objects, at, current.as_ref(), fence).await {
             // The next iteration reads the result.
             Ok(()) | Err(PortError::NotFound { .. }) => {}
             Err(PortError::Conflict { .. }) => objects.pause(attempt).await,
             Err(error) => return Err(error),
         }
     }
-    Err(contended(at))
+    Err(contention_error(at))
 }
 
 async fn get_optional<O: Objects>(objects: &O, at: &ObjectRef) -> PortResult<Option<Value>> {
@@ -252,10 +258,10 @@ async fn get_optional<O: Objects>(objects: &O, at: &ObjectRef) -> PortResult<Opt
 }
 
 /// Returns the error for an object that changes too often to be fenced now.
-pub(super) fn contended(at: &ObjectRef) -> PortError {
+pub(super) fn contention_error(at: &ObjectRef) -> PortError {
     PortError::Unavailable {
         what: format!("fence of {} {}/{}", at.kind, at.namespace, at.name),
-        why: format!("object kept changing; gave up after {ATTEMPTS_MAX} attempts"),
+        why: format!("object kept changing; gave up after {FENCE_ATTEMPTS_MAX} attempts"),
     }
 }
 
@@ -267,21 +273,21 @@ mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
     /// A server whose policies see changed namespace annotations late, or that has no policies.
-    struct Server {
+    struct MockApiServer {
         objects: InMemoryObjects,
         /// The number of dry runs that the server accepts before the policies see the current
         /// annotations.
-        late: AtomicUsize,
+        stale_dry_runs: AtomicUsize,
         policies: bool,
         /// The only kind, and optionally the only name, that the credentials may write.
         only: Option<(Kind, Option<&'static str>)>,
         /// A namespace that a webhook protects from all changes.
-        closed: Option<&'static str>,
+        protected_namespace: Option<&'static str>,
         /// The only namespace whose objects may be listed.
-        bound_to: Option<&'static str>,
+        listable_namespace: Option<&'static str>,
     }
 
-    impl Server {
+    impl MockApiServer {
         fn allows(&self, at: &ObjectRef) -> bool {
             self.only.is_none_or(|(kind, name)| {
                 kind.as_str() == at.kind && name.is_none_or(|name| name == at.name)
@@ -289,12 +295,12 @@ mod tests {
         }
     }
 
-    impl Objects for Server {
+    impl Objects for MockApiServer {
         async fn get(&self, at: &ObjectRef) -> PortResult<Value> {
             self.objects.get(at).await
         }
         async fn list(&self, kind: Kind, namespace: Option<&str>) -> PortResult<Vec<Value>> {
-            if self.bound_to.is_some() && namespace != self.bound_to {
+            if self.listable_namespace.is_some() && namespace != self.listable_namespace {
                 return Err(PortError::refused(kind.plural(), "is forbidden"));
             }
             self.objects.list(kind, namespace).await
@@ -302,17 +308,19 @@ mod tests {
         async fn patch(&self, at: &ObjectRef, patch: &Value, mode: Mode) -> PortResult<Value> {
             if !self.allows(at)
                 || self
-                    .closed
+                    .protected_namespace
                     .is_some_and(|closed| *at == Kind::namespace(closed))
             {
                 return Err(PortError::refused(at.kind.clone(), "is forbidden"));
             }
             let has_token = !patch["metadata"]["annotations"][stamp::FENCING_TOKEN].is_null();
-            let late = mode == Mode::DryRun && has_token && self.late.load(Ordering::Relaxed) > 0;
-            if late {
-                self.late.fetch_sub(1, Ordering::Relaxed);
+            let is_stale = mode == Mode::DryRun
+                && has_token
+                && self.stale_dry_runs.load(Ordering::Relaxed) > 0;
+            if is_stale {
+                self.stale_dry_runs.fetch_sub(1, Ordering::Relaxed);
             }
-            if mode == Mode::DryRun && (late || !self.policies) {
+            if mode == Mode::DryRun && (is_stale || !self.policies) {
                 Ok(Value::Null)
             } else {
                 self.objects.patch(at, patch, mode).await
@@ -338,31 +346,34 @@ mod tests {
             } else {
                 &at.namespace
             };
-            Ok(self.allows(at) && self.bound_to.is_none_or(|bound| bound == namespace))
+            Ok(self.allows(at)
+                && self
+                    .listable_namespace
+                    .is_none_or(|bound| bound == namespace))
         }
     }
 
-    fn server(
-        late: usize,
+    fn executor_on_mock_server(
+        stale_dry_runs: usize,
         policies: bool,
         only: Option<(Kind, Option<&'static str>)>,
-    ) -> Executor<Server> {
+    ) -> Executor<MockApiServer> {
         let objects = InMemoryObjects::default();
         objects.put(json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}}));
         objects.put(json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "cart", "namespace": "shop"}, "spec": {}}));
-        Executor::new(Server {
+        Executor::new(MockApiServer {
             objects,
-            late: late.into(),
+            stale_dry_runs: stale_dry_runs.into(),
             policies,
             only,
-            closed: None,
-            bound_to: None,
+            protected_namespace: None,
+            listable_namespace: None,
         })
     }
 
     #[tokio::test]
     async fn confirms_fence_only_once_enforced() {
-        let server = server(2, true, None);
+        let server = executor_on_mock_server(2, true, None);
         for _ in 0..2 {
             let answer = server.fence_all(FencingToken(9)).await;
             assert!(
@@ -375,7 +386,7 @@ mod tests {
 
     #[tokio::test]
     async fn missing_policies_do_not_block_stop() {
-        server(0, false, None)
+        executor_on_mock_server(0, false, None)
             .fence_all(FencingToken(9))
             .await
             .unwrap();
@@ -383,9 +394,9 @@ mod tests {
 
     #[tokio::test]
     async fn fences_other_namespaces_when_one_refuses() {
-        let executor = Executor::new(Server {
-            closed: Some("closed"),
-            ..server(0, true, None).into_objects()
+        let executor = Executor::new(MockApiServer {
+            protected_namespace: Some("closed"),
+            ..executor_on_mock_server(0, true, None).into_objects()
         });
         let objects = &executor.objects().objects;
         objects
@@ -398,7 +409,7 @@ mod tests {
             "{answer:?}"
         );
         assert_eq!(
-            stamp::token(&objects.read(&Kind::namespace("shop")).unwrap()),
+            stamp::fencing_token(&objects.read(&Kind::namespace("shop")).unwrap()),
             Some(FencingToken(9))
         );
     }
@@ -406,9 +417,9 @@ mod tests {
     #[tokio::test]
     async fn namespaced_actuator_confirms_stop() {
         let bound = || {
-            Executor::new(Server {
-                bound_to: Some("shop"),
-                ..server(0, true, None).into_objects()
+            Executor::new(MockApiServer {
+                listable_namespace: Some("shop"),
+                ..executor_on_mock_server(0, true, None).into_objects()
             })
         };
         assert!(
@@ -421,7 +432,7 @@ mod tests {
         let executor = bound().within(vec!["shop".into()]);
         executor.fence_all(FencingToken(9)).await.unwrap();
         assert_eq!(
-            stamp::token(
+            stamp::fencing_token(
                 &executor
                     .objects()
                     .objects
@@ -434,9 +445,9 @@ mod tests {
 
     #[tokio::test]
     async fn namespaced_actuator_is_inspected_in_its_namespaces() {
-        let executor = Executor::new(Server {
-            bound_to: Some("shop"),
-            ..server(0, true, None).into_objects()
+        let executor = Executor::new(MockApiServer {
+            listable_namespace: Some("shop"),
+            ..executor_on_mock_server(0, true, None).into_objects()
         })
         .within(vec!["shop".into()]);
         assert_eq!(executor.rights().await.unwrap().missing, [""; 0]);
@@ -459,7 +470,7 @@ mod tests {
 
     #[tokio::test]
     async fn needs_no_fence_without_write_permission() {
-        let rights = |kind, name| server(0, true, Some((kind, name)));
+        let rights = |kind, name| executor_on_mock_server(0, true, Some((kind, name)));
         for (kind, name) in [(Kind::Pod, None), (Kind::Deployment, Some("pay"))] {
             let read_only = rights(kind, name).fence_all(FencingToken(9)).await;
             assert_eq!(read_only.unwrap(), ["shop"]);

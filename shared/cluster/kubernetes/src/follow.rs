@@ -206,7 +206,7 @@ impl KindWatcher {
                 next: more,
             } = match self
                 .objects
-                .page(self.kind, self.namespace.as_deref(), next.as_deref())
+                .list_page(self.kind, self.namespace.as_deref(), next.as_deref())
                 .await
             {
                 Ok(page) => page,
@@ -230,7 +230,7 @@ impl KindWatcher {
             }
             next = more;
         }
-        // A refusal would be reported as a missing permission.
+        // Return `Unavailable`, because the caller would report `Refused` as a missing permission.
         Ok(Err(PortError::Unavailable {
             what: format!("list of {}", self.kind.plural()),
             why: format!(
@@ -264,8 +264,8 @@ impl KindWatcher {
                     .process_events(events, &mut version, &mut failures)
                     .await
                 {
-                    // The server ended the watch after `watch_duration`, but this information may
-                    // have arrived later.
+                    // The server ended the watch after `watch_duration`. The end of the stream may
+                    // arrive later, so the data is current only as of the planned end.
                     Ok(None) => match self
                         .report_current(Instant::now().min(requested_at + watch_duration))
                         .await
@@ -291,8 +291,8 @@ impl KindWatcher {
         }
     }
 
-    /// Reports the watch as restored at its first sign of life after a failure. An accepted request
-    /// alone does not prove that the server responds.
+    /// Reports the watch as restored when it first receives data after a failure. An accepted
+    /// request alone does not prove that the server responds.
     async fn report_recovery(&self, failures: &mut u32) -> Result<(), WatchEnd> {
         if std::mem::take(failures) > 0 {
             self.report_access(Access::Watched).await?;
@@ -303,7 +303,7 @@ impl KindWatcher {
     /// Processes events until the stream ends. Returns `Some` with the reason if it failed.
     async fn process_events(
         &self,
-        mut events: super::api::Events,
+        mut events: super::api::WatchEventStream,
         version: &mut String,
         failures: &mut u32,
     ) -> Result<Option<String>, WatchEnd> {
@@ -328,7 +328,7 @@ impl KindWatcher {
             }
             match event {
                 WatchEvent::Added(object) | WatchEvent::Modified(object) => {
-                    advance(version, &object);
+                    advance_version(version, &object);
                     self.send(Update::Put {
                         kind: self.kind,
                         objects: vec![object],
@@ -336,7 +336,7 @@ impl KindWatcher {
                     .await?;
                 }
                 WatchEvent::Deleted(object) => {
-                    advance(version, &object);
+                    advance_version(version, &object);
                     if let Some(key) = key_of(&object) {
                         self.send(Update::Removed {
                             kind: self.kind,
@@ -353,7 +353,7 @@ impl KindWatcher {
     }
 }
 
-fn advance(version: &mut String, object: &Value) {
+fn advance_version(version: &mut String, object: &Value) {
     if let Some(newer) = object
         .pointer("/metadata/resourceVersion")
         .and_then(Value::as_str)

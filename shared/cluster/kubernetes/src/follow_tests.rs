@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex};
 
 const TIMEOUT_MS: u64 = 5000;
 
-struct Lab {
+struct FollowerFixture {
     cluster: Arc<Mutex<SimCluster>>,
     trouble: ApiFaults,
     updates: mpsc::Receiver<Update>,
@@ -25,7 +25,7 @@ fn pod(name: &str) -> Value {
     json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "namespace": "lab"}, "status": {"phase": "Running"}})
 }
 
-impl Lab {
+impl FollowerFixture {
     fn new(
         token: &str,
         idle_timeout: Duration,
@@ -63,7 +63,7 @@ impl Lab {
     }
 
     /// Processes updates until the condition holds for the view.
-    async fn until(&mut self, what: &str, holds: impl Fn(&View) -> bool) {
+    async fn wait_until(&mut self, what: &str, holds: impl Fn(&View) -> bool) {
         let wait = async {
             while !holds(&self.view) {
                 self.view
@@ -86,7 +86,7 @@ impl Lab {
 }
 
 /// Returns the number of pods of the namespace `lab` in the view.
-fn pods(view: &View) -> usize {
+fn pod_count(view: &View) -> usize {
     view.inventory
         .workloads()
         .iter()
@@ -94,7 +94,7 @@ fn pods(view: &View) -> usize {
         .count()
 }
 
-fn prepare(count: usize) -> impl FnOnce(&mut SimCluster, &ApiFaults) {
+fn create_pods(count: usize) -> impl FnOnce(&mut SimCluster, &ApiFaults) {
     move |cluster, _| {
         (0..count).for_each(|index| drop(cluster.store.create(pod(&format!("pod-{index}")))))
     }
@@ -102,14 +102,14 @@ fn prepare(count: usize) -> impl FnOnce(&mut SimCluster, &ApiFaults) {
 
 #[tokio::test]
 async fn lists_all_pages_then_watches() {
-    let mut lab = Lab::new("admin", WATCH_DURATION, prepare(1100));
-    lab.until("everything is read", |view| {
+    let mut lab = FollowerFixture::new("admin", WATCH_DURATION, create_pods(1100));
+    lab.wait_until("everything is read", |view| {
         view.is_complete(&Inventory::KINDS, 0)
     })
     .await;
-    assert_eq!(pods(&lab.view), 1100);
+    assert_eq!(pod_count(&lab.view), 1100);
     lab.create("new");
-    lab.until("the new pod is seen", |view| pods(view) == 1101)
+    lab.wait_until("the new pod is seen", |view| pod_count(view) == 1101)
         .await;
     let key = picket_loadtest::store::ObjectKey::new("v1", "Pod", "lab", "new");
     lab.cluster
@@ -118,14 +118,14 @@ async fn lists_all_pages_then_watches() {
         .store
         .delete(&key, None)
         .unwrap();
-    lab.until("the pod is gone", |view| pods(view) == 1100)
+    lab.wait_until("the pod is gone", |view| pod_count(view) == 1100)
         .await;
 }
 
 #[tokio::test]
 async fn replaces_stalled_watch_and_relists_expired_one() {
-    let mut lab = Lab::new("admin", Duration::from_millis(500), prepare(3));
-    lab.until("everything is read", |view| {
+    let mut lab = FollowerFixture::new("admin", Duration::from_millis(500), create_pods(3));
+    lab.wait_until("everything is read", |view| {
         view.is_complete(&Inventory::KINDS, 0)
     })
     .await;
@@ -134,8 +134,8 @@ async fn replaces_stalled_watch_and_relists_expired_one() {
         lab.create(&format!("missed-{index}"));
     }
     lab.trouble.stall_watches(false);
-    lab.until("what was missed is seen", |view| {
-        pods(view) == 3 + picket_loadtest::store::EVENTS_MAX + 1
+    lab.wait_until("what was missed is seen", |view| {
+        pod_count(view) == 3 + picket_loadtest::store::EVENTS_MAX + 1
     })
     .await;
 }
@@ -158,7 +158,7 @@ async fn reads_only_metadata_of_config_maps() {
     );
     let objects = ApiObjects::new(client_from_router(router, "reads"), TIMEOUT_MS);
     let page = objects
-        .page(Kind::ConfigMap, Some("lab"), None)
+        .list_page(Kind::ConfigMap, Some("lab"), None)
         .await
         .unwrap();
     let mut events = objects
@@ -179,9 +179,10 @@ async fn reads_only_metadata_of_config_maps() {
 
 #[tokio::test]
 async fn works_without_watch_permission() {
-    let mut lab = Lab::new("reads", WATCH_DURATION, prepare(3));
-    lab.until("pods are listed", |view| pods(view) == 3).await;
-    lab.until("the right that is missing is known", |view| {
+    let mut lab = FollowerFixture::new("reads", WATCH_DURATION, create_pods(3));
+    lab.wait_until("pods are listed", |view| pod_count(view) == 3)
+        .await;
+    lab.wait_until("the right that is missing is known", |view| {
         view.refused().contains(&Kind::Secret)
     })
     .await;
@@ -189,10 +190,10 @@ async fn works_without_watch_permission() {
 
 #[tokio::test]
 async fn reports_expired_token() {
-    let mut lab = Lab::new("admin", WATCH_DURATION, |_, trouble| {
+    let mut lab = FollowerFixture::new("admin", WATCH_DURATION, |_, trouble| {
         trouble.expire("admin")
     });
-    lab.until("the reason is known", |view| {
+    lab.wait_until("the reason is known", |view| {
         view.lost()
             .is_some_and(|why| why.contains("refuses the token"))
     })

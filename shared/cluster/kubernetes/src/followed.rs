@@ -5,11 +5,11 @@ mod mirror;
 
 use super::guard;
 use super::last_lines::LastLines;
-use super::namespace::Namespace;
+use super::namespace::NamespaceObjects;
 use super::objects::Kind;
-use super::reader::Service;
+use super::reader::ServiceState;
 use super::{ApiObjects, Follower, KubernetesReader, usage};
-use mirror::{Mirror, State};
+use mirror::{Mirror, SyncState};
 use picket_core::cluster_problem::ClusterProblem;
 use picket_core::ids::{EntryId, ServiceId};
 use picket_core::outcome::Receipt;
@@ -17,7 +17,7 @@ use picket_core::ports::{ClusterReader, PortError, PortResult};
 use picket_core::signal::SignalBatch;
 use picket_core::time::Timestamp;
 use picket_core::workload_names::WorkloadNames;
-use picket_inventory::{Inventory, ListedProblem, Listing, Update};
+use picket_inventory::{Inventory, ListedProblem, ProblemTracker, Update};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -28,10 +28,10 @@ use tokio::task::{JoinHandle, JoinSet};
 /// The length of the watches for facts. The end of a watch proves that no change was missed until
 /// then. Facts may be 10 s old at a claim, so this leaves time for the pause between two readings
 /// and for an election.
-const WATCH_LENGTH: Duration = Duration::from_secs(4);
+const WATCH_DURATION: Duration = Duration::from_secs(4);
 /// The maximum number of queued updates. A page of a list is one update and takes several
 /// megabytes.
-const UPDATES_MAX: usize = 2;
+const QUEUED_UPDATES_MAX: usize = 2;
 /// The deadline for the first lists. The largest clusters need less.
 const INITIAL_SYNC_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -39,7 +39,9 @@ const USAGE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns the kinds that the facts depend on.
 fn fact_kinds() -> impl Iterator<Item = Kind> {
-    Namespace::KINDS.into_iter().chain(guard::LISTED)
+    NamespaceObjects::KINDS
+        .into_iter()
+        .chain(guard::DEPENDENCY_KINDS)
 }
 
 impl KubernetesReader {
@@ -50,7 +52,7 @@ impl KubernetesReader {
     /// Returns an error if the server does not answer.
     pub async fn missing_watches(&self) -> PortResult<Vec<String>> {
         let mut missing = Vec::new();
-        for kind in fact_kinds().filter(|kind| !Namespace::is_optional(*kind)) {
+        for kind in fact_kinds().filter(|kind| !NamespaceObjects::is_optional(*kind)) {
             if !self.objects().may_watch(kind).await? {
                 missing.push(format!("watch {}", kind.plural()));
             }
@@ -76,13 +78,13 @@ pub struct ChangeSink(Arc<Mutex<Mirror>>);
 impl ChangeSink {
     /// Processes a change. Call this in the order in which the API server made the changes.
     pub fn take(&self, update: Update) {
-        locked(&self.0).take(update);
+        lock_mirror(&self.0).take(update);
     }
 }
 
 #[derive(Default)]
 struct ProblemState {
-    listing: Listing,
+    listing: ProblemTracker,
     last_lines: LastLines,
     /// Reads logs in the background. Requests for logs of an unreachable node last until their
     /// timeout, and facts must not wait for them.
@@ -114,7 +116,7 @@ impl FollowedReader {
     /// Starts to follow the cluster. Call it inside a tokio runtime.
     #[must_use]
     pub fn new(lists: KubernetesReader) -> Self {
-        let (sender, mut updates) = mpsc::channel(UPDATES_MAX);
+        let (sender, mut updates) = mpsc::channel(QUEUED_UPDATES_MAX);
         let (notify, changed) = watch::channel(());
         let mirror = Arc::new(Mutex::new(Mirror::of(lists.allowed_namespaces().len())));
         let follower = Follower::new(lists.objects().clone(), lists.allowed_namespaces().to_vec());
@@ -125,7 +127,7 @@ impl FollowedReader {
             .collect();
         let mut tasks = follower
             .clone()
-            .with_watch_duration(WATCH_LENGTH)
+            .with_watch_duration(WATCH_DURATION)
             .start(&facts, &sender);
         let mut others = follower.start(&problem_kinds, &sender);
         drop(sender);
@@ -134,7 +136,7 @@ impl FollowedReader {
         let of_task = mirror.clone();
         tasks.spawn(async move {
             while let Some(update) = updates.recv().await {
-                locked(&of_task).take(update);
+                lock_mirror(&of_task).take(update);
                 // Sending fails if no reader is waiting, which is no problem.
                 _ = notify.send(());
             }
@@ -149,9 +151,9 @@ impl FollowedReader {
         }
     }
 
-    /// Creates a reader that opens no watches and learns changes only through the returned
-    /// [`ChangeSink`]. Runs on virtual time use it, because events of real watches would arrive at
-    /// arbitrary times.
+    /// Creates a reader that opens no watches and receives changes only through the returned
+    /// [`ChangeSink`]. Simulations with a virtual clock use it, because events of real watches
+    /// would arrive at arbitrary times.
     #[must_use]
     pub fn without_watches(lists: KubernetesReader) -> (Self, ChangeSink) {
         let mirror = Arc::new(Mutex::new(Mirror::of(lists.allowed_namespaces().len())));
@@ -172,24 +174,24 @@ impl FollowedReader {
     }
 
     /// Waits until every kind for the facts was read once or is known to be inaccessible.
-    async fn wait_for_sync(&self) -> State {
+    async fn wait_for_sync(&self) -> SyncState {
         let mut changed = self.changed.clone();
         let wait = async {
             loop {
                 changed.borrow_and_update();
-                let state = locked(&self.mirror).state();
+                let state = lock_mirror(&self.mirror).state();
                 match state {
-                    State::Syncing if changed.changed().await.is_ok() => {}
+                    SyncState::Syncing if changed.changed().await.is_ok() => {}
                     state => return state,
                 }
             }
         };
         tokio::time::timeout(INITIAL_SYNC_TIMEOUT, wait)
             .await
-            .unwrap_or(State::Syncing)
+            .unwrap_or(SyncState::Syncing)
     }
 
-    fn problem(&self, listed: &ListedProblem, last_lines: &LastLines) -> ClusterProblem {
+    fn to_cluster_problem(&self, listed: &ListedProblem, last_lines: &LastLines) -> ClusterProblem {
         let problem = &listed.problem;
         let lines = last_lines
             .of(&problem.workload)
@@ -214,18 +216,18 @@ impl ClusterReader for FollowedReader {
         &self,
         reserved: &BTreeMap<EntryId, u32>,
         targets: &BTreeSet<ServiceId>,
-    ) -> PortResult<Vec<Service>> {
+    ) -> PortResult<Vec<ServiceState>> {
         let what = || "the cluster's API".to_owned();
         match self.wait_for_sync().await {
-            State::Followed => {}
-            State::ListOnly => {
+            SyncState::Followed => {}
+            SyncState::ListOnly => {
                 self.unseen_ms.store(0, Ordering::Relaxed);
                 let mut services = self.lists.read(reserved, targets).await?;
-                locked(&self.mirror).add_release_jobs(&mut services);
+                lock_mirror(&self.mirror).add_release_jobs(&mut services);
                 return Ok(services);
             }
-            State::Syncing => return Err(PortError::Timeout { what: what() }),
-            State::Lost(why) => return Err(PortError::Unavailable { what: what(), why }),
+            SyncState::Syncing => return Err(PortError::Timeout { what: what() }),
+            SyncState::Lost(why) => return Err(PortError::Unavailable { what: what(), why }),
         }
         let mut direct = BTreeMap::new();
         for namespace in targets
@@ -242,7 +244,7 @@ impl ClusterReader for FollowedReader {
                     .unwrap_or_default(),
             );
         }
-        let mut mirror = locked(&self.mirror);
+        let mut mirror = lock_mirror(&self.mirror);
         let unseen_ms = i64::try_from(mirror.staleness().as_millis()).unwrap_or(i64::MAX);
         self.unseen_ms.store(unseen_ms, Ordering::Relaxed);
         Ok(mirror.services(&self.lists, &direct, reserved))
@@ -253,7 +255,7 @@ impl ClusterReader for FollowedReader {
     }
 
     async fn problems(&self, now: Timestamp) -> Option<Vec<ClusterProblem>> {
-        let found = locked(&self.mirror).problems(now)?;
+        let found = lock_mirror(&self.mirror).problems(now)?;
         let mut problem_state = self.problem_state.lock().await;
         problem_state.listing.update(found, now);
         problem_state.read_last_lines(self.lists.objects()).await;
@@ -262,13 +264,13 @@ impl ClusterReader for FollowedReader {
                 .listing
                 .listed()
                 .into_iter()
-                .map(|listed| self.problem(listed, &problem_state.last_lines))
+                .map(|listed| self.to_cluster_problem(listed, &problem_state.last_lines))
                 .collect(),
         )
     }
 
     fn names(&self) -> Option<Vec<WorkloadNames>> {
-        locked(&self.mirror).names(self.lists.cluster())
+        lock_mirror(&self.mirror).names(self.lists.cluster())
     }
 
     async fn usage(&self) -> Vec<SignalBatch> {
@@ -277,8 +279,8 @@ impl ClusterReader for FollowedReader {
         else {
             return Vec::new();
         };
-        let (mirror, cluster) = (locked(&self.mirror), self.lists.cluster());
-        usage::signals(cluster, &usage, |namespace, name| {
+        let (mirror, cluster) = (lock_mirror(&self.mirror), self.lists.cluster());
+        usage::usage_to_signals(cluster, &usage, |namespace, name| {
             mirror.pod(cluster, namespace, name)
         })
     }
@@ -288,6 +290,6 @@ impl ClusterReader for FollowedReader {
     }
 }
 
-fn locked(mirror: &Mutex<Mirror>) -> MutexGuard<'_, Mirror> {
+fn lock_mirror(mirror: &Mutex<Mirror>) -> MutexGuard<'_, Mirror> {
     mirror.lock().unwrap_or_else(PoisonError::into_inner)
 }

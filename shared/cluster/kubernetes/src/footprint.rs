@@ -6,10 +6,10 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// Amounts of resources, by the names that quotas use.
-pub(super) type Amounts = BTreeMap<&'static str, f64>;
+pub(super) type ResourceAmounts = BTreeMap<&'static str, f64>;
 
 /// For each resource: its name in quotas, and the two keys under `resources` of a container.
-const COUNTED: [(&str, &str, &str); 4] = [
+const QUOTA_RESOURCES: [(&str, &str, &str); 4] = [
     ("requests.cpu", "requests", "cpu"),
     ("requests.memory", "requests", "memory"),
     ("limits.cpu", "limits", "cpu"),
@@ -17,9 +17,9 @@ const COUNTED: [(&str, &str, &str); 4] = [
 ];
 
 /// Returns the containers that run as long as the pod: the regular ones and native sidecars.
-pub(super) fn running(pod_spec: &Value) -> impl Iterator<Item = &Value> {
-    list(pod_spec, "containers")
-        .chain(list(pod_spec, "initContainers").filter(|container| is_sidecar(container)))
+pub(super) fn long_running_containers(pod_spec: &Value) -> impl Iterator<Item = &Value> {
+    items_under(pod_spec, "containers")
+        .chain(items_under(pod_spec, "initContainers").filter(|container| is_sidecar(container)))
 }
 
 /// Returns whether an init container is a native sidecar, which keeps running beside the regular
@@ -28,7 +28,7 @@ pub(super) fn is_sidecar(init_container: &Value) -> bool {
     init_container["restartPolicy"] == "Always"
 }
 
-pub(super) fn list<'a>(pod_spec: &'a Value, name: &str) -> impl Iterator<Item = &'a Value> {
+pub(super) fn items_under<'a>(pod_spec: &'a Value, name: &str) -> impl Iterator<Item = &'a Value> {
     pod_spec
         .get(name)
         .and_then(Value::as_array)
@@ -37,11 +37,11 @@ pub(super) fn list<'a>(pod_spec: &'a Value, name: &str) -> impl Iterator<Item = 
 }
 
 /// Returns the resources of each pod of this workload's template.
-pub(super) fn pod_resources(workload: &Value) -> Amounts {
+pub(super) fn pod_resources(workload: &Value) -> ResourceAmounts {
     let spec = workload
         .pointer("/spec/template/spec")
         .unwrap_or(&Value::Null);
-    let amounts = COUNTED
+    let amounts = QUOTA_RESOURCES
         .into_iter()
         .map(|(name, part, resource)| (name, pod_amount(spec, part, resource)));
     amounts.chain([("pods", 1.0)]).collect()
@@ -51,7 +51,7 @@ pub(super) fn pod_resources(workload: &Value) -> Amounts {
 /// that were started before it.
 fn pod_amount(spec: &Value, part: &str, resource: &str) -> f64 {
     let (mut sidecars, mut most_at_start) = (0.0, 0.0f64);
-    for container in list(spec, "initContainers") {
+    for container in items_under(spec, "initContainers") {
         let asked = container_amount(container, part, resource);
         if is_sidecar(container) {
             sidecars += asked;
@@ -60,7 +60,7 @@ fn pod_amount(spec: &Value, part: &str, resource: &str) -> f64 {
             most_at_start = most_at_start.max(sidecars + asked);
         }
     }
-    let running: f64 = list(spec, "containers")
+    let running: f64 = items_under(spec, "containers")
         .map(|container| container_amount(container, part, resource))
         .sum();
     let overhead = spec
@@ -81,7 +81,7 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    fn memory(name: &str, mebibytes: u32, rest: &Value) -> Value {
+    fn container_with_memory(name: &str, mebibytes: u32, rest: &Value) -> Value {
         let mut container = rest.clone();
         container["name"] = json!(name);
         container["resources"] = json!({"limits": {"memory": format!("{mebibytes}Mi")}});
@@ -92,30 +92,36 @@ mod tests {
     fn counts_sidecars_and_init_containers() {
         let (init, sidecar) = (json!({}), json!({"restartPolicy": "Always"}));
         let of = |init_containers: Vec<Value>| {
-            let spec = json!({"initContainers": init_containers, "containers": [memory("cart", 300, &init)], "overhead": {"memory": "10Mi"}});
+            let spec = json!({"initContainers": init_containers, "containers": [container_with_memory("cart", 300, &init)], "overhead": {"memory": "10Mi"}});
             pod_resources(&json!({"spec": {"template": { "spec": spec }}}))["limits.memory"]
                 / f64::from(1 << 20)
         };
         assert_eq!(of(vec![]), 310.0);
         assert_eq!(
-            of(vec![memory("migrate", 200, &init)]),
+            of(vec![container_with_memory("migrate", 200, &init)]),
             310.0,
             "it is over when the others start"
         );
-        assert_eq!(of(vec![memory("migrate", 700, &init)]), 710.0);
-        assert_eq!(of(vec![memory("proxy", 200, &sidecar)]), 510.0);
+        assert_eq!(
+            of(vec![container_with_memory("migrate", 700, &init)]),
+            710.0
+        );
+        assert_eq!(
+            of(vec![container_with_memory("proxy", 200, &sidecar)]),
+            510.0
+        );
         // A real server returned this value for the same pod without the overhead: 900Mi.
         assert_eq!(
             of(vec![
-                memory("proxy", 200, &sidecar),
-                memory("migrate", 700, &init)
+                container_with_memory("proxy", 200, &sidecar),
+                container_with_memory("migrate", 700, &init)
             ]),
             910.0
         );
         assert_eq!(
             of(vec![
-                memory("migrate", 700, &init),
-                memory("proxy", 200, &sidecar)
+                container_with_memory("migrate", 700, &init),
+                container_with_memory("proxy", 200, &sidecar)
             ]),
             710.0,
             "it ran before the sidecar"

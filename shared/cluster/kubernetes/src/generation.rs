@@ -15,10 +15,10 @@ pub const FENCED_GENERATIONS: &str = "picket.dev/fenced-generations";
 
 /// The space for this annotation and the four annotations of the Deployment controller, including a
 /// history of several revisions.
-const RESERVED_BYTES: usize = 400;
+const RESERVED_ANNOTATION_BYTES: usize = 400;
 
-/// Returns whether the server counts changes of this object's spec.
-pub(super) fn counts_specs(at: &ObjectRef) -> bool {
+/// Returns whether a change of this object's spec increments its generation.
+pub(super) fn increments_on_spec_change(at: &ObjectRef) -> bool {
     matches!(
         Kind::of(&at.kind),
         Some(
@@ -32,8 +32,8 @@ pub(super) fn counts_specs(at: &ObjectRef) -> bool {
     )
 }
 
-/// Returns whether the server also counts changes of the annotations.
-pub(super) fn counts_annotations(at: &ObjectRef) -> bool {
+/// Returns whether a change of the annotations also increments the generation.
+pub(super) fn increments_on_annotation_change(at: &ObjectRef) -> bool {
     at.kind == Kind::Deployment.as_str()
 }
 
@@ -43,7 +43,7 @@ pub(super) fn last_content_change(object: &Value) -> Option<i64> {
     let generation = object
         .pointer("/metadata/generation")
         .and_then(Value::as_i64)?;
-    let noted = stamp::read(object, FENCED_GENERATIONS).and_then(|note| {
+    let noted = stamp::annotation_value(object, FENCED_GENERATIONS).and_then(|note| {
         let (first, last) = note.split_once('-')?;
         Some((first.parse().ok()?, last.parse().ok()?))
     });
@@ -59,7 +59,7 @@ pub(super) fn next_annotation(at: &ObjectRef, object: &Value) -> Option<String> 
         .pointer("/metadata/generation")
         .and_then(Value::as_i64)?
         + 1;
-    counts_annotations(at)
+    increments_on_annotation_change(at)
         .then(|| last_content_change(object).map(|first| format!("{first}-{next}")))?
 }
 
@@ -67,10 +67,10 @@ pub(super) fn next_annotation(at: &ObjectRef, object: &Value) -> Option<String> 
 /// Deployment controller copies the annotations to the `ReplicaSet` and adds its own; if they do
 /// not fit, the rollout stops.
 pub(super) fn placeholder_annotation(at: &ObjectRef) -> Option<(String, Value)> {
-    counts_annotations(at).then(|| {
+    increments_on_annotation_change(at).then(|| {
         (
-            stamp::annotation(FENCED_GENERATIONS),
-            json!("0".repeat(RESERVED_BYTES)),
+            stamp::annotation_pointer(FENCED_GENERATIONS),
+            json!("0".repeat(RESERVED_ANNOTATION_BYTES)),
         )
     })
 }

@@ -6,7 +6,7 @@
 //! [`Guard::Unknown`].
 
 use super::objects::{Kind, Objects};
-use super::reader::text;
+use super::reader::text_at;
 use picket_core::config::Protected;
 use picket_core::guard::Guard;
 use picket_core::ports::{PortError, PortResult};
@@ -17,7 +17,7 @@ const DNS_PORT: u64 = 53;
 const CRITICAL_PRIORITY_CLASSES: [&str; 2] = ["system-cluster-critical", "system-node-critical"];
 /// The namespace in `deploy/kubernetes/rbac.yaml`, the name of Picket's image, and the value of its
 /// labels.
-const PICKET: &str = "picket";
+const PICKET_NAME: &str = "picket";
 /// Labels that contain the name of an application.
 const NAME_LABELS: [&str; 4] = [
     "app",
@@ -27,7 +27,7 @@ const NAME_LABELS: [&str; 4] = [
 ];
 
 /// The kinds that are listed only for this purpose.
-pub(super) const LISTED: [Kind; 4] = [
+pub(super) const DEPENDENCY_KINDS: [Kind; 4] = [
     Kind::Service,
     Kind::ValidatingWebhookConfiguration,
     Kind::MutatingWebhookConfiguration,
@@ -43,9 +43,9 @@ struct CriticalService {
 }
 
 /// The Services that the cluster depends on.
-pub(super) struct Guards {
+pub(super) struct CriticalServices {
     by_namespace: BTreeMap<String, Vec<CriticalService>>,
-    /// Whether all kinds in [`LISTED`] could be read.
+    /// Whether all kinds in [`DEPENDENCY_KINDS`] could be read.
     complete: bool,
 }
 
@@ -62,14 +62,14 @@ pub(super) async fn try_list<O: Objects>(
     }
 }
 
-impl Guards {
+impl CriticalServices {
     /// Reads the cluster's Services and the objects that refer to them.
     ///
     /// # Errors
     /// When the server does not answer.
     pub async fn read<O: Objects>(objects: &O) -> PortResult<Self> {
         let mut lists = BTreeMap::new();
-        for kind in LISTED {
+        for kind in DEPENDENCY_KINDS {
             lists.insert(kind, try_list(objects, kind).await?);
         }
         Ok(Self::from_lists(
@@ -80,7 +80,7 @@ impl Guards {
         ))
     }
 
-    /// Creates the guards from the objects of each kind in [`LISTED`]; `None` for a kind that the
+    /// Creates the guards from the objects of each kind in [`DEPENDENCY_KINDS`]; `None` for a kind that the
     /// credentials cannot list.
     pub fn from_lists(lists: &BTreeMap<Kind, Option<Vec<&Value>>>) -> Self {
         let of = |kind: Kind| lists.get(&kind).into_iter().flatten().flatten().copied();
@@ -89,18 +89,18 @@ impl Guards {
             .chain(of(Kind::MutatingWebhookConfiguration))
             .flat_map(webhooks)
         {
-            referred
-                .extend(service_in(hook, "/clientConfig/service").map(|at| (at, Guard::Webhook)));
+            referred.extend(
+                referenced_service(hook, "/clientConfig/service").map(|at| (at, Guard::Webhook)),
+            );
         }
-        referred.extend(
-            of(Kind::ApiService)
-                .filter_map(|api| Some((service_in(api, "/spec/service")?, Guard::ApiService))),
-        );
+        referred.extend(of(Kind::ApiService).filter_map(|api| {
+            Some((referenced_service(api, "/spec/service")?, Guard::ApiService))
+        }));
         let mut by_namespace: BTreeMap<String, Vec<CriticalService>> = BTreeMap::new();
         for service in of(Kind::Service) {
             let (Some(namespace), Some(name)) = (
-                text(service, "/metadata/namespace"),
-                text(service, "/metadata/name"),
+                text_at(service, "/metadata/namespace"),
+                text_at(service, "/metadata/name"),
             ) else {
                 continue;
             };
@@ -132,14 +132,14 @@ impl Guards {
 
     /// Returns the reason why a person must approve a change of this workload.
     pub fn of(&self, workload: &Value, protected: &Protected) -> Guard {
-        let namespace = text(workload, "/metadata/namespace").unwrap_or_default();
+        let namespace = text_at(workload, "/metadata/namespace").unwrap_or_default();
         if is_picket(workload, namespace) {
             return Guard::Picket;
         }
         if protected.is_system(namespace) {
             return Guard::SystemNamespace;
         }
-        if text(workload, "/spec/template/spec/priorityClassName")
+        if text_at(workload, "/spec/template/spec/priorityClassName")
             .is_some_and(|class| CRITICAL_PRIORITY_CLASSES.contains(&class))
         {
             return Guard::PriorityClass;
@@ -151,7 +151,7 @@ impl Guards {
         if let Some(guard) = behind.filter(|guard| *guard != Guard::Unknown) {
             return guard;
         }
-        if protected.is_component(names(workload)) {
+        if protected.is_component(application_names(workload)) {
             return Guard::Component;
         }
         behind.unwrap_or(if self.complete {
@@ -185,9 +185,9 @@ fn webhooks(configuration: &Value) -> impl Iterator<Item = &Value> {
 }
 
 /// Returns the namespace and name of the Service that an object refers to.
-fn service_in<'a>(object: &'a Value, pointer: &str) -> Option<(&'a str, &'a str)> {
+fn referenced_service<'a>(object: &'a Value, pointer: &str) -> Option<(&'a str, &'a str)> {
     let service = object.pointer(pointer)?;
-    Some((text(service, "/namespace")?, text(service, "/name")?))
+    Some((text_at(service, "/namespace")?, text_at(service, "/name")?))
 }
 
 fn serves_dns(service: &Value) -> bool {
@@ -200,7 +200,7 @@ fn serves_dns(service: &Value) -> bool {
 }
 
 /// Returns the name of a workload and the application names in its labels.
-fn names(workload: &Value) -> impl Iterator<Item = &str> {
+fn application_names(workload: &Value) -> impl Iterator<Item = &str> {
     let labels = ["/metadata/labels", "/spec/template/metadata/labels"]
         .into_iter()
         .filter_map(move |at| workload.pointer(at));
@@ -209,7 +209,9 @@ fn names(workload: &Value) -> impl Iterator<Item = &str> {
             .into_iter()
             .filter_map(move |key| labels.get(key)?.as_str())
     });
-    text(workload, "/metadata/name").into_iter().chain(declared)
+    text_at(workload, "/metadata/name")
+        .into_iter()
+        .chain(declared)
 }
 
 fn is_picket(workload: &Value, namespace: &str) -> bool {
@@ -219,10 +221,10 @@ fn is_picket(workload: &Value, namespace: &str) -> bool {
     let runs_picket = |container: &Value| {
         container["image"]
             .as_str()
-            .is_some_and(|image| image_name(image) == PICKET)
+            .is_some_and(|image| image_name(image) == PICKET_NAME)
     };
-    namespace == PICKET
-        || names(workload).any(|name| name == PICKET)
+    namespace == PICKET_NAME
+        || application_names(workload).any(|name| name == PICKET_NAME)
         || containers.into_iter().flatten().any(runs_picket)
 }
 
@@ -248,8 +250,8 @@ mod tests {
         json!({"apiVersion": "v1", "kind": "Service", "metadata": {"namespace": namespace, "name": name}, "spec": spec})
     }
 
-    async fn guard(objects: &InMemoryObjects, deployment: &Value) -> Guard {
-        Guards::read(objects)
+    async fn guard_for(objects: &InMemoryObjects, deployment: &Value) -> Guard {
+        CriticalServices::read(objects)
             .await
             .unwrap()
             .of(deployment, &Protected::default())
@@ -284,19 +286,19 @@ mod tests {
             ("web", Guard::Free),
         ] {
             assert_eq!(
-                guard(&objects, &deployment("ops", name)).await,
+                guard_for(&objects, &deployment("ops", name)).await,
                 guarded,
                 "{name}"
             );
             assert_eq!(
-                guard(&objects, &deployment("shop", name)).await,
+                guard_for(&objects, &deployment("shop", name)).await,
                 Guard::Free,
                 "{name} of another namespace"
             );
         }
         objects.put(service("ops", "checker", &json!({"clusterIP": "None"})));
         assert_eq!(
-            guard(&objects, &deployment("ops", "web")).await,
+            guard_for(&objects, &deployment("ops", "web")).await,
             Guard::Unknown,
             "any pod may be behind a Service without a selector"
         );
@@ -344,7 +346,11 @@ mod tests {
             ),
             (deployment("shop", "edge"), Guard::Free),
         ] {
-            assert_eq!(guard(&objects, &deployment).await, guarded, "{deployment}");
+            assert_eq!(
+                guard_for(&objects, &deployment).await,
+                guarded,
+                "{deployment}"
+            );
         }
     }
 }

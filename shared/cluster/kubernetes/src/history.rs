@@ -11,12 +11,12 @@ use picket_core::time::Timestamp;
 use serde_json::{Value, json};
 
 /// The annotation that `kubectl rollout history` shows for a revision.
-pub(super) const CHANGE_CAUSE: &str = "kubernetes.io/change-cause";
+pub(super) const CHANGE_CAUSE_ANNOTATION: &str = "kubernetes.io/change-cause";
 /// The maximum length of an Event's message.
-const MESSAGE_MAX: usize = 1024;
+const EVENT_MESSAGE_LENGTH_MAX: usize = 1024;
 
 /// Describes the action and names its ledger entry.
-fn sentence(work: &Work, entry: &EntryId) -> String {
+fn describe_action(work: &Work, entry: &EntryId) -> String {
     let action = work.action().sentence();
     match work {
         Work::Do { .. } => format!("picket: {action} ({entry})"),
@@ -28,12 +28,12 @@ fn sentence(work: &Work, entry: &EntryId) -> String {
 /// revision, because the controller would assign the cause to the current one.
 pub(super) fn change_cause(work: &Work, entry: &EntryId) -> Option<String> {
     let makes_revision = work.action().kind().replaces_pods();
-    makes_revision.then(|| sentence(work, entry))
+    makes_revision.then(|| describe_action(work, entry))
 }
 
 /// Creates an Event for the action. Errors are ignored, because the action has landed already and
 /// its role may lack this permission.
-pub(super) async fn event<O: Objects>(
+pub(super) async fn create_event<O: Objects>(
     objects: &O,
     work: &Work,
     entry: &EntryId,
@@ -50,7 +50,10 @@ pub(super) async fn event<O: Objects>(
     let digest = Digest::of(entry.as_str().as_bytes());
     let at = Kind::Event.named(namespace, &format!("picket.{}", &digest.0[..16]));
     let time = stamp::rfc3339(now).unwrap_or_default();
-    let message: String = sentence(work, entry).chars().take(MESSAGE_MAX).collect();
+    let message: String = describe_action(work, entry)
+        .chars()
+        .take(EVENT_MESSAGE_LENGTH_MAX)
+        .collect();
     let event = json!({
         "apiVersion": "v1", "kind": "Event",
         "metadata": {"name": at.name, "namespace": namespace, "annotations": { stamp::FENCING_TOKEN: token.to_string() }},

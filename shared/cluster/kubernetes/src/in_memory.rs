@@ -2,7 +2,7 @@
 //! refusal of lower fencing tokens.
 
 use super::objects::{Kind, Mode, Objects};
-use super::patch::merge;
+use super::patch::apply_merge_patch;
 use super::{generation, stamp};
 use picket_core::outcome::ObjectRef;
 use picket_core::ports::{PortError, PortResult};
@@ -28,7 +28,7 @@ impl InMemoryObjects {
     /// Writes an object as another client would: without a precondition and without regard to the
     /// fence.
     pub fn put(&self, mut object: Value) -> Value {
-        let at = name_of(&object);
+        let at = object_ref_of(&object);
         let mut state = self.lock();
         let old = state.objects.get(&at).cloned();
         set_server_fields(&mut object, old.as_ref());
@@ -68,7 +68,7 @@ impl State {
     }
 }
 
-fn name_of(object: &Value) -> ObjectRef {
+fn object_ref_of(object: &Value) -> ObjectRef {
     let text = |pointer: &str| {
         object
             .pointer(pointer)
@@ -86,15 +86,15 @@ fn name_of(object: &Value) -> ObjectRef {
 /// Sets the fields that the server manages: the uid, and the generation, which counts changes of a
 /// spec, and for a Deployment also of its annotations.
 fn set_server_fields(object: &mut Value, old: Option<&Value>) {
-    let at = name_of(object);
-    let counts = generation::counts_specs(&at);
+    let at = object_ref_of(object);
+    let counts = generation::increments_on_spec_change(&at);
     match old {
         Some(old) => {
             object["metadata"]["uid"] = old["metadata"]["uid"].clone();
             if counts {
                 let existing = old["metadata"]["generation"].as_i64().unwrap_or(1);
-                let annotated =
-                    generation::counts_annotations(&at) && annotations(old) != annotations(object);
+                let annotated = generation::increments_on_annotation_change(&at)
+                    && annotations(old) != annotations(object);
                 object["metadata"]["generation"] =
                     json!(existing + i64::from(old["spec"] != object["spec"] || annotated));
             }
@@ -120,20 +120,23 @@ fn check_fence(
     old: Option<&Value>,
     new: &Value,
 ) -> PortResult<()> {
-    let Some(new) = stamp::token(new) else {
-        return Err(refused(at, "the write has no fencing token"));
+    let Some(new) = stamp::fencing_token(new) else {
+        return Err(refusal_error(at, "the write has no fencing token"));
     };
-    if old.and_then(stamp::token).is_some_and(|old| new < old) {
-        return Err(refused(
+    if old
+        .and_then(stamp::fencing_token)
+        .is_some_and(|old| new < old)
+    {
+        return Err(refusal_error(
             at,
             "the fencing token is lower than one already accepted",
         ));
     }
     if namespace
-        .and_then(stamp::token)
+        .and_then(stamp::fencing_token)
         .is_some_and(|fence| new < fence)
     {
-        return Err(refused(
+        return Err(refusal_error(
             at,
             "the fencing token is lower than the fence of the namespace",
         ));
@@ -141,18 +144,19 @@ fn check_fence(
     Ok(())
 }
 
-fn refused(at: &ObjectRef, why: &str) -> PortError {
-    PortError::refused(label(at), why)
+fn refusal_error(at: &ObjectRef, why: &str) -> PortError {
+    PortError::refused(display_name(at), why)
 }
 
-fn label(at: &ObjectRef) -> String {
+fn display_name(at: &ObjectRef) -> String {
     format!("{} {}/{}", at.kind, at.namespace, at.name)
 }
 
 impl Objects for InMemoryObjects {
     async fn get(&self, at: &ObjectRef) -> PortResult<Value> {
-        self.read(at)
-            .ok_or_else(|| PortError::NotFound { what: label(at) })
+        self.read(at).ok_or_else(|| PortError::NotFound {
+            what: display_name(at),
+        })
     }
 
     async fn list(&self, kind: Kind, namespace: Option<&str>) -> PortResult<Vec<Value>> {
@@ -174,13 +178,17 @@ impl Objects for InMemoryObjects {
             .objects
             .get(at)
             .cloned()
-            .ok_or_else(|| PortError::NotFound { what: label(at) })?;
+            .ok_or_else(|| PortError::NotFound {
+                what: display_name(at),
+            })?;
         let condition = patch.pointer("/metadata/resourceVersion");
         if condition.is_some_and(|version| *version != old["metadata"]["resourceVersion"]) {
-            return Err(PortError::Conflict { what: label(at) });
+            return Err(PortError::Conflict {
+                what: display_name(at),
+            });
         }
         let mut new = old.clone();
-        merge(&mut new, patch);
+        apply_merge_patch(&mut new, patch);
         check_fence(at, state.namespace_of(at), Some(&old), &new)?;
         set_server_fields(&mut new, Some(&old));
         Ok(if mode == Mode::Commit {
@@ -205,7 +213,9 @@ impl Objects for InMemoryObjects {
     async fn create(&self, at: &ObjectRef, object: &Value, mode: Mode) -> PortResult<Value> {
         let mut state = self.lock();
         if state.objects.contains_key(at) {
-            return Err(PortError::Conflict { what: label(at) });
+            return Err(PortError::Conflict {
+                what: display_name(at),
+            });
         }
         let mut new = object.clone();
         check_fence(at, state.namespace_of(at), None, &new)?;
@@ -249,7 +259,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn conforms() {
-        conformance::all(|| async { InMemoryObjects::default() }).await;
+    async fn passes_conformance_suite() {
+        conformance::run_suite(|| async { InMemoryObjects::default() }).await;
     }
 }

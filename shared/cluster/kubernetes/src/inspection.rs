@@ -31,7 +31,7 @@ pub struct Rights {
 }
 
 /// Permissions that actions need in addition to their writes.
-const NEEDED: [(&str, Kind); 14] = [
+const REQUIRED_PERMISSIONS: [(&str, Kind); 14] = [
     ("list", Kind::StatefulSet),
     ("list", Kind::DaemonSet),
     ("list", Kind::Rollout),
@@ -48,7 +48,7 @@ const NEEDED: [(&str, Kind); 14] = [
     ("patch", Kind::Namespace),
 ];
 /// Permissions that no action needs.
-const UNNEEDED: [(&str, Kind); 5] = [
+const EXCESSIVE_PERMISSIONS: [(&str, Kind); 5] = [
     ("delete", Kind::Deployment),
     ("delete", Kind::Pod),
     ("delete", Kind::PersistentVolumeClaim),
@@ -56,7 +56,7 @@ const UNNEEDED: [(&str, Kind); 5] = [
     ("delete", Kind::Namespace),
 ];
 /// A namespace and name for access reviews of permissions on all objects.
-const ANY: &str = "default";
+const ACCESS_REVIEW_NAME: &str = "default";
 
 impl<O: Objects> Executor<O> {
     /// Checks the permissions of the credentials in each of their namespaces.
@@ -65,23 +65,27 @@ impl<O: Objects> Executor<O> {
     /// When the server does not answer.
     pub async fn rights(&self) -> PortResult<Rights> {
         let mut rights = Rights::default();
-        for (verb, kind) in NEEDED.into_iter().chain(plan::WRITES) {
-            if let Some(right) = self.describe_where(verb, kind, false).await?
+        for (verb, kind) in REQUIRED_PERMISSIONS
+            .into_iter()
+            .chain(plan::WRITE_PERMISSIONS)
+        {
+            if let Some(right) = self.describe_permission_if(verb, kind, false).await?
                 && self.objects().serves(kind).await?
             {
                 rights.missing.push(right);
             }
         }
-        for (verb, kind) in UNNEEDED {
+        for (verb, kind) in EXCESSIVE_PERMISSIONS {
             rights
                 .too_many
-                .extend(self.describe_where(verb, kind, true).await?);
+                .extend(self.describe_permission_if(verb, kind, true).await?);
         }
         Ok(rights)
     }
 
-    /// Names a permission and the namespaces in which its review gives `allowed`, if there are any.
-    async fn describe_where(
+    /// Describes a permission and the namespaces in which its access review returns `allowed`.
+    /// Returns `None` if there are no such namespaces.
+    async fn describe_permission_if(
         &self,
         verb: &str,
         kind: Kind,
@@ -90,7 +94,9 @@ impl<O: Objects> Executor<O> {
         let right = format!("{verb} {}", kind.plural());
         let namespaces = self.allowed_namespaces();
         if namespaces.is_empty() {
-            return Ok((self.may(verb, kind, ANY).await? == allowed).then_some(right));
+            return Ok(
+                (self.may(verb, kind, ACCESS_REVIEW_NAME).await? == allowed).then_some(right)
+            );
         }
         let answers =
             try_join_all(namespaces.iter().map(|name| self.may(verb, kind, name))).await?;
@@ -108,14 +114,16 @@ impl<O: Objects> Executor<O> {
     /// # Errors
     /// Returns an error if the server refuses them or does not answer.
     pub async fn check_credentials(&self) -> PortResult<()> {
-        self.may("get", Kind::Deployment, ANY).await.map(drop)
+        self.may("get", Kind::Deployment, ACCESS_REVIEW_NAME)
+            .await
+            .map(drop)
     }
 
     async fn may(&self, verb: &str, kind: Kind, namespace: &str) -> PortResult<bool> {
         let at = if kind == Kind::Namespace {
             Kind::namespace(namespace)
         } else {
-            kind.named(namespace, ANY)
+            kind.named(namespace, ACCESS_REVIEW_NAME)
         };
         self.objects().may(verb, &at).await
     }
@@ -129,14 +137,15 @@ impl<O: Objects> Executor<O> {
         let Some(at) = workloads
             .iter()
             .find(|workload| plan::unmanaged_reason(workload).is_none())
-            .map(workload::reference)
+            .map(workload::object_ref)
         else {
             return Ok(Enforcement::Unknown);
         };
         if !self.objects().may("patch", &at).await? {
             return Ok(Enforcement::Unknown);
         }
-        let refused = fences::is_refused(self.objects(), &at, serde_json::Value::Null).await?;
+        let refused =
+            fences::is_token_refused(self.objects(), &at, serde_json::Value::Null).await?;
         Ok(if refused {
             Enforcement::Enforced
         } else {

@@ -6,9 +6,9 @@ use picket_inventory::{ContainerLog, ListedProblem, Subject};
 use std::collections::BTreeMap;
 
 /// The maximum number of logs to read per update.
-const LOGS_MAX: usize = 10;
+const LOGS_PER_UPDATE_MAX: usize = 10;
 /// The number of lines to read from each log.
-const LINES: u32 = 5;
+const LINES_PER_LOG: u32 = 5;
 
 /// The lines of each workload with a problem.
 #[derive(Clone, Debug, Default)]
@@ -28,11 +28,14 @@ impl LastLines {
         let missing = wanted
             .into_iter()
             .filter(|(workload, _)| !self.0.contains_key(workload))
-            .take(LOGS_MAX);
+            .take(LOGS_PER_UPDATE_MAX);
         let read = missing.map(|(workload, log)| async move {
             // Many roles do not allow this. Without the lines, the rest of the report is
             // sufficient.
-            let lines = objects.last_lines(&log, LINES).await.unwrap_or_default();
+            let lines = objects
+                .last_lines(&log, LINES_PER_LOG)
+                .await
+                .unwrap_or_default();
             (workload, (log, lines))
         });
         self.0.extend(futures::future::join_all(read).await);

@@ -2,7 +2,7 @@
 //! and refuse pods outside their bounds. The API server accepts a change of the workload in any
 //! case, and the rollout then hangs.
 
-use super::footprint::list;
+use super::footprint::items_under;
 use picket_core::quantity;
 use serde_json::{Value, json};
 
@@ -20,17 +20,17 @@ pub(super) fn with_defaults(ranges: &[Value], workload: &Value) -> Value {
                 .pointer("/resources/limits")
                 .cloned()
                 .unwrap_or_default();
-            fill(container, "requests", &own);
-            for item in items(ranges, "Container") {
-                fill(container, "limits", &item["default"]);
-                fill(container, "requests", &item["defaultRequest"]);
+            fill_missing_resources(container, "requests", &own);
+            for item in limits_of_type(ranges, "Container") {
+                fill_missing_resources(container, "limits", &item["default"]);
+                fill_missing_resources(container, "requests", &item["defaultRequest"]);
             }
         }
     }
     workload
 }
 
-fn fill(container: &mut Value, part: &str, defaults: &Value) {
+fn fill_missing_resources(container: &mut Value, part: &str, defaults: &Value) {
     for (resource, amount) in defaults.as_object().into_iter().flatten() {
         if container
             .pointer(&format!("/resources/{part}/{resource}"))
@@ -48,9 +48,9 @@ fn fill(container: &mut Value, part: &str, defaults: &Value) {
 /// accepts them. Expects the result of [`with_defaults`].
 pub(super) fn violation(ranges: &[Value], workload: &Value) -> Option<String> {
     let spec = workload.pointer("/spec/template/spec")?;
-    let containers = || list(spec, "initContainers").chain(list(spec, "containers"));
-    let of_containers = items(ranges, "Container").find_map(|item| {
-        let bounds = bounds(item);
+    let containers = || items_under(spec, "initContainers").chain(items_under(spec, "containers"));
+    let of_containers = limits_of_type(ranges, "Container").find_map(|item| {
+        let bounds = parse_bounds(item);
         containers().find_map(|container| {
             let requested = |part: &str, resource: &str| {
                 quantity::of(container.pointer(&format!("/resources/{part}/{resource}"))?)
@@ -70,14 +70,17 @@ pub(super) fn violation(ranges: &[Value], workload: &Value) -> Option<String> {
                 .copied()
                 .filter(|amount| *amount > 0.0)
         };
-        items(ranges, "Pod")
-            .flat_map(bounds)
+        limits_of_type(ranges, "Pod")
+            .flat_map(parse_bounds)
             .find_map(|bound| bound.violation(requested))
             .map(|why| format!("one pod: {why}"))
     })
 }
 
-fn items<'a>(ranges: &'a [Value], wanted: &'static str) -> impl Iterator<Item = &'a Value> {
+fn limits_of_type<'a>(
+    ranges: &'a [Value],
+    wanted: &'static str,
+) -> impl Iterator<Item = &'a Value> {
     let all = ranges.iter().flat_map(|range| {
         range
             .pointer("/spec/limits")
@@ -89,13 +92,13 @@ fn items<'a>(ranges: &'a [Value], wanted: &'static str) -> impl Iterator<Item = 
 }
 
 /// A lower or upper bound for one resource.
-struct Bound<'a> {
+struct ResourceBound<'a> {
     resource: &'a str,
     amount: &'a Value,
     is_upper: bool,
 }
 
-fn bounds(item: &Value) -> Vec<Bound<'_>> {
+fn parse_bounds(item: &Value) -> Vec<ResourceBound<'_>> {
     let of = |key: &str, is_upper: bool| {
         let declared = item
             .get(key)
@@ -103,7 +106,7 @@ fn bounds(item: &Value) -> Vec<Bound<'_>> {
             .into_iter()
             .flatten();
         declared
-            .map(move |(resource, amount)| Bound {
+            .map(move |(resource, amount)| ResourceBound {
                 resource,
                 amount,
                 is_upper,
@@ -116,7 +119,7 @@ fn bounds(item: &Value) -> Vec<Bound<'_>> {
         .collect()
 }
 
-impl Bound<'_> {
+impl ResourceBound<'_> {
     fn violation(&self, requested: impl Fn(&str, &str) -> Option<f64>) -> Option<String> {
         let Self {
             resource,
@@ -161,14 +164,14 @@ mod tests {
         json!({"spec": {"template": {"spec": {"containers": [{"name": "cart", "resources": resources}]}}}})
     }
 
-    fn range(item: &Value) -> [Value; 1] {
+    fn limit_range(item: &Value) -> [Value; 1] {
         [json!({"spec": {"limits": [item]}})]
     }
 
     /// A real server gave the same results for pods in a namespace with this `LimitRange`.
     #[test]
     fn rejects_same_pods_as_api_server() {
-        let ranges = range(
+        let ranges = limit_range(
             &json!({"type": "Container", "max": {"memory": "1Gi"}, "min": {"memory": "16Mi"},
             "default": {"memory": "256Mi"}, "defaultRequest": {"memory": "128Mi"}}),
         );
@@ -194,7 +197,7 @@ mod tests {
 
     #[test]
     fn applies_defaults_to_missing_values() {
-        let ranges = range(
+        let ranges = limit_range(
             &json!({"type": "Container", "default": {"memory": "256Mi", "cpu": "1"}, "defaultRequest": {"memory": "128Mi"}}),
         );
         let resources = |given: Value| {
@@ -221,7 +224,7 @@ mod tests {
 
     #[test]
     fn pod_bounds_apply_to_whole_pod() {
-        let ranges = range(&json!({"type": "Pod", "max": {"memory": "1Gi"}}));
+        let ranges = limit_range(&json!({"type": "Pod", "max": {"memory": "1Gi"}}));
         assert_eq!(
             violation(&ranges, &workload(&json!({"limits": {"memory": "1Gi"}}))),
             None

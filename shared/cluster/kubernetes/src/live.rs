@@ -26,11 +26,11 @@ use serde_json::{Value, json};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-const VARIABLE: &str = "PICKET_TEST_KUBECONFIG";
-const APPLY: &str = "application/apply-patch+yaml";
-const JSON: &str = "application/json";
+const KUBECONFIG_ENV_VAR: &str = "PICKET_TEST_KUBECONFIG";
+const APPLY_CONTENT_TYPE: &str = "application/apply-patch+yaml";
+const JSON_CONTENT_TYPE: &str = "application/json";
 const TIMEOUT_MS: u64 = 5000;
-const ROLLOUT_MAX: Duration = Duration::from_secs(60);
+const ROLLOUT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A workload applied by the manager `helm`, with the clients that change it.
 #[derive(Clone)]
@@ -65,20 +65,20 @@ impl Fixture {
         };
         let (code, answer) = scene.apply("512Mi", true).await;
         assert!(matches!(code, 200 | 201), "{answer}");
-        scene.rolled_out().await;
+        scene.wait_for_rollout().await;
         scene
     }
 
     async fn real(name: &str, kind: Kind) -> Self {
         let scene = Self::real_namespace(name, kind).await;
         assert_eq!(scene.apply("512Mi", false).await.0, 201);
-        scene.rolled_out().await;
+        scene.wait_for_rollout().await;
         scene
     }
 
     /// Creates the namespace in the real cluster, but no workload yet.
     async fn real_namespace(name: &str, kind: Kind) -> Self {
-        let kubeconfig = &std::env::var(VARIABLE).expect(VARIABLE);
+        let kubeconfig = &std::env::var(KUBECONFIG_ENV_VAR).expect(KUBECONFIG_ENV_VAR);
         let name = name.replace('_', "-");
         drop(rustls::crypto::ring::default_provider().install_default());
         let admin = client_of(kubeconfig, None).await;
@@ -93,7 +93,7 @@ impl Fixture {
             &admin,
             "POST",
             path,
-            JSON,
+            JSON_CONTENT_TYPE,
             &json!({"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {}}),
         )
         .await;
@@ -108,9 +108,15 @@ impl Fixture {
         };
         let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": scene.service.namespace}});
         assert_eq!(
-            send_request(&scene.admin, "POST", "/api/v1/namespaces", JSON, &namespace)
-                .await
-                .0,
+            send_request(
+                &scene.admin,
+                "POST",
+                "/api/v1/namespaces",
+                JSON_CONTENT_TYPE,
+                &namespace
+            )
+            .await
+            .0,
             201
         );
         scene
@@ -148,11 +154,11 @@ impl Fixture {
             "{}/{name}?fieldManager=helm&force={force}",
             kind.path(Some(&self.service.namespace))
         );
-        send_request(&self.admin, "PATCH", &path, APPLY, &manifest).await
+        send_request(&self.admin, "PATCH", &path, APPLY_CONTENT_TYPE, &manifest).await
     }
 
     fn kind(&self) -> Kind {
-        Kind::of(&workload::of_service(&self.service).kind).unwrap()
+        Kind::of(&workload::ref_for_service(&self.service).kind).unwrap()
     }
 
     fn admin_objects(&self) -> ApiObjects {
@@ -169,15 +175,17 @@ impl Fixture {
 
     async fn workload(&self) -> Value {
         self.actuator
-            .get(&workload::of_service(&self.service))
+            .get(&workload::ref_for_service(&self.service))
             .await
             .unwrap()
     }
 
     /// Waits until the rollout is complete.
-    async fn rolled_out(&self) -> Value {
-        self.wait_until(|workload| unready(workload) == 0 && !rollout::is_in_progress(workload))
-            .await
+    async fn wait_for_rollout(&self) -> Value {
+        self.wait_until(|workload| {
+            unready_pods(workload) == 0 && !rollout::is_in_progress(workload)
+        })
+        .await
     }
 
     /// Waits until the controller has seen the newest spec and the condition holds.
@@ -203,7 +211,7 @@ impl Fixture {
                             self.kind(),
                             Some(&self.service.namespace),
                             version,
-                            ROLLOUT_MAX,
+                            ROLLOUT_TIMEOUT,
                         )
                         .await
                         .unwrap();
@@ -211,7 +219,7 @@ impl Fixture {
                 }
             }
         };
-        tokio::time::timeout(ROLLOUT_MAX, done)
+        tokio::time::timeout(ROLLOUT_TIMEOUT, done)
             .await
             .expect("the rollout ends")
     }
@@ -236,7 +244,7 @@ impl Fixture {
             .unwrap()
     }
 
-    /// Writes as an active actuator does: again after each status update.
+    /// Executes the write as the actuator does, with a retry after each status update.
     async fn write(&self, claim: &ClaimedAction, before: &TargetSnapshot) -> PortResult<Receipt> {
         let (executor, mut target) = (self.executor(), before.clone());
         for conflicts in 1..=10 {
@@ -252,13 +260,13 @@ impl Fixture {
         panic!("{}: the status kept changing", claim.entry())
     }
 
-    async fn end(self) {
+    async fn clean_up(self) {
         if self.simulated.is_none() {
             send_request(
                 &self.admin,
                 "DELETE",
                 &format!("/api/v1/namespaces/{}", self.service.namespace),
-                JSON,
+                JSON_CONTENT_TYPE,
                 &Value::Null,
             )
             .await;
@@ -266,10 +274,10 @@ impl Fixture {
     }
 }
 
-fn unready(workload: &Value) -> u32 {
+fn unready_pods(workload: &Value) -> u32 {
     let ready = ["/status/readyReplicas", "/status/numberReady"]
         .iter()
-        .find_map(|field| super::reader::count(workload, field));
+        .find_map(|field| super::reader::count_at(workload, field));
     super::strategy::replicas(workload).abs_diff(ready.unwrap_or(0))
 }
 
@@ -316,7 +324,7 @@ async fn send_request(
     )
 }
 
-fn memory_limit(mebibytes: u64) -> Remediation {
+fn memory_limit_remediation(mebibytes: u64) -> Remediation {
     Remediation::SetMemoryLimit {
         container: "cart".into(),
         limit_bytes: mebibytes << 20,
@@ -335,12 +343,12 @@ async fn fence_allows_later_actions(scene: &Fixture) {
     scene.act("act-2", 6, &restart).await;
     executor.fence(&restart, FencingToken(7)).await.unwrap();
     assert!(
-        !rollout::is_foreign(&scene.workload().await),
+        !rollout::is_in_progress_by_other_client(&scene.workload().await),
         "it is still picket's rollout"
     );
-    let rolled_out = scene.rolled_out().await;
+    let rolled_out = scene.wait_for_rollout().await;
     assert!(
-        stamp::read(&rolled_out, "kubernetes.io/change-cause")
+        stamp::annotation_value(&rolled_out, "kubernetes.io/change-cause")
             .unwrap()
             .ends_with("(act-2)"),
         "{rolled_out}"
@@ -354,8 +362,10 @@ async fn helm_and_kubectl_still_work(scene: &Fixture) {
             .cloned()
             .unwrap()
     };
-    scene.act("act-1", 11, &scene.work(memory_limit(768))).await;
-    let made = scene.rolled_out().await;
+    scene
+        .act("act-1", 11, &scene.work(memory_limit_remediation(768)))
+        .await;
+    let made = scene.wait_for_rollout().await;
     assert_eq!(limit(&made), "768Mi");
     let (code, applied) = scene.apply("512Mi", false).await;
     assert_eq!(
@@ -363,28 +373,28 @@ async fn helm_and_kubectl_still_work(scene: &Fixture) {
         (200, json!("512Mi")),
         "without force, after an act: {applied}"
     );
-    scene.rolled_out().await;
+    scene.wait_for_rollout().await;
 
-    let raise = scene.work(memory_limit(640));
+    let raise = scene.work(memory_limit_remediation(640));
     let receipt = scene.act("act-2", 12, &raise).await;
-    scene.rolled_out().await;
+    scene.wait_for_rollout().await;
     let undo = Work::Undo {
         action: raise.action().clone(),
         receipt,
     };
     scene.act("act-3", 13, &undo).await;
-    assert_eq!(limit(&scene.rolled_out().await), "512Mi");
+    assert_eq!(limit(&scene.wait_for_rollout().await), "512Mi");
     assert_eq!(
         scene.apply("600Mi", false).await.0,
         200,
         "without force, after an undo"
     );
-    scene.rolled_out().await;
+    scene.wait_for_rollout().await;
 
     // This is the request of `kubectl rollout undo`: it restores the template and the annotations
     // of the previous revision, including the token.
     let sets = scene.path("/apis/apps/v1", "replicasets");
-    let (_, sets) = send_request(&scene.admin, "GET", &sets, JSON, &Value::Null).await;
+    let (_, sets) = send_request(&scene.admin, "GET", &sets, JSON_CONTENT_TYPE, &Value::Null).await;
     let older = |set: &&Value| {
         set.pointer("/spec/template/spec/containers/0/resources/limits/memory")
             == Some(&json!("768Mi"))
@@ -418,8 +428,11 @@ async fn helm_and_kubectl_still_work(scene: &Fixture) {
     )
     .await;
     assert_eq!(code, 200, "{undone}");
-    assert!(!rollout::is_by_picket(&undone), "it has an old stamp");
-    scene.rolled_out().await;
+    assert!(
+        !rollout::is_started_by_picket(&undone),
+        "it has an old stamp"
+    );
+    scene.wait_for_rollout().await;
     scene
         .act("act-4", 14, &scene.work(Remediation::RolloutRestart))
         .await;
@@ -440,7 +453,7 @@ async fn action_creates_event(scene: &Fixture) {
         &scene.admin,
         "GET",
         &scene.path("/api/v1", "events"),
-        JSON,
+        JSON_CONTENT_TYPE,
         &Value::Null,
     )
     .await;
@@ -469,14 +482,14 @@ async fn refuses_rollouts_that_would_hang(scene: &Fixture) {
             &scene.admin,
             "POST",
             &scene.path("/api/v1", "limitranges"),
-            JSON,
+            JSON_CONTENT_TYPE,
             &range
         )
         .await
         .0,
         201
     );
-    refused(memory_limit(700), "at most 600Mi").await;
+    refused(memory_limit_remediation(700), "at most 600Mi").await;
     let at = Kind::Deployment.named(&scene.service.namespace, &scene.service.name);
     let admin = scene.admin_objects();
     let full = 262_144 - 1500;
@@ -488,7 +501,7 @@ async fn refuses_rollouts_that_would_hang(scene: &Fixture) {
         )
         .await
         .unwrap();
-    scene.rolled_out().await;
+    scene.wait_for_rollout().await;
     let answer = scene
         .executor()
         .prepare(&scene.work(Remediation::RolloutRestart))
@@ -502,7 +515,7 @@ async fn refuses_rollouts_that_would_hang(scene: &Fixture) {
         )
         .await
         .unwrap();
-    scene.rolled_out().await;
+    scene.wait_for_rollout().await;
     refused(Remediation::RolloutRestart, "Too long").await;
     admin
         .patch(
@@ -530,7 +543,7 @@ macro_rules! scenes {
             async fn in_a_real_cluster() {
                 let scene = Fixture::real(stringify!($name), Kind::$kind).await;
                 $scene(&scene).await;
-                scene.end().await;
+                scene.clean_up().await;
             }
         })*
     };

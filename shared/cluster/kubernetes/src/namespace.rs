@@ -1,7 +1,7 @@
-//! Stores the objects of one namespace that facts depend on.
+//! Stores the objects of one namespace from which the reader computes `ServiceFacts` ("facts").
 
 use super::objects::Kind;
-use super::reader::text;
+use super::reader::text_at;
 use super::{revisions, workload};
 use picket_core::action::Digest;
 use picket_core::time::Timestamp;
@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 /// Objects by kind and name, reduced to the fields that facts need.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Namespace {
+pub(super) struct NamespaceObjects {
     objects: BTreeMap<Kind, BTreeMap<String, Value>>,
     /// Pods are stored separately in a compact form, because they are the most numerous objects and
     /// each takes kilobytes as JSON.
@@ -39,14 +39,17 @@ impl Pod {
             .into_iter()
             .flatten()
             .find(|c| c["type"] == "Ready" && c["status"] == "True");
-        let has_ended = matches!(text(object, "/status/phase"), Some("Succeeded" | "Failed"));
+        let has_ended = matches!(
+            text_at(object, "/status/phase"),
+            Some("Succeeded" | "Failed")
+        );
         Self {
-            name: text(object, "/metadata/name").unwrap_or_default().into(),
-            controller: controller(object).map(|(kind, name)| (kind, name.into())),
-            is_live: !has_ended && text(object, "/metadata/deletionTimestamp").is_none(),
+            name: text_at(object, "/metadata/name").unwrap_or_default().into(),
+            controller: controller_ref(object).map(|(kind, name)| (kind, name.into())),
+            is_live: !has_ended && text_at(object, "/metadata/deletionTimestamp").is_none(),
             is_ready: ready.is_some(),
-            ready_since: ready.and_then(|c| Timestamp::parse(text(c, "/lastTransitionTime")?)),
-            revision_hash: text(object, "/metadata/labels/controller-revision-hash")
+            ready_since: ready.and_then(|c| Timestamp::parse(text_at(c, "/lastTransitionTime")?)),
+            revision_hash: text_at(object, "/metadata/labels/controller-revision-hash")
                 .map(Into::into),
         }
     }
@@ -61,7 +64,7 @@ impl Pod {
     }
 }
 
-impl Namespace {
+impl NamespaceObjects {
     pub const KINDS: [Kind; 9] = [
         Kind::Deployment,
         Kind::Pod,
@@ -74,7 +77,8 @@ impl Namespace {
         Kind::ControllerRevision,
     ];
 
-    /// Returns whether Deployments have facts without this kind. Earlier roles do not grant it.
+    /// Returns whether the reader can compute the facts of Deployments without this kind. The roles
+    /// of earlier releases do not grant access to these kinds.
     pub const fn is_optional(kind: Kind) -> bool {
         matches!(
             kind,
@@ -84,7 +88,7 @@ impl Namespace {
 
     /// Stores a new or changed object. Returns whether anything changed here.
     pub fn put(&mut self, kind: Kind, object: Value) -> bool {
-        let Some(name) = text(&object, "/metadata/name").map(ToOwned::to_owned) else {
+        let Some(name) = text_at(&object, "/metadata/name").map(ToOwned::to_owned) else {
             return false;
         };
         if kind == Kind::Pod {
@@ -122,28 +126,28 @@ impl Namespace {
             .flat_map(BTreeMap::values)
     }
 
-    pub fn pods_by_workload(&self) -> BTreeMap<Controller<'_>, Vec<&Pod>> {
-        grouped(self.pods.values(), |pod| match pod.controller.as_ref()? {
+    pub fn pods_by_workload(&self) -> BTreeMap<ControllerRef<'_>, Vec<&Pod>> {
+        group_by_controller(self.pods.values(), |pod| match pod.controller.as_ref()? {
             (Kind::ReplicaSet, set) => self.controller_of_set(set),
             (kind, name) => Some((*kind, name)),
         })
     }
 
-    pub fn revisions_by_workload(&self) -> BTreeMap<Controller<'_>, Vec<&Value>> {
-        grouped(
+    pub fn revisions_by_workload(&self) -> BTreeMap<ControllerRef<'_>, Vec<&Value>> {
+        group_by_controller(
             self.of(Kind::ReplicaSet)
                 .chain(self.of(Kind::ControllerRevision)),
-            controller,
+            controller_ref,
         )
     }
 
-    fn controller_of_set<'a>(&'a self, set: &'a str) -> Option<Controller<'a>> {
+    fn controller_of_set<'a>(&'a self, set: &'a str) -> Option<ControllerRef<'a>> {
         match self
             .objects
             .get(&Kind::ReplicaSet)
             .and_then(|sets| sets.get(set))
         {
-            Some(set) => controller(set),
+            Some(set) => controller_ref(set),
             // The `ReplicaSet` no longer exists, but its last pods are still ending. Its name is
             // the name of the Deployment plus a hash.
             None => set
@@ -170,12 +174,12 @@ fn compact_copy(value: &Value) -> Value {
 }
 
 /// The kind and name of an object that controls others.
-type Controller<'a> = (Kind, &'a str);
+type ControllerRef<'a> = (Kind, &'a str);
 
-fn grouped<'a, T>(
+fn group_by_controller<'a, T>(
     objects: impl Iterator<Item = &'a T>,
-    owner: impl Fn(&'a T) -> Option<Controller<'a>>,
-) -> BTreeMap<Controller<'a>, Vec<&'a T>> {
+    owner: impl Fn(&'a T) -> Option<ControllerRef<'a>>,
+) -> BTreeMap<ControllerRef<'a>, Vec<&'a T>> {
     let mut groups: BTreeMap<_, Vec<&T>> = BTreeMap::new();
     for object in objects {
         if let Some(owner) = owner(object) {
@@ -185,7 +189,7 @@ fn grouped<'a, T>(
     groups
 }
 
-fn controller(object: &Value) -> Option<Controller<'_>> {
+fn controller_ref(object: &Value) -> Option<ControllerRef<'_>> {
     let owners = object["metadata"]["ownerReferences"].as_array()?;
     owners
         .iter()

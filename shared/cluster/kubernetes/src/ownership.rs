@@ -7,7 +7,7 @@
 //! Picket owns.
 
 use super::api::FIELD_MANAGER;
-use super::executor::version;
+use super::executor::resource_version;
 use super::objects::{Kind, Mode, Objects};
 use picket_core::outcome::ObjectRef;
 use picket_core::ports::PortError;
@@ -16,13 +16,13 @@ use serde_json::{Map, Value, json};
 /// The maximum number of attempts if a controller updates the object's status at the same time.
 const ATTEMPTS_MAX: usize = 6;
 /// The prefix of the annotations that Picket keeps.
-const OWN: &str = "f:picket.dev/";
+const OWN_ANNOTATION_PREFIX: &str = "f:picket.dev/";
 
 /// Gives up the ownership of the fields that were just written. Returns the current object.
 ///
 /// This changes no field, so it is not part of the action. It may read the object again, and the
 /// action has landed even if this fails.
-pub(super) async fn release<O: Objects>(objects: &O, at: &ObjectRef, made: Value) -> Value {
+pub(super) async fn release_fields<O: Objects>(objects: &O, at: &ObjectRef, made: Value) -> Value {
     if at.kind == Kind::NetworkPolicy.as_str() {
         return made; // Picket owns the whole object.
     }
@@ -53,13 +53,16 @@ pub(super) async fn release<O: Objects>(objects: &O, at: &ObjectRef, made: Value
 /// else.
 fn without_ownership(object: &Value) -> Option<Value> {
     let entries = object.pointer("/metadata/managedFields")?.as_array()?;
-    let kept: Vec<Value> = entries.iter().filter_map(reduced).collect();
+    let kept: Vec<Value> = entries
+        .iter()
+        .filter_map(reduce_to_own_annotations)
+        .collect();
     (kept != *entries).then(
-        || json!({"metadata": {"resourceVersion": version(Some(object)), "managedFields": kept}}),
+        || json!({"metadata": {"resourceVersion": resource_version(Some(object)), "managedFields": kept}}),
     )
 }
 
-fn reduced(entry: &Value) -> Option<Value> {
+fn reduce_to_own_annotations(entry: &Value) -> Option<Value> {
     if entry["manager"] != FIELD_MANAGER || entry.get("subresource").is_some_and(|sub| sub != "") {
         return Some(entry.clone());
     }
@@ -69,7 +72,7 @@ fn reduced(entry: &Value) -> Option<Value> {
     let own: Map<String, Value> = annotations
         .into_iter()
         .flatten()
-        .filter(|(name, _)| name.starts_with(OWN))
+        .filter(|(name, _)| name.starts_with(OWN_ANNOTATION_PREFIX))
         .map(|(name, value)| (name.clone(), value.clone()))
         .collect();
     let mut entry = entry.clone();

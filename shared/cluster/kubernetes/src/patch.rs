@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 pub(super) type Fields = BTreeMap<String, Value>;
 
 /// Escapes one step of a pointer.
-pub(super) fn step(key: &str) -> String {
+pub(super) fn escape_segment(key: &str) -> String {
     key.replace('~', "~0").replace('/', "~1")
 }
 
@@ -31,7 +31,7 @@ pub(super) fn values_at<'a>(
 ///
 /// # Errors
 /// Returns a message if a pointer leads through a missing list item or a scalar.
-pub(super) fn with(object: &Value, fields: &Fields) -> Result<Value, String> {
+pub(super) fn with_fields(object: &Value, fields: &Fields) -> Result<Value, String> {
     let mut object = object.clone();
     for (pointer, value) in fields {
         set(&mut object, pointer, value)
@@ -104,7 +104,7 @@ pub(super) fn merge_patch(from: &Value, to: &Value) -> Value {
 }
 
 /// Applies a merge patch.
-pub(super) fn merge(target: &mut Value, patch: &Value) {
+pub(super) fn apply_merge_patch(target: &mut Value, patch: &Value) {
     let Value::Object(patch) = patch else {
         *target = patch.clone();
         return;
@@ -117,7 +117,7 @@ pub(super) fn merge(target: &mut Value, patch: &Value) {
         if value.is_null() {
             map.remove(key);
         } else {
-            merge(map.entry(key.clone()).or_insert(Value::Null), value);
+            apply_merge_patch(map.entry(key.clone()).or_insert(Value::Null), value);
         }
     }
 }
@@ -133,7 +133,7 @@ mod tests {
         let to = json!({"a": {"x": 1, "y": [1, {"z": 3}]}, "b": {"now": "a map"}, "new": true});
         let patch = merge_patch(&from, &to);
         let mut made = from.clone();
-        merge(&mut made, &patch);
+        apply_merge_patch(&mut made, &patch);
         assert_eq!(made, to);
         assert_eq!(merge_patch(&to, &to), json!({}));
         assert!(
@@ -150,7 +150,7 @@ mod tests {
             ("/spec/list/0/limits/memory".to_owned(), json!("1Gi")),
             ("/spec/list/0/name".to_owned(), Value::Null),
         ]);
-        let made = with(&object, &fields).unwrap();
+        let made = with_fields(&object, &fields).unwrap();
         assert_eq!(
             made,
             json!({"metadata": {"annotations": {"a.b/c": "v"}}, "spec": {"list": [{"limits": {"memory": "1Gi"}}]}})
@@ -160,7 +160,7 @@ mod tests {
             Value::Null
         );
         assert!(
-            with(
+            with_fields(
                 &object,
                 &Fields::from([("/spec/list/5/x".to_owned(), json!(1))])
             )

@@ -2,7 +2,7 @@
 //! only on what was read before the claim [M3].
 
 use super::objects::Kind;
-use super::patch::{Fields, values_at, with};
+use super::patch::{Fields, values_at, with_fields};
 use super::{certificate, generation, revisions, stamp, workload};
 use picket_core::action::{Action, Remediation, Reversibility};
 use picket_core::ids::EntryId;
@@ -14,12 +14,12 @@ use picket_core::{quantity, quarantine};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-const RENEW_REQUESTED: &str = "picket.dev/renew-requested";
+const RENEW_REQUESTED_ANNOTATION: &str = "picket.dev/renew-requested";
 /// Argo Rollouts restarts the pods that are older than this time, without a new release.
-const RESTART_AT: &str = "/spec/restartAt";
+const RESTART_AT_POINTER: &str = "/spec/restartAt";
 
 /// The verbs and kinds of all writes.
-pub(super) const WRITES: [(&str, Kind); 9] = [
+pub(super) const WRITE_PERMISSIONS: [(&str, Kind); 9] = [
     ("patch", Kind::Deployment),
     ("patch", Kind::HorizontalPodAutoscaler),
     ("patch", Kind::PersistentVolumeClaim),
@@ -50,7 +50,7 @@ pub(super) struct Reading {
 
 /// Returns the object that an action names. A renewal names a Secret and writes the Certificate of
 /// that Secret; every other action writes the object itself.
-pub(super) fn target(action: &Action) -> ObjectRef {
+pub(super) fn target_object(action: &Action) -> ObjectRef {
     let service = &action.service;
     match &action.remediation {
         Remediation::ExpandVolume { claim, .. } => {
@@ -67,7 +67,7 @@ pub(super) fn target(action: &Action) -> ObjectRef {
         | Remediation::Rollback { .. }
         | Remediation::Scale { .. }
         | Remediation::SetMemoryLimit { .. }
-        | Remediation::SetResources { .. } => workload::of_service(service),
+        | Remediation::SetResources { .. } => workload::ref_for_service(service),
     }
 }
 
@@ -99,7 +99,7 @@ pub(super) fn unmanaged_reason(object: &Value) -> Option<&'static str> {
 ///
 /// # Errors
 /// Returns a message if the object does not allow the work.
-pub(super) fn fields(
+pub(super) fn fields_to_write(
     work: &Work,
     reading: &Reading,
     entry: &EntryId,
@@ -126,10 +126,10 @@ fn action_fields(
         Remediation::RolloutRestart if workload::kind(target) == Kind::Rollout => {
             // The controller copies the time to the status in whole seconds.
             let time = stamp::rfc3339(Timestamp(now.0 - now.0 % 1000))?;
-            Fields::from([(RESTART_AT.to_owned(), json!(time))])
+            Fields::from([(RESTART_AT_POINTER.to_owned(), json!(time))])
         }
         Remediation::RolloutRestart => {
-            Fields::from([(restarted_at(), json!(stamp::rfc3339(now)?))])
+            Fields::from([(restarted_at_pointer(), json!(stamp::rfc3339(now)?))])
         }
         Remediation::Rollback { to_revision } => {
             let template = reading
@@ -159,7 +159,10 @@ fn action_fields(
                 } else {
                     Value::Null
                 };
-                fields.insert(stamp::annotation(stamp::REPLICAS_BEFORE_ZERO), before_zero);
+                fields.insert(
+                    stamp::annotation_pointer(stamp::REPLICAS_BEFORE_ZERO),
+                    before_zero,
+                );
             }
             fields
         }
@@ -180,7 +183,7 @@ fn action_fields(
         } => {
             let at = container_path(target, container)?;
             Fields::from([
-                name_field(&at, container),
+                container_name_field(&at, container),
                 (
                     format!("{at}/resources/limits/memory"),
                     json!(quantity::bytes(*limit_bytes)),
@@ -195,7 +198,7 @@ fn action_fields(
             let at = container_path(target, container)?;
             let memory = json!(quantity::bytes(*memory_bytes));
             Fields::from([
-                name_field(&at, container),
+                container_name_field(&at, container),
                 (
                     format!("{at}/resources/requests/cpu"),
                     json!(quantity::millicores(*cpu_request_millicores)),
@@ -218,9 +221,10 @@ fn action_fields(
             }
             Fields::from([(pointer.to_owned(), json!(quantity::bytes(*size_bytes)))])
         }
-        Remediation::RenewCertificate { .. } => {
-            Fields::from([(stamp::annotation(RENEW_REQUESTED), json!(entry.as_str()))])
-        }
+        Remediation::RenewCertificate { .. } => Fields::from([(
+            stamp::annotation_pointer(RENEW_REQUESTED_ANNOTATION),
+            json!(entry.as_str()),
+        )]),
         Remediation::SetReplicaBounds {
             min, max, from_max, ..
         } => {
@@ -248,11 +252,11 @@ fn undo_fields(action: &Action, reading: &Reading, receipt: &Receipt) -> Result<
     if action.kind().reversibility() == Reversibility::None {
         return Err(format!("{} cannot be undone", action.kind()));
     }
-    if receipt.object != target(action) {
+    if receipt.object != target_object(action) {
         return Err("the receipt belongs to another object".to_owned());
     }
     let target = reading.target.as_ref().ok_or("it no longer exists")?;
-    let stamp = stamp::annotation(stamp::ACTION_ID);
+    let stamp = stamp::annotation_pointer(stamp::ACTION_ID);
     if receipt.after.get(&stamp).is_none_or(Value::is_null) {
         return Err("the receipt has no action id".to_owned());
     }
@@ -277,9 +281,9 @@ fn undo_fields(action: &Action, reading: &Reading, receipt: &Receipt) -> Result<
 /// Returns whether the value of a field depends on the entry or the time, which a dry run does not
 /// know.
 pub(super) fn is_volatile(pointer: &str) -> bool {
-    pointer == restarted_at()
-        || pointer == RESTART_AT
-        || pointer == stamp::annotation(RENEW_REQUESTED)
+    pointer == restarted_at_pointer()
+        || pointer == RESTART_AT_POINTER
+        || pointer == stamp::annotation_pointer(RENEW_REQUESTED_ANNOTATION)
 }
 
 /// Returns whether the object's content is the same as in `before`, which proves that Picket's
@@ -293,7 +297,7 @@ pub(super) fn unchanged_since(at: &ObjectRef, before: &Value, current: &Value) -
     if uid(before) != uid(current) {
         return false;
     }
-    if generation::counts_specs(at) {
+    if generation::increments_on_spec_change(at) {
         let last_change = generation::last_content_change(before);
         return last_change.is_some() && last_change == generation::last_content_change(current);
     }
@@ -306,16 +310,16 @@ pub(super) fn unchanged_since(at: &ObjectRef, before: &Value, current: &Value) -
 /// Returns whether a write that was planned for `before` may be sent on the version of `current`.
 pub(super) fn differs_only_in_status(at: &ObjectRef, before: &Value, current: &Value) -> bool {
     // The Deployment controller writes this annotation together with the status.
-    let revision = stamp::annotation("deployment.kubernetes.io/revision");
+    let revision = stamp::annotation_pointer("deployment.kubernetes.io/revision");
     let ignored = Fields::from([(revision, Value::Null)]);
-    let content = |object| with(object, &ignored).map(|object| comparable_content(&object));
+    let content = |object| with_fields(object, &ignored).map(|object| comparable_content(&object));
     // An Argo Rollout that refers to another workload shows a new release only in its status.
     let is_same_release = ["/metadata/generation", "/status/currentPodHash"]
         .iter()
         .all(|pointer| before.pointer(pointer) == current.pointer(pointer));
     is_same_release
         && unchanged_since(at, before, current)
-        && stamp::token(before) == stamp::token(current)
+        && stamp::fencing_token(before) == stamp::fencing_token(current)
         && content(before).is_ok_and(|before| Ok(before) == content(current))
 }
 
@@ -341,10 +345,10 @@ fn comparable_content(object: &Value) -> Value {
     object
 }
 
-fn restarted_at() -> String {
+fn restarted_at_pointer() -> String {
     format!(
         "/spec/template{}",
-        stamp::annotation(revisions::RESTARTED_AT)
+        stamp::annotation_pointer(revisions::RESTARTED_AT_ANNOTATION)
     )
 }
 
@@ -367,7 +371,7 @@ pub(super) fn container_path(target: &Value, name: &str) -> Result<String, Strin
 
 /// Returns the container's name as a field of the receipt, so that an undo never changes a
 /// different container at the same index.
-fn name_field(at: &str, name: &str) -> (String, Value) {
+fn container_name_field(at: &str, name: &str) -> (String, Value) {
     (format!("{at}/name"), json!(name))
 }
 
@@ -381,7 +385,7 @@ mod tests {
                    "initContainers": [{"name": "mesh", "restartPolicy": "Always"}]}}}})
     }
 
-    fn plan(remediation: &Remediation) -> Result<Fields, String> {
+    fn planned_fields(remediation: &Remediation) -> Result<Fields, String> {
         let reading = Reading {
             target: Some(deployment()),
             ..Reading::default()
@@ -396,7 +400,7 @@ mod tests {
 
     #[test]
     fn containers_are_found_by_name() {
-        let fields = plan(&Remediation::SetMemoryLimit {
+        let fields = planned_fields(&Remediation::SetMemoryLimit {
             container: "cart".into(),
             limit_bytes: 1 << 30,
         })
@@ -405,7 +409,7 @@ mod tests {
             fields["/spec/template/spec/containers/1/resources/limits/memory"],
             json!("1Gi")
         );
-        let fields = plan(&Remediation::SetMemoryLimit {
+        let fields = planned_fields(&Remediation::SetMemoryLimit {
             container: "mesh".into(),
             limit_bytes: 1 << 30,
         })
@@ -417,7 +421,7 @@ mod tests {
         );
         for limit_bytes in [0, 500, 1 << 20] {
             assert!(
-                plan(&Remediation::SetMemoryLimit {
+                planned_fields(&Remediation::SetMemoryLimit {
                     container: "cart".into(),
                     limit_bytes
                 })
@@ -426,7 +430,7 @@ mod tests {
             );
         }
         assert!(
-            plan(&Remediation::SetMemoryLimit {
+            planned_fields(&Remediation::SetMemoryLimit {
                 container: "missing".into(),
                 limit_bytes: 1 << 30
             })
@@ -436,7 +440,7 @@ mod tests {
 
     #[test]
     fn restart_uses_event_time() {
-        let fields = plan(&Remediation::RolloutRestart).unwrap();
+        let fields = planned_fields(&Remediation::RolloutRestart).unwrap();
         let (pointer, value) = fields.first_key_value().unwrap();
         assert_eq!(
             pointer,
@@ -448,14 +452,14 @@ mod tests {
     #[test]
     fn rejects_reversed_scaling_direction() {
         assert!(
-            plan(&Remediation::Scale {
+            planned_fields(&Remediation::Scale {
                 replicas: 5,
                 from: 3
             })
             .is_ok()
         );
         assert!(
-            plan(&Remediation::Scale {
+            planned_fields(&Remediation::Scale {
                 replicas: 2,
                 from: 1
             })

@@ -15,7 +15,7 @@ use serde_json::Value;
 
 /// Returns the reason why the action must not change `target` to `planned` now, or `None` if there
 /// is no obstacle.
-pub(super) async fn violation<O: Objects>(
+pub(super) async fn find_violation<O: Objects>(
     objects: &O,
     action: &Action,
     target: &Value,
@@ -27,7 +27,7 @@ pub(super) async fn violation<O: Objects>(
                 .filter(|hold| hold.blocks(action.kind()))
                 .map(|hold| hold.to_string()),
             Precondition::NoBlockingPod => blocking_pod(objects, action, target).await?,
-            Precondition::NoForeignRollout => rollout::is_foreign(target)
+            Precondition::NoForeignRollout => rollout::is_in_progress_by_other_client(target)
                 .then(|| "another client's rollout is in progress".to_owned()),
             Precondition::NotAutoscaled => {
                 let by = autoscaler_of(objects, action).await?;
@@ -40,7 +40,7 @@ pub(super) async fn violation<O: Objects>(
                 by.map(|name| format!("{name} sets its replicas; its {bound}"))
             }
             Precondition::ScalesTheService => {
-                (!reader::scales(target, &workload::of_service(&action.service)))
+                (!reader::scales_workload(target, &workload::ref_for_service(&action.service)))
                     .then(|| format!("it does not set the replicas of {}", action.service))
             }
             Precondition::BoundsNotManaged => autoscalers::controller_of(target)
@@ -48,7 +48,9 @@ pub(super) async fn violation<O: Objects>(
             Precondition::ResourcesNotAutoscaled => {
                 autoscaler_of_resources(objects, action).await?
             }
-            Precondition::ReachesPods => rewritten(objects, action, target).await?,
+            Precondition::ReachesPods => {
+                describe_rewritten_resources(objects, action, target).await?
+            }
             Precondition::NoGreatLeap => excessive_growth(action, target),
             Precondition::WithinQuota => {
                 capacity_violation(objects, action, target, planned).await?
@@ -60,7 +62,7 @@ pub(super) async fn violation<O: Objects>(
                 (!is_bound)
                     .then(|| "it is not bound to a volume yet, so it cannot be expanded".to_owned())
             }
-            Precondition::CanBeIssued => certificate::obstacle(objects, target).await?,
+            Precondition::CanBeIssued => certificate::renewal_blocker(objects, target).await?,
         };
         if why.is_some() {
             return Ok(why);
@@ -160,7 +162,8 @@ async fn capacity_violation<O: Objects>(
     target: &Value,
     planned: &Value,
 ) -> PortResult<Option<String>> {
-    // A rollback keeps the old pods of an unfinished rollout and frees the room of the new ones.
+    // Rolling back an unfinished rollout needs no extra quota: the old pods stay, and the new ones
+    // are deleted.
     let count = |field: &str| target["status"][field].as_u64().unwrap_or(0);
     if matches!(action.remediation, Remediation::Rollback { .. })
         && count("updatedReplicas") < count("replicas")
@@ -168,7 +171,7 @@ async fn capacity_violation<O: Objects>(
         return Ok(None);
     }
     let is_rollout = target.pointer("/spec/template") != planned.pointer("/spec/template");
-    if !is_rollout && quota::added(target, planned).is_empty() {
+    if !is_rollout && quota::additional_resources(target, planned).is_empty() {
         return Ok(None);
     }
     let namespace = &action.service.namespace;
@@ -183,12 +186,12 @@ async fn capacity_violation<O: Objects>(
     if let Some(why) = limit_ranges::violation(&ranges, &planned) {
         return Ok(Some(format!("its new pods would be rejected: {why}")));
     }
-    let added = quota::added(&target, &planned);
+    let added = quota::additional_resources(&target, &planned);
     if added.is_empty() {
         return Ok(None);
     }
     let quotas = list_related(objects, Kind::ResourceQuota, namespace).await?;
-    Ok(quota::exceeded(&quotas, &planned, &added))
+    Ok(quota::find_exceeded_quota(&quotas, &planned, &added))
 }
 
 /// Lists related objects of a kind. A refusal gets a message of its own, so that the caller does
@@ -222,7 +225,8 @@ async fn autoscaler_of_resources<O: Objects>(
         return Ok(None);
     }
     let all = list_related(objects, kind, &service.namespace).await?;
-    let own = autoscalers::find_vertical(&all, &workload::of_service(service), container);
+    let own =
+        autoscalers::find_vertical_autoscaler(&all, &workload::ref_for_service(service), container);
     Ok(own.map(|name| {
         format!(
             "requests and limits of its container {container} are set by the \
@@ -232,7 +236,7 @@ async fn autoscaler_of_resources<O: Objects>(
 }
 
 /// Describes how the resources of the running pods differ from the template.
-async fn rewritten<O: Objects>(
+async fn describe_rewritten_resources<O: Objects>(
     objects: &O,
     action: &Action,
     target: &Value,
@@ -241,10 +245,10 @@ async fn rewritten<O: Objects>(
         return Ok(None);
     };
     let namespace = &action.service.namespace;
-    let sets = list_related(objects, revisions::kind(target), namespace).await?;
+    let sets = list_related(objects, revisions::revision_kind(target), namespace).await?;
     let newest = revisions::newest(target, &sets);
     let pods = list_related(objects, Kind::Pod, namespace).await?;
-    let how = autoscalers::rewritten(target, newest, &pods, container);
+    let how = autoscalers::describe_rewritten_container(target, newest, &pods, container);
     Ok(how.map(|how| {
         format!(
             "{how}: another component, possibly an admission webhook, rewrites the value and \
@@ -258,9 +262,9 @@ async fn autoscaler_of<O: Objects>(objects: &O, action: &Action) -> PortResult<O
     let all = objects
         .list(Kind::HorizontalPodAutoscaler, Some(&service.namespace))
         .await?;
-    let own = all
-        .iter()
-        .find(|autoscaler| reader::scales(autoscaler, &workload::of_service(service)));
+    let own = all.iter().find(|autoscaler| {
+        reader::scales_workload(autoscaler, &workload::ref_for_service(service))
+    });
     Ok(own.map(|a| {
         format!(
             "the HorizontalPodAutoscaler {}",

@@ -1,6 +1,6 @@
 //! Finds the pods that a quarantine isolates.
 
-use super::executor::refused;
+use super::executor::refusal_error;
 use super::objects::Objects;
 use super::{plan, reader, workload};
 use picket_core::ids::ServiceId;
@@ -16,19 +16,19 @@ pub(super) async fn pod_selector<O: Objects>(
     objects: &O,
     service: &ServiceId,
 ) -> PortResult<PodSelector> {
-    let at = workload::of_service(service);
+    let at = workload::ref_for_service(service);
     let own = objects.get(&at).await?;
     if let Some(why) = plan::unmanaged_reason(&own) {
-        return Err(refused(&at, why));
+        return Err(refusal_error(&at, why));
     }
     let all = workload::list(objects, slice::from_ref(&service.namespace)).await?;
     let also_selected = all
         .iter()
-        .filter(|other| reader::selects(&own["spec"]["selector"], other))
-        .map(workload::reference)
+        .filter(|other| reader::selects_workload(&own["spec"]["selector"], other))
+        .map(workload::object_ref)
         .find(|other| *other != at);
     match also_selected {
-        Some(other) => Err(refused(
+        Some(other) => Err(refusal_error(
             &at,
             &format!(
                 "its selector also matches the pods of the {} {}, which would be isolated too",

@@ -4,13 +4,13 @@
 //! and then refuses its pods, and the rollout hangs. The executor therefore checks this before the
 //! claim (Kubernetes documentation, "Resource Quotas", "Deployments: Max Unavailable, Max Surge").
 
-use super::footprint::{Amounts, list, pod_resources};
+use super::footprint::{ResourceAmounts, items_under, pod_resources};
 use super::strategy::{self, max_unavailable};
 use picket_core::quantity;
 use serde_json::Value;
 
 /// The keys of quotas, each with the name of the resource that it limits.
-const COUNTED: [(&str, &str); 8] = [
+const RESOURCE_BY_QUOTA_KEY: [(&str, &str); 8] = [
     ("pods", "pods"),
     ("count/pods", "pods"),
     ("cpu", "requests.cpu"),
@@ -23,11 +23,11 @@ const COUNTED: [(&str, &str); 8] = [
 
 /// Tolerance for rounding errors, so that an exact fit is not refused. It is smaller than a
 /// millicore or a byte.
-const ROUNDING: f64 = 1e-6;
+const ROUNDING_TOLERANCE: f64 = 1e-6;
 
 /// Returns how much more of each resource the workload needs `after` the change than `before`,
 /// during the rollout or at its end. Resources without an increase are left out.
-pub(super) fn added(before: &Value, after: &Value) -> Amounts {
+pub(super) fn additional_resources(before: &Value, after: &Value) -> ResourceAmounts {
     let existing = pod_resources(before);
     // A rollout that must not remove an old pod first starts with an additional new one.
     let replaces = before.pointer("/spec/template") != after.pointer("/spec/template")
@@ -59,19 +59,25 @@ fn containers(workload: &Value) -> impl Iterator<Item = &Value> {
     let spec = workload
         .pointer("/spec/template/spec")
         .unwrap_or(&Value::Null);
-    list(spec, "initContainers").chain(list(spec, "containers"))
+    items_under(spec, "initContainers").chain(items_under(spec, "containers"))
 }
 
 /// Returns the reason why the quotas have no room for the change to `after`, or `None` if they
 /// have.
-pub(super) fn exceeded(quotas: &[Value], after: &Value, added: &Amounts) -> Option<String> {
+pub(super) fn find_exceeded_quota(
+    quotas: &[Value],
+    after: &Value,
+    added: &ResourceAmounts,
+) -> Option<String> {
     quotas
         .iter()
         .filter(|quota| applies_to(quota, after))
         .find_map(|quota| {
             let hard = quota.pointer("/spec/hard").and_then(Value::as_object)?;
             hard.iter().find_map(|(key, hard)| {
-                let (_, name) = COUNTED.iter().find(|(known, _)| known == key)?;
+                let (_, name) = RESOURCE_BY_QUOTA_KEY
+                    .iter()
+                    .find(|(known, _)| known == key)?;
                 let (more, hard) = (added.get(name)?, quantity::of(hard)?);
                 // If the controller has not reported the usage yet, assume that the quota is used
                 // up.
@@ -88,7 +94,7 @@ pub(super) fn exceeded(quotas: &[Value], after: &Value, added: &Amounts) -> Opti
                          action adds {more}"
                     )
                 };
-                (used + more > hard + ROUNDING).then(why)
+                (used + more > hard + ROUNDING_TOLERANCE).then(why)
             })
         })
 }
@@ -140,7 +146,7 @@ mod tests {
 
     #[test]
     fn multiplies_increase_by_replicas() {
-        let more = added(&deployment(3, "512Mi"), &deployment(5, "512Mi"));
+        let more = additional_resources(&deployment(3, "512Mi"), &deployment(5, "512Mi"));
         let gib = f64::from(1 << 30);
         let expected = [
             ("limits.cpu", 2.0),
@@ -150,14 +156,14 @@ mod tests {
             ("requests.memory", gib),
         ];
         assert_eq!(more, BTreeMap::from(expected));
-        let larger = added(&deployment(4, "512Mi"), &deployment(4, "768Mi"));
+        let larger = additional_resources(&deployment(4, "512Mi"), &deployment(4, "768Mi"));
         assert_eq!(
             larger,
             BTreeMap::from([("limits.memory", gib), ("requests.memory", gib)]),
             "a request that is not set is the limit"
         );
         assert_eq!(
-            added(&deployment(5, "512Mi"), &deployment(3, "512Mi")),
+            additional_resources(&deployment(5, "512Mi"), &deployment(3, "512Mi")),
             BTreeMap::new()
         );
     }
@@ -170,7 +176,7 @@ mod tests {
                 deployment["spec"]["strategy"] = strategy.clone();
                 deployment
             };
-            added(&with("512Mi"), &with("520Mi"))
+            additional_resources(&with("512Mi"), &with("520Mi"))
                 .get("limits.memory")
                 .map(|bytes| bytes / f64::from(1 << 20))
         };
@@ -194,9 +200,9 @@ mod tests {
     #[test]
     fn reports_first_exceeded_quota() {
         let after = deployment(5, "512Mi");
-        let more = added(&deployment(3, "512Mi"), &after);
+        let more = additional_resources(&deployment(3, "512Mi"), &after);
         let full = |hard: Value, used: Value| {
-            exceeded(&[quota(&json!({ "hard": hard }), &used)], &after, &more)
+            find_exceeded_quota(&[quota(&json!({ "hard": hard }), &used)], &after, &more)
         };
         assert_eq!(
             full(
@@ -226,7 +232,7 @@ mod tests {
         let exactly = [("requests.cpu", 0.2 + 0.1 - 0.1)].into();
         let hundreds = quota(&json!({"hard": {"cpu": "300m"}}), &json!({"cpu": "100m"}));
         assert_eq!(
-            exceeded(&[hundreds], &after, &exactly),
+            find_exceeded_quota(&[hundreds], &after, &exactly),
             None,
             "an exact fit is allowed"
         );
@@ -246,7 +252,7 @@ mod tests {
                 &json!({"pods": "1"}),
             );
             let counts = |after: &Value| {
-                exceeded(
+                find_exceeded_quota(
                     std::slice::from_ref(&scoped),
                     after,
                     &[("pods", 1.0)].into(),

@@ -1,10 +1,11 @@
-//! Reads a cluster for its observer: the pods of each service, and the values in its objects.
+//! Reads a cluster for its observer: the state of each service's pods, and the settings of its
+//! workload, such as replicas and resources.
 
 mod revision_history;
 
 use super::api::FIELD_MANAGER;
-use super::guard::{self, Guards};
-use super::namespace::{Namespace, Pod};
+use super::guard::{self, CriticalServices};
+use super::namespace::{NamespaceObjects, Pod};
 use super::objects::{Kind, Objects};
 use super::{
     ApiObjects, containers, delivered, revisions, rollout, stamp, stateful, strategy, workload,
@@ -26,7 +27,7 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The tier of a service without a `picket.dev/tier` label.
-const TIER_UNKNOWN: u8 = 2;
+const DEFAULT_TIER: u8 = 2;
 
 /// Reads one cluster; read-only credentials are enough.
 #[derive(Clone, Debug)]
@@ -39,7 +40,7 @@ pub struct Reader<O> {
 }
 
 /// The facts and readings of one service.
-pub(super) type Service = (ServiceId, ServiceFacts, Readings);
+pub(super) type ServiceState = (ServiceId, ServiceFacts, Readings);
 
 /// Reads a real cluster.
 pub type KubernetesReader = Reader<ApiObjects>;
@@ -90,7 +91,7 @@ impl<O: Objects> Reader<O> {
     /// Returns an error if the server does not answer.
     pub async fn missing_rights(&self) -> PortResult<Vec<String>> {
         let mut missing = Vec::new();
-        for kind in guard::LISTED {
+        for kind in guard::DEPENDENCY_KINDS {
             if guard::try_list(&self.objects, kind).await?.is_none() {
                 missing.push(format!("list {}", kind.plural()));
             }
@@ -104,7 +105,7 @@ impl<O: Objects> Reader<O> {
     pub(super) async fn namespaces(
         &self,
         namespace: Option<&str>,
-    ) -> PortResult<BTreeMap<String, Namespace>> {
+    ) -> PortResult<BTreeMap<String, NamespaceObjects>> {
         let allowed_namespaces = match namespace {
             None if !self.allowed_namespaces.is_empty() => self
                 .allowed_namespaces
@@ -113,19 +114,19 @@ impl<O: Objects> Reader<O> {
                 .collect(),
             one_or_all => vec![one_or_all],
         };
-        let mut namespaces: BTreeMap<String, Namespace> = BTreeMap::new();
+        let mut namespaces: BTreeMap<String, NamespaceObjects> = BTreeMap::new();
         for place in allowed_namespaces {
-            for kind in Namespace::KINDS {
+            for kind in NamespaceObjects::KINDS {
                 let objects = match self.objects.list(kind, place).await {
                     Err(PortError::Refused { .. } | PortError::NotFound { .. })
-                        if Namespace::is_optional(kind) =>
+                        if NamespaceObjects::is_optional(kind) =>
                     {
                         continue;
                     }
                     answer => answer?,
                 };
                 for object in objects {
-                    let namespace = text(&object, "/metadata/namespace")
+                    let namespace = text_at(&object, "/metadata/namespace")
                         .unwrap_or_default()
                         .to_owned();
                     namespaces.entry(namespace).or_default().put(kind, object);
@@ -137,23 +138,26 @@ impl<O: Objects> Reader<O> {
 
     pub(super) fn services(
         &self,
-        namespace: &Namespace,
-        guards: &Guards,
+        namespace: &NamespaceObjects,
+        guards: &CriticalServices,
         reserved: &BTreeMap<EntryId, u32>,
-    ) -> Vec<Service> {
+    ) -> Vec<ServiceState> {
         let (pods, sets) = (
             namespace.pods_by_workload(),
             namespace.revisions_by_workload(),
         );
         let service = |workload: &Value| {
-            let at = workload::reference(workload);
+            let at = workload::object_ref(workload);
             let key = (workload::kind(workload), at.name.as_str());
             let pods = pods.get(&key).map_or(&[][..], Vec::as_slice);
             let facts = ServiceFacts {
-                disruptions_allowed: allowed(workload, namespace.of(Kind::PodDisruptionBudget)),
+                disruptions_allowed: allowed_disruptions(
+                    workload,
+                    namespace.of(Kind::PodDisruptionBudget),
+                ),
                 guard: guards.of(workload, &self.protected),
-                kept_ready: strategy::kept_ready(workload),
-                ..facts(workload, pods, reserved)
+                kept_ready: strategy::min_ready_during_rollout(workload),
+                ..service_facts(workload, pods, reserved)
             };
             let sets: Vec<&Value> = sets
                 .get(&key)
@@ -164,8 +168,8 @@ impl<O: Objects> Reader<O> {
                 .collect();
             let readings = Readings {
                 autoscaler: autoscaler_of(&at, namespace.of(Kind::HorizontalPodAutoscaler)),
-                circumstances: circumstances(workload, &sets, pods),
-                ..readings(workload, &sets)
+                circumstances: workload_circumstances(workload, &sets, pods),
+                ..workload_readings(workload, &sets)
             };
             let id =
                 ServiceId::of_workload(self.cluster.clone(), &at.namespace, &at.kind, &at.name);
@@ -184,9 +188,9 @@ impl<O: Objects> ClusterReader for Reader<O> {
         &self,
         reserved: &BTreeMap<EntryId, u32>,
         _targets: &BTreeSet<ServiceId>,
-    ) -> PortResult<Vec<Service>> {
+    ) -> PortResult<Vec<ServiceState>> {
         let namespaces = self.namespaces(None).await?;
-        let guards = Guards::read(&self.objects).await?;
+        let guards = CriticalServices::read(&self.objects).await?;
         Ok(namespaces
             .values()
             .flat_map(|namespace| self.services(namespace, &guards, reserved))
@@ -207,16 +211,16 @@ impl<O: Objects> ClusterReader for Reader<O> {
             .await?;
         let workload = workloads
             .iter()
-            .find(|workload| text(workload, "/metadata/name") == Some(at.name.as_str()));
+            .find(|workload| text_at(workload, "/metadata/name") == Some(at.name.as_str()));
         Ok(workload.is_some_and(|workload| delivered::has_fields(workload, &receipt.after)))
     }
 }
 
-pub(super) fn text<'a>(object: &'a Value, pointer: &str) -> Option<&'a str> {
+pub(super) fn text_at<'a>(object: &'a Value, pointer: &str) -> Option<&'a str> {
     object.pointer(pointer).and_then(Value::as_str)
 }
 
-pub(super) fn count(object: &Value, pointer: &str) -> Option<u32> {
+pub(super) fn count_at(object: &Value, pointer: &str) -> Option<u32> {
     object
         .pointer(pointer)
         .and_then(Value::as_u64)
@@ -242,13 +246,13 @@ pub(super) fn is_owned_by(set: &Value, workload: &Value) -> bool {
     })
 }
 
-fn circumstances(workload: &Value, sets: &[&Value], pods: &[&Pod]) -> Circumstances {
+fn workload_circumstances(workload: &Value, sets: &[&Value], pods: &[&Pod]) -> Circumstances {
     Circumstances {
         owner: Owner::of(workload),
         update_hold: strategy::update_hold(workload),
         blocking_pod: stateful::blocking_pod(workload, pods.iter().copied()).map(ToOwned::to_owned),
         drain: None,
-        history: revision_history::read(workload, sets, pods),
+        history: revision_history::build_history(workload, sets, pods),
     }
 }
 
@@ -259,12 +263,16 @@ fn circumstances(workload: &Value, sets: &[&Value], pods: &[&Pod]) -> Circumstan
 /// generation, and to another client otherwise. Missing ready pods count as disrupted by others,
 /// except for those that a rollout of Picket explains while its action has a reservation. After the
 /// reservation ends, nothing else would count them.
-fn facts(workload: &Value, pods: &[&Pod], reserved: &BTreeMap<EntryId, u32>) -> ServiceFacts {
+fn service_facts(
+    workload: &Value,
+    pods: &[&Pod],
+    reserved: &BTreeMap<EntryId, u32>,
+) -> ServiceFacts {
     let desired = strategy::replicas(workload);
     let own: Vec<&Pod> = pods.iter().copied().filter(|pod| pod.is_live).collect();
     let ready = own.iter().filter(|pod| pod.is_ready).count() as u32;
-    let entry = stamp::read(workload, stamp::ACTION_ID)
-        .filter(|_| rollout::is_in_progress(workload) && rollout::is_by_picket(workload));
+    let entry = stamp::annotation_value(workload, stamp::ACTION_ID)
+        .filter(|_| rollout::is_in_progress(workload) && rollout::is_started_by_picket(workload));
     let explained = entry
         .and_then(|entry| reserved.get(&EntryId::from(entry)))
         .copied()
@@ -277,8 +285,8 @@ fn facts(workload: &Value, pods: &[&Pod], reserved: &BTreeMap<EntryId, u32>) -> 
         tier: label(workload, "picket.dev/tier")
             .and_then(|tier| tier.parse().ok())
             .filter(|tier| (1..=3).contains(tier))
-            .unwrap_or(TIER_UNKNOWN),
-        foreign_rollout: rollout::is_foreign(workload),
+            .unwrap_or(DEFAULT_TIER),
+        foreign_rollout: rollout::is_in_progress_by_other_client(workload),
         protected: label(workload, "picket.dev/managed") == Some("false"),
         labels: labels_for_rules(workload),
         ..ServiceFacts::default()
@@ -309,15 +317,19 @@ fn labels_for_rules(workload: &Value) -> BTreeMap<String, String> {
 
 /// Returns the number of pods that every `PodDisruptionBudget` of the workload allows to disrupt,
 /// or `None` if there is no budget. A budget without a reported status allows none.
-fn allowed<'a>(workload: &Value, budgets: impl Iterator<Item = &'a Value>) -> Option<u32> {
+fn allowed_disruptions<'a>(
+    workload: &Value,
+    budgets: impl Iterator<Item = &'a Value>,
+) -> Option<u32> {
     budgets
-        .filter(|budget| selects(&budget["spec"]["selector"], workload))
-        .map(|budget| count(budget, "/status/disruptionsAllowed").unwrap_or(0))
+        .filter(|budget| selects_workload(&budget["spec"]["selector"], workload))
+        .map(|budget| count_at(budget, "/status/disruptionsAllowed").unwrap_or(0))
         .min()
 }
 
-/// Returns whether a selector matches the workload's pods. If that cannot be decided, it does.
-pub(super) fn selects(selector: &Value, workload: &Value) -> bool {
+/// Returns whether a selector matches the workload's pods. Assumes a match if the selector cannot
+/// be evaluated.
+pub(super) fn selects_workload(selector: &Value, workload: &Value) -> bool {
     let matches = || {
         let labels = workload.pointer("/spec/template/metadata/labels")?;
         let selector = Selector::try_from(LabelSelector::deserialize(selector).ok()?).ok()?;
@@ -327,7 +339,7 @@ pub(super) fn selects(selector: &Value, workload: &Value) -> bool {
 }
 
 /// Returns whether an autoscaler sets the replicas of this workload of its namespace.
-pub(super) fn scales(autoscaler: &Value, workload: &ObjectRef) -> bool {
+pub(super) fn scales_workload(autoscaler: &Value, workload: &ObjectRef) -> bool {
     let target = &autoscaler["spec"]["scaleTargetRef"];
     target["kind"] == workload.kind && target["name"] == workload.name
 }
@@ -336,30 +348,30 @@ fn autoscaler_of<'a>(
     workload: &ObjectRef,
     mut autoscalers: impl Iterator<Item = &'a Value>,
 ) -> Option<Autoscaler> {
-    let autoscaler = autoscalers.find(|autoscaler| scales(autoscaler, workload))?;
+    let autoscaler = autoscalers.find(|autoscaler| scales_workload(autoscaler, workload))?;
     Some(Autoscaler {
-        name: text(autoscaler, "/metadata/name")?.to_owned(),
-        min: count(autoscaler, "/spec/minReplicas").unwrap_or(1),
-        max: count(autoscaler, "/spec/maxReplicas")?,
+        name: text_at(autoscaler, "/metadata/name")?.to_owned(),
+        min: count_at(autoscaler, "/spec/minReplicas").unwrap_or(1),
+        max: count_at(autoscaler, "/spec/maxReplicas")?,
     })
 }
 
-/// Returns the values in the objects. `sets` contains the workload's own revisions.
-/// Usage, volumes and certificates come from telemetry.
-fn readings(workload: &Value, sets: &[&Value]) -> Readings {
-    let main = containers::main(workload);
+/// Returns the readings that come from Kubernetes objects; usage, volumes and certificates come
+/// from telemetry. `sets` contains the workload's own revisions.
+fn workload_readings(workload: &Value, sets: &[&Value]) -> Readings {
+    let main = containers::main_container(workload);
     let resource = |pointer: &str| quantity::of(main?.pointer(pointer)?);
     Readings {
         memory_limit_bytes: resource("/resources/limits/memory"),
         memory_request_bytes: resource("/resources/requests/memory"),
         cpu_request_cores: resource("/resources/requests/cpu"),
-        replicas_desired: count(workload, "/spec/replicas"),
+        replicas_desired: count_at(workload, "/spec/replicas"),
         replicas_before_zero: replicas_before_zero(workload)
             .or_else(|| writers::replicas_before_zero(workload)),
         revision: revisions::current_and_previous(workload, sets),
         last_writes: writers::with_own_writes(workload, last_writes(workload, sets)),
         container: main.and_then(|c| c["name"].as_str()).map(ToOwned::to_owned),
-        containers: containers::readings_if_multiple(workload),
+        containers: containers::container_readings_if_multiple(workload),
         ..Readings::default()
     }
 }
@@ -367,9 +379,9 @@ fn readings(workload: &Value, sets: &[&Value]) -> Readings {
 /// Returns the replicas before Picket scaled the workload to zero. If another client set zero,
 /// Picket does not undo it.
 fn replicas_before_zero(workload: &Value) -> Option<u32> {
-    let zero = count(workload, "/spec/replicas") == Some(0)
+    let zero = count_at(workload, "/spec/replicas") == Some(0)
         && manager_of(workload, "f:replicas").as_deref() == Some(FIELD_MANAGER);
-    stamp::read(workload, stamp::REPLICAS_BEFORE_ZERO)
+    stamp::annotation_value(workload, stamp::REPLICAS_BEFORE_ZERO)
         .filter(|_| zero)?
         .parse()
         .ok()
@@ -378,13 +390,14 @@ fn replicas_before_zero(workload: &Value) -> Option<u32> {
 /// Returns who wrote the replicas and the template last, and the names of the `ReplicaSet` objects
 /// of the current and the previous revision.
 fn last_writes(workload: &Value, sets: &[&Value]) -> LastWrites {
-    let (current, before) = revisions(workload, sets).map_or((None, None), |(current, before)| {
-        (Some(current), Some(before))
-    });
+    let (current, before) = current_and_previous_revision(workload, sets)
+        .map_or((None, None), |(current, before)| {
+            (Some(current), Some(before))
+        });
     let template = |wanted: Option<i64>| {
         let wanted = wanted?;
-        let of = |set: &&&Value| revisions::number(set) == Some(wanted);
-        text(sets.iter().find(of)?, "/metadata/name").map(ToOwned::to_owned)
+        let of = |set: &&&Value| revisions::revision_number(set) == Some(wanted);
+        text_at(sets.iter().find(of)?, "/metadata/name").map(ToOwned::to_owned)
     };
     LastWrites {
         replicas_by: manager_of(workload, "f:replicas"),
@@ -408,11 +421,11 @@ fn manager_of(workload: &Value, field: &str) -> Option<String> {
     newest["manager"].as_str().map(ToOwned::to_owned)
 }
 
-fn revisions(workload: &Value, sets: &[&Value]) -> Option<(i64, i64)> {
-    let current = revisions::current(workload, sets)?;
+fn current_and_previous_revision(workload: &Value, sets: &[&Value]) -> Option<(i64, i64)> {
+    let current = revisions::current_number(workload, sets)?;
     let previous = sets
         .iter()
-        .filter_map(|set| revisions::number(set))
+        .filter_map(|set| revisions::revision_number(set))
         .filter(|r| *r < current)
         .max()?;
     Some((current, previous))

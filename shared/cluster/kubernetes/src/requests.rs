@@ -14,11 +14,11 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
-const DOCUMENT: &str = include_str!("../../../../docs/kubernetes-api.md");
-const ROLES: &str = include_str!("../../../../deploy/kubernetes/rbac.yaml");
+const API_DOCUMENTATION: &str = include_str!("../../../../docs/kubernetes-api.md");
+const RBAC_MANIFEST: &str = include_str!("../../../../deploy/kubernetes/rbac.yaml");
 
 /// The suffix for the paths of watches.
-const WATCH: &str = "?watch=true";
+const WATCH_QUERY: &str = "?watch=true";
 
 /// A request, in the form of a row in the document.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -57,22 +57,22 @@ impl ApiRequest {
             .query()
             .is_some_and(|query| query.contains("watch=true"))
         {
-            WATCH
+            WATCH_QUERY
         } else {
             ""
         };
         Self {
             who: who.into(),
             method: method.into(),
-            path: pattern(request.uri().path()) + watch,
+            path: path_with_placeholders(request.uri().path()) + watch,
             body: body.into(),
         }
     }
 
     /// Returns the account and its permission in the notation of roles: `patch deployments.apps`.
     /// Returns `None` for access reviews, which need no permission.
-    fn rule(&self) -> Option<(String, String)> {
-        let path = self.path.trim_end_matches(WATCH);
+    fn required_permission(&self) -> Option<(String, String)> {
+        let path = self.path.trim_end_matches(WATCH_QUERY);
         let steps: Vec<_> = path.trim_matches('/').split('/').collect();
         let (group, rest) = if steps[0] == "api" {
             ("", &steps[2..])
@@ -108,7 +108,7 @@ fn crashing_pod() -> Value {
 }
 
 /// Replaces the names in a path with placeholders.
-fn pattern(path: &str) -> String {
+fn path_with_placeholders(path: &str) -> String {
     let steps: Vec<_> = path.split('/').collect();
     let Some(at) = steps.iter().position(|step| *step == "namespaces") else {
         return match path.split_once("/clusterissuers/") {
@@ -128,8 +128,8 @@ fn pattern(path: &str) -> String {
 }
 
 /// Returns the rows of the document's table: account, method and path, content type.
-fn documented() -> BTreeSet<ApiRequest> {
-    let rows = DOCUMENT.lines().filter_map(|line| {
+fn documented_requests() -> BTreeSet<ApiRequest> {
+    let rows = API_DOCUMENTATION.lines().filter_map(|line| {
         let cells: Vec<_> = line.split('|').map(str::trim).collect();
         let (method, path) = cells
             .get(2)?
@@ -148,8 +148,8 @@ fn documented() -> BTreeSet<ApiRequest> {
 }
 
 /// Returns the permissions in the shipped roles by service account.
-fn granted() -> BTreeSet<(String, String)> {
-    let documents: Vec<Value> = serde_saphyr::from_multiple(ROLES).unwrap();
+fn granted_permissions() -> BTreeSet<(String, String)> {
+    let documents: Vec<Value> = serde_saphyr::from_multiple(RBAC_MANIFEST).unwrap();
     let texts = |value: &Value| {
         value
             .as_array()
@@ -198,7 +198,7 @@ async fn every_request_is_documented_and_the_roles_grant_exactly_these() {
             next.run(request)
         }))
     };
-    conformance::all(|| async { SimulatedServer::empty().with_layer(listen.clone()) }).await;
+    conformance::run_suite(|| async { SimulatedServer::empty().with_layer(listen.clone()) }).await;
     let cluster = SimulatedServer::empty().with_layer(listen.clone());
     cluster.put_external(crashing_pod());
     let reader = FollowedReader::new(KubernetesReader::new(
@@ -218,7 +218,7 @@ async fn every_request_is_documented_and_the_roles_grant_exactly_these() {
         seen.lock()
             .unwrap()
             .iter()
-            .filter(|asked| asked.path.ends_with(WATCH))
+            .filter(|asked| asked.path.ends_with(WATCH_QUERY))
             .count()
     };
     let all_watched = async {
@@ -245,15 +245,15 @@ async fn every_request_is_documented_and_the_roles_grant_exactly_these() {
     };
     assert_eq!(
         seen,
-        documented(),
+        documented_requests(),
         "the document's table must hold\n{}",
         rows(&seen)
     );
     assert_eq!(
         seen.iter()
-            .filter_map(ApiRequest::rule)
+            .filter_map(ApiRequest::required_permission)
             .collect::<BTreeSet<_>>(),
-        granted(),
+        granted_permissions(),
         "what is asked, and what the roles grant"
     );
 }
@@ -261,16 +261,16 @@ async fn every_request_is_documented_and_the_roles_grant_exactly_these() {
 #[test]
 fn names_are_left_out_of_paths() {
     assert_eq!(
-        pattern("/api/v1/namespaces/shop/secrets/tls"),
+        path_with_placeholders("/api/v1/namespaces/shop/secrets/tls"),
         "/api/v1/namespaces/{namespace}/secrets/{name}"
     );
     assert_eq!(
-        pattern("/api/v1/namespaces/shop"),
+        path_with_placeholders("/api/v1/namespaces/shop"),
         "/api/v1/namespaces/{name}"
     );
     assert_eq!(
-        pattern("/apis/apps/v1/namespaces/shop/replicasets"),
+        path_with_placeholders("/apis/apps/v1/namespaces/shop/replicasets"),
         "/apis/apps/v1/namespaces/{namespace}/replicasets"
     );
-    assert_eq!(pattern("/api/v1/pods"), "/api/v1/pods");
+    assert_eq!(path_with_placeholders("/api/v1/pods"), "/api/v1/pods");
 }

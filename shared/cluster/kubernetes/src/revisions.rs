@@ -5,21 +5,23 @@ use super::objects::Kind;
 use super::{reader, stamp, workload};
 use serde_json::Value;
 
-const REVISION: &str = "deployment.kubernetes.io/revision";
+const REVISION_ANNOTATION: &str = "deployment.kubernetes.io/revision";
 /// The annotation with the time of a restart, written by `kubectl rollout restart` and by Picket.
 /// It does not change what runs.
-pub(super) const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
+pub(super) const RESTARTED_AT_ANNOTATION: &str = "kubectl.kubernetes.io/restartedAt";
 /// The label that the controller adds to each template.
-const TEMPLATE_HASH: &str = "pod-template-hash";
+const TEMPLATE_HASH_LABEL: &str = "pod-template-hash";
 
-pub(super) fn number(object: &Value) -> Option<i64> {
-    object["revision"]
-        .as_i64()
-        .or_else(|| stamp::read(object, REVISION)?.parse().ok())
+pub(super) fn revision_number(object: &Value) -> Option<i64> {
+    object["revision"].as_i64().or_else(|| {
+        stamp::annotation_value(object, REVISION_ANNOTATION)?
+            .parse()
+            .ok()
+    })
 }
 
 /// Returns the kind of the objects that store the workload's revisions.
-pub(super) fn kind(workload: &Value) -> Kind {
+pub(super) fn revision_kind(workload: &Value) -> Kind {
     match workload::kind(workload) {
         Kind::StatefulSet | Kind::DaemonSet => Kind::ControllerRevision,
         _ => Kind::ReplicaSet,
@@ -27,10 +29,10 @@ pub(super) fn kind(workload: &Value) -> Kind {
 }
 
 /// Returns the number of the current template, given the workload's own revisions.
-pub(super) fn current(workload: &Value, own: &[&Value]) -> Option<i64> {
-    match kind(workload) {
-        Kind::ControllerRevision => own.iter().copied().filter_map(number).max(),
-        _ => number(workload),
+pub(super) fn current_number(workload: &Value, own: &[&Value]) -> Option<i64> {
+    match revision_kind(workload) {
+        Kind::ControllerRevision => own.iter().copied().filter_map(revision_number).max(),
+        _ => revision_number(workload),
     }
 }
 
@@ -43,16 +45,16 @@ pub(super) fn stored_template(revision: &Value) -> Option<&Value> {
 }
 
 /// Returns whether the pod was created from this revision.
-pub(super) fn has_created(revision: &Value, pod: &Value) -> bool {
+pub(super) fn is_revision_of_pod(revision: &Value, pod: &Value) -> bool {
     let hash = "/metadata/labels/controller-revision-hash";
-    let name = reader::text(revision, "/metadata/name");
+    let name = reader::text_at(revision, "/metadata/name");
     let owners = pod["metadata"]["ownerReferences"].as_array();
     owners
         .into_iter()
         .flatten()
         .any(|owner| match owner["kind"].as_str().and_then(Kind::of) {
             Some(Kind::ReplicaSet) => owner["name"].as_str() == name,
-            Some(Kind::StatefulSet) => reader::text(pod, hash) == name,
+            Some(Kind::StatefulSet) => reader::text_at(pod, hash) == name,
             Some(Kind::DaemonSet) => revision
                 .pointer(hash)
                 .is_some_and(|own| pod.pointer(hash) == Some(own)),
@@ -66,12 +68,12 @@ pub(super) fn newest<'a>(workload: &Value, sets: &'a [Value]) -> Option<&'a Valu
         .iter()
         .filter(|set| reader::is_owned_by(set, workload))
         .collect();
-    find_revision(workload, sets, current(workload, &own)?)
+    find_revision(workload, sets, current_number(workload, &own)?)
 }
 
 fn find_revision<'a>(workload: &Value, sets: &'a [Value], revision: i64) -> Option<&'a Value> {
     sets.iter()
-        .find(|set| reader::is_owned_by(set, workload) && number(set) == Some(revision))
+        .find(|set| reader::is_owned_by(set, workload) && revision_number(set) == Some(revision))
 }
 
 /// Returns the pod template of a revision without the controller's label.
@@ -79,7 +81,7 @@ pub(super) fn template(workload: &Value, sets: &[Value], revision: i64) -> Optio
     let mut template = stored_template(find_revision(workload, sets, revision)?)?.clone();
     template.as_object_mut()?.remove("$patch");
     if let Some(Value::Object(labels)) = template.pointer_mut("/metadata/labels") {
-        labels.remove(TEMPLATE_HASH);
+        labels.remove(TEMPLATE_HASH_LABEL);
     }
     Some(template)
 }
@@ -88,13 +90,13 @@ pub(super) fn template(workload: &Value, sets: &[Value], revision: i64) -> Optio
 /// was created earlier but has a higher revision number since the rollback.
 pub(super) fn was_rolled_back(sets: &[Value], workload: &Value, revision: i64) -> bool {
     let created =
-        |set: &Value| reader::text(set, "/metadata/creationTimestamp").map(ToOwned::to_owned);
+        |set: &Value| reader::text_at(set, "/metadata/creationTimestamp").map(ToOwned::to_owned);
     let Some(made) = find_revision(workload, sets, revision).and_then(created) else {
         return false;
     };
     let own = sets.iter().filter(|set| reader::is_owned_by(set, workload));
     // The times are RFC 3339 in UTC with equal length, so they can be compared as text.
-    own.filter(|set| number(set) > Some(revision))
+    own.filter(|set| revision_number(set) > Some(revision))
         .filter_map(created)
         .any(|other| other < made)
 }
@@ -108,17 +110,17 @@ pub(super) fn is_equivalent(one: &Value, other: &Value) -> bool {
 pub(super) fn normalize(template: &Value) -> Value {
     let mut template = template.clone();
     for (pointer, key) in [
-        ("/metadata/annotations", RESTARTED_AT),
-        ("/metadata/labels", TEMPLATE_HASH),
+        ("/metadata/annotations", RESTARTED_AT_ANNOTATION),
+        ("/metadata/labels", TEMPLATE_HASH_LABEL),
     ] {
         if let Some(Value::Object(entries)) = template.pointer_mut(pointer) {
             entries.remove(key);
         }
     }
-    without_empty(template)
+    without_empty_values(template)
 }
 
-fn without_empty(value: Value) -> Value {
+fn without_empty_values(value: Value) -> Value {
     let is_empty = |value: &Value| match value {
         Value::Null => true,
         Value::Object(map) => map.is_empty(),
@@ -128,11 +130,11 @@ fn without_empty(value: Value) -> Value {
     match value {
         Value::Object(map) => Value::Object(
             map.into_iter()
-                .map(|(key, value)| (key, without_empty(value)))
+                .map(|(key, value)| (key, without_empty_values(value)))
                 .filter(|(_, value)| !is_empty(value))
                 .collect(),
         ),
-        Value::Array(list) => Value::Array(list.into_iter().map(without_empty).collect()),
+        Value::Array(list) => Value::Array(list.into_iter().map(without_empty_values).collect()),
         value => value,
     }
 }
@@ -140,11 +142,11 @@ fn without_empty(value: Value) -> Value {
 /// Returns the current revision and the newest earlier one with a different template. A
 /// `ReplicaSet` without a stored template counts as different.
 pub(super) fn current_and_previous(workload: &Value, sets: &[&Value]) -> Option<(i64, i64)> {
-    let current = current(workload, sets)?;
+    let current = current_number(workload, sets)?;
     let template = |set: &Value| stored_template(set).map(normalize);
     let running = sets
         .iter()
-        .find(|set| number(set) == Some(current))
+        .find(|set| revision_number(set) == Some(current))
         .and_then(|set| template(set));
     let others = sets
         .iter()
@@ -152,7 +154,7 @@ pub(super) fn current_and_previous(workload: &Value, sets: &[&Value]) -> Option<
     Some((
         current,
         others
-            .filter_map(|set| number(set))
+            .filter_map(|set| revision_number(set))
             .filter(|revision| *revision < current)
             .max()?,
     ))
@@ -163,21 +165,20 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    fn set(revision: i64, image: &str, restarted: Option<&str>) -> Value {
-        let mut template = json!({"metadata": {"labels": {"app": "cart", TEMPLATE_HASH: revision.to_string()}}, "spec": {"containers": [{"image": image}]}});
+    fn replica_set(revision: i64, image: &str, restarted: Option<&str>) -> Value {
+        let mut template = json!({"metadata": {"labels": {"app": "cart", TEMPLATE_HASH_LABEL: revision.to_string()}}, "spec": {"containers": [{"image": image}]}});
         if let Some(restarted) = restarted {
-            template["metadata"]["annotations"] = json!({ RESTARTED_AT: restarted });
+            template["metadata"]["annotations"] = json!({ RESTARTED_AT_ANNOTATION: restarted });
         }
-        json!({"metadata": {"annotations": { REVISION: revision.to_string() }}, "spec": { "template": template }})
+        json!({"metadata": {"annotations": { REVISION_ANNOTATION: revision.to_string() }}, "spec": { "template": template }})
     }
 
     #[test]
     fn detects_rolled_back_revision() {
         let owner = json!({"kind": "Deployment", "name": "cart", "uid": "u"});
-        let deployment =
-            json!({"metadata": {"name": "cart", "uid": "u", "annotations": { REVISION: "4" }}});
+        let deployment = json!({"metadata": {"name": "cart", "uid": "u", "annotations": { REVISION_ANNOTATION: "4" }}});
         let made = |revision: i64, day: u8| {
-            let mut set = set(revision, "cart", None);
+            let mut set = replica_set(revision, "cart", None);
             set["metadata"]["creationTimestamp"] = json!(format!("2026-12-{day:02}T00:00:00Z"));
             set["metadata"]["ownerReferences"] = json!([owner]);
             set
@@ -190,12 +191,12 @@ mod tests {
 
     #[test]
     fn skips_restarts_of_current_release() {
-        let deployment = json!({"metadata": {"annotations": { REVISION: "4" }}});
+        let deployment = json!({"metadata": {"annotations": { REVISION_ANNOTATION: "4" }}});
         let sets = [
-            set(1, "cart:1", None),
-            set(2, "cart:2", None),
-            set(3, "cart:2", Some("monday")),
-            set(4, "cart:2", Some("today")),
+            replica_set(1, "cart:1", None),
+            replica_set(2, "cart:2", None),
+            replica_set(3, "cart:2", Some("monday")),
+            replica_set(4, "cart:2", Some("today")),
         ];
         let sets: Vec<&Value> = sets.iter().collect();
         assert_eq!(current_and_previous(&deployment, &sets), Some((4, 1)));
@@ -206,7 +207,7 @@ mod tests {
         );
         let bare: Vec<Value> = (2..5)
             .map(
-                |revision| json!({"metadata": {"annotations": { REVISION: revision.to_string() }}}),
+                |revision| json!({"metadata": {"annotations": { REVISION_ANNOTATION: revision.to_string() }}}),
             )
             .collect();
         assert_eq!(

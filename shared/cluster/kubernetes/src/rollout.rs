@@ -1,7 +1,7 @@
 //! Detects whether a rollout of a workload is in progress, and whether Picket started it.
 
 use super::objects::Kind;
-use super::reader::{count, text};
+use super::reader::{count_at, text_at};
 use super::{generation, stamp, strategy, workload};
 use picket_core::workload::UpdateHold;
 use serde_json::Value;
@@ -27,7 +27,7 @@ fn has_pods_to_replace(workload: &Value) -> bool {
         ],
         _ => ["/status/updatedReplicas", "/status/replicas"],
     }
-    .map(|pointer| count(workload, pointer).unwrap_or(0));
+    .map(|pointer| count_at(workload, pointer).unwrap_or(0));
     let held = match strategy::update_hold(workload) {
         Some(UpdateHold::OnDelete) => return false,
         Some(UpdateHold::Partition(pods)) => pods,
@@ -38,21 +38,21 @@ fn has_pods_to_replace(workload: &Value) -> bool {
 
 /// Returns whether an Argo Rollout is restarting its pods or has not promoted its release yet.
 fn is_argo_busy(rollout: &Value) -> bool {
-    let restart = text(rollout, "/spec/restartAt");
-    (restart.is_some() && restart != text(rollout, "/status/restartedAt"))
-        || text(rollout, "/status/currentPodHash") != text(rollout, "/status/stableRS")
+    let restart = text_at(rollout, "/spec/restartAt");
+    (restart.is_some() && restart != text_at(rollout, "/status/restartedAt"))
+        || text_at(rollout, "/status/currentPodHash") != text_at(rollout, "/status/stableRS")
 }
 
 /// Returns whether Picket wrote the newest template. Its stamp then names the current generation.
-pub(super) fn is_by_picket(workload: &Value) -> bool {
-    let stamped = stamp::read(workload, stamp::STAMPED_GENERATION)
+pub(super) fn is_started_by_picket(workload: &Value) -> bool {
+    let stamped = stamp::annotation_value(workload, stamp::STAMPED_GENERATION)
         .and_then(|generation| generation.parse().ok());
     stamped.is_some() && stamped == generation::last_content_change(workload)
 }
 
 /// Returns whether a rollout of another client is in progress.
-pub(super) fn is_foreign(workload: &Value) -> bool {
-    is_in_progress(workload) && !is_by_picket(workload)
+pub(super) fn is_in_progress_by_other_client(workload: &Value) -> bool {
+    is_in_progress(workload) && !is_started_by_picket(workload)
 }
 
 #[cfg(test)]
@@ -72,12 +72,15 @@ mod tests {
             "the controller has not seen the fence, and need not"
         );
         assert!(
-            is_foreign(&deployment(5, 4, 3, json!({}))),
+            is_in_progress_by_other_client(&deployment(5, 4, 3, json!({}))),
             "another write may have changed the template"
         );
-        assert!(is_foreign(&deployment(5, 3, 3, fenced)));
+        assert!(is_in_progress_by_other_client(&deployment(5, 3, 3, fenced)));
         let ours = json!({ generation::FENCED_GENERATIONS: "4-5", stamp::STAMPED_GENERATION: "4" });
-        assert!(is_by_picket(&deployment(5, 5, 1, ours.clone())));
-        assert!(is_foreign(&deployment(6, 6, 1, ours)), "changed since");
+        assert!(is_started_by_picket(&deployment(5, 5, 1, ours.clone())));
+        assert!(
+            is_in_progress_by_other_client(&deployment(6, 6, 1, ours)),
+            "changed since"
+        );
     }
 }

@@ -21,7 +21,7 @@ use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
 use picket_loadtest::SimCluster;
-use picket_loadtest::cluster::dependence::Dependence;
+use picket_loadtest::cluster::dependence::ClusterDependency;
 use picket_loadtest::emitters::Emitter;
 use picket_loadtest::kubernetes_api::{ApiTokens, router, router_with_admin};
 use picket_loadtest::parameters::SimParameters;
@@ -31,7 +31,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
-const START: Timestamp = Timestamp(1_700_000_000_000);
+const START_TIME: Timestamp = Timestamp(1_700_000_000_000);
 const TIMEOUT_MS: u64 = 2000;
 
 fn tokens() -> ApiTokens {
@@ -63,7 +63,9 @@ impl SimulatedServer {
 
     fn with_parameters(parameters: SimParameters) -> Self {
         Self {
-            cluster: Arc::new(Mutex::new(SimCluster::new("east", 1, START, parameters))),
+            cluster: Arc::new(Mutex::new(SimCluster::new(
+                "east", 1, START_TIME, parameters,
+            ))),
             layer: None,
         }
     }
@@ -166,8 +168,8 @@ impl TestCluster for SimulatedServer {
 }
 
 #[tokio::test]
-async fn conforms() {
-    conformance::all(|| async { SimulatedServer::empty() }).await;
+async fn passes_conformance_suite() {
+    conformance::run_suite(|| async { SimulatedServer::empty() }).await;
 }
 
 #[tokio::test]
@@ -292,9 +294,9 @@ async fn reads_healthy_cluster() {
 async fn detects_cluster_dependencies_regardless_of_name() {
     let world = SimulatedServer::new();
     let depended = [
-        ("cart", Dependence::Dns, Guard::ClusterDns),
-        ("stock", Dependence::Webhook, Guard::Webhook),
-        ("blob", Dependence::Api, Guard::ApiService),
+        ("cart", ClusterDependency::Dns, Guard::ClusterDns),
+        ("stock", ClusterDependency::Webhook, Guard::Webhook),
+        ("blob", ClusterDependency::Api, Guard::ApiService),
     ];
     for (name, how, _) in depended {
         world.cluster.lock().unwrap().depend_on(name, how);
@@ -403,7 +405,10 @@ async fn write_succeeds_with_a_renewed_token_without_a_restart() {
     file.as_file().set_modified(a_minute_ago).unwrap();
     executor.fence_all(FencingToken(9)).await.unwrap();
     let namespace = world.read(&Kind::namespace("shop")).unwrap();
-    assert_eq!(super::stamp::token(&namespace), Some(FencingToken(9)));
+    assert_eq!(
+        super::stamp::fencing_token(&namespace),
+        Some(FencingToken(9))
+    );
     server.abort();
 }
 
@@ -470,7 +475,8 @@ async fn reports_drain_to_the_workloads_that_it_evicts() {
         .iter()
         .find(|pod| pod["metadata"]["name"] == "stock-0")
         .unwrap();
-    let taint = json!({"key": "node.kubernetes.io/unschedulable", "timeAdded": START.to_rfc3339()});
+    let taint =
+        json!({"key": "node.kubernetes.io/unschedulable", "timeAdded": START_TIME.to_rfc3339()});
     world.put_external(json!({
         "apiVersion": "v1", "kind": "Node", "metadata": {"name": pod["spec"]["nodeName"]},
         "spec": {"unschedulable": true, "taints": [taint]},
@@ -498,7 +504,7 @@ async fn reports_drain_to_the_workloads_that_it_evicts() {
     };
     assert_eq!(
         (drain("StatefulSet/stock"), drain("DaemonSet/")),
-        (Some(START), None)
+        (Some(START_TIME), None)
     );
 }
 
@@ -527,13 +533,13 @@ async fn fence_outlasts_a_burst_of_status_updates() {
         service: first_service(&world).await,
         remediation: Remediation::RolloutRestart,
     };
-    let at = super::plan::target(&action);
+    let at = super::plan::target_object(&action);
     KubernetesExecutor::new(world.objects("writes"))
         .fence(&Work::Do { action }, FencingToken(9))
         .await
         .unwrap();
     assert_eq!(
-        super::stamp::token(&world.read(&at).unwrap()),
+        super::stamp::fencing_token(&world.read(&at).unwrap()),
         Some(FencingToken(9))
     );
 }

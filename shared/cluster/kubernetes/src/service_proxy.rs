@@ -2,7 +2,7 @@
 //! The credentials need the permission `get` on `services/proxy`.
 
 use super::api::{ApiObjects, percent_encode};
-use super::error::{Call, RequestError, port_error};
+use super::error::{CallKind, RequestError, port_error};
 use axum::body::Body;
 use axum::http::Request;
 use picket_core::ports::{PortError, PortResult};
@@ -132,7 +132,7 @@ impl ApiObjects {
         });
         answer
             .await
-            .map_err(|error| port_error(&what, Call::Read, error))
+            .map_err(|error| port_error(&what, CallKind::Read, error))
     }
 }
 

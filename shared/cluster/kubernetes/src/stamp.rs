@@ -24,12 +24,15 @@ pub const STAMPED_GENERATION: &str = "picket.dev/stamped-generation";
 pub const REPLICAS_BEFORE_ZERO: &str = "picket.dev/replicas-before-zero";
 
 /// Returns the JSON pointer of an annotation.
-pub(super) fn annotation(key: &str) -> String {
-    format!("/metadata/annotations/{}", super::patch::step(key))
+pub(super) fn annotation_pointer(key: &str) -> String {
+    format!(
+        "/metadata/annotations/{}",
+        super::patch::escape_segment(key)
+    )
 }
 
 /// Returns the value of an annotation.
-pub(super) fn read<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
+pub(super) fn annotation_value<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
     object
         .get("metadata")?
         .get("annotations")?
@@ -38,13 +41,16 @@ pub(super) fn read<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
 }
 
 /// Returns the token on an object.
-pub(super) fn token(object: &Value) -> Option<FencingToken> {
-    read(object, FENCING_TOKEN)?.parse().ok().map(FencingToken)
+pub(super) fn fencing_token(object: &Value) -> Option<FencingToken> {
+    annotation_value(object, FENCING_TOKEN)?
+        .parse()
+        .ok()
+        .map(FencingToken)
 }
 
 /// Returns whether the object has this entry's stamp.
 pub(super) fn is_stamped_by(object: &Value, entry: &EntryId) -> bool {
-    read(object, ACTION_ID) == Some(entry.as_str())
+    annotation_value(object, ACTION_ID) == Some(entry.as_str())
 }
 
 pub(super) fn rfc3339(at: Timestamp) -> Result<String, String> {
@@ -54,7 +60,7 @@ pub(super) fn rfc3339(at: Timestamp) -> Result<String, String> {
 }
 
 /// Returns the fields that stamp a write.
-pub(super) fn fields(
+pub(super) fn stamp_fields(
     at: &ObjectRef,
     target: Option<&Value>,
     work: &Work,
@@ -62,29 +68,35 @@ pub(super) fn fields(
     token: FencingToken,
 ) -> Fields {
     let mut fields = Fields::from([
-        (annotation(ACTION_ID), json!(entry.as_str())),
-        (annotation(FENCING_TOKEN), json!(token.to_string())),
+        (annotation_pointer(ACTION_ID), json!(entry.as_str())),
+        (annotation_pointer(FENCING_TOKEN), json!(token.to_string())),
     ]);
     // The server increases the generation by one for a write that changes the spec, and every
     // action on an object with a generation does.
-    if generation::counts_specs(at) {
+    if generation::increments_on_spec_change(at) {
         let existing = target
             .and_then(|object| object.pointer("/metadata/generation"))
             .and_then(Value::as_i64)
             .unwrap_or(0);
         fields.insert(
-            annotation(STAMPED_GENERATION),
+            annotation_pointer(STAMPED_GENERATION),
             json!((existing + 1).to_string()),
         );
     }
-    if generation::counts_annotations(at) {
-        fields.insert(annotation(generation::FENCED_GENERATIONS), Value::Null);
+    if generation::increments_on_annotation_change(at) {
+        fields.insert(
+            annotation_pointer(generation::FENCED_GENERATIONS),
+            Value::Null,
+        );
     }
     // Restarting an Argo Rollout creates no revision.
     if let Some(cause) =
         history::change_cause(work, entry).filter(|_| at.kind != Kind::Rollout.as_str())
     {
-        fields.insert(annotation(history::CHANGE_CAUSE), json!(cause));
+        fields.insert(
+            annotation_pointer(history::CHANGE_CAUSE_ANNOTATION),
+            json!(cause),
+        );
     }
     fields
 }
@@ -93,7 +105,7 @@ pub(super) fn fields(
 ///
 /// One more than the claim's token is enough. The tokens of a scope strictly increase (I2), so the
 /// next claim has at least this token, and the API server refuses only lower ones.
-pub(super) fn above(claim: FencingToken, existing: Option<FencingToken>) -> FencingToken {
+pub(super) fn fence_above(claim: FencingToken, existing: Option<FencingToken>) -> FencingToken {
     existing
         .unwrap_or_default()
         .max(FencingToken(claim.0.saturating_add(1)))

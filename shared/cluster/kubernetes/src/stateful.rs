@@ -2,14 +2,15 @@
 
 use super::namespace::Pod;
 use super::objects::Kind;
-use super::reader::text;
+use super::reader::text_at;
 use super::{strategy, workload};
 use serde_json::Value;
 
-/// Returns whether the controller replaces no pod while one is not ready, not even that pod.
+/// Returns whether one unready pod blocks the rollout. The controller then does not replace any
+/// pod, including the unready one.
 pub(super) fn waits_for_ready_pods(set: &Value) -> bool {
     workload::kind(set) == Kind::StatefulSet
-        && text(set, "/spec/podManagementPolicy") != Some("Parallel")
+        && text_at(set, "/spec/podManagementPolicy") != Some("Parallel")
 }
 
 /// Returns the pod that the controller waits for: the first one that is not ready.
@@ -28,5 +29,6 @@ pub(super) fn blocking_pod<'a>(
 /// Returns whether the change removes pods together with their volumes.
 pub(super) fn deletes_volumes(before: &Value, after: &Value) -> bool {
     let policy = "/spec/persistentVolumeClaimRetentionPolicy/whenScaled";
-    text(before, policy) == Some("Delete") && strategy::replicas(after) < strategy::replicas(before)
+    text_at(before, policy) == Some("Delete")
+        && strategy::replicas(after) < strategy::replicas(before)
 }

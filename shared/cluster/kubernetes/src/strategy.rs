@@ -1,21 +1,21 @@
 //! Reads the update strategy of a workload: which pods a rollout replaces, and how many at a time.
 
 use super::objects::Kind;
-use super::reader::{count, text};
+use super::reader::{count_at, text_at};
 use super::workload;
 use picket_core::facts::PODS_MAX;
 use picket_core::workload::UpdateHold;
 use serde_json::Value;
 
 /// The API server's default for `maxUnavailable` and `maxSurge`.
-const DEFAULT_PERCENT: u32 = 25;
+const DEFAULT_SURGE_AND_UNAVAILABLE_PERCENT: u32 = 25;
 
 /// Returns the desired number of pods. The upper bound keeps a Deployment with an absurd number
 /// from blocking the reading of its cluster.
 pub(super) fn replicas(workload: &Value) -> u32 {
     let desired = match workload::kind(workload) {
-        Kind::DaemonSet => count(workload, "/status/desiredNumberScheduled").unwrap_or(0),
-        _ => count(workload, "/spec/replicas").unwrap_or(1),
+        Kind::DaemonSet => count_at(workload, "/status/desiredNumberScheduled").unwrap_or(0),
+        _ => count_at(workload, "/spec/replicas").unwrap_or(1),
     };
     desired.min(PODS_MAX)
 }
@@ -24,10 +24,10 @@ pub(super) fn update_hold(workload: &Value) -> Option<UpdateHold> {
     if workload["spec"]["paused"] == true {
         return Some(UpdateHold::Paused);
     }
-    if text(workload, "/spec/updateStrategy/type") == Some("OnDelete") {
+    if text_at(workload, "/spec/updateStrategy/type") == Some("OnDelete") {
         return Some(UpdateHold::OnDelete);
     }
-    count(workload, "/spec/updateStrategy/rollingUpdate/partition")
+    count_at(workload, "/spec/updateStrategy/rollingUpdate/partition")
         .map(|pods| pods.min(replicas(workload)))
         .filter(|pods| *pods > 0)
         .map(UpdateHold::Partition)
@@ -40,36 +40,42 @@ pub(super) fn max_unavailable(workload: &Value) -> Option<u32> {
     let rolling = &spec["updateStrategy"]["rollingUpdate"];
     let pods = match workload::kind(workload) {
         // The field depends on a feature gate. Rounding up never underestimates.
-        Kind::StatefulSet => Share::read_or(&rolling["maxUnavailable"], Share::Pods(1))?
-            .rounded_up(replicas)
-            .max(1),
+        Kind::StatefulSet => {
+            PodsOrPercent::read_or(&rolling["maxUnavailable"], PodsOrPercent::Pods(1))?
+                .rounded_up(replicas)
+                .max(1)
+        }
         Kind::DaemonSet => {
-            Share::read_or(&rolling["maxUnavailable"], Share::Pods(1))?.rounded_up(replicas)
+            PodsOrPercent::read_or(&rolling["maxUnavailable"], PodsOrPercent::Pods(1))?
+                .rounded_up(replicas)
         }
         // A restart evicts pods and starts no additional ones.
         Kind::Rollout => {
             let strategy = spec["strategy"]
                 .get("canary")
                 .or_else(|| spec["strategy"].get("blueGreen"))?;
-            Share::read_or(&strategy["maxUnavailable"], Share::Percent(DEFAULT_PERCENT))?
-                .rounded_down(replicas)
-                .max(1)
+            PodsOrPercent::read_or(
+                &strategy["maxUnavailable"],
+                PodsOrPercent::Percent(DEFAULT_SURGE_AND_UNAVAILABLE_PERCENT),
+            )?
+            .rounded_down(replicas)
+            .max(1)
         }
-        _ => of_deployment(workload, replicas)?,
+        _ => deployment_max_unavailable(workload, replicas)?,
     };
     Some(pods.min(replicas))
 }
 
-fn of_deployment(workload: &Value, replicas: u32) -> Option<u32> {
+fn deployment_max_unavailable(workload: &Value, replicas: u32) -> Option<u32> {
     match workload.pointer("/spec/strategy/type").map(Value::as_str) {
         Some(Some("Recreate")) => return Some(replicas),
         None | Some(Some("RollingUpdate")) => {}
         Some(_) => return None,
     }
     let of = |field: &str| {
-        Share::read_or(
+        PodsOrPercent::read_or(
             &workload["spec"]["strategy"]["rollingUpdate"][field],
-            Share::Percent(DEFAULT_PERCENT),
+            PodsOrPercent::Percent(DEFAULT_SURGE_AND_UNAVAILABLE_PERCENT),
         )
     };
     let (unavailable, surge) = (
@@ -88,17 +94,17 @@ fn of_deployment(workload: &Value, replicas: u32) -> Option<u32> {
 
 /// Returns the minimum number of pods that stay ready during a rollout if all are ready before, or
 /// `None` if it is unknown.
-pub(super) fn kept_ready(workload: &Value) -> Option<u32> {
+pub(super) fn min_ready_during_rollout(workload: &Value) -> Option<u32> {
     Some(replicas(workload) - max_unavailable(workload)?)
 }
 
 /// A number of pods, or a percentage of the desired number.
-enum Share {
+enum PodsOrPercent {
     Pods(u32),
     Percent(u32),
 }
 
-impl Share {
+impl PodsOrPercent {
     fn read_or(declared: &Value, default: Self) -> Option<Self> {
         match declared {
             Value::Null => Some(default),
@@ -137,8 +143,8 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    fn kept(replicas: u32, strategy: &Value) -> Option<u32> {
-        kept_ready(&json!({"spec": {"replicas": replicas, "strategy": strategy}}))
+    fn min_ready_for(replicas: u32, strategy: &Value) -> Option<u32> {
+        min_ready_during_rollout(&json!({"spec": {"replicas": replicas, "strategy": strategy}}))
     }
 
     #[test]
@@ -160,7 +166,7 @@ mod tests {
             (0, rolling(json!(1), json!(1)), 0),
         ] {
             assert_eq!(
-                kept(replicas, &strategy),
+                min_ready_for(replicas, &strategy),
                 Some(keeps),
                 "{replicas} replicas, {strategy}"
             );
@@ -189,7 +195,11 @@ mod tests {
                 },
                 "status": {"desiredNumberScheduled": 20},
             });
-            assert_eq!(kept_ready(&workload), Some(keeps), "{kind} {limits}");
+            assert_eq!(
+                min_ready_during_rollout(&workload),
+                Some(keeps),
+                "{kind} {limits}"
+            );
         }
     }
 
@@ -201,7 +211,7 @@ mod tests {
             json!({"rollingUpdate": {"maxUnavailable": "some"}}),
             json!({"rollingUpdate": {"maxUnavailable": -1}}),
         ] {
-            assert_eq!(kept(3, &strategy), None, "{strategy}");
+            assert_eq!(min_ready_for(3, &strategy), None, "{strategy}");
         }
     }
 }

@@ -1,8 +1,8 @@
 //! Reads CPU and memory usage of containers from the cluster's metrics API, for clusters whose
 //! telemetry contains neither.
 
-use super::error::Call;
-use super::{ApiObjects, reader::text};
+use super::error::CallKind;
+use super::{ApiObjects, reader::text_at};
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::ports::PortResult;
 use picket_core::quantity;
@@ -12,10 +12,10 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// This path exists only if a metrics server is installed.
-const PATH: &str = "/apis/metrics.k8s.io/v1beta1/pods";
+const POD_METRICS_PATH: &str = "/apis/metrics.k8s.io/v1beta1/pods";
 
 /// The maximum number of signals in one batch. Messages on the bus are limited to a few megabytes.
-const SIGNALS_MAX: usize = 1_500;
+const SIGNALS_PER_BATCH_MAX: usize = 1_500;
 
 /// The workload and the limits of a pod.
 pub(super) struct PodInfo {
@@ -29,9 +29,9 @@ impl ApiObjects {
     pub(super) async fn usage(&self) -> PortResult<Value> {
         self.call(
             "usage of pods".to_owned(),
-            Call::Read,
+            CallKind::Read,
             "GET",
-            PATH.to_owned(),
+            POD_METRICS_PATH.to_owned(),
             "application/json",
             Vec::new(),
         )
@@ -40,7 +40,7 @@ impl ApiObjects {
 }
 
 /// Converts the usage to telemetry, grouped by namespace. Unknown pods are left out.
-pub(super) fn signals(
+pub(super) fn usage_to_signals(
     cluster: &ClusterName,
     usage: &Value,
     pod_of: impl Fn(&str, &str) -> Option<PodInfo>,
@@ -48,17 +48,17 @@ pub(super) fn signals(
     let mut batches: BTreeMap<String, Vec<Signal>> = BTreeMap::new();
     for pod in usage["items"].as_array().into_iter().flatten() {
         let (Some(namespace), Some(name)) = (
-            text(pod, "/metadata/namespace"),
-            text(pod, "/metadata/name"),
+            text_at(pod, "/metadata/namespace"),
+            text_at(pod, "/metadata/name"),
         ) else {
             continue;
         };
-        let at = text(pod, "/timestamp").and_then(|at| at.parse::<jiff::Timestamp>().ok());
+        let at = text_at(pod, "/timestamp").and_then(|at| at.parse::<jiff::Timestamp>().ok());
         let (Some(at), Some(known)) = (at, pod_of(namespace, name)) else {
             continue;
         };
         for container in pod["containers"].as_array().into_iter().flatten() {
-            let Some(container_name) = text(container, "/name") else {
+            let Some(container_name) = text_at(container, "/name") else {
                 continue;
             };
             let resource = Resource {
@@ -101,7 +101,7 @@ pub(super) fn signals(
     }
     let mut made = Vec::new();
     for (namespace, signals) in batches {
-        for part in signals.chunks(SIGNALS_MAX) {
+        for part in signals.chunks(SIGNALS_PER_BATCH_MAX) {
             let (cluster, namespace, signals) = (cluster.clone(), namespace.clone(), part.to_vec());
             made.push(SignalBatch {
                 cluster,
@@ -135,7 +135,7 @@ mod tests {
                 memory_limits: [("db".to_owned(), "128Mi".to_owned())].into(),
             })
         };
-        let batches = signals(&"east".into(), &usage, known);
+        let batches = usage_to_signals(&"east".into(), &usage, known);
         let [batch] = batches.as_slice() else {
             panic!("{batches:?}")
         };

@@ -1,7 +1,7 @@
 //! Identifies and lists the workloads that actions can change.
 
 use super::objects::{Kind, Objects};
-use super::reader::text;
+use super::reader::text_at;
 use picket_core::ids::ServiceId;
 use picket_core::outcome::ObjectRef;
 use picket_core::ports::{PortError, PortResult};
@@ -14,7 +14,7 @@ pub(super) const KINDS: [Kind; 4] = [
     Kind::Rollout,
 ];
 
-pub(super) fn of_service(service: &ServiceId) -> ObjectRef {
+pub(super) fn ref_for_service(service: &ServiceId) -> ObjectRef {
     ObjectRef {
         kind: service
             .kind()
@@ -33,8 +33,8 @@ pub(super) fn kind(workload: &Value) -> Kind {
         .unwrap_or(Kind::Deployment)
 }
 
-pub(super) fn reference(workload: &Value) -> ObjectRef {
-    let field = |pointer| text(workload, pointer).unwrap_or_default();
+pub(super) fn object_ref(workload: &Value) -> ObjectRef {
+    let field = |pointer| text_at(workload, pointer).unwrap_or_default();
     kind(workload).named(field("/metadata/namespace"), field("/metadata/name"))
 }
 

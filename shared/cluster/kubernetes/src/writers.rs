@@ -2,7 +2,7 @@
 //! gives up the ownership of its fields.
 
 use super::api::FIELD_MANAGER;
-use super::reader::count;
+use super::reader::count_at;
 use super::{rollout, stamp};
 use picket_core::foreign::LastWrites;
 use serde_json::Value;
@@ -10,7 +10,7 @@ use serde_json::Value;
 /// Returns the last writes according to the server, corrected for Picket's own. Otherwise the
 /// previous owner of a field would appear to have changed it.
 pub(super) fn with_own_writes(workload: &Value, known: LastWrites) -> LastWrites {
-    if !rollout::is_by_picket(workload) {
+    if !rollout::is_started_by_picket(workload) {
         return known;
     }
     let picket = || Some(FIELD_MANAGER.to_owned());
@@ -31,8 +31,8 @@ pub(super) fn replicas_before_zero(workload: &Value) -> Option<u32> {
         .into_iter()
         .flatten()
         .any(|entry| entry.pointer("/fieldsV1/f:spec/f:replicas").is_some());
-    let is_scaled_to_zero = count(workload, "/spec/replicas") == Some(0) && !is_owned;
-    stamp::read(workload, stamp::REPLICAS_BEFORE_ZERO)
+    let is_scaled_to_zero = count_at(workload, "/spec/replicas") == Some(0) && !is_owned;
+    stamp::annotation_value(workload, stamp::REPLICAS_BEFORE_ZERO)
         .filter(|_| is_scaled_to_zero)?
         .parse()
         .ok()

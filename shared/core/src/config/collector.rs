@@ -15,9 +15,11 @@ impl Observability {
     pub(super) fn collector_problem(&self, mesh: &Mesh) -> Option<Problem> {
         let listeners = [&mesh.otlp_grpc_listen, &mesh.otlp_http_listen];
         let mut listeners = listeners.into_iter().filter_map(|text| text.parse().ok());
-        let why = match host_and_port(self.collector()?) {
+        let why = match parse_host_port(self.collector()?) {
             None => "must be the host:port of a collector that accepts OTLP/gRPC without TLS",
-            Some((host, port)) if listeners.any(|listener| reaches(host, port, listener)) => {
+            Some((host, port))
+                if listeners.any(|listener| points_to_listener(host, port, listener)) =>
+            {
                 "is Picket's own gateway; name another collector, or remove the key"
             }
             Some(_) => return None,
@@ -26,7 +28,7 @@ impl Observability {
     }
 }
 
-fn host_and_port(address: &str) -> Option<(&str, u16)> {
+fn parse_host_port(address: &str) -> Option<(&str, u16)> {
     let (host, port) = address.rsplit_once(':')?;
     let port = port.parse().ok().filter(|port| *port > 0)?;
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
@@ -36,7 +38,7 @@ fn host_and_port(address: &str) -> Option<(&str, u16)> {
 }
 
 /// Returns true if the address leads to the listener, as far as that is known without DNS.
-fn reaches(host: &str, port: u16, listener: SocketAddr) -> bool {
+fn points_to_listener(host: &str, port: u16, listener: SocketAddr) -> bool {
     let is_local = |ip: IpAddr| ip.is_loopback() || ip.is_unspecified();
     let ip = host.parse::<IpAddr>().ok();
     let names_this_machine = host.eq_ignore_ascii_case("localhost") || ip.is_some_and(is_local);

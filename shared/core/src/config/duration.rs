@@ -38,7 +38,7 @@ impl Span {
     }
 }
 
-const UNITS: [(&str, i64); 5] = [
+const MS_PER_UNIT: [(&str, i64); 5] = [
     ("d", 86_400_000),
     ("h", 3_600_000),
     ("m", 60_000),
@@ -48,7 +48,7 @@ const UNITS: [(&str, i64); 5] = [
 
 impl fmt::Display for Span {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (unit, size) = UNITS
+        let (unit, size) = MS_PER_UNIT
             .into_iter()
             .find(|(_, size)| self.ms % size == 0 && self.ms >= *size)
             .unwrap_or(("ms", 1));
@@ -75,7 +75,7 @@ impl TryFrom<String> for Span {
         let digits = text.len() - text.trim_start_matches(|c: char| c.is_ascii_digit()).len();
         let (number, unit) = text.split_at(digits);
         let number: i64 = number.parse().map_err(|_| bad())?;
-        let size = UNITS
+        let size = MS_PER_UNIT
             .into_iter()
             .find(|(name, _)| *name == unit)
             .ok_or_else(bad)?

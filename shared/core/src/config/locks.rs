@@ -125,7 +125,7 @@ pub struct ServerAccess {
 }
 
 /// Maximum length of the prefix, so that keys stay readable in the tools of etcd and Redis.
-const PREFIX_MAX: usize = 200;
+const KEY_PREFIX_LEN_MAX: usize = 200;
 
 impl DistributedLocks {
     /// Returns how much of a permit's lifetime the outer lock may take, in ms; 0 without one.
@@ -154,7 +154,7 @@ impl DistributedLocks {
         let prefix = &self.key_prefix;
         must(
             !prefix.is_empty()
-                && prefix.len() <= PREFIX_MAX
+                && prefix.len() <= KEY_PREFIX_LEN_MAX
                 && !prefix.ends_with('/')
                 && prefix.bytes().all(|b| {
                     b.is_ascii_alphanumeric() || matches!(b, b'/' | b'-' | b'.' | b'_' | b':')
@@ -224,7 +224,7 @@ fn strip_scheme<'a>(url: &'a str, schemes: &[&str]) -> Option<&'a str> {
 mod tests {
     use super::*;
 
-    fn keys(locks: &DistributedLocks) -> Vec<String> {
+    fn invalid_keys(locks: &DistributedLocks) -> Vec<String> {
         let mut problems = Vec::new();
         locks.check(&mut problems);
         problems
@@ -240,11 +240,11 @@ mod tests {
     #[test]
     fn reports_invalid_values_by_key() {
         let good = DistributedLocks::default();
-        assert_eq!(keys(&good), Vec::<String>::new());
+        assert_eq!(invalid_keys(&good), Vec::<String>::new());
         let with = |change: fn(&mut DistributedLocks)| {
             let mut locks = good.clone();
             change(&mut locks);
-            keys(&locks)
+            invalid_keys(&locks)
         };
         assert_eq!(with(|l| l.ttl_seconds = 0), ["ttl_seconds"]);
         assert_eq!(with(|l| l.ttl_seconds = 3601), ["ttl_seconds"]);
@@ -253,7 +253,7 @@ mod tests {
                 key_prefix: prefix.into(),
                 ..good.clone()
             };
-            assert_eq!(keys(&locks), ["key_prefix"], "{prefix:?}");
+            assert_eq!(invalid_keys(&locks), ["key_prefix"], "{prefix:?}");
         }
         assert_eq!(
             with(|l| l.call_timeout = Span::from_ms(99)),
@@ -274,7 +274,7 @@ mod tests {
                 },
                 ..good.clone()
             };
-            assert_eq!(keys(&locks), ["etcd.endpoints"], "{url}");
+            assert_eq!(invalid_keys(&locks), ["etcd.endpoints"], "{url}");
         }
         for url in [
             "127.0.0.1:6379",
@@ -290,7 +290,7 @@ mod tests {
                 },
                 ..good.clone()
             };
-            assert_eq!(keys(&locks), ["redis.url"], "{url}");
+            assert_eq!(invalid_keys(&locks), ["redis.url"], "{url}");
         }
         assert_eq!(
             with(|l| l.etcd.access.username = "picket".into()),

@@ -42,8 +42,8 @@ impl Default for Models {
     }
 }
 
-const ANTHROPIC: &str = "https://api.anthropic.com/v1";
-const OPENAI: &str = "https://api.openai.com/v1";
+const ANTHROPIC_URL: &str = "https://api.anthropic.com/v1";
+const OPENAI_URL: &str = "https://api.openai.com/v1";
 
 /// What a million tokens cost, in US dollars. A local model may cost 0.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -75,8 +75,8 @@ impl ModelServer {
     #[must_use]
     pub fn address(&self, provider: ReasonerProvider) -> &str {
         match (self.base_url.trim_end_matches('/'), provider) {
-            ("", ReasonerProvider::Anthropic) => ANTHROPIC,
-            ("", _) => OPENAI,
+            ("", ReasonerProvider::Anthropic) => ANTHROPIC_URL,
+            ("", _) => OPENAI_URL,
             (url, _) => url,
         }
     }
@@ -84,7 +84,7 @@ impl ModelServer {
     /// Returns true if the server requires a key. The providers' own servers do, others may not.
     #[must_use]
     pub fn needs_key(&self, provider: ReasonerProvider) -> bool {
-        matches!(self.address(provider), ANTHROPIC | OPENAI)
+        matches!(self.address(provider), ANTHROPIC_URL | OPENAI_URL)
     }
 
     /// Returns the environment variable that contains the key; empty if there is none.
@@ -112,7 +112,7 @@ pub fn provider_of(model: &str) -> ReasonerProvider {
 const DEADLINE_MAX_MS: i64 = 30_000;
 const DEADLINE_MIN_MS: i64 = 1_000;
 /// A cap above this is refused, because it is probably a typing error.
-const CAP_MAX_USD: f64 = 10_000.0;
+const SPENDING_CAP_MAX_USD: f64 = 10_000.0;
 
 impl Models {
     pub(super) fn check(&self, found: &mut Vec<Problem>) {
@@ -121,7 +121,7 @@ impl Models {
                 found.push(Problem::new(&format!("diagnostics.models.{key}"), why));
             }
         };
-        let money = |usd: f64| usd.is_finite() && (0.0..=CAP_MAX_USD).contains(&usd);
+        let money = |usd: f64| usd.is_finite() && (0.0..=SPENDING_CAP_MAX_USD).contains(&usd);
         must(
             (DEADLINE_MIN_MS..=DEADLINE_MAX_MS).contains(&self.deadline.ms()),
             "deadline",
@@ -164,7 +164,7 @@ impl Models {
 mod tests {
     use super::*;
 
-    fn keys(models: &Models) -> Vec<String> {
+    fn invalid_keys(models: &Models) -> Vec<String> {
         let mut found = Vec::new();
         models.check(&mut found);
         found.into_iter().map(|p| p.key).collect()
@@ -172,7 +172,7 @@ mod tests {
 
     #[test]
     fn a_deadline_and_caps_have_bounds() {
-        assert_eq!(keys(&Models::default()), Vec::<String>::new());
+        assert_eq!(invalid_keys(&Models::default()), Vec::<String>::new());
         let bad = Models {
             deadline: Span::from_s(31),
             hour_cap_usd: f64::NAN,
@@ -180,7 +180,7 @@ mod tests {
             ..Models::default()
         };
         assert_eq!(
-            keys(&bad),
+            invalid_keys(&bad),
             ["deadline", "hour_cap_usd", "incident_cap_usd"]
                 .map(|k| format!("diagnostics.models.{k}"))
         );
@@ -189,7 +189,7 @@ mod tests {
             ..ModelServer::default()
         };
         assert_eq!(
-            keys(&Models {
+            invalid_keys(&Models {
                 openai: elsewhere,
                 ..Models::default()
             }),
@@ -212,7 +212,7 @@ mod tests {
         let (own, provider) = (ModelServer::default(), ReasonerProvider::Openai);
         assert_eq!(
             (own.address(provider), own.key_variable(provider)),
-            (OPENAI, "OPENAI_API_KEY")
+            (OPENAI_URL, "OPENAI_API_KEY")
         );
         assert_eq!(
             own.key_variable(ReasonerProvider::Anthropic),

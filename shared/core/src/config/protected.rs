@@ -17,9 +17,9 @@ pub struct Protected {
     pub components: Vec<String>,
 }
 
-const NAMESPACES: [&str; 3] = ["kube-*", "openshift*", "gke-*"];
+const DEFAULT_NAMESPACE_PATTERNS: [&str; 3] = ["kube-*", "openshift*", "gke-*"];
 
-const COMPONENTS: [&str; 45] = [
+const DEFAULT_COMPONENT_PATTERNS: [&str; 45] = [
     // Ingress controllers and gateways.
     "*ingress*",
     "apisix*",
@@ -50,7 +50,7 @@ const COMPONENTS: [&str; 45] = [
     "submariner*",
     "tigera*",
     "weave*",
-    // Storage.
+    // Storage drivers and operators.
     "*-csi*",
     "*provisioner*",
     "*snapshot-controller*",
@@ -75,8 +75,8 @@ impl Default for Protected {
     fn default() -> Self {
         let owned = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
         Self {
-            namespaces: owned(&NAMESPACES),
-            components: owned(&COMPONENTS),
+            namespaces: owned(&DEFAULT_NAMESPACE_PATTERNS),
+            components: owned(&DEFAULT_COMPONENT_PATTERNS),
         }
     }
 }

@@ -3,7 +3,7 @@
 use super::Config;
 use serde_json::Value;
 
-const HEAD: &str = "# All keys of the configuration
+const PAGE_HEADER: &str = "# All keys of the configuration
 
 `picket config reference` prints this page. [Configuration](configuration.md) explains the keys and their bounds.
 
@@ -13,7 +13,7 @@ const HEAD: &str = "# All keys of the configuration
 
 /// The maximum length in bytes of a default value that is a list. For a longer list, the page shows
 /// only the number of entries.
-const DEFAULT_MAX: usize = 60;
+const DEFAULT_LIST_BYTES_MAX: usize = 60;
 
 /// Returns the page `docs/configuration-reference.md`.
 ///
@@ -24,29 +24,38 @@ pub fn reference() -> String {
     let schema = serde_json::to_value(schemars::schema_for!(Config)).expect("a schema is JSON");
     let defaults = serde_json::to_value(Config::default()).expect("serialization cannot fail");
     let mut rows = Vec::new();
-    add_keys(&schema, &schema, &defaults, "", &mut rows);
-    HEAD.to_owned() + &rows.concat()
+    add_key_rows(&schema, &schema, &defaults, "", &mut rows);
+    PAGE_HEADER.to_owned() + &rows.concat()
 }
 
 /// Resolves references. For an optional value, returns the schema of the value.
-fn resolve<'a>(schema: &'a Value, node: &'a Value) -> &'a Value {
+fn resolve_schema_ref<'a>(schema: &'a Value, node: &'a Value) -> &'a Value {
     if let Some(name) = node["$ref"].as_str() {
         return schema
             .pointer(name.trim_start_matches('#'))
-            .map_or(node, |found| resolve(schema, found));
+            .map_or(node, |found| resolve_schema_ref(schema, found));
     }
     let given = node["anyOf"]
         .as_array()
         .and_then(|any| any.iter().find(|one| one["type"] != "null"));
-    given.map_or(node, |given| resolve(schema, given))
+    given.map_or(node, |given| resolve_schema_ref(schema, given))
 }
 
-fn add_keys(schema: &Value, section: &Value, defaults: &Value, path: &str, rows: &mut Vec<String>) {
+fn add_key_rows(
+    schema: &Value,
+    section: &Value,
+    defaults: &Value,
+    path: &str,
+    rows: &mut Vec<String>,
+) {
     for (name, node) in section["properties"].as_object().into_iter().flatten() {
-        let (found, key) = (resolve(schema, node), format!("{path}{name}"));
+        let (found, key) = (resolve_schema_ref(schema, node), format!("{path}{name}"));
         let of_items = [
-            (resolve(schema, &found["items"]), "[]"),
-            (resolve(schema, &found["additionalProperties"]), ".NAME"),
+            (resolve_schema_ref(schema, &found["items"]), "[]"),
+            (
+                resolve_schema_ref(schema, &found["additionalProperties"]),
+                ".NAME",
+            ),
             (found, ""),
         ];
         if let Some((inner, mark)) = of_items
@@ -58,7 +67,7 @@ fn add_keys(schema: &Value, section: &Value, defaults: &Value, path: &str, rows:
             } else {
                 &Value::Null
             };
-            add_keys(schema, inner, defaults, &format!("{key}{mark}."), rows);
+            add_key_rows(schema, inner, defaults, &format!("{key}{mark}."), rows);
             continue;
         }
         let meaning = node["description"]
@@ -87,7 +96,7 @@ fn default_text(value: &Value) -> String {
     };
     match value.as_array() {
         _ if text.is_empty() => text,
-        Some(items) if text.len() > DEFAULT_MAX => format!("{} entries", items.len()),
+        Some(items) if text.len() > DEFAULT_LIST_BYTES_MAX => format!("{} entries", items.len()),
         _ => format!("`{text}`"),
     }
 }

@@ -2,8 +2,8 @@
 
 use super::{Cluster, Mesh, Problem};
 
-/// The start of the name of every cluster in a sandbox. Incidents, pages and approval requests name
-/// their cluster, so this marks all of them.
+/// Required name prefix of every sandbox cluster. Incidents, pages and approval requests include
+/// the cluster name, so readers can see that they come from a sandbox.
 pub const SANDBOX_PREFIX: &str = "sandbox";
 
 impl Mesh {
@@ -11,12 +11,12 @@ impl Mesh {
         if !self.clusters.iter().any(|cluster| cluster.sandbox) {
             return None;
         }
-        let why = self.clusters.iter().find_map(why_excluded)?;
+        let why = self.clusters.iter().find_map(why_not_allowed_in_sandbox)?;
         Some(Problem::new("mesh.clusters", why))
     }
 }
 
-fn why_excluded(cluster: &Cluster) -> Option<String> {
+fn why_not_allowed_in_sandbox(cluster: &Cluster) -> Option<String> {
     let why = if !cluster.sandbox {
         "it lacks `sandbox: true`, and a sandbox needs a mesh of its own".to_owned()
     } else if cluster.simulated {

@@ -162,8 +162,8 @@ impl Timing {
         );
     }
 
-    /// Checks that every duration lasts at least 3 real seconds if the clock of a run is `speed`
-    /// times as fast.
+    /// Checks that the timeouts still last at least 3 real seconds if Picket's clock runs `speed`
+    /// times as fast as real time, as it does in demos.
     ///
     /// # Errors
     /// Returns the durations that would be too short.

@@ -29,7 +29,7 @@ impl fmt::Display for Problem {
 
 /// Largest share of the pods that a configuration may let Picket disrupt at once. With a larger
 /// share, a rolling change would be an outage.
-const RATIO_MAX: f64 = 0.25;
+const FLEET_RESTART_RATIO_MAX: f64 = 0.25;
 
 impl Config {
     /// Returns everything that contradicts an invariant or a bound. Empty if the configuration can
@@ -100,7 +100,7 @@ impl Config {
         must(
             policies.max_fleet_restart_ratio.is_finite()
                 && policies.max_fleet_restart_ratio > 0.0
-                && policies.max_fleet_restart_ratio <= RATIO_MAX,
+                && policies.max_fleet_restart_ratio <= FLEET_RESTART_RATIO_MAX,
             "safety.policies.max_fleet_restart_ratio",
             "must be above 0 and at most 0.25 (I4)",
         );
@@ -232,7 +232,7 @@ mod tests {
     use super::*;
     use crate::config::{LockProvider, Span};
 
-    fn keys(config: &Config) -> Vec<String> {
+    fn invalid_keys(config: &Config) -> Vec<String> {
         config.problems().into_iter().map(|p| p.key).collect()
     }
 
@@ -251,10 +251,13 @@ mod tests {
         config.orchestration.phased_rollout.violation_limit = 1;
         config.orchestration.chatops.approval_required_for_severity = vec![1];
         config.safety.policies.max_fleet_restart_ratio = 0.3;
-        assert_eq!(keys(&config).len(), 5);
+        assert_eq!(invalid_keys(&config).len(), 5);
         config = Config::default();
         config.safety.policies.max_fleet_restart_ratio = f64::NAN;
-        assert_eq!(keys(&config), ["safety.policies.max_fleet_restart_ratio"]);
+        assert_eq!(
+            invalid_keys(&config),
+            ["safety.policies.max_fleet_restart_ratio"]
+        );
     }
 
     #[test]
@@ -269,7 +272,7 @@ mod tests {
             let mut config = Config::default();
             config.detection.idle_window = Span::from_s(days * 86_400);
             assert_eq!(
-                keys(&config) == ["detection.idle_window"],
+                invalid_keys(&config) == ["detection.idle_window"],
                 refused,
                 "{days} days"
             );
@@ -277,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn the_store_is_postgresql_or_a_file() {
+    fn store_must_be_postgresql_or_sqlite_file() {
         for (url, refused) in [
             ("", false),
             ("postgresql://picket@db/picket", false),
@@ -286,24 +289,24 @@ mod tests {
         ] {
             let mut config = Config::default();
             config.store.url = url.into();
-            assert_eq!(keys(&config) == ["store.url"], refused, "{url}");
+            assert_eq!(invalid_keys(&config) == ["store.url"], refused, "{url}");
         }
         let mut config = Config::default();
         config.store.keep_incidents = Span::from_s(3_600);
-        assert_eq!(keys(&config), ["store.keep_incidents"]);
+        assert_eq!(invalid_keys(&config), ["store.keep_incidents"]);
     }
 
     #[test]
     fn a_provider_needs_a_model() {
         let mut config = Config::default();
         config.diagnostics.llm_provider = ReasonerProvider::Anthropic;
-        assert_eq!(keys(&config), ["diagnostics.model"]);
+        assert_eq!(invalid_keys(&config), ["diagnostics.model"]);
         config.diagnostics.model = "claude-3-5-sonnet".into();
         config.diagnostics.validation.second_opinion_model = "gpt-4o".into();
-        assert!(keys(&config).is_empty());
+        assert!(invalid_keys(&config).is_empty());
         config.diagnostics.validation.second_opinion_provider = Some(ReasonerProvider::Evidence);
         assert_eq!(
-            keys(&config),
+            invalid_keys(&config),
             ["diagnostics.validation.second_opinion_provider"]
         );
     }
@@ -312,27 +315,27 @@ mod tests {
     fn rejects_inconsistent_durations() {
         let mut config = Config::default();
         config.timing.act_deadline = Span::from_s(5);
-        assert_eq!(keys(&config), ["timing.act_deadline"]);
+        assert_eq!(invalid_keys(&config), ["timing.act_deadline"]);
         config = Config::default();
         config.orchestration.distributed_locks.ttl_seconds = 10;
-        assert_eq!(keys(&config), ["timing.permit_ttl"]);
+        assert_eq!(invalid_keys(&config), ["timing.permit_ttl"]);
         config = Config::default();
         config.timing.backup_period = Span::from_s(4 * 24 * 3600);
         assert_eq!(
-            keys(&config),
+            invalid_keys(&config),
             ["timing.journal_age"],
             "the journal must outlast one failed backup"
         );
         config = Config::default();
         config.timing.permit_ttl = Span::from_s(10);
         assert_eq!(
-            keys(&config),
+            invalid_keys(&config),
             Vec::<String>::new(),
             "enough without an outer lock"
         );
         config.orchestration.distributed_locks.provider = LockProvider::Etcd;
         assert_eq!(
-            keys(&config),
+            invalid_keys(&config),
             ["timing.permit_ttl"],
             "acquiring an outer lock uses part of the permit's TTL"
         );

@@ -1,7 +1,7 @@
 use super::*;
 use std::collections::BTreeMap;
 
-fn cluster(services: usize, pods: u32) -> ClusterFacts {
+fn cluster_facts(services: usize, pods: u32) -> ClusterFacts {
     let one = ServiceFacts {
         ready: pods,
         total: pods,
@@ -19,7 +19,7 @@ fn cluster(services: usize, pods: u32) -> ClusterFacts {
     }
 }
 
-fn restart(name: &str) -> Action {
+fn restart_action(name: &str) -> Action {
     Action {
         service: ServiceId::new("c", "n", name),
         remediation: Remediation::RolloutRestart,
@@ -28,7 +28,7 @@ fn restart(name: &str) -> Action {
 
 #[test]
 fn limits_scale_up_factor() {
-    let facts = cluster(20, 3);
+    let facts = cluster_facts(20, 3);
     let scaled = |replicas| {
         let action = Action {
             service: ServiceId::new("c", "n", "s0"),
@@ -65,8 +65,8 @@ fn budget_rounds_down_and_rejects_invalid_ratios() {
 #[test]
 fn budget_counts_what_others_disrupt() {
     let rules = LimitRules::default();
-    let mut facts = cluster(20, 3); // 60 pods: budget 6, services 2
-    let action = restart("s0");
+    let mut facts = cluster_facts(20, 3); // 60 pods: budget 6, services 2
+    let action = restart_action("s0");
     let cost = cost_pods(
         RolloutCost::Strategy,
         &action,
@@ -108,12 +108,12 @@ fn budget_counts_what_others_disrupt() {
 }
 
 #[test]
-fn a_fleet_too_small_for_one_unit_escalates() {
-    let facts = cluster(3, 1);
+fn tiny_fleet_requires_manual_change() {
+    let facts = cluster_facts(3, 1);
     let broken = check_budget(
         &LimitRules::default(),
         facts.fleet(),
-        &restart("s0"),
+        &restart_action("s0"),
         1,
         &Reserved::default(),
         Wording::Current,
@@ -122,8 +122,8 @@ fn a_fleet_too_small_for_one_unit_escalates() {
 }
 
 #[test]
-fn services_are_bounded_too() {
-    let facts = cluster(20, 10);
+fn budget_limits_share_of_disrupted_services() {
+    let facts = cluster_facts(20, 10);
     let busy = Reserved {
         services: vec![
             ServiceId::new("c", "n", "s1"),
@@ -135,7 +135,7 @@ fn services_are_bounded_too() {
         check_budget(
             &LimitRules::default(),
             facts.fleet(),
-            &restart("s0"),
+            &restart_action("s0"),
             1,
             &busy,
             Wording::Current
@@ -147,7 +147,7 @@ fn services_are_bounded_too() {
         check_budget(
             &LimitRules::default(),
             facts.fleet(),
-            &restart("s1"),
+            &restart_action("s1"),
             1,
             &Reserved {
                 services: vec![ServiceId::new("c", "n", "s1")],
@@ -162,8 +162,8 @@ fn services_are_bounded_too() {
 #[test]
 fn rejects_protected_unknown_and_far_reaching_targets() {
     let rules = LimitRules::default();
-    let mut facts = cluster(20, 3);
-    let action = restart("s0");
+    let mut facts = cluster_facts(20, 3);
+    let action = restart_action("s0");
     assert!(
         check_target(
             &rules,
@@ -192,7 +192,7 @@ fn rejects_protected_unknown_and_far_reaching_targets() {
         check_target(
             &rules,
             &facts,
-            &restart("nobody"),
+            &restart_action("nobody"),
             RolloutCost::Strategy,
             Wording::Current
         )[0]
@@ -204,8 +204,8 @@ fn rejects_protected_unknown_and_far_reaching_targets() {
 #[test]
 fn respects_pod_disruption_budget() {
     let rules = LimitRules::default();
-    let mut facts = cluster(20, 8);
-    let action = restart("s0");
+    let mut facts = cluster_facts(20, 8);
+    let action = restart_action("s0");
     for (allowed, broken) in [
         (None, false),
         (Some(2), false),
@@ -258,7 +258,7 @@ fn respects_pod_disruption_budget() {
 
 #[test]
 fn a_rollout_costs_what_its_strategy_takes_down() {
-    let restart = restart("s0");
+    let restart = restart_action("s0");
     let scale = |replicas| Action {
         remediation: Remediation::Scale { replicas, from: 8 },
         ..restart.clone()
@@ -296,14 +296,14 @@ fn a_rollout_costs_what_its_strategy_takes_down() {
 }
 
 #[test]
-fn an_action_that_keeps_enough_pods_ready_touches_no_caller() {
+fn blast_radius_does_not_apply_if_enough_pods_stay_ready() {
     let act = |remediation| Action {
         remediation,
-        ..restart("s0")
+        ..restart_action("s0")
     };
     let scale = |replicas| act(Remediation::Scale { replicas, from: 8 });
     let reaches = |ready, kept_ready, action: &Action, counted| {
-        let mut facts = cluster(20, 8);
+        let mut facts = cluster_facts(20, 8);
         let one = facts.services.get_mut(&action.service).unwrap();
         (one.ready, one.kept_ready, one.namespaces_touched) =
             (ready, kept_ready, vec!["n".into(), "payments".into()]);
@@ -318,10 +318,10 @@ fn an_action_that_keeps_enough_pods_ready_touches_no_caller() {
         .any(|v| v.rule == LimitRule::BlastRadius)
     };
     for (ready, kept, action, is_refused) in [
-        (8, Some(6), restart("s0"), false),
-        (8, Some(0), restart("s0"), true),
-        (8, None, restart("s0"), true),
-        (0, Some(0), restart("s0"), false),
+        (8, Some(6), restart_action("s0"), false),
+        (8, Some(0), restart_action("s0"), true),
+        (8, None, restart_action("s0"), true),
+        (0, Some(0), restart_action("s0"), false),
         (8, Some(6), scale(6), false),
         (8, Some(6), scale(5), true),
         (8, Some(0), scale(7), true),

@@ -1,40 +1,40 @@
 use super::*;
 use crate::ids::ServiceId;
 
-const fn minute(number: i64) -> Timestamp {
+const fn at_minute(number: i64) -> Timestamp {
     Timestamp(number * 60_000)
 }
 
 /// Returns the history after releases at intervals of an hour. Each has an image and the number of
 /// minutes for which its pods were ready.
-fn released(releases: &[(&str, i64)]) -> RevisionHistory {
+fn history_of_releases(releases: &[(&str, i64)]) -> RevisionHistory {
     let mut history = RevisionHistory::default();
     for (number, (image, ready_minutes)) in (1..).zip(releases) {
         let revision = Revision {
             number,
             template: TemplateId::of(image),
-            created: Some(minute(60 * number)),
-            ready_since: Some(minute(60 * number)),
+            created: Some(at_minute(60 * number)),
+            ready_since: Some(at_minute(60 * number)),
         };
         history.revisions.insert(0, revision);
-        history.record_healthy(None, minute(60 * number + ready_minutes));
+        history.record_healthy(None, at_minute(60 * number + ready_minutes));
         history.revisions[0].ready_since = None;
     }
     history
 }
 
-fn rollback() -> Action {
+fn rollback_action() -> Action {
     Action {
         service: ServiceId::new("east", "shop", "cart"),
         remediation: Remediation::Rollback { to_revision: 1 },
     }
 }
 
-fn risks(history: &RevisionHistory) -> Vec<RollbackRisk> {
+fn rollback_risks(history: &RevisionHistory) -> Vec<RollbackRisk> {
     let mut readings = Readings::default();
     readings.circumstances.history = history.clone();
-    let risks = RollbackRisk::of(&rollback(), Some(&readings));
-    let severity = proposal_severity(Severity::Three, &rollback(), Some(&readings));
+    let risks = RollbackRisk::of(&rollback_action(), Some(&readings));
+    let severity = proposal_severity(Severity::Three, &rollback_action(), Some(&readings));
     assert_eq!(severity.number(), if risks.is_empty() { 3 } else { 2 });
     risks
 }
@@ -48,18 +48,18 @@ fn chooses_the_newest_healthy_revision_that_differs() {
         ([("a", 10), ("a", 0), ("b", 0)], Some(2)),
         ([("a", 9), ("b", -20), ("c", 10)], None),
     ] {
-        let history = released(&releases);
+        let history = history_of_releases(&releases);
         assert_eq!(history.rollback_target(), target, "{releases:?}");
     }
 }
 
 #[test]
 fn time_with_failing_requests_does_not_count() {
-    let mut history = released(&[("a", 0)]);
-    history.revisions[0].ready_since = Some(minute(60));
-    history.record_healthy(Some(minute(80)), minute(89));
+    let mut history = history_of_releases(&[("a", 0)]);
+    history.revisions[0].ready_since = Some(at_minute(60));
+    history.record_healthy(Some(at_minute(80)), at_minute(89));
     assert_eq!(history.healthy, []);
-    history.record_healthy(Some(minute(80)), minute(90));
+    history.record_healthy(Some(at_minute(80)), at_minute(90));
     assert_eq!(history.healthy, [TemplateId::of("a")]);
 }
 
@@ -67,37 +67,40 @@ fn time_with_failing_requests_does_not_count() {
 fn keeps_only_the_most_recent_templates() {
     let images: Vec<_> = (0..100).map(|number| format!("v{number}")).collect();
     let releases: Vec<_> = images.iter().map(|image| (image.as_str(), 10)).collect();
-    let history = released(&releases);
+    let history = history_of_releases(&releases);
     assert_eq!(history.healthy.len(), REVISIONS_MAX);
     assert_eq!(history.rollback_target(), Some(99));
 }
 
 #[test]
 fn rollback_without_a_record_needs_approval() {
-    assert_eq!(risks(&released(&[("a", 10), ("b", 0)])), []);
     assert_eq!(
-        risks(&released(&[("a", 9), ("b", 0)])),
+        rollback_risks(&history_of_releases(&[("a", 10), ("b", 0)])),
+        []
+    );
+    assert_eq!(
+        rollback_risks(&history_of_releases(&[("a", 9), ("b", 0)])),
         [RollbackRisk::NotSeenHealthy { revision: 1 }]
     );
-    let severity = |incident| proposal_severity(incident, &rollback(), None);
+    let severity = |incident| proposal_severity(incident, &rollback_action(), None);
     assert_eq!(severity(Severity::Four), Severity::Two);
     assert_eq!(severity(Severity::One), Severity::One);
 }
 
 #[test]
 fn second_rollback_needs_approval() {
-    let mut history = released(&[("a", 10), ("c", 0), ("b", 10)]);
-    history.revisions[0].created = Some(minute(90));
-    assert_eq!(risks(&history), [RollbackRisk::AlreadyRolledBack]);
+    let mut history = history_of_releases(&[("a", 10), ("c", 0), ("b", 10)]);
+    history.revisions[0].created = Some(at_minute(90));
+    assert_eq!(rollback_risks(&history), [RollbackRisk::AlreadyRolledBack]);
 }
 
 #[test]
 fn job_of_any_reverted_release_needs_approval() {
-    let mut history = released(&[("a", 10), ("b", 0), ("c", 0)]);
+    let mut history = history_of_releases(&[("a", 10), ("b", 0), ("c", 0)]);
     for (created, is_related) in [(59, false), (115, true), (181, true)] {
-        let (name, created) = ("migrate".to_owned(), minute(created));
+        let (name, created) = ("migrate".to_owned(), at_minute(created));
         let expected = is_related.then(|| RollbackRisk::Job { name: name.clone() });
         history.release_job = Some(ReleaseJob { name, created });
-        assert_eq!(risks(&history), expected.as_slice());
+        assert_eq!(rollback_risks(&history), expected.as_slice());
     }
 }

@@ -3,14 +3,14 @@
 use picket_core::time::Timestamp;
 
 /// Heartbeats closer together than this are duplicates from a pair of servers.
-const GAP_MS_MIN: i64 = 30_000;
+const HEARTBEAT_INTERVAL_MIN_MS: i64 = 30_000;
 /// Number of missed heartbeats that are tolerated.
-const MISSED_MAX: i64 = 3;
+const MISSED_HEARTBEATS_MAX: i64 = 3;
 /// Minimum timeout, long enough for a restart of the sender.
-const SILENCE_MS_MIN: i64 = 5 * 60_000;
+const TIMEOUT_MIN_MS: i64 = 5 * 60_000;
 /// Timeout while the interval is unknown. Alertmanager is often configured to repeat alerts every
 /// twelve hours.
-const SILENCE_MS_FIRST: i64 = 26 * 3_600_000;
+const INITIAL_TIMEOUT_MS: i64 = 26 * 3_600_000;
 /// A heartbeat that is missing for this long is assumed to have been removed on purpose.
 const EXPIRY_MS: i64 = 48 * 3_600_000;
 
@@ -34,7 +34,7 @@ impl Heartbeat {
 
     pub(super) fn beat(&mut self, at: Timestamp) {
         let gap_ms = at.since_ms(self.last);
-        if gap_ms >= GAP_MS_MIN {
+        if gap_ms >= HEARTBEAT_INTERVAL_MIN_MS {
             // Limit the change, so that one outage does not become the usual interval.
             self.gap_ms = Some(
                 self.gap_ms
@@ -49,8 +49,8 @@ impl Heartbeat {
     }
 
     pub(super) fn missing_since(&self, now: Timestamp) -> Option<Timestamp> {
-        let timeout_ms = self.gap_ms.map_or(SILENCE_MS_FIRST, |gap| {
-            (MISSED_MAX * gap).max(SILENCE_MS_MIN)
+        let timeout_ms = self.gap_ms.map_or(INITIAL_TIMEOUT_MS, |gap| {
+            (MISSED_HEARTBEATS_MAX * gap).max(TIMEOUT_MIN_MS)
         });
         self.ended
             .or_else(|| (now.since_ms(self.last) > timeout_ms).then_some(self.last))

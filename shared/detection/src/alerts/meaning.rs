@@ -3,7 +3,7 @@
 use picket_core::anomaly::Symptom;
 
 /// Rule names without the prefix `Kube` or `Kubernetes`, which only some collections use.
-const KNOWN: [(Symptom, &[&str]); 9] = [
+const KNOWN_RULES: [(Symptom, &[&str]); 9] = [
     (
         Symptom::CrashLoop,
         &[
@@ -99,7 +99,7 @@ const KNOWN: [(Symptom, &[&str]); 9] = [
 ];
 
 /// Rules that always fire, so that their absence reveals a broken alerting pipeline.
-const HEARTBEATS: [&str; 4] = ["Watchdog", "DeadMansSwitch", "Heartbeat", "AlwaysFiring"];
+const HEARTBEAT_RULE_NAMES: [&str; 4] = ["Watchdog", "DeadMansSwitch", "Heartbeat", "AlwaysFiring"];
 
 /// Returns the symptom of a rule, or [`Symptom::AlertFiring`] if the rule is unknown.
 pub(super) fn symptom_of(name: &str, is_about_node: bool) -> Symptom {
@@ -109,7 +109,7 @@ pub(super) fn symptom_of(name: &str, is_about_node: bool) -> Symptom {
         .unwrap_or(name);
     let is_named =
         |known: &&str| known.eq_ignore_ascii_case(name) || known.eq_ignore_ascii_case(bare);
-    let found = KNOWN
+    let found = KNOWN_RULES
         .iter()
         .find(|(_, names)| names.iter().any(is_named))
         .map_or(Symptom::AlertFiring, |(symptom, _)| *symptom);
@@ -122,7 +122,7 @@ pub(super) fn symptom_of(name: &str, is_about_node: bool) -> Symptom {
 }
 
 pub(super) fn is_heartbeat(name: &str) -> bool {
-    HEARTBEATS
+    HEARTBEAT_RULE_NAMES
         .iter()
         .any(|known| known.eq_ignore_ascii_case(name))
         || name.to_ascii_lowercase().contains("deadman")

@@ -26,13 +26,13 @@ const ALERTS_MAX: usize = 10_000;
 const EXPIRY_MS: i64 = 26 * 3_600_000;
 /// A recovered node remains the cause of its workloads' alerts for this long, because they resolve
 /// at different times.
-const NODE_LINGERS_MS: i64 = 15 * 60_000;
+const RECOVERED_NODE_BLAMED_FOR_MS: i64 = 15 * 60_000;
 /// Maximum length of an annotation or rule expression, in characters.
-const TEXT_MAX: usize = 400;
-const NAME_MAX: usize = 200;
+const ANNOTATION_CHARS_MAX: usize = 400;
+const ALERT_NAME_CHARS_MAX: usize = 200;
 
 /// Cluster and fingerprint of an alert.
-type Key = (ClusterName, String);
+type AlertKey = (ClusterName, String);
 
 #[derive(Clone, Debug)]
 struct FiringAlert {
@@ -66,9 +66,9 @@ impl FiringAlert {
 /// All alerts of the clusters that a detector watches.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Alerts {
-    firing: BTreeMap<Key, FiringAlert>,
+    firing: BTreeMap<AlertKey, FiringAlert>,
     /// End times of resolved alerts, used to ignore notifications that arrive late.
-    ended: BTreeMap<Key, Timestamp>,
+    ended: BTreeMap<AlertKey, Timestamp>,
     heartbeats: BTreeMap<(ClusterName, String), Heartbeat>,
     /// Number of alerts dropped because a limit was reached.
     pub left_out: u64,
@@ -93,11 +93,15 @@ impl Alerts {
         let name = label(log, "alertname").unwrap_or_default();
         let is_over = status == RESOLVED;
         if is_heartbeat(name) {
-            self.observe_heartbeat((key.0, truncate(name, NAME_MAX)), is_over, log.at);
+            self.observe_heartbeat(
+                (key.0, truncate(name, ALERT_NAME_CHARS_MAX)),
+                is_over,
+                log.at,
+            );
         } else if is_over {
-            self.end(key, time(log, ENDS_AT).unwrap_or(log.at), log.at);
+            self.end(key, time_attribute(log, ENDS_AT).unwrap_or(log.at), log.at);
         } else if !log.resource.service.name.is_empty() && !is_ignored(log, name) {
-            self.fire(key, log, name, workload_of(&log.resource));
+            self.record_firing_alert(key, log, name, workload_of(&log.resource));
         }
         true
     }
@@ -116,7 +120,7 @@ impl Alerts {
         }
     }
 
-    fn end(&mut self, key: Key, until: Timestamp, at: Timestamp) {
+    fn end(&mut self, key: AlertKey, until: Timestamp, at: Timestamp) {
         match self.firing.get_mut(&key) {
             // The alert has fired again since.
             Some(alert) if alert.since > until => return,
@@ -133,8 +137,14 @@ impl Alerts {
         self.ended.insert(key, until);
     }
 
-    fn fire(&mut self, key: Key, log: &LogRecord, name: &str, service: ServiceId) {
-        let started = time(log, STARTS_AT);
+    fn record_firing_alert(
+        &mut self,
+        key: AlertKey,
+        log: &LogRecord,
+        name: &str,
+        service: ServiceId,
+    ) {
+        let started = time_attribute(log, STARTS_AT);
         let since = started.unwrap_or(log.at);
         if self.ended.get(&key).is_some_and(|until| since <= *until) {
             return;
@@ -157,14 +167,15 @@ impl Alerts {
             .find_map(|name| label(log, name))
             .unwrap_or(name);
         let alert = FiringAlert {
-            name: truncate(name, NAME_MAX),
+            name: truncate(name, ALERT_NAME_CHARS_MAX),
             service,
             pod: resource.pod.clone(),
             node: resource.node.clone(),
             symptom,
-            object: Some(truncate(object, NAME_MAX)).filter(|object| !object.is_empty()),
+            object: Some(truncate(object, ALERT_NAME_CHARS_MAX))
+                .filter(|object| !object.is_empty()),
             level: Level::of_severity_number(log.severity),
-            text: text(log, name),
+            text: describe_alert(log, name),
             since,
             last_seen: log.at,
             ended: None,
@@ -179,7 +190,7 @@ impl Alerts {
         now: Timestamp,
         services: &BTreeMap<ServiceId, ServiceState>,
     ) -> Vec<Anomaly> {
-        self.forget(now);
+        self.remove_expired(now);
         for alert in self.firing.values_mut() {
             if let Some(owner) = owner_of_claim(&alert.service, services) {
                 alert.service = owner;
@@ -187,14 +198,14 @@ impl Alerts {
         }
         let mut failed: Vec<FailedNode> = self.firing.values().filter_map(FailedNode::of).collect();
         failed.sort_by_key(|node| node.is_address);
-        nodes::mark(self.firing.values_mut(), &failed, services);
+        nodes::mark_caused_alerts(self.firing.values_mut(), &failed, services);
         let mut grouped: BTreeMap<(ServiceId, Symptom, Option<String>), Anomaly> = BTreeMap::new();
         for alert in self.firing.values() {
             let key = (alert.service.clone(), alert.symptom, alert.object.clone());
             grouped
                 .entry(key)
-                .and_modify(|known| join(known, alert, now))
-                .or_insert_with(|| anomaly(alert, now));
+                .and_modify(|known| merge_alert(known, alert, now))
+                .or_insert_with(|| anomaly_from_alert(alert, now));
         }
         grouped
             .into_values()
@@ -202,17 +213,18 @@ impl Alerts {
                 self.heartbeats
                     .iter()
                     .filter_map(|((cluster, name), heartbeat)| {
-                        missing_heartbeat(cluster, name, heartbeat, now)
+                        missing_heartbeat_anomaly(cluster, name, heartbeat, now)
                     }),
             )
             .collect()
     }
 
-    fn forget(&mut self, now: Timestamp) {
-        let causes = nodes::with_workloads_down(self.firing.values());
+    fn remove_expired(&mut self, now: Timestamp) {
+        let causes = nodes::nodes_causing_alerts(self.firing.values());
         self.firing.retain(|_, alert| {
             let lingers = |ended: Timestamp| {
-                now.since_ms(ended) <= NODE_LINGERS_MS && causes.contains(&alert.service)
+                now.since_ms(ended) <= RECOVERED_NODE_BLAMED_FOR_MS
+                    && causes.contains(&alert.service)
             };
             now.since_ms(alert.last_seen) <= EXPIRY_MS && alert.ended.is_none_or(lingers)
         });
@@ -260,7 +272,7 @@ fn owner_of_claim(
         .map(|(id, _)| id.clone())
 }
 
-fn anomaly(alert: &FiringAlert, now: Timestamp) -> Anomaly {
+fn anomaly_from_alert(alert: &FiringAlert, now: Timestamp) -> Anomaly {
     let falls = matches!(
         alert.symptom,
         Symptom::ReplicasUnavailable | Symptom::NodeUnavailable | Symptom::DiskFilling
@@ -288,7 +300,7 @@ fn anomaly(alert: &FiringAlert, now: Timestamp) -> Anomaly {
 }
 
 /// Merges another alert into an anomaly. The most severe alert provides the score and the text.
-fn join(known: &mut Anomaly, alert: &FiringAlert, now: Timestamp) {
+fn merge_alert(known: &mut Anomaly, alert: &FiringAlert, now: Timestamp) {
     if alert.level.score() > known.score {
         (known.score, known.series) = (alert.level.score(), alert.text.clone());
         known.alert = Some(alert.name.clone());
@@ -302,7 +314,7 @@ fn join(known: &mut Anomaly, alert: &FiringAlert, now: Timestamp) {
     known.peer = known.peer.take().or_else(|| alert.taken_down_by.clone());
 }
 
-fn missing_heartbeat(
+fn missing_heartbeat_anomaly(
     cluster: &ClusterName,
     name: &str,
     heartbeat: &Heartbeat,
@@ -330,11 +342,11 @@ fn missing_heartbeat(
 }
 
 /// Joins the alert's name, annotations, rule expression and runbook link.
-fn text(log: &LogRecord, name: &str) -> String {
+fn describe_alert(log: &LogRecord, name: &str) -> String {
     let annotation = |name: &str| {
         log.attributes
             .get(&format!("{ANNOTATION}{name}"))
-            .map(|text| truncate(text, TEXT_MAX))
+            .map(|text| truncate(text, ANNOTATION_CHARS_MAX))
             .filter(|t| !t.is_empty())
     };
     let mut parts: Vec<String> = Vec::new();
@@ -349,12 +361,12 @@ fn text(log: &LogRecord, name: &str) -> String {
     let rule = log
         .attributes
         .get(EXPRESSION)
-        .map(|rule| format!("rule: {}", truncate(rule, TEXT_MAX)));
+        .map(|rule| format!("rule: {}", truncate(rule, ANNOTATION_CHARS_MAX)));
     let runbook = annotation("runbook_url")
         .or_else(|| annotation("runbook"))
         .map(|runbook| format!("runbook: {runbook}"));
     parts.extend(rule.into_iter().chain(runbook));
-    let name = truncate(name, NAME_MAX);
+    let name = truncate(name, ALERT_NAME_CHARS_MAX);
     if parts.is_empty() {
         name
     } else {
@@ -373,6 +385,6 @@ fn label<'a>(log: &'a LogRecord, name: &str) -> Option<&'a str> {
         .filter(|text| !text.is_empty())
 }
 
-fn time(log: &LogRecord, attribute: &str) -> Option<Timestamp> {
+fn time_attribute(log: &LogRecord, attribute: &str) -> Option<Timestamp> {
     log.attributes.get(attribute)?.parse().ok().map(Timestamp)
 }

@@ -14,8 +14,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Pods that became unavailable within this time of a node failure are attributed to it. Rules wait
 /// up to 15 minutes before they fire.
 const FAILURE_WINDOW_MS: i64 = 30 * 60_000;
-/// The corresponding window for warnings from unknown rules.
-const WARNING_WINDOW_MS: i64 = 10 * 60_000;
+/// Like `FAILURE_WINDOW_MS`, for warnings from unknown rules.
+const UNKNOWN_WARNING_WINDOW_MS: i64 = 10 * 60_000;
 
 /// A node that is not ready.
 #[derive(Clone, Debug)]
@@ -40,7 +40,7 @@ impl FailedNode {
 }
 
 /// Marks the alerts that failed nodes have caused.
-pub(super) fn mark<'a>(
+pub(super) fn mark_caused_alerts<'a>(
     alerts: impl Iterator<Item = &'a mut FiringAlert>,
     nodes: &[FailedNode],
     services: &BTreeMap<ServiceId, ServiceState>,
@@ -55,7 +55,7 @@ pub(super) fn mark<'a>(
     for alert in &mut alerts {
         alert.taken_down_by = nodes
             .iter()
-            .find(|node| has_taken_down(node, alert, services))
+            .find(|node| node_failure_explains_alert(node, alert, services))
             .map(|node| node.id.clone());
         if let Some(node) = &alert.taken_down_by {
             down.insert(alert.service.clone(), node.clone());
@@ -70,7 +70,7 @@ pub(super) fn mark<'a>(
     }
 }
 
-fn has_taken_down(
+fn node_failure_explains_alert(
     node: &FailedNode,
     alert: &FiringAlert,
     services: &BTreeMap<ServiceId, ServiceState>,
@@ -101,7 +101,9 @@ fn has_taken_down(
     }
     match alert.symptom {
         Symptom::ReplicasUnavailable => true,
-        Symptom::AlertFiring => alert.level <= Level::Warning && apart_ms <= WARNING_WINDOW_MS,
+        Symptom::AlertFiring => {
+            alert.level <= Level::Warning && apart_ms <= UNKNOWN_WARNING_WINDOW_MS
+        }
         _ => false,
     }
 }
@@ -113,7 +115,7 @@ fn node_name(node: &ServiceId) -> &str {
 }
 
 /// Returns the nodes that are the cause of at least one firing alert.
-pub(super) fn with_workloads_down<'a>(
+pub(super) fn nodes_causing_alerts<'a>(
     alerts: impl Iterator<Item = &'a FiringAlert>,
 ) -> BTreeSet<ServiceId> {
     alerts

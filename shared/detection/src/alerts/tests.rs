@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const TICK_S: i64 = 5;
 
-fn at(s: i64) -> Timestamp {
+fn at_second(s: i64) -> Timestamp {
     Timestamp(1_700_000_000_000 + s * 1_000)
 }
 
@@ -46,7 +46,7 @@ impl Alert {
         }
     }
 
-    fn level(self, level: Level) -> Self {
+    fn with_level(self, level: Level) -> Self {
         Self { level, ..self }
     }
 
@@ -70,10 +70,10 @@ impl Alert {
                 FINGERPRINT.to_owned(),
                 format!("{}-{}-{:?}", self.name, self.service, self.pod),
             ),
-            (STARTS_AT.to_owned(), at(self.since_s).0.to_string()),
+            (STARTS_AT.to_owned(), at_second(self.since_s).0.to_string()),
             (format!("{LABEL}alertname"), self.name.to_owned()),
         ]);
-        attributes.extend(resolved_s.map(|s| (ENDS_AT.to_owned(), at(s).0.to_string())));
+        attributes.extend(resolved_s.map(|s| (ENDS_AT.to_owned(), at_second(s).0.to_string())));
         attributes.extend(self.more.iter().cloned());
         let resource = Resource {
             service: self.service.clone(),
@@ -84,7 +84,7 @@ impl Alert {
         let severity = self.level.severity_number();
         Signal::Log(LogRecord {
             resource,
-            at: at(at_s),
+            at: at_second(at_s),
             severity,
             body: String::new(),
             attributes,
@@ -92,17 +92,17 @@ impl Alert {
     }
 }
 
-struct Bench {
+struct AlertPipeline {
     detector: Detector,
     correlator: Correlator,
     now_s: i64,
     ids: BTreeSet<String>,
 }
 
-impl Bench {
+impl AlertPipeline {
     fn new() -> Self {
         let mut detector = Detector::new(DetectionSettings::default());
-        detector.tick(at(-TICK_S));
+        detector.tick(at_second(-TICK_S));
         let correlator = Correlator::new(CorrelationSettings::default(), "east".into());
         Self {
             detector,
@@ -112,13 +112,13 @@ impl Bench {
         }
     }
 
-    fn fires(&mut self, alerts: &[Alert]) {
+    fn send_firing(&mut self, alerts: &[Alert]) {
         alerts
             .iter()
             .for_each(|alert| self.detector.observe(&alert.signal(self.now_s, None)));
     }
 
-    fn resolves(&mut self, alerts: &[Alert]) {
+    fn send_resolved(&mut self, alerts: &[Alert]) {
         alerts.iter().for_each(|alert| {
             self.detector
                 .observe(&alert.signal(self.now_s, Some(self.now_s)))
@@ -126,10 +126,10 @@ impl Bench {
     }
 
     /// Ticks every five seconds for the given time.
-    fn run(&mut self, seconds: i64) -> Vec<IncidentEvent> {
+    fn run_for_seconds(&mut self, seconds: i64) -> Vec<IncidentEvent> {
         let mut events = Vec::new();
         for _ in 0..seconds / TICK_S {
-            let now = at(self.now_s);
+            let now = at_second(self.now_s);
             let anomalies = self.detector.tick(now);
             events.extend(self.correlator.ingest(
                 &anomalies,
@@ -151,17 +151,17 @@ impl Bench {
 
     fn anomalies(&mut self) -> Vec<Anomaly> {
         self.now_s += TICK_S;
-        self.detector.tick(at(self.now_s))
+        self.detector.tick(at_second(self.now_s))
     }
 }
 
 #[test]
 fn alert_opens_and_resolves_one_incident() {
-    let mut bench = Bench::new();
+    let mut bench = AlertPipeline::new();
     let alert = Alert::new("HighErrorRate", "Deployment", "cart", -30);
     for _ in 0..10 {
-        bench.fires(std::slice::from_ref(&alert));
-        bench.run(300);
+        bench.send_firing(std::slice::from_ref(&alert));
+        bench.run_for_seconds(300);
     }
     let [incident] = &bench.open()[..] else {
         panic!("{:?}", bench.open())
@@ -182,43 +182,43 @@ fn alert_opens_and_resolves_one_incident() {
         1,
         "sent again and again it is the same incident"
     );
-    bench.resolves(std::slice::from_ref(&alert));
-    let events = bench.run(60);
+    bench.send_resolved(std::slice::from_ref(&alert));
+    let events = bench.run_for_seconds(60);
     assert!(
         matches!(&events[..], [IncidentEvent::Resolved(i)] if i.status == IncidentStatus::Resolved && i.anomalies.len() == 1),
         "{events:?}"
     );
-    bench.fires(std::slice::from_ref(&alert));
+    bench.send_firing(std::slice::from_ref(&alert));
     assert!(
-        bench.run(60).is_empty(),
+        bench.run_for_seconds(60).is_empty(),
         "a late notification opens no incident"
     );
-    bench.fires(&[Alert {
+    bench.send_firing(&[Alert {
         since_s: bench.now_s,
         ..alert
     }]);
-    bench.run(10);
+    bench.run_for_seconds(10);
     assert_eq!(bench.open().len(), 1, "it fires anew");
 }
 
 #[test]
-fn the_severity_of_the_rule_counts() {
+fn alert_level_determines_incident_severity() {
     for (level, severity) in [
         (Level::Critical, Severity::Two),
         (Level::Error, Severity::Three),
         (Level::Warning, Severity::Three),
         (Level::Info, Severity::Four),
     ] {
-        let mut bench = Bench::new();
-        bench.fires(&[Alert::new("Custom", "Deployment", "cart", 0).level(level)]);
-        bench.run(10);
+        let mut bench = AlertPipeline::new();
+        bench.send_firing(&[Alert::new("Custom", "Deployment", "cart", 0).with_level(level)]);
+        bench.run_for_seconds(10);
         assert_eq!(bench.open()[0].severity, severity, "{level:?}");
     }
-    let mut bench = Bench::new();
+    let mut bench = AlertPipeline::new();
     let risk = Alert::new("NodeFilesystemAlmostOutOfSpace", "Node", "10.0.0.21", 0)
         .with("alert.label.mountpoint", "/");
-    bench.fires(&[risk]);
-    bench.run(10);
+    bench.send_firing(&[risk]);
+    bench.run_for_seconds(10);
     let incident = bench.open()[0];
     assert_eq!(
         (incident.service.to_string().as_str(), incident.severity),
@@ -235,23 +235,23 @@ fn the_severity_of_the_rule_counts() {
 
 #[test]
 fn groups_alerts_by_workload() {
-    let mut bench = Bench::new();
+    let mut bench = AlertPipeline::new();
     let alerts = [
         Alert {
             pod: Some("cart-1".into()),
             ..Alert::new("KubePodCrashLooping", "Deployment", "cart", -60)
         }
-        .level(Level::Warning),
+        .with_level(Level::Warning),
         Alert {
             pod: Some("cart-2".into()),
             ..Alert::new("KubePodCrashLooping", "Deployment", "cart", -40)
         },
         Alert::new("KubeDeploymentReplicasMismatch", "Deployment", "cart", -20)
-            .level(Level::Warning),
+            .with_level(Level::Warning),
         Alert::new("CartOrdersStuck", "Deployment", "cart", -20),
     ];
-    bench.fires(&alerts);
-    bench.run(10);
+    bench.send_firing(&alerts);
+    bench.run_for_seconds(10);
     let [incident] = &bench.open()[..] else {
         panic!("{:?}", bench.open())
     };
@@ -275,10 +275,10 @@ fn groups_alerts_by_workload() {
             looping.pod.as_deref(),
             looping.onset
         ),
-        (2.0, Level::Critical.score(), None, at(-60))
+        (2.0, Level::Critical.score(), None, at_second(-60))
     );
-    bench.resolves(&alerts[..3]);
-    bench.run(60);
+    bench.send_resolved(&alerts[..3]);
+    bench.run_for_seconds(60);
     assert_eq!(
         bench.open()[0].symptoms(),
         [Symptom::AlertFiring],
@@ -289,7 +289,7 @@ fn groups_alerts_by_workload() {
 
 #[test]
 fn anomaly_includes_annotations() {
-    let mut bench = Bench::new();
+    let mut bench = AlertPipeline::new();
     let alert = Alert::new("HighErrorRate", "Deployment", "cart", 0)
         .with(&format!("{ANNOTATION}summary"), "Checkout fails")
         .with(
@@ -301,7 +301,7 @@ fn anomaly_includes_annotations() {
             "https://wiki.example/cart",
         )
         .with(EXPRESSION, "rate(errors[5m]) > 0.05");
-    bench.fires(&[alert]);
+    bench.send_firing(&[alert]);
     let [anomaly] = &bench.anomalies()[..] else {
         panic!()
     };
@@ -315,15 +315,15 @@ fn anomaly_includes_annotations() {
 
 /// Returns forty alerts: for the node by name and by address, for pods, for workloads, and from
 /// unknown rules.
-fn node_failure() -> Vec<Alert> {
+fn node_failure_alerts() -> Vec<Alert> {
     let mut alerts = vec![
-        Alert::new("KubeNodeNotReady", "Node", "worker-3", 0).level(Level::Warning),
+        Alert::new("KubeNodeNotReady", "Node", "worker-3", 0).with_level(Level::Warning),
         Alert::new("InstanceDown", "Node", "10.0.0.23", -120),
     ];
     for n in 0..30 {
         let name = format!("service-{n}");
-        let alert =
-            Alert::new("KubePodNotReady", "Deployment", &name, 10 * n - 100).level(Level::Warning);
+        let alert = Alert::new("KubePodNotReady", "Deployment", &name, 10 * n - 100)
+            .with_level(Level::Warning);
         alerts.push(Alert {
             pod: Some(format!("{name}-7d4b9c6f5-x2x9k")),
             ..alert
@@ -337,11 +337,11 @@ fn node_failure() -> Vec<Alert> {
                 &format!("service-{n}"),
                 60,
             )
-            .level(Level::Warning),
+            .with_level(Level::Warning),
         );
         alerts.push(
             Alert::new("QueueGrows", "Deployment", &format!("worker-{n}"), 90)
-                .level(Level::Warning),
+                .with_level(Level::Warning),
         );
     }
     alerts
@@ -349,17 +349,17 @@ fn node_failure() -> Vec<Alert> {
 
 #[test]
 fn node_failure_is_one_incident() {
-    let alerts = node_failure();
+    let alerts = node_failure_alerts();
     assert_eq!(alerts.len(), 40);
     // The node's own alert arrives either with the others or minutes later.
     for late in [false, true] {
-        let mut bench = Bench::new();
+        let mut bench = AlertPipeline::new();
         if late {
-            bench.fires(&alerts[1..]);
-            bench.run(300);
+            bench.send_firing(&alerts[1..]);
+            bench.run_for_seconds(300);
         }
-        bench.fires(&alerts);
-        bench.run(30);
+        bench.send_firing(&alerts);
+        bench.run_for_seconds(30);
         let [incident] = &bench.open()[..] else {
             panic!(
                 "late: {late}, {:?}",
@@ -380,33 +380,33 @@ fn node_failure_is_one_incident() {
         );
 
         // The node recovers first, and the workloads follow.
-        bench.resolves(&alerts[..1]);
-        bench.run(120);
+        bench.send_resolved(&alerts[..1]);
+        bench.run_for_seconds(120);
         assert_eq!(bench.open().len(), 1, "late: {late}");
-        bench.resolves(&alerts[1..20]);
-        bench.run(120);
+        bench.send_resolved(&alerts[1..20]);
+        bench.run_for_seconds(120);
         assert_eq!(bench.open().len(), 1, "late: {late}");
-        bench.resolves(&alerts);
-        bench.run(60);
+        bench.send_resolved(&alerts);
+        bench.run_for_seconds(60);
         assert!(bench.open().is_empty(), "late: {late}");
     }
 }
 
 #[test]
 fn unrelated_alerts_keep_own_incidents() {
-    let mut bench = Bench::new();
+    let mut bench = AlertPipeline::new();
     let elsewhere = Alert {
         node: Some("worker-1"),
         ..Alert::new("KubePodNotReady", "Deployment", "search", 5)
     };
-    bench.fires(&[
+    bench.send_firing(&[
         Alert::new("KubeNodeNotReady", "Node", "worker-3", 0),
         Alert::new("KubePodNotReady", "Deployment", "cart", 5),
         elsewhere,
         Alert::new("PaymentsFail", "Deployment", "pay", 5),
         Alert::new("KubePodNotReady", "Deployment", "old", -86_400),
     ]);
-    bench.run(10);
+    bench.run_for_seconds(10);
     let mut roots: Vec<_> = bench
         .open()
         .iter()
@@ -418,7 +418,7 @@ fn unrelated_alerts_keep_own_incidents() {
 
 #[test]
 fn finds_node_and_claim_owner_from_telemetry() {
-    let mut bench = Bench::new();
+    let mut bench = AlertPipeline::new();
     let point = |name: &str, pairs: &[(&str, &str)]| {
         Signal::Metric(MetricPoint {
             resource: Resource {
@@ -433,7 +433,7 @@ fn finds_node_and_claim_owner_from_telemetry() {
                 .iter()
                 .map(|(k, v)| ((*k).to_owned(), (*v).to_owned()))
                 .collect(),
-            at: at(0),
+            at: at_second(0),
             value: MetricValue::Gauge { value: 1e9 },
         })
     };
@@ -444,7 +444,7 @@ fn finds_node_and_claim_owner_from_telemetry() {
         "k8s.volume.capacity",
         &[("k8s.persistentvolumeclaim.name", "data-db-0")],
     ));
-    bench.fires(&[
+    bench.send_firing(&[
         Alert::new("KubeNodeNotReady", "Node", "worker-3", 0),
         Alert::new("OrdersLost", "Deployment", "db", 5),
         Alert::new(
@@ -455,7 +455,7 @@ fn finds_node_and_claim_owner_from_telemetry() {
         )
         .with("alert.label.persistentvolumeclaim", "data-db-0"),
     ]);
-    bench.run(10);
+    bench.run_for_seconds(10);
     let found: Vec<_> = bench
         .open()
         .iter()
@@ -466,13 +466,13 @@ fn finds_node_and_claim_owner_from_telemetry() {
 
 #[test]
 fn missing_heartbeat_opens_incident() {
-    let mut bench = Bench::new();
-    let watchdog = Alert::new("Watchdog", "Alert", "Watchdog", 0).level(Level::Info);
+    let mut bench = AlertPipeline::new();
+    let watchdog = Alert::new("Watchdog", "Alert", "Watchdog", 0).with_level(Level::Info);
     for _ in 0..5 {
-        bench.fires(std::slice::from_ref(&watchdog));
-        assert!(bench.run(300).is_empty());
+        bench.send_firing(std::slice::from_ref(&watchdog));
+        assert!(bench.run_for_seconds(300).is_empty());
     }
-    bench.run(900);
+    bench.run_for_seconds(900);
     let [incident] = &bench.open()[..] else {
         panic!("{:?}", bench.open())
     };
@@ -480,15 +480,15 @@ fn missing_heartbeat_opens_incident() {
         (incident.anomalies[0].symptom, incident.severity),
         (Symptom::AlertsSilent, Severity::Three)
     );
-    bench.fires(&[watchdog]);
-    bench.run(60);
+    bench.send_firing(&[watchdog]);
+    bench.run_for_seconds(60);
     assert!(bench.open().is_empty());
 }
 
 #[test]
 fn ignores_inhibitor_and_test_alerts() {
-    let mut bench = Bench::new();
-    bench.fires(&[
+    let mut bench = AlertPipeline::new();
+    bench.send_firing(&[
         Alert::new("InfoInhibitor", "Deployment", "cart", 0).with("alert.label.severity", "none"),
         Alert::new("TestAlert", "Alert", "TestAlert", 0).with("alert.label.instance", "Grafana"),
         Alert::new("", "Deployment", "", 0),
@@ -498,7 +498,7 @@ fn ignores_inhibitor_and_test_alerts() {
 
 #[test]
 fn alerts_are_bounded_and_expire() {
-    let mut bench = Bench::new();
+    let mut bench = AlertPipeline::new();
     for n in 0..super::ALERTS_MAX + 5 {
         let alert = Alert {
             pod: Some(n.to_string()),
@@ -507,7 +507,7 @@ fn alerts_are_bounded_and_expire() {
         bench.detector.observe(&alert.signal(0, None));
     }
     assert_eq!(bench.anomalies()[0].value, super::ALERTS_MAX as f64);
-    assert_eq!(bench.detector.left_out(), 5);
+    assert_eq!(bench.detector.dropped_points(), 5);
     bench.now_s = 27 * 3_600;
     assert!(bench.anomalies().is_empty());
 }

@@ -1,6 +1,6 @@
 //! Finds the service that a symptom comes from by following calls from caller to callee.
 
-use super::symptoms::{Role, is_about_peer, is_own, role};
+use super::symptoms::{AnomalyRole, anomaly_role, cannot_come_from_callee, is_about_peer};
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::graph::ServiceGraph;
 use picket_core::ids::ServiceId;
@@ -10,19 +10,19 @@ use std::ops::RangeInclusive;
 
 /// A service with a recent rollout has a fault of its own if its error ratio is at least this share
 /// of its callee's.
-const OWN_FAULT_SHARE: f64 = 0.5;
+const OWN_FAULT_ERROR_SHARE_MIN: f64 = 0.5;
 /// A service fails requests by itself if its error ratio exceeds `EXCESS_ERRORS_FACTOR` times that
 /// of its callees plus `EXCESS_ERRORS_MARGIN`.
 const EXCESS_ERRORS_FACTOR: f64 = 2.0;
 const EXCESS_ERRORS_MARGIN: f64 = 0.1;
 /// A callee whose latency reaches this multiple of the usual makes its callers time out. Only the
 /// callers count those calls as failed.
-const SLOW_ENOUGH_TO_FAIL: f64 = 3.0;
+const TIMEOUT_LATENCY_FACTOR: f64 = 3.0;
 /// If a caller waits longer than this multiple of the latency that the callee measures, the delay
 /// arises between them.
 const EXCESS_LATENCY_FACTOR: f64 = 3.0;
 /// Maximum number of calls that are followed.
-const WALK_MAX: usize = 32;
+const CALLS_FOLLOWED_MAX: usize = 32;
 
 /// The anomalies of one service. `own` is true if one of them is a problem of the service itself.
 #[derive(Default)]
@@ -33,18 +33,19 @@ struct ServiceAnomalies<'a> {
 }
 
 /// The current anomalies by service, and the data for finding their roots.
-pub(super) struct Blame<'a> {
+pub(super) struct RootCauseFinder<'a> {
     by_service: BTreeMap<&'a ServiceId, ServiceAnomalies<'a>>,
     changed: &'a BTreeSet<ServiceId>,
     monitored: &'a BTreeSet<ServiceId>,
     graph: &'a ServiceGraph,
     hops: u32,
-    /// How much later than its caller's trouble, in ms, a callee's trouble may begin and still be
-    /// the cause. The order is not exact, because detection evaluates windows.
+    /// Allowed delay, in ms, from the onset of a caller's anomalies to that of a callee that is
+    /// blamed for them. A cause may be detected after its effect, because detection evaluates
+    /// windows.
     later_ms: RangeInclusive<i64>,
 }
 
-impl<'a> Blame<'a> {
+impl<'a> RootCauseFinder<'a> {
     /// `changed` contains the services with a rollout so recent that it may be the cause of their
     /// trouble. `monitored` contains those that report the requests that they serve.
     pub fn new(
@@ -56,7 +57,10 @@ impl<'a> Blame<'a> {
         later_ms: RangeInclusive<i64>,
     ) -> Self {
         let mut by_service: BTreeMap<&ServiceId, ServiceAnomalies<'_>> = BTreeMap::new();
-        for anomaly in anomalies.iter().filter(|a| role(a) == Role::Fault) {
+        for anomaly in anomalies
+            .iter()
+            .filter(|a| anomaly_role(a) == AnomalyRole::Fault)
+        {
             let entry = by_service.entry(&anomaly.service).or_default();
             entry.anomalies.push(anomaly);
             // The onset is that of the measured anomalies. An alert rule waits before it fires, and
@@ -64,7 +68,7 @@ impl<'a> Blame<'a> {
             if anomaly.alert_level().is_none() {
                 entry.onset = Some(entry.onset.map_or(anomaly.onset, |o| o.min(anomaly.onset)));
             }
-            entry.own |= is_own(anomaly.symptom);
+            entry.own |= cannot_come_from_callee(anomaly.symptom);
         }
         for entry in by_service
             .values_mut()
@@ -87,22 +91,24 @@ impl<'a> Blame<'a> {
     pub fn roots(&self) -> BTreeMap<ServiceId, ServiceId> {
         self.by_service
             .keys()
-            .map(|service| ((*service).clone(), self.root(service)))
+            .map(|service| ((*service).clone(), self.root_cause_service(service)))
             .collect()
     }
 
     /// Returns true if a service has trouble that no callee can have caused.
-    pub fn is_own(&self, service: &ServiceId) -> bool {
+    pub fn has_own_fault(&self, service: &ServiceId) -> bool {
         self.by_service.get(service).is_some_and(|s| s.own)
-            || self.exceeds_callees(service)
-            || (self.changed.contains(service) && self.blamed(service).is_none())
+            || self.is_worse_than_callees_explain(service)
+            || (self.changed.contains(service) && self.blamed_callee(service).is_none())
     }
 
-    fn root(&self, service: &ServiceId) -> ServiceId {
+    fn root_cause_service(&self, service: &ServiceId) -> ServiceId {
         let mut at = service.clone();
         let mut seen = BTreeSet::from([at.clone()]);
-        while seen.len() <= WALK_MAX {
-            let Some(next) = self.blamed(&at) else { break };
+        while seen.len() <= CALLS_FOLLOWED_MAX {
+            let Some(next) = self.blamed_callee(&at) else {
+                break;
+            };
             if !seen.insert(next.clone()) {
                 // The calls form a cycle. The service that showed trouble first is the cause.
                 let first = seen
@@ -118,14 +124,14 @@ impl<'a> Blame<'a> {
 
     /// Returns the callee that causes a service's trouble, unless the service's own rollout
     /// explains it better.
-    fn blamed(&self, service: &ServiceId) -> Option<ServiceId> {
-        self.inherited(service).filter(|callee| {
+    fn blamed_callee(&self, service: &ServiceId) -> Option<ServiceId> {
+        self.causing_callee(service).filter(|callee| {
             !(self.changed.contains(service) && self.is_worse_than(service, callee))
         })
     }
 
-    /// Returns true if the service fails or slows down more than the callee can explain. Trouble
-    /// that is only passed on becomes weaker.
+    /// Returns true if the service fails or slows down more than the callee can explain. Errors and
+    /// latency that come from a callee are normally weaker in the caller.
     fn is_worse_than(&self, service: &ServiceId, callee: &ServiceId) -> bool {
         let of = |service: &ServiceId, symptom: Symptom| self.anomaly_of(service, symptom);
         let seen_by_caller = self
@@ -142,7 +148,8 @@ impl<'a> Blame<'a> {
             .map(|a| a.value)
             .fold(0.0, f64::max);
         let slowing = |a: &Anomaly| a.value / a.expected.max(f64::MIN_POSITIVE);
-        of(service, Symptom::ErrorRateHigh).is_some_and(|a| a.value >= OWN_FAULT_SHARE * failing)
+        of(service, Symptom::ErrorRateHigh)
+            .is_some_and(|a| a.value >= OWN_FAULT_ERROR_SHARE_MIN * failing)
             || of(service, Symptom::LatencyHigh)
                 .is_some_and(|a| slowing(a) > of(callee, Symptom::LatencyHigh).map_or(1.0, slowing))
     }
@@ -150,7 +157,7 @@ impl<'a> Blame<'a> {
     /// Returns true if the service fails or waits more than its callees' own measurements explain.
     /// Then the service itself, or the connection to its callees, has a fault in addition to any
     /// that the callees have.
-    fn exceeds_callees(&self, service: &ServiceId) -> bool {
+    fn is_worse_than_callees_explain(&self, service: &ServiceId) -> bool {
         let Some(entry) = self.by_service.get(service) else {
             return false;
         };
@@ -178,7 +185,7 @@ impl<'a> Blame<'a> {
         if entry.anomalies.iter().copied().any(waits) {
             return true;
         }
-        let slow = |a: &Anomaly| a.value >= SLOW_ENOUGH_TO_FAIL * a.expected;
+        let slow = |a: &Anomaly| a.value >= TIMEOUT_LATENCY_FACTOR * a.expected;
         let waited_for = entry
             .anomalies
             .iter()
@@ -229,9 +236,9 @@ impl<'a> Blame<'a> {
             .copied()
     }
 
-    fn inherited(&self, service: &ServiceId) -> Option<ServiceId> {
+    fn causing_callee(&self, service: &ServiceId) -> Option<ServiceId> {
         let entry = self.by_service.get(service)?;
-        if entry.own || self.exceeds_callees(service) {
+        if entry.own || self.is_worse_than_callees_explain(service) {
             return None;
         }
         let onset = entry.onset?;
@@ -245,20 +252,25 @@ impl<'a> Blame<'a> {
             .filter_map(|a| Some((a.peer.as_ref()?, a)));
         let pointed = pointed
             .filter(|(peer, a)| {
-                *peer != service && (self.explains(peer, onset) || self.explains(peer, a.onset))
+                *peer != service
+                    && (self.callee_trouble_began_in_time(peer, onset)
+                        || self.callee_trouble_began_in_time(peer, a.onset))
             })
             .max_by(|a, b| a.1.score.total_cmp(&b.1.score).then(b.0.cmp(a.0)));
         if let Some((peer, _)) = pointed {
             return Some(peer.clone());
         }
         if entry.anomalies.iter().any(|a| {
-            is_about_peer(a.symptom) && a.peer.as_ref().is_some_and(|p| self.is_implicated(p))
+            is_about_peer(a.symptom)
+                && a.peer
+                    .as_ref()
+                    .is_some_and(|p| self.is_blamed_by_callers(p))
         }) {
             let accused = entry
                 .anomalies
                 .iter()
                 .filter_map(|a| a.peer.as_ref())
-                .find(|p| self.is_implicated(p));
+                .find(|p| self.is_blamed_by_callers(p));
             return accused.cloned();
         }
         // Otherwise slowness and failures come from the nearest callee that shows trouble. A full
@@ -269,7 +281,7 @@ impl<'a> Blame<'a> {
                     a.symptom,
                     Symptom::LatencyHigh | Symptom::ErrorRateHigh | Symptom::ConnectionsSaturated
                 )
-                || (a.alert_level().is_some() && !is_own(a.symptom))
+                || (a.alert_level().is_some() && !cannot_come_from_callee(a.symptom))
         };
         if !entry.anomalies.iter().all(inheritable) {
             return None;
@@ -278,7 +290,9 @@ impl<'a> Blame<'a> {
             .graph
             .dependencies(service)
             .into_iter()
-            .filter(|(callee, hops)| *hops <= self.hops && self.explains(callee, onset));
+            .filter(|(callee, hops)| {
+                *hops <= self.hops && self.callee_trouble_began_in_time(callee, onset)
+            });
         near.min_by(|a, b| {
             a.1.cmp(&b.1)
                 .then_with(|| self.onset(&a.0).cmp(&self.onset(&b.0)))
@@ -292,17 +306,17 @@ impl<'a> Blame<'a> {
     }
 
     /// Returns true if a callee shows trouble that began in time to be the cause.
-    fn explains(&self, callee: &ServiceId, onset: Timestamp) -> bool {
+    fn callee_trouble_began_in_time(&self, callee: &ServiceId, onset: Timestamp) -> bool {
         self.onset(callee)
             .is_some_and(|began| self.later_ms.contains(&began.since_ms(onset)))
     }
 
-    /// Returns true if callers complain about a callee that shows no anomaly itself. Complaints
-    /// from two services are always enough. A complaint from one is enough if the callee does not
-    /// report its own requests, is inside the cluster, and is the only callee that the service
-    /// complains about. Otherwise the cause may be something that several callees have in common,
-    /// or the connection out of the cluster.
-    fn is_implicated(&self, callee: &ServiceId) -> bool {
+    /// Returns true if a callee without anomalies is blamed because calls to it are slow or fail.
+    /// Two such callers are always enough. One is enough if the callee does not report its own
+    /// requests, is inside the cluster, and is that caller's only slow or failing callee. Otherwise
+    /// the cause may be something that several callees have in common, or the connection out of the
+    /// cluster.
+    fn is_blamed_by_callers(&self, callee: &ServiceId) -> bool {
         if self.by_service.contains_key(callee) {
             return false;
         }
@@ -320,12 +334,12 @@ impl<'a> Blame<'a> {
                 .all(|peer| peer == callee)
         };
         accusers.next().is_some()
-            || (!self.monitored.contains(callee) && !is_outside(callee) && is_only_one())
+            || (!self.monitored.contains(callee) && !is_outside_cluster(callee) && is_only_one())
     }
 }
 
 /// Returns true for a host outside the cluster. It has no namespace, and its name is a domain or an
 /// address.
-fn is_outside(service: &ServiceId) -> bool {
+fn is_outside_cluster(service: &ServiceId) -> bool {
     service.namespace.is_empty() && service.name.contains(['.', ':'])
 }

@@ -2,9 +2,9 @@
 
 mod tracked;
 
-use super::blame::Blame;
+use super::blame::RootCauseFinder;
 use super::nodes::{assign_node_roots, is_node};
-use super::symptoms::{Role, is_about_peer, role};
+use super::symptoms::{AnomalyRole, anomaly_role, is_about_peer};
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::facts::ClusterFacts;
 use picket_core::graph::ServiceGraph;
@@ -13,16 +13,16 @@ use picket_core::incident::{ChangeEvent, ChangeKind, Incident, IncidentStatus};
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use tracked::{TrackedIncident, fingerprint, key, root_symptom};
+use tracked::{TrackedIncident, anomaly_key, fingerprint, root_symptom};
 
 /// A cause may be detected this much later than its effect, because detection evaluates windows.
-const CAUSE_LATER_MS: i64 = 30_000;
+const CAUSE_DETECTION_LAG_MS: i64 = 30_000;
 /// Longest reporting interval to which the timeouts adapt.
-const INTERVAL_MAX_MS: i64 = 600_000;
+const REPORTING_INTERVAL_MAX_MS: i64 = 600_000;
 /// Maximum time to wait for a callee's own report.
-const SETTLE_MAX_MS: i64 = 120_000;
+const CALLEE_REPORT_WAIT_MAX_MS: i64 = 120_000;
 /// Resolved incidents remembered for reopening.
-const RESOLVED_MAX: usize = 200;
+const RESOLVED_INCIDENTS_KEPT_MAX: usize = 200;
 
 /// Settings of a [`Correlator`]. All durations are in event time.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -90,9 +90,9 @@ impl IncidentEvent {
 }
 
 /// Symptom and object of a standalone risk, or `None` for a fault of the service.
-type Subject = Option<(Symptom, Option<String>)>;
+type StandaloneRiskKey = Option<(Symptom, Option<String>)>;
 /// Root and subject, by which the current anomalies are grouped.
-type GroupKey = (ServiceId, Subject);
+type GroupKey = (ServiceId, StandaloneRiskKey);
 
 /// Groups the anomalies of one cluster into incidents.
 #[derive(Clone, Debug)]
@@ -121,7 +121,7 @@ impl Correlator {
         Self {
             configured: settings.clone(),
             settings,
-            later_ms: CAUSE_LATER_MS,
+            later_ms: CAUSE_DETECTION_LAG_MS,
             cluster,
             next: 1,
             open: Vec::new(),
@@ -136,12 +136,14 @@ impl Correlator {
     /// Extends the timeouts to suit the interval at which services report their requests
     /// ([`crate::Detector::interval_ms`]).
     pub fn set_reporting_interval(&mut self, interval_ms: i64) {
-        let interval_ms = interval_ms.clamp(0, INTERVAL_MAX_MS);
+        let interval_ms = interval_ms.clamp(0, REPORTING_INTERVAL_MAX_MS);
         let (configured, settings) = (&self.configured, &mut self.settings);
-        settings.settle_ms = configured.settle_ms.max(interval_ms.min(SETTLE_MAX_MS));
+        settings.settle_ms = configured
+            .settle_ms
+            .max(interval_ms.min(CALLEE_REPORT_WAIT_MAX_MS));
         settings.quiet_ms = configured.quiet_ms.max(interval_ms * 5 / 2);
         settings.dedup_window_ms = configured.dedup_window_ms.max(5 * interval_ms);
-        self.later_ms = CAUSE_LATER_MS.max(interval_ms * 3 / 2);
+        self.later_ms = CAUSE_DETECTION_LAG_MS.max(interval_ms * 3 / 2);
     }
 
     /// The open incidents, oldest first.
@@ -156,8 +158,8 @@ impl Correlator {
     }
 
     /// Sets the services that report the requests that they serve
-    /// ([`crate::Detector::monitored_services`]). A complaint about any other service is evidence
-    /// against it.
+    /// ([`crate::Detector::monitored_services`]). Any other service can be blamed on the evidence
+    /// of its callers alone.
     pub fn set_monitored_services(&mut self, services: BTreeSet<ServiceId>) {
         self.monitored = services;
     }
@@ -195,7 +197,7 @@ impl Correlator {
             .filter(|a| a.service.cluster == self.cluster)
             .cloned()
             .collect();
-        anomalies.sort_by_key(|a| (a.onset, key(a)));
+        anomalies.sort_by_key(|a| (a.onset, anomaly_key(a)));
         let changed: BTreeSet<ServiceId> = self
             .changes
             .iter()
@@ -204,7 +206,7 @@ impl Correlator {
             .collect();
         let monitored = std::mem::take(&mut self.monitored);
         let later_ms = -self.settings.dedup_window_ms..=self.later_ms;
-        let blame = Blame::new(
+        let blame = RootCauseFinder::new(
             &anomalies,
             &changed,
             &monitored,
@@ -219,28 +221,28 @@ impl Correlator {
 
         let mut groups: BTreeMap<GroupKey, Vec<Anomaly>> = BTreeMap::new();
         for anomaly in &anomalies {
-            let root = roots
-                .get(&anomaly.service)
-                .filter(|root| role(anomaly) == Role::Fault && !blame.is_own(root));
+            let root = roots.get(&anomaly.service).filter(|root| {
+                anomaly_role(anomaly) == AnomalyRole::Fault && !blame.has_own_fault(root)
+            });
             if root
                 .is_some_and(|root| self.join_recovering_incident(anomaly, root, graph, seen, now))
             {
                 continue;
             }
-            let place = match role(anomaly) {
-                Role::Standalone => (
+            let place = match anomaly_role(anomaly) {
+                AnomalyRole::Standalone => (
                     anomaly.service.clone(),
                     Some((anomaly.symptom, anomaly.object.clone())),
                 ),
                 // An alert stays with its first incident, so that another fault cannot close that
                 // incident while the alert fires.
-                Role::Fault
+                AnomalyRole::Fault
                     if anomaly.alert_level().is_some() && self.is_in_open_incident(anomaly) =>
                 {
                     (anomaly.service.clone(), None)
                 }
-                Role::Fault => {
-                    // A complaint about a callee belongs to that callee's incident, when it has
+                AnomalyRole::Fault => {
+                    // An anomaly in the calls to a callee joins that callee's incident, if it has
                     // one.
                     let through_peer = anomaly
                         .peer
@@ -253,16 +255,25 @@ impl Correlator {
                         None,
                     )
                 }
-                Role::Context => continue,
+                AnomalyRole::Context => continue,
             };
             groups.entry(place).or_default().push(anomaly.clone());
         }
         self.monitored = monitored;
-        self.join_context(&anomalies, graph, &mut groups);
+        self.attach_context_anomalies(&anomalies, graph, &mut groups);
         for ((root, subject), group) in groups {
-            self.apply_group(root, subject, group, graph, facts, seen, now, &mut events);
+            self.open_or_update_incident(
+                root,
+                subject,
+                group,
+                graph,
+                facts,
+                seen,
+                now,
+                &mut events,
+            );
         }
-        self.resolve_quiet(graph, facts, now, &mut events);
+        self.resolve_quiet_incidents(graph, facts, now, &mut events);
         self.waiting
             .retain(|service, _| roots.values().any(|r| r == service));
         match self.settings.agent {
@@ -280,7 +291,7 @@ impl Correlator {
             .open
             .iter()
             .find(|o| o.subject.is_none() && o.incident.service == anomaly.service);
-        of_service.is_some_and(|o| o.members.contains_key(&key(anomaly)))
+        of_service.is_some_and(|o| o.members.contains_key(&anomaly_key(anomaly)))
     }
 
     /// Adds an anomaly to the incident of a cause that has just recovered, and returns true if it
@@ -341,11 +352,11 @@ impl Correlator {
             let about = |a: &&Anomaly| a.service == deeper || a.peer.as_ref() == Some(&deeper);
             let began = anomalies
                 .iter()
-                .filter(|a| role(a) == Role::Fault)
+                .filter(|a| anomaly_role(a) == AnomalyRole::Fault)
                 .filter(about)
                 .map(|a| a.onset)
                 .min();
-            // A node's rule may wait longer than those of the workloads that it took down.
+            // The alert for a failed node may fire later than the alerts for its workloads.
             let is_node = is_node(&deeper);
             if !is_node
                 && began.is_some_and(|began| began.since_ms(open.incident.onset) > self.later_ms)
@@ -382,7 +393,7 @@ impl Correlator {
                 merged.incident.updated_at = now;
                 events.push(IncidentEvent::Resolved(merged.incident));
             } else {
-                // `apply_group` reports the update.
+                // `open_or_update_incident` reports the update.
                 self.open[i].incident.service = deeper;
                 i += 1;
             }
@@ -393,10 +404,10 @@ impl Correlator {
         clippy::too_many_arguments,
         reason = "a step of `ingest`, its only caller"
     )]
-    fn apply_group(
+    fn open_or_update_incident(
         &mut self,
         root: ServiceId,
-        subject: Subject,
+        subject: StandaloneRiskKey,
         group: Vec<Anomaly>,
         graph: &ServiceGraph,
         facts: Option<&ClusterFacts>,
@@ -410,7 +421,7 @@ impl Correlator {
             .find(|o| o.incident.service == root && o.subject == subject)
         {
             (open.last_active, open.root_seen) = (now, seen);
-            open.drop_resolved(&group);
+            open.drop_resolved_alerts(&group);
             let has_new = open.add(group);
             let changed = open.refresh(graph, facts) || has_new;
             if changed || now.since_ms(open.reported) >= self.settings.refresh_ms {
@@ -434,7 +445,7 @@ impl Correlator {
                 >= self.settings.max_incidents_per_service
         {
             self.suppressed += 1;
-            // During a storm, add the anomalies to an incident that is already open.
+            // The limit on open incidents is reached, so add the anomalies to an existing one.
             if let Some(open) = self
                 .open
                 .iter_mut()
@@ -485,7 +496,7 @@ impl Correlator {
     ) -> bool {
         if group
             .iter()
-            .any(|a| role(a) == Role::Fault && !is_about_peer(a.symptom))
+            .any(|a| anomaly_role(a) == AnomalyRole::Fault && !is_about_peer(a.symptom))
         {
             return false;
         }
@@ -498,7 +509,7 @@ impl Correlator {
 
     /// Adds each context anomaly to the incident of its service, or else to the nearest one within
     /// `group_hops`. Context never opens an incident or keeps one open.
-    fn join_context(
+    fn attach_context_anomalies(
         &mut self,
         anomalies: &[Anomaly],
         graph: &ServiceGraph,
@@ -513,7 +524,10 @@ impl Correlator {
             }
         };
         let mut joined: Vec<(GroupKey, Anomaly)> = Vec::new();
-        for anomaly in anomalies.iter().filter(|a| role(a) == Role::Context) {
+        for anomaly in anomalies
+            .iter()
+            .filter(|a| anomaly_role(a) == AnomalyRole::Context)
+        {
             let near = groups
                 .iter()
                 .filter(|(place, _)| place.1.is_none())
@@ -545,7 +559,7 @@ impl Correlator {
     }
 
     /// Resolves quiet incidents and removes old resolved ones.
-    fn resolve_quiet(
+    fn resolve_quiet_incidents(
         &mut self,
         graph: &ServiceGraph,
         facts: Option<&ClusterFacts>,
@@ -564,7 +578,7 @@ impl Correlator {
             events.push(IncidentEvent::Resolved(open.incident.clone()));
             self.resolved.push_back(open);
         }
-        while self.resolved.len() > RESOLVED_MAX
+        while self.resolved.len() > RESOLVED_INCIDENTS_KEPT_MAX
             || self.resolved.front().is_some_and(|o| {
                 now.since_ms(o.incident.updated_at) > self.settings.dedup_window_ms
             })

@@ -5,7 +5,7 @@ use picket_core::ids::AgentKind;
 
 /// The role of an anomaly in an incident.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub(super) enum Role {
+pub(super) enum AnomalyRole {
     /// Joins the incident of its cause, or opens one.
     Fault,
     /// Always gets a separate incident.
@@ -15,36 +15,38 @@ pub(super) enum Role {
 }
 
 /// Time near the CPU limit after which a service counts as starved.
-const STARVED_MS: i64 = 600_000;
+const CPU_STARVED_AFTER_MS: i64 = 600_000;
 
-const fn is_starved(anomaly: &Anomaly) -> bool {
+const fn is_cpu_starved(anomaly: &Anomaly) -> bool {
     matches!(anomaly.detector, DetectorKind::Direct)
-        && anomaly.last_seen.since_ms(anomaly.onset) >= STARVED_MS
+        && anomaly.last_seen.since_ms(anomaly.onset) >= CPU_STARVED_AFTER_MS
 }
 
-pub(super) const fn role(anomaly: &Anomaly) -> Role {
+pub(super) const fn anomaly_role(anomaly: &Anomaly) -> AnomalyRole {
     match anomaly.symptom {
         Symptom::DiskFilling
         | Symptom::CertificateExpiring
         | Symptom::SecurityFinding
         | Symptom::OverRequested
         | Symptom::Idle
-        | Symptom::AlertsSilent => Role::Standalone,
+        | Symptom::AlertsSilent => AnomalyRole::Standalone,
         // An alert from the user's rules can always open an incident.
-        _ if matches!(anomaly.detector, DetectorKind::Alert) => Role::Fault,
+        _ if matches!(anomaly.detector, DetectorKind::Alert) => AnomalyRole::Fault,
         // A short CPU peak is normal load. A long one is starvation, which may show in no other
         // signal.
-        Symptom::CpuHigh if is_starved(anomaly) => Role::Fault,
+        Symptom::CpuHigh if is_cpu_starved(anomaly) => AnomalyRole::Fault,
         Symptom::TrafficHigh
         | Symptom::TrafficLow
         | Symptom::CpuHigh
         | Symptom::CpuLow
         | Symptom::JointlyUnusual
         | Symptom::MetricUnusual
-        | Symptom::ErrorLogsHigh => Role::Context,
+        | Symptom::ErrorLogsHigh => AnomalyRole::Context,
         // High memory use is a fault only if it is forecast to reach the limit.
-        Symptom::MemoryHigh if !matches!(anomaly.detector, DetectorKind::Forecast) => Role::Context,
-        _ => Role::Fault,
+        Symptom::MemoryHigh if !matches!(anomaly.detector, DetectorKind::Forecast) => {
+            AnomalyRole::Context
+        }
+        _ => AnomalyRole::Fault,
     }
 }
 
@@ -57,7 +59,7 @@ pub(super) const fn is_about_peer(symptom: Symptom) -> bool {
 }
 
 /// Returns true for a symptom that a failing callee cannot cause in its callers.
-pub(super) const fn is_own(symptom: Symptom) -> bool {
+pub(super) const fn cannot_come_from_callee(symptom: Symptom) -> bool {
     matches!(
         symptom,
         Symptom::OomKilled
@@ -71,7 +73,7 @@ pub(super) const fn is_own(symptom: Symptom) -> bool {
 }
 
 /// Ranks symptoms, the most specific first. The lowest rank names the incident.
-pub(super) const fn rank(symptom: Symptom) -> u8 {
+pub(super) const fn specificity_rank(symptom: Symptom) -> u8 {
     match symptom {
         Symptom::OomKilled | Symptom::NodeUnavailable => 0,
         Symptom::CrashLoop => 1,
@@ -90,7 +92,7 @@ pub(super) const fn rank(symptom: Symptom) -> u8 {
 }
 
 /// Returns the agent that handles incidents with this symptom.
-pub(super) const fn agent(symptom: Symptom) -> AgentKind {
+pub(super) const fn responsible_agent(symptom: Symptom) -> AgentKind {
     match symptom {
         Symptom::SecurityFinding | Symptom::CertificateExpiring => AgentKind::SecOps,
         Symptom::OverRequested | Symptom::Idle => AgentKind::FinOps,
@@ -99,7 +101,7 @@ pub(super) const fn agent(symptom: Symptom) -> AgentKind {
 }
 
 /// A symptom's name as it is written in JSON.
-pub(super) const fn name(symptom: Symptom) -> &'static str {
+pub(super) const fn symptom_name(symptom: Symptom) -> &'static str {
     match symptom {
         Symptom::LatencyHigh => "latency_high",
         Symptom::ErrorRateHigh => "error_rate_high",

@@ -12,12 +12,12 @@ use picket_core::incident::{ChangeEvent, ChangeKind, Incident, IncidentStatus};
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 
-fn id(name: &str) -> ServiceId {
+fn service_id(name: &str) -> ServiceId {
     ServiceId::new("east", "shop", name)
 }
 
 /// web → cart → db, web → search → index, pay → db.
-fn graph() -> ServiceGraph {
+fn sample_call_graph() -> ServiceGraph {
     let mut graph = ServiceGraph::default();
     for (caller, callee) in [
         ("web", "cart"),
@@ -26,18 +26,18 @@ fn graph() -> ServiceGraph {
         ("search", "index"),
         ("pay", "db"),
     ] {
-        graph.observe_call(&id(caller), &id(callee), Timestamp(0), 1);
+        graph.observe_call(&service_id(caller), &service_id(callee), Timestamp(0), 1);
     }
     graph
 }
 
-fn at(s: i64) -> Timestamp {
+fn at_second(s: i64) -> Timestamp {
     Timestamp(s * 1_000)
 }
 
 fn anomaly(service: &str, symptom: Symptom, onset_s: i64) -> Anomaly {
     Anomaly {
-        service: id(service),
+        service: service_id(service),
         pod: None,
         symptom,
         detector: DetectorKind::Baseline,
@@ -46,35 +46,35 @@ fn anomaly(service: &str, symptom: Symptom, onset_s: i64) -> Anomaly {
         direction: Direction::Up,
         value: 1.0,
         expected: 0.0,
-        onset: at(onset_s),
-        last_seen: at(onset_s),
+        onset: at_second(onset_s),
+        last_seen: at_second(onset_s),
         peer: None,
         object: None,
         alert: None,
     }
 }
 
-fn about(caller: &str, callee: &str, onset_s: i64) -> Anomaly {
+fn slow_calls_anomaly(caller: &str, callee: &str, onset_s: i64) -> Anomaly {
     Anomaly {
-        peer: Some(id(callee)),
+        peer: Some(service_id(callee)),
         ..anomaly(caller, Symptom::DependencyLatencyHigh, onset_s)
     }
 }
 
-fn object(service: &str, symptom: Symptom, object: &str) -> Anomaly {
+fn object_anomaly(service: &str, symptom: Symptom, object: &str) -> Anomaly {
     Anomaly {
         object: Some(object.into()),
         ..anomaly(service, symptom, 0)
     }
 }
 
-struct Bench {
+struct CorrelatorFixture {
     correlator: Correlator,
     graph: ServiceGraph,
     facts: ClusterFacts,
 }
 
-impl Bench {
+impl CorrelatorFixture {
     fn new() -> Self {
         Self::with(CorrelationSettings::default())
     }
@@ -87,7 +87,7 @@ impl Bench {
             tier: 2,
             ..ServiceFacts::default()
         };
-        let graph = graph();
+        let graph = sample_call_graph();
         let services = graph.services().map(|s| (s.clone(), one.clone())).collect();
         let mut correlator = Correlator::new(settings, "east".into());
         correlator.set_monitored_services(graph.services().cloned().collect());
@@ -102,11 +102,11 @@ impl Bench {
     }
 
     /// Ingests anomalies with `last_seen` set to second `s`.
-    fn at(&mut self, s: i64, anomalies: &[Anomaly]) -> Vec<IncidentEvent> {
+    fn ingest_as_seen_at(&mut self, s: i64, anomalies: &[Anomaly]) -> Vec<IncidentEvent> {
         let seen: Vec<_> = anomalies
             .iter()
             .map(|a| Anomaly {
-                last_seen: at(s),
+                last_seen: at_second(s),
                 ..a.clone()
             })
             .collect();
@@ -115,8 +115,13 @@ impl Bench {
 
     /// Ingests anomalies at second `s` without changing `last_seen`.
     fn ingest(&mut self, s: i64, anomalies: &[Anomaly]) -> Vec<IncidentEvent> {
-        self.correlator
-            .ingest(anomalies, &self.graph, Some(&self.facts), at(s), at(s))
+        self.correlator.ingest(
+            anomalies,
+            &self.graph,
+            Some(&self.facts),
+            at_second(s),
+            at_second(s),
+        )
     }
 
     fn open(&self) -> Vec<&Incident> {
@@ -126,17 +131,17 @@ impl Bench {
 
 #[test]
 fn a_fault_downstream_is_one_incident_rooted_at_the_callee() {
-    let mut bench = Bench::new();
+    let mut bench = CorrelatorFixture::new();
     let all = [
         anomaly("db", Symptom::LatencyHigh, 2),
-        about("cart", "db", 2),
+        slow_calls_anomaly("cart", "db", 2),
         anomaly("cart", Symptom::LatencyHigh, 2),
-        about("web", "cart", 3),
+        slow_calls_anomaly("web", "cart", 3),
         anomaly("web", Symptom::LatencyHigh, 0),
         anomaly("web", Symptom::ErrorRateHigh, 4),
-        about("pay", "db", 2),
+        slow_calls_anomaly("pay", "db", 2),
     ];
-    let events = bench.at(10, &all);
+    let events = bench.ingest_as_seen_at(10, &all);
     let [IncidentEvent::Opened(incident)] = &events[..] else {
         panic!("{events:?}")
     };
@@ -146,38 +151,47 @@ fn a_fault_downstream_is_one_incident_rooted_at_the_callee() {
             incident.id.as_str(),
             incident.agent
         ),
-        (id("db"), "inc-east-1", AgentKind::Sre)
+        (service_id("db"), "inc-east-1", AgentKind::Sre)
     );
     assert_eq!(
         incident.services,
-        [id("db"), id("web"), id("cart"), id("pay")]
+        [
+            service_id("db"),
+            service_id("web"),
+            service_id("cart"),
+            service_id("pay")
+        ]
     );
     assert_eq!(
         (incident.onset, incident.opened_at, incident.severity),
-        (at(0), at(10), Severity::Two),
+        (at_second(0), at_second(10), Severity::Two),
         "four services"
     );
     assert_eq!(incident.fingerprint, "east/shop/db|latency_high");
-    assert!(incident.subgraph.contains(&(id("cart"), id("db"))));
+    assert!(
+        incident
+            .subgraph
+            .contains(&(service_id("cart"), service_id("db")))
+    );
     assert_eq!(incident.anomalies.len(), 7);
 }
 
 #[test]
 fn root_moves_to_callee_that_reports_later() {
-    let mut bench = Bench::new();
-    bench.at(
+    let mut bench = CorrelatorFixture::new();
+    bench.ingest_as_seen_at(
         5,
         &[
             anomaly("web", Symptom::LatencyHigh, 0),
-            about("web", "cart", 0),
+            slow_calls_anomaly("web", "cart", 0),
         ],
     );
-    assert_eq!(bench.open()[0].service, id("web"));
-    let events = bench.at(
+    assert_eq!(bench.open()[0].service, service_id("web"));
+    let events = bench.ingest_as_seen_at(
         10,
         &[
             anomaly("web", Symptom::LatencyHigh, 0),
-            about("web", "cart", 0),
+            slow_calls_anomaly("web", "cart", 0),
             anomaly("cart", Symptom::LatencyHigh, 5),
         ],
     );
@@ -186,16 +200,16 @@ fn root_moves_to_callee_that_reports_later() {
     };
     assert_eq!(
         (incident.service.clone(), incident.id.as_str()),
-        (id("cart"), "inc-east-1")
+        (service_id("cart"), "inc-east-1")
     );
     assert_eq!(incident.fingerprint, "east/shop/cart|latency_high");
 }
 
 #[test]
 fn incidents_of_one_cause_are_merged() {
-    let mut bench = Bench::new();
+    let mut bench = CorrelatorFixture::new();
     // Two callers show anomalies before their common cause does.
-    bench.at(
+    bench.ingest_as_seen_at(
         5,
         &[
             anomaly("cart", Symptom::LatencyHigh, 0),
@@ -203,7 +217,7 @@ fn incidents_of_one_cause_are_merged() {
         ],
     );
     assert_eq!(bench.open().len(), 2);
-    let events = bench.at(
+    let events = bench.ingest_as_seen_at(
         10,
         &[
             anomaly("cart", Symptom::LatencyHigh, 0),
@@ -212,7 +226,7 @@ fn incidents_of_one_cause_are_merged() {
         ],
     );
     assert_eq!(bench.open().len(), 1);
-    assert_eq!(bench.open()[0].service, id("db"));
+    assert_eq!(bench.open()[0].service, service_id("db"));
     assert_eq!(
         events
             .iter()
@@ -225,45 +239,63 @@ fn incidents_of_one_cause_are_merged() {
 #[test]
 fn one_caller_implicates_unmonitored_callee() {
     let named = |monitored: &[&str], complaints: &[Anomaly]| {
-        let mut bench = Bench::new();
+        let mut bench = CorrelatorFixture::new();
         bench
             .correlator
-            .set_monitored_services(monitored.iter().map(|name| id(name)).collect());
-        bench.at(0, complaints);
+            .set_monitored_services(monitored.iter().map(|name| service_id(name)).collect());
+        bench.ingest_as_seen_at(0, complaints);
         assert!(bench.open().is_empty(), "the callee may still report");
-        bench.at(5, complaints);
+        bench.ingest_as_seen_at(5, complaints);
         bench
             .open()
             .into_iter()
             .map(|i| i.service.name.clone())
             .collect::<Vec<_>>()
     };
-    assert_eq!(named(&["cart"], &[about("cart", "db", 0)]), ["db"]);
     assert_eq!(
-        named(&["cart", "db"], &[about("cart", "db", 0)]),
+        named(&["cart"], &[slow_calls_anomaly("cart", "db", 0)]),
+        ["db"]
+    );
+    assert_eq!(
+        named(&["cart", "db"], &[slow_calls_anomaly("cart", "db", 0)]),
         ["cart"],
         "db reports normal latency, so the network is slow"
     );
     assert_eq!(
         named(
             &["web"],
-            &[about("web", "cart", 0), about("web", "search", 0)]
+            &[
+                slow_calls_anomaly("web", "cart", 0),
+                slow_calls_anomaly("web", "search", 0)
+            ]
         ),
         ["web"],
         "what both have in common"
     );
     let outside = Anomaly {
         peer: Some(ServiceId::new("east", "", "api.partner.example")),
-        ..about("cart", "db", 0)
+        ..slow_calls_anomaly("cart", "db", 0)
     };
     assert_eq!(named(&["cart"], &[outside]), ["cart"]);
 }
 
 #[test]
 fn two_callers_implicate_any_callee() {
-    let mut both = Bench::new();
-    both.at(0, &[about("cart", "db", 0), about("pay", "db", 0)]);
-    both.at(5, &[about("cart", "db", 0), about("pay", "db", 0)]);
+    let mut both = CorrelatorFixture::new();
+    both.ingest_as_seen_at(
+        0,
+        &[
+            slow_calls_anomaly("cart", "db", 0),
+            slow_calls_anomaly("pay", "db", 0),
+        ],
+    );
+    both.ingest_as_seen_at(
+        5,
+        &[
+            slow_calls_anomaly("cart", "db", 0),
+            slow_calls_anomaly("pay", "db", 0),
+        ],
+    );
     assert_eq!(
         both.open()
             .iter()
@@ -274,8 +306,8 @@ fn two_callers_implicate_any_callee() {
 }
 
 #[test]
-fn context_joins_and_never_opens_or_keeps_open() {
-    let mut bench = Bench::new();
+fn context_anomalies_join_incidents_but_never_open_or_prolong_them() {
+    let mut bench = CorrelatorFixture::new();
     let context = [
         Symptom::TrafficHigh,
         Symptom::CpuLow,
@@ -283,15 +315,15 @@ fn context_joins_and_never_opens_or_keeps_open() {
         Symptom::MemoryHigh,
     ]
     .map(|s| anomaly("cart", s, 0));
-    assert!(bench.at(0, &context).is_empty());
-    let events = bench.at(
+    assert!(bench.ingest_as_seen_at(0, &context).is_empty());
+    let events = bench.ingest_as_seen_at(
         5,
         &[&context[..], &[anomaly("cart", Symptom::LatencyHigh, 5)]].concat(),
     );
     assert_eq!(events.len(), 1);
     assert_eq!(bench.open()[0].anomalies.len(), 5);
-    bench.at(20, &context);
-    let events = bench.at(40, &context);
+    bench.ingest_as_seen_at(20, &context);
+    let events = bench.ingest_as_seen_at(40, &context);
     assert!(
         matches!(&events[..], [IncidentEvent::Resolved(i)] if i.status == IncidentStatus::Resolved),
         "{events:?}"
@@ -301,26 +333,29 @@ fn context_joins_and_never_opens_or_keeps_open() {
         ..anomaly("search", Symptom::MemoryHigh, 0)
     };
     assert!(
-        matches!(&bench.at(45, &[forecast])[..], [IncidentEvent::Opened(_)]),
+        matches!(
+            &bench.ingest_as_seen_at(45, &[forecast])[..],
+            [IncidentEvent::Opened(_)]
+        ),
         "forecast exhaustion opens an incident"
     );
 }
 
 #[test]
-fn risks_stand_alone_and_go_to_their_agent() {
-    let mut bench = Bench::new();
+fn each_risk_gets_own_incident_with_responsible_agent() {
+    let mut bench = CorrelatorFixture::new();
     let all = [
         anomaly("db", Symptom::LatencyHigh, 0),
-        object("db", Symptom::DiskFilling, "data-0"),
-        object("db", Symptom::DiskFilling, "data-1"),
-        object("db", Symptom::CertificateExpiring, "db-tls"),
-        object(
+        object_anomaly("db", Symptom::DiskFilling, "data-0"),
+        object_anomaly("db", Symptom::DiskFilling, "data-1"),
+        object_anomaly("db", Symptom::CertificateExpiring, "db-tls"),
+        object_anomaly(
             "cart",
             Symptom::SecurityFinding,
             "Terminal shell in container",
         ),
     ];
-    let events = bench.at(10, &all);
+    let events = bench.ingest_as_seen_at(10, &all);
     assert_eq!(events.len(), 5);
     let sec: Vec<_> = events
         .iter()
@@ -332,30 +367,32 @@ fn risks_stand_alone_and_go_to_their_agent() {
         sec.iter()
             .all(|i| i.severity == Severity::Four && i.anomalies.len() == 1)
     );
-    let mut filtered = Bench::with(CorrelationSettings {
+    let mut filtered = CorrelatorFixture::with(CorrelationSettings {
         agent: Some(AgentKind::SecOps),
         ..CorrelationSettings::default()
     });
-    assert_eq!(filtered.at(10, &all).len(), 2);
+    assert_eq!(filtered.ingest_as_seen_at(10, &all).len(), 2);
 }
 
 #[test]
 fn handles_cycles_and_other_clusters() {
-    let mut bench = Bench::new();
+    let mut bench = CorrelatorFixture::new();
     for (a, b) in [("a", "b"), ("b", "c"), ("c", "a")] {
-        bench.graph.observe_call(&id(a), &id(b), Timestamp(0), 1);
+        bench
+            .graph
+            .observe_call(&service_id(a), &service_id(b), Timestamp(0), 1);
     }
     let circle = [
-        about("a", "b", 3),
-        about("b", "c", 1),
-        about("c", "a", 2),
+        slow_calls_anomaly("a", "b", 3),
+        slow_calls_anomaly("b", "c", 1),
+        slow_calls_anomaly("c", "a", 2),
         Anomaly {
             service: ServiceId::new("west", "n", "x"),
             ..anomaly("a", Symptom::LatencyHigh, 0)
         },
     ];
-    bench.at(5, &circle);
-    bench.at(10, &circle);
+    bench.ingest_as_seen_at(5, &circle);
+    bench.ingest_as_seen_at(10, &circle);
     assert_eq!(
         bench
             .open()
@@ -369,20 +406,20 @@ fn handles_cycles_and_other_clusters() {
 
 #[test]
 fn stale_dependency_anomaly_opens_nothing() {
-    let mut bench = Bench::new();
-    let complaint = about("cart", "db", 0);
+    let mut bench = CorrelatorFixture::new();
+    let complaint = slow_calls_anomaly("cart", "db", 0);
     for s in [5, 10, 15] {
         assert!(
             bench.ingest(s, std::slice::from_ref(&complaint)).is_empty(),
             "last seen at 0, told at {s}"
         );
     }
-    bench.at(20, std::slice::from_ref(&complaint));
+    bench.ingest_as_seen_at(20, std::slice::from_ref(&complaint));
     assert_eq!(bench.open().len(), 1, "it is back");
 }
 
 /// Returns the anomaly of an alert.
-fn rule(service: &str, symptom: Symptom, name: &str, onset_s: i64) -> Anomaly {
+fn alert_anomaly(service: &str, symptom: Symptom, name: &str, onset_s: i64) -> Anomaly {
     Anomaly {
         detector: DetectorKind::Alert,
         object: Some(name.into()),
@@ -392,44 +429,49 @@ fn rule(service: &str, symptom: Symptom, name: &str, onset_s: i64) -> Anomaly {
 
 #[test]
 fn alert_joins_incident_of_cause() {
-    let mut bench = Bench::new();
+    let mut bench = CorrelatorFixture::new();
     let measured = [
         anomaly("db", Symptom::LatencyHigh, 0),
-        about("cart", "db", 0),
+        slow_calls_anomaly("cart", "db", 0),
         anomaly("cart", Symptom::LatencyHigh, 0),
     ];
-    bench.at(10, &measured);
+    bench.ingest_as_seen_at(10, &measured);
     // The rule fires after five minutes, which becomes its onset.
     let alerts = [
-        rule("cart", Symptom::AlertFiring, "CartSlow", 300),
-        rule("cart", Symptom::CpuHigh, "CPUThrottlingHigh", 300),
+        alert_anomaly("cart", Symptom::AlertFiring, "CartSlow", 300),
+        alert_anomaly("cart", Symptom::CpuHigh, "CPUThrottlingHigh", 300),
     ];
-    bench.at(310, &[&measured[..], &alerts].concat());
+    bench.ingest_as_seen_at(310, &[&measured[..], &alerts].concat());
     let [incident] = &bench.open()[..] else {
         panic!("{:?}", bench.open())
     };
     assert_eq!(
         (incident.service.clone(), incident.anomalies.len()),
-        (id("db"), 5)
+        (service_id("db"), 5)
     );
 }
 
 #[test]
 fn old_alert_stays_separate_from_new_cause() {
-    let mut bench = Bench::new();
-    let old = [rule("cart", Symptom::AlertFiring, "CartSlow", -90_000)];
-    bench.at(0, &old);
-    bench.at(500, &old);
+    let mut bench = CorrelatorFixture::new();
+    let old = [alert_anomaly(
+        "cart",
+        Symptom::AlertFiring,
+        "CartSlow",
+        -90_000,
+    )];
+    bench.ingest_as_seen_at(0, &old);
+    bench.ingest_as_seen_at(500, &old);
     let all = [
         &old[..],
         &[
             anomaly("db", Symptom::LatencyHigh, 600),
-            about("cart", "db", 600),
+            slow_calls_anomaly("cart", "db", 600),
         ],
     ]
     .concat();
     for s in [605, 610, 640, 670] {
-        bench.at(s, &all);
+        bench.ingest_as_seen_at(s, &all);
     }
     let open: Vec<_> = bench
         .open()
@@ -441,26 +483,33 @@ fn old_alert_stays_separate_from_new_cause() {
 
 #[test]
 fn sustained_cpu_saturation_opens_incident() {
-    let mut bench = Bench::new();
+    let mut bench = CorrelatorFixture::new();
     let busy = [Anomaly {
         detector: DetectorKind::Direct,
         ..anomaly("search", Symptom::CpuHigh, 0)
     }];
     for s in [5, 60, 300, 595] {
-        assert!(bench.at(s, &busy).is_empty(), "load comes and goes: {s} s");
+        assert!(
+            bench.ingest_as_seen_at(s, &busy).is_empty(),
+            "load comes and goes: {s} s"
+        );
     }
     assert!(
-        matches!(&bench.at(600, &busy)[..], [IncidentEvent::Opened(i)] if i.service == id("search"))
+        matches!(&bench.ingest_as_seen_at(600, &busy)[..], [IncidentEvent::Opened(i)] if i.service == service_id("search"))
     );
 }
 
 #[test]
 fn unknown_gauge_is_only_context() {
-    let mut bench = Bench::new();
-    let unusual = object("cart", Symptom::MetricUnusual, "cache.entries");
+    let mut bench = CorrelatorFixture::new();
+    let unusual = object_anomaly("cart", Symptom::MetricUnusual, "cache.entries");
     for s in [0, 30, 600] {
-        assert!(bench.at(s, std::slice::from_ref(&unusual)).is_empty());
+        assert!(
+            bench
+                .ingest_as_seen_at(s, std::slice::from_ref(&unusual))
+                .is_empty()
+        );
     }
-    bench.at(605, &[unusual, anomaly("cart", Symptom::LatencyHigh, 600)]);
+    bench.ingest_as_seen_at(605, &[unusual, anomaly("cart", Symptom::LatencyHigh, 600)]);
     assert_eq!(bench.open()[0].anomalies.len(), 2);
 }

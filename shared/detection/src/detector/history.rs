@@ -1,4 +1,4 @@
-//! What a detector gives to the store, and takes from it after a restart.
+//! Exports a detector's state to the store, and restores it after a restart.
 
 use super::Detector;
 use crate::learned::Learned;
@@ -7,7 +7,7 @@ use picket_core::time::Timestamp;
 use std::ops::Range;
 
 impl Detector {
-    /// Returns the end of the last window. No series gets earlier points any more.
+    /// Returns the end of the last evaluated window. All future points will be later than this.
     #[must_use]
     pub const fn closed_at(&self) -> Option<Timestamp> {
         self.closed
@@ -47,14 +47,14 @@ impl Detector {
     /// Adds what an earlier detector learned. It may be called at any time, and takes effect once
     /// the service reports: stored data alone never produces a finding.
     pub fn restore(&mut self, service: ServiceId, learned: Learned) {
-        // Services that no longer exist are stored for a while, too.
+        // The store also keeps deleted services for a while, so allow more than `services_max`.
         let has_room = self.stored.len() < 2 * self.settings.services_max;
         if learned.format == Learned::FORMAT && has_room {
             self.stored.insert(service, learned);
         }
     }
 
-    pub(super) fn apply_stored(&mut self) {
+    pub(super) fn apply_restored_state(&mut self) {
         self.stored.retain(|service, stored| {
             if let Some(state) = self.services.get_mut(service) {
                 state.restore(stored);

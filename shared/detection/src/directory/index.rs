@@ -5,17 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of workloads per name. Two prove that a name is ambiguous. More are kept in case
 /// some are removed.
-const SHARED_MAX: usize = 100;
+const WORKLOADS_PER_NAME_MAX: usize = 100;
 
 /// The result of looking up a name.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub(super) enum Lookup<'a> {
+pub(super) enum NameLookup<'a> {
     NotFound,
     Unique(&'a ServiceId),
     Ambiguous,
 }
 
-impl<'a> Lookup<'a> {
+impl<'a> NameLookup<'a> {
     fn of(mut owners: impl Iterator<Item = &'a ServiceId>) -> Self {
         match (owners.next(), owners.next()) {
             (None, _) => Self::NotFound,
@@ -25,7 +25,7 @@ impl<'a> Lookup<'a> {
     }
 
     /// The workload, when there is exactly one.
-    pub(super) const fn one(self) -> Option<&'a ServiceId> {
+    pub(super) const fn unique_match(self) -> Option<&'a ServiceId> {
         match self {
             Self::Unique(one) => Some(one),
             Self::NotFound | Self::Ambiguous => None,
@@ -40,17 +40,17 @@ impl<'a> Lookup<'a> {
 
 /// Workloads by name.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Index {
+pub(super) struct WorkloadNameIndex {
     owners: BTreeMap<String, BTreeSet<ServiceId>>,
 }
 
-impl Index {
+impl WorkloadNameIndex {
     pub(super) fn insert(&mut self, name: &str, owner: &ServiceId) {
         if name.is_empty() {
             return;
         }
         let owners = self.owners.entry(name.to_owned()).or_default();
-        if owners.len() < SHARED_MAX {
+        if owners.len() < WORKLOADS_PER_NAME_MAX {
             owners.insert(owner.clone());
         }
     }
@@ -65,8 +65,8 @@ impl Index {
     }
 
     /// Looks up a name in one namespace.
-    pub(super) fn within(&self, namespace: &str, name: &str) -> Lookup<'_> {
-        Lookup::of(
+    pub(super) fn find_in_namespace(&self, namespace: &str, name: &str) -> NameLookup<'_> {
+        NameLookup::of(
             self.owners
                 .get(name)
                 .into_iter()
@@ -76,16 +76,16 @@ impl Index {
     }
 
     /// Looks up a name in the whole cluster.
-    pub(super) fn anywhere(&self, name: &str) -> Lookup<'_> {
-        Lookup::of(self.owners.get(name).into_iter().flatten())
+    pub(super) fn find_in_cluster(&self, name: &str) -> NameLookup<'_> {
+        NameLookup::of(self.owners.get(name).into_iter().flatten())
     }
 
     /// Looks up a name in `namespace`, or in the whole cluster if `namespace` is empty.
-    pub(super) fn find(&self, namespace: &str, name: &str) -> Lookup<'_> {
+    pub(super) fn find(&self, namespace: &str, name: &str) -> NameLookup<'_> {
         if namespace.is_empty() {
-            self.anywhere(name)
+            self.find_in_cluster(name)
         } else {
-            self.within(namespace, name)
+            self.find_in_namespace(namespace, name)
         }
     }
 }

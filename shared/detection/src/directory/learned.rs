@@ -1,13 +1,13 @@
 //! Learns the service names that programs report, from signals that also name the pod.
 
-use super::index::Lookup;
+use super::index::NameLookup;
 use picket_core::ids::ServiceId;
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
 const NAMES_MAX: usize = 20_000;
 /// Maximum number of workloads per name.
-const OWNERS_MAX: usize = 8;
+const WORKLOADS_PER_NAME_MAX: usize = 8;
 /// A workload loses a name if another workload has used it this much more recently.
 const NAME_EXPIRY_MS: i64 = 3_600_000;
 
@@ -31,12 +31,12 @@ impl LearnedNames {
         };
         if let Some(last) = owners.get_mut(owner) {
             *last = at.max(*last);
-        } else if owners.len() < OWNERS_MAX {
+        } else if owners.len() < WORKLOADS_PER_NAME_MAX {
             owners.insert(owner.clone(), at);
         }
     }
 
-    pub(super) fn forget(&mut self, owner: &ServiceId) {
+    pub(super) fn remove_workload(&mut self, owner: &ServiceId) {
         self.owners.retain(|_, owners| {
             owners.remove(owner);
             !owners.is_empty()
@@ -44,7 +44,7 @@ impl LearnedNames {
     }
 
     /// Looks up a name in `namespace`, or in the whole cluster if `namespace` is empty.
-    pub(super) fn find(&self, namespace: &str, name: &str) -> Lookup<'_> {
+    pub(super) fn find(&self, namespace: &str, name: &str) -> NameLookup<'_> {
         let owners = || {
             self.owners
                 .get(name)
@@ -53,14 +53,14 @@ impl LearnedNames {
                 .filter(|(owner, _)| namespace.is_empty() || owner.namespace == namespace)
         };
         let Some(newest) = owners().map(|(_, last)| *last).max() else {
-            return Lookup::NotFound;
+            return NameLookup::NotFound;
         };
         let mut using = owners()
             .filter(|(_, last)| newest.since_ms(**last) < NAME_EXPIRY_MS)
             .map(|(owner, _)| owner);
         match (using.next(), using.next()) {
-            (Some(one), None) => Lookup::Unique(one),
-            _ => Lookup::Ambiguous,
+            (Some(one), None) => NameLookup::Unique(one),
+            _ => NameLookup::Ambiguous,
         }
     }
 }

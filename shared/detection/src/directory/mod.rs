@@ -10,11 +10,11 @@ mod tests;
 mod unattributed;
 
 pub(crate) use owners::{template_of, template_of_set};
-pub(crate) use subject::{OTHER_OBJECT, is_other_object, subject};
+pub(crate) use subject::{OTHER_OBJECT_KIND_ATTRIBUTE, is_other_object, subject};
 pub use unattributed::{Unattributed, UnattributedSignals};
 pub(crate) use unattributed::{UnattributedCounter, sender};
 
-use index::{Index, Lookup};
+use index::{NameLookup, WorkloadNameIndex};
 use learned::LearnedNames;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::signal::Resource;
@@ -30,13 +30,13 @@ const PODS_MAX: usize = 10_000;
 #[derive(Clone, Debug, Default)]
 pub struct Directory {
     known: BTreeMap<ServiceId, WorkloadNames>,
-    uids: Index,
-    pods: Index,
-    addresses: Index,
-    containers: Index,
+    uids: WorkloadNameIndex,
+    pods: WorkloadNameIndex,
+    addresses: WorkloadNameIndex,
+    containers: WorkloadNameIndex,
     /// Workloads' own names, without their kind.
-    names: Index,
-    aliases: Index,
+    names: WorkloadNameIndex,
+    aliases: WorkloadNameIndex,
     learned: LearnedNames,
 }
 
@@ -45,10 +45,10 @@ impl Directory {
     pub fn update(&mut self, names: WorkloadNames) {
         let workload = names.workload.clone();
         if let Some(before) = self.known.remove(&workload) {
-            self.update_indexes(&before, Index::remove);
+            self.update_indexes(&before, WorkloadNameIndex::remove);
         }
         if names.pods.is_empty() && names.aliases.is_empty() {
-            self.learned.forget(&workload);
+            self.learned.remove_workload(&workload);
             return;
         }
         if self.known.len() >= WORKLOADS_MAX {
@@ -58,11 +58,15 @@ impl Directory {
         while names.pods.len() > PODS_MAX {
             names.pods.pop_last();
         }
-        self.update_indexes(&names, Index::insert);
+        self.update_indexes(&names, WorkloadNameIndex::insert);
         self.known.insert(workload, names);
     }
 
-    fn update_indexes(&mut self, names: &WorkloadNames, change: fn(&mut Index, &str, &ServiceId)) {
+    fn update_indexes(
+        &mut self,
+        names: &WorkloadNames,
+        change: fn(&mut WorkloadNameIndex, &str, &ServiceId),
+    ) {
         let workload = &names.workload;
         change(&mut self.names, name_without_kind(workload), workload);
         names
@@ -98,8 +102,8 @@ impl Directory {
     /// # Errors
     /// Returns the reason if no workload can be identified.
     pub fn resolve(&self, resource: &Resource) -> Result<ServiceId, Unattributed> {
-        self.owner(resource)
-            .map_or_else(|| self.by_name(resource), Ok)
+        self.owning_workload(resource)
+            .map_or_else(|| self.resolve_by_name(resource), Ok)
     }
 
     /// Like [`Self::resolve`], but also learns the pod's service name, so that later signals
@@ -109,8 +113,8 @@ impl Directory {
         resource: &Resource,
         at: Timestamp,
     ) -> Result<ServiceId, Unattributed> {
-        let Some(owner) = self.owner(resource) else {
-            return self.by_name(resource);
+        let Some(owner) = self.owning_workload(resource) else {
+            return self.resolve_by_name(resource);
         };
         let name = &resource.service.name;
         if !name.is_empty() && name_without_kind(&owner) != name {
@@ -119,13 +123,13 @@ impl Directory {
         Ok(owner)
     }
 
-    fn by_name(&self, resource: &Resource) -> Result<ServiceId, Unattributed> {
+    fn resolve_by_name(&self, resource: &Resource) -> Result<ServiceId, Unattributed> {
         let named = &resource.service;
         if !named.name.is_empty() {
             return match self.find(named) {
-                Lookup::Unique(workload) => Ok(workload.clone()),
-                Lookup::Ambiguous => Err(Unattributed::SharedName),
-                Lookup::NotFound => Ok(self
+                NameLookup::Unique(workload) => Ok(workload.clone()),
+                NameLookup::Ambiguous => Err(Unattributed::SharedName),
+                NameLookup::NotFound => Ok(self
                     .deployment_config(named)
                     .unwrap_or_else(|| named.clone())),
             };
@@ -141,25 +145,25 @@ impl Directory {
     }
 
     /// Finds the workload from the pod or its owner, ignoring the service name.
-    fn owner(&self, resource: &Resource) -> Option<ServiceId> {
-        if let Some(workload) = self.of_pod(resource) {
-            // A pod without an owner reference counts for the owner that its telemetry names,
-            // unless that owner has replaced it with pods of its own.
+    fn owning_workload(&self, resource: &Resource) -> Option<ServiceId> {
+        if let Some(workload) = self.workload_of_pod(resource) {
+            // Attribute a pod without an owner reference to the owner in its telemetry, unless the
+            // directory knows that owner as a separate workload.
             let named = (workload.kind() == Some("Pod"))
-                .then(|| owners::named(resource).filter(|owner| !self.contains(owner)));
+                .then(|| owners::from_attributes(resource).filter(|owner| !self.contains(owner)));
             return Some(named.flatten().unwrap_or_else(|| workload.clone()));
         }
         let (cluster, namespace) = (
             &resource.service.cluster,
             resource.service.namespace.as_str(),
         );
-        if let Some(owner) = owners::named(resource) {
+        if let Some(owner) = owners::from_attributes(resource) {
             // A ReplicaSet or a Job may have an owner of another kind.
             let above = (!self.known.contains_key(&owner))
                 .then(|| {
                     self.names
-                        .within(namespace, name_without_kind(&owner))
-                        .one()
+                        .find_in_namespace(namespace, name_without_kind(&owner))
+                        .unique_match()
                 })
                 .flatten();
             return Some(above.cloned().unwrap_or(owner));
@@ -174,8 +178,8 @@ impl Directory {
             Some(guessed)
         } else {
             self.names
-                .within(namespace, name_without_kind(&guessed))
-                .one()
+                .find_in_namespace(namespace, name_without_kind(&guessed))
+                .unique_match()
                 .cloned()
                 .or_else(|| self.deployment_config(&guessed))
         }
@@ -185,46 +189,47 @@ impl Directory {
         owners::as_deployment_config(guessed).filter(|config| self.contains(config))
     }
 
-    fn of_pod(&self, resource: &Resource) -> Option<&ServiceId> {
+    fn workload_of_pod(&self, resource: &Resource) -> Option<&ServiceId> {
         if self.is_empty() {
             return None;
         }
         let attribute = |key: &str| resource.attributes.get(key).map(String::as_str);
-        let uid = attribute("k8s.pod.uid").and_then(|uid| self.uids.anywhere(uid).one());
+        let uid =
+            attribute("k8s.pod.uid").and_then(|uid| self.uids.find_in_cluster(uid).unique_match());
         let pod = || {
             self.pods
                 .find(&resource.service.namespace, resource.pod.as_deref()?)
-                .one()
+                .unique_match()
         };
         let container = || {
             self.containers
-                .anywhere(without_runtime(attribute("container.id")?))
-                .one()
+                .find_in_cluster(strip_runtime_prefix(attribute("container.id")?))
+                .unique_match()
         };
         // Node.js reports the pod name as the host name.
         let host = || {
             self.pods
-                .anywhere(attribute("host.name").filter(|_| resource.pod.is_none())?)
-                .one()
+                .find_in_cluster(attribute("host.name").filter(|_| resource.pod.is_none())?)
+                .unique_match()
         };
         uid.or_else(pod)
-            .or_else(|| self.of_address(resource))
+            .or_else(|| self.workload_of_address(resource))
             .or_else(container)
             .or_else(host)
     }
 
     /// Finds the workload from the pod's IP address or the scrape target.
-    fn of_address(&self, resource: &Resource) -> Option<&ServiceId> {
+    fn workload_of_address(&self, resource: &Resource) -> Option<&ServiceId> {
         ["k8s.pod.ip", "server.address", "net.host.name"]
             .iter()
             .filter_map(|key| resource.attributes.get(*key))
-            .find_map(|address| self.addresses.anywhere(address).one())
+            .find_map(|address| self.addresses.find_in_cluster(address).unique_match())
     }
 
     /// Looks up the name of a program or Service. Workload names take precedence over aliases.
-    fn find(&self, named: &ServiceId) -> Lookup<'_> {
+    fn find(&self, named: &ServiceId) -> NameLookup<'_> {
         if let Some((exact, _)) = self.known.get_key_value(named) {
-            return Lookup::Unique(exact);
+            return NameLookup::Unique(exact);
         }
         let name = named.name.as_str();
         let of = |namespace: &str| {
@@ -236,7 +241,13 @@ impl Directory {
         // A program may report a namespace that does not exist in the cluster. Search all
         // namespaces then.
         let made_up = !self.is_empty() && !self.has_namespace(&named.cluster, &named.namespace);
-        of(&named.namespace).or(|| if made_up { of("") } else { Lookup::NotFound })
+        of(&named.namespace).or(|| {
+            if made_up {
+                of("")
+            } else {
+                NameLookup::NotFound
+            }
+        })
     }
 
     fn has_namespace(&self, cluster: &ClusterName, namespace: &str) -> bool {
@@ -254,7 +265,7 @@ impl Directory {
     /// Resolves a host or service name as `caller` would.
     #[must_use]
     pub fn callee(&self, caller: &ServiceId, host: &str) -> Option<&ServiceId> {
-        if let Some(pod) = self.addresses.anywhere(host).one() {
+        if let Some(pod) = self.addresses.find_in_cluster(host).unique_match() {
             return Some(pod);
         }
         let find = |namespace: &str, name: &str| {
@@ -263,7 +274,7 @@ impl Directory {
             known
                 .then(|| {
                     self.find(&ServiceId::new(caller.cluster.clone(), namespace, name))
-                        .one()
+                        .unique_match()
                 })
                 .flatten()
         };
@@ -287,6 +298,6 @@ fn name_without_kind(workload: &ServiceId) -> &str {
         .map_or(workload.name.as_str(), |(_, name)| name)
 }
 
-fn without_runtime(id: &str) -> &str {
+fn strip_runtime_prefix(id: &str) -> &str {
     id.rsplit_once("://").map_or(id, |(_, id)| id)
 }

@@ -9,7 +9,7 @@ use picket_core::signal::Resource;
 use picket_core::workload::DEPLOYMENT_CONFIG;
 
 /// Attributes that name an owner, with the owner's kind. The highest owner comes first.
-const OWNERS: [(&str, &str); 5] = [
+const OWNER_ATTRIBUTES: [(&str, &str); 5] = [
     ("k8s.deployment.name", "Deployment"),
     ("k8s.statefulset.name", "StatefulSet"),
     ("k8s.daemonset.name", "DaemonSet"),
@@ -17,28 +17,28 @@ const OWNERS: [(&str, &str); 5] = [
     ("k8s.job.name", "Job"),
 ];
 /// Length of the generated suffix of a pod's name.
-const SUFFIX: usize = 5;
+const POD_SUFFIX_LEN: usize = 5;
 /// Number of digits of the minutes since 1970 that a `CronJob` appends to the names of its Jobs.
-const MINUTES: usize = 8;
+const CRON_SUFFIX_LEN: usize = 8;
 
 /// Returns the owner that the attributes of a resource name.
-pub(super) fn named(resource: &Resource) -> Option<ServiceId> {
+pub(super) fn from_attributes(resource: &Resource) -> Option<ServiceId> {
     let attribute = |key: &str| resource.attributes.get(key).filter(|name| !name.is_empty());
     let (cluster, namespace) = (
         &resource.service.cluster,
         resource.service.namespace.as_str(),
     );
-    if let Some((name, kind)) = OWNERS
+    if let Some((name, kind)) = OWNER_ATTRIBUTES
         .iter()
         .find_map(|(key, kind)| Some((attribute(key)?, *kind)))
     {
         return Some(if kind == "Job" {
-            of_job(cluster, namespace, name)
+            workload_of_job(cluster, namespace, name)
         } else {
-            id(cluster, namespace, kind, name)
+            workload_id(cluster, namespace, kind, name)
         });
     }
-    attribute("k8s.replicaset.name").map(|name| of_replica_set(cluster, namespace, name))
+    attribute("k8s.replicaset.name").map(|name| workload_of_replica_set(cluster, namespace, name))
 }
 
 /// Returns the hash of a pod's template, which distinguishes the revisions of a Deployment. It is
@@ -51,7 +51,7 @@ pub(crate) fn template_of(resource: &Resource) -> Option<&str> {
                 .pod
                 .as_deref()?
                 .rsplit_once('-')
-                .filter(|(_, last)| last.len() == SUFFIX && generated(last))?
+                .filter(|(_, last)| last.len() == POD_SUFFIX_LEN && looks_generated(last))?
                 .0
         }
     };
@@ -61,28 +61,29 @@ pub(crate) fn template_of(resource: &Resource) -> Option<&str> {
 /// Returns the hash of the pod template from the name of a `ReplicaSet`.
 pub(crate) fn template_of_set(set: &str) -> Option<&str> {
     let (_, hash) = set.rsplit_once('-')?;
-    (is_template_hash(hash) && !(hash.len() == MINUTES && digits(hash))).then_some(hash)
+    (is_template_hash(hash) && !(hash.len() == CRON_SUFFIX_LEN && is_all_digits(hash)))
+        .then_some(hash)
 }
 
 /// Returns the workload of a pod, derived from the pod's name.
 pub(super) fn of_pod(cluster: &ClusterName, namespace: &str, pod: &str) -> ServiceId {
     let Some((rest, last)) = pod.rsplit_once('-').filter(|(rest, _)| !rest.is_empty()) else {
-        return id(cluster, namespace, "Pod", pod);
+        return workload_id(cluster, namespace, "Pod", pod);
     };
-    if (1..SUFFIX).contains(&last.len()) && digits(last) {
-        return id(cluster, namespace, "StatefulSet", rest);
+    if (1..POD_SUFFIX_LEN).contains(&last.len()) && is_all_digits(last) {
+        return workload_id(cluster, namespace, "StatefulSet", rest);
     }
-    if last.len() != SUFFIX || !generated(last) {
-        return id(cluster, namespace, "Pod", pod);
+    if last.len() != POD_SUFFIX_LEN || !looks_generated(last) {
+        return workload_id(cluster, namespace, "Pod", pod);
     }
     match rest.rsplit_once('-') {
-        Some((_, minutes)) if minutes.len() == MINUTES && digits(minutes) => {
-            of_job(cluster, namespace, rest)
+        Some((_, minutes)) if minutes.len() == CRON_SUFFIX_LEN && is_all_digits(minutes) => {
+            workload_of_job(cluster, namespace, rest)
         }
         Some((workload, hash)) if is_template_hash(hash) => {
-            id(cluster, namespace, "Deployment", workload)
+            workload_id(cluster, namespace, "Deployment", workload)
         }
-        _ => id(cluster, namespace, "DaemonSet", rest),
+        _ => workload_id(cluster, namespace, "DaemonSet", rest),
     }
 }
 
@@ -90,8 +91,8 @@ pub(super) fn of_pod(cluster: &ClusterName, namespace: &str, pod: &str) -> Servi
 /// cannot distinguish from a pod of the DaemonSet `NAME-NUMBER`.
 pub(super) fn as_deployment_config(guessed: &ServiceId) -> Option<ServiceId> {
     let (name, number) = guessed.workload_name().rsplit_once('-')?;
-    (guessed.kind() == Some("DaemonSet") && digits(number)).then(|| {
-        id(
+    (guessed.kind() == Some("DaemonSet") && is_all_digits(number)).then(|| {
+        workload_id(
             &guessed.cluster,
             &guessed.namespace,
             DEPLOYMENT_CONFIG,
@@ -100,38 +101,38 @@ pub(super) fn as_deployment_config(guessed: &ServiceId) -> Option<ServiceId> {
     })
 }
 
-fn of_job(cluster: &ClusterName, namespace: &str, job: &str) -> ServiceId {
+fn workload_of_job(cluster: &ClusterName, namespace: &str, job: &str) -> ServiceId {
     match job.rsplit_once('-') {
-        Some((cron, minutes)) if minutes.len() == MINUTES && digits(minutes) => {
-            id(cluster, namespace, "CronJob", cron)
+        Some((cron, minutes)) if minutes.len() == CRON_SUFFIX_LEN && is_all_digits(minutes) => {
+            workload_id(cluster, namespace, "CronJob", cron)
         }
-        _ => id(cluster, namespace, "Job", job),
+        _ => workload_id(cluster, namespace, "Job", job),
     }
 }
 
-fn of_replica_set(cluster: &ClusterName, namespace: &str, name: &str) -> ServiceId {
+fn workload_of_replica_set(cluster: &ClusterName, namespace: &str, name: &str) -> ServiceId {
     match name.rsplit_once('-') {
         Some((workload, hash)) if is_template_hash(hash) => {
-            id(cluster, namespace, "Deployment", workload)
+            workload_id(cluster, namespace, "Deployment", workload)
         }
-        _ => id(cluster, namespace, "ReplicaSet", name),
+        _ => workload_id(cluster, namespace, "ReplicaSet", name),
     }
 }
 
-fn id(cluster: &ClusterName, namespace: &str, kind: &str, name: &str) -> ServiceId {
+fn workload_id(cluster: &ClusterName, namespace: &str, kind: &str, name: &str) -> ServiceId {
     ServiceId::of_workload(cluster.clone(), namespace, kind, name)
 }
 
 fn is_template_hash(text: &str) -> bool {
-    (6..=10).contains(&text.len()) && generated(text)
+    (6..=10).contains(&text.len()) && looks_generated(text)
 }
 
-fn generated(text: &str) -> bool {
+fn looks_generated(text: &str) -> bool {
     text.bytes()
         .all(|b| b.is_ascii_digit() || (b.is_ascii_lowercase() && !b"aeiou".contains(&b)))
 }
 
-fn digits(text: &str) -> bool {
+fn is_all_digits(text: &str) -> bool {
     text.bytes().all(|b| b.is_ascii_digit())
 }
 
@@ -163,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pods_name_tells_its_workload() {
+    fn derives_workload_from_pod_name() {
         for (pod, workload) in [
             ("web-7d4b9c6f5-x2x9k", "web"),
             ("otelcol-786b94f3-67cf69944f-6zv25", "otelcol-786b94f3"),

@@ -8,7 +8,7 @@ use picket_core::signal::{LogRecord, MetricPoint, Resource, Signal};
 use std::borrow::Cow;
 
 /// Kinds of objects that own pods, with the attribute that names each.
-const OWNERS: [(&str, &str); 6] = [
+const POD_OWNER_KINDS: [(&str, &str); 6] = [
     ("Deployment", "k8s.deployment.name"),
     ("ReplicaSet", "k8s.replicaset.name"),
     ("StatefulSet", "k8s.statefulset.name"),
@@ -18,27 +18,28 @@ const OWNERS: [(&str, &str); 6] = [
 ];
 
 /// Marks an object that can be matched to a workload only by its name.
-pub(crate) const OTHER_OBJECT: &str = "k8s.object.kind";
+pub(crate) const OTHER_OBJECT_KIND_ATTRIBUTE: &str = "k8s.object.kind";
 
 /// Returns true if the resource is named after an object that may not belong to a workload.
 pub(crate) fn is_other_object(about: &Resource) -> bool {
-    about.attributes.contains_key(OTHER_OBJECT)
+    about.attributes.contains_key(OTHER_OBJECT_KIND_ATTRIBUTE)
 }
 
 /// The resource that a signal is about.
 pub(crate) fn subject(signal: &Signal) -> Cow<'_, Resource> {
     let about = match signal {
-        Signal::Log(log) => of_event(log),
+        Signal::Log(log) => event_object_resource(log),
         Signal::Metric(point) => graph_sides(point)
-            .map(|sides| program(&point.resource, sides.measured()))
-            .or_else(|| of_probe(point)),
+            .map(|sides| resource_with_name(&point.resource, sides.measured()))
+            .or_else(|| probe_target_resource(point)),
         _ => None,
     };
     about.map_or_else(|| Cow::Borrowed(signal.resource()), Cow::Owned)
 }
 
-/// The object of a Kubernetes event. Its resource may be that of the Collector which passed it on.
-fn of_event(log: &LogRecord) -> Option<Resource> {
+/// Returns the resource of the object that a Kubernetes event is about. The log record's own
+/// resource may describe the Collector that forwarded it.
+fn event_object_resource(log: &LogRecord) -> Option<Resource> {
     attribute(log, "k8s.event.reason")?;
     let (kind, name) = (
         attribute(log, "k8s.object.kind")?,
@@ -68,7 +69,7 @@ fn of_event(log: &LogRecord) -> Option<Resource> {
             );
         }
         "Node" => about.node = Some(name.to_owned()),
-        _ => match OWNERS.iter().find(|(owner, _)| *owner == kind) {
+        _ => match POD_OWNER_KINDS.iter().find(|(owner, _)| *owner == kind) {
             Some((_, key)) => about
                 .attributes
                 .extend([((*key).to_owned(), name.to_owned())]),
@@ -77,7 +78,7 @@ fn of_event(log: &LogRecord) -> Option<Resource> {
                 name.clone_into(&mut about.service.name);
                 about
                     .attributes
-                    .insert(OTHER_OBJECT.to_owned(), kind.to_owned());
+                    .insert(OTHER_OBJECT_KIND_ATTRIBUTE.to_owned(), kind.to_owned());
             }
         },
     }
@@ -85,7 +86,7 @@ fn of_event(log: &LogRecord) -> Option<Resource> {
 }
 
 /// Returns the resource of a program that a connector identifies only by its service name.
-fn program(sent: &Resource, name: &str) -> Resource {
+fn resource_with_name(sent: &Resource, name: &str) -> Resource {
     let service = ServiceId {
         name: name.to_owned(),
         ..sent.service.clone()
@@ -97,7 +98,7 @@ fn program(sent: &Resource, name: &str) -> Resource {
 }
 
 /// Returns the target of a certificate probe that belongs to no service.
-fn of_probe(point: &MetricPoint) -> Option<Resource> {
+fn probe_target_resource(point: &MetricPoint) -> Option<Resource> {
     let sent = &point.resource;
     let host = probed_host(point).filter(|_| sent.service.name.is_empty() && sent.pod.is_none())?;
     let mut labels = host.splitn(3, '.');
@@ -115,6 +116,6 @@ fn of_probe(point: &MetricPoint) -> Option<Resource> {
                 ..Resource::default()
             })
         }
-        _ => Some(program(sent, host)),
+        _ => Some(resource_with_name(sent, host)),
     }
 }

@@ -7,7 +7,7 @@ use picket_core::time::Timestamp;
 use picket_core::workload_names::{PodNames, WorkloadNames};
 use std::collections::{BTreeMap, BTreeSet};
 
-fn id(namespace: &str, name: &str) -> ServiceId {
+fn service_id(namespace: &str, name: &str) -> ServiceId {
     ServiceId::new("east", namespace, name)
 }
 
@@ -19,7 +19,7 @@ fn workload(namespace: &str, name: &str, pod: &str, aliases: &[&str]) -> Workloa
         containers: vec![format!("container-{pod}")],
     };
     WorkloadNames {
-        workload: id(namespace, name),
+        workload: service_id(namespace, name),
         pods: BTreeMap::from([(pod.to_owned(), names)]),
         aliases: aliases
             .iter()
@@ -28,7 +28,7 @@ fn workload(namespace: &str, name: &str, pod: &str, aliases: &[&str]) -> Workloa
     }
 }
 
-fn directory() -> Directory {
+fn sample_directory() -> Directory {
     let mut directory = Directory::default();
     for names in [
         workload(
@@ -47,7 +47,7 @@ fn directory() -> Directory {
     directory
 }
 
-fn sent(service: ServiceId, pod: Option<&str>, attributes: &[(&str, &str)]) -> Resource {
+fn sent_resource(service: ServiceId, pod: Option<&str>, attributes: &[(&str, &str)]) -> Resource {
     Resource {
         service,
         pod: pod.map(str::to_owned),
@@ -61,40 +61,48 @@ fn sent(service: ServiceId, pod: Option<&str>, attributes: &[(&str, &str)]) -> R
 
 #[test]
 fn each_identifier_of_a_pod_leads_to_its_workload() {
-    let directory = directory();
+    let directory = sample_directory();
     let pod = "accounts-7d4b9c6f5-x2x9k";
-    let unnamed = || id("", "");
+    let unnamed = || service_id("", "");
     for resource in [
-        sent(id("shop", "account-service"), Some(pod), &[]),
-        sent(unnamed(), None, &[("k8s.pod.uid", &format!("uid-{pod}"))]),
-        sent(unnamed(), None, &[("k8s.pod.ip", &format!("ip-{pod}"))]),
-        sent(
-            id("", "scrape-job"),
+        sent_resource(service_id("shop", "account-service"), Some(pod), &[]),
+        sent_resource(unnamed(), None, &[("k8s.pod.uid", &format!("uid-{pod}"))]),
+        sent_resource(unnamed(), None, &[("k8s.pod.ip", &format!("ip-{pod}"))]),
+        sent_resource(
+            service_id("", "scrape-job"),
             None,
             &[("server.address", &format!("ip-{pod}"))],
         ),
-        sent(
-            id("", "account-service"),
+        sent_resource(
+            service_id("", "account-service"),
             None,
             &[("container.id", &format!("containerd://container-{pod}"))],
         ),
-        sent(id("", "account-service"), None, &[("host.name", pod)]),
-        sent(
-            id("shop", "account-service"),
+        sent_resource(
+            service_id("", "account-service"),
+            None,
+            &[("host.name", pod)],
+        ),
+        sent_resource(
+            service_id("shop", "account-service"),
             None,
             &[("k8s.deployment.name", "accounts")],
         ),
-        sent(
-            id("shop", ""),
+        sent_resource(
+            service_id("shop", ""),
             None,
             &[("k8s.replicaset.name", "accounts-7d4b9c6f5")],
         ),
-        sent(id("shop", ""), Some("accounts-5c6b55bbf9-bbbbb"), &[]),
-        sent(id("shop", "accounts-http"), None, &[]),
+        sent_resource(
+            service_id("shop", ""),
+            Some("accounts-5c6b55bbf9-bbbbb"),
+            &[],
+        ),
+        sent_resource(service_id("shop", "accounts-http"), None, &[]),
     ] {
         assert_eq!(
             directory.resolve(&resource),
-            Ok(id("shop", "accounts")),
+            Ok(service_id("shop", "accounts")),
             "{resource:?}"
         );
     }
@@ -102,61 +110,65 @@ fn each_identifier_of_a_pod_leads_to_its_workload() {
 
 #[test]
 fn the_owner_of_a_replica_set_may_be_of_another_kind() {
-    let replica_set = sent(
-        id("shop", ""),
+    let replica_set = sent_resource(
+        service_id("shop", ""),
         None,
         &[("k8s.replicaset.name", "web-5c6b55bbf9")],
     );
     assert_eq!(
-        directory().resolve(&replica_set),
-        Ok(id("shop", "Rollout/web"))
+        sample_directory().resolve(&replica_set),
+        Ok(service_id("shop", "Rollout/web"))
     );
 }
 
 #[test]
-fn a_name_that_several_workloads_share_leads_to_none() {
-    let directory = directory();
+fn shared_name_resolves_to_no_workload() {
+    let directory = sample_directory();
     let resolve = |resource: &Resource| directory.resolve(resource);
     assert_eq!(
-        resolve(&sent(id("shop", "backend"), None, &[])),
+        resolve(&sent_resource(service_id("shop", "backend"), None, &[])),
         Err(Unattributed::SharedName)
     );
     assert_eq!(
-        resolve(&sent(id("", "db"), None, &[])),
+        resolve(&sent_resource(service_id("", "db"), None, &[])),
         Err(Unattributed::SharedName),
         "one in each of two namespaces"
     );
     assert_eq!(
-        resolve(&sent(id("", ""), Some("db-0"), &[])),
+        resolve(&sent_resource(service_id("", ""), Some("db-0"), &[])),
         Err(Unattributed::UnknownPod)
     );
     assert_eq!(
-        resolve(&sent(id("bank", "db"), None, &[])),
-        Ok(id("bank", "StatefulSet/db"))
+        resolve(&sent_resource(service_id("bank", "db"), None, &[])),
+        Ok(service_id("bank", "StatefulSet/db"))
     );
     assert_eq!(
-        resolve(&sent(id("team-a", "postgres"), None, &[])),
-        Ok(id("shop", "StatefulSet/db")),
+        resolve(&sent_resource(service_id("team-a", "postgres"), None, &[])),
+        Ok(service_id("shop", "StatefulSet/db")),
         "no namespace of this cluster"
     );
 }
 
 #[test]
 fn reports_why_attribution_failed() {
-    let directory = directory();
+    let directory = sample_directory();
     let resolve = |resource: &Resource| directory.resolve(resource);
     assert_eq!(
-        resolve(&sent(id("shop", ""), Some("unheard-of"), &[])),
+        resolve(&sent_resource(
+            service_id("shop", ""),
+            Some("unheard-of"),
+            &[]
+        )),
         Err(Unattributed::UnknownPod)
     );
     assert_eq!(
-        resolve(&sent(id("", ""), None, &[])),
+        resolve(&sent_resource(service_id("", ""), None, &[])),
         Err(Unattributed::Nameless)
     );
     assert_eq!(
         resolve(&Resource {
             node: Some("worker-1".into()),
-            ..sent(id("", ""), None, &[])
+            ..sent_resource(service_id("", ""), None, &[])
         }),
         Err(Unattributed::Node)
     );
@@ -164,30 +176,36 @@ fn reports_why_attribution_failed() {
 
 #[test]
 fn a_service_outside_kubernetes_keeps_its_name() {
-    let mainframe = sent(id("", "mainframe"), None, &[]);
-    assert_eq!(directory().resolve(&mainframe), Ok(id("", "mainframe")));
+    let mainframe = sent_resource(service_id("", "mainframe"), None, &[]);
     assert_eq!(
-        Directory::default().resolve(&mainframe),
-        Ok(id("", "mainframe"))
+        sample_directory().resolve(&mainframe),
+        Ok(service_id("", "mainframe"))
     );
     assert_eq!(
-        Directory::default().resolve(&sent(id("shop", "cart"), Some("p0"), &[])),
-        Ok(id("shop", "cart"))
+        Directory::default().resolve(&mainframe),
+        Ok(service_id("", "mainframe"))
+    );
+    assert_eq!(
+        Directory::default().resolve(&sent_resource(service_id("shop", "cart"), Some("p0"), &[])),
+        Ok(service_id("shop", "cart"))
     );
 }
 
 #[test]
 fn learns_service_name_from_pod() {
-    let mut directory = directory();
+    let mut directory = sample_directory();
     let at = Timestamp(1_000_000);
-    let logs = sent(id("shop", "account-service"), None, &[]);
-    assert_eq!(directory.resolve(&logs), Ok(id("shop", "account-service")));
-    let metrics = |pod: &str| sent(id("shop", "account-service"), Some(pod), &[]);
+    let logs = sent_resource(service_id("shop", "account-service"), None, &[]);
+    assert_eq!(
+        directory.resolve(&logs),
+        Ok(service_id("shop", "account-service"))
+    );
+    let metrics = |pod: &str| sent_resource(service_id("shop", "account-service"), Some(pod), &[]);
     assert_eq!(
         directory.attribute(&metrics("accounts-7d4b9c6f5-x2x9k"), at),
-        Ok(id("shop", "accounts"))
+        Ok(service_id("shop", "accounts"))
     );
-    assert_eq!(directory.resolve(&logs), Ok(id("shop", "accounts")));
+    assert_eq!(directory.resolve(&logs), Ok(service_id("shop", "accounts")));
     directory
         .attribute(&metrics("cart-7d4b9c6f5-x2x9k"), at.plus_ms(1))
         .unwrap();
@@ -197,58 +215,58 @@ fn learns_service_name_from_pod() {
         .unwrap();
     assert_eq!(
         directory.resolve(&logs),
-        Ok(id("shop", "cart")),
+        Ok(service_id("shop", "cart")),
         "the other has not used it for an hour"
     );
 }
 
 #[test]
 fn names_of_workloads_that_change_or_go_are_forgotten() {
-    let mut directory = directory();
+    let mut directory = sample_directory();
     directory.update(workload(
         "shop",
         "accounts",
         "accounts-5c6b55bbf9-bbbbb",
         &[],
     ));
-    let old = sent(
-        id("", ""),
+    let old = sent_resource(
+        service_id("", ""),
         None,
         &[("k8s.pod.uid", "uid-accounts-7d4b9c6f5-x2x9k")],
     );
     assert_eq!(directory.resolve(&old), Err(Unattributed::Nameless));
     assert_eq!(
-        directory.resolve(&sent(id("shop", "backend"), None, &[])),
-        Ok(id("shop", "cart")),
+        directory.resolve(&sent_resource(service_id("shop", "backend"), None, &[])),
+        Ok(service_id("shop", "cart")),
         "no longer shared"
     );
     directory.update(WorkloadNames {
-        workload: id("shop", "cart"),
+        workload: service_id("shop", "cart"),
         ..WorkloadNames::default()
     });
     assert_eq!(
-        directory.resolve(&sent(id("shop", "backend"), None, &[])),
-        Ok(id("shop", "backend"))
+        directory.resolve(&sent_resource(service_id("shop", "backend"), None, &[])),
+        Ok(service_id("shop", "backend"))
     );
 }
 
 #[test]
 fn resolves_hosts_to_callees() {
-    let directory = directory();
-    let caller = id("shop", "cart");
+    let directory = sample_directory();
+    let caller = service_id("shop", "cart");
     for (host, callee) in [
-        ("accounts-http", Some(id("shop", "accounts"))),
-        ("accounts-http.shop", Some(id("shop", "accounts"))),
+        ("accounts-http", Some(service_id("shop", "accounts"))),
+        ("accounts-http.shop", Some(service_id("shop", "accounts"))),
         (
             "ledger.bank.svc.cluster.local",
-            Some(id("bank", "StatefulSet/db")),
+            Some(service_id("bank", "StatefulSet/db")),
         ),
         (
             "db-0.postgres.shop.svc.cluster.local",
-            Some(id("shop", "StatefulSet/db")),
+            Some(service_id("shop", "StatefulSet/db")),
         ),
         ("ip-db-0", None),
-        ("ip-cart-7d4b9c6f5-x2x9k", Some(id("shop", "cart"))),
+        ("ip-cart-7d4b9c6f5-x2x9k", Some(service_id("shop", "cart"))),
         ("ledger", None),
         ("backend", None),
         ("api.example.com", None),
@@ -259,18 +277,18 @@ fn resolves_hosts_to_callees() {
 }
 
 #[test]
-fn new_pods_of_a_deployment_config_lead_to_it() {
-    let (mut directory, config) = (directory(), "DeploymentConfig/pay");
+fn resolves_new_pods_to_their_deployment_config() {
+    let (mut directory, config) = (sample_directory(), "DeploymentConfig/pay");
     directory.update(workload("shop", config, "pay-1-x2x9k", &[]));
     for resource in [
-        sent(id("shop", ""), Some("pay-1-x2x9k"), &[]),
-        sent(id("shop", ""), Some("pay-2-h892t"), &[]),
-        sent(id("shop", "pay"), None, &[]),
+        sent_resource(service_id("shop", ""), Some("pay-1-x2x9k"), &[]),
+        sent_resource(service_id("shop", ""), Some("pay-2-h892t"), &[]),
+        sent_resource(service_id("shop", "pay"), None, &[]),
         // The gateway derives this name from the pod of an alert.
-        sent(id("shop", "DaemonSet/pay-2"), None, &[]),
+        sent_resource(service_id("shop", "DaemonSet/pay-2"), None, &[]),
     ] {
-        assert_eq!(directory.resolve(&resource), Ok(id("shop", config)));
+        assert_eq!(directory.resolve(&resource), Ok(service_id("shop", config)));
     }
-    let other = sent(id("shop", ""), Some("cart-2-h892t"), &[]);
+    let other = sent_resource(service_id("shop", ""), Some("cart-2-h892t"), &[]);
     assert_eq!(directory.resolve(&other), Err(Unattributed::UnknownPod));
 }

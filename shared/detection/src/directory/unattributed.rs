@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 /// Maximum number of senders that are counted separately.
 const SENDERS_MAX: usize = 200;
 /// Name under which all further senders are counted.
-const OTHERS: &str = "others";
+const OVERFLOW_SENDER_NAME: &str = "others";
 
 /// Why a signal belongs to no workload.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -72,7 +72,7 @@ impl UnattributedCounter {
         let key = if self.counts.len() < SENDERS_MAX || self.counts.contains_key(&key) {
             key
         } else {
-            (OTHERS.to_owned(), reason)
+            (OVERFLOW_SENDER_NAME.to_owned(), reason)
         };
         let (signals, last) = self.counts.entry(key).or_insert((0, at));
         (*signals, *last) = (signals.saturating_add(1), at.max(*last));

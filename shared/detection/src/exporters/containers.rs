@@ -7,12 +7,12 @@ use picket_core::time::Timestamp;
 
 /// Longest time between two samples, in ms, from which CPU usage is computed. An average over a
 /// longer time does not show the current usage.
-const GAP_MAX_MS: i64 = 400_000;
+const CPU_SAMPLE_GAP_MAX_MS: i64 = 400_000;
 const OOM_KILLED: &str = "OOMKilled";
 
 /// Meaning of a container series.
 #[derive(Copy, Clone, Debug)]
-pub(super) enum OfContainer {
+pub(super) enum ContainerSeriesKind {
     /// Number of restarts.
     Restarts,
     /// Reason of the last termination, in the label `reason`.
@@ -30,7 +30,7 @@ pub(super) enum OfContainer {
 }
 
 /// Namespace, pod and container.
-type Key = (String, String, String);
+type ContainerKey = (String, String, String);
 
 #[derive(Clone, Debug, Default)]
 struct Container {
@@ -43,17 +43,17 @@ struct Container {
 }
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Containers(ExpiringMap<Key, Container>);
+pub(super) struct ContainerMetricConverter(ExpiringMap<ContainerKey, Container>);
 
-impl Containers {
-    pub fn forget(&mut self, oldest: Timestamp) {
-        self.0.forget(oldest);
+impl ContainerMetricConverter {
+    pub fn remove_older_than(&mut self, oldest: Timestamp) {
+        self.0.remove_older_than(oldest);
     }
 
     pub fn convert(
         &mut self,
         sample: &Sample<'_>,
-        what: OfContainer,
+        what: ContainerSeriesKind,
         points: &mut Vec<MetricPoint>,
     ) {
         // cAdvisor also exports series for whole pods, which have no container name, and for the
@@ -74,9 +74,9 @@ impl Containers {
             .insert("k8s.container.name".to_owned(), container.to_owned());
         let key = || (namespace.to_owned(), pod.to_owned(), container.to_owned());
         match what {
-            OfContainer::Restarts => {
+            ContainerSeriesKind::Restarts => {
                 if let Some(known) = self.0.touch(key(), sample.at) {
-                    known.restart(
+                    known.record_restarts(
                         sample.gauge(
                             resource,
                             "k8s.container.restarts",
@@ -88,13 +88,13 @@ impl Containers {
                     );
                 }
             }
-            OfContainer::Ended if sample.value > 0.0 => {
+            ContainerSeriesKind::Ended if sample.value > 0.0 => {
                 if let Some(known) = self.0.touch(key(), sample.at) {
                     known.ended = Some((sample.at, sample.label("reason") == Some(OOM_KILLED)));
-                    points.extend(known.explained());
+                    points.extend(known.take_restart_with_reason());
                 }
             }
-            OfContainer::Waits if sample.value > 0.0 => {
+            ContainerSeriesKind::Waits if sample.value > 0.0 => {
                 if let Some(reason) = sample.label("reason") {
                     resource.attributes.insert(
                         "k8s.container.status.waiting_reason".to_owned(),
@@ -106,32 +106,39 @@ impl Containers {
             // A value of 0 is ignored. A container that is not ready may be waiting after a crash,
             // which `Waits` reports with the reason. A second point without the reason would
             // contradict it.
-            OfContainer::Ready if sample.value > 0.0 => {
+            ContainerSeriesKind::Ready if sample.value > 0.0 => {
                 points.push(sample.gauge(resource, "k8s.container.ready", "", 1.0))
             }
-            OfContainer::Ended | OfContainer::Waits | OfContainer::Ready => {}
-            OfContainer::Amount(memory, cpu) => match sample.label("resource") {
+            ContainerSeriesKind::Ended
+            | ContainerSeriesKind::Waits
+            | ContainerSeriesKind::Ready => {}
+            ContainerSeriesKind::Amount(memory, cpu) => match sample.label("resource") {
                 Some("memory") => points.push(sample.gauge(resource, memory, "By", sample.value)),
                 Some("cpu") => points.push(sample.gauge(resource, cpu, "{cpu}", sample.value)),
                 _ => {}
             },
-            OfContainer::Memory => points.push(sample.gauge(
+            ContainerSeriesKind::Memory => points.push(sample.gauge(
                 resource,
                 "container.memory.working_set",
                 "By",
                 sample.value,
             )),
-            OfContainer::CpuTime => {
+            ContainerSeriesKind::CpuTime => {
                 // Some kubelets also export a series for each core.
                 if sample.label("cpu").is_none_or(|cpu| cpu == "total") {
-                    points.extend(self.cores(sample, key(), resource));
+                    points.extend(self.cpu_usage_point(sample, key(), resource));
                 }
             }
         }
     }
 
     /// Returns the average number of cores used since the previous sample.
-    fn cores(&mut self, sample: &Sample<'_>, key: Key, resource: Resource) -> Option<MetricPoint> {
+    fn cpu_usage_point(
+        &mut self,
+        sample: &Sample<'_>,
+        key: ContainerKey,
+        resource: Resource,
+    ) -> Option<MetricPoint> {
         let known = self.0.touch(key, sample.at)?;
         if known.cpu.is_some_and(|(at, _)| at >= sample.at) {
             return None;
@@ -140,7 +147,7 @@ impl Containers {
         let (used_s, after_ms) = (sample.value - before, sample.at.since_ms(before_at));
         // The counter falls when the container restarts. The CPU time used before the restart is
         // then unknown.
-        let is_rate = used_s >= 0.0 && after_ms <= GAP_MAX_MS;
+        let is_rate = used_s >= 0.0 && after_ms <= CPU_SAMPLE_GAP_MAX_MS;
         is_rate.then(|| {
             sample.gauge(
                 resource,
@@ -155,7 +162,7 @@ impl Containers {
 impl Container {
     /// Emits a restart together with its reason, which the same scrape delivers in another series.
     /// If the reason is still missing at the next scrape, the restart is emitted without it.
-    fn restart(&mut self, point: MetricPoint, value: f64, points: &mut Vec<MetricPoint>) {
+    fn record_restarts(&mut self, point: MetricPoint, value: f64, points: &mut Vec<MetricPoint>) {
         points.extend(self.unexplained.take());
         let rose = self
             .restarts
@@ -163,13 +170,13 @@ impl Container {
             .is_some_and(|before| value > before);
         if rose {
             self.unexplained = Some(point);
-            points.extend(self.explained());
+            points.extend(self.take_restart_with_reason());
         } else {
             points.push(point);
         }
     }
 
-    fn explained(&mut self) -> Option<MetricPoint> {
+    fn take_restart_with_reason(&mut self) -> Option<MetricPoint> {
         let (ended_at, out_of_memory) = self.ended?;
         let mut point = self.unexplained.take_if(|point| point.at <= ended_at)?;
         if out_of_memory {

@@ -38,7 +38,7 @@ impl<K: Ord, V: Default> ExpiringMap<K, V> {
     }
 
     /// Removes the entries whose last report is older than `oldest`.
-    pub fn forget(&mut self, oldest: Timestamp) {
+    pub fn remove_older_than(&mut self, oldest: Timestamp) {
         self.0.retain(|_, (last, _)| *last >= oldest);
     }
 }

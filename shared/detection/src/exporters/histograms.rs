@@ -16,25 +16,25 @@ const SERIES_MAX: usize = 500_000;
 /// From this scrape on, a new series is assumed to have started at 0 since the previous scrape. The
 /// first scrapes may be incomplete, so the first value of a series that appears in them does not
 /// count as an increase.
-const SCRAPES_UNTIL_KNOWN: u32 = 3;
+const SCRAPES_UNTIL_ALL_SERIES_KNOWN: u32 = 3;
 /// Number of scrape times that are kept, including the current one. A series is expected if it
 /// appeared in one of the earlier ones.
-const SCRAPES_WAITED: usize = 4;
-/// Time in ms without a histogram of the preferred family, after which a family further down the
-/// table may replace it.
-const PREFERRED_TIMEOUT_MS: i64 = 600_000;
+const SCRAPE_TIMES_KEPT: usize = 4;
+/// If the preferred metric family sends no histogram for this long, in ms, a family that comes
+/// later in the table may replace it.
+const PREFERRED_FAMILY_TIMEOUT_MS: i64 = 600_000;
 
 /// Namespace, pod, and index of the family in the table.
-type Key = (String, String, usize);
+type PodFamilyKey = (String, String, usize);
 
 /// Status class (the first digit) and callee of requests.
-type Kind = (Option<char>, Option<String>);
+type StatusClassAndCallee = (Option<char>, Option<String>);
 
 /// State of one histogram family of one pod.
 #[derive(Clone, Debug, Default)]
-struct Family {
+struct HistogramFamilyState {
     /// Time of the current scrape, then those of the previous ones.
-    times: [Timestamp; SCRAPES_WAITED],
+    times: [Timestamp; SCRAPE_TIMES_KEPT],
     scrapes: u32,
     /// Number of expected series that the current scrape has not delivered yet.
     missing: usize,
@@ -46,12 +46,12 @@ struct Family {
     last: BTreeMap<u64, (Timestamp, f64)>,
     /// Increase since the first scrape, by upper bound. The keys are the bits of the bounds, which
     /// sort like the positive numbers themselves.
-    added: BTreeMap<Kind, BTreeMap<u64, f64>>,
+    added: BTreeMap<StatusClassAndCallee, BTreeMap<u64, f64>>,
 }
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Histograms {
-    families: BTreeMap<Key, Family>,
+pub(super) struct RequestHistogramBuilder {
+    families: BTreeMap<PodFamilyKey, HistogramFamilyState>,
     series: usize,
     /// The family that reports the requests that a pod serves or sends, and the time of its last
     /// histogram.
@@ -59,8 +59,8 @@ pub(super) struct Histograms {
     pub left_out: u64,
 }
 
-impl Histograms {
-    pub fn forget(&mut self, oldest: Timestamp) {
+impl RequestHistogramBuilder {
+    pub fn remove_older_than(&mut self, oldest: Timestamp) {
         self.families.retain(|_, family| family.times[0] >= oldest);
         self.series = self.families.values().map(|family| family.last.len()).sum();
         self.preferred.retain(|_, (_, last)| *last >= oldest);
@@ -98,7 +98,7 @@ impl Histograms {
         let resource = sample.resource(namespace, Some(pod));
         let family = self.families.entry(key).or_default();
         if sample.at > family.times[0] {
-            family.begin(sample.at);
+            family.begin_scrape(sample.at);
         }
         // Classic and native histograms may write the same bound in different ways.
         let series = sample.series("le") ^ bound.to_bits().wrapping_mul(0x9e37_79b9_7f4a_7c15);
@@ -108,13 +108,16 @@ impl Histograms {
             self.series += usize::from(family.add(
                 sample,
                 series,
-                (class(sample, requests), peer(sample, requests, namespace)),
+                (
+                    status_class(sample, requests),
+                    callee_name(sample, requests, namespace),
+                ),
                 bound,
             ));
         }
-        let mut emitted = family.emit(&resource, requests);
+        let mut emitted = family.take_complete_histograms(&resource, requests);
         if let Some(last) = emitted.last()
-            && self.is_preferred(
+            && self.is_preferred_family(
                 rank,
                 (namespace.to_owned(), pod.to_owned(), requests.becomes),
                 last.at,
@@ -126,14 +129,14 @@ impl Histograms {
 
     /// Returns whether this family reports the pod's requests. A proxy counts the requests of its
     /// pod a second time, so only the family that comes first in the table is used.
-    fn is_preferred(
+    fn is_preferred_family(
         &mut self,
         rank: usize,
         key: (String, String, &'static str),
         at: Timestamp,
     ) -> bool {
         let (best, last) = self.preferred.entry(key).or_insert((rank, at));
-        if rank > *best && at.since_ms(*last) < PREFERRED_TIMEOUT_MS {
+        if rank > *best && at.since_ms(*last) < PREFERRED_FAMILY_TIMEOUT_MS {
             return false;
         }
         (*best, *last) = (rank, at.max(*last));
@@ -141,11 +144,11 @@ impl Histograms {
     }
 }
 
-impl Family {
-    fn begin(&mut self, at: Timestamp) {
+impl HistogramFamilyState {
+    fn begin_scrape(&mut self, at: Timestamp) {
         self.times.rotate_right(1);
         self.times[0] = at;
-        let oldest = self.times[SCRAPES_WAITED - 1].max(self.restarted);
+        let oldest = self.times[SCRAPE_TIMES_KEPT - 1].max(self.restarted);
         self.missing = self
             .last
             .values()
@@ -155,13 +158,19 @@ impl Family {
     }
 
     /// Counts a sample. Returns true if its series is new.
-    fn add(&mut self, sample: &Sample<'_>, series: u64, kind: Kind, bound: f64) -> bool {
+    fn add(
+        &mut self,
+        sample: &Sample<'_>,
+        series: u64,
+        kind: StatusClassAndCallee,
+        bound: f64,
+    ) -> bool {
         let last = self.last.get(&series).copied();
         if last.is_some_and(|(at, _)| at >= sample.at) {
             return false;
         }
         let is_waited_for =
-            last.is_some_and(|(at, _)| at >= self.times[SCRAPES_WAITED - 1].max(self.restarted));
+            last.is_some_and(|(at, _)| at >= self.times[SCRAPE_TIMES_KEPT - 1].max(self.restarted));
         if sample.at == self.times[0] && is_waited_for {
             self.missing = self.missing.saturating_sub(1);
         }
@@ -172,7 +181,7 @@ impl Family {
                 (self.restarted, self.is_emitted) = (sample.at, true);
                 sample.value
             }
-            None if self.scrapes >= SCRAPES_UNTIL_KNOWN => sample.value,
+            None if self.scrapes >= SCRAPES_UNTIL_ALL_SERIES_KNOWN => sample.value,
             None => 0.0,
         };
         *self
@@ -185,14 +194,18 @@ impl Family {
     }
 
     /// Returns the histograms of the current scrape once, when no expected series is missing.
-    fn emit(&mut self, resource: &Resource, requests: &Requests) -> Vec<MetricPoint> {
+    fn take_complete_histograms(
+        &mut self,
+        resource: &Resource,
+        requests: &Requests,
+    ) -> Vec<MetricPoint> {
         if self.missing > 0 || std::mem::replace(&mut self.is_emitted, true) {
             return Vec::new();
         }
         let histograms = self
             .added
             .iter()
-            .filter_map(|(kind, added)| Some((kind, histogram(added)?)));
+            .filter_map(|(kind, added)| Some((kind, histogram_from_buckets(added)?)));
         let points = histograms.map(|((class, peer), value)| {
             let mut attributes =
                 BTreeMap::from([("prometheus.metric".to_owned(), requests.family.to_owned())]);
@@ -214,7 +227,7 @@ impl Family {
     }
 }
 
-fn class(sample: &Sample<'_>, requests: &Requests) -> Option<char> {
+fn status_class(sample: &Sample<'_>, requests: &Requests) -> Option<char> {
     let status = requests
         .statuses
         .iter()
@@ -225,7 +238,7 @@ fn class(sample: &Sample<'_>, requests: &Requests) -> Option<char> {
         .filter(|class| ('1'..='5').contains(class))
 }
 
-fn peer(sample: &Sample<'_>, requests: &Requests, namespace: &str) -> Option<String> {
+fn callee_name(sample: &Sample<'_>, requests: &Requests, namespace: &str) -> Option<String> {
     let (of, name) = requests.callee?;
     let (of, name) = (
         sample.object_label(of).unwrap_or_default(),
@@ -241,7 +254,7 @@ fn peer(sample: &Sample<'_>, requests: &Requests, namespace: &str) -> Option<Str
 /// Converts cumulative counts into counts per bucket. Returns `None` if the last bucket, which has
 /// no upper bound, is missing. Where series have different bounds, a cumulative count is at least
 /// that of the previous bucket, as in `histogram_quantile`.
-fn histogram(added: &BTreeMap<u64, f64>) -> Option<MetricValue> {
+fn histogram_from_buckets(added: &BTreeMap<u64, f64>) -> Option<MetricValue> {
     let mut bounds: Vec<f64> = added.keys().map(|bits| f64::from_bits(*bits)).collect();
     if bounds.pop()? != f64::INFINITY {
         return None;

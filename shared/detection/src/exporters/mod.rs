@@ -16,25 +16,25 @@ mod tests;
 
 pub use table::{sampled_by_query, series_read};
 
-use containers::Containers;
-use histograms::Histograms;
-use objects::Objects;
+use containers::ContainerMetricConverter;
+use histograms::RequestHistogramBuilder;
+use objects::ObjectMetricConverter;
 use picket_core::signal::{MetricPoint, Signal};
 use picket_core::time::Timestamp;
 use replicas::ReplicaSelector;
 use sample::Sample;
-use table::{Conversion, rows};
+use table::{Conversion, rules_for_series};
 
 /// Time in ms without samples after which state is removed.
-const EXPIRY_MS: i64 = 600_000;
+const STATE_EXPIRY_MS: i64 = 600_000;
 
 /// Converts the Prometheus samples of one cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Exporters {
     replicas: ReplicaSelector,
-    containers: Containers,
-    histograms: Histograms,
-    objects: Objects,
+    containers: ContainerMetricConverter,
+    histograms: RequestHistogramBuilder,
+    objects: ObjectMetricConverter,
     newest: Timestamp,
     expired_at: Timestamp,
 }
@@ -47,12 +47,12 @@ impl Exporters {
             return None;
         };
         let sample = Sample::of(point)?;
-        self.expire(sample.at);
+        self.remove_expired_state(sample.at);
         let mut points = Vec::new();
         let mut is_counted = None;
-        for (rank, row) in rows(sample.name) {
+        for (rank, row) in rules_for_series(sample.name) {
             // Evaluated once per sample, and only for series in the table.
-            if !*is_counted.get_or_insert_with(|| self.replicas.is_counted(&sample)) {
+            if !*is_counted.get_or_insert_with(|| self.replicas.is_from_selected_replica(&sample)) {
                 break;
             }
             match &row.becomes {
@@ -71,20 +71,20 @@ impl Exporters {
 
     /// Returns the number of bucket samples that were dropped because too many series are tracked.
     #[must_use]
-    pub const fn left_out(&self) -> u64 {
+    pub const fn dropped_points(&self) -> u64 {
         self.histograms.left_out
     }
 
-    fn expire(&mut self, at: Timestamp) {
+    fn remove_expired_state(&mut self, at: Timestamp) {
         self.newest = self.newest.max(at);
-        if self.newest.since_ms(self.expired_at) < EXPIRY_MS / 2 {
+        if self.newest.since_ms(self.expired_at) < STATE_EXPIRY_MS / 2 {
             return;
         }
         self.expired_at = self.newest;
-        let oldest = self.newest.plus_ms(-EXPIRY_MS);
-        self.replicas.forget(oldest);
-        self.containers.forget(oldest);
-        self.histograms.forget(oldest);
-        self.objects.forget(oldest);
+        let oldest = self.newest.plus_ms(-STATE_EXPIRY_MS);
+        self.replicas.remove_older_than(oldest);
+        self.containers.remove_older_than(oldest);
+        self.histograms.remove_older_than(oldest);
+        self.objects.remove_older_than(oldest);
     }
 }

@@ -3,28 +3,28 @@
 
 use super::expiring_map::ExpiringMap;
 use super::sample::Sample;
-use crate::directory::OTHER_OBJECT;
+use crate::directory::OTHER_OBJECT_KIND_ATTRIBUTE;
 use picket_core::ids::ServiceId;
 use picket_core::signal::{MetricPoint, Resource};
 use picket_core::time::Timestamp;
 
 /// Maximum number of pods for which a volume is reported. All pods that share a volume see the same
 /// values.
-const USERS_MAX: usize = 10;
+const PODS_PER_VOLUME_MAX: usize = 10;
 /// Mount points that are ignored: disks that fill up by design or never change, and mounts that the
 /// kubelet creates for pods.
-const MOUNTS_LEFT_OUT: [&str; 5] = [
+const IGNORED_MOUNTS: [&str; 5] = [
     "/boot",
     "/snap",
     "/run",
     "/var/lib/kubelet",
     "/var/lib/containers",
 ];
-const READ_ONLY: [&str; 3] = ["squashfs", "iso9660", "erofs"];
+const READ_ONLY_FILESYSTEMS: [&str; 3] = ["squashfs", "iso9660", "erofs"];
 
 /// Meaning of an object series.
 #[derive(Copy, Clone, Debug)]
-pub(super) enum OfObject {
+pub(super) enum ObjectSeriesKind {
     /// Number of pods of a workload. The fields are the label with the workload's name, the
     /// attribute for that name, and the metric name.
     Pods(&'static str, &'static str, &'static str),
@@ -61,7 +61,7 @@ struct Objective {
 }
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Objects {
+pub(super) struct ObjectMetricConverter {
     /// Keys are namespace, claim and pod.
     volume_users: ExpiringMap<(String, String, String), ()>,
     /// Node names by the address of the node's exporter.
@@ -69,16 +69,21 @@ pub(super) struct Objects {
     objectives: ExpiringMap<u64, Objective>,
 }
 
-impl Objects {
-    pub fn forget(&mut self, oldest: Timestamp) {
-        self.volume_users.forget(oldest);
-        self.nodes.forget(oldest);
-        self.objectives.forget(oldest);
+impl ObjectMetricConverter {
+    pub fn remove_older_than(&mut self, oldest: Timestamp) {
+        self.volume_users.remove_older_than(oldest);
+        self.nodes.remove_older_than(oldest);
+        self.objectives.remove_older_than(oldest);
     }
 
-    pub fn convert(&mut self, sample: &Sample<'_>, what: OfObject, points: &mut Vec<MetricPoint>) {
+    pub fn convert(
+        &mut self,
+        sample: &Sample<'_>,
+        what: ObjectSeriesKind,
+        points: &mut Vec<MetricPoint>,
+    ) {
         match what {
-            OfObject::Pods(label, attribute, name) => {
+            ObjectSeriesKind::Pods(label, attribute, name) => {
                 let Some(workload) = sample.label(label) else {
                     return;
                 };
@@ -89,7 +94,7 @@ impl Objects {
                     .insert(attribute.to_owned(), workload.to_owned());
                 points.push(sample.gauge(resource, name, "{pod}", sample.value));
             }
-            OfObject::VolumeUser => {
+            ObjectSeriesKind::VolumeUser => {
                 if let (Some(claim), Some(pod)) = (
                     sample.label("persistentvolumeclaim"),
                     sample.object_label("pod"),
@@ -105,8 +110,8 @@ impl Objects {
                     self.volume_users.touch(key, sample.at);
                 }
             }
-            OfObject::Volume(name) => self.volume(sample, name, points),
-            OfObject::NodeName => {
+            ObjectSeriesKind::Volume(name) => self.convert_volume(sample, name, points),
+            ObjectSeriesKind::NodeName => {
                 if let (Some(instance), Some(node)) =
                     (sample.label("instance"), sample.label("nodename"))
                     && let Some(known) = self.nodes.touch(instance.to_owned(), sample.at)
@@ -114,9 +119,10 @@ impl Objects {
                     node.clone_into(known);
                 }
             }
-            OfObject::NodeDisk(name) => points.extend(self.node_disk(sample, name)),
-            OfObject::Store(label) => {
-                let mut point = sample.gauge(of_store(sample), sample.name, "", sample.value);
+            ObjectSeriesKind::NodeDisk(name) => points.extend(self.convert_node_disk(sample, name)),
+            ObjectSeriesKind::Store(label) => {
+                let mut point =
+                    sample.gauge(database_resource(sample), sample.name, "", sample.value);
                 point.attributes.extend(
                     sample
                         .label(label)
@@ -124,7 +130,7 @@ impl Objects {
                 );
                 points.push(point);
             }
-            OfObject::ConsumerGroup => {
+            ObjectSeriesKind::ConsumerGroup => {
                 if let Some(group) = sample.label("consumergroup") {
                     let resource = named_resource(
                         sample,
@@ -139,7 +145,7 @@ impl Objects {
                     points.push(point);
                 }
             }
-            OfObject::BurnRate => {
+            ObjectSeriesKind::BurnRate => {
                 if let Some(service) = sample.label("sloth_service") {
                     points.push(burn_rate(
                         sample,
@@ -149,15 +155,15 @@ impl Objects {
                     ));
                 }
             }
-            OfObject::Objective | OfObject::Failed | OfObject::Total => {
-                points.extend(self.objective(sample, what))
+            ObjectSeriesKind::Objective | ObjectSeriesKind::Failed | ObjectSeriesKind::Total => {
+                points.extend(self.convert_objective(sample, what))
             }
         }
     }
 
     /// Emits a point for each pod that uses the volume. The kubelet's series contain only the
     /// claim.
-    fn volume(&self, sample: &Sample<'_>, name: &str, points: &mut Vec<MetricPoint>) {
+    fn convert_volume(&self, sample: &Sample<'_>, name: &str, points: &mut Vec<MetricPoint>) {
         let Some(claim) = sample.label("persistentvolumeclaim") else {
             return;
         };
@@ -168,7 +174,7 @@ impl Objects {
         let users = users
             .map(|(key, ())| key)
             .take_while(|(of, used, _)| of == namespace && used == claim);
-        for (_, _, pod) in users.take(USERS_MAX) {
+        for (_, _, pod) in users.take(PODS_PER_VOLUME_MAX) {
             let mut point = sample.gauge(
                 sample.resource(namespace, Some(pod)),
                 name,
@@ -183,20 +189,20 @@ impl Objects {
         }
     }
 
-    fn node_disk(&self, sample: &Sample<'_>, name: &str) -> Option<MetricPoint> {
+    fn convert_node_disk(&self, sample: &Sample<'_>, name: &str) -> Option<MetricPoint> {
         let mount = sample.label("mountpoint")?;
         let is_disk = sample
             .label("device")
             .is_some_and(|device| device.starts_with("/dev/"));
         let is_read_only = sample
             .label("fstype")
-            .is_some_and(|kind| READ_ONLY.contains(&kind));
+            .is_some_and(|kind| READ_ONLY_FILESYSTEMS.contains(&kind));
         let is_below = |folder: &str| {
             mount
                 .strip_prefix(folder)
                 .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
         };
-        if !is_disk || is_read_only || MOUNTS_LEFT_OUT.iter().any(|folder| is_below(folder)) {
+        if !is_disk || is_read_only || IGNORED_MOUNTS.iter().any(|folder| is_below(folder)) {
             return None;
         }
         let node = self.nodes.get(&sample.label("instance")?.to_owned())?;
@@ -212,14 +218,18 @@ impl Objects {
         Some(point)
     }
 
-    fn objective(&mut self, sample: &Sample<'_>, what: OfObject) -> Option<MetricPoint> {
+    fn convert_objective(
+        &mut self,
+        sample: &Sample<'_>,
+        what: ObjectSeriesKind,
+    ) -> Option<MetricPoint> {
         let slo = sample.label("slo")?;
         let known = self
             .objectives
             .touch(sample.series("__name__"), sample.at)?;
         match what {
-            OfObject::Objective => known.target = Some(sample.value),
-            OfObject::Failed => known.failed = Some((sample.at, sample.value)),
+            ObjectSeriesKind::Objective => known.target = Some(sample.value),
+            ObjectSeriesKind::Failed => known.failed = Some((sample.at, sample.value)),
             _ => known.total = Some((sample.at, sample.value)),
         }
         let (target, (failed_at, failed), (total_at, total)) =
@@ -240,9 +250,10 @@ impl Objects {
 fn named_resource(sample: &Sample<'_>, namespace: &str, name: &str) -> Resource {
     let mut resource = sample.resource(namespace, None);
     name.clone_into(&mut resource.service.name);
-    resource
-        .attributes
-        .insert(OTHER_OBJECT.to_owned(), sample.name.to_owned());
+    resource.attributes.insert(
+        OTHER_OBJECT_KIND_ATTRIBUTE.to_owned(),
+        sample.name.to_owned(),
+    );
     resource
 }
 
@@ -261,7 +272,7 @@ fn burn_rate(sample: &Sample<'_>, service: &str, slo: Option<&str>, value: f64) 
 
 /// Returns the resource of the database: the server that the exporter names, or the exporter's own
 /// pod if the database runs beside it.
-fn of_store(sample: &Sample<'_>) -> Resource {
+fn database_resource(sample: &Sample<'_>) -> Resource {
     let namespace = sample.label("namespace").unwrap_or_default();
     let server = sample.label("server").map(|server| {
         server

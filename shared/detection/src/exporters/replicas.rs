@@ -6,19 +6,19 @@
 //! servers that share the targets among them have different replica labels too.
 
 use super::expiring_map::ExpiringMap;
-use super::sample::{REPLICAS, Sample, hash};
+use super::sample::{REPLICA_LABELS, Sample, hash};
 use picket_core::time::Timestamp;
 
 /// Time in ms without a sample from the selected server after which another one is selected.
-const SILENT_MS: i64 = 90_000;
+const SWITCH_REPLICA_AFTER_MS: i64 = 90_000;
 
 /// Hash of the selected server and time of its last sample, by hash of the target.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ReplicaSelector(ExpiringMap<u64, Option<(u64, Timestamp)>>);
 
 impl ReplicaSelector {
-    pub fn is_counted(&mut self, sample: &Sample<'_>) -> bool {
-        let Some(replica) = REPLICAS.iter().find_map(|label| sample.label(label)) else {
+    pub fn is_from_selected_replica(&mut self, sample: &Sample<'_>) -> bool {
+        let Some(replica) = REPLICA_LABELS.iter().find_map(|label| sample.label(label)) else {
             return true;
         };
         let replica = hash([replica].into_iter());
@@ -31,13 +31,13 @@ impl ReplicaSelector {
         };
         match counted {
             Some((counted, last)) if *counted == replica => *last = sample.at.max(*last),
-            Some((_, last)) if sample.at.since_ms(*last) < SILENT_MS => return false,
+            Some((_, last)) if sample.at.since_ms(*last) < SWITCH_REPLICA_AFTER_MS => return false,
             _ => *counted = Some((replica, sample.at)),
         }
         true
     }
 
-    pub fn forget(&mut self, oldest: Timestamp) {
-        self.0.forget(oldest);
+    pub fn remove_older_than(&mut self, oldest: Timestamp) {
+        self.0.remove_older_than(oldest);
     }
 }

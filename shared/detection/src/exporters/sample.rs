@@ -6,9 +6,9 @@ use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
 /// Label with the name of the series. Only Prometheus samples have it.
-const NAME: &str = "__name__";
+const METRIC_NAME_LABEL: &str = "__name__";
 /// Labels that distinguish the two Prometheus servers of a pair.
-pub(super) const REPLICAS: [&str; 2] = ["prometheus_replica", "__replica__"];
+pub(super) const REPLICA_LABELS: [&str; 2] = ["prometheus_replica", "__replica__"];
 
 #[derive(Copy, Clone, Debug)]
 pub(super) struct Sample<'a> {
@@ -22,7 +22,7 @@ pub(super) struct Sample<'a> {
 impl<'a> Sample<'a> {
     /// Returns `None` if the point is not a Prometheus sample.
     pub fn of(point: &'a MetricPoint) -> Option<Self> {
-        let name = point.attributes.get(NAME)?;
+        let name = point.attributes.get(METRIC_NAME_LABEL)?;
         let MetricValue::Gauge { value } = point.value else {
             return None;
         };
@@ -57,7 +57,7 @@ impl<'a> Sample<'a> {
         let labels = self
             .labels
             .iter()
-            .filter(|(name, _)| *name != except && !REPLICAS.contains(&name.as_str()));
+            .filter(|(name, _)| *name != except && !REPLICA_LABELS.contains(&name.as_str()));
         hash(labels.flat_map(|(name, value)| [name.as_str(), value.as_str()]))
     }
 

@@ -1,11 +1,11 @@
 //! Lists the Prometheus series that are read, and how each is converted. The remote write settings
 //! are generated from this table.
 
-use super::containers::OfContainer as C;
-use super::objects::OfObject as O;
+use super::containers::ContainerSeriesKind as C;
+use super::objects::ObjectSeriesKind as O;
 
 /// A series and the conversion of its samples.
-pub(super) struct Row {
+pub(super) struct SeriesRule {
     pub series: &'static str,
     pub becomes: Conversion,
     /// True if the query API is asked for the raw series, and not for a result that the server
@@ -36,51 +36,51 @@ pub(super) struct Requests {
     pub callee: Option<(&'static str, &'static str)>,
 }
 
-const SERVED: &str = "http.server.request.duration";
-const SENT: &str = "http.client.request.duration";
-const POD: (&str, &str) = ("namespace", "pod");
+const SERVER_DURATION_METRIC: &str = "http.server.request.duration";
+const CLIENT_DURATION_METRIC: &str = "http.client.request.duration";
+const POD_LABELS: (&str, &str) = ("namespace", "pod");
 
-const fn served(
+const fn server_histogram(
     series: &'static str,
     family: &'static str,
     unit: &'static str,
     only: &'static [(&'static str, &'static str)],
     statuses: &'static [&'static str],
-) -> Row {
+) -> SeriesRule {
     let requests = Requests {
         family,
-        becomes: SERVED,
+        becomes: SERVER_DURATION_METRIC,
         unit,
         only,
         statuses,
-        sender: POD,
+        sender: POD_LABELS,
         callee: None,
     };
-    Row {
+    SeriesRule {
         series,
         becomes: Conversion::Requests(requests),
         is_queried: false,
     }
 }
 
-const fn container(series: &'static str, what: C) -> Row {
-    Row {
+const fn container_rule(series: &'static str, what: C) -> SeriesRule {
+    SeriesRule {
         series,
         becomes: Conversion::OfContainer(what),
         is_queried: false,
     }
 }
 
-const fn object(series: &'static str, what: O) -> Row {
-    Row {
+const fn object_rule(series: &'static str, what: O) -> SeriesRule {
+    SeriesRule {
         series,
         becomes: Conversion::OfObject(what),
         is_queried: false,
     }
 }
 
-const fn queried(series: &'static str, what: O) -> Row {
-    Row {
+const fn queried_object_rule(series: &'static str, what: O) -> SeriesRule {
+    SeriesRule {
         series,
         becomes: Conversion::OfObject(what),
         is_queried: true,
@@ -89,87 +89,87 @@ const fn queried(series: &'static str, what: O) -> Row {
 
 /// If several series count the same requests of a pod, the first one is used. The series of
 /// applications therefore precede those of proxies.
-static TABLE: &[Row] = &[
-    served(
+static SERIES_RULES: &[SeriesRule] = &[
+    server_histogram(
         "http_server_request_duration_seconds_bucket",
         "http_server_request_duration_seconds",
         "s",
         &[],
         &["http_response_status_code"],
     ),
-    served(
+    server_histogram(
         "http_server_duration_milliseconds_bucket",
         "http_server_duration_milliseconds",
         "ms",
         &[],
         &["http_status_code"],
     ),
-    served(
+    server_histogram(
         "http_server_requests_seconds_bucket",
         "http_server_requests_seconds",
         "s",
         &[],
         &["status"],
     ),
-    served(
+    server_histogram(
         "http_request_duration_seconds_bucket",
         "http_request_duration_seconds",
         "s",
         &[],
         &["code", "status", "status_code"],
     ),
-    served(
+    server_histogram(
         "coredns_dns_request_duration_seconds_bucket",
         "coredns_dns_request_duration_seconds",
         "s",
         &[],
         &[],
     ),
-    served(
+    server_histogram(
         "istio_request_duration_milliseconds_bucket",
         "istio_request_duration_milliseconds",
         "ms",
         &[("reporter", "destination")],
         &["response_code"],
     ),
-    served(
+    server_histogram(
         "response_latency_ms_bucket",
         "response_latency_ms",
         "ms",
         &[("direction", "inbound")],
         &["status_code"],
     ),
-    Row {
+    SeriesRule {
         series: "istio_request_duration_milliseconds_bucket",
         becomes: Conversion::Requests(Requests {
             family: "istio_request_duration_milliseconds",
-            becomes: SENT,
+            becomes: CLIENT_DURATION_METRIC,
             unit: "ms",
             only: &[("reporter", "source")],
             statuses: &["response_code"],
-            sender: POD,
+            sender: POD_LABELS,
             callee: Some(("destination_service_namespace", "destination_service_name")),
         }),
         is_queried: false,
     },
-    Row {
+    SeriesRule {
         series: "response_latency_ms_bucket",
         becomes: Conversion::Requests(Requests {
             family: "response_latency_ms",
-            becomes: SENT,
+            becomes: CLIENT_DURATION_METRIC,
             unit: "ms",
             only: &[("direction", "outbound")],
             statuses: &["status_code"],
-            sender: POD,
+            sender: POD_LABELS,
             callee: Some(("dst_namespace", "dst_service")),
         }),
         is_queried: false,
     },
-    Row {
+    SeriesRule {
         series: "nginx_ingress_controller_request_duration_seconds_bucket",
         becomes: Conversion::Requests(Requests {
             family: "nginx_ingress_controller_request_duration_seconds",
-            becomes: SENT,
+            becomes: CLIENT_DURATION_METRIC,
             unit: "s",
             only: &[],
             statuses: &["status"],
@@ -178,21 +178,21 @@ static TABLE: &[Row] = &[
         }),
         is_queried: false,
     },
-    container("container_memory_working_set_bytes", C::Memory),
-    container("container_cpu_usage_seconds_total", C::CpuTime),
-    container("kube_pod_container_status_restarts_total", C::Restarts),
-    container("kube_pod_container_status_last_terminated_reason", C::Ended),
-    container("kube_pod_container_status_waiting_reason", C::Waits),
-    container("kube_pod_container_status_ready", C::Ready),
-    container(
+    container_rule("container_memory_working_set_bytes", C::Memory),
+    container_rule("container_cpu_usage_seconds_total", C::CpuTime),
+    container_rule("kube_pod_container_status_restarts_total", C::Restarts),
+    container_rule("kube_pod_container_status_last_terminated_reason", C::Ended),
+    container_rule("kube_pod_container_status_waiting_reason", C::Waits),
+    container_rule("kube_pod_container_status_ready", C::Ready),
+    container_rule(
         "kube_pod_container_resource_limits",
         C::Amount("k8s.container.memory_limit", "k8s.container.cpu_limit"),
     ),
-    container(
+    container_rule(
         "kube_pod_container_resource_requests",
         C::Amount("k8s.container.memory_request", "k8s.container.cpu_request"),
     ),
-    object(
+    object_rule(
         "kube_deployment_spec_replicas",
         O::Pods(
             "deployment",
@@ -200,7 +200,7 @@ static TABLE: &[Row] = &[
             "k8s.deployment.desired",
         ),
     ),
-    object(
+    object_rule(
         "kube_deployment_status_replicas_available",
         O::Pods(
             "deployment",
@@ -208,7 +208,7 @@ static TABLE: &[Row] = &[
             "k8s.deployment.available",
         ),
     ),
-    queried(
+    queried_object_rule(
         "kube_statefulset_replicas",
         O::Pods(
             "statefulset",
@@ -216,7 +216,7 @@ static TABLE: &[Row] = &[
             "k8s.statefulset.desired_pods",
         ),
     ),
-    queried(
+    queried_object_rule(
         "kube_statefulset_status_replicas_ready",
         O::Pods(
             "statefulset",
@@ -224,7 +224,7 @@ static TABLE: &[Row] = &[
             "k8s.statefulset.ready_pods",
         ),
     ),
-    queried(
+    queried_object_rule(
         "kube_daemonset_status_desired_number_scheduled",
         O::Pods(
             "daemonset",
@@ -232,7 +232,7 @@ static TABLE: &[Row] = &[
             "k8s.daemonset.desired_scheduled_nodes",
         ),
     ),
-    queried(
+    queried_object_rule(
         "kube_daemonset_status_number_ready",
         O::Pods(
             "daemonset",
@@ -240,45 +240,45 @@ static TABLE: &[Row] = &[
             "k8s.daemonset.ready_nodes",
         ),
     ),
-    object(
+    object_rule(
         "kube_pod_spec_volumes_persistentvolumeclaims_info",
         O::VolumeUser,
     ),
-    object(
+    object_rule(
         "kubelet_volume_stats_available_bytes",
         O::Volume("k8s.volume.available"),
     ),
-    object(
+    object_rule(
         "kubelet_volume_stats_capacity_bytes",
         O::Volume("k8s.volume.capacity"),
     ),
-    queried("node_uname_info", O::NodeName),
-    queried(
+    queried_object_rule("node_uname_info", O::NodeName),
+    queried_object_rule(
         "node_filesystem_avail_bytes",
         O::NodeDisk("system.filesystem.available"),
     ),
-    queried(
+    queried_object_rule(
         "node_filesystem_size_bytes",
         O::NodeDisk("system.filesystem.capacity"),
     ),
-    queried("pg_stat_database_numbackends", O::Store("datname")),
-    queried("mysql_global_status_threads_connected", O::Store("")),
-    queried("mysql_global_status_threads_running", O::Store("")),
-    queried("mongodb_ss_connections", O::Store("conn_type")),
-    queried("redis_connected_clients", O::Store("")),
-    queried("redis_blocked_clients", O::Store("")),
-    queried("redis_memory_used_bytes", O::Store("")),
-    queried("rabbitmq_queue_messages_ready", O::Store("queue")),
-    queried("kafka_consumergroup_lag_sum", O::ConsumerGroup),
-    queried("slo:current_burn_rate:ratio", O::BurnRate),
-    queried("pyrra_objective", O::Objective),
-    queried("pyrra_errors:rate5m", O::Failed),
-    queried("pyrra_requests:rate5m", O::Total),
+    queried_object_rule("pg_stat_database_numbackends", O::Store("datname")),
+    queried_object_rule("mysql_global_status_threads_connected", O::Store("")),
+    queried_object_rule("mysql_global_status_threads_running", O::Store("")),
+    queried_object_rule("mongodb_ss_connections", O::Store("conn_type")),
+    queried_object_rule("redis_connected_clients", O::Store("")),
+    queried_object_rule("redis_blocked_clients", O::Store("")),
+    queried_object_rule("redis_memory_used_bytes", O::Store("")),
+    queried_object_rule("rabbitmq_queue_messages_ready", O::Store("queue")),
+    queried_object_rule("kafka_consumergroup_lag_sum", O::ConsumerGroup),
+    queried_object_rule("slo:current_burn_rate:ratio", O::BurnRate),
+    queried_object_rule("pyrra_objective", O::Objective),
+    queried_object_rule("pyrra_errors:rate5m", O::Failed),
+    queried_object_rule("pyrra_requests:rate5m", O::Total),
 ];
 
 /// Returns the rows of a series, each with its index in the table.
-pub(super) fn rows(series: &str) -> impl Iterator<Item = (usize, &'static Row)> {
-    TABLE
+pub(super) fn rules_for_series(series: &str) -> impl Iterator<Item = (usize, &'static SeriesRule)> {
+    SERIES_RULES
         .iter()
         .enumerate()
         .filter(move |(_, row)| row.series == series)
@@ -288,14 +288,14 @@ pub(super) fn rows(series: &str) -> impl Iterator<Item = (usize, &'static Row)> 
 /// two names: with `_bucket` for a classic histogram, and without for a native one.
 #[must_use]
 pub fn series_read() -> Vec<&'static str> {
-    let native = |row: &Row| {
+    let native = |row: &SeriesRule| {
         if let Conversion::Requests(requests) = &row.becomes {
             Some(requests.family)
         } else {
             None
         }
     };
-    let mut series: Vec<_> = TABLE
+    let mut series: Vec<_> = SERIES_RULES
         .iter()
         .flat_map(|row| [Some(row.series), native(row)])
         .flatten()
@@ -308,7 +308,7 @@ pub fn series_read() -> Vec<&'static str> {
 /// Returns the names of the series that are also read from the query API as raw samples.
 #[must_use]
 pub fn sampled_by_query() -> Vec<&'static str> {
-    TABLE
+    SERIES_RULES
         .iter()
         .filter(|row| row.is_queried)
         .map(|row| row.series)

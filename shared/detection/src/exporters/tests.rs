@@ -35,7 +35,7 @@ fn sample(series: &str, at_s: i64, value: f64) -> Signal {
 }
 
 /// Returns the points that result from all samples, one line per point.
-fn converted(samples: &[(&str, i64, f64)]) -> Vec<String> {
+fn convert_to_lines(samples: &[(&str, i64, f64)]) -> Vec<String> {
     let mut exporters = Exporters::default();
     let points = samples
         .iter()
@@ -67,15 +67,15 @@ fn line(point: &MetricPoint) -> String {
     )
 }
 
-const FAST: &str =
+const FAST_BUCKET: &str =
     "http_request_duration_seconds_bucket namespace=shop pod=cart-1 code=200 path=/a le=0.1";
-const ALL: &str =
+const INF_BUCKET: &str =
     "http_request_duration_seconds_bucket namespace=shop pod=cart-1 code=200 path=/a le=+Inf";
-const FAST_B: &str =
+const PATH_B_FAST_BUCKET: &str =
     "http_request_duration_seconds_bucket namespace=shop pod=cart-1 code=204 path=/b le=0.1";
-const ALL_B: &str =
+const PATH_B_INF_BUCKET: &str =
     "http_request_duration_seconds_bucket namespace=shop pod=cart-1 code=204 path=/b le=+Inf";
-const ALL_FAILED: &str =
+const FAILED_INF_BUCKET: &str =
     "http_request_duration_seconds_bucket namespace=shop pod=cart-1 code=500 path=/b le=+Inf";
 
 #[test]
@@ -86,23 +86,23 @@ fn passes_through_other_signals() {
     point.attributes.clear();
     assert_eq!(Exporters::default().read(&Signal::Metric(point)), None);
     assert!(
-        converted(&[("go_goroutines pod=cart-1", 1, 5.0)]).is_empty(),
+        convert_to_lines(&[("go_goroutines pod=cart-1", 1, 5.0)]).is_empty(),
         "unknown series are dropped"
     );
 }
 
 #[test]
 fn buckets_come_in_any_order_and_paths_are_added_up() {
-    let got = converted(&[
-        (FAST, 30, 100.0),
-        (ALL, 30, 120.0),
-        (ALL_B, 30, 10.0),
-        (FAST_B, 30, 10.0),
+    let got = convert_to_lines(&[
+        (FAST_BUCKET, 30, 100.0),
+        (INF_BUCKET, 30, 120.0),
+        (PATH_B_INF_BUCKET, 30, 10.0),
+        (PATH_B_FAST_BUCKET, 30, 10.0),
         // The next scrape arrives in another order.
-        (ALL_B, 60, 14.0),
-        (ALL, 60, 125.0),
-        (FAST_B, 60, 13.0),
-        (FAST, 60, 103.0),
+        (PATH_B_INF_BUCKET, 60, 14.0),
+        (INF_BUCKET, 60, 125.0),
+        (PATH_B_FAST_BUCKET, 60, 13.0),
+        (FAST_BUCKET, 60, 103.0),
     ]);
     assert_eq!(
         got,
@@ -112,20 +112,20 @@ fn buckets_come_in_any_order_and_paths_are_added_up() {
 
 #[test]
 fn a_bucket_that_comes_late_is_counted_late_and_never_twice() {
-    let got = converted(&[
-        (FAST, 30, 10.0),
-        (ALL, 30, 10.0),
-        (FAST, 60, 12.0),
-        (ALL, 60, 12.0),
+    let got = convert_to_lines(&[
+        (FAST_BUCKET, 30, 10.0),
+        (INF_BUCKET, 30, 10.0),
+        (FAST_BUCKET, 60, 12.0),
+        (INF_BUCKET, 60, 12.0),
         // One sample arrives one scrape late.
-        (ALL, 90, 14.0),
-        (ALL, 120, 16.0),
-        (FAST, 90, 14.0),
-        (FAST, 120, 15.0),
+        (INF_BUCKET, 90, 14.0),
+        (INF_BUCKET, 120, 16.0),
+        (FAST_BUCKET, 90, 14.0),
+        (FAST_BUCKET, 120, 15.0),
         // This sample is a duplicate.
-        (FAST, 120, 15.0),
-        (ALL, 150, 16.0),
-        (FAST, 150, 15.0),
+        (FAST_BUCKET, 120, 15.0),
+        (INF_BUCKET, 150, 16.0),
+        (FAST_BUCKET, 150, 15.0),
     ]);
     let expected = [(60, "[2, 0]"), (120, "[5, 1]"), (150, "[5, 1]")];
     assert_eq!(
@@ -140,17 +140,21 @@ fn a_bucket_that_comes_late_is_counted_late_and_never_twice() {
 fn counts_new_series_and_handles_restart() {
     let mut samples: Vec<_> = [30, 60, 90]
         .into_iter()
-        .flat_map(|at| [(FAST, at, 10.0), (ALL, at, 10.0)])
+        .flat_map(|at| [(FAST_BUCKET, at, 10.0), (INF_BUCKET, at, 10.0)])
         .collect();
-    samples.extend([(ALL_FAILED, 120, 7.0), (FAST, 120, 10.0), (ALL, 120, 10.0)]);
+    samples.extend([
+        (FAILED_INF_BUCKET, 120, 7.0),
+        (FAST_BUCKET, 120, 10.0),
+        (INF_BUCKET, 120, 10.0),
+    ]);
     // The program has restarted and has not served a failure yet.
     samples.extend([
-        (FAST, 150, 3.0),
-        (ALL, 150, 4.0),
-        (FAST, 180, 3.0),
-        (ALL, 180, 5.0),
+        (FAST_BUCKET, 150, 3.0),
+        (INF_BUCKET, 150, 4.0),
+        (FAST_BUCKET, 180, 3.0),
+        (INF_BUCKET, 180, 5.0),
     ]);
-    let got = converted(&samples);
+    let got = convert_to_lines(&samples);
     let line = |at: i64, class, counts| {
         format!("{at} http.server.request.duration shop/cart-1 {class} {counts}")
     };
@@ -172,7 +176,7 @@ fn uses_one_replica_until_it_is_silent() {
     let b =
         "kube_deployment_spec_replicas namespace=shop deployment=cart job=ksm prometheus_replica=b";
     let times = |samples: &[(&str, i64, f64)]| {
-        converted(samples)
+        convert_to_lines(samples)
             .iter()
             .map(|l| l.split(' ').next().unwrap().to_owned())
             .collect::<Vec<_>>()
@@ -202,12 +206,12 @@ fn prefers_application_metrics_to_proxy() {
     let mut samples = Vec::new();
     for at in [30, 60, 90, 120] {
         samples.extend([
-            (ALL, at, 10.0),
+            (INF_BUCKET, at, 10.0),
             (cart.as_str(), at, 10.0),
             (web.as_str(), at, 10.0),
         ]);
     }
-    let got = converted(&samples);
+    let got = convert_to_lines(&samples);
     assert_eq!(
         got.iter().filter(|line| line.contains("cart-1")).count(),
         3,
@@ -226,7 +230,7 @@ fn a_call_names_its_callee() {
                 reporter=source response_code=503 destination_service_name=pay \
                 destination_service_namespace=money le=+Inf";
     assert_eq!(
-        converted(&[(call, 30, 9.0), (call, 60, 9.0)])[0],
+        convert_to_lines(&[(call, 30, 9.0), (call, 60, 9.0)])[0],
         "60 http.client.request.duration shop/web-1 500 money/pay [0]"
     );
 }
@@ -242,14 +246,14 @@ fn restart_includes_reason_in_either_order() {
         "60 k8s.container.restarts shop/cart-1 cart OOMKilled 5",
     ];
     assert_eq!(
-        converted(&[(restarts, 30, 4.0), (restarts, 60, 5.0), (ended, 60, 1.0)]),
+        convert_to_lines(&[(restarts, 30, 4.0), (restarts, 60, 5.0), (ended, 60, 1.0)]),
         expected
     );
     assert_eq!(
-        converted(&[(restarts, 30, 4.0), (ended, 60, 1.0), (restarts, 60, 5.0)]),
+        convert_to_lines(&[(restarts, 30, 4.0), (ended, 60, 1.0), (restarts, 60, 5.0)]),
         expected
     );
-    let without = converted(&[
+    let without = convert_to_lines(&[
         (restarts, 30, 4.0),
         (restarts, 60, 5.0),
         (restarts, 90, 5.0),
@@ -262,7 +266,7 @@ fn restart_includes_reason_in_either_order() {
 
 #[test]
 fn converts_container_series() {
-    let got = converted(&[
+    let got = convert_to_lines(&[
         (
             "container_memory_working_set_bytes namespace=shop pod=cart-1 container=cart",
             30,
@@ -317,7 +321,7 @@ fn converts_container_series() {
 
 #[test]
 fn volumes_belong_to_the_pods_that_use_them_and_disks_to_their_node() {
-    let got = converted(&[
+    let got = convert_to_lines(&[
         (
             "kubelet_volume_stats_available_bytes namespace=shop persistentvolumeclaim=data",
             30,
@@ -369,7 +373,7 @@ fn volumes_belong_to_the_pods_that_use_them_and_disks_to_their_node() {
 
 #[test]
 fn databases_and_queues_belong_to_the_server_that_the_exporter_names() {
-    let got = converted(&[
+    let got = convert_to_lines(&[
         (
             "pg_stat_database_numbackends namespace=shop pod=db-0 datname=orders",
             30,
@@ -398,7 +402,7 @@ fn databases_and_queues_belong_to_the_server_that_the_exporter_names() {
 
 #[test]
 fn burn_rates_of_both_generators_are_read() {
-    let got = converted(&[
+    let got = convert_to_lines(&[
         (
             "slo:current_burn_rate:ratio sloth_service=cart sloth_slo=availability",
             30,
@@ -445,7 +449,10 @@ fn every_series_that_is_queried_is_read() {
 
 /// Passes the same exposed values to a detector ten times, every 30 s, and returns the services and
 /// symptoms that it reports.
-fn watched(detector: &mut Detector, exposed: &[(&str, f64)]) -> BTreeSet<(String, Symptom)> {
+fn detect_symptoms(
+    detector: &mut Detector,
+    exposed: &[(&str, f64)],
+) -> BTreeSet<(String, Symptom)> {
     let mut exporters = Exporters::default();
     let mut reported = BTreeSet::new();
     for at_s in (0..10).map(|scrape| 1_000 + 30 * scrape) {
@@ -466,7 +473,7 @@ fn watched(detector: &mut Detector, exposed: &[(&str, f64)]) -> BTreeSet<(String
 #[test]
 fn detects_full_node_disk_and_missing_pods() {
     let mut detector = Detector::new(DetectionSettings::default());
-    let reported = watched(
+    let reported = detect_symptoms(
         &mut detector,
         &[
             (
@@ -522,7 +529,7 @@ fn an_objective_counts_for_the_workload_that_it_names() {
         aliases: ["cart".to_owned()].into(),
         ..WorkloadNames::default()
     });
-    let reported = watched(
+    let reported = detect_symptoms(
         &mut detector,
         &[
             (

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 /// Which side of a call is measured.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Side {
+pub enum CallSide {
     /// Measured by the callee.
     Served,
     /// Measured by the caller.
@@ -15,7 +15,7 @@ pub enum Side {
 
 /// The sources that may count the same calls, the most accurate first.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Source {
+pub enum CallMetricSource {
     /// The program's HTTP metrics.
     Http,
     /// The program's HTTP metrics in the conventions before 2023. `http/dup` sends both.
@@ -36,7 +36,7 @@ pub enum Source {
     ServiceGraph,
 }
 
-impl Source {
+impl CallMetricSource {
     /// Returns true if `other` counts the same calls more accurately.
     #[must_use]
     pub fn yields_to(self, other: Self) -> bool {
@@ -58,8 +58,8 @@ impl Source {
 /// Calls that a point counts.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Calls<'a> {
-    pub side: Side,
-    pub source: Source,
+    pub side: CallSide,
+    pub source: CallMetricSource,
     /// The callee, for outgoing calls.
     pub peer: Option<Peer<'a>>,
     /// True when all of them failed.
@@ -69,116 +69,157 @@ pub struct Calls<'a> {
 }
 
 /// Metric name, side, source, and the factor to milliseconds if the sender gives no unit.
-type Row = (&'static str, Side, Source, f64);
+type DurationMetric = (&'static str, CallSide, CallMetricSource, f64);
 
-const S: f64 = 1_000.0;
-const MS: f64 = 1.0;
+// Factors that convert seconds and milliseconds to milliseconds.
+const SECONDS_TO_MS: f64 = 1_000.0;
+const MS_TO_MS: f64 = 1.0;
 
-const TABLE: [Row; 23] = [
+const DURATION_METRICS: [DurationMetric; 23] = [
     (
         "http.server.request.duration",
-        Side::Served,
-        Source::Http,
-        S,
+        CallSide::Served,
+        CallMetricSource::Http,
+        SECONDS_TO_MS,
     ),
-    ("http.client.request.duration", Side::Sent, Source::Http, S),
-    ("http.server.duration", Side::Served, Source::HttpOld, MS),
-    ("http.client.duration", Side::Sent, Source::HttpOld, MS),
-    ("rpc.server.duration", Side::Served, Source::Rpc, MS),
-    ("rpc.client.duration", Side::Sent, Source::Rpc, MS),
-    ("rpc.server.call.duration", Side::Served, Source::Rpc, S),
-    ("rpc.client.call.duration", Side::Sent, Source::Rpc, S),
+    (
+        "http.client.request.duration",
+        CallSide::Sent,
+        CallMetricSource::Http,
+        SECONDS_TO_MS,
+    ),
+    (
+        "http.server.duration",
+        CallSide::Served,
+        CallMetricSource::HttpOld,
+        MS_TO_MS,
+    ),
+    (
+        "http.client.duration",
+        CallSide::Sent,
+        CallMetricSource::HttpOld,
+        MS_TO_MS,
+    ),
+    (
+        "rpc.server.duration",
+        CallSide::Served,
+        CallMetricSource::Rpc,
+        MS_TO_MS,
+    ),
+    (
+        "rpc.client.duration",
+        CallSide::Sent,
+        CallMetricSource::Rpc,
+        MS_TO_MS,
+    ),
+    (
+        "rpc.server.call.duration",
+        CallSide::Served,
+        CallMetricSource::Rpc,
+        SECONDS_TO_MS,
+    ),
+    (
+        "rpc.client.call.duration",
+        CallSide::Sent,
+        CallMetricSource::Rpc,
+        SECONDS_TO_MS,
+    ),
     (
         "messaging.process.duration",
-        Side::Served,
-        Source::Messages,
-        S,
+        CallSide::Served,
+        CallMetricSource::Messages,
+        SECONDS_TO_MS,
     ),
     (
         "messaging.client.operation.duration",
-        Side::Sent,
-        Source::Messages,
-        S,
+        CallSide::Sent,
+        CallMetricSource::Messages,
+        SECONDS_TO_MS,
     ),
     (
         "messaging.publish.duration",
-        Side::Sent,
-        Source::Messages,
-        S,
+        CallSide::Sent,
+        CallMetricSource::Messages,
+        SECONDS_TO_MS,
     ),
     (
         "db.client.operation.duration",
-        Side::Sent,
-        Source::Database,
-        S,
+        CallSide::Sent,
+        CallMetricSource::Database,
+        SECONDS_TO_MS,
     ),
     (
         "flower.task.runtime.seconds",
-        Side::Served,
-        Source::Celery,
-        S,
+        CallSide::Served,
+        CallMetricSource::Celery,
+        SECONDS_TO_MS,
     ),
     // Prometheus clients, and OpenTelemetry by way of Prometheus.
     (
         "http_server_request_duration_seconds",
-        Side::Served,
-        Source::Http,
-        S,
+        CallSide::Served,
+        CallMetricSource::Http,
+        SECONDS_TO_MS,
     ),
     (
         "http_client_request_duration_seconds",
-        Side::Sent,
-        Source::Http,
-        S,
+        CallSide::Sent,
+        CallMetricSource::Http,
+        SECONDS_TO_MS,
     ),
     (
         "http_request_duration_seconds",
-        Side::Served,
-        Source::Http,
-        S,
+        CallSide::Served,
+        CallMetricSource::Http,
+        SECONDS_TO_MS,
     ),
     // Micrometer.
     (
         "http_server_requests_seconds",
-        Side::Served,
-        Source::Http,
-        S,
+        CallSide::Served,
+        CallMetricSource::Http,
+        SECONDS_TO_MS,
     ),
-    ("http.server.requests", Side::Served, Source::Http, MS),
+    (
+        "http.server.requests",
+        CallSide::Served,
+        CallMetricSource::Http,
+        MS_TO_MS,
+    ),
     (
         "envoy_cluster_upstream_rq_time",
-        Side::Sent,
-        Source::Proxy,
-        MS,
+        CallSide::Sent,
+        CallMetricSource::Proxy,
+        MS_TO_MS,
     ),
     (
         "traces.span.metrics.duration",
-        Side::Served,
-        Source::SpanMetrics,
-        MS,
+        CallSide::Served,
+        CallMetricSource::SpanMetrics,
+        MS_TO_MS,
     ),
     (
         "traces_span_metrics_duration_milliseconds",
-        Side::Served,
-        Source::SpanMetrics,
-        MS,
+        CallSide::Served,
+        CallMetricSource::SpanMetrics,
+        MS_TO_MS,
     ),
     (
         "traces_service_graph_request_server",
-        Side::Served,
-        Source::ServiceGraph,
-        S,
+        CallSide::Served,
+        CallMetricSource::ServiceGraph,
+        SECONDS_TO_MS,
     ),
     (
         "traces_service_graph_request_client",
-        Side::Sent,
-        Source::ServiceGraph,
-        S,
+        CallSide::Sent,
+        CallMetricSource::ServiceGraph,
+        SECONDS_TO_MS,
     ),
 ];
 
 /// Attributes with the status code of HTTP, in their spellings.
-const HTTP_STATUS: [&str; 7] = [
+const HTTP_STATUS_ATTRIBUTES: [&str; 7] = [
     "http.response.status_code",
     "http.status_code",
     "http_response_status_code",
@@ -188,7 +229,7 @@ const HTTP_STATUS: [&str; 7] = [
     "code",
 ];
 /// Codes of gRPC that are the callee's fault, as numbers and by name.
-const GRPC_FAILURES: [(&str, &str); 6] = [
+const GRPC_CALLEE_FAILURE_CODES: [(&str, &str); 6] = [
     ("2", "UNKNOWN"),
     ("4", "DEADLINE_EXCEEDED"),
     ("12", "UNIMPLEMENTED"),
@@ -198,7 +239,7 @@ const GRPC_FAILURES: [(&str, &str); 6] = [
 ];
 
 pub(super) fn calls(point: &MetricPoint) -> Option<Calls<'_>> {
-    let (_, side, source, ms) = TABLE
+    let (_, side, source, ms) = DURATION_METRICS
         .iter()
         .copied()
         .find(|(name, ..)| *name == point.name)?;
@@ -211,21 +252,25 @@ pub(super) fn calls(point: &MetricPoint) -> Option<Calls<'_>> {
         return None;
     }
     let side = match source {
-        Source::SpanMetrics => side_of_spans(attribute(point, &["span.kind", "span_kind"])?)?,
+        CallMetricSource::SpanMetrics => {
+            side_of_spans(attribute(point, &["span.kind", "span_kind"])?)?
+        }
         _ => side,
     };
     let peer = match (side, source) {
-        (Side::Served, _) => None,
-        (_, Source::ServiceGraph) => Some(Peer::Service(graph_sides(point)?.server)),
-        (_, Source::Proxy) => Some(Peer::Service(point.attributes.get("envoy_cluster_name")?)),
+        (CallSide::Served, _) => None,
+        (_, CallMetricSource::ServiceGraph) => Some(Peer::Service(graph_sides(point)?.server)),
+        (_, CallMetricSource::Proxy) => {
+            Some(Peer::Service(point.attributes.get("envoy_cluster_name")?))
+        }
         _ => Peer::of(&point.attributes),
     };
     // In the old conventions, a call without a response has no status.
-    let unanswered = side == Side::Sent && source == Source::HttpOld;
-    let failed = failed(&point.attributes).unwrap_or(unanswered);
+    let unanswered = side == CallSide::Sent && source == CallMetricSource::HttpOld;
+    let failed = is_callee_failure(&point.attributes).unwrap_or(unanswered);
     let to_ms = match point.unit.as_str() {
-        "s" | "seconds" => S,
-        "ms" | "milliseconds" => MS,
+        "s" | "seconds" => SECONDS_TO_MS,
+        "ms" | "milliseconds" => MS_TO_MS,
         "us" => 0.001,
         "ns" => 0.000_001,
         _ => ms,
@@ -239,23 +284,23 @@ pub(super) fn calls(point: &MetricPoint) -> Option<Calls<'_>> {
     })
 }
 
-fn side_of_spans(kind: &str) -> Option<Side> {
+fn side_of_spans(kind: &str) -> Option<CallSide> {
     match kind {
-        "SPAN_KIND_SERVER" | "SPAN_KIND_CONSUMER" => Some(Side::Served),
-        "SPAN_KIND_CLIENT" | "SPAN_KIND_PRODUCER" => Some(Side::Sent),
+        "SPAN_KIND_SERVER" | "SPAN_KIND_CONSUMER" => Some(CallSide::Served),
+        "SPAN_KIND_CLIENT" | "SPAN_KIND_PRODUCER" => Some(CallSide::Sent),
         _ => None,
     }
 }
 
 /// Returns whether the status indicates a failure of the callee, or `None` if there is no status.
-pub(super) fn failed(attributes: &BTreeMap<String, String>) -> Option<bool> {
+pub(super) fn is_callee_failure(attributes: &BTreeMap<String, String>) -> Option<bool> {
     let get = |key: &str| {
         attributes
             .get(key)
             .map(String::as_str)
             .filter(|text| !text.is_empty())
     };
-    if let Some(code) = HTTP_STATUS
+    if let Some(code) = HTTP_STATUS_ATTRIBUTES
         .iter()
         .find_map(|key| get(key)?.parse::<u16>().ok())
     {
@@ -263,7 +308,7 @@ pub(super) fn failed(attributes: &BTreeMap<String, String>) -> Option<bool> {
     }
     if let Some(code) = get("rpc.grpc.status_code").or_else(|| get("rpc.response.status_code")) {
         return Some(
-            GRPC_FAILURES
+            GRPC_CALLEE_FAILURE_CODES
                 .iter()
                 .any(|(number, name)| code == *number || code.eq_ignore_ascii_case(name)),
         );
@@ -276,13 +321,13 @@ pub(super) fn failed(attributes: &BTreeMap<String, String>) -> Option<bool> {
 
 /// Client and server of a point from the Collector's servicegraph connector.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub(crate) struct GraphSides<'a> {
+pub(crate) struct ServiceGraphEndpoints<'a> {
     pub client: &'a str,
     pub server: &'a str,
     by_client: bool,
 }
 
-impl<'a> GraphSides<'a> {
+impl<'a> ServiceGraphEndpoints<'a> {
     /// Returns the side that took the measurement.
     pub(crate) const fn measured(self) -> &'a str {
         if self.by_client {
@@ -294,7 +339,7 @@ impl<'a> GraphSides<'a> {
 }
 
 /// The sides of a point of the servicegraph connector; `None` for any other.
-pub(crate) fn graph_sides(point: &MetricPoint) -> Option<GraphSides<'_>> {
+pub(crate) fn graph_sides(point: &MetricPoint) -> Option<ServiceGraphEndpoints<'_>> {
     let view = point.name.strip_prefix("traces_service_graph_request_")?;
     let side = |key: &str| {
         point
@@ -303,7 +348,7 @@ pub(crate) fn graph_sides(point: &MetricPoint) -> Option<GraphSides<'_>> {
             .map(String::as_str)
             .filter(|name| !name.is_empty())
     };
-    Some(GraphSides {
+    Some(ServiceGraphEndpoints {
         client: side("client")?,
         server: side("server")?,
         by_client: view.starts_with("client"),

@@ -1,10 +1,10 @@
 //! Containers, as the Collector's receivers kubeletstats and k8s_cluster report them, in their own
 //! spelling and in that of the semantic conventions.
 
-use super::{Mapping, Measure as M};
+use super::{Measure as M, MetricMapping};
 use picket_core::signal::MetricPoint;
 
-pub(super) fn measure(point: &MetricPoint) -> Option<Mapping<'_>> {
+pub(super) fn map_to_measure(point: &MetricPoint) -> Option<MetricMapping<'_>> {
     let measure = match point.name.as_str() {
         "container.cpu.usage"
         | "k8s.pod.cpu.usage"
@@ -22,10 +22,10 @@ pub(super) fn measure(point: &MetricPoint) -> Option<Mapping<'_>> {
         "container.filesystem.available" | "k8s.pod.filesystem.available" => M::DiskFree,
         "container.filesystem.capacity" | "k8s.pod.filesystem.capacity" => M::DiskSize,
         "container.filesystem.usage" | "k8s.pod.filesystem.usage" => M::DiskUse,
-        name if is_redundant(name) => return Some(Mapping::Redundant),
+        name if is_redundant(name) => return Some(MetricMapping::Redundant),
         _ => return None,
     };
-    Mapping::plain(measure)
+    MetricMapping::plain(measure)
 }
 
 /// The kernel acts on the working set. The other metrics of these emitters vary without affecting

@@ -6,9 +6,9 @@ use picket_core::signal::LogRecord;
 /// OpenTelemetry severity number from which a record is an error.
 const SEVERITY_ERROR: u8 = 17;
 /// Number of leading words searched for a level, which may follow the time, process and thread.
-const WORDS: usize = 7;
+const LEADING_WORDS_MAX: usize = 7;
 
-const ERRORS: [&str; 13] = [
+const ERROR_LEVELS: [&str; 13] = [
     "error",
     "err",
     "eror",
@@ -23,7 +23,7 @@ const ERRORS: [&str; 13] = [
     "fail",
     "dpanic",
 ];
-const OTHERS: [&str; 16] = [
+const NON_ERROR_LEVELS: [&str; 16] = [
     "info",
     "information",
     "warn",
@@ -42,10 +42,10 @@ const OTHERS: [&str; 16] = [
     "inf",
 ];
 /// Names of the field that holds the level.
-const FIELDS: [&str; 5] = ["level", "severity", "lvl", "levelname", "loglevel"];
-/// How uncaught exceptions begin. The lines after them have no level, and so a stack trace counts
-/// once.
-const UNCAUGHT: [&str; 5] = [
+const LEVEL_FIELDS: [&str; 5] = ["level", "severity", "lvl", "levelname", "loglevel"];
+/// Prefixes of the first line of an uncaught exception. The following lines have no level, so a
+/// stack trace counts as one error.
+const UNCAUGHT_PREFIXES: [&str; 5] = [
     "Traceback (most recent call last)",
     "panic:",
     "Exception in thread",
@@ -59,11 +59,17 @@ pub fn is_error(log: &LogRecord) -> bool {
         return log.severity >= SEVERITY_ERROR;
     }
     let line = log.body.trim_start();
-    if UNCAUGHT.iter().any(|beginning| line.starts_with(beginning)) {
+    if UNCAUGHT_PREFIXES
+        .iter()
+        .any(|beginning| line.starts_with(beginning))
+    {
         return true;
     }
-    if let Some(level) = FIELDS.iter().find_map(|field| value_of(line, field)) {
-        return is_level_of_error(level).unwrap_or(false);
+    if let Some(level) = LEVEL_FIELDS
+        .iter()
+        .find_map(|field| log_field_value(line, field))
+    {
+        return is_error_level(level).unwrap_or(false);
     }
     if line.starts_with('{') {
         return false;
@@ -71,12 +77,15 @@ pub fn is_error(log: &LogRecord) -> bool {
     let words = line
         .split([' ', '\t', '|'])
         .filter(|word| !word.is_empty())
-        .take(WORDS);
-    words.filter_map(level_of_word).next().unwrap_or(false)
+        .take(LEADING_WORDS_MAX);
+    words
+        .filter_map(is_error_level_word)
+        .next()
+        .unwrap_or(false)
 }
 
 /// The value of a field in JSON (`"level":"error"`) or logfmt (`level=error`).
-fn value_of<'a>(line: &'a str, field: &str) -> Option<&'a str> {
+fn log_field_value<'a>(line: &'a str, field: &str) -> Option<&'a str> {
     let at = line.match_indices(field).map(|(at, _)| at).find(|at| {
         let before = line[..*at].chars().next_back();
         before.is_none_or(|c| matches!(c, '"' | ' ' | ',' | '\t'))
@@ -92,24 +101,24 @@ fn value_of<'a>(line: &'a str, field: &str) -> Option<&'a str> {
 
 /// Returns whether a level is an error, or `None` if it is not a level. Bunyan and Pino use
 /// numbers, where 50 is an error.
-fn is_level_of_error(level: &str) -> Option<bool> {
+fn is_error_level(level: &str) -> Option<bool> {
     if let Ok(number) = level.parse::<u32>() {
         return Some((50..=60).contains(&number));
     }
     let is_one_of = |levels: &[&str]| levels.iter().any(|known| level.eq_ignore_ascii_case(known));
-    if is_one_of(&ERRORS) {
+    if is_one_of(&ERROR_LEVELS) {
         Some(true)
     } else {
-        is_one_of(&OTHERS).then_some(false)
+        is_one_of(&NON_ERROR_LEVELS).then_some(false)
     }
 }
 
-fn level_of_word(word: &str) -> Option<bool> {
+fn is_error_level_word(word: &str) -> Option<bool> {
     // The gateway removes the escape character from colour codes, leaving `[31mERROR`.
     let word = word
         .strip_prefix('[')
         .and_then(|rest| rest.split_once('m'))
-        .filter(|(n, _)| is_colour(n))
+        .filter(|(n, _)| is_colour_code(n))
         .map_or(word, |(_, rest)| rest);
     let is_klog = word.len() == 5 && word.as_bytes()[1..].iter().all(u8::is_ascii_digit);
     if is_klog && matches!(word.as_bytes()[0], b'I' | b'W' | b'E' | b'F') {
@@ -121,13 +130,13 @@ fn level_of_word(word: &str) -> Option<bool> {
         && (level.bytes().all(|b| b.is_ascii_uppercase())
             || (level.len() < word.len() && !word.ends_with(['.', ','])));
     if stands_out {
-        is_level_of_error(level)
+        is_error_level(level)
     } else {
         None
     }
 }
 
-fn is_colour(text: &str) -> bool {
+fn is_colour_code(text: &str) -> bool {
     text.bytes().all(|b| b.is_ascii_digit() || b == b';')
 }
 
@@ -137,7 +146,7 @@ mod tests {
     use picket_core::signal::Resource;
     use picket_core::time::Timestamp;
 
-    fn says(body: &str, severity: u8) -> bool {
+    fn is_error_line(body: &str, severity: u8) -> bool {
         let attributes = std::collections::BTreeMap::new();
         is_error(&LogRecord {
             resource: Resource::default(),
@@ -183,10 +192,10 @@ mod tests {
             ("", false),
             ("é", false),
         ] {
-            assert_eq!(says(body, 0), expected, "{body}");
+            assert_eq!(is_error_line(body, 0), expected, "{body}");
         }
         assert!(
-            says("INFO so it says", 17) && !says("ERROR so it says", 9),
+            is_error_line("INFO so it says", 17) && !is_error_line("ERROR so it says", 9),
             "a severity that was sent counts"
         );
     }

@@ -15,7 +15,7 @@ mod stores;
 mod workloads;
 
 pub(crate) use calls::graph_sides;
-pub use calls::{Calls, Side, Source};
+pub use calls::{CallMetricSource, CallSide, Calls};
 pub use levels::is_error;
 pub use peers::Peer;
 pub(crate) use peers::probed_host;
@@ -92,7 +92,7 @@ impl Measure {
     /// Returns true if the measure adds detail to an incident but does not indicate a fault by
     /// itself.
     #[must_use]
-    pub const fn supports(self) -> bool {
+    pub const fn is_supporting_detail(self) -> bool {
         matches!(
             self,
             Self::PoolWaiting
@@ -138,21 +138,21 @@ pub fn meaning(point: &MetricPoint) -> Meaning<'_> {
     if let Some(calls) = calls::calls(point) {
         return Meaning::Calls(calls);
     }
-    let found = containers::measure(point)
-        .or_else(|| workloads::measure(point))
-        .or_else(|| pools::measure(point))
-        .or_else(|| queues::measure(point))
-        .or_else(|| stores::measure(point))
-        .or_else(|| runtimes::measure(point));
+    let found = containers::map_to_measure(point)
+        .or_else(|| workloads::map_to_measure(point))
+        .or_else(|| pools::map_to_measure(point))
+        .or_else(|| queues::map_to_measure(point))
+        .or_else(|| stores::map_to_measure(point))
+        .or_else(|| runtimes::map_to_measure(point));
     match found {
         None => Meaning::Unknown,
-        Some(Mapping::Redundant) => Meaning::Redundant,
-        Some(Mapping::Measure(measure, object)) => {
+        Some(MetricMapping::Redundant) => Meaning::Redundant,
+        Some(MetricMapping::Measure(measure, object)) => {
             let value = match point.value {
                 MetricValue::Gauge { value } | MetricValue::Sum { value, .. } => value,
                 MetricValue::Histogram { sum, .. } => sum,
             };
-            let value = value * factor(&point.unit, measure);
+            let value = value * unit_factor(&point.unit, measure);
             Meaning::Reading(Reading {
                 measure,
                 value,
@@ -163,12 +163,12 @@ pub fn meaning(point: &MetricPoint) -> Meaning<'_> {
     }
 }
 
-enum Mapping<'a> {
+enum MetricMapping<'a> {
     Measure(Measure, Option<&'a str>),
     Redundant,
 }
 
-impl Mapping<'_> {
+impl MetricMapping<'_> {
     const fn plain(measure: Measure) -> Option<Self> {
         Some(Self::Measure(measure, None))
     }
@@ -187,7 +187,7 @@ fn attribute<'a>(point: &'a MetricPoint, keys: &[&str]) -> Option<&'a str> {
 }
 
 /// Returns the factor that converts `unit` to the unit of the measure.
-fn factor(unit: &str, measure: Measure) -> f64 {
+fn unit_factor(unit: &str, measure: Measure) -> f64 {
     let is_time = matches!(
         measure,
         Measure::CpuTime | Measure::CertificateLeft | Measure::RuntimePause

@@ -3,10 +3,11 @@
 use picket_core::signal::MetricPoint;
 use std::collections::BTreeMap;
 
-/// Ports on which telemetry is received: SDKs measure their own exports as calls.
-const EXPORTS: [&str; 2] = ["4317", "4318"];
+/// Standard OTLP ports. Calls to them are ignored, because SDKs measure their own telemetry exports
+/// as calls.
+const OTLP_PORTS: [&str; 2] = ["4317", "4318"];
 /// Pairs of host and port attributes, in order of preference.
-const HOSTS: [(&str, &str); 4] = [
+const HOST_ATTRIBUTES: [(&str, &str); 4] = [
     ("server.address", "server.port"),
     ("net.peer.name", "net.peer.port"),
     ("network.peer.address", "network.peer.port"),
@@ -40,7 +41,7 @@ impl<'a> Peer<'a> {
                 .and_then(host_of_url)
         };
         let by_host = || {
-            HOSTS.iter().find_map(|(host, port)| {
+            HOST_ATTRIBUTES.iter().find_map(|(host, port)| {
                 Some(Self::Host(get(host)?, get(port).unwrap_or_default()))
             })
         };
@@ -54,7 +55,9 @@ impl<'a> Peer<'a> {
     pub fn callee(self) -> Option<&'a str> {
         match self {
             Self::Service(name) => Some(name),
-            Self::Host(host, port) => (!is_own(host) && !EXPORTS.contains(&port)).then_some(host),
+            Self::Host(host, port) => {
+                (!is_local_host(host) && !OTLP_PORTS.contains(&port)).then_some(host)
+            }
         }
     }
 }
@@ -69,7 +72,7 @@ pub(crate) fn probed_host(point: &MetricPoint) -> Option<&str> {
     peer.callee()
 }
 
-fn is_own(host: &str) -> bool {
+fn is_local_host(host: &str) -> bool {
     host == "localhost"
         || host == "::1"
         || host.starts_with("127.")

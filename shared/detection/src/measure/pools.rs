@@ -1,13 +1,13 @@
 //! Pools of connections to databases: old and new conventions, HikariCP by way of Prometheus, and
 //! Go's `database/sql`.
 
-use super::{Mapping, Measure as M, attribute};
+use super::{Measure as M, MetricMapping, attribute};
 use picket_core::signal::MetricPoint;
 
 /// State values of a connection that is in use.
-const USED: [&str; 3] = ["used", "inuse", "active"];
+const IN_USE_STATE_VALUES: [&str; 3] = ["used", "inuse", "active"];
 
-pub(super) fn measure(point: &MetricPoint) -> Option<Mapping<'_>> {
+pub(super) fn map_to_measure(point: &MetricPoint) -> Option<MetricMapping<'_>> {
     let measure = match point.name.as_str() {
         "db.client.connection.count" | "db.client.connections.usage" | "db.sql.connection.open" => {
             let state = attribute(
@@ -19,8 +19,8 @@ pub(super) fn measure(point: &MetricPoint) -> Option<Mapping<'_>> {
                     "status",
                 ],
             );
-            if state.is_some_and(|state| !USED.contains(&state)) {
-                return Some(Mapping::Redundant);
+            if state.is_some_and(|state| !IN_USE_STATE_VALUES.contains(&state)) {
+                return Some(MetricMapping::Redundant);
             }
             M::PoolUse
         }
@@ -43,5 +43,5 @@ pub(super) fn measure(point: &MetricPoint) -> Option<Mapping<'_>> {
             "pool",
         ],
     );
-    Some(Mapping::Measure(measure, pool))
+    Some(MetricMapping::Measure(measure, pool))
 }

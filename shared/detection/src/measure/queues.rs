@@ -1,10 +1,10 @@
 //! Measures of queues, from the Collector's receivers for Kafka and RabbitMQ, Kafka's own
 //! consumers, and Prometheus exporters.
 
-use super::{Mapping, Measure as M, attribute};
+use super::{Measure as M, MetricMapping, attribute};
 use picket_core::signal::MetricPoint;
 
-pub(super) fn measure(point: &MetricPoint) -> Option<Mapping<'_>> {
+pub(super) fn map_to_measure(point: &MetricPoint) -> Option<MetricMapping<'_>> {
     let queue = match point.name.as_str() {
         "kafka.consumer_group.lag_sum" => attribute(point, &["group"]),
         "kafka.consumer.records_lag_max" => attribute(point, &["topic", "client-id"]),
@@ -14,8 +14,10 @@ pub(super) fn measure(point: &MetricPoint) -> Option<Mapping<'_>> {
             attribute(point, &["rabbitmq.queue.name"])
         }
         // The sum over the partitions is used instead.
-        "kafka.consumer_group.lag" | "rabbitmq.message.current" => return Some(Mapping::Redundant),
+        "kafka.consumer_group.lag" | "rabbitmq.message.current" => {
+            return Some(MetricMapping::Redundant);
+        }
         _ => return None,
     };
-    Some(Mapping::Measure(M::QueueLength, queue))
+    Some(MetricMapping::Measure(M::QueueLength, queue))
 }

@@ -1,9 +1,9 @@
 //! Measures of the Java, Go, .NET, Node.js and Python runtimes.
 
-use super::{Mapping, Measure as M, attribute};
+use super::{Measure as M, MetricMapping, attribute};
 use picket_core::signal::MetricPoint;
 
-pub(super) fn measure(point: &MetricPoint) -> Option<Mapping<'_>> {
+pub(super) fn map_to_measure(point: &MetricPoint) -> Option<MetricMapping<'_>> {
     let name = point.name.as_str();
     let measure = match name {
         // Usage after garbage collection shows live memory. Usage before it fluctuates constantly.
@@ -41,10 +41,10 @@ pub(super) fn measure(point: &MetricPoint) -> Option<Mapping<'_>> {
             return runtimes
                 .iter()
                 .any(|runtime| name.starts_with(runtime))
-                .then_some(Mapping::Redundant);
+                .then_some(MetricMapping::Redundant);
         }
     };
-    Some(Mapping::Measure(
+    Some(MetricMapping::Measure(
         measure,
         attribute(
             point,

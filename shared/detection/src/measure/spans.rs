@@ -1,12 +1,12 @@
 //! Derives calls from spans. Spans are sampled, so they provide ratios and durations but not rates.
 
 use super::Peer;
-use super::calls::{Side, failed};
+use super::calls::{CallSide, is_callee_failure};
 use picket_core::signal::{Span, SpanKind};
 
 #[derive(Copy, Clone, Debug, PartialEq)]
 pub(crate) struct SpanCall<'a> {
-    pub side: Side,
+    pub side: CallSide,
     pub peer: Option<Peer<'a>>,
     pub failed: bool,
     pub ms: f64,
@@ -17,8 +17,8 @@ pub(crate) struct SpanCall<'a> {
 /// The call of a span; `None` for work within a program.
 pub(crate) fn span_call(span: &Span) -> Option<SpanCall<'_>> {
     let side = match span.kind {
-        SpanKind::Server | SpanKind::Consumer => Side::Served,
-        SpanKind::Client | SpanKind::Producer => Side::Sent,
+        SpanKind::Server | SpanKind::Consumer => CallSide::Served,
+        SpanKind::Client | SpanKind::Producer => CallSide::Sent,
         SpanKind::Internal => return None,
     };
     let named = span
@@ -26,14 +26,14 @@ pub(crate) fn span_call(span: &Span) -> Option<SpanCall<'_>> {
         .as_deref()
         .filter(|name| !name.is_empty())
         .map(Peer::Service);
-    let peer = if side == Side::Sent {
+    let peer = if side == CallSide::Sent {
         named.or_else(|| Peer::of(&span.attributes))
     } else {
         None
     };
     // Clients also mark their own bad requests as errors. The status code shows which side is at
     // fault.
-    let failed = failed(&span.attributes).unwrap_or(span.error);
+    let failed = is_callee_failure(&span.attributes).unwrap_or(span.error);
     let to_store = ["db.system", "db.system.name", "messaging.system"]
         .iter()
         .any(|key| span.attributes.contains_key(*key));

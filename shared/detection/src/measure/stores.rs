@@ -1,13 +1,13 @@
 //! Measures of databases, from their Prometheus exporters.
 
-use super::{Mapping, Measure as M, attribute};
+use super::{Measure as M, MetricMapping, attribute};
 use picket_core::signal::MetricPoint;
 
-pub(super) fn measure(point: &MetricPoint) -> Option<Mapping<'_>> {
+pub(super) fn map_to_measure(point: &MetricPoint) -> Option<MetricMapping<'_>> {
     let measure = match point.name.as_str() {
         // The number of available connections adds nothing to the number of current ones.
         "mongodb_ss_connections" if attribute(point, &["conn_type"]) != Some("current") => {
-            return Some(Mapping::Redundant);
+            return Some(MetricMapping::Redundant);
         }
         "pg_stat_database_numbackends"
         | "mysql_global_status_threads_connected"
@@ -18,5 +18,8 @@ pub(super) fn measure(point: &MetricPoint) -> Option<Mapping<'_>> {
         "redis_memory_used_bytes" => M::StoreMemory,
         _ => return None,
     };
-    Some(Mapping::Measure(measure, attribute(point, &["datname"])))
+    Some(MetricMapping::Measure(
+        measure,
+        attribute(point, &["datname"]),
+    ))
 }

@@ -1,22 +1,22 @@
 //! Measures of workloads, volumes, node disks, certificates and objectives.
 
-use super::{Mapping, Measure as M, attribute};
+use super::{Measure as M, MetricMapping, attribute};
 use picket_core::signal::MetricPoint;
 
-pub(super) fn measure(point: &MetricPoint) -> Option<Mapping<'_>> {
+pub(super) fn map_to_measure(point: &MetricPoint) -> Option<MetricMapping<'_>> {
     let name = point.name.as_str();
     match name {
         "k8s.deployment.desired"
         | "k8s.statefulset.desired_pods"
-        | "k8s.statefulset.pod.desired" => Mapping::plain(M::ReplicasDesired),
+        | "k8s.statefulset.pod.desired" => MetricMapping::plain(M::ReplicasDesired),
         "k8s.daemonset.desired_scheduled_nodes" | "k8s.daemonset.node.desired_scheduled" => {
-            Mapping::plain(M::ReplicasDesired)
+            MetricMapping::plain(M::ReplicasDesired)
         }
         "k8s.deployment.available" | "k8s.statefulset.ready_pods" | "k8s.statefulset.pod.ready" => {
-            Mapping::plain(M::ReplicasAvailable)
+            MetricMapping::plain(M::ReplicasAvailable)
         }
         "k8s.daemonset.ready_nodes" | "k8s.daemonset.node.ready" => {
-            Mapping::plain(M::ReplicasAvailable)
+            MetricMapping::plain(M::ReplicasAvailable)
         }
         "k8s.volume.available" | "k8s.volume.capacity" => {
             let measure = if name == "k8s.volume.available" {
@@ -28,8 +28,8 @@ pub(super) fn measure(point: &MetricPoint) -> Option<Mapping<'_>> {
             // on the node's disk.
             Some(
                 attribute(point, &["k8s.persistentvolumeclaim.name"])
-                    .map_or(Mapping::Redundant, |claim| {
-                        Mapping::Measure(measure, Some(claim))
+                    .map_or(MetricMapping::Redundant, |claim| {
+                        MetricMapping::Measure(measure, Some(claim))
                     }),
             )
         }
@@ -39,12 +39,15 @@ pub(super) fn measure(point: &MetricPoint) -> Option<Mapping<'_>> {
             } else {
                 M::VolumeSize
             };
-            Some(Mapping::Measure(
+            Some(MetricMapping::Measure(
                 measure,
                 Some(attribute(point, &["system.filesystem.mountpoint"])?),
             ))
         }
-        "slo.burn_rate" => Some(Mapping::Measure(M::BurnRate, attribute(point, &["slo"]))),
+        "slo.burn_rate" => Some(MetricMapping::Measure(
+            M::BurnRate,
+            attribute(point, &["slo"]),
+        )),
         "tlscheck.time_left" | "httpcheck.tls.cert_remaining" => {
             let certificate = attribute(
                 point,
@@ -55,7 +58,10 @@ pub(super) fn measure(point: &MetricPoint) -> Option<Mapping<'_>> {
                     "http.url",
                 ],
             );
-            Some(Mapping::Measure(M::CertificateLeft, Some(certificate?)))
+            Some(MetricMapping::Measure(
+                M::CertificateLeft,
+                Some(certificate?),
+            ))
         }
         _ => {
             // Missing pods are taken from the Deployment. The observer reads the state of
@@ -71,7 +77,7 @@ pub(super) fn measure(point: &MetricPoint) -> Option<Mapping<'_>> {
             ];
             let others = others.iter().any(|beginning| name.starts_with(beginning))
                 || name.starts_with("k8s.volume.");
-            others.then_some(Mapping::Redundant)
+            others.then_some(MetricMapping::Redundant)
         }
     }
 }

@@ -2,11 +2,12 @@
 
 use super::{Series, SeriesKind};
 use crate::learned::LearnedSeries;
-use crate::suppress::Gate;
+use crate::suppress::BreachCounter;
 
 impl Series {
     pub fn learned(&self) -> LearnedSeries {
-        // The limit that a share of memory refers to may change while no detector runs.
+        // Do not store the memory baseline. It is relative to the limit, which may change before
+        // the state is restored.
         let lasts = self.kind != SeriesKind::MemoryFraction;
         LearnedSeries {
             level: self.baseline.level().filter(|_| lasts),
@@ -22,12 +23,13 @@ impl Series {
             return;
         };
         seasons.resume(earlier);
-        // The store may answer in the middle of a swing that it shows to be usual.
+        // Clear a current breach if the restored profile shows that the deviation is usual at this
+        // time.
         let last = self.history.back().zip(self.baseline.expected());
         if last.is_some_and(|((at, value), usual)| {
-            seasons.expects(*at, self.kind.scaled(*value) - usual)
+            seasons.expects_deviation(*at, self.kind.to_baseline_scale(*value) - usual)
         }) {
-            (self.gate, self.breach) = (Gate::default(), None);
+            (self.gate, self.breach) = (BreachCounter::default(), None);
         }
     }
 }

@@ -7,13 +7,13 @@ use picket_core::time::Timestamp;
 use std::collections::VecDeque;
 
 /// Number of reports over which the median is taken.
-const REPORTS: usize = 12;
+const DELAY_SAMPLES_KEPT: usize = 12;
 /// Delays are clamped to this in both directions. A larger one comes from a broken timestamp.
 const DELAY_MAX_MS: i64 = 7 * 86_400_000;
 
 /// The delay of one delivery path: metrics, or all other signals.
 #[derive(Clone, Debug, Default)]
-struct PathDelay {
+struct DeliveryPathDelay {
     /// The newest timestamp since the last tick.
     newest: Option<Timestamp>,
     delays_ms: VecDeque<i64>,
@@ -21,12 +21,12 @@ struct PathDelay {
     delay_ms: Option<i64>,
 }
 
-impl PathDelay {
+impl DeliveryPathDelay {
     fn close(&mut self, now: Timestamp) {
         let Some(newest) = self.newest.take() else {
             return;
         };
-        if self.delays_ms.len() >= REPORTS {
+        if self.delays_ms.len() >= DELAY_SAMPLES_KEPT {
             self.delays_ms.pop_front();
         }
         self.delays_ms
@@ -37,16 +37,16 @@ impl PathDelay {
 
 /// The timing of a service's telemetry.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Arrival {
-    metrics: PathDelay,
-    others: PathDelay,
+pub(crate) struct TelemetryTiming {
+    metrics: DeliveryPathDelay,
+    others: DeliveryPathDelay,
     /// Offset that converts the sender's timestamps to local time.
     clock_ms: i64,
     /// Delay of metrics, corrected for the clock offset. It is 0 if they arrive promptly.
     late_ms: i64,
 }
 
-impl Arrival {
+impl TelemetryTiming {
     /// Records the sender's timestamp of a signal.
     pub fn record(&mut self, is_metric: bool, at: Timestamp) {
         let path = if is_metric {
@@ -61,10 +61,10 @@ impl Arrival {
     pub fn close(&mut self, now: Timestamp) -> Option<i64> {
         self.metrics.close(now);
         self.others.close(now);
-        self.least_ms()
+        self.shortest_delay_ms()
     }
 
-    fn least_ms(&self) -> Option<i64> {
+    fn shortest_delay_ms(&self) -> Option<i64> {
         self.metrics
             .delay_ms
             .into_iter()
@@ -76,7 +76,9 @@ impl Arrival {
     /// delay that all services share is attributed to transport, and the rest to this service's
     /// clock. Differences of up to one interval are noise.
     pub fn estimate(&mut self, usual_ms: i64, interval_ms: i64) {
-        let Some(least) = self.least_ms() else { return };
+        let Some(least) = self.shortest_delay_ms() else {
+            return;
+        };
         let off_ms = least - usual_ms;
         // If a service sends only metrics, a long delay is more likely due to transport than to its
         // clock.
@@ -132,8 +134,8 @@ mod tests {
 
     const INTERVAL_MS: i64 = 5_000;
 
-    fn arrival(metrics_ms: i64, others_ms: Option<i64>, usual_ms: i64) -> Arrival {
-        let mut arrival = Arrival::default();
+    fn arrival(metrics_ms: i64, others_ms: Option<i64>, usual_ms: i64) -> TelemetryTiming {
+        let mut arrival = TelemetryTiming::default();
         for report in 1..=20 {
             let now = Timestamp(report * INTERVAL_MS);
             arrival.record(true, now.plus_ms(-metrics_ms));

@@ -3,30 +3,30 @@
 use crate::cadence::is_due;
 use crate::counter::Increment;
 use crate::distribution::Distribution;
-use crate::measure::Source;
+use crate::measure::CallMetricSource;
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, VecDeque};
 
 /// Earlier windows are added to a sample until it has this many calls.
-const SAMPLE_MIN: f64 = 30.0;
+const CALLS_PER_SAMPLE_MIN: f64 = 30.0;
 /// At most this many windows make one sample.
-const WINDOWS_MAX: usize = 6;
+const WINDOWS_PER_SAMPLE_MAX: usize = 6;
 /// Number of windows kept for the failure trend: six minutes at one window per 5 s.
-const TREND_MAX: usize = 72;
-/// The latest failures are compared with those of this time before, in ms, or of this many reports
-/// if they take longer.
-const PEAK_WITHIN_MS: i64 = 180_000;
-const PEAK_REPORTS: i64 = 6;
+const TREND_WINDOWS_MAX: usize = 72;
+/// Length of the period, in ms, that is searched for the peak error ratio. It is extended to cover
+/// at least `PEAK_LOOKBACK_REPORTS_MIN` reports.
+const PEAK_LOOKBACK_MS: i64 = 180_000;
+const PEAK_LOOKBACK_REPORTS_MIN: i64 = 6;
 /// A preferred source is replaced after this long without a report.
 const SOURCE_TIMEOUT_MS: i64 = 600_000;
 /// Ratio between adjacent bucket bounds for the durations of single calls.
-const BUCKET_GROWTH: f64 = 1.05;
+const BUCKET_GROWTH_FACTOR: f64 = 1.05;
 
 /// Calls in the open window and in recent windows, which fill up small samples.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Calls {
-    open: Tally,
-    before: VecDeque<Tally>,
+    open: WindowCallCounts,
+    before: VecDeque<WindowCallCounts>,
     last_at: Option<Timestamp>,
     /// The shortest reporting interval in the open window.
     every_ms: Option<i64>,
@@ -34,17 +34,17 @@ pub(super) struct Calls {
     /// Calls and failures of the latest windows, with the end of each.
     trend: VecDeque<(Timestamp, f64, f64)>,
     /// When each source counted these calls last.
-    sources: BTreeMap<Source, Timestamp>,
+    sources: BTreeMap<CallMetricSource, Timestamp>,
 }
 
 #[derive(Clone, Debug, Default)]
-struct Tally {
+struct WindowCallCounts {
     latency: Distribution,
     count: f64,
     errors: f64,
 }
 
-/// Calls of one window, or of as many as make a sample.
+/// The calls of one window, including those of earlier windows if it has too few.
 pub(super) struct Sample {
     pub p95_ms: Option<f64>,
     pub error_ratio: Option<f64>,
@@ -53,7 +53,7 @@ pub(super) struct Sample {
 
 impl Calls {
     /// Records a report from `source`. Returns false if a better source counts the same calls.
-    pub(super) fn count_by(&mut self, source: Source, at: Timestamp) -> bool {
+    pub(super) fn accept_source(&mut self, source: CallMetricSource, at: Timestamp) -> bool {
         let last = self.sources.entry(source).or_insert(at);
         *last = at.max(*last);
         !self
@@ -62,7 +62,7 @@ impl Calls {
             .any(|(other, last)| source.yields_to(*other) && at.since_ms(*last) < SOURCE_TIMEOUT_MS)
     }
 
-    /// True when metrics count these calls, so that spans need not.
+    /// Returns true if metrics count these calls, so that spans are not needed.
     pub(super) fn is_counted(&self) -> bool {
         self.sources.keys().any(|source| !source.yields_to_spans())
     }
@@ -82,7 +82,8 @@ impl Calls {
 
     /// Adds a single call.
     pub(super) fn add_one(&mut self, at: Timestamp, ms: f64, failed: bool) {
-        let near = BUCKET_GROWTH.powf((ms.max(0.01).ln() / BUCKET_GROWTH.ln()).ceil());
+        let near =
+            BUCKET_GROWTH_FACTOR.powf((ms.max(0.01).ln() / BUCKET_GROWTH_FACTOR.ln()).ceil());
         self.open.latency.add(near, 1);
         self.open.count += 1.0;
         self.open.errors += f64::from(u8::from(failed));
@@ -94,7 +95,7 @@ impl Calls {
     /// uncertain, and the result is the lower end of its likely range. Returns `None` if there were
     /// no calls.
     pub(super) fn errors_relative_to_peak(&self, now: Timestamp, every_ms: i64) -> Option<f64> {
-        let reports = PEAK_REPORTS.max(PEAK_WITHIN_MS / every_ms.max(1_000));
+        let reports = PEAK_LOOKBACK_REPORTS_MIN.max(PEAK_LOOKBACK_MS / every_ms.max(1_000));
         let share = |reports_ago: i64| {
             let ages_ms = reports_ago * every_ms..(reports_ago + 2) * every_ms;
             let windows = self
@@ -128,16 +129,16 @@ impl Calls {
             return None;
         }
         (self.last_at, self.every_ms, self.closed) = (None, None, Some(now));
-        if self.trend.len() >= TREND_MAX {
+        if self.trend.len() >= TREND_WINDOWS_MAX {
             self.trend.pop_front();
         }
         self.trend
             .push_back((now, self.open.count, self.open.errors));
         self.before.push_front(std::mem::take(&mut self.open));
-        self.before.truncate(WINDOWS_MAX);
+        self.before.truncate(WINDOWS_PER_SAMPLE_MAX);
         let mut latency = Distribution::default();
         let (mut count, mut errors) = (0.0, 0.0);
-        for Tally {
+        for WindowCallCounts {
             latency: l,
             count: c,
             errors: e,
@@ -146,7 +147,7 @@ impl Calls {
             latency.merge(l);
             count += c;
             errors += e;
-            if count >= SAMPLE_MIN {
+            if count >= CALLS_PER_SAMPLE_MIN {
                 break;
             }
         }

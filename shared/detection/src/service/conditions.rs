@@ -2,40 +2,40 @@
 //! and events.
 
 use super::container::Container;
-use super::latest::{Latest, Share};
+use super::latest::{LatestGaugeValue, UsageShare};
 use super::{Detection, ServiceState};
 use crate::forecast;
 use crate::series::{Series, SeriesKind};
 use crate::settings::DetectionSettings;
-use crate::suppress::Gate;
+use crate::suppress::BreachCounter;
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::time::Timestamp;
 use std::collections::BTreeSet;
 
 /// Score of an anomaly that is observed directly.
-const DIRECT_SCORE: f64 = 10.0;
+const DIRECT_ANOMALY_SCORE: f64 = 10.0;
 /// Share of the memory limit above which usage is high, regardless of the baseline.
-const MEMORY_HIGH: f64 = 0.9;
+const HIGH_MEMORY_SHARE: f64 = 0.9;
 /// Share of the memory limit below which growth is ignored.
-const MEMORY_FORECAST_FROM: f64 = 0.7;
+const FORECAST_MEMORY_SHARE_MIN: f64 = 0.7;
 /// Share of the CPU limit above which usage is high, regardless of the baseline.
-const CPU_HIGH: f64 = 0.9;
+const HIGH_CPU_SHARE: f64 = 0.9;
 /// Share of connections in use above which a pool is full.
-pub(super) const POOL_FULL: f64 = 0.95;
+pub(super) const FULL_POOL_SHARE: f64 = 0.95;
 /// A volume with a smaller free share is always reported.
-const DISK_FREE_MIN: f64 = 0.05;
+const DISK_FREE_SHARE_MIN: f64 = 0.05;
 /// A volume with a smaller free share is reported if the share is falling.
-const DISK_FREE_LOW: f64 = 0.10;
+const LOW_DISK_FREE_SHARE: f64 = 0.10;
 /// The horizon of a memory forecast covers at least this many reports.
-const HORIZON_REPORTS: i64 = 3;
+const FORECAST_HORIZON_REPORTS_MIN: i64 = 3;
 /// Minimum growth for a memory forecast, as a share of the limit.
-const MEMORY_GROWTH_MIN: f64 = 0.02;
+const MEMORY_GROWTH_SHARE_MIN: f64 = 0.02;
 /// Minimum fall for a disk forecast, as a share of the capacity.
-const DISK_FALL_MIN: f64 = 0.01;
+const DISK_FREE_DROP_SHARE_MIN: f64 = 0.01;
 /// The kubelet evicts pods when less of a node's disk is free.
-const NODE_DISK_FREE_MIN: f64 = 0.10;
+const NODE_DISK_FREE_SHARE_MIN: f64 = 0.10;
 /// A pod is blamed for a full node disk only if it uses at least this share.
-const FILLS_DISK: f64 = 0.10;
+const NODE_DISK_BLAME_SHARE: f64 = 0.10;
 
 struct Condition {
     symptom: Symptom,
@@ -47,7 +47,7 @@ struct Condition {
     expected: f64,
     direction: Direction,
     needed: u32,
-    /// When it began, where that is earlier than its first breach.
+    /// Start of the condition, if that is earlier than its first breach.
     began: Option<Timestamp>,
     /// Time of the newest reading, so that no reading counts twice. `None` if the condition is
     /// evaluated at every tick.
@@ -56,20 +56,20 @@ struct Condition {
 
 impl ServiceState {
     /// Evaluates every condition of the window that ends `now`.
-    pub(super) fn conditions(
+    pub(super) fn evaluate_conditions(
         &mut self,
         now: Timestamp,
         settings: &DetectionSettings,
     ) -> Vec<Detection> {
-        let mut conditions = self.saturation(now, settings);
-        conditions.extend(self.replicas(now, settings));
-        conditions.extend(self.objects(now, settings));
+        let mut conditions = self.saturation_conditions(now, settings);
+        conditions.extend(self.replicas_condition(now, settings));
+        conditions.extend(self.volume_and_certificate_conditions(now, settings));
         let mut found = Vec::new();
         let mut judged = BTreeSet::new();
         for c in conditions {
             let key = (c.symptom, c.object.clone());
             let (gate, last, detector) = self.gates.entry(key.clone()).or_insert((
-                Gate::default(),
+                BreachCounter::default(),
                 Timestamp::default(),
                 c.detector,
             ));
@@ -94,8 +94,13 @@ impl ServiceState {
                 } else {
                     gate.last_seen()
                 };
-                let mut one =
-                    self.detection(c.symptom, detector, &c.series, DIRECT_SCORE, c.direction);
+                let mut one = self.detection(
+                    c.symptom,
+                    detector,
+                    &c.series,
+                    DIRECT_ANOMALY_SCORE,
+                    c.direction,
+                );
                 one.anomaly = Anomaly {
                     value: c.value,
                     expected: c.expected,
@@ -112,11 +117,15 @@ impl ServiceState {
         found
     }
 
-    fn saturation(&self, now: Timestamp, settings: &DetectionSettings) -> Vec<Condition> {
+    fn saturation_conditions(
+        &self,
+        now: Timestamp,
+        settings: &DetectionSettings,
+    ) -> Vec<Condition> {
         let (stale_ms, stamped) = (settings.stale_ms(), self.arrival.sender_time(now));
         let mut conditions = Vec::new();
-        let mut over = |symptom, series: &str, share: Option<Share>, bound: f64| {
-            if let Some(Share { value, read, .. }) = share {
+        let mut over = |symptom, series: &str, share: Option<UsageShare>, bound: f64| {
+            if let Some(UsageShare { value, read, .. }) = share {
                 conditions.push(Condition {
                     symptom,
                     object: None,
@@ -132,22 +141,22 @@ impl ServiceState {
                 });
             }
         };
-        let most = |of: &dyn Fn(&super::Pod) -> Option<Share>| {
+        let most = |of: &dyn Fn(&super::Pod) -> Option<UsageShare>| {
             self.live_pods(settings)
                 .filter_map(of)
-                .reduce(Share::highest)
+                .reduce(UsageShare::highest)
         };
         over(
             Symptom::CpuHigh,
             "container.cpu.usage of limit, highest pod",
             most(&|p| p.cpu_share(stamped, stale_ms)),
-            CPU_HIGH,
+            HIGH_CPU_SHARE,
         );
         over(
             Symptom::ConnectionsSaturated,
             "db.client.connection.count of max, highest pod",
             most(&|p| p.pool_share(stamped, stale_ms)),
-            POOL_FULL,
+            FULL_POOL_SHARE,
         );
         let is_looping = |pod: &&super::Pod| {
             pod.containers
@@ -173,7 +182,7 @@ impl ServiceState {
             .series
             .values()
             .filter(|series| series.kind() == SeriesKind::MemoryFraction);
-        let memory = memory.filter_map(|series| self.memory(series, now, settings));
+        let memory = memory.filter_map(|series| self.memory_condition(series, now, settings));
         conditions.extend(memory.max_by(|a, b| {
             a.detector
                 .cmp(&b.detector)
@@ -184,7 +193,7 @@ impl ServiceState {
 
     /// Memory near its limit is only context. Memory that grows towards the limit is reported as a
     /// forecast, which can open an incident.
-    fn memory(
+    fn memory_condition(
         &self,
         series: &Series,
         now: Timestamp,
@@ -193,11 +202,11 @@ impl ServiceState {
         let (read, value) = series
             .latest()
             .filter(|_| series.is_recent(now, settings))?;
-        let growth = (value > MEMORY_FORECAST_FROM)
-            .then(|| forecast::significant_rise(series.history(), MEMORY_GROWTH_MIN))
+        let growth = (value > FORECAST_MEMORY_SHARE_MIN)
+            .then(|| forecast::significant_rise(series.history(), MEMORY_GROWTH_SHARE_MIN))
             .flatten();
         let left_s = growth.map_or(f64::INFINITY, |g| (1.0 - value).max(0.0) / g.per_s);
-        let reports_s = (HORIZON_REPORTS * series.every_ms()) as f64 / 1_000.0;
+        let reports_s = (FORECAST_HORIZON_REPORTS_MIN * series.every_ms()) as f64 / 1_000.0;
         let will_end = left_s < settings.memory_horizon_s.max(reports_s);
         Some(Condition {
             symptom: Symptom::MemoryHigh,
@@ -208,9 +217,9 @@ impl ServiceState {
                 DetectorKind::Direct
             },
             series: series.name.clone(),
-            met: will_end || value > MEMORY_HIGH,
+            met: will_end || value > HIGH_MEMORY_SHARE,
             value,
-            expected: series.usual_if_known().unwrap_or(MEMORY_HIGH),
+            expected: series.usual_if_known().unwrap_or(HIGH_MEMORY_SHARE),
             direction: Direction::Up,
             // A significant trend already spans more points than `persistence` requires.
             needed: if will_end {
@@ -223,7 +232,11 @@ impl ServiceState {
         })
     }
 
-    fn replicas(&mut self, now: Timestamp, settings: &DetectionSettings) -> Option<Condition> {
+    fn replicas_condition(
+        &mut self,
+        now: Timestamp,
+        settings: &DetectionSettings,
+    ) -> Option<Condition> {
         let stamped = self.arrival.sender_time(now);
         let desired = self.desired.fresh(stamped, settings.stale_ms())?;
         let available = self.available.fresh(stamped, settings.stale_ms())?;
@@ -258,7 +271,11 @@ impl ServiceState {
         })
     }
 
-    fn objects(&self, now: Timestamp, settings: &DetectionSettings) -> Vec<Condition> {
+    fn volume_and_certificate_conditions(
+        &self,
+        now: Timestamp,
+        settings: &DetectionSettings,
+    ) -> Vec<Condition> {
         // Volumes and certificates are scraped less often than pods, so their readings stay valid
         // longer.
         let (stale_ms, stamped) = (
@@ -275,7 +292,8 @@ impl ServiceState {
             if stamped.since_ms(at) > volume.cadence.timeout_ms(stale_ms) || capacity <= 0.0 {
                 continue;
             }
-            let falling = forecast::significant_fall(&volume.available, DISK_FALL_MIN * capacity);
+            let falling =
+                forecast::significant_fall(&volume.available, DISK_FREE_DROP_SHARE_MIN * capacity);
             let left_s = falling.map_or(f64::INFINITY, |f| available.max(0.0) / f.per_s);
             let free = available / capacity;
             conditions.push(Condition {
@@ -284,8 +302,8 @@ impl ServiceState {
                 detector: DetectorKind::Forecast,
                 series: format!("k8s.volume.available of {claim} (bytes)"),
                 met: left_s < settings.disk_horizon_s
-                    || free < DISK_FREE_MIN
-                    || (falling.is_some() && free < DISK_FREE_LOW),
+                    || free < DISK_FREE_SHARE_MIN
+                    || (falling.is_some() && free < LOW_DISK_FREE_SHARE),
                 value: available,
                 expected: capacity,
                 direction: Direction::Down,
@@ -317,14 +335,18 @@ impl ServiceState {
                 });
             }
         }
-        conditions.extend(self.node_disks(stamped, settings));
+        conditions.extend(self.node_disk_condition(stamped, settings));
         conditions
     }
 
-    /// Disks of nodes that this service fills.
-    fn node_disks(&self, stamped: Timestamp, settings: &DetectionSettings) -> Option<Condition> {
+    /// Returns a condition for a nearly full node disk of which this service uses a large share.
+    fn node_disk_condition(
+        &self,
+        stamped: Timestamp,
+        settings: &DetectionSettings,
+    ) -> Option<Condition> {
         let full = self.live_pods(settings).filter_map(|pod| {
-            let of = |value: fn(&Container) -> &Latest| {
+            let of = |value: fn(&Container) -> &LatestGaugeValue| {
                 pod.containers
                     .values()
                     .filter_map(move |c| value(c).fresh(stamped, settings.stale_ms()))
@@ -342,7 +364,12 @@ impl ServiceState {
                 .filter_map(|c| c.disk_free.last())
                 .map(|(at, _)| at)
                 .max()?;
-            (used >= FILLS_DISK * size).then_some((free, size, read, pod.node.as_deref()))
+            (used >= NODE_DISK_BLAME_SHARE * size).then_some((
+                free,
+                size,
+                read,
+                pod.node.as_deref(),
+            ))
         });
         let (free, size, read, node) = full.min_by(|a, b| (a.0 / a.1).total_cmp(&(b.0 / b.1)))?;
         Some(Condition {
@@ -353,7 +380,7 @@ impl ServiceState {
             )),
             detector: DetectorKind::Direct,
             series: "container.filesystem.available (bytes)".to_owned(),
-            met: free < NODE_DISK_FREE_MIN * size,
+            met: free < NODE_DISK_FREE_SHARE_MIN * size,
             value: free,
             expected: size,
             direction: Direction::Down,
@@ -365,7 +392,7 @@ impl ServiceState {
 
     /// Returns recent events in local time. They are retained until the metrics of the same time
     /// arrive, so that both can be correlated.
-    pub(super) fn events(&mut self, now: Timestamp) -> Vec<Detection> {
+    pub(super) fn event_detections(&mut self, now: Timestamp) -> Vec<Detection> {
         let arrival = &self.arrival;
         self.recent_events.retain(|_, h| {
             arrival
@@ -379,7 +406,7 @@ impl ServiceState {
                 *symptom,
                 DetectorKind::Direct,
                 &h.series,
-                DIRECT_SCORE,
+                DIRECT_ANOMALY_SCORE,
                 Direction::Up,
             );
             one.anomaly = Anomaly {

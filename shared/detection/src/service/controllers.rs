@@ -8,7 +8,7 @@ use picket_core::signal::SecurityEvent;
 
 /// An activity that triggers Falco rules but is normal for some controllers.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-enum Activity {
+enum ControllerActivity {
     CallsApi,
     ReadsSecrets,
     ManagesNodes,
@@ -30,12 +30,12 @@ struct Controller {
     /// Suffixes of image repositories, including the organisation, which mirrors preserve.
     images: &'static [&'static str],
     accounts: &'static [&'static str],
-    activities: &'static [Activity],
+    activities: &'static [ControllerActivity],
 }
 
-use Activity::{CallsApi, ManagesNodes, ReadsSecrets};
+use ControllerActivity::{CallsApi, ManagesNodes, ReadsSecrets};
 
-const CONTROLLERS: [Controller; 10] = [
+const KNOWN_CONTROLLERS: [Controller; 10] = [
     Controller {
         namespaces: &["cert-manager"],
         images: &[
@@ -124,7 +124,7 @@ const CONTROLLERS: [Controller; 10] = [
 ];
 
 /// The Falco rules that each activity triggers.
-const RULES: [(Activity, &[&str]); 3] = [
+const FALCO_RULES_BY_ACTIVITY: [(ControllerActivity, &[&str]); 3] = [
     (
         CallsApi,
         &[
@@ -167,7 +167,7 @@ const RULES: [(Activity, &[&str]); 3] = [
 
 /// Classifies an event by whether its activity is normal for the workload.
 pub(super) fn classify(event: &SecurityEvent) -> Classification {
-    let activity = RULES
+    let activity = FALCO_RULES_BY_ACTIVITY
         .iter()
         .find(|(_, rules)| {
             rules
@@ -175,10 +175,10 @@ pub(super) fn classify(event: &SecurityEvent) -> Classification {
                 .any(|rule| rule.eq_ignore_ascii_case(&event.rule))
         })
         .map(|(activity, _)| *activity);
-    let who = Identity::of(event);
-    let known = CONTROLLERS
+    let who = WorkloadIdentity::of(event);
+    let known = KNOWN_CONTROLLERS
         .iter()
-        .find(|controller| who.is(controller))
+        .find(|controller| who.matches_controller(controller))
         .map(|controller| controller.activities);
     match known.or_else(|| who.is_operator().then_some(&[CallsApi][..])) {
         None => Classification::Unknown,
@@ -189,13 +189,13 @@ pub(super) fn classify(event: &SecurityEvent) -> Classification {
     }
 }
 
-struct Identity<'a> {
+struct WorkloadIdentity<'a> {
     namespace: &'a str,
     image: &'a str,
     account: &'a str,
 }
 
-impl<'a> Identity<'a> {
+impl<'a> WorkloadIdentity<'a> {
     fn of(event: &'a SecurityEvent) -> Self {
         let field = |names: &[&str]| {
             names
@@ -234,7 +234,7 @@ impl<'a> Identity<'a> {
         }
     }
 
-    fn is(&self, controller: &Controller) -> bool {
+    fn matches_controller(&self, controller: &Controller) -> bool {
         let image = self
             .image
             .rsplit_once('/')
@@ -270,7 +270,7 @@ mod tests {
     use picket_core::signal::Resource;
     use picket_core::time::Timestamp;
 
-    fn judged(namespace: &str, rule: &str, fields: &[(&str, &str)]) -> Classification {
+    fn classify_event(namespace: &str, rule: &str, fields: &[(&str, &str)]) -> Classification {
         classify(&SecurityEvent {
             resource: Resource {
                 service: ServiceId::new("east", namespace, "cert-manager"),
@@ -288,18 +288,18 @@ mod tests {
     }
 
     #[test]
-    fn two_of_three_must_agree() {
+    fn controller_must_match_two_of_namespace_image_and_account() {
         let image = (
             "container.image.repository",
             "registry.corp:5000/jetstack/cert-manager-controller",
         );
         let reads = "Read sensitive file untrusted";
         assert_eq!(
-            judged("cert-manager", reads, &[image]),
+            classify_event("cert-manager", reads, &[image]),
             Classification::Expected
         );
         assert_eq!(
-            judged(
+            classify_event(
                 "shop",
                 "K8s Secret Get Successfully",
                 &[(
@@ -310,21 +310,21 @@ mod tests {
             Classification::Expected
         );
         assert_eq!(
-            judged("cert-manager", reads, &[("k8s.sa.name", "cert-manager")]),
+            classify_event("cert-manager", reads, &[("k8s.sa.name", "cert-manager")]),
             Classification::Expected
         );
         assert_eq!(
-            judged("cert-manager", reads, &[]),
+            classify_event("cert-manager", reads, &[]),
             Classification::Unknown,
             "the namespace alone is not enough"
         );
         assert_eq!(
-            judged("shop", reads, &[image]),
+            classify_event("shop", reads, &[image]),
             Classification::Unknown,
             "an image can be borrowed"
         );
         assert_eq!(
-            judged(
+            classify_event(
                 "cert-manager",
                 reads,
                 &[("container.image.repository", "evil/cert-manager-controller")]
@@ -332,24 +332,24 @@ mod tests {
             Classification::Unknown
         );
         assert_eq!(
-            judged("cert-manager", "Launch Privileged Container", &[image]),
+            classify_event("cert-manager", "Launch Privileged Container", &[image]),
             Classification::Unusual,
             "cert-manager needs no privileges"
         );
     }
 
     #[test]
-    fn an_operator_may_ask_the_api_and_no_more() {
+    fn only_api_calls_are_expected_of_an_operator() {
         let fields = [
             ("container.image.repository", "quay.io/strimzi/operator"),
             ("k8s.sa.name", "strimzi-cluster-operator"),
         ];
         assert_eq!(
-            judged("kafka", "Contact K8S API Server From Container", &fields),
+            classify_event("kafka", "Contact K8S API Server From Container", &fields),
             Classification::Expected
         );
         assert_eq!(
-            judged("kafka", "Read sensitive file untrusted", &fields),
+            classify_event("kafka", "Read sensitive file untrusted", &fields),
             Classification::Unusual
         );
     }

@@ -4,10 +4,10 @@
 //! Among thousands of series, some always show new values. A novelty is therefore reported only if
 //! it is the highest of any series in the cluster for hours. The last of n values in random order
 //! is a record with probability 1 / n (A. Rényi, "Théorie des éléments saillants d'une suite
-//! d'observations", 1962), so there is about one false alarm per [`NoveltyRecords::WITHIN_MS`],
-//! regardless of the number of series.
+//! d'observations", 1962), so there is about one false alarm per
+//! [`NoveltyRecords::RECORD_WINDOW_MS`], regardless of the number of series.
 
-use super::{Detection, OBJECTS_MAX, ServiceState};
+use super::{Detection, OBJECTS_PER_SERVICE_MAX, ServiceState};
 use crate::settings::DetectionSettings;
 use crate::stream::{StreamDetector, StreamProfile};
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
@@ -39,7 +39,8 @@ struct GaugeAnomaly {
     score: f64,
 }
 
-/// The greatest novelties of the cluster's gauges.
+/// The highest recent novelty scores of the cluster's gauges. A novelty score is the distance of a
+/// value from all earlier values of its gauge.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NoveltyRecords {
     /// Candidates for the maximum, oldest and highest first.
@@ -47,17 +48,18 @@ pub(crate) struct NoveltyRecords {
 }
 
 impl NoveltyRecords {
-    /// A record must be the highest novelty within this time.
-    pub const WITHIN_MS: i64 = 6 * 3_600_000;
+    /// A gauge is reported only if its novelty score is the highest in the cluster within this
+    /// time.
+    pub const RECORD_WINDOW_MS: i64 = 6 * 3_600_000;
     /// Beyond this number, the lowest candidates are dropped.
     const CANDIDATES_MAX: usize = 4_096;
 
-    /// Adds a novelty. Returns true if it is a record.
-    fn take(&mut self, at: Timestamp, novelty: f64) -> bool {
+    /// Adds a novelty score. Returns true if it is higher than all recent ones.
+    fn add_novelty(&mut self, at: Timestamp, novelty: f64) -> bool {
         while self
             .candidates
             .front()
-            .is_some_and(|(then, _)| at.since_ms(*then) > Self::WITHIN_MS)
+            .is_some_and(|(then, _)| at.since_ms(*then) > Self::RECORD_WINDOW_MS)
         {
             self.candidates.pop_front();
         }
@@ -100,7 +102,7 @@ impl Gauge {
         let value = std::mem::take(&mut self.sum) / f64::from(std::mem::take(&mut self.count));
         let usual = self.stream.mean();
         let seen = self.stream.observe(now, value);
-        let is_record = records.take(now, seen.novelty);
+        let is_record = records.add_novelty(now, seen.novelty);
         let gap_ms = self
             .closed
             .replace(now)
@@ -130,10 +132,10 @@ pub(super) fn series_of(point: &MetricPoint) -> String {
 }
 
 impl ServiceState {
-    /// Takes a point of a gauge that no other part of detection knows.
+    /// Records a point of a gauge that has no dedicated detector.
     pub(super) fn observe_other_gauge(&mut self, point: &MetricPoint, value: f64) {
         let name = series_of(point);
-        if !self.gauges.contains_key(&name) && self.gauges.len() >= OBJECTS_MAX {
+        if !self.gauges.contains_key(&name) && self.gauges.len() >= OBJECTS_PER_SERVICE_MAX {
             self.left_out += 1;
             return;
         }
@@ -197,7 +199,7 @@ mod tests {
             let mut records = NoveltyRecords::default();
             let mut state = 7_u64;
             let mut reported = 0;
-            let ticks = 4 * NoveltyRecords::WITHIN_MS / 60_000;
+            let ticks = 4 * NoveltyRecords::RECORD_WINDOW_MS / 60_000;
             for tick in 0..ticks {
                 for _ in 0..series {
                     // Knuth's generator (MMIX).
@@ -205,7 +207,7 @@ mod tests {
                         .wrapping_mul(6_364_136_223_846_793_005)
                         .wrapping_add(1_442_695_040_888_963_407);
                     let novelty = (state >> 11) as f64 / (1_u64 << 53) as f64;
-                    let is_record = records.take(Timestamp(tick * 60_000), novelty);
+                    let is_record = records.add_novelty(Timestamp(tick * 60_000), novelty);
                     reported += u32::from(is_record && tick > ticks / 4);
                 }
             }
@@ -219,11 +221,11 @@ mod tests {
     #[test]
     fn record_suppresses_lower_values_until_it_expires() {
         let mut records = NoveltyRecords::default();
-        records.take(Timestamp(0), 1.0);
-        assert!(records.take(Timestamp(1_000), 5.0));
-        assert!(!records.take(Timestamp(2_000), 4.0));
+        records.add_novelty(Timestamp(0), 1.0);
+        assert!(records.add_novelty(Timestamp(1_000), 5.0));
+        assert!(!records.add_novelty(Timestamp(2_000), 4.0));
         assert!(
-            records.take(Timestamp(2_001 + NoveltyRecords::WITHIN_MS), 2.0),
+            records.add_novelty(Timestamp(2_001 + NoveltyRecords::RECORD_WINDOW_MS), 2.0),
             "the greater one is too old, 4.0 as well"
         );
     }

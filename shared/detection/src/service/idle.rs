@@ -1,7 +1,7 @@
 //! Computes the idle time of a service from the reports of its pods.
 
 use super::{Pod, ServiceState};
-use crate::idleness::{Idleness, ReportRun};
+use crate::idleness::{GaplessReportPeriod, Idleness};
 use crate::settings::DetectionSettings;
 use picket_core::time::Timestamp;
 use std::cmp::Reverse;
@@ -20,7 +20,7 @@ impl ServiceState {
         now: Timestamp,
         settings: &DetectionSettings,
     ) -> Idleness {
-        let mut pods: Vec<ReportRun> = self
+        let mut pods: Vec<GaplessReportPeriod> = self
             .pods
             .values()
             .filter_map(Pod::requests_reported)
@@ -28,7 +28,7 @@ impl ServiceState {
         pods.sort_unstable_by_key(|reported| Reverse(reported.until()));
         let reported = pods
             .get(..replicas as usize)
-            .and_then(|pods| pods.iter().copied().reduce(ReportRun::common));
+            .and_then(|pods| pods.iter().copied().reduce(GaplessReportPeriod::common));
         let now = self.arrival.sender_time(now);
         if let Some(reported) = reported {
             self.requests.count(reported, now);

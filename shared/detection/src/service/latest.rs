@@ -1,16 +1,16 @@
 //! The latest value of a gauge and its reporting interval.
 
-use crate::cadence::Cadence;
+use crate::cadence::ReportingInterval;
 use picket_core::time::Timestamp;
 
 /// The latest value of a gauge. It is valid until the gauge times out.
 #[derive(Copy, Clone, Debug, Default)]
-pub(super) struct Latest {
+pub(super) struct LatestGaugeValue {
     last: Option<(Timestamp, f64)>,
-    cadence: Cadence,
+    cadence: ReportingInterval,
 }
 
-impl Latest {
+impl LatestGaugeValue {
     /// Stores a value. Returns false and changes nothing if it is not newer than the last one.
     pub(super) fn set(&mut self, at: Timestamp, value: f64) -> bool {
         if self.last.is_some_and(|(last, _)| at <= last) {
@@ -38,14 +38,14 @@ impl Latest {
             .map(|(_, value)| value)
     }
 
-    pub(super) const fn cadence(&self) -> Cadence {
+    pub(super) const fn cadence(&self) -> ReportingInterval {
         self.cadence
     }
 }
 
 /// A usage as a share of its limit.
 #[derive(Copy, Clone, Debug, PartialEq)]
-pub(super) struct Share {
+pub(super) struct UsageShare {
     pub value: f64,
     /// When the usage was measured.
     pub read: Timestamp,
@@ -53,10 +53,10 @@ pub(super) struct Share {
     pub every_ms: i64,
 }
 
-impl Share {
+impl UsageShare {
     /// Divides `part` by `whole`. Limits rarely change, so `whole` may be of any age.
     pub(super) fn of(
-        part: &Latest,
+        part: &LatestGaugeValue,
         whole: Option<f64>,
         now: Timestamp,
         stale_ms: i64,
@@ -72,7 +72,7 @@ impl Share {
         })
     }
 
-    /// The higher of two, with the newer reading.
+    /// Combines two shares, keeping the higher value and the newer reading time.
     pub(super) fn highest(self, other: Self) -> Self {
         Self {
             value: self.value.max(other.value),
@@ -80,7 +80,7 @@ impl Share {
         }
     }
 
-    /// The newer reading and the shorter interval of two.
+    /// Combines two shares, keeping the newer reading time and the shorter interval.
     pub(super) fn newest(self, other: Self) -> Self {
         Self {
             value: self.value,

@@ -18,19 +18,19 @@ mod rollouts;
 mod security;
 mod window;
 
-pub(crate) use arrival::{Arrival, median};
+pub(crate) use arrival::{TelemetryTiming, median};
 pub(crate) use gauges::NoveltyRecords;
 
-use crate::cadence::Cadence;
+use crate::cadence::ReportingInterval;
 use crate::idleness::IdleTracker;
 use crate::joint::JointDetector;
-use crate::processes::Processes;
+use crate::processes::PerProcessCounters;
 use crate::series::Series;
 use crate::settings::DetectionSettings;
-use crate::suppress::Gate;
+use crate::suppress::BreachCounter;
 use crate::use_summary::UsageHistory;
 use calls::Calls;
-use latest::Latest;
+use latest::LatestGaugeValue;
 use picket_core::anomaly::{Anomaly, DetectorKind, Symptom};
 use picket_core::ids::ServiceId;
 use picket_core::time::Timestamp;
@@ -41,15 +41,15 @@ use std::collections::{BTreeMap, VecDeque};
 /// Bound on pods per service.
 const PODS_MAX: usize = 1_000;
 /// Bound on volumes, certificates, peers and event kinds per service.
-const OBJECTS_MAX: usize = 100;
+const OBJECTS_PER_SERVICE_MAX: usize = 100;
 /// A pod is removed after this long without a report.
 const POD_EXPIRY_MS: i64 = 600_000;
 
 #[derive(Clone, Debug, Default)]
 struct Volume {
-    capacity: Latest,
+    capacity: LatestGaugeValue,
     available: VecDeque<(Timestamp, f64)>,
-    cadence: Cadence,
+    cadence: ReportingInterval,
 }
 
 /// Recent occurrences of an event, retained for `hold_ms`.
@@ -87,41 +87,41 @@ pub(crate) struct Detection {
 #[derive(Clone, Debug)]
 pub(crate) struct ServiceState {
     id: ServiceId,
-    arrival: Arrival,
+    arrival: TelemetryTiming,
     last_seen: Timestamp,
     /// Reporting interval of its metrics.
-    cadence: Cadence,
+    cadence: ReportingInterval,
     /// Interval at which one process reports the requests that it serves.
     requests_every_ms: Option<i64>,
     pods: BTreeMap<String, Pod>,
     /// Name of the main container, as opposed to its sidecars.
     main: String,
     served: Calls,
-    /// By callee.
+    /// Outgoing calls, by the name of the callee.
     sent: BTreeMap<String, Calls>,
     traced: TracedCalls,
     /// Shortest interval of the rates that arrived since the rate series was last updated.
     pending_rate_interval_ms: Option<i64>,
     /// Time of the newest reading in each CPU and memory series.
     read: BTreeMap<String, Timestamp>,
-    desired: Latest,
+    desired: LatestGaugeValue,
     desired_changed: Option<Timestamp>,
-    available: Latest,
+    available: LatestGaugeValue,
     short_since: Option<Timestamp>,
     volumes: BTreeMap<String, Volume>,
     certificates: BTreeMap<String, (Timestamp, f64)>,
     /// Latest burn rate of each objective's error budget.
-    burn_rates: BTreeMap<String, Latest>,
+    burn_rates: BTreeMap<String, LatestGaugeValue>,
     error_logs: u64,
     recent_events: BTreeMap<(Symptom, Option<String>), RecentEvent>,
     findings: security::Findings,
     series: BTreeMap<String, Series>,
     gauges: BTreeMap<String, gauges::Gauge>,
     /// Time that runtimes have kept their programs waiting, by series.
-    pauses: BTreeMap<String, Processes>,
+    pauses: BTreeMap<String, PerProcessCounters>,
     /// For each condition: its gate, the time of the last evaluated reading, and the detector that
     /// last found it met.
-    gates: BTreeMap<(Symptom, Option<String>), (Gate, Timestamp, DetectorKind)>,
+    gates: BTreeMap<(Symptom, Option<String>), (BreachCounter, Timestamp, DetectorKind)>,
     joint: JointDetector,
     long: UsageHistory,
     requests: IdleTracker,
@@ -139,9 +139,9 @@ impl ServiceState {
         let seed = settings.seed ^ fnv1a(&id.to_string());
         Self {
             id,
-            arrival: Arrival::default(),
+            arrival: TelemetryTiming::default(),
             last_seen: Timestamp(0),
-            cadence: Cadence::default(),
+            cadence: ReportingInterval::default(),
             requests_every_ms: None,
             pods: BTreeMap::new(),
             main: String::new(),
@@ -150,9 +150,9 @@ impl ServiceState {
             traced: TracedCalls::default(),
             pending_rate_interval_ms: None,
             read: BTreeMap::new(),
-            desired: Latest::default(),
+            desired: LatestGaugeValue::default(),
             desired_changed: None,
-            available: Latest::default(),
+            available: LatestGaugeValue::default(),
             short_since: None,
             volumes: BTreeMap::new(),
             certificates: BTreeMap::new(),
@@ -183,11 +183,11 @@ impl ServiceState {
         self.requests_every_ms
     }
 
-    pub const fn arrival(&self) -> &Arrival {
+    pub const fn arrival(&self) -> &TelemetryTiming {
         &self.arrival
     }
 
-    pub const fn arrival_mut(&mut self) -> &mut Arrival {
+    pub const fn arrival_mut(&mut self) -> &mut TelemetryTiming {
         &mut self.arrival
     }
 

@@ -3,7 +3,9 @@
 use super::container::Container;
 use super::gauges::series_of;
 use super::pod::{Pod, sender};
-use super::{OBJECTS_MAX, POD_EXPIRY_MS, PODS_MAX, RecentEvent, SeriesKey, ServiceState, Volume};
+use super::{
+    OBJECTS_PER_SERVICE_MAX, POD_EXPIRY_MS, PODS_MAX, RecentEvent, SeriesKey, ServiceState, Volume,
+};
 use crate::changes::{ChangeLog, attribute};
 use crate::measure::{Meaning, Measure, Reading, is_error, meaning};
 use crate::settings::DetectionSettings;
@@ -12,7 +14,6 @@ use picket_core::incident::ChangeKind;
 use picket_core::signal::{LogRecord, MetricPoint, MetricValue, Resource};
 use picket_core::time::Timestamp;
 
-/// Context of a reading.
 #[derive(Copy, Clone)]
 struct ReadingContext<'a> {
     resource: &'a Resource,
@@ -60,11 +61,13 @@ impl ServiceState {
         match meaning(point) {
             Meaning::Calls(calls) => self.observe_calls(point, resource, &calls, settings),
             Meaning::Reading(reading) if !reading.value.is_finite() => {}
-            Meaning::Reading(reading) if reading.measure.supports() => {
-                self.observe_support(point, resource, reading)
+            Meaning::Reading(reading) if reading.measure.is_supporting_detail() => {
+                self.observe_supporting_detail(point, resource, reading)
             }
             Meaning::Reading(reading) => match reading.measure {
-                Measure::ReplicasDesired => self.observe_desired(point.at, reading.value, changes),
+                Measure::ReplicasDesired => {
+                    self.observe_desired_replicas(point.at, reading.value, changes)
+                }
                 Measure::ReplicasAvailable => drop(self.available.set(point.at, reading.value)),
                 Measure::VolumeFree | Measure::VolumeSize => self.observe_volume(reading, context),
                 Measure::CertificateLeft => self.observe_certificate(reading, point.at),
@@ -91,7 +94,12 @@ impl ServiceState {
 
     /// Processes a metric that gives more detail about trouble. A counter of pauses is converted
     /// into the share of each interval that the program waited.
-    fn observe_support(&mut self, point: &MetricPoint, resource: &Resource, reading: Reading<'_>) {
+    fn observe_supporting_detail(
+        &mut self,
+        point: &MetricPoint,
+        resource: &Resource,
+        reading: Reading<'_>,
+    ) {
         let (temporality, start) = match point.value {
             MetricValue::Gauge { .. } => return self.observe_other_gauge(point, reading.value),
             MetricValue::Sum {
@@ -103,7 +111,7 @@ impl ServiceState {
         };
         let key = format!("{} {}", sender(resource), series_of(point));
         if reading.measure != Measure::RuntimePause
-            || (self.pauses.len() >= OBJECTS_MAX && !self.pauses.contains_key(&key))
+            || (self.pauses.len() >= OBJECTS_PER_SERVICE_MAX && !self.pauses.contains_key(&key))
         {
             return;
         }
@@ -123,7 +131,7 @@ impl ServiceState {
         }
     }
 
-    fn observe_desired(&mut self, at: Timestamp, value: f64, changes: &mut ChangeLog) {
+    fn observe_desired_replicas(&mut self, at: Timestamp, value: f64, changes: &mut ChangeLog) {
         let before = self.desired.value();
         self.desired.set(at, value);
         if let Some(before) = before.filter(|before| (before - value).abs() >= 0.5) {
@@ -139,7 +147,7 @@ impl ServiceState {
 
     fn observe_volume(&mut self, reading: Reading<'_>, context: ReadingContext<'_>) {
         let Some(claim) = reading.object else { return };
-        if !self.volumes.contains_key(claim) && self.volumes.len() >= OBJECTS_MAX {
+        if !self.volumes.contains_key(claim) && self.volumes.len() >= OBJECTS_PER_SERVICE_MAX {
             self.left_out += 1;
             return;
         }
@@ -155,7 +163,9 @@ impl ServiceState {
         let Some(certificate) = reading.object else {
             return;
         };
-        if self.certificates.len() >= OBJECTS_MAX && !self.certificates.contains_key(certificate) {
+        if self.certificates.len() >= OBJECTS_PER_SERVICE_MAX
+            && !self.certificates.contains_key(certificate)
+        {
             self.left_out += 1;
             return;
         }
@@ -170,7 +180,9 @@ impl ServiceState {
 
     fn observe_burn_rate(&mut self, reading: Reading<'_>, at: Timestamp) {
         let objective = reading.object.unwrap_or_default();
-        if self.burn_rates.len() >= OBJECTS_MAX && !self.burn_rates.contains_key(objective) {
+        if self.burn_rates.len() >= OBJECTS_PER_SERVICE_MAX
+            && !self.burn_rates.contains_key(objective)
+        {
             self.left_out += 1;
             return;
         }
@@ -212,9 +224,13 @@ impl ServiceState {
         let is_main = !reading.whole_pod && (self.main.is_empty() || self.main == name);
         match reading.measure {
             Measure::MemoryUse if is_main => {
-                self.long.memory(at, reading.value, settings.long_window_ms)
+                self.long
+                    .record_memory(at, reading.value, settings.long_window_ms)
             }
-            Measure::CpuUse if is_main => self.long.cpu(at, reading.value, settings.long_window_ms),
+            Measure::CpuUse if is_main => {
+                self.long
+                    .record_cpu(at, reading.value, settings.long_window_ms)
+            }
             Measure::MemoryLimit => {
                 self.forget_memory_of_other_limits(resource, name, reading.value)
             }
@@ -226,7 +242,7 @@ impl ServiceState {
         match reading.measure {
             Measure::MemoryUse => {
                 if container.memory.set(at, reading.value) {
-                    container.note_memory();
+                    container.record_memory_share();
                 }
             }
             Measure::Restarts => {
@@ -242,7 +258,7 @@ impl ServiceState {
                     == Some("CrashLoopBackOff");
                 container.looping.set(at, f64::from(u8::from(looping)));
             }
-            Measure::CpuTime => self.observe_start(context, name, point),
+            Measure::CpuTime => self.detect_restart_from_cpu_time(context, name, point),
             measure => {
                 if let Some(latest) = container.gauge(measure) {
                     latest.set(at, reading.value);
@@ -302,9 +318,9 @@ impl ServiceState {
         if rose < 0.5 {
             return;
         }
-        let was_full = container.restart(at);
+        let was_full = container.record_restart(at);
         let (is_looping, hold_ms) = (
-            container.is_looping(at),
+            container.is_crash_looping(at),
             container
                 .restarts
                 .cadence()
@@ -317,8 +333,8 @@ impl ServiceState {
         let mut record_event = |symptom, series: &str| {
             self.record_event(
                 symptom,
-                killed(symptom, name),
-                Event {
+                oom_killed_container(symptom, name),
+                EventOccurrence {
                     at,
                     count,
                     pod: resource.pod.clone(),
@@ -339,7 +355,12 @@ impl ServiceState {
 
     /// Detects a restart when a container's CPU time starts anew. It counts only if the container's
     /// restarts are not reported.
-    fn observe_start(&mut self, context: ReadingContext<'_>, name: &str, point: &MetricPoint) {
+    fn detect_restart_from_cpu_time(
+        &mut self,
+        context: ReadingContext<'_>,
+        name: &str,
+        point: &MetricPoint,
+    ) {
         let Some(begun) = crate::counter::start_time(context.at, &point.value) else {
             return;
         };
@@ -357,7 +378,7 @@ impl ServiceState {
             return;
         }
         let (was_full, hold_ms) = (
-            container.restart(begun),
+            container.record_restart(begun),
             container
                 .memory
                 .cadence()
@@ -370,19 +391,24 @@ impl ServiceState {
         ];
         for symptom in symptoms.into_iter().flatten() {
             let pod = context.resource.pod.clone();
-            let event = Event {
+            let event = EventOccurrence {
                 at: context.at,
                 count: 1,
                 pod,
                 series: "start of container.cpu.time",
                 hold_ms,
             };
-            self.record_event(symptom, killed(symptom, name), event);
+            self.record_event(symptom, oom_killed_container(symptom, name), event);
         }
     }
 
-    fn record_event(&mut self, symptom: Symptom, object: Option<String>, event: Event<'_>) {
-        let Event {
+    fn record_event(
+        &mut self,
+        symptom: Symptom,
+        object: Option<String>,
+        event: EventOccurrence<'_>,
+    ) {
+        let EventOccurrence {
             at,
             count,
             pod,
@@ -390,7 +416,9 @@ impl ServiceState {
             hold_ms,
         } = event;
         let key = (symptom, object);
-        if !self.recent_events.contains_key(&key) && self.recent_events.len() >= OBJECTS_MAX {
+        if !self.recent_events.contains_key(&key)
+            && self.recent_events.len() >= OBJECTS_PER_SERVICE_MAX
+        {
             self.left_out += 1;
             return;
         }
@@ -430,7 +458,7 @@ impl ServiceState {
                 .map(str::to_owned)
                 .or_else(|| resource.pod.clone())
         };
-        let event = |series| Event {
+        let event = |series| EventOccurrence {
             at: log.at,
             count: 1,
             pod: pod(),
@@ -449,7 +477,7 @@ impl ServiceState {
                 self.record_event(Symptom::CrashLoop, None, event("event BackOff"))
             }
             reason => {
-                self.observe_scaled_set(log, reason, changes);
+                self.observe_replica_set_scale_up(log, reason, changes);
                 changes.observe_event(log, &self.id, reason, self.arrival.local_time(log.at));
             }
         }
@@ -467,11 +495,11 @@ fn reason_of<'a>(point: &'a MetricPoint, resource: &'a Resource, key: &str) -> O
 
 /// Returns the name of a container that was killed for memory, because its limit is the one to
 /// raise.
-fn killed(symptom: Symptom, container: &str) -> Option<String> {
+fn oom_killed_container(symptom: Symptom, container: &str) -> Option<String> {
     (symptom == Symptom::OomKilled && !container.is_empty()).then(|| container.to_owned())
 }
 
-struct Event<'a> {
+struct EventOccurrence<'a> {
     at: Timestamp,
     count: u64,
     pod: Option<String>,
@@ -481,7 +509,7 @@ struct Event<'a> {
 }
 
 impl Container {
-    fn gauge(&mut self, measure: Measure) -> Option<&mut super::latest::Latest> {
+    fn gauge(&mut self, measure: Measure) -> Option<&mut super::latest::LatestGaugeValue> {
         Some(match measure {
             Measure::MemoryFree => &mut self.memory_free,
             Measure::MemoryLimit => &mut self.memory_limit,

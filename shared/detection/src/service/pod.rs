@@ -1,16 +1,16 @@
 //! One pod, or one process of a service that names no pod.
 
 use super::container::Container;
-use super::latest::{Latest, Share};
-use crate::cadence::Cadence;
-use crate::idleness::ReportRun;
-use crate::processes::Processes;
+use super::latest::{LatestGaugeValue, UsageShare};
+use crate::cadence::ReportingInterval;
+use crate::idleness::GaplessReportPeriod;
+use crate::processes::PerProcessCounters;
 use picket_core::signal::Resource;
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Bound on containers of a pod, and on its pools.
-const PARTS_MAX: usize = 50;
+const CONTAINERS_OR_POOLS_MAX: usize = 50;
 
 /// Requests served per second, as of a counter's last point.
 #[derive(Copy, Clone, Debug)]
@@ -23,15 +23,15 @@ pub(super) struct Rate {
 /// One counter of calls.
 #[derive(Clone, Debug, Default)]
 pub(super) struct CallCounter {
-    pub processes: Processes,
+    pub processes: PerProcessCounters,
     /// True when it counts requests served.
     pub served: bool,
 }
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Pool {
-    pub used: Latest,
-    pub limit: Latest,
+    pub used: LatestGaugeValue,
+    pub limit: LatestGaugeValue,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -42,7 +42,7 @@ pub(super) struct Pod {
     /// The uid of the previous pod with this name, whose last reports may still arrive.
     previous_uid: Option<String>,
     pub last_seen: Timestamp,
-    pub cadence: Cadence,
+    pub cadence: ReportingInterval,
     pub node: Option<String>,
     pub containers: BTreeMap<String, Container>,
     pub pools: BTreeMap<String, Pool>,
@@ -51,7 +51,7 @@ pub(super) struct Pod {
     pub rate: BTreeMap<String, Rate>,
     pub counters: BTreeMap<String, CallCounter>,
     /// Per metric and process: the reporting interval and the times of the last two reports.
-    pub reported: BTreeMap<String, (Cadence, Timestamp, Option<Timestamp>)>,
+    pub reported: BTreeMap<String, (ReportingInterval, Timestamp, Option<Timestamp>)>,
 }
 
 /// Identifies a sender within a service by its pod, or else its process, or else its host.
@@ -90,11 +90,11 @@ impl Pod {
 
     /// A container by its name; `None` when there are too many.
     pub(super) fn container(&mut self, name: &str) -> Option<&mut Container> {
-        part(&mut self.containers, name)
+        get_or_insert_bounded(&mut self.containers, name)
     }
 
     pub(super) fn set_heap_limit(&mut self, pool: &str, bytes: f64) {
-        if let Some(limit) = part(&mut self.heap_limits, pool) {
+        if let Some(limit) = get_or_insert_bounded(&mut self.heap_limits, pool) {
             *limit = bytes as u64;
         }
     }
@@ -109,14 +109,14 @@ impl Pod {
     }
 
     pub(super) fn pool(&mut self, name: &str) -> Option<&mut Pool> {
-        part(&mut self.pools, name)
+        get_or_insert_bounded(&mut self.pools, name)
     }
 
     /// Returns the share of each container, or that of the whole pod if no container has one.
     pub(super) fn shares(
         &self,
-        of: impl Fn(&Container) -> Option<Share>,
-    ) -> impl Iterator<Item = (&str, Share)> {
+        of: impl Fn(&Container) -> Option<UsageShare>,
+    ) -> impl Iterator<Item = (&str, UsageShare)> {
         let all: Vec<_> = self
             .containers
             .iter()
@@ -127,32 +127,35 @@ impl Pod {
             .filter(move |(name, _)| !named || !name.is_empty())
     }
 
-    pub(super) fn cpu_share(&self, now: Timestamp, stale_ms: i64) -> Option<Share> {
+    pub(super) fn cpu_share(&self, now: Timestamp, stale_ms: i64) -> Option<UsageShare> {
         self.shares(|c| c.cpu_share(now, stale_ms))
             .map(|(_, share)| share)
-            .reduce(Share::highest)
+            .reduce(UsageShare::highest)
     }
 
-    pub(super) fn pool_share(&self, now: Timestamp, stale_ms: i64) -> Option<Share> {
+    pub(super) fn pool_share(&self, now: Timestamp, stale_ms: i64) -> Option<UsageShare> {
         self.pools
             .values()
-            .filter_map(|pool| Share::of(&pool.used, pool.limit.value(), now, stale_ms))
-            .reduce(Share::highest)
+            .filter_map(|pool| UsageShare::of(&pool.used, pool.limit.value(), now, stale_ms))
+            .reduce(UsageShare::highest)
     }
 
     /// Returns the time that all of the pod's request counters cover, or `None` if it has none.
-    pub(super) fn requests_reported(&self) -> Option<ReportRun> {
+    pub(super) fn requests_reported(&self) -> Option<GaplessReportPeriod> {
         self.counters
             .values()
             .filter(|c| c.served)
             .filter_map(|c| c.processes.reports())
-            .reduce(ReportRun::common)
+            .reduce(GaplessReportPeriod::common)
     }
 }
 
-fn part<'a, T: Default>(parts: &'a mut BTreeMap<String, T>, name: &str) -> Option<&'a mut T> {
+fn get_or_insert_bounded<'a, T: Default>(
+    parts: &'a mut BTreeMap<String, T>,
+    name: &str,
+) -> Option<&'a mut T> {
     if !parts.contains_key(name) {
-        if parts.len() >= PARTS_MAX {
+        if parts.len() >= CONTAINERS_OR_POOLS_MAX {
             return None;
         }
         parts.insert(name.to_owned(), T::default());

@@ -1,8 +1,8 @@
 //! Provides the latest readings of a service, from which the values of remedies are computed.
 
-use super::conditions::POOL_FULL;
+use super::conditions::FULL_POOL_SHARE;
 use super::container::Container;
-use super::latest::Latest;
+use super::latest::LatestGaugeValue;
 use super::{Pod, SeriesKey, ServiceState};
 use crate::forecast;
 use crate::series::Series;
@@ -13,18 +13,18 @@ use picket_core::ports::{PeakRatios, Readings};
 use picket_core::time::Timestamp;
 
 /// The latest values are compared with the peak of this period, in ms. It covers at least
-/// `PEAK_REPORTS` reports.
-const PEAK_WITHIN_MS: i64 = 60_000;
-const PEAK_REPORTS: i64 = 6;
-/// The same time for the request rate of a slow sender. Load that falls over several minutes
-/// changes too little within one.
-const LOAD_PEAK_WITHIN_MS: i64 = 300_000;
-/// Spans are samples. A service that only spans describe counts as reporting once a minute, because
-/// fewer spans are too few to judge by.
-const SAMPLED_MS: i64 = 60_000;
+/// `PEAK_LOOKBACK_REPORTS_MIN` reports.
+const PEAK_LOOKBACK_MS: i64 = 60_000;
+const PEAK_LOOKBACK_REPORTS_MIN: i64 = 6;
+/// Replaces `PEAK_LOOKBACK_MS` for the request rate of a sender that reports rarely. One minute is
+/// too short to show a gradual decline in load.
+const LOAD_PEAK_LOOKBACK_MS: i64 = 300_000;
+/// Minimum reporting interval assumed for a service whose requests are known only from spans. Spans
+/// are sampled, so a shorter period contains too few of them.
+const SPAN_REPORT_INTERVAL_MS: i64 = 60_000;
 /// A container counts as measured if its usage was reported within this time, in ms, however rarely
 /// its collector reports.
-const READ_WITHIN_MS: i64 = 300_000;
+const USAGE_READING_AGE_MAX_MS: i64 = 300_000;
 /// If a container restarted within this time, in ms, the service's trouble is attributed to it.
 const RECENT_RESTART_MS: i64 = 600_000;
 
@@ -55,7 +55,7 @@ impl ServiceState {
 
     /// Returns the value of the newest pod that reports one. After a change of limits, the values
     /// of older pods are outdated.
-    pub(super) fn newest(&self, of: impl Fn(&Container) -> Latest) -> Option<f64> {
+    pub(super) fn newest(&self, of: impl Fn(&Container) -> LatestGaugeValue) -> Option<f64> {
         let of_pod = |pod: &Pod| {
             let named = pod
                 .containers
@@ -133,9 +133,9 @@ impl ServiceState {
             circumstances: Default::default(),
             last_writes: LastWrites::default(),
             receding: PeakRatios {
-                errors: self.errors_of_peak(now, settings),
-                latency: self.of_peak(SeriesKey::Latency, now, settings),
-                request_rate: self.of_peak(SeriesKey::Rate, now, settings),
+                errors: self.error_ratio_to_peak(now, settings),
+                latency: self.ratio_to_peak(SeriesKey::Latency, now, settings),
+                request_rate: self.ratio_to_peak(SeriesKey::Rate, now, settings),
             },
             pools_full: self.pools_full(now, settings),
             requests_reported: self.requests_reported(),
@@ -149,7 +149,7 @@ impl ServiceState {
         let least_ms = if self.served.is_counted() {
             0
         } else {
-            SAMPLED_MS
+            SPAN_REPORT_INTERVAL_MS
         };
         series.latest().map(|(at, _)| {
             (
@@ -161,7 +161,7 @@ impl ServiceState {
 
     /// Returns the share of failed requests relative to its recent peak. For a service that reports
     /// rarely, this is `None` while reports are missing, because its latest figure may be outdated.
-    fn errors_of_peak(&self, now: Timestamp, settings: &DetectionSettings) -> Option<f64> {
+    fn error_ratio_to_peak(&self, now: Timestamp, settings: &DetectionSettings) -> Option<f64> {
         match self.requests_reported() {
             Some((_, every_ms)) if every_ms > settings.interval_ms * 3 / 2 => {
                 let calls = if self.served.is_counted() {
@@ -171,7 +171,7 @@ impl ServiceState {
                 };
                 calls.errors_relative_to_peak(now, every_ms)
             }
-            _ => self.of_peak(SeriesKey::Errors, now, settings),
+            _ => self.ratio_to_peak(SeriesKey::Errors, now, settings),
         }
     }
 
@@ -185,7 +185,7 @@ impl ServiceState {
     /// Returns the latest value as a share of the peak of the last minute, or of the last six
     /// reports if these take longer. A single report of a slow sender may be low by chance, so the
     /// mean of its last two values is used.
-    fn of_peak(
+    fn ratio_to_peak(
         &self,
         key: SeriesKey<'_>,
         now: Timestamp,
@@ -193,11 +193,11 @@ impl ServiceState {
     ) -> Option<f64> {
         let series = self.series_named(key)?;
         let least_ms = if matches!(key, SeriesKey::Rate) && series.is_slow(settings) {
-            LOAD_PEAK_WITHIN_MS
+            LOAD_PEAK_LOOKBACK_MS
         } else {
-            PEAK_WITHIN_MS
+            PEAK_LOOKBACK_MS
         };
-        let within_ms = least_ms.max(PEAK_REPORTS * series.every_ms());
+        let within_ms = least_ms.max(PEAK_LOOKBACK_REPORTS_MIN * series.every_ms());
         let mut recent = series
             .history()
             .iter()
@@ -225,7 +225,7 @@ impl ServiceState {
                 .filter_map(|p| Some((p, p.pool_share(stamped, settings.stale_ms())?.value)))
         };
         let full: Vec<&Pod> = pools()
-            .filter(|(_, used)| *used > POOL_FULL)
+            .filter(|(_, used)| *used > FULL_POOL_SHARE)
             .map(|(pod, _)| pod)
             .collect();
         let node = full
@@ -244,7 +244,11 @@ impl ServiceState {
 
     pub fn long_window_use(&self) -> Option<UseSummary> {
         let summary = self.long.summary()?;
-        let is_read = |latest: &Latest| latest.fresh(self.last_seen, READ_WITHIN_MS).is_some();
+        let is_read = |latest: &LatestGaugeValue| {
+            latest
+                .fresh(self.last_seen, USAGE_READING_AGE_MAX_MS)
+                .is_some()
+        };
         let is_both_read = |pod: &&Pod| {
             pod.containers.values().any(|c| is_read(&c.cpu))
                 && pod.containers.values().any(|c| is_read(&c.memory))

@@ -2,8 +2,8 @@
 
 use super::calls::Calls;
 use super::pod::{Rate, sender};
-use super::{OBJECTS_MAX, ServiceState};
-use crate::measure::{self, Side, SpanCall, span_call};
+use super::{OBJECTS_PER_SERVICE_MAX, ServiceState};
+use crate::measure::{self, CallSide, SpanCall, span_call};
 use crate::settings::DetectionSettings;
 use picket_core::signal::{MetricPoint, Resource, Span, SpanKind};
 use picket_core::time::Timestamp;
@@ -11,10 +11,10 @@ use std::collections::BTreeMap;
 
 /// Call metrics appear with the first call. A service that sends only spans for this long is
 /// assumed to have none.
-const WITHOUT_METRICS_MS: i64 = 60_000;
+const CALL_METRICS_WAIT_MS: i64 = 60_000;
 /// Minimum time for which the previous report of sibling counters can serve as the start of a new
 /// counter.
-const SIBLING_MS: i64 = 30_000;
+const SIBLING_REPORT_VALID_MIN_MS: i64 = 30_000;
 
 /// Calls derived from spans.
 #[derive(Clone, Debug, Default)]
@@ -26,9 +26,9 @@ pub(super) struct TracedCalls {
 
 impl TracedCalls {
     /// Returns true once the wait for metrics is over.
-    pub(super) fn counts(&self, now: Timestamp) -> bool {
+    pub(super) fn is_metrics_wait_over(&self, now: Timestamp) -> bool {
         self.since
-            .is_some_and(|since| now.since_ms(since) >= WITHOUT_METRICS_MS)
+            .is_some_and(|since| now.since_ms(since) >= CALL_METRICS_WAIT_MS)
     }
 }
 
@@ -40,16 +40,16 @@ impl ServiceState {
         calls: &measure::Calls<'_>,
         settings: &DetectionSettings,
     ) {
-        let (at, is_served) = (point.at, calls.side == Side::Served);
-        let key = key(point, resource);
+        let (at, is_served) = (point.at, calls.side == CallSide::Served);
+        let key = counter_key(point, resource);
         let counted = match calls.peer.and_then(measure::Peer::callee) {
             None if !is_served => return,
-            None => self.served.count_by(calls.source, at),
+            None => self.served.accept_source(calls.source, at),
             Some(peer) => {
                 let Some(to_peer) = self.calls_to(peer) else {
                     return;
                 };
-                to_peer.count_by(calls.source, at)
+                to_peer.accept_source(calls.source, at)
             }
         };
         let counters: usize = self.pods.values().map(|pod| pod.counters.len()).sum();
@@ -83,8 +83,9 @@ impl ServiceState {
         if at > *last {
             (*last, *before) = (at, Some(*last));
         }
-        let sibling =
-            before.filter(|before| at.since_ms(*before) <= cadence.timeout_ms(SIBLING_MS));
+        let sibling = before.filter(|before| {
+            at.since_ms(*before) <= cadence.timeout_ms(SIBLING_REPORT_VALID_MIN_MS)
+        });
         let every_ms = cadence.every_ms();
         let counter = pod.counters.entry(key.clone()).or_default();
         counter.served = is_served;
@@ -123,7 +124,7 @@ impl ServiceState {
 
     fn calls_to(&mut self, peer: &str) -> Option<&mut Calls> {
         if !self.sent.contains_key(peer) {
-            if self.sent.len() >= OBJECTS_MAX {
+            if self.sent.len() >= OBJECTS_PER_SERVICE_MAX {
                 self.left_out += 1;
                 return None;
             }
@@ -150,10 +151,12 @@ impl ServiceState {
         };
         self.traced.since.get_or_insert(span.end);
         let calls = match (side, peer.and_then(measure::Peer::callee)) {
-            (Side::Served, _) => &mut self.traced.served,
-            (Side::Sent, None) => return,
-            (Side::Sent, Some(peer)) => {
-                if self.traced.sent.len() >= OBJECTS_MAX && !self.traced.sent.contains_key(peer) {
+            (CallSide::Served, _) => &mut self.traced.served,
+            (CallSide::Sent, None) => return,
+            (CallSide::Sent, Some(peer)) => {
+                if self.traced.sent.len() >= OBJECTS_PER_SERVICE_MAX
+                    && !self.traced.sent.contains_key(peer)
+                {
                     self.left_out += 1;
                     return;
                 }
@@ -177,7 +180,7 @@ impl ServiceState {
 }
 
 /// Identifies a counter within a pod by metric, attributes and process.
-fn key(point: &MetricPoint, resource: &Resource) -> String {
+fn counter_key(point: &MetricPoint, resource: &Resource) -> String {
     let process = resource
         .attributes
         .get("service.instance.id")

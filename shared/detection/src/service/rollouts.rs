@@ -7,13 +7,13 @@ use picket_core::incident::ChangeKind;
 use picket_core::signal::{LogRecord, Resource};
 use picket_core::time::Timestamp;
 
-/// Time in ms within which all pods of a service report, unless 2.5 of its reporting intervals are
-/// longer.
+/// All pods of a service are expected to report within this time, in ms, or within 2.5 reporting
+/// intervals if that is longer.
 const REPORT_TIMEOUT_MS: i64 = 60_000;
 /// Time in which a new pod is expected to become ready.
-const POD_START_MS: i64 = 120_000;
-/// Start of the Kubernetes event message for a `ReplicaSet` that gets pods.
-const SCALED_UP: &str = "Scaled up replica set ";
+const POD_STARTUP_MAX_MS: i64 = 120_000;
+/// Prefix of the message of the Kubernetes event for a `ReplicaSet` that was scaled up.
+const SCALED_UP_EVENT_PREFIX: &str = "Scaled up replica set ";
 
 impl ServiceState {
     /// Records the time of a report. A pod with a new version or a new template counts as a
@@ -54,20 +54,20 @@ impl ServiceState {
         }
     }
 
-    /// Reads the event that a `ReplicaSet` gets pods, which arrives before those pods report.
-    pub(super) fn observe_scaled_set(
+    /// Processes the event for a scaled-up `ReplicaSet`, which arrives before the new pods report.
+    pub(super) fn observe_replica_set_scale_up(
         &mut self,
         log: &LogRecord,
         reason: &str,
         changes: &mut ChangeLog,
     ) {
-        // An event with a revision is read elsewhere and contains more.
+        // `ChangeLog::observe_event` handles events that include a revision.
         if reason != "ScalingReplicaSet" || attribute(log, "k8s.deployment.revision").is_some() {
             return;
         }
         let set = log
             .body
-            .strip_prefix(SCALED_UP)
+            .strip_prefix(SCALED_UP_EVENT_PREFIX)
             .and_then(|rest| rest.split_whitespace().next());
         if let Some(template) = set.and_then(template_of_set) {
             self.observe_template(template, log.at, changes);
@@ -90,8 +90,8 @@ impl ServiceState {
         desired: f64,
     ) -> bool {
         let mut appeared = self.pods.values().filter_map(|pod| pod.appeared);
-        (short_ms as f64) < desired * POD_START_MS as f64
-            && appeared.any(|at| stamped.since_ms(at) < POD_START_MS)
+        (short_ms as f64) < desired * POD_STARTUP_MAX_MS as f64
+            && appeared.any(|at| stamped.since_ms(at) < POD_STARTUP_MAX_MS)
     }
 
     fn observe_template(&mut self, template: &str, at: Timestamp, changes: &mut ChangeLog) {

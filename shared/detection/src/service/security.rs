@@ -1,7 +1,7 @@
 //! Tracks the findings of runtime security sensors. They are retained for as long as events.
 
 use super::controllers::{Classification, classify};
-use super::{Detection, OBJECTS_MAX, ServiceState};
+use super::{Detection, OBJECTS_PER_SERVICE_MAX, ServiceState};
 use crate::settings::DetectionSettings;
 use picket_core::alert::Level;
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
@@ -10,10 +10,10 @@ use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
 /// Maximum length of a rule name, in characters.
-const RULE_MAX: usize = 200;
+const RULE_NAME_CHARS_MAX: usize = 200;
 /// Falco tags that indicate an intrusion. Discovery is excluded because many normal programs
 /// trigger it.
-const INTRUSION: [&str; 10] = [
+const INTRUSION_TAGS: [&str; 10] = [
     "mitre_initial_access",
     "mitre_execution",
     "mitre_persistence",
@@ -40,7 +40,7 @@ struct Finding {
 }
 
 /// Returns the severity of an event, or `None` if it should be ignored.
-fn level(event: &SecurityEvent) -> Option<Level> {
+fn event_severity(event: &SecurityEvent) -> Option<Level> {
     // These events describe Falco itself, mostly dropped events.
     if event.rule.starts_with("Falco internal") {
         return None;
@@ -48,10 +48,10 @@ fn level(event: &SecurityEvent) -> Option<Level> {
     let level = Level::from_name(&event.priority)?;
     let is_notice = event.priority.eq_ignore_ascii_case("notice");
     let is_intrusion = || {
-        event
-            .fields
-            .get("tags")
-            .is_some_and(|tags| tags.split(',').any(|tag| INTRUSION.contains(&tag.trim())))
+        event.fields.get("tags").is_some_and(|tags| {
+            tags.split(',')
+                .any(|tag| INTRUSION_TAGS.contains(&tag.trim()))
+        })
     };
     if level == Level::Info && !(is_notice && is_intrusion()) {
         return None;
@@ -68,10 +68,12 @@ fn level(event: &SecurityEvent) -> Option<Level> {
 
 impl ServiceState {
     pub fn observe_security(&mut self, event: &SecurityEvent) {
-        let Some(level) = level(event) else { return };
-        let rule: String = event.rule.chars().take(RULE_MAX).collect();
+        let Some(level) = event_severity(event) else {
+            return;
+        };
+        let rule: String = event.rule.chars().take(RULE_NAME_CHARS_MAX).collect();
         let findings = &mut self.findings.0;
-        if !findings.contains_key(&rule) && findings.len() >= OBJECTS_MAX {
+        if !findings.contains_key(&rule) && findings.len() >= OBJECTS_PER_SERVICE_MAX {
             self.left_out += 1;
             return;
         }
@@ -92,7 +94,7 @@ impl ServiceState {
     }
 
     /// Returns the recent findings in local time.
-    pub(super) fn security(
+    pub(super) fn security_detections(
         &mut self,
         now: Timestamp,
         settings: &DetectionSettings,

@@ -1,7 +1,7 @@
 //! Closes a service's window: computes the values of its series and reports confirmed anomalies.
 
 use super::calls::{Calls, Sample};
-use super::latest::Share;
+use super::latest::UsageShare;
 use super::{Detection, NoveltyRecords, POD_EXPIRY_MS, SeriesKey, ServiceState};
 use crate::cadence::is_due;
 use crate::joint::Features;
@@ -17,9 +17,9 @@ impl<'a> SeriesKey<'a> {
             Self::Latency => "http.server.request.duration p95 (ms)".to_owned(),
             Self::Errors => "http.server.request error ratio".to_owned(),
             Self::Rate => "http.server.request rate (1/s)".to_owned(),
-            Self::Cpu(container) => of_container("container.cpu.usage of limit", container),
+            Self::Cpu(container) => with_container_name("container.cpu.usage of limit", container),
             Self::Memory(container) => {
-                of_container("container.memory.working_set of limit", container)
+                with_container_name("container.memory.working_set of limit", container)
             }
             Self::ErrorLogs => "error log records".to_owned(),
             Self::PeerLatency(peer) => format!("http.client.request.duration p95 to {peer} (ms)"),
@@ -56,7 +56,7 @@ impl<'a> SeriesKey<'a> {
     }
 }
 
-fn of_container(series: &str, container: &str) -> String {
+fn with_container_name(series: &str, container: &str) -> String {
     if container.is_empty() {
         series.to_owned()
     } else {
@@ -66,7 +66,7 @@ fn of_container(series: &str, container: &str) -> String {
 
 /// By container name: the highest share across pods, the mean share, and the timing of the
 /// readings.
-type Shares = BTreeMap<String, (f64, f64, Share)>;
+type UsageSharesByContainer = BTreeMap<String, (f64, f64, UsageShare)>;
 
 impl ServiceState {
     /// Closes the window at `now` and returns the active anomalies. Reports are assigned to windows
@@ -84,22 +84,22 @@ impl ServiceState {
             .retain(|_, pod| stamped.since_ms(pod.last_seen) < POD_EXPIRY_MS);
         self.main = self.main_container();
         let mut features: Features = [0.0; 7];
-        self.close_calls(now, settings, &mut features);
-        self.close_containers(now, settings, &mut features);
+        self.close_call_windows(now, settings, &mut features);
+        self.close_container_windows(now, settings, &mut features);
         let logs = std::mem::take(&mut self.error_logs) as f64;
         // Between the reports of a slow sender, there are no features to score.
         let has_features = alive && features != [0.0; 7];
         if alive {
-            self.feed(now, SeriesKey::ErrorLogs, logs, 1.0, settings);
+            self.add_series_point(now, SeriesKey::ErrorLogs, logs, 1.0, settings);
             features[5] = logs.ln_1p() as f32;
-            self.long.window(now, settings.long_window_ms);
+            self.long.close_window(now, settings.long_window_ms);
         }
 
         let mut found = self.confirmed(now, settings);
-        found.extend(self.conditions(now, settings));
+        found.extend(self.evaluate_conditions(now, settings));
         found.extend(self.unusual_gauges(now, settings, records));
-        let mut events = self.events(now);
-        events.extend(self.security(now, settings));
+        let mut events = self.event_detections(now);
+        events.extend(self.security_detections(now, settings));
         let quiet =
             found.is_empty() && events.is_empty() && !self.series.values().any(Series::is_suspect);
         if has_features && let Some(unusual) = self.joint.observe(now, features, quiet, settings) {
@@ -125,24 +125,24 @@ impl ServiceState {
                 self.measurement_time(one.anomaly.symptom, one.anomaly.last_seen);
         }
         found.extend(events);
-        strongest(found)
+        merge_duplicates(found)
     }
 
-    fn close_calls(
+    fn close_call_windows(
         &mut self,
         now: Timestamp,
         settings: &DetectionSettings,
         features: &mut Features,
     ) {
         // Use spans only if no metric counts the same calls.
-        let by_spans = self.traced.counts(now);
+        let by_spans = self.traced.is_metrics_wait_over(now);
         let traced = self
             .traced
             .served
             .close(now)
             .filter(|_| by_spans && !self.served.is_counted());
         if let Some(sample) = self.served.close(now).or(traced) {
-            self.feed_calls(
+            self.add_call_series_points(
                 now,
                 &sample,
                 SeriesKey::Latency,
@@ -152,7 +152,7 @@ impl ServiceState {
             features[1] = sample.p95_ms.unwrap_or(0.0).max(0.01).ln() as f32;
             features[2] = sample.error_ratio.unwrap_or(0.0) as f32;
         }
-        self.close_rate(now, settings, features);
+        self.close_request_rate_window(now, settings, features);
         let peers: BTreeSet<String> = self
             .sent
             .keys()
@@ -175,7 +175,7 @@ impl ServiceState {
             else {
                 continue;
             };
-            self.feed_calls(
+            self.add_call_series_points(
                 now,
                 &sample,
                 SeriesKey::PeerLatency(peer),
@@ -186,7 +186,7 @@ impl ServiceState {
         }
     }
 
-    fn close_rate(
+    fn close_request_rate_window(
         &mut self,
         now: Timestamp,
         settings: &DetectionSettings,
@@ -211,7 +211,7 @@ impl ServiceState {
         let usual = series.map_or(0.0, Series::usual);
         // Base the sampling noise on at least the usual count, so that a drop in traffic does not
         // hide itself.
-        self.feed(
+        self.add_series_point(
             now,
             SeriesKey::Rate,
             rate,
@@ -221,7 +221,7 @@ impl ServiceState {
         features[0] = (rate + 0.1).ln() as f32;
     }
 
-    fn close_containers(
+    fn close_container_windows(
         &mut self,
         now: Timestamp,
         settings: &DetectionSettings,
@@ -244,12 +244,18 @@ impl ServiceState {
             }
         };
         for (name, (_, mean, share)) in &cpu {
-            if self.feed_share(now, SeriesKey::Cpu(&label(name)), *mean, *share, settings) {
+            if self.add_usage_series_point(
+                now,
+                SeriesKey::Cpu(&label(name)),
+                *mean,
+                *share,
+                settings,
+            ) {
                 features[3] = features[3].max(*mean as f32);
             }
         }
         for (name, (highest, _, share)) in &memory {
-            if self.feed_share(
+            if self.add_usage_series_point(
                 now,
                 SeriesKey::Memory(&label(name)),
                 *highest,
@@ -264,9 +270,9 @@ impl ServiceState {
     fn shares(
         &self,
         settings: &DetectionSettings,
-        of: impl Fn(&super::container::Container) -> Option<Share>,
-    ) -> Shares {
-        let mut all: BTreeMap<String, Vec<Share>> = BTreeMap::new();
+        of: impl Fn(&super::container::Container) -> Option<UsageShare>,
+    ) -> UsageSharesByContainer {
+        let mut all: BTreeMap<String, Vec<UsageShare>> = BTreeMap::new();
         for pod in self.live_pods(settings) {
             for (name, share) in pod.shares(&of) {
                 all.entry(name.to_owned()).or_default().push(share);
@@ -274,7 +280,7 @@ impl ServiceState {
         }
         let summed = all.into_iter().filter_map(|(name, shares)| {
             let mean = shares.iter().map(|share| share.value).sum::<f64>() / shares.len() as f64;
-            let share = shares.into_iter().reduce(Share::highest)?;
+            let share = shares.into_iter().reduce(UsageShare::highest)?;
             Some((name, (share.value, mean, share)))
         });
         summed.collect()
@@ -282,12 +288,12 @@ impl ServiceState {
 
     /// Adds one point per report to a CPU or memory series. Returns false if there is no new
     /// report.
-    fn feed_share(
+    fn add_usage_series_point(
         &mut self,
         now: Timestamp,
         key: SeriesKey<'_>,
         value: f64,
-        share: Share,
+        share: UsageShare,
         settings: &DetectionSettings,
     ) -> bool {
         let name = key.name();
@@ -300,7 +306,7 @@ impl ServiceState {
         if !is_new || !is_due(last, now, share.every_ms) {
             return false;
         }
-        self.feed(now, key, value, 1.0, settings);
+        self.add_series_point(now, key, value, 1.0, settings);
         if self.series.contains_key(&name) {
             self.read.insert(name, share.read);
         }
@@ -317,7 +323,7 @@ impl ServiceState {
         }
     }
 
-    fn feed_calls(
+    fn add_call_series_points(
         &mut self,
         at: Timestamp,
         sample: &Sample,
@@ -326,14 +332,14 @@ impl ServiceState {
         settings: &DetectionSettings,
     ) {
         if let Some(p95_ms) = sample.p95_ms {
-            self.feed(at, latency, p95_ms, sample.count, settings);
+            self.add_series_point(at, latency, p95_ms, sample.count, settings);
         }
         if let Some(error_ratio) = sample.error_ratio {
-            self.feed(at, errors, error_ratio, sample.count, settings);
+            self.add_series_point(at, errors, error_ratio, sample.count, settings);
         }
     }
 
-    fn feed(
+    fn add_series_point(
         &mut self,
         at: Timestamp,
         key: SeriesKey<'_>,
@@ -380,7 +386,7 @@ impl ServiceState {
                 );
                 found.peer_name.clone_from(&series.peer);
                 let a = &mut found.anomaly;
-                let last_seen = if series.still_holds(now, settings) {
+                let last_seen = if series.is_last_report_valid(now, settings) {
                     now
                 } else {
                     c.last_seen
@@ -425,7 +431,7 @@ impl ServiceState {
 
 /// Merges anomalies with the same symptom, peer and object, keeping the strongest detector and the
 /// earliest onset.
-fn strongest(found: Vec<Detection>) -> Vec<Detection> {
+fn merge_duplicates(found: Vec<Detection>) -> Vec<Detection> {
     let mut kept: Vec<Detection> = Vec::with_capacity(found.len());
     for next in found {
         let same = kept.iter_mut().find(|k| {

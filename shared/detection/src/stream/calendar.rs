@@ -4,22 +4,22 @@
 //! is updated only after it ends, so a profile is always evaluated on unseen data. It is weighted
 //! by how much it improves the prediction.
 
-use super::scale::Scale;
+use super::scale::RobustMeanDeviation;
 use picket_core::time::Timestamp;
 
 const HOUR_MS: i64 = 3_600_000;
 const DAY_MS: i64 = 24 * HOUR_MS;
 /// Minimum weight of the newest occurrence of an hour or a weekday.
-const HOUR_WEIGHT: f64 = 0.1;
-const DAY_WEIGHT: f64 = 0.25;
+const NEWEST_HOUR_WEIGHT_MIN: f64 = 0.1;
+const NEWEST_DAY_WEIGHT_MIN: f64 = 0.25;
 /// A profile that removes a third of the mean deviation gets full weight.
-const PROFILE_GAIN: f64 = 3.0;
+const WEIGHT_PER_ERROR_REDUCTION: f64 = 3.0;
 /// Prevents division by zero.
-const TINY: f64 = 1e-300;
+const DIVISOR_MIN: f64 = 1e-300;
 
 /// Means per slot of a cycle.
 #[derive(Clone, Debug)]
-struct Profile<const N: usize> {
+struct CycleProfile<const N: usize> {
     slots: [f64; N],
     seen: [u32; N],
     length_ms: i64,
@@ -29,7 +29,7 @@ struct Profile<const N: usize> {
     count: u32,
 }
 
-impl<const N: usize> Profile<N> {
+impl<const N: usize> CycleProfile<N> {
     const fn new(length_ms: i64, least: f64) -> Self {
         Self {
             slots: [0.0; N],
@@ -42,8 +42,8 @@ impl<const N: usize> Profile<N> {
         }
     }
 
-    /// Closes the slot that was open, when `at` lies in another one.
-    fn turn(&mut self, at: Timestamp) {
+    /// Closes the open slot and updates its mean if `at` lies in another slot.
+    fn advance_slot(&mut self, at: Timestamp) {
         let now = at.0.div_euclid(self.length_ms);
         if let Some(open) = self
             .open
@@ -58,18 +58,18 @@ impl<const N: usize> Profile<N> {
         }
     }
 
-    fn note(&mut self, deviation: f64) {
+    fn record_deviation(&mut self, deviation: f64) {
         self.sum += deviation;
         self.count = self.count.saturating_add(1);
     }
 
     /// The mean of the slot that `at` lies in.
-    fn step(&self, at: Timestamp) -> f64 {
+    fn slot_mean(&self, at: Timestamp) -> f64 {
         self.slots[at.0.div_euclid(self.length_ms).rem_euclid(N as i64) as usize]
     }
 
     /// Interpolates between the midpoints of the two slots around `at`.
-    fn line(&self, at: Timestamp) -> f64 {
+    fn interpolate(&self, at: Timestamp) -> f64 {
         let early = at.0.saturating_sub(self.length_ms / 2);
         let (slot, into) = (
             early.div_euclid(self.length_ms),
@@ -83,27 +83,27 @@ impl<const N: usize> Profile<N> {
     }
 }
 
-/// The calendar of one series.
+/// The usual deviations of one series from its mean, by hour of the day and by weekday.
 #[derive(Clone, Debug)]
-pub(crate) struct Calendar {
-    scale: Scale,
-    hours: Profile<24>,
-    days: Profile<7>,
+pub(crate) struct DailyWeeklyPattern {
+    scale: RobustMeanDeviation,
+    hours: CycleProfile<24>,
+    days: CycleProfile<7>,
     /// Mean absolute error when predicting with the mean alone, with hours, and with hours and
     /// days.
     left: [f64; 3],
 }
 
 fn profile_weight(without: f64, with: f64) -> f64 {
-    ((1.0 - with / without.max(TINY)) * PROFILE_GAIN).clamp(0.0, 1.0)
+    ((1.0 - with / without.max(DIVISOR_MIN)) * WEIGHT_PER_ERROR_REDUCTION).clamp(0.0, 1.0)
 }
 
-impl Calendar {
-    pub fn new(scale: Scale) -> Self {
+impl DailyWeeklyPattern {
+    pub fn new(scale: RobustMeanDeviation) -> Self {
         Self {
             scale,
-            hours: Profile::new(HOUR_MS, HOUR_WEIGHT),
-            days: Profile::new(DAY_MS, DAY_WEIGHT),
+            hours: CycleProfile::new(HOUR_MS, NEWEST_HOUR_WEIGHT_MIN),
+            days: CycleProfile::new(DAY_MS, NEWEST_DAY_WEIGHT_MIN),
             left: [0.0; 3],
         }
     }
@@ -111,9 +111,9 @@ impl Calendar {
     /// Records a value and returns its deviation from the expected value at this time, in the
     /// series' unit.
     pub fn residual(&mut self, at: Timestamp, value: f64) -> f64 {
-        self.hours.turn(at);
-        self.days.turn(at);
-        let (hour, day) = (self.hours.line(at), self.days.step(at));
+        self.hours.advance_slot(at);
+        self.days.advance_slot(at);
+        let (hour, day) = (self.hours.interpolate(at), self.days.slot_mean(at));
         let hours = profile_weight(self.left[0], self.left[1]);
         let days = profile_weight(self.left[0].min(self.left[1]), self.left[2]);
         let residual = value - self.scale.mean() - hours * hour - days * day;
@@ -131,8 +131,8 @@ impl Calendar {
         {
             *left += weight * (deviation.abs() - *left);
         }
-        self.hours.note(clipped - days * day);
-        self.days.note(clipped - hour);
+        self.hours.record_deviation(clipped - days * day);
+        self.days.record_deviation(clipped - hour);
         self.scale.learn(value);
         residual
     }
@@ -143,14 +143,14 @@ mod tests {
     use super::*;
 
     fn residuals(days: i64, value: impl Fn(i64) -> f64) -> Vec<f64> {
-        let mut calendar = Calendar::new(Scale::new(8.0, 20_000.0));
+        let mut calendar = DailyWeeklyPattern::new(RobustMeanDeviation::new(8.0, 20_000.0));
         (0..days * 96)
             .map(|i| i * 900_000)
             .map(|ms| calendar.residual(Timestamp(ms), value(ms)))
             .collect()
     }
 
-    fn mean_size(values: &[f64]) -> f64 {
+    fn mean_magnitude(values: &[f64]) -> f64 {
         values.iter().map(|v| v.abs()).sum::<f64>() / values.len() as f64
     }
 
@@ -158,11 +158,11 @@ mod tests {
     fn a_daily_swing_is_learned() {
         let swing = |ms: i64| (ms as f64 / DAY_MS as f64 * std::f64::consts::TAU).sin() * 10.0;
         let left = residuals(10, swing);
-        assert!(mean_size(&left[..96]) > 4.0);
+        assert!(mean_magnitude(&left[..96]) > 4.0);
         assert!(
-            mean_size(&left[5 * 96..]) < 1.0,
+            mean_magnitude(&left[5 * 96..]) < 1.0,
             "{}",
-            mean_size(&left[5 * 96..])
+            mean_magnitude(&left[5 * 96..])
         );
     }
 
@@ -176,18 +176,18 @@ mod tests {
             }
         };
         let left = residuals(8 * 7, week);
-        assert!(mean_size(&left[..7 * 96]) > 2.0);
+        assert!(mean_magnitude(&left[..7 * 96]) > 2.0);
         assert!(
-            mean_size(&left[6 * 7 * 96..]) < 1.0,
+            mean_magnitude(&left[6 * 7 * 96..]) < 1.0,
             "{}",
-            mean_size(&left[6 * 7 * 96..])
+            mean_magnitude(&left[6 * 7 * 96..])
         );
     }
 
     #[test]
     fn learns_no_pattern_from_noise() {
         let noise = |ms: i64| f64::from(((ms / 900_000) as u32).wrapping_mul(2_654_435_761) >> 8);
-        let mut plain = Scale::new(8.0, 20_000.0);
+        let mut plain = RobustMeanDeviation::new(8.0, 20_000.0);
         let mut left = Vec::new();
         for i in 0..20 * 96 {
             left.push(noise(i * 900_000) - plain.mean());
@@ -195,10 +195,10 @@ mod tests {
         }
         let seasonal = residuals(20, noise);
         assert!(
-            mean_size(&seasonal) < 1.1 * mean_size(&left),
+            mean_magnitude(&seasonal) < 1.1 * mean_magnitude(&left),
             "{} against {}",
-            mean_size(&seasonal),
-            mean_size(&left)
+            mean_magnitude(&seasonal),
+            mean_magnitude(&left)
         );
     }
 }

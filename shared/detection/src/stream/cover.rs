@@ -6,26 +6,26 @@
 //! distance to the nearest centre minus the radius is a lower bound on the distance to all past
 //! points. Points never expire.
 
-use super::scale::Scale;
+use super::scale::RobustMeanDeviation;
 
 /// How much the radius grows at a time.
-const GROWTH: f64 = 1.25;
+const RADIUS_GROWTH_FACTOR: f64 = 1.25;
 /// Maximum novelty, in deviations. A change of a constant series has this novelty.
 const NOVELTY_MAX: f64 = 1e6;
 /// Relative difference below which values are equal, to ignore rounding errors.
-const RESOLUTION: f64 = 1e-12;
+const RELATIVE_EQUALITY_TOLERANCE: f64 = 1e-12;
 
 /// A cover of a `D`-dimensional space, each axis measured in its own deviations.
 #[derive(Clone, Debug)]
-pub(crate) struct Cover<const D: usize> {
-    axes: [Scale; D],
+pub(crate) struct PastPointsSummary<const D: usize> {
+    axes: [RobustMeanDeviation; D],
     centres: Vec<[f64; D]>,
     centres_max: usize,
     radius: f64,
 }
 
-impl<const D: usize> Cover<D> {
-    pub fn new(axis: &Scale, centres_max: usize, radius: f64) -> Self {
+impl<const D: usize> PastPointsSummary<D> {
+    pub fn new(axis: &RobustMeanDeviation, centres_max: usize, radius: f64) -> Self {
         let radius = if radius > 0.0 {
             radius
         } else {
@@ -41,15 +41,15 @@ impl<const D: usize> Cover<D> {
 
     /// Adds a point and returns its distance from the cover, in deviations. Returns 0 for the first
     /// point and for points inside the cover.
-    pub fn visit(&mut self, place: [f64; D]) -> f64 {
+    pub fn add_and_score_point(&mut self, place: [f64; D]) -> f64 {
         for (axis, value) in self.axes.iter_mut().zip(place) {
             axis.learn(value);
         }
-        let unit = self.units(&place);
+        let unit = self.axis_scales(&place);
         let Some(nearest) = self
             .centres
             .iter()
-            .map(|centre| squared(centre, &place, &unit))
+            .map(|centre| squared_distance(centre, &place, &unit))
             .min_by(f64::total_cmp)
         else {
             self.centres.push(place);
@@ -60,30 +60,31 @@ impl<const D: usize> Cover<D> {
         if novelty > 0.0 {
             self.centres.push(place);
             if self.centres.len() >= self.centres_max {
-                self.thin(&unit);
+                self.merge_centres(&unit);
             }
         }
         novelty
     }
 
     /// Returns the reciprocal of each axis' deviation, or of the resolution if that is larger.
-    fn units(&self, place: &[f64; D]) -> [f64; D] {
+    fn axis_scales(&self, place: &[f64; D]) -> [f64; D] {
         std::array::from_fn(|d| {
-            let resolution =
-                RESOLUTION * place[d].abs().max(self.axes[d].mean().abs()) + f64::MIN_POSITIVE;
+            let resolution = RELATIVE_EQUALITY_TOLERANCE
+                * place[d].abs().max(self.axes[d].mean().abs())
+                + f64::MIN_POSITIVE;
             1.0 / self.axes[d].deviation().max(resolution)
         })
     }
 
-    fn thin(&mut self, unit: &[f64; D]) {
+    fn merge_centres(&mut self, unit: &[f64; D]) {
         while self.centres.len() >= self.centres_max && self.radius < NOVELTY_MAX {
-            self.radius *= GROWTH;
+            self.radius *= RADIUS_GROWTH_FACTOR;
             let apart = self.radius * self.radius;
             let mut kept: Vec<[f64; D]> = Vec::with_capacity(self.centres.len());
             for centre in &self.centres {
                 if kept
                     .iter()
-                    .all(|other| squared(other, centre, unit) > apart)
+                    .all(|other| squared_distance(other, centre, unit) > apart)
                 {
                     kept.push(*centre);
                 }
@@ -108,7 +109,7 @@ impl<const D: usize> Cover<D> {
     }
 }
 
-fn squared<const D: usize>(a: &[f64; D], b: &[f64; D], unit: &[f64; D]) -> f64 {
+fn squared_distance<const D: usize>(a: &[f64; D], b: &[f64; D], unit: &[f64; D]) -> f64 {
     (0..D).map(|d| ((a[d] - b[d]) * unit[d]).powi(2)).sum()
 }
 
@@ -116,35 +117,35 @@ fn squared<const D: usize>(a: &[f64; D], b: &[f64; D], unit: &[f64; D]) -> f64 {
 mod tests {
     use super::*;
 
-    fn cover(centres: usize) -> Cover<1> {
-        Cover::new(&Scale::new(8.0, 20_000.0), centres, 0.1)
+    fn one_dimensional_summary(centres: usize) -> PastPointsSummary<1> {
+        PastPointsSummary::new(&RobustMeanDeviation::new(8.0, 20_000.0), centres, 0.1)
     }
 
     #[test]
     fn point_is_novel_only_once() {
-        let mut cover = cover(64);
+        let mut cover = one_dimensional_summary(64);
         for i in 0..300 {
-            cover.visit([f64::from(i % 7)]);
+            cover.add_and_score_point([f64::from(i % 7)]);
         }
-        assert!(cover.visit([3.0]) == 0.0);
-        assert!(cover.visit([40.0]) > 10.0);
-        assert!(cover.visit([40.0]) == 0.0);
+        assert!(cover.add_and_score_point([3.0]) == 0.0);
+        assert!(cover.add_and_score_point([40.0]) > 10.0);
+        assert!(cover.add_and_score_point([40.0]) == 0.0);
         assert!(
-            cover.visit([20.0]) > 5.0,
+            cover.add_and_score_point([20.0]) > 5.0,
             "a gap between visited places is new as well"
         );
     }
 
     #[test]
     fn full_cover_grows_radius() {
-        let mut cover = cover(16);
+        let mut cover = one_dimensional_summary(16);
         for i in 0..5_000_u32 {
-            cover.visit([f64::from(i.wrapping_mul(2_654_435_761) >> 8)]);
+            cover.add_and_score_point([f64::from(i.wrapping_mul(2_654_435_761) >> 8)]);
             assert!(cover.len() <= 16);
         }
         assert!(cover.radius() > 0.1);
         for i in 0..5_000_u32 {
-            let again = cover.visit([f64::from(i.wrapping_mul(2_654_435_761) >> 8)]);
+            let again = cover.add_and_score_point([f64::from(i.wrapping_mul(2_654_435_761) >> 8)]);
             assert!(
                 again < 5.0 * cover.radius(),
                 "{again} at radius {}",
@@ -155,11 +156,11 @@ mod tests {
 
     #[test]
     fn detects_change_of_constant_but_not_rounding() {
-        let mut cover = cover(64);
+        let mut cover = one_dimensional_summary(64);
         for _ in 0..500 {
-            assert!(cover.visit([1e9]) == 0.0);
+            assert!(cover.add_and_score_point([1e9]) == 0.0);
         }
-        assert!(cover.visit([1e9 + 1e-7]) == 0.0);
-        assert!(cover.visit([1e9 + 1.0]) > 1.0);
+        assert!(cover.add_and_score_point([1e9 + 1e-7]) == 0.0);
+        assert!(cover.add_and_score_point([1e9 + 1.0]) > 1.0);
     }
 }

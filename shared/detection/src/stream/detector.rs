@@ -1,10 +1,10 @@
 //! Combines three views of a series and passes their largest novelty to the alert gate.
 
-use super::calendar::Calendar;
-use super::cover::Cover;
+use super::calendar::DailyWeeklyPattern;
+use super::cover::PastPointsSummary;
 use super::gate::AlertGate;
 use super::profile::{StreamProfile, WINDOW_MAX};
-use super::scale::Scale;
+use super::scale::RobustMeanDeviation;
 use super::sliding::SlidingMax;
 use picket_core::time::Timestamp;
 
@@ -33,12 +33,12 @@ impl StreamScore {
 
 /// An exponentially weighted mean over observations.
 #[derive(Copy, Clone, Debug)]
-struct Level {
+struct MovingAverage {
     weight: f64,
     mean: f64,
 }
 
-impl Level {
+impl MovingAverage {
     fn new(constant: f64) -> Self {
         Self {
             weight: 1.0 / constant.max(1.0),
@@ -53,48 +53,51 @@ impl Level {
 }
 
 #[derive(Clone, Debug)]
-struct Levels {
-    fast: Level,
-    slow: Level,
-    visited: Cover<2>,
+struct MovingAverageNovelty {
+    fast: MovingAverage,
+    slow: MovingAverage,
+    visited: PastPointsSummary<2>,
 }
 
 #[derive(Clone, Debug)]
-struct Envelope {
+struct MinMaxNovelty {
     highest: SlidingMax,
     /// Tracks the minimum as the maximum of the negated values.
     lowest: SlidingMax,
     weight: f64,
-    visited: Cover<2>,
+    visited: PastPointsSummary<2>,
 }
 
 #[derive(Clone, Debug)]
-struct Seasonal {
-    calendar: Calendar,
-    level: Level,
-    visited: Cover<1>,
+struct SeasonalNovelty {
+    calendar: DailyWeeklyPattern,
+    level: MovingAverage,
+    visited: PastPointsSummary<1>,
 }
 
 #[derive(Clone, Debug)]
-struct Members {
-    scale: Scale,
-    levels: Levels,
-    /// Boxed, so that a disabled member costs only a pointer.
-    envelope: Option<Box<Envelope>>,
-    seasonal: Option<Box<Seasonal>>,
+struct NoveltyEnsemble {
+    scale: RobustMeanDeviation,
+    levels: MovingAverageNovelty,
+    /// Boxed, so that it takes only the space of a pointer if the profile disables it.
+    envelope: Option<Box<MinMaxNovelty>>,
+    seasonal: Option<Box<SeasonalNovelty>>,
 }
 
-impl Members {
+impl NoveltyEnsemble {
     fn new(profile: &StreamProfile) -> Self {
-        let scale = Scale::new(profile.clip, profile.memory);
-        let (fast, slow) = (Level::new(profile.fast), Level::new(profile.slow));
+        let scale = RobustMeanDeviation::new(profile.clip, profile.memory);
+        let (fast, slow) = (
+            MovingAverage::new(profile.fast),
+            MovingAverage::new(profile.slow),
+        );
         let envelope = (profile.envelope > 0 && profile.envelope_weight > 0.0).then(|| {
-            Box::new(Envelope {
+            Box::new(MinMaxNovelty {
                 highest: SlidingMax::new(profile.envelope.min(WINDOW_MAX)),
                 lowest: SlidingMax::new(profile.envelope.min(WINDOW_MAX)),
                 weight: profile.envelope_weight,
-                // A lower weight needs less resolution.
-                visited: Cover::new(
+                // A score with a lower weight can use a coarser summary of past points.
+                visited: PastPointsSummary::new(
                     &scale,
                     profile.centres,
                     profile.radius / profile.envelope_weight,
@@ -102,16 +105,16 @@ impl Members {
             })
         });
         let seasonal = profile.calendar.then(|| {
-            Box::new(Seasonal {
-                calendar: Calendar::new(scale.clone()),
+            Box::new(SeasonalNovelty {
+                calendar: DailyWeeklyPattern::new(scale.clone()),
                 level: fast,
-                visited: Cover::new(&scale, profile.centres, profile.radius),
+                visited: PastPointsSummary::new(&scale, profile.centres, profile.radius),
             })
         });
-        let levels = Levels {
+        let levels = MovingAverageNovelty {
             fast,
             slow,
-            visited: Cover::new(&scale, profile.centres, profile.radius),
+            visited: PastPointsSummary::new(&scale, profile.centres, profile.radius),
         };
         Self {
             scale,
@@ -130,21 +133,25 @@ impl Members {
             value
         };
         let place = [self.levels.fast.learn(value), self.levels.slow.learn(value)];
-        let mut novelty = self.levels.visited.visit(place);
+        let mut novelty = self.levels.visited.add_and_score_point(place);
         if let Some(envelope) = &mut self.envelope {
             let place = [envelope.highest.push(value), -envelope.lowest.push(-value)];
-            novelty = novelty.max(envelope.weight * envelope.visited.visit(place));
+            novelty = novelty.max(envelope.weight * envelope.visited.add_and_score_point(place));
         }
         if let Some(seasonal) = &mut self.seasonal {
             let residual = seasonal.calendar.residual(at, value);
-            novelty = novelty.max(seasonal.visited.visit([seasonal.level.learn(residual)]));
+            novelty = novelty.max(
+                seasonal
+                    .visited
+                    .add_and_score_point([seasonal.level.learn(residual)]),
+            );
         }
         novelty
     }
 }
 
 /// Returns the score of an alert whose novelty is `times` the threshold.
-fn graded(times: f64) -> f64 {
+fn alert_score(times: f64) -> f64 {
     let step = times.max(1.0).log2().floor().exp2();
     step / (1.0 + step)
 }
@@ -153,7 +160,7 @@ fn graded(times: f64) -> f64 {
 /// clock, no randomness.
 #[derive(Clone, Debug)]
 pub struct StreamDetector {
-    members: Members,
+    members: NoveltyEnsemble,
     gate: AlertGate,
     warm_up: u64,
     seen: u64,
@@ -165,7 +172,7 @@ impl StreamDetector {
     #[must_use]
     pub fn new(profile: &StreamProfile) -> Self {
         Self {
-            members: Members::new(profile),
+            members: NoveltyEnsemble::new(profile),
             gate: AlertGate::new(profile),
             warm_up: profile.warm_up,
             seen: 0,
@@ -187,7 +194,7 @@ impl StreamDetector {
         if self.seen <= self.warm_up {
             return StreamScore::default();
         }
-        let score = self.gate.step(novelty).map_or(0.0, graded);
+        let score = self.gate.step(novelty).map_or(0.0, alert_score);
         StreamScore { novelty, score }
     }
 
@@ -200,7 +207,7 @@ impl StreamDetector {
     /// Memory that it holds at present, in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {
-        let Members {
+        let NoveltyEnsemble {
             levels,
             envelope,
             seasonal,

@@ -31,7 +31,7 @@ impl AlertGate {
     }
 
     /// Returns the current threshold.
-    pub fn bar(&self) -> f64 {
+    pub fn threshold(&self) -> f64 {
         self.bar * (1.0 + self.fatigue * self.recent_alerts)
     }
 
@@ -47,10 +47,10 @@ impl AlertGate {
         if novelty > 0.0 {
             self.recent.push(novelty);
         } else {
-            self.recent.pass();
+            self.recent.skip();
         }
         let rested = self.silent_for.is_none_or(|n| n >= self.refractory);
-        let times = novelty / self.bar();
+        let times = novelty / self.threshold();
         let alert = record && rested && times > 1.0;
         if alert {
             self.recent_alerts += 1.0;
@@ -90,12 +90,12 @@ mod tests {
     #[test]
     fn threshold_rises_with_alerts_and_decays() {
         let mut gate = gate();
-        let rested = gate.bar();
+        let rested = gate.threshold();
         gate.step(2.0);
-        let tired = gate.bar();
+        let tired = gate.threshold();
         assert!(tired > 1.4 * rested);
         (0..500).for_each(|_| assert!(gate.step(0.0).is_none()));
-        assert!(gate.bar() < 1.01 * rested);
+        assert!(gate.threshold() < 1.01 * rested);
         assert!(gate.step(1.0).is_none(), "at the bar is not above it");
         assert!(gate.step(1.1).is_some());
     }

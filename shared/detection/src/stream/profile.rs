@@ -14,22 +14,25 @@ pub(crate) const WINDOW_MAX: usize = 10_000;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct StreamProfile {
-    /// Time constant of the fast level; also smooths the calendar's residual.
+    /// Time constant of the fast moving average. It also smooths the deviation from the daily and
+    /// weekly pattern.
     pub fast: f64,
-    /// Time constant of the slow level.
+    /// Time constant of the slow moving average.
     pub slow: f64,
-    /// Window of the envelope; 0 leaves this member out.
+    /// Number of recent observations whose minimum and maximum are checked; 0 disables the check.
     pub envelope: usize,
-    /// Weight of the envelope's novelty relative to that of the levels.
+    /// Weight of an unusual minimum or maximum, relative to an unusual moving average.
     pub envelope_weight: f64,
-    /// Whether the calendar is a member.
+    /// Whether the detector also reports values that are unusual for the hour and the weekday.
     pub calendar: bool,
     /// Maximum number of points that each member keeps to describe normal values. Each point takes
     /// 16 bytes and makes scoring slower.
     pub centres: usize,
-    /// Radius that a cover starts with, in mean absolute deviations.
+    /// Initial distance from a stored point within which a value counts as seen before, in mean
+    /// absolute deviations.
     pub radius: f64,
-    /// Alert threshold without recent alerts, in mean absolute deviations beyond the cover.
+    /// Distance from earlier values that raises an alert if there was no recent alert, in mean
+    /// absolute deviations.
     pub bar: f64,
     /// Share of `bar` by which each recent alert raises the threshold.
     pub fatigue: f64,
@@ -70,8 +73,8 @@ impl Default for StreamProfile {
 }
 
 impl StreamProfile {
-    /// Levels and envelope with few centres, for fleets of series: half the memory and time of the
-    /// default.
+    /// Returns a profile for monitoring many series at once. It has no calendar and few centres,
+    /// and needs half the memory and time of the default.
     #[must_use]
     pub fn lean() -> Self {
         Self {

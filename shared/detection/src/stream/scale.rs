@@ -1,12 +1,12 @@
 //! Estimates the mean and spread of a series, robustly against outliers.
 
 /// Number of initial observations that are not clipped.
-const UNCLIPPED_COUNT: u64 = 50;
+const UNCLIPPED_OBSERVATIONS: u64 = 50;
 
 /// A mean and a mean absolute deviation whose residuals are winsorised; both plain averages at
 /// first, exponential ones later.
 #[derive(Clone, Debug)]
-pub(crate) struct Scale {
+pub(crate) struct RobustMeanDeviation {
     clip: f64,
     memory: f64,
     seen: u64,
@@ -14,7 +14,7 @@ pub(crate) struct Scale {
     deviation: f64,
 }
 
-impl Scale {
+impl RobustMeanDeviation {
     pub fn new(clip: f64, memory: f64) -> Self {
         Self {
             clip: clip.max(1.0),
@@ -32,7 +32,7 @@ impl Scale {
         }
         let residual = value - self.mean;
         // A series that has been constant has no deviation to clip by.
-        if self.seen > UNCLIPPED_COUNT && self.deviation > 0.0 {
+        if self.seen > UNCLIPPED_OBSERVATIONS && self.deviation > 0.0 {
             let reach = self.clip * self.deviation;
             residual.clamp(-reach, reach)
         } else {
@@ -69,8 +69,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn outliers_hardly_move_it() {
-        let mut scale = Scale::new(8.0, 20_000.0);
+    fn outliers_barely_change_the_estimates() {
+        let mut scale = RobustMeanDeviation::new(8.0, 20_000.0);
         for i in 0..500 {
             scale.learn(f64::from(i % 5));
         }
@@ -85,7 +85,7 @@ mod tests {
 
     #[test]
     fn first_change_of_constant_is_not_clipped() {
-        let mut scale = Scale::new(8.0, 20_000.0);
+        let mut scale = RobustMeanDeviation::new(8.0, 20_000.0);
         (0..200).for_each(|_| scale.learn(3.0));
         assert!(scale.deviation() == 0.0);
         scale.learn(4.0);

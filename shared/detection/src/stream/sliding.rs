@@ -35,7 +35,7 @@ impl SlidingMax {
     }
 
     /// Advances the window without adding a value.
-    pub fn pass(&mut self) {
+    pub fn skip(&mut self) {
         self.seen += 1;
         self.expire();
     }
@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_is_the_maximum_of_the_window() {
+    fn returns_maximum_of_window() {
         let values: Vec<f64> = (0..200).map(|i| f64::from((i * 37) % 101)).collect();
         for window in [1, 2, 7, 50] {
             let mut sliding = SlidingMax::new(window);

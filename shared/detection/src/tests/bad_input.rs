@@ -1,6 +1,8 @@
 //! Tests that invalid, excessive and disordered input is harmless and uses bounded memory.
 
-use super::emitter::{Bench, INTERVAL_MS, START_MS, Shape, gauge, id, resource};
+use super::emitter::{
+    DetectorFixture, INTERVAL_MS, START_MS, ServiceBehaviour, gauge, id, resource,
+};
 use crate::{DetectionSettings, Detector};
 use picket_core::signal::{MetricPoint, MetricValue, Signal, Temporality};
 use picket_core::time::Timestamp;
@@ -9,7 +11,7 @@ use std::collections::BTreeMap;
 
 #[test]
 fn ignores_non_finite_values() {
-    let (mut plain, mut fouled) = (Bench::new(1), Bench::new(1));
+    let (mut plain, mut fouled) = (DetectorFixture::new(1), DetectorFixture::new(1));
     let names = [
         "container.cpu.usage",
         "container.memory.working_set",
@@ -26,12 +28,12 @@ fn ignores_non_finite_values() {
             }
         }
         let shape = if step > 50 {
-            Shape {
+            ServiceBehaviour {
                 median_ms: 500.0,
-                ..Shape::default()
+                ..ServiceBehaviour::default()
             }
         } else {
-            Shape::default()
+            ServiceBehaviour::default()
         };
         assert_eq!(plain.run(shape), fouled.run(shape));
     }
@@ -40,17 +42,17 @@ fn ignores_non_finite_values() {
 #[test]
 fn the_same_signals_give_the_same_anomalies() {
     let run = || {
-        let mut bench = Bench::new(12);
+        let mut bench = DetectorFixture::new(12);
         (0..200)
             .flat_map(|step| {
                 bench.run(if step % 50 > 40 {
-                    Shape {
+                    ServiceBehaviour {
                         error_ratio: 0.2,
                         cpu: 0.97,
-                        ..Shape::default()
+                        ..ServiceBehaviour::default()
                     }
                 } else {
-                    Shape::default()
+                    ServiceBehaviour::default()
                 })
             })
             .collect::<Vec<_>>()
@@ -90,7 +92,7 @@ fn services_pods_and_series_are_bounded() {
         detector.observe(&Signal::Metric(point));
     }
     assert_eq!(detector.services().count(), 10);
-    assert_eq!(detector.left_out(), 90 + 50);
+    assert_eq!(detector.dropped_points(), 90 + 50);
     // Silent services are evicted.
     detector.observe(&gauge(
         "late",
@@ -104,18 +106,18 @@ fn services_pods_and_series_are_bounded() {
 
 #[test]
 fn a_clock_set_back_does_not_stop_detection() {
-    let mut bench = Bench::new(1);
-    bench.warm(20);
+    let mut bench = DetectorFixture::new(1);
+    bench.warm_up(20);
     bench.detector.tick(bench.now().plus_ms(3_600_000));
     bench.detector.tick(bench.now());
     assert!(
         bench
-            .until(
+            .intervals_until_symptom(
                 picket_core::anomaly::Symptom::CpuHigh,
                 6,
-                Shape {
+                ServiceBehaviour {
                     cpu: 0.99,
-                    ..Shape::default()
+                    ..ServiceBehaviour::default()
                 }
             )
             .is_some()

@@ -6,13 +6,13 @@ use picket_core::anomaly::Symptom;
 use picket_core::signal::{MetricValue, Signal, Temporality};
 use picket_core::time::Timestamp;
 
-const EVERY_MS: i64 = 20_000;
+const REPORT_INTERVAL_MS: i64 = 20_000;
 
-fn at(report: i64) -> Timestamp {
-    Timestamp(START_MS + report * EVERY_MS)
+fn time_of_report(report: i64) -> Timestamp {
+    Timestamp(START_MS + report * REPORT_INTERVAL_MS)
 }
 
-fn of(container: &str, name: &str, at: Timestamp, value: f64) -> Signal {
+fn container_gauge(container: &str, name: &str, at: Timestamp, value: f64) -> Signal {
     let Signal::Metric(mut point) = gauge("cart", "cart-1", name, at, value) else {
         unreachable!()
     };
@@ -24,14 +24,17 @@ fn of(container: &str, name: &str, at: Timestamp, value: f64) -> Signal {
 }
 
 /// Returns the detected symptoms, each with the index of its report.
-fn reported(reports: i64, signals: impl Fn(i64) -> Vec<Signal>) -> (Detector, Vec<(i64, Symptom)>) {
+fn detect_symptoms(
+    reports: i64,
+    signals: impl Fn(i64) -> Vec<Signal>,
+) -> (Detector, Vec<(i64, Symptom)>) {
     let (mut detector, mut reported) = (Detector::new(DetectionSettings::default()), Vec::new());
     for report in 0..reports {
         signals(report)
             .iter()
             .for_each(|signal| detector.observe(signal));
         let found = detector
-            .tick(at(report))
+            .tick(time_of_report(report))
             .into_iter()
             .filter(|a| a.symptom != Symptom::JointlyUnusual);
         reported.extend(found.map(|a| (report, a.symptom)));
@@ -41,20 +44,35 @@ fn reported(reports: i64, signals: impl Fn(i64) -> Vec<Signal>) -> (Detector, Ve
 
 #[test]
 fn evaluates_container_separately_from_sidecar() {
-    let (detector, reported) = reported(40, |report| {
+    let (detector, reported) = detect_symptoms(40, |report| {
         let cpu = if report < 30 { 0.2 } else { 0.99 };
         let containers = [("cart", 1e9, 4e8, cpu), ("istio-proxy", 5e7, 2e7, 0.01)];
         let signals = containers.map(|(container, limit, memory, cores)| {
             [
-                of(container, "k8s.container.memory_limit", at(report), limit),
-                of(
+                container_gauge(
+                    container,
+                    "k8s.container.memory_limit",
+                    time_of_report(report),
+                    limit,
+                ),
+                container_gauge(
                     container,
                     "container.memory.working_set",
-                    at(report),
+                    time_of_report(report),
                     memory + 1e5 * (report % 3) as f64,
                 ),
-                of(container, "k8s.container.cpu_limit", at(report), 1.0),
-                of(container, "container.cpu.usage", at(report), cores),
+                container_gauge(
+                    container,
+                    "k8s.container.cpu_limit",
+                    time_of_report(report),
+                    1.0,
+                ),
+                container_gauge(
+                    container,
+                    "container.cpu.usage",
+                    time_of_report(report),
+                    cores,
+                ),
             ]
         });
         signals.concat()
@@ -66,7 +84,7 @@ fn evaluates_container_separately_from_sidecar() {
             && !reported.is_empty(),
         "{reported:?}"
     );
-    let readings = detector.readings(&id("cart"), at(39));
+    let readings = detector.readings(&id("cart"), time_of_report(39));
     assert_eq!(
         (readings.container.as_deref(), readings.memory_limit_bytes),
         (Some("cart"), Some(1e9))
@@ -79,20 +97,25 @@ fn infers_oom_kill_from_full_memory() {
         (0.98, vec![Symptom::OomKilled, Symptom::Restarts]),
         (0.5, vec![Symptom::Restarts]),
     ] {
-        let (_, reported) = reported(12, |report| {
+        let (_, reported) = detect_symptoms(12, |report| {
             let memory = if report == 9 { share } else { 0.3 };
             vec![
-                of("cart", "k8s.container.memory_limit", at(report), 1e9),
-                of(
+                container_gauge(
+                    "cart",
+                    "k8s.container.memory_limit",
+                    time_of_report(report),
+                    1e9,
+                ),
+                container_gauge(
                     "cart",
                     "container.memory.working_set",
-                    at(report),
+                    time_of_report(report),
                     memory * 1e9,
                 ),
-                of(
+                container_gauge(
                     "cart",
                     "k8s.container.restarts",
-                    at(report),
+                    time_of_report(report),
                     if report < 10 { 4.0 } else { 5.0 },
                 ),
             ]
@@ -116,30 +139,33 @@ fn the_container_that_was_killed_for_memory_is_named() {
                 ("cart", 0.0),
                 ("istio-proxy", if report < 10 { 0.0 } else { 1.0 }),
             ] {
-                let Signal::Metric(mut ended) =
-                    of(container, "k8s.container.restarts", at(report), restarts)
-                else {
+                let Signal::Metric(mut ended) = container_gauge(
+                    container,
+                    "k8s.container.restarts",
+                    time_of_report(report),
+                    restarts,
+                ) else {
                     unreachable!()
                 };
                 let key = "k8s.container.status.last_terminated_reason".to_owned();
                 ended
                     .attributes
                     .extend(reason.map(|reason| (key, reason.to_owned())));
-                detector.observe(&of(
+                detector.observe(&container_gauge(
                     container,
                     "k8s.container.memory_limit",
-                    at(report),
+                    time_of_report(report),
                     5e7,
                 ));
-                detector.observe(&of(
+                detector.observe(&container_gauge(
                     container,
                     "container.memory.working_set",
-                    at(report),
+                    time_of_report(report),
                     4.9e7,
                 ));
                 detector.observe(&Signal::Metric(ended));
             }
-            found = detector.tick(at(report));
+            found = detector.tick(time_of_report(report));
         }
         let killed: Vec<_> = found
             .iter()
@@ -157,14 +183,16 @@ fn the_container_that_was_killed_for_memory_is_named() {
 
 #[test]
 fn infers_restart_from_cpu_time_reset() {
-    let (_, reported) = reported(12, |report| {
-        let Signal::Metric(mut point) = of("cart", "container.cpu.time", at(report), 0.0) else {
+    let (_, reported) = detect_symptoms(12, |report| {
+        let Signal::Metric(mut point) =
+            container_gauge("cart", "container.cpu.time", time_of_report(report), 0.0)
+        else {
             unreachable!()
         };
         let start = if report < 10 {
             Timestamp(START_MS - 500_000)
         } else {
-            at(10).plus_ms(-3_000)
+            time_of_report(10).plus_ms(-3_000)
         };
         point.value = MetricValue::Sum {
             value: report as f64,
@@ -179,11 +207,11 @@ fn infers_restart_from_cpu_time_reset() {
 
 #[test]
 fn repeated_restarts_are_a_crash_loop() {
-    let (_, reported) = reported(12, |report| {
-        vec![of(
+    let (_, reported) = detect_symptoms(12, |report| {
+        vec![container_gauge(
             "cart",
             "k8s.container.restarts",
-            at(report),
+            time_of_report(report),
             (report / 2) as f64,
         )]
     });
@@ -203,15 +231,15 @@ fn repeated_restarts_are_a_crash_loop() {
 #[test]
 fn blames_full_node_disk_on_heavy_user() {
     for (used, is_reported) in [(0.4, true), (0.01, false)] {
-        let (_, reported) = reported(10, |report| {
+        let (_, reported) = detect_symptoms(10, |report| {
             let free = if report < 5 { 0.5 } else { 0.06 };
             let sizes = [("capacity", 1.0), ("available", free), ("usage", used)];
             sizes
                 .map(|(part, share)| {
-                    of(
+                    container_gauge(
                         "cart",
                         &format!("container.filesystem.{part}"),
-                        at(report),
+                        time_of_report(report),
                         share * 1e11,
                     )
                 })

@@ -1,7 +1,8 @@
 //! Signals that need no statistics.
 
 use super::emitter::{
-    Bench, INTERVAL_MS, START_MS, Shape, event, gauge, id, resource, with_attribute,
+    DetectorFixture, INTERVAL_MS, START_MS, ServiceBehaviour, event, gauge, id, resource,
+    with_attribute,
 };
 use crate::{DetectionSettings, Detector};
 use picket_core::anomaly::{Anomaly, DetectorKind, Symptom};
@@ -10,7 +11,7 @@ use picket_core::signal::{SecurityEvent, Signal};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
-fn at(step: i64) -> Timestamp {
+fn at_step(step: i64) -> Timestamp {
     Timestamp(START_MS + step * INTERVAL_MS)
 }
 
@@ -18,9 +19,9 @@ fn symptoms(anomalies: &[Anomaly]) -> Vec<Symptom> {
     anomalies.iter().map(|a| a.symptom).collect()
 }
 
-fn restarts(count: f64, step: i64, reason: &str) -> Signal {
+fn restart_count_signal(count: f64, step: i64, reason: &str) -> Signal {
     with_attribute(
-        gauge("cart", "p0", "k8s.container.restarts", at(step), count),
+        gauge("cart", "p0", "k8s.container.restarts", at_step(step), count),
         "k8s.container.status.last_terminated_reason",
         reason,
     )
@@ -29,14 +30,17 @@ fn restarts(count: f64, step: i64, reason: &str) -> Signal {
 #[test]
 fn only_new_oom_kills_count() {
     let mut detector = Detector::new(DetectionSettings::default());
-    detector.observe(&restarts(7.0, 0, "OOMKilled"));
-    assert!(detector.tick(at(0)).is_empty(), "seven kills, but when?");
+    detector.observe(&restart_count_signal(7.0, 0, "OOMKilled"));
+    assert!(
+        detector.tick(at_step(0)).is_empty(),
+        "seven kills, but when?"
+    );
     for step in 1..5 {
-        detector.observe(&restarts(7.0, step, "OOMKilled"));
-        assert!(detector.tick(at(step)).is_empty());
+        detector.observe(&restart_count_signal(7.0, step, "OOMKilled"));
+        assert!(detector.tick(at_step(step)).is_empty());
     }
-    detector.observe(&restarts(9.0, 5, "OOMKilled"));
-    let raised = detector.tick(at(5));
+    detector.observe(&restart_count_signal(9.0, 5, "OOMKilled"));
+    let raised = detector.tick(at_step(5));
     assert_eq!(symptoms(&raised), [Symptom::OomKilled, Symptom::Restarts]);
     assert_eq!(
         (
@@ -47,35 +51,41 @@ fn only_new_oom_kills_count() {
         ),
         (2.0, 10.0, DetectorKind::Direct, Some("p0"))
     );
-    detector.observe(&restarts(10.0, 6, "Error"));
+    detector.observe(&restart_count_signal(10.0, 6, "Error"));
     assert!(
         detector
-            .tick(at(6))
+            .tick(at_step(6))
             .iter()
             .any(|a| a.symptom == Symptom::Restarts && a.value == 3.0)
     );
-    detector.observe(&restarts(0.0, 7, ""));
+    detector.observe(&restart_count_signal(0.0, 7, ""));
     assert!(
-        detector.tick(at(20)).is_empty(),
+        detector.tick(at_step(20)).is_empty(),
         "held for half a minute, then over; a counter that falls is no kill"
     );
 }
 
 #[test]
-fn crash_loops_and_missing_replicas() {
+fn detects_crash_loops_and_missing_replicas() {
     let mut detector = Detector::new(DetectionSettings::default());
     let mut first_short = None;
     for step in 0..14 {
         let available = if step < 4 { 3.0 } else { 1.0 };
-        detector.observe(&gauge("cart", "", "k8s.deployment.desired", at(step), 3.0));
+        detector.observe(&gauge(
+            "cart",
+            "",
+            "k8s.deployment.desired",
+            at_step(step),
+            3.0,
+        ));
         detector.observe(&gauge(
             "cart",
             "",
             "k8s.deployment.available",
-            at(step),
+            at_step(step),
             available,
         ));
-        let ready = gauge("cart", "p0", "k8s.container.ready", at(step), 0.0);
+        let ready = gauge("cart", "p0", "k8s.container.ready", at_step(step), 0.0);
         let ready = if step >= 6 {
             with_attribute(
                 ready,
@@ -86,7 +96,7 @@ fn crash_loops_and_missing_replicas() {
             ready
         };
         detector.observe(&ready);
-        let raised = symptoms(&detector.tick(at(step)));
+        let raised = symptoms(&detector.tick(at_step(step)));
         assert_eq!(
             raised.contains(&Symptom::CrashLoop),
             step >= 6,
@@ -101,12 +111,30 @@ fn crash_loops_and_missing_replicas() {
         Some(8),
         "twenty seconds of patience from step 4"
     );
-    detector.observe(&gauge("cart", "", "k8s.deployment.desired", at(14), 6.0));
-    detector.observe(&gauge("cart", "", "k8s.deployment.available", at(14), 3.0));
-    detector.tick(at(14));
-    detector.observe(&gauge("cart", "", "k8s.deployment.available", at(15), 3.0));
+    detector.observe(&gauge(
+        "cart",
+        "",
+        "k8s.deployment.desired",
+        at_step(14),
+        6.0,
+    ));
+    detector.observe(&gauge(
+        "cart",
+        "",
+        "k8s.deployment.available",
+        at_step(14),
+        3.0,
+    ));
+    detector.tick(at_step(14));
+    detector.observe(&gauge(
+        "cart",
+        "",
+        "k8s.deployment.available",
+        at_step(15),
+        3.0,
+    ));
     assert!(
-        !symptoms(&detector.tick(at(15))).contains(&Symptom::ReplicasUnavailable),
+        !symptoms(&detector.tick(at_step(15))).contains(&Symptom::ReplicasUnavailable),
         "it is being scaled up"
     );
 }
@@ -116,13 +144,13 @@ fn certificates_name_their_secret() {
     let mut detector = Detector::new(DetectionSettings::default());
     for (secret, left_s) in [("web-tls", 86_400.0), ("api-tls", 80.0 * 86_400.0)] {
         detector.observe(&with_attribute(
-            gauge("web", "p0", "tlscheck.time_left", at(0), left_s),
+            gauge("web", "p0", "tlscheck.time_left", at_step(0), left_s),
             "k8s.secret.name",
             secret,
         ));
     }
-    detector.tick(at(0));
-    let raised = detector.tick(at(1));
+    detector.tick(at_step(0));
+    let raised = detector.tick(at_step(1));
     assert_eq!(
         raised
             .iter()
@@ -130,7 +158,10 @@ fn certificates_name_their_secret() {
             .collect::<Vec<_>>(),
         [(Symptom::CertificateExpiring, Some("web-tls"))]
     );
-    assert_eq!(detector.readings(&id("web"), at(1)).certificates.len(), 2);
+    assert_eq!(
+        detector.readings(&id("web"), at_step(1)).certificates.len(),
+        2
+    );
 }
 
 #[test]
@@ -144,7 +175,7 @@ fn a_filling_volume_is_foreseen_and_a_steady_one_is_not() {
         ] {
             let of = |name: &str, value: f64| {
                 with_attribute(
-                    gauge("db", "p0", name, at(step), value),
+                    gauge("db", "p0", name, at_step(step), value),
                     "k8s.persistentvolumeclaim.name",
                     claim,
                 )
@@ -152,7 +183,7 @@ fn a_filling_volume_is_foreseen_and_a_steady_one_is_not() {
             detector.observe(&of("k8s.volume.capacity", 1e10));
             detector.observe(&of("k8s.volume.available", 1e10 * free));
         }
-        for anomaly in detector.tick(at(step)) {
+        for anomaly in detector.tick(at_step(step)) {
             assert_eq!(
                 (anomaly.symptom, anomaly.object.as_deref(), anomaly.detector),
                 (Symptom::DiskFilling, Some("data-0"), DetectorKind::Forecast)
@@ -164,7 +195,7 @@ fn a_filling_volume_is_foreseen_and_a_steady_one_is_not() {
         found.is_some_and(|step| (31..=36).contains(&step)),
         "{found:?}"
     );
-    let volumes = detector.readings(&id("db"), at(60)).volumes;
+    let volumes = detector.readings(&id("db"), at_step(60)).volumes;
     let (claim, capacity, available, growth) = volumes[0].clone();
     assert_eq!((claim.as_str(), capacity), ("data-0", 1e10));
     assert!(
@@ -175,15 +206,15 @@ fn a_filling_volume_is_foreseen_and_a_steady_one_is_not() {
 }
 
 #[test]
-fn growing_memory_is_a_forecast_before_it_is_full() {
-    let mut bench = Bench::new(2);
-    bench.warm(20);
+fn forecasts_growing_memory_before_it_reaches_limit() {
+    let mut bench = DetectorFixture::new(2);
+    bench.warm_up(20);
     let mut found = None;
     for step in 0..40 {
         let memory = 0.5 + 0.012 * f64::from(step);
-        let raised = bench.run(Shape {
+        let raised = bench.run(ServiceBehaviour {
             memory,
-            ..Shape::default()
+            ..ServiceBehaviour::default()
         });
         let forecast = raised
             .iter()
@@ -205,12 +236,12 @@ fn growing_memory_is_a_forecast_before_it_is_full() {
 }
 
 #[test]
-fn pools_scheduling_and_security() {
+fn detects_full_pools_failed_scheduling_and_security_findings() {
     let mut detector = Detector::new(DetectionSettings::default());
     let security = |rule: &str, priority: &str| {
         Signal::Event(SecurityEvent {
             resource: resource("web", "p0"),
-            at: at(3),
+            at: at_step(3),
             rule: rule.to_owned(),
             priority: priority.to_owned(),
             output: String::new(),
@@ -219,23 +250,29 @@ fn pools_scheduling_and_security() {
     };
     let mut raised = Vec::new();
     for step in 0..4 {
-        let used = gauge("cart", "p0", "db.client.connection.count", at(step), 10.0);
+        let used = gauge(
+            "cart",
+            "p0",
+            "db.client.connection.count",
+            at_step(step),
+            10.0,
+        );
         detector.observe(&with_attribute(used, "db.client.connection.state", "used"));
         detector.observe(&gauge(
             "cart",
             "p0",
             "db.client.connection.max",
-            at(step),
+            at_step(step),
             10.0,
         ));
         if step == 3 {
-            detector.observe(&event("cart", "FailedScheduling", at(3), &[]));
-            detector.observe(&event("cart", "OOMKilling", at(3), &[]));
+            detector.observe(&event("cart", "FailedScheduling", at_step(3), &[]));
+            detector.observe(&event("cart", "OOMKilling", at_step(3), &[]));
             detector.observe(&security("Terminal shell in container", "Warning"));
             detector.observe(&security("Outbound connection", "Critical"));
             detector.observe(&security("Chatty", "Notice"));
         }
-        raised = detector.tick(at(step));
+        raised = detector.tick(at_step(step));
     }
     let found: Vec<_> = raised
         .iter()
@@ -269,7 +306,7 @@ fn reports_changes_once() {
                 format!("{pod}-{version}")
             };
             let Signal::Metric(mut point) =
-                gauge("cart", &name, "container.cpu.usage", at(step), 0.1)
+                gauge("cart", &name, "container.cpu.usage", at_step(step), 0.1)
             else {
                 unreachable!()
             };
@@ -280,18 +317,18 @@ fn reports_changes_once() {
             "cart",
             "",
             "k8s.deployment.desired",
-            at(step),
+            at_step(step),
             if step < 3 { 3.0 } else { 5.0 },
         ));
         detector.observe(&event(
             "cart",
             "ScalingReplicaSet",
-            at(step),
+            at_step(step),
             &[("k8s.deployment.revision", if step < 2 { "4" } else { "5" })],
         ));
     }
     let reported: Vec<_> = detector
-        .changes(at(0))
+        .changes(at_step(0))
         .into_iter()
         .map(|c| (c.kind, c.what))
         .collect();
@@ -305,12 +342,21 @@ fn reports_changes_once() {
         ),
     ];
     assert_eq!(reported, expected);
-    assert_eq!(detector.changes(at(3)).len(), 1);
-    assert_eq!(detector.readings(&id("cart"), at(4)).revision, Some((5, 4)));
+    assert_eq!(detector.changes(at_step(3)).len(), 1);
+    assert_eq!(
+        detector.readings(&id("cart"), at_step(4)).revision,
+        Some((5, 4))
+    );
 }
 
-fn pool(detector: &mut Detector, pod: &str, step: i64, used: f64) {
-    let mut signal = gauge("cart", pod, "db.client.connection.count", at(step), used);
+fn report_pool(detector: &mut Detector, pod: &str, step: i64, used: f64) {
+    let mut signal = gauge(
+        "cart",
+        pod,
+        "db.client.connection.count",
+        at_step(step),
+        used,
+    );
     if let Signal::Metric(point) = &mut signal {
         point.resource.node = Some(format!("node-{pod}"));
     }
@@ -319,7 +365,7 @@ fn pool(detector: &mut Detector, pod: &str, step: i64, used: f64) {
         "cart",
         pod,
         "db.client.connection.max",
-        at(step),
+        at_step(step),
         10.0,
     ));
 }
@@ -329,12 +375,12 @@ fn a_pod_that_misses_a_report_of_its_siblings_no_longer_counts() {
     let mut detector = Detector::new(DetectionSettings::default());
     for step in 0..6 {
         for (pod, used) in [("p0", 2.0), ("p1", 10.0), ("p2", 2.0)] {
-            pool(&mut detector, pod, step, used);
+            report_pool(&mut detector, pod, step, used);
         }
-        detector.tick(at(step));
+        detector.tick(at_step(step));
     }
-    assert!(symptoms(&detector.tick(at(6))).contains(&Symptom::ConnectionsSaturated));
-    let readings = detector.readings(&id("cart"), at(6));
+    assert!(symptoms(&detector.tick(at_step(6))).contains(&Symptom::ConnectionsSaturated));
+    let readings = detector.readings(&id("cart"), at_step(6));
     assert_eq!(
         readings.pools_full,
         Some((1, 3, Some("node-p1".into()))),
@@ -343,15 +389,15 @@ fn a_pod_that_misses_a_report_of_its_siblings_no_longer_counts() {
     // The full pod is replaced, so its last reading no longer counts.
     for step in 7..11 {
         for pod in ["p0", "p2", "p3"] {
-            pool(&mut detector, pod, step, 2.0);
+            report_pool(&mut detector, pod, step, 2.0);
         }
-        detector.tick(at(step));
+        detector.tick(at_step(step));
     }
     assert_eq!(
-        detector.readings(&id("cart"), at(10)).pools_full,
+        detector.readings(&id("cart"), at_step(10)).pools_full,
         Some((0, 3, None))
     );
-    assert!(!symptoms(&detector.tick(at(11))).contains(&Symptom::ConnectionsSaturated));
+    assert!(!symptoms(&detector.tick(at_step(11))).contains(&Symptom::ConnectionsSaturated));
 }
 
 #[test]
@@ -369,67 +415,67 @@ fn new_memory_limit_resets_baseline() {
             "cart",
             pod,
             "container.memory.working_set",
-            at(step),
+            at_step(step),
             80e6 + (step % 3) as f64 * 1e5,
         ));
         detector.observe(&gauge(
             "cart",
             pod,
             "k8s.container.memory_limit",
-            at(step),
+            at_step(step),
             limit,
         ));
-        raised.extend(symptoms(&detector.tick(at(step))));
+        raised.extend(symptoms(&detector.tick(at_step(step))));
     }
     assert!(!raised.contains(&Symptom::MemoryHigh), "{raised:?}");
 }
 
 #[test]
 fn memory_that_a_kill_frees_is_still_reported_as_a_rise() {
-    const KILLED: i64 = 54;
+    const OOM_KILL_STEP: i64 = 54;
     let mut detector = Detector::new(DetectionSettings::default());
     let mut last = None;
     for step in 0..60 {
         let used = match step {
             0..30 => 400e6 + (step % 3) as f64 * 1e5,
-            30..KILLED => 400e6 + 16e6 * (step - 30) as f64,
+            30..OOM_KILL_STEP => 400e6 + 16e6 * (step - 30) as f64,
             _ => 100e6,
         };
         detector.observe(&gauge(
             "cart",
             "p0",
             "container.memory.working_set",
-            at(step),
+            at_step(step),
             used,
         ));
         detector.observe(&gauge(
             "cart",
             "p0",
             "k8s.container.memory_limit",
-            at(step),
+            at_step(step),
             800e6,
         ));
-        let raised = detector.tick(at(step));
+        let raised = detector.tick(at_step(step));
         last = raised
             .iter()
             .find(|a| a.symptom == Symptom::MemoryHigh)
             .map(|a| (step, a.detector))
             .or(last);
     }
-    assert_eq!(last, Some((KILLED, DetectorKind::Forecast)));
+    assert_eq!(last, Some((OOM_KILL_STEP, DetectorKind::Forecast)));
 }
 
 #[test]
 fn compares_readings_with_recent_peak() {
-    let mut bench = Bench::new(5);
-    bench.warm(30);
+    let mut bench = DetectorFixture::new(5);
+    bench.warm_up(30);
     for _ in 0..4 {
-        bench.run(Shape {
+        bench.run(ServiceBehaviour {
             error_ratio: 0.4,
-            ..Shape::default()
+            ..ServiceBehaviour::default()
         });
     }
-    let errors = |bench: &Bench| {
+    let errors = |bench: &DetectorFixture| {
         bench
             .detector
             .readings(&id("cart"), bench.now())
@@ -438,9 +484,9 @@ fn compares_readings_with_recent_peak() {
             .unwrap()
     };
     assert!(errors(&bench) > 0.7, "{}", errors(&bench));
-    bench.run(Shape {
+    bench.run(ServiceBehaviour {
         error_ratio: 0.1,
-        ..Shape::default()
+        ..ServiceBehaviour::default()
     });
     assert!(errors(&bench) < 0.5, "{}", errors(&bench));
 }
@@ -449,20 +495,20 @@ fn compares_readings_with_recent_peak() {
 fn the_priority_and_the_sender_grade_a_security_finding() {
     let graded = |priority: &str, rule: &str, tags: &str, image: &str| {
         let mut detector = Detector::new(DetectionSettings::default());
-        detector.tick(at(0));
+        detector.tick(at_step(0));
         let fields = [("tags", tags), ("container.image.repository", image)]
             .map(|(k, v)| (k.to_owned(), v.to_owned()));
         let mut resource = resource("velero", "p0");
         resource.service.namespace = "velero".to_owned();
         detector.observe(&Signal::Event(SecurityEvent {
             resource,
-            at: at(1),
+            at: at_step(1),
             rule: rule.to_owned(),
             priority: priority.to_owned(),
             output: String::new(),
             fields: BTreeMap::from(fields),
         }));
-        detector.tick(at(1)).first().map(|a| a.score)
+        detector.tick(at_step(1)).first().map(|a| a.score)
     };
     let reads = "Read sensitive file untrusted";
     assert_eq!(graded("Critical", reads, "", ""), Some(10.0));
@@ -524,7 +570,7 @@ fn an_event_about_an_object_without_a_workload_makes_no_service() {
         event(
             "",
             "FailedScheduling",
-            at(0),
+            at_step(0),
             &[("k8s.object.kind", kind), ("k8s.object.name", name)],
         )
     };

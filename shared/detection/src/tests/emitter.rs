@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 pub const INTERVAL_MS: i64 = 5_000;
 pub const START_MS: i64 = 1_700_000_000_000;
-const BOUNDS: [f64; 14] = [
+const LATENCY_BUCKET_BOUNDS: [f64; 14] = [
     0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1.0, 2.5, 5.0, 7.5, 10.0,
 ];
 
@@ -65,7 +65,7 @@ pub fn event(service: &str, reason: &str, at: Timestamp, extra: &[(&str, &str)])
 
 /// The behaviour of the service during one interval.
 #[derive(Clone, Copy, Debug)]
-pub struct Shape {
+pub struct ServiceBehaviour {
     /// Requests per second over all pods.
     pub rate: f64,
     /// Median latency, ms; lognormal.
@@ -76,7 +76,7 @@ pub struct Shape {
     pub error_logs: f64,
 }
 
-impl Default for Shape {
+impl Default for ServiceBehaviour {
     fn default() -> Self {
         Self {
             rate: 40.0,
@@ -100,7 +100,7 @@ pub struct Emitter {
 
 impl Emitter {
     pub fn new(service: &str, pods: usize, seed: u64) -> Self {
-        let zero = vec![vec![0; BOUNDS.len() + 1]; pods];
+        let zero = vec![vec![0; LATENCY_BUCKET_BOUNDS.len() + 1]; pods];
         Self {
             service: service.to_owned(),
             pods,
@@ -157,7 +157,7 @@ impl Emitter {
                 .collect(),
             at,
             value: MetricValue::Histogram {
-                bounds: BOUNDS.to_vec(),
+                bounds: LATENCY_BUCKET_BOUNDS.to_vec(),
                 counts: counts.to_vec(),
                 sum: 0.0,
                 count: counts.iter().sum(),
@@ -167,11 +167,11 @@ impl Emitter {
         })
     }
 
-    fn serve(&mut self, shape: &Shape) {
+    fn simulate_requests(&mut self, shape: &ServiceBehaviour) {
         for pod in 0..self.pods {
             for _ in 0..self.poisson(shape.rate * INTERVAL_MS as f64 / 1_000.0 / self.pods as f64) {
                 let seconds = shape.median_ms / 1_000.0 * (0.45 * self.gaussian()).exp();
-                let bucket = BOUNDS.partition_point(|b| *b < seconds);
+                let bucket = LATENCY_BUCKET_BOUNDS.partition_point(|b| *b < seconds);
                 let failed = self.unit() < shape.error_ratio;
                 let counts = if failed {
                     &mut self.failed
@@ -184,8 +184,8 @@ impl Emitter {
     }
 
     /// The signals of one interval.
-    pub fn emit(&mut self, at: Timestamp, shape: Shape) -> Vec<Signal> {
-        self.serve(&shape);
+    pub fn emit(&mut self, at: Timestamp, shape: ServiceBehaviour) -> Vec<Signal> {
+        self.simulate_requests(&shape);
         let mut out = Vec::new();
         for pod in 0..self.pods {
             let name = format!("p{pod}");
@@ -196,7 +196,7 @@ impl Emitter {
                 &self.ok[pod],
                 &[("http.response.status_code", "200")],
             ));
-            // As SDKs do: a counter appears with its first count.
+            // Like a real SDK, omit the failure counter until the first failure.
             if self.failed[pod].iter().any(|c| *c > 0) {
                 out.push(self.histogram(
                     "http.server.request.duration",
@@ -246,9 +246,14 @@ impl Emitter {
         out
     }
 
-    /// Calls to a peer, in place of the service's own requests.
-    pub fn emit_calls(&mut self, at: Timestamp, peer: &str, shape: Shape) -> Vec<Signal> {
-        self.serve(&shape);
+    /// Like `emit`, but reports the requests as outgoing calls to `peer`.
+    pub fn emit_calls(
+        &mut self,
+        at: Timestamp,
+        peer: &str,
+        shape: ServiceBehaviour,
+    ) -> Vec<Signal> {
+        self.simulate_requests(&shape);
         let calls = |counts: &[u64], pod, code| {
             self.histogram(
                 "http.client.request.duration",
@@ -269,14 +274,14 @@ impl Emitter {
     }
 }
 
-/// A detector and the service that it watches, in step.
-pub struct Bench {
+/// A detector and a synthetic service that advance together, one interval at a time.
+pub struct DetectorFixture {
     pub detector: Detector,
     pub emitter: Emitter,
     pub step: i64,
 }
 
-impl Bench {
+impl DetectorFixture {
     pub fn new(seed: u64) -> Self {
         Self {
             detector: Detector::new(DetectionSettings::default()),
@@ -289,8 +294,8 @@ impl Bench {
         Timestamp(START_MS + self.step * INTERVAL_MS)
     }
 
-    /// One interval.
-    pub fn run(&mut self, shape: Shape) -> Vec<Anomaly> {
+    /// Simulates one interval and returns the detector's anomalies.
+    pub fn run(&mut self, shape: ServiceBehaviour) -> Vec<Anomaly> {
         self.step += 1;
         for signal in self.emitter.emit(self.now(), shape) {
             self.detector.observe(&signal);
@@ -298,14 +303,20 @@ impl Bench {
         self.detector.tick(self.now())
     }
 
-    pub fn warm(&mut self, steps: usize) {
+    pub fn warm_up(&mut self, steps: usize) {
         for _ in 0..steps {
-            self.run(Shape::default());
+            self.run(ServiceBehaviour::default());
         }
     }
 
-    /// Intervals until the symptom is raised, at most `limit`.
-    pub fn until(&mut self, symptom: Symptom, limit: usize, shape: Shape) -> Option<usize> {
+    /// Returns the number of intervals until the symptom is reported, or `None` if that takes more
+    /// than `limit`.
+    pub fn intervals_until_symptom(
+        &mut self,
+        symptom: Symptom,
+        limit: usize,
+        shape: ServiceBehaviour,
+    ) -> Option<usize> {
         (1..=limit).find(|_| self.run(shape).iter().any(|a| a.symptom == symptom))
     }
 }

@@ -1,17 +1,20 @@
 //! Tests that faults are detected within a few windows and cleared when they end.
 
-use super::emitter::{Bench, Emitter, INTERVAL_MS, START_MS, Shape, id};
+use super::emitter::{DetectorFixture, Emitter, INTERVAL_MS, START_MS, ServiceBehaviour, id};
 use crate::{DetectionSettings, Detector};
 use picket_core::anomaly::{DetectorKind, Direction, Symptom};
 use picket_core::time::Timestamp;
 
-/// Windows from onset to anomaly, over many seeds, after the demo's short warm-up.
-fn slowest(symptom: Symptom, shape: Shape) -> usize {
+/// Returns the largest number of windows that detection takes over twelve seeds, after a short
+/// warm-up.
+fn windows_to_detect_max(symptom: Symptom, shape: ServiceBehaviour) -> usize {
     (0..12)
         .map(|seed| {
-            let mut bench = Bench::new(seed);
-            bench.warm(14);
-            bench.until(symptom, 10, shape).unwrap_or(usize::MAX)
+            let mut bench = DetectorFixture::new(seed);
+            bench.warm_up(14);
+            bench
+                .intervals_until_symptom(symptom, 10, shape)
+                .unwrap_or(usize::MAX)
         })
         .max()
         .unwrap()
@@ -19,49 +22,49 @@ fn slowest(symptom: Symptom, shape: Shape) -> usize {
 
 #[test]
 fn step_faults_are_found_within_three_windows() {
-    let usual = Shape::default();
+    let usual = ServiceBehaviour::default();
     let cases = [
         (
             Symptom::LatencyHigh,
-            Shape {
+            ServiceBehaviour {
                 median_ms: 200.0,
                 ..usual
             },
         ),
         (
             Symptom::ErrorRateHigh,
-            Shape {
+            ServiceBehaviour {
                 error_ratio: 0.3,
                 ..usual
             },
         ),
         (
             Symptom::TrafficHigh,
-            Shape {
+            ServiceBehaviour {
                 rate: 120.0,
                 ..usual
             },
         ),
-        (Symptom::TrafficLow, Shape { rate: 4.0, ..usual }),
-        (Symptom::CpuHigh, Shape { cpu: 0.99, ..usual }),
-        (Symptom::CpuLow, Shape { cpu: 0.02, ..usual }),
+        (Symptom::TrafficLow, ServiceBehaviour { rate: 4.0, ..usual }),
+        (Symptom::CpuHigh, ServiceBehaviour { cpu: 0.99, ..usual }),
+        (Symptom::CpuLow, ServiceBehaviour { cpu: 0.02, ..usual }),
         (
             Symptom::MemoryHigh,
-            Shape {
+            ServiceBehaviour {
                 memory: 0.97,
                 ..usual
             },
         ),
         (
             Symptom::ErrorLogsHigh,
-            Shape {
+            ServiceBehaviour {
                 error_logs: 30.0,
                 ..usual
             },
         ),
     ];
     for (symptom, shape) in cases {
-        let windows = slowest(symptom, shape);
+        let windows = windows_to_detect_max(symptom, shape);
         assert!(
             windows <= 3,
             "{symptom:?} took {windows} windows for {shape:?}"
@@ -72,36 +75,38 @@ fn step_faults_are_found_within_three_windows() {
 #[test]
 fn milder_faults_are_found_within_five_windows() {
     assert!(
-        slowest(
+        windows_to_detect_max(
             Symptom::ErrorRateHigh,
-            Shape {
+            ServiceBehaviour {
                 error_ratio: 0.15,
                 rate: 10.0,
-                ..Shape::default()
+                ..ServiceBehaviour::default()
             }
         ) <= 5
     );
     assert!(
-        slowest(
+        windows_to_detect_max(
             Symptom::LatencyHigh,
-            Shape {
+            ServiceBehaviour {
                 median_ms: 75.0,
-                ..Shape::default()
+                ..ServiceBehaviour::default()
             }
         ) <= 5
     );
 }
 
 #[test]
-fn an_anomaly_keeps_its_onset_moves_its_end_and_ends() {
-    let mut bench = Bench::new(3);
-    bench.warm(30);
-    let fault = Shape {
+fn anomaly_keeps_onset_and_updates_last_seen_until_it_clears() {
+    let mut bench = DetectorFixture::new(3);
+    bench.warm_up(30);
+    let fault = ServiceBehaviour {
         median_ms: 300.0,
-        ..Shape::default()
+        ..ServiceBehaviour::default()
     };
     let began = bench.now().plus_ms(INTERVAL_MS);
-    bench.until(Symptom::LatencyHigh, 5, fault).unwrap();
+    bench
+        .intervals_until_symptom(Symptom::LatencyHigh, 5, fault)
+        .unwrap();
     for _ in 0..20 {
         let raised = bench.run(fault);
         let one = raised
@@ -120,28 +125,30 @@ fn an_anomaly_keeps_its_onset_moves_its_end_and_ends() {
             "{one:?}"
         );
     }
-    bench.run(Shape::default());
-    bench.run(Shape::default());
+    bench.run(ServiceBehaviour::default());
+    bench.run(ServiceBehaviour::default());
     assert!(
-        bench.run(Shape::default()).is_empty(),
+        bench.run(ServiceBehaviour::default()).is_empty(),
         "the baseline did not learn the fault"
     );
 }
 
 #[test]
 fn a_lasting_level_becomes_the_norm() {
-    let mut bench = Bench::new(4);
+    let mut bench = DetectorFixture::new(4);
     bench.detector = Detector::new(DetectionSettings {
         accept_after_ms: 120_000,
         baseline_window_ms: 120_000,
         ..DetectionSettings::default()
     });
-    bench.warm(40);
-    let busier = Shape {
+    bench.warm_up(40);
+    let busier = ServiceBehaviour {
         rate: 100.0,
-        ..Shape::default()
+        ..ServiceBehaviour::default()
     };
-    bench.until(Symptom::TrafficHigh, 5, busier).unwrap();
+    bench
+        .intervals_until_symptom(Symptom::TrafficHigh, 5, busier)
+        .unwrap();
     let over = (0..200).position(|_| bench.run(busier).is_empty());
     assert!(
         over.is_some_and(|n| n > 20),
@@ -151,22 +158,22 @@ fn a_lasting_level_becomes_the_norm() {
 
 #[test]
 fn a_constant_series_that_changes_is_seen() {
-    let mut bench = Bench::new(9);
+    let mut bench = DetectorFixture::new(9);
     // Without variance, only the minimum deviation keeps the score finite.
-    let flat = Shape {
+    let flat = ServiceBehaviour {
         error_ratio: 0.0,
         error_logs: 0.0,
-        ..Shape::default()
+        ..ServiceBehaviour::default()
     };
     for _ in 0..30 {
         assert!(bench.run(flat).is_empty());
     }
     assert!(
         bench
-            .until(
+            .intervals_until_symptom(
                 Symptom::ErrorRateHigh,
                 4,
-                Shape {
+                ServiceBehaviour {
                     error_ratio: 0.1,
                     ..flat
                 }
@@ -178,24 +185,25 @@ fn a_constant_series_that_changes_is_seen() {
 /// A briefly full queue sheds a few requests. A small but lasting error ratio must still be
 /// reported.
 #[test]
-fn a_slight_share_of_failures_must_last() {
-    let many = Shape {
+fn small_error_ratio_is_reported_only_if_it_lasts() {
+    let many = ServiceBehaviour {
         rate: 400.0,
         error_ratio: 0.001,
-        ..Shape::default()
+        ..ServiceBehaviour::default()
     };
     let warmed = || {
-        let mut bench = Bench::new(12);
+        let mut bench = DetectorFixture::new(12);
         for _ in 0..40 {
             bench.run(many);
         }
         bench
     };
-    let failing = |error_ratio: f64| Shape {
+    let failing = |error_ratio: f64| ServiceBehaviour {
         error_ratio,
         ..many
     };
-    let windows = |ratio: f64| warmed().until(Symptom::ErrorRateHigh, 12, failing(ratio));
+    let windows =
+        |ratio: f64| warmed().intervals_until_symptom(Symptom::ErrorRateHigh, 12, failing(ratio));
     assert_eq!((windows(0.03), windows(0.10)), (Some(6), Some(2)));
     assert_eq!(windows(0.015), None);
 }
@@ -209,16 +217,16 @@ fn slow_and_failing_dependencies_name_the_callee() {
     for step in 1..30 {
         let at = Timestamp(START_MS + step * INTERVAL_MS);
         let shape = if step > 20 {
-            Shape {
+            ServiceBehaviour {
                 median_ms: 300.0,
                 error_ratio: 0.3,
-                ..Shape::default()
+                ..ServiceBehaviour::default()
             }
         } else {
-            Shape::default()
+            ServiceBehaviour::default()
         };
         let signals = [
-            cart.emit(at, Shape::default()),
+            cart.emit(at, ServiceBehaviour::default()),
             to_db.emit_calls(at, "db", shape),
             db.emit(at, shape),
         ]
@@ -260,19 +268,19 @@ fn slow_and_failing_dependencies_name_the_callee() {
 
 #[test]
 fn resets_and_gaps_are_no_anomaly() {
-    let mut bench = Bench::new(6);
-    bench.warm(30);
+    let mut bench = DetectorFixture::new(6);
+    bench.warm_up(30);
     for _ in 0..5 {
         let at = bench.now();
         bench.emitter.restart(at);
         for _ in 0..6 {
-            let raised = bench.run(Shape::default());
+            let raised = bench.run(ServiceBehaviour::default());
             assert!(raised.is_empty(), "after a reset: {raised:?}");
         }
-        // Silence for a minute and a half, then on as before.
+        // Send nothing for 90 seconds, then continue normally.
         bench.step += 18;
         for _ in 0..6 {
-            let raised = bench.run(Shape::default());
+            let raised = bench.run(ServiceBehaviour::default());
             assert!(raised.is_empty(), "after a gap: {raised:?}");
         }
     }
@@ -280,8 +288,8 @@ fn resets_and_gaps_are_no_anomaly() {
 
 #[test]
 fn series_views_are_bounded_and_accurate() {
-    let mut bench = Bench::new(8);
-    bench.warm(500);
+    let mut bench = DetectorFixture::new(8);
+    bench.warm_up(500);
     let views = bench.detector.series_of(&id("cart"));
     let rate = views
         .iter()

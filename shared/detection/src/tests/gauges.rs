@@ -12,7 +12,7 @@ fn noise(n: i64) -> f64 {
     (z >> 11) as f64 / (1_u64 << 52) as f64 - 1.0
 }
 
-fn at(step: i64) -> Timestamp {
+fn at_step(step: i64) -> Timestamp {
     Timestamp(START_MS + step * INTERVAL_MS)
 }
 
@@ -26,10 +26,10 @@ fn reports_then_accepts_new_level() {
             "cart",
             "p0",
             "queue.depth",
-            at(step),
+            at_step(step),
             level + 5.0 * noise(step),
         ));
-        for anomaly in detector.tick(at(step)) {
+        for anomaly in detector.tick(at_step(step)) {
             assert_eq!(
                 (&anomaly.service, anomaly.symptom),
                 (&id("cart"), Symptom::MetricUnusual)
@@ -62,13 +62,19 @@ fn many_volatile_gauges_raise_few_anomalies() {
     let mut before = std::collections::BTreeSet::new();
     for step in 0..1_500 {
         for n in 0..60 {
-            // Each wanders, and jumps now and then.
+            // Each gauge drifts and occasionally jumps to a new level.
             let jumps = (step + 37 * n) / 211;
             let value = 50.0 + 20.0 * noise(1_000 * n + jumps) + noise(7_919 * n + step);
-            detector.observe(&gauge("cart", "p0", &format!("own.{n}"), at(step), value));
+            detector.observe(&gauge(
+                "cart",
+                "p0",
+                &format!("own.{n}"),
+                at_step(step),
+                value,
+            ));
         }
         let now: std::collections::BTreeSet<_> = detector
-            .tick(at(step))
+            .tick(at_step(step))
             .into_iter()
             .filter_map(|a| a.object)
             .collect();

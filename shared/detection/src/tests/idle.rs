@@ -1,7 +1,7 @@
 //! Tests how pods, counters and gaps affect the idle time.
 
 use super::emitter::{START_MS, gauge, id, resource};
-use super::restart::restarted;
+use super::restart::restarted_detector;
 use crate::{DetectionSettings, Detector};
 use picket_core::signal::{MetricPoint, MetricValue, Signal, Span, SpanKind, Temporality};
 use picket_core::time::Timestamp;
@@ -9,21 +9,26 @@ use std::collections::BTreeMap;
 
 const STEP_MS: i64 = 60_000;
 
-/// A pod that reports: its name, the minute in which its process started, and what it has served
-/// since.
-type Reporting<'a> = (&'a str, i64, u64);
+/// A pod's name, the minute in which its process started, and its total number of requests.
+type PodReport<'a> = (&'a str, i64, u64);
 
-struct Watched {
+struct WatchedService {
     detector: Detector,
     minute: i64,
     replicas: u32,
 }
 
-fn at(minute: i64) -> Timestamp {
+fn at_minute(minute: i64) -> Timestamp {
     Timestamp(START_MS + minute * STEP_MS)
 }
 
-fn served(pod: &str, now: Timestamp, start: i64, total: u64, temporality: Temporality) -> Signal {
+fn served_requests_signal(
+    pod: &str,
+    now: Timestamp,
+    start: i64,
+    total: u64,
+    temporality: Temporality,
+) -> Signal {
     Signal::Metric(MetricPoint {
         resource: resource("cart", pod),
         name: "http.server.request.duration".to_owned(),
@@ -34,12 +39,12 @@ fn served(pod: &str, now: Timestamp, start: i64, total: u64, temporality: Tempor
             value: total as f64,
             monotonic: true,
             temporality,
-            start: at(start),
+            start: at_minute(start),
         },
     })
 }
 
-impl Watched {
+impl WatchedService {
     fn new(replicas: u32) -> Self {
         Self {
             detector: Detector::new(DetectionSettings::default()),
@@ -49,19 +54,24 @@ impl Watched {
     }
 
     /// Lets the pods report for `minutes`. Returns the idle time in minutes, if it is measured.
-    fn run(&mut self, minutes: i64, pods: &[Reporting<'_>]) -> Option<i64> {
+    fn run(&mut self, minutes: i64, pods: &[PodReport<'_>]) -> Option<i64> {
         (0..minutes).fold(None, |_, _| {
             self.minute += 1;
-            let now = at(self.minute);
+            let now = at_minute(self.minute);
             for (pod, start, total) in pods {
-                self.detector
-                    .observe(&served(pod, now, *start, *total, Temporality::Cumulative));
+                self.detector.observe(&served_requests_signal(
+                    pod,
+                    now,
+                    *start,
+                    *total,
+                    Temporality::Cumulative,
+                ));
             }
-            self.look(now)
+            self.tick_idle_minutes(now)
         })
     }
 
-    fn look(&mut self, now: Timestamp) -> Option<i64> {
+    fn tick_idle_minutes(&mut self, now: Timestamp) -> Option<i64> {
         self.detector.tick(now);
         self.detector
             .idleness(&id("cart"), self.replicas)
@@ -70,21 +80,21 @@ impl Watched {
     }
 }
 
-const BOTH: [Reporting<'static>; 2] = [("a", -500, 7), ("b", -500, 0)];
+const BOTH_PODS: [PodReport<'static>; 2] = [("a", -500, 7), ("b", -500, 0)];
 
 #[test]
 fn only_measured_time_counts() {
-    let mut cart = Watched::new(2);
-    assert_eq!(cart.run(101, &BOTH), Some(100));
+    let mut cart = WatchedService::new(2);
+    assert_eq!(cart.run(101, &BOTH_PODS), Some(100));
     assert_eq!(cart.run(8, &[]), None, "the gateway is away");
     assert_eq!(
-        cart.run(11, &BOTH),
+        cart.run(11, &BOTH_PODS),
         Some(110),
         "nine minutes lie between its reports"
     );
     assert_eq!(cart.run(30, &[]), None);
     assert_eq!(
-        cart.run(11, &BOTH),
+        cart.run(11, &BOTH_PODS),
         Some(10),
         "half an hour may have held anything"
     );
@@ -92,29 +102,30 @@ fn only_measured_time_counts() {
 
 #[test]
 fn ended_series_does_not_count_as_idle() {
-    let mut cart = Watched::new(2);
-    cart.run(101, &BOTH);
+    let mut cart = WatchedService::new(2);
+    cart.run(101, &BOTH_PODS);
     for _ in 0..60 {
         // The pod is alive but no longer reports its requests.
         cart.detector.observe(&gauge(
             "cart",
             "b",
             "container.cpu.usage",
-            at(cart.minute + 1),
+            at_minute(cart.minute + 1),
             0.3,
         ));
-        cart.run(1, &BOTH[..1]);
+        cart.run(1, &BOTH_PODS[..1]);
     }
-    assert_eq!(cart.look(at(cart.minute)), None);
-    assert_eq!(cart.run(11, &BOTH), Some(10));
+    assert_eq!(cart.tick_idle_minutes(at_minute(cart.minute)), None);
+    assert_eq!(cart.run(11, &BOTH_PODS), Some(10));
 }
 
 #[test]
 fn new_nonzero_counter_resets_idle_time() {
-    let mut cart = Watched::new(1);
-    cart.run(101, &BOTH[..1]);
+    let mut cart = WatchedService::new(1);
+    cart.run(101, &BOTH_PODS[..1]);
     // A new counter has seen requests at an unknown time.
-    let mut probe = served("a", at(102), -9_000, 40, Temporality::Cumulative);
+    let mut probe =
+        served_requests_signal("a", at_minute(102), -9_000, 40, Temporality::Cumulative);
     if let Signal::Metric(point) = &mut probe {
         point
             .attributes
@@ -126,10 +137,10 @@ fn new_nonzero_counter_resets_idle_time() {
 
 #[test]
 fn handles_replaced_and_scaled_pods() {
-    let mut cart = Watched::new(2);
-    cart.run(101, &BOTH);
+    let mut cart = WatchedService::new(2);
+    cart.run(101, &BOTH_PODS);
     assert_eq!(
-        cart.run(20, &[BOTH[0], ("c", 101, 0)]),
+        cart.run(20, &[BOTH_PODS[0], ("c", 101, 0)]),
         Some(119),
         "one was replaced"
     );
@@ -156,7 +167,7 @@ fn handles_replaced_and_scaled_pods() {
 
 #[test]
 fn handles_counter_resets() {
-    let mut cart = Watched::new(1);
+    let mut cart = WatchedService::new(1);
     cart.run(101, &[("a", -500, 7)]);
     assert_eq!(
         cart.run(20, &[("a", 101, 0)]),
@@ -173,7 +184,7 @@ fn handles_counter_resets() {
             "cart",
             "a",
             "k8s.container.restarts",
-            at(141 + count as i64),
+            at_minute(141 + count as i64),
             count,
         )
     };
@@ -189,17 +200,17 @@ fn handles_counter_resets() {
 
 #[test]
 fn a_request_to_one_pod_is_a_request_to_the_service() {
-    let mut cart = Watched::new(2);
-    cart.run(101, &BOTH);
-    assert_eq!(cart.run(31, &[BOTH[0], ("b", -500, 1)]), Some(30));
+    let mut cart = WatchedService::new(2);
+    cart.run(101, &BOTH_PODS);
+    assert_eq!(cart.run(31, &[BOTH_PODS[0], ("b", -500, 1)]), Some(30));
     let idle = cart.detector.idleness(&id("cart"), 2).unwrap();
     assert_eq!(idle.longest_pause_ms / STEP_MS, 101);
 }
 
 #[test]
 fn server_span_resets_idle_time() {
-    let mut cart = Watched::new(2);
-    cart.run(101, &BOTH);
+    let mut cart = WatchedService::new(2);
+    cart.run(101, &BOTH_PODS);
     let mut span = |kind| {
         cart.detector.observe(&Signal::Span(Span {
             resource: resource("cart", "a"),
@@ -208,13 +219,13 @@ fn server_span_resets_idle_time() {
             parent_span_id: String::new(),
             name: "Cart/Add".to_owned(),
             kind,
-            start: at(cart.minute),
-            end: at(cart.minute),
+            start: at_minute(cart.minute),
+            end: at_minute(cart.minute),
             error: false,
             peer_service: None,
             attributes: BTreeMap::new(),
         }));
-        cart.run(10, &BOTH)
+        cart.run(10, &BOTH_PODS)
     };
     assert_eq!(
         span(SpanKind::Client),
@@ -226,11 +237,16 @@ fn server_span_resets_idle_time() {
 
 #[test]
 fn skips_time_of_lost_delta() {
-    let mut cart = Watched::new(1);
+    let mut cart = WatchedService::new(1);
     let mut report = |minute: i64, since: i64| {
-        cart.detector
-            .observe(&served("a", at(minute), since, 0, Temporality::Delta));
-        cart.look(at(minute))
+        cart.detector.observe(&served_requests_signal(
+            "a",
+            at_minute(minute),
+            since,
+            0,
+            Temporality::Delta,
+        ));
+        cart.tick_idle_minutes(at_minute(minute))
     };
     let reported: Vec<_> = (1..=10).map(|minute| report(minute, minute - 1)).collect();
     assert_eq!(reported.last(), Some(&Some(9)));
@@ -243,27 +259,27 @@ fn skips_time_of_lost_delta() {
 
 #[test]
 fn detector_restart_resets_idle_time() {
-    let mut cart = Watched::new(2);
-    cart.run(500, &BOTH);
+    let mut cart = WatchedService::new(2);
+    cart.run(500, &BOTH_PODS);
     cart.detector = Detector::new(DetectionSettings::default());
-    assert_eq!(cart.run(21, &BOTH), Some(20));
+    assert_eq!(cart.run(21, &BOTH_PODS), Some(20));
 }
 
 /// Returns a service that was idle until minute 500, and a new detector with the stored history.
 /// The bus has the telemetry after `minute`.
-fn restored(minute: i64) -> Watched {
-    let mut cart = Watched::new(2);
-    cart.run(500, &BOTH);
-    (cart.detector, cart.minute) = (restarted(&cart.detector), minute);
+fn restored_idle_service(minute: i64) -> WatchedService {
+    let mut cart = WatchedService::new(2);
+    cart.run(500, &BOTH_PODS);
+    (cart.detector, cart.minute) = (restarted_detector(&cart.detector), minute);
     cart
 }
 
 #[test]
 fn stored_idle_time_continues_where_telemetry_confirms_it() {
-    assert_eq!(restored(460).run(61, &BOTH), Some(520));
-    assert_eq!(restored(460).run(61, &[]), None);
+    assert_eq!(restored_idle_service(460).run(61, &BOTH_PODS), Some(520));
+    assert_eq!(restored_idle_service(460).run(61, &[]), None);
     assert_eq!(
-        restored(501).run(21, &BOTH),
+        restored_idle_service(501).run(21, &BOTH_PODS),
         Some(20),
         "two minutes were not measured"
     );
@@ -271,18 +287,18 @@ fn stored_idle_time_continues_where_telemetry_confirms_it() {
 
 #[test]
 fn a_second_restart_keeps_idle_time_that_is_not_confirmed_yet() {
-    let mut cart = restored(460);
-    cart.run(10, &BOTH);
-    cart.detector = restarted(&cart.detector);
-    assert_eq!(cart.run(51, &BOTH), Some(520));
+    let mut cart = restored_idle_service(460);
+    cart.run(10, &BOTH_PODS);
+    cart.detector = restarted_detector(&cart.detector);
+    assert_eq!(cart.run(51, &BOTH_PODS), Some(520));
 }
 
 #[test]
 fn a_request_that_the_store_missed_ends_the_stored_idle_time() {
     for quiet in [35, 45] {
-        let mut cart = restored(460);
-        cart.run(quiet, &BOTH);
-        assert_eq!(cart.run(21, &[BOTH[0], ("b", -500, 1)]), Some(20));
+        let mut cart = restored_idle_service(460);
+        cart.run(quiet, &BOTH_PODS);
+        assert_eq!(cart.run(21, &[BOTH_PODS[0], ("b", -500, 1)]), Some(20));
         let idle = cart.detector.idleness(&id("cart"), 2).unwrap();
         assert!(idle.longest_pause_ms >= 495 * STEP_MS, "{idle:?}");
     }

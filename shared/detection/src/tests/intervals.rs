@@ -1,7 +1,7 @@
 //! Tests that detection counts reports instead of elapsed time, at intervals from seconds to
 //! minutes.
 
-use super::emitter::{Emitter, START_MS, Shape};
+use super::emitter::{Emitter, START_MS, ServiceBehaviour};
 use crate::{DetectionSettings, Detector};
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::signal::Signal;
@@ -11,14 +11,14 @@ use std::collections::BTreeSet;
 const TICK_MS: i64 = 5_000;
 
 /// A service with a given reporting interval, and a detector that ticks every five seconds.
-struct Paced {
+struct PacedService {
     detector: Detector,
     emitter: Emitter,
     now: Timestamp,
     every_ms: i64,
 }
 
-impl Paced {
+impl PacedService {
     fn new(every_s: i64, seed: u64) -> Self {
         let (detector, emitter) = (
             Detector::new(DetectionSettings::default()),
@@ -33,20 +33,21 @@ impl Paced {
     }
 
     /// Sends one report and returns the anomalies of each tick until the next.
-    fn report(&mut self, shape: Shape) -> Vec<Vec<Anomaly>> {
-        // The emitter serves five seconds' requests at a time. A fifth of them is enough.
-        let shape = Shape {
+    fn report(&mut self, shape: ServiceBehaviour) -> Vec<Vec<Anomaly>> {
+        // `emit` always generates five seconds of requests, so scale the rate to the reporting
+        // interval. Generate only a fifth of the full number, which is enough for detection.
+        let shape = ServiceBehaviour {
             rate: shape.rate * self.every_ms as f64 / 25_000.0,
             ..shape
         };
         for signal in self.emitter.emit(self.now, shape) {
             self.detector.observe(&signal);
         }
-        self.look()
+        self.tick_until_next_report()
     }
 
     /// Returns the anomalies of each tick until the next report is due.
-    fn look(&mut self) -> Vec<Vec<Anomaly>> {
+    fn tick_until_next_report(&mut self) -> Vec<Vec<Anomaly>> {
         let reported = (0..self.every_ms / TICK_MS)
             .map(|tick| self.detector.tick(self.now.plus_ms(tick * TICK_MS)))
             .collect();
@@ -55,7 +56,7 @@ impl Paced {
     }
 }
 
-fn shows(anomalies: &[Anomaly], symptom: Symptom) -> bool {
+fn has_symptom(anomalies: &[Anomaly], symptom: Symptom) -> bool {
     anomalies.iter().any(|a| a.symptom == symptom)
 }
 
@@ -65,46 +66,46 @@ fn detects_fault_in_three_reports_at_any_interval() {
         for (symptom, shape) in [
             (
                 Symptom::LatencyHigh,
-                Shape {
+                ServiceBehaviour {
                     median_ms: 200.0,
-                    ..Shape::default()
+                    ..ServiceBehaviour::default()
                 },
             ),
             (
                 Symptom::ErrorRateHigh,
-                Shape {
+                ServiceBehaviour {
                     error_ratio: 0.3,
-                    ..Shape::default()
+                    ..ServiceBehaviour::default()
                 },
             ),
             (
                 Symptom::CpuHigh,
-                Shape {
+                ServiceBehaviour {
                     cpu: 0.99,
-                    ..Shape::default()
+                    ..ServiceBehaviour::default()
                 },
             ),
             (
                 Symptom::MemoryHigh,
-                Shape {
+                ServiceBehaviour {
                     memory: 0.97,
-                    ..Shape::default()
+                    ..ServiceBehaviour::default()
                 },
             ),
             (
                 Symptom::TrafficLow,
-                Shape {
+                ServiceBehaviour {
                     rate: 4.0,
-                    ..Shape::default()
+                    ..ServiceBehaviour::default()
                 },
             ),
         ] {
-            let mut paced = Paced::new(every_s, 3);
+            let mut paced = PacedService::new(every_s, 3);
             for report in 0..20 {
                 let reported = paced
-                    .report(Shape {
+                    .report(ServiceBehaviour {
                         error_logs: 0.0,
-                        ..Shape::default()
+                        ..ServiceBehaviour::default()
                     })
                     .concat();
                 assert!(
@@ -113,7 +114,7 @@ fn detects_fault_in_three_reports_at_any_interval() {
                     reported[0]
                 );
             }
-            let reports = (1..=10).find(|_| shows(&paced.report(shape).concat(), symptom));
+            let reports = (1..=10).find(|_| has_symptom(&paced.report(shape).concat(), symptom));
             assert!(
                 reports.is_some_and(|n| n <= 3),
                 "{symptom:?} every {every_s} s: {reports:?}"
@@ -127,9 +128,9 @@ fn detects_fault_in_three_reports_at_any_interval() {
                     assert!(one.last_seen.since_ms(one.onset) > 0);
                 }
             }
-            (0..2).for_each(|_| drop(paced.report(Shape::default())));
+            (0..2).for_each(|_| drop(paced.report(ServiceBehaviour::default())));
             assert!(
-                !shows(&paced.report(Shape::default()).concat(), symptom),
+                !has_symptom(&paced.report(ServiceBehaviour::default()).concat(), symptom),
                 "{symptom:?} every {every_s} s is not over"
             );
         }
@@ -138,11 +139,11 @@ fn detects_fault_in_three_reports_at_any_interval() {
 
 #[test]
 fn report_is_valid_until_next_is_due() {
-    let mut paced = Paced::new(60, 3);
-    (0..20).for_each(|_| drop(paced.report(Shape::default())));
-    let slow = Shape {
+    let mut paced = PacedService::new(60, 3);
+    (0..20).for_each(|_| drop(paced.report(ServiceBehaviour::default())));
+    let slow = ServiceBehaviour {
         median_ms: 200.0,
-        ..Shape::default()
+        ..ServiceBehaviour::default()
     };
     let last = (0..4).flat_map(|_| paced.report(slow)).last().unwrap();
     let one = last
@@ -156,7 +157,7 @@ fn report_is_valid_until_next_is_due() {
     );
     let silent = paced.detector.tick(paced.now.plus_ms(120_000));
     assert!(
-        !shows(&silent, Symptom::LatencyHigh),
+        !has_symptom(&silent, Symptom::LatencyHigh),
         "it has stopped reporting"
     );
 }
@@ -164,10 +165,10 @@ fn report_is_valid_until_next_is_due() {
 #[test]
 fn steady_services_are_quiet_at_any_interval() {
     for every_s in [10, 60, 300] {
-        let mut paced = Paced::new(every_s, 11);
+        let mut paced = PacedService::new(every_s, 11);
         for report in 0..200 {
             let reported: BTreeSet<_> = paced
-                .report(Shape::default())
+                .report(ServiceBehaviour::default())
                 .concat()
                 .into_iter()
                 .map(|a| a.symptom)
@@ -183,7 +184,7 @@ fn steady_services_are_quiet_at_any_interval() {
 }
 
 /// Assigns a signal to one of three reporting schedules.
-fn part(signal: &Signal) -> usize {
+fn schedule_of(signal: &Signal) -> usize {
     match signal {
         Signal::Metric(point) if point.name.contains("cpu") => 0,
         Signal::Metric(point) if point.name.contains("memory") => 2,
@@ -208,24 +209,24 @@ fn mixed_intervals_do_not_interfere() {
         let now = Timestamp(START_MS + second * 1_000);
         let ill = (18_000..20_000).contains(&second);
         let shape = if ill {
-            Shape {
+            ServiceBehaviour {
                 cpu: 0.99,
                 median_ms: 300.0,
                 memory: 0.97,
-                ..Shape::default()
+                ..ServiceBehaviour::default()
             }
         } else {
-            Shape::default()
+            ServiceBehaviour::default()
         };
         if second % 10 == 0 {
             for signal in emitter.emit(
                 now,
-                Shape {
+                ServiceBehaviour {
                     error_logs: 0.0,
                     ..shape
                 },
             ) {
-                let part = part(&signal);
+                let part = schedule_of(&signal);
                 if is_due(part, second) {
                     all.observe(&signal);
                     alone[part].observe(&signal);
@@ -234,9 +235,9 @@ fn mixed_intervals_do_not_interfere() {
         }
         let together = all.tick(now);
         for (part, symptom) in SYMPTOMS.into_iter().enumerate() {
-            let apart = shows(&alone[part].tick(now), symptom);
+            let apart = has_symptom(&alone[part].tick(now), symptom);
             assert_eq!(
-                shows(&together, symptom),
+                has_symptom(&together, symptom),
                 apart,
                 "{symptom:?} at {second} s"
             );
@@ -249,25 +250,25 @@ fn mixed_intervals_do_not_interfere() {
 
 #[test]
 fn repeated_late_and_disordered_batches_change_nothing() {
-    let (mut plain, mut fouled) = (Paced::new(60, 9), Paced::new(60, 9));
+    let (mut plain, mut fouled) = (PacedService::new(60, 9), PacedService::new(60, 9));
     let mut before: Vec<Signal> = Vec::new();
     for report in 0..60 {
         let shape = if report > 50 {
-            Shape {
+            ServiceBehaviour {
                 error_ratio: 0.3,
-                ..Shape::default()
+                ..ServiceBehaviour::default()
             }
         } else {
-            Shape::default()
+            ServiceBehaviour::default()
         };
-        let shape = Shape {
+        let shape = ServiceBehaviour {
             error_logs: 0.0,
             ..shape
         };
         let reported = plain.report(shape);
         let batch = fouled.emitter.emit(
             fouled.now,
-            Shape {
+            ServiceBehaviour {
                 rate: shape.rate * 60_000.0 / 25_000.0,
                 ..shape
             },
@@ -276,6 +277,6 @@ fn repeated_late_and_disordered_batches_change_nothing() {
             fouled.detector.observe(signal);
         }
         before = batch;
-        assert_eq!(fouled.look(), reported, "report {report}");
+        assert_eq!(fouled.tick_until_next_report(), reported, "report {report}");
     }
 }

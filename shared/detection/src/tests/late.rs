@@ -1,13 +1,13 @@
 //! Tests that delayed or wrongly timestamped telemetry is evaluated at the time of measurement.
 
-use super::emitter::{Emitter, INTERVAL_MS, START_MS, Shape, event, id};
+use super::emitter::{Emitter, INTERVAL_MS, START_MS, ServiceBehaviour, event, id};
 use crate::{DetectionSettings, Detector};
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::signal::Signal;
 use picket_core::time::Timestamp;
 use std::collections::VecDeque;
 
-fn stamped(signal: Signal, by_ms: i64) -> Signal {
+fn shift_timestamp(signal: Signal, by_ms: i64) -> Signal {
     match signal {
         Signal::Metric(mut point) => {
             point.at = point.at.plus_ms(by_ms);
@@ -21,8 +21,8 @@ fn stamped(signal: Signal, by_ms: i64) -> Signal {
     }
 }
 
-/// Three services of which the first is watched; its metrics come `late_ms` after they were made,
-/// its clock is `ahead_ms` ahead.
+/// Three services, of which the tests examine the first. Its metrics arrive `late_ms` after they
+/// were measured, and its clock is `ahead_ms` ahead.
 struct DelayedCluster {
     detector: Detector,
     emitters: Vec<Emitter>,
@@ -53,22 +53,26 @@ impl DelayedCluster {
         Timestamp(START_MS + self.step * INTERVAL_MS)
     }
 
-    fn run(&mut self, cart: Shape, events: &[Signal]) -> Vec<Anomaly> {
+    fn run(&mut self, cart: ServiceBehaviour, events: &[Signal]) -> Vec<Anomaly> {
         self.step += 1;
         let now = self.now();
         let mut metrics = Vec::new();
         for (place, emitter) in self.emitters.iter_mut().enumerate() {
             // Every service also sends logs, which arrive on time.
-            let shape = if place == 0 { cart } else { Shape::default() };
+            let shape = if place == 0 {
+                cart
+            } else {
+                ServiceBehaviour::default()
+            };
             let by_ms = if place == 0 { self.ahead_ms } else { 0 };
             for signal in emitter.emit(
                 now,
-                Shape {
+                ServiceBehaviour {
                     error_logs: 3.0,
                     ..shape
                 },
             ) {
-                match stamped(signal, by_ms) {
+                match shift_timestamp(signal, by_ms) {
                     signal @ Signal::Metric(_) => metrics.push(signal),
                     signal => self.detector.observe(&signal),
                 }
@@ -77,7 +81,7 @@ impl DelayedCluster {
         self.held.push_back((now.plus_ms(self.late_ms), metrics));
         for signal in events {
             self.detector
-                .observe(&stamped(signal.clone(), self.ahead_ms));
+                .observe(&shift_timestamp(signal.clone(), self.ahead_ms));
         }
         while self.held.front().is_some_and(|(due, _)| *due <= now) {
             for signal in self
@@ -92,14 +96,14 @@ impl DelayedCluster {
         self.detector.tick(now)
     }
 
-    fn warm(&mut self, steps: usize) {
+    fn warm_up(&mut self, steps: usize) {
         for _ in 0..steps {
-            self.run(Shape::default(), &[]);
+            self.run(ServiceBehaviour::default(), &[]);
         }
     }
 }
 
-fn find(anomalies: &[Anomaly], symptom: Symptom) -> Option<&Anomaly> {
+fn find_anomaly(anomalies: &[Anomaly], symptom: Symptom) -> Option<&Anomaly> {
     anomalies
         .iter()
         .find(|a| a.service == id("cart") && a.symptom == symptom)
@@ -116,14 +120,14 @@ fn onset_is_corrected_for_delay_and_clock_offset() {
         (60_000, -15_000),
     ] {
         let mut cluster = DelayedCluster::new(late_ms, ahead_ms);
-        cluster.warm(40);
+        cluster.warm_up(40);
         let began = cluster.now().plus_ms(INTERVAL_MS);
-        let slow = Shape {
+        let slow = ServiceBehaviour {
             median_ms: 300.0,
-            ..Shape::default()
+            ..ServiceBehaviour::default()
         };
-        let found =
-            (0..20).find_map(|_| find(&cluster.run(slow, &[]), Symptom::LatencyHigh).cloned());
+        let found = (0..20)
+            .find_map(|_| find_anomaly(&cluster.run(slow, &[]), Symptom::LatencyHigh).cloned());
         let found = found.unwrap_or_else(|| panic!("late {late_ms}, ahead {ahead_ms}: not found"));
         let off_ms = found.onset.since_ms(began);
         assert!(
@@ -146,7 +150,7 @@ fn onset_is_corrected_for_delay_and_clock_offset() {
 #[test]
 fn late_metrics_provide_readings() {
     let mut cluster = DelayedCluster::new(60_000, -12_000);
-    cluster.warm(40);
+    cluster.warm_up(40);
     let readings = cluster.detector.readings(&id("cart"), cluster.now());
     assert!(
         readings
@@ -165,10 +169,10 @@ fn late_metrics_provide_readings() {
 #[test]
 fn late_readings_expire_when_reports_stop() {
     let mut cluster = DelayedCluster::new(60_000, 0);
-    cluster.warm(40);
+    cluster.warm_up(40);
     cluster.held.clear();
     cluster.late_ms = 3_600_000;
-    cluster.warm(6);
+    cluster.warm_up(6);
     assert_eq!(
         cluster
             .detector
@@ -181,18 +185,24 @@ fn late_readings_expire_when_reports_stop() {
 #[test]
 fn kill_is_retained_until_metrics_arrive() {
     let mut cluster = DelayedCluster::new(60_000, 10_000);
-    cluster.warm(40);
+    cluster.warm_up(40);
     let killed = cluster.now().plus_ms(INTERVAL_MS);
     let kill = event("cart", "OOMKilling", killed, &[]);
-    let reported = cluster.run(Shape::default(), std::slice::from_ref(&kill));
-    let one = find(&reported, Symptom::OomKilled).expect("told at once");
+    let reported = cluster.run(ServiceBehaviour::default(), std::slice::from_ref(&kill));
+    let one = find_anomaly(&reported, Symptom::OomKilled).expect("told at once");
     assert!(
         one.onset.since_ms(killed).abs() <= INTERVAL_MS,
         "dated {} ms off",
         one.onset.since_ms(killed)
     );
     let held = (1..40)
-        .take_while(|_| find(&cluster.run(Shape::default(), &[]), Symptom::OomKilled).is_some())
+        .take_while(|_| {
+            find_anomaly(
+                &cluster.run(ServiceBehaviour::default(), &[]),
+                Symptom::OomKilled,
+            )
+            .is_some()
+        })
         .count() as i64
         * INTERVAL_MS;
     assert!((80_000..=100_000).contains(&held), "held for {held} ms");

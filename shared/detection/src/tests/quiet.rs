@@ -1,16 +1,16 @@
 //! Tests that healthy services and normal load swings raise no alarms, even over long runs.
 
-use super::emitter::{Bench, Shape};
+use super::emitter::{DetectorFixture, ServiceBehaviour};
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::severity::has_impact;
 use std::collections::BTreeMap;
 
-fn impact(anomalies: &[Anomaly]) -> usize {
+fn count_with_impact(anomalies: &[Anomaly]) -> usize {
     anomalies.iter().filter(|a| has_impact(a.symptom)).count()
 }
 
-fn run_quiet(seed: u64, shape: Shape, steps: usize) -> BTreeMap<Symptom, usize> {
-    let mut bench = Bench::new(seed);
+fn run_quiet(seed: u64, shape: ServiceBehaviour, steps: usize) -> BTreeMap<Symptom, usize> {
+    let mut bench = DetectorFixture::new(seed);
     let mut raised = BTreeMap::new();
     for _ in 0..steps {
         for anomaly in bench.run(shape) {
@@ -21,31 +21,31 @@ fn run_quiet(seed: u64, shape: Shape, steps: usize) -> BTreeMap<Symptom, usize> 
 }
 
 #[test]
-fn steady_services_raise_nothing_of_impact_in_hours() {
+fn steady_services_raise_no_user_facing_anomaly_for_hours() {
     // Lognormal latencies, Poisson arrivals and failures, Gaussian gauges: busy, small and shaky
     // services.
     let shapes = [
-        Shape::default(),
-        Shape {
+        ServiceBehaviour::default(),
+        ServiceBehaviour {
             rate: 4.0,
-            ..Shape::default()
+            ..ServiceBehaviour::default()
         },
-        Shape {
+        ServiceBehaviour {
             rate: 0.8,
             median_ms: 120.0,
-            ..Shape::default()
+            ..ServiceBehaviour::default()
         },
-        Shape {
+        ServiceBehaviour {
             error_ratio: 0.02,
             rate: 15.0,
-            ..Shape::default()
+            ..ServiceBehaviour::default()
         },
-        Shape {
+        ServiceBehaviour {
             median_ms: 400.0,
             cpu: 0.7,
             memory: 0.8,
             error_logs: 4.0,
-            ..Shape::default()
+            ..ServiceBehaviour::default()
         },
     ];
     for (i, shape) in shapes.into_iter().enumerate() {
@@ -71,12 +71,12 @@ fn steady_services_raise_nothing_of_impact_in_hours() {
 #[test]
 fn a_cold_start_is_quiet() {
     for seed in 0..60 {
-        let mut bench = Bench::new(seed);
+        let mut bench = DetectorFixture::new(seed);
         for step in 0..40 {
             let rate = 3.0 + 10.0 * (seed % 4) as f64;
-            let raised = bench.run(Shape {
+            let raised = bench.run(ServiceBehaviour {
                 rate,
-                ..Shape::default()
+                ..ServiceBehaviour::default()
             });
             assert!(raised.is_empty(), "seed {seed}, step {step}: {raised:?}");
         }
@@ -84,26 +84,31 @@ fn a_cold_start_is_quiet() {
 }
 
 #[test]
-fn load_that_grows_and_ebbs_has_no_impact() {
+fn load_swing_raises_no_user_facing_anomaly() {
     for seed in 0..8 {
-        let mut bench = Bench::new(seed);
-        bench.warm(16);
+        let mut bench = DetectorFixture::new(seed);
+        bench.warm_up(16);
         let mut seen = BTreeMap::new();
         for step in 0..36 {
-            // x1.8 within a minute, a minute there, and back.
+            // Load rises to 1.8 times the usual within a minute, stays there for a minute, then
+            // falls back.
             let swell = (f64::from(step) / 12.0)
                 .min(1.0)
                 .min((36.0 - f64::from(step)) / 12.0)
                 * 0.8;
-            let base = Shape::default();
-            let shape = Shape {
+            let base = ServiceBehaviour::default();
+            let shape = ServiceBehaviour {
                 rate: base.rate * (1.0 + swell),
                 cpu: base.cpu * (1.0 + swell),
                 median_ms: base.median_ms * (1.0 + 0.25 * swell),
                 ..base
             };
             let raised = bench.run(shape);
-            assert_eq!(impact(&raised), 0, "seed {seed}, step {step}: {raised:?}");
+            assert_eq!(
+                count_with_impact(&raised),
+                0,
+                "seed {seed}, step {step}: {raised:?}"
+            );
             for a in raised {
                 *seen.entry(a.symptom).or_insert(0) += 1;
             }
@@ -118,14 +123,14 @@ fn load_that_grows_and_ebbs_has_no_impact() {
 
 #[test]
 fn tolerates_flapping_and_single_spikes() {
-    let mut bench = Bench::new(5);
-    bench.warm(20);
+    let mut bench = DetectorFixture::new(5);
+    bench.warm_up(20);
     for step in 0..60 {
         let spike = step % 4 == 0;
-        let shape = Shape {
+        let shape = ServiceBehaviour {
             median_ms: if spike { 400.0 } else { 30.0 },
-            ..Shape::default()
+            ..ServiceBehaviour::default()
         };
-        assert_eq!(impact(&bench.run(shape)), 0, "step {step}");
+        assert_eq!(count_with_impact(&bench.run(shape)), 0, "step {step}");
     }
 }

@@ -7,22 +7,28 @@ use picket_core::incident::ChangeKind;
 use picket_core::signal::Signal;
 use picket_core::time::Timestamp;
 
-const NONE: [i64; 0] = [];
+const NO_ROLLOUTS: [i64; 0] = [];
 
-fn at(second: i64) -> Timestamp {
+fn at_second(second: i64) -> Timestamp {
     Timestamp(START_MS + second * 1_000)
 }
 
 /// Simulates pods that report every 20 seconds while they live. Returns the seconds at which
 /// rollouts were detected.
-fn rollouts(pods: &[(&str, std::ops::Range<i64>)]) -> Vec<i64> {
+fn detected_rollout_seconds(pods: &[(&str, std::ops::Range<i64>)]) -> Vec<i64> {
     let mut detector = Detector::new(DetectionSettings::default());
     for second in (0..2_000).step_by(20) {
         for (pod, _) in pods.iter().filter(|(_, lives)| lives.contains(&second)) {
-            detector.observe(&gauge("cart", pod, "container.cpu.usage", at(second), 0.1));
+            detector.observe(&gauge(
+                "cart",
+                pod,
+                "container.cpu.usage",
+                at_second(second),
+                0.1,
+            ));
         }
     }
-    let changes = detector.changes(at(0));
+    let changes = detector.changes(at_second(0));
     assert!(
         changes
             .iter()
@@ -30,7 +36,7 @@ fn rollouts(pods: &[(&str, std::ops::Range<i64>)]) -> Vec<i64> {
     );
     changes
         .into_iter()
-        .map(|c| c.at.since_ms(at(0)) / 1_000)
+        .map(|c| c.at.since_ms(at_second(0)) / 1_000)
         .collect()
 }
 
@@ -41,35 +47,38 @@ fn a_pod_of_another_template_is_a_rollout() {
         "cart-7d4b9c6f5-9kdzm",
         "cart-5c8d4f7b9-h4tqs",
     );
-    assert_eq!(rollouts(&[(old, 0..600), (new, 600..2_000)]), [600]);
     assert_eq!(
-        rollouts(&[(old, 0..700), (new, 600..1_000), (same, 1_000..2_000)]),
+        detected_rollout_seconds(&[(old, 0..600), (new, 600..2_000)]),
+        [600]
+    );
+    assert_eq!(
+        detected_rollout_seconds(&[(old, 0..700), (new, 600..1_000), (same, 1_000..2_000)]),
         [600, 1_000],
         "and back"
     );
     assert_eq!(
-        rollouts(&[(old, 0..600), (same, 600..2_000)]),
-        NONE,
+        detected_rollout_seconds(&[(old, 0..600), (same, 600..2_000)]),
+        NO_ROLLOUTS,
         "a pod that was moved"
     );
     assert_eq!(
-        rollouts(&[(old, 0..600), (same, 900..2_000)]),
-        NONE,
+        detected_rollout_seconds(&[(old, 0..600), (same, 900..2_000)]),
+        NO_ROLLOUTS,
         "an outage"
     );
     assert_eq!(
-        rollouts(&[(old, 0..2_000), (new, 20..2_000)]),
-        NONE,
+        detected_rollout_seconds(&[(old, 0..2_000), (new, 20..2_000)]),
+        NO_ROLLOUTS,
         "both were there before Picket was"
     );
     assert_eq!(
-        rollouts(&[(old, 0..2_000), (new, 600..2_000), (same, 900..2_000)]),
+        detected_rollout_seconds(&[(old, 0..2_000), (new, 600..2_000), (same, 900..2_000)]),
         [600],
         "two revisions side by side"
     );
     assert_eq!(
-        rollouts(&[("cart-0", 0..600), ("cart-1", 600..2_000)]),
-        NONE,
+        detected_rollout_seconds(&[("cart-0", 0..600), ("cart-1", 600..2_000)]),
+        NO_ROLLOUTS,
         "names of StatefulSets say nothing"
     );
 }
@@ -78,7 +87,8 @@ fn a_pod_of_another_template_is_a_rollout() {
 fn detects_rollout_from_replica_set_event() {
     let mut detector = Detector::new(DetectionSettings::default());
     let scaled = |body: &str, second: i64| {
-        let Signal::Log(mut log) = event("cart", "ScalingReplicaSet", at(second), &[]) else {
+        let Signal::Log(mut log) = event("cart", "ScalingReplicaSet", at_second(second), &[])
+        else {
             unreachable!()
         };
         log.body = body.to_owned();
@@ -89,7 +99,7 @@ fn detects_rollout_from_replica_set_event() {
             "cart",
             "cart-7d4b9c6f5-x2x9k",
             "container.cpu.usage",
-            at(second),
+            at_second(second),
             0.1,
         ));
     }
@@ -105,28 +115,32 @@ fn detects_rollout_from_replica_set_event() {
         "cart",
         "cart-5c8d4f7b9-h4tqs",
         "container.cpu.usage",
-        at(420),
+        at_second(420),
         0.1,
     ));
     let rollouts: Vec<_> = detector
-        .changes(at(0))
+        .changes(at_second(0))
         .into_iter()
         .filter(|c| c.kind == ChangeKind::Deployment)
         .map(|c| c.at)
         .collect();
-    assert_eq!(rollouts, [at(410)]);
+    assert_eq!(rollouts, [at_second(410)]);
 }
 
 /// Simulates a `StatefulSet` with four replicas, of which `ready` are ready during `short`. Its pods
 /// are replaced in turn at the given seconds. Returns when missing replicas were first reported.
-fn first_shortage(replaced: &[i64], short: std::ops::Range<i64>, ready: f64) -> Option<i64> {
+fn first_replica_shortage_second(
+    replaced: &[i64],
+    short: std::ops::Range<i64>,
+    ready: f64,
+) -> Option<i64> {
     let mut detector = Detector::new(DetectionSettings::default());
     (0..1_200).step_by(10).find(|second| {
         for number in 0..4 {
             let replacements = replaced.iter().skip(number).step_by(4);
             let generation = replacements.filter(|then| *then <= second).count();
             let pod = format!("cart-{number}");
-            let mut signal = gauge("cart", &pod, "container.cpu.usage", at(*second), 0.1);
+            let mut signal = gauge("cart", &pod, "container.cpu.usage", at_second(*second), 0.1);
             if let Signal::Metric(point) = &mut signal {
                 let uid = format!("{pod}-{generation}");
                 point.resource.attributes.insert("k8s.pod.uid".into(), uid);
@@ -136,9 +150,9 @@ fn first_shortage(replaced: &[i64], short: std::ops::Range<i64>, ready: f64) -> 
         let ready = if short.contains(second) { ready } else { 4.0 };
         for (name, value) in [("desired_pods", 4.0), ("ready_pods", ready)] {
             let name = format!("k8s.statefulset.{name}");
-            detector.observe(&gauge("cart", "cart-0", &name, at(*second), value));
+            detector.observe(&gauge("cart", "cart-0", &name, at_second(*second), value));
         }
-        let found = detector.tick(at(*second));
+        let found = detector.tick(at_second(*second));
         found
             .iter()
             .any(|a| a.symptom == Symptom::ReplicasUnavailable)
@@ -147,19 +161,33 @@ fn first_shortage(replaced: &[i64], short: std::ops::Range<i64>, ready: f64) -> 
 
 #[test]
 fn rolling_update_of_stateful_set_is_no_shortage() {
-    assert_eq!(first_shortage(&[300, 390, 480, 570], 300..660, 3.0), None);
+    assert_eq!(
+        first_replica_shortage_second(&[300, 390, 480, 570], 300..660, 3.0),
+        None
+    );
 }
 
 #[test]
 fn reports_shortage_that_no_healthy_update_explains() {
     let short = || 300..1_200;
-    assert_eq!(first_shortage(&[], short(), 3.0), Some(320), "no update");
-    assert_eq!(first_shortage(&[300], short(), 3.0), Some(420), "stuck");
     assert_eq!(
-        first_shortage(&[300], short(), 1.0),
+        first_replica_shortage_second(&[], short(), 3.0),
+        Some(320),
+        "no update"
+    );
+    assert_eq!(
+        first_replica_shortage_second(&[300], short(), 3.0),
+        Some(420),
+        "stuck"
+    );
+    assert_eq!(
+        first_replica_shortage_second(&[300], short(), 1.0),
         Some(320),
         "mostly down"
     );
     let endless: Vec<_> = short().step_by(60).collect();
-    assert_eq!(first_shortage(&endless, short(), 3.0), Some(780));
+    assert_eq!(
+        first_replica_shortage_second(&endless, short(), 3.0),
+        Some(780)
+    );
 }

@@ -6,8 +6,8 @@ use crate::inventory::{Inventory, Key};
 use crate::{Kind, Subject};
 use picket_core::time::Timestamp;
 
-/// Time for the first certificate. It takes minutes if a challenge must be answered.
-const ISSUING_MS: i64 = 10 * 60_000;
+/// Grace period for issuing the first certificate. An ACME challenge can take minutes.
+const FIRST_ISSUANCE_GRACE_MS: i64 = 10 * 60_000;
 const HOUR_MS: i64 = 60 * 60_000;
 
 /// Returns the problem of each certificate that has one.
@@ -44,7 +44,7 @@ pub fn problems(inventory: &Inventory, now: Timestamp) -> impl Iterator<Item = P
                     )
                 }
                 _ if certificate.ready.holds == Some(false)
-                    && now.since_ms(not_ready_since) > ISSUING_MS =>
+                    && now.since_ms(not_ready_since) > FIRST_ISSUANCE_GRACE_MS =>
                 {
                     (
                         "The certificate is not issued".to_owned(),
@@ -61,8 +61,12 @@ pub fn problems(inventory: &Inventory, now: Timestamp) -> impl Iterator<Item = P
             );
             let next_step =
                 format!("See which step fails: kubectl -n {namespace} describe certificate {name}");
-            let mut evidence = unfinished_steps(inventory, key);
-            evidence.extend(users(inventory, namespace, &certificate.secret));
+            let mut evidence = describe_unfinished_issuance_steps(inventory, key);
+            evidence.extend(describe_secret_users(
+                inventory,
+                namespace,
+                &certificate.secret,
+            ));
             Some(Problem {
                 evidence,
                 ..Problem::new(
@@ -78,7 +82,10 @@ pub fn problems(inventory: &Inventory, now: Timestamp) -> impl Iterator<Item = P
 }
 
 /// Follows the newest request of a certificate to its Order and Challenge.
-fn unfinished_steps(inventory: &Inventory, (namespace, name): &Key) -> Vec<String> {
+fn describe_unfinished_issuance_steps(
+    inventory: &Inventory,
+    (namespace, name): &Key,
+) -> Vec<String> {
     let mut found = Vec::new();
     let mut parent = name;
     for (kind, steps) in [
@@ -111,7 +118,7 @@ fn unfinished_steps(inventory: &Inventory, (namespace, name): &Key) -> Vec<Strin
 }
 
 /// Names the workloads whose pods read the Secret.
-fn users(inventory: &Inventory, namespace: &str, secret: &str) -> Option<String> {
+fn describe_secret_users(inventory: &Inventory, namespace: &str, secret: &str) -> Option<String> {
     let names: Vec<&str> = inventory
         .controllers()
         .into_iter()

@@ -1,29 +1,29 @@
 //! Problems of Jobs, and of the CronJobs that start them.
 
-use super::pod::{PodContext, check_pod};
-use super::warnings::Warnings;
-use super::workload::sentence;
+use super::pod::{PodContext, find_pod_problem};
+use super::warnings::WarningEvents;
+use super::workload::capitalise_first_letter;
 use super::{ContainerLog, Impact, Problem, Reason, with_reason};
 use crate::inventory::{Inventory, Key};
-use crate::record::{Job, Pod, State};
-use crate::workload::Group;
+use crate::record::{ContainerState, Job, Pod};
+use crate::workload::WorkloadObjects;
 use crate::{Kind, Subject};
 use picket_core::time::Timestamp;
 
 /// An older failure is not a current problem.
-const RECENT_FAILURE_MS: i64 = 24 * 60 * 60_000;
-/// Number of failed attempts from which a Job that still retries is reported.
-const FAILURES_MIN: u32 = 2;
+const FAILURE_AGE_MAX_MS: i64 = 24 * 60 * 60_000;
+/// A Job that is still retrying is reported once it has failed this many times.
+const FAILURES_TO_REPORT_RETRYING_JOB: u32 = 2;
 
 /// Returns the problem of a Job. For a CronJob, its newest Job decides.
 pub fn problem(
     workload: &Subject,
-    group: &Group<'_>,
+    group: &WorkloadObjects<'_>,
     inventory: &Inventory,
-    warnings: &Warnings<'_>,
+    warnings: &WarningEvents<'_>,
     now: Timestamp,
 ) -> Option<Problem> {
-    let (key, job) = newest(workload, inventory)?;
+    let (key, job) = newest_job(workload, inventory)?;
     let own: Vec<&Pod> = group
         .pods
         .iter()
@@ -37,7 +37,7 @@ pub fn problem(
                 workload.clone(),
                 reason,
                 impact,
-                sentence(summary),
+                capitalise_first_letter(summary),
                 next_step,
                 since,
             )
@@ -47,14 +47,14 @@ pub fn problem(
     if job.complete.holds == Some(true) || (job.succeeded > 0 && !has_given_up) {
         return None;
     }
-    if has_given_up || job.failed >= FAILURES_MIN {
+    if has_given_up || job.failed >= FAILURES_TO_REPORT_RETRYING_JOB {
         let since = if has_given_up {
             job.given_up.since
         } else {
             Some(job.created)
         }
         .unwrap_or(job.created);
-        if now.since_ms(since) > RECENT_FAILURE_MS
+        if now.since_ms(since) > FAILURE_AGE_MAX_MS
             || has_succeeded_after(workload, inventory, since)
         {
             return None;
@@ -95,7 +95,7 @@ pub fn problem(
     let stuck = own
         .iter()
         .filter(|pod| !pod.is_finished())
-        .filter_map(|pod| check_pod(pod, &context))
+        .filter_map(|pod| find_pod_problem(pod, &context))
         .min_by_key(|finding| finding.reason)?;
     let next = format!(
         "See its events: kubectl -n {} describe pod {}",
@@ -111,7 +111,7 @@ pub fn problem(
     )
 }
 
-fn newest<'a>(workload: &Subject, inventory: &'a Inventory) -> Option<(&'a Key, &'a Job)> {
+fn newest_job<'a>(workload: &Subject, inventory: &'a Inventory) -> Option<(&'a Key, &'a Job)> {
     if workload.kind == Kind::Job.as_str() {
         return inventory.jobs.get_key_value(&workload.key());
     }
@@ -144,7 +144,9 @@ fn last_failure(namespace: &str, pods: &[&Pod]) -> Option<(String, Option<Contai
         pod.containers
             .iter()
             .filter_map(move |container| match &container.state {
-                State::Terminated(ended) if ended.exit_code != 0 => Some((ended, pod, container)),
+                ContainerState::Terminated(ended) if ended.exit_code != 0 => {
+                    Some((ended, pod, container))
+                }
                 _ => None,
             })
     });

@@ -1,22 +1,22 @@
 //! Collects the problems of a cluster and reports each cause only once.
 
 use super::service::{self, Symptom};
-use super::warnings::Warnings;
-use super::{Problem, Reason, certificate, counted, job, node, volume, workload};
-use crate::change::config_before;
+use super::warnings::WarningEvents;
+use super::{Problem, Reason, certificate, job, node, pluralise, volume, workload};
+use crate::change::config_map_changes_before;
 use crate::inventory::Inventory;
 use crate::{Kind, Subject};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
 /// Maximum number of workloads that the problem of a node lists.
-const NAMED_MAX: usize = 5;
+const LISTED_WORKLOADS_MAX: usize = 5;
 
 /// Returns all problems, worst first.
-pub fn all(inventory: &Inventory, now: Timestamp) -> Vec<Problem> {
-    let warnings = Warnings::of(inventory, now);
+pub fn find_all_problems(inventory: &Inventory, now: Timestamp) -> Vec<Problem> {
+    let warnings = WarningEvents::of(inventory, now);
     let mut of_workloads: BTreeMap<Subject, Problem> = BTreeMap::new();
-    for (subject, group) in inventory.groups() {
+    for (subject, group) in inventory.objects_by_workload() {
         let runs_to_its_end = [Kind::Job, Kind::CronJob]
             .iter()
             .any(|kind| kind.as_str() == subject.kind);
@@ -26,26 +26,26 @@ pub fn all(inventory: &Inventory, now: Timestamp) -> Vec<Problem> {
             workload::problem
         };
         if let Some(mut found) = problem(&subject, &group, inventory, &warnings, now) {
-            let changes = group
-                .config()
-                .map(|config| config_before(inventory, &subject.namespace, config, found.since));
+            let changes = group.config().map(|config| {
+                config_map_changes_before(inventory, &subject.namespace, config, found.since)
+            });
             found.evidence.extend(
                 changes
                     .into_iter()
                     .flatten()
-                    .map(|change| workload::sentence(&change)),
+                    .map(|change| workload::capitalise_first_letter(&change)),
             );
             of_workloads.insert(subject, found);
         }
     }
-    for symptom in service::without_endpoints(inventory, now)
+    for symptom in service::find_services_without_endpoints(inventory, now)
         .into_iter()
-        .chain(service::autoscalers(inventory, now))
+        .chain(service::find_autoscaler_symptoms(inventory, now))
     {
-        explain(symptom, &mut of_workloads);
+        attach_symptom(symptom, &mut of_workloads);
     }
     let mut problems: Vec<Problem> = node::problems(inventory)
-        .map(|node| with_affected(node, &mut of_workloads))
+        .map(|node| merge_affected_workloads(node, &mut of_workloads))
         .collect();
     let waits_for_volume = |namespace: &str| {
         let mut found = of_workloads
@@ -66,7 +66,7 @@ pub fn all(inventory: &Inventory, now: Timestamp) -> Vec<Problem> {
 
 /// Adds a symptom as evidence to the problem that explains it. If there is none, the symptom
 /// becomes a problem itself.
-fn explain(symptom: Symptom, problems: &mut BTreeMap<Subject, Problem>) {
+fn attach_symptom(symptom: Symptom, problems: &mut BTreeMap<Subject, Problem>) {
     let mut is_explained = false;
     for workload in &symptom.of {
         if let Some(problem) = problems.get_mut(workload) {
@@ -80,7 +80,10 @@ fn explain(symptom: Symptom, problems: &mut BTreeMap<Subject, Problem>) {
 }
 
 /// Merges the workloads that only fail because of a node into the problem of that node.
-fn with_affected(mut node: Problem, problems: &mut BTreeMap<Subject, Problem>) -> Problem {
+fn merge_affected_workloads(
+    mut node: Problem,
+    problems: &mut BTreeMap<Subject, Problem>,
+) -> Problem {
     if node.reason != Reason::NodeNotReady {
         return node;
     }
@@ -97,7 +100,7 @@ fn with_affected(mut node: Problem, problems: &mut BTreeMap<Subject, Problem>) -
         .unwrap_or(node.impact);
     let named: Vec<_> = affected
         .iter()
-        .take(NAMED_MAX)
+        .take(LISTED_WORKLOADS_MAX)
         .map(|problem| problem.workload.to_string())
         .collect();
     if !named.is_empty() {
@@ -109,7 +112,7 @@ fn with_affected(mut node: Problem, problems: &mut BTreeMap<Subject, Problem>) -
         };
         node.evidence.push(format!(
             "It takes down {}: {}{more}",
-            counted(affected.len(), "workload"),
+            pluralise(affected.len(), "workload"),
             named.join(", ")
         ));
     }

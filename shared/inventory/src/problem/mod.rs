@@ -10,7 +10,7 @@ mod volume;
 mod warnings;
 mod workload;
 
-pub(crate) use merge::all;
+pub(crate) use merge::find_all_problems;
 
 use crate::Subject;
 use picket_core::anomaly::Symptom;
@@ -224,7 +224,7 @@ fn with_reason(what: String, why: &str) -> String {
 }
 
 /// Formats a number with its noun: `1 restart`, `3 restarts`.
-fn counted(count: usize, one: &str) -> String {
+fn pluralise(count: usize, one: &str) -> String {
     if count == 1 {
         format!("1 {one}")
     } else {

@@ -10,7 +10,7 @@ pub fn problems(inventory: &Inventory) -> impl Iterator<Item = Problem> {
         let workload = Subject::new(Kind::Node.as_str(), key);
         let next_step = format!(
             "See its conditions and events: kubectl describe {}",
-            workload.for_kubectl()
+            workload.kubectl_arguments()
         );
         let found = |reason, impact, summary, since| {
             Some(Problem::new(

@@ -1,32 +1,32 @@
 //! Finds the problem of a single pod.
 
-use super::warnings::Warnings;
-use super::{Reason, counted, one_line, with_reason};
+use super::warnings::WarningEvents;
+use super::{Reason, one_line, pluralise, with_reason};
 use crate::inventory::Inventory;
-use crate::record::{Container, Pod, State, Terminated};
+use crate::record::{Container, ContainerState, Pod, Terminated};
 use picket_core::time::Timestamp;
 
-/// The scheduler retries at once. An autoscaler may add a node, but that takes minutes, so the
-/// problem is shown meanwhile.
-const SCHEDULING_MS: i64 = 10_000;
+/// Grace period for an unscheduled pod. It is short because the scheduler retries immediately. An
+/// autoscaler may add a node, but that takes minutes, so the problem is reported meanwhile.
+const SCHEDULING_GRACE_MS: i64 = 10_000;
 /// Time to attach volumes and to set up the network.
-const SETUP_MS: i64 = 2 * 60_000;
+const POD_SETUP_GRACE_MS: i64 = 2 * 60_000;
 /// Time until a pod that has lost its readiness counts as a problem.
-const LOST_READINESS_MS: i64 = 10_000;
-/// Time for a pod to become ready, if pods are missing.
-const STARTING_MS: i64 = 60_000;
+const LOST_READINESS_GRACE_MS: i64 = 10_000;
+/// Grace period for a new pod to become ready while its workload has too few available pods.
+const STARTUP_GRACE_MS: i64 = 60_000;
 /// Time for a pod to become ready if enough others are available, because a slow start then does no
 /// harm.
-const STARTING_BESIDE_OTHERS_MS: i64 = 5 * 60_000;
+const STARTUP_GRACE_WITH_ENOUGH_PODS_MS: i64 = 5 * 60_000;
 /// A crash within this time is recent. Kubernetes waits up to five minutes between restarts, and a
 /// container may run for a while before it ends.
-const RECENT_CRASH_MS: i64 = 10 * 60_000;
+const RECENT_CRASH_AGE_MAX_MS: i64 = 10 * 60_000;
 /// Number of restarts that counts as a crash loop.
-const CRASHES_MIN: u32 = 3;
+const CRASH_LOOP_RESTARTS_MIN: u32 = 3;
 /// Failures older than this are ignored.
-const EXPIRY_MS: i64 = 60 * 60_000;
+const FAILURE_AGE_MAX_MS: i64 = 60 * 60_000;
 /// Additional time after the grace period in which a deleted pod must end.
-const TERMINATION_MS: i64 = 5 * 60_000;
+const TERMINATION_OVERDUE_MS: i64 = 5 * 60_000;
 
 /// The problem of one pod.
 pub struct PodProblem<'a> {
@@ -41,7 +41,7 @@ pub struct PodProblem<'a> {
 /// Information that is needed in addition to the pod itself.
 pub struct PodContext<'a> {
     pub inventory: &'a Inventory,
-    pub warnings: &'a Warnings<'a>,
+    pub warnings: &'a WarningEvents<'a>,
     pub namespace: &'a str,
     /// True if the pod's workload has enough available pods.
     pub has_enough_pods: bool,
@@ -49,7 +49,7 @@ pub struct PodContext<'a> {
 }
 
 /// Returns the problem of a pod. `None` if it works, or starts or ends normally.
-pub fn check_pod<'a>(pod: &'a Pod, context: &PodContext<'_>) -> Option<PodProblem<'a>> {
+pub fn find_pod_problem<'a>(pod: &'a Pod, context: &PodContext<'_>) -> Option<PodProblem<'a>> {
     let found = |reason, container, what: String, since| {
         Some(PodProblem {
             reason,
@@ -61,7 +61,7 @@ pub fn check_pod<'a>(pod: &'a Pod, context: &PodContext<'_>) -> Option<PodProble
     };
     let age_ms = |since: Timestamp| context.now.since_ms(since);
     if let Some(deletion_deadline) = pod.deletion_deadline {
-        return if age_ms(deletion_deadline) > TERMINATION_MS {
+        return if age_ms(deletion_deadline) > TERMINATION_OVERDUE_MS {
             found(
                 Reason::Terminating,
                 None,
@@ -74,7 +74,10 @@ pub fn check_pod<'a>(pod: &'a Pod, context: &PodContext<'_>) -> Option<PodProble
     }
     match pod.phase.as_str() {
         "Succeeded" => return None,
-        "Failed" => return failed(pod).filter(|finding| age_ms(finding.since) < EXPIRY_MS),
+        "Failed" => {
+            return failed_pod_problem(pod)
+                .filter(|finding| age_ms(finding.since) < FAILURE_AGE_MAX_MS);
+        }
         _ => {}
     }
     if let Some(node) = context
@@ -93,16 +96,16 @@ pub fn check_pod<'a>(pod: &'a Pod, context: &PodContext<'_>) -> Option<PodProble
     }
     if pod.scheduled.holds == Some(false) {
         let since = pod.scheduled.since.unwrap_or(pod.created);
-        return if age_ms(since) < SCHEDULING_MS {
+        return if age_ms(since) < SCHEDULING_GRACE_MS {
             None
         } else {
-            unscheduled(pod, context, since)
+            scheduling_problem(pod, context, since)
         };
     }
     if let Some(finding) = pod
         .containers
         .iter()
-        .filter_map(|container| of_container(pod, container, context))
+        .filter_map(|container| container_problem(pod, container, context))
         .min_by_key(|t| t.reason)
     {
         return Some(finding);
@@ -110,10 +113,10 @@ pub fn check_pod<'a>(pod: &'a Pod, context: &PodContext<'_>) -> Option<PodProble
     if pod.is_ready() {
         return None;
     }
-    not_ready(pod, context)
+    readiness_problem(pod, context)
 }
 
-fn failed(pod: &Pod) -> Option<PodProblem<'_>> {
+fn failed_pod_problem(pod: &Pod) -> Option<PodProblem<'_>> {
     let since = pod.ready.since.unwrap_or(pod.created);
     if pod.reason == "Evicted" {
         let what = with_reason("evicted".into(), &pod.message);
@@ -126,14 +129,14 @@ fn failed(pod: &Pod) -> Option<PodProblem<'_>> {
         });
     }
     let ended = |container: &'_ Container| match &container.state {
-        State::Terminated(ended) if ended.exit_code != 0 => Some(ended.clone()),
+        ContainerState::Terminated(ended) if ended.exit_code != 0 => Some(ended.clone()),
         _ => None,
     };
     let (container, how) = pod
         .containers
         .iter()
         .find_map(|container| Some((container, ended(container)?)))?;
-    let (reason, what) = crashed(container, &how);
+    let (reason, what) = describe_crash(container, &how);
     Some(PodProblem {
         reason,
         pod,
@@ -143,7 +146,7 @@ fn failed(pod: &Pod) -> Option<PodProblem<'_>> {
     })
 }
 
-fn unscheduled<'a>(
+fn scheduling_problem<'a>(
     pod: &'a Pod,
     context: &PodContext<'_>,
     since: Timestamp,
@@ -160,7 +163,7 @@ fn unscheduled<'a>(
             let key = (context.namespace.to_owned(), claim.clone());
             let why = context
                 .warnings
-                .about("PersistentVolumeClaim", &key, &[])
+                .newest_about("PersistentVolumeClaim", &key, &[])
                 .map_or(pod.scheduled.message.as_str(), |event| {
                     event.message.as_str()
                 });
@@ -183,7 +186,7 @@ fn unscheduled<'a>(
     })
 }
 
-fn of_container<'a>(
+fn container_problem<'a>(
     pod: &'a Pod,
     container: &'a Container,
     context: &PodContext<'_>,
@@ -204,7 +207,7 @@ fn of_container<'a>(
             .is_some_and(|at| context.now.since_ms(at) < within_ms)
     };
     let last = container.last.as_ref();
-    if let State::Waiting { reason, message } = &container.state {
+    if let ContainerState::Waiting { reason, message } = &container.state {
         match reason.as_str() {
             "" | "ContainerCreating" | "PodInitializing" => {}
             "CrashLoopBackOff" => {
@@ -215,7 +218,7 @@ fn of_container<'a>(
                             format!("container {} keeps exiting", container.name),
                         )
                     },
-                    |last| crashed(container, last),
+                    |last| describe_crash(container, last),
                 );
                 return found(reason, what, since);
             }
@@ -249,12 +252,16 @@ fn of_container<'a>(
     }
     let last = last.filter(|last| last.exit_code != 0 || last.reason == "OOMKilled")?;
     let is_over = match container.state {
-        State::Running { since: Some(since) } => context.now.since_ms(since) > RECENT_CRASH_MS,
+        ContainerState::Running { since: Some(since) } => {
+            context.now.since_ms(since) > RECENT_CRASH_AGE_MAX_MS
+        }
         _ => false,
     };
-    let loops = container.restarts >= CRASHES_MIN && is_recent(last, RECENT_CRASH_MS) && !is_over;
-    if loops || (last.reason == "OOMKilled" && is_recent(last, EXPIRY_MS)) {
-        let (reason, what) = crashed(container, last);
+    let loops = container.restarts >= CRASH_LOOP_RESTARTS_MIN
+        && is_recent(last, RECENT_CRASH_AGE_MAX_MS)
+        && !is_over;
+    if loops || (last.reason == "OOMKilled" && is_recent(last, FAILURE_AGE_MAX_MS)) {
+        let (reason, what) = describe_crash(container, last);
         return found(
             reason,
             what,
@@ -269,14 +276,14 @@ fn of_container<'a>(
 }
 
 /// Describes why a container ended and how often.
-fn crashed(container: &Container, last: &Terminated) -> (Reason, String) {
+fn describe_crash(container: &Container, last: &Terminated) -> (Reason, String) {
     let Container {
         name, memory_limit, ..
     } = container;
     let times = if container.restarts == 0 {
         String::new()
     } else {
-        format!(" ({})", counted(container.restarts as usize, "restart"))
+        format!(" ({})", pluralise(container.restarts as usize, "restart"))
     };
     if last.reason == "OOMKilled" {
         let limit = if memory_limit.is_empty() {
@@ -291,7 +298,7 @@ fn crashed(container: &Container, last: &Terminated) -> (Reason, String) {
     }
     let how = match last.exit_code {
         0 => "exits with code 0, although it should keep running".to_owned(),
-        code => format!("ends with exit code {code}{}", meaning(code)),
+        code => format!("ends with exit code {code}{}", exit_code_meaning(code)),
     };
     (
         Reason::CrashLoop,
@@ -299,8 +306,8 @@ fn crashed(container: &Container, last: &Terminated) -> (Reason, String) {
     )
 }
 
-/// Returns what shells and the kernel mean by an exit code.
-const fn meaning(exit_code: i64) -> &'static str {
+/// Returns the conventional meaning of an exit code.
+const fn exit_code_meaning(exit_code: i64) -> &'static str {
     match exit_code {
         126 => ", its command is not executable",
         127 => ", its command does not exist in the image",
@@ -312,7 +319,7 @@ const fn meaning(exit_code: i64) -> &'static str {
     }
 }
 
-fn not_ready<'a>(pod: &'a Pod, context: &PodContext<'_>) -> Option<PodProblem<'a>> {
+fn readiness_problem<'a>(pod: &'a Pod, context: &PodContext<'_>) -> Option<PodProblem<'a>> {
     let key = (context.namespace.to_owned(), pod.name.clone());
     let found = |reason, container, what, since| {
         Some(PodProblem {
@@ -329,17 +336,17 @@ fn not_ready<'a>(pod: &'a Pod, context: &PodContext<'_>) -> Option<PodProblem<'a
         .containers
         .iter()
         .filter_map(|container| match container.state {
-            State::Running { since } => since,
+            ContainerState::Running { since } => since,
             _ => None,
         });
     let Some(started) = started.max() else {
-        let warning = context.warnings.about("Pod", &key, &[]);
+        let warning = context.warnings.newest_about("Pod", &key, &[]);
         let what = format!(
             "not started after {}",
-            counted((age_ms / 60_000).max(1) as usize, "minute")
+            pluralise((age_ms / 60_000).max(1) as usize, "minute")
         );
         let why = warning.map_or("", |warning| warning.message.as_str());
-        return if age_ms < SETUP_MS {
+        return if age_ms < POD_SETUP_GRACE_MS {
             None
         } else {
             found(Reason::FailedSetup, None, with_reason(what, why), since)
@@ -347,10 +354,10 @@ fn not_ready<'a>(pod: &'a Pod, context: &PodContext<'_>) -> Option<PodProblem<'a
     };
     // If the readiness changed some time after the containers started, the pod was ready before and
     // has lost its readiness.
-    let grace_ms = match since.since_ms(started) > LOST_READINESS_MS {
-        true => LOST_READINESS_MS,
-        false if context.has_enough_pods => STARTING_BESIDE_OTHERS_MS,
-        false => STARTING_MS,
+    let grace_ms = match since.since_ms(started) > LOST_READINESS_GRACE_MS {
+        true => LOST_READINESS_GRACE_MS,
+        false if context.has_enough_pods => STARTUP_GRACE_WITH_ENOUGH_PODS_MS,
+        false => STARTUP_GRACE_MS,
     };
     if age_ms < grace_ms {
         return None;
@@ -362,7 +369,7 @@ fn not_ready<'a>(pod: &'a Pod, context: &PodContext<'_>) -> Option<PodProblem<'a
     let name = container.map_or("", |container| container.name.as_str());
     let why = context
         .warnings
-        .about("Pod", &key, &["Unhealthy", "ProbeWarning"])
+        .newest_about("Pod", &key, &["Unhealthy", "ProbeWarning"])
         .map_or("", |warning| warning.message.as_str());
     found(
         Reason::Unhealthy,

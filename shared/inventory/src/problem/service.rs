@@ -9,10 +9,10 @@ use picket_core::time::Timestamp;
 
 /// Time after which a state counts as a problem. Endpoints follow their pods within seconds, but a
 /// new Service or autoscaler needs longer.
-const SETTLING_MS: i64 = 2 * 60_000;
+const NEW_OBJECT_GRACE_MS: i64 = 2 * 60_000;
 
-/// An observation on another object. It belongs to the problems of these workloads, if they have
-/// any.
+/// A finding on a Service or an autoscaler. If a workload behind it has a problem, the finding
+/// becomes evidence for that problem.
 pub struct Symptom {
     pub of: Vec<Subject>,
     /// The text to add as evidence to the problem of a workload.
@@ -23,7 +23,7 @@ pub struct Symptom {
 }
 
 /// Returns the Services without a ready pod.
-pub fn without_endpoints(inventory: &Inventory, now: Timestamp) -> Vec<Symptom> {
+pub fn find_services_without_endpoints(inventory: &Inventory, now: Timestamp) -> Vec<Symptom> {
     if !inventory.has_read(Kind::EndpointSlice) || !inventory.has_read(Kind::Pod) {
         return Vec::new();
     }
@@ -46,11 +46,11 @@ pub fn without_endpoints(inventory: &Inventory, now: Timestamp) -> Vec<Symptom> 
             (ready == 0).then_some((key, service, pods))
         });
     empty
-        .map(|(key, service, pods)| symptom(inventory, key, service, &pods, now))
+        .map(|(key, service, pods)| no_endpoints_symptom(inventory, key, service, &pods, now))
         .collect()
 }
 
-fn symptom(
+fn no_endpoints_symptom(
     inventory: &Inventory,
     key: &Key,
     service: &Service,
@@ -83,7 +83,7 @@ fn symptom(
         .iter()
         .map(|(name, value)| format!("{name}={value}"))
         .collect();
-    let alone = (of.is_empty() && now.since_ms(service.created) > SETTLING_MS).then(|| {
+    let alone = (of.is_empty() && now.since_ms(service.created) > NEW_OBJECT_GRACE_MS).then(|| {
         let what = format!(
             "No pod has the labels that the Service selects ({})",
             selector.join(", ")
@@ -91,7 +91,7 @@ fn symptom(
         let next_step = format!(
             "Correct the selector, or delete the Service if nothing needs it: kubectl get {} -o \
              yaml",
-            named.for_kubectl()
+            named.kubectl_arguments()
         );
         Problem::new(
             named,
@@ -111,7 +111,7 @@ fn symptom(
 
 /// Returns the autoscalers that need more pods than their maximum, or that cannot read their
 /// metrics.
-pub fn autoscalers(inventory: &Inventory, now: Timestamp) -> Vec<Symptom> {
+pub fn find_autoscaler_symptoms(inventory: &Inventory, now: Timestamp) -> Vec<Symptom> {
     let found = inventory
         .autoscalers
         .iter()
@@ -149,7 +149,7 @@ pub fn autoscalers(inventory: &Inventory, now: Timestamp) -> Vec<Symptom> {
             } else {
                 return None;
             };
-            let since = since.filter(|since| now.since_ms(*since) > SETTLING_MS)?;
+            let since = since.filter(|since| now.since_ms(*since) > NEW_OBJECT_GRACE_MS)?;
             let next_step = format!("{next}: kubectl -n {} describe hpa {}", key.0, key.1);
             let alone = Problem::new(
                 workload.clone(),

@@ -3,17 +3,17 @@
 
 use super::{Impact, Problem, Reason, with_reason};
 use crate::inventory::Inventory;
-use crate::problem::warnings::Warnings;
+use crate::problem::warnings::WarningEvents;
 use crate::{Kind, Subject};
 
 /// Returns the problem of each claim that has one.
 pub fn problems<'a>(
     inventory: &'a Inventory,
-    warnings: &'a Warnings<'a>,
+    warnings: &'a WarningEvents<'a>,
 ) -> impl Iterator<Item = Problem> + 'a {
     inventory.claims.iter().filter_map(|(key, claim)| {
         let workload = Subject::new(Kind::PersistentVolumeClaim.as_str(), key);
-        let refused = warnings.about(
+        let refused = warnings.newest_about(
             Kind::PersistentVolumeClaim.as_str(),
             key,
             &["ProvisioningFailed", "VolumeResizeFailed"],

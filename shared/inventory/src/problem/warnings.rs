@@ -6,18 +6,18 @@ use picket_core::time::Timestamp;
 use std::collections::HashMap;
 
 /// Older events say nothing about the current state. The API server keeps events for the same time.
-const RECENT_MS: i64 = 60 * 60 * 1000;
+const EVENT_AGE_MAX_MS: i64 = 60 * 60 * 1000;
 
 /// The recent events of one cluster.
-pub struct Warnings<'a>(HashMap<(&'a str, &'a str, &'a str), Vec<&'a Event>>);
+pub struct WarningEvents<'a>(HashMap<(&'a str, &'a str, &'a str), Vec<&'a Event>>);
 
-impl<'a> Warnings<'a> {
+impl<'a> WarningEvents<'a> {
     pub fn of(inventory: &'a Inventory, now: Timestamp) -> Self {
         let mut found: HashMap<_, Vec<_>> = HashMap::new();
         for ((namespace, _), event) in inventory
             .events
             .iter()
-            .filter(|(_, event)| now.since_ms(event.at) < RECENT_MS)
+            .filter(|(_, event)| now.since_ms(event.at) < EVENT_AGE_MAX_MS)
         {
             found
                 .entry((namespace.as_str(), event.kind.as_str(), event.name.as_str()))
@@ -29,7 +29,7 @@ impl<'a> Warnings<'a> {
 
     /// Returns the newest warning about an object with one of these reasons. Without reasons, any
     /// warning matches.
-    pub fn about(
+    pub fn newest_about(
         &self,
         kind: &str,
         (namespace, name): &Key,

@@ -1,26 +1,26 @@
 //! Finds the problem of a workload, based on the problems of its pods.
 
-use super::pod::{PodContext, PodProblem, check_pod};
-use super::warnings::Warnings;
+use super::pod::{PodContext, PodProblem, find_pod_problem};
+use super::warnings::WarningEvents;
 use super::{ContainerLog, Impact, Problem, Reason, with_reason};
 use crate::change::rollout_before;
 use crate::fields::Condition;
 use crate::inventory::{Inventory, Key};
 use crate::record::Controller;
-use crate::workload::Group;
+use crate::workload::WorkloadObjects;
 use crate::{Kind, Subject};
 use picket_core::time::Timestamp;
 use picket_core::workload::{DEPLOYMENT_CONFIG, describe_blocking_pod};
 
 /// A controller normally creates missing pods within seconds.
-const CREATING_MS: i64 = 60_000;
+const POD_CREATION_GRACE_MS: i64 = 60_000;
 
 /// Returns the problem of a workload that should keep running.
 pub fn problem(
     workload: &Subject,
-    group: &Group<'_>,
+    group: &WorkloadObjects<'_>,
     inventory: &Inventory,
-    warnings: &Warnings<'_>,
+    warnings: &WarningEvents<'_>,
     now: Timestamp,
 ) -> Option<Problem> {
     let has_enough_pods = group
@@ -36,7 +36,7 @@ pub fn problem(
     let mut findings: Vec<PodProblem<'_>> = group
         .pods
         .iter()
-        .filter_map(|pod| check_pod(pod, &context))
+        .filter_map(|pod| find_pod_problem(pod, &context))
         .collect();
     findings.sort_by_key(|finding| (finding.reason, finding.since));
     let impact = match (group.ready(), group.desired()) {
@@ -46,7 +46,7 @@ pub fn problem(
     };
     let Some(first) = findings.first() else {
         return group.controller.and_then(|controller| {
-            without_pods(
+            controller_problem(
                 workload, controller, group, inventory, warnings, now, impact,
             )
         });
@@ -59,11 +59,11 @@ pub fn problem(
     let summary = if total > 1 {
         format!("{affected} of {total} pods: {}", first.what)
     } else {
-        sentence(&first.what)
+        capitalise_first_letter(&first.what)
     };
     let rollout = rollout_before(inventory, workload, first.since);
-    let mut next_step =
-        unblock_rollout(workload, group, first).unwrap_or_else(|| next_step(workload, first));
+    let mut next_step = advice_to_unblock_rollout(workload, group, first)
+        .unwrap_or_else(|| next_step(workload, first));
     if impact != Impact::AtRisk
         && rollout
             .as_ref()
@@ -89,9 +89,9 @@ pub fn problem(
         .map(|finding| format!("pod {}: {}", finding.pod.name, finding.what))
         .take(3)
         .collect();
-    evidence.extend(rollout.map(|rollout| sentence(&rollout.what)));
+    evidence.extend(rollout.map(|rollout| capitalise_first_letter(&rollout.what)));
     let node = (first.reason == Reason::NodeNotReady).then(|| first.pod.node.clone());
-    let log = log_of(workload, first);
+    let log = container_log_to_read(workload, first);
     Some(Problem {
         evidence,
         log,
@@ -108,12 +108,12 @@ pub fn problem(
 }
 
 /// Returns problems that no pod shows: pods that are not created, and rollouts without progress.
-fn without_pods(
+fn controller_problem(
     workload: &Subject,
     controller: &Controller,
-    group: &Group<'_>,
+    group: &WorkloadObjects<'_>,
     inventory: &Inventory,
-    warnings: &Warnings<'_>,
+    warnings: &WarningEvents<'_>,
     now: Timestamp,
     impact: Impact,
 ) -> Option<Problem> {
@@ -122,15 +122,15 @@ fn without_pods(
             workload.clone(),
             reason,
             impact,
-            sentence(&summary),
+            capitalise_first_letter(&summary),
             next_step,
             since,
         ))
     };
-    let describe = format!("kubectl describe {}", workload.for_kubectl());
+    let describe = format!("kubectl describe {}", workload.kubectl_arguments());
     let missing = controller
         .desired
-        .saturating_sub(group.live().count() as u32);
+        .saturating_sub(group.live_pods().count() as u32);
     if missing > 0 && inventory.has_read(Kind::Pod) {
         let of = format!("{missing} of {} pods", controller.desired);
         if let Some((why, since)) = why_not_created(workload, controller, inventory, warnings) {
@@ -167,7 +167,7 @@ fn without_pods(
             .find(|condition| condition.holds == Some(false));
         if let Some(since) = since
             .and_then(|condition| condition.since)
-            .filter(|since| now.since_ms(*since) > CREATING_MS)
+            .filter(|since| now.since_ms(*since) > POD_CREATION_GRACE_MS)
         {
             return found(
                 Reason::MissingPods,
@@ -209,13 +209,13 @@ fn why_not_created(
     workload: &Subject,
     controller: &Controller,
     inventory: &Inventory,
-    warnings: &Warnings<'_>,
+    warnings: &WarningEvents<'_>,
 ) -> Option<(String, Timestamp)> {
     let failure = &controller.replica_failure;
     if failure.holds == Some(true) {
         return Some((failure.message.clone(), failure.since.unwrap_or_default()));
     }
-    let about = |kind: &str, key: &Key| warnings.about(kind, key, &["FailedCreate"]);
+    let about = |kind: &str, key: &Key| warnings.newest_about(kind, key, &["FailedCreate"]);
     let is_own =
         |(key, owner): &(&Key, &str)| key.0 == workload.namespace && *owner == workload.name;
     let sets = inventory
@@ -232,9 +232,9 @@ fn why_not_created(
 }
 
 /// Returns the next step for a broken pod that its StatefulSet does not update.
-fn unblock_rollout(
+fn advice_to_unblock_rollout(
     workload: &Subject,
-    group: &Group<'_>,
+    group: &WorkloadObjects<'_>,
     finding: &PodProblem<'_>,
 ) -> Option<String> {
     let (wanted, pod) = (group.controller?.ordered_revision.as_ref()?, finding.pod);
@@ -246,7 +246,7 @@ fn unblock_rollout(
     })
 }
 
-fn log_of(workload: &Subject, finding: &PodProblem<'_>) -> Option<ContainerLog> {
+fn container_log_to_read(workload: &Subject, finding: &PodProblem<'_>) -> Option<ContainerLog> {
     let container = finding
         .container
         .filter(|container| finding.reason == Reason::CrashLoop && container.restarts > 0)?;
@@ -309,7 +309,7 @@ fn next_step(workload: &Subject, finding: &PodProblem<'_>) -> String {
 }
 
 /// Capitalises the first letter.
-pub fn sentence(text: &str) -> String {
+pub fn capitalise_first_letter(text: &str) -> String {
     let mut letters = text.chars();
     letters.next().map_or_else(String::new, |first| {
         first.to_uppercase().chain(letters).collect()

@@ -1,8 +1,8 @@
 //! `ConfigMap` objects, and the sources from which pods read their configuration. Only names and
 //! times are kept, never content.
 
-use super::{Record, created};
-use crate::fields::{list, text, time};
+use super::{Record, creation_time};
+use crate::fields::{array_at, str_at, timestamp_at};
 use picket_core::time::Timestamp;
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -16,7 +16,7 @@ pub struct ConfigMap {
 
 impl Record for ConfigMap {
     fn read(object: &Value) -> Self {
-        let created = created(object);
+        let created = creation_time(object);
         // The API server records the fields and the time of each writer's last change. Changes of
         // labels and annotations are ignored, because they have no effect on pods.
         let has_content = |entry: &&Value| {
@@ -24,10 +24,12 @@ impl Record for ConfigMap {
                 .iter()
                 .any(|field| entry["fieldsV1"].get(field).is_some())
         };
-        let writes = list(object, "/metadata/managedFields")
+        let writes = array_at(object, "/metadata/managedFields")
             .iter()
             .filter(has_content);
-        let changed = writes.filter_map(|entry| time(entry, "/time")).max();
+        let changed = writes
+            .filter_map(|entry| timestamp_at(entry, "/time"))
+            .max();
         Self {
             created,
             changed: changed.unwrap_or(created),
@@ -46,37 +48,37 @@ impl ConfigSources {
     /// Reads the names from the `spec` of a pod.
     pub fn read(spec: &Value) -> Self {
         let mut found = Self::default();
-        for volume in list(spec, "/volumes") {
+        for volume in array_at(spec, "/volumes") {
             found.add(
-                text(volume, "/configMap/name"),
-                text(volume, "/secret/secretName"),
+                str_at(volume, "/configMap/name"),
+                str_at(volume, "/secret/secretName"),
             );
-            for source in list(volume, "/projected/sources") {
+            for source in array_at(volume, "/projected/sources") {
                 found.add(
-                    text(source, "/configMap/name"),
-                    text(source, "/secret/name"),
+                    str_at(source, "/configMap/name"),
+                    str_at(source, "/secret/name"),
                 );
             }
         }
         for container in ["/initContainers", "/containers"]
             .iter()
-            .flat_map(|field| list(spec, field))
+            .flat_map(|field| array_at(spec, field))
         {
-            for all in list(container, "/envFrom") {
+            for all in array_at(container, "/envFrom") {
                 found.add(
-                    text(all, "/configMapRef/name"),
-                    text(all, "/secretRef/name"),
+                    str_at(all, "/configMapRef/name"),
+                    str_at(all, "/secretRef/name"),
                 );
             }
-            for one in list(container, "/env") {
+            for one in array_at(container, "/env") {
                 found.add(
-                    text(one, "/valueFrom/configMapKeyRef/name"),
-                    text(one, "/valueFrom/secretKeyRef/name"),
+                    str_at(one, "/valueFrom/configMapKeyRef/name"),
+                    str_at(one, "/valueFrom/secretKeyRef/name"),
                 );
             }
         }
-        for secret in list(spec, "/imagePullSecrets") {
-            found.add(None, text(secret, "/name"));
+        for secret in array_at(spec, "/imagePullSecrets") {
+            found.add(None, str_at(secret, "/name"));
         }
         found
     }

@@ -1,8 +1,8 @@
 //! The controllers that keep pods running (Deployments, StatefulSets, DaemonSets and Argo
 //! Rollouts), and the ReplicaSets that belong to them.
 
-use super::{ConfigSources, Owner, Record, created, images};
-use crate::fields::{Condition, boolean, condition, count, text, texts};
+use super::{ConfigSources, Owner, Record, creation_time, template_images};
+use crate::fields::{Condition, bool_at, status_condition, str_at, string_map_at, u32_at};
 use picket_core::time::Timestamp;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -15,12 +15,13 @@ pub struct Controller {
     /// Number of pods with the newest template.
     pub updated: u32,
     pub paused: bool,
-    /// The revision of a StatefulSet that updates all its pods, but only while all are ready.
+    /// The target revision of a StatefulSet with an ordered, unpartitioned rolling update. Such a
+    /// rollout stalls while any pod is not ready.
     pub ordered_revision: Option<String>,
     pub progressing: Condition,
     /// Whether the minimum number of pods is available, by the controller's own update strategy.
     pub available: Condition,
-    /// Holds if pods could not be created.
+    /// The `ReplicaFailure` condition, which is true if pods could not be created.
     pub replica_failure: Condition,
     pub images: Vec<String>,
     pub template_labels: BTreeMap<String, String>,
@@ -30,25 +31,25 @@ pub struct Controller {
 impl Record for Controller {
     fn read(object: &Value) -> Self {
         // A DaemonSet has one pod for each suitable node.
-        let desired = count(object, "/status/desiredNumberScheduled")
-            .or_else(|| count(object, "/spec/replicas"));
-        let is_ordered = text(object, "/spec/podManagementPolicy") != Some("Parallel")
-            && text(object, "/spec/updateStrategy/type") != Some("OnDelete")
-            && count(object, "/spec/updateStrategy/rollingUpdate/partition").unwrap_or(0) == 0;
+        let desired = u32_at(object, "/status/desiredNumberScheduled")
+            .or_else(|| u32_at(object, "/spec/replicas"));
+        let is_ordered = str_at(object, "/spec/podManagementPolicy") != Some("Parallel")
+            && str_at(object, "/spec/updateStrategy/type") != Some("OnDelete")
+            && u32_at(object, "/spec/updateStrategy/rollingUpdate/partition").unwrap_or(0) == 0;
         Self {
-            ordered_revision: text(object, "/status/updateRevision")
+            ordered_revision: str_at(object, "/status/updateRevision")
                 .filter(|_| is_ordered)
                 .map(ToOwned::to_owned),
             desired: desired.unwrap_or(1),
-            updated: count(object, "/status/updatedReplicas")
-                .or_else(|| count(object, "/status/updatedNumberScheduled"))
+            updated: u32_at(object, "/status/updatedReplicas")
+                .or_else(|| u32_at(object, "/status/updatedNumberScheduled"))
                 .unwrap_or(0),
-            paused: boolean(object, "/spec/paused"),
-            progressing: condition(object, "Progressing"),
-            available: condition(object, "Available"),
-            replica_failure: condition(object, "ReplicaFailure"),
-            images: images(object, "/spec/template/spec"),
-            template_labels: texts(object, "/spec/template/metadata/labels"),
+            paused: bool_at(object, "/spec/paused"),
+            progressing: status_condition(object, "Progressing"),
+            available: status_condition(object, "Available"),
+            replica_failure: status_condition(object, "ReplicaFailure"),
+            images: template_images(object, "/spec/template/spec"),
+            template_labels: string_map_at(object, "/spec/template/metadata/labels"),
             config: ConfigSources::read(&object["spec"]["template"]["spec"]),
         }
     }
@@ -68,15 +69,15 @@ impl Record for ReplicaSet {
     fn read(object: &Value) -> Self {
         let revision = object["metadata"]["annotations"]
             .get("deployment.kubernetes.io/revision")
-            .and_then(|value| text(value, ""));
+            .and_then(|value| str_at(value, ""));
         Self {
             owner: Owner::read(object),
-            created: created(object),
+            created: creation_time(object),
             revision: revision
                 .and_then(|revision| revision.parse().ok())
                 .unwrap_or(0),
-            desired: count(object, "/spec/replicas").unwrap_or(0),
-            images: images(object, "/spec/template/spec"),
+            desired: u32_at(object, "/spec/replicas").unwrap_or(0),
+            images: template_images(object, "/spec/template/spec"),
             config: ConfigSources::read(&object["spec"]["template"]["spec"]),
         }
     }

@@ -1,8 +1,11 @@
 //! Objects that workloads depend on: nodes, Services, storage, autoscalers, quotas and
 //! certificates.
 
-use super::{Owner, Record, created};
-use crate::fields::{Condition, boolean, condition, count, list, owned, text, texts, time};
+use super::{Owner, Record, creation_time};
+use crate::fields::{
+    Condition, array_at, bool_at, status_condition, str_at, string_at, string_map_at, timestamp_at,
+    u32_at,
+};
 use picket_core::quantity;
 use picket_core::time::Timestamp;
 use serde_json::Value;
@@ -12,7 +15,7 @@ use std::collections::BTreeMap;
 pub struct Node {
     pub ready: Condition,
     pub created: Timestamp,
-    /// The conditions for a lack of some resource that currently hold, with their names (such as
+    /// The resource pressure conditions that are currently true, with their names (such as
     /// `DiskPressure`).
     pub pressures: Vec<(&'static str, Condition)>,
     pub cordoned: bool,
@@ -29,27 +32,27 @@ impl Record for Node {
             "NetworkUnavailable",
         ];
         Self {
-            ready: condition(object, "Ready"),
-            created: created(object),
+            ready: status_condition(object, "Ready"),
+            created: creation_time(object),
             pressures: pressures
-                .map(|name| (name, condition(object, name)))
+                .map(|name| (name, status_condition(object, name)))
                 .into_iter()
                 .filter(|(_, is)| is.holds == Some(true))
                 .collect(),
-            cordoned: boolean(object, "/spec/unschedulable"),
-            draining_since: list(object, "/spec/taints")
+            cordoned: bool_at(object, "/spec/unschedulable"),
+            draining_since: array_at(object, "/spec/taints")
                 .iter()
-                .filter_map(drain_start)
+                .filter_map(drain_start_time)
                 .max(),
         }
     }
 }
 
-fn drain_start(taint: &Value) -> Option<Timestamp> {
-    match text(taint, "/key")? {
-        "node.kubernetes.io/unschedulable" => time(taint, "/timeAdded"),
+fn drain_start_time(taint: &Value) -> Option<Timestamp> {
+    match str_at(taint, "/key")? {
+        "node.kubernetes.io/unschedulable" => timestamp_at(taint, "/timeAdded"),
         "ToBeDeletedByClusterAutoscaler" => {
-            let seconds: u32 = text(taint, "/value")?.parse().ok()?;
+            let seconds: u32 = str_at(taint, "/value")?.parse().ok()?;
             Some(Timestamp(i64::from(seconds) * 1000))
         }
         _ => None,
@@ -59,20 +62,20 @@ fn drain_start(taint: &Value) -> Option<Timestamp> {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Service {
     pub created: Timestamp,
-    /// Empty if something else than the Service maintains its endpoints.
+    /// Empty if the Service's endpoints are managed manually or by another controller.
     pub selector: BTreeMap<String, String>,
 }
 
 impl Record for Service {
     fn read(object: &Value) -> Self {
-        let is_name = text(object, "/spec/type") == Some("ExternalName");
+        let is_name = str_at(object, "/spec/type") == Some("ExternalName");
         let selector = if is_name {
             BTreeMap::new()
         } else {
-            texts(object, "/spec/selector")
+            string_map_at(object, "/spec/selector")
         };
         Self {
-            created: created(object),
+            created: creation_time(object),
             selector,
         }
     }
@@ -88,7 +91,7 @@ pub struct EndpointSlice {
 
 impl Record for EndpointSlice {
     fn read(object: &Value) -> Self {
-        let endpoints = list(object, "/endpoints");
+        let endpoints = array_at(object, "/endpoints");
         // A missing condition means ready (API reference, "EndpointConditions").
         let ready = endpoints
             .iter()
@@ -100,34 +103,34 @@ impl Record for EndpointSlice {
             .count();
         let pods = endpoints
             .iter()
-            .filter(|endpoint| text(endpoint, "/targetRef/kind") == Some("Pod"));
+            .filter(|endpoint| str_at(endpoint, "/targetRef/kind") == Some("Pod"));
         Self {
-            service: owned(
+            service: string_at(
                 &object["metadata"]["labels"]["kubernetes.io/service-name"],
                 "",
             ),
             ready: u32::try_from(ready).unwrap_or(u32::MAX),
             pods: pods
-                .map(|endpoint| owned(endpoint, "/targetRef/name"))
+                .map(|endpoint| string_at(endpoint, "/targetRef/name"))
                 .collect(),
         }
     }
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub struct Claim {
+pub struct VolumeClaim {
     pub created: Timestamp,
     /// `Pending`, `Bound`, `Lost`.
     pub phase: String,
     pub storage_class: String,
 }
 
-impl Record for Claim {
+impl Record for VolumeClaim {
     fn read(object: &Value) -> Self {
         Self {
-            created: created(object),
-            phase: owned(object, "/status/phase"),
-            storage_class: owned(object, "/spec/storageClassName"),
+            created: creation_time(object),
+            phase: string_at(object, "/status/phase"),
+            storage_class: string_at(object, "/spec/storageClassName"),
         }
     }
 }
@@ -138,21 +141,22 @@ pub struct Autoscaler {
     pub target: String,
     pub max: u32,
     pub current: u32,
-    /// Holds if the autoscaler wants more or fewer pods than its bounds allow.
+    /// The `ScalingLimited` condition, which is true if the desired number of pods is outside the
+    /// autoscaler's bounds.
     pub limited: Condition,
-    /// Holds if the autoscaler can read its metrics.
+    /// The `ScalingActive` condition, which is true if the autoscaler can read its metrics.
     pub active: Condition,
 }
 
 impl Record for Autoscaler {
     fn read(object: &Value) -> Self {
         Self {
-            target_kind: owned(object, "/spec/scaleTargetRef/kind"),
-            target: owned(object, "/spec/scaleTargetRef/name"),
-            max: count(object, "/spec/maxReplicas").unwrap_or(u32::MAX),
-            current: count(object, "/status/currentReplicas").unwrap_or(0),
-            limited: condition(object, "ScalingLimited"),
-            active: condition(object, "ScalingActive"),
+            target_kind: string_at(object, "/spec/scaleTargetRef/kind"),
+            target: string_at(object, "/spec/scaleTargetRef/name"),
+            max: u32_at(object, "/spec/maxReplicas").unwrap_or(u32::MAX),
+            current: u32_at(object, "/status/currentReplicas").unwrap_or(0),
+            limited: status_condition(object, "ScalingLimited"),
+            active: status_condition(object, "ScalingActive"),
         }
     }
 }
@@ -165,7 +169,10 @@ pub struct Quota {
 
 impl Record for Quota {
     fn read(object: &Value) -> Self {
-        let (hard, used) = (texts(object, "/status/hard"), texts(object, "/status/used"));
+        let (hard, used) = (
+            string_map_at(object, "/status/hard"),
+            string_map_at(object, "/status/used"),
+        );
         let amount = |text: &String| quantity::parse(text);
         let is_used_up = |(name, limit): &(String, String)| {
             let (limit, used) = (amount(limit), used.get(name).and_then(amount));
@@ -192,11 +199,11 @@ pub struct Certificate {
 impl Record for Certificate {
     fn read(object: &Value) -> Self {
         Self {
-            created: created(object),
-            ready: condition(object, "Ready"),
-            secret: owned(object, "/spec/secretName"),
-            expires: time(object, "/status/notAfter"),
-            renews: time(object, "/status/renewalTime"),
+            created: creation_time(object),
+            ready: status_condition(object, "Ready"),
+            secret: string_at(object, "/spec/secretName"),
+            expires: timestamp_at(object, "/status/notAfter"),
+            renews: timestamp_at(object, "/status/renewalTime"),
         }
     }
 }
@@ -213,13 +220,13 @@ pub struct IssuanceStep {
 impl Record for IssuanceStep {
     fn read(object: &Value) -> Self {
         // Requests have conditions. Orders and Challenges have a state and a reason.
-        let ready = condition(object, "Ready");
-        let state = text(object, "/status/state");
+        let ready = status_condition(object, "Ready");
+        let state = str_at(object, "/status/state");
         Self {
             owner: Owner::read(object),
-            created: created(object),
+            created: creation_time(object),
             has_succeeded: ready.holds == Some(true) || state == Some("valid"),
-            message: text(object, "/status/reason")
+            message: str_at(object, "/status/reason")
                 .or(state)
                 .map_or(ready.message, ToOwned::to_owned),
         }

@@ -1,7 +1,7 @@
 //! Warning events of the cluster's components.
 
 use super::Record;
-use crate::fields::{count, owned, text, time};
+use crate::fields::{str_at, string_at, timestamp_at, u32_at};
 use picket_core::time::Timestamp;
 use serde_json::Value;
 
@@ -24,22 +24,22 @@ impl Record for Event {
             "/metadata/creationTimestamp",
         ];
         Self {
-            kind: owned(object, "/involvedObject/kind"),
-            name: owned(object, "/involvedObject/name"),
-            reason: owned(object, "/reason"),
-            message: owned(object, "/message"),
-            times: count(object, "/series/count")
-                .or_else(|| count(object, "/count"))
+            kind: string_at(object, "/involvedObject/kind"),
+            name: string_at(object, "/involvedObject/name"),
+            reason: string_at(object, "/reason"),
+            message: string_at(object, "/message"),
+            times: u32_at(object, "/series/count")
+                .or_else(|| u32_at(object, "/count"))
                 .unwrap_or(1)
                 .max(1),
             at: last
                 .iter()
-                .find_map(|pointer| time(object, pointer))
+                .find_map(|pointer| timestamp_at(object, pointer))
                 .unwrap_or_default(),
         }
     }
 
     fn is_kept(object: &Value) -> bool {
-        text(object, "/type") == Some("Warning")
+        str_at(object, "/type") == Some("Warning")
     }
 }

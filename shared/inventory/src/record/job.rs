@@ -1,8 +1,8 @@
 //! Jobs and the CronJobs that start them.
 
-use super::{Owner, Record, created};
+use super::{Owner, Record, creation_time};
 use crate::Kind;
-use crate::fields::{Condition, boolean, condition, count, text, time};
+use crate::fields::{Condition, bool_at, status_condition, str_at, timestamp_at, u32_at};
 use picket_core::time::Timestamp;
 use serde_json::Value;
 
@@ -24,12 +24,12 @@ impl Record for Job {
     fn read(object: &Value) -> Self {
         Self {
             owner: Owner::read(object),
-            created: created(object),
-            active: count(object, "/status/active").unwrap_or(0),
-            succeeded: count(object, "/status/succeeded").unwrap_or(0),
-            failed: count(object, "/status/failed").unwrap_or(0),
-            given_up: condition(object, "Failed"),
-            complete: condition(object, "Complete"),
+            created: creation_time(object),
+            active: u32_at(object, "/status/active").unwrap_or(0),
+            succeeded: u32_at(object, "/status/succeeded").unwrap_or(0),
+            failed: u32_at(object, "/status/failed").unwrap_or(0),
+            given_up: status_condition(object, "Failed"),
+            complete: status_condition(object, "Complete"),
             is_release_step: is_release_step(object),
         }
     }
@@ -37,9 +37,9 @@ impl Record for Job {
 
 fn is_release_step(job: &Value) -> bool {
     let is_scheduled = Owner::read(job).is_some_and(|owner| owner.kind == Kind::CronJob.as_str());
-    let is_migration = text(job, "/metadata/name").is_some_and(|name| name.contains("migrat"));
-    let hook = text(job, "/metadata/annotations/argocd.argoproj.io~1hook")
-        .or_else(|| text(job, "/metadata/annotations/helm.sh~1hook"));
+    let is_migration = str_at(job, "/metadata/name").is_some_and(|name| name.contains("migrat"));
+    let hook = str_at(job, "/metadata/annotations/argocd.argoproj.io~1hook")
+        .or_else(|| str_at(job, "/metadata/annotations/helm.sh~1hook"));
     !is_scheduled && (is_migration || hook.is_some_and(|hook| hook != "test"))
 }
 
@@ -52,8 +52,8 @@ pub struct CronJob {
 impl Record for CronJob {
     fn read(object: &Value) -> Self {
         Self {
-            suspended: boolean(object, "/spec/suspend"),
-            last_success: time(object, "/status/lastSuccessfulTime"),
+            suspended: bool_at(object, "/spec/suspend"),
+            last_success: timestamp_at(object, "/status/lastSuccessfulTime"),
         }
     }
 }

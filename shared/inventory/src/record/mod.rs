@@ -11,13 +11,13 @@ mod pod;
 pub use config::{ConfigMap, ConfigSources};
 pub use controller::{Controller, ReplicaSet};
 pub use dependencies::{
-    Autoscaler, Certificate, Claim, EndpointSlice, IssuanceStep, Node, Quota, Service,
+    Autoscaler, Certificate, EndpointSlice, IssuanceStep, Node, Quota, Service, VolumeClaim,
 };
 pub use event::Event;
 pub use job::{CronJob, Job};
-pub use pod::{Container, Pod, State, Terminated};
+pub use pod::{Container, ContainerState, Pod, Terminated};
 
-use crate::fields::{list, owned, time};
+use crate::fields::{array_at, string_at, timestamp_at};
 use picket_core::time::Timestamp;
 use serde_json::Value;
 
@@ -41,25 +41,25 @@ pub struct Owner {
 impl Owner {
     /// Returns the owner that controls the object. Other owners only delay its deletion.
     fn read(object: &Value) -> Option<Self> {
-        let owner = list(object, "/metadata/ownerReferences")
+        let owner = array_at(object, "/metadata/ownerReferences")
             .iter()
             .find(|owner| owner["controller"] == true)?;
         Some(Self {
-            kind: owned(owner, "/kind"),
-            name: owned(owner, "/name"),
+            kind: string_at(owner, "/kind"),
+            name: string_at(owner, "/name"),
         })
     }
 }
 
-fn created(object: &Value) -> Timestamp {
-    time(object, "/metadata/creationTimestamp").unwrap_or_default()
+fn creation_time(object: &Value) -> Timestamp {
+    timestamp_at(object, "/metadata/creationTimestamp").unwrap_or_default()
 }
 
 /// Returns the images of a pod template, those of regular containers first.
-fn images(object: &Value, spec: &str) -> Vec<String> {
+fn template_images(object: &Value, spec: &str) -> Vec<String> {
     ["containers", "initContainers"]
         .iter()
-        .flat_map(|field| list(object, &format!("{spec}/{field}")))
-        .map(|container| owned(container, "/image"))
+        .flat_map(|field| array_at(object, &format!("{spec}/{field}")))
+        .map(|container| string_at(container, "/image"))
         .collect()
 }

@@ -1,8 +1,10 @@
 //! Pods and their containers.
 
-use super::{ConfigSources, Owner, Record, created};
+use super::{ConfigSources, Owner, Record, creation_time};
 use crate::Kind;
-use crate::fields::{Condition, boolean, condition, count, list, owned, text, time};
+use crate::fields::{
+    Condition, array_at, bool_at, status_condition, str_at, string_at, timestamp_at, u32_at,
+};
 use picket_core::time::Timestamp;
 use picket_core::workload::DEPLOYMENT_CONFIG;
 use serde_json::Value;
@@ -46,7 +48,7 @@ pub struct Container {
     pub is_init: bool,
     pub ready: bool,
     pub restarts: u32,
-    pub state: State,
+    pub state: ContainerState,
     /// How the previous run ended.
     pub last: Option<Terminated>,
     /// As written in the manifest.
@@ -56,7 +58,7 @@ pub struct Container {
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub enum State {
+pub enum ContainerState {
     Unknown,
     Waiting { reason: String, message: String },
     Running { since: Option<Timestamp> },
@@ -86,11 +88,11 @@ impl Pod {
 impl Record for Pod {
     fn read(object: &Value) -> Self {
         let of = |specs: &str, statuses: &str, is_init: bool| -> Vec<Container> {
-            let statuses = list(object, statuses);
-            let specs = list(object, specs).iter();
+            let statuses = array_at(object, statuses);
+            let specs = array_at(object, specs).iter();
             specs
                 .map(|spec| {
-                    container(
+                    read_container(
                         spec,
                         statuses
                             .iter()
@@ -119,31 +121,31 @@ impl Record for Pod {
             ConfigSources::read(&object["spec"])
         };
         Self {
-            name: owned(object, "/metadata/name"),
+            name: string_at(object, "/metadata/name"),
             owner,
             config,
-            created: created(object),
-            deletion_deadline: time(object, "/metadata/deletionTimestamp"),
-            node: owned(object, "/spec/nodeName"),
-            phase: owned(object, "/status/phase"),
-            reason: owned(object, "/status/reason"),
-            message: owned(object, "/status/message"),
-            scheduled: condition(object, "PodScheduled"),
-            ready: condition(object, "Ready"),
+            created: creation_time(object),
+            deletion_deadline: timestamp_at(object, "/metadata/deletionTimestamp"),
+            node: string_at(object, "/spec/nodeName"),
+            phase: string_at(object, "/status/phase"),
+            reason: string_at(object, "/status/reason"),
+            message: string_at(object, "/status/message"),
+            scheduled: status_condition(object, "PodScheduled"),
+            ready: status_condition(object, "Ready"),
             containers,
-            claims: list(object, "/spec/volumes")
+            claims: array_at(object, "/spec/volumes")
                 .iter()
-                .filter_map(|v| text(v, "/persistentVolumeClaim/claimName"))
+                .filter_map(|v| str_at(v, "/persistentVolumeClaim/claimName"))
                 .map(ToOwned::to_owned)
                 .collect(),
-            revision: owned(object, "/metadata/labels/controller-revision-hash"),
-            uid: owned(object, "/metadata/uid"),
+            revision: string_at(object, "/metadata/labels/controller-revision-hash"),
+            uid: string_at(object, "/metadata/uid"),
             ips: own_addresses(object),
             applications: ["app.kubernetes.io~1name", "app.kubernetes.io~1instance"]
                 .iter()
-                .filter_map(|label| text(object, &format!("/metadata/labels/{label}")))
+                .filter_map(|label| str_at(object, &format!("/metadata/labels/{label}")))
                 .chain(
-                    list(object, "/spec/containers")
+                    array_at(object, "/spec/containers")
                         .iter()
                         .flat_map(service_names),
                 )
@@ -156,7 +158,7 @@ impl Record for Pod {
 /// Returns the DeploymentConfig above a pod's ReplicationController, whose name is `CONFIG-NUMBER`.
 /// OpenShift annotates the pods, so no permission to read either kind is needed.
 fn deployment_config(pod: &Value, controller: &Owner) -> Option<Owner> {
-    let annotated = text(
+    let annotated = str_at(
         pod,
         "/metadata/annotations/openshift.io~1deployment-config.name",
     )?;
@@ -169,9 +171,9 @@ fn deployment_config(pod: &Value, controller: &Owner) -> Option<Owner> {
 
 /// Returns the service names that a container's environment gives to an OpenTelemetry SDK.
 fn service_names(container: &Value) -> impl Iterator<Item = &str> {
-    list(container, "/env").iter().filter_map(|variable| {
-        let value = text(variable, "/value")?;
-        let name = match text(variable, "/name")? {
+    array_at(container, "/env").iter().filter_map(|variable| {
+        let value = str_at(variable, "/value")?;
+        let name = match str_at(variable, "/name")? {
             "OTEL_SERVICE_NAME" => value,
             "OTEL_RESOURCE_ATTRIBUTES" => value
                 .split(',')
@@ -184,56 +186,56 @@ fn service_names(container: &Value) -> impl Iterator<Item = &str> {
 }
 
 fn own_addresses(pod: &Value) -> Vec<String> {
-    if boolean(pod, "/spec/hostNetwork") {
+    if bool_at(pod, "/spec/hostNetwork") {
         return Vec::new();
     }
-    list(pod, "/status/podIPs")
+    array_at(pod, "/status/podIPs")
         .iter()
-        .filter_map(|address| text(address, "/ip"))
+        .filter_map(|address| str_at(address, "/ip"))
         .map(ToOwned::to_owned)
         .collect()
 }
 
-fn container(spec: &Value, status: Option<&Value>, is_init: bool) -> Container {
+fn read_container(spec: &Value, status: Option<&Value>, is_init: bool) -> Container {
     let status = status.unwrap_or(&Value::Null);
     Container {
-        name: owned(spec, "/name"),
-        image: owned(spec, "/image"),
+        name: string_at(spec, "/name"),
+        image: string_at(spec, "/image"),
         // A sidecar is an init container that keeps running.
-        is_init: is_init && text(spec, "/restartPolicy") != Some("Always"),
-        ready: boolean(status, "/ready"),
-        restarts: count(status, "/restartCount").unwrap_or(0),
-        state: state(&status["state"]),
-        last: terminated(&status["lastState"]["terminated"]),
-        memory_limit: owned(spec, "/resources/limits/memory"),
-        id: text(status, "/containerID")
+        is_init: is_init && str_at(spec, "/restartPolicy") != Some("Always"),
+        ready: bool_at(status, "/ready"),
+        restarts: u32_at(status, "/restartCount").unwrap_or(0),
+        state: read_state(&status["state"]),
+        last: read_termination(&status["lastState"]["terminated"]),
+        memory_limit: string_at(spec, "/resources/limits/memory"),
+        id: str_at(status, "/containerID")
             .map(|id| id.rsplit('/').next().unwrap_or(id).to_owned())
             .unwrap_or_default(),
     }
 }
 
-fn state(state: &Value) -> State {
-    if let Some(ended) = terminated(&state["terminated"]) {
-        State::Terminated(ended)
+fn read_state(state: &Value) -> ContainerState {
+    if let Some(ended) = read_termination(&state["terminated"]) {
+        ContainerState::Terminated(ended)
     } else if state["running"].is_object() {
-        State::Running {
-            since: time(state, "/running/startedAt"),
+        ContainerState::Running {
+            since: timestamp_at(state, "/running/startedAt"),
         }
     } else if state["waiting"].is_object() {
-        State::Waiting {
-            reason: owned(state, "/waiting/reason"),
-            message: owned(state, "/waiting/message"),
+        ContainerState::Waiting {
+            reason: string_at(state, "/waiting/reason"),
+            message: string_at(state, "/waiting/message"),
         }
     } else {
-        State::Unknown
+        ContainerState::Unknown
     }
 }
 
-fn terminated(ended: &Value) -> Option<Terminated> {
+fn read_termination(ended: &Value) -> Option<Terminated> {
     ended.is_object().then(|| Terminated {
         exit_code: ended["exitCode"].as_i64().unwrap_or(0),
-        reason: owned(ended, "/reason"),
-        message: owned(ended, "/message"),
-        at: time(ended, "/finishedAt"),
+        reason: string_at(ended, "/reason"),
+        message: string_at(ended, "/message"),
+        at: timestamp_at(ended, "/finishedAt"),
     })
 }

@@ -4,10 +4,10 @@ use super::cluster::*;
 use crate::Kind;
 use serde_json::{Value, json};
 
-fn owned(name: &str, (kind, owner): (&str, &str), age_s: i64, status: Value) -> Value {
+fn owned_object(name: &str, (kind, owner): (&str, &str), age_s: i64, status: Value) -> Value {
     json!({
         "metadata": {
-            "namespace": "shop", "name": name, "creationTimestamp": ago(age_s),
+            "namespace": "shop", "name": name, "creationTimestamp": seconds_ago_rfc3339(age_s),
             "ownerReferences": [{"kind": kind, "name": owner, "controller": true}],
         },
         "status": status,
@@ -16,11 +16,11 @@ fn owned(name: &str, (kind, owner): (&str, &str), age_s: i64, status: Value) -> 
 
 #[test]
 fn follows_certificate_to_failing_challenge() {
-    let mut cluster = Cluster::new();
+    let mut cluster = TestCluster::new();
     let certificate = json!({
         "metadata": {"namespace": "shop", "name": "web"},
         "spec": {"secretName": "tls"},
-        "status": {"notAfter": ago(-86_400), "renewalTime": ago(86_400)},
+        "status": {"notAfter": seconds_ago_rfc3339(-86_400), "renewalTime": seconds_ago_rfc3339(86_400)},
     });
     cluster.put(Kind::Certificate, &certificate);
     let pods = json!({"volumes": [{"secret": {"secretName": "tls"}}]});
@@ -34,19 +34,22 @@ fn follows_certificate_to_failing_challenge() {
         let status = json!({"conditions": [ready]});
         cluster.put(
             Kind::CertificateRequest,
-            &owned(name, ("Certificate", "web"), age_s, status),
+            &owned_object(name, ("Certificate", "web"), age_s, status),
         );
     }
     let pending = json!({"state": "pending"});
     cluster.put(
         Kind::Order,
-        &owned("o", ("CertificateRequest", "web-10"), 600, pending),
+        &owned_object("o", ("CertificateRequest", "web-10"), 600, pending),
     );
     for (name, status) in [
         ("a", json!({"state": "pending", "reason": "status 404"})),
         ("b", json!({"state": "valid"})),
     ] {
-        cluster.put(Kind::Challenge, &owned(name, ("Order", "o"), 600, status));
+        cluster.put(
+            Kind::Challenge,
+            &owned_object(name, ("Order", "o"), 600, status),
+        );
     }
     assert_eq!(
         cluster.problems()[0].evidence,
@@ -66,7 +69,7 @@ fn suggests_deleting_stuck_pod_only_after_template_changed() {
         ("db-bad", "OrderedReady", false),
         ("db-good", "Parallel", false),
     ] {
-        let mut cluster = Cluster::new();
+        let mut cluster = TestCluster::new();
         let set = json!({
             "metadata": {"namespace": "shop", "name": "db"},
             "spec": {"replicas": 1, "podManagementPolicy": policy},
@@ -74,8 +77,8 @@ fn suggests_deleting_stuck_pod_only_after_template_changed() {
         });
         cluster.put(Kind::StatefulSet, &set);
         let waiting = json!({"waiting": {"reason": "CrashLoopBackOff"}});
-        let crashing = status("db", false, 7, &waiting, &ended(1, "Error", 30));
-        let mut pod = owned("db-0", ("StatefulSet", "db"), 600, crashing);
+        let crashing = pod_status("db", false, 7, &waiting, &terminated_state(1, "Error", 30));
+        let mut pod = owned_object("db-0", ("StatefulSet", "db"), 600, crashing);
         pod["metadata"]["labels"] = json!({"controller-revision-hash": "db-bad"});
         pod["spec"] = json!({"nodeName": "node-1", "containers": [{"name": "db"}]});
         cluster.put(Kind::Pod, &pod);

@@ -8,19 +8,19 @@ use std::collections::BTreeSet;
 /// 2026-01-05T09:00:00Z.
 pub const NOW: Timestamp = Timestamp(1_767_603_600_000);
 /// One hour earlier. All objects were created then.
-pub const EARLIER: &str = "2026-01-05T08:00:00Z";
+pub const ONE_HOUR_AGO: &str = "2026-01-05T08:00:00Z";
 
 /// Returns the time this many seconds before [`NOW`], in the format of the API server.
-pub fn ago(seconds: i64) -> String {
+pub fn seconds_ago_rfc3339(seconds: i64) -> String {
     jiff::Timestamp::from_millisecond(NOW.0 - seconds * 1000)
         .unwrap()
         .to_string()
 }
 
 #[derive(Default)]
-pub struct Cluster(pub Inventory);
+pub struct TestCluster(pub Inventory);
 
-impl Cluster {
+impl TestCluster {
     /// Creates a cluster in which every kind was read and no objects exist.
     pub fn new() -> Self {
         let mut inventory = Inventory::default();
@@ -40,18 +40,18 @@ impl Cluster {
         let set = format!("{name}-5d4f8");
         let template = json!({"metadata": {"labels": {"app": name}}, "spec": {"containers": [{"name": name, "image": format!("{name}:2")}]}});
         self.put(Kind::Deployment, &json!({
-            "metadata": {"namespace": "shop", "name": name, "creationTimestamp": EARLIER},
+            "metadata": {"namespace": "shop", "name": name, "creationTimestamp": ONE_HOUR_AGO},
             "spec": {"replicas": statuses.len(), "template": template},
-            "status": {"updatedReplicas": statuses.len(), "conditions": [{"type": "Available", "status": "False", "lastTransitionTime": EARLIER}]},
+            "status": {"updatedReplicas": statuses.len(), "conditions": [{"type": "Available", "status": "False", "lastTransitionTime": ONE_HOUR_AGO}]},
         }));
         self.put(Kind::ReplicaSet, &json!({
-            "metadata": {"namespace": "shop", "name": set, "creationTimestamp": EARLIER, "annotations": {"deployment.kubernetes.io/revision": "1"},
+            "metadata": {"namespace": "shop", "name": set, "creationTimestamp": ONE_HOUR_AGO, "annotations": {"deployment.kubernetes.io/revision": "1"},
                 "ownerReferences": [{"kind": "Deployment", "name": name, "controller": true}]},
             "spec": {"replicas": statuses.len(), "template": template},
         }));
         for (index, status) in statuses.iter().enumerate() {
             self.put(Kind::Pod, &json!({
-                "metadata": {"namespace": "shop", "name": format!("{set}-{index}"), "creationTimestamp": EARLIER,
+                "metadata": {"namespace": "shop", "name": format!("{set}-{index}"), "creationTimestamp": ONE_HOUR_AGO,
                     "ownerReferences": [{"kind": "ReplicaSet", "name": set, "controller": true}]},
                 "spec": {"nodeName": "node-1", "containers": [{"name": name, "image": format!("{name}:2"), "resources": {"limits": {"memory": "256Mi"}}}]},
                 "status": status,
@@ -64,7 +64,7 @@ impl Cluster {
     }
 
     /// Returns the only problem as (workload, reason, summary).
-    pub fn only(&self) -> (String, &'static str, String) {
+    pub fn expect_single_problem(&self) -> (String, &'static str, String) {
         let mut problems = self.problems();
         assert_eq!(problems.len(), 1, "{problems:#?}");
         let problem = problems.remove(0);
@@ -77,25 +77,25 @@ impl Cluster {
 }
 
 /// Returns the status of a pod whose only container is in this state.
-pub fn status(name: &str, ready: bool, restarts: u32, state: &Value, last: &Value) -> Value {
+pub fn pod_status(name: &str, ready: bool, restarts: u32, state: &Value, last: &Value) -> Value {
     let truth = if ready { "True" } else { "False" };
     json!({
         "phase": "Running",
-        "conditions": [{"type": "PodScheduled", "status": "True", "lastTransitionTime": EARLIER}, {"type": "Ready", "status": truth, "lastTransitionTime": EARLIER}],
+        "conditions": [{"type": "PodScheduled", "status": "True", "lastTransitionTime": ONE_HOUR_AGO}, {"type": "Ready", "status": truth, "lastTransitionTime": ONE_HOUR_AGO}],
         "containerStatuses": [{"name": name, "ready": ready, "restartCount": restarts, "state": state, "lastState": last}],
     })
 }
 
-pub fn running(name: &str) -> Value {
-    status(
+pub fn running_pod_status(name: &str) -> Value {
+    pod_status(
         name,
         true,
         0,
-        &json!({"running": {"startedAt": EARLIER}}),
+        &json!({"running": {"startedAt": ONE_HOUR_AGO}}),
         &json!({}),
     )
 }
 
-pub fn ended(exit_code: i64, reason: &str, seconds_ago: i64) -> Value {
-    json!({"terminated": {"exitCode": exit_code, "reason": reason, "finishedAt": ago(seconds_ago)}})
+pub fn terminated_state(exit_code: i64, reason: &str, seconds_ago: i64) -> Value {
+    json!({"terminated": {"exitCode": exit_code, "reason": reason, "finishedAt": seconds_ago_rfc3339(seconds_ago)}})
 }

@@ -1,20 +1,22 @@
 //! Tests that changed configuration is reported as evidence of a problem.
 
-use super::cluster::{Cluster, EARLIER, ago, ended, status};
+use super::cluster::{
+    ONE_HOUR_AGO, TestCluster, pod_status, seconds_ago_rfc3339, terminated_state,
+};
 use crate::Kind;
 use serde_json::{Value, json};
 
 /// Creates a cluster with a crashing Deployment `cart` whose template has this pod specification.
-fn crashing_with(spec: &Value) -> Cluster {
-    let mut cluster = Cluster::new();
-    let mut pod = status(
+fn crashing_cluster_with_pod_spec(spec: &Value) -> TestCluster {
+    let mut cluster = TestCluster::new();
+    let mut pod = pod_status(
         "cart",
         false,
         4,
         &json!({"waiting": {"reason": "CrashLoopBackOff"}}),
-        &ended(1, "Error", 20),
+        &terminated_state(1, "Error", 20),
     );
-    pod["conditions"][1]["lastTransitionTime"] = json!(ago(60));
+    pod["conditions"][1]["lastTransitionTime"] = json!(seconds_ago_rfc3339(60));
     cluster.deploy("cart", &[pod]);
     cluster.put(
         Kind::Deployment,
@@ -32,30 +34,55 @@ fn config_map(name: &str, created: &str, changed: &str, labelled: &str) -> Value
 
 #[test]
 fn changed_config_map_is_evidence() {
-    let mut cluster = crashing_with(&json!({
+    let mut cluster = crashing_cluster_with_pod_spec(&json!({
         "volumes": [{"configMap": {"name": "mounted"}}, {"projected": {"sources": [{"configMap": {"name": "projected"}}]}}],
         "containers": [{"envFrom": [{"configMapRef": {"name": "all"}}], "env": [{"valueFrom": {"configMapKeyRef": {"name": "one"}}}]}],
     }));
     assert_eq!(cluster.problems()[0].evidence, Vec::<String>::new());
     cluster.put(
         Kind::ConfigMap,
-        &config_map("mounted", EARLIER, &ago(300), &ago(10)),
+        &config_map(
+            "mounted",
+            ONE_HOUR_AGO,
+            &seconds_ago_rfc3339(300),
+            &seconds_ago_rfc3339(10),
+        ),
     );
     cluster.put(
         Kind::ConfigMap,
-        &config_map("projected", EARLIER, EARLIER, &ago(90)),
+        &config_map(
+            "projected",
+            ONE_HOUR_AGO,
+            ONE_HOUR_AGO,
+            &seconds_ago_rfc3339(90),
+        ),
     );
     cluster.put(
         Kind::ConfigMap,
-        &config_map("all", &ago(200), &ago(200), &ago(200)),
+        &config_map(
+            "all",
+            &seconds_ago_rfc3339(200),
+            &seconds_ago_rfc3339(200),
+            &seconds_ago_rfc3339(200),
+        ),
     );
     cluster.put(
         Kind::ConfigMap,
-        &config_map("one", EARLIER, &ago(80), &ago(80)),
+        &config_map(
+            "one",
+            ONE_HOUR_AGO,
+            &seconds_ago_rfc3339(80),
+            &seconds_ago_rfc3339(80),
+        ),
     );
     cluster.put(
         Kind::ConfigMap,
-        &config_map("of-another-workload", EARLIER, &ago(80), &ago(80)),
+        &config_map(
+            "of-another-workload",
+            ONE_HOUR_AGO,
+            &seconds_ago_rfc3339(80),
+            &seconds_ago_rfc3339(80),
+        ),
     );
     let expected = [
         "Just before, ConfigMap one was changed",
@@ -67,22 +94,22 @@ fn changed_config_map_is_evidence() {
 
 #[test]
 fn standalone_pod_has_own_config_sources() {
-    let mut cluster = Cluster::new();
-    let crashing = status(
+    let mut cluster = TestCluster::new();
+    let crashing = pod_status(
         "app",
         false,
         4,
         &json!({"waiting": {"reason": "CrashLoopBackOff"}}),
-        &ended(1, "Error", 20),
+        &terminated_state(1, "Error", 20),
     );
     cluster.put(
         Kind::Pod,
-        &json!({"metadata": {"namespace": "shop", "name": "alone", "creationTimestamp": EARLIER},
+        &json!({"metadata": {"namespace": "shop", "name": "alone", "creationTimestamp": ONE_HOUR_AGO},
         "spec": {"containers": [{"name": "app", "envFrom": [{"configMapRef": {"name": "settings"}}]}]}, "status": crashing}),
     );
     cluster.put(
         Kind::ConfigMap,
-        &config_map("settings", EARLIER, EARLIER, EARLIER),
+        &config_map("settings", ONE_HOUR_AGO, ONE_HOUR_AGO, ONE_HOUR_AGO),
     );
     assert_eq!(
         cluster.problems()[0].evidence,
@@ -92,16 +119,19 @@ fn standalone_pod_has_own_config_sources() {
 
 #[test]
 fn rollout_reports_replaced_secret() {
-    let mut cluster = crashing_with(&json!({}));
+    let mut cluster = crashing_cluster_with_pod_spec(&json!({}));
     let revision = |name: &str, revision: &str, created: &str, secret: &str| {
         json!({"metadata": {"namespace": "shop", "name": name, "creationTimestamp": created, "annotations": {"deployment.kubernetes.io/revision": revision},
                 "ownerReferences": [{"kind": "Deployment", "name": "cart", "controller": true}]},
             "spec": {"template": {"spec": {"containers": [{"image": "cart:2"}], "volumes": [{"secret": {"secretName": secret}}]}}}})
     };
-    cluster.put(Kind::ReplicaSet, &revision("cart-a", "2", EARLIER, "db-1"));
     cluster.put(
         Kind::ReplicaSet,
-        &revision("cart-b", "3", &ago(200), "db-2"),
+        &revision("cart-a", "2", ONE_HOUR_AGO, "db-1"),
+    );
+    cluster.put(
+        Kind::ReplicaSet,
+        &revision("cart-b", "3", &seconds_ago_rfc3339(200), "db-2"),
     );
     assert_eq!(
         cluster.problems()[0].evidence,

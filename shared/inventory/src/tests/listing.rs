@@ -1,22 +1,22 @@
-use super::cluster::{Cluster, NOW, ended, running, status};
-use crate::Listing;
+use super::cluster::{NOW, TestCluster, pod_status, running_pod_status, terminated_state};
+use crate::ProblemTracker;
 use serde_json::json;
 
 #[test]
 fn marks_preexisting_problems() {
     let crashing = |name: &str| {
-        status(
+        pod_status(
             name,
             false,
             4,
             &json!({"waiting": {"reason": "CrashLoopBackOff"}}),
-            &ended(1, "Error", 20),
+            &terminated_state(1, "Error", 20),
         )
     };
-    let mut cluster = Cluster::new();
+    let mut cluster = TestCluster::new();
     cluster.deploy("old", &[crashing("old")]);
-    cluster.deploy("new", &[running("new")]);
-    let mut listing = Listing::default();
+    cluster.deploy("new", &[running_pod_status("new")]);
+    let mut listing = ProblemTracker::default();
     listing.update(cluster.problems(), NOW);
     cluster.deploy("new", &[crashing("new")]);
     listing.update(cluster.problems(), NOW.plus_ms(10_000));
@@ -35,7 +35,7 @@ fn marks_preexisting_problems() {
         [("new".to_owned(), false), ("old".to_owned(), true)]
     );
     // A container that keeps crashing looks healthy for a moment.
-    cluster.deploy("new", &[running("new")]);
+    cluster.deploy("new", &[running_pod_status("new")]);
     listing.update(cluster.problems(), NOW.plus_ms(20_000));
     assert_eq!(listing.listed().len(), 2);
     listing.update(cluster.problems(), NOW.plus_ms(80_000));

@@ -1,25 +1,28 @@
 //! A problem that several objects show is reported once.
 
-use super::cluster::{Cluster, EARLIER, ago, ended, running, status};
+use super::cluster::{
+    ONE_HOUR_AGO, TestCluster, pod_status, running_pod_status, seconds_ago_rfc3339,
+    terminated_state,
+};
 use crate::{Impact, Inventory, Kind};
 use picket_core::time::Timestamp;
 use serde_json::json;
 
-fn crashing() -> serde_json::Value {
-    status(
+fn crash_loop_pod_status() -> serde_json::Value {
+    pod_status(
         "cart",
         false,
         4,
         &json!({"waiting": {"reason": "CrashLoopBackOff"}}),
-        &ended(1, "Error", 20),
+        &terminated_state(1, "Error", 20),
     )
 }
 
 #[test]
 fn a_service_without_endpoints_is_evidence_for_its_workload() {
-    let mut cluster = Cluster::new();
-    cluster.deploy("cart", &[crashing()]);
-    let service = |name: &str, app: &str| json!({"metadata": {"namespace": "shop", "name": name, "creationTimestamp": EARLIER}, "spec": {"selector": {"app": app}}});
+    let mut cluster = TestCluster::new();
+    cluster.deploy("cart", &[crash_loop_pod_status()]);
+    let service = |name: &str, app: &str| json!({"metadata": {"namespace": "shop", "name": name, "creationTimestamp": ONE_HOUR_AGO}, "spec": {"selector": {"app": app}}});
     cluster.put(Kind::Service, &service("cart", "cart"));
     let problem = cluster.problems().remove(0);
     assert!(
@@ -40,21 +43,21 @@ fn a_service_without_endpoints_is_evidence_for_its_workload() {
 
 #[test]
 fn a_node_that_is_gone_is_one_problem() {
-    let mut cluster = Cluster::new();
+    let mut cluster = TestCluster::new();
     cluster.deploy(
         "cart",
-        &[status(
+        &[pod_status(
             "cart",
             false,
             0,
-            &json!({"running": {"startedAt": EARLIER}}),
+            &json!({"running": {"startedAt": ONE_HOUR_AGO}}),
             &json!({}),
         )],
     );
     cluster.put(
         Kind::Node,
         &json!({"metadata": {"name": "node-1"}, "status": {"conditions": [
-        {"type": "Ready", "status": "Unknown", "message": "Kubelet stopped posting node status.", "lastTransitionTime": ago(100)}]}}),
+        {"type": "Ready", "status": "Unknown", "message": "Kubelet stopped posting node status.", "lastTransitionTime": seconds_ago_rfc3339(100)}]}}),
     );
     let problem = cluster.problems().remove(0);
     assert_eq!(
@@ -70,12 +73,12 @@ fn a_node_that_is_gone_is_one_problem() {
 
 #[test]
 fn reports_exhausted_quota() {
-    let mut cluster = Cluster::new();
+    let mut cluster = TestCluster::new();
     cluster.put(Kind::Deployment, &json!({"metadata": {"namespace": "shop", "name": "cart"}, "spec": {"replicas": 2}, "status": {"conditions": [
-        {"type": "ReplicaFailure", "status": "True", "reason": "FailedCreate", "message": "pods \"cart-1\" is forbidden", "lastTransitionTime": ago(100)}]}}));
-    assert_eq!(cluster.only().1, "FailedCreate");
+        {"type": "ReplicaFailure", "status": "True", "reason": "FailedCreate", "message": "pods \"cart-1\" is forbidden", "lastTransitionTime": seconds_ago_rfc3339(100)}]}}));
+    assert_eq!(cluster.expect_single_problem().1, "FailedCreate");
     cluster.put(Kind::ResourceQuota, &json!({"metadata": {"namespace": "shop", "name": "small"}, "status": {"hard": {"pods": "10", "limits.memory": "1Gi"}, "used": {"pods": "3", "limits.memory": "1024Mi"}}}));
-    let (_, reason, summary) = cluster.only();
+    let (_, reason, summary) = cluster.expect_single_problem();
     assert_eq!(reason, "QuotaExceeded");
     assert!(
         summary.starts_with("2 of 2 pods are not created, ResourceQuota small is used up"),
@@ -85,8 +88,8 @@ fn reports_exhausted_quota() {
 
 #[test]
 fn a_claim_without_a_volume_explains_the_pod_that_waits_for_it() {
-    let mut cluster = Cluster::new();
-    let pending = json!({"phase": "Pending", "conditions": [{"type": "PodScheduled", "status": "False", "message": "unbound claims", "lastTransitionTime": ago(60)}]});
+    let mut cluster = TestCluster::new();
+    let pending = json!({"phase": "Pending", "conditions": [{"type": "PodScheduled", "status": "False", "message": "unbound claims", "lastTransitionTime": seconds_ago_rfc3339(60)}]});
     cluster.put(
         Kind::StatefulSet,
         &json!({"metadata": {"namespace": "shop", "name": "db"}, "spec": {"replicas": 1}}),
@@ -97,10 +100,10 @@ fn a_claim_without_a_volume_explains_the_pod_that_waits_for_it() {
         .put(Kind::PersistentVolumeClaim, &json!({"metadata": {"namespace": "shop", "name": "data-db-0"}, "status": {"phase": "Pending"}}));
     cluster.put(
         Kind::Event,
-        &json!({"metadata": {"namespace": "shop", "name": "e"}, "type": "Warning", "reason": "ProvisioningFailed", "lastTimestamp": ago(10),
+        &json!({"metadata": {"namespace": "shop", "name": "e"}, "type": "Warning", "reason": "ProvisioningFailed", "lastTimestamp": seconds_ago_rfc3339(10),
         "message": "storageclass \"fast\" not found", "involvedObject": {"kind": "PersistentVolumeClaim", "name": "data-db-0"}}),
     );
-    let (workload, reason, summary) = cluster.only();
+    let (workload, reason, summary) = cluster.expect_single_problem();
     assert_eq!(
         (workload.as_str(), reason),
         ("shop/StatefulSet/db", "UnboundPersistentVolumeClaim")
@@ -113,23 +116,23 @@ fn a_claim_without_a_volume_explains_the_pod_that_waits_for_it() {
 
 #[test]
 fn a_deployment_and_a_stateful_set_of_one_name_are_two_workloads() {
-    let mut cluster = Cluster::new();
-    cluster.deploy("cart", &[running("cart")]);
+    let mut cluster = TestCluster::new();
+    cluster.deploy("cart", &[running_pod_status("cart")]);
     cluster.put(
         Kind::StatefulSet,
         &json!({"metadata": {"namespace": "shop", "name": "cart"}, "spec": {"replicas": 1}}),
     );
     cluster.put(Kind::Pod, &json!({"metadata": {"namespace": "shop", "name": "cart-0", "ownerReferences": [{"kind": "StatefulSet", "name": "cart", "controller": true}]},
-        "spec": {"containers": [{"name": "cart"}]}, "status": crashing()}));
+        "spec": {"containers": [{"name": "cart"}]}, "status": crash_loop_pod_status()}));
     assert_eq!(cluster.0.workloads().len(), 2);
-    assert_eq!(cluster.only().0, "shop/StatefulSet/cart");
+    assert_eq!(cluster.expect_single_problem().0, "shop/StatefulSet/cart");
 }
 
 #[test]
 fn reports_failed_job_until_next_success() {
-    let mut cluster = Cluster::new();
+    let mut cluster = TestCluster::new();
     let job = |name: &str, created: i64, status: serde_json::Value| {
-        json!({"metadata": {"namespace": "shop", "name": name, "creationTimestamp": ago(created),
+        json!({"metadata": {"namespace": "shop", "name": name, "creationTimestamp": seconds_ago_rfc3339(created),
         "ownerReferences": [{"kind": "CronJob", "name": "report", "controller": true}]}, "status": status})
     };
     cluster.put(
@@ -142,10 +145,10 @@ fn reports_failed_job_until_next_success() {
             "report-1",
             600,
             json!({"failed": 7, "conditions": [{"type": "Failed", "status": "True", "reason": "BackoffLimitExceeded",
-        "message": "Job has reached the specified backoff limit", "lastTransitionTime": ago(100)}]}),
+        "message": "Job has reached the specified backoff limit", "lastTransitionTime": seconds_ago_rfc3339(100)}]}),
         ),
     );
-    let (workload, reason, _) = cluster.only();
+    let (workload, reason, _) = cluster.expect_single_problem();
     assert_eq!(
         (workload.as_str(), reason),
         ("shop/CronJob/report", "JobFailed")
@@ -167,11 +170,11 @@ fn unread_kinds_cause_no_problems() {
     inventory.put(
         Kind::Deployment,
         &json!({"metadata": {"namespace": "shop", "name": "cart"}, "spec": {"replicas": 2}, "status": {"conditions": [
-        {"type": "Available", "status": "False", "lastTransitionTime": EARLIER}]}}),
+        {"type": "Available", "status": "False", "lastTransitionTime": ONE_HOUR_AGO}]}}),
     );
     inventory.put(
         Kind::Service,
-        &json!({"metadata": {"namespace": "shop", "name": "cart", "creationTimestamp": EARLIER}, "spec": {"selector": {"app": "x"}}}),
+        &json!({"metadata": {"namespace": "shop", "name": "cart", "creationTimestamp": ONE_HOUR_AGO}, "spec": {"selector": {"app": "x"}}}),
     );
     assert_eq!(inventory.problems(Timestamp(1_767_603_600_000)), []);
 }

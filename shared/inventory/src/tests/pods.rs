@@ -1,23 +1,29 @@
 //! Problems that pods show.
 
-use super::cluster::{Cluster, EARLIER, ago, ended, running, status};
+use super::cluster::{
+    ONE_HOUR_AGO, TestCluster, pod_status, running_pod_status, seconds_ago_rfc3339,
+    terminated_state,
+};
 use crate::{Impact, Kind};
 use serde_json::{Value, json};
 
-fn waiting(reason: &str, message: &str) -> Value {
+fn waiting_state(reason: &str, message: &str) -> Value {
     json!({"waiting": {"reason": reason, "message": message}})
 }
 
-fn found(pods: &[Value]) -> (String, &'static str, String) {
-    let mut cluster = Cluster::new();
+fn only_problem(pods: &[Value]) -> (String, &'static str, String) {
+    let mut cluster = TestCluster::new();
     cluster.deploy("cart", pods);
-    cluster.only()
+    cluster.expect_single_problem()
 }
 
 #[test]
 fn a_healthy_workload_has_no_problem() {
-    let mut cluster = Cluster::new();
-    cluster.deploy("cart", &[running("cart"), running("cart")]);
+    let mut cluster = TestCluster::new();
+    cluster.deploy(
+        "cart",
+        &[running_pod_status("cart"), running_pod_status("cart")],
+    );
     assert_eq!(cluster.problems(), []);
     let workloads = cluster.0.workloads();
     assert_eq!(workloads.len(), 1);
@@ -33,16 +39,16 @@ fn a_healthy_workload_has_no_problem() {
 
 #[test]
 fn crash_loop_reports_exit_code_and_message() {
-    let mut last = ended(1, "Error", 20);
+    let mut last = terminated_state(1, "Error", 20);
     last["terminated"]["message"] = json!("\ndatabase refused\nat main.rs");
-    let pod = status(
+    let pod = pod_status(
         "cart",
         false,
         5,
-        &waiting("CrashLoopBackOff", "back-off"),
+        &waiting_state("CrashLoopBackOff", "back-off"),
         &last,
     );
-    let (workload, reason, summary) = found(std::slice::from_ref(&pod));
+    let (workload, reason, summary) = only_problem(std::slice::from_ref(&pod));
     assert_eq!(
         (workload.as_str(), reason),
         ("shop/Deployment/cart", "CrashLoopBackOff")
@@ -51,32 +57,32 @@ fn crash_loop_reports_exit_code_and_message() {
         summary,
         "Container cart ends with exit code 1 (5 restarts): database refused"
     );
-    let (_, _, summary) = found(&[running("cart"), pod]);
+    let (_, _, summary) = only_problem(&[running_pod_status("cart"), pod]);
     assert!(
         summary.starts_with("1 of 2 pods: container cart ends"),
         "{summary}"
     );
     // Between two crashes the container runs for a moment.
-    let runs = status(
+    let runs = pod_status(
         "cart",
         true,
         5,
-        &json!({"running": {"startedAt": ago(5)}}),
-        &ended(1, "Error", 40),
+        &json!({"running": {"startedAt": seconds_ago_rfc3339(5)}}),
+        &terminated_state(1, "Error", 40),
     );
-    assert_eq!(found(&[runs]).1, "CrashLoopBackOff");
+    assert_eq!(only_problem(&[runs]).1, "CrashLoopBackOff");
 }
 
 #[test]
 fn reports_oom_kill_after_restart() {
-    let pod = status(
+    let pod = pod_status(
         "cart",
         true,
         1,
-        &json!({"running": {"startedAt": ago(60)}}),
-        &ended(137, "OOMKilled", 61),
+        &json!({"running": {"startedAt": seconds_ago_rfc3339(60)}}),
+        &terminated_state(137, "OOMKilled", 61),
     );
-    let (_, reason, summary) = found(&[pod]);
+    let (_, reason, summary) = only_problem(&[pod]);
     assert_eq!(
         (reason, summary.as_str()),
         (
@@ -84,27 +90,35 @@ fn reports_oom_kill_after_restart() {
             "Container cart used more than its memory limit of 256Mi and was killed (1 restart)"
         )
     );
-    let long_ago = status(
+    let long_ago = pod_status(
         "cart",
         true,
         1,
-        &json!({"running": {"startedAt": ago(9000)}}),
-        &ended(137, "OOMKilled", 9001),
+        &json!({"running": {"startedAt": seconds_ago_rfc3339(9000)}}),
+        &terminated_state(137, "OOMKilled", 9001),
     );
-    let mut cluster = Cluster::new();
+    let mut cluster = TestCluster::new();
     cluster.deploy("cart", &[long_ago]);
     assert_eq!(cluster.problems(), []);
 }
 
 #[test]
 fn distinguishes_image_and_container_errors() {
-    let pod = |reason: &str| status("cart", false, 0, &waiting(reason, "because"), &json!({}));
+    let pod = |reason: &str| {
+        pod_status(
+            "cart",
+            false,
+            0,
+            &waiting_state(reason, "because"),
+            &json!({}),
+        )
+    };
     for (state, reason) in [
         ("ErrImagePull", "ImagePullBackOff"),
         ("InvalidImageName", "ImagePullBackOff"),
         ("CreateContainerConfigError", "CreateContainerError"),
     ] {
-        let (_, named, summary) = found(&[pod(state)]);
+        let (_, named, summary) = only_problem(&[pod(state)]);
         assert_eq!(named, reason);
         assert!(summary.ends_with(": because"), "{summary}");
     }
@@ -114,9 +128,9 @@ fn distinguishes_image_and_container_errors() {
 fn unschedulable_pod_reports_scheduler_message() {
     let condition = |seconds| {
         json!({"phase": "Pending", "conditions": [{"type": "PodScheduled", "status": "False", "reason": "Unschedulable",
-        "message": "0/3 nodes are available: 3 Insufficient cpu.", "lastTransitionTime": ago(seconds)}]})
+        "message": "0/3 nodes are available: 3 Insufficient cpu.", "lastTransitionTime": seconds_ago_rfc3339(seconds)}]})
     };
-    let (_, reason, summary) = found(&[condition(30)]);
+    let (_, reason, summary) = only_problem(&[condition(30)]);
     assert_eq!(
         (reason, summary.as_str()),
         (
@@ -124,7 +138,7 @@ fn unschedulable_pod_reports_scheduler_message() {
             "No node fits: 0/3 nodes are available: 3 Insufficient cpu."
         )
     );
-    let mut cluster = Cluster::new();
+    let mut cluster = TestCluster::new();
     cluster.deploy("cart", &[condition(3)]);
     assert_eq!(cluster.problems(), [], "the scheduler may still find one");
 }
@@ -132,18 +146,18 @@ fn unschedulable_pod_reports_scheduler_message() {
 #[test]
 fn startup_has_longer_grace_than_lost_readiness() {
     let pod = |started: i64, since: i64| {
-        let mut pod = status(
+        let mut pod = pod_status(
             "cart",
             false,
             0,
-            &json!({"running": {"startedAt": ago(started)}}),
+            &json!({"running": {"startedAt": seconds_ago_rfc3339(started)}}),
             &json!({}),
         );
-        pod["conditions"][1]["lastTransitionTime"] = json!(ago(since));
+        pod["conditions"][1]["lastTransitionTime"] = json!(seconds_ago_rfc3339(since));
         pod
     };
     let is_listed = |pod: Value| {
-        let mut cluster = Cluster::new();
+        let mut cluster = TestCluster::new();
         cluster.deploy("cart", &[pod]);
         !cluster.problems().is_empty()
     };
@@ -159,20 +173,20 @@ fn startup_has_longer_grace_than_lost_readiness() {
 
 #[test]
 fn summary_includes_probe_failure() {
-    let mut cluster = Cluster::new();
+    let mut cluster = TestCluster::new();
     cluster.deploy(
         "cart",
-        &[status(
+        &[pod_status(
             "cart",
             false,
             0,
-            &json!({"running": {"startedAt": EARLIER}}),
+            &json!({"running": {"startedAt": ONE_HOUR_AGO}}),
             &json!({}),
         )],
     );
-    cluster.put(Kind::Event, &json!({"metadata": {"namespace": "shop", "name": "e"}, "type": "Warning", "reason": "Unhealthy", "lastTimestamp": ago(10),
+    cluster.put(Kind::Event, &json!({"metadata": {"namespace": "shop", "name": "e"}, "type": "Warning", "reason": "Unhealthy", "lastTimestamp": seconds_ago_rfc3339(10),
         "message": "Readiness probe failed: HTTP probe failed with statuscode: 503", "involvedObject": {"kind": "Pod", "name": "cart-5d4f8-0"}}));
-    let (_, reason, summary) = cluster.only();
+    let (_, reason, summary) = cluster.expect_single_problem();
     assert_eq!(reason, "Unhealthy");
     assert!(
         summary.ends_with("Readiness probe failed: HTTP probe failed with statuscode: 503"),
@@ -184,12 +198,12 @@ fn summary_includes_probe_failure() {
 fn evicted_pods_count_for_an_hour() {
     let evicted = |seconds| {
         json!({"phase": "Failed", "reason": "Evicted", "message": "The node was low on resource: memory.",
-        "conditions": [{"type": "Ready", "status": "False", "lastTransitionTime": ago(seconds)}]})
+        "conditions": [{"type": "Ready", "status": "False", "lastTransitionTime": seconds_ago_rfc3339(seconds)}]})
     };
-    let mut cluster = Cluster::new();
-    cluster.deploy("cart", &[running("cart"), evicted(600)]);
-    assert_eq!(cluster.only().1, "Evicted");
-    let mut cluster = Cluster::new();
+    let mut cluster = TestCluster::new();
+    cluster.deploy("cart", &[running_pod_status("cart"), evicted(600)]);
+    assert_eq!(cluster.expect_single_problem().1, "Evicted");
+    let mut cluster = TestCluster::new();
     cluster.deploy("cart", &[evicted(9000)]);
     assert!(
         cluster
@@ -201,18 +215,18 @@ fn evicted_pods_count_for_an_hour() {
 
 #[test]
 fn recent_rollout_is_evidence_and_suggests_rollback() {
-    let mut cluster = Cluster::new();
-    let mut pod = status(
+    let mut cluster = TestCluster::new();
+    let mut pod = pod_status(
         "cart",
         false,
         4,
-        &waiting("CrashLoopBackOff", ""),
-        &ended(1, "Error", 20),
+        &waiting_state("CrashLoopBackOff", ""),
+        &terminated_state(1, "Error", 20),
     );
-    pod["conditions"][1]["lastTransitionTime"] = json!(ago(100));
+    pod["conditions"][1]["lastTransitionTime"] = json!(seconds_ago_rfc3339(100));
     cluster.deploy("cart", &[pod]);
     cluster.put(Kind::ReplicaSet, &json!({
-        "metadata": {"namespace": "shop", "name": "cart-new", "creationTimestamp": ago(280), "annotations": {"deployment.kubernetes.io/revision": "2"},
+        "metadata": {"namespace": "shop", "name": "cart-new", "creationTimestamp": seconds_ago_rfc3339(280), "annotations": {"deployment.kubernetes.io/revision": "2"},
             "ownerReferences": [{"kind": "Deployment", "name": "cart", "controller": true}]},
         "spec": {"template": {"spec": {"containers": [{"image": "cart:3"}]}}},
     }));

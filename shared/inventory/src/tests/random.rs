@@ -1,12 +1,12 @@
 //! Objects with random content must not cause a panic.
 
-use super::cluster::{Cluster, NOW};
+use super::cluster::{NOW, TestCluster};
 use crate::{Inventory, Kind};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
 /// Generates any JSON, using field names of real objects.
-fn anything() -> impl Strategy<Value = Value> {
+fn arbitrary_json() -> impl Strategy<Value = Value> {
     let leaf = prop_oneof![
         Just(Value::Null),
         any::<bool>().prop_map(Value::from),
@@ -57,8 +57,8 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 512, failure_persistence: None, rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
     #[test]
-    fn random_objects_do_not_panic(status in anything(), spec in anything(), kind in 0..Inventory::KINDS.len()) {
-        let mut cluster = Cluster::new();
+    fn random_objects_do_not_panic(status in arbitrary_json(), spec in arbitrary_json(), kind in 0..Inventory::KINDS.len()) {
+        let mut cluster = TestCluster::new();
         cluster.deploy("cart", std::slice::from_ref(&status));
         for kind in [Inventory::KINDS[kind], Kind::Pod] {
             cluster.put(kind, &json!({"metadata": {"namespace": "shop", "name": "any"}, "spec": spec, "status": status}));

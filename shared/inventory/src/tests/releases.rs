@@ -1,12 +1,12 @@
 //! Jobs that take part in releases.
 
-use super::cluster::{Cluster, ago};
+use super::cluster::{TestCluster, seconds_ago_rfc3339};
 use crate::Kind;
 use serde_json::json;
 
 #[test]
 fn finds_the_newest_hook_or_migration() {
-    let mut cluster = Cluster::new();
+    let mut cluster = TestCluster::new();
     let scheduled = json!([{"kind": "CronJob", "name": "migrate", "controller": true}]);
     let annotated = |key: &str, value: &str| json!({"annotations": { key: value }});
     for (age_s, name, mut metadata, expected) in [
@@ -29,7 +29,7 @@ fn finds_the_newest_hook_or_migration() {
     ] {
         metadata["namespace"] = json!("shop");
         metadata["name"] = json!(name);
-        metadata["creationTimestamp"] = json!(ago(age_s));
+        metadata["creationTimestamp"] = json!(seconds_ago_rfc3339(age_s));
         cluster.put(Kind::Job, &json!({ "metadata": metadata }));
         let jobs = cluster.0.release_jobs();
         assert_eq!(jobs.get("shop").map(|job| job.name.as_str()), expected);

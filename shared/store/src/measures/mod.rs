@@ -1,6 +1,6 @@
 //! The series of the services, summarised in steps of 1, 10 and 60 minutes.
 //!
-//! Rows are ordered by time first. Writes then append to the only index, and summing up and pruning
+//! Rows are ordered by time first. Writes then append to the only index, and roll-ups and pruning
 //! read ranges of it. A query for one series looks up each of its steps.
 
 mod roll_up;
@@ -10,8 +10,8 @@ pub use roll_up::roll_up;
 pub use summary::Summary;
 
 use crate::backend::SqlBackend;
-use crate::sql::{Cell, KEY_BYTES_MAX, Statement, body, damaged, text};
-use crate::tables::{self, Rows, Table};
+use crate::sql::{Cell, KEY_BYTES_MAX, Statement, damaged_store_error, json_cell, text_cell};
+use crate::tables::{self, Table, TableRows};
 use picket_core::action::Digest;
 use picket_core::ids::ServiceId;
 use picket_core::ports::PortResult;
@@ -75,7 +75,7 @@ pub struct Measure {
 }
 
 impl Measure {
-    /// Returns the reason why the store does not take this as the measure of a minute.
+    /// Returns why this is not a valid one-minute measure, or `None` if it is valid.
     #[must_use]
     pub fn fault(&self) -> Option<&'static str> {
         if self.service.to_string().len() + self.series.len() > KEY_BYTES_MAX {
@@ -100,15 +100,15 @@ pub struct MeasureQuery {
     pub until: Timestamp,
 }
 
-/// A hash, so that all writers and both databases agree on it without asking.
+/// Derives the id by hashing, so that all writers compute the same id without a database lookup.
 fn series_id(service: &ServiceId, series: &str) -> i64 {
     let name = format!("{service}\n{series}").replace('\0', "");
     let Digest(hex) = Digest::of(name.as_bytes());
     i64::from_str_radix(&hex[..15], 16).expect("a digest is hexadecimal")
 }
 
-/// Returns the rows that store measures of minutes.
-pub fn rows(measures: &[Measure]) -> Vec<Rows> {
+/// Converts one-minute measures to table rows.
+pub fn measure_rows(measures: &[Measure]) -> Vec<TableRows> {
     let (mut series, mut summaries) = (BTreeMap::new(), Vec::new());
     for measure in measures {
         let id = series_id(&measure.service, &measure.series);
@@ -119,12 +119,12 @@ pub fn rows(measures: &[Measure]) -> Vec<Rows> {
         summaries.push((measure.at, id, &measure.summary));
     }
     let series = series.into_iter().map(|(id, newest)| {
-        // The end of the day, so that the row changes once a day.
+        // Rounds up to the end of the day, so that the row is rewritten only once a day.
         let used_until = newest.at.plus_ms(DAY_MS - newest.at.0 % DAY_MS);
         vec![
             Cell::Number(id),
-            text(&newest.service),
-            text(&newest.series),
+            text_cell(&newest.service),
+            text_cell(&newest.series),
             Cell::Number(used_until.0),
         ]
     });
@@ -134,7 +134,7 @@ pub fn rows(measures: &[Measure]) -> Vec<Rows> {
 }
 
 /// Returns the rows of summaries, and those that mark the longer steps around them as stale.
-fn step_rows(step: Step, summaries: &[(Timestamp, i64, &Summary)]) -> Vec<Rows> {
+fn step_rows(step: Step, summaries: &[(Timestamp, i64, &Summary)]) -> Vec<TableRows> {
     let mut stale = BTreeMap::<_, DefaultHasher>::new();
     let mut rows = Vec::with_capacity(summaries.len());
     for &(at, series, summary) in summaries {
@@ -149,7 +149,7 @@ fn step_rows(step: Step, summaries: &[(Timestamp, i64, &Summary)]) -> Vec<Rows> 
             Cell::Real(summary.sum),
             Cell::Real(summary.min),
             Cell::Real(summary.max),
-            body(&summary.sketch),
+            json_cell(&summary.sketch),
         ]);
     }
     let stale = stale.into_iter().map(|((minutes, at), write_id)| {
@@ -162,9 +162,9 @@ fn step_rows(step: Step, summaries: &[(Timestamp, i64, &Summary)]) -> Vec<Rows> 
 }
 
 /// Reads a whole row of a table of measures.
-fn summary_in(row: &[Cell]) -> PortResult<Summary> {
+fn summary_from_row(row: &[Cell]) -> PortResult<Summary> {
     Ok(Summary {
-        count: row[2].number()?.try_into().map_err(damaged)?,
+        count: row[2].number()?.try_into().map_err(damaged_store_error)?,
         sum: row[3].real()?,
         min: row[4].real()?,
         max: row[5].real()?,
@@ -172,15 +172,20 @@ fn summary_in(row: &[Cell]) -> PortResult<Summary> {
     })
 }
 
-pub async fn series(store: &impl SqlBackend, service: &ServiceId) -> PortResult<Vec<String>> {
+pub async fn list_series(store: &impl SqlBackend, service: &ServiceId) -> PortResult<Vec<String>> {
     let sql = "SELECT name FROM series WHERE service = $1 ORDER BY name";
-    let rows = store.rows(Statement::new(sql, [text(service)])).await?;
+    let rows = store
+        .rows(Statement::new(sql, [text_cell(service)]))
+        .await?;
     rows.iter()
         .map(|row| Ok(row[0].text()?.to_owned()))
         .collect()
 }
 
-pub async fn read(store: &impl SqlBackend, query: &MeasureQuery) -> PortResult<Vec<Measure>> {
+pub async fn read_measures(
+    store: &impl SqlBackend,
+    query: &MeasureQuery,
+) -> PortResult<Vec<Measure>> {
     let (first, Table { name, columns, .. }) = (query.step.start(query.from), query.step.table());
     let starts = (0..STEPS_MAX).map(|n| first.plus_ms(n * query.step.ms()));
     let starts = starts.take_while(|at| *at <= query.until);
@@ -197,7 +202,7 @@ pub async fn read(store: &impl SqlBackend, query: &MeasureQuery) -> PortResult<V
             service: query.service.clone(),
             series: query.series.clone(),
             at: row[0].time()?,
-            summary: summary_in(row)?,
+            summary: summary_from_row(row)?,
         })
     };
     let rows = store.rows(Statement::new(sql, [series])).await?;

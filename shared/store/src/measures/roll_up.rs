@@ -1,7 +1,7 @@
-//! Sums up minutes to ten minutes, and those to hours. A step is always recomputed from the
-//! shorter ones, so late measures are included and repeated ones count once.
+//! Aggregates one-minute measures into ten-minute steps, and those into hours. A step is always
+//! recomputed from the shorter ones, so late measures are included and repeated ones count once.
 
-use super::{Step, Summary, step_rows, summary_in};
+use super::{Step, Summary, step_rows, summary_from_row};
 use crate::backend::SqlBackend;
 use crate::sql::{Cell, Statement};
 use crate::tables::Table;
@@ -10,32 +10,36 @@ use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
 const ROWS_PER_STATEMENT: usize = 20_000;
-const OLDEST_STALE: &str = "
+const SELECT_OLDEST_STALE_STEP: &str = "
     SELECT minutes, at, write_id FROM stale_steps
     WHERE minutes = $1 AND at = (SELECT MIN(at) FROM stale_steps WHERE minutes = $1 AND at <= $2)";
-const DONE: &str = "DELETE FROM stale_steps WHERE minutes = $1 AND at = $2 AND write_id = $3";
+const DELETE_STALE_MARK: &str =
+    "DELETE FROM stale_steps WHERE minutes = $1 AND at = $2 AND write_id = $3";
 
-/// Sums up the stale steps that have ended by `until`.
+/// Recomputes the steps that are marked as stale and have ended by `until`.
 pub async fn roll_up(store: &impl SqlBackend, until: Timestamp) -> PortResult<()> {
     for (shorter, step) in [
         (Step::Minute, Step::TenMinutes),
         (Step::TenMinutes, Step::Hour),
     ] {
         let ended = [step as i64, until.plus_ms(-step.ms()).0].map(Cell::Number);
-        let oldest = Statement::new(OLDEST_STALE, ended);
+        let oldest = Statement::new(SELECT_OLDEST_STALE_STEP, ended);
         loop {
             let marks = store.rows(oldest.clone()).await?;
             let Some(mark) = marks.first() else { break };
             let at = mark[1].time()?;
-            let merged = merge(store, shorter.table(), at, at.plus_ms(step.ms())).await?;
+            let merged =
+                merge_summaries_by_series(store, shorter.table(), at, at.plus_ms(step.ms()))
+                    .await?;
             let summaries: Vec<_> = merged.iter().map(|(id, one)| (at, *id, one)).collect();
             for some in summaries.chunks(ROWS_PER_STATEMENT) {
                 store.put(step_rows(step, some)).await?;
             }
-            // The marks of writes since the query stay.
+            // Deletes only the stale marks read above, so that a concurrent write triggers another
+            // roll-up.
             let done = marks
                 .into_iter()
-                .map(|mark| Statement::new(DONE, mark))
+                .map(|mark| Statement::new(DELETE_STALE_MARK, mark))
                 .collect();
             store.run(done).await?;
         }
@@ -43,7 +47,7 @@ pub async fn roll_up(store: &impl SqlBackend, until: Timestamp) -> PortResult<()
     Ok(())
 }
 
-async fn merge(
+async fn merge_summaries_by_series(
     store: &impl SqlBackend,
     table: &Table,
     from: Timestamp,
@@ -62,7 +66,7 @@ async fn merge(
         let rows = store.rows(Statement::new(sql.clone(), cells)).await?;
         for row in &rows {
             (at, series) = (row[0].number()?, row[1].number()?);
-            let summary = summary_in(row)?;
+            let summary = summary_from_row(row)?;
             merged
                 .entry(series)
                 .and_modify(|sum| sum.merge(&summary))

@@ -5,11 +5,11 @@
 use serde::{Deserialize, Serialize};
 
 /// Ratio of the bounds of a bucket. A quantile is within 2 % of the true one.
-const GROWTH: f64 = 1.04;
+const BUCKET_GROWTH_FACTOR: f64 = 1.04;
 /// Smaller values share one bucket.
-const SMALLEST: f64 = 1e-9;
-/// Bounds of one minute, under which the sums of an hour cannot overflow.
-const LARGEST: f64 = 1e30;
+const SMALLEST_BUCKETED_VALUE: f64 = 1e-9;
+/// `VALUE_MAX` and `COUNT_MAX` limit a one-minute summary, so that hourly totals cannot overflow.
+const VALUE_MAX: f64 = 1e30;
 const COUNT_MAX: u32 = 1_000_000;
 
 /// A summary of at least one value, none of them negative.
@@ -23,8 +23,11 @@ pub struct Summary {
     pub(super) sketch: Vec<(i16, u32)>,
 }
 
-fn bucket(value: f64) -> i16 {
-    value.max(SMALLEST).log(GROWTH).ceil() as i16
+fn bucket_index(value: f64) -> i16 {
+    value
+        .max(SMALLEST_BUCKETED_VALUE)
+        .log(BUCKET_GROWTH_FACTOR)
+        .ceil() as i16
 }
 
 impl Summary {
@@ -33,14 +36,14 @@ impl Summary {
         let mut summary = Self {
             count: 0,
             sum: 0.0,
-            min: LARGEST,
+            min: VALUE_MAX,
             max: 0.0,
             sketch: Vec::new(),
         };
-        for value in values.into_iter().filter(|v| (0.0..=LARGEST).contains(v)) {
+        for value in values.into_iter().filter(|v| (0.0..=VALUE_MAX).contains(v)) {
             summary.sum += value;
             (summary.min, summary.max) = (summary.min.min(value), summary.max.max(value));
-            summary.add(bucket(value), 1);
+            summary.add(bucket_index(value), 1);
         }
         (summary.count > 0).then_some(summary)
     }
@@ -75,8 +78,10 @@ impl Summary {
             missing <= 0.0
         });
         let estimate = match found {
-            Some(&(index, _)) if index == bucket(0.0) => 0.0,
-            Some(&(index, _)) => 2.0 * GROWTH.powi(index.into()) / (GROWTH + 1.0),
+            Some(&(index, _)) if index == bucket_index(0.0) => 0.0,
+            Some(&(index, _)) => {
+                2.0 * BUCKET_GROWTH_FACTOR.powi(index.into()) / (BUCKET_GROWTH_FACTOR + 1.0)
+            }
             None => self.max,
         };
         estimate.max(self.min).min(self.max)
@@ -88,8 +93,8 @@ impl Summary {
         (1..=COUNT_MAX).contains(&self.count)
             && counted == u64::from(self.count)
             && self.sketch.is_sorted_by(|a, b| a.0 < b.0)
-            && [0.0, self.min, self.max, LARGEST].is_sorted()
-            && (0.0..=LARGEST * f64::from(COUNT_MAX)).contains(&self.sum)
+            && [0.0, self.min, self.max, VALUE_MAX].is_sorted()
+            && (0.0..=VALUE_MAX * f64::from(COUNT_MAX)).contains(&self.sum)
     }
 }
 
@@ -110,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn no_values_are_not_zero() {
+    fn summary_without_valid_values_is_none() {
         assert_eq!(Summary::of([f64::NAN, f64::INFINITY, -1.0]), None);
     }
 }

@@ -1,8 +1,8 @@
 //! Answers the questions of other processes.
 
 use super::StoreOwner;
-use crate::question::{Answer, Question, page};
-use crate::seen_before::seen_before;
+use crate::question::{Answer, Question, truncate_to_page};
+use crate::seen_before::find_earlier_incidents;
 use crate::{
     AuditCopy, Batch, Confirmation, DecisionQuery, IncidentQuery, ShadowedAct, Store, TeamDocument,
     audit, baselines, measures, mentions, supports,
@@ -15,7 +15,7 @@ use picket_core::time::Timestamp;
 use picket_diagnosis::team::TeamPassage;
 
 /// Maximum number of records per answer.
-const PAGE_MAX: u32 = 200;
+const RECORDS_PER_PAGE_MAX: u32 = 200;
 /// Baselines are large, and their numbers compress badly.
 const BASELINES_PER_PAGE: u32 = 25;
 
@@ -42,7 +42,10 @@ impl<S: Store> StoreOwner<S> {
                 since_ms,
                 agent,
                 after,
-            } => self.shadowed(*since_ms, *agent, after.clone()).await?,
+            } => {
+                self.list_shadowed_acts(*since_ms, *agent, after.clone())
+                    .await?
+            }
             Question::Incidents {
                 since_ms,
                 id,
@@ -53,36 +56,40 @@ impl<S: Store> StoreOwner<S> {
                     since: self.ago(*since_ms),
                     id: id.clone(),
                     after: after.clone(),
-                    max: PAGE_MAX,
+                    max: RECORDS_PER_PAGE_MAX,
                 };
-                self.incidents(&query, search).await?
+                self.list_incidents(&query, search).await?
             }
             Question::SeenBefore { incident } => Answer::SeenBefore {
-                seen: seen_before(store, incident).await?,
+                seen: find_earlier_incidents(store, incident).await?,
             },
             Question::PutMeasures { measures } => {
                 self.write(Batch::from_measures(measures.clone())?).await?;
                 Answer::Accepted
             }
             Question::Series { service } => Answer::Series {
-                names: measures::series(store, service).await?,
+                names: measures::list_series(store, service).await?,
             },
             Question::Measures { query } => Answer::Measures {
-                measures: measures::read(store, query).await?,
+                measures: measures::read_measures(store, query).await?,
             },
             // Baselines and audit records need no journal, because their senders keep them.
             Question::PutBaselines { agent, services } => {
-                baselines::put(store, *agent, services).await?;
+                baselines::put_baselines(store, *agent, services).await?;
                 Answer::Accepted
             }
             Question::Baselines { agent, after } => {
                 let all =
-                    baselines::list(store, *agent, after.as_ref(), BASELINES_PER_PAGE).await?;
-                let (services, next) = page(all, BASELINES_PER_PAGE, |one| one.service.clone());
+                    baselines::list_baselines(store, *agent, after.as_ref(), BASELINES_PER_PAGE)
+                        .await?;
+                let (services, next) =
+                    truncate_to_page(all, BASELINES_PER_PAGE, |one| one.service.clone());
                 Answer::Baselines { services, next }
             }
             Question::PutAudit { records } => self.put_audit(records.clone()).await?,
-            Question::Audit { since_ms, after } => self.audit(*since_ms, after.clone()).await?,
+            Question::Audit { since_ms, after } => {
+                self.list_audit_records(*since_ms, after.clone()).await?
+            }
             Question::PutDocument { document, passages } => {
                 self.put_document(document, passages).await?
             }
@@ -92,10 +99,11 @@ impl<S: Store> StoreOwner<S> {
             Question::ConfirmDocument {
                 confirmation,
                 signature,
-            } => self.confirm(confirmation, signature).await?,
+            } => self.confirm_document(confirmation, signature).await?,
             Question::Documents { after } => {
-                let all = store.documents(after, PAGE_MAX).await?;
-                let (documents, next) = page(all, PAGE_MAX, |document| document.id.clone());
+                let all = store.documents(after, RECORDS_PER_PAGE_MAX).await?;
+                let (documents, next) =
+                    truncate_to_page(all, RECORDS_PER_PAGE_MAX, |document| document.id.clone());
                 Answer::Documents { documents, next }
             }
             Question::Passages { query, embedding } => Answer::Passages {
@@ -104,7 +112,7 @@ impl<S: Store> StoreOwner<S> {
         })
     }
 
-    async fn shadowed(
+    async fn list_shadowed_acts(
         &self,
         since_ms: i64,
         agent: Option<AgentKind>,
@@ -115,18 +123,20 @@ impl<S: Store> StoreOwner<S> {
             state: Some(EntryState::Shadowed),
             agent,
             after,
-            max: PAGE_MAX,
+            max: RECORDS_PER_PAGE_MAX,
         };
         let stored = self.store.decisions(&query).await?;
         let acts: Vec<_> = stored.into_iter().map(ShadowedAct::of).collect();
-        let (acts, next) = page(acts, PAGE_MAX, |act| (act.at, act.id.clone()));
+        let (acts, next) =
+            truncate_to_page(acts, RECORDS_PER_PAGE_MAX, |act| (act.at, act.id.clone()));
         Ok(Answer::ShadowedActs { acts, next })
     }
 
-    async fn incidents(&self, query: &IncidentQuery, search: &str) -> PortResult<Answer> {
-        let (mut records, next) = page(self.store.incidents(query).await?, query.max, |record| {
-            (record.incident.opened_at, record.incident.id.clone())
-        });
+    async fn list_incidents(&self, query: &IncidentQuery, search: &str) -> PortResult<Answer> {
+        let (mut records, next) =
+            truncate_to_page(self.store.incidents(query).await?, query.max, |record| {
+                (record.incident.opened_at, record.incident.id.clone())
+            });
         records.retain(|record| mentions(record, search));
         Ok(Answer::Incidents { records, next })
     }
@@ -135,16 +145,21 @@ impl<S: Store> StoreOwner<S> {
         // An actuator sends its whole log again after each start.
         let oldest = self.ago(self.retention.audit_ms);
         records.retain(|copy| copy.record.entry.at >= oldest);
-        audit::put(&self.store, &records).await?;
+        audit::put_records(&self.store, &records).await?;
         Ok(Answer::Accepted)
     }
 
-    async fn audit(&self, since_ms: i64, after: Option<(Timestamp, Digest)>) -> PortResult<Answer> {
+    async fn list_audit_records(
+        &self,
+        since_ms: i64,
+        after: Option<(Timestamp, Digest)>,
+    ) -> PortResult<Answer> {
         let after = after.unwrap_or_else(|| (self.ago(since_ms), Digest(String::new())));
-        let all = audit::list(&self.store, &after, PAGE_MAX).await?;
-        let (records, next) = page(all, PAGE_MAX, |AuditCopy { record, .. }| {
-            (record.entry.at, record.hash.clone())
-        });
+        let all = audit::list_records(&self.store, &after, RECORDS_PER_PAGE_MAX).await?;
+        let (records, next) =
+            truncate_to_page(all, RECORDS_PER_PAGE_MAX, |AuditCopy { record, .. }| {
+                (record.entry.at, record.hash.clone())
+            });
         Ok(Answer::Audit { records, next })
     }
 
@@ -173,7 +188,11 @@ impl<S: Store> StoreOwner<S> {
 
     /// Confirms a document. Every client of the bus can send this request, so only the signature
     /// identifies the person.
-    async fn confirm(&self, confirmation: &Confirmation, signature: &str) -> PortResult<Answer> {
+    async fn confirm_document(
+        &self,
+        confirmation: &Confirmation,
+        signature: &str,
+    ) -> PortResult<Answer> {
         let what = || format!("the document {}", confirmation.id);
         let refuse = |why: &str| Err(PortError::refused(what(), why));
         let person = match (self.verify_signature)(&confirmation.statement(), signature) {

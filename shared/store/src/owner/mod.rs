@@ -86,7 +86,7 @@ impl<S: Store> StoreOwner<S> {
     /// Returns an error if neither the store nor the journal accepts the batch. Pass the same batch
     /// again after an error.
     pub async fn write(&self, batch: Batch) -> PortResult<()> {
-        let batch = batch.within(&self.retention, (self.clock)());
+        let batch = batch.without_expired(&self.retention, (self.clock)());
         if batch.is_empty() {
             return Ok(());
         }
@@ -99,7 +99,8 @@ impl<S: Store> StoreOwner<S> {
                 return Ok(());
             }
         }
-        // Measures are many, and must leave room for decisions and incidents.
+        // Measures may fill only half of the journal, which leaves room for decisions and
+        // incidents.
         if !batch.measures.is_empty() && journal.pending_bytes() > self.journal_bytes_max / 2 {
             return Err(PortError::Full {
                 what: "the space for measures in the store's journal".to_owned(),
@@ -137,7 +138,7 @@ impl<S: Store> StoreOwner<S> {
         self.store.prune(&self.retention, (self.clock)()).await
     }
 
-    /// Sums up measures to the longer steps that have ended.
+    /// Aggregates measures into the ten-minute and hourly steps that have ended.
     ///
     /// # Errors
     /// Returns an error if the store does not answer.

@@ -1,22 +1,23 @@
 //! Bulk writes by `COPY`, which takes a fraction of the time of single statements.
 
-use super::cells::{cells, value};
+use super::cells::{row_to_cells, to_parameter};
 use super::{PostgresStore, execute_all};
 use crate::copy::CopiedTable;
 use crate::sql::{Cell, Statement};
-use crate::tables::{Rows, Table};
+use crate::tables::{Table, TableRows};
 use picket_core::ports::{PortError, PortResult};
 use std::cmp::Ordering;
 use std::pin::pin;
 use tokio_postgres::binary_copy::BinaryCopyInWriter;
 use tokio_postgres::{Client, Error, Transaction};
 
-/// Fewer rows are written by single statements.
+/// The minimum number of rows for `COPY`. Smaller writes use one statement per row.
 const COPY_ROWS_MIN: usize = 64;
-const MAY_STAGE: &str = "SELECT has_database_privilege(current_database(), 'TEMPORARY')";
+const CAN_CREATE_TEMP_TABLES: &str =
+    "SELECT has_database_privilege(current_database(), 'TEMPORARY')";
 
 /// Writes rows in one transaction.
-pub async fn put(client: &mut Client, tables: Vec<Rows>) -> Result<(), Error> {
+pub async fn write_rows(client: &mut Client, tables: Vec<TableRows>) -> Result<(), Error> {
     let transaction = client.transaction().await?;
     for (table, mut rows) in tables {
         // Writers that lock rows in the same order cannot deadlock.
@@ -24,8 +25,13 @@ pub async fn put(client: &mut Client, tables: Vec<Rows>) -> Result<(), Error> {
         rows.sort_by(|a, b| a[key].partial_cmp(&b[key]).unwrap_or(Ordering::Equal));
         // One statement cannot change a row twice.
         let is_bulk = rows.len() >= COPY_ROWS_MIN && rows.is_sorted_by(|a, b| a[key] < b[key]);
-        if is_bulk && transaction.query_one(MAY_STAGE, &[]).await?.get(0) {
-            let staged = stage(&transaction, table, &rows).await?;
+        if is_bulk
+            && transaction
+                .query_one(CAN_CREATE_TEMP_TABLES, &[])
+                .await?
+                .get(0)
+        {
+            let staged = copy_to_temp_table(&transaction, table, &rows).await?;
             let source = format!("SELECT {} FROM {staged}", table.columns);
             transaction
                 .batch_execute(&table.write_from(&source))
@@ -44,7 +50,7 @@ pub async fn put(client: &mut Client, tables: Vec<Rows>) -> Result<(), Error> {
 
 /// Copies rows to a temporary table and returns its name. `COPY` cannot skip rows that a table
 /// already has. The last column, `place`, numbers the rows.
-async fn stage(
+async fn copy_to_temp_table(
     transaction: &Transaction<'_>,
     table: &Table,
     rows: &[Vec<Cell>],
@@ -65,7 +71,7 @@ async fn stage(
     ));
     for (row, place) in rows.iter().zip(0..) {
         let place = Cell::Number(place);
-        let values: Vec<_> = row.iter().chain([&place]).map(value).collect();
+        let values: Vec<_> = row.iter().chain([&place]).map(to_parameter).collect();
         writer.as_mut().write(&values).await?;
     }
     writer.finish().await?;
@@ -83,9 +89,9 @@ impl PostgresStore {
     ) -> PortResult<()> {
         let failed = |error| self.port_error(&error);
         self.with_deadline(async {
-            let mut client = self.checkout(&self.writer).await?;
+            let mut client = self.take_connection(&self.writer).await?;
             let transaction = client.transaction().await.map_err(failed)?;
-            let stored = add_missing(&transaction, table, rows)
+            let stored = insert_missing_rows(&transaction, table, rows)
                 .await
                 .map_err(failed)?;
             for (row, (is_new, stored)) in rows.iter().zip(stored) {
@@ -97,7 +103,7 @@ impl PostgresStore {
                         let (name, key) = (table.name, &row[..table.keys]);
                         let why = format!("the row {key:?} of {name} differs after copying");
                         return Err(PortError::Damaged {
-                            what: self.what(),
+                            what: self.description(),
                             why,
                         });
                     }
@@ -112,13 +118,13 @@ impl PostgresStore {
 }
 
 /// Returns for each row whether it was added, and the row that the table now has with its key.
-async fn add_missing(
+async fn insert_missing_rows(
     transaction: &Transaction<'_>,
     table: &Table,
     rows: &[Vec<Cell>],
 ) -> Result<Vec<(bool, Option<Vec<Cell>>)>, Error> {
     let Table { name, columns, .. } = table;
-    let staged = stage(transaction, table, rows).await?;
+    let staged = copy_to_temp_table(transaction, table, rows).await?;
     let (key, staged_key) = (table.key().join(", "), table.key().join(", s."));
     let add = format!(
         "WITH added AS (
@@ -137,7 +143,7 @@ async fn add_missing(
         stored[place(&row)].0 = true;
     }
     for row in transaction.query(&read, &[]).await? {
-        let mut cells = cells(&row)?;
+        let mut cells = row_to_cells(&row)?;
         cells.pop();
         stored[place(&row)].1 = Some(cells);
     }

@@ -4,7 +4,7 @@ use crate::sql::Cell;
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Error, Row};
 
-pub fn value(cell: &Cell) -> &(dyn ToSql + Sync) {
+pub fn to_parameter(cell: &Cell) -> &(dyn ToSql + Sync) {
     match cell {
         Cell::Text(text) => text,
         Cell::Number(number) => number,
@@ -13,11 +13,11 @@ pub fn value(cell: &Cell) -> &(dyn ToSql + Sync) {
     }
 }
 
-pub fn values(cells: &[Cell]) -> Vec<&(dyn ToSql + Sync)> {
-    cells.iter().map(value).collect()
+pub fn to_parameters(cells: &[Cell]) -> Vec<&(dyn ToSql + Sync)> {
+    cells.iter().map(to_parameter).collect()
 }
 
-pub fn cells(row: &Row) -> Result<Vec<Cell>, Error> {
+pub fn row_to_cells(row: &Row) -> Result<Vec<Cell>, Error> {
     let cell = |index: usize| {
         let cell = match *row.columns()[index].type_() {
             Type::INT8 => row.try_get::<_, Option<_>>(index)?.map(Cell::Number),

@@ -11,14 +11,14 @@ mod timescale;
 pub use roles::Access;
 pub use settings::PostgresSettings;
 
-use crate::backend::{Engine, SqlBackend};
+use crate::backend::{DatabaseInfo, SqlBackend};
 use crate::documents::PassageKey;
-use crate::migrations::{self, NEWEST, VERSION, VERSIONS};
+use crate::migrations::{self, CREATE_VERSIONS_TABLE, NEWEST, SELECT_SCHEMA_VERSION};
 use crate::port::Store;
 use crate::sql::{Cell, Statement};
-use crate::tables::{Rows, Table};
+use crate::tables::{Table, TableRows};
 use crate::vector_index::VectorIndex;
-use cells::{cells, values};
+use cells::{row_to_cells, to_parameters};
 use futures::future::try_join_all;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Clock;
@@ -32,33 +32,33 @@ use tokio::sync::Mutex;
 use tokio_postgres::{Client, Error, Transaction};
 
 /// Timeout for one call, including the time to connect.
-const DEADLINE: Duration = Duration::from_secs(30);
+const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for a migration that is started manually. It may have to index large tables.
-const MIGRATION_DEADLINE: Duration = Duration::from_secs(3_600);
-/// The server cancels a statement shortly before [`DEADLINE`], and releases the locks of a client
-/// that was cut off. Picket's tables have their own schema, because other programs may have tables
-/// with the same names.
-const SESSION: &str = "
+const MIGRATION_TIMEOUT: Duration = Duration::from_secs(3_600);
+/// The server cancels a statement shortly before [`CALL_TIMEOUT`], and releases the locks of a
+/// client that was cut off. Picket's tables have their own schema, because other programs may have
+/// tables with the same names.
+const SESSION_SETTINGS: &str = "
     SET statement_timeout = '25s'; SET idle_in_transaction_session_timeout = '30s';
     SET search_path = picket; SET client_min_messages = warning";
-/// The chunks of hypertables are in another schema.
-const SIZE: &str = "
+/// Returns the size of Picket's tables, including hypertable chunks, which are in another schema.
+const SIZE_QUERY: &str = "
     WITH own AS (
         SELECT oid FROM pg_class WHERE relnamespace = 'picket'::regnamespace AND relkind = 'r'
     )
     SELECT COALESCE(SUM(pg_total_relation_size(oid)), 0)::BIGINT
     FROM (TABLE own UNION SELECT inhrelid FROM pg_inherits WHERE inhparent IN (TABLE own)) tables";
 /// Maximum number of statements that are sent before their answers arrive.
-const PIPELINED: usize = 256;
+const PIPELINED_STATEMENTS_MAX: usize = 256;
 
 /// A store on a PostgreSQL server.
 #[derive(Clone)]
 pub struct PostgresStore {
     settings: Arc<PostgresSettings>,
     clock: Clock,
-    writer: Slot,
+    writer: ConnectionSlot,
     /// Separate connection for queries, so that writes do not wait for them.
-    reader: Slot,
+    reader: ConnectionSlot,
     vector_index: VectorIndex,
     /// True after the first attempt to use the extensions, even if it failed.
     is_prepared: Arc<AtomicBool>,
@@ -66,7 +66,7 @@ pub struct PostgresStore {
 
 /// A connection that is opened at first use. A call takes the connection out and puts it back only
 /// after success, so an error or a timeout closes the connection.
-type Slot = Arc<Mutex<Option<Client>>>;
+type ConnectionSlot = Arc<Mutex<Option<Client>>>;
 
 impl PostgresStore {
     /// Creates a store on the server in `settings`. The store connects at first use.
@@ -75,25 +75,25 @@ impl PostgresStore {
         Self {
             settings: Arc::new(settings),
             clock,
-            writer: Slot::default(),
-            reader: Slot::default(),
+            writer: ConnectionSlot::default(),
+            reader: ConnectionSlot::default(),
             vector_index: VectorIndex::default(),
             is_prepared: Arc::default(),
         }
     }
 
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         format!("the store at {}", self.settings.place())
     }
 
     fn port_error(&self, error: &Error) -> PortError {
         // The client's error text omits the message of the server.
         let why = error.as_db_error().map_or_else(
-            || text_of(error),
+            || error_text(error),
             |db| format!("{} ({})", db.message(), db.code().code()),
         );
         PortError::Unavailable {
-            what: self.what(),
+            what: self.description(),
             why,
         }
     }
@@ -102,19 +102,26 @@ impl PostgresStore {
         &self,
         call: impl Future<Output = PortResult<T>> + Send,
     ) -> PortResult<T> {
-        tokio::time::timeout(DEADLINE, call)
+        tokio::time::timeout(CALL_TIMEOUT, call)
             .await
-            .unwrap_or_else(|_| Err(PortError::Timeout { what: self.what() }))
+            .unwrap_or_else(|_| {
+                Err(PortError::Timeout {
+                    what: self.description(),
+                })
+            })
     }
 
     async fn connect(&self) -> PortResult<Client> {
         let failed = |error| self.port_error(&error);
         let client = self.settings.connect().await.map_err(failed)?;
-        client.batch_execute(SESSION).await.map_err(failed)?;
+        client
+            .batch_execute(SESSION_SETTINGS)
+            .await
+            .map_err(failed)?;
         Ok(client)
     }
 
-    async fn checkout(&self, slot: &Slot) -> PortResult<Client> {
+    async fn take_connection(&self, slot: &ConnectionSlot) -> PortResult<Client> {
         if let Some(client) = slot
             .lock()
             .await
@@ -126,7 +133,7 @@ impl PostgresStore {
         let mut client = self.connect().await?;
         // Skips the migration if the schema is up to date, so that a role without the right to
         // create tables can use the store.
-        if version(&client)
+        if schema_version(&client)
             .await
             .map_err(|error| self.port_error(&error))?
             != NEWEST
@@ -147,13 +154,22 @@ impl PostgresStore {
                 .batch_execute("SELECT pg_advisory_xact_lock(hashtext('picket store'))")
                 .await?;
             transaction
-                .batch_execute(&format!("CREATE SCHEMA IF NOT EXISTS picket; {VERSIONS}"))
+                .batch_execute(&format!(
+                    "CREATE SCHEMA IF NOT EXISTS picket; {CREATE_VERSIONS_TABLE}"
+                ))
                 .await?;
-            let current: i64 = transaction.query_one(VERSION, &[]).await?.get(0);
+            let current: i64 = transaction
+                .query_one(SELECT_SCHEMA_VERSION, &[])
+                .await?
+                .get(0);
             let refused = migrations::refusal_reason(current, wanted);
             if refused.is_none() {
                 transaction
-                    .batch_execute(&migrations::between(current, wanted, (self.clock)().0))
+                    .batch_execute(&migrations::sql_between_versions(
+                        current,
+                        wanted,
+                        (self.clock)().0,
+                    ))
                     .await?;
                 transaction.commit().await?;
             }
@@ -164,30 +180,31 @@ impl PostgresStore {
             .map_err(|error: Error| self.port_error(&error))?
         {
             (current, None) => Ok(current),
-            (_, Some(why)) => Err(PortError::refused(self.what(), why)),
+            (_, Some(why)) => Err(PortError::refused(self.description(), why)),
         }
     }
 
-    /// Creates what the database's extensions make possible. The store also works without.
+    /// Creates the pgvector index and the TimescaleDB hypertables if those extensions are
+    /// available. The store also works without them.
     async fn use_extensions(&self, client: &Client) {
-        if let Err(error) = pgvector::prepare(client, self.settings.creates_pgvector).await {
+        if let Err(error) = pgvector::create_index(client, self.settings.creates_pgvector).await {
             let error = self.port_error(&error);
             tracing::warn!(%error, "cannot create the pgvector index; searches take longer");
         }
-        if let Err(error) = timescale::prepare(client).await {
+        if let Err(error) = timescale::create_hypertables(client).await {
             let error = self.port_error(&error);
             tracing::warn!(%error, "cannot create hypertables; measures stay in plain tables");
         }
     }
 
-    /// Lends the connection in `slot` to `work`, which returns it with its result.
+    /// Passes the connection in `slot` to `work`, which must return it with its result.
     async fn with_client<T: Send, F: Future<Output = Result<(T, Client), Error>> + Send>(
         &self,
-        slot: &Slot,
+        slot: &ConnectionSlot,
         work: impl FnOnce(Client) -> F + Send,
     ) -> PortResult<T> {
         self.with_deadline(async {
-            let done = work(self.checkout(slot).await?).await;
+            let done = work(self.take_connection(slot).await?).await;
             let (result, client) = done.map_err(|error| self.port_error(&error))?;
             *slot.lock().await = Some(client);
             Ok(result)
@@ -196,18 +213,18 @@ impl PostgresStore {
     }
 }
 
-fn text_of(error: &Error) -> String {
+fn error_text(error: &Error) -> String {
     std::error::Error::source(error)
         .map_or_else(|| error.to_string(), |source| format!("{error}: {source}"))
 }
 
-async fn version(client: &Client) -> Result<i64, Error> {
+async fn schema_version(client: &Client) -> Result<i64, Error> {
     let is_there: bool = client
         .query_one("SELECT to_regclass('picket.versions') IS NOT NULL", &[])
         .await?
         .get(0);
     if is_there {
-        Ok(client.query_one(VERSION, &[]).await?.get(0))
+        Ok(client.query_one(SELECT_SCHEMA_VERSION, &[]).await?.get(0))
     } else {
         Ok(0)
     }
@@ -233,10 +250,10 @@ async fn execute_all(
         }
     }
     let mut changed = 0;
-    for some in statements.chunks(PIPELINED) {
+    for some in statements.chunks(PIPELINED_STATEMENTS_MAX) {
         let counts = try_join_all(some.iter().map(|Statement { sql, cells }| {
             let prepared = &prepared[&**sql];
-            async move { transaction.execute(prepared, &values(cells)).await }
+            async move { transaction.execute(prepared, &to_parameters(cells)).await }
         }));
         changed += counts.await?.iter().sum::<u64>();
     }
@@ -251,9 +268,12 @@ impl SqlBackend for PostgresStore {
     async fn rows(&self, statement: Statement) -> PortResult<Vec<Vec<Cell>>> {
         self.with_client(&self.reader, |client| async move {
             let rows = client
-                .query(&*statement.sql, &values(&statement.cells))
+                .query(&*statement.sql, &to_parameters(&statement.cells))
                 .await?;
-            Ok((rows.iter().map(cells).collect::<Result<_, _>>()?, client))
+            Ok((
+                rows.iter().map(row_to_cells).collect::<Result<_, _>>()?,
+                client,
+            ))
         })
         .await
     }
@@ -268,20 +288,20 @@ impl SqlBackend for PostgresStore {
         .await
     }
 
-    async fn put(&self, tables: Vec<Rows>) -> PortResult<()> {
+    async fn put(&self, tables: Vec<TableRows>) -> PortResult<()> {
         self.with_client(&self.writer, |mut client| async move {
-            Ok((bulk::put(&mut client, tables).await?, client))
+            Ok((bulk::write_rows(&mut client, tables).await?, client))
         })
         .await
     }
 
-    async fn engine(&self) -> PortResult<Engine> {
+    async fn engine(&self) -> PortResult<DatabaseInfo> {
         self.with_client(&self.reader, |client| async move {
-            let size: i64 = client.query_one(SIZE, &[]).await?.get(0);
-            let engine = Engine {
+            let size: i64 = client.query_one(SIZE_QUERY, &[]).await?.get(0);
+            let engine = DatabaseInfo {
                 size_bytes: size.unsigned_abs(),
-                pgvector: pgvector::schema(&client).await?.is_some(),
-                hypertables: timescale::is_used(&client).await?,
+                pgvector: pgvector::pgvector_schema(&client).await?.is_some(),
+                hypertables: timescale::has_hypertables(&client).await?,
             };
             Ok((engine, client))
         })
@@ -294,7 +314,10 @@ impl SqlBackend for PostgresStore {
         max: usize,
     ) -> PortResult<Option<Vec<PassageKey>>> {
         self.with_client(&self.reader, |client| async move {
-            Ok((pgvector::nearest(&client, embedding, max).await?, client))
+            Ok((
+                pgvector::nearest_passages(&client, embedding, max).await?,
+                client,
+            ))
         })
         .await
     }
@@ -312,10 +335,10 @@ impl SqlBackend for PostgresStore {
 
 impl Store for PostgresStore {
     async fn migrate(&self, version: i64) -> PortResult<i64> {
-        // Uses a separate connection, because `checkout` migrates to the newest version.
+        // Uses a separate connection, because `take_connection` migrates to the newest version.
         let mut client = self.with_deadline(self.connect()).await?;
-        let migrated = tokio::time::timeout(MIGRATION_DEADLINE, async {
-            let patient = format!("SET statement_timeout = {}", MIGRATION_DEADLINE.as_millis());
+        let migrated = tokio::time::timeout(MIGRATION_TIMEOUT, async {
+            let patient = format!("SET statement_timeout = {}", MIGRATION_TIMEOUT.as_millis());
             let set = client.batch_execute(&patient).await;
             set.map_err(|error| self.port_error(&error))?;
             let previous = self.apply_migrations(&mut client, version).await?;
@@ -324,8 +347,10 @@ impl Store for PostgresStore {
             }
             Ok(previous)
         });
-        migrated
-            .await
-            .unwrap_or_else(|_| Err(PortError::Timeout { what: self.what() }))
+        migrated.await.unwrap_or_else(|_| {
+            Err(PortError::Timeout {
+                what: self.description(),
+            })
+        })
     }
 }

@@ -8,23 +8,23 @@ use tokio_postgres::{Client, Error};
 /// Dimension of the embeddings of the model that Picket uses. Others are compared without an index.
 const INDEXED_DIMENSION: usize = 384;
 
-const IS_INDEXED: &str = "SELECT to_regclass('picket.embeddings_by_meaning') IS NOT NULL";
+const INDEX_EXISTS_QUERY: &str = "SELECT to_regclass('picket.embeddings_by_meaning') IS NOT NULL";
 
-pub async fn schema(client: &Client) -> Result<Option<String>, Error> {
+pub async fn pgvector_schema(client: &Client) -> Result<Option<String>, Error> {
     super::extension_schema(client, "vector").await
 }
 
-/// Creates the index of embeddings, and before that the extension if `is_wanted`.
-pub async fn prepare(client: &Client, is_wanted: bool) -> Result<(), Error> {
-    if is_wanted && schema(client).await?.is_none() {
+/// Creates the index of embeddings. If `is_wanted` is true, first creates the `vector` extension.
+pub async fn create_index(client: &Client, is_wanted: bool) -> Result<(), Error> {
+    if is_wanted && pgvector_schema(client).await?.is_none() {
         client
             .batch_execute("CREATE EXTENSION IF NOT EXISTS vector SCHEMA picket")
             .await?;
     }
-    let Some(schema) = schema(client).await? else {
+    let Some(schema) = pgvector_schema(client).await? else {
         return Ok(());
     };
-    if client.query_one(IS_INDEXED, &[]).await?.get(0) {
+    if client.query_one(INDEX_EXISTS_QUERY, &[]).await?.get(0) {
         return Ok(());
     }
     let index = format!(
@@ -36,17 +36,17 @@ pub async fn prepare(client: &Client, is_wanted: bool) -> Result<(), Error> {
 }
 
 /// Returns the most similar passages, or `None` without the extension.
-pub async fn nearest(
+pub async fn nearest_passages(
     client: &Client,
     embedding: &ShortVector,
     max: usize,
 ) -> Result<Option<Vec<PassageKey>>, Error> {
-    let Some(schema) = schema(client).await? else {
+    let Some(schema) = pgvector_schema(client).await? else {
         return Ok(None);
     };
     let dimension = embedding.dimension();
-    // The dimension is part of the text, because the server uses the index only if it knows that
-    // the condition of the index holds.
+    // The dimension is a literal and not a parameter, because PostgreSQL uses a partial index only
+    // if it can match the index's condition when it plans the query.
     let sql = format!(
         "SELECT document, number FROM embeddings WHERE dimension = {dimension}
          ORDER BY (embedding::{schema}.vector({dimension}))

@@ -12,7 +12,7 @@ pub enum Access {
 }
 
 /// Returns the name for use in statements, and whether the role is the one that migrates.
-const ROLE: &str = "SELECT quote_ident(rolname), rolname = current_user FROM pg_roles
+const ROLE_QUERY: &str = "SELECT quote_ident(rolname), rolname = current_user FROM pg_roles
                     WHERE rolname::TEXT = $1";
 
 impl PostgresStore {
@@ -25,11 +25,15 @@ impl PostgresStore {
         let failed = |error| self.port_error(&error);
         self.with_deadline(async {
             let client = self.connect().await?;
-            match client.query_opt(ROLE, &[&role]).await.map_err(failed)? {
+            match client
+                .query_opt(ROLE_QUERY, &[&role])
+                .await
+                .map_err(failed)?
+            {
                 None => refuse("it does not exist: create it with CREATE ROLE"),
                 Some(row) if row.get(1) => refuse("it runs the migrations: name another role"),
                 Some(row) => client
-                    .batch_execute(&grants(row.get(0), access))
+                    .batch_execute(&grant_statements(row.get(0), access))
                     .await
                     .map_err(failed),
             }
@@ -38,7 +42,7 @@ impl PostgresStore {
     }
 }
 
-fn grants(role: &str, access: Access) -> String {
+fn grant_statements(role: &str, access: Access) -> String {
     let rights = match access {
         Access::Read => "SELECT",
         Access::Write => "SELECT, INSERT, UPDATE, DELETE",

@@ -37,7 +37,7 @@ impl PostgresSettings {
     /// Returns the reason if the address or a file is invalid. The text never contains the address,
     /// which may hold a password.
     pub fn new(url: &str, password: Option<&str>, ca_file: Option<&Path>) -> Result<Self, String> {
-        let mut config: Config = url.parse().map_err(|error| super::text_of(&error))?;
+        let mut config: Config = url.parse().map_err(|error| super::error_text(&error))?;
         if config.get_hosts().is_empty() {
             return Err("it names no server".to_owned());
         }
@@ -155,23 +155,23 @@ impl Tls {
 
 impl MakeTlsConnect<Socket> for Tls {
     type Stream = EncryptedStream;
-    type TlsConnect = Handshake;
+    type TlsConnect = TlsHandshake;
     type Error = io::Error;
 
-    fn make_tls_connect(&mut self, name: &str) -> io::Result<Handshake> {
+    fn make_tls_connect(&mut self, name: &str) -> io::Result<TlsHandshake> {
         // The client also calls this function for connections without TLS.
         let Some(config) = self.0.clone() else {
-            return Ok(Handshake(None));
+            return Ok(TlsHandshake(None));
         };
         let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
-        Ok(Handshake(Some((config.into(), name))))
+        Ok(TlsHandshake(Some((config.into(), name))))
     }
 }
 
 /// A TLS handshake with the named server. `None` if TLS is disabled.
-pub(super) struct Handshake(Option<(TlsConnector, ServerName<'static>)>);
+pub(super) struct TlsHandshake(Option<(TlsConnector, ServerName<'static>)>);
 
-impl TlsConnect<Socket> for Handshake {
+impl TlsConnect<Socket> for TlsHandshake {
     type Stream = EncryptedStream;
     type Error = io::Error;
     type Future = Pin<Box<dyn Future<Output = io::Result<EncryptedStream>> + Send>>;

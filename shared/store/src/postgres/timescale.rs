@@ -7,21 +7,25 @@ use crate::tables::Table;
 use tokio_postgres::{Client, Error};
 
 const EXTENSION: &str = "timescaledb";
-/// Six hours of minutes, or fifteen days of hours.
+/// A chunk covers six hours of one-minute measures, or fifteen days of hourly ones.
 const STEPS_PER_CHUNK: i64 = 360;
-/// Has a row if the table is a hypertable, which says whether this role may drop its chunks.
-const HYPERTABLE: &str = "
+/// Returns whether this role may drop the table's chunks, or no row if it is not a hypertable.
+const HYPERTABLE_QUERY: &str = "
     SELECT pg_has_role(owner, 'USAGE') FROM timescaledb_information.hypertables
     WHERE hypertable_schema = 'picket' AND hypertable_name = $1";
 
 /// Turns the tables of measures into hypertables.
-pub async fn prepare(client: &Client) -> Result<(), Error> {
+pub async fn create_hypertables(client: &Client) -> Result<(), Error> {
     let Some(schema) = extension_schema(client, EXTENSION).await? else {
         return Ok(());
     };
     for step in Step::ALL {
         let (name, chunk_ms) = (step.table().name, step.ms() * STEPS_PER_CHUNK);
-        if client.query_opt(HYPERTABLE, &[&name]).await?.is_none() {
+        if client
+            .query_opt(HYPERTABLE_QUERY, &[&name])
+            .await?
+            .is_none()
+        {
             let create = format!(
                 "SELECT {schema}.create_hypertable('{name}', 'at', if_not_exists => true,
                     chunk_time_interval => {chunk_ms}::BIGINT, migrate_data => true,
@@ -33,10 +37,13 @@ pub async fn prepare(client: &Client) -> Result<(), Error> {
     Ok(())
 }
 
-pub async fn is_used(client: &Client) -> Result<bool, Error> {
+pub async fn has_hypertables(client: &Client) -> Result<bool, Error> {
     let name = Step::Minute.table().name;
     Ok(extension_schema(client, EXTENSION).await?.is_some()
-        && client.query_opt(HYPERTABLE, &[&name]).await?.is_some())
+        && client
+            .query_opt(HYPERTABLE_QUERY, &[&name])
+            .await?
+            .is_some())
 }
 
 /// Drops the chunks that end before a time, and returns the number of their rows.
@@ -45,7 +52,7 @@ pub async fn drop_chunks(client: &Client, table: &Table, before: i64) -> Result<
         return Ok(0);
     };
     let name = table.name;
-    let hypertable = client.query_opt(HYPERTABLE, &[&name]).await?;
+    let hypertable = client.query_opt(HYPERTABLE_QUERY, &[&name]).await?;
     if !hypertable.is_some_and(|row| row.get(0)) {
         return Ok(0);
     }

@@ -1,4 +1,4 @@
-//! The shadow report as one page that loads nothing else.
+//! Renders the shadow report as a self-contained HTML page.
 
 use super::summary::Term;
 use super::{ShadowedAct, format_duration, or_not_known, summary, utc};
@@ -6,7 +6,7 @@ use html_escape::encode_quoted_attribute as escaped;
 use picket_core::ids::EntryId;
 use picket_core::time::Timestamp;
 
-const HEAD: &str = r#"<!doctype html>
+const PAGE_HEAD_HTML: &str = r#"<!doctype html>
 <html lang="en">
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width">
@@ -19,39 +19,39 @@ tr:target { background: #fc04; }
 </style>
 <h1>What agents in Observe would have done</h1>
 "#;
-const COLUMNS: &str = "<th>Entry<th>Time<th>Agent<th>Would have done<th>What happened instead\
+const TABLE_HEADER_HTML: &str = "<th>Entry<th>Time<th>Agent<th>Would have done<th>What happened instead\
                        <th>Right<th>Time saved<th>USD a month<th>Why";
 
-/// Returns the page. `period` says which time the actions are from.
+/// Returns the page. `period` describes the time range that the report covers.
 #[must_use]
 pub fn html(acts: &[ShadowedAct], period: &str) -> String {
-    let mut page = format!("{HEAD}<p>{}</p>\n", escaped(period));
+    let mut page = format!("{PAGE_HEAD_HTML}<p>{}</p>\n", escaped(period));
     if acts.is_empty() {
         return page + "<p>No agent would have done anything in this time.</p>\n";
     }
     for (agent, summary) in summary(acts) {
-        let figures = summary.figures().map(figure).concat();
+        let figures = summary.figures().map(render_figure).concat();
         page += &format!("<h2>{agent}</h2>\n<ul>\n{figures}</ul>\n");
     }
-    let rows: String = acts.iter().map(row).collect();
-    format!("{page}<h2>Entries</h2>\n<table>\n<tr>{COLUMNS}\n{rows}</table>\n")
+    let rows: String = acts.iter().map(render_row).collect();
+    format!("{page}<h2>Entries</h2>\n<table>\n<tr>{TABLE_HEADER_HTML}\n{rows}</table>\n")
 }
 
 /// Ids alone are not unique: a new group of coordinators restarts its counter.
-fn anchor(id: &EntryId, at: Timestamp) -> String {
+fn row_anchor(id: &EntryId, at: Timestamp) -> String {
     format!("{}-{}", escaped(id.as_str()), at.0)
 }
 
-fn figure((text, entries): (String, &[Term])) -> String {
+fn render_figure((text, entries): (String, &[Term])) -> String {
     let links = entries.iter().map(|Term { id, at, .. }| {
         let name = escaped(id.as_str());
-        format!("<a href=\"#{}\">{name}</a>", anchor(id, *at))
+        format!("<a href=\"#{}\">{name}</a>", row_anchor(id, *at))
     });
-    format!("<li>{}\n", details(&text, links))
+    format!("<li>{}\n", render_details(&text, links))
 }
 
-/// Returns a text that opens to show `items`, which are HTML.
-fn details(text: &str, items: impl Iterator<Item = String>) -> String {
+/// Returns a `<details>` element with the summary `text`. The `items` must already be HTML.
+fn render_details(text: &str, items: impl Iterator<Item = String>) -> String {
     let (text, items) = (escaped(text), items.collect::<Vec<_>>().join("<li>"));
     if items.is_empty() {
         return text.into_owned();
@@ -59,7 +59,7 @@ fn details(text: &str, items: impl Iterator<Item = String>) -> String {
     format!("<details><summary>{text}</summary><ul><li>{items}</ul></details>")
 }
 
-fn row(act: &ShadowedAct) -> String {
+fn render_row(act: &ShadowedAct) -> String {
     let cells = [
         act.id.to_string(),
         utc(act.at),
@@ -73,18 +73,21 @@ fn row(act: &ShadowedAct) -> String {
     let cells = cells.map(|cell| format!("<td>{}", escaped(&cell))).concat();
     let evidence = act.evidence.iter().flatten();
     let evidence = evidence.map(|one| format!("{} ({:+.2})", escaped(&one.text), one.weight));
-    let why = details(&act.why, evidence);
-    format!("<tr id=\"{}\">{cells}<td>{why}\n", anchor(&act.id, act.at))
+    let why = render_details(&act.why, evidence);
+    format!(
+        "<tr id=\"{}\">{cells}<td>{why}\n",
+        row_anchor(&act.id, act.at)
+    )
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::Reason;
-    use crate::tests::records::stored;
+    use crate::tests::records::sample_stored_decision;
 
     #[test]
-    fn figures_link_to_rows_and_text_stays_text() {
+    fn links_figures_to_rows_and_escapes_text() {
         let text = "\"><script>";
         let act = ShadowedAct {
             id: text.into(),
@@ -95,7 +98,7 @@ mod tests {
                 weight: 1.0,
             }]),
             was_right: Some(true),
-            ..ShadowedAct::of(stored(1))
+            ..ShadowedAct::of(sample_stored_decision(1))
         };
         let page = html(&[act], text);
         assert!(!page.contains("<script"), "{page}");

@@ -1,4 +1,5 @@
-//! Actions that agents in Observe would have taken, and what happened instead.
+//! The shadow report: actions that agents in Observe mode would have taken, and what happened
+//! instead.
 
 mod html;
 mod summary;
@@ -181,14 +182,14 @@ pub fn csv(acts: &[ShadowedAct]) -> String {
             or_not_known(act.was_right),
             or_not_known(act.sooner_ms),
         ];
-        text + &cells.map(|cell| quoted(&cell)).join(",") + "\r\n"
+        text + &cells.map(|cell| quote_csv_cell(&cell)).join(",") + "\r\n"
     })
 }
 
-fn quoted(cell: &str) -> String {
+fn quote_csv_cell(cell: &str) -> String {
     // Spreadsheets would run such a text as a formula.
     if cell.starts_with(['=', '+', '-', '@']) && cell.parse::<f64>().is_err() {
-        return quoted(&format!("'{cell}"));
+        return quote_csv_cell(&format!("'{cell}"));
     }
     if cell.contains([',', '"', '\r', '\n']) {
         format!("\"{}\"", cell.replace('"', "\"\""))
@@ -209,13 +210,13 @@ pub fn utc(at: Timestamp) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tests::records::stored;
+    use crate::tests::records::sample_stored_decision;
     use picket_core::foreign::ForeignEvidence;
 
     #[test]
     fn reports_unobserved_outcome_as_unknown() {
         let act = |stored| ShadowedAct::of(stored);
-        let alone = act(stored(1));
+        let alone = act(sample_stored_decision(1));
         assert_eq!(
             (alone.instead.to_string().as_str(), &alone.evidence),
             ("not known", &None)
@@ -223,20 +224,20 @@ mod tests {
         let made_at = alone.at;
         let ended = StoredDecision {
             incident: Some((IncidentStatus::Resolved, made_at.plus_ms(720_000))),
-            ..stored(1)
+            ..sample_stored_decision(1)
         };
         assert_eq!(
             act(ended).instead.to_string(),
             "it ended after 12 min, reason unknown"
         );
-        let mut helped = stored(1);
+        let mut helped = sample_stored_decision(1);
         helped.decision.by_others = Some(ForeignEvidence {
             agrees: true,
             what: "rolled it back".into(),
             by: "kubectl".into(),
             at: made_at.plus_ms(9),
         });
-        let acts = [act(stored(1)), act(helped)];
+        let acts = [act(sample_stored_decision(1)), act(helped)];
         let counted = &summary(&acts)[&acts[0].agent];
         assert_eq!((counted.same, counted.other, counted.not_known), (1, 0, 1));
         let lines: Vec<_> = csv(&acts).lines().map(str::to_owned).collect();
@@ -255,8 +256,11 @@ mod tests {
 
     #[test]
     fn cells_with_separators_are_quoted() {
-        assert_eq!(quoted("a \"b\", c"), "\"a \"\"b\"\", c\"");
-        assert_eq!([quoted("=1+1"), quoted("-1.5")], ["'=1+1", "-1.5"]);
+        assert_eq!(quote_csv_cell("a \"b\", c"), "\"a \"\"b\"\", c\"");
+        assert_eq!(
+            [quote_csv_cell("=1+1"), quote_csv_cell("-1.5")],
+            ["'=1+1", "-1.5"]
+        );
         assert_eq!(utc(Timestamp(1_767_603_547_000)), "2026-01-05 08:59:07Z");
     }
 }

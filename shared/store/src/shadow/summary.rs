@@ -8,7 +8,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The quantile of the normal distribution for a two-sided interval of 95 %.
-const Z: f64 = 1.959_964;
+const Z_SCORE_95: f64 = 1.959_964;
 
 /// What one agent would have done. A figure is `None` if it is not known.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
@@ -45,7 +45,7 @@ pub struct Term {
 }
 
 /// Sums the known values. Of the actions with the same key, only the first counts.
-fn sum<'a, K: Ord>(
+fn sum_first_per_key<'a, K: Ord>(
     acts: &[&'a ShadowedAct],
     term: impl Fn(&'a ShadowedAct) -> Option<(K, f64)>,
 ) -> Option<Figure> {
@@ -63,11 +63,11 @@ fn sum<'a, K: Ord>(
     (!entries.is_empty()).then_some(Figure { value, entries })
 }
 
-fn wilson(precision: &Figure) -> (f64, f64) {
+fn wilson_interval(precision: &Figure) -> (f64, f64) {
     let (share, n) = (precision.value, precision.entries.len() as f64);
-    let centre = share * n + Z * Z / 2.0;
-    let reach = Z * (share * (1.0 - share) * n + Z * Z / 4.0).sqrt();
-    let bound = |count: f64| (count / (n + Z * Z)).clamp(0.0, 1.0);
+    let centre = share * n + Z_SCORE_95 * Z_SCORE_95 / 2.0;
+    let reach = Z_SCORE_95 * (share * (1.0 - share) * n + Z_SCORE_95 * Z_SCORE_95 / 4.0).sqrt();
+    let bound = |count: f64| (count / (n + Z_SCORE_95 * Z_SCORE_95)).clamp(0.0, 1.0);
     (bound(centre - reach), bound(centre + reach))
 }
 
@@ -81,7 +81,7 @@ impl AgentSummary {
             });
             agrees.filter(|agrees| *agrees == wanted).count() as u64
         };
-        let right = sum(&acts, |act| Some((&act.incident, act.was_right?.into())));
+        let right = sum_first_per_key(&acts, |act| Some((&act.incident, act.was_right?.into())));
         let precision = right.map(|right| Figure {
             value: right.value / right.entries.len() as f64,
             ..right
@@ -91,13 +91,13 @@ impl AgentSummary {
             same: count(Some(true)),
             other: count(Some(false)),
             not_known: count(None),
-            precision_interval: precision.as_ref().map(wilson),
+            precision_interval: precision.as_ref().map(wilson_interval),
             precision,
-            time_saved_s: sum(&acts, |act| {
+            time_saved_s: sum_first_per_key(&acts, |act| {
                 let ms = act.sooner_ms?;
                 Some(((&act.service, act.at.plus_ms(ms)), ms as f64 / 1_000.0))
             }),
-            monthly_saving_usd: sum(&acts, |act| {
+            monthly_saving_usd: sum_first_per_key(&acts, |act| {
                 let usd = act.monthly_saving_usd?;
                 (act.was_right != Some(false)).then_some((&act.service, usd))
             }),
@@ -108,22 +108,22 @@ impl AgentSummary {
     #[must_use]
     pub fn figures(&self) -> [(String, &[Term]); 3] {
         [
-            line("precision", self.precision.as_ref(), |figure| {
-                let (low, high) = wilson(figure);
+            format_figure("precision", self.precision.as_ref(), |figure| {
+                let (low, high) = wilson_interval(figure);
                 let [share, low, high] = [figure.value, low, high].map(|share| share * 100.0);
                 format!("{share:.0} % (95 % interval: {low:.0} to {high:.0} %)")
             }),
-            line("time saved", self.time_saved_s.as_ref(), |figure| {
+            format_figure("time saved", self.time_saved_s.as_ref(), |figure| {
                 format_duration(figure.value as i64)
             }),
-            line("money saved", self.monthly_saving_usd.as_ref(), |figure| {
+            format_figure("money saved", self.monthly_saving_usd.as_ref(), |figure| {
                 format!("{:.2} USD a month, estimated", figure.value)
             }),
         ]
     }
 }
 
-fn line<'a>(
+fn format_figure<'a>(
     name: &str,
     figure: Option<&'a Figure>,
     words: fn(&Figure) -> String,
@@ -150,9 +150,9 @@ pub fn summary(acts: &[ShadowedAct]) -> BTreeMap<AgentKind, AgentSummary> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tests::records::stored;
+    use crate::tests::records::sample_stored_decision;
 
-    fn figures(acts: &[ShadowedAct]) -> [String; 3] {
+    fn sre_figure_texts(acts: &[ShadowedAct]) -> [String; 3] {
         summary(acts)[&AgentKind::Sre]
             .figures()
             .map(|(text, entries)| format!("{text} [{}]", entries.len()))
@@ -160,18 +160,18 @@ mod tests {
 
     #[test]
     fn figures_without_entries_are_not_known() {
-        let lines = figures(&[ShadowedAct::of(stored(1))]);
+        let lines = sre_figure_texts(&[ShadowedAct::of(sample_stored_decision(1))]);
         assert!(lines.iter().all(|line| line.ends_with(": not known [0]")));
     }
 
     #[test]
-    fn repeated_and_wrong_actions_save_nothing() {
+    fn savings_exclude_repeated_and_wrong_actions() {
         let act = |n| ShadowedAct {
             was_right: Some(n < 8),
             // The first two were followed by the same change, in minute 11.
             sooner_ms: [660_000, 600_000, 300_000].get(n as usize).copied(),
             monthly_saving_usd: Some(n as f64),
-            ..ShadowedAct::of(stored(n))
+            ..ShadowedAct::of(sample_stored_decision(n))
         };
         let acts: Vec<_> = (0..10).chain([3]).map(act).collect();
         let expected = [
@@ -179,6 +179,6 @@ mod tests {
             "time saved: 15 min [2]",
             "money saved: 7.00 USD a month, estimated [1]",
         ];
-        assert_eq!(figures(&acts), expected);
+        assert_eq!(sre_figure_texts(&acts), expected);
     }
 }

@@ -3,9 +3,9 @@
 //! `PICKET_STORE_SCALE` is the share of the full size. `PICKET_STORE_KINDS` selects among
 //! `measures`, `decisions` and `passages`.
 
-use super::records::{START, decisions, incident};
+use super::records::{FIRST_RECORD_MS, decision_batch, sample_incident};
 use super::server::PostgresServer;
-use super::{DAY_MS, new_owner, open};
+use super::{DAY_MS, new_owner, open_store};
 use crate::{
     Answer, AnyStore, Batch, Measure, MeasureQuery, Question, Step, Store as _, StoreOwner,
     Summary, TeamDocument,
@@ -17,13 +17,13 @@ use picket_diagnosis::team::{ShortVector, TeamPassage};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-const NOW: Timestamp = Timestamp(START + DAY_MS);
-const QUERIES: u64 = 100;
+const NOW: Timestamp = Timestamp(FIRST_RECORD_MS + DAY_MS);
+const QUERY_REPETITIONS: u64 = 100;
 /// A message on the bus holds about this many measures.
 const MEASURES_PER_BATCH: usize = 4_000;
 const DECISIONS_PER_BATCH: u64 = 1_000;
-const SERVICES: u64 = 1_000;
-const MINUTES: u64 = 1_250;
+const SERVICE_COUNT: u64 = 1_000;
+const MINUTES_OF_MEASURES: u64 = 1_250;
 
 struct Benchmark {
     name: &'static str,
@@ -33,21 +33,25 @@ struct Benchmark {
 }
 
 /// Returns numbers that look random and are the same in each run.
-fn numbers(seed: u64) -> impl Iterator<Item = u64> {
+fn seeded_numbers(seed: u64) -> impl Iterator<Item = u64> {
     let next = |n: &u64| Some((n ^ (n >> 29)).wrapping_mul(6_364_136_223_846_793_005));
     std::iter::successors(Some(seed + 1), next)
         .skip(3)
         .map(|n| n >> 33)
 }
 
-fn service(n: u64) -> ServiceId {
+fn numbered_service(n: u64) -> ServiceId {
     ServiceId::new("east", "shop", &format!("service-{n}"))
 }
 
 /// Returns sixty words, few of them frequent, and an embedding near one of 500 topics.
-fn passage(n: u64) -> TeamPassage {
-    let words = numbers(n).take(60).map(|n| 20_000 / (n % 20_000 + 1));
-    let parts = numbers(n / 10 % 500).zip(numbers(n + 500)).take(384);
+fn generate_passage(n: u64) -> TeamPassage {
+    let words = seeded_numbers(n)
+        .take(60)
+        .map(|n| 20_000 / (n % 20_000 + 1));
+    let parts = seeded_numbers(n / 10 % 500)
+        .zip(seeded_numbers(n + 500))
+        .take(384);
     let vector: Vec<_> = parts
         .map(|(topic, own)| (topic % 2_001 + own % 1_001) as f32 - 1_500.0)
         .collect();
@@ -67,7 +71,10 @@ async fn timed<T>(work: impl Future<Output = T>) -> (T, Duration) {
 
 impl Benchmark {
     async fn run(name: &'static str, place: &str, folder: &Path, server: Option<PostgresServer>) {
-        let (store, owner) = (open(place), new_owner(open(place), &folder.join("journal")));
+        let (store, owner) = (
+            open_store(place),
+            new_owner(open_store(place), &folder.join("journal")),
+        );
         let benchmark = Self {
             name,
             store,
@@ -93,7 +100,12 @@ impl Benchmark {
     }
 
     /// `work` returns the time that the store took, without that of generating records.
-    async fn ingest(&self, count: u64, what: &str, work: impl Future<Output = Duration>) {
+    async fn report_ingest_rate(
+        &self,
+        count: u64,
+        what: &str,
+        work: impl Future<Output = Duration>,
+    ) {
         let before = self.store.status().await.unwrap().size_bytes;
         let rate = count as f64 / work.await.as_secs_f64();
         let mb = (self.store.status().await.unwrap().size_bytes as f64 - before as f64) / 1e6;
@@ -101,13 +113,13 @@ impl Benchmark {
             "| {} | {count} {what} | {rate:.0} | {mb:.0} MB | | |",
             self.name
         );
-        // In service, the server has long had statistics when a table reaches this size.
+        // In production, PostgreSQL would have analyzed a table long before it reached this size.
         if let Some(server) = &self.server {
             server.sql("postgres", "ANALYZE");
         }
     }
 
-    async fn write(&self, batches: impl Iterator<Item = Batch>) -> Duration {
+    async fn time_writes(&self, batches: impl Iterator<Item = Batch>) -> Duration {
         let mut total = Duration::ZERO;
         for batch in batches {
             let (written, took) = timed(self.store.write(&batch)).await;
@@ -118,9 +130,9 @@ impl Benchmark {
     }
 
     /// `question` makes a question from a random number.
-    async fn query(&self, what: &str, question: impl Fn(u64) -> Question) {
+    async fn report_query_latency(&self, what: &str, question: impl Fn(u64) -> Question) {
         let mut times = Vec::new();
-        for n in numbers(0).take(QUERIES as usize) {
+        for n in seeded_numbers(0).take(QUERY_REPETITIONS as usize) {
             let (answer, took) = timed(self.owner.answer(&question(n))).await;
             let found = match &answer {
                 Answer::Measures { measures } => measures.len(),
@@ -140,20 +152,20 @@ impl Benchmark {
 
     async fn measures(&self, series: u64) {
         let values = |seed| {
-            numbers(seed)
+            seeded_numbers(seed)
                 .take(12)
                 .map(|n| 30.0 + (n % 997) as f64 / 99.0)
         };
         let summaries: Vec<_> = (0..101).filter_map(|n| Summary::of(values(n))).collect();
         let name = |n: u64| {
             (
-                service(n % series / 8),
+                numbered_service(n % series / 8),
                 format!("series {}", n % series % 8),
             )
         };
-        let count = series * MINUTES;
+        let count = series * MINUTES_OF_MEASURES;
         let mut all = (0..count).map(|n| {
-            let at = Timestamp(START + (n / series) as i64 * 60_000);
+            let at = Timestamp(FIRST_RECORD_MS + (n / series) as i64 * 60_000);
             let ((service, series), summary) = (name(n), summaries[n as usize % 101].clone());
             Measure {
                 service,
@@ -166,14 +178,14 @@ impl Benchmark {
             let some = all.by_ref().take(MEASURES_PER_BATCH).collect();
             Some(Batch::from_measures(some).unwrap()).filter(|batch| !batch.is_empty())
         });
-        self.ingest(count, "measures written", self.write(batches))
+        self.report_ingest_rate(count, "measures written", self.time_writes(batches))
             .await;
         let roll_up = async { timed(async { self.owner.roll_up().await.unwrap() }).await.1 };
-        self.ingest(count, "measures summed up to 10 and 60 minutes", roll_up)
+        self.report_ingest_rate(count, "measures summed up to 10 and 60 minutes", roll_up)
             .await;
         for step in Step::ALL {
             let question = |n| {
-                let ((service, series), from) = (name(n), Timestamp(START));
+                let ((service, series), from) = (name(n), Timestamp(FIRST_RECORD_MS));
                 Question::Measures {
                     query: MeasureQuery {
                         service,
@@ -184,7 +196,7 @@ impl Benchmark {
                     },
                 }
             };
-            self.query(
+            self.report_query_latency(
                 &format!("a day of one series in steps of {} min", step as i64),
                 question,
             )
@@ -196,22 +208,23 @@ impl Benchmark {
     async fn decisions(&self, batches: u64) {
         let count = batches * DECISIONS_PER_BATCH;
         let at = |n: u64| NOW.plus_ms((count - n) as i64 * -30_000);
-        let sample = decisions(0..1).decisions.remove(0);
+        let sample = decision_batch(0..1).decisions.remove(0);
         let decision = |n: u64| {
             let mut decision = sample.clone();
             decision.id = format!("act-0001-{n:08}").into();
             decision.incident = format!("inc-{n}").into();
-            decision.proposal.action.service = service(n / 100 % SERVICES);
+            decision.proposal.action.service = numbered_service(n / 100 % SERVICE_COUNT);
             (decision.made_at, decision.changed_at) = (at(n), at(n));
             decision
         };
         let ranges = (0..batches).map(|b| b * DECISIONS_PER_BATCH..(b + 1) * DECISIONS_PER_BATCH);
-        let written = self.write(ranges.clone().map(|range| Batch {
+        let written = self.time_writes(ranges.clone().map(|range| Batch {
             decisions: range.map(decision).collect(),
             ..Batch::default()
         }));
-        self.ingest(count, "decisions written", written).await;
-        let sample = incident(0);
+        self.report_ingest_rate(count, "decisions written", written)
+            .await;
+        let sample = sample_incident(0);
         let record = |n: u64| {
             let (mut record, decision) = (sample.clone(), decision(n));
             let incident = &mut record.incident;
@@ -220,30 +233,33 @@ impl Benchmark {
             record.entry = Some(decision.id);
             record
         };
-        let written = self.write(ranges.map(|range| Batch {
+        let written = self.time_writes(ranges.map(|range| Batch {
             incidents: range.step_by(100).map(record).collect(),
             ..Batch::default()
         }));
-        self.ingest(count / 100, "incidents written", written).await;
-        self.history_queries(|n| record(n % count)).await;
+        self.report_ingest_rate(count / 100, "incidents written", written)
+            .await;
+        self.benchmark_history_queries(|n| record(n % count)).await;
     }
 
-    /// `record` returns an incident from anywhere in the stored time.
-    async fn history_queries(&self, record: impl Fn(u64) -> IncidentRecord) {
+    /// `record` maps a random number to one of the stored incidents.
+    async fn benchmark_history_queries(&self, record: impl Fn(u64) -> IncidentRecord) {
         let (since_ms, before) = (i64::MAX, |n| record(n).incident.opened_at.plus_ms(1));
         let report = |n| Question::ShadowedActs {
             since_ms,
             agent: None,
             after: Some((before(n), "".into())),
         };
-        self.query("shadow report, a page of 200", report).await;
+        self.report_query_latency("shadow report, a page of 200", report)
+            .await;
         let search = |n| Question::Incidents {
             since_ms,
             id: None,
             after: Some((before(n), "".into())),
             search: record(n).incident.service.name,
         };
-        self.query("incident search, a page of 200", search).await;
+        self.report_query_latency("incident search, a page of 200", search)
+            .await;
         let seen = |n| {
             let mut incident = record(n).incident;
             (incident.id, incident.onset) = ("new".into(), NOW);
@@ -251,14 +267,14 @@ impl Benchmark {
                 incident: (&incident).into(),
             }
         };
-        self.query("seen before", seen).await;
+        self.report_query_latency("seen before", seen).await;
     }
 
     async fn passages(&self, documents: u64) {
         let written = async {
             let mut total = Duration::ZERO;
             for n in 0..documents {
-                let passages: Vec<_> = (n * 10..n * 10 + 10).map(passage).collect();
+                let passages: Vec<_> = (n * 10..n * 10 + 10).map(generate_passage).collect();
                 let document = TeamDocument {
                     id: format!("team/{n}").into(),
                     title: format!("Runbook {n}"),
@@ -274,17 +290,17 @@ impl Benchmark {
             }
             total
         };
-        self.ingest(documents * 10, "passages written", written)
+        self.report_ingest_rate(documents * 10, "passages written", written)
             .await;
         let question = |n| {
             let TeamPassage {
                 text: query,
                 embedding,
                 ..
-            } = passage(n % (documents * 10));
+            } = generate_passage(n % (documents * 10));
             Question::Passages { query, embedding }
         };
-        self.query("runbook search by words and meaning", question)
+        self.report_query_latency("runbook search by words and meaning", question)
             .await;
     }
 }

@@ -1,8 +1,8 @@
 //! Conformance tests for all implementations of the store. Some tests write from child processes
 //! and kill them.
 
-use super::records::{START, decisions, entry, incident};
-use super::{documents, open};
+use super::records::{FIRST_RECORD_MS, decision_batch, sample_entry, sample_incident};
+use super::{documents, open_store};
 use crate::{Batch, DecisionQuery, IncidentQuery, NEWEST, Store, StoredDecision};
 use picket_core::ids::AgentKind;
 use picket_core::incident::IncidentStatus;
@@ -14,12 +14,12 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 
 /// Number of decisions per batch.
 const BATCH_SIZE: i64 = 10;
-const PLACE: &str = "PICKET_STORE_TEST_PLACE";
-const NUMBERS: &str = "PICKET_STORE_TEST_NUMBERS";
+const LOCATION_VARIABLE: &str = "PICKET_STORE_TEST_PLACE";
+const DECISION_RANGE_VARIABLE: &str = "PICKET_STORE_TEST_NUMBERS";
 
 /// Runs all conformance tests. `fresh` creates an empty store with the given name and returns its
 /// place.
-pub async fn all(fresh: impl AsyncFn(&str) -> String) {
+pub async fn run_conformance_suite(fresh: impl AsyncFn(&str) -> String) {
     two_processes_write_at_once(&fresh("together").await).await;
     accepted_batches_survive_kill(&fresh("killed").await).await;
     let place = fresh("records").await;
@@ -28,18 +28,18 @@ pub async fn all(fresh: impl AsyncFn(&str) -> String) {
     pages_are_complete(&place).await;
     old_records_are_pruned(&place).await;
     migrates_up_and_down(&place).await;
-    super::history::all(&fresh("history").await).await;
+    super::history::run_history_suite(&fresh("history").await).await;
     documents::documents_are_found_after_a_restart(&fresh("documents").await).await;
     documents::the_most_similar_of_many_are_found(&fresh("many").await).await;
 }
 
 /// A child process that writes decisions, and prints a line after each accepted batch.
-struct Writer {
+struct WriterProcess {
     child: Child,
     output: Lines<BufReader<ChildStdout>>,
 }
 
-impl Writer {
+impl WriterProcess {
     fn start(place: &str, numbers: Range<i64>) -> Self {
         let mut child = Command::new(std::env::current_exe().unwrap())
             .args([
@@ -48,8 +48,11 @@ impl Writer {
                 "--ignored",
                 "--nocapture",
             ])
-            .env(PLACE, place)
-            .env(NUMBERS, format!("{} {}", numbers.start, numbers.end))
+            .env(LOCATION_VARIABLE, place)
+            .env(
+                DECISION_RANGE_VARIABLE,
+                format!("{} {}", numbers.start, numbers.end),
+            )
             .stdout(Stdio::piped())
             .spawn()
             .unwrap();
@@ -59,7 +62,7 @@ impl Writer {
 
     /// Waits for the next accepted batch, and returns the number below which all decisions were
     /// accepted.
-    fn accepted(&mut self) -> Option<i64> {
+    fn next_accepted(&mut self) -> Option<i64> {
         self.output
             .by_ref()
             .map_while(Result::ok)
@@ -70,25 +73,25 @@ impl Writer {
 #[tokio::test]
 #[ignore = "the conformance suite starts it as a process"]
 async fn writes_in_a_process_of_its_own() {
-    let Ok(place) = std::env::var(PLACE) else {
+    let Ok(place) = std::env::var(LOCATION_VARIABLE) else {
         return;
     };
-    let numbers: Vec<i64> = std::env::var(NUMBERS)
+    let numbers: Vec<i64> = std::env::var(DECISION_RANGE_VARIABLE)
         .unwrap()
         .split(' ')
         .map(|n| n.parse().unwrap())
         .collect();
-    let store = open(&place);
+    let store = open_store(&place);
     for first in (numbers[0]..numbers[1]).step_by(BATCH_SIZE as usize) {
         store
-            .write(&decisions(first..first + BATCH_SIZE))
+            .write(&decision_batch(first..first + BATCH_SIZE))
             .await
             .unwrap();
         println!("accepted {}", first + BATCH_SIZE);
     }
 }
 
-fn query() -> DecisionQuery {
+fn all_decisions_query() -> DecisionQuery {
     DecisionQuery {
         since: Timestamp(0),
         state: None,
@@ -98,35 +101,41 @@ fn query() -> DecisionQuery {
     }
 }
 
-async fn numbers(store: &impl Store) -> Vec<i64> {
-    let stored = store.decisions(&query()).await.unwrap();
+async fn stored_decision_numbers(store: &impl Store) -> Vec<i64> {
+    let stored = store.decisions(&all_decisions_query()).await.unwrap();
     stored
         .iter()
         .rev()
-        .map(|k| (k.decision.made_at.0 - START) / 60_000)
+        .map(|k| (k.decision.made_at.0 - FIRST_RECORD_MS) / 60_000)
         .collect()
 }
 
 async fn two_processes_write_at_once(place: &str) {
-    let mut writers = [Writer::start(place, 0..200), Writer::start(place, 100..300)];
+    let mut writers = [
+        WriterProcess::start(place, 0..200),
+        WriterProcess::start(place, 100..300),
+    ];
     for writer in &mut writers {
-        while writer.accepted().is_some() {}
+        while writer.next_accepted().is_some() {}
         assert!(writer.child.wait().unwrap().success());
     }
-    assert_eq!(numbers(&open(place)).await, (0..300).collect::<Vec<_>>());
+    assert_eq!(
+        stored_decision_numbers(&open_store(place)).await,
+        (0..300).collect::<Vec<_>>()
+    );
 }
 
 async fn accepted_batches_survive_kill(place: &str) {
-    let mut writer = Writer::start(place, 0..1_000_000);
+    let mut writer = WriterProcess::start(place, 0..1_000_000);
     for _ in 0..5 {
-        writer.accepted().expect("the writer accepts more");
+        writer.next_accepted().expect("the writer accepts more");
     }
     writer.child.kill().unwrap();
     writer.child.wait().unwrap();
-    let accepted = std::iter::from_fn(|| writer.accepted())
+    let accepted = std::iter::from_fn(|| writer.next_accepted())
         .last()
         .unwrap_or(5 * BATCH_SIZE);
-    let stored = numbers(&open(place)).await;
+    let stored = stored_decision_numbers(&open_store(place)).await;
     let count = stored.len() as i64;
     assert!(
         count >= accepted,
@@ -137,32 +146,35 @@ async fn accepted_batches_survive_kill(place: &str) {
 }
 
 async fn newer_states_replace_older_ones(place: &str) {
-    let store = open(place);
-    let early = decisions(0..1);
-    let mut later = entry(0);
+    let store = open_store(place);
+    let early = decision_batch(0..1);
+    let mut later = sample_entry(0);
     later.state = EntryState::Settled;
     later
         .history
-        .push((Timestamp(START + 1_000), EntryState::Settled));
+        .push((Timestamp(FIRST_RECORD_MS + 1_000), EntryState::Settled));
     for batch in [&early, &Batch::from_entries(&[later]), &early] {
         store.write(batch).await.unwrap();
     }
-    let stored = store.decisions(&query()).await.unwrap();
+    let stored = store.decisions(&all_decisions_query()).await.unwrap();
     assert_eq!(
         stored.iter().map(|k| k.decision.state).collect::<Vec<_>>(),
         [EntryState::Settled]
     );
     // A new group of coordinators restarts the numbers of its entries.
-    let mut again = entry(0);
-    again.history[0].0 = Timestamp(START + 30_000);
+    let mut again = sample_entry(0);
+    again.history[0].0 = Timestamp(FIRST_RECORD_MS + 30_000);
     store.write(&Batch::from_entries(&[again])).await.unwrap();
-    assert_eq!(store.decisions(&query()).await.unwrap().len(), 2);
+    assert_eq!(
+        store.decisions(&all_decisions_query()).await.unwrap().len(),
+        2
+    );
 }
 
 async fn decisions_come_with_their_inputs(place: &str) {
-    let store = open(place);
-    store.write(&decisions(1..3)).await.unwrap();
-    let mut record = incident(1);
+    let store = open_store(place);
+    store.write(&decision_batch(1..3)).await.unwrap();
+    let mut record = sample_incident(1);
     let led_to_it = record.diagnosis.clone();
     store
         .write(&Batch::from_incidents(std::slice::from_ref(&record)))
@@ -177,8 +189,8 @@ async fn decisions_come_with_their_inputs(place: &str) {
     let of_shadowed = DecisionQuery {
         state: Some(EntryState::Shadowed),
         agent: Some(AgentKind::Sre),
-        since: Timestamp(START + 60_000),
-        ..query()
+        since: Timestamp(FIRST_RECORD_MS + 60_000),
+        ..all_decisions_query()
     };
     let stored = store.decisions(&of_shadowed).await.unwrap();
     let [second, first] = &stored[..] else {
@@ -196,14 +208,14 @@ async fn decisions_come_with_their_inputs(place: &str) {
         store
             .decisions(&DecisionQuery {
                 agent: Some(AgentKind::FinOps),
-                ..query()
+                ..all_decisions_query()
             })
             .await
             .unwrap(),
         []
     );
     let of = |id: Option<&str>| IncidentQuery {
-        since: Timestamp(START),
+        since: Timestamp(FIRST_RECORD_MS),
         id: id.map(Into::into),
         after: None,
         max: 9,
@@ -217,21 +229,21 @@ async fn decisions_come_with_their_inputs(place: &str) {
 }
 
 async fn pages_are_complete(place: &str) {
-    let store = open(place);
+    let store = open_store(place);
     // Twenty decisions have the same time.
-    let mut entries: Vec<_> = (10..30).map(entry).collect();
+    let mut entries: Vec<_> = (10..30).map(sample_entry).collect();
     entries
         .iter_mut()
-        .for_each(|entry| entry.history[0].0 = Timestamp(START + 3_600_000));
+        .for_each(|entry| entry.history[0].0 = Timestamp(FIRST_RECORD_MS + 3_600_000));
     store.write(&Batch::from_entries(&entries)).await.unwrap();
     let (mut after, mut seen) = (None, Vec::new());
     loop {
         let page = store
             .decisions(&DecisionQuery {
-                since: Timestamp(START + 3_600_000),
+                since: Timestamp(FIRST_RECORD_MS + 3_600_000),
                 after,
                 max: 7,
-                ..query()
+                ..all_decisions_query()
             })
             .await
             .unwrap();
@@ -246,17 +258,17 @@ async fn pages_are_complete(place: &str) {
 }
 
 async fn old_records_are_pruned(place: &str) {
-    let store = open(place);
+    let store = open_store(place);
     let before = store.status().await.unwrap();
     assert_eq!(
         (before.schema, before.since, before.incidents.records),
-        (NEWEST, Some(Timestamp(START)), 1)
+        (NEWEST, Some(Timestamp(FIRST_RECORD_MS)), 1)
     );
     assert!(before.size_bytes > 0);
     // Removes everything except the twenty decisions at one o'clock.
-    let retention = super::keeping(1_000);
+    let retention = super::uniform_retention(1_000);
     let pruned = store
-        .prune(&retention, Timestamp(START + 3_600_000))
+        .prune(&retention, Timestamp(FIRST_RECORD_MS + 3_600_000))
         .await
         .unwrap();
     assert_eq!(
@@ -266,19 +278,19 @@ async fn old_records_are_pruned(place: &str) {
     let after = store.status().await.unwrap();
     assert_eq!(
         (after.decisions.records, after.decisions.oldest),
-        (20, Some(Timestamp(START + 3_600_000)))
+        (20, Some(Timestamp(FIRST_RECORD_MS + 3_600_000)))
     );
     assert_eq!((after.incidents.records, after.incidents.oldest), (0, None));
 }
 
 async fn migrates_up_and_down(place: &str) {
-    assert_eq!(open(place).migrate(0).await.unwrap(), NEWEST);
+    assert_eq!(open_store(place).migrate(0).await.unwrap(), NEWEST);
     for version in (0..=NEWEST).chain((0..NEWEST).rev()) {
-        open(place).migrate(version).await.unwrap();
+        open_store(place).migrate(version).await.unwrap();
     }
-    assert!(open(place).migrate(NEWEST + 1).await.is_err());
+    assert!(open_store(place).migrate(NEWEST + 1).await.is_err());
     // The next use migrates to the newest version again.
-    let store = open(place);
-    store.write(&decisions(0..1)).await.unwrap();
-    assert_eq!(numbers(&store).await, [0]);
+    let store = open_store(place);
+    store.write(&decision_batch(0..1)).await.unwrap();
+    assert_eq!(stored_decision_numbers(&store).await, [0]);
 }

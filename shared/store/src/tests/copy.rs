@@ -1,6 +1,6 @@
 use super::documents::sample_document;
-use super::open;
-use super::records::{START, decisions, incident};
+use super::open_store;
+use super::records::{FIRST_RECORD_MS, decision_batch, sample_incident};
 use super::server::PostgresServer;
 use crate::sql::{Cell, Statement};
 use crate::tables::TABLES;
@@ -11,22 +11,25 @@ use crate::{
 use picket_core::time::Timestamp;
 use std::sync::Arc;
 
-const TEXT: &str = "# Tabs\tand \\N\n\n| a\t| \"b\" |\r\n\\. é\n";
+const TEXT_WITH_SPECIAL_CHARACTERS: &str = "# Tabs\tand \\N\n\n| a\t| \"b\" |\r\n\\. é\n";
 
 #[tokio::test]
 async fn a_copy_has_every_row_and_can_be_repeated() {
     let (folder, server) = (tempfile::tempdir().unwrap(), PostgresServer::start());
     let from = SqliteStore::new(
         folder.path().join("store.db"),
-        Arc::new(|| Timestamp(START)),
+        Arc::new(|| Timestamp(FIRST_RECORD_MS)),
     );
-    from.write(&decisions(0..2_500)).await.unwrap();
-    from.write(&Batch::from_incidents(&[incident(1), incident(2)]))
-        .await
-        .unwrap();
-    let (document, passages) = sample_document("odd/text", TEXT, Some(3));
+    from.write(&decision_batch(0..2_500)).await.unwrap();
+    from.write(&Batch::from_incidents(&[
+        sample_incident(1),
+        sample_incident(2),
+    ]))
+    .await
+    .unwrap();
+    let (document, passages) = sample_document("odd/text", TEXT_WITH_SPECIAL_CHARACTERS, Some(3));
     from.put_document(&document, &passages).await.unwrap();
-    super::history::write_other_kinds(&super::new_owner(
+    super::history::write_history_records(&super::new_owner(
         from.clone(),
         &folder.path().join("journal"),
     ))
@@ -35,7 +38,7 @@ async fn a_copy_has_every_row_and_can_be_repeated() {
     let address = server.database("copied");
     let to = PostgresStore::new(
         PostgresSettings::new(&address, None, None).unwrap(),
-        Arc::new(|| Timestamp(START)),
+        Arc::new(|| Timestamp(FIRST_RECORD_MS)),
     );
     let copied = copy(&from, &to).await.unwrap();
     assert!(copied.iter().all(|table| table.copied > 0), "{copied:?}");
@@ -63,7 +66,7 @@ async fn a_copy_has_every_row_and_can_be_repeated() {
         after: None,
         max: 10_000,
     };
-    let copy_of = open(&address);
+    let copy_of = open_store(&address);
     assert_eq!(
         copy_of.decisions(&query).await.unwrap(),
         from.decisions(&query).await.unwrap()

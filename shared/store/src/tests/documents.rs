@@ -1,7 +1,7 @@
 //! Conformance tests for the documents of the team, and tests of their confirmation.
 
-use super::open;
-use super::records::START;
+use super::open_store;
+use super::records::FIRST_RECORD_MS;
 use crate::{
     Answer, Confirmation, Journal, NEWEST, Question, Store, StoreOwner, TeamDocument, supports,
 };
@@ -11,12 +11,12 @@ use picket_diagnosis::team::{FoundPassage, ShortVector, TeamPassage, read};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
-const QUEUE: &str =
+const QUEUE_RUNBOOK: &str =
     "# Queue\n\n## QueueStuck\nDrain the letters by hand.\n\n## Contacts\nCall Ann.\n";
-const ORDERS: &str = "# OrdersCrashLooping\nRoll back with `kubectl rollout undo`.\n";
+const ORDERS_RUNBOOK: &str = "# OrdersCrashLooping\nRoll back with `kubectl rollout undo`.\n";
 
 /// Returns a vector of the indexed dimension that points along one axis.
-fn axis(number: usize) -> ShortVector {
+fn unit_vector(number: usize) -> ShortVector {
     let mut vector = vec![0.01; 384];
     vector[number] = 1.0;
     ShortVector::of(&vector)
@@ -34,13 +34,13 @@ pub fn sample_document(
         read.passages
             .iter_mut()
             .zip(from..)
-            .for_each(|(passage, number)| passage.embedding = Some(axis(number)));
+            .for_each(|(passage, number)| passage.embedding = Some(unit_vector(number)));
     }
     let document = TeamDocument {
         id: id.into(),
         title: read.title,
         source: format!("/{id}.md"),
-        added_at: Timestamp(START),
+        added_at: Timestamp(FIRST_RECORD_MS),
         supports: supports(&read.passages),
         confirmed_by: None,
         passages: read.passages.len() as u32,
@@ -57,13 +57,13 @@ fn headings(found: &[FoundPassage]) -> Vec<&str> {
 
 /// Writes documents, opens the store again and searches it.
 pub async fn documents_are_found_after_a_restart(place: &str) {
-    let (queue, of_queue) = sample_document("mail/queue", QUEUE, Some(0));
-    let (orders, of_orders) = sample_document("shop/orders", ORDERS, None);
-    let store = open(place);
+    let (queue, of_queue) = sample_document("mail/queue", QUEUE_RUNBOOK, Some(0));
+    let (orders, of_orders) = sample_document("shop/orders", ORDERS_RUNBOOK, None);
+    let store = open_store(place);
     store.put_document(&queue, &of_queue).await.unwrap();
     store.put_document(&orders, &of_orders).await.unwrap();
 
-    let store = open(place);
+    let store = open_store(place);
     assert_eq!(
         store.documents(&DocumentId::default(), 9).await.unwrap(),
         [queue.clone(), orders.clone()]
@@ -95,9 +95,12 @@ pub async fn documents_are_found_after_a_restart(place: &str) {
         (of_orders[0].cause, &of_orders[0].remedies)
     );
     // Search by embedding only.
-    let found = store.find_passages("", Some(&axis(0))).await.unwrap();
+    let found = store
+        .find_passages("", Some(&unit_vector(0)))
+        .await
+        .unwrap();
     assert_eq!(headings(&found), ["QueueStuck", "Contacts"]);
-    assert_eq!(found[0].passage.embedding, Some(axis(0)));
+    assert_eq!(found[0].passage.embedding, Some(unit_vector(0)));
 
     // A new version replaces all of the old one.
     let (shorter, passages) = sample_document("mail/queue", "# Queue\nIt is gone.\n", Some(7));
@@ -105,7 +108,7 @@ pub async fn documents_are_found_after_a_restart(place: &str) {
     assert_eq!(
         headings(
             &store
-                .find_passages("letters", Some(&axis(0)))
+                .find_passages("letters", Some(&unit_vector(0)))
                 .await
                 .unwrap()
         ),
@@ -119,7 +122,10 @@ pub async fn documents_are_found_after_a_restart(place: &str) {
         (true, false)
     );
     assert_eq!(
-        store.find_passages("queue", Some(&axis(7))).await.unwrap(),
+        store
+            .find_passages("queue", Some(&unit_vector(7)))
+            .await
+            .unwrap(),
         []
     );
     assert_eq!(store.status().await.unwrap().documents.records, 1);
@@ -127,7 +133,7 @@ pub async fn documents_are_found_after_a_restart(place: &str) {
 
 /// Adds more passages than one search returns, and expects the most similar ones.
 pub async fn the_most_similar_of_many_are_found(place: &str) {
-    let store = open(place);
+    let store = open_store(place);
     for number in 0..60 {
         let (document, passages) = sample_document(
             &format!("many/{number:02}"),
@@ -139,7 +145,10 @@ pub async fn the_most_similar_of_many_are_found(place: &str) {
     let mut asked = vec![0.01; 384];
     (asked[100], asked[200]) = (1.0, 0.8);
     let asked = ShortVector::of(&asked);
-    let found = open(place).find_passages("", Some(&asked)).await.unwrap();
+    let found = open_store(place)
+        .find_passages("", Some(&asked))
+        .await
+        .unwrap();
     let near: Vec<_> = found
         .iter()
         .filter(|f| f.passage.embedding.as_ref().unwrap().cosine(&asked) > 0.5)
@@ -151,12 +160,15 @@ pub async fn the_most_similar_of_many_are_found(place: &str) {
     // A store that has searched before finds what another process has replaced since.
     store.find_passages("", Some(&asked)).await.unwrap();
     let (mut document, passages) = sample_document("many/59", "# New\nText.\n", Some(383));
-    document.added_at = Timestamp(START + 1);
-    open(place)
+    document.added_at = Timestamp(FIRST_RECORD_MS + 1);
+    open_store(place)
         .put_document(&document, &passages)
         .await
         .unwrap();
-    let found = store.find_passages("", Some(&axis(383))).await.unwrap();
+    let found = store
+        .find_passages("", Some(&unit_vector(383)))
+        .await
+        .unwrap();
     assert!(headings(&found).contains(&"New"));
 }
 
@@ -164,8 +176,10 @@ pub async fn the_most_similar_of_many_are_found(place: &str) {
 async fn upgrades_schema_for_documents() {
     let folder = tempfile::tempdir().unwrap();
     let place = folder.path().join("store.db").display().to_string();
-    let old = open(&place);
-    old.write(&super::records::decisions(0..3)).await.unwrap();
+    let old = open_store(&place);
+    old.write(&super::records::decision_batch(0..3))
+        .await
+        .unwrap();
     old.migrate(1).await.unwrap();
     let tables = rusqlite::Connection::open(&place).unwrap();
     let has_documents: bool = tables
@@ -177,8 +191,8 @@ async fn upgrades_schema_for_documents() {
         .unwrap();
     assert!(!has_documents);
 
-    let store = open(&place);
-    let (document, passages) = sample_document("mail/queue", QUEUE, None);
+    let store = open_store(&place);
+    let (document, passages) = sample_document("mail/queue", QUEUE_RUNBOOK, None);
     store.put_document(&document, &passages).await.unwrap();
     let status = store.status().await.unwrap();
     assert_eq!(
@@ -194,10 +208,10 @@ async fn upgrades_schema_for_documents() {
 #[tokio::test]
 async fn confirmation_lasts_until_supported_actions_change() {
     let folder = tempfile::tempdir().unwrap();
-    let retention = super::keeping(1);
+    let retention = super::uniform_retention(1);
     let journal = Journal::new(folder.path().join("journal"), 1 << 20);
-    let store = open(&folder.path().join("store.db").display().to_string());
-    let reads = AtomicI64::new(START);
+    let store = open_store(&folder.path().join("store.db").display().to_string());
+    let reads = AtomicI64::new(FIRST_RECORD_MS);
     let clock = move || Timestamp(reads.fetch_add(1, Ordering::Relaxed));
     // A signature here is the signer's name before the statement.
     let verify_signature = |statement: &[u8], signature: &str| match signature.split_once(' ') {
@@ -255,10 +269,10 @@ async fn confirmation_lasts_until_supported_actions_change() {
         _ => false,
     };
 
-    let first = put(ORDERS).await;
+    let first = put(ORDERS_RUNBOOK).await;
     assert_eq!(
         (first.confirmed_by.as_deref(), first.added_at),
-        (None, Timestamp(START))
+        (None, Timestamp(FIRST_RECORD_MS))
     );
     assert!(is_refused(
         send(Confirmation::of(&first), String::new()).await,
@@ -273,7 +287,7 @@ async fn confirmation_lasts_until_supported_actions_change() {
             if document.confirmed_by.as_deref() == Some("ann"))
     );
     assert_eq!(
-        put(&format!("{ORDERS}Then call Ann.\n"))
+        put(&format!("{ORDERS_RUNBOOK}Then call Ann.\n"))
             .await
             .confirmed_by
             .as_deref(),
@@ -292,7 +306,7 @@ async fn confirmation_lasts_until_supported_actions_change() {
         "not of this statement"
     ));
     // The signature of the first version does not confirm the same text when it is added again.
-    assert_eq!(put(ORDERS).await.confirmed_by, None);
+    assert_eq!(put(ORDERS_RUNBOOK).await.confirmed_by, None);
     assert!(is_refused(confirm(&first, "ann").await, "changed"));
     assert!(is_refused(
         confirm(&put("# Notes\nNothing.\n").await, "ann").await,

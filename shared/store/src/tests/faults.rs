@@ -1,9 +1,9 @@
 //! An owner in a process of its own is killed, cut off from its database, or runs out of disk. The
 //! store must then have each accepted batch, whole and once.
 
-use super::records::{START, decisions, measure};
+use super::records::{FIRST_RECORD_MS, decision_batch, sample_measure};
 use super::server::PostgresServer;
-use super::{new_owner, open};
+use super::{new_owner, open_store};
 use crate::SqlBackend as _;
 use crate::sql::{Cell, Statement};
 use std::io::{BufRead as _, BufReader, Lines, Write as _};
@@ -14,25 +14,26 @@ use std::time::{Duration, Instant};
 use tokio::net::{TcpListener, UnixStream};
 use tokio::sync::watch;
 
-const PLACE: &str = "PICKET_STORE_TEST_PLACE";
-/// Makes the cut-off last this many seconds, during which connections hang instead of closing.
-const CUT_OFF_S: &str = "PICKET_STORE_CUT_OFF_S";
+const LOCATION_VARIABLE: &str = "PICKET_STORE_TEST_PLACE";
+/// The environment variable that sets the length of the network outage in seconds. If it is set,
+/// connections hang instead of closing.
+const OUTAGE_SECONDS_VARIABLE: &str = "PICKET_STORE_CUT_OFF_S";
 /// Measures per batch: enough for `COPY`.
-const SERIES: i64 = 70;
+const SERIES_PER_BATCH: i64 = 70;
 
 /// Writes batch `n`, a decision and the measures of minute `n`, for each line `n` of its input.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "the fault tests start it as a process"]
 async fn owner_process() {
-    let Ok(place) = std::env::var(PLACE) else {
+    let Ok(place) = std::env::var(LOCATION_VARIABLE) else {
         return;
     };
-    let owner = new_owner(open(&place), Path::new("./journal"));
+    let owner = new_owner(open_store(&place), Path::new("./journal"));
     for line in std::io::stdin().lines() {
         let n: i64 = line.unwrap().parse().unwrap();
-        let mut batch = decisions(n..n + 1);
-        batch.measures = (0..SERIES)
-            .map(|s| measure(&s.to_string(), n, &[1.0]))
+        let mut batch = decision_batch(n..n + 1);
+        batch.measures = (0..SERIES_PER_BATCH)
+            .map(|s| sample_measure(&s.to_string(), n, &[1.0]))
             .collect();
         if owner.catch_up().await.is_ok() && n % 3 == 0 {
             _ = owner.roll_up().await;
@@ -53,7 +54,7 @@ impl OwnerProcess {
             .args(["-c", r#"trap '' XFSZ; ulimit -f "$0"; exec "$@""#, blocks])
             .arg(std::env::current_exe().unwrap())
             .args(["faults::owner_process", "--ignored", "--nocapture"])
-            .env(PLACE, place)
+            .env(LOCATION_VARIABLE, place)
             .current_dir(folder)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -88,17 +89,17 @@ impl Drop for OwnerProcess {
     }
 }
 
-fn is_waiting(folder: &Path) -> bool {
+fn journal_has_batches(folder: &Path) -> bool {
     folder.join("journal").metadata().unwrap().len() > 0
 }
 
 /// Starts a new owner, and checks that the store has the batches before `accepted`. It may also
 /// have the one that was being written.
 async fn assert_complete(place: &str, folder: &Path, accepted: i64) {
-    let owner = new_owner(open(place), &folder.join("journal"));
+    let owner = new_owner(open_store(place), &folder.join("journal"));
     owner.catch_up().await.unwrap();
     owner.roll_up().await.unwrap();
-    let store = open(place);
+    let store = open_store(place);
     let sql = Statement::new("SELECT made_at FROM decisions ORDER BY made_at", []);
     let times = store.rows(sql).await.unwrap().concat();
     let stored = times.len() as i64;
@@ -107,13 +108,17 @@ async fn assert_complete(place: &str, folder: &Path, accepted: i64) {
         "{stored} of {accepted}"
     );
     let expected: Vec<_> = (0..stored)
-        .map(|n| Cell::Number(START + n * 60_000))
+        .map(|n| Cell::Number(FIRST_RECORD_MS + n * 60_000))
         .collect();
     assert_eq!(times, expected);
     for table in ["measures_1m", "measures_10m", "measures_60m"] {
         let sql = Statement::new(format!("SELECT SUM(sum) FROM {table}"), []);
         let sum = store.rows(sql).await.unwrap().concat();
-        assert_eq!(sum, [Cell::Real((stored * SERIES) as f64)], "{table}");
+        assert_eq!(
+            sum,
+            [Cell::Real((stored * SERIES_PER_BATCH) as f64)],
+            "{table}"
+        );
     }
 }
 
@@ -154,7 +159,7 @@ async fn killed_during_writes_to_postgresql() {
 }
 
 /// Forwards connections to the server while `is_up`. Otherwise it closes them, or lets them hang.
-async fn proxy(server: &PostgresServer, is_up: watch::Receiver<bool>, hangs: bool) -> String {
+async fn start_proxy(server: &PostgresServer, is_up: watch::Receiver<bool>, hangs: bool) -> String {
     let socket = server.folder().join(format!(".s.PGSQL.{}", server.port()));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -179,10 +184,10 @@ async fn proxy(server: &PostgresServer, is_up: watch::Receiver<bool>, hangs: boo
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cut_off_from_postgresql() {
-    let seconds = std::env::var(CUT_OFF_S).map_or(0, |text| text.parse().unwrap());
+    let seconds = std::env::var(OUTAGE_SECONDS_VARIABLE).map_or(0, |text| text.parse().unwrap());
     let (folder, server) = (tempfile::tempdir().unwrap(), PostgresServer::start());
     let (link, is_up) = watch::channel(true);
-    let place = proxy(&server, is_up, seconds > 0).await;
+    let place = start_proxy(&server, is_up, seconds > 0).await;
     let mut owner = OwnerProcess::start(&place, folder.path(), "unlimited");
     owner.send(0..5);
     assert_eq!(owner.accepted(), Some(0));
@@ -194,26 +199,26 @@ async fn cut_off_from_postgresql() {
         assert!(owner.write(next));
         next += 1;
     }
-    assert!(is_waiting(folder.path()));
+    assert!(journal_has_batches(folder.path()));
     link.send_replace(true);
-    assert!(owner.write(next) && !is_waiting(folder.path()));
+    assert!(owner.write(next) && !journal_has_batches(folder.path()));
     drop(owner);
     assert_complete(&place, folder.path(), next + 1).await;
 }
 
 /// Writes until neither the database nor the journal has room. Returns the refused batch.
-fn fill(owner: &mut OwnerProcess) -> i64 {
+fn write_until_refused(owner: &mut OwnerProcess) -> i64 {
     let refused = (0..1_000).find(|n| !owner.write(*n)).expect("room ends");
     assert!(refused > 0 && owner.child.try_wait().unwrap().is_none());
     refused
 }
 
 #[tokio::test]
-async fn files_cannot_grow() {
+async fn keeps_accepted_batches_at_file_size_limit() {
     let folder = tempfile::tempdir().unwrap();
     let place = folder.path().join("store.db").display().to_string();
-    let accepted = fill(&mut OwnerProcess::start(&place, folder.path(), "800"));
-    assert!(is_waiting(folder.path()));
+    let accepted = write_until_refused(&mut OwnerProcess::start(&place, folder.path(), "800"));
+    assert!(journal_has_batches(folder.path()));
     assert_complete(&place, folder.path(), accepted).await;
 }
 
@@ -235,9 +240,9 @@ impl SmallDisk {
 
     async fn fill_and_enlarge(&self, place: &str, folder: &Path) {
         let mut owner = OwnerProcess::start(place, folder, "unlimited");
-        let refused = fill(&mut owner);
+        let refused = write_until_refused(&mut owner);
         self.mount("remount,size=64m");
-        assert!(owner.write(refused) && !is_waiting(folder));
+        assert!(owner.write(refused) && !journal_has_batches(folder));
         drop(owner);
         assert_complete(place, folder, refused + 1).await;
     }
@@ -258,7 +263,7 @@ async fn disk_is_full() {
         .await;
 
     let (disk, server) = (SmallDisk::new(), PostgresServer::start());
-    PostgresServer::hand_over(disk.0.path(), 0o700);
+    PostgresServer::chown_to_server_user(disk.0.path(), 0o700);
     let path = disk.0.path().display();
     server.sql(
         "postgres",

@@ -1,7 +1,9 @@
 //! The conformance tests for measures, baselines, grades, audit records and earlier incidents.
 
-use super::records::{START, cart, decisions, entry, incident, measure};
-use super::{DAY_MS, keeping, new_owner, open};
+use super::records::{
+    FIRST_RECORD_MS, cart_service, decision_batch, sample_entry, sample_incident, sample_measure,
+};
+use super::{DAY_MS, new_owner, open_store, uniform_retention};
 use crate::{
     Answer, AnyStore, AuditCopy, Baselines, Batch, Measure, MeasureQuery, Pruned, Question,
     Retention, Step, Store, StoreOwner, Summary,
@@ -15,55 +17,55 @@ use serde_json::json;
 
 type Owner = StoreOwner<AnyStore>;
 
-pub async fn all(place: &str) {
+pub async fn run_history_suite(place: &str) {
     let folder = tempfile::tempdir().unwrap();
-    let owner = || new_owner(open(place), &folder.path().join("journal"));
+    let owner = || new_owner(open_store(place), &folder.path().join("journal"));
     for _ in 0..2 {
-        write_other_kinds(&owner()).await;
+        write_history_records(&owner()).await;
     }
-    steps_sum_up_each_minute_once(&owner()).await;
+    roll_up_counts_each_minute_once(&owner()).await;
     the_newest_baselines_of_an_agent_are_kept(&owner()).await;
     audit_records_keep_hashes_and_lose_contents(&owner()).await;
-    grades_judge_decisions(&owner()).await;
-    each_kind_has_its_retention(&open(place)).await;
+    decisions_include_incident_grades(&owner()).await;
+    each_kind_has_its_retention(&open_store(place)).await;
     earlier_incidents_are_counted(&owner()).await;
 }
 
-fn audit_log() -> Vec<AuditRecord> {
+fn sample_audit_records() -> Vec<AuditRecord> {
     let log = include_str!("../../../../tests/fixtures/stored/audit.json");
     let mut log: Vec<AuditRecord> = serde_json::from_str(log).unwrap();
     log[0].entry.detail["why"] = json!("refused: password=hunter2hunter2");
     log
 }
 
-fn baselines(version: i64) -> Vec<Baselines> {
+fn sample_baselines(version: i64) -> Vec<Baselines> {
     vec![Baselines {
-        service: cart(),
-        at: Timestamp(START + version),
+        service: cart_service(),
+        at: Timestamp(FIRST_RECORD_MS + version),
         learned: json!(version),
     }]
 }
 
-async fn put(owner: &StoreOwner<impl Store>, question: Question) {
+async fn assert_accepted(owner: &StoreOwner<impl Store>, question: Question) {
     assert_eq!(owner.answer(&question).await, Answer::Accepted);
 }
 
 /// Writes two hours of measures without the minutes 10 to 19, the current minute, and records of
 /// the other kinds that this file tests.
-pub async fn write_other_kinds(owner: &StoreOwner<impl Store>) {
+pub async fn write_history_records(owner: &StoreOwner<impl Store>) {
     let minutes = (0..10).chain(20..120).chain([1_440]);
     let measures = minutes
-        .map(|n| measure("rate", n, &[0.5, n as f64]))
+        .map(|n| sample_measure("rate", n, &[0.5, n as f64]))
         .collect();
-    put(owner, Question::PutMeasures { measures }).await;
+    assert_accepted(owner, Question::PutMeasures { measures }).await;
     owner.roll_up().await.unwrap();
     let agent = AgentKind::FinOps;
-    for services in [1, 3, 2].map(baselines) {
-        put(owner, Question::PutBaselines { agent, services }).await;
+    for services in [1, 3, 2].map(sample_baselines) {
+        assert_accepted(owner, Question::PutBaselines { agent, services }).await;
     }
     let copy = |record| AuditCopy::of("east".into(), record);
-    let records = audit_log().into_iter().map(copy).collect();
-    put(owner, Question::PutAudit { records }).await;
+    let records = sample_audit_records().into_iter().map(copy).collect();
+    assert_accepted(owner, Question::PutAudit { records }).await;
     let grade = |(minute, correct): (i64, bool)| Adjudication {
         incident: "inc-1".into(),
         agent: AgentKind::Sre,
@@ -72,19 +74,19 @@ pub async fn write_other_kinds(owner: &StoreOwner<impl Store>) {
         diagnosed: true,
         stated: None,
         by: "ann".into(),
-        at: Timestamp(START + minute * 60_000),
+        at: Timestamp(FIRST_RECORD_MS + minute * 60_000),
     };
     let grades = [(9, false), (5, true)].map(grade);
     owner.write(Batch::from_grades(&grades)).await.unwrap();
 }
 
-async fn read(owner: &Owner, step: Step) -> Vec<Measure> {
+async fn read_rate_measures(owner: &Owner, step: Step) -> Vec<Measure> {
     let query = MeasureQuery {
-        service: cart(),
+        service: cart_service(),
         series: "rate".into(),
         step,
-        from: Timestamp(START + 1),
-        until: Timestamp(START + DAY_MS),
+        from: Timestamp(FIRST_RECORD_MS + 1),
+        until: Timestamp(FIRST_RECORD_MS + DAY_MS),
     };
     match owner.answer(&Question::Measures { query }).await {
         Answer::Measures { measures } => measures,
@@ -92,15 +94,20 @@ async fn read(owner: &Owner, step: Step) -> Vec<Measure> {
     }
 }
 
-async fn steps_sum_up_each_minute_once(owner: &Owner) {
+async fn roll_up_counts_each_minute_once(owner: &Owner) {
     for (step, count) in Step::ALL.into_iter().zip([111, 11, 2]) {
-        assert_eq!(read(owner, step).await.len(), count, "{step:?}");
+        assert_eq!(
+            read_rate_measures(owner, step).await.len(),
+            count,
+            "{step:?}"
+        );
     }
-    // A late minute, many times in one batch, and a part of a known one.
-    let mut measures = vec![measure("rate", 15, &[0.5, 15.0]); 100];
-    measures.push(measure("rate", 3, &[999.0]));
-    put(owner, Question::PutMeasures { measures }).await;
-    let mut invalid = measure("rate", 16, &[1.0]);
+    // Sends a late measure 100 times in one batch, and a partial measure for a minute that is
+    // already stored.
+    let mut measures = vec![sample_measure("rate", 15, &[0.5, 15.0]); 100];
+    measures.push(sample_measure("rate", 3, &[999.0]));
+    assert_accepted(owner, Question::PutMeasures { measures }).await;
+    let mut invalid = sample_measure("rate", 16, &[1.0]);
     invalid.summary.count = 7;
     let measures = vec![invalid];
     let refused = owner.answer(&Question::PutMeasures { measures }).await;
@@ -109,16 +116,26 @@ async fn steps_sum_up_each_minute_once(owner: &Owner) {
     owner.roll_up().await.unwrap();
     let minutes = (0..10).chain([15]).chain(20..60);
     let expected = Summary::of(minutes.flat_map(|n| [0.5, f64::from(n)])).unwrap();
-    assert_eq!(read(owner, Step::Hour).await[0].summary, expected);
+    assert_eq!(
+        read_rate_measures(owner, Step::Hour).await[0].summary,
+        expected
+    );
     let names = vec!["rate".to_owned()];
     assert_eq!(
-        owner.answer(&Question::Series { service: cart() }).await,
+        owner
+            .answer(&Question::Series {
+                service: cart_service()
+            })
+            .await,
         Answer::Series { names }
     );
 }
 
 async fn the_newest_baselines_of_an_agent_are_kept(owner: &Owner) {
-    for (agent, services) in [(AgentKind::FinOps, baselines(3)), (AgentKind::Sre, vec![])] {
+    for (agent, services) in [
+        (AgentKind::FinOps, sample_baselines(3)),
+        (AgentKind::Sre, vec![]),
+    ] {
         let (after, next) = (None, None);
         let answer = owner.answer(&Question::Baselines { agent, after }).await;
         assert_eq!(answer, Answer::Baselines { services, next });
@@ -137,11 +154,11 @@ async fn audit_records_keep_hashes_and_lose_contents(owner: &Owner) {
         panic!("{text}")
     };
     let hashes = records.into_iter().map(|copy| copy.record.hash);
-    assert!(hashes.eq(audit_log().into_iter().map(|record| record.hash)));
+    assert!(hashes.eq(sample_audit_records().into_iter().map(|record| record.hash)));
 }
 
-async fn grades_judge_decisions(owner: &Owner) {
-    owner.write(decisions(1..3)).await.unwrap();
+async fn decisions_include_incident_grades(owner: &Owner) {
+    owner.write(decision_batch(1..3)).await.unwrap();
     let question = Question::ShadowedActs {
         since_ms: DAY_MS,
         agent: None,
@@ -157,11 +174,11 @@ async fn each_kind_has_its_retention(store: &AnyStore) {
     let keep = Retention {
         measures_ms: [DAY_MS, 9 * DAY_MS, 9 * DAY_MS],
         audit_ms: DAY_MS,
-        ..keeping(9 * DAY_MS)
+        ..uniform_retention(9 * DAY_MS)
     };
     let on_day = async |day: i64| {
         store
-            .prune(&keep, Timestamp(START + day * DAY_MS))
+            .prune(&keep, Timestamp(FIRST_RECORD_MS + day * DAY_MS))
             .await
             .unwrap()
     };
@@ -185,7 +202,7 @@ async fn each_kind_has_its_retention(store: &AnyStore) {
 
 async fn earlier_incidents_are_counted(owner: &Owner) {
     let at = |minute| {
-        let mut record = incident(minute);
+        let mut record = sample_incident(minute);
         record.incident.onset = record.incident.opened_at;
         record
     };
@@ -195,13 +212,14 @@ async fn earlier_incidents_are_counted(owner: &Owner) {
         owner.answer(&question).await,
         Answer::SeenBefore { seen: None }
     );
-    // Each lasts ten minutes: 105 continues 100, and 495 is the current problem.
+    // The numbers are start minutes, and each incident lasts ten minutes. So 105 continues 100, and
+    // 495 belongs to the current problem.
     let mut records = [0, 100, 105, 200, 300, 495, 500].map(at);
     records[0].incident.fingerprint = "east/shop/cart|latency_high".into();
     owner.write(Batch::from_incidents(&records)).await.unwrap();
-    let mut entries = [0, 100, 200, 300].map(entry);
+    let mut entries = [0, 100, 200, 300].map(sample_entry);
     for entry in &mut entries[..3] {
-        entry.proposal.action.service = cart();
+        entry.proposal.action.service = cart_service();
         entry.proposal.action.remediation = Remediation::RolloutRestart;
         entry.outcome = Some(Outcome::Recovered { why: String::new() });
     }
@@ -218,14 +236,19 @@ async fn earlier_incidents_are_counted(owner: &Owner) {
 #[tokio::test]
 async fn pruning_makes_the_file_smaller() {
     let folder = tempfile::tempdir().unwrap();
-    let store = open(folder.path().join("store.db").to_str().unwrap());
-    let measures = (0..12_000).map(|n| measure("rate", n, &[1.5])).collect();
+    let store = open_store(folder.path().join("store.db").to_str().unwrap());
+    let measures = (0..12_000)
+        .map(|n| sample_measure("rate", n, &[1.5]))
+        .collect();
     store
         .write(&Batch::from_measures(measures).unwrap())
         .await
         .unwrap();
     let before = store.status().await.unwrap().size_bytes;
-    let pruned = store.prune(&keeping(0), Timestamp(i64::MAX)).await.unwrap();
+    let pruned = store
+        .prune(&uniform_retention(0), Timestamp(i64::MAX))
+        .await
+        .unwrap();
     assert_eq!(pruned.measures, 12_000);
     assert!(store.status().await.unwrap().size_bytes < before / 2);
 }

@@ -23,8 +23,8 @@ use std::sync::Arc;
 
 /// Opens the store at a path or at the address of a server. Both are text, so that a test can pass
 /// them to a child process.
-fn open(place: &str) -> AnyStore {
-    let clock = Arc::new(|| Timestamp(records::START));
+fn open_store(place: &str) -> AnyStore {
+    let clock = Arc::new(|| Timestamp(records::FIRST_RECORD_MS));
     let place = if place.starts_with("postgresql:") {
         StoreLocation::Server(Box::new(PostgresSettings::new(place, None, None).unwrap()))
     } else {
@@ -36,7 +36,7 @@ fn open(place: &str) -> AnyStore {
 const DAY_MS: i64 = 86_400_000;
 
 /// Returns the same retention for all kinds of records.
-const fn keeping(ms: i64) -> Retention {
+const fn uniform_retention(ms: i64) -> Retention {
     Retention {
         decisions_ms: ms,
         incidents_ms: ms,
@@ -45,14 +45,14 @@ const fn keeping(ms: i64) -> Retention {
     }
 }
 
-/// Returns an owner whose clock shows a day after the first record.
+/// Returns an owner whose clock is fixed at one day after the first record.
 fn new_owner<S: crate::Store>(store: S, journal: &Path) -> StoreOwner<S> {
     StoreOwner::new(
         store,
         "here".into(),
-        keeping(30 * DAY_MS),
+        uniform_retention(30 * DAY_MS),
         Journal::new(journal, 1 << 20),
-        Arc::new(|| Timestamp(records::START + DAY_MS)),
+        Arc::new(|| Timestamp(records::FIRST_RECORD_MS + DAY_MS)),
         Arc::new(|_, _| Err("confirmations are disabled".to_owned())),
     )
 }
@@ -60,13 +60,14 @@ fn new_owner<S: crate::Store>(store: S, journal: &Path) -> StoreOwner<S> {
 #[tokio::test]
 async fn sqlite_conforms() {
     let folder = tempfile::tempdir().unwrap();
-    conformance::all(async |name| folder.path().join(name).display().to_string()).await;
+    conformance::run_conformance_suite(async |name| folder.path().join(name).display().to_string())
+        .await;
 }
 
 #[tokio::test]
 async fn postgresql_conforms() {
     let server = PostgresServer::start();
-    conformance::all(async |name| server.database(name)).await;
+    conformance::run_conformance_suite(async |name| server.database(name)).await;
 }
 
 #[tokio::test]
@@ -77,14 +78,14 @@ async fn postgresql_with_pgvector_conforms() {
         let settings = PostgresSettings::new(&address, None, None)
             .unwrap()
             .creating_pgvector();
-        let status = PostgresStore::new(settings, Arc::new(|| Timestamp(records::START)))
+        let status = PostgresStore::new(settings, Arc::new(|| Timestamp(records::FIRST_RECORD_MS)))
             .status()
             .await
             .unwrap();
         assert!(status.pgvector);
         address
     };
-    conformance::all(fresh).await;
+    conformance::run_conformance_suite(fresh).await;
 }
 
 #[tokio::test]

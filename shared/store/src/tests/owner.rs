@@ -1,9 +1,9 @@
 //! Tests of the owner and the follower, with a fake ledger, a fake bus, and a database that stops
 //! and restarts.
 
-use super::records::{START, entry, incident};
+use super::records::{FIRST_RECORD_MS, sample_entry, sample_incident};
 use super::server::PostgresServer;
-use super::{DAY_MS, new_owner, open};
+use super::{DAY_MS, new_owner, open_store};
 use crate::{Answer, Follower, Question, SqliteStore, Store, StoreOwner};
 use picket_core::action::Digest;
 use picket_core::coordination::{
@@ -19,12 +19,12 @@ use picket_core::time::Timestamp;
 use std::sync::Arc;
 
 /// A ledger that no longer has its older changes.
-struct Ledger {
+struct FakeLedger {
     entries: Vec<LedgerEntry>,
     changes_from: u64,
 }
 
-impl Coordinator for Ledger {
+impl Coordinator for FakeLedger {
     async fn submit(&self, _: RequestId, _: Command) -> PortResult<Decided> {
         Err(PortError::refused(
             "the ledger",
@@ -106,7 +106,7 @@ impl Bus for FakeBus {
     }
 }
 
-async fn acts<S: Store>(owner: &StoreOwner<S>) -> Vec<String> {
+async fn describe_shadowed_acts<S: Store>(owner: &StoreOwner<S>) -> Vec<String> {
     match owner
         .answer(&Question::ShadowedActs {
             since_ms: 2 * DAY_MS,
@@ -128,25 +128,29 @@ async fn keeps_decisions_after_ledger_compaction() {
     let folder = tempfile::tempdir().unwrap();
     let store = SqliteStore::new(
         folder.path().join("store.db"),
-        Arc::new(|| Timestamp(START)),
+        Arc::new(|| Timestamp(FIRST_RECORD_MS)),
     );
     let owner = new_owner(store, &folder.path().join("journal"));
     let mut follower = Follower::default();
-    let mut ledger = Ledger {
-        entries: vec![entry(1), entry(2)],
+    let mut ledger = FakeLedger {
+        entries: vec![sample_entry(1), sample_entry(2)],
         changes_from: 0,
     };
     follower
-        .step(&ledger, &FakeBus(vec![incident(2)]), &owner)
+        .step(&ledger, &FakeBus(vec![sample_incident(2)]), &owner)
         .await
         .unwrap();
     // The ledger no longer has all changes since the last step.
-    ledger = Ledger {
-        entries: vec![entry(3), entry(4), entry(5)],
+    ledger = FakeLedger {
+        entries: vec![sample_entry(3), sample_entry(4), sample_entry(5)],
         changes_from: 3,
     };
     follower
-        .step(&ledger, &FakeBus(vec![incident(2), incident(3)]), &owner)
+        .step(
+            &ledger,
+            &FakeBus(vec![sample_incident(2), sample_incident(3)]),
+            &owner,
+        )
         .await
         .unwrap();
     let expected = [
@@ -156,7 +160,7 @@ async fn keeps_decisions_after_ledger_compaction() {
         "act-0001-00000002 it ended after 10 min, reason unknown",
         "act-0001-00000001 not known",
     ];
-    assert_eq!(acts(&owner).await, expected);
+    assert_eq!(describe_shadowed_acts(&owner).await, expected);
 }
 
 #[tokio::test]
@@ -164,13 +168,13 @@ async fn buffers_records_during_database_outage() {
     let mut server = PostgresServer::start();
     let folder = tempfile::tempdir().unwrap();
     let address = server.database("history");
-    let mut owner = new_owner(open(&address), &folder.path().join("journal"));
+    let mut owner = new_owner(open_store(&address), &folder.path().join("journal"));
     let mut follower = Follower::default();
-    let words = FakeBus(vec![incident(2)]);
+    let words = FakeBus(vec![sample_incident(2)]);
     follower
         .step(
-            &Ledger {
-                entries: vec![entry(1)],
+            &FakeLedger {
+                entries: vec![sample_entry(1)],
                 changes_from: 0,
             },
             &FakeBus(Vec::new()),
@@ -181,8 +185,8 @@ async fn buffers_records_during_database_outage() {
     server.kill();
     // The first step writes the records to the journal. The second step returns an error, because
     // the store does not accept them.
-    let ledger = Ledger {
-        entries: vec![entry(1), entry(2)],
+    let ledger = FakeLedger {
+        entries: vec![sample_entry(1), sample_entry(2)],
         changes_from: 0,
     };
     follower.step(&ledger, &words, &owner).await.unwrap();
@@ -197,10 +201,10 @@ async fn buffers_records_during_database_outage() {
     // The owner stops too. The ledger is empty when the owner starts again.
     drop(owner);
     server.restart();
-    owner = new_owner(open(&address), &folder.path().join("journal"));
+    owner = new_owner(open_store(&address), &folder.path().join("journal"));
     Follower::default()
         .step(
-            &Ledger {
+            &FakeLedger {
                 entries: Vec::new(),
                 changes_from: 0,
             },
@@ -210,7 +214,7 @@ async fn buffers_records_during_database_outage() {
         .await
         .unwrap();
     assert_eq!(
-        acts(&owner).await,
+        describe_shadowed_acts(&owner).await,
         [
             "act-0001-00000002 it ended after 10 min, reason unknown",
             "act-0001-00000001 not known"
@@ -227,15 +231,15 @@ async fn pruned_records_do_not_come_back() {
     let folder = tempfile::tempdir().unwrap();
     let store = SqliteStore::new(
         folder.path().join("store.db"),
-        Arc::new(|| Timestamp(START)),
+        Arc::new(|| Timestamp(FIRST_RECORD_MS)),
     );
     let owner = new_owner(store, &folder.path().join("journal"));
-    let mut old = entry(1);
-    old.history[0].0 = Timestamp(START - 40 * DAY_MS);
+    let mut old = sample_entry(1);
+    old.history[0].0 = Timestamp(FIRST_RECORD_MS - 40 * DAY_MS);
     Follower::default()
         .step(
-            &Ledger {
-                entries: vec![old, entry(2)],
+            &FakeLedger {
+                entries: vec![old, sample_entry(2)],
                 changes_from: 0,
             },
             &FakeBus(Vec::new()),

@@ -1,8 +1,8 @@
 //! Tests of database roles and of TimescaleDB.
 
-use super::records::decisions;
+use super::records::decision_batch;
 use super::server::PostgresServer;
-use super::{DAY_MS, conformance, documents, history, keeping, new_owner, open};
+use super::{DAY_MS, conformance, documents, history, new_owner, open_store, uniform_retention};
 use crate::{Access, AnyStore, NEWEST, Store as _};
 use picket_core::ports::PortError;
 use picket_core::time::Timestamp;
@@ -14,7 +14,7 @@ async fn roles_have_only_their_rights(server: &PostgresServer, prepare: &str) {
     server.sql("shared", &format!("{roles}; {prepare}"));
     let [migrator, writer, reader] = ["migrator", "Writer-1", "reader"]
         .map(|role| address.replace("picket@", &format!("{role}@")));
-    let AnyStore::Postgres(migrator) = open(&migrator) else {
+    let AnyStore::Postgres(migrator) = open_store(&migrator) else {
         panic!("not PostgreSQL")
     };
     migrator.migrate(1).await.unwrap();
@@ -24,13 +24,24 @@ async fn roles_have_only_their_rights(server: &PostgresServer, prepare: &str) {
         let granted = migrator.grant(role, Access::Write).await;
         assert!(matches!(granted, Err(PortError::Refused { .. })), "{role}");
     }
-    open(&writer).migrate(NEWEST).await.unwrap_err();
+    open_store(&writer).migrate(NEWEST).await.unwrap_err();
     // The rights extend to the tables of later versions.
     migrator.migrate(NEWEST).await.unwrap();
-    history::all(&writer).await;
+    history::run_history_suite(&writer).await;
     documents::documents_are_found_after_a_restart(&writer).await;
-    assert!(open(&reader).status().await.unwrap().decisions.records > 0);
-    let error = open(&reader).write(&decisions(0..1)).await.unwrap_err();
+    assert!(
+        open_store(&reader)
+            .status()
+            .await
+            .unwrap()
+            .decisions
+            .records
+            > 0
+    );
+    let error = open_store(&reader)
+        .write(&decision_batch(0..1))
+        .await
+        .unwrap_err();
     assert!(error.to_string().contains("42501"), "{error}");
 }
 
@@ -56,21 +67,27 @@ async fn timescaledb_conforms() {
     let fresh = async |name: &str| {
         let address = server.database(name);
         server.sql(name, CREATE);
-        assert!(open(&address).status().await.unwrap().hypertables);
+        assert!(open_store(&address).status().await.unwrap().hypertables);
         address
     };
-    conformance::all(fresh).await;
+    conformance::run_conformance_suite(fresh).await;
     roles_have_only_their_rights(&server, CREATE).await;
 
     // Measures from before the extension move into chunks, and pruning drops those.
     let address = server.database("later");
-    history::write_other_kinds(&new_owner(open(&address), &server.folder().join("journal"))).await;
+    history::write_history_records(&new_owner(
+        open_store(&address),
+        &server.folder().join("journal"),
+    ))
+    .await;
     server.sql("later", CREATE);
-    let store = open(&address);
+    let store = open_store(&address);
     assert!(store.status().await.unwrap().hypertables);
     let chunks = "SELECT COUNT(*) FROM timescaledb_information.chunks";
     assert_eq!(server.sql("later", chunks), "4");
-    let pruned = store.prune(&keeping(0), Timestamp(30_000 * DAY_MS)).await;
+    let pruned = store
+        .prune(&uniform_retention(0), Timestamp(30_000 * DAY_MS))
+        .await;
     assert_eq!(pruned.unwrap().measures, 111 + 11 + 2);
     assert_eq!(server.sql("later", chunks), "0");
 }

@@ -9,17 +9,17 @@ use serde_json::{Value, json};
 use std::ops::Range;
 
 /// Time of the first record.
-pub const START: i64 = 1_767_600_000_000;
+pub const FIRST_RECORD_MS: i64 = 1_767_600_000_000;
 
 /// Returns an entry that an agent in Observe made in minute `n`.
-pub fn entry(n: i64) -> LedgerEntry {
+pub fn sample_entry(n: i64) -> LedgerEntry {
     let journaled: Value = serde_json::from_str(include_str!(
         "../../../../tests/fixtures/stored/journal.json"
     ))
     .unwrap();
     let mut proposal = journaled["proposal"].clone();
     proposal["incident"] = json!(format!("inc-{n}"));
-    let at = START + n * 60_000;
+    let at = FIRST_RECORD_MS + n * 60_000;
     let entry = json!({
         "id": format!("act-0001-{n:08}"), "state": "shadowed", "work": journaled["work"],
         "digest": journaled["claim"]["digest"], "proposal": proposal, "severity": 3,
@@ -29,42 +29,42 @@ pub fn entry(n: i64) -> LedgerEntry {
     serde_json::from_value(entry).unwrap()
 }
 
-pub fn decisions(numbers: Range<i64>) -> Batch {
-    Batch::from_entries(&numbers.map(entry).collect::<Vec<_>>())
+pub fn decision_batch(numbers: Range<i64>) -> Batch {
+    Batch::from_entries(&numbers.map(sample_entry).collect::<Vec<_>>())
 }
 
 /// Returns the incident that led to entry `n`.
-pub fn incident(n: i64) -> IncidentRecord {
+pub fn sample_incident(n: i64) -> IncidentRecord {
     let mut record: IncidentRecord = serde_json::from_str(include_str!(
         "../../../../tests/fixtures/stored/incident.json"
     ))
     .unwrap();
     record.incident.id = format!("inc-{n}").into();
-    record.incident.opened_at.0 = START + n * 60_000 - 5_000;
-    record.incident.updated_at.0 = START + n * 60_000 + 600_000;
-    record.entry = Some(entry(n).id);
+    record.incident.opened_at.0 = FIRST_RECORD_MS + n * 60_000 - 5_000;
+    record.incident.updated_at.0 = FIRST_RECORD_MS + n * 60_000 + 600_000;
+    record.entry = Some(sample_entry(n).id);
     record
 }
 
-pub fn stored(n: i64) -> StoredDecision {
+pub fn sample_stored_decision(n: i64) -> StoredDecision {
     StoredDecision {
-        decision: decisions(n..n + 1).decisions.remove(0),
+        decision: decision_batch(n..n + 1).decisions.remove(0),
         diagnosis: None,
         incident: None,
         is_correct: None,
     }
 }
 
-pub fn cart() -> ServiceId {
+pub fn cart_service() -> ServiceId {
     ServiceId::new("east", "shop", "cart")
 }
 
 /// Returns the measure of a series in minute `n`.
-pub fn measure(series: &str, n: i64, values: &[f64]) -> Measure {
+pub fn sample_measure(series: &str, n: i64, values: &[f64]) -> Measure {
     Measure {
-        service: cart(),
+        service: cart_service(),
         series: series.to_owned(),
-        at: Timestamp(START + n * 60_000),
+        at: Timestamp(FIRST_RECORD_MS + n * 60_000),
         summary: Summary::of(values.iter().copied()).unwrap(),
     }
 }

@@ -1,33 +1,33 @@
-use super::records::{decisions, entry, incident};
+use super::records::{decision_batch, sample_entry, sample_incident};
 use crate::Batch;
 use picket_core::limits::{LimitRule, Violation};
 
 #[test]
 fn records_without_secrets_stay_as_they_are() {
-    let record = incident(3);
+    let record = sample_incident(3);
     assert_eq!(
         Batch::from_incidents(std::slice::from_ref(&record)).incidents,
         [record]
     );
-    let decision = decisions(3..4).decisions.remove(0);
+    let decision = decision_batch(3..4).decisions.remove(0);
     // The number in this id looks like a telephone number.
     assert_eq!(
         (decision.id.as_str(), &decision.proposal),
-        ("act-0001-00000003", &entry(3).proposal)
+        ("act-0001-00000003", &sample_entry(3).proposal)
     );
 }
 
 #[test]
 fn secrets_are_removed_from_every_text() {
     let secret = "password=hunter2-and-more";
-    let mut record = incident(1);
+    let mut record = sample_incident(1);
     let diagnosis = record.diagnosis.as_mut().unwrap();
     diagnosis.sentence = format!("the log says {secret}");
     diagnosis.evidence[0].text = format!("connected with {secret}");
     record.decision = Some(format!("denied: {secret}"));
     record.incident.anomalies[0].series = format!("log line {secret}");
     record.incident.anomalies[0].object = Some(secret.into());
-    let mut entry = entry(1);
+    let mut entry = sample_entry(1);
     entry.proposal.sentence = format!("because of {secret}");
     entry.violations = vec![Violation {
         rule: LimitRule::Cooldown,

@@ -13,9 +13,9 @@ pub struct SampleRequest {
     pub request: Value,
 }
 
-const DIGEST: &str = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
+const SAMPLE_DIGEST: &str = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
 
-fn proposal() -> Value {
+fn sample_proposal() -> Value {
     json!({
         "id": "p1", "agent": "sre", "incident": "inc-1", "cause": "memory_limit_too_low", "severity": 3, "confidence": 0.95,
         "services_degraded": 1, "symptoms": ["oom_killed"],
@@ -27,7 +27,7 @@ fn proposal() -> Value {
     })
 }
 
-fn facts() -> Value {
+fn sample_facts() -> Value {
     let known = ServiceFacts {
         ready: 4,
         total: 4,
@@ -52,7 +52,7 @@ fn facts() -> Value {
     serde_json::to_value(facts).unwrap_or_default()
 }
 
-fn receipt() -> Value {
+fn sample_receipt() -> Value {
     json!({
         "object": {"kind": "Deployment", "namespace": "shop", "name": "s1"},
         "before": {"/spec/x": 1}, "after": {"/spec/x": 2},
@@ -60,8 +60,8 @@ fn receipt() -> Value {
     })
 }
 
-fn claim() -> Value {
-    json!({"entry": "act-1", "digest": DIGEST, "actuator_epoch": 2, "before_digest": DIGEST, "audit_hash": DIGEST})
+fn sample_claim() -> Value {
+    json!({"entry": "act-1", "digest": SAMPLE_DIGEST, "actuator_epoch": 2, "before_digest": SAMPLE_DIGEST, "audit_hash": SAMPLE_DIGEST})
 }
 
 /// Returns one request for each command.
@@ -78,15 +78,15 @@ pub fn requests() -> Vec<SampleRequest> {
     let commands = [
         (
             &agent,
-            json!({"command": "propose", "proposal": proposal()}),
+            json!({"command": "propose", "proposal": sample_proposal()}),
         ),
         (
             &agent,
-            json!({"command": "refresh", "entry": "act-1", "digest": DIGEST, "evidence_echo": 1_000}),
+            json!({"command": "refresh", "entry": "act-1", "digest": SAMPLE_DIGEST, "evidence_echo": 1_000}),
         ),
         (
             &human,
-            json!({"command": "approve", "entry": "act-1", "digest": DIGEST, "stop_epoch": 0}),
+            json!({"command": "approve", "entry": "act-1", "digest": SAMPLE_DIGEST, "stop_epoch": 0}),
         ),
         (
             &human,
@@ -95,12 +95,15 @@ pub fn requests() -> Vec<SampleRequest> {
         (&observer, json!({"command": "register"})),
         (
             &observer,
-            json!({"command": "post_facts", "facts": facts()}),
+            json!({"command": "post_facts", "facts": sample_facts()}),
         ),
-        (&actuator, json!({"command": "claim", "claim": claim()})),
         (
             &actuator,
-            json!({"command": "report", "entry": "act-1", "actuator_epoch": 2, "report": {"report": "applied", "receipt": receipt()}}),
+            json!({"command": "claim", "claim": sample_claim()}),
+        ),
+        (
+            &actuator,
+            json!({"command": "report", "entry": "act-1", "actuator_epoch": 2, "report": {"report": "applied", "receipt": sample_receipt()}}),
         ),
         (
             &actuator,
@@ -162,7 +165,7 @@ pub fn requests() -> Vec<SampleRequest> {
             &actuator,
             json!({"command": "upload_journal", "actuator_epoch": 2, "last": true, "acts": [
                 {
-                    "claim": claim(), "work": {"work": "do", "action": proposal()["action"]}, "proposal": proposal(), "cost_pods": 1,
+                    "claim": sample_claim(), "work": {"work": "do", "action": sample_proposal()["action"]}, "proposal": sample_proposal(), "cost_pods": 1,
                     "token": 3, "report": {"report": "no_effect", "why": "fenced"},
                 },
             ]}),

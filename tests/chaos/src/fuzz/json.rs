@@ -5,19 +5,19 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Map, Value, json};
 
 /// Maximum depth of generated nesting. This is deeper than any parser accepts.
-const NESTED_MAX: usize = 200;
+const NESTING_DEPTH_MAX: usize = 200;
 
 /// Counts the nodes of a tree.
-fn count(tree: &Value) -> usize {
+fn count_nodes(tree: &Value) -> usize {
     1 + match tree {
-        Value::Array(items) => items.iter().map(count).sum(),
-        Value::Object(fields) => fields.values().map(count).sum(),
+        Value::Array(items) => items.iter().map(count_nodes).sum(),
+        Value::Object(fields) => fields.values().map(count_nodes).sum(),
         _ => 0,
     }
 }
 
 /// Returns the n-th node in pre-order.
-fn node(tree: &mut Value, n: usize) -> &mut Value {
+fn nth_node(tree: &mut Value, n: usize) -> &mut Value {
     if n == 0 {
         return tree;
     }
@@ -25,8 +25,8 @@ fn node(tree: &mut Value, n: usize) -> &mut Value {
     // Two passes, because the borrow checker does not allow a loop that returns a child or
     // continues with the next one.
     let counts: Vec<usize> = match tree {
-        Value::Array(items) => items.iter().map(count).collect(),
-        Value::Object(fields) => fields.values().map(count).collect(),
+        Value::Array(items) => items.iter().map(count_nodes).collect(),
+        Value::Object(fields) => fields.values().map(count_nodes).collect(),
         _ => Vec::new(),
     };
     let child = counts.iter().position(|size| {
@@ -36,16 +36,16 @@ fn node(tree: &mut Value, n: usize) -> &mut Value {
     });
     let child = child.unwrap_or(0);
     match tree {
-        Value::Array(items) => node(&mut items[child], left),
+        Value::Array(items) => nth_node(&mut items[child], left),
         Value::Object(fields) => match fields.values_mut().nth(child) {
-            Some(value) => node(value, left),
+            Some(value) => nth_node(value, left),
             None => unreachable!("the child was counted"),
         },
         leaf => leaf,
     }
 }
 
-fn number(rng: &mut ChaCha8Rng) -> Value {
+fn edge_case_number(rng: &mut ChaCha8Rng) -> Value {
     match rng.random_range(0..12) {
         0 => json!(0),
         1 => json!(-1),
@@ -62,7 +62,7 @@ fn number(rng: &mut ChaCha8Rng) -> Value {
     }
 }
 
-fn text(rng: &mut ChaCha8Rng) -> Value {
+fn edge_case_string(rng: &mut ChaCha8Rng) -> Value {
     let long = rng.random_range(0..5_000);
     match rng.random_range(0..8) {
         0 => json!(""),
@@ -76,27 +76,27 @@ fn text(rng: &mut ChaCha8Rng) -> Value {
     }
 }
 
-fn scalar(rng: &mut ChaCha8Rng) -> Value {
+fn random_scalar(rng: &mut ChaCha8Rng) -> Value {
     match rng.random_range(0..6) {
         0 => Value::Null,
         1 => json!(rng.random_bool(0.5)),
-        2 => text(rng),
-        _ => number(rng),
+        2 => edge_case_string(rng),
+        _ => edge_case_number(rng),
     }
 }
 
 /// Returns an unusual value of the same type.
-fn rare(rng: &mut ChaCha8Rng, old: &Value) -> Value {
+fn unusual_value(rng: &mut ChaCha8Rng, old: &Value) -> Value {
     match old {
-        Value::Number(_) => number(rng),
-        Value::String(_) => text(rng),
+        Value::Number(_) => edge_case_number(rng),
+        Value::String(_) => edge_case_string(rng),
         Value::Bool(old) => json!(!old),
-        _ => scalar(rng),
+        _ => random_scalar(rng),
     }
 }
 
-fn nested(rng: &mut ChaCha8Rng) -> Value {
-    (0..rng.random_range(1..NESTED_MAX)).fold(json!(1), |inner, _| {
+fn deeply_nested_value(rng: &mut ChaCha8Rng) -> Value {
+    (0..rng.random_range(1..NESTING_DEPTH_MAX)).fold(json!(1), |inner, _| {
         if rng.random_bool(0.5) {
             json!([inner])
         } else {
@@ -106,16 +106,16 @@ fn nested(rng: &mut ChaCha8Rng) -> Value {
 }
 
 /// Changes one node of `tree`. It may be replaced by a part of `other`.
-pub fn change(tree: &mut Value, other: &Value, rng: &mut ChaCha8Rng) {
-    let place = node(tree, rng.random_range(0..count(tree)));
+pub fn mutate_one_node(tree: &mut Value, other: &Value, rng: &mut ChaCha8Rng) {
+    let place = nth_node(tree, rng.random_range(0..count_nodes(tree)));
     match rng.random_range(0..10) {
         // Most changes keep the message parseable.
-        0..5 => *place = rare(rng, place),
-        5 => *place = scalar(rng),
+        0..5 => *place = unusual_value(rng, place),
+        5 => *place = random_scalar(rng),
         6 => {
             let mut other = other.clone();
-            let part = rng.random_range(0..count(&other));
-            *place = node(&mut other, part).take();
+            let part = rng.random_range(0..count_nodes(&other));
+            *place = nth_node(&mut other, part).take();
         }
         7 => match place {
             Value::Array(items) => {
@@ -130,15 +130,15 @@ pub fn change(tree: &mut Value, other: &Value, rng: &mut ChaCha8Rng) {
                     .cloned();
                 name.and_then(|name| fields.remove(&name));
             }
-            other => *other = nested(rng),
+            other => *other = deeply_nested_value(rng),
         },
         8 => match place {
             Value::Array(items) => drop(items.pop()),
             Value::Object(fields) => {
-                fields.insert(format!("k{}", rng.random::<u8>()), scalar(rng));
+                fields.insert(format!("k{}", rng.random::<u8>()), random_scalar(rng));
             }
             other => *other = Value::Object(Map::new()),
         },
-        _ => *place = nested(rng),
+        _ => *place = deeply_nested_value(rng),
     }
 }

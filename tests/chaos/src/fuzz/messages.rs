@@ -31,14 +31,14 @@ fn encode<T: Serialize>(value: &T) -> Vec<u8> {
     bytes
 }
 
-fn members() -> Option<Membership<u64, BasicNode>> {
+fn sample_membership() -> Option<Membership<u64, BasicNode>> {
     let nodes: BTreeMap<_, _> = (1..=3)
         .map(|n| (n, BasicNode::new(format!("node-{n}:1"))))
         .collect();
     Membership::new(vec![BTreeSet::from([1, 2, 3])], nodes).ok()
 }
 
-fn append(leader: u64, term: u64, before: LogId) -> Vec<u8> {
+fn encode_append_request(leader: u64, term: u64, before: LogId) -> Vec<u8> {
     let id = |index| log_id::<TypeConfig>(term, leader, index);
     let commands = super::requests().into_iter().take(4).filter_map(|sample| {
         let encoded = EncodedRequest::read(sample.request.to_string().into()).ok()?;
@@ -46,7 +46,7 @@ fn append(leader: u64, term: u64, before: LogId) -> Vec<u8> {
             LogCommand::new(sample.by, encoded, None, Timestamp(1)).ok()?,
         ))
     });
-    let payloads = commands.chain(members().map(EntryPayload::Membership));
+    let payloads = commands.chain(sample_membership().map(EntryPayload::Membership));
     let mut entries = vec![Entry::new_blank(id(before.index + 1))];
     entries.extend(
         (before.index + 2..)
@@ -76,7 +76,7 @@ pub fn messages(node: u64, term: u64) -> Vec<Message> {
     let before = log_id::<TypeConfig>(term.saturating_sub(1), node, 9);
     let membership = StoredMembership::new(
         Some(log_id::<TypeConfig>(0, node, 0)),
-        members().unwrap_or_default(),
+        sample_membership().unwrap_or_default(),
     );
     let state = serde_json::to_vec(&State::new(crate::node::settings())).unwrap_or_default();
     let head = SnapshotHeader {
@@ -109,7 +109,7 @@ pub fn messages(node: u64, term: u64) -> Vec<Message> {
     vec![
         Message {
             kind: call_kind::APPEND,
-            body: append(node, term, before),
+            body: encode_append_request(node, term, before),
         },
         Message {
             kind: call_kind::VOTE,

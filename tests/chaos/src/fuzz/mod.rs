@@ -11,7 +11,7 @@ pub use corpus::{SampleRequest, requests};
 pub use memory::resident_mb;
 pub use messages::{Message, frame, greeting, messages};
 pub use mutator::Mutator;
-pub use panics::Panics;
+pub use panics::PanicRecorder;
 
 use rand::{RngExt as _, SeedableRng as _};
 use std::hash::{BuildHasher as _, RandomState};

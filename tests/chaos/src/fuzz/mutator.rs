@@ -28,7 +28,7 @@ impl Mutator {
     }
 
     /// Returns random bytes.
-    pub fn garbage(&mut self) -> Vec<u8> {
+    pub fn random_bytes(&mut self) -> Vec<u8> {
         let len = self.rng.random_range(0..GARBAGE_MAX_BYTES);
         let mut bytes = vec![0; len];
         rand::Rng::fill_bytes(&mut self.rng, &mut bytes);
@@ -55,7 +55,7 @@ impl Mutator {
                     }
                 }
                 3 => {
-                    let more = self.garbage();
+                    let more = self.random_bytes();
                     bytes.splice(at..at, more);
                 }
                 4 => {
@@ -96,7 +96,7 @@ impl Mutator {
         let mut tree = message.clone();
         // Mostly a single change, so that many results are still valid messages.
         for _ in 0..*self.pick(&[1, 1, 1, 1, 2, 3]) {
-            json::change(&mut tree, other, &mut self.rng);
+            json::mutate_one_node(&mut tree, other, &mut self.rng);
         }
         let bytes = tree.to_string().into_bytes();
         if self.rng.random_bool(0.1) {

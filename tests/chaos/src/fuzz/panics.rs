@@ -3,14 +3,14 @@
 use std::panic;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// Records every panic of this process after [`Panics::listen`].
+/// Records every panic of this process after [`PanicRecorder::install`].
 #[derive(Clone, Debug, Default)]
-pub struct Panics(Arc<Mutex<Vec<String>>>);
+pub struct PanicRecorder(Arc<Mutex<Vec<String>>>);
 
-impl Panics {
+impl PanicRecorder {
     /// Installs the panic hook, replacing the existing one.
     #[must_use]
-    pub fn listen() -> Self {
+    pub fn install() -> Self {
         let panics = Self::default();
         let shared = panics.clone();
         panic::set_hook(Box::new(move |info| {

@@ -1,7 +1,7 @@
 //! Steps of an actuator before the write: reading the targets, recording, claiming,
 //! registering and taking over.
 
-use super::{Job, Stage};
+use super::{ClaimStage, JournaledClaim};
 use crate::coordinator::authority;
 use crate::coordinator::entries::find;
 use crate::id::Id;
@@ -11,10 +11,10 @@ use crate::rules::Rule;
 use crate::setup::{SINKS, Setup, is_undo, parent_of};
 use crate::sink::Reading;
 use crate::state::State;
-use crate::work::{after_value, writes_of};
+use crate::work::{content_after_parent_writes, writes_of};
 
 /// Reads the targets, writes the journal and the audit record, and sends the claim.
-pub fn prepare(setup: &Setup, s: &mut State, actuator: usize, slot: u8) -> bool {
+pub fn record_and_send_claim(setup: &Setup, s: &mut State, actuator: usize, slot: u8) -> bool {
     let (epoch, idle) = (
         s.actuators[actuator].epoch,
         s.actuators[actuator].job.is_none(),
@@ -28,13 +28,13 @@ pub fn prepare(setup: &Setup, s: &mut State, actuator: usize, slot: u8) -> bool 
         return false;
     }
     let before: [Reading; SINKS] = std::array::from_fn(|i| s.sinks[i].read());
-    let job = Job {
+    let job = JournaledClaim {
         id: entry.id,
         epoch,
         token: entry.token,
         before,
         returned: 0,
-        stage: Stage::Sent,
+        stage: ClaimStage::Sent,
     };
     s.actuators[actuator].job = Some(job);
     if entry.id.restore_epoch == 0 && setup.bounds.restores > 0 && !is_undo(slot) {
@@ -65,14 +65,15 @@ fn is_applicable(setup: &Setup, s: &State, slot: u8) -> bool {
         let stamped = target
             .stamp
             .zip(parent)
-            .is_some_and(|(stamp, p)| stamp.looks_like(p, setup.rules));
-        stamped && Some(target.content) == after_value(setup, s, parent_of(slot), sink)
+            .is_some_and(|(stamp, p)| stamp.is_indistinguishable_from(p, setup.rules));
+        stamped
+            && Some(target.content) == content_after_parent_writes(setup, s, parent_of(slot), sink)
     };
     !setup.rules.has(Rule::M5) || writes.all(|w| left(w.sink))
 }
 
-/// Makes the audit record durable late, if `AuditFirst` is off.
-pub fn audit_late(setup: &Setup, s: &mut State, actuator: usize) -> bool {
+/// Writes the audit record after the claim was sent. Only possible if `AuditFirst` is off.
+pub fn write_audit_record_late(setup: &Setup, s: &mut State, actuator: usize) -> bool {
     let Some(job) = s.actuators[actuator]
         .job
         .filter(|_| !setup.rules.has(Rule::AuditFirst))
@@ -84,8 +85,11 @@ pub fn audit_late(setup: &Setup, s: &mut State, actuator: usize) -> bool {
 }
 
 /// Drops a claim that can no longer be granted.
-pub fn give_up(setup: &Setup, s: &mut State, actuator: usize) -> bool {
-    let Some(job) = s.actuators[actuator].job.filter(|j| j.stage == Stage::Sent) else {
+pub fn drop_stale_claim(setup: &Setup, s: &mut State, actuator: usize) -> bool {
+    let Some(job) = s.actuators[actuator]
+        .job
+        .filter(|j| j.stage == ClaimStage::Sent)
+    else {
         return false;
     };
     let granted = s.truth.claimed_by[job.id.restore_epoch as usize][job.id.slot as usize] != 0;
@@ -107,7 +111,7 @@ pub fn crash(setup: &Setup, s: &mut State, actuator: usize) -> bool {
     s.counts.crashes += 1;
     s.actuators[actuator].epoch = 0;
     if let Some(job) = &mut s.actuators[actuator].job {
-        job.stage = Stage::Crashed;
+        job.stage = ClaimStage::Crashed;
     }
     true
 }
@@ -120,8 +124,8 @@ fn needs_proof(setup: &Setup, s: &State, id: Id) -> bool {
     })
 }
 
-/// Registers a new or restarted process as the current actuator. It proves the claim in its journal
-/// and never writes it again.
+/// Registers a new or restarted process as the current actuator. If its journal holds a claim, it
+/// finds out whether the writes landed and never sends them again.
 pub fn register(setup: &Setup, s: &mut State, actuator: usize) -> bool {
     if s.counts.registrations == setup.bounds.registrations
         || s.actuators[actuator].epoch == s.coordinator.actuator_epoch
@@ -157,26 +161,26 @@ pub fn take_over(setup: &Setup, s: &mut State, actuator: usize, slot: u8) -> boo
     if epoch != s.coordinator.actuator_epoch || busy {
         return false;
     }
-    let job = Job {
+    let job = JournaledClaim {
         id: entry.id,
         epoch,
         token: entry.token,
         before: claim.before,
         returned: 0,
-        stage: Stage::Crashed,
+        stage: ClaimStage::Crashed,
     };
     recover_claim(setup, s, actuator, job)
 }
 
-fn recover_claim(setup: &Setup, s: &mut State, actuator: usize, mut job: Job) -> bool {
+fn recover_claim(setup: &Setup, s: &mut State, actuator: usize, mut job: JournaledClaim) -> bool {
     if !needs_proof(setup, s, job.id) {
         return false;
     }
     if setup.rules.has(Rule::M4) {
-        job.stage = Stage::Proving;
+        job.stage = ClaimStage::Proving;
         s.actuators[actuator].job = Some(job);
     } else {
-        super::writing::start(setup, s, actuator, job, 0);
+        super::writing::send_write(setup, s, actuator, job, 0);
     }
     true
 }

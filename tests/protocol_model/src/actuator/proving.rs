@@ -1,8 +1,8 @@
-//! Finds out what happened to an unanswered write: the stamp proves that it landed, the fence
-//! proves that it never will.
+//! Finds out what happened to an unanswered write. The action id stamped on the target proves that
+//! the write took effect ("landed"); a raised fence proves that it never will.
 
-use super::writing::report;
-use super::{Job, Stage};
+use super::writing::report_verdict;
+use super::{ClaimStage, JournaledClaim};
 use crate::id::Id;
 use crate::invariant::Invariant;
 use crate::message::{Message, Verdict};
@@ -11,14 +11,15 @@ use crate::setup::Setup;
 use crate::state::State;
 use crate::work::{WriteEvidence, read_targets, unchanged_since, writes_of};
 
-const fn applied(seen: WriteEvidence) -> Verdict {
+const fn applied_verdict(seen: WriteEvidence) -> Verdict {
     Verdict::Applied {
         by_content: seen.by_content,
     }
 }
 
-/// Returns the verdict for the case that nothing more can land.
-const fn ended(landed: u8) -> Verdict {
+/// Returns the verdict once a fence ensures that no further write can land. `landed` has a bit for
+/// each write that did.
+const fn verdict_after_fence(landed: u8) -> Verdict {
     if landed == 0 {
         Verdict::Absent
     } else {
@@ -30,26 +31,26 @@ const fn ended(landed: u8) -> Verdict {
 }
 
 /// Reads the targets. If a write is missing, sends a fence to prove that it cannot land.
-pub fn prove(setup: &Setup, s: &mut State, actuator: usize) -> bool {
+pub fn determine_write_outcome(setup: &Setup, s: &mut State, actuator: usize) -> bool {
     let Some(mut job) = s.actuators[actuator]
         .job
-        .filter(|j| j.stage == Stage::Proving)
+        .filter(|j| j.stage == ClaimStage::Proving)
     else {
         return false;
     };
     let seen = read_targets(setup, s, job.id);
     let Some(missing) = seen.missing else {
-        report(s, actuator, applied(seen));
+        report_verdict(s, actuator, applied_verdict(seen));
         return true;
     };
     if !setup.rules.has(Rule::M1) || (seen.landed != 0 && !setup.rules.has(Rule::LaterWriteFence)) {
-        report(s, actuator, ended(seen.landed));
+        report_verdict(s, actuator, verdict_after_fence(seen.landed));
         return true;
     }
-    let Some((sink, precondition)) = condition(setup, s, &job, missing) else {
+    let Some((sink, precondition)) = fence_precondition(setup, s, &job, missing) else {
         // The content that the previous write left has been replaced, so this write can no longer
         // land. Whether it had landed is unknown.
-        report(
+        report_verdict(
             s,
             actuator,
             Verdict::CannotTell {
@@ -59,7 +60,7 @@ pub fn prove(setup: &Setup, s: &mut State, actuator: usize) -> bool {
         );
         return true;
     };
-    job.stage = Stage::Fencing {
+    job.stage = ClaimStage::Fencing {
         landed: seen.landed,
         sink,
         precondition,
@@ -77,7 +78,12 @@ pub fn prove(setup: &Setup, s: &mut State, actuator: usize) -> bool {
 
 /// Returns the target and the version that the missing write would replace: the version before the
 /// claim, or the one that the previous write left if its content is still there.
-fn condition(setup: &Setup, s: &State, job: &Job, missing: u8) -> Option<(u8, u8)> {
+fn fence_precondition(
+    setup: &Setup,
+    s: &State,
+    job: &JournaledClaim,
+    missing: u8,
+) -> Option<(u8, u8)> {
     let sink = writes_of(setup, s, job.id.slot).nth(missing as usize)?.sink;
     let target = s.sinks[sink as usize];
     match writes_of(setup, s, job.id.slot)
@@ -91,7 +97,7 @@ fn condition(setup: &Setup, s: &State, job: &Job, missing: u8) -> Option<(u8, u8
 }
 
 /// Delivers a fence to its target. The answer reaches the actuator if `answered` is true.
-pub fn deliver(
+pub fn deliver_fence(
     setup: &Setup,
     s: &mut State,
     id: Id,
@@ -101,7 +107,10 @@ pub fn deliver(
     answered: bool,
 ) -> bool {
     let accepted = s.sinks[sink as usize].accepts(setup.rules, token, precondition);
-    let asked = |stage: Stage| matches!(stage, Stage::Fencing { sink: s, precondition: p, .. } if (s, p) == (sink, precondition));
+    let asked = |stage: ClaimStage| {
+        matches!(stage, ClaimStage::Fencing { sink: s, precondition: p, .. }
+            if (s, p) == (sink, precondition))
+    };
     let waiting = (0..s.actuators.len()).find(|a| {
         s.actuators[*a]
             .job
@@ -118,28 +127,34 @@ pub fn deliver(
         s.truth.accepted[sink as usize] = s.truth.accepted[sink as usize].max(token);
     }
     match waiting.filter(|_| answered) {
-        Some(actuator) => answer(setup, s, actuator, sink, accepted),
+        Some(actuator) => handle_fence_response(setup, s, actuator, sink, accepted),
         None => accepted,
     }
 }
 
-fn answer(setup: &Setup, s: &mut State, actuator: usize, sink: u8, accepted: bool) -> bool {
+fn handle_fence_response(
+    setup: &Setup,
+    s: &mut State,
+    actuator: usize,
+    sink: u8,
+    accepted: bool,
+) -> bool {
     let Some(mut job) = s.actuators[actuator].job else {
         return false;
     };
-    let Stage::Fencing { landed, again, .. } = job.stage else {
+    let ClaimStage::Fencing { landed, again, .. } = job.stage else {
         return false;
     };
     if accepted {
-        report(s, actuator, ended(landed));
+        report_verdict(s, actuator, verdict_after_fence(landed));
         return true;
     }
     // The target has changed, possibly by the write itself.
     let seen = read_targets(setup, s, job.id);
     if seen.missing.is_none() {
-        report(s, actuator, applied(seen));
+        report_verdict(s, actuator, applied_verdict(seen));
     } else if seen.landed != landed {
-        job.stage = Stage::Proving;
+        job.stage = ClaimStage::Proving;
         s.actuators[actuator].job = Some(job);
     } else if setup.bounds.generation
         && !again
@@ -149,7 +164,7 @@ fn answer(setup: &Setup, s: &mut State, actuator: usize, sink: u8, accepted: boo
         // The generation is unchanged, so the write has not landed. A fence on the current version
         // ensures that it never will.
         let precondition = s.sinks[sink as usize].version;
-        job.stage = Stage::Fencing {
+        job.stage = ClaimStage::Fencing {
             landed,
             sink,
             precondition,
@@ -163,7 +178,7 @@ fn answer(setup: &Setup, s: &mut State, actuator: usize, sink: u8, accepted: boo
             precondition,
         });
     } else {
-        report(
+        report_verdict(
             s,
             actuator,
             Verdict::CannotTell {

@@ -1,6 +1,6 @@
 //! Sends a refused write again if only the status of its target has changed.
 
-use super::Stage;
+use super::ClaimStage;
 use crate::message::Message;
 use crate::rules::Rule;
 use crate::setup::Setup;
@@ -20,12 +20,14 @@ pub fn retry(setup: &Setup, s: &mut State, actuator: usize) -> bool {
     let is_unchanged = unchanged_since(s, write.sink, &job.before) && target.token <= job.token;
     let is_current = job.epoch == s.coordinator.actuator_epoch;
     job.stage = match job.stage {
-        Stage::Refused if is_unchanged || !setup.rules.has(Rule::RetryUnchanged) => {
-            Stage::ReadAgain {
+        ClaimStage::Refused if is_unchanged || !setup.rules.has(Rule::RetryUnchanged) => {
+            ClaimStage::ReadAgain {
                 version: target.version,
             }
         }
-        Stage::ReadAgain { version } if is_current || !setup.rules.has(Rule::RetryCurrentEpoch) => {
+        ClaimStage::ReadAgain { version }
+            if is_current || !setup.rules.has(Rule::RetryCurrentEpoch) =>
+        {
             s.network.send(Message::Write {
                 id: job.id,
                 write: 0,
@@ -34,7 +36,7 @@ pub fn retry(setup: &Setup, s: &mut State, actuator: usize) -> bool {
                 precondition: version,
                 content: write.content,
             });
-            Stage::Writing { write: 0 }
+            ClaimStage::Writing { write: 0 }
         }
         _ => return false,
     };

@@ -1,6 +1,6 @@
 //! Writes of an actuator: each is one compare-and-set on a version that the actuator has read.
 
-use super::{Job, Stage};
+use super::{ClaimStage, JournaledClaim};
 use crate::coordinator::entries::may_take_effect;
 use crate::coordinator::limits::check_disruption;
 use crate::coordinator::stop::is_shown_stopped;
@@ -9,24 +9,33 @@ use crate::id::Id;
 use crate::invariant::Invariant;
 use crate::message::{Message, Verdict};
 use crate::rules::Rule;
-use crate::setup::{ACTS, SCOPES, SLOTS, Setup, is_undo, parent_of};
+use crate::setup::{ACTIONS_MAX, LEDGER_SLOTS, SCOPES, Setup, is_undo, parent_of};
 use crate::state::State;
-use crate::work::{after_value, writes_of};
+use crate::work::{content_after_parent_writes, writes_of};
 
 /// The actuator learns that its claim was granted and sends the first write.
-pub fn act(setup: &Setup, s: &mut State, actuator: usize) -> bool {
-    let Some(job) = s.actuators[actuator].job.filter(|j| j.stage == Stage::Sent) else {
+pub fn send_first_write(setup: &Setup, s: &mut State, actuator: usize) -> bool {
+    let Some(job) = s.actuators[actuator]
+        .job
+        .filter(|j| j.stage == ClaimStage::Sent)
+    else {
         return false;
     };
     let granted =
         s.truth.claimed_by[job.id.restore_epoch as usize][job.id.slot as usize] == job.epoch;
     if granted {
-        start(setup, s, actuator, job, 0);
+        send_write(setup, s, actuator, job, 0);
     }
     granted
 }
 
-pub(super) fn start(setup: &Setup, s: &mut State, actuator: usize, mut job: Job, write: u8) {
+pub(super) fn send_write(
+    setup: &Setup,
+    s: &mut State,
+    actuator: usize,
+    mut job: JournaledClaim,
+    write: u8,
+) {
     let Some(work) = writes_of(setup, s, job.id.slot).nth(write as usize) else {
         return;
     };
@@ -41,7 +50,7 @@ pub(super) fn start(setup: &Setup, s: &mut State, actuator: usize, mut job: Job,
     } else {
         job.before[work.sink as usize].version
     };
-    job.stage = Stage::Writing { write };
+    job.stage = ClaimStage::Writing { write };
     s.actuators[actuator].job = Some(job);
     let (id, token) = (job.id, job.token);
     s.network.send(Message::Write {
@@ -70,36 +79,36 @@ pub struct InFlightWrite {
 }
 
 /// Delivers a write to its target. The answer reaches the actuator if `answered` is true.
-pub fn deliver(setup: &Setup, s: &mut State, write: InFlightWrite, answered: bool) -> bool {
+pub fn deliver_write(setup: &Setup, s: &mut State, write: InFlightWrite, answered: bool) -> bool {
     let accepted =
         s.sinks[write.sink as usize].accepts(setup.rules, write.token, write.precondition);
     let waiting = (0..s.actuators.len()).find(|a| {
-        s.actuators[*a]
-            .job
-            .is_some_and(|j| j.id == write.id && j.stage == Stage::Writing { write: write.write })
+        s.actuators[*a].job.is_some_and(|j| {
+            j.id == write.id && j.stage == ClaimStage::Writing { write: write.write }
+        })
     });
     if answered && waiting.is_none() {
         return false;
     }
     if accepted {
         check_invariants(setup, s, &write);
-        land(setup, s, &write);
+        apply_write(setup, s, &write);
     }
     match waiting.filter(|_| answered) {
-        Some(actuator) => answer(setup, s, actuator, &write, accepted),
+        Some(actuator) => handle_write_response(setup, s, actuator, &write, accepted),
         None => accepted,
     }
 }
 
-fn land(setup: &Setup, s: &mut State, write: &InFlightWrite) {
+fn apply_write(setup: &Setup, s: &mut State, write: &InFlightWrite) {
     let target = &mut s.sinks[write.sink as usize];
-    target.written_by_others(write.content);
+    target.overwrite_content(write.content);
     (target.token, target.stamp) = (write.token, Some(write.id));
     let accepted = &mut s.truth.accepted[write.sink as usize];
     *accepted = (*accepted).max(write.token);
     s.truth.landed[write.id.restore_epoch as usize][write.id.slot as usize] |= 1 << write.write;
     if setup.act(write.id.slot).cost > 0 {
-        s.truth.down |= 1 << (write.id.slot as usize % ACTS);
+        s.truth.down |= 1 << (write.id.slot as usize % ACTIONS_MAX);
         check_disruption(setup, s);
     }
 }
@@ -138,7 +147,9 @@ fn check_invariants(setup: &Setup, s: &mut State, write: &InFlightWrite) {
         });
         s.broken.record_if(
             Invariant::Undo,
-            !parents || after_value(setup, s, parent, write.sink) != Some(target.content),
+            !parents
+                || content_after_parent_writes(setup, s, parent, write.sink)
+                    != Some(target.content),
         );
     }
 }
@@ -150,7 +161,9 @@ fn scope_has_new_holder(setup: &Setup, s: &State, slot: u8) -> bool {
     (0..SCOPES)
         .filter(|i| scopes & (1 << i) != 0)
         .any(|i| match s.coordinator.leases[i] {
-            Some(Holder::Entry(holder)) => holder as usize % ACTS != slot as usize % ACTS,
+            Some(Holder::Entry(holder)) => {
+                holder as usize % ACTIONS_MAX != slot as usize % ACTIONS_MAX
+            }
             Some(Holder::Other(_)) => true,
             None => false,
         })
@@ -164,7 +177,7 @@ pub fn check_scopes(setup: &Setup, s: &mut State) {
             .map(|e: Entry| e.id.slot)
     };
     let mut broken = false;
-    for one in (0..SLOTS).filter_map(live) {
+    for one in (0..LEDGER_SLOTS).filter_map(live) {
         for other in (0..one as usize).filter_map(live) {
             broken |= setup.act(one).scopes & setup.act(other).scopes != 0;
         }
@@ -172,7 +185,7 @@ pub fn check_scopes(setup: &Setup, s: &mut State) {
     s.broken.record_if(Invariant::I1, broken);
 }
 
-fn answer(
+fn handle_write_response(
     setup: &Setup,
     s: &mut State,
     actuator: usize,
@@ -185,18 +198,18 @@ fn answer(
     if accepted {
         job.returned = s.sinks[write.sink as usize].version;
         if writes_of(setup, s, job.id.slot).count() > write.write as usize + 1 {
-            start(setup, s, actuator, job, write.write + 1);
+            send_write(setup, s, actuator, job, write.write + 1);
         } else {
-            report(s, actuator, Verdict::Applied { by_content: false });
+            report_verdict(s, actuator, Verdict::Applied { by_content: false });
         }
     } else if setup.bounds.retries && write.write == 0 {
-        job.stage = Stage::Refused;
+        job.stage = ClaimStage::Refused;
         s.actuators[actuator].job = Some(job);
     } else if setup.rules.has(Rule::M2) {
-        job.stage = Stage::Proving;
+        job.stage = ClaimStage::Proving;
         s.actuators[actuator].job = Some(job);
     } else {
-        report(s, actuator, Verdict::Absent);
+        report_verdict(s, actuator, Verdict::Absent);
     }
     true
 }
@@ -207,10 +220,10 @@ pub fn time_out(s: &mut State, actuator: usize) -> bool {
         Some(job)
             if matches!(
                 job.stage,
-                Stage::Writing { .. } | Stage::Refused | Stage::ReadAgain { .. }
+                ClaimStage::Writing { .. } | ClaimStage::Refused | ClaimStage::ReadAgain { .. }
             ) =>
         {
-            job.stage = Stage::Proving;
+            job.stage = ClaimStage::Proving;
             true
         }
         _ => false,
@@ -218,7 +231,7 @@ pub fn time_out(s: &mut State, actuator: usize) -> bool {
 }
 
 /// Stores the verdict in the journal and sends it to the coordinator.
-pub(super) fn report(s: &mut State, actuator: usize, verdict: Verdict) {
+pub(super) fn report_verdict(s: &mut State, actuator: usize, verdict: Verdict) {
     if let Some(job) = s.actuators[actuator].job.take() {
         let epoch = s.actuators[actuator].epoch;
         s.network.send(Message::Report {

@@ -1,17 +1,17 @@
 //! Configurations for approvals, fresh facts, the budget and cooldowns.
 
-use super::{NONE, SAME_TARGET};
-use crate::setup::{Act, Bounds, Setup};
+use super::{ACTIONS_ON_SAME_TARGET, ZERO_BOUNDS};
+use crate::setup::{ActionSpec, Bounds, Setup};
 use crate::witness::Witness;
 
 /// The severity of incidents rises while their actions are pending.
 pub const SEVERITY: Setup = Setup {
     name: "severity",
-    acts: SAME_TARGET,
+    acts: ACTIONS_ON_SAME_TARGET,
     bounds: Bounds {
         severity_rises: true,
         expiry: true,
-        ..NONE
+        ..ZERO_BOUNDS
     },
     witnesses: &[Witness::ApprovedClaim, Witness::TwoClaims],
     states_min: 2_500,
@@ -22,13 +22,13 @@ pub const SEVERITY: Setup = Setup {
 /// loses the rights to see that.
 pub const GUARDS: Setup = Setup {
     name: "guards",
-    acts: SAME_TARGET,
+    acts: ACTIONS_ON_SAME_TARGET,
     bounds: Bounds {
         guards: true,
         expiry: true,
         grades: true,
         regressions: true,
-        ..NONE
+        ..ZERO_BOUNDS
     },
     witnesses: &[
         Witness::ApprovedClaim,
@@ -42,47 +42,47 @@ pub const GUARDS: Setup = Setup {
 /// Evidence and facts expire, a second observer takes over, and other causes take pods down.
 pub const FACTS: Setup = Setup {
     name: "facts",
-    acts: &[Act {
+    acts: &[ActionSpec {
         cost: 1,
-        ..Act::PLAIN
+        ..ActionSpec::PLAIN
     }],
     bounds: Bounds {
         ticks: 2,
         readings: 2,
         observer_registrations: 1,
         foreign_disruptions: 1,
-        ..NONE
+        ..ZERO_BOUNDS
     },
     witnesses: &[Witness::Applied, Witness::SecondObserverFacts],
     states_min: 50_000,
     ..Setup::BLANK
 };
 
-const SIDE_BY_SIDE: &[Act] = &[
-    Act {
+const CONCURRENT_ACTIONS: &[ActionSpec] = &[
+    ActionSpec {
         cost: 1,
-        ..Act::PLAIN
+        ..ActionSpec::PLAIN
     },
-    Act {
+    ActionSpec {
         agent: 1,
         group: 1,
         scopes: 2,
         writes: &[1],
         cost: 1,
-        ..Act::PLAIN
+        ..ActionSpec::PLAIN
     },
 ];
 
 /// Two actions that must not take pods down at the same time. The pods come back late.
 pub const BUDGET: Setup = Setup {
     name: "budget",
-    acts: SIDE_BY_SIDE,
+    acts: CONCURRENT_ACTIONS,
     bounds: Bounds {
         readings: 2,
         heals: true,
         grades: true,
         regressions: true,
-        ..NONE
+        ..ZERO_BOUNDS
     },
     witnesses: &[Witness::TwoClaims, Witness::RolledBack],
     states_min: 9_000,
@@ -92,13 +92,13 @@ pub const BUDGET: Setup = Setup {
 /// The same, with unknown outcomes that a person resolves.
 pub const BUDGET_UNKNOWN: Setup = Setup {
     name: "budget, unknown ends",
-    acts: SIDE_BY_SIDE,
+    acts: CONCURRENT_ACTIONS,
     bounds: Bounds {
         readings: 2,
         heals: true,
         deadlines: true,
         resolves: 1,
-        ..NONE
+        ..ZERO_BOUNDS
     },
     witnesses: &[Witness::TwoClaims, Witness::Indeterminate],
     states_min: 4_000,
@@ -109,12 +109,12 @@ pub const BUDGET_UNKNOWN: Setup = Setup {
 pub const COOLDOWN: Setup = Setup {
     name: "cooldown",
     acts: &[
-        Act::PLAIN,
-        Act {
+        ActionSpec::PLAIN,
+        ActionSpec {
             agent: 1,
             scopes: 2,
             writes: &[1],
-            ..Act::PLAIN
+            ..ActionSpec::PLAIN
         },
     ],
     bounds: Bounds {
@@ -123,7 +123,7 @@ pub const COOLDOWN: Setup = Setup {
         grades: true,
         deadlines: true,
         resolves: 1,
-        ..NONE
+        ..ZERO_BOUNDS
     },
     witnesses: &[Witness::ClaimAfterCooldown],
     states_min: 100_000,
@@ -134,7 +134,7 @@ pub const COOLDOWN: Setup = Setup {
 /// goes to another action.
 pub const LATE_BUDGET: Setup = Setup {
     name: "late undo, budget",
-    acts: SIDE_BY_SIDE,
+    acts: CONCURRENT_ACTIONS,
     bounds: Bounds {
         readings: 2,
         heals: true,
@@ -143,7 +143,7 @@ pub const LATE_BUDGET: Setup = Setup {
         undos: 1,
         other_leases: 1,
         lease_expiry: true,
-        ..NONE
+        ..ZERO_BOUNDS
     },
     witnesses: &[Witness::TwoClaims, Witness::UndoneLate],
     states_min: 220_000,

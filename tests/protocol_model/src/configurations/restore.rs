@@ -1,15 +1,15 @@
 //! Configurations in which the coordinator is restored from a backup.
 
-use super::NONE;
-use crate::setup::{Act, Bounds, Setup};
+use super::ZERO_BOUNDS;
+use crate::setup::{ActionSpec, Bounds, Setup};
 use crate::witness::Witness;
 
-const ACROSS_RESTORE: &[Act] = &[
-    Act::PLAIN,
-    Act {
+const ACTIONS_ACROSS_RESTORE: &[ActionSpec] = &[
+    ActionSpec::PLAIN,
+    ActionSpec {
         agent: 1,
         restore_epochs: 2,
-        ..Act::PLAIN
+        ..ActionSpec::PLAIN
     },
 ];
 
@@ -17,13 +17,13 @@ const ACROSS_RESTORE: &[Act] = &[
 /// the same or another action.
 pub const RESTORE: Setup = Setup {
     name: "restore",
-    acts: ACROSS_RESTORE,
+    acts: ACTIONS_ACROSS_RESTORE,
     bounds: Bounds {
         restores: 1,
         releases: 1,
         promotions: 1,
         registrations: 1,
-        ..NONE
+        ..ZERO_BOUNDS
     },
     witnesses: &[Witness::ClaimAfterRestore, Witness::FoundInJournal],
     states_min: 50_000,
@@ -34,7 +34,7 @@ pub const RESTORE: Setup = Setup {
 /// restore, so its cooldown is running.
 pub const RESTORE_WAIVED: Setup = Setup {
     name: "restore, journals waived",
-    acts: ACROSS_RESTORE,
+    acts: ACTIONS_ACROSS_RESTORE,
     bounds: Bounds {
         restores: 1,
         waivers: true,
@@ -43,7 +43,7 @@ pub const RESTORE_WAIVED: Setup = Setup {
         registrations: 1,
         cooldowns: true,
         grades: true,
-        ..NONE
+        ..ZERO_BOUNDS
     },
     witnesses: &[Witness::ClaimAfterRestore, Witness::FoundInJournal],
     states_min: 100_000,

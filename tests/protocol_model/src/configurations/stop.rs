@@ -1,19 +1,19 @@
 //! Configurations in which a person presses STOP.
 
-use super::NONE;
-use crate::setup::{Act, Bounds, Phase, Setup};
+use super::ZERO_BOUNDS;
+use crate::setup::{ActionSpec, Bounds, Phase, Setup};
 use crate::witness::Witness;
 
 /// An agent in phase Assist, two STOPs, and late approvals and releases.
 pub const STOP: Setup = Setup {
     name: "stop",
     phases: [Phase::Assist; 2],
-    acts: &[Act::PLAIN],
+    acts: &[ActionSpec::PLAIN],
     bounds: Bounds {
         stops: 2,
         releases: 2,
         promotions: 2,
-        ..NONE
+        ..ZERO_BOUNDS
     },
     witnesses: &[
         Witness::ApprovedClaim,
@@ -33,7 +33,7 @@ pub const STOP_UNDO: Setup = Setup {
         grades: true,
         regressions: true,
         undos: 1,
-        ..NONE
+        ..ZERO_BOUNDS
     },
     witnesses: &[Witness::RolledBack, Witness::UndoFailed],
     states_min: 800,
@@ -49,7 +49,7 @@ pub const STOP_KEEPING: Setup = Setup {
         releases: 1,
         grades: true,
         regressions: true,
-        ..NONE
+        ..ZERO_BOUNDS
     },
     witnesses: &[
         Witness::RolledBack,
@@ -69,7 +69,7 @@ pub const STOP_LATE: Setup = Setup {
         resolves: 1,
         crashes: 1,
         registrations: 1,
-        ..NONE
+        ..ZERO_BOUNDS
     },
     witnesses: &[Witness::Applied, Witness::ProvenAbsent, Witness::Stopped],
     states_min: 1_900,

@@ -1,12 +1,12 @@
 //! From a proposal to a permit: propose, approve, refresh, queue, preempt and expire.
 
-use super::entries::{blank, permit, scopes_free, step, step_with};
+use super::entries::{issue_permit, new_entry, scopes_free, transition, transition_with};
 use super::limits::{budget_allows, can_permit_undo, check_budget, cooldown_allows, facts_allow};
 use super::{Entry, Holder};
 use crate::id::Id;
 use crate::ledger::{EntryState, Event};
 use crate::rules::Rule;
-use crate::setup::{ACTS, Phase, SCOPES, SLOTS, Setup, is_undo};
+use crate::setup::{ACTIONS_MAX, LEDGER_SLOTS, Phase, SCOPES, Setup, is_undo};
 use crate::state::State;
 
 /// Returns true if the entry needs a person's approval: because of the agent's phase,
@@ -20,14 +20,14 @@ pub fn needs_approval(setup: &Setup, s: &State, slot: u8, always: bool) -> bool 
 /// Returns true if the incident currently has severity 1 or 2.
 #[must_use]
 pub const fn is_severe(s: &State, slot: u8) -> bool {
-    s.coordinator.severe & (1 << (slot as usize % ACTS)) != 0
+    s.coordinator.severe & (1 << (slot as usize % ACTIONS_MAX)) != 0
 }
 
 /// Returns true if the workload currently needs a person's approval, or if that is unknown.
 #[must_use]
 pub const fn is_guarded(setup: &Setup, s: &State, slot: u8) -> bool {
     let unknown = s.coordinator.blind && setup.rules.has(Rule::UnknownIsGuarded);
-    unknown || s.coordinator.guarded & (1 << (slot as usize % ACTS)) != 0
+    unknown || s.coordinator.guarded & (1 << (slot as usize % ACTIONS_MAX)) != 0
 }
 
 /// Returns true if the action needs approval in any phase.
@@ -45,21 +45,21 @@ pub fn is_approved(setup: &Setup, s: &State, entry: &Entry) -> bool {
 
 /// Returns true if STOP blocks permits, claims and promotions.
 #[must_use]
-pub const fn is_latched(setup: &Setup, s: &State) -> bool {
+pub const fn is_stop_enforced(setup: &Setup, s: &State) -> bool {
     s.coordinator.stopped && setup.rules.has(Rule::M8)
 }
 
 /// Returns true if STOP blocks this entry. STOP may allow undos.
 #[must_use]
 pub const fn is_blocked_by_stop(setup: &Setup, s: &State, slot: u8) -> bool {
-    is_latched(setup, s) && !(is_undo(slot) && s.coordinator.keep_undos)
+    is_stop_enforced(setup, s) && !(is_undo(slot) && s.coordinator.keep_undos)
 }
 
 /// Returns true if another action on one of its targets is in progress or under observation.
 fn target_is_busy(setup: &Setup, s: &State, slot: u8) -> bool {
     let targets = setup.act(slot).writes;
-    (0..SLOTS as u8)
-        .filter(|other| *other as usize % ACTS != slot as usize % ACTS)
+    (0..LEDGER_SLOTS as u8)
+        .filter(|other| *other as usize % ACTIONS_MAX != slot as usize % ACTIONS_MAX)
         .any(|other| {
             s.coordinator.entries[other as usize].is_some_and(|e| {
                 (e.state.is_unresolved()
@@ -94,7 +94,7 @@ pub fn propose(setup: &Setup, s: &mut State, slot: u8) -> bool {
     };
     if taken
         || phase == Phase::Observe
-        || is_latched(setup, s)
+        || is_stop_enforced(setup, s)
         || s.coordinator.gates.is_some()
         || !limits_allow(setup, s, slot)
     {
@@ -104,7 +104,7 @@ pub fn propose(setup: &Setup, s: &mut State, slot: u8) -> bool {
         restore_epoch: s.coordinator.restore_epoch,
         slot,
     };
-    let mut entry = blank(id, EntryState::Queued);
+    let mut entry = new_entry(id, EntryState::Queued);
     entry.evidence_read_at = read_at;
     entry.evidence = if setup.rules.has(Rule::M9Echo) {
         read_at
@@ -116,7 +116,7 @@ pub fn propose(setup: &Setup, s: &mut State, slot: u8) -> bool {
         entry.state = EntryState::AwaitingApproval;
     } else if can_permit(setup, s, slot) {
         entry.state = EntryState::Permitted;
-        permit(setup, s, &mut entry);
+        issue_permit(setup, s, &mut entry);
         check_budget(setup, s, slot);
     }
     s.coordinator.entries[slot as usize] = Some(entry);
@@ -131,16 +131,16 @@ pub fn approve(setup: &Setup, s: &mut State, id: Id, stop_epoch: u8) -> bool {
         return false;
     };
     let void = stop_epoch != s.coordinator.stop_epoch && setup.rules.has(Rule::M7);
-    !is_latched(setup, s)
+    !is_stop_enforced(setup, s)
         && !void
-        && step_with(setup, s, entry.id.slot, Event::Approve, |e| {
+        && transition_with(setup, s, entry.id.slot, Event::Approve, |e| {
             e.approval = Some(stop_epoch)
         })
 }
 
 /// Continues with an approved entry whose evidence was refreshed, or with a
 /// queued entry whose turn it is.
-pub fn advance(setup: &Setup, s: &mut State, slot: u8) -> bool {
+pub fn advance_waiting_entry(setup: &Setup, s: &mut State, slot: u8) -> bool {
     let Some(mut entry) = s.coordinator.entries[slot as usize] else {
         return false;
     };
@@ -150,10 +150,10 @@ pub fn advance(setup: &Setup, s: &mut State, slot: u8) -> bool {
         return false;
     }
     if !limits_allow(setup, s, slot) {
-        return step(setup, s, slot, Event::Deny);
+        return transition(setup, s, slot, Event::Deny);
     }
     if !can_permit(setup, s, slot) {
-        return entry.state == EntryState::Approved && step(setup, s, slot, Event::Queue);
+        return entry.state == EntryState::Approved && transition(setup, s, slot, Event::Queue);
     }
     if needs_approval(setup, s, slot, always_needs_approval(setup, s, slot))
         && !is_approved(setup, s, &entry)
@@ -163,14 +163,14 @@ pub fn advance(setup: &Setup, s: &mut State, slot: u8) -> bool {
         } else {
             Event::Deny
         };
-        return step(setup, s, slot, event);
+        return transition(setup, s, slot, event);
     }
     if entry.state == EntryState::Approved {
         entry.evidence = s.coordinator.clock;
         entry.evidence_read_at = s.coordinator.clock;
     }
-    permit(setup, s, &mut entry);
-    step_with(setup, s, slot, Event::Permit, |e| *e = entry);
+    issue_permit(setup, s, &mut entry);
+    transition_with(setup, s, slot, Event::Permit, |e| *e = entry);
     check_budget(setup, s, slot);
     true
 }
@@ -184,7 +184,7 @@ pub fn preempt(setup: &Setup, s: &mut State, holder: u8) -> bool {
     let (weak, wanted) = (setup.act(holder), |slot: u8| {
         setup.act(slot).scopes & setup.act(holder).scopes != 0
     });
-    let outranked = (0..ACTS as u8).any(|slot| {
+    let outranked = (0..ACTIONS_MAX as u8).any(|slot| {
         slot != holder
             && s.coordinator.entries[slot as usize].is_some_and(|e| e.state == EntryState::Queued)
             && setup.act(slot).priority < weak.priority
@@ -194,7 +194,7 @@ pub fn preempt(setup: &Setup, s: &mut State, holder: u8) -> bool {
         return false;
     }
     match held.state {
-        EntryState::Permitted => step(setup, s, holder, Event::Cancel),
+        EntryState::Permitted => transition(setup, s, holder, Event::Cancel),
         EntryState::Claimed if !setup.rules.has(Rule::PreemptPermitted) => {
             for scope in 0..SCOPES {
                 if s.coordinator.leases[scope] == Some(Holder::Entry(holder)) {

@@ -1,6 +1,6 @@
 //! Registration of actuators and observers, phases of agents, and facts.
 
-use super::admission::is_latched;
+use super::admission::is_stop_enforced;
 use crate::message::Facts;
 use crate::rules::Rule;
 use crate::setup::{Phase, Setup};
@@ -37,7 +37,7 @@ pub fn promote(setup: &Setup, s: &mut State, agent: u8, to: Phase, stop_epoch: u
         (Phase::Observe, Phase::Assist) | (Phase::Assist, Phase::Autonomous)
     );
     let void = stop_epoch != s.coordinator.stop_epoch && setup.rules.has(Rule::M7);
-    if is_latched(setup, s) || void || !one_step {
+    if is_stop_enforced(setup, s) || void || !one_step {
         return false;
     }
     s.coordinator.phases[agent as usize] = to;
@@ -46,7 +46,7 @@ pub fn promote(setup: &Setup, s: &mut State, agent: u8, to: Phase, stop_epoch: u
 }
 
 /// Facts arrive. They are dropped if newer facts are already known.
-pub fn take_facts(setup: &Setup, s: &mut State, mut facts: Facts) -> bool {
+pub fn receive_facts(setup: &Setup, s: &mut State, mut facts: Facts) -> bool {
     let order = (facts.epoch, facts.seq);
     if order > (s.truth.newest.0, s.truth.newest.1) {
         s.truth.newest = (facts.epoch, facts.seq, facts.foreign);

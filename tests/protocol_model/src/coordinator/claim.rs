@@ -1,9 +1,10 @@
 //! Claims, where all conditions are checked for the last time.
 
 use super::admission::{is_approved, is_blocked_by_stop, is_guarded, is_severe, needs_approval};
-use super::entries::{find, step_with};
+use super::entries::{find, transition_with};
 use super::limits::{
-    TTL, budget_allows, check_budget, cooldown_allows, facts_allow, has_unresolved_in_group,
+    FRESHNESS_TICKS, budget_allows, check_budget, cooldown_allows, facts_allow,
+    has_unresolved_in_group,
 };
 use super::{Claim, Entry, Holder};
 use crate::id::Id;
@@ -28,12 +29,12 @@ pub fn claim(
     else {
         return false;
     };
-    if epoch != s.coordinator.actuator_epoch || !allows(setup, s, &entry) {
+    if epoch != s.coordinator.actuator_epoch || !is_claim_allowed(setup, s, &entry) {
         return false;
     }
     check_invariants(setup, s, &entry, id);
     s.truth.claimed_by[id.restore_epoch as usize][id.slot as usize] = epoch;
-    let done = step_with(setup, s, entry.id.slot, Event::Claim, |e| {
+    let done = transition_with(setup, s, entry.id.slot, Event::Claim, |e| {
         e.claim = Some(Claim { epoch, before })
     });
     if setup.bounds.cooldowns && !setup.rules.has(Rule::M11) && !is_undo(id.slot) {
@@ -50,7 +51,7 @@ fn holds_scopes(setup: &Setup, s: &State, slot: u8) -> bool {
 }
 
 /// Checks all conditions again.
-fn allows(setup: &Setup, s: &State, entry: &Entry) -> bool {
+fn is_claim_allowed(setup: &Setup, s: &State, entry: &Entry) -> bool {
     let (slot, rules) = (entry.id.slot, setup.rules);
     let stop = !is_blocked_by_stop(setup, s, slot)
         && (!rules.has(Rule::M8) || entry.stop_epoch == s.coordinator.stop_epoch);
@@ -68,7 +69,7 @@ fn allows(setup: &Setup, s: &State, entry: &Entry) -> bool {
         || (s.coordinator.phases[setup.act(slot).agent as usize] > Phase::Observe
             && (!needs_approval(setup, s, slot, severe || guarded)
                 || is_approved(setup, s, entry)));
-    let young = is_undo(slot) || s.coordinator.clock - entry.evidence <= TTL;
+    let young = is_undo(slot) || s.coordinator.clock - entry.evidence <= FRESHNESS_TICKS;
     stop && consent
         && young
         && holds_scopes(setup, s, slot)
@@ -103,7 +104,9 @@ fn check_invariants(setup: &Setup, s: &mut State, entry: &Entry, id: Id) {
     if setup.bounds.readings > 0 {
         s.broken.record_if(
             Invariant::I11,
-            s.coordinator.facts.is_none_or(|f| clock - f.read_at > TTL),
+            s.coordinator
+                .facts
+                .is_none_or(|f| clock - f.read_at > FRESHNESS_TICKS),
         );
     }
     if is_undo(slot) {
@@ -123,8 +126,10 @@ fn check_invariants(setup: &Setup, s: &mut State, entry: &Entry, id: Id) {
         Invariant::I13,
         s.truth.guarded & (1 << slot) != 0 && !approved,
     );
-    s.broken
-        .record_if(Invariant::I11, clock - entry.evidence_read_at > TTL);
+    s.broken.record_if(
+        Invariant::I11,
+        clock - entry.evidence_read_at > FRESHNESS_TICKS,
+    );
     if setup.bounds.cooldowns {
         let cooling = s.truth.cooling & (1 << setup.act(slot).group) != 0;
         s.broken.record_if(

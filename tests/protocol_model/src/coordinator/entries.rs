@@ -15,7 +15,7 @@ pub const TOKENS_PER_RESTORE: u8 = 32;
 
 /// Creates an entry without any decisions.
 #[must_use]
-pub const fn blank(id: Id, state: EntryState) -> Entry {
+pub const fn new_entry(id: Id, state: EntryState) -> Entry {
     Entry {
         id,
         state,
@@ -40,7 +40,8 @@ pub const fn blank(id: Id, state: EntryState) -> Entry {
 /// Returns the entry that currently has this id.
 #[must_use]
 pub fn find(setup: &Setup, s: &State, id: Id) -> Option<Entry> {
-    s.coordinator.entries[id.slot as usize].filter(|e| e.id.looks_like(id, setup.rules))
+    s.coordinator.entries[id.slot as usize]
+        .filter(|e| e.id.is_indistinguishable_from(id, setup.rules))
 }
 
 /// Returns true if writes of the entry may still land.
@@ -71,7 +72,7 @@ pub const fn is_waiting_for_fence(setup: &Setup, entry: &Entry) -> bool {
 
 /// Returns true if the coordinator counts the entry's pods as reserved.
 #[must_use]
-pub fn reserves(setup: &Setup, entry: &Entry) -> bool {
+pub fn reserves_budget(setup: &Setup, entry: &Entry) -> bool {
     let inherited = matches!(entry.state, EntryState::Undoing | EntryState::UndoFailed)
         || is_undo(entry.id.slot);
     if inherited && !setup.rules.has(Rule::M14Budget) {
@@ -105,22 +106,21 @@ pub fn next_token(setup: &Setup, s: &mut State) -> u8 {
 }
 
 /// Takes the scopes and issues the permit. The caller has checked that the scopes are free.
-pub fn permit(setup: &Setup, s: &mut State, entry: &mut Entry) {
+pub fn issue_permit(setup: &Setup, s: &mut State, entry: &mut Entry) {
     let token = next_token(setup, s);
     entry.token = token;
     entry.stop_epoch = s.coordinator.stop_epoch;
     entry.severe_at_permit =
-        s.coordinator.severe & (1 << (entry.id.slot as usize % crate::setup::ACTS)) != 0;
+        s.coordinator.severe & (1 << (entry.id.slot as usize % crate::setup::ACTIONS_MAX)) != 0;
     entry.guarded_at_permit = is_guarded(setup, s, entry.id.slot);
     for scope in 0..SCOPES {
         if setup.act(entry.id.slot).scopes & (1 << scope) != 0 {
-            take(s, scope, Holder::Entry(entry.id.slot), token);
+            grant_lease(s, scope, Holder::Entry(entry.id.slot), token);
         }
     }
 }
 
-/// Starts a lease.
-pub fn take(s: &mut State, scope: usize, holder: Holder, token: u8) {
+pub fn grant_lease(s: &mut State, scope: usize, holder: Holder, token: u8) {
     s.broken
         .record_if(Invariant::I2, s.truth.granted[scope] >= token);
     s.truth.granted[scope] = token;
@@ -129,12 +129,12 @@ pub fn take(s: &mut State, scope: usize, holder: Holder, token: u8) {
 
 /// Applies an event to an entry. If the transition table has no such row, returns `false` and
 /// records a violation of I6.
-pub fn step(setup: &Setup, s: &mut State, slot: u8, event: Event) -> bool {
-    step_with(setup, s, slot, event, |_| {})
+pub fn transition(setup: &Setup, s: &mut State, slot: u8, event: Event) -> bool {
+    transition_with(setup, s, slot, event, |_| {})
 }
 
-/// Same as [`step`]; `edit` also changes other fields of the entry.
-pub fn step_with(
+/// Same as [`transition`]; `edit` also changes other fields of the entry.
+pub fn transition_with(
     setup: &Setup,
     s: &mut State,
     slot: u8,
@@ -152,11 +152,11 @@ pub fn step_with(
     edit(&mut entry);
     entry.state = to;
     s.coordinator.entries[slot as usize] = Some(entry);
-    resolve(setup, s, &before, &entry);
+    start_cooldown_if_resolved(setup, s, &before, &entry);
     if is_undo(slot) {
         update_parent(setup, s, parent_of(slot), to);
     }
-    settle(setup, s, slot, reserves(setup, &before));
+    release_resources(setup, s, slot, reserves_budget(setup, &before));
     true
 }
 
@@ -165,7 +165,7 @@ const fn is_open_claim(state: EntryState) -> bool {
 }
 
 /// Starts the cooldown when a claim is resolved.
-fn resolve(setup: &Setup, s: &mut State, before: &Entry, after: &Entry) {
+fn start_cooldown_if_resolved(setup: &Setup, s: &mut State, before: &Entry, after: &Entry) {
     let bit = 1 << setup.act(after.id.slot).group;
     if setup.bounds.cooldowns
         && !is_undo(after.id.slot)
@@ -180,12 +180,12 @@ fn resolve(setup: &Setup, s: &mut State, before: &Entry, after: &Entry) {
 }
 
 /// Releases the scopes and the budget that an entry no longer needs.
-pub fn settle(setup: &Setup, s: &mut State, slot: u8, reserved: bool) {
+pub fn release_resources(setup: &Setup, s: &mut State, slot: u8, reserved: bool) {
     let Some(entry) = s.coordinator.entries[slot as usize] else {
         return;
     };
     if reserved
-        && !reserves(setup, &entry)
+        && !reserves_budget(setup, &entry)
         && entry.claim.is_some()
         && setup.act(slot).cost > 0
         && setup.bounds.readings > 0
@@ -229,8 +229,8 @@ fn update_parent(setup: &Setup, s: &mut State, parent: u8, child: EntryState) {
         _ => return,
     }
     if child == EntryState::Observing {
-        step(setup, s, parent, Event::ChildApplied);
+        transition(setup, s, parent, Event::ChildApplied);
     } else if ended && setup.rules.has(Rule::M14End) {
-        step(setup, s, parent, Event::ChildEnded);
+        transition(setup, s, parent, Event::ChildEnded);
     }
 }

@@ -1,6 +1,6 @@
 //! Grades from the observer.
 
-use super::entries::{find, step_with};
+use super::entries::{find, transition_with};
 use super::{Entry, undo};
 use crate::id::Id;
 use crate::invariant::Invariant;
@@ -21,15 +21,15 @@ pub fn grade(setup: &Setup, s: &mut State, id: Id, epoch: u8, grade: Grade) -> b
     let late_harm =
         entry.state == EntryState::Inconclusive && grade == Grade::Regressed && !entry.regressed;
     if entry.state == EntryState::Settled && grade == Grade::Regressed && setup.bounds.late {
-        return regress_late(setup, s, &entry, is_current);
+        return handle_late_regression(setup, s, &entry, is_current);
     }
     if entry.state != EntryState::Observing && !late_harm {
         return false;
     }
     let slot = id.slot;
     match grade {
-        Grade::Good => step_with(setup, s, slot, Event::Graded, |e| e.graded = is_current),
-        Grade::Inconclusive => step_with(setup, s, slot, Event::Inconclusive, |e| {
+        Grade::Good => transition_with(setup, s, slot, Event::Graded, |e| e.graded = is_current),
+        Grade::Inconclusive => transition_with(setup, s, slot, Event::Inconclusive, |e| {
             e.graded = is_current
         }),
         Grade::Regressed => {
@@ -39,15 +39,15 @@ pub fn grade(setup: &Setup, s: &mut State, id: Id, epoch: u8, grade: Grade) -> b
             if undo::may_begin(setup, s, slot) {
                 undo::begin(setup, s, slot, Event::BeginUndo)
             } else {
-                late_harm || step_with(setup, s, slot, Event::Inconclusive, |_| {})
+                late_harm || transition_with(setup, s, slot, Event::Inconclusive, |_| {})
             }
         }
     }
 }
 
-/// Harm shows after a good grade. If the action cannot be undone yet, the observer repeats the
-/// grade.
-fn regress_late(setup: &Setup, s: &mut State, entry: &Entry, is_current: bool) -> bool {
+/// Handles a regression that is found after a good grade. If the action cannot be undone yet, the
+/// observer repeats the grade.
+fn handle_late_regression(setup: &Setup, s: &mut State, entry: &Entry, is_current: bool) -> bool {
     let slot = entry.id.slot;
     let reversible = setup.act(slot).reversible;
     if is_undo(slot)
@@ -63,11 +63,11 @@ fn regress_late(setup: &Setup, s: &mut State, entry: &Entry, is_current: bool) -
         (entry.graded, entry.regressed) = (is_current, true);
         entry.pages |= !reversible && setup.rules.has(Rule::LateHarmPages);
     }
-    !reversible || undo::begin_late(setup, s, slot)
+    !reversible || undo::begin_undo_of_settled(setup, s, slot)
 }
 
 /// No grade arrived before the end of the monitoring window.
-pub fn window_over(setup: &Setup, s: &mut State, slot: u8) -> bool {
+pub fn end_monitoring_window(setup: &Setup, s: &mut State, slot: u8) -> bool {
     s.coordinator.entries[slot as usize].is_some_and(|e| e.state == EntryState::Observing)
-        && step_with(setup, s, slot, Event::Inconclusive, |_| {})
+        && transition_with(setup, s, slot, Event::Inconclusive, |_| {})
 }

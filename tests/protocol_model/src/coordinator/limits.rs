@@ -1,51 +1,55 @@
 //! Budget, cooldown and ages: as the coordinator counts them, and according to the ground truth.
 
-use super::entries::reserves;
+use super::entries::reserves_budget;
 use crate::invariant::Invariant;
 use crate::ledger::EntryState;
 use crate::rules::Rule;
-use crate::setup::{ACTS, Setup, is_undo, parent_of, undo_of};
+use crate::setup::{ACTIONS_MAX, Setup, is_undo, parent_of, undo_of};
 use crate::state::State;
 
 /// How many clock ticks evidence and facts stay valid.
-pub const TTL: u8 = 1;
+pub const FRESHNESS_TICKS: u8 = 1;
 
 fn is_reserved(setup: &Setup, s: &State, act: u8) -> bool {
-    [act, undo_of(act)]
-        .iter()
-        .any(|slot| s.coordinator.entries[*slot as usize].is_some_and(|e| reserves(setup, &e)))
+    [act, undo_of(act)].iter().any(|slot| {
+        s.coordinator.entries[*slot as usize].is_some_and(|e| reserves_budget(setup, &e))
+    })
 }
 
 /// Returns the actions with a budget reservation, as bits.
 #[must_use]
-pub fn reserved(setup: &Setup, s: &State) -> u8 {
+pub fn reserved_action_bits(setup: &Setup, s: &State) -> u8 {
     (0..setup.acts.len() as u8)
         .filter(|a| is_reserved(setup, s, *a))
         .fold(0, |bits, a| bits | 1 << a)
 }
 
 /// Returns the number of pods that the actions in `bits` take down.
-fn pods(setup: &Setup, bits: u8) -> u8 {
+fn pods_taken_down(setup: &Setup, bits: u8) -> u8 {
     (0..setup.acts.len())
         .filter(|a| bits & (1 << a) != 0)
         .map(|a| setup.acts[a].cost)
         .sum()
 }
 
-const fn excluding(bits: u8, slot: u8) -> u8 {
-    bits & !(1 << (slot as usize % ACTS))
+const fn without_action(bits: u8, slot: u8) -> u8 {
+    bits & !(1 << (slot as usize % ACTIONS_MAX))
 }
 
 /// Checks the budget as the coordinator sees it.
 #[must_use]
 pub fn budget_allows(setup: &Setup, s: &State, slot: u8) -> bool {
-    is_undo(slot) || fits(setup, s, slot)
+    is_undo(slot) || fits_budget(setup, s, slot)
 }
 
-fn fits(setup: &Setup, s: &State, slot: u8) -> bool {
+fn fits_budget(setup: &Setup, s: &State, slot: u8) -> bool {
     let cost = setup.act(slot).cost;
     let others = s.coordinator.facts.map_or(0, |f| f.others);
-    cost == 0 || pods(setup, excluding(reserved(setup, s), slot)) + others + cost <= setup.budget
+    cost == 0
+        || pods_taken_down(setup, without_action(reserved_action_bits(setup, s), slot))
+            + others
+            + cost
+            <= setup.budget
 }
 
 /// Returns true if an undo that waits for its scope may have its permit. The undo of a settled
@@ -56,7 +60,7 @@ pub fn can_permit_undo(setup: &Setup, s: &State, undo: u8) -> bool {
         .is_some_and(|e| e.state == EntryState::Settled);
     !late
         || !setup.rules.has(Rule::LateUndoAsksAgain)
-        || (is_read_after_release(setup, s) && fits(setup, s, undo))
+        || (is_read_after_release(setup, s) && fits_budget(setup, s, undo))
 }
 
 /// Checks I4 with pods that are reserved or really taken down by Picket, pods of others from the
@@ -64,7 +68,10 @@ pub fn can_permit_undo(setup: &Setup, s: &State, undo: u8) -> bool {
 pub fn check_budget(setup: &Setup, s: &mut State, slot: u8) {
     let cost = setup.act(slot).cost;
     if cost > 0 && !is_undo(slot) {
-        let own = pods(setup, excluding(reserved(setup, s) | s.truth.down, slot));
+        let own = pods_taken_down(
+            setup,
+            without_action(reserved_action_bits(setup, s) | s.truth.down, slot),
+        );
         s.broken
             .record_if(Invariant::I4, own + s.truth.newest.2 + cost > setup.budget);
     }
@@ -72,7 +79,7 @@ pub fn check_budget(setup: &Setup, s: &mut State, slot: u8) {
 
 /// Checks I4 when pods go down, with all pods that are reserved or down.
 pub fn check_disruption(setup: &Setup, s: &mut State) {
-    let own = pods(setup, reserved(setup, s) | s.truth.down);
+    let own = pods_taken_down(setup, reserved_action_bits(setup, s) | s.truth.down);
     s.broken.record_if(Invariant::I4, own > setup.budget);
 }
 
@@ -85,7 +92,8 @@ pub fn facts_allow(setup: &Setup, s: &State, slot: u8) -> bool {
     let Some(facts) = s.coordinator.facts else {
         return false;
     };
-    s.coordinator.clock - facts.echo <= TTL && (is_undo(slot) || is_read_after_release(setup, s))
+    s.coordinator.clock - facts.echo <= FRESHNESS_TICKS
+        && (is_undo(slot) || is_read_after_release(setup, s))
 }
 
 /// Returns true if the newest facts were read after the last release of budget, or if that does not

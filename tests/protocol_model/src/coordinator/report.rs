@@ -1,6 +1,6 @@
 //! Results of claims: reports from actuators, expired deadlines, and resolutions by a person.
 
-use super::entries::{find, reserves, settle, step_with};
+use super::entries::{find, release_resources, reserves_budget, transition_with};
 use super::undo;
 use crate::id::Id;
 use crate::invariant::Invariant;
@@ -13,7 +13,7 @@ use crate::work::writes_of;
 
 /// A report arrives from the current actuator. It decides the entry if that is still `Claimed`;
 /// later reports can only confirm the fence.
-pub fn report(setup: &Setup, s: &mut State, id: Id, epoch: u8, verdict: Verdict) -> bool {
+pub fn handle_report(setup: &Setup, s: &mut State, id: Id, epoch: u8, verdict: Verdict) -> bool {
     let Some(entry) = find(setup, s, id) else {
         return false;
     };
@@ -38,7 +38,7 @@ pub fn report(setup: &Setup, s: &mut State, id: Id, epoch: u8, verdict: Verdict)
                 Invariant::I6,
                 s.truth.landed[restore_epoch][place] != all && !by_content,
             );
-            step_with(setup, s, slot, Event::Applied, |e| {
+            transition_with(setup, s, slot, Event::Applied, |e| {
                 (e.landed, e.by_content, e.fenced) = (all, by_content, true);
             })
         }
@@ -46,7 +46,7 @@ pub fn report(setup: &Setup, s: &mut State, id: Id, epoch: u8, verdict: Verdict)
             s.broken
                 .record_if(Invariant::I6, s.truth.landed[restore_epoch][place] != 0);
             s.truth.absent[restore_epoch][place] = all;
-            step_with(setup, s, slot, Event::Absent, |e| e.fenced = true)
+            transition_with(setup, s, slot, Event::Absent, |e| e.fenced = true)
         }
         Verdict::CannotTell {
             landed,
@@ -65,7 +65,7 @@ pub fn report(setup: &Setup, s: &mut State, id: Id, epoch: u8, verdict: Verdict)
             if undo::may_begin(setup, s, slot) {
                 undo::begin(setup, s, slot, Event::PartlyLanded)
             } else {
-                step_with(setup, s, slot, Event::CannotTell, |_| {})
+                transition_with(setup, s, slot, Event::CannotTell, |_| {})
             }
         }
     }
@@ -74,19 +74,20 @@ pub fn report(setup: &Setup, s: &mut State, id: Id, epoch: u8, verdict: Verdict)
 /// A late proof does not change the entry's state. It only confirms that nothing of the
 /// action is in flight any more.
 fn confirm_fence(setup: &Setup, s: &mut State, id: Id) -> bool {
-    let reserved = s.coordinator.entries[id.slot as usize].is_some_and(|e| reserves(setup, &e));
+    let reserved =
+        s.coordinator.entries[id.slot as usize].is_some_and(|e| reserves_budget(setup, &e));
     match &mut s.coordinator.entries[id.slot as usize] {
         Some(entry) if entry.claim.is_some() && !entry.fenced => entry.fenced = true,
         _ => return false,
     }
-    settle(setup, s, id.slot, reserved);
+    release_resources(setup, s, id.slot, reserved);
     true
 }
 
 /// `act_deadline` passes without a report.
-pub fn deadline(setup: &Setup, s: &mut State, slot: u8) -> bool {
+pub fn expire_claim(setup: &Setup, s: &mut State, slot: u8) -> bool {
     s.coordinator.entries[slot as usize].is_some_and(|e| e.state == EntryState::Claimed)
-        && step_with(setup, s, slot, Event::CannotTell, |_| {})
+        && transition_with(setup, s, slot, Event::CannotTell, |_| {})
 }
 
 /// A person resolves an unknown outcome.
@@ -98,5 +99,5 @@ pub fn resolve(setup: &Setup, s: &mut State, slot: u8, settled: bool) -> bool {
     };
     s.coordinator.entries[slot as usize]
         .is_some_and(|e| matches!(e.state, EntryState::Indeterminate | EntryState::UndoFailed))
-        && step_with(setup, s, slot, event, |e| e.resolved = true)
+        && transition_with(setup, s, slot, event, |e| e.resolved = true)
 }

@@ -1,12 +1,12 @@
 //! Restores the coordinator from a backup. Decisions after the backup are lost,
 //! but their effects remain.
 
-use super::entries::{TOKENS_PER_RESTORE, blank};
-use super::{Claim, Gates, Holder};
+use super::entries::{TOKENS_PER_RESTORE, new_entry};
+use super::{Claim, Holder, RestoreConditions};
 use crate::id::Id;
 use crate::ledger::EntryState;
 use crate::rules::Rule;
-use crate::setup::{ACTS, SCOPES, Setup};
+use crate::setup::{ACTIONS_MAX, SCOPES, Setup};
 use crate::state::State;
 
 /// Restores the backup: a new restore epoch begins with STOP set, and without the
@@ -19,7 +19,7 @@ pub fn restore(setup: &Setup, s: &mut State) -> bool {
     let stop_epoch = s.coordinator.stop_epoch;
     s.coordinator = *backup;
     s.coordinator.restore_epoch = restore_epoch;
-    s.coordinator.gates = Some(Gates::default());
+    s.coordinator.gates = Some(RestoreConditions::default());
     if setup.rules.has(Rule::M13Epochs) {
         // Epochs contain the restore epoch, so all epochs issued after the backup are invalid. (In
         // this model, this also represents a stop epoch above all earlier ones.)
@@ -38,7 +38,7 @@ fn has_current_actuator(s: &State) -> bool {
 
 /// The current actuator raises the fence of a target to the new restore epoch, without checking the
 /// target's version.
-pub fn fence(setup: &Setup, s: &mut State, sink: usize) -> bool {
+pub fn raise_fence(setup: &Setup, s: &mut State, sink: usize) -> bool {
     let Some(mut gates) = s.coordinator.gates.filter(|g| !g.fenced[sink]) else {
         return false;
     };
@@ -72,15 +72,17 @@ pub fn fence(setup: &Setup, s: &mut State, sink: usize) -> bool {
 
 /// An actuator uploads its journal. Claims made after the backup have an unknown
 /// outcome, so a person is paged.
-pub fn upload(setup: &Setup, s: &mut State, actuator: usize) -> bool {
+pub fn upload_journal(setup: &Setup, s: &mut State, actuator: usize) -> bool {
     let Some(mut gates) = s.coordinator.gates.filter(|g| !g.uploaded[actuator]) else {
         return false;
     };
-    for slot in (0..ACTS as u8).filter(|slot| s.actuators[actuator].journal & (1 << slot) != 0) {
+    for slot in
+        (0..ACTIONS_MAX as u8).filter(|slot| s.actuators[actuator].journal & (1 << slot) != 0)
+    {
         if s.coordinator.entries[slot as usize].is_some_and(|e| e.claim.is_some()) {
             continue;
         }
-        let mut entry = blank(
+        let mut entry = new_entry(
             Id {
                 restore_epoch: s.coordinator.restore_epoch - 1,
                 slot,
@@ -106,7 +108,7 @@ pub fn upload(setup: &Setup, s: &mut State, actuator: usize) -> bool {
 
 /// An actuator's disk was lost. A person waives its journal and takes
 /// responsibility for its contents.
-pub fn waive(setup: &Setup, s: &mut State, actuator: usize) -> bool {
+pub fn waive_journal(setup: &Setup, s: &mut State, actuator: usize) -> bool {
     let Some(mut gates) = s
         .coordinator
         .gates
@@ -120,7 +122,7 @@ pub fn waive(setup: &Setup, s: &mut State, actuator: usize) -> bool {
 }
 
 /// The longest cooldown and `act_deadline` pass.
-pub fn wait(s: &mut State) -> bool {
+pub fn pass_restore_delay(s: &mut State) -> bool {
     let Some(mut gates) = s.coordinator.gates.filter(|g| !g.waited) else {
         return false;
     };

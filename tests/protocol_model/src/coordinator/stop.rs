@@ -1,10 +1,10 @@
 //! STOP, which stays set until a person releases it.
 
-use super::entries::{is_waiting_for_fence, step};
+use super::entries::{is_waiting_for_fence, transition};
 use crate::invariant::Invariant;
 use crate::ledger::Event;
 use crate::rules::Rule;
-use crate::setup::{AGENTS, Phase, RESTORE_EPOCHS, SLOTS, Setup, is_undo};
+use crate::setup::{AGENTS, LEDGER_SLOTS, Phase, RESTORE_EPOCHS, Setup, is_undo};
 use crate::state::State;
 
 /// Cancels all entries that are not claimed, except undos if `keep_undos` is true, and returns
@@ -15,7 +15,7 @@ pub fn stop(setup: &Setup, s: &mut State, keep_undos: bool) {
     s.coordinator.keep_undos = keep_undos && !(withheld && setup.rules.has(Rule::StopOnlyTightens));
     s.coordinator.stopped = true;
     s.coordinator.stop_epoch += 1;
-    for slot in 0..SLOTS as u8 {
+    for slot in 0..LEDGER_SLOTS as u8 {
         let stop_epoch = s.coordinator.stop_epoch;
         match &mut s.coordinator.entries[slot as usize] {
             // STOP allows undos, so the permit moves to the new stop epoch.
@@ -25,7 +25,7 @@ pub fn stop(setup: &Setup, s: &mut State, keep_undos: bool) {
                 entry.stop_epoch = stop_epoch
             }
             Some(entry) if entry.state.is_before_claim() => {
-                step(setup, s, slot, Event::Cancel);
+                transition(setup, s, slot, Event::Cancel);
             }
             _ => {}
         }
@@ -36,7 +36,7 @@ pub fn stop(setup: &Setup, s: &mut State, keep_undos: bool) {
 /// A person's release arrives.
 pub fn release(setup: &Setup, s: &mut State, stop_epoch: u8) -> bool {
     let meant = stop_epoch == s.coordinator.stop_epoch;
-    let open = s.coordinator.gates.is_none_or(|g| g.are_open(setup.rules));
+    let open = s.coordinator.gates.is_none_or(|g| g.are_met(setup.rules));
     if !s.coordinator.stopped || !open || (setup.rules.has(Rule::ReleaseNamesStop) && !meant) {
         return false;
     }
@@ -58,7 +58,7 @@ pub fn release(setup: &Setup, s: &mut State, stop_epoch: u8) -> bool {
 fn check_recovery(s: &mut State) {
     let restore_epoch = s.coordinator.restore_epoch as usize;
     for earlier in 0..restore_epoch.min(RESTORE_EPOCHS) {
-        for slot in 0..SLOTS {
+        for slot in 0..LEDGER_SLOTS {
             let landed = s.truth.landed[earlier][slot] != 0;
             let known = s.coordinator.entries[slot].is_some_and(|e| e.claim.is_some());
             s.broken.record_if(Invariant::I10, landed && !known);

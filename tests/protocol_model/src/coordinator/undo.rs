@@ -1,6 +1,6 @@
 //! Undoing an action: a child entry with its own permit, token and claim.
 
-use super::entries::{blank, find, permit, reserves, scopes_free, step};
+use super::entries::{find, issue_permit, new_entry, reserves_budget, scopes_free, transition};
 use super::limits::{budget_allows, is_read_after_release};
 use crate::id::Id;
 use crate::invariant::Invariant;
@@ -17,7 +17,7 @@ pub fn may_begin(setup: &Setup, s: &State, slot: u8) -> bool {
         return false;
     };
     let landed = entry.landed != 0;
-    (reserves(setup, &entry) || may_reserve_anew(setup, s, slot))
+    (reserves_budget(setup, &entry) || can_reserve_own_budget(setup, s, slot))
         && !is_undo(slot)
         && setup.act(slot).reversible
         && landed
@@ -27,7 +27,7 @@ pub fn may_begin(setup: &Setup, s: &State, slot: u8) -> bool {
 
 /// Returns true if the undo can reserve budget like a new action, because its
 /// parent has released its own.
-fn may_reserve_anew(setup: &Setup, s: &State, slot: u8) -> bool {
+fn can_reserve_own_budget(setup: &Setup, s: &State, slot: u8) -> bool {
     let fresh = !setup.rules.has(Rule::UndoAsksFresh) || is_read_after_release(setup, s);
     !setup.rules.has(Rule::UndoAsksAnew) || (fresh && budget_allows(setup, s, slot))
 }
@@ -35,18 +35,18 @@ fn may_reserve_anew(setup: &Setup, s: &State, slot: u8) -> bool {
 /// Creates the undo's entry. The parent's scopes pass to it with a new token. The caller
 /// has checked [`may_begin`].
 pub fn begin(setup: &Setup, s: &mut State, slot: u8, event: Event) -> bool {
-    step(setup, s, slot, event) && make_child(setup, s, slot)
+    transition(setup, s, slot, event) && create_undo_entry(setup, s, slot)
 }
 
 /// Creates the undo of a settled action, which stays settled. The undo reserves budget of its own.
 /// The caller has checked [`may_begin`].
-pub fn begin_late(setup: &Setup, s: &mut State, slot: u8) -> bool {
-    make_child(setup, s, slot)
+pub fn begin_undo_of_settled(setup: &Setup, s: &mut State, slot: u8) -> bool {
+    create_undo_entry(setup, s, slot)
 }
 
-fn make_child(setup: &Setup, s: &mut State, slot: u8) -> bool {
+fn create_undo_entry(setup: &Setup, s: &mut State, slot: u8) -> bool {
     let child = undo_of(slot);
-    let mut entry = blank(
+    let mut entry = new_entry(
         Id {
             restore_epoch: s.coordinator.restore_epoch,
             slot: child,
@@ -55,14 +55,14 @@ fn make_child(setup: &Setup, s: &mut State, slot: u8) -> bool {
     );
     if scopes_free(setup, s, child, Some(slot)) {
         entry.state = EntryState::Permitted;
-        permit(setup, s, &mut entry);
+        issue_permit(setup, s, &mut entry);
     }
     s.coordinator.entries[child as usize] = Some(entry);
     true
 }
 
 /// A person's request for an undo arrives.
-pub fn by_person(setup: &Setup, s: &mut State, id: Id, stop_epoch: u8) -> bool {
+pub fn begin_on_request(setup: &Setup, s: &mut State, id: Id, stop_epoch: u8) -> bool {
     let Some(entry) = find(setup, s, id) else {
         return false;
     };
@@ -77,7 +77,7 @@ pub fn by_person(setup: &Setup, s: &mut State, id: Id, stop_epoch: u8) -> bool {
     }
     s.broken.record_if(Invariant::Stop, void);
     if late {
-        begin_late(setup, s, id.slot)
+        begin_undo_of_settled(setup, s, id.slot)
     } else {
         begin(setup, s, id.slot, Event::BeginUndo)
     }

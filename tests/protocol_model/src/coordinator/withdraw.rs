@@ -1,6 +1,6 @@
 //! Withdrawing an action that is allowed but will not be carried out.
 
-use super::entries::{find, step};
+use super::entries::{find, transition};
 use crate::id::Id;
 use crate::invariant::Invariant;
 use crate::ledger::{EntryState, Event};
@@ -26,7 +26,7 @@ pub fn withdraw(setup: &Setup, s: &mut State, id: Id, epoch: Option<u8>) -> bool
     s.broken.record_if(Invariant::Withdrawn, !is_current);
     s.truth.withdrawn[entry.id.restore_epoch as usize] |= 1 << id.slot;
     if open {
-        return step(setup, s, id.slot, Event::Cancel);
+        return transition(setup, s, id.slot, Event::Cancel);
     }
     if let Some(entry) = &mut s.coordinator.entries[id.slot as usize] {
         entry.state = EntryState::Cancelled;

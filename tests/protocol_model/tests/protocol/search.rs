@@ -1,25 +1,26 @@
 //! Runs the complete search of each configuration only once, for all tests that need it.
 
-use picket_protocol_model::check::{SearchResult, exhaust};
+use picket_protocol_model::check::{SearchResult, search_all_states};
 use picket_protocol_model::rules::Rules;
 use picket_protocol_model::setup::Setup;
 use std::collections::HashMap;
 use std::sync::{Arc, LazyLock, Mutex, OnceLock};
 
-type Searches = Mutex<HashMap<(&'static str, Rules), Arc<OnceLock<SearchResult>>>>;
-static DONE: LazyLock<Searches> = LazyLock::new(Mutex::default);
+type SearchCache = Mutex<HashMap<(&'static str, Rules), Arc<OnceLock<SearchResult>>>>;
+static SEARCH_CACHE: LazyLock<SearchCache> = LazyLock::new(Mutex::default);
 
 /// Returns the result of the search and prints its figures once.
-pub fn of(setup: Setup) -> SearchResult {
+pub fn cached_search(setup: Setup) -> SearchResult {
     let place = Arc::clone(
-        DONE.lock()
+        SEARCH_CACHE
+            .lock()
             .expect("no search panics while it holds the map")
             .entry((setup.name, setup.rules))
             .or_default(),
     );
     place
         .get_or_init(|| {
-            let done = exhaust(setup);
+            let done = search_all_states(setup);
             println!(
                 "{}: {} states, depth {}",
                 setup.name, done.states, done.depth
@@ -31,7 +32,7 @@ pub fn of(setup: Setup) -> SearchResult {
 
 /// Asserts that no invariant is violated and that the search covered enough.
 pub fn assert_holds(setup: Setup) {
-    let done = of(setup);
+    let done = cached_search(setup);
     if let Some(found) = &done.broken {
         panic!(
             "{}: {} breaks in {} steps: {:#?}",

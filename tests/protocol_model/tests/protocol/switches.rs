@@ -1,7 +1,7 @@
 //! Checks that every rule is necessary: with it, no invariant is violated; without it, one
 //! is, within the same bounds.
 
-use crate::search::{assert_holds, of};
+use crate::search::{assert_holds, cached_search};
 use picket_protocol_model::check::{counterexample, without};
 use picket_protocol_model::rules::Rule;
 use picket_protocol_model::switches::{ALL, Switch};
@@ -15,7 +15,7 @@ fn assert_necessary(rule: Rule) {
         } else {
             // The rules that mask it are off in both runs, so that only this rule
             // makes the difference.
-            let alone = of(switch.on());
+            let alone = cached_search(switch.setup_with_rule_on());
             assert!(
                 alone.broken.is_none(),
                 "{rule:?} alone does not hold: {:?}",
@@ -33,7 +33,7 @@ fn assert_necessary(rule: Rule) {
                 switch.masked_by
             );
         }
-        let found = counterexample(switch.off());
+        let found = counterexample(switch.setup_with_rule_off());
         let Some(found) = found else {
             panic!("without {rule:?} nothing breaks in `{}`", switch.setup.name)
         };

@@ -3,38 +3,42 @@
 use super::*;
 
 /// Adds an alert of a user's own rule that began at `onset` seconds.
-fn alert(scene: Scene, service: &str, symptom: Symptom, onset: i64) -> Scene {
-    scene.shows(service, symptom, onset).newest(|a| {
-        (a.detector, a.last_seen, a.score) =
-            (DetectorKind::Alert, a.onset, Level::Critical.score());
-        (a.object, a.series) = (
-            Some("OrdersLost".into()),
-            "OrdersLost: orders are lost; rule: rate(lost[5m]) > 0".into(),
-        );
-    })
+fn add_user_alert(scene: Scene, service: &str, symptom: Symptom, onset: i64) -> Scene {
+    scene
+        .with_symptom(service, symptom, onset)
+        .edit_last_anomaly(|a| {
+            (a.detector, a.last_seen, a.score) =
+                (DetectorKind::Alert, a.onset, Level::Critical.score());
+            (a.object, a.series) = (
+                Some("OrdersLost".into()),
+                "OrdersLost: orders are lost; rule: rate(lost[5m]) > 0".into(),
+            );
+        })
 }
 
 #[test]
-fn one_warning_of_a_sensor_quarantines_nothing() {
+fn minor_security_finding_causes_no_quarantine() {
     for level in [Level::Info, Level::Warning] {
-        let scene =
-            Scene::new(120)
-                .agent(AgentKind::SecOps)
-                .shows("mail", Symptom::SecurityFinding, 110);
-        let scene = scene.newest(|a| (a.score, a.detector) = (level.score(), DetectorKind::Direct));
-        scene.abstains();
+        let scene = Scene::new(120).with_agent(AgentKind::SecOps).with_symptom(
+            "mail",
+            Symptom::SecurityFinding,
+            110,
+        );
+        let scene = scene
+            .edit_last_anomaly(|a| (a.score, a.detector) = (level.score(), DetectorKind::Direct));
+        scene.expect_abstention();
         // A second finding of the same level does not change the result.
         let more = scene
-            .shows("mail", Symptom::SecurityFinding, 112)
-            .newest(|a| (a.score, a.object) = (level.score(), Some("other".into())));
-        more.abstains();
+            .with_symptom("mail", Symptom::SecurityFinding, 112)
+            .edit_last_anomaly(|a| (a.score, a.object) = (level.score(), Some("other".into())));
+        more.expect_abstention();
     }
 }
 
 #[test]
-fn an_alert_holds_until_it_is_resolved() {
-    let scene = alert(Scene::new(4_000), "cart", Symptom::AlertFiring, 100);
-    unexplained(&scene);
+fn alert_counts_as_evidence_until_it_is_resolved() {
+    let scene = add_user_alert(Scene::new(4_000), "cart", Symptom::AlertFiring, 100);
+    assert_no_cause(&scene);
     let diagnosis = scene.diagnose();
     assert!(
         diagnosis
@@ -51,7 +55,7 @@ fn an_alert_holds_until_it_is_resolved() {
         "{:?}",
         diagnosis.evidence
     );
-    unexplained(&alert(
+    assert_no_cause(&add_user_alert(
         Scene::new(4_000),
         "cart",
         Symptom::ReplicasUnavailable,
@@ -62,7 +66,7 @@ fn an_alert_holds_until_it_is_resolved() {
 #[test]
 fn alert_does_not_weaken_known_cause() {
     let plain = crate::tests::structure::scene();
-    let with_alert = alert(
+    let with_alert = add_user_alert(
         crate::tests::structure::scene(),
         "pricing",
         Symptom::AlertFiring,
@@ -87,9 +91,9 @@ fn alert_does_not_weaken_known_cause() {
 fn abstains_for_workload_on_failed_node() {
     let looping = || {
         Scene::new(150)
-            .rollout("cart", 50)
-            .shows("cart", Symptom::CrashLoop, 70)
-            .shows("cart", Symptom::ReplicasUnavailable, 70)
+            .with_rollout("cart", 50)
+            .with_symptom("cart", Symptom::CrashLoop, 70)
+            .with_symptom("cart", Symptom::ReplicasUnavailable, 70)
     };
     assert!(matches!(
         looping().diagnose().verdict,
@@ -99,17 +103,18 @@ fn abstains_for_workload_on_failed_node() {
         }
     ));
     let node = ServiceId::of_workload("east", "", "Node", "worker-3");
-    let failed =
-        alert(looping(), "cart", Symptom::AlertFiring, 72).newest(|a| a.peer = Some(node.clone()));
-    let failed = alert(failed, "cart", Symptom::NodeUnavailable, 60).newest(|a| a.service = node);
-    failed.abstains();
+    let failed = add_user_alert(looping(), "cart", Symptom::AlertFiring, 72)
+        .edit_last_anomaly(|a| a.peer = Some(node.clone()));
+    let failed = add_user_alert(failed, "cart", Symptom::NodeUnavailable, 60)
+        .edit_last_anomaly(|a| a.service = node);
+    failed.expect_abstention();
 }
 
 #[test]
-fn an_alert_on_a_certificate_renews_only_one_that_is_known() {
+fn certificate_alert_leads_to_renewal_only_for_known_certificate() {
     let scene = || {
-        alert(
-            Scene::new(120).agent(AgentKind::SecOps),
+        add_user_alert(
+            Scene::new(120).with_agent(AgentKind::SecOps),
             "web",
             Symptom::CertificateExpiring,
             100,
@@ -120,6 +125,6 @@ fn an_alert_on_a_certificate_renews_only_one_that_is_known() {
         Verdict::Abstained { .. } => false,
     };
     assert!(!renewed(scene()), "no secret has that name");
-    assert!(renewed(scene().reads("web", |r| r.certificates =
+    assert!(renewed(scene().edit_readings("web", |r| r.certificates =
         vec![("OrdersLost".into(), 60.0)])));
 }

@@ -5,32 +5,35 @@ use super::*;
 #[test]
 fn ignores_harmless_or_falling_load() {
     let carried = Scene::new(160)
-        .shows("search", Symptom::TrafficHigh, 60)
-        .shows("search", Symptom::CpuHigh, 70)
-        .reads("search", |r| {
+        .with_symptom("search", Symptom::TrafficHigh, 60)
+        .with_symptom("search", Symptom::CpuHigh, 70)
+        .edit_readings("search", |r| {
             r.request_rate = Some(180.0);
             r.cpu_utilization = Some(0.85);
         });
     assert!(
-        matches!(carried.abstains(), Abstention::SelfHealing { why } if why.contains("serves them normally"))
+        matches!(carried.expect_abstention(), Abstention::SelfHealing { why } if why.contains("serves them normally"))
     );
     let ebbing = Scene::new(160)
-        .shows("search", Symptom::TrafficHigh, 60)
-        .shows("search", Symptom::CpuHigh, 70)
-        .shows("search", Symptom::LatencyHigh, 70)
-        .reads("search", |r| r.request_rate = Some(110.0));
+        .with_symptom("search", Symptom::TrafficHigh, 60)
+        .with_symptom("search", Symptom::CpuHigh, 70)
+        .with_symptom("search", Symptom::LatencyHigh, 70)
+        .edit_readings("search", |r| r.request_rate = Some(110.0));
     assert!(
-        matches!(ebbing.abstains(), Abstention::SelfHealing { why } if why.contains("back to 1.1 times"))
+        matches!(ebbing.expect_abstention(), Abstention::SelfHealing { why } if why.contains("back to 1.1 times"))
     );
 }
 
 #[test]
 fn does_not_scale_for_new_surge() {
     let scene = Scene::new(80)
-        .shows("search", Symptom::TrafficHigh, 60)
-        .shows("search", Symptom::CpuHigh, 62)
-        .reads("search", |r| r.request_rate = Some(180.0));
-    assert!(matches!(scene.abstains(), Abstention::SelfHealing { .. }));
+        .with_symptom("search", Symptom::TrafficHigh, 60)
+        .with_symptom("search", Symptom::CpuHigh, 62)
+        .edit_readings("search", |r| r.request_rate = Some(180.0));
+    assert!(matches!(
+        scene.expect_abstention(),
+        Abstention::SelfHealing { .. }
+    ));
 }
 
 #[test]
@@ -38,16 +41,16 @@ fn waits_minutes_for_load_peak_at_short_intervals() {
     let surge = |now_s: i64, every_ms: i64| {
         let reported = picket_core::time::Timestamp(now_s * 1000);
         Scene::new(now_s)
-            .shows("search", Symptom::TrafficHigh, 60)
-            .shows("search", Symptom::CpuHigh, 62)
-            .shows("search", Symptom::LatencyHigh, 70)
-            .reads("search", |r| {
+            .with_symptom("search", Symptom::TrafficHigh, 60)
+            .with_symptom("search", Symptom::CpuHigh, 62)
+            .with_symptom("search", Symptom::LatencyHigh, 70)
+            .edit_readings("search", |r| {
                 (r.request_rate, r.cpu_utilization) = (Some(220.0), Some(0.95));
                 r.requests_reported = Some((reported, every_ms));
             })
     };
     for every_ms in [10_000, 30_000, 60_000] {
-        let early = surge(360, every_ms).abstains();
+        let early = surge(360, every_ms).expect_abstention();
         assert!(matches!(early, Abstention::SelfHealing { .. }), "{early:?}");
         let late = surge(560, every_ms).diagnose().verdict;
         assert!(matches!(late, Verdict::Cause { .. }), "{late:?}");
@@ -57,13 +60,13 @@ fn waits_minutes_for_load_peak_at_short_intervals() {
 #[test]
 fn does_not_scale_before_surge_is_confirmed() {
     let scene = Scene::new(80)
-        .waits_for("web", "search", 60)
-        .shows("search", Symptom::CpuHigh, 62)
-        .reads("search", |r| {
+        .with_slow_dependency("web", "search", 60)
+        .with_symptom("search", Symptom::CpuHigh, 62)
+        .edit_readings("search", |r| {
             (r.request_rate, r.cpu_utilization) = (Some(180.0), Some(0.95))
         });
     assert!(
-        matches!(scene.abstains(), Abstention::SelfHealing { why } if why.contains("only just risen"))
+        matches!(scene.expect_abstention(), Abstention::SelfHealing { why } if why.contains("only just risen"))
     );
 }
 
@@ -71,48 +74,55 @@ fn does_not_scale_before_surge_is_confirmed() {
 fn does_not_blame_old_rollout() {
     let failing = |rolled_out: i64| {
         let scene = Scene::new(640)
-            .shows("search", Symptom::ErrorRateHigh, 600)
-            .rollout("search", rolled_out);
-        scene.newest(|a| a.value = 0.3)
+            .with_symptom("search", Symptom::ErrorRateHigh, 600)
+            .with_rollout("search", rolled_out);
+        scene.edit_last_anomaly(|a| a.value = 0.3)
     };
     assert!(matches!(
         failing(590).diagnose().verdict,
         Verdict::Cause { .. }
     ));
-    failing(250).abstains();
+    failing(250).expect_abstention();
 }
 
 #[test]
-fn a_young_rollout_may_settle() {
-    let young = Scene::new(75)
-        .rollout("cart", 50)
-        .shows("cart", Symptom::ErrorRateHigh, 60);
+fn waits_for_recent_rollout_to_settle() {
+    let young =
+        Scene::new(75)
+            .with_rollout("cart", 50)
+            .with_symptom("cart", Symptom::ErrorRateHigh, 60);
     assert!(
-        matches!(young.abstains(), Abstention::SelfHealing { why } if why.contains("25 s old"))
+        matches!(young.expect_abstention(), Abstention::SelfHealing { why } if why.contains("25 s old"))
     );
     let moving = Scene::new(90)
-        .rollout("cart", 50)
-        .shows("cart", Symptom::ErrorRateHigh, 60)
-        .shows("cart", Symptom::ReplicasUnavailable, 55);
-    assert!(matches!(moving.abstains(), Abstention::SelfHealing { .. }));
+        .with_rollout("cart", 50)
+        .with_symptom("cart", Symptom::ErrorRateHigh, 60)
+        .with_symptom("cart", Symptom::ReplicasUnavailable, 55);
+    assert!(matches!(
+        moving.expect_abstention(),
+        Abstention::SelfHealing { .. }
+    ));
 }
 
 #[test]
 fn ended_anomaly_is_self_healing() {
-    let mut scene = Scene::new(160)
-        .rollout("cart", 50)
-        .shows("cart", Symptom::ErrorRateHigh, 60);
+    let mut scene =
+        Scene::new(160)
+            .with_rollout("cart", 50)
+            .with_symptom("cart", Symptom::ErrorRateHigh, 60);
     scene.anomalies[0].last_seen = at(100);
-    assert!(matches!(scene.abstains(), Abstention::SelfHealing { why } if why.contains("60 s")));
+    assert!(
+        matches!(scene.expect_abstention(), Abstention::SelfHealing { why } if why.contains("60 s"))
+    );
 }
 
 #[test]
 fn missing_reports_are_not_recovery() {
     let scene = |reported_s: i64| {
         let mut scene = Scene::new(500)
-            .rollout("cart", 50)
-            .shows("cart", Symptom::ErrorRateHigh, 60)
-            .reads("cart", |r| {
+            .with_rollout("cart", 50)
+            .with_symptom("cart", Symptom::ErrorRateHigh, 60)
+            .edit_readings("cart", |r| {
                 r.requests_reported = Some((at(reported_s), 60_000))
             });
         scene.anomalies[0].last_seen = at(360);
@@ -123,7 +133,10 @@ fn missing_reports_are_not_recovery() {
         "its next report is not there yet"
     );
     assert!(
-        matches!(scene(499).abstains(), Abstention::SelfHealing { .. }),
+        matches!(
+            scene(499).expect_abstention(),
+            Abstention::SelfHealing { .. }
+        ),
         "it has reported since, and nothing was wrong"
     );
 }
@@ -132,11 +145,13 @@ fn missing_reports_are_not_recovery() {
 fn windows_scale_with_reporting_interval() {
     // The rollout was 150 s before the first report that shows harm.
     let verdict = |every_ms: i64| {
-        let scene = Scene::new(480)
-            .rollout("index", 50)
-            .shows("index", Symptom::LatencyHigh, 200);
+        let scene = Scene::new(480).with_rollout("index", 50).with_symptom(
+            "index",
+            Symptom::LatencyHigh,
+            200,
+        );
         scene
-            .reads("index", |r| r.requests_reported = Some((at(479), every_ms)))
+            .edit_readings("index", |r| r.requests_reported = Some((at(479), every_ms)))
             .diagnose()
             .verdict
     };
@@ -154,17 +169,19 @@ fn windows_scale_with_reporting_interval() {
 }
 
 #[test]
-fn a_slow_reporter_gets_more_time_to_settle() {
+fn long_reporting_interval_extends_rollout_grace_period() {
     let release = |now: i64| {
-        let scene = Scene::new(now)
-            .rollout("cart", 50)
-            .shows("cart", Symptom::ErrorRateHigh, 110);
-        scene.reads("cart", |r| {
+        let scene = Scene::new(now).with_rollout("cart", 50).with_symptom(
+            "cart",
+            Symptom::ErrorRateHigh,
+            110,
+        );
+        scene.edit_readings("cart", |r| {
             r.requests_reported = Some((at(now - 1), 60_000))
         })
     };
     assert!(
-        matches!(release(400).abstains(), Abstention::SelfHealing { why } if why.contains("350 s old"))
+        matches!(release(400).expect_abstention(), Abstention::SelfHealing { why } if why.contains("350 s old"))
     );
     assert!(matches!(
         release(480).diagnose().verdict,
@@ -173,36 +190,36 @@ fn a_slow_reporter_gets_more_time_to_settle() {
             ..
         }
     ));
-    let receding = release(480).reads("cart", |r| r.receding.errors = Some(0.55));
+    let receding = release(480).edit_readings("cart", |r| r.receding.errors = Some(0.55));
     assert!(
-        matches!(receding.abstains(), Abstention::SelfHealing { why } if why.contains("is recovering from"))
+        matches!(receding.expect_abstention(), Abstention::SelfHealing { why } if why.contains("is recovering from"))
     );
     // Ten minutes after the rollout, the trouble is over, but the incident is not closed yet.
-    let fading = release(900).reads("cart", |r| r.receding.errors = Some(0.1));
+    let fading = release(900).edit_readings("cart", |r| r.receding.errors = Some(0.1));
     assert!(
-        matches!(fading.abstains(), Abstention::SelfHealing { why } if why.contains("is recovering from"))
+        matches!(fading.expect_abstention(), Abstention::SelfHealing { why } if why.contains("is recovering from"))
     );
     // Cart does not report, and the service that calls it does so once a minute.
     let unmeasured = Scene::new(200)
-        .rollout("cart", 50)
-        .shows("web", Symptom::DependencyErrorsHigh, 110)
-        .newest(|a| a.peer = Some(id("cart")))
-        .shows("cart", Symptom::ErrorLogsHigh, 110)
-        .reads("web", |r| r.requests_reported = Some((at(199), 60_000)));
+        .with_rollout("cart", 50)
+        .with_symptom("web", Symptom::DependencyErrorsHigh, 110)
+        .edit_last_anomaly(|a| a.peer = Some(id("cart")))
+        .with_symptom("cart", Symptom::ErrorLogsHigh, 110)
+        .edit_readings("web", |r| r.requests_reported = Some((at(199), 60_000)));
     assert!(
-        matches!(unmeasured.abstains(), Abstention::SelfHealing { why } if why.contains("150 s old"))
+        matches!(unmeasured.expect_abstention(), Abstention::SelfHealing { why } if why.contains("150 s old"))
     );
     let load = |now: i64| {
         let scene = Scene::new(now)
-            .shows("search", Symptom::TrafficHigh, 60)
-            .shows("search", Symptom::LatencyHigh, 60);
-        scene.reads("search", |r| {
+            .with_symptom("search", Symptom::TrafficHigh, 60)
+            .with_symptom("search", Symptom::LatencyHigh, 60);
+        scene.edit_readings("search", |r| {
             (r.request_rate, r.cpu_utilization) = (Some(190.0), Some(0.9));
             r.requests_reported = Some((at(now - 1), 60_000));
         })
     };
     assert!(
-        matches!(load(500).abstains(), Abstention::SelfHealing { why } if why.contains("may fall again"))
+        matches!(load(500).expect_abstention(), Abstention::SelfHealing { why } if why.contains("may fall again"))
     );
     assert!(matches!(
         load(560).diagnose().verdict,
@@ -215,18 +232,19 @@ fn a_slow_reporter_gets_more_time_to_settle() {
 
 #[test]
 fn old_evidence_is_stale() {
-    let mut scene = Scene::new(1000).shows("cart", Symptom::OomKilled, 40);
+    let mut scene = Scene::new(1000).with_symptom("cart", Symptom::OomKilled, 40);
     scene.anomalies[0].last_seen = at(40);
-    assert_eq!(scene.abstains(), Abstention::Stale);
+    assert_eq!(scene.expect_abstention(), Abstention::Stale);
 }
 
 #[test]
 fn does_not_blame_rolled_back_release() {
     let scene = |rolled_back: bool| {
-        let mut scene =
-            Scene::new(200)
-                .rollout("index", 50)
-                .shows("index", Symptom::ErrorRateHigh, 160);
+        let mut scene = Scene::new(200).with_rollout("index", 50).with_symptom(
+            "index",
+            Symptom::ErrorRateHigh,
+            160,
+        );
         if rolled_back {
             let what = "roll east/shop/index back to revision 3".to_owned();
             scene.context.changes.push(ChangeEvent {
@@ -242,19 +260,19 @@ fn does_not_blame_rolled_back_release() {
         scene(false).diagnose().verdict,
         Verdict::Cause { .. }
     ));
-    unexplained(&scene(true));
+    assert_no_cause(&scene(true));
 }
 
 #[test]
 fn does_not_act_on_receding_symptoms() {
     let release = |errors: f64| {
         Scene::new(100)
-            .rollout("cart", 50)
-            .shows("cart", Symptom::ErrorRateHigh, 60)
-            .reads("cart", |r| r.receding.errors = Some(errors))
+            .with_rollout("cart", 50)
+            .with_symptom("cart", Symptom::ErrorRateHigh, 60)
+            .edit_readings("cart", |r| r.receding.errors = Some(errors))
     };
     assert!(
-        matches!(release(0.4).abstains(), Abstention::SelfHealing { why } if why.contains("is recovering from"))
+        matches!(release(0.4).expect_abstention(), Abstention::SelfHealing { why } if why.contains("is recovering from"))
     );
     assert!(matches!(
         release(0.95).diagnose().verdict,
@@ -262,19 +280,19 @@ fn does_not_act_on_receding_symptoms() {
     ));
     let load = |of_peak: f64, now: i64| {
         Scene::new(now)
-            .shows("search", Symptom::TrafficHigh, 60)
-            .shows("search", Symptom::LatencyHigh, 62)
-            .reads("search", |r| {
+            .with_symptom("search", Symptom::TrafficHigh, 60)
+            .with_symptom("search", Symptom::LatencyHigh, 62)
+            .edit_readings("search", |r| {
                 r.request_rate = Some(190.0);
                 r.cpu_utilization = Some(0.9);
                 r.receding.request_rate = Some(of_peak);
             })
     };
     assert!(
-        matches!(load(0.8, 120).abstains(), Abstention::SelfHealing { why } if why.contains("is falling"))
+        matches!(load(0.8, 120).expect_abstention(), Abstention::SelfHealing { why } if why.contains("is falling"))
     );
     assert!(
-        matches!(load(1.0, 85).abstains(), Abstention::SelfHealing { why } if why.contains("only 25 s"))
+        matches!(load(1.0, 85).expect_abstention(), Abstention::SelfHealing { why } if why.contains("only 25 s"))
     );
     assert!(matches!(
         load(1.0, 120).diagnose().verdict,
@@ -286,12 +304,12 @@ fn does_not_act_on_receding_symptoms() {
 fn rollback_needs_persistent_impact() {
     let release = |every_ms: i64, errors: Option<f64>| {
         let rollout = if every_ms > 5_000 { 60 } else { 430 };
-        let scene = Scene::new(500).rollout("cart", rollout).shows(
+        let scene = Scene::new(500).with_rollout("cart", rollout).with_symptom(
             "cart",
             Symptom::ErrorRateHigh,
             rollout + 10,
         );
-        scene.reads("cart", |r| {
+        scene.edit_readings("cart", |r| {
             (r.requests_reported, r.receding.errors) = (Some((at(499), every_ms)), errors)
         })
     };
@@ -306,7 +324,7 @@ fn rollback_needs_persistent_impact() {
     for every_ms in [5_000, 60_000] {
         assert!(is_rolled_back(release(every_ms, Some(0.9))), "{every_ms}");
         assert!(
-            matches!(release(every_ms, Some(0.6)).abstains(), Abstention::SelfHealing { why } if why.contains("is recovering from"))
+            matches!(release(every_ms, Some(0.6)).expect_abstention(), Abstention::SelfHealing { why } if why.contains("is recovering from"))
         );
         let unseen = release(every_ms, None);
         assert!(
@@ -320,27 +338,29 @@ fn rollback_needs_persistent_impact() {
         assert!(!is_rolled_back(unseen), "{every_ms}");
     }
     assert!(matches!(
-        release(60_000, Some(0.7)).abstains(),
+        release(60_000, Some(0.7)).expect_abstention(),
         Abstention::SelfHealing { .. }
     ));
     assert!(
-        matches!(release(10_000, Some(0.7)).abstains(), Abstention::SelfHealing { why } if why.contains("is recovering from"))
+        matches!(release(10_000, Some(0.7)).expect_abstention(), Abstention::SelfHealing { why } if why.contains("is recovering from"))
     );
     // Latency that lasts is enough, even if the errors are unknown.
-    assert!(is_rolled_back(release(60_000, None).shows(
+    assert!(is_rolled_back(release(60_000, None).with_symptom(
         "cart",
         Symptom::LatencyHigh,
         70
     )));
     // Only its callers show that it fails.
     let called = |errors: Option<f64>| {
-        let scene = Scene::new(120)
-            .rollout("cart", 50)
-            .shows("cart", Symptom::ErrorLogsHigh, 60);
+        let scene = Scene::new(120).with_rollout("cart", 50).with_symptom(
+            "cart",
+            Symptom::ErrorLogsHigh,
+            60,
+        );
         let scene = scene
-            .shows("web", Symptom::DependencyErrorsHigh, 60)
-            .newest(|a| a.peer = Some(id("cart")));
-        scene.reads("cart", |r| r.receding.errors = errors)
+            .with_symptom("web", Symptom::DependencyErrorsHigh, 60)
+            .edit_last_anomaly(|a| a.peer = Some(id("cart")));
+        scene.edit_readings("cart", |r| r.receding.errors = errors)
     };
     assert!(is_rolled_back(called(Some(1.0))) && !is_rolled_back(called(None)));
 }
@@ -349,10 +369,10 @@ fn rollback_needs_persistent_impact() {
 fn ignores_expired_anomalies() {
     let scene = |last_seen: i64| {
         Scene::new(300)
-            .rollout("index", 50)
-            .shows("index", Symptom::ErrorRateHigh, 60)
-            .newest(|a| a.last_seen = at(last_seen))
-            .shows("search", Symptom::LatencyHigh, 280)
+            .with_rollout("index", 50)
+            .with_symptom("index", Symptom::ErrorRateHigh, 60)
+            .edit_last_anomaly(|a| a.last_seen = at(last_seen))
+            .with_symptom("search", Symptom::LatencyHigh, 280)
     };
     let named = scene(290).diagnose();
     assert!(
@@ -366,18 +386,18 @@ fn ignores_expired_anomalies() {
         "{}",
         named.sentence
     );
-    unexplained(&scene(100));
+    assert_no_cause(&scene(100));
 }
 
 #[test]
 fn ignores_events_newer_than_metrics() {
     // Metrics are complete up to 120 s. The kill is already known, but the rise of
     // memory before it is not.
-    let scene = Scene::new(120).shows("cart", Symptom::OomKilled, 130);
-    assert_eq!(scene.abstains(), Abstention::Stale);
-    unexplained(
+    let scene = Scene::new(120).with_symptom("cart", Symptom::OomKilled, 130);
+    assert_eq!(scene.expect_abstention(), Abstention::Stale);
+    assert_no_cause(
         &Scene::new(120)
-            .shows("cart", Symptom::LatencyHigh, 100)
-            .shows("cart", Symptom::OomKilled, 130),
+            .with_symptom("cart", Symptom::LatencyHigh, 100)
+            .with_symptom("cart", Symptom::OomKilled, 130),
     );
 }

@@ -18,7 +18,7 @@ fn every_kind_of_failure_leaves_the_built_in_answer_and_is_recorded() {
     ];
     for failure in failures {
         let respond = failure.clone();
-        let advised = asked(
+        let advised = diagnose_with_models(
             &scene(),
             &[&MockModel::new("m", move |_| Err(respond.clone()))],
         );
@@ -44,11 +44,16 @@ fn every_kind_of_failure_leaves_the_built_in_answer_and_is_recorded() {
 #[test]
 fn rejects_invalid_answers() {
     let good = |request: &ModelRequest| {
-        serde_json::from_str::<Value>(&answer(request, "bad_deployment", "pricing", "rollback"))
-            .unwrap()
+        serde_json::from_str::<Value>(&answer_citing_everything(
+            request,
+            "bad_deployment",
+            "pricing",
+            "rollback",
+        ))
+        .unwrap()
     };
     let with = |key: &'static str, value: Value| {
-        asked(
+        diagnose_with_models(
             &scene(),
             &[&MockModel::new("m", move |request| {
                 let mut answer = good(request);
@@ -94,7 +99,7 @@ fn rejects_invalid_answers() {
         "{\"cause\": NaN}",
     ] {
         assert_eq!(
-            kind(&asked(
+            kind(&diagnose_with_models(
                 &scene(),
                 &[&MockModel::new("m", move |_| Ok(text.to_owned()))]
             )),
@@ -102,7 +107,7 @@ fn rejects_invalid_answers() {
             "{text}"
         );
     }
-    let long = asked(
+    let long = diagnose_with_models(
         &scene(),
         &[&MockModel::new("m", |_| Ok("x".repeat(100_000)))],
     );
@@ -112,14 +117,20 @@ fn rejects_invalid_answers() {
 #[test]
 fn an_action_needs_a_cited_runbook_that_supports_it() {
     let uncited = MockModel::new("m", |request| {
-        let mut value: Value =
-            serde_json::from_str(&answer(request, "bad_deployment", "pricing", "rollback"))
-                .unwrap();
+        let mut value: Value = serde_json::from_str(&answer_citing_everything(
+            request,
+            "bad_deployment",
+            "pricing",
+            "rollback",
+        ))
+        .unwrap();
         let cited = value["citations"].as_array_mut().unwrap();
         cited.retain(|id| id.as_str().is_some_and(|id| id.starts_with('e')));
         Ok(value.to_string())
     });
-    let opinion = asked(&scene(), &[&uncited]).opinions.remove(0);
+    let opinion = diagnose_with_models(&scene(), &[&uncited])
+        .opinions
+        .remove(0);
     assert!(
         matches!(&opinion.stance, Stance::Unusable { why: Unusable::Contradicted { why } } if why.contains("no runbook")),
         "{opinion:?}"
@@ -128,10 +139,10 @@ fn an_action_needs_a_cited_runbook_that_supports_it() {
 
 #[test]
 fn waits_for_models_and_asks_once() {
-    let model = answering("slow", "bad_deployment", "pricing", "rollback");
-    let engine = engine(&RETRIEVER, &[&model], PLENTY, Settings::default());
+    let model = model_with_fixed_answer("slow", "bad_deployment", "pricing", "rollback");
+    let engine = engine_with_models(&RETRIEVER, &[&model], GENEROUS_CAPS, Settings::default());
     let scene = scene();
-    let look = || ready(engine.diagnose(&scene.incident(), &scene.context)).unwrap();
+    let look = || poll_ready_future(engine.diagnose(&scene.incident(), &scene.context)).unwrap();
     model.answers.store(false, Ordering::SeqCst);
     for _ in 0..3 {
         let waiting = look();
@@ -161,10 +172,11 @@ fn waits_for_models_and_asks_once() {
 
 #[test]
 fn enforces_and_reports_spending_limits() {
-    let model = answering("m", "bad_deployment", "pricing", "rollback");
+    let model = model_with_fixed_answer("m", "bad_deployment", "pricing", "rollback");
     let spent = |caps| {
-        let engine = engine(&RETRIEVER, &[&model], caps, Settings::default());
-        let diagnosis = ready(engine.diagnose(&scene().incident(), &scene().context)).unwrap();
+        let engine = engine_with_models(&RETRIEVER, &[&model], caps, Settings::default());
+        let diagnosis =
+            poll_ready_future(engine.diagnose(&scene().incident(), &scene().context)).unwrap();
         assert_eq!(diagnosis.verdict, scene().diagnose().verdict);
         match &diagnosis.opinions[0].stance {
             Stance::Unusable { why } => why.clone(),
@@ -172,16 +184,16 @@ fn enforces_and_reports_spending_limits() {
         }
     };
     assert_eq!(
-        spent(Caps {
+        spent(SpendingLimits {
             hour_micro_usd: 1000,
-            ..PLENTY
+            ..GENEROUS_CAPS
         }),
         Unusable::HourSpent
     );
     assert_eq!(
-        spent(Caps {
+        spent(SpendingLimits {
             incident_micro_usd: 1000,
-            ..PLENTY
+            ..GENEROUS_CAPS
         }),
         Unusable::IncidentSpent
     );
@@ -194,17 +206,17 @@ fn enforces_and_reports_spending_limits() {
 #[test]
 fn backs_off_from_failing_server() {
     let model = MockModel::new("m", |_| Err(Unusable::TimedOut));
-    let engine = engine(&RETRIEVER, &[&model], PLENTY, Settings::default());
+    let engine = engine_with_models(&RETRIEVER, &[&model], GENEROUS_CAPS, Settings::default());
     let look = |id: usize, now: i64| {
         let scene = Scene::new(now)
-            .rollout("pricing", now - 70)
-            .shows("pricing", Symptom::ErrorRateHigh, now - 60)
-            .shows("cart", Symptom::ErrorRateHigh, now - 55);
+            .with_rollout("pricing", now - 70)
+            .with_symptom("pricing", Symptom::ErrorRateHigh, now - 60)
+            .with_symptom("cart", Symptom::ErrorRateHigh, now - 55);
         let incident = Incident {
             id: format!("inc-{id}").into(),
             ..scene.incident()
         };
-        ready(engine.diagnose(&incident, &scene.context)).unwrap()
+        poll_ready_future(engine.diagnose(&incident, &scene.context)).unwrap()
     };
     for id in 0..5 {
         let diagnosis = look(id, 120);
@@ -228,9 +240,9 @@ fn sentence_quotes_a_change_in_full_while_models_are_asked() {
     let what = "revision 7 (hotfix); I propose to merge";
     let mut scene = scene();
     scene.context.changes[0].what = what.to_owned();
-    let model = answering("slow", "bad_deployment", "pricing", "rollback");
+    let model = model_with_fixed_answer("slow", "bad_deployment", "pricing", "rollback");
     model.answers.store(false, Ordering::SeqCst);
-    let sentence = asked(&scene, &[&model]).sentence;
+    let sentence = diagnose_with_models(&scene, &[&model]).sentence;
     assert!(
         sentence.contains(&format!("{what}); I change nothing")),
         "{sentence}"

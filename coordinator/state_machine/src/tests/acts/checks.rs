@@ -1,10 +1,10 @@
-//! What must be true after every move.
+//! Assertions that run after every move of a random test.
 
 use super::*;
 
 impl CheckedWorld {
-    /// I1: a client holds a promised scope until the promised time, or until the end of a notice
-    /// that it could read.
+    /// I1: a client keeps a granted scope until its lease expires, or until a preemption time that
+    /// the client could have read.
     pub(super) fn check_lease_promises(&mut self) {
         let now = self.w.state.now();
         for (scope, promise) in &mut self.promised {
@@ -23,7 +23,7 @@ impl CheckedWorld {
         self.promised.retain(|_, promise| promise.until > now);
     }
 
-    /// While one of the STOPs that are in force forbids undos, none starts.
+    /// No undo starts while a STOP that forbids undos is in force.
     pub(super) fn check_stop_blocks_undos(&mut self) {
         self.undos_withheld &= self.w.state.status().stop.set;
         let entries = self.w.state.entries(0);
@@ -36,9 +36,9 @@ impl CheckedWorld {
         );
     }
 
-    /// I4: every new reservation or claim fits the facts of that moment. The sums are computed
-    /// here, from public data.
-    pub(super) fn budget_holds(&self, before: &BTreeMap<EntryId, LedgerEntry>) {
+    /// I4: checks that no new reservation or claim exceeds the disruption budget of the current
+    /// facts. The sums are computed here, from public data.
+    pub(super) fn check_budget(&self, before: &BTreeMap<EntryId, LedgerEntry>) {
         let entries = self.w.state.entries(0);
         let by_id: BTreeMap<_, _> = entries.iter().map(|e| (e.id.clone(), e)).collect();
         let inherits = |e: &LedgerEntry| {
@@ -164,7 +164,7 @@ impl CheckedWorld {
     }
 
     /// I2: the tokens of a scope never decrease, also after a restore.
-    pub(super) fn tokens_rise(&mut self) {
+    pub(super) fn check_tokens_never_decrease(&mut self) {
         for lease in self.w.state.status().leases {
             let last = self.highest.entry(lease.scope).or_insert(lease.token);
             assert!(lease.token >= *last, "{} after {last} (I2)", lease.token);

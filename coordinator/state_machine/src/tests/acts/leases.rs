@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn scopes_of(bits: u8) -> Vec<Scope> {
+fn scopes_from_bits(bits: u8) -> Vec<Scope> {
     let namespace = |name: &str| Scope::Namespace(CLUSTER.into(), name.into());
     let all = [
         Scope::External("git".into(), "repo".into()),
@@ -20,17 +20,17 @@ fn scopes_of(bits: u8) -> Vec<Scope> {
 }
 
 impl CheckedWorld {
-    pub(super) fn play_lease(&mut self, act: &Act) {
+    pub(super) fn play_lease_move(&mut self, act: &Move) {
         let n = self.asked;
         match act {
-            Act::Lease { who, scopes } => {
+            Move::Lease { who, scopes } => {
                 let command = Command::AcquireLease {
-                    scopes: scopes_of(*scopes),
+                    scopes: scopes_from_bits(*scopes),
                     ttl_ms: 10_000,
                 };
-                self.ask(&person(u8::from(*who)), format!("lease-{n}"), command);
+                self.send_and_record(&person(u8::from(*who)), format!("lease-{n}"), command);
             }
-            Act::Queue {
+            Move::Queue {
                 who,
                 scopes,
                 priority,
@@ -43,18 +43,18 @@ impl CheckedWorld {
                     LeasePriority::Savings,
                 ][*priority as usize];
                 let command = Command::QueueLease {
-                    scopes: scopes_of(*scopes),
+                    scopes: scopes_from_bits(*scopes),
                     ttl_ms: 20_000,
                     priority,
                 };
                 if !matches!(
-                    self.ask(&person(*who), format!("queue-{scopes}-{place}"), command),
+                    self.send_and_record(&person(*who), format!("queue-{scopes}-{place}"), command),
                     Reply::Waiting { .. }
                 ) {
                     self.waits.remove(&(*who, *scopes));
                 }
             }
-            Act::Renew { which } | Act::Release { which } => {
+            Move::Renew { which } | Move::Release { which } => {
                 let Some((scope, promise)) = self
                     .promised
                     .iter()
@@ -63,8 +63,8 @@ impl CheckedWorld {
                     return;
                 };
                 let (scope, who, token) = (scope.clone(), promise.principal.clone(), promise.token);
-                if matches!(act, Act::Renew { .. }) {
-                    self.ask(
+                if matches!(act, Move::Renew { .. }) {
+                    self.send_and_record(
                         &who,
                         format!("renew-{n}"),
                         Command::RenewLease {
@@ -74,7 +74,7 @@ impl CheckedWorld {
                         },
                     );
                 } else {
-                    self.ask(
+                    self.send_and_record(
                         &who,
                         format!("release-{n}"),
                         Command::ReleaseLease { scope, token },
@@ -86,7 +86,7 @@ impl CheckedWorld {
                     });
                 }
             }
-            Act::Forget => {
+            Move::ForgetAnswers => {
                 for answered in std::mem::take(&mut self.requests) {
                     self.w.send(
                         &answered.principal,
@@ -96,14 +96,14 @@ impl CheckedWorld {
                     );
                 }
             }
-            Act::Retry { back } => {
+            Move::Retry { back } => {
                 let now = self.w.state.now();
                 let recent: Vec<_> = self
                     .requests
                     .iter()
                     .rev()
                     .take(4)
-                    .filter(|a| now.since_ms(a.at) <= RETENTION_MS)
+                    .filter(|a| now.since_ms(a.at) <= ANSWER_RETENTION_MS)
                     .collect();
                 if let Some(first) = recent
                     .get(*back as usize % recent.len().max(1))

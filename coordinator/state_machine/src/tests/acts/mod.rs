@@ -1,12 +1,12 @@
-//! An outside observer for random tests. It remembers every answer, and checks after each move what
-//! must be true, using only the API.
+//! The checker for random tests. It records every answer and, after each move, checks the
+//! invariants through the public API.
 
 mod checks;
 mod leases;
 mod operator;
 mod restore;
 
-use super::moves::Act;
+use super::moves::Move;
 use super::world::*;
 use crate::{Reply, RestoreOrder, State};
 use picket_core::action::RemediationKind;
@@ -28,9 +28,9 @@ use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
-/// A lease that was promised to a client.
+/// A lease that a client was granted, and the time until which the client can rely on it.
 #[derive(Clone, Debug)]
-struct Promise {
+struct PromisedLease {
     principal: Principal,
     token: FencingToken,
     until: Timestamp,
@@ -38,7 +38,7 @@ struct Promise {
 
 /// A request that got its final answer.
 #[derive(Clone, Debug)]
-struct Answered {
+struct AnsweredRequest {
     principal: Principal,
     request: Request,
     reply: Reply,
@@ -46,14 +46,14 @@ struct Answered {
 }
 
 /// How long answers are kept.
-const RETENTION_MS: i64 = 5 * 60_000;
+const ANSWER_RETENTION_MS: i64 = 5 * 60_000;
 
 /// The world, and everything that the checks remember about it.
 pub struct CheckedWorld {
     pub w: World,
     highest: BTreeMap<Scope, FencingToken>,
-    promised: BTreeMap<Scope, Promise>,
-    requests: Vec<Answered>,
+    promised: BTreeMap<Scope, PromisedLease>,
+    requests: Vec<AnsweredRequest>,
     asked: u64,
     waits: BTreeMap<(u8, u8), u64>,
     claims: Vec<JournaledAct>,
@@ -100,7 +100,7 @@ impl CheckedWorld {
     }
 
     /// Plays a move and runs all checks.
-    pub fn step(&mut self, act: &Act) {
+    pub fn step(&mut self, act: &Move) {
         let before = self
             .w
             .state
@@ -112,16 +112,16 @@ impl CheckedWorld {
         self.play(act);
         self.check_freeze_and_breaker(&before, cautious);
         self.check_guard_approvals(&before);
-        if !matches!(act, Act::Restore | Act::Lost) {
-            self.budget_holds(&before);
+        if !matches!(act, Move::Restore | Move::RestoreAfterLostClaims) {
+            self.check_budget(&before);
             self.check_undo_uses_fresh_facts(&before);
         }
-        self.tokens_rise();
+        self.check_tokens_never_decrease();
         self.check_lease_promises();
         self.check_stop_blocks_undos();
     }
 
-    fn ask(&mut self, who: &Principal, id: String, command: Command) -> Reply {
+    fn send_and_record(&mut self, who: &Principal, id: String, command: Command) -> Reply {
         self.asked += 1;
         let request = Request {
             request_id: id.into(),
@@ -129,7 +129,7 @@ impl CheckedWorld {
         };
         let answer = self.w.send_as(who, request.clone()).answer;
         if !matches!(answer, Reply::Waiting { .. }) {
-            self.requests.push(Answered {
+            self.requests.push(AnsweredRequest {
                 principal: who.clone(),
                 request,
                 reply: answer.clone(),
@@ -146,7 +146,7 @@ impl CheckedWorld {
             for (scope, token) in tokens {
                 self.promised.insert(
                     scope.clone(),
-                    Promise {
+                    PromisedLease {
                         principal: who.clone(),
                         token: *token,
                         until,
@@ -159,13 +159,13 @@ impl CheckedWorld {
 
     /// Returns the stop epoch that the dashboard shows. A stale page shows the epoch before the
     /// newest STOP.
-    fn shown(&self, late: bool) -> u64 {
+    fn shown_stop_epoch(&self, late: bool) -> u64 {
         let epoch = self.w.stop_epoch();
         epoch - u64::from(late && epoch > 0)
     }
 
-    /// Sends a command that allows something. If the person's page was out of date, it must have no
-    /// effect.
+    /// Sends a person's authorisation, and asserts that it is refused if `shown` is not the current
+    /// stop epoch.
     fn send_consent(&mut self, shown: u64, command: Command) {
         let current = self.w.stop_epoch();
         let reply = self.w.send(&human(), command.clone());
@@ -180,7 +180,7 @@ impl CheckedWorld {
         self.w.stop(keep_undos);
     }
 
-    fn pick(&self, entry: u8) -> EntryId {
+    fn pick_entry(&self, entry: u8) -> EntryId {
         let entries = self.w.state.entries(4);
         if entries.is_empty() {
             "act-none".into()
@@ -189,9 +189,9 @@ impl CheckedWorld {
         }
     }
 
-    /// Returns an entry in that state most of the time. Otherwise long sequences of steps would be
-    /// rare.
-    fn pick_at(&self, entry: u8, state: EntryState) -> EntryId {
+    /// Picks an entry, usually one in `state`. With a uniform choice, few entries would get through
+    /// several steps.
+    fn pick_entry_in_state(&self, entry: u8, state: EntryState) -> EntryId {
         let there: Vec<_> = self
             .w
             .state
@@ -200,7 +200,7 @@ impl CheckedWorld {
             .filter(|e| e.state == state)
             .collect();
         if entry.is_multiple_of(5) || there.is_empty() {
-            self.pick(entry)
+            self.pick_entry(entry)
         } else {
             there[entry as usize % there.len()].id.clone()
         }
@@ -208,35 +208,36 @@ impl CheckedWorld {
 
     /// Plays a move. All commands go through [`World::send`], which checks the invariants
     /// afterwards.
-    fn play(&mut self, act: &Act) {
+    fn play(&mut self, act: &Move) {
         match act {
-            Act::Propose { .. } | Act::Claim { .. } | Act::Report { .. } | Act::Grade { .. } => {
-                self.play_act(act)
+            Move::Propose { .. }
+            | Move::Claim { .. }
+            | Move::Report { .. }
+            | Move::Grade { .. } => self.play_lifecycle_move(act),
+            Move::Lease { .. }
+            | Move::Queue { .. }
+            | Move::Renew { .. }
+            | Move::Release { .. }
+            | Move::ForgetAnswers
+            | Move::Retry { .. } => {
+                self.play_lease_move(act);
             }
-            Act::Lease { .. }
-            | Act::Queue { .. }
-            | Act::Renew { .. }
-            | Act::Release { .. }
-            | Act::Forget
-            | Act::Retry { .. } => {
-                self.play_lease(act);
+            Move::ChangeLeader { .. }
+            | Move::TickFromDeposedLeader { .. }
+            | Move::Snapshot
+            | Move::Backup
+            | Move::Restore
+            | Move::CompleteRestore { .. }
+            | Move::RestoreAfterLostClaims => {
+                self.play_backup_or_restore(act);
             }
-            Act::Lead { .. }
-            | Act::Deposed { .. }
-            | Act::Snapshot
-            | Act::Backup
-            | Act::Restore
-            | Act::Comeback { .. }
-            | Act::Lost => {
-                self.play_disaster(act);
-            }
-            _ => self.play_person(act),
+            _ => self.play_operator_move(act),
         }
     }
 
-    fn play_act(&mut self, act: &Act) {
+    fn play_lifecycle_move(&mut self, act: &Move) {
         match act {
-            Act::Propose {
+            Move::Propose {
                 kind,
                 namespace,
                 service: n,
@@ -244,23 +245,23 @@ impl CheckedWorld {
             } => {
                 let target = service(if *namespace { "shop" } else { "pay" }, *n as usize);
                 let mut proposal = match kind {
-                    0 => limit(target),
-                    1 => restart(target),
-                    2 => quarantine(target),
-                    _ => resize(target),
+                    0 => memory_limit_proposal(target),
+                    1 => restart_proposal(target),
+                    2 => quarantine_proposal(target),
+                    _ => resize_proposal(target),
                 };
                 proposal.severity = Severity::try_from(*severity).unwrap();
                 self.w.propose(proposal);
             }
-            Act::Claim { entry, old_epoch } => {
-                let id = self.pick_at(*entry, EntryState::Permitted);
+            Move::Claim { entry, old_epoch } => {
+                let id = self.pick_entry_in_state(*entry, EntryState::Permitted);
                 if self.w.state.entry(&id).is_some() {
                     self.claim(&id, *old_epoch);
                 }
             }
-            Act::Report { entry, how } => {
-                let id = self.pick_at(*entry, EntryState::Claimed);
-                let Report::Applied { receipt } = applied() else {
+            Move::Report { entry, how } => {
+                let id = self.pick_entry_in_state(*entry, EntryState::Claimed);
+                let Report::Applied { receipt } = applied_report() else {
                     return;
                 };
                 let why = String::new();
@@ -281,7 +282,7 @@ impl CheckedWorld {
                         landed: None,
                         fenced: true,
                     },
-                    _ => applied(),
+                    _ => applied_report(),
                 };
                 let taken = self.w.report(&id, report.clone()) == Reply::Done;
                 if let Some(claim) = self
@@ -293,13 +294,13 @@ impl CheckedWorld {
                     claim.report = Some(report);
                 }
             }
-            Act::Grade { entry, how } => {
-                let id = self.pick_at(*entry, EntryState::Observing);
+            Move::Grade { entry, how } => {
+                let id = self.pick_entry_in_state(*entry, EntryState::Observing);
                 let outcome = match how {
                     0 => Outcome::NoEffect { why: String::new() },
                     1 => Outcome::Inconclusive { why: String::new() },
-                    2 => recovered(),
-                    _ => regressed(),
+                    2 => recovered_outcome(),
+                    _ => regressed_outcome(),
                 };
                 self.w.grade(&id, outcome);
             }
@@ -308,7 +309,7 @@ impl CheckedWorld {
     }
 
     fn claim(&mut self, id: &EntryId, old_epoch: bool) {
-        let mut claim = self.w.claim_of(id);
+        let mut claim = self.w.claim_request(id);
         claim.actuator_epoch -= u64::from(old_epoch);
         let status = self.w.state.status();
         if let Ok(body) = self.w.try_claim(claim) {
@@ -321,7 +322,7 @@ impl CheckedWorld {
             assert_eq!(status.restore, None, "claimed before the release");
             self.claims.push(JournaledAct {
                 token: body.token,
-                ..self.w.journaled(id, None)
+                ..self.w.journal_record(id, None)
             });
         }
     }

@@ -5,10 +5,10 @@ use super::*;
 const PHASES: [Phase; 3] = [Phase::Observe, Phase::Assist, Phase::Autonomous];
 
 impl CheckedWorld {
-    pub(super) fn play_person(&mut self, act: &Act) {
+    pub(super) fn play_operator_move(&mut self, act: &Move) {
         match act {
-            Act::Approve { entry } => {
-                let id = self.pick_at(*entry, EntryState::AwaitingApproval);
+            Move::Approve { entry } => {
+                let id = self.pick_entry_in_state(*entry, EntryState::AwaitingApproval);
                 if let Some(digest) = self.w.state.entry(&id).map(|e| e.digest.clone()) {
                     let stop_epoch = self.w.state.status().stop.epoch;
                     self.w.send(
@@ -21,8 +21,8 @@ impl CheckedWorld {
                     );
                 }
             }
-            Act::Refresh { entry } => {
-                let id = self.pick_at(*entry, EntryState::Approved);
+            Move::Refresh { entry } => {
+                let id = self.pick_entry_in_state(*entry, EntryState::Approved);
                 if let Some((digest, agent)) = self
                     .w
                     .state
@@ -40,8 +40,8 @@ impl CheckedWorld {
                     );
                 }
             }
-            Act::Deny { entry } => {
-                let entry = self.pick(*entry);
+            Move::Deny { entry } => {
+                let entry = self.pick_entry(*entry);
                 self.w.send(
                     &human(),
                     Command::Deny {
@@ -50,15 +50,15 @@ impl CheckedWorld {
                     },
                 );
             }
-            Act::Undo { entry, late } => {
+            Move::Undo { entry, late } => {
                 let (entry, stop_epoch) = (
-                    self.pick_at(*entry, EntryState::Inconclusive),
-                    self.shown(*late),
+                    self.pick_entry_in_state(*entry, EntryState::Inconclusive),
+                    self.shown_stop_epoch(*late),
                 );
                 self.send_consent(stop_epoch, Command::Undo { entry, stop_epoch });
             }
-            Act::Resolve { entry, how, late } => {
-                let (entry, stop_epoch) = (self.pick(*entry), self.shown(*late));
+            Move::Resolve { entry, how, late } => {
+                let (entry, stop_epoch) = (self.pick_entry(*entry), self.shown_stop_epoch(*late));
                 match how {
                     0 => drop(self.w.resolve(&entry, Resolution::Settled)),
                     1 => drop(self.w.resolve(&entry, Resolution::Failed)),
@@ -71,38 +71,38 @@ impl CheckedWorld {
                     ),
                 }
             }
-            Act::Stop { keep_undos } => self.stop(*keep_undos),
+            Move::Stop { keep_undos } => self.stop(*keep_undos),
             // An action does harm, and a person sets STOP.
-            Act::Alarm { entry, keep_undos } => {
-                let id = self.pick_at(*entry, EntryState::Observing);
-                self.w.grade(&id, regressed());
+            Move::RegressThenStop { entry, keep_undos } => {
+                let id = self.pick_entry_in_state(*entry, EntryState::Observing);
+                self.w.grade(&id, regressed_outcome());
                 self.stop(*keep_undos);
             }
             // Two people set STOP. The second does not know that the first forbade undos. Then an
             // action turns out to do harm.
-            Act::Panic { entry } => {
+            Move::StopTwiceThenRegress { entry } => {
                 self.stop(false);
                 self.stop(true);
-                let id = self.pick_at(*entry, EntryState::Observing);
-                self.w.grade(&id, regressed());
+                let id = self.pick_entry_in_state(*entry, EntryState::Observing);
+                self.w.grade(&id, regressed_outcome());
             }
             // An action cannot be graded, and a person undoes it before the next reading.
-            Act::Regret { entry } => {
-                let id = self.pick_at(*entry, EntryState::Observing);
+            Move::UndoInconclusive { entry } => {
+                let id = self.pick_entry_in_state(*entry, EntryState::Observing);
                 self.w
                     .grade(&id, Outcome::Inconclusive { why: String::new() });
                 self.w.undo(&id);
             }
-            Act::Fence => self.raise_fence(),
-            Act::Resume { late } => {
-                let stop_epoch = self.shown(*late);
+            Move::Fence => self.raise_fence(),
+            Move::Resume { late } => {
+                let stop_epoch = self.shown_stop_epoch(*late);
                 self.send_consent(stop_epoch, Command::Resume { stop_epoch });
             }
-            Act::Phase { agent, phase, late } => {
+            Move::Phase { agent, phase, late } => {
                 let (agent, phase, stop_epoch) = (
                     AgentKind::ALL[*agent as usize],
                     PHASES[*phase as usize],
-                    self.shown(*late),
+                    self.shown_stop_epoch(*late),
                 );
                 let command = Command::SetPhase {
                     agent,
@@ -116,7 +116,7 @@ impl CheckedWorld {
                     self.w.send(&human(), command);
                 }
             }
-            Act::Freeze { ms } => {
+            Move::Freeze { ms } => {
                 let until = self.w.state.now().plus_ms(*ms);
                 let when = FreezeTime::Between {
                     from: Timestamp(0),
@@ -145,7 +145,7 @@ impl CheckedWorld {
                     self.frozen_until = Some(until);
                 }
             }
-            Act::Reset => {
+            Move::ResetBreaker => {
                 let said = self.w.send(
                     &human(),
                     Command::ResetBreaker {
@@ -155,7 +155,7 @@ impl CheckedWorld {
                 );
                 self.broken &= said != Reply::Done;
             }
-            Act::Cap { phase } => {
+            Move::Cap { phase } => {
                 self.frozen_until = None;
                 let cap = PhaseCap {
                     agent: None,
@@ -181,7 +181,7 @@ impl CheckedWorld {
                     },
                 );
             }
-            Act::Violation => drop(self.w.send(
+            Move::Violation => drop(self.w.send(
                 &actuator(),
                 Command::ReportViolation {
                     invariant: Invariant::I3,
@@ -189,7 +189,7 @@ impl CheckedWorld {
                     detail: String::new(),
                 },
             )),
-            Act::Read { others, tier } => {
+            Move::Read { others, tier } => {
                 self.w
                     .facts
                     .services
@@ -220,28 +220,28 @@ impl CheckedWorld {
                     .get_mut(&service("shop", 4))
                     .unwrap()
                     .kept_ready = Some(if others.is_multiple_of(4) { 0 } else { 3 });
-                self.w.post();
+                self.w.post_facts();
             }
             // More actions are proposed at one moment than the budget allows.
-            Act::Crowd { others } => {
+            Move::ProposeOverBudget { others } => {
                 self.w
                     .facts
                     .services
                     .get_mut(&service("pay", 19))
                     .unwrap()
                     .disrupted_by_others = u32::from(*others);
-                self.w.post();
+                self.w.post_facts();
                 for proposal in [
-                    limit(service("shop", 5)),
-                    resize(service("pay", 5)),
-                    restart(service("pay", 6)),
+                    memory_limit_proposal(service("shop", 5)),
+                    resize_proposal(service("pay", 5)),
+                    restart_proposal(service("pay", 6)),
                 ] {
                     self.w.propose(proposal);
                 }
             }
-            Act::Pass { ms } => self.w.after_ms(*ms),
-            Act::Takeover { observer: true } => self.w.observer = self.w.register(&observer()),
-            Act::Takeover { observer: false } => self.w.actuator = self.w.register(&actuator()),
+            Move::AdvanceTime { ms } => self.w.advance_ms(*ms),
+            Move::Takeover { observer: true } => self.w.observer = self.w.register(&observer()),
+            Move::Takeover { observer: false } => self.w.actuator = self.w.register(&actuator()),
             _ => {}
         }
     }

@@ -3,16 +3,16 @@
 use super::*;
 
 impl CheckedWorld {
-    pub(super) fn play_disaster(&mut self, act: &Act) {
+    pub(super) fn play_backup_or_restore(&mut self, act: &Move) {
         match act {
-            Act::Lead { skew_ms } => {
+            Move::ChangeLeader { skew_ms } => {
                 self.w.term += 1;
                 self.w.skew_ms = *skew_ms;
-                self.w.after_ms(1_000);
+                self.w.advance_ms(1_000);
             }
-            Act::Deposed { ms } if self.w.term > 1 => {
+            Move::TickFromDeposedLeader { ms } if self.w.term > 1 => {
                 // The current leader must have proposed a command before.
-                self.w.after_ms(0);
+                self.w.advance_ms(0);
                 let proposer = Proposer {
                     node: 2,
                     term: self.w.term - 1,
@@ -27,13 +27,13 @@ impl CheckedWorld {
                     self.w.now.plus_ms(self.w.skew_ms + ms),
                 );
                 let reply = crate::apply(&mut after, &said, at).answer;
-                assert_eq!(rules(reply), [LimitRule::Deposed]);
+                assert_eq!(refusal_rules(reply), [LimitRule::Deposed]);
                 assert_eq!(after, self.w.state, "a deposed leader changed something");
             }
-            Act::Snapshot => self.w.snapshot(),
-            Act::Backup => self.backup = Some(self.w.state.clone()),
+            Move::Snapshot => self.w.reload_twin_from_snapshot(),
+            Move::Backup => self.backup = Some(self.w.state.clone()),
             // After the backup the permitted actions are claimed, and then the coordinator is lost.
-            Act::Lost => {
+            Move::RestoreAfterLostClaims => {
                 self.backup = Some(self.w.state.clone());
                 let permitted: Vec<_> = self
                     .w
@@ -45,10 +45,10 @@ impl CheckedWorld {
                 for entry in permitted {
                     self.claim(&entry.id, false);
                 }
-                self.play_disaster(&Act::Restore);
-                self.play_disaster(&Act::Comeback { waive: false });
+                self.play_backup_or_restore(&Move::Restore);
+                self.play_backup_or_restore(&Move::CompleteRestore { waive: false });
             }
-            Act::Restore => {
+            Move::Restore => {
                 let Some(backup) = self.backup.take() else {
                     return;
                 };
@@ -66,7 +66,7 @@ impl CheckedWorld {
                 self.w.replace(state);
                 self.w.term = 1;
                 self.w.skew_ms = 0;
-                // The promises of the lost group are void, because its tokens are fenced off.
+                // The leases of the lost group are void, because the fences refuse its tokens.
                 self.undos_withheld = true;
                 (self.frozen_until, self.broken) = (None, false);
                 self.released_at = Some(self.w.state.now());
@@ -76,7 +76,7 @@ impl CheckedWorld {
                 self.w.observer = self.w.register(&observer());
                 self.w.actuator = self.w.register(&actuator());
             }
-            Act::Comeback { waive } => {
+            Move::CompleteRestore { waive } => {
                 if self.w.state.status().restore.is_none() {
                     return;
                 }
@@ -122,12 +122,12 @@ impl CheckedWorld {
                     }
                 }
                 self.raise_fence();
-                self.w.after_ms(16 * 60_000);
+                self.w.advance_ms(16 * 60_000);
                 assert_eq!(self.w.resume(), Reply::Done);
                 for agent in AgentKind::ALL {
                     self.w.set_phase(agent, Phase::Autonomous);
                 }
-                self.w.read();
+                self.w.advance_and_post_facts();
             }
             _ => {}
         }

@@ -6,26 +6,30 @@ use super::*;
 fn journal_resolves_open_claims_and_lists_unknown_ones() {
     let mut lost = World::new();
     let (named, unnamed) = (
-        lost.permitted(limit(service("shop", 1))),
-        lost.permitted(resize(service("pay", 1))),
+        lost.expect_permitted(memory_limit_proposal(service("shop", 1))),
+        lost.expect_permitted(resize_proposal(service("pay", 1))),
     );
     lost.claim(&named);
     lost.claim(&unnamed);
-    let mut w = restored(&lost);
-    register(&mut w);
-    w.after_ms(10 * 60_000);
-    assert_eq!(w.at(&named), S::Claimed, "time alone decides nothing here");
-    let first = act(&lost, &named);
-    let after_the_backup = renamed(&first, "act-0-00000099");
+    let mut w = restored_world(&lost);
+    register_observer_and_actuator(&mut w);
+    w.advance_ms(10 * 60_000);
     assert_eq!(
-        upload(
+        w.entry_state(&named),
+        S::Claimed,
+        "time alone decides nothing here"
+    );
+    let first = applied_journal_record(&lost, &named);
+    let after_the_backup = with_entry_id(&first, "act-0-00000099");
+    assert_eq!(
+        upload_journal(
             &mut w,
             vec![first.clone(), after_the_backup.clone(), after_the_backup]
         ),
         Reply::Done
     );
     assert_eq!(
-        (w.at(&named), w.at(&unnamed)),
+        (w.entry_state(&named), w.entry_state(&unnamed)),
         (S::Observing, S::Indeterminate)
     );
     let seen = w.state.status().restore.unwrap();
@@ -34,11 +38,11 @@ fn journal_resolves_open_claims_and_lists_unknown_ones() {
         (vec!["act-0-00000099".into()], 1)
     );
     // A different action with a known id proves nothing about the known one.
-    let other = renamed(&act(&lost, &unnamed), named.as_str());
-    upload(&mut w, vec![other]);
+    let other = with_entry_id(&applied_journal_record(&lost, &unnamed), named.as_str());
+    upload_journal(&mut w, vec![other]);
     assert_eq!(
         (
-            w.at(&named),
+            w.entry_state(&named),
             w.state.status().restore.unwrap().unknown_acts_total
         ),
         (S::Observing, 2)
@@ -48,14 +52,14 @@ fn journal_resolves_open_claims_and_lists_unknown_ones() {
 #[test]
 fn unproven_claim_gets_new_deadline() {
     let mut lost = World::new();
-    let id = lost.permitted(limit(service("shop", 1)));
+    let id = lost.expect_permitted(memory_limit_proposal(service("shop", 1)));
     lost.claim(&id);
-    let mut w = restored(&lost);
-    register(&mut w);
-    upload(&mut w, vec![lost.journaled(&id, None)]);
-    assert_eq!(w.at(&id), S::Claimed);
-    assert_eq!(w.report(&id, applied()), Reply::Done);
-    assert_eq!(w.at(&id), S::Observing);
+    let mut w = restored_world(&lost);
+    register_observer_and_actuator(&mut w);
+    upload_journal(&mut w, vec![lost.journal_record(&id, None)]);
+    assert_eq!(w.entry_state(&id), S::Claimed);
+    assert_eq!(w.report(&id, applied_report()), Reply::Done);
+    assert_eq!(w.entry_state(&id), S::Observing);
 }
 
 #[test]
@@ -63,11 +67,11 @@ fn a_person_waives_a_lost_journal_and_retires_a_lost_cluster() {
     let mut lost = World::new();
     let west = Principal::Actuator("west".into());
     lost.register(&west);
-    let id = lost.permitted(limit(service("shop", 1)));
+    let id = lost.expect_permitted(memory_limit_proposal(service("shop", 1)));
     lost.claim(&id);
-    let mut w = restored(&lost);
-    register(&mut w);
-    fence(&mut w);
+    let mut w = restored_world(&lost);
+    register_observer_and_actuator(&mut w);
+    report_fence_raised(&mut w);
     let waive = |w: &mut World, cluster: &str| {
         w.send(
             &human(),
@@ -78,11 +82,22 @@ fn a_person_waives_a_lost_journal_and_retires_a_lost_cluster() {
         )
     };
     assert_eq!(waive(&mut w, CLUSTER), Reply::Done);
-    assert_eq!(rules(waive(&mut w, CLUSTER)), [L::NotAllowed], "once");
-    assert_eq!(rules(waive(&mut w, "north")), [L::NotAllowed]);
-    assert_eq!((w.at(&id), w.entry(&id).paging), (S::Indeterminate, true));
-    w.after_ms(6 * 60_000);
-    assert_eq!(rules(w.resume()), [L::Restoring], "west says nothing");
+    assert_eq!(
+        refusal_rules(waive(&mut w, CLUSTER)),
+        [L::NotAllowed],
+        "once"
+    );
+    assert_eq!(refusal_rules(waive(&mut w, "north")), [L::NotAllowed]);
+    assert_eq!(
+        (w.entry_state(&id), w.entry(&id).paging),
+        (S::Indeterminate, true)
+    );
+    w.advance_ms(6 * 60_000);
+    assert_eq!(
+        refusal_rules(w.resume()),
+        [L::Restoring],
+        "west says nothing"
+    );
     let retire = |w: &mut World, cluster: &str| {
         w.send(
             &human(),
@@ -92,7 +107,7 @@ fn a_person_waives_a_lost_journal_and_retires_a_lost_cluster() {
             },
         )
     };
-    assert_eq!(rules(retire(&mut w, CLUSTER)), [L::TargetBusy]);
+    assert_eq!(refusal_rules(retire(&mut w, CLUSTER)), [L::TargetBusy]);
     assert_eq!(retire(&mut w, "west"), Reply::Done);
     assert_eq!(w.resume(), Reply::Done);
 }
@@ -100,18 +115,21 @@ fn a_person_waives_a_lost_journal_and_retires_a_lost_cluster() {
 #[test]
 fn upload_needs_current_actuator_and_pending_restore() {
     let mut w = World::new();
-    assert_eq!(rules(upload(&mut w, vec![])), [L::NotAllowed]);
-    let mut w = restored(&w);
+    assert_eq!(
+        refusal_rules(upload_journal(&mut w, vec![])),
+        [L::NotAllowed]
+    );
+    let mut w = restored_world(&w);
     let old = w.actuator;
-    register(&mut w);
+    register_observer_and_actuator(&mut w);
     let stale = Command::UploadJournal {
         actuator_epoch: old,
         acts: vec![],
         last: true,
     };
-    assert_eq!(rules(w.send(&actuator(), stale)), [L::NotAllowed]);
+    assert_eq!(refusal_rules(w.send(&actuator(), stale)), [L::NotAllowed]);
     assert_eq!(
-        rules(w.send(
+        refusal_rules(w.send(
             &observer(),
             Command::UploadJournal {
                 actuator_epoch: 0,
@@ -126,22 +144,33 @@ fn upload_needs_current_actuator_and_pending_restore() {
 /// An action was claimed, applied and reported after the backup, so the restored ledger knows it as
 /// permitted at most.
 #[test]
-fn unknown_claim_is_indeterminate_and_pages() {
+fn unknown_claim_is_indeterminate_and_pages_operator() {
     let mut lost = World::new();
-    let known = lost.permitted(limit(service("shop", 1)));
+    let known = lost.expect_permitted(memory_limit_proposal(service("shop", 1)));
     let backup = lost.state.clone();
-    let later = lost.permitted(limit(service("pay", 1)));
+    let later = lost.expect_permitted(memory_limit_proposal(service("pay", 1)));
     for id in [&known, &later] {
         lost.claim(id);
-        lost.report(id, applied());
+        lost.report(id, applied_report());
     }
-    let acts = vec![act(&lost, &known), act(&lost, &later)];
+    let acts = vec![
+        applied_journal_record(&lost, &known),
+        applied_journal_record(&lost, &later),
+    ];
     lost.replace(backup);
-    let mut w = restored(&lost);
-    register(&mut w);
-    assert_eq!(w.at(&known), S::Cancelled, "permits are not restored");
-    assert_eq!(upload(&mut w, acts.clone()), Reply::Done);
-    assert_eq!(upload(&mut w, acts), Reply::Done, "a page may come twice");
+    let mut w = restored_world(&lost);
+    register_observer_and_actuator(&mut w);
+    assert_eq!(
+        w.entry_state(&known),
+        S::Cancelled,
+        "permits are not restored"
+    );
+    assert_eq!(upload_journal(&mut w, acts.clone()), Reply::Done);
+    assert_eq!(
+        upload_journal(&mut w, acts),
+        Reply::Done,
+        "a page may come twice"
+    );
     for id in [&known, &later] {
         let entry = w.entry(id);
         assert_eq!(
@@ -159,11 +188,11 @@ fn unknown_claim_is_indeterminate_and_pages() {
     let seen = w.state.status().restore.unwrap();
     assert_eq!(seen.unknown_acts, [known.clone(), later.clone()]);
     // After the release a person can undo it.
-    fence(&mut w);
-    w.after_ms(6 * 60_000);
-    assert_eq!(rules(w.resolve_by_undo(&later)), [L::Restoring]);
+    report_fence_raised(&mut w);
+    w.advance_ms(6 * 60_000);
+    assert_eq!(refusal_rules(w.resolve_by_undo(&later)), [L::Restoring]);
     assert_eq!(w.resume(), Reply::Done);
-    w.read();
+    w.advance_and_post_facts();
     assert_eq!(w.resolve_by_undo(&later), Reply::Done);
     assert_eq!(w.resolve(&known, Resolution::Settled), Reply::Done);
 }
@@ -171,22 +200,22 @@ fn unknown_claim_is_indeterminate_and_pages() {
 #[test]
 fn journaled_claim_without_effect_does_not_page() {
     let mut lost = World::new();
-    let id = lost.permitted(limit(service("shop", 1)));
+    let id = lost.expect_permitted(memory_limit_proposal(service("shop", 1)));
     let backup = lost.state.clone();
     lost.claim(&id);
-    let absent = lost.journaled(
+    let absent = lost.journal_record(
         &id,
         Some(Report::NoEffect {
             why: "fenced".into(),
         }),
     );
     lost.replace(backup);
-    let mut w = restored(&lost);
-    register(&mut w);
-    upload(&mut w, vec![absent]);
+    let mut w = restored_world(&lost);
+    register_observer_and_actuator(&mut w);
+    upload_journal(&mut w, vec![absent]);
     assert_eq!(
         (
-            w.at(&id),
+            w.entry_state(&id),
             w.state.status().restore.unwrap().unknown_acts_total
         ),
         (S::Cancelled, 0)
@@ -196,26 +225,29 @@ fn journaled_claim_without_effect_does_not_page() {
 #[test]
 fn rejects_journal_with_wrong_cluster_or_digest() {
     let mut lost = World::new();
-    let id = lost.permitted(limit(service("shop", 1)));
+    let id = lost.expect_permitted(memory_limit_proposal(service("shop", 1)));
     lost.claim(&id);
-    let good = act(&lost, &id);
-    let mut w = restored(&World::new());
-    register(&mut w);
+    let good = applied_journal_record(&lost, &id);
+    let mut w = restored_world(&World::new());
+    register_observer_and_actuator(&mut w);
     let mut other = good.clone();
     other.work = Work::Do {
-        action: restart(service("shop", 1)).action,
+        action: restart_proposal(service("shop", 1)).action,
     };
     assert_eq!(
-        rules(upload(&mut w, vec![other])),
+        refusal_rules(upload_journal(&mut w, vec![other])),
         [L::Malformed],
         "not what its claim names"
     );
     let mut elsewhere = good;
-    let mut proposal = limit(service("shop", 1));
+    let mut proposal = memory_limit_proposal(service("shop", 1));
     proposal.action.service.cluster = "west".into();
     elsewhere.work = Work::Do {
         action: proposal.action,
     };
     elsewhere.claim.digest = elsewhere.work.digest();
-    assert_eq!(rules(upload(&mut w, vec![elsewhere])), [L::Malformed]);
+    assert_eq!(
+        refusal_rules(upload_journal(&mut w, vec![elsewhere])),
+        [L::Malformed]
+    );
 }

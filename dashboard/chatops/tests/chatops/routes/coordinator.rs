@@ -4,8 +4,8 @@ use super::*;
 
 #[tokio::test]
 async fn slack_is_answered_before_a_slow_coordinator() {
-    let fixture = Fixture::new().await;
-    fixture.ledger.hold(true);
+    let fixture = ButtonServerFixture::new().await;
+    fixture.ledger.set_commands_blocked(true);
     // The response arrives while the coordinator is blocked, so it does not
     // depend on the coordinator.
     assert_eq!(
@@ -19,14 +19,17 @@ async fn slack_is_answered_before_a_slow_coordinator() {
         fixture.ledger.entry("act-7").state,
         EntryState::AwaitingApproval
     );
-    fixture.ledger.hold(false);
-    assert!(all_text(&fixture.response("1760000000.000101").await.body).contains("Approved"));
+    fixture.ledger.set_commands_blocked(false);
+    assert!(
+        all_text(&fixture.wait_for_response("1760000000.000101").await.body).contains("Approved")
+    );
 }
 
 #[tokio::test]
 async fn reports_coordinator_timeout() {
-    let fixture = Fixture::with(RequestLimits::default(), 64, Duration::from_millis(20)).await;
-    fixture.ledger.hold(true);
+    let fixture =
+        ButtonServerFixture::with(RequestLimits::default(), 64, Duration::from_millis(20)).await;
+    fixture.ledger.set_commands_blocked(true);
     let sent = fixture
         .press_and_wait("U1KIM", "picket_approve", "1760000000.000101")
         .await;
@@ -43,7 +46,7 @@ async fn reports_coordinator_timeout() {
         "three tries under one request id"
     );
     // The next press is accepted, because nothing was decided.
-    fixture.ledger.hold(false);
+    fixture.ledger.set_commands_blocked(false);
     assert!(
         all_text(
             &fixture
@@ -57,7 +60,7 @@ async fn reports_coordinator_timeout() {
 
 #[tokio::test]
 async fn retries_with_same_request_id() {
-    let fixture = Fixture::new().await;
+    let fixture = ButtonServerFixture::new().await;
     fixture.ledger.fail_next(2);
     let sent = fixture
         .press_and_wait("U1KIM", "picket_approve", "1760000000.000101")
@@ -74,7 +77,7 @@ async fn retries_with_same_request_id() {
 
 #[tokio::test]
 async fn reports_reason_for_refusal() {
-    let fixture = Fixture::new().await;
+    let fixture = ButtonServerFixture::new().await;
     fixture.ledger.set_stop(false, 5);
     assert_ephemeral(
         &fixture

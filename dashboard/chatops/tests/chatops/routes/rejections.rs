@@ -4,16 +4,16 @@ use super::*;
 
 #[tokio::test]
 async fn rejects_invalid_signatures() {
-    let fixture = Fixture::new().await;
-    let body = form(&fixture.payload("U1KIM", "picket_approve", "1760000000.000100"));
-    let (now, secret) = (fixture.timestamp(), Secret::new(SIGNING));
+    let fixture = ButtonServerFixture::new().await;
+    let body = encode_as_form(&fixture.payload("U1KIM", "picket_approve", "1760000000.000100"));
+    let (now, secret) = (fixture.timestamp(), Secret::new(SIGNING_SECRET));
     let good = sign(&secret, &now, &body);
     let forged = sign(&Secret::new("another secret"), &now, &body);
-    let old = (START.0 / 1000 - 301).to_string();
+    let old = (START_TIME.0 / 1000 - 301).to_string();
     let replayed = sign(&secret, &old, &body);
-    let ahead = (START.0 / 1000 + 301).to_string();
+    let ahead = (START_TIME.0 / 1000 + 301).to_string();
     let early = sign(&secret, &ahead, &body);
-    let changed = form(&fixture.payload("U2LEE", "picket_approve", "1760000000.000100"));
+    let changed = encode_as_form(&fixture.payload("U2LEE", "picket_approve", "1760000000.000100"));
     for (body, timestamp, signature) in [
         (body.clone(), now.as_str(), forged.as_str()),
         (body.clone(), &old, &replayed),
@@ -43,9 +43,9 @@ async fn rejects_invalid_signatures() {
 
 #[tokio::test]
 async fn rejects_malformed_or_oversized_body() {
-    let fixture = Fixture::new().await;
+    let fixture = ButtonServerFixture::new().await;
     let send = async |body: Vec<u8>| {
-        let signature = sign(&Secret::new(SIGNING), &fixture.timestamp(), &body);
+        let signature = sign(&Secret::new(SIGNING_SECRET), &fixture.timestamp(), &body);
         fixture.send(body, &fixture.timestamp(), &signature).await
     };
     for body in [
@@ -58,13 +58,15 @@ async fn rejects_malformed_or_oversized_body() {
     }
     let mut elsewhere = fixture.payload("U1KIM", "picket_approve", "1760000000.000100");
     elsewhere["response_url"] = json!("https://evil.example/steal");
-    assert_eq!(send(form(&elsewhere)).await, 400);
+    assert_eq!(send(encode_as_form(&elsewhere)).await, 400);
     let mut foreign = fixture.payload("U1KIM", "picket_approve", "1760000000.000100");
     foreign["team"]["id"] = json!("T2AB");
-    assert_eq!(send(form(&foreign)).await, 400);
+    assert_eq!(send(encode_as_form(&foreign)).await, 400);
     // The size is either declared in advance or discovered while reading.
     assert_eq!(
-        fixture.raw("content-length: 300000\r\n\r\n", &[]).await,
+        fixture
+            .send_raw("content-length: 300000\r\n\r\n", &[])
+            .await,
         413
     );
     let chunk = [
@@ -75,7 +77,7 @@ async fn rejects_malformed_or_oversized_body() {
     .concat();
     assert_eq!(
         fixture
-            .raw("transfer-encoding: chunked\r\n\r\n", &chunk)
+            .send_raw("transfer-encoding: chunked\r\n\r\n", &chunk)
             .await,
         413
     );
@@ -84,7 +86,7 @@ async fn rejects_malformed_or_oversized_body() {
 
 #[tokio::test]
 async fn rejects_altered_button_in_signed_request() {
-    let fixture = Fixture::new().await;
+    let fixture = ButtonServerFixture::new().await;
     let other = Digest::of(b"another act").0;
     for (ts, from, to) in [
         (
@@ -95,22 +97,26 @@ async fn rejects_altered_button_in_signed_request() {
         ("1760000000.000102", "\"stop\":4", "\"stop\":5"),
     ] {
         let mut payload = fixture.payload("U1KIM", "picket_approve", ts);
-        payload["actions"][0]["value"] = json!(fixture.value("picket_approve").replace(from, to));
+        payload["actions"][0]["value"] =
+            json!(fixture.button_value("picket_approve").replace(from, to));
         assert_eq!(fixture.press(&payload).await, 200);
-        assert_ephemeral(&fixture.response(ts).await, "was altered");
+        assert_ephemeral(&fixture.wait_for_response(ts).await, "was altered");
     }
     // A "deny" value with the action id of "approve".
     let mut payload = fixture.payload("U1KIM", "picket_approve", "1760000000.000103");
-    payload["actions"][0]["value"] = json!(fixture.value("picket_deny"));
+    payload["actions"][0]["value"] = json!(fixture.button_value("picket_deny"));
     assert_eq!(fixture.press(&payload).await, 200);
-    assert_ephemeral(&fixture.response("1760000000.000103").await, "was altered");
+    assert_ephemeral(
+        &fixture.wait_for_response("1760000000.000103").await,
+        "was altered",
+    );
     assert!(fixture.ledger.commands().is_empty());
 }
 
 #[tokio::test]
 async fn rejects_expired_button() {
-    let fixture = Fixture::new().await;
-    fixture.now.fetch_add(ANSWER_MS, Ordering::SeqCst);
+    let fixture = ButtonServerFixture::new().await;
+    fixture.now.fetch_add(APPROVAL_TTL_MS, Ordering::SeqCst);
     let last = fixture
         .press_and_wait("U1KIM", "picket_deny", "1760000000.000101")
         .await;
@@ -128,7 +134,7 @@ async fn rejects_expired_button() {
 
 #[tokio::test]
 async fn rejects_non_approvers() {
-    let fixture = Fixture::new().await;
+    let fixture = ButtonServerFixture::new().await;
     assert_ephemeral(
         &fixture
             .press_and_wait("U9NOBODY", "picket_approve", "1760000000.000101")
@@ -162,15 +168,15 @@ async fn rejects_requests_when_overloaded() {
         burst: 2.0,
         ..RequestLimits::default()
     };
-    let fixture = Fixture::with(bounds, 64, DEADLINE).await;
+    let fixture = ButtonServerFixture::with(bounds, 64, WAIT_TIMEOUT).await;
     let mut statuses = Vec::new();
     for _ in 0..3 {
         statuses.push(fixture.send(b"x".to_vec(), "1", "v0=").await);
     }
     assert_eq!(statuses, [401, 401, 429]);
 
-    let fixture = Fixture::with(RequestLimits::default(), 1, DEADLINE).await;
-    fixture.ledger.hold(true);
+    let fixture = ButtonServerFixture::with(RequestLimits::default(), 1, WAIT_TIMEOUT).await;
+    fixture.ledger.set_commands_blocked(true);
     assert_eq!(
         fixture
             .press(&fixture.payload("U1KIM", "picket_approve", "1760000000.000101"))
@@ -183,8 +189,8 @@ async fn rejects_requests_when_overloaded() {
             .await,
         503
     );
-    fixture.ledger.hold(false);
-    fixture.response("1760000000.000101").await;
+    fixture.ledger.set_commands_blocked(false);
+    fixture.wait_for_response("1760000000.000101").await;
 }
 
 #[tokio::test]
@@ -193,9 +199,11 @@ async fn times_out_incomplete_body() {
         body_deadline: Duration::from_millis(50),
         ..RequestLimits::default()
     };
-    let fixture = Fixture::with(bounds, 64, DEADLINE).await;
+    let fixture = ButtonServerFixture::with(bounds, 64, WAIT_TIMEOUT).await;
     assert_eq!(
-        fixture.raw("content-length: 100\r\n\r\n", b"payl").await,
+        fixture
+            .send_raw("content-length: 100\r\n\r\n", b"payl")
+            .await,
         408
     );
 }

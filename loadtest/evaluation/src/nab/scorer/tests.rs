@@ -4,7 +4,7 @@ use super::*;
 use crate::nab::corpus::Window;
 use picket_core::time::Timestamp;
 
-fn series(rows: usize, windows: &[(usize, usize)]) -> LabelledSeries {
+fn labelled_series(rows: usize, windows: &[(usize, usize)]) -> LabelledSeries {
     LabelledSeries {
         name: "a/x.csv".to_owned(),
         rows: (0..rows)
@@ -20,18 +20,18 @@ fn series(rows: usize, windows: &[(usize, usize)]) -> LabelledSeries {
     }
 }
 
-fn scored(rows: usize, windows: &[(usize, usize)], calls: &[(usize, f64)]) -> ScoredCorpus {
+fn scored_corpus(rows: usize, windows: &[(usize, usize)], calls: &[(usize, f64)]) -> ScoredCorpus {
     let mut scores = vec![0.0; rows];
     calls.iter().for_each(|(row, score)| scores[*row] = *score);
     ScoredCorpus::new(
         &Corpus {
-            series: vec![series(rows, windows)],
+            series: vec![labelled_series(rows, windows)],
         },
         &[scores],
     )
 }
 
-fn close(a: f64, b: f64) {
+fn assert_close(a: f64, b: f64) {
     assert!((a - b).abs() < 1e-4, "{a} is not {b}");
 }
 
@@ -42,10 +42,11 @@ fn scores_range_from_0_to_100() {
         CostProfile::LOW_FP,
         CostProfile::LOW_FN,
     ] {
-        let none = scored(100, &[(40, 49), (80, 89)], &[]).tally(0.5, cost);
-        close(cost.normalised(none.raw, 2), 0.0);
-        let all = scored(100, &[(40, 49), (80, 89)], &[(40, 1.0), (80, 1.0)]).tally(0.5, cost);
-        close(cost.normalised(all.raw, 2), 100.0);
+        let none = scored_corpus(100, &[(40, 49), (80, 89)], &[]).tally(0.5, cost);
+        assert_close(cost.normalised(none.raw, 2), 0.0);
+        let all =
+            scored_corpus(100, &[(40, 49), (80, 89)], &[(40, 1.0), (80, 1.0)]).tally(0.5, cost);
+        assert_close(cost.normalised(all.raw, 2), 100.0);
         assert_eq!((all.windows_hit, all.false_positive_rows), (2, 0));
     }
 }
@@ -54,20 +55,20 @@ fn scores_range_from_0_to_100() {
 fn earliest_detection_in_window_counts() {
     // Row 45 of 40..=49 is at -(49 - 45 + 1) / 10 = -0.5, which is worth (2 / (1 + e^-2.5) - 1) /
     // 0.98661 = 0.85981; row 49 is at -0.1, worth 0.24824.
-    close(
-        scored(100, &[(40, 49)], &[(45, 1.0)])
+    assert_close(
+        scored_corpus(100, &[(40, 49)], &[(45, 1.0)])
             .tally(0.5, CostProfile::STANDARD)
             .raw,
         0.859_81,
     );
-    close(
-        scored(100, &[(40, 49)], &[(49, 1.0)])
+    assert_close(
+        scored_corpus(100, &[(40, 49)], &[(49, 1.0)])
             .tally(0.5, CostProfile::STANDARD)
             .raw,
         0.248_24,
     );
-    close(
-        scored(100, &[(40, 49)], &[(45, 0.6), (46, 0.9), (49, 1.0)])
+    assert_close(
+        scored_corpus(100, &[(40, 49)], &[(45, 0.6), (46, 0.9), (49, 1.0)])
             .tally(0.5, CostProfile::STANDARD)
             .raw,
         0.859_81,
@@ -79,18 +80,19 @@ fn false_positive_cost_grows_with_distance() {
     // Before the first window: full cost. Row 52: (52 - 49) / 9 widths behind, 2 / (1 + e^(5/3)) -
     // 1 = -0.68226. Row 90: more than 3 widths behind.
     for (row, weight) in [(30, -1.0), (52, -0.682_26), (90, -1.0)] {
-        let tally = scored(100, &[(40, 49)], &[(row, 1.0)]).tally(0.5, CostProfile::STANDARD);
-        close(tally.raw, -1.0 + 0.11 * weight);
+        let tally =
+            scored_corpus(100, &[(40, 49)], &[(row, 1.0)]).tally(0.5, CostProfile::STANDARD);
+        assert_close(tally.raw, -1.0 + 0.11 * weight);
         assert_eq!(tally.false_positive_rows, 1);
     }
-    close(
-        scored(100, &[(40, 49)], &[(30, 1.0)])
+    assert_close(
+        scored_corpus(100, &[(40, 49)], &[(30, 1.0)])
             .tally(0.5, CostProfile::LOW_FN)
             .raw,
         -2.0 - 0.11,
     );
-    close(
-        scored(100, &[(40, 49)], &[(30, 1.0)])
+    assert_close(
+        scored_corpus(100, &[(40, 49)], &[(30, 1.0)])
             .tally(0.5, CostProfile::LOW_FP)
             .raw,
         -1.0 - 0.22,
@@ -99,28 +101,29 @@ fn false_positive_cost_grows_with_distance() {
 
 #[test]
 fn skips_probation_rows() {
-    let tally = scored(100, &[(40, 49)], &[(14, 1.0), (15, 1.0)]).tally(0.5, CostProfile::STANDARD);
+    let tally =
+        scored_corpus(100, &[(40, 49)], &[(14, 1.0), (15, 1.0)]).tally(0.5, CostProfile::STANDARD);
     assert_eq!(
         tally.false_positive_rows, 1,
         "15 of 100 rows are on probation"
     );
-    assert_eq!(series(20_000, &[]).probation(), 750);
+    assert_eq!(labelled_series(20_000, &[]).unscored_rows(), 750);
 }
 
 #[test]
 fn finds_best_threshold() {
-    let corpus = scored(
+    let corpus = scored_corpus(
         200,
         &[(100, 119)],
         &[(30, 0.9), (100, 0.8), (50, 0.7), (60, 0.7)],
     );
     let best = corpus.optimum(CostProfile::STANDARD);
     assert!(best.threshold == 0.8);
-    close(best.tally.raw, 1.0 - 0.11);
+    assert_close(best.tally.raw, 1.0 - 0.11);
     for threshold in [0.9, 0.8, 0.7, 0.1] {
         assert!(corpus.tally(threshold, CostProfile::STANDARD).raw <= best.tally.raw);
     }
-    let hopeless = scored(200, &[(100, 119)], &[(30, 0.9)]).optimum(CostProfile::STANDARD);
+    let hopeless = scored_corpus(200, &[(100, 119)], &[(30, 0.9)]).optimum(CostProfile::STANDARD);
     assert!(hopeless.threshold.is_infinite() && hopeless.tally.raw == -1.0);
 }
 
@@ -133,15 +136,18 @@ fn split_half_swaps_thresholds() {
         scores
     };
     let corpus = Corpus {
-        series: vec![series(200, &[(100, 119)]), series(200, &[(100, 119)])],
+        series: vec![
+            labelled_series(200, &[(100, 119)]),
+            labelled_series(200, &[(100, 119)]),
+        ],
     };
     // If both halves have the same scores, the result is perfect.
     let alike = ScoredCorpus::new(&corpus, &[one(0.8), one(0.8)]);
-    close(alike.split_half(CostProfile::STANDARD), 100.0);
+    assert_close(alike.split_half(CostProfile::STANDARD), 100.0);
     // The threshold 0.8 reports nothing in the second series; 0.5 also reports the
     // false row of the first.
     let apart = ScoredCorpus::new(&corpus, &[one(0.8), one(0.5)]);
-    close(
+    assert_close(
         apart.split_half(CostProfile::STANDARD),
         CostProfile::STANDARD.normalised(-1.0 + 1.0 - 0.11, 2),
     );

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 pub const TOKEN: &str = "reads";
 /// Number of Deployments in a namespace.
-const NAMESPACE_SIZE: usize = 50;
+const DEPLOYMENTS_PER_NAMESPACE: usize = 50;
 
 /// Serves the cluster's API until the process is stopped. Prints a line when it is ready.
 pub async fn serve(
@@ -30,7 +30,7 @@ pub async fn serve(
         SimParameters::default(),
     );
     for workload in 0..workloads {
-        deploy(&mut cluster, workload, pods)?;
+        create_workload(&mut cluster, workload, pods)?;
     }
     let cluster = Arc::new(Mutex::new(cluster));
     let api = router(
@@ -78,14 +78,14 @@ pub async fn serve(
 }
 
 fn namespace(workload: usize) -> String {
-    format!("team-{}", workload / NAMESPACE_SIZE)
+    format!("team-{}", workload / DEPLOYMENTS_PER_NAMESPACE)
 }
 
 fn pod_name(workload: usize, pod: usize) -> String {
     format!("service-{workload}-5d4f8c7b9-{pod}")
 }
 
-fn deploy(cluster: &mut SimCluster, workload: usize, pods: usize) -> anyhow::Result<()> {
+fn create_workload(cluster: &mut SimCluster, workload: usize, pods: usize) -> anyhow::Result<()> {
     let (name, namespace) = (format!("service-{workload}"), namespace(workload));
     let set = format!("{name}-5d4f8c7b9");
     let labels = json!({"app.kubernetes.io/name": name, "app.kubernetes.io/part-of": namespace, "pod-template-hash": "5d4f8c7b9"});

@@ -9,13 +9,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 #[derive(Clone)]
-pub struct Metered<P> {
+pub struct MeteredPort<P> {
     port: P,
     messages: Arc<AtomicU64>,
     bytes: Arc<AtomicU64>,
 }
 
-impl<P> Metered<P> {
+impl<P> MeteredPort<P> {
     pub fn new(port: P) -> Self {
         Self {
             port,
@@ -38,7 +38,7 @@ impl<P> Metered<P> {
     }
 }
 
-impl<C: Coordinator> Coordinator for Metered<C> {
+impl<C: Coordinator> Coordinator for MeteredPort<C> {
     async fn submit(&self, request_id: RequestId, command: Command) -> PortResult<Answer> {
         // The log stores commands as JSON.
         self.count(serde_json::to_vec(&command).map_or(0, |json| json.len()));
@@ -58,7 +58,7 @@ impl<C: Coordinator> Coordinator for Metered<C> {
     }
 }
 
-impl<B: Bus> Bus for Metered<B> {
+impl<B: Bus> Bus for MeteredPort<B> {
     async fn publish(&self, batch: &SignalBatch, dedupe: &Digest) -> PortResult<()> {
         self.port.publish(batch, dedupe).await
     }

@@ -6,7 +6,7 @@ mod metered;
 
 use anyhow::{Context as _, ensure};
 use ed25519_dalek::SigningKey;
-use metered::{Metered, NullBus};
+use metered::{MeteredPort, NullBus};
 use picket_adapters::clock::RunClock;
 use picket_cluster_control::observer::{Observer, ObserverSettings};
 use picket_core::config::Config;
@@ -23,7 +23,7 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 
 /// Time between two steps, as in the real role.
-const STEP: Duration = Duration::from_millis(250);
+const STEP_INTERVAL: Duration = Duration::from_millis(250);
 /// Timeout for one call to the API server.
 const CALL_TIMEOUT_MS: u64 = 10_000;
 const FIRST_READ_TIMEOUT: Duration = Duration::from_secs(120);
@@ -194,8 +194,8 @@ async fn observe(address: SocketAddr, options: &ObserverOptions) -> anyhow::Resu
         key,
         Arc::new(move || clock.now()),
     );
-    let coordinator = Metered::new(coordinator.handle(Principal::Observer(CLUSTER.into())));
-    let bus = Metered::new(NullBus);
+    let coordinator = MeteredPort::new(coordinator.handle(Principal::Observer(CLUSTER.into())));
+    let bus = MeteredPort::new(NullBus);
     let access = ClusterAccess {
         url: format!("http://{address}"),
         token: cluster::TOKEN.into(),
@@ -212,7 +212,7 @@ async fn observe(address: SocketAddr, options: &ObserverOptions) -> anyhow::Resu
         coordinator.clone(),
         FollowedReader::new(lists),
     );
-    let mut ticker = tokio::time::interval(STEP);
+    let mut ticker = tokio::time::interval(STEP_INTERVAL);
     ticker.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     // The first message registers the observer, the second one posts all facts.
     while coordinator.messages() < 2 {
@@ -225,7 +225,12 @@ async fn observe(address: SocketAddr, options: &ObserverOptions) -> anyhow::Resu
         observer.step(clock.now()).await?;
     }
     let first_reading_s = begun.elapsed().as_secs_f64();
-    let (from, cpu, on_bus, in_log) = (Instant::now(), cpu_s()?, bus.bytes(), coordinator.bytes());
+    let (from, cpu, on_bus, in_log) = (
+        Instant::now(),
+        process_cpu_seconds()?,
+        bus.bytes(),
+        coordinator.bytes(),
+    );
     while from.elapsed() < Duration::from_secs(options.seconds) {
         ticker.tick().await;
         observer.step(clock.now()).await?;
@@ -237,7 +242,7 @@ async fn observe(address: SocketAddr, options: &ObserverOptions) -> anyhow::Resu
         pods: options.workloads[0] * options.pods,
         first_reading_s,
         memory_mb: memory_mb()?,
-        cpu_percent: 100.0 * (cpu_s()? - cpu) / length_s,
+        cpu_percent: 100.0 * (process_cpu_seconds()? - cpu) / length_s,
         bus_kb_per_minute: per_minute(bus.bytes() - on_bus),
         log_kb_per_minute: per_minute(coordinator.bytes() - in_log),
     })
@@ -245,7 +250,7 @@ async fn observe(address: SocketAddr, options: &ObserverOptions) -> anyhow::Resu
 
 /// Returns the CPU time of this process from `/proc/self/stat` (proc(5)). The unit is a hundredth
 /// of a second on every Linux that Rust supports.
-fn cpu_s() -> anyhow::Result<f64> {
+fn process_cpu_seconds() -> anyhow::Result<f64> {
     let stat = std::fs::read_to_string("/proc/self/stat")?;
     // The program name is in parentheses and may contain any character.
     let (_, rest) = stat

@@ -13,7 +13,7 @@ use picket_core::phase::Phase;
 use picket_dashboard_server::entry_view;
 use serde_json::json;
 
-async fn awaiting_approval() -> Invoices {
+async fn start_with_pending_approval() -> Invoices {
     let mut invoices = Invoices::start("Deployment", Phase::Assist).await;
     invoices.run_out_of_memory(40).await;
     invoices
@@ -37,7 +37,7 @@ fn beyond_evidence_ttl_s() -> i64 {
 
 #[tokio::test]
 async fn late_approval_takes_effect_while_the_fault_lasts() {
-    let mut invoices = awaiting_approval().await;
+    let mut invoices = start_with_pending_approval().await;
     invoices.run_out_of_memory(beyond_evidence_ttl_s()).await;
     invoices.mesh.approve().await;
     invoices.run_out_of_memory(10).await;
@@ -48,9 +48,10 @@ async fn late_approval_takes_effect_while_the_fault_lasts() {
 
 #[tokio::test]
 async fn approver_learns_that_the_incident_is_over() {
-    // Agents forget an incident some time after its end, but the question stays open for longer.
+    // Agents forget an incident some time after its end, but the approval request stays open for
+    // longer.
     for healthy_s in [420, 840] {
-        let mut invoices = awaiting_approval().await;
+        let mut invoices = start_with_pending_approval().await;
         invoices.run_healthy(healthy_s).await;
         invoices.mesh.approve().await;
         invoices.run_healthy(40).await;
@@ -60,7 +61,7 @@ async fn approver_learns_that_the_incident_is_over() {
 
 #[tokio::test]
 async fn missing_telemetry_does_not_refresh_the_evidence() {
-    let mut invoices = awaiting_approval().await;
+    let mut invoices = start_with_pending_approval().await;
     invoices.mesh.wait(beyond_evidence_ttl_s()).await;
     invoices.mesh.approve().await;
     invoices.mesh.wait(40).await;
@@ -69,7 +70,7 @@ async fn missing_telemetry_does_not_refresh_the_evidence() {
 
 #[tokio::test]
 async fn approver_learns_what_the_cluster_refuses_and_is_not_asked_again() {
-    let mut invoices = awaiting_approval().await;
+    let mut invoices = start_with_pending_approval().await;
     let spec = json!({"limits": [{"type": "Container", "max": {"memory": "300Mi"}}]});
     let range = object("v1", "LimitRange", "team", &spec);
     invoices.mesh.create(&range);
@@ -85,7 +86,7 @@ async fn approver_learns_what_the_cluster_refuses_and_is_not_asked_again() {
 
 #[tokio::test]
 async fn approver_learns_that_the_agent_is_down() {
-    let mut invoices = awaiting_approval().await;
+    let mut invoices = start_with_pending_approval().await;
     invoices.mesh.agents = None;
     invoices.mesh.approve().await;
     invoices.run_out_of_memory(40).await;
@@ -94,7 +95,7 @@ async fn approver_learns_that_the_agent_is_down() {
 
 #[tokio::test]
 async fn approver_learns_that_the_actuator_is_down() {
-    let mut invoices = awaiting_approval().await;
+    let mut invoices = start_with_pending_approval().await;
     invoices.mesh.actuator = None;
     invoices.mesh.approve().await;
     invoices.run_out_of_memory(40).await;
@@ -102,8 +103,8 @@ async fn approver_learns_that_the_actuator_is_down() {
 }
 
 #[tokio::test]
-async fn approver_learns_of_a_stop() {
-    let mut invoices = awaiting_approval().await;
+async fn approver_learns_that_stop_blocked_the_action() {
+    let mut invoices = start_with_pending_approval().await;
     invoices.mesh.approve().await;
     let stop = Command::Stop { keep_undos: false };
     invoices.mesh.submit(stop).await;
@@ -113,7 +114,7 @@ async fn approver_learns_of_a_stop() {
 
 #[tokio::test]
 async fn command_line_waits_for_the_result_of_the_write() {
-    let mut entry = awaiting_approval().await.mesh.entry().await;
+    let mut entry = start_with_pending_approval().await.mesh.entry().await;
     entry.state = EntryState::Claimed;
     assert_eq!(describe_result(&entry), None);
     entry.state = EntryState::Indeterminate;

@@ -34,7 +34,7 @@ use tempfile::TempDir;
 /// 2026-12-01T09:00:00Z, the present time of the reported cases.
 const START: Timestamp = Timestamp(1_796_115_600_000);
 const CLUSTER: &str = "east";
-/// Real time, long enough for a slow machine.
+/// Timeout for an API call, in real time. It is long enough for a slow machine.
 const CALL_TIMEOUT_MS: u64 = 60_000;
 
 type Cluster = Arc<Mutex<SimCluster>>;
@@ -54,7 +54,7 @@ impl Notifier for Pager {
 
 pub struct Mesh {
     pub step_s: i64,
-    /// Take a role away to simulate its outage.
+    /// Tests set a role to `None` to simulate its outage.
     pub agents: Option<Agents>,
     pub actuator: Option<ClusterActuator>,
     observer: Observer<InMemoryBus, InMemoryHandle, FollowedReader>,
@@ -81,7 +81,7 @@ impl Mesh {
         );
         let cluster = SimCluster::new(CLUSTER, 1, START, Default::default());
         let cluster = Arc::new(Mutex::new(cluster));
-        let lists = KubernetesReader::new(CLUSTER.into(), api(&cluster, "read"));
+        let lists = KubernetesReader::new(CLUSTER.into(), api_client(&cluster, "read"));
         let (reader, changes) = FollowedReader::without_watches(lists);
         let (bus, pager) = (InMemoryBus::default(), Pager::default());
         let journal = tempfile::tempdir().unwrap();
@@ -143,7 +143,7 @@ impl Mesh {
     }
 
     pub fn executor(&self) -> KubernetesExecutor {
-        KubernetesExecutor::new(api(&self.cluster, "write"))
+        KubernetesExecutor::new(api_client(&self.cluster, "write"))
     }
 
     pub fn now(&self) -> Timestamp {
@@ -192,14 +192,18 @@ impl Mesh {
         *self.now.lock().unwrap() = now.plus_ms(self.step_s * 1000);
     }
 
-    fn person(&self) -> InMemoryHandle {
+    fn operator_client(&self) -> InMemoryHandle {
         self.coordinator.handle(Principal::Human("kim".into()))
     }
 
     /// Submits a person's command, which must be accepted.
     pub async fn submit(&self, command: Command) {
         let id = Digest::of(&serde_json::to_vec(&command).unwrap()).to_string();
-        let answer = self.person().submit(id.into(), command).await.unwrap();
+        let answer = self
+            .operator_client()
+            .submit(id.into(), command)
+            .await
+            .unwrap();
         assert!(!matches!(answer, Answer::Refused { .. }), "{answer:?}");
     }
 
@@ -216,7 +220,7 @@ impl Mesh {
     }
 
     pub async fn ledger(&self) -> Vec<LedgerEntry> {
-        self.person().entries(100).await.unwrap()
+        self.operator_client().entries(100).await.unwrap()
     }
 
     /// Returns the first entry.
@@ -275,7 +279,7 @@ fn signing_key() -> SigningKey {
     SigningKey::from_bytes(&[7; 32])
 }
 
-fn api(cluster: &Cluster, token: &str) -> ApiObjects {
+fn api_client(cluster: &Cluster, token: &str) -> ApiObjects {
     let tokens = ApiTokens {
         read: "read".into(),
         write: "write".into(),
@@ -313,7 +317,7 @@ fn actuator(
     };
     let ports = ActuatorPorts {
         coordinator: coordinator.handle(Principal::Actuator(CLUSTER.into())),
-        executor: KubernetesExecutor::new(api(cluster, "write")),
+        executor: KubernetesExecutor::new(api_client(cluster, "write")),
         audit: InMemoryAuditLog::default(),
         journal: FileJournal::open(journal.path().join(CLUSTER)).unwrap(),
     };

@@ -10,9 +10,9 @@ use picket_core::ports::{PortError, RemediationExecutor as _};
 use picket_core::proposal::Work;
 use serde_json::{Deserializer, Value};
 
-const JAVA_HEAP: &str = "10-java-heap-cut-below-its-maximum";
+const JAVA_HEAP_CASE: &str = "10-java-heap-cut-below-its-maximum";
 
-fn documents(case: &str, file: &str) -> Vec<Value> {
+fn read_case_documents(case: &str, file: &str) -> Vec<Value> {
     let folder = std::env::var("PICKET_DATA").expect("PICKET_DATA names the folder of the data");
     let path = format!("{folder}/cases/{case}/{file}");
     let text = std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{path}: {error}"));
@@ -21,15 +21,15 @@ fn documents(case: &str, file: &str) -> Vec<Value> {
 }
 
 /// Returns a mesh with the case's objects, and the case's Deployment.
-async fn start(case: &str, phase: Phase) -> (Mesh, Value) {
-    let list = documents(case, "objects.json").remove(0);
+async fn start_case(case: &str, phase: Phase) -> (Mesh, Value) {
+    let list = read_case_documents(case, "objects.json").remove(0);
     let objects = list["items"].as_array().unwrap();
     (Mesh::start(phase, objects).await, objects[0].clone())
 }
 
-async fn replay_kills(case: &str, phase: Phase) -> (Mesh, Value) {
-    let (mut mesh, deployment) = start(case, phase).await;
-    for request in documents(case, "killed.jsonl") {
+async fn replay_oom_kills(case: &str, phase: Phase) -> (Mesh, Value) {
+    let (mut mesh, deployment) = start_case(case, phase).await;
+    for request in read_case_documents(case, "killed.jsonl") {
         mesh.send(&request).await;
     }
     mesh.wait(15).await;
@@ -37,14 +37,14 @@ async fn replay_kills(case: &str, phase: Phase) -> (Mesh, Value) {
 }
 
 fn periodic_request(case: &str) -> Value {
-    documents(case, "every-5-seconds.json").remove(0)
+    read_case_documents(case, "every-5-seconds.json").remove(0)
 }
 
 #[tokio::test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 async fn minutes_of_low_usage_are_not_waste() {
-    let (mut mesh, _) = start(JAVA_HEAP, Phase::Autonomous).await;
-    mesh.repeat(&periodic_request(JAVA_HEAP), 360).await;
+    let (mut mesh, _) = start_case(JAVA_HEAP_CASE, Phase::Autonomous).await;
+    mesh.repeat(&periodic_request(JAVA_HEAP_CASE), 360).await;
     assert_eq!(mesh.incidents().await, []);
     assert_eq!(mesh.ledger().await, []);
 }
@@ -52,9 +52,10 @@ async fn minutes_of_low_usage_are_not_waste() {
 #[tokio::test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 async fn rightsizing_leaves_room_for_the_java_heap() {
-    let (mut mesh, _) = start(JAVA_HEAP, Phase::Observe).await;
+    let (mut mesh, _) = start_case(JAVA_HEAP_CASE, Phase::Observe).await;
     mesh.step_s = 120;
-    mesh.repeat(&periodic_request(JAVA_HEAP), 25 * 3600).await;
+    mesh.repeat(&periodic_request(JAVA_HEAP_CASE), 25 * 3600)
+        .await;
     let remedy = mesh.entry().await.proposal.action.remediation;
     let Remediation::SetResources { memory_bytes, .. } = remedy else {
         panic!("{remedy:?}");
@@ -65,7 +66,7 @@ async fn rightsizing_leaves_room_for_the_java_heap() {
 #[tokio::test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 async fn limit_of_half_a_byte_is_reported_as_a_typo() {
-    let (mesh, _) = replay_kills("12-limit-of-half-a-byte", Phase::Autonomous).await;
+    let (mesh, _) = replay_oom_kills("12-limit-of-half-a-byte", Phase::Autonomous).await;
     assert_contains(&mesh.diagnosis().await.sentence, "typo: 500M or 500Mi");
     assert_eq!(mesh.ledger().await, []);
 
@@ -86,7 +87,7 @@ async fn limit_of_half_a_byte_is_reported_as_a_typo() {
 #[tokio::test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 async fn limit_that_a_webhook_rewrites_is_not_raised() {
-    let (mesh, _) = replay_kills("13-limit-rewritten-by-a-webhook", Phase::Autonomous).await;
+    let (mesh, _) = replay_oom_kills("13-limit-rewritten-by-a-webhook", Phase::Autonomous).await;
     let diagnosis = mesh.diagnosis().await;
     let difference = "limit of 16 MiB but the workload specifies 256 MiB";
     assert_contains(&diagnosis.sentence, difference);
@@ -98,7 +99,7 @@ async fn limit_that_a_webhook_rewrites_is_not_raised() {
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 async fn limit_that_an_autoscaler_sets_is_refused_with_its_name() {
     let case = "14-limit-that-an-autoscaler-sets";
-    let (mut mesh, deployment) = replay_kills(case, Phase::Assist).await;
+    let (mut mesh, deployment) = replay_oom_kills(case, Phase::Assist).await;
     mesh.approve().await;
     mesh.wait(10).await;
     let entry = mesh.entry().await;
@@ -111,7 +112,7 @@ async fn limit_that_an_autoscaler_sets_is_refused_with_its_name() {
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 async fn rollout_whose_pods_never_start_gets_a_rollback_with_a_warning() {
     let case = "19-rollout-that-takes-every-pod";
-    let (mut mesh, _) = start(case, Phase::Autonomous).await;
+    let (mut mesh, _) = start_case(case, Phase::Autonomous).await;
     mesh.repeat(&periodic_request(case), 60).await;
     let entry = mesh.entry().await;
     assert_eq!(entry.state, EntryState::AwaitingApproval, "{entry:?}");

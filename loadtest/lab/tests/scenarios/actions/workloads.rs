@@ -96,7 +96,7 @@ impl Invoices {
         self.mesh.repeat(&restarts, duration_s).await;
     }
 
-    /// Kills the container `server` for memory every ten seconds.
+    /// Simulates an OOM kill of the container `server` every ten seconds.
     pub async fn run_out_of_memory(&mut self, duration_s: i64) {
         for _ in 0..duration_s / 10 {
             self.run_healthy(10).await;

@@ -1,7 +1,7 @@
 //! A simulated actuator: claims an entry, writes once and proves the result. It sometimes crashes
 //! halfway, is replaced by a successor, or uses expired permits.
 
-use super::fleet::{self, Refusal};
+use super::fleet::{self, WriteRefusal};
 use crate::client::Client;
 use crate::events::SimEvent;
 use crate::executor::{self, WORLD};
@@ -59,7 +59,7 @@ pub async fn run(mut client: Client) {
             }
             if let Some(permit) = change.permit {
                 old.push(permit.clone());
-                execute(&mut client, &permit, epoch, &mut journal).await;
+                execute_permit(&mut client, &permit, epoch, &mut journal).await;
             }
         }
         if !old.is_empty() && client.rng.random_bool(0.1) {
@@ -68,7 +68,7 @@ pub async fn run(mut client: Client) {
                 .world()
                 .history()
                 .count_event(SimEvent::OldPermitUsed);
-            execute(&mut client, &permit, epoch, &mut journal).await;
+            execute_permit(&mut client, &permit, epoch, &mut journal).await;
         }
         if old.len() > 30 {
             old.drain(..15);
@@ -89,7 +89,9 @@ pub async fn run(mut client: Client) {
 async fn recover_claim(client: &mut Client, entry: &LedgerEntry, epoch: u64, journal: &Journal) {
     let service = entry.work.action().service.clone();
     let report = match journal.get(&entry.id) {
-        Some((service, version, token)) => prove(client, service, &entry.id, *token, *version),
+        Some((service, version, token)) => {
+            prove_write(client, service, &entry.id, *token, *version)
+        }
         None => {
             let token = entry.tokens.values().max().copied().unwrap_or_default();
             client
@@ -128,7 +130,7 @@ async fn raise_fences(client: &mut Client, epoch: u64) {
     }
 }
 
-async fn execute(client: &mut Client, permit: &Permit, epoch: u64, journal: &mut Journal) {
+async fn execute_permit(client: &mut Client, permit: &Permit, epoch: u64, journal: &mut Journal) {
     let key = client.world().key.verifying_key();
     if let Err(error) = permit.verify(&key) {
         client.world().history().add_finding(
@@ -206,7 +208,7 @@ async fn write_and_prove(
         client.rng.random_range(1..60)
     };
     let lost = client.rng.random_bool(0.1);
-    let answer = send(
+    let answer = spawn_delayed_write(
         client.world().clone(),
         service.clone(),
         entry.clone(),
@@ -222,15 +224,15 @@ async fn write_and_prove(
         () = waited => None,
     };
     if let Some(Ok(after)) = received {
-        return applied(after);
+        return applied_report(after);
     }
     client.pause(10, 100).await;
-    prove(client, service, entry, token, version)
+    prove_write(client, service, entry, token, version)
 }
 
 /// Proves whether the write landed. A refused write proves nothing, because the network may have
 /// delivered an earlier copy.
-fn prove(
+fn prove_write(
     client: &Client,
     service: &ServiceId,
     entry: &EntryId,
@@ -238,14 +240,14 @@ fn prove(
     version: u64,
 ) -> Report {
     if client.world().fleet().is_stamped(service, entry) {
-        return applied(version + 1);
+        return applied_report(version + 1);
     }
     match client.world().fleet().raise_fence(service, token, version) {
         Ok(()) => Report::NoEffect {
             why: "the fence was raised".into(),
         },
         // The object has changed since, so a write on the old version can no longer land.
-        Err(Refusal::Version | Refusal::Token) => Report::CannotTell {
+        Err(WriteRefusal::Version | WriteRefusal::Token) => Report::CannotTell {
             why: "the object has changed".into(),
             landed: None,
             fenced: true,
@@ -253,7 +255,7 @@ fn prove(
     }
 }
 
-fn send(
+fn spawn_delayed_write(
     world: Arc<World>,
     service: ServiceId,
     entry: EntryId,
@@ -261,11 +263,11 @@ fn send(
     version: u64,
     delay_ms: u64,
     lost: bool,
-) -> oneshot::Receiver<Result<u64, Refusal>> {
+) -> oneshot::Receiver<Result<u64, WriteRefusal>> {
     let (sender, answer) = oneshot::channel();
     executor::spawn_for(WORLD, async move {
         executor::sleep_ms(delay_ms).await;
-        let index = world.history().newest();
+        let index = world.history().newest_index();
         let result = world.fleet().write(&service, &entry, token, version, index);
         world.trace(format_args!(
             "write of {entry} on {service} version {version} token {token}: {result:?}"
@@ -279,7 +281,7 @@ fn send(
     answer
 }
 
-fn applied(version_after: u64) -> Report {
+fn applied_report(version_after: u64) -> Report {
     let receipt = Receipt {
         resource_version_after: version_after.to_string(),
         applied_at: Timestamp(0),
@@ -289,10 +291,10 @@ fn applied(version_after: u64) -> Report {
 }
 
 /// Another writer that changes objects from time to time.
-pub async fn foreign_writer(mut client: Client) {
+pub async fn run_foreign_writer(mut client: Client) {
     while !client.world().is_closing() {
         client.pause(300, 2_000).await;
         let service = fleet::service(client.rng.random_range(0..12));
-        client.world().fleet().touch(&service);
+        client.world().fleet().change_externally(&service);
     }
 }

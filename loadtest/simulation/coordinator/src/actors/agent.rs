@@ -18,7 +18,8 @@ pub async fn run(mut client: Client, kind: AgentKind) {
             continue;
         };
         number += 1;
-        // The echo must be older than the evidence. Sometimes the agent reuses a much older one.
+        // `echo` is the coordinator's time, read before the evidence is collected. Sometimes the
+        // agent reuses the previous one, so that its evidence appears outdated.
         let echo = if client.rng.random_bool(0.9) {
             status.now
         } else {
@@ -35,12 +36,12 @@ pub async fn run(mut client: Client, kind: AgentKind) {
             decision: Decision::AwaitingApproval,
         }) = answer
         {
-            refresh(&mut client, &entry).await;
+            refresh_proposal(&mut client, &entry).await;
         }
     }
 }
 
-async fn refresh(client: &mut Client, entry: &EntryId) {
+async fn refresh_proposal(client: &mut Client, entry: &EntryId) {
     for _ in 0..6 {
         client.pause(200, 1_000).await;
         let Ok(entries) = client.entries(8).await else {

@@ -35,10 +35,10 @@ pub fn service(n: usize) -> ServiceId {
     )
 }
 
-/// Service numbers with special properties: the cluster depends on the first, and an update of the
-/// second stops all of its pods before new ones start.
-const DEPENDED_ON: usize = 4;
-const ALL_AT_ONCE: usize = 7;
+/// The number of the service that the cluster itself depends on.
+const CLUSTER_DEPENDENCY_SERVICE: usize = 4;
+/// The number of the service whose update stops all of its pods before new ones start.
+const RECREATE_STRATEGY_SERVICE: usize = 7;
 
 /// Returns why the action needs a person's approval regardless of the facts. Returns `None` if it
 /// does not need one, or if its service is not in this cluster.
@@ -54,9 +54,9 @@ pub fn approval_reason(action: &Action) -> Option<&'static str> {
             | Remediation::SetMemoryLimit { .. }
             | Remediation::SetResources { .. }
     );
-    if action.service == service(DEPENDED_ON) {
+    if action.service == service(CLUSTER_DEPENDENCY_SERVICE) {
         Some("it changes what the cluster depends on")
-    } else if (replaces_pods && action.service == service(ALL_AT_ONCE))
+    } else if (replaces_pods && action.service == service(RECREATE_STRATEGY_SERVICE))
         || matches!(action.remediation, Remediation::Scale { replicas: 0, .. })
     {
         Some("it leaves no ready pod")
@@ -78,12 +78,12 @@ pub fn facts(others: u32, tier_of_first: u8) -> ClusterFacts {
             disrupted_by_others: if first { others } else { 0 },
             tier: if first { tier_of_first } else { 2 },
             namespaces_touched: vec![id.namespace.clone()],
-            guard: if n == DEPENDED_ON {
+            guard: if n == CLUSTER_DEPENDENCY_SERVICE {
                 Guard::ClusterDns
             } else {
                 Guard::Free
             },
-            kept_ready: Some(if n == ALL_AT_ONCE { 0 } else { 3 }),
+            kept_ready: Some(if n == RECREATE_STRATEGY_SERVICE { 0 } else { 3 }),
             ..ServiceFacts::default()
         };
         (id, facts)
@@ -173,7 +173,7 @@ pub struct LandedWrite {
 }
 
 #[derive(Clone, Debug, Default)]
-struct Object {
+struct VersionedObject {
     version: u64,
     token: FencingToken,
     stamps: Vec<EntryId>,
@@ -181,7 +181,7 @@ struct Object {
 
 /// Why a write was refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Refusal {
+pub enum WriteRefusal {
     /// The object has another version.
     Version,
     /// The object has accepted a higher token.
@@ -191,7 +191,7 @@ pub enum Refusal {
 /// All objects of the cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Fleet {
-    objects: BTreeMap<ServiceId, Object>,
+    objects: BTreeMap<ServiceId, VersionedObject>,
     /// The accepted writes, in order.
     pub landed: Vec<LandedWrite>,
 }
@@ -210,7 +210,7 @@ impl Fleet {
     }
 
     /// Changes the object as another writer would.
-    pub fn touch(&mut self, service: &ServiceId) {
+    pub fn change_externally(&mut self, service: &ServiceId) {
         self.objects.entry(service.clone()).or_default().version += 1;
     }
 
@@ -227,13 +227,13 @@ impl Fleet {
         token: FencingToken,
         version: u64,
         index: u64,
-    ) -> Result<u64, Refusal> {
+    ) -> Result<u64, WriteRefusal> {
         let object = self.objects.entry(service.clone()).or_default();
         if token < object.token {
-            return Err(Refusal::Token);
+            return Err(WriteRefusal::Token);
         }
         if version != object.version {
-            return Err(Refusal::Version);
+            return Err(WriteRefusal::Version);
         }
         object.version += 1;
         object.token = token;
@@ -259,13 +259,13 @@ impl Fleet {
         service: &ServiceId,
         token: FencingToken,
         version: u64,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), WriteRefusal> {
         let object = self.objects.entry(service.clone()).or_default();
         if token < object.token {
-            return Err(Refusal::Token);
+            return Err(WriteRefusal::Token);
         }
         if version != object.version {
-            return Err(Refusal::Version);
+            return Err(WriteRefusal::Version);
         }
         object.version += 1;
         object.token = FencingToken(token.0 + 1);

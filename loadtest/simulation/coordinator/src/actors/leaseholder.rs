@@ -11,7 +11,7 @@ use rand::RngExt as _;
 
 const SCOPES: [&str; 4] = ["a", "b", "c", "d"];
 /// After this many polls, the holder gives up its place in the queue.
-const POLLS_MAX: u32 = 12;
+const QUEUE_POLLS_MAX: u32 = 12;
 
 pub async fn run(mut client: Client) {
     let mut old: Vec<(Scope, FencingToken)> = Vec::new();
@@ -37,7 +37,7 @@ pub async fn run(mut client: Client) {
         if let Some(Answer::Leased { tokens, .. }) = answer {
             old.extend(tokens.clone());
             for (scope, token) in tokens {
-                hold(&mut client, scope, token).await;
+                renew_then_release(&mut client, scope, token).await;
             }
         }
         // Use a token that may have expired long ago. The coordinator must not
@@ -82,7 +82,7 @@ async fn wait_in_queue(
         priority,
     };
     let request_id = RequestId(format!("{}-line-{waited}", client.name()));
-    for _ in 0..POLLS_MAX {
+    for _ in 0..QUEUE_POLLS_MAX {
         let answer = client
             .submit_as(request_id.clone(), command.clone())
             .await
@@ -96,7 +96,7 @@ async fn wait_in_queue(
     None
 }
 
-async fn hold(client: &mut Client, scope: Scope, token: FencingToken) {
+async fn renew_then_release(client: &mut Client, scope: Scope, token: FencingToken) {
     while client.rng.random_bool(0.5) {
         client.pause(100, 1_500).await;
         client

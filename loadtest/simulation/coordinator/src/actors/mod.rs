@@ -32,7 +32,8 @@ pub fn start(world: &Arc<World>, seed: u64) {
             kind,
         ));
     }
-    // Start two of each. The second one deposes the first, which does not notice at once.
+    // Start two instances of each role. The second one replaces the first, which keeps working
+    // until it notices.
     for n in 1..=2 {
         world.spawn_caller(observer::run(client(
             Principal::Observer(fleet::cluster()),
@@ -44,7 +45,7 @@ pub fn start(world: &Arc<World>, seed: u64) {
         )));
     }
     world.spawn_caller(operator::run(client(Principal::Human("kim".into()), "kim")));
-    world.spawn_caller(actuator::foreign_writer(client(
+    world.spawn_caller(actuator::run_foreign_writer(client(
         Principal::Human("other".into()),
         "other",
     )));

@@ -1,5 +1,5 @@
-//! A simulated observer: posts facts and grades. After another one has deposed it,
-//! it continues for a while.
+//! A simulated observer: posts facts and grades. It keeps working for a while after another
+//! observer has replaced it.
 
 use super::fleet;
 use crate::client::Client;
@@ -60,13 +60,13 @@ pub async fn run(mut client: Client) {
             taken = Some(facts);
         }
         if client.rng.random_bool(0.5) {
-            grade(&mut client, epoch).await;
+            submit_random_grades(&mut client, epoch).await;
         }
         client.pause(200, 900).await;
     }
 }
 
-async fn grade(client: &mut Client, observer_epoch: u64) {
+async fn submit_random_grades(client: &mut Client, observer_epoch: u64) {
     let Ok(entries) = client.entries(0).await else {
         return;
     };

@@ -9,7 +9,7 @@ use picket_core::phase::Phase;
 use rand::RngExt as _;
 
 pub async fn run(mut client: Client) {
-    grant(&mut client, 0).await;
+    set_random_phases(&mut client, 0).await;
     let mut stop_epoch_seen = 0;
     while !client.world().is_closing() {
         client.pause(200, 1_200).await;
@@ -25,12 +25,13 @@ pub async fn run(mut client: Client) {
         stop_epoch_seen = status.stop.epoch;
         if status.stop.set {
             client.pause(500, 2_000).await;
-            // Another person presses STOP again without knowing whether the first one kept undos.
+            // Another person presses STOP again, without knowing whether the first STOP still
+            // allows undos.
             if client.rng.random_bool(0.1) {
                 client.submit(Command::Stop { keep_undos: true }).await;
             }
             client.submit(Command::Resume { stop_epoch }).await;
-            grant(&mut client, stop_epoch).await;
+            set_random_phases(&mut client, stop_epoch).await;
             continue;
         }
         for cluster in status.breakers.into_keys() {
@@ -50,13 +51,13 @@ pub async fn run(mut client: Client) {
         match client.rng.random_range(0..40) {
             0 => drop(client.submit(Command::Stop { keep_undos: false }).await),
             1 => drop(client.submit(Command::Stop { keep_undos: true }).await),
-            2..5 => grant(&mut client, stop_epoch).await,
+            2..5 => set_random_phases(&mut client, stop_epoch).await,
             _ => {}
         }
     }
 }
 
-async fn grant(client: &mut Client, stop_epoch: u64) {
+async fn set_random_phases(client: &mut Client, stop_epoch: u64) {
     for agent in AgentKind::ALL {
         let phase = match client.rng.random_range(0..8) {
             0 => Phase::Observe,

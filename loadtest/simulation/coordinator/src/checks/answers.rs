@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 /// Checks every answer and every retry.
 pub fn check(history: &History, key: &SigningKey) -> Vec<Finding> {
-    let mut found = retries(history);
+    let mut found = check_retries(history);
     for call in &history.calls {
         let (
             CallRequest::Submit {
@@ -49,7 +49,7 @@ pub fn check(history: &History, key: &SigningKey) -> Vec<Finding> {
 
 /// Checks that a retry gets the first answer. A run is always shorter than the time for which
 /// answers are stored, even with clock jumps.
-fn retries(history: &History) -> Vec<Finding> {
+fn check_retries(history: &History) -> Vec<Finding> {
     let mut first: BTreeMap<_, (u64, &Option<Reply>)> = BTreeMap::new();
     let mut found = Vec::new();
     for (index, applied) in &history.log {

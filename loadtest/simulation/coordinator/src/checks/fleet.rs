@@ -13,7 +13,7 @@ use picket_core::scope::FencingToken;
 use picket_state_machine::Reply;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Checks I3 and I13, and that the effects match I6.
+/// Checks invariants I3, I6 and I13 against the writes that the cluster accepted.
 pub fn check(history: &History, fleet: &Fleet) -> Vec<Finding> {
     let mut found = Vec::new();
     let mut claimed: BTreeMap<EntryId, FencingToken> = BTreeMap::new();

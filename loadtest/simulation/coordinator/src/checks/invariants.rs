@@ -139,8 +139,8 @@ impl<'a> InvariantChecker<'a> {
         }
     }
 
-    /// Records what [`Self::after`] needs from before the command.
-    pub fn before(&self, state: &State, attributed: &Attributed) -> PriorState {
+    /// Captures the state that [`Self::check_command`] needs from before the command is applied.
+    pub fn capture_prior_state(&self, state: &State, attributed: &Attributed) -> PriorState {
         let claimed = match &attributed.request.command {
             Command::Claim { claim } => state.entry(&claim.entry).cloned(),
             _ => None,
@@ -152,7 +152,7 @@ impl<'a> InvariantChecker<'a> {
     }
 
     /// Checks the effects of a command and records them. Must not be called for retries.
-    pub fn after(
+    pub fn check_command(
         &mut self,
         index: u64,
         state: &State,
@@ -249,7 +249,7 @@ impl<'a> InvariantChecker<'a> {
             attributed.request.command,
             Command::Stop { keep_undos: true }
         ) {
-            // A STOP that keeps undos moves their permits to the new epoch.
+            // A STOP with `keep_undos` carries the permits of undos over to the new stop epoch.
             let epoch = state.status().stop.epoch;
             let kept = response
                 .changed
@@ -262,8 +262,8 @@ impl<'a> InvariantChecker<'a> {
             }
         }
         self.apply_preemptions(state);
-        self.entries_changed(state, response, &mut broken);
-        self.reservations_changed(state, response, &mut broken);
+        self.check_changed_entries(state, response, &mut broken);
+        self.check_reservations(state, response, &mut broken);
         let stop = state.status().stop;
         if matches!(attributed.request.command, Command::Stop { .. })
             && stop.epoch > self.stop_epoch
@@ -285,7 +285,7 @@ impl<'a> InvariantChecker<'a> {
     }
 
     /// Checks tokens, permits and resolutions of the changed entries.
-    fn entries_changed(
+    fn check_changed_entries(
         &mut self,
         state: &State,
         response: &Response,
@@ -331,7 +331,7 @@ impl<'a> InvariantChecker<'a> {
 
     /// Checks I4: if an undo takes pods down and its parent has already released its budget, the
     /// facts must be newer than the last release.
-    fn reservations_changed(
+    fn check_reservations(
         &mut self,
         state: &State,
         response: &Response,

@@ -27,7 +27,7 @@ use crate::world::World;
 
 /// Runs all checks and adds the violations to the history's findings.
 pub fn check(history: &mut History, options: &Options, world: &World) {
-    let mut found = order::check(history);
+    let mut found = order::check_real_time_order(history);
     found.extend(answers::check(history, &world.key));
     found.extend(replay::check(history, options, &world.fleet().landed));
     found.extend(fleet::check(history, &world.fleet()));

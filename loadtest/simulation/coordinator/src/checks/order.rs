@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 /// Checks that a call takes effect after everything that any caller had received when the call
 /// began.
-pub fn check(history: &History) -> Vec<Finding> {
+pub fn check_real_time_order(history: &History) -> Vec<Finding> {
     let mut found = Vec::new();
     // A queued lease request is repeated under the same id. The entry that took effect may belong
     // to an earlier poll whose answer was lost.

@@ -4,7 +4,7 @@
 use super::invariants::InvariantChecker;
 use crate::actors::fleet::LandedWrite;
 use crate::finding::{Finding, Kind};
-use crate::history::{CallRequest, CallResult, History, difference, digest_of};
+use crate::history::{CallRequest, CallResult, History, describe_difference, digest_of};
 use crate::options::Options;
 use picket_core::invariants::Invariant;
 use picket_state_machine::{State, apply};
@@ -38,11 +38,11 @@ pub fn check(history: &History, options: &Options, landed: &[LandedWrite]) -> Ve
             state.set_members(members.clone());
         }
         if let Some((attributed, at)) = &applied.attributed {
-            let before = invariants.before(&state, attributed);
+            let before = invariants.capture_prior_state(&state, attributed);
             let revision = state.revision();
             let response = apply(&mut state, attributed, *at);
             if applied.reply.as_ref() != Some(&response.answer) {
-                let what = difference(
+                let what = describe_difference(
                     &format!("{:?}", applied.reply),
                     &format!("{:?}", Some(&response.answer)),
                 );
@@ -52,7 +52,7 @@ pub fn check(history: &History, options: &Options, landed: &[LandedWrite]) -> Ve
                 );
                 found.push(Finding::new(Kind::Replicas, detail));
             }
-            watched(history, revision, &state, &mut found);
+            check_watched_entries(history, revision, &state, &mut found);
             // A retry only repeats the first answer. It must not change the ledger, and
             // is not counted again.
             let is_retry = history
@@ -66,7 +66,7 @@ pub fn check(history: &History, options: &Options, landed: &[LandedWrite]) -> Ve
                 found.push(Finding::new(Kind::Linearizability, detail));
             }
             if !is_retry {
-                invariants.after(*index, &state, attributed, before, &response, &mut found);
+                invariants.check_command(*index, &state, attributed, before, &response, &mut found);
             }
             let broken = picket_state_machine::check(&state);
             // Report each violation only once.
@@ -112,8 +112,8 @@ pub fn check(history: &History, options: &Options, landed: &[LandedWrite]) -> Ve
     found
 }
 
-/// Checks that a write landed only while its claim held its scopes, and before its absence
-/// was confirmed to anyone.
+/// Checks that a write landed while its claim still held its scopes, and before a fence confirmed
+/// that the write could no longer land.
 fn check_write(state: &State, write: &LandedWrite) -> Option<Finding> {
     let (id, at_ms) = (&write.entry, write.at_ms);
     let broken = |invariant, why: String| {
@@ -149,8 +149,9 @@ fn check_write(state: &State, write: &LandedWrite) -> Option<Finding> {
     None
 }
 
-/// Checks what watchers saw of the revisions that one command made.
-fn watched(history: &History, before: u64, state: &State, found: &mut Vec<Finding>) {
+/// Checks that the entries that watchers received for the revisions after `before` match the
+/// replayed state.
+fn check_watched_entries(history: &History, before: u64, state: &State, found: &mut Vec<Finding>) {
     let (changes, _) = state.changes_after(before, usize::MAX);
     for (revision, entry) in changes {
         if history

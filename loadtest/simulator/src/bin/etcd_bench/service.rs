@@ -17,7 +17,7 @@ use tonic::transport::{Channel, Endpoint};
 /// Equals the TTL in the coordinator's benchmark.
 const LEASE_TTL_S: i64 = 60;
 /// The `Compare.target` that selects the key's create revision.
-const CREATE: i32 = 1;
+const COMPARE_CREATE_REVISION: i32 = 1;
 
 /// The etcd lease that a lock is attached to.
 #[derive(Copy, Clone, Debug)]
@@ -174,7 +174,7 @@ impl LeaseService for EtcdLock {
         let key = name.as_bytes().to_vec();
         let is_new = Compare {
             result: 0,
-            target: CREATE,
+            target: COMPARE_CREATE_REVISION,
             key: key.clone(),
             with: Some(CompareWith::CreateRevision(0)),
         };

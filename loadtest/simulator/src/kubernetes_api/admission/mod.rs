@@ -10,14 +10,14 @@ use policy::Policy;
 use serde_json::{Value, json};
 use std::sync::LazyLock;
 
-const SHIPPED: &str = include_str!("../../../../../deploy/kubernetes/admission.yaml");
+const SHIPPED_YAML: &str = include_str!("../../../../../deploy/kubernetes/admission.yaml");
 
 /// Panics if the embedded file is invalid, which every test would reveal.
 static POLICIES: LazyLock<Vec<Policy>> =
-    LazyLock::new(|| policy::read(SHIPPED).expect("deploy/kubernetes/admission.yaml"));
+    LazyLock::new(|| policy::read(SHIPPED_YAML).expect("deploy/kubernetes/admission.yaml"));
 
 /// The input of the admission policies for one write.
-pub(super) struct Review<'a> {
+pub(super) struct AdmissionRequest<'a> {
     pub user: &'a str,
     /// `CREATE`, `UPDATE` or `DELETE`.
     pub operation: &'static str,
@@ -32,7 +32,7 @@ pub(super) struct Review<'a> {
 }
 
 /// Returns an error if a policy denies the write.
-pub(super) fn admit(review: &Review<'_>) -> Result<(), Status> {
+pub(super) fn admit(review: &AdmissionRequest<'_>) -> Result<(), Status> {
     let mut matching = POLICIES
         .iter()
         .filter(|policy| policy.applies_to(review))
@@ -51,7 +51,7 @@ pub(super) fn admit(review: &Review<'_>) -> Result<(), Status> {
     })
 }
 
-impl Review<'_> {
+impl AdmissionRequest<'_> {
     fn variables(&self) -> Vec<(&'static str, Value)> {
         let resource = self.place.resource;
         let mut request = json!({
@@ -92,7 +92,7 @@ mod tests {
         new: Option<&Value>,
     ) -> Result<(), String> {
         let place = ResourcePath::of(path).unwrap();
-        let review = Review {
+        let review = AdmissionRequest {
             user: ACTUATOR,
             dry_run: false,
             operation,

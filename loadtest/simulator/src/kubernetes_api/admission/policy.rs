@@ -1,7 +1,7 @@
 //! Parses and evaluates ValidatingAdmissionPolicies. Supports only the features that Picket's
 //! policies use.
 
-use super::Review;
+use super::AdmissionRequest;
 use cel::objects::{Key, Map};
 use cel::{Context, Program, Value as Cel};
 use serde::Deserialize;
@@ -57,7 +57,7 @@ pub(super) fn read(yaml: &str) -> Result<Vec<Policy>, String> {
         .collect()
 }
 
-fn program(source: &Value) -> Result<Program, String> {
+fn compile_expression(source: &Value) -> Result<Program, String> {
     let source = source.as_str().ok_or("an expression is missing")?;
     Program::compile(source).map_err(|e| format!("{source}: {e}"))
 }
@@ -75,10 +75,13 @@ impl Policy {
             );
         }
         let validation = |v: &Value| {
-            let message_expression = v.get("messageExpression").map(program).transpose()?;
+            let message_expression = v
+                .get("messageExpression")
+                .map(compile_expression)
+                .transpose()?;
             let message = v["message"].as_str().unwrap_or_default().to_owned();
             Ok(Validation {
-                expression: program(&v["expression"])?,
+                expression: compile_expression(&v["expression"])?,
                 message,
                 message_expression,
             })
@@ -91,13 +94,13 @@ impl Policy {
             rules: serde_json::from_value(spec["matchConstraints"]["resourceRules"].clone())
                 .map_err(|e| e.to_string())?,
             conditions: list(spec, "matchConditions")
-                .map(|c| program(&c["expression"]))
+                .map(|c| compile_expression(&c["expression"]))
                 .collect::<Result<_, _>>()?,
             variables: list(spec, "variables")
                 .map(|v| {
                     Ok((
                         v["name"].as_str().unwrap_or_default().to_owned(),
-                        program(&v["expression"])?,
+                        compile_expression(&v["expression"])?,
                     ))
                 })
                 .collect::<Result<_, String>>()?,
@@ -108,7 +111,7 @@ impl Policy {
     }
 
     /// Whether a rule matches the operation and the resource.
-    pub(super) fn applies_to(&self, review: &Review<'_>) -> bool {
+    pub(super) fn applies_to(&self, review: &AdmissionRequest<'_>) -> bool {
         let resource = review.place.resource;
         let contains =
             |listed: &[String], is: &str| listed.iter().any(|one| one == "*" || one == is);
@@ -186,7 +189,7 @@ mod tests {
 
     #[test]
     fn parses_shipped_policies() {
-        let names: Vec<_> = read(super::super::SHIPPED)
+        let names: Vec<_> = read(super::super::SHIPPED_YAML)
             .unwrap()
             .into_iter()
             .map(|policy| policy.name)
@@ -199,7 +202,7 @@ mod tests {
         ))
         .unwrap();
         for condition in keep[0]["spec"]["matchConditions"].as_array().unwrap() {
-            program(&condition["expression"]).unwrap();
+            compile_expression(&condition["expression"]).unwrap();
         }
         assert_eq!(keep[1]["spec"]["policyName"], keep[0]["metadata"]["name"]);
     }

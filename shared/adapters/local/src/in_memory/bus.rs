@@ -15,7 +15,7 @@ const DEDUPE_KEYS_MAX: usize = 65_536;
 /// Clones share the bus. Publishing returns `Full` once it holds `batches_max` batches.
 #[derive(Clone, Debug)]
 pub struct InMemoryBus {
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<BusState>>,
     published: Arc<Notify>,
     batches_max: usize,
     /// Beyond this number of batches, the bus drops those that all consumers have acknowledged.
@@ -23,7 +23,7 @@ pub struct InMemoryBus {
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct BusState {
     batches: VecDeque<(u64, String, Arc<SignalBatch>)>,
     last_sequence: u64,
     dedupe: HashMap<String, u64>,
@@ -67,11 +67,11 @@ impl InMemoryBus {
     /// # Errors
     /// Returns an error if the bus is full.
     pub fn publish_owned(&self, batch: SignalBatch, dedupe: &Digest) -> PortResult<()> {
-        self.add(Cow::Owned(batch), dedupe)
+        self.add_batch(Cow::Owned(batch), dedupe)
     }
 
-    fn add(&self, batch: Cow<'_, SignalBatch>, dedupe: &Digest) -> PortResult<()> {
-        let mut state = self.state()?;
+    fn add_batch(&self, batch: Cow<'_, SignalBatch>, dedupe: &Digest) -> PortResult<()> {
+        let mut state = self.lock_state()?;
         if state.dedupe.contains_key(&dedupe.0) {
             return Ok(());
         }
@@ -98,15 +98,19 @@ impl InMemoryBus {
         Ok(())
     }
 
-    fn state(&self) -> PortResult<MutexGuard<'_, State>> {
+    fn lock_state(&self) -> PortResult<MutexGuard<'_, BusState>> {
         self.state.lock().map_err(|_| PortError::Damaged {
             what: "the in-memory bus".to_owned(),
             why: "a writer panicked".to_owned(),
         })
     }
 
-    fn take(&self, from: &Subscription, max: usize) -> PortResult<Vec<Delivery>> {
-        let mut state = self.state()?;
+    fn unacknowledged_deliveries(
+        &self,
+        from: &Subscription,
+        max: usize,
+    ) -> PortResult<Vec<Delivery>> {
+        let mut state = self.lock_state()?;
         let filter = state
             .filters
             .entry(from.durable.clone())
@@ -140,7 +144,7 @@ impl InMemoryBus {
     }
 }
 
-impl State {
+impl BusState {
     fn drop_acknowledged(&mut self, retained_max: usize) {
         while self.batches.len() > retained_max
             && self.batches.front().is_some_and(|(sequence, subject, _)| {
@@ -164,7 +168,7 @@ impl State {
 
 impl Bus for InMemoryBus {
     async fn publish(&self, batch: &SignalBatch, dedupe: &Digest) -> PortResult<()> {
-        self.add(Cow::Borrowed(batch), dedupe)
+        self.add_batch(Cow::Borrowed(batch), dedupe)
     }
 
     async fn pull(
@@ -174,7 +178,7 @@ impl Bus for InMemoryBus {
         wait_ms: u64,
     ) -> PortResult<Vec<Delivery>> {
         if wait_ms == 0 {
-            return self.take(from, max);
+            return self.unacknowledged_deliveries(from, max);
         }
         let deadline = tokio::time::Instant::now() + Duration::from_millis(wait_ms);
         loop {
@@ -182,7 +186,7 @@ impl Bus for InMemoryBus {
             tokio::pin!(notified);
             // Registers before the check, so that a publish in between is not missed.
             notified.as_mut().enable();
-            let deliveries = self.take(from, max)?;
+            let deliveries = self.unacknowledged_deliveries(from, max)?;
             if !deliveries.is_empty() || tokio::time::timeout_at(deadline, notified).await.is_err()
             {
                 return Ok(deliveries);
@@ -191,7 +195,7 @@ impl Bus for InMemoryBus {
     }
 
     async fn acknowledge(&self, from: &Subscription, sequence: u64) -> PortResult<()> {
-        let mut state = self.state()?;
+        let mut state = self.lock_state()?;
         let acknowledged = state.acknowledged.entry(from.durable.clone()).or_insert(0);
         *acknowledged = (*acknowledged).max(sequence);
         state.drop_acknowledged(self.retained_max);
@@ -200,7 +204,7 @@ impl Bus for InMemoryBus {
 
     async fn put(&self, topic: &str, value: Vec<u8>) -> PortResult<()> {
         picket_core::topics::validate(topic)?;
-        let mut state = self.state()?;
+        let mut state = self.lock_state()?;
         state.last_revision += 1;
         let revision = state.last_revision;
         state.topics.insert(
@@ -215,7 +219,7 @@ impl Bus for InMemoryBus {
     }
 
     async fn latest(&self, prefix: &str, since: u64) -> PortResult<Vec<TopicValue>> {
-        let state = self.state()?;
+        let state = self.lock_state()?;
         let mut values: Vec<_> = state
             .topics
             .values()
@@ -246,7 +250,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn conforms() {
+    async fn passes_conformance_suite() {
         crate::conformance::bus(&InMemoryBus::default()).await;
     }
 

@@ -15,7 +15,7 @@ struct LockEntry {
 }
 
 #[derive(Debug, Default)]
-struct Server {
+struct LockServerState {
     held: BTreeMap<Scope, LockEntry>,
     fences: u64,
     stopped: bool,
@@ -24,7 +24,7 @@ struct Server {
 /// Clones share the server.
 #[derive(Clone)]
 pub struct InMemoryLockServer {
-    server: Arc<Mutex<Server>>,
+    server: Arc<Mutex<LockServerState>>,
     stopwatch: Stopwatch,
 }
 
@@ -78,13 +78,13 @@ impl InMemoryLockServer {
 
     /// Ignores poisoning, because each change is a single map operation and leaves the map
     /// consistent.
-    fn lock(&self) -> MutexGuard<'_, Server> {
+    fn lock(&self) -> MutexGuard<'_, LockServerState> {
         self.server.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Removes the scope's lock if it has expired, and returns the state and the current time.
     /// Fails if the server is stopped.
-    fn begin_request(&self, scope: &Scope) -> PortResult<(MutexGuard<'_, Server>, u64)> {
+    fn begin_request(&self, scope: &Scope) -> PortResult<(MutexGuard<'_, LockServerState>, u64)> {
         let now_ms = (self.stopwatch)();
         let mut server = self.lock();
         if server.stopped {
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn conforms() {
+    async fn passes_conformance_suite() {
         outer_lock(&mut InMemoryLockServer::new(stopwatch())).await;
     }
 }

@@ -19,8 +19,8 @@ pub trait LockFixture {
     fn stop(&mut self) -> impl Future<Output = ()>;
 }
 
-/// A TTL that does not expire during a test.
-const LONG_MS: u64 = 60_000;
+/// A TTL long enough that no lock expires during a test.
+const LONG_TTL_MS: u64 = 60_000;
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -29,37 +29,47 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// # Panics
 /// Panics if the implementation violates a requirement.
 pub async fn outer_lock<B: LockFixture>(fixture: &mut B) {
-    is_exclusive(fixture).await;
+    lock_excludes_other_holders(fixture).await;
     gives_the_same_request_the_same_grant(fixture).await;
-    is_released_by_its_holder_only(fixture).await;
+    only_holder_can_release_lock(fixture).await;
     expires_when_holder_dies(fixture).await;
-    is_kept_by_renewing(fixture).await;
+    renewals_keep_the_lock(fixture).await;
     reports_revocation(fixture).await;
-    keeps_names_apart(fixture).await;
+    locks_similar_scopes_independently(fixture).await;
     never_has_two_holders(fixture).await;
-    is_lost_when_the_server_is_gone(fixture).await;
+    lock_is_lost_when_server_stops(fixture).await;
 }
 
-fn scope(name: &str) -> Scope {
+fn named_scope(name: &str) -> Scope {
     Scope::Namespace("suite".into(), name.to_owned())
 }
 
-async fn take<L: OuterLock>(lock: &L, scope: &Scope, holder: &str, ttl_ms: u64) -> OuterGrant {
+async fn acquire_or_panic<L: OuterLock>(
+    lock: &L,
+    scope: &Scope,
+    holder: &str,
+    ttl_ms: u64,
+) -> OuterGrant {
     lock.acquire(scope, holder, ttl_ms)
         .await
         .expect("acquire")
         .unwrap_or_else(|| panic!("{scope} is free: {holder} MUST get it"))
 }
 
-async fn is_refused<L: OuterLock>(lock: &L, scope: &Scope, holder: &str) -> bool {
-    lock.acquire(scope, holder, LONG_MS)
+async fn is_acquire_refused<L: OuterLock>(lock: &L, scope: &Scope, holder: &str) -> bool {
+    lock.acquire(scope, holder, LONG_TTL_MS)
         .await
         .expect("acquire")
         .is_none()
 }
 
 /// Retries until it acquires the lock.
-async fn wait_for<L: OuterLock>(lock: &L, scope: &Scope, holder: &str, ttl_ms: u64) -> OuterGrant {
+async fn wait_for_lock<L: OuterLock>(
+    lock: &L,
+    scope: &Scope,
+    holder: &str,
+    ttl_ms: u64,
+) -> OuterGrant {
     let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         if let Some(grant) = lock.acquire(scope, holder, ttl_ms).await.expect("acquire") {
@@ -73,25 +83,25 @@ async fn wait_for<L: OuterLock>(lock: &L, scope: &Scope, holder: &str, ttl_ms: u
     }
 }
 
-async fn is_exclusive<B: LockFixture>(fixture: &B) {
-    let (one, two, scope) = (fixture.client(), fixture.client(), scope("exclusive"));
+async fn lock_excludes_other_holders<B: LockFixture>(fixture: &B) {
+    let (one, two, scope) = (fixture.client(), fixture.client(), named_scope("exclusive"));
     assert_eq!(
         one.remaining_ms(&scope, "a"),
         0,
         "nothing is held before it is taken"
     );
-    take(&one, &scope, "a", LONG_MS).await;
+    acquire_or_panic(&one, &scope, "a", LONG_TTL_MS).await;
     let remaining_ms = one.remaining_ms(&scope, "a");
     assert!(
-        (1..=LONG_MS).contains(&remaining_ms),
-        "{remaining_ms} ms of {LONG_MS}"
+        (1..=LONG_TTL_MS).contains(&remaining_ms),
+        "{remaining_ms} ms of {LONG_TTL_MS}"
     );
     assert!(
-        is_refused(&two, &scope, "b").await,
+        is_acquire_refused(&two, &scope, "b").await,
         "a second holder MUST be refused"
     );
     assert!(
-        is_refused(&one, &scope, "b").await,
+        is_acquire_refused(&one, &scope, "b").await,
         "a second holder MUST be refused by the first one's client as well"
     );
     assert_eq!(
@@ -100,19 +110,19 @@ async fn is_exclusive<B: LockFixture>(fixture: &B) {
         "a refused lock is not held"
     );
     assert!(
-        !two.renew(&scope, "b", LONG_MS).await.expect("renew"),
+        !two.renew(&scope, "b", LONG_TTL_MS).await.expect("renew"),
         "renewing MUST NOT acquire the lock"
     );
     assert!(
-        one.renew(&scope, "a", LONG_MS).await.expect("renew"),
+        one.renew(&scope, "a", LONG_TTL_MS).await.expect("renew"),
         "a refused request MUST NOT affect the holder"
     );
     one.release(&scope, "a").await.expect("release");
     assert!(
-        !two.renew(&scope, "b", LONG_MS).await.expect("renew"),
+        !two.renew(&scope, "b", LONG_TTL_MS).await.expect("renew"),
         "renewing MUST NOT acquire a free lock either"
     );
-    take(&two, &scope, "b", LONG_MS).await;
+    acquire_or_panic(&two, &scope, "b", LONG_TTL_MS).await;
     two.release(&scope, "b").await.expect("release");
 }
 
@@ -121,28 +131,28 @@ async fn gives_the_same_request_the_same_grant<B: LockFixture>(fixture: &B) {
         fixture.client(),
         fixture.client(),
         fixture.client(),
-        scope("same"),
+        named_scope("same"),
     );
-    let first = take(&one, &scope, "a", LONG_MS).await;
+    let first = acquire_or_panic(&one, &scope, "a", LONG_TTL_MS).await;
     assert_eq!(
-        take(&one, &scope, "a", LONG_MS).await,
+        acquire_or_panic(&one, &scope, "a", LONG_TTL_MS).await,
         first,
         "the same request MUST get the same grant"
     );
     assert_eq!(
-        take(&again, &scope, "a", LONG_MS).await,
+        acquire_or_panic(&again, &scope, "a", LONG_TTL_MS).await,
         first,
         "also on another connection: the first answer may have been lost"
     );
-    assert!(is_refused(&other, &scope, "b").await);
+    assert!(is_acquire_refused(&other, &scope, "b").await);
     again.release(&scope, "a").await.expect("release");
-    take(&other, &scope, "b", LONG_MS).await;
+    acquire_or_panic(&other, &scope, "b", LONG_TTL_MS).await;
     other.release(&scope, "b").await.expect("release");
 }
 
-async fn is_released_by_its_holder_only<B: LockFixture>(fixture: &B) {
-    let (one, two, scope) = (fixture.client(), fixture.client(), scope("release"));
-    let first = take(&one, &scope, "a", LONG_MS).await;
+async fn only_holder_can_release_lock<B: LockFixture>(fixture: &B) {
+    let (one, two, scope) = (fixture.client(), fixture.client(), named_scope("release"));
+    let first = acquire_or_panic(&one, &scope, "a", LONG_TTL_MS).await;
     two.release(&scope, "b")
         .await
         .expect("releasing what is not held is no error");
@@ -150,10 +160,10 @@ async fn is_released_by_its_holder_only<B: LockFixture>(fixture: &B) {
         .await
         .expect("releasing what is not held is no error");
     assert!(
-        is_refused(&two, &scope, "b").await,
+        is_acquire_refused(&two, &scope, "b").await,
         "only its holder MUST be able to release it"
     );
-    assert!(one.renew(&scope, "a", LONG_MS).await.expect("renew"));
+    assert!(one.renew(&scope, "a", LONG_TTL_MS).await.expect("renew"));
     one.release(&scope, "a").await.expect("release");
     assert_eq!(
         one.remaining_ms(&scope, "a"),
@@ -161,10 +171,10 @@ async fn is_released_by_its_holder_only<B: LockFixture>(fixture: &B) {
         "a released lock is not held"
     );
     assert!(
-        !one.renew(&scope, "a", LONG_MS).await.expect("renew"),
+        !one.renew(&scope, "a", LONG_TTL_MS).await.expect("renew"),
         "a released lock MUST NOT be renewed"
     );
-    let second = take(&two, &scope, "b", LONG_MS).await;
+    let second = acquire_or_panic(&two, &scope, "b", LONG_TTL_MS).await;
     assert!(
         second.fence >= first.fence && (second.fence > first.fence || first.fence.is_none()),
         "{first:?}, {second:?}: a fence MUST rise"
@@ -173,16 +183,16 @@ async fn is_released_by_its_holder_only<B: LockFixture>(fixture: &B) {
         .await
         .expect("releasing twice is no error");
     assert!(
-        two.renew(&scope, "b", LONG_MS).await.expect("renew"),
+        two.renew(&scope, "b", LONG_TTL_MS).await.expect("renew"),
         "an earlier holder MUST NOT release it"
     );
     two.release(&scope, "b").await.expect("release");
 }
 
 async fn expires_when_holder_dies<B: LockFixture>(fixture: &B) {
-    let (one, two, scope) = (fixture.client(), fixture.client(), scope("dies"));
-    let first = take(&one, &scope, "a", fixture.ttl_ms()).await;
-    let second = wait_for(&two, &scope, "b", LONG_MS).await;
+    let (one, two, scope) = (fixture.client(), fixture.client(), named_scope("dies"));
+    let first = acquire_or_panic(&one, &scope, "a", fixture.ttl_ms()).await;
+    let second = wait_for_lock(&two, &scope, "b", LONG_TTL_MS).await;
     assert_eq!(
         one.remaining_ms(&scope, "a"),
         0,
@@ -193,20 +203,20 @@ async fn expires_when_holder_dies<B: LockFixture>(fixture: &B) {
         "{first:?}, {second:?}: a fence MUST rise"
     );
     assert!(
-        !one.renew(&scope, "a", LONG_MS).await.expect("renew"),
+        !one.renew(&scope, "a", LONG_TTL_MS).await.expect("renew"),
         "an expired lock MUST NOT be renewed"
     );
     one.release(&scope, "a").await.expect("release");
-    assert!(two.renew(&scope, "b", LONG_MS).await.expect("renew"));
+    assert!(two.renew(&scope, "b", LONG_TTL_MS).await.expect("renew"));
     two.release(&scope, "b").await.expect("release");
 }
 
 /// Renews the lock for three TTLs. If the machine stalls for a whole TTL, the lock expires
 /// legitimately and the test retries.
-async fn is_kept_by_renewing<B: LockFixture>(fixture: &B) {
-    let (one, two, scope) = (fixture.client(), fixture.client(), scope("kept"));
+async fn renewals_keep_the_lock<B: LockFixture>(fixture: &B) {
+    let (one, two, scope) = (fixture.client(), fixture.client(), named_scope("kept"));
     for _ in 0..10 {
-        take(&one, &scope, "a", fixture.ttl_ms()).await;
+        acquire_or_panic(&one, &scope, "a", fixture.ttl_ms()).await;
         let kept = renew_repeatedly(&one, &two, &scope, fixture.ttl_ms()).await;
         one.release(&scope, "a").await.expect("release");
         two.release(&scope, "b").await.expect("release");
@@ -221,7 +231,7 @@ async fn is_kept_by_renewing<B: LockFixture>(fixture: &B) {
 async fn renew_repeatedly<L: OuterLock>(one: &L, two: &L, scope: &Scope, ttl_ms: u64) -> bool {
     let end = Instant::now() + Duration::from_millis(3 * ttl_ms);
     while Instant::now() < end {
-        let refused = is_refused(two, scope, "b").await;
+        let refused = is_acquire_refused(two, scope, "b").await;
         let (left_ms, asked) = (one.remaining_ms(scope, "a"), Instant::now());
         if left_ms == 0 {
             return false;
@@ -243,11 +253,11 @@ async fn renew_repeatedly<L: OuterLock>(one: &L, two: &L, scope: &Scope, ttl_ms:
 }
 
 async fn reports_revocation<B: LockFixture>(fixture: &B) {
-    let (one, two, scope) = (fixture.client(), fixture.client(), scope("taken"));
-    take(&one, &scope, "a", LONG_MS).await;
+    let (one, two, scope) = (fixture.client(), fixture.client(), named_scope("taken"));
+    acquire_or_panic(&one, &scope, "a", LONG_TTL_MS).await;
     fixture.revoke(&scope).await;
     assert!(
-        !one.renew(&scope, "a", LONG_MS).await.expect("renew"),
+        !one.renew(&scope, "a", LONG_TTL_MS).await.expect("renew"),
         "the holder MUST learn that the lock was revoked"
     );
     assert_eq!(
@@ -256,16 +266,16 @@ async fn reports_revocation<B: LockFixture>(fixture: &B) {
         "the holder MUST NOT rely on a revoked lock"
     );
     assert!(
-        !one.renew(&scope, "a", LONG_MS).await.expect("renew"),
+        !one.renew(&scope, "a", LONG_TTL_MS).await.expect("renew"),
         "renewing MUST NOT reacquire the lock"
     );
-    take(&two, &scope, "b", LONG_MS).await;
+    acquire_or_panic(&two, &scope, "b", LONG_TTL_MS).await;
     two.release(&scope, "b").await.expect("release");
-    take(&one, &scope, "a", LONG_MS).await;
+    acquire_or_panic(&one, &scope, "a", LONG_TTL_MS).await;
     one.release(&scope, "a").await.expect("release");
 }
 
-async fn keeps_names_apart<B: LockFixture>(fixture: &B) {
+async fn locks_similar_scopes_independently<B: LockFixture>(fixture: &B) {
     let lock = fixture.client();
     let long = "x".repeat(2000);
     let nasty = [
@@ -282,7 +292,7 @@ async fn keeps_names_apart<B: LockFixture>(fixture: &B) {
         "é\u{202e}",
         &long,
     ];
-    let mut scopes: Vec<Scope> = nasty.iter().map(|name| scope(name)).collect();
+    let mut scopes: Vec<Scope> = nasty.iter().map(|name| named_scope(name)).collect();
     scopes.extend(nasty.iter().map(|name| Scope::Cluster((*name).into())));
     scopes.push(Scope::External("a/b".into(), "c".into()));
     scopes.push(Scope::External("a".into(), "b/c".into()));
@@ -291,7 +301,7 @@ async fn keeps_names_apart<B: LockFixture>(fixture: &B) {
         .map(|n| format!("{}{n}", nasty[n % nasty.len()]))
         .collect();
     for (scope, holder) in scopes.iter().zip(&holders) {
-        take(&lock, scope, holder, LONG_MS).await;
+        acquire_or_panic(&lock, scope, holder, LONG_TTL_MS).await;
     }
     for (index, (scope, holder)) in scopes.iter().zip(&holders).enumerate() {
         lock.release(scope, holder).await.expect("release");
@@ -301,7 +311,7 @@ async fn keeps_names_apart<B: LockFixture>(fixture: &B) {
             // enough to detect a release that deleted too many keys.
             if scope == &scopes[index + 1] || Some(scope) == scopes.last() {
                 assert!(
-                    lock.renew(scope, holder, LONG_MS).await.expect("renew"),
+                    lock.renew(scope, holder, LONG_TTL_MS).await.expect("renew"),
                     "{scope:?} was released with another scope"
                 );
             }
@@ -310,29 +320,29 @@ async fn keeps_names_apart<B: LockFixture>(fixture: &B) {
 }
 
 /// The client and name of the holder that currently relies on the lock.
-type Incumbent<L> = Arc<Mutex<Option<(L, String)>>>;
+type CurrentHolder<L> = Arc<Mutex<Option<(L, String)>>>;
 
 /// Contenders acquire the lock and either release or abandon it. Each new holder checks that the
 /// previous one no longer relies on it.
 async fn never_has_two_holders<B: LockFixture>(fixture: &B) {
     const CONTENDERS: u64 = 6;
-    const TURNS: u64 = 5;
-    let (scope, ttl_ms) = (scope("contended"), fixture.ttl_ms());
-    let incumbent: Incumbent<B::Lock> = Arc::default();
+    const TURNS_PER_CONTENDER: u64 = 5;
+    let (scope, ttl_ms) = (named_scope("contended"), fixture.ttl_ms());
+    let incumbent: CurrentHolder<B::Lock> = Arc::default();
     let contenders: Vec<_> = (0..CONTENDERS)
         .map(|contender| {
             let (lock, scope, incumbent) =
                 (fixture.client(), scope.clone(), Arc::clone(&incumbent));
             tokio::spawn(async move {
-                for turn in 0..TURNS {
+                for turn in 0..TURNS_PER_CONTENDER {
                     let holder = format!("contender {contender}, turn {turn}");
-                    wait_for(&lock, &scope, &holder, ttl_ms).await;
-                    enter(&incumbent, &lock, &scope, &holder);
+                    wait_for_lock(&lock, &scope, &holder, ttl_ms).await;
+                    become_sole_holder(&incumbent, &lock, &scope, &holder);
                     // Each contender abandons the lock in one turn, which varies between
                     // contenders.
-                    if turn != contender % TURNS {
+                    if turn != contender % TURNS_PER_CONTENDER {
                         tokio::time::sleep(POLL_INTERVAL).await;
-                        leave(&incumbent, &holder);
+                        stop_holding(&incumbent, &holder);
                         lock.release(&scope, &holder).await.expect("release");
                     }
                 }
@@ -344,7 +354,12 @@ async fn never_has_two_holders<B: LockFixture>(fixture: &B) {
     }
 }
 
-fn enter<L: OuterLock + Clone>(incumbent: &Incumbent<L>, lock: &L, scope: &Scope, holder: &str) {
+fn become_sole_holder<L: OuterLock + Clone>(
+    incumbent: &CurrentHolder<L>,
+    lock: &L,
+    scope: &Scope,
+    holder: &str,
+) {
     let mut incumbent = incumbent.lock().expect("the mutex is not poisoned");
     if lock.remaining_ms(scope, holder) == 0 {
         // The machine stalled for a whole TTL, so this holder does not rely on the lock.
@@ -360,17 +375,17 @@ fn enter<L: OuterLock + Clone>(incumbent: &Incumbent<L>, lock: &L, scope: &Scope
     *incumbent = Some((lock.clone(), holder.to_owned()));
 }
 
-fn leave<L>(incumbent: &Incumbent<L>, holder: &str) {
+fn stop_holding<L>(incumbent: &CurrentHolder<L>, holder: &str) {
     incumbent
         .lock()
         .expect("the mutex is not poisoned")
         .take_if(|(_, name)| name == holder);
 }
 
-async fn is_lost_when_the_server_is_gone<B: LockFixture>(fixture: &mut B) {
-    let (lock, scope) = (fixture.client(), scope("gone"));
+async fn lock_is_lost_when_server_stops<B: LockFixture>(fixture: &mut B) {
+    let (lock, scope) = (fixture.client(), named_scope("gone"));
     let deadline = Instant::now() + WAIT_TIMEOUT;
-    take(&lock, &scope, "a", fixture.ttl_ms()).await;
+    acquire_or_panic(&lock, &scope, "a", fixture.ttl_ms()).await;
     fixture.stop().await;
     while lock.remaining_ms(&scope, "a") > 0 {
         assert!(

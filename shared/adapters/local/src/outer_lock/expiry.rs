@@ -17,13 +17,13 @@ pub fn stopwatch() -> Stopwatch {
     Arc::new(move || u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX))
 }
 
-type Key = (Scope, String);
+type ScopeAndHolder = (Scope, String);
 
 /// The time until which each lock is certain to be held, based on the server's confirmations.
 pub struct ExpiryTracker {
     stopwatch: Stopwatch,
     drift: f64,
-    until_ms: Mutex<BTreeMap<Key, u64>>,
+    until_ms: Mutex<BTreeMap<ScopeAndHolder, u64>>,
 }
 
 impl fmt::Debug for ExpiryTracker {
@@ -54,8 +54,8 @@ impl ExpiryTracker {
     #[must_use]
     pub fn begin_request(&self, scope: &Scope, holder: &str, ttl_ms: u64) -> u64 {
         let sent_ms = (self.stopwatch)();
-        let end_ms = self.end_ms(sent_ms, ttl_ms);
-        if let Some(until_ms) = self.lock().get_mut(&key(scope, holder)) {
+        let end_ms = self.held_until_ms(sent_ms, ttl_ms);
+        if let Some(until_ms) = self.lock().get_mut(&scope_and_holder(scope, holder)) {
             *until_ms = end_ms.min(*until_ms);
         }
         sent_ms
@@ -67,12 +67,15 @@ impl ExpiryTracker {
         let mut held = self.lock();
         // Drops expired locks that were never released, so that the map does not grow.
         held.retain(|_, until_ms| *until_ms > now_ms);
-        held.insert(key(scope, holder), self.end_ms(sent_ms, ttl_ms));
+        held.insert(
+            scope_and_holder(scope, holder),
+            self.held_until_ms(sent_ms, ttl_ms),
+        );
     }
 
     /// Removes a lock that is lost or about to be released.
     pub fn end(&self, scope: &Scope, holder: &str) {
-        self.lock().remove(&key(scope, holder));
+        self.lock().remove(&scope_and_holder(scope, holder));
     }
 
     /// Returns how much longer the holder can rely on the lock, or 0 if it cannot.
@@ -80,22 +83,22 @@ impl ExpiryTracker {
     pub fn remaining_ms(&self, scope: &Scope, holder: &str) -> u64 {
         let now_ms = (self.stopwatch)();
         self.lock()
-            .get(&key(scope, holder))
+            .get(&scope_and_holder(scope, holder))
             .map_or(0, |until_ms| until_ms.saturating_sub(now_ms))
     }
 
-    fn end_ms(&self, sent_ms: u64, ttl_ms: u64) -> u64 {
+    fn held_until_ms(&self, sent_ms: u64, ttl_ms: u64) -> u64 {
         sent_ms.saturating_add((ttl_ms as f64 * (1.0 - self.drift)).floor() as u64)
     }
 
     /// Ignores poisoning, because each change is a single map operation and leaves the map
     /// consistent.
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Key, u64>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<ScopeAndHolder, u64>> {
         self.until_ms.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-fn key(scope: &Scope, holder: &str) -> Key {
+fn scope_and_holder(scope: &Scope, holder: &str) -> ScopeAndHolder {
     (scope.clone(), holder.to_owned())
 }
 
@@ -104,11 +107,11 @@ mod tests {
     use super::*;
     use std::sync::atomic::{AtomicU64, Ordering};
 
-    fn scope() -> Scope {
+    fn sample_scope() -> Scope {
         Scope::Cluster("east".into())
     }
 
-    fn tracker() -> (Arc<AtomicU64>, ExpiryTracker) {
+    fn tracker_with_manual_clock() -> (Arc<AtomicU64>, ExpiryTracker) {
         let now = Arc::new(AtomicU64::new(5_000));
         let read = Arc::clone(&now);
         (
@@ -119,26 +122,26 @@ mod tests {
 
     #[test]
     fn counts_from_send_time_minus_drift() {
-        let (now, tracker) = tracker();
-        let sent_ms = tracker.begin_request(&scope(), "a", 1_000);
+        let (now, tracker) = tracker_with_manual_clock();
+        let sent_ms = tracker.begin_request(&sample_scope(), "a", 1_000);
         assert_eq!(
-            tracker.remaining_ms(&scope(), "a"),
+            tracker.remaining_ms(&sample_scope(), "a"),
             0,
             "nothing is confirmed yet"
         );
         now.store(5_300, Ordering::SeqCst);
-        tracker.confirm(&scope(), "a", sent_ms, 1_000);
+        tracker.confirm(&sample_scope(), "a", sent_ms, 1_000);
         assert_eq!(
-            tracker.remaining_ms(&scope(), "a"),
+            tracker.remaining_ms(&sample_scope(), "a"),
             600,
             "0.9 of the TTL, less the 300 ms that the answer took"
         );
-        assert_eq!(tracker.remaining_ms(&scope(), "b"), 0);
+        assert_eq!(tracker.remaining_ms(&sample_scope(), "b"), 0);
         now.store(5_900, Ordering::SeqCst);
-        assert_eq!(tracker.remaining_ms(&scope(), "a"), 0);
+        assert_eq!(tracker.remaining_ms(&sample_scope(), "a"), 0);
         now.store(9_000, Ordering::SeqCst);
         assert_eq!(
-            tracker.remaining_ms(&scope(), "a"),
+            tracker.remaining_ms(&sample_scope(), "a"),
             0,
             "an expired lock stays expired"
         );
@@ -146,24 +149,24 @@ mod tests {
 
     #[test]
     fn unanswered_request_can_only_shorten_lock() {
-        let (_now, tracker) = tracker();
-        let sent_ms = tracker.begin_request(&scope(), "a", 1_000);
-        tracker.confirm(&scope(), "a", sent_ms, 1_000);
-        let _unanswered = tracker.begin_request(&scope(), "a", 10_000);
-        assert_eq!(tracker.remaining_ms(&scope(), "a"), 900);
-        let _unanswered = tracker.begin_request(&scope(), "a", 100);
-        assert_eq!(tracker.remaining_ms(&scope(), "a"), 90);
+        let (_now, tracker) = tracker_with_manual_clock();
+        let sent_ms = tracker.begin_request(&sample_scope(), "a", 1_000);
+        tracker.confirm(&sample_scope(), "a", sent_ms, 1_000);
+        let _unanswered = tracker.begin_request(&sample_scope(), "a", 10_000);
+        assert_eq!(tracker.remaining_ms(&sample_scope(), "a"), 900);
+        let _unanswered = tracker.begin_request(&sample_scope(), "a", 100);
+        assert_eq!(tracker.remaining_ms(&sample_scope(), "a"), 90);
     }
 
     #[test]
     fn drops_ended_and_expired_locks() {
-        let (now, tracker) = tracker();
-        tracker.confirm(&scope(), "a", 5_000, 1_000);
-        tracker.confirm(&scope(), "b", 5_000, 1_000);
-        tracker.end(&scope(), "b");
-        assert_eq!(tracker.remaining_ms(&scope(), "b"), 0);
+        let (now, tracker) = tracker_with_manual_clock();
+        tracker.confirm(&sample_scope(), "a", 5_000, 1_000);
+        tracker.confirm(&sample_scope(), "b", 5_000, 1_000);
+        tracker.end(&sample_scope(), "b");
+        assert_eq!(tracker.remaining_ms(&sample_scope(), "b"), 0);
         now.store(7_000, Ordering::SeqCst);
-        tracker.confirm(&scope(), "c", 7_000, 1_000);
+        tracker.confirm(&sample_scope(), "c", 7_000, 1_000);
         assert_eq!(tracker.lock().len(), 1);
     }
 }

@@ -5,7 +5,7 @@ use sha2::{Digest as _, Sha256};
 use std::fmt::Write as _;
 
 /// Longer parts are hashed.
-const PART_MAX: usize = 200;
+const KEY_PART_BYTES_MAX: usize = 200;
 
 /// `PREFIX/ns/CLUSTER/NAMESPACE`, `PREFIX/cluster/CLUSTER` or `PREFIX/ext/SYSTEM/ID`. Every byte of
 /// a name that is not a letter, a digit, `-`, `.` or `_` is written as `%XX`, so a name has no
@@ -20,12 +20,12 @@ pub fn scope_key(prefix: &str, scope: &Scope) -> String {
     let mut key = format!("{prefix}/{kind}");
     for part in parts {
         key.push('/');
-        key.push_str(&encode(part));
+        key.push_str(&encode_key_part(part));
     }
     key
 }
 
-fn encode(part: &str) -> String {
+fn encode_key_part(part: &str) -> String {
     let mut out = String::with_capacity(part.len());
     for byte in part.bytes() {
         if byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_') {
@@ -35,8 +35,8 @@ fn encode(part: &str) -> String {
             let _ = write!(out, "%{byte:02X}");
         }
     }
-    // A colon is never left in an encoded name, so a hash cannot be mistaken for one.
-    if out.len() > PART_MAX {
+    // Encoded names never contain a colon, so a hashed name cannot collide with an encoded one.
+    if out.len() > KEY_PART_BYTES_MAX {
         format!("sha256:{}", hex::encode(Sha256::digest(part)))
     } else {
         out
@@ -48,7 +48,7 @@ mod tests {
     use super::*;
     use std::collections::BTreeSet;
 
-    fn namespace(cluster: &str, name: &str) -> String {
+    fn namespace_key(cluster: &str, name: &str) -> String {
         scope_key(
             "picket/locks",
             &Scope::Namespace(cluster.into(), name.into()),
@@ -57,7 +57,10 @@ mod tests {
 
     #[test]
     fn keeps_ordinary_names_readable() {
-        assert_eq!(namespace("east-1", "shop"), "picket/locks/ns/east-1/shop");
+        assert_eq!(
+            namespace_key("east-1", "shop"),
+            "picket/locks/ns/east-1/shop"
+        );
         assert_eq!(
             scope_key("p", &Scope::Cluster("east".into())),
             "p/cluster/east"
@@ -90,7 +93,7 @@ mod tests {
         let mut keys = BTreeSet::new();
         for one in names {
             for two in names {
-                let key = namespace(one, two);
+                let key = namespace_key(one, two);
                 assert_eq!(key.matches('/').count(), 4, "{key}");
                 assert!(
                     key.bytes()

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 /// Startup is retried, because another process may take a free port before the server binds it.
-const STARTS_MAX: u32 = 5;
+const START_ATTEMPTS_MAX: u32 = 5;
 
 /// A running server. Dropping it kills it and removes its data.
 pub struct ServerChild {
@@ -39,7 +39,7 @@ impl ServerChild {
         is_ready: impl AsyncFn(&[u16]) -> bool,
     ) -> Self {
         let mut log = String::new();
-        for _ in 0..STARTS_MAX {
+        for _ in 0..START_ATTEMPTS_MAX {
             let mut started = Self::spawn(server, files);
             let deadline = Instant::now() + STARTUP_TIMEOUT;
             while Instant::now() < deadline && !started.has_ended() {
@@ -58,7 +58,7 @@ impl ServerChild {
     }
 
     fn spawn(server: &ServerProgram, files: &[(&str, &str)]) -> Self {
-        let program = find(server.program).unwrap_or_else(|| {
+        let program = find_executable(server.program).unwrap_or_else(|| {
             panic!(
                 "{} is not installed: `apt-get install {}` (`cargo xtask test` does it)",
                 server.program, server.debian
@@ -111,7 +111,7 @@ impl Drop for ServerChild {
     }
 }
 
-fn find(program: &str) -> Option<PathBuf> {
+fn find_executable(program: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let folders = std::env::split_paths(&path).chain([
         PathBuf::from("/usr/bin"),

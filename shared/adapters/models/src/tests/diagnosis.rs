@@ -2,18 +2,18 @@
 
 use super::*;
 
-fn id(name: &str) -> ServiceId {
+fn service_id(name: &str) -> ServiceId {
     ServiceId::new("east", "shop", name)
 }
 
 /// Returns an incident in which a rollout of pricing causes errors there and in its caller cart.
 /// The telemetry contains planted secrets.
-fn bad_deployment() -> (Incident, DiagnosisContext) {
+fn bad_deployment_incident() -> (Incident, DiagnosisContext) {
     let at = |seconds: i64| Timestamp(1_700_000_000_000 + seconds * 1000);
     let mut graph = ServiceGraph::default();
-    graph.observe_call(&id("cart"), &id("pricing"), at(0), 10);
+    graph.observe_call(&service_id("cart"), &service_id("pricing"), at(0), 10);
     let shows = |service: &str, onset: i64| Anomaly {
-        service: id(service),
+        service: service_id(service),
         pod: None,
         symptom: Symptom::ErrorRateHigh,
         detector: DetectorKind::Baseline,
@@ -29,17 +29,17 @@ fn bad_deployment() -> (Incident, DiagnosisContext) {
         alert: None,
     };
     let change = ChangeEvent {
-        service: id("pricing"),
+        service: service_id("pricing"),
         kind: ChangeKind::Deployment,
         at: at(50),
         what: "revision 4 (token=q1w2e3r4t5y6) rolled out".into(),
     };
-    let services = vec![id("pricing"), id("cart")];
+    let services = vec![service_id("pricing"), service_id("cart")];
     let incident = Incident {
         id: "inc-1".into(),
         agent: AgentKind::Sre,
         fingerprint: "f".into(),
-        service: id("pricing"),
+        service: service_id("pricing"),
         subgraph: graph.calls_around(&services),
         services,
         severity: Severity::Three,
@@ -60,7 +60,7 @@ fn bad_deployment() -> (Incident, DiagnosisContext) {
         ..Readings::default()
     };
     let readings = [("pricing", readings.clone()), ("cart", readings)]
-        .map(|(name, r)| (id(name), r))
+        .map(|(name, r)| (service_id(name), r))
         .into();
     let context = DiagnosisContext {
         graph: Arc::new(graph),
@@ -74,7 +74,7 @@ fn bad_deployment() -> (Incident, DiagnosisContext) {
     (incident, context)
 }
 
-fn evidence() -> EvidenceEngine {
+fn evidence_engine() -> EvidenceEngine {
     EvidenceEngine::new(
         Arc::new(Retriever::new(shipped(), None).unwrap()),
         Settings::default(),
@@ -95,13 +95,13 @@ async fn diagnose_with(models: Vec<HttpModel>) -> (Diagnosis, Duration) {
             )
         })
         .collect();
-    let caps = Caps {
+    let caps = SpendingLimits {
         hour_micro_usd: 1_000_000,
         incident_micro_usd: 1_000_000,
     };
     let engine = AdvisedEngine::new(
-        evidence(),
-        Panel {
+        evidence_engine(),
+        ModelPanel {
             models,
             output_tokens_max: 1000,
             caps,
@@ -109,15 +109,15 @@ async fn diagnose_with(models: Vec<HttpModel>) -> (Diagnosis, Duration) {
             compressor: None,
         },
     );
-    let (incident, context) = bad_deployment();
+    let (incident, context) = bad_deployment_incident();
     let started_at = Instant::now();
     let diagnosis = engine.diagnose(&incident, &context).await.unwrap();
     (diagnosis, started_at.elapsed())
 }
 
 fn built_in_diagnosis() -> Diagnosis {
-    let (incident, context) = bad_deployment();
-    let diagnosis = evidence().diagnose_now(&incident, &context).unwrap();
+    let (incident, context) = bad_deployment_incident();
+    let diagnosis = evidence_engine().diagnose_now(&incident, &context).unwrap();
     let rollback = Remediation::Rollback { to_revision: 3 };
     assert!(
         matches!(&diagnosis.verdict, Verdict::Cause { action: Some(a), .. } if a.remediation == rollback),
@@ -132,8 +132,11 @@ fn built_in_diagnosis() -> Diagnosis {
 async fn falls_back_at_deadline_when_servers_stall() {
     let server = ScriptedServer::start(|_, _| ScriptedResponse::Stall).await;
     let deadline = Duration::from_secs(5);
-    let (diagnosis, took) =
-        diagnose_with(vec![claude(&server, deadline), gpt(&server, deadline)]).await;
+    let (diagnosis, took) = diagnose_with(vec![
+        claude_client(&server, deadline),
+        gpt_client(&server, deadline),
+    ])
+    .await;
     assert_eq!(
         (&diagnosis.verdict, diagnosis.confidence),
         (
@@ -159,19 +162,19 @@ async fn falls_back_at_deadline_when_servers_stall() {
 #[tokio::test(flavor = "multi_thread")]
 async fn two_models_agree_and_neither_is_sent_a_secret() {
     let agree = |seen: &RecordedRequest, _: usize| match seen.path.as_str() {
-        "/v1/messages" => ok(&message(
-            &answer(seen, "bad_deployment", "pricing", "rollback"),
+        "/v1/messages" => ok_response(&anthropic_response(
+            &answer_citing_all_evidence(seen, "bad_deployment", "pricing", "rollback"),
             "end_turn",
         )),
-        _ => ok(&completion(
-            &answer(seen, "bad_deployment", "pricing", "rollback"),
+        _ => ok_response(&openai_response(
+            &answer_citing_all_evidence(seen, "bad_deployment", "pricing", "rollback"),
             "stop",
         )),
     };
     let server = ScriptedServer::start(agree).await;
     let (diagnosis, _) = diagnose_with(vec![
-        claude(&server, LONG_TIMEOUT),
-        gpt(&server, LONG_TIMEOUT),
+        claude_client(&server, LONG_TIMEOUT),
+        gpt_client(&server, LONG_TIMEOUT),
     ])
     .await;
     assert_eq!(
@@ -189,7 +192,10 @@ async fn two_models_agree_and_neither_is_sent_a_secret() {
         "{:?}",
         diagnosis.opinions
     );
-    assert_eq!(diagnosis.reasoner, format!("evidence, {CLAUDE}, gpt-4o"));
+    assert_eq!(
+        diagnosis.reasoner,
+        format!("evidence, {CLAUDE_MODEL}, gpt-4o")
+    );
     assert!(
         (diagnosis.cost_usd - 2.0 * 0.003_75).abs() < 1e-9,
         "{}",
@@ -197,8 +203,8 @@ async fn two_models_agree_and_neither_is_sent_a_secret() {
     );
     let seen = server.seen();
     assert_eq!(
-        (seen.len(), data_of(&seen[0])),
-        (2, data_of(&seen[1])),
+        (seen.len(), prompt_data(&seen[0])),
+        (2, prompt_data(&seen[1])),
         "the second sees the evidence, not the first answer"
     );
     for one in seen {
@@ -209,20 +215,20 @@ async fn two_models_agree_and_neither_is_sent_a_secret() {
                 one.body
             );
         }
-        assert!(data_of(&one).to_string().contains("[redacted: "));
+        assert!(prompt_data(&one).to_string().contains("[redacted: "));
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn unknown_cause_lowers_confidence() {
     let server = ScriptedServer::start(|seen, _| {
-        ok(&completion(
-            &answer(seen, "unknown", "pricing", "none"),
+        ok_response(&openai_response(
+            &answer_citing_all_evidence(seen, "unknown", "pricing", "none"),
             "stop",
         ))
     })
     .await;
-    let (diagnosis, _) = diagnose_with(vec![gpt(&server, LONG_TIMEOUT)]).await;
+    let (diagnosis, _) = diagnose_with(vec![gpt_client(&server, LONG_TIMEOUT)]).await;
     assert!(
         diagnosis.confidence < built_in_diagnosis().confidence
             && diagnosis.opinions[0].stance == Stance::Unknown,
@@ -235,21 +241,27 @@ async fn unknown_cause_lowers_confidence() {
 async fn falls_back_and_reports_every_failure() {
     let quick = vec![("retry-after", "3600")];
     let cases: Vec<(ScriptedResponse, &str)> = vec![
-        (ok(&completion("", "content_filter")), "refused"),
-        (ok(&completion("{\"cause\":", "length")), "truncated"),
         (
-            ok(&completion("I think it is the deployment.", "stop")),
+            ok_response(&openai_response("", "content_filter")),
+            "refused",
+        ),
+        (
+            ok_response(&openai_response("{\"cause\":", "length")),
+            "truncated",
+        ),
+        (
+            ok_response(&openai_response("I think it is the deployment.", "stop")),
             "malformed",
         ),
         (
-            ok(&completion(
+            ok_response(&openai_response(
                 "{\"cause\":\"gremlins\",\"service\":\"s1\",\"probability\":1,\"citations\":[\"e1\"],\"action\":\"none\"}",
                 "stop",
             )),
             "off_catalogue",
         ),
         (
-            ok(&completion(
+            ok_response(&openai_response(
                 "{\"cause\":\"bad_deployment\",\"service\":\"s1\",\"probability\":1,\"citations\":[],\"action\":\"none\"}",
                 "stop",
             )),
@@ -281,7 +293,7 @@ async fn falls_back_and_reports_every_failure() {
                 .unwrap_or(ScriptedResponse::Stall)
         })
         .await;
-        let (diagnosis, _) = diagnose_with(vec![gpt(&server, LONG_TIMEOUT)]).await;
+        let (diagnosis, _) = diagnose_with(vec![gpt_client(&server, LONG_TIMEOUT)]).await;
         assert_eq!(
             (&diagnosis.verdict, diagnosis.confidence),
             (

@@ -20,9 +20,9 @@ use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
 
 /// Deadline of one export, including the connection.
-const TIMEOUT: Duration = Duration::from_secs(3);
+const EXPORT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The resource attribute by which the gateway recognises Picket's own telemetry.
-const OWN_MARK: (&str, &str) = ("telemetry.sdk.name", "picket");
+const OWN_TELEMETRY_ATTRIBUTE: (&str, &str) = ("telemetry.sdk.name", "picket");
 
 /// Collects telemetry in bounded memory, and sends it on request.
 pub struct Exporter {
@@ -42,15 +42,15 @@ impl Exporter {
         let endpoint = Endpoint::from_shared(format!("http://{collector}"))?;
         let instance = hex::encode(rand::random::<[u8; 16]>());
         let attributes = vec![
-            attribute("service.name", service),
-            attribute("service.version", env!("CARGO_PKG_VERSION")),
-            attribute("service.instance.id", &instance),
-            attribute(OWN_MARK.0, OWN_MARK.1),
+            string_attribute("service.name", service),
+            string_attribute("service.version", env!("CARGO_PKG_VERSION")),
+            string_attribute("service.instance.id", &instance),
+            string_attribute(OWN_TELEMETRY_ATTRIBUTE.0, OWN_TELEMETRY_ATTRIBUTE.1),
         ];
         // Without pings, a connection to a machine that has vanished would be used for minutes.
         let endpoint = endpoint
-            .connect_timeout(TIMEOUT)
-            .http2_keep_alive_interval(10 * TIMEOUT);
+            .connect_timeout(EXPORT_TIMEOUT)
+            .http2_keep_alive_interval(10 * EXPORT_TIMEOUT);
         Ok(Self {
             channel: endpoint.connect_lazy(),
             resource: Resource {
@@ -127,7 +127,7 @@ fn is_transient(status: &Status) -> bool {
 }
 
 async fn with_deadline<T>(call: impl Future<Output = Result<T, Status>>) -> Result<(), Status> {
-    let answer = tokio::time::timeout(TIMEOUT, call).await;
+    let answer = tokio::time::timeout(EXPORT_TIMEOUT, call).await;
     answer
         .map_err(|_| Status::deadline_exceeded("no answer"))?
         .map(drop)
@@ -135,17 +135,17 @@ async fn with_deadline<T>(call: impl Future<Output = Result<T, Status>>) -> Resu
 
 /// Returns true for Picket's own telemetry. A collector may forward it to the gateway, and Picket
 /// must not raise incidents from its own diagnoses.
-pub(crate) fn is_own(resource: Option<&Resource>) -> bool {
+pub(crate) fn is_own_telemetry(resource: Option<&Resource>) -> bool {
     let attributes = resource
         .into_iter()
         .flat_map(|resource| &resource.attributes);
     attributes
-        .filter(|attribute| attribute.key == OWN_MARK.0)
+        .filter(|attribute| attribute.key == OWN_TELEMETRY_ATTRIBUTE.0)
         .filter_map(|attribute| attribute.value.as_ref()?.value.as_ref())
-        .any(|value| matches!(value, Value::StringValue(name) if name == OWN_MARK.1))
+        .any(|value| matches!(value, Value::StringValue(name) if name == OWN_TELEMETRY_ATTRIBUTE.1))
 }
 
-fn attribute(key: &str, value: &str) -> KeyValue {
+fn string_attribute(key: &str, value: &str) -> KeyValue {
     let value = Some(Value::StringValue(value.to_owned()));
     KeyValue {
         key: key.to_owned(),

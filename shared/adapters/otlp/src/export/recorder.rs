@@ -1,6 +1,6 @@
 //! Records the metrics of this process and converts them to OTLP.
 
-use super::attribute;
+use super::string_attribute;
 use metrics::{Counter, Gauge, Histogram, Key, KeyName, Metadata, Recorder, SharedString, Unit};
 use metrics_util::registry::{AtomicStorage, Registry};
 use opentelemetry_proto::tonic::common::v1::KeyValue;
@@ -13,29 +13,29 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// Upper bounds of the buckets. All of Picket's histograms measure seconds.
-const BOUNDS: [f64; 12] = [
+const BUCKET_BOUNDS_S: [f64; 12] = [
     0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0,
 ];
-const CUMULATIVE: i32 = AggregationTemporality::Cumulative as i32;
+const CUMULATIVE_TEMPORALITY: i32 = AggregationTemporality::Cumulative as i32;
 
 /// Clones share their values.
 #[derive(Clone)]
 pub struct OtlpRecorder {
     registry: Arc<Registry<Key, AtomicStorage>>,
     /// The registry keeps the single values of a histogram only until they are added here.
-    distributions: Arc<Mutex<BTreeMap<String, Distribution>>>,
+    distributions: Arc<Mutex<BTreeMap<String, HistogramTotals>>>,
 }
 
 #[derive(Default)]
-struct Distribution {
-    counts: [u64; BOUNDS.len() + 1],
+struct HistogramTotals {
+    counts: [u64; BUCKET_BOUNDS_S.len() + 1],
     sum: f64,
 }
 
-impl Distribution {
+impl HistogramTotals {
     fn add(&mut self, values: &[f64]) {
         for value in values {
-            self.counts[BOUNDS.partition_point(|bound| bound < value)] += 1;
+            self.counts[BUCKET_BOUNDS_S.partition_point(|bound| bound < value)] += 1;
             self.sum += value;
         }
     }
@@ -54,7 +54,7 @@ impl OtlpRecorder {
     /// Returns all metrics. The times are in nanoseconds since the Unix epoch.
     pub(super) fn collect(&self, start: u64, now: u64) -> Vec<Metric> {
         let point = |key: &Key, value| NumberDataPoint {
-            attributes: labels(key),
+            attributes: label_attributes(key),
             start_time_unix_nano: start,
             time_unix_nano: now,
             value: Some(value),
@@ -74,15 +74,15 @@ impl OtlpRecorder {
         let sums = sums.into_metrics(|data_points| {
             Data::Sum(otlp::Sum {
                 data_points,
-                aggregation_temporality: CUMULATIVE,
+                aggregation_temporality: CUMULATIVE_TEMPORALITY,
                 is_monotonic: true,
             })
         });
         let gauges = gauges.into_metrics(|data_points| Data::Gauge(otlp::Gauge { data_points }));
-        [sums, gauges, self.histograms(start, now)].concat()
+        [sums, gauges, self.collect_histograms(start, now)].concat()
     }
 
-    fn histograms(&self, start: u64, now: u64) -> Vec<Metric> {
+    fn collect_histograms(&self, start: u64, now: u64) -> Vec<Metric> {
         let mut distributions = self
             .distributions
             .lock()
@@ -92,13 +92,13 @@ impl OtlpRecorder {
             let distribution = distributions.entry(key.to_string()).or_default();
             values.clear_with(|values| distribution.add(values));
             let point = HistogramDataPoint {
-                attributes: labels(key),
+                attributes: label_attributes(key),
                 start_time_unix_nano: start,
                 time_unix_nano: now,
                 count: distribution.counts.iter().sum(),
                 sum: Some(distribution.sum),
                 bucket_counts: distribution.counts.to_vec(),
-                explicit_bounds: BOUNDS.to_vec(),
+                explicit_bounds: BUCKET_BOUNDS_S.to_vec(),
                 ..HistogramDataPoint::default()
             };
             points.add(key, point);
@@ -106,7 +106,7 @@ impl OtlpRecorder {
         points.into_metrics(|data_points| {
             Data::Histogram(otlp::Histogram {
                 data_points,
-                aggregation_temporality: CUMULATIVE,
+                aggregation_temporality: CUMULATIVE_TEMPORALITY,
             })
         })
     }
@@ -130,9 +130,9 @@ impl<P> PointsByName<P> {
     }
 }
 
-fn labels(key: &Key) -> Vec<KeyValue> {
+fn label_attributes(key: &Key) -> Vec<KeyValue> {
     key.labels()
-        .map(|label| attribute(label.key(), label.value()))
+        .map(|label| string_attribute(label.key(), label.value()))
         .collect()
 }
 

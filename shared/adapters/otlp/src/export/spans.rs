@@ -1,13 +1,13 @@
 //! Spans that wait for their export.
 
-use super::{attribute, unix_nanos};
+use super::{string_attribute, unix_nanos};
 use opentelemetry_proto::tonic::trace::v1::{Span, Status, span::SpanKind, status::StatusCode};
 use picket_core::action::Digest;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::SystemTime;
 
 /// A full queue fits into one request of the size that collectors accept by default.
-const SPANS_MAX: usize = 2048;
+const QUEUED_SPANS_MAX: usize = 2048;
 
 /// The trace of a span. Processes that use the same key contribute to the same trace without
 /// passing a context to each other.
@@ -33,8 +33,8 @@ impl From<FinishedSpan> for Span {
         let random = |bytes| (0..bytes).map(|_| rand::random::<u8>()).collect::<Vec<_>>();
         let (trace_id, span_id, parent_span_id) = match &span.position {
             TracePosition::Alone => (random(16), random(8), Vec::new()),
-            TracePosition::Root { key } => (id_of(key, 16), id_of(key, 8), Vec::new()),
-            TracePosition::Child { key } => (id_of(key, 16), random(8), id_of(key, 8)),
+            TracePosition::Root { key } => (id_from_key(key, 16), id_from_key(key, 8), Vec::new()),
+            TracePosition::Child { key } => (id_from_key(key, 16), random(8), id_from_key(key, 8)),
         };
         Self {
             trace_id,
@@ -47,7 +47,7 @@ impl From<FinishedSpan> for Span {
             attributes: span
                 .attributes
                 .iter()
-                .map(|(key, value)| attribute(key, value))
+                .map(|(key, value)| string_attribute(key, value))
                 .collect(),
             status: span.has_failed.then(|| Status {
                 code: StatusCode::Error.into(),
@@ -58,7 +58,7 @@ impl From<FinishedSpan> for Span {
     }
 }
 
-fn id_of(key: &str, bytes: usize) -> Vec<u8> {
+fn id_from_key(key: &str, bytes: usize) -> Vec<u8> {
     hex::decode(&Digest::of(key.as_bytes()).0[..2 * bytes]).expect("a digest is hexadecimal")
 }
 
@@ -69,10 +69,10 @@ impl SpanQueue {
     /// Adds a span, or counts it as dropped if the queue is full.
     pub fn push(&self, span: FinishedSpan) {
         let mut spans = self.lock();
-        if spans.len() < SPANS_MAX {
+        if spans.len() < QUEUED_SPANS_MAX {
             spans.push(span.into());
         } else {
-            count_dropped(1);
+            count_dropped_spans(1);
         }
     }
 
@@ -90,7 +90,7 @@ impl SpanQueue {
     /// Removes the oldest spans and counts them as dropped.
     pub(super) fn discard(&self, count: usize) {
         self.remove(count);
-        count_dropped(count);
+        count_dropped_spans(count);
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<Span>> {
@@ -98,6 +98,6 @@ impl SpanQueue {
     }
 }
 
-fn count_dropped(count: usize) {
+fn count_dropped_spans(count: usize) {
     metrics::counter!("picket_spans_dropped_total").increment(count as u64);
 }

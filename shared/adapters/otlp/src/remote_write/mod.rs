@@ -7,13 +7,13 @@
 pub(super) mod messages;
 mod native;
 
-use super::accept::{Intake, Refusal};
+use super::accept::{Refusal, RequestIntake};
 use super::attributes::insert_text;
 use super::batches::{Batches, Rejected};
-use super::body::{read_body, too_large};
-use super::http::status_of;
+use super::body::{read_body, too_large_refusal};
+use super::http::status_codes_for;
 use super::rejections::Reason;
-use super::resource::service;
+use super::resource::service_id;
 use axum::extract::{Request, State};
 use axum::http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
@@ -29,10 +29,10 @@ use std::sync::Arc;
 
 /// The label that holds the name of a series. A point with this attribute is a Prometheus sample,
 /// and its attributes are the labels.
-const NAME: &str = "__name__";
+const METRIC_NAME_LABEL: &str = "__name__";
 /// Message names in the content type.
-const VERSION_1: &str = "prometheus.WriteRequest";
-const VERSION_2: &str = "io.prometheus.write.v2.Request";
+const V1_MESSAGE_NAME: &str = "prometheus.WriteRequest";
+const V2_MESSAGE_NAME: &str = "io.prometheus.write.v2.Request";
 /// Rejection reasons, each with the text that follows the count in the response.
 const REJECTION_MESSAGES: [(&str, &str); 4] = [
     ("no_name", "series have no label __name__"),
@@ -48,7 +48,7 @@ const REJECTION_MESSAGES: [(&str, &str); 4] = [
 ];
 
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-enum Version {
+enum ProtocolVersion {
     One,
     Two,
 }
@@ -78,11 +78,11 @@ impl WriteCounts {
     }
 }
 
-pub(super) async fn write<I: TelemetryIngestor + 'static>(
-    State(intake): State<Arc<Intake<I>>>,
+pub(super) async fn handle_write<I: TelemetryIngestor + 'static>(
+    State(intake): State<Arc<RequestIntake<I>>>,
     request: Request,
 ) -> Response {
-    let version = version(request.headers());
+    let version = parse_version(request.headers());
     let (written, refusal) = match ingest(&intake, request, &version).await {
         Ok((written, None)) => {
             return (StatusCode::NO_CONTENT, headers(&version, written)).into_response();
@@ -97,7 +97,7 @@ pub(super) async fn write<I: TelemetryIngestor + 'static>(
     let status = if refusal.reason == Reason::Full {
         StatusCode::SERVICE_UNAVAILABLE
     } else {
-        status_of(refusal.reason).0
+        status_codes_for(refusal.reason).0
     };
     // Prometheus logs the first line of the answer.
     (
@@ -110,8 +110,8 @@ pub(super) async fn write<I: TelemetryIngestor + 'static>(
 }
 
 /// Returns the headers of the answer. Senders of version 1 expect none.
-fn headers(version: &Result<Version, Refusal>, written: WriteCounts) -> HeaderMap {
-    if matches!(version, Ok(Version::Two)) {
+fn headers(version: &Result<ProtocolVersion, Refusal>, written: WriteCounts) -> HeaderMap {
+    if matches!(version, Ok(ProtocolVersion::Two)) {
         written.headers()
     } else {
         HeaderMap::new()
@@ -120,9 +120,9 @@ fn headers(version: &Result<Version, Refusal>, written: WriteCounts) -> HeaderMa
 
 /// Publishes the valid samples of a request. Also returns a description of any rejected ones.
 async fn ingest<I: TelemetryIngestor>(
-    intake: &Intake<I>,
+    intake: &RequestIntake<I>,
     request: Request,
-    version: &Result<Version, Refusal>,
+    version: &Result<ProtocolVersion, Refusal>,
 ) -> Result<(WriteCounts, Option<String>), Refusal> {
     let (grant, _slot) = intake.admit(request.headers())?;
     let version = version
@@ -130,10 +130,10 @@ async fn ingest<I: TelemetryIngestor>(
         .map_err(|refusal| Refusal::new(refusal.reason, refusal.message.clone()))?;
     let packed = read_body(request.into_body(), intake.body_max_bytes).await?;
     let body = decompress_request(&packed, intake.body_max_bytes)?;
-    let mut samples = Samples::new(&grant.cluster);
+    let mut samples = SampleConverter::new(&grant.cluster);
     match version {
-        Version::One => samples.add_version_1(&decoded(&body, VERSION_1)?)?,
-        Version::Two => samples.add_version_2(&decoded(&body, VERSION_2)?),
+        ProtocolVersion::One => samples.add_version_1(&decode_message(&body, V1_MESSAGE_NAME)?)?,
+        ProtocolVersion::Two => samples.add_version_2(&decode_message(&body, V2_MESSAGE_NAME)?),
     }
     let (batches, rejected, written) = samples.finish();
     intake.publish(&grant, batches).await?;
@@ -147,16 +147,16 @@ async fn ingest<I: TelemetryIngestor>(
     Ok((written, (!wrong.is_empty()).then(|| wrong.join("; "))))
 }
 
-fn malformed(why: String) -> Refusal {
+fn malformed_refusal(why: String) -> Refusal {
     Refusal::new(Reason::Malformed, why)
 }
 
-fn decoded<M: Message + Default>(body: &[u8], name: &str) -> Result<M, Refusal> {
-    M::decode(body).map_err(|error| malformed(format!("invalid {name}: {error}")))
+fn decode_message<M: Message + Default>(body: &[u8], name: &str) -> Result<M, Refusal> {
+    M::decode(body).map_err(|error| malformed_refusal(format!("invalid {name}: {error}")))
 }
 
 /// Returns the version that the content type names. Without a message name, it is version 1.
-fn version(headers: &HeaderMap) -> Result<Version, Refusal> {
+fn parse_version(headers: &HeaderMap) -> Result<ProtocolVersion, Refusal> {
     let header = |name| {
         headers
             .get(name)
@@ -171,15 +171,19 @@ fn version(headers: &HeaderMap) -> Result<Version, Refusal> {
             .split_once('=')
             .filter(|(key, _)| key.trim().eq_ignore_ascii_case("proto"))
     });
-    let name = name.map_or(VERSION_1, |(_, name)| name.trim().trim_matches('"'));
+    let name = name.map_or(V1_MESSAGE_NAME, |(_, name)| name.trim().trim_matches('"'));
     let is_protobuf =
         media_type.is_empty() || media_type.eq_ignore_ascii_case("application/x-protobuf");
-    let version = [(VERSION_1, Version::One), (VERSION_2, Version::Two)]
-        .into_iter()
-        .find(|(known, _)| name.eq_ignore_ascii_case(known));
+    let version = [
+        (V1_MESSAGE_NAME, ProtocolVersion::One),
+        (V2_MESSAGE_NAME, ProtocolVersion::Two),
+    ]
+    .into_iter()
+    .find(|(known, _)| name.eq_ignore_ascii_case(known));
     let Some((_, version)) = version.filter(|_| is_protobuf) else {
-        let why =
-            format!("send `application/x-protobuf` with the message {VERSION_1} or {VERSION_2}");
+        let why = format!(
+            "send `application/x-protobuf` with the message {V1_MESSAGE_NAME} or {V2_MESSAGE_NAME}"
+        );
         return Err(Refusal::new(Reason::UnsupportedType, why));
     };
     match header(CONTENT_ENCODING) {
@@ -193,9 +197,9 @@ fn version(headers: &HeaderMap) -> Result<Version, Refusal> {
 }
 
 fn decompress_request(packed: &[u8], bytes_max: usize) -> Result<Vec<u8>, Refusal> {
-    let wrong = |error: snap::Error| malformed(format!("snappy: {error}"));
+    let wrong = |error: snap::Error| malformed_refusal(format!("snappy: {error}"));
     if snap::raw::decompress_len(packed).map_err(wrong)? > bytes_max {
-        return Err(too_large(bytes_max));
+        return Err(too_large_refusal(bytes_max));
     }
     snap::raw::Decoder::new()
         .decompress_vec(packed)
@@ -208,9 +212,9 @@ pub fn normalise_samples(
     samples: impl IntoIterator<Item = (BTreeMap<String, String>, Timestamp, f64)>,
     cluster: &ClusterName,
 ) -> Vec<SignalBatch> {
-    let mut all = Samples::new(cluster);
+    let mut all = SampleConverter::new(cluster);
     samples.into_iter().for_each(|(labels, at, value)| {
-        all.series(
+        all.add_series(
             labels,
             &[Sample {
                 value,
@@ -223,13 +227,13 @@ pub fn normalise_samples(
 }
 
 /// Converts the samples of one request to points, with the labels of their series as attributes.
-struct Samples {
+struct SampleConverter {
     cluster: ClusterName,
     batches: Batches,
     written: WriteCounts,
 }
 
-impl Samples {
+impl SampleConverter {
     fn new(cluster: &ClusterName) -> Self {
         Self {
             cluster: cluster.clone(),
@@ -240,9 +244,9 @@ impl Samples {
 
     fn add_version_1(&mut self, request: &WriteRequest) -> Result<(), Refusal> {
         if !request.of_version_2.is_empty() {
-            return Err(malformed(format!(
+            return Err(malformed_refusal(format!(
                 "this is version 2: send it with the content type \
-                 `application/x-protobuf;proto={VERSION_2}`"
+                 `application/x-protobuf;proto={V2_MESSAGE_NAME}`"
             )));
         }
         for series in &request.timeseries {
@@ -251,7 +255,7 @@ impl Samples {
                 .labels
                 .iter()
                 .for_each(|label| insert_text(&mut labels, &label.name, &label.value));
-            self.series(labels, &series.samples, &series.histograms);
+            self.add_series(labels, &series.samples, &series.histograms);
         }
         Ok(())
     }
@@ -272,17 +276,21 @@ impl Samples {
             texts
                 .into_iter()
                 .for_each(|(name, value)| insert_text(&mut labels, name, value));
-            self.series(labels, &series.samples, &series.histograms);
+            self.add_series(labels, &series.samples, &series.histograms);
         }
     }
 
-    fn series(
+    fn add_series(
         &mut self,
         labels: BTreeMap<String, String>,
         samples: &[Sample],
         histograms: &[NativeHistogram],
     ) {
-        let Some(name) = labels.get(NAME).filter(|name| !name.is_empty()).cloned() else {
+        let Some(name) = labels
+            .get(METRIC_NAME_LABEL)
+            .filter(|name| !name.is_empty())
+            .cloned()
+        else {
             return self.batches.rejected.add("no_name");
         };
         // Prometheus adds the prefix `exported_` to an exporter's label if the scrape target has a
@@ -292,7 +300,7 @@ impl Samples {
             .or_else(|| labels.get("namespace"))
             .map_or("", String::as_str);
         let resource = Resource {
-            service: service(&self.cluster, namespace, ""),
+            service: service_id(&self.cluster, namespace, ""),
             ..Resource::default()
         };
         let point = |labels: &BTreeMap<String, String>, name: &str, at: i64, value: f64| {
@@ -321,7 +329,7 @@ impl Samples {
         }
         let name = format!("{name}_bucket");
         let mut labels = labels;
-        labels.insert(NAME.to_owned(), name.clone());
+        labels.insert(METRIC_NAME_LABEL.to_owned(), name.clone());
         for histogram in histograms {
             match histogram.cumulative(name.trim_end_matches("_bucket")) {
                 _ if histogram.is_stale() => {}
@@ -339,7 +347,7 @@ impl Samples {
                         );
                     }
                 }
-                Err(native::Inconsistent) => {
+                Err(native::InconsistentHistogram) => {
                     self.batches.rejected.add("inconsistent_histogram");
                     continue;
                 }

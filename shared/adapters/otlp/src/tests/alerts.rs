@@ -1,24 +1,24 @@
 //! Tests Alertmanager and Grafana messages, from their documentation and from reported cases.
 
-use super::{EVENT0, FailingIngestor, gateway, gateway_on_bus, signals};
+use super::{CLOCK_START, FailingIngestor, published_signals, start_gateway, start_gateway_on_bus};
 use crate::{GatewayHandle, Reason};
 use picket_core::ports::PortError;
 use picket_core::signal::{LogRecord, Signal};
 use serde_json::json;
 
-struct Answer {
+struct WebhookResponse {
     status: u16,
     retry_after: Option<String>,
     body: String,
 }
 
-async fn send(
+async fn send_webhook(
     gateway: &GatewayHandle,
     method: &str,
     path: &str,
     headers: &[(&str, &str)],
     body: Vec<u8>,
-) -> Answer {
+) -> WebhookResponse {
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
     let mut request = client
         .request(
@@ -34,28 +34,30 @@ async fn send(
         .headers()
         .get("retry-after")
         .map(|value| value.to_str().unwrap().to_owned());
-    Answer {
+    WebhookResponse {
         status: response.status().as_u16(),
         retry_after,
         body: response.text().await.unwrap(),
     }
 }
 
-const TOKEN: (&str, &str) = ("authorization", "Bearer east-token");
+const AUTH_HEADER: (&str, &str) = ("authorization", "Bearer east-token");
 
 /// Sends a message and returns the resulting log records.
-async fn records(path: &str, body: impl Into<Vec<u8>>) -> Vec<LogRecord> {
-    let (gateway, bus) = gateway_on_bus().await;
-    let answer = send(
+async fn post_and_read_records(path: &str, body: impl Into<Vec<u8>>) -> Vec<LogRecord> {
+    let (gateway, bus) = start_gateway_on_bus().await;
+    let answer = send_webhook(
         &gateway,
         "POST",
         path,
-        &[TOKEN, ("content-type", "application/json")],
+        &[AUTH_HEADER, ("content-type", "application/json")],
         body.into(),
     )
     .await;
     assert_eq!(answer.status, 200, "{}", answer.body);
-    let got = signals(&bus, "telemetry.east.>").await.into_iter();
+    let got = published_signals(&bus, "telemetry.east.>")
+        .await
+        .into_iter();
     got.map(|signal| {
         if let Signal::Log(log) = signal {
             log
@@ -66,7 +68,7 @@ async fn records(path: &str, body: impl Into<Vec<u8>>) -> Vec<LogRecord> {
     .collect()
 }
 
-fn about(records: &[LogRecord]) -> Vec<String> {
+fn service_ids(records: &[LogRecord]) -> Vec<String> {
     records
         .iter()
         .map(|record| record.resource.service.to_string())
@@ -86,12 +88,12 @@ async fn parses_reported_cases() {
         ("03-alert-with-null-annotations", "east/alerts-e/cart"),
         ("05-critical-alert-without-effect", "east/alerts-a/cart"),
     ] {
-        let got = records(
+        let got = post_and_read_records(
             "/alertmanager",
             std::fs::read(cases.join(case).join("alert.json")).unwrap(),
         )
         .await;
-        assert_eq!(about(&got), [service], "{case}");
+        assert_eq!(service_ids(&got), [service], "{case}");
         assert_eq!(
             (got[0].severity, got[0].attributes["alert.status"].as_str()),
             (21, "firing"),
@@ -118,8 +120,11 @@ async fn parses_alertmanager_group() {
         "externalURL": "http://alertmanager:9093", "version": "4", "groupKey": "{}:{namespace=\"shop\"}", "truncatedAlerts": 0,
         "alerts": [alert("firing", "cart-7d4b9c6f5-x2x9k", "warning"), alert("resolved", "db-0", "critical")],
     });
-    let got = records("/alertmanager", message.to_string()).await;
-    assert_eq!(about(&got), ["east/shop/cart", "east/shop/StatefulSet/db"]);
+    let got = post_and_read_records("/alertmanager", message.to_string()).await;
+    assert_eq!(
+        service_ids(&got),
+        ["east/shop/cart", "east/shop/StatefulSet/db"]
+    );
     assert_eq!(
         got.iter().map(|record| record.severity).collect::<Vec<_>>(),
         [13, 9]
@@ -148,7 +153,7 @@ async fn parses_alertmanager_group() {
         (of(&got[1], "alert.status").as_deref(), got[0].body.as_str()),
         (Some("resolved"), "Pod is not ready")
     );
-    assert_eq!(got[0].at, EVENT0, "the time of its delivery");
+    assert_eq!(got[0].at, CLOCK_START, "the time of its delivery");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -167,9 +172,9 @@ async fn parses_grafana_message() {
         ],
     });
     for path in ["/grafana", "/alertmanager"] {
-        let got = records(path, message.to_string()).await;
+        let got = post_and_read_records(path, message.to_string()).await;
         assert_eq!(
-            about(&got),
+            service_ids(&got),
             ["east//Alert/High memory usage", "east/shop/cart"],
             "{path}"
         );
@@ -179,25 +184,25 @@ async fn parses_grafana_message() {
             "the default severity, and one from the label `priority`"
         );
     }
-    let (gateway, bus) = gateway_on_bus().await;
+    let (gateway, bus) = start_gateway_on_bus().await;
     assert_eq!(
-        send(
+        send_webhook(
             &gateway,
             "PUT",
             "/grafana",
-            &[TOKEN],
+            &[AUTH_HEADER],
             message.to_string().into()
         )
         .await
         .status,
         200
     );
-    assert_eq!(signals(&bus, "telemetry.east.>").await.len(), 2);
+    assert_eq!(published_signals(&bus, "telemetry.east.>").await.len(), 2);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn accepts_null_missing_and_unknown_fields() {
-    let got = records(
+    let got = post_and_read_records(
         "/alertmanager",
         r#"{"version":4,"groupKey":null,"alerts":[
             {"status":null,"labels":{"alertname":"A","deployment":"cart","namespace":null,"shard":7},"annotations":null,"startsAt":null,"endsAt":null},
@@ -210,7 +215,7 @@ async fn accepts_null_missing_and_unknown_fields() {
         .map(|record| record.attributes["alert.status"].as_str())
         .collect();
     assert_eq!(
-        (about(&got), status),
+        (service_ids(&got), status),
         (
             vec!["east//cart".into(), "east//cart".into(), "east//".into()],
             vec!["firing", "resolved", "firing"]
@@ -225,13 +230,17 @@ async fn accepts_null_missing_and_unknown_fields() {
         r#"{"version":"4","alerts":null}"#,
         r#"{"version":"4","alerts":[]}"#,
     ] {
-        assert!(records("/alertmanager", empty).await.is_empty());
+        assert!(
+            post_and_read_records("/alertmanager", empty)
+                .await
+                .is_empty()
+        );
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_refusal_names_the_cause() {
-    let (gateway, _bus) = gateway_on_bus().await;
+    let (gateway, _bus) = start_gateway_on_bus().await;
     for (body, cause) in [
         ("", "the body is not valid JSON"),
         ("{\"version\":\"4\",\n \"alerts\": [}", "line 2 column 13"),
@@ -244,11 +253,18 @@ async fn a_refusal_names_the_cause() {
         (r#"{"alerts":7}"#, "`alerts` is not a list"),
         (r#"{"alerts":[{},7]}"#, "alert 2 of the message"),
     ] {
-        let answer = send(&gateway, "POST", "/alertmanager", &[TOKEN], body.into()).await;
+        let answer = send_webhook(
+            &gateway,
+            "POST",
+            "/alertmanager",
+            &[AUTH_HEADER],
+            body.into(),
+        )
+        .await;
         assert_eq!(answer.status, 400, "{body}");
         assert!(answer.body.contains(cause), "{body}: {}", answer.body);
     }
-    let answer = send(&gateway, "POST", "/alertmanager", &[], "{}".into()).await;
+    let answer = send_webhook(&gateway, "POST", "/alertmanager", &[], "{}".into()).await;
     assert!(
         answer.status == 401 && answer.body.contains("basic authentication"),
         "{}",
@@ -258,7 +274,7 @@ async fn a_refusal_names_the_cause() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn busy_gateway_requests_retry() {
-    let busy = gateway(
+    let busy = start_gateway(
         FailingIngestor(PortError::Full {
             what: "the bus".into(),
             retry_after_ms: 2_500,
@@ -267,11 +283,11 @@ async fn busy_gateway_requests_retry() {
     )
     .await;
     for path in ["/alertmanager", "/grafana"] {
-        let answer = send(
+        let answer = send_webhook(
             &busy,
             "POST",
             path,
-            &[TOKEN],
+            &[AUTH_HEADER],
             r#"{"alerts":[{"labels":{"alertname":"A"}}]}"#.into(),
         )
         .await;
@@ -287,7 +303,7 @@ async fn busy_gateway_requests_retry() {
 #[tokio::test(flavor = "multi_thread")]
 async fn accepts_other_text_encodings() {
     let text = r#"{"alerts":[{"labels":{"alertname":"Überlast","deployment":"cart"}}]}"#;
-    let clean = records("/alertmanager", text).await;
+    let clean = post_and_read_records("/alertmanager", text).await;
     let wide: Vec<u8> = "\u{feff}"
         .encode_utf16()
         .chain(text.encode_utf16())
@@ -299,6 +315,6 @@ async fn accepts_other_text_encodings() {
         wide,
         old_ends.into_bytes(),
     ] {
-        assert_eq!(records("/alertmanager", body).await, clean);
+        assert_eq!(post_and_read_records("/alertmanager", body).await, clean);
     }
 }

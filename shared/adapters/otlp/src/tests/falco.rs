@@ -1,6 +1,6 @@
 //! Tests all routes by which Falco events reach the gateway.
 
-use super::{EVENT0, gateway_on_bus, signals};
+use super::{CLOCK_START, published_signals, start_gateway_on_bus};
 use crate::{BusIngestor, GatewayConfig, GatewayHandle, TokenGrant, serve};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -31,17 +31,19 @@ async fn post(
     (response.status().as_u16(), response.text().await.unwrap())
 }
 
-const TOKEN: (&str, &str) = ("authorization", "Bearer east-token");
+const AUTH_HEADER: (&str, &str) = ("authorization", "Bearer east-token");
 
-async fn events(
+async fn published_events(
     path: &str,
     headers: &[(&str, &str)],
     body: impl Into<reqwest::Body>,
 ) -> Vec<SecurityEvent> {
-    let (gateway, bus) = gateway_on_bus().await;
+    let (gateway, bus) = start_gateway_on_bus().await;
     let (status, answer) = post(&gateway, path, headers, body).await;
     assert_eq!(status, 200, "{answer}");
-    let got = signals(&bus, "telemetry.east.*.events").await.into_iter();
+    let got = published_signals(&bus, "telemetry.east.*.events")
+        .await
+        .into_iter();
     got.map(|signal| {
         if let Signal::Event(event) = signal {
             event
@@ -52,7 +54,7 @@ async fn events(
     .collect()
 }
 
-fn event() -> Value {
+fn sample_event() -> Value {
     json!({
         "uuid": "b6f6c1a5", "hostname": "worker-3", "priority": "Notice", "rule": "Terminal shell in container", "source": "syscall",
         "output": "12:00:00.123456789: Notice A shell was spawned in a container with an attached terminal | proc_exepath=/bin/bash",
@@ -76,7 +78,7 @@ async fn accepts_any_content_type_and_priority() {
         "Informational",
         "Debug",
     ] {
-        let mut sent = event();
+        let mut sent = sample_event();
         sent["priority"] = priority.into();
         // The content types of newer Falco, older Falco, and libcurl's default.
         for content_type in [
@@ -85,11 +87,11 @@ async fn accepts_any_content_type_and_priority() {
             Some("application/x-www-form-urlencoded"),
             None,
         ] {
-            let headers: Vec<_> = [TOKEN]
+            let headers: Vec<_> = [AUTH_HEADER]
                 .into_iter()
                 .chain(content_type.map(|name| ("content-type", name)))
                 .collect();
-            let got = events("/falco", &headers, sent.to_string()).await;
+            let got = published_events("/falco", &headers, sent.to_string()).await;
             assert_eq!(
                 (
                     got.len(),
@@ -108,7 +110,12 @@ async fn text_output_is_read_line_by_line() {
     let body = "13:53:31.726060287: Warning Sensitive file opened for reading (user=root \
                 container=4c79f2d1ee3b k8s.ns=shop k8s.pod=db-0)\n13:53:32.000000001: Notice A \
                 shell was spawned | k8s_ns_name=shop k8s_pod_name=cart-7d4b9c6f5-x2x9k\n";
-    let got = events("/falco", &[TOKEN, ("content-type", "text/plain")], body).await;
+    let got = published_events(
+        "/falco",
+        &[AUTH_HEADER, ("content-type", "text/plain")],
+        body,
+    )
+    .await;
     let said: Vec<_> = got
         .iter()
         .map(|e| {
@@ -130,12 +137,12 @@ async fn text_output_is_read_line_by_line() {
             ("A shell was spawned", "Notice", "cart")
         ]
     );
-    assert!(got[0].at >= EVENT0);
+    assert!(got[0].at >= CLOCK_START);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn accepts_token_as_basic_auth_password() {
-    let (gateway, _bus) = gateway_on_bus().await;
+    let (gateway, _bus) = start_gateway_on_bus().await;
     for (pair, status) in [
         ("falco:east-token", 200),
         (":east-token", 200),
@@ -149,7 +156,7 @@ async fn accepts_token_as_basic_auth_password() {
                 &gateway,
                 "/falco",
                 &[("authorization", &value)],
-                event().to_string()
+                sample_event().to_string()
             )
             .await
             .0,
@@ -167,7 +174,7 @@ async fn ignores_byte_order_mark_in_token() {
     };
     let config = GatewayConfig::local(
         BTreeMap::from([("\u{feff}0123456789abcdef".to_owned(), grant)]),
-        RunClock::new(EVENT0, 1.0),
+        RunClock::new(CLOCK_START, 1.0),
     );
     let gateway = serve(
         config,
@@ -180,7 +187,7 @@ async fn ignores_byte_order_mark_in_token() {
             &gateway,
             "/falco",
             &[("authorization", "Bearer 0123456789abcdef")],
-            event().to_string()
+            sample_event().to_string()
         )
         .await
         .0,
@@ -215,7 +222,7 @@ async fn extracts_events_from_collector_logs() {
         ),
     ];
     for record in [
-        json!({ "body": string(&event().to_string()) }),
+        json!({ "body": string(&sample_event().to_string()) }),
         json!({ "body": string("a line"), "attributes": parsed }),
         json!({ "body": { "kvlistValue": { "values": parsed } } }),
         json!({ "body": string("12:00:00.123456789: Notice Terminal shell in container (k8s.ns=shop k8s.pod=cart-7d4b9c6f5-x2x9k)") }),
@@ -223,9 +230,9 @@ async fn extracts_events_from_collector_logs() {
         let is_line = record["body"]["stringValue"]
             .as_str()
             .is_some_and(|line| line.starts_with("12:"));
-        let got = events(
+        let got = published_events(
             "/v1/logs",
-            &[TOKEN, ("content-type", "application/json")],
+            &[AUTH_HEADER, ("content-type", "application/json")],
             logs(record.clone()),
         )
         .await;
@@ -254,9 +261,9 @@ async fn extracts_events_from_collector_logs() {
         r#"{"rule":"","priority":"x","output":""}"#,
     ] {
         assert!(
-            events(
+            published_events(
                 "/v1/logs",
-                &[TOKEN, ("content-type", "application/json")],
+                &[AUTH_HEADER, ("content-type", "application/json")],
                 logs(json!({ "body": string(line) }))
             )
             .await
@@ -273,9 +280,9 @@ async fn ignores_null_tags() {
     let data = std::path::PathBuf::from(
         std::env::var_os("PICKET_DATA").expect("PICKET_DATA was set when this was compiled"),
     );
-    let got = events(
+    let got = published_events(
         "/falco",
-        &[TOKEN],
+        &[AUTH_HEADER],
         std::fs::read(data.join("cases/24-falco-event-with-null-tags/event.json")).unwrap(),
     )
     .await;
@@ -290,7 +297,7 @@ async fn ignores_null_tags() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_refusal_names_the_cause() {
-    let (gateway, _bus) = gateway_on_bus().await;
+    let (gateway, _bus) = start_gateway_on_bus().await;
     for (body, cause) in [
         ("", "the body is empty"),
         ("hello", "`TIME: PRIORITY TEXT`"),
@@ -298,7 +305,7 @@ async fn a_refusal_names_the_cause() {
         (r#"{"priority":"Warning"}"#, "has no `rule`"),
         (r#"{"rule":"r","time":"soon"}"#, "`time` is `soon`"),
     ] {
-        let (status, answer) = post(&gateway, "/falco", &[TOKEN], body).await;
+        let (status, answer) = post(&gateway, "/falco", &[AUTH_HEADER], body).await;
         assert!(
             status == 400 && answer.contains(cause),
             "{body}: {status} {answer}"

@@ -1,5 +1,10 @@
-use super::requests::{gauge, metrics, number, one_gauge, one_log, one_span};
-use super::{FailingIngestor, gateway, gateway_on_bus, signals, zstd};
+use super::requests::{
+    gauge, metrics_request, number_point, request_with_one_gauge, request_with_one_log,
+    request_with_one_span,
+};
+use super::{
+    FailingIngestor, compress_zstd, published_signals, start_gateway, start_gateway_on_bus,
+};
 use crate::GatewayHandle;
 use opentelemetry_proto::tonic::collector::logs::v1::logs_service_client::LogsServiceClient;
 use opentelemetry_proto::tonic::collector::metrics::v1::metrics_service_client::MetricsServiceClient;
@@ -11,7 +16,7 @@ use tonic::codec::CompressionEncoding::Gzip;
 use tonic::transport::Channel;
 use tonic::{Code, Request};
 
-async fn channel(gateway: &GatewayHandle) -> Channel {
+async fn connect_channel(gateway: &GatewayHandle) -> Channel {
     Channel::from_shared(format!("http://{}", gateway.grpc_addr))
         .unwrap()
         .connect()
@@ -28,11 +33,11 @@ fn with_token<T>(message: T) -> Request<T> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn all_three_services_take_plain_and_gzip() {
-    let (gateway, bus) = gateway_on_bus().await;
-    let channel = channel(&gateway).await;
+async fn all_services_accept_plain_and_gzip_requests() {
+    let (gateway, bus) = start_gateway_on_bus().await;
+    let channel = connect_channel(&gateway).await;
     let answer = MetricsServiceClient::new(channel.clone())
-        .export(with_token(one_gauge()))
+        .export(with_token(request_with_one_gauge()))
         .await
         .unwrap()
         .into_inner();
@@ -40,15 +45,15 @@ async fn all_three_services_take_plain_and_gzip() {
     TraceServiceClient::new(channel.clone())
         .send_compressed(Gzip)
         .accept_compressed(Gzip)
-        .export(with_token(one_span()))
+        .export(with_token(request_with_one_span()))
         .await
         .unwrap();
     LogsServiceClient::new(channel)
         .send_compressed(Gzip)
-        .export(with_token(one_log()))
+        .export(with_token(request_with_one_log()))
         .await
         .unwrap();
-    let got = signals(&bus, "telemetry.east.shop.>").await;
+    let got = published_signals(&bus, "telemetry.east.shop.>").await;
     assert!(
         matches!(
             got.as_slice(),
@@ -60,16 +65,22 @@ async fn all_three_services_take_plain_and_gzip() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_fault_has_its_status_and_is_counted() {
-    let (gateway, bus) = gateway_on_bus().await;
-    let channel = channel(&gateway).await;
+    let (gateway, bus) = start_gateway_on_bus().await;
+    let channel = connect_channel(&gateway).await;
     let mut client = MetricsServiceClient::new(channel.clone());
     assert_eq!(
-        client.export(one_gauge()).await.unwrap_err().code(),
+        client
+            .export(request_with_one_gauge())
+            .await
+            .unwrap_err()
+            .code(),
         Code::Unauthenticated
     );
-    let wide = metrics(vec![gauge(
+    let wide = metrics_request(vec![gauge(
         "x",
-        (0..60_000).map(|n| number(f64::from(n), &[])).collect(),
+        (0..60_000)
+            .map(|n| number_point(f64::from(n), &[]))
+            .collect(),
     )]);
     let too_large = client.export(with_token(wide.clone())).await.unwrap_err();
     assert_eq!(too_large.code(), Code::ResourceExhausted, "{too_large}");
@@ -83,7 +94,7 @@ async fn each_fault_has_its_status_and_is_counted() {
         .await
         .unwrap_err();
     assert_eq!(packed.code(), Code::ResourceExhausted, "{packed}");
-    assert_eq!(malformed(&gateway).await, Code::InvalidArgument);
+    assert_eq!(send_malformed(&gateway).await, Code::InvalidArgument);
     let counters = gateway.counters();
     assert_eq!(
         (
@@ -94,22 +105,25 @@ async fn each_fault_has_its_status_and_is_counted() {
         (1, 2, 1),
         "{counters:?}"
     );
-    assert!(signals(&bus, "telemetry.>").await.is_empty());
-    client.export(with_token(one_gauge())).await.unwrap();
+    assert!(published_signals(&bus, "telemetry.>").await.is_empty());
+    client
+        .export(with_token(request_with_one_gauge()))
+        .await
+        .unwrap();
     assert_eq!(
-        signals(&bus, "telemetry.east.>").await.len(),
+        published_signals(&bus, "telemetry.east.>").await.len(),
         1,
         "nothing else is lost"
     );
 }
 
 /// Sends a message that is not a metrics request.
-async fn malformed(gateway: &GatewayHandle) -> Code {
-    framed(gateway, 0, "identity", &[0xff, 0xff, 0xff]).await
+async fn send_malformed(gateway: &GatewayHandle) -> Code {
+    send_frame(gateway, 0, "identity", &[0xff, 0xff, 0xff]).await
 }
 
 /// Sends a message with the given compression flag and encoding, without a gRPC client.
-async fn framed(gateway: &GatewayHandle, flag: u8, encoding: &str, message: &[u8]) -> Code {
+async fn send_frame(gateway: &GatewayHandle, flag: u8, encoding: &str, message: &[u8]) -> Code {
     let client = reqwest::Client::builder()
         .no_proxy()
         .http2_prior_knowledge()
@@ -142,9 +156,9 @@ async fn framed(gateway: &GatewayHandle, flag: u8, encoding: &str, message: &[u8
 
 #[tokio::test(flavor = "multi_thread")]
 async fn decompresses_according_to_frame_flag() {
-    let (gateway, bus) = gateway_on_bus().await;
-    let plain = one_gauge().encode_to_vec();
-    let packed = zstd(&plain);
+    let (gateway, bus) = start_gateway_on_bus().await;
+    let plain = request_with_one_gauge().encode_to_vec();
+    let packed = compress_zstd(&plain);
     for (flag, encoding, message, code) in [
         (1, "zstd", &packed, Code::Ok),
         // Senders may leave short messages uncompressed.
@@ -154,13 +168,13 @@ async fn decompresses_according_to_frame_flag() {
         (1, "snappy", &plain, Code::Unimplemented),
     ] {
         assert_eq!(
-            framed(&gateway, flag, encoding, message).await,
+            send_frame(&gateway, flag, encoding, message).await,
             code,
             "{flag} {encoding}"
         );
     }
     assert_eq!(
-        signals(&bus, "telemetry.east.>").await.len(),
+        published_signals(&bus, "telemetry.east.>").await.len(),
         1,
         "the same message twice"
     );
@@ -168,12 +182,12 @@ async fn decompresses_according_to_frame_flag() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn partial_success_counts_rejected_points() {
-    let (gateway, _bus) = gateway_on_bus().await;
-    let sent = metrics(vec![gauge(
+    let (gateway, _bus) = start_gateway_on_bus().await;
+    let sent = metrics_request(vec![gauge(
         "x",
-        vec![number(1.0, &[]), number(f64::NAN, &[])],
+        vec![number_point(1.0, &[]), number_point(f64::NAN, &[])],
     )]);
-    let answer = MetricsServiceClient::new(channel(&gateway).await)
+    let answer = MetricsServiceClient::new(connect_channel(&gateway).await)
         .export(with_token(sent))
         .await
         .unwrap()
@@ -182,8 +196,8 @@ async fn partial_success_counts_rejected_points() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_pipeline_is_unavailable_with_a_delay() {
-    let gateway = gateway(
+async fn full_pipeline_returns_unavailable_with_retry_delay() {
+    let gateway = start_gateway(
         FailingIngestor(PortError::Full {
             what: "the bus".into(),
             retry_after_ms: 2_500,
@@ -191,8 +205,8 @@ async fn a_full_pipeline_is_unavailable_with_a_delay() {
         1 << 20,
     )
     .await;
-    let status = MetricsServiceClient::new(channel(&gateway).await)
-        .export(with_token(one_gauge()))
+    let status = MetricsServiceClient::new(connect_channel(&gateway).await)
+        .export(with_token(request_with_one_gauge()))
         .await
         .unwrap_err();
     assert_eq!(status.code(), Code::Unavailable);

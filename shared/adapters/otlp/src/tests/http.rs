@@ -1,5 +1,11 @@
-use super::requests::{gauge, metrics, number, one_gauge, one_log, one_span};
-use super::{FailingIngestor, batches, gateway, gateway_on_bus, signals, zstd};
+use super::requests::{
+    gauge, metrics_request, number_point, request_with_one_gauge, request_with_one_log,
+    request_with_one_span,
+};
+use super::{
+    FailingIngestor, compress_zstd, published_batches, published_signals, start_gateway,
+    start_gateway_on_bus,
+};
 use crate::{BusIngestor, GatewayConfig, GatewayHandle, Reason, TokenGrant, serve};
 use flate2::Compression;
 use flate2::write::GzEncoder;
@@ -83,12 +89,12 @@ fn gzip(bytes: &[u8]) -> Vec<u8> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn protobuf_json_gzip_and_zstd_reach_the_bus() {
-    let (gateway, bus) = gateway_on_bus().await;
+    let (gateway, bus) = start_gateway_on_bus().await;
     let sent = post(
         &gateway,
         "/v1/metrics",
         PROTOBUF,
-        one_gauge().encode_to_vec(),
+        request_with_one_gauge().encode_to_vec(),
     )
     .await;
     assert_eq!((sent.status, sent.content_type.as_str()), (200, PROTOBUF));
@@ -102,7 +108,7 @@ async fn protobuf_json_gzip_and_zstd_reach_the_bus() {
         &gateway,
         "/v1/traces",
         "application/json; charset=utf-8",
-        serde_json::to_vec(&one_span()).unwrap(),
+        serde_json::to_vec(&request_with_one_span()).unwrap(),
     )
     .await;
     assert_eq!(
@@ -119,15 +125,15 @@ async fn protobuf_json_gzip_and_zstd_reach_the_bus() {
             &gateway,
             "/v1/logs",
             &headers,
-            gzip(&one_log().encode_to_vec())
+            gzip(&request_with_one_log().encode_to_vec())
         )
         .await
         .status,
         200
     );
     // Some encoders write several frames.
-    let body = metrics(vec![gauge("frames", vec![number(2.0, &[])])]).encode_to_vec();
-    let frames: Vec<u8> = body.chunks(20).flat_map(zstd).collect();
+    let body = metrics_request(vec![gauge("frames", vec![number_point(2.0, &[])])]).encode_to_vec();
+    let frames: Vec<u8> = body.chunks(20).flat_map(compress_zstd).collect();
     let headers = [
         ("authorization", "bearer east-token"),
         ("content-type", PROTOBUF),
@@ -137,7 +143,7 @@ async fn protobuf_json_gzip_and_zstd_reach_the_bus() {
         send(&gateway, "/v1/metrics", &headers, frames).await.status,
         200
     );
-    let got = signals(&bus, "telemetry.east.shop.>").await;
+    let got = published_signals(&bus, "telemetry.east.shop.>").await;
     assert!(
         matches!(
             got.as_slice(),
@@ -157,7 +163,7 @@ async fn protobuf_json_gzip_and_zstd_reach_the_bus() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn accepts_json_from_specification() {
-    let (gateway, bus) = gateway_on_bus().await;
+    let (gateway, bus) = start_gateway_on_bus().await;
     let body = r#"{"resourceMetrics":[{"resource":{"attributes":[{"key":"service.name","value":{"stringValue":"cart"}}]},"scopeMetrics":[{"metrics":[
         {"name":"requests","unit":"1","sum":{"aggregationTemporality":2,"isMonotonic":true,"dataPoints":[{"asInt":"5","startTimeUnixNano":"1700000000000000000","timeUnixNano":"1700000005000000000"}]}},
         {"name":"queue","gauge":{"dataPoints":[{"asDouble":1.5,"timeUnixNano":"1700000005000000000"}]}}]}]}]}"#;
@@ -167,18 +173,23 @@ async fn accepts_json_from_specification() {
             .status,
         200
     );
-    assert_eq!(signals(&bus, "telemetry.east._.metrics").await.len(), 2);
+    assert_eq!(
+        published_signals(&bus, "telemetry.east._.metrics")
+            .await
+            .len(),
+        2
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_fault_has_its_status_and_is_counted() {
-    let (gateway, bus) = gateway_on_bus().await;
-    let good = one_gauge().encode_to_vec();
+    let (gateway, bus) = start_gateway_on_bus().await;
+    let good = request_with_one_gauge().encode_to_vec();
     let auth = ("authorization", "Bearer east-token");
     let protobuf = ("content-type", PROTOBUF);
     let bomb = gzip(&vec![0; 8 << 20]);
-    type Row<'a> = (Vec<(&'a str, &'a str)>, Vec<u8>, u16, Reason);
-    let table: Vec<Row<'_>> = vec![
+    type FaultCase<'a> = (Vec<(&'a str, &'a str)>, Vec<u8>, u16, Reason);
+    let table: Vec<FaultCase<'_>> = vec![
         (vec![protobuf], good.clone(), 401, Reason::Unauthenticated),
         (
             vec![protobuf, ("authorization", "Bearer wrong")],
@@ -230,7 +241,7 @@ async fn each_fault_has_its_status_and_is_counted() {
         ),
         (
             vec![auth, protobuf, ("content-encoding", "zstd")],
-            zstd(&[0; 8 << 20]),
+            compress_zstd(&[0; 8 << 20]),
             413,
             Reason::TooLarge,
         ),
@@ -257,13 +268,13 @@ async fn each_fault_has_its_status_and_is_counted() {
         );
         assert_eq!(gateway.rejections().of(reason), before + 1, "{reason:?}");
     }
-    assert!(batches(&bus, "telemetry.>").await.is_empty());
+    assert!(published_batches(&bus, "telemetry.>").await.is_empty());
     assert_eq!(
         post(&gateway, "/v1/metrics", PROTOBUF, good).await.status,
         200,
         "nothing else is lost"
     );
-    assert_eq!(batches(&bus, "telemetry.east.>").await.len(), 1);
+    assert_eq!(published_batches(&bus, "telemetry.east.>").await.len(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -300,7 +311,7 @@ async fn accepts_only_current_token() {
                 &gateway,
                 "/v1/metrics",
                 &headers,
-                one_gauge().encode_to_vec()
+                request_with_one_gauge().encode_to_vec()
             )
             .await
             .status,
@@ -308,15 +319,15 @@ async fn accepts_only_current_token() {
             "{token}"
         );
     }
-    assert_eq!(batches(&bus, "telemetry.east.>").await.len(), 1);
+    assert_eq!(published_batches(&bus, "telemetry.east.>").await.len(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_request_with_some_bad_points_is_a_partial_success() {
-    let (gateway, bus) = gateway_on_bus().await;
-    let sent = metrics(vec![gauge(
+    let (gateway, bus) = start_gateway_on_bus().await;
+    let sent = metrics_request(vec![gauge(
         "x",
-        vec![number(1.0, &[]), number(f64::NAN, &[])],
+        vec![number_point(1.0, &[]), number_point(f64::NAN, &[])],
     )]);
     let answer = post(&gateway, "/v1/metrics", PROTOBUF, sent.encode_to_vec()).await;
     let partial = ExportMetricsServiceResponse::decode(answer.body.as_slice())
@@ -331,13 +342,13 @@ async fn a_request_with_some_bad_points_is_a_partial_success() {
         ),
         (200, 1, "1 not_finite")
     );
-    assert_eq!(signals(&bus, "telemetry.>").await.len(), 1);
+    assert_eq!(published_signals(&bus, "telemetry.>").await.len(), 1);
     assert_eq!(gateway.counters()["invalid"], 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn full_or_unavailable_bus_requests_retry() {
-    let full = gateway(
+    let full = start_gateway(
         FailingIngestor(PortError::Full {
             what: "the bus".into(),
             retry_after_ms: 2_500,
@@ -345,9 +356,15 @@ async fn full_or_unavailable_bus_requests_retry() {
         1 << 20,
     )
     .await;
-    let sent = post(&full, "/v1/metrics", PROTOBUF, one_gauge().encode_to_vec()).await;
+    let sent = post(
+        &full,
+        "/v1/metrics",
+        PROTOBUF,
+        request_with_one_gauge().encode_to_vec(),
+    )
+    .await;
     assert_eq!((sent.status, sent.retry_after.as_deref()), (429, Some("3")));
-    let away = gateway(
+    let away = start_gateway(
         FailingIngestor(PortError::Unavailable {
             what: "the bus".into(),
             why: "gone".into(),
@@ -355,7 +372,13 @@ async fn full_or_unavailable_bus_requests_retry() {
         1 << 20,
     )
     .await;
-    let sent = post(&away, "/v1/metrics", PROTOBUF, one_gauge().encode_to_vec()).await;
+    let sent = post(
+        &away,
+        "/v1/metrics",
+        PROTOBUF,
+        request_with_one_gauge().encode_to_vec(),
+    )
+    .await;
     assert_eq!((sent.status, sent.retry_after.as_deref()), (503, Some("2")));
     assert_eq!(
         (full.counters()["full"], away.counters()["unavailable"]),
@@ -365,21 +388,21 @@ async fn full_or_unavailable_bus_requests_retry() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn deduplicates_retries_and_marks_replays() {
-    let (gateway, bus) = gateway_on_bus().await;
+    let (gateway, bus) = start_gateway_on_bus().await;
     for _ in 0..3 {
         assert_eq!(
             post(
                 &gateway,
                 "/v1/metrics",
                 PROTOBUF,
-                one_gauge().encode_to_vec()
+                request_with_one_gauge().encode_to_vec()
             )
             .await
             .status,
             200
         );
     }
-    assert_eq!(batches(&bus, "telemetry.>").await.len(), 1);
+    assert_eq!(published_batches(&bus, "telemetry.>").await.len(), 1);
     let headers = [
         ("authorization", "Bearer replay-token"),
         ("content-type", PROTOBUF),
@@ -389,34 +412,44 @@ async fn deduplicates_retries_and_marks_replays() {
             &gateway,
             "/v1/metrics",
             &headers,
-            one_gauge().encode_to_vec()
+            request_with_one_gauge().encode_to_vec()
         )
         .await
         .status,
         200
     );
-    assert_eq!(batches(&bus, "replay.recorded.shop.metrics").await.len(), 1);
+    assert_eq!(
+        published_batches(&bus, "replay.recorded.shop.metrics")
+            .await
+            .len(),
+        1
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn full_bus_returns_429() {
     let bus = Arc::new(InMemoryBus::new(1));
-    let gateway = gateway(BusIngestor::new(Arc::clone(&bus), 4), 1 << 20).await;
+    let gateway = start_gateway(BusIngestor::new(Arc::clone(&bus), 4), 1 << 20).await;
     assert_eq!(
         post(
             &gateway,
             "/v1/metrics",
             PROTOBUF,
-            one_gauge().encode_to_vec()
+            request_with_one_gauge().encode_to_vec()
         )
         .await
         .status,
         200
     );
     assert_eq!(
-        post(&gateway, "/v1/logs", PROTOBUF, one_log().encode_to_vec())
-            .await
-            .status,
+        post(
+            &gateway,
+            "/v1/logs",
+            PROTOBUF,
+            request_with_one_log().encode_to_vec()
+        )
+        .await
+        .status,
         429
     );
 }

@@ -18,10 +18,10 @@ use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-pub const EVENT0: Timestamp = Timestamp(1_700_000_000_000);
+pub const CLOCK_START: Timestamp = Timestamp(1_700_000_000_000);
 
 /// A gateway on free ports, with the tokens `east` and `recorded` (replay).
-pub async fn gateway<I: TelemetryIngestor + 'static>(
+pub async fn start_gateway<I: TelemetryIngestor + 'static>(
     ingestor: I,
     body_max_bytes: usize,
 ) -> GatewayHandle {
@@ -36,20 +36,20 @@ pub async fn gateway<I: TelemetryIngestor + 'static>(
     ]);
     let config = GatewayConfig {
         body_max_bytes,
-        ..GatewayConfig::local(tokens, RunClock::new(EVENT0, 1.0))
+        ..GatewayConfig::local(tokens, RunClock::new(CLOCK_START, 1.0))
     };
     serve(config, Arc::new(ingestor)).await.unwrap()
 }
 
-pub async fn gateway_on_bus() -> (GatewayHandle, Arc<InMemoryBus>) {
+pub async fn start_gateway_on_bus() -> (GatewayHandle, Arc<InMemoryBus>) {
     let bus = Arc::new(InMemoryBus::default());
     (
-        gateway(BusIngestor::new(Arc::clone(&bus), 64), 1 << 20).await,
+        start_gateway(BusIngestor::new(Arc::clone(&bus), 64), 1 << 20).await,
         bus,
     )
 }
 
-pub async fn batches(bus: &InMemoryBus, filter: &str) -> Vec<SignalBatch> {
+pub async fn published_batches(bus: &InMemoryBus, filter: &str) -> Vec<SignalBatch> {
     let from = Subscription {
         durable: filter.to_owned(),
         filter: filter.to_owned(),
@@ -62,15 +62,15 @@ pub async fn batches(bus: &InMemoryBus, filter: &str) -> Vec<SignalBatch> {
         .collect()
 }
 
-pub async fn signals(bus: &InMemoryBus, filter: &str) -> Vec<Signal> {
-    batches(bus, filter)
+pub async fn published_signals(bus: &InMemoryBus, filter: &str) -> Vec<Signal> {
+    published_batches(bus, filter)
         .await
         .into_iter()
         .flat_map(|batch| batch.signals)
         .collect()
 }
 
-pub fn zstd(bytes: &[u8]) -> Vec<u8> {
+pub fn compress_zstd(bytes: &[u8]) -> Vec<u8> {
     ruzstd::encoding::compress_to_vec(bytes, ruzstd::encoding::CompressionLevel::Fastest)
 }
 

@@ -1,7 +1,8 @@
 use super::super::{Rejected, normalise_logs, normalise_metrics, normalise_traces};
-use super::EVENT0;
+use super::CLOCK_START;
 use super::requests::{
-    AT_NANOS, gauge, metric, metrics, number, one_log, one_span, pairs, resource, sum,
+    SIGNAL_TIME_NANOS, gauge, key_values, metric, metrics_request, number_point,
+    request_with_one_log, request_with_one_span, resource, sum,
 };
 use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
 use opentelemetry_proto::tonic::metrics::v1::exponential_histogram_data_point::Buckets;
@@ -15,8 +16,8 @@ use picket_core::ids::ServiceId;
 use picket_core::signal::{MetricPoint, MetricValue, Signal, SignalKind, SpanKind, Temporality};
 use picket_core::time::Timestamp;
 
-fn normalised(sent: &ExportMetricsServiceRequest) -> (Vec<Signal>, Rejected) {
-    let (batches, rejected) = normalise_metrics(sent, &"east".into(), EVENT0);
+fn normalise_request(sent: &ExportMetricsServiceRequest) -> (Vec<Signal>, Rejected) {
+    let (batches, rejected) = normalise_metrics(sent, &"east".into(), CLOCK_START);
     (
         batches
             .into_iter()
@@ -26,8 +27,8 @@ fn normalised(sent: &ExportMetricsServiceRequest) -> (Vec<Signal>, Rejected) {
     )
 }
 
-fn points(of: Vec<Metric>) -> (Vec<MetricPoint>, Rejected) {
-    let (signals, rejected) = normalised(&metrics(of));
+fn convert_points(of: Vec<Metric>) -> (Vec<MetricPoint>, Rejected) {
+    let (signals, rejected) = normalise_request(&metrics_request(of));
     let point = |signal| {
         if let Signal::Metric(point) = signal {
             Some(point)
@@ -38,33 +39,33 @@ fn points(of: Vec<Metric>) -> (Vec<MetricPoint>, Rejected) {
     (signals.into_iter().filter_map(point).collect(), rejected)
 }
 
-fn only(of: Metric) -> MetricPoint {
-    let (mut points, rejected) = points(vec![of]);
+fn convert_single_point(of: Metric) -> MetricPoint {
+    let (mut points, rejected) = convert_points(vec![of]);
     assert_eq!((points.len(), rejected.count), (1, 0));
     points.remove(0)
 }
 
-fn reasons(of: Metric) -> Vec<(&'static str, u64)> {
-    let (points, rejected) = points(vec![of]);
+fn rejection_reasons(of: Metric) -> Vec<(&'static str, u64)> {
+    let (points, rejected) = convert_points(vec![of]);
     assert_eq!(points, vec![]);
     rejected.reasons.into_iter().collect()
 }
 
-fn started(value: f64) -> NumberDataPoint {
+fn point_with_start_time(value: f64) -> NumberDataPoint {
     NumberDataPoint {
-        start_time_unix_nano: AT_NANOS - 60_000_000_000,
-        ..number(value, &[])
+        start_time_unix_nano: SIGNAL_TIME_NANOS - 60_000_000_000,
+        ..number_point(value, &[])
     }
 }
 
-fn histogram(bounds: Vec<f64>, counts: Vec<u64>, count: u64) -> Metric {
+fn histogram_metric(bounds: Vec<f64>, counts: Vec<u64>, count: u64) -> Metric {
     let point = HistogramDataPoint {
         explicit_bounds: bounds,
         bucket_counts: counts,
         count,
         sum: Some(1.5),
-        time_unix_nano: AT_NANOS,
-        start_time_unix_nano: AT_NANOS - 1_000_000,
+        time_unix_nano: SIGNAL_TIME_NANOS,
+        start_time_unix_nano: SIGNAL_TIME_NANOS - 1_000_000,
         ..HistogramDataPoint::default()
     };
     metric(
@@ -77,10 +78,10 @@ fn histogram(bounds: Vec<f64>, counts: Vec<u64>, count: u64) -> Metric {
 }
 
 #[test]
-fn gauges_and_sums() {
-    let point = only(gauge(
+fn converts_gauges_and_sums() {
+    let point = convert_single_point(gauge(
         "container.memory.working_set",
-        vec![number(5.0, &[("a", "b")])],
+        vec![number_point(5.0, &[("a", "b")])],
     ));
     assert_eq!(
         point.resource.service,
@@ -95,7 +96,7 @@ fn gauges_and_sums() {
     );
     let start = Timestamp(1_699_999_945_000);
     assert_eq!(
-        only(sum("requests", 2, true, vec![started(9.0)])).value,
+        convert_single_point(sum("requests", 2, true, vec![point_with_start_time(9.0)])).value,
         MetricValue::Sum {
             value: 9.0,
             monotonic: true,
@@ -104,7 +105,7 @@ fn gauges_and_sums() {
         }
     );
     assert_eq!(
-        only(sum("requests", 1, true, vec![started(9.0)])).value,
+        convert_single_point(sum("requests", 1, true, vec![point_with_start_time(9.0)])).value,
         MetricValue::Sum {
             value: 9.0,
             monotonic: true,
@@ -113,11 +114,11 @@ fn gauges_and_sums() {
         }
     );
     assert_eq!(
-        only(sum(
+        convert_single_point(sum(
             "db.client.connection.count",
             2,
             false,
-            vec![started(9.0)]
+            vec![point_with_start_time(9.0)]
         ))
         .value,
         MetricValue::Gauge { value: 9.0 },
@@ -125,18 +126,26 @@ fn gauges_and_sums() {
     );
     let untimed = NumberDataPoint {
         time_unix_nano: 0,
-        ..number(1.0, &[])
+        ..number_point(1.0, &[])
     };
-    assert_eq!(only(gauge("x", vec![untimed])).at, EVENT0);
+    assert_eq!(
+        convert_single_point(gauge("x", vec![untimed])).at,
+        CLOCK_START
+    );
 }
 
 #[test]
 fn preserves_counter_resets() {
     let later = NumberDataPoint {
-        start_time_unix_nano: AT_NANOS,
-        ..number(1.0, &[])
+        start_time_unix_nano: SIGNAL_TIME_NANOS,
+        ..number_point(1.0, &[])
     };
-    let (points, rejected) = points(vec![sum("requests", 2, true, vec![started(9.0), later])]);
+    let (points, rejected) = convert_points(vec![sum(
+        "requests",
+        2,
+        true,
+        vec![point_with_start_time(9.0), later],
+    )]);
     assert_eq!(rejected.count, 0);
     let starts: Vec<_> = points
         .iter()
@@ -152,8 +161,8 @@ fn preserves_counter_resets() {
 }
 
 #[test]
-fn histograms_of_both_kinds_and_summaries() {
-    match only(histogram(vec![0.1, 0.5], vec![1, 2, 0], 3)).value {
+fn converts_histograms_and_summaries() {
+    match convert_single_point(histogram_metric(vec![0.1, 0.5], vec![1, 2, 0], 3)).value {
         MetricValue::Histogram {
             bounds,
             counts,
@@ -175,7 +184,7 @@ fn histograms_of_both_kinds_and_summaries() {
         }
         other => panic!("{other:?}"),
     }
-    match only(histogram(vec![], vec![], 3)).value {
+    match convert_single_point(histogram_metric(vec![], vec![], 3)).value {
         MetricValue::Histogram { bounds, counts, .. } => {
             assert_eq!((bounds, counts), (vec![], vec![3]))
         }
@@ -190,10 +199,10 @@ fn histograms_of_both_kinds_and_summaries() {
             offset: -1,
             bucket_counts: vec![2, 1],
         }),
-        time_unix_nano: AT_NANOS,
+        time_unix_nano: SIGNAL_TIME_NANOS,
         ..Default::default()
     };
-    match only(metric(
+    match convert_single_point(metric(
         "h",
         Data::ExponentialHistogram(ExponentialHistogram {
             data_points: vec![exponential],
@@ -228,11 +237,11 @@ fn histograms_of_both_kinds_and_summaries() {
     let summary = Summary {
         data_points: vec![SummaryDataPoint {
             quantile_values: quantiles,
-            time_unix_nano: AT_NANOS,
+            time_unix_nano: SIGNAL_TIME_NANOS,
             ..Default::default()
         }],
     };
-    let (points, _) = points(vec![metric("rpc", Data::Summary(summary))]);
+    let (points, _) = convert_points(vec![metric("rpc", Data::Summary(summary))]);
     assert_eq!(
         points
             .iter()
@@ -245,43 +254,52 @@ fn histograms_of_both_kinds_and_summaries() {
 #[test]
 fn rejects_only_invalid_points() {
     for (sent, reason) in [
-        (gauge("x", vec![number(f64::NAN, &[])]), "not_finite"),
-        (gauge("x", vec![number(f64::INFINITY, &[])]), "not_finite"),
+        (gauge("x", vec![number_point(f64::NAN, &[])]), "not_finite"),
+        (
+            gauge("x", vec![number_point(f64::INFINITY, &[])]),
+            "not_finite",
+        ),
         (
             gauge(
                 "x",
                 vec![NumberDataPoint {
                     value: None,
-                    ..number(0.0, &[])
+                    ..number_point(0.0, &[])
                 }],
             ),
             "no_value",
         ),
-        (gauge("", vec![number(1.0, &[])]), "bad_name"),
-        (sum("x", 0, true, vec![started(1.0)]), "no_temporality"),
-        (sum("x", 2, true, vec![started(-1.0)]), "negative_counter"),
+        (gauge("", vec![number_point(1.0, &[])]), "bad_name"),
         (
-            histogram(vec![0.5, 0.1], vec![1, 2, 0], 3),
+            sum("x", 0, true, vec![point_with_start_time(1.0)]),
+            "no_temporality",
+        ),
+        (
+            sum("x", 2, true, vec![point_with_start_time(-1.0)]),
+            "negative_counter",
+        ),
+        (
+            histogram_metric(vec![0.5, 0.1], vec![1, 2, 0], 3),
             "inconsistent_histogram",
         ),
         (
-            histogram(vec![0.1], vec![1, 2, 0], 3),
+            histogram_metric(vec![0.1], vec![1, 2, 0], 3),
             "inconsistent_histogram",
         ),
         (
-            histogram(vec![0.1, 0.5], vec![1, 2, 0], 9),
+            histogram_metric(vec![0.1, 0.5], vec![1, 2, 0], 9),
             "inconsistent_histogram",
         ),
         (
-            histogram(vec![0.1, 0.5], vec![u64::MAX, 2, 0], 1),
+            histogram_metric(vec![0.1, 0.5], vec![u64::MAX, 2, 0], 1),
             "inconsistent_histogram",
         ),
         (
-            histogram(vec![0.1, f64::NAN], vec![1, 2, 0], 3),
+            histogram_metric(vec![0.1, f64::NAN], vec![1, 2, 0], 3),
             "not_finite",
         ),
         (
-            histogram((0..300).map(f64::from).collect(), vec![0; 301], 0),
+            histogram_metric((0..300).map(f64::from).collect(), vec![0; 301], 0),
             "too_many_buckets",
         ),
         (
@@ -293,11 +311,11 @@ fn rejects_only_invalid_points() {
         ),
     ] {
         let name = format!("{reason}: {sent:?}");
-        assert_eq!(reasons(sent), [(reason, 1)], "{name}");
+        assert_eq!(rejection_reasons(sent), [(reason, 1)], "{name}");
     }
-    let (points, rejected) = points(vec![gauge(
+    let (points, rejected) = convert_points(vec![gauge(
         "x",
-        vec![number(f64::NAN, &[]), number(1.0, &[])],
+        vec![number_point(f64::NAN, &[]), number_point(1.0, &[])],
     )]);
     assert_eq!(
         (points.len(), rejected.message()),
@@ -306,10 +324,10 @@ fn rejects_only_invalid_points() {
     let marker = NumberDataPoint {
         flags: 1,
         value: None,
-        ..number(0.0, &[])
+        ..number_point(0.0, &[])
     };
     assert_eq!(
-        reasons(gauge("x", vec![marker])),
+        rejection_reasons(gauge("x", vec![marker])),
         [],
         "an end-of-series marker is no rejection"
     );
@@ -328,20 +346,23 @@ fn maps_names_to_collector_names() {
             "container.memory.working_set",
         ),
     ] {
-        assert_eq!(only(gauge(sent, vec![number(1.0, &[])])).name, name);
+        assert_eq!(
+            convert_single_point(gauge(sent, vec![number_point(1.0, &[])])).name,
+            name
+        );
     }
-    let point = only(gauge(
+    let point = convert_single_point(gauge(
         "http.client.request.duration",
-        vec![number(1.0, &[("service.peer.name", "stock")])],
+        vec![number_point(1.0, &[("service.peer.name", "stock")])],
     ));
     assert_eq!(point.attributes["peer.service"], "stock");
     let phases = ["Pending", "Running"].map(|phase| {
-        number(
+        number_point(
             f64::from(u8::from(phase == "Running")),
             &[("k8s.pod.status.phase", phase)],
         )
     });
-    let phase = only(gauge("k8s.pod.status.phase", phases.to_vec()));
+    let phase = convert_single_point(gauge("k8s.pod.status.phase", phases.to_vec()));
     assert_eq!(
         (phase.name.as_str(), phase.value),
         ("k8s.pod.phase", MetricValue::Gauge { value: 2.0 })
@@ -350,9 +371,10 @@ fn maps_names_to_collector_names() {
 
 #[test]
 fn copies_container_reason_to_resource() {
-    let reason = |reason: &str, value| number(value, &[("k8s.container.status.reason", reason)]);
-    let restarts = gauge("k8s.container.restart.count", vec![number(3.0, &[])]);
-    let (points, _) = points(vec![
+    let reason =
+        |reason: &str, value| number_point(value, &[("k8s.container.status.reason", reason)]);
+    let restarts = gauge("k8s.container.restart.count", vec![number_point(3.0, &[])]);
+    let (points, _) = convert_points(vec![
         restarts,
         gauge(
             "k8s.container.status.reason",
@@ -399,9 +421,9 @@ fn converts_flow_metrics() {
         "beyla.network.flow.bytes",
     ] {
         let (batches, rejected) = normalise_metrics(
-            &metrics(vec![sum(name, 1, true, vec![number(640.0, &sides)])]),
+            &metrics_request(vec![sum(name, 1, true, vec![number_point(640.0, &sides)])]),
             &"east".into(),
-            EVENT0,
+            CLOCK_START,
         );
         assert_eq!(
             (
@@ -426,10 +448,10 @@ fn converts_flow_metrics() {
         }
     }
     let total = NumberDataPoint {
-        start_time_unix_nano: AT_NANOS - 60_000_000_000,
-        ..number(640.0, &sides)
+        start_time_unix_nano: SIGNAL_TIME_NANOS - 60_000_000_000,
+        ..number_point(640.0, &sides)
     };
-    let (signals, rejected) = normalised(&metrics(vec![sum(
+    let (signals, rejected) = normalise_request(&metrics_request(vec![sum(
         "obi.network.flow.bytes",
         2,
         true,
@@ -444,19 +466,20 @@ fn converts_flow_metrics() {
         "since its start"
     );
     assert_eq!(
-        reasons(sum(
+        rejection_reasons(sum(
             "obi.network.flow.bytes",
             1,
             true,
-            vec![number(1.0, &[])]
+            vec![number_point(1.0, &[])]
         )),
         [("flow_without_sides", 1)]
     );
 }
 
 #[test]
-fn spans_and_logs() {
-    let (batches, rejected) = normalise_traces(&one_span(), &"east".into(), EVENT0);
+fn converts_spans_and_logs() {
+    let (batches, rejected) =
+        normalise_traces(&request_with_one_span(), &"east".into(), CLOCK_START);
     assert_eq!(
         (rejected.count, batches[0].subject().as_str()),
         (0, "telemetry.east.shop.traces")
@@ -478,14 +501,16 @@ fn spans_and_logs() {
         (SpanKind::Client, true, Some("stock"), 20)
     );
     assert!(!span.attributes.contains_key("peer.service"));
-    let mut wrong = one_span();
+    let mut wrong = request_with_one_span();
     wrong.resource_spans[0].scope_spans[0].spans[0].trace_id = vec![0; 16];
     assert_eq!(
-        normalise_traces(&wrong, &"east".into(), EVENT0).1.message(),
+        normalise_traces(&wrong, &"east".into(), CLOCK_START)
+            .1
+            .message(),
         "1 bad_trace_id"
     );
 
-    let (batches, _) = normalise_logs(&one_log(), &"east".into(), EVENT0);
+    let (batches, _) = normalise_logs(&request_with_one_log(), &"east".into(), CLOCK_START);
     let Signal::Log(log) = &batches[0].signals[0] else {
         panic!("a log")
     };
@@ -497,31 +522,33 @@ fn spans_and_logs() {
         ),
         (4_096, 17, "BackOff")
     );
-    let mut wrong = one_log();
+    let mut wrong = request_with_one_log();
     wrong.resource_logs[0].scope_logs[0].log_records[0].severity_number = 99;
     assert_eq!(
-        normalise_logs(&wrong, &"east".into(), EVENT0).1.message(),
+        normalise_logs(&wrong, &"east".into(), CLOCK_START)
+            .1
+            .message(),
         "1 bad_severity"
     );
 }
 
 #[test]
 fn payload_cannot_set_cluster() {
-    let mut sent = metrics(vec![gauge("x", vec![number(1.0, &[])])]);
+    let mut sent = metrics_request(vec![gauge("x", vec![number_point(1.0, &[])])]);
     sent.resource_metrics[0].resource = resource(&[("k8s.cluster.name", "west")]);
-    let (signals, _) = normalised(&sent);
+    let (signals, _) = normalise_request(&sent);
     assert_eq!(signals[0].resource().service.cluster.as_str(), "east");
     assert!(signals[0].resource().attributes.is_empty());
     let nobody = ExportMetricsServiceRequest {
         resource_metrics: {
             let mut r = sent.resource_metrics;
             r[0].resource = Some(opentelemetry_proto::tonic::resource::v1::Resource {
-                attributes: pairs(&[]),
+                attributes: key_values(&[]),
                 ..Default::default()
             });
             r
         },
     };
-    let (batches, _) = normalise_metrics(&nobody, &"east".into(), EVENT0);
+    let (batches, _) = normalise_metrics(&nobody, &"east".into(), CLOCK_START);
     assert_eq!(batches[0].subject(), "telemetry.east._.metrics");
 }

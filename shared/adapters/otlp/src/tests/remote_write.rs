@@ -1,6 +1,8 @@
 //! Tests of remote write, with constructed requests and with Debian's Prometheus.
 
-use super::{FailingIngestor, batches, gateway, gateway_on_bus, signals};
+use super::{
+    FailingIngestor, published_batches, published_signals, start_gateway, start_gateway_on_bus,
+};
 use crate::remote_write::messages::{Label, Sample, TimeSeries, WriteRequest};
 use crate::{GatewayHandle, Reason};
 use picket_adapters::outer_lock::server_child::{ServerChild, ServerProgram};
@@ -13,7 +15,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 /// Creates a series from labels (`NAME=VALUE …`) and samples (seconds, value).
-fn series(labels: &str, samples: &[(i64, f64)]) -> TimeSeries {
+fn time_series(labels: &str, samples: &[(i64, f64)]) -> TimeSeries {
     let labels = labels
         .split_whitespace()
         .map(|label| label.split_once('=').unwrap());
@@ -35,7 +37,7 @@ fn series(labels: &str, samples: &[(i64, f64)]) -> TimeSeries {
     }
 }
 
-fn packed(timeseries: Vec<TimeSeries>) -> Vec<u8> {
+fn compressed_request(timeseries: Vec<TimeSeries>) -> Vec<u8> {
     snap::raw::Encoder::new()
         .compress_vec(
             &WriteRequest {
@@ -47,7 +49,7 @@ fn packed(timeseries: Vec<TimeSeries>) -> Vec<u8> {
         .unwrap()
 }
 
-pub async fn ask(
+pub async fn post_write_request(
     gateway: &GatewayHandle,
     headers: &[(&str, &str)],
     body: Vec<u8>,
@@ -65,12 +67,12 @@ pub async fn ask(
 
 /// Sends a request. Returns the status, the first line of the answer, and whether the answer has a
 /// `Retry-After` header.
-async fn send(
+async fn send_and_summarise_response(
     gateway: &GatewayHandle,
     headers: &[(&str, &str)],
     body: Vec<u8>,
 ) -> (u16, String, bool) {
-    let response = ask(gateway, headers, body).await;
+    let response = post_write_request(gateway, headers, body).await;
     let (status, retry) = (
         response.status().as_u16(),
         response.headers().contains_key("retry-after"),
@@ -89,14 +91,14 @@ async fn send(
     )
 }
 
-pub const PROMETHEUS: [(&str, &str); 4] = [
+pub const PROMETHEUS_HEADERS: [(&str, &str); 4] = [
     ("authorization", "Bearer east-token"),
     ("content-type", "application/x-protobuf"),
     ("content-encoding", "snappy"),
     ("x-prometheus-remote-write-version", "0.1.0"),
 ];
 
-pub fn point(signal: &Signal) -> &MetricPoint {
+pub fn as_metric_point(signal: &Signal) -> &MetricPoint {
     let Signal::Metric(point) = signal else {
         panic!("{signal:?}")
     };
@@ -105,25 +107,30 @@ pub fn point(signal: &Signal) -> &MetricPoint {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn samples_reach_the_bus_as_they_were_scraped() {
-    let (gateway, bus) = gateway_on_bus().await;
-    let body = packed(vec![
+    let (gateway, bus) = start_gateway_on_bus().await;
+    let body = compressed_request(vec![
         // The samples are old, like those of a Prometheus server that was disconnected and catches
         // up.
-        series(
+        time_series(
             "__name__=kube_deployment_spec_replicas namespace=monitoring exported_namespace=shop \
              deployment=cart",
             &[(5, 2.0), (35, 3.0)],
         ),
-        series("__name__=up namespace=shop cluster=west", &[(5, f64::NAN)]),
+        time_series("__name__=up namespace=shop cluster=west", &[(5, f64::NAN)]),
     ]);
     assert_eq!(
-        send(&gateway, &PROMETHEUS, body).await,
+        send_and_summarise_response(&gateway, &PROMETHEUS_HEADERS, body).await,
         (204, String::new(), false)
     );
-    let got = signals(&bus, "telemetry.east.shop.metrics").await;
+    let got = published_signals(&bus, "telemetry.east.shop.metrics").await;
     let values: Vec<_> = got
         .iter()
-        .map(|signal| (point(signal).at, point(signal).value.clone()))
+        .map(|signal| {
+            (
+                as_metric_point(signal).at,
+                as_metric_point(signal).value.clone(),
+            )
+        })
         .collect();
     assert_eq!(
         values,
@@ -132,14 +139,14 @@ async fn samples_reach_the_bus_as_they_were_scraped() {
             (Timestamp(35_000), MetricValue::Gauge { value: 3.0 })
         ]
     );
-    let first = point(&got[0]);
+    let first = as_metric_point(&got[0]);
     assert_eq!(
         (first.name.as_str(), first.attributes["deployment"].as_str()),
         ("kube_deployment_spec_replicas", "cart")
     );
     assert_eq!(first.attributes["exported_namespace"], "shop");
     assert_eq!(
-        batches(&bus, "telemetry.>").await.len(),
+        published_batches(&bus, "telemetry.>").await.len(),
         1,
         "a stale marker is no measurement"
     );
@@ -147,10 +154,10 @@ async fn samples_reach_the_bus_as_they_were_scraped() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn reports_and_counts_invalid_requests() {
-    let (gateway, bus) = gateway_on_bus().await;
-    let good = packed(vec![series("__name__=up", &[(5, 1.0)])]);
+    let (gateway, bus) = start_gateway_on_bus().await;
+    let good = compressed_request(vec![time_series("__name__=up", &[(5, 1.0)])]);
     let with = |name: &str, value: &'static str| {
-        PROMETHEUS.map(|(known, usual)| (known, if known == name { value } else { usual }))
+        PROMETHEUS_HEADERS.map(|(known, usual)| (known, if known == name { value } else { usual }))
     };
     let too_long = snap::raw::Encoder::new()
         .compress_vec(&vec![0; 2 << 20])
@@ -164,20 +171,20 @@ async fn reports_and_counts_invalid_requests() {
             Reason::Unauthenticated,
         ),
         (
-            PROMETHEUS,
+            PROMETHEUS_HEADERS,
             b"no snappy".to_vec(),
             400,
             "snappy",
             Reason::Malformed,
         ),
         (
-            PROMETHEUS,
+            PROMETHEUS_HEADERS,
             snap::raw::Encoder::new().compress_vec(b"\xff\xff").unwrap(),
             400,
             "invalid prometheus.WriteRequest",
             Reason::Malformed,
         ),
-        (PROMETHEUS, too_long, 413, "bytes", Reason::TooLarge),
+        (PROMETHEUS_HEADERS, too_long, 413, "bytes", Reason::TooLarge),
         (
             with("content-encoding", "zstd"),
             good.clone(),
@@ -197,22 +204,23 @@ async fn reports_and_counts_invalid_requests() {
         ),
     ] {
         let before = gateway.rejections().of(reason);
-        let (got, said, _) = send(&gateway, &headers, body).await;
+        let (got, said, _) = send_and_summarise_response(&gateway, &headers, body).await;
         assert!(got == status && said.contains(why), "{got} {said}");
         assert_eq!(gateway.rejections().of(reason), before + 1, "{reason:?}");
     }
-    assert!(batches(&bus, "telemetry.>").await.is_empty());
-    let nameless = packed(vec![
-        series("job=x", &[(5, 1.0)]),
-        series("__name__=up", &[(5, 1.0)]),
+    assert!(published_batches(&bus, "telemetry.>").await.is_empty());
+    let nameless = compressed_request(vec![
+        time_series("job=x", &[(5, 1.0)]),
+        time_series("__name__=up", &[(5, 1.0)]),
     ]);
-    let (status, said, _) = send(&gateway, &PROMETHEUS, nameless).await;
+    let (status, said, _) =
+        send_and_summarise_response(&gateway, &PROMETHEUS_HEADERS, nameless).await;
     assert_eq!(
         (status, said.as_str()),
         (400, "1 series have no label __name__")
     );
     assert_eq!(
-        signals(&bus, "telemetry.>").await.len(),
+        published_signals(&bus, "telemetry.>").await.len(),
         1,
         "the others are taken"
     );
@@ -220,7 +228,7 @@ async fn reports_and_counts_invalid_requests() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn full_gateway_requests_retry() {
-    let full = gateway(
+    let full = start_gateway(
         FailingIngestor(PortError::Full {
             what: "the bus".into(),
             retry_after_ms: 2_500,
@@ -228,10 +236,10 @@ async fn full_gateway_requests_retry() {
         1 << 20,
     )
     .await;
-    let (status, said, retry) = send(
+    let (status, said, retry) = send_and_summarise_response(
         &full,
-        &PROMETHEUS,
-        packed(vec![series("__name__=up", &[(5, 1.0)])]),
+        &PROMETHEUS_HEADERS,
+        compressed_request(vec![time_series("__name__=up", &[(5, 1.0)])]),
     )
     .await;
     assert!(
@@ -240,7 +248,7 @@ async fn full_gateway_requests_retry() {
     );
 }
 
-const EXPORTER: ServerProgram = ServerProgram {
+const NODE_EXPORTER: ServerProgram = ServerProgram {
     program: "prometheus-node-exporter",
     debian: "prometheus-node-exporter",
     ports: 1,
@@ -248,7 +256,7 @@ const EXPORTER: ServerProgram = ServerProgram {
 };
 
 /// A Prometheus server that scrapes the configured target and writes to the configured gateway.
-const SENDER: ServerProgram = ServerProgram {
+const SENDING_PROMETHEUS: ServerProgram = ServerProgram {
     program: "prometheus",
     debian: "prometheus",
     ports: 1,
@@ -264,7 +272,7 @@ const SENDER: ServerProgram = ServerProgram {
     },
 };
 
-async fn answers(address: String) -> bool {
+async fn is_responding(address: String) -> bool {
     let client = reqwest::Client::builder()
         .no_proxy()
         .timeout(Duration::from_secs(2))
@@ -283,9 +291,9 @@ async fn answers(address: String) -> bool {
     ignore = "Debian's package `prometheus` is not installed"
 )]
 async fn receives_node_disks_from_real_prometheus() {
-    let (gateway, bus) = gateway_on_bus().await;
-    let exporter = ServerChild::start(&EXPORTER, &[], async |ports: &[u16]| {
-        answers(format!("http://127.0.0.1:{}/", ports[0])).await
+    let (gateway, bus) = start_gateway_on_bus().await;
+    let exporter = ServerChild::start(&NODE_EXPORTER, &[], async |ports: &[u16]| {
+        is_responding(format!("http://127.0.0.1:{}/", ports[0])).await
     })
     .await;
     // Uses the same keys and the same regular expression as the configuration that Picket prints.
@@ -299,8 +307,8 @@ async fn receives_node_disks_from_real_prometheus() {
         series_read().join("|")
     );
     let files = [("settings", settings.as_str())];
-    let _sender = ServerChild::start(&SENDER, &files, async |ports: &[u16]| {
-        answers(format!("http://127.0.0.1:{}/-/ready", ports[0])).await
+    let _sender = ServerChild::start(&SENDING_PROMETHEUS, &files, async |ports: &[u16]| {
+        is_responding(format!("http://127.0.0.1:{}/-/ready", ports[0])).await
     })
     .await;
     let mut exporters = Exporters::default();
@@ -315,9 +323,9 @@ async fn receives_node_disks_from_real_prometheus() {
             gateway.counters()
         );
         beat.tick().await;
-        for signal in signals(&bus, "telemetry.east.>").await {
+        for signal in published_signals(&bus, "telemetry.east.>").await {
             assert!(
-                series_read().contains(&point(&signal).name.as_str()),
+                series_read().contains(&as_metric_point(&signal).name.as_str()),
                 "{signal:?} is not read"
             );
             let told = exporters.read(&signal).unwrap().into_iter();

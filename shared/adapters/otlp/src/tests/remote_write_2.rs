@@ -1,7 +1,7 @@
 //! Tests of remote write version 2.
 
-use super::remote_write::{PROMETHEUS, ask, point};
-use super::{gateway_on_bus, signals};
+use super::remote_write::{PROMETHEUS_HEADERS, as_metric_point, post_write_request};
+use super::{published_signals, start_gateway_on_bus};
 use crate::remote_write::messages::{NativeHistogram, Request, Sample, SymbolSeries};
 use crate::{GatewayHandle, Reason};
 use base64::Engine as _;
@@ -10,11 +10,11 @@ use picket_core::signal::{MetricValue, Signal};
 use picket_core::time::Timestamp;
 use prost::Message as _;
 
-const VERSION_2: &str = "application/x-protobuf;proto=io.prometheus.write.v2.Request";
+const V2_CONTENT_TYPE: &str = "application/x-protobuf;proto=io.prometheus.write.v2.Request";
 
 /// A request that an OpenTelemetry Collector 0.156 has sent: a gauge, a native histogram with an
 /// exemplar, and a classic histogram.
-const OF_A_COLLECTOR: &str = "\
+const COLLECTOR_REQUEST: &str = "\
     qgWwIgAiCF9fbmFtZV9fIh1rdWJlX2RlcGxveW1lbnRfc3BlY19yZXBsaWNhcyIKGRocIgRjYXJ0IgkBOchzcGFjZSIEc2hvcCIkaHR0cF9zZXJ2ZXJfcmVxdWVzdF9kdXJh\
     dGlvbl9zZWNvbmRzIhkFJnxyZXNwb25zZV9zdGF0dXNfY29kZSIDMjAwIgNwb2QiBgFiEC0xIgdzDTaAB3NwYW5faWQiEDAwZjA2N2FhMGJhOTAyYjciCHRyYWNlARyIIDRi\
     ZjkyZjM1NzdiMzRkYTZhM2NlOTI5ZDBlMGU0NzM2IiENfVacABRfc3VtIgQFixwFd2ViLTEiI3YwABBjb3VudA34XvEA8ExfYnVja2V0IgJsZSIDMC4xIgExIgQrSW5mKiQK\
@@ -23,18 +23,21 @@ const OF_A_COLLECTOR: &str = "\
 
 /// Sends a request of version 2. Returns the status, the first line of the answer, and the counts
 /// of written samples, histograms and exemplars.
-async fn send(gateway: &GatewayHandle, packed: Vec<u8>) -> (u16, String, [Option<u64>; 3]) {
-    let headers = PROMETHEUS.map(|(name, usual)| {
+async fn send_v2_request(
+    gateway: &GatewayHandle,
+    packed: Vec<u8>,
+) -> (u16, String, [Option<u64>; 3]) {
+    let headers = PROMETHEUS_HEADERS.map(|(name, usual)| {
         (
             name,
             if name == "content-type" {
-                VERSION_2
+                V2_CONTENT_TYPE
             } else {
                 usual
             },
         )
     });
-    let response = ask(gateway, &headers, packed).await;
+    let response = post_write_request(gateway, &headers, packed).await;
     let written = ["samples", "histograms", "exemplars"].map(|what| {
         let header = response
             .headers()
@@ -56,8 +59,11 @@ async fn send(gateway: &GatewayHandle, packed: Vec<u8>) -> (u16, String, [Option
     )
 }
 
-fn values(all: &[Signal], name: &str) -> Vec<(Option<String>, f64)> {
-    let named = all.iter().map(point).filter(|point| point.name == name);
+fn bounds_and_values(all: &[Signal], name: &str) -> Vec<(Option<String>, f64)> {
+    let named = all
+        .iter()
+        .map(as_metric_point)
+        .filter(|point| point.name == name);
     let value = |value: &MetricValue| {
         if let MetricValue::Gauge { value } = value {
             *value
@@ -72,22 +78,25 @@ fn values(all: &[Signal], name: &str) -> Vec<(Option<String>, f64)> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn reads_samples_and_native_histograms() {
-    let (gateway, bus) = gateway_on_bus().await;
-    let packed = STANDARD.decode(OF_A_COLLECTOR).unwrap();
+    let (gateway, bus) = start_gateway_on_bus().await;
+    let packed = STANDARD.decode(COLLECTOR_REQUEST).unwrap();
     assert_eq!(
-        send(&gateway, packed).await,
+        send_v2_request(&gateway, packed).await,
         (204, String::new(), [Some(6), Some(1), Some(0)])
     );
-    let all = signals(&bus, "telemetry.east.shop.metrics").await;
-    assert_eq!(values(&all, "kube_deployment_spec_replicas"), [(None, 3.0)]);
-    let classic = values(&all, "http_request_duration_seconds_bucket");
+    let all = published_signals(&bus, "telemetry.east.shop.metrics").await;
+    assert_eq!(
+        bounds_and_values(&all, "kube_deployment_spec_replicas"),
+        [(None, 3.0)]
+    );
+    let classic = bounds_and_values(&all, "http_request_duration_seconds_bucket");
     assert!(
         ["0.1", "1", "+Inf"]
             .iter()
             .zip([3.0, 8.0, 12.0])
             .all(|(le, count)| classic.contains(&(Some((*le).to_owned()), count)))
     );
-    let buckets = values(&all, "http_server_request_duration_seconds_bucket");
+    let buckets = bounds_and_values(&all, "http_server_request_duration_seconds_bucket");
     let up_to = |bound: &str| {
         buckets
             .iter()
@@ -101,7 +110,7 @@ async fn reads_samples_and_native_histograms() {
     );
     let bucket = all
         .iter()
-        .map(point)
+        .map(as_metric_point)
         .find(|point| point.name == "http_server_request_duration_seconds_bucket")
         .unwrap();
     assert_eq!(
@@ -116,7 +125,7 @@ async fn reads_samples_and_native_histograms() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn reports_invalid_series_and_accepts_the_rest() {
-    let (gateway, bus) = gateway_on_bus().await;
+    let (gateway, bus) = start_gateway_on_bus().await;
     let samples = vec![
         Sample {
             value: 1.0,
@@ -155,7 +164,7 @@ async fn reports_invalid_series_and_accepts_the_rest() {
     let packed = snap::raw::Encoder::new()
         .compress_vec(&request.encode_to_vec())
         .unwrap();
-    let (status, said, written) = send(&gateway, packed.clone()).await;
+    let (status, said, written) = send_v2_request(&gateway, packed.clone()).await;
     let why = "1 series have no label __name__; 2 series refer to symbols that are not in the \
                request; 1 native histograms are inconsistent";
     assert_eq!(
@@ -164,11 +173,11 @@ async fn reports_invalid_series_and_accepts_the_rest() {
     );
     assert_eq!(gateway.rejections().of(Reason::Invalid), 4);
     assert_eq!(
-        values(&signals(&bus, "telemetry.>").await, "up"),
+        bounds_and_values(&published_signals(&bus, "telemetry.>").await, "up"),
         [(None, 1.0)]
     );
     // The content type says version 1, and the body is of version 2.
-    let response = ask(&gateway, &PROMETHEUS, packed).await;
+    let response = post_write_request(&gateway, &PROMETHEUS_HEADERS, packed).await;
     assert_eq!(response.status().as_u16(), 400);
-    assert!(response.text().await.unwrap().contains(VERSION_2));
+    assert!(response.text().await.unwrap().contains(V2_CONTENT_TYPE));
 }

@@ -14,41 +14,41 @@ use opentelemetry_proto::tonic::metrics::v1::{
 use opentelemetry_proto::tonic::resource::v1::Resource;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, Status};
 
-pub const AT_NANOS: u64 = 1_700_000_005_000_000_000;
+pub const SIGNAL_TIME_NANOS: u64 = 1_700_000_005_000_000_000;
 
-pub fn text(value: &str) -> AnyValue {
+pub fn string_value(value: &str) -> AnyValue {
     AnyValue {
         value: Some(Value::StringValue(value.into())),
     }
 }
 
-pub fn pairs(of: &[(&str, &str)]) -> Vec<KeyValue> {
+pub fn key_values(of: &[(&str, &str)]) -> Vec<KeyValue> {
     of.iter()
         .map(|(key, value)| KeyValue {
             key: (*key).into(),
-            value: Some(text(value)),
+            value: Some(string_value(value)),
             ..KeyValue::default()
         })
         .collect()
 }
 
 pub fn resource(extra: &[(&str, &str)]) -> Option<Resource> {
-    let mut attributes = pairs(&[
+    let mut attributes = key_values(&[
         ("service.name", "cart"),
         ("k8s.namespace.name", "shop"),
         ("k8s.pod.name", "cart-1"),
     ]);
-    attributes.extend(pairs(extra));
+    attributes.extend(key_values(extra));
     Some(Resource {
         attributes,
         ..Resource::default()
     })
 }
 
-pub fn number(value: f64, attributes: &[(&str, &str)]) -> NumberDataPoint {
+pub fn number_point(value: f64, attributes: &[(&str, &str)]) -> NumberDataPoint {
     NumberDataPoint {
-        attributes: pairs(attributes),
-        time_unix_nano: AT_NANOS,
+        attributes: key_values(attributes),
+        time_unix_nano: SIGNAL_TIME_NANOS,
         value: Some(Number::AsDouble(value)),
         ..NumberDataPoint::default()
     }
@@ -83,7 +83,7 @@ pub fn sum(name: &str, temporality: i32, monotonic: bool, points: Vec<NumberData
     )
 }
 
-pub fn metrics(metrics: Vec<Metric>) -> ExportMetricsServiceRequest {
+pub fn metrics_request(metrics: Vec<Metric>) -> ExportMetricsServiceRequest {
     let scope = ScopeMetrics {
         metrics,
         ..ScopeMetrics::default()
@@ -97,20 +97,20 @@ pub fn metrics(metrics: Vec<Metric>) -> ExportMetricsServiceRequest {
     }
 }
 
-pub fn one_gauge() -> ExportMetricsServiceRequest {
-    metrics(vec![gauge("queue.length", vec![number(7.0, &[])])])
+pub fn request_with_one_gauge() -> ExportMetricsServiceRequest {
+    metrics_request(vec![gauge("queue.length", vec![number_point(7.0, &[])])])
 }
 
-pub fn one_span() -> ExportTraceServiceRequest {
+pub fn request_with_one_span() -> ExportTraceServiceRequest {
     let span = Span {
         trace_id: vec![1; 16],
         span_id: vec![2; 8],
         parent_span_id: vec![3; 8],
         name: "GET /".into(),
         kind: 3,
-        start_time_unix_nano: AT_NANOS - 20_000_000,
-        end_time_unix_nano: AT_NANOS,
-        attributes: pairs(&[("service.peer.name", "stock"), ("http.route", "/")]),
+        start_time_unix_nano: SIGNAL_TIME_NANOS - 20_000_000,
+        end_time_unix_nano: SIGNAL_TIME_NANOS,
+        attributes: key_values(&[("service.peer.name", "stock"), ("http.route", "/")]),
         status: Some(Status {
             code: 2,
             ..Status::default()
@@ -130,12 +130,12 @@ pub fn one_span() -> ExportTraceServiceRequest {
     }
 }
 
-pub fn one_log() -> ExportLogsServiceRequest {
+pub fn request_with_one_log() -> ExportLogsServiceRequest {
     let log = LogRecord {
-        time_unix_nano: AT_NANOS,
+        time_unix_nano: SIGNAL_TIME_NANOS,
         severity_number: 17,
-        body: Some(text(&"é".repeat(5_000))),
-        attributes: pairs(&[("k8s.event.reason", "BackOff")]),
+        body: Some(string_value(&"é".repeat(5_000))),
+        attributes: key_values(&[("k8s.event.reason", "BackOff")]),
         ..LogRecord::default()
     };
     let scope = ScopeLogs {

@@ -1,4 +1,4 @@
-use super::requests::one_gauge;
+use super::requests::request_with_one_gauge;
 use crate::{BusIngestor, GatewayConfig, GatewayHandle, ServerCertificate, TokenGrant, serve};
 use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceResponse;
 use picket_adapters::clock::RunClock;
@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 const PROTOBUF: &str = "application/x-protobuf";
 
 /// Writes a certificate for `localhost` and its key to `dir`, and returns the certificate.
-fn certify(dir: &Path) -> reqwest::Certificate {
+fn write_certificate(dir: &Path) -> reqwest::Certificate {
     let key = KeyPair::generate().unwrap();
     let certificate = CertificateParams::new(["localhost".to_owned()])
         .unwrap()
@@ -24,7 +24,7 @@ fn certify(dir: &Path) -> reqwest::Certificate {
     reqwest::Certificate::from_pem(certificate.pem().as_bytes()).unwrap()
 }
 
-async fn gateway(dir: &Path) -> GatewayHandle {
+async fn start_tls_gateway(dir: &Path) -> GatewayHandle {
     drop(rustls::crypto::ring::default_provider().install_default());
     let tokens = BTreeMap::from([(
         "east-token".to_owned(),
@@ -46,25 +46,25 @@ async fn gateway(dir: &Path) -> GatewayHandle {
     .unwrap()
 }
 
-fn client(trusted: &reqwest::Certificate) -> reqwest::ClientBuilder {
+fn client_trusting(trusted: &reqwest::Certificate) -> reqwest::ClientBuilder {
     reqwest::Client::builder()
         .no_proxy()
         .tls_certs_only([trusted.clone()])
         .timeout(Duration::from_secs(20))
 }
 
-async fn over_http(
+async fn export_over_http(
     gateway: &GatewayHandle,
     trusted: &reqwest::Certificate,
 ) -> reqwest::Result<u16> {
     let url = format!("https://localhost:{}/v1/metrics", gateway.http_addr.port());
-    let request = client(trusted)
+    let request = client_trusting(trusted)
         .build()?
         .post(url)
         .bearer_auth("east-token")
         .header("content-type", PROTOBUF);
     Ok(request
-        .body(one_gauge().encode_to_vec())
+        .body(request_with_one_gauge().encode_to_vec())
         .send()
         .await?
         .status()
@@ -74,11 +74,11 @@ async fn over_http(
 #[tokio::test(flavor = "multi_thread")]
 async fn both_protocols_require_tls() {
     let dir = tempfile::tempdir().unwrap();
-    let certificate = certify(dir.path());
-    let gateway = gateway(dir.path()).await;
-    assert_eq!(over_http(&gateway, &certificate).await.unwrap(), 200);
+    let certificate = write_certificate(dir.path());
+    let gateway = start_tls_gateway(dir.path()).await;
+    assert_eq!(export_over_http(&gateway, &certificate).await.unwrap(), 200);
 
-    let message = one_gauge().encode_to_vec();
+    let message = request_with_one_gauge().encode_to_vec();
     let mut frame = vec![0];
     frame.extend(u32::try_from(message.len()).unwrap().to_be_bytes());
     frame.extend(message);
@@ -86,7 +86,7 @@ async fn both_protocols_require_tls() {
         "https://localhost:{}/opentelemetry.proto.collector.metrics.v1.MetricsService/Export",
         gateway.grpc_addr.port()
     );
-    let request = client(&certificate)
+    let request = client_trusting(&certificate)
         .build()
         .unwrap()
         .post(url)
@@ -124,8 +124,8 @@ async fn both_protocols_require_tls() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_certificate_is_served_and_a_broken_one_is_not() {
     let dir = tempfile::tempdir().unwrap();
-    let first = certify(dir.path());
-    let gateway = gateway(dir.path()).await;
+    let first = write_certificate(dir.path());
+    let gateway = start_tls_gateway(dir.path()).await;
     std::fs::write(dir.path().join("tls.pem"), "half a certif").unwrap();
     let mut beat = tokio::time::interval(Duration::from_millis(200));
     let begun = Instant::now();
@@ -133,26 +133,26 @@ async fn a_new_certificate_is_served_and_a_broken_one_is_not() {
     while begun.elapsed() < Duration::from_millis(1_500) {
         beat.tick().await;
         assert_eq!(
-            over_http(&gateway, &first).await.unwrap(),
+            export_over_http(&gateway, &first).await.unwrap(),
             200,
             "the last one stays"
         );
     }
-    let second = certify(dir.path());
-    while !matches!(over_http(&gateway, &second).await, Ok(200)) {
+    let second = write_certificate(dir.path());
+    while !matches!(export_over_http(&gateway, &second).await, Ok(200)) {
         assert!(
             begun.elapsed() < Duration::from_secs(30),
             "the new certificate is not served"
         );
         beat.tick().await;
     }
-    assert!(over_http(&gateway, &first).await.is_err());
+    assert!(export_over_http(&gateway, &first).await.is_err());
 }
 
 #[test]
 fn errors_name_invalid_file() {
     let dir = tempfile::tempdir().unwrap();
-    certify(dir.path());
+    write_certificate(dir.path());
     let (pem, key) = (dir.path().join("tls.pem"), dir.path().join("tls.key"));
     let why = |pem: &Path, key: &Path| ServerCertificate::open(pem, key).unwrap_err().to_string();
     assert!(why(&key, &key).contains("tls.key: contains no PEM certificate"));

@@ -1,7 +1,7 @@
 //! Answers and errors of the query API.
 
-use super::{EMPTY, matrix, reply};
-use crate::answer::{Series, series};
+use super::{EMPTY_RESPONSE, matrix_response, reply};
+use crate::answer::{Series, series_from_reply};
 use picket_core::ports::PortError;
 use picket_core::time::Timestamp;
 
@@ -10,31 +10,35 @@ fn vectors_and_matrices_become_series() {
     let vector = r#"{"status":"success","data":{"resultType":"vector","result":[{"metric":{"pod":"db-0"},"value":[1797988295.431,"3"]}]}}"#;
     let labels = [("pod".to_owned(), "db-0".to_owned())].into();
     assert_eq!(
-        series(&reply(200, vector)),
+        series_from_reply(&reply(200, vector)),
         Ok(vec![Series {
             labels,
             points: vec![(Timestamp(1_797_988_295_431), 3.0)]
         }])
     );
-    let got = series(&reply(
+    let got = series_from_reply(&reply(
         200,
-        &matrix("", r#"[1797988350,"0.5"],[1797988380,"NaN"]"#),
+        &matrix_response("", r#"[1797988350,"0.5"],[1797988380,"NaN"]"#),
     ))
     .unwrap();
     assert_eq!(got[0].points[0], (Timestamp(1_797_988_350_000), 0.5));
     assert!(got[0].points[1].1.is_nan());
-    assert_eq!(series(&reply(200, EMPTY)), Ok(vec![]));
+    assert_eq!(series_from_reply(&reply(200, EMPTY_RESPONSE)), Ok(vec![]));
 }
 
 #[test]
 fn ignores_native_histograms() {
     let sent = r#"{"status":"success","data":{"resultType":"vector","result":[{"metric":{},"histogram":[1,{"count":"2","sum":"3"}]}]}}"#;
-    assert!(series(&reply(200, sent)).unwrap()[0].points.is_empty());
+    assert!(
+        series_from_reply(&reply(200, sent)).unwrap()[0]
+            .points
+            .is_empty()
+    );
 }
 
 #[test]
 fn classifies_errors() {
-    let why = |status, body: &str| series(&reply(status, body)).unwrap_err();
+    let why = |status, body: &str| series_from_reply(&reply(status, body)).unwrap_err();
     let bad = r#"{"status":"error","errorType":"bad_data","error":"invalid parameter \"query\": unclosed left parenthesis"}"#;
     assert!(
         matches!(why(400, bad), PortError::Refused { why, .. } if why.contains("unclosed left parenthesis"))

@@ -1,6 +1,6 @@
 //! Tests the queries and the output of a follower.
 
-use super::{EMPTY, ScriptedTransport, matrix, parameter, reply};
+use super::{EMPTY_RESPONSE, ScriptedTransport, matrix_response, parameter_value, reply};
 use crate::follower::Follower;
 use crate::server::{Prometheus, Reply, Transport};
 use picket_adapters::in_memory::InMemoryBus;
@@ -16,10 +16,10 @@ const INTERVAL_MS: i64 = 30_000;
 
 /// Simulates a server with one Deployment that is scraped every 30 s. Each value is the index of
 /// its interval.
-fn one_deployment(path: &str, parameters: &[(&str, String)]) -> PortResult<Reply> {
-    let query = parameter(parameters, "query");
+fn reply_with_one_deployment(path: &str, parameters: &[(&str, String)]) -> PortResult<Reply> {
+    let query = parameter_value(parameters, "query");
     if !query.contains("kube_deployment_spec_replicas") {
-        return Ok(reply(200, EMPTY));
+        return Ok(reply(200, EMPTY_RESPONSE));
     }
     if path == "/api/v1/query" {
         return Ok(reply(
@@ -28,7 +28,7 @@ fn one_deployment(path: &str, parameters: &[(&str, String)]) -> PortResult<Reply
         ));
     }
     let time_ms =
-        |name: &str| (parameter(parameters, name).parse::<f64>().unwrap() * 1_000.0) as i64;
+        |name: &str| (parameter_value(parameters, name).parse::<f64>().unwrap() * 1_000.0) as i64;
     assert_eq!(
         (time_ms("step"), time_ms("start") % INTERVAL_MS),
         (INTERVAL_MS, 0)
@@ -39,14 +39,17 @@ fn one_deployment(path: &str, parameters: &[(&str, String)]) -> PortResult<Reply
         .collect();
     Ok(reply(
         200,
-        &matrix(
+        &matrix_response(
             r#""deployment":"cart","namespace":"shop""#,
             &values.join(","),
         ),
     ))
 }
 
-fn follower<T: Transport>(server: Prometheus<T>, bus: &InMemoryBus) -> Follower<T, InMemoryBus> {
+fn new_follower<T: Transport>(
+    server: Prometheus<T>,
+    bus: &InMemoryBus,
+) -> Follower<T, InMemoryBus> {
     Follower::new(server, bus.clone(), "east".into(), "")
 }
 
@@ -64,7 +67,7 @@ async fn catch_up<T: Transport>(
 }
 
 /// Returns the times of all points on the bus in order of publication.
-async fn times(bus: &InMemoryBus) -> Vec<i64> {
+async fn published_times(bus: &InMemoryBus) -> Vec<i64> {
     let all = Subscription {
         durable: "test".into(),
         filter: "telemetry.east.>".into(),
@@ -87,7 +90,7 @@ async fn times(bus: &InMemoryBus) -> Vec<i64> {
 #[tokio::test]
 async fn publishes_history_then_new_intervals() {
     let bus = InMemoryBus::default();
-    let mut follower = follower(ScriptedTransport::server(one_deployment), &bus);
+    let mut follower = new_follower(ScriptedTransport::server(reply_with_one_deployment), &bus);
     let pause = catch_up(&mut follower, NOW).await;
     assert_eq!(pause, Duration::from_secs(30));
     let newest = NOW.0 - 5_000;
@@ -95,27 +98,30 @@ async fn publishes_history_then_new_intervals() {
         .rev()
         .map(|ago| newest - ago * INTERVAL_MS)
         .collect();
-    assert_eq!(times(&bus).await, past);
+    assert_eq!(published_times(&bus).await, past);
     catch_up(&mut follower, NOW.plus_ms(INTERVAL_MS)).await;
-    assert_eq!(times(&bus).await.last(), Some(&(newest + INTERVAL_MS)));
-    assert_eq!(times(&bus).await.len(), 61);
+    assert_eq!(
+        published_times(&bus).await.last(),
+        Some(&(newest + INTERVAL_MS))
+    );
+    assert_eq!(published_times(&bus).await.len(), 61);
 }
 
 #[tokio::test]
 async fn a_restart_publishes_nothing_twice() {
     let bus = InMemoryBus::default();
     catch_up(
-        &mut follower(ScriptedTransport::server(one_deployment), &bus),
+        &mut new_follower(ScriptedTransport::server(reply_with_one_deployment), &bus),
         NOW,
     )
     .await;
     let later = NOW.plus_ms(2 * INTERVAL_MS);
     catch_up(
-        &mut follower(ScriptedTransport::server(one_deployment), &bus),
+        &mut new_follower(ScriptedTransport::server(reply_with_one_deployment), &bus),
         later,
     )
     .await;
-    let times = times(&bus).await;
+    let times = published_times(&bus).await;
     assert_eq!(times.len(), 62);
     assert!(times.is_sorted_by(|a, b| a < b));
 }
@@ -131,9 +137,9 @@ async fn catches_up_after_outage() {
                 why: "no connection".into(),
             });
         }
-        one_deployment(path, parameters)
+        reply_with_one_deployment(path, parameters)
     });
-    let mut follower = follower(server, &bus);
+    let mut follower = new_follower(server, &bus);
     catch_up(&mut follower, NOW).await;
     is_away.store(true, Ordering::Relaxed);
     assert!(matches!(
@@ -142,15 +148,17 @@ async fn catches_up_after_outage() {
     ));
     is_away.store(false, Ordering::Relaxed);
     catch_up(&mut follower, NOW.plus_ms(3 * INTERVAL_MS)).await;
-    assert_eq!(times(&bus).await.len(), 63);
+    assert_eq!(published_times(&bus).await.len(), 63);
 }
 
 #[tokio::test]
 async fn failing_query_does_not_block_others() {
     let bus = InMemoryBus::default();
     let server = ScriptedTransport::server(|path: &str, parameters: &[(&str, String)]| {
-        if !parameter(parameters, "query").contains("kube_deployment_status_replicas_available") {
-            return one_deployment(path, parameters);
+        if !parameter_value(parameters, "query")
+            .contains("kube_deployment_status_replicas_available")
+        {
+            return reply_with_one_deployment(path, parameters);
         }
         if path == "/api/v1/query" {
             return Ok(reply(
@@ -163,15 +171,15 @@ async fn failing_query_does_not_block_others() {
             r#"{"status":"error","errorType":"execution","error":"many-to-many matching not allowed"}"#,
         ))
     });
-    catch_up(&mut follower(server, &bus), NOW).await;
-    assert_eq!(times(&bus).await.len(), 60);
+    catch_up(&mut new_follower(server, &bus), NOW).await;
+    assert_eq!(published_times(&bus).await.len(), 60);
 }
 
 #[tokio::test]
 async fn a_server_without_known_series_is_an_error() {
     let bus = InMemoryBus::default();
-    let error = follower(
-        ScriptedTransport::server(|_: &str, _: &[(&str, String)]| Ok(reply(200, EMPTY))),
+    let error = new_follower(
+        ScriptedTransport::server(|_: &str, _: &[(&str, String)]| Ok(reply(200, EMPTY_RESPONSE))),
         &bus,
     )
     .step(NOW)
@@ -184,29 +192,30 @@ async fn a_server_of_several_clusters_needs_matchers() {
     let two = r#"{"status":"success","data":{"resultType":"vector","result":[{"metric":{"cluster":"east"},"value":[1,"3"]},{"metric":{"cluster":"west"},"value":[1,"3"]}]}}"#;
     let server = || {
         ScriptedTransport::server(|path: &str, parameters: &[(&str, String)]| {
-            let query = parameter(parameters, "query");
+            let query = parameter_value(parameters, "query");
             if query.contains("kube_node_info{}") {
                 Ok(reply(200, two))
             } else {
-                one_deployment(path, parameters)
+                reply_with_one_deployment(path, parameters)
             }
         })
     };
     let bus = InMemoryBus::default();
-    let error = follower(server(), &bus).step(NOW).await;
+    let error = new_follower(server(), &bus).step(NOW).await;
     assert!(
         matches!(error, Err(PortError::Refused { why, .. }) if why.contains("prometheus_matchers") && why.contains("west"))
     );
-    let mut of_one = Follower::new(server(), bus.clone(), "east".into(), r#"cluster="east""#);
-    catch_up(&mut of_one, NOW).await;
-    assert_eq!(times(&bus).await.len(), 60);
+    let mut from_independent_episodes =
+        Follower::new(server(), bus.clone(), "east".into(), r#"cluster="east""#);
+    catch_up(&mut from_independent_episodes, NOW).await;
+    assert_eq!(published_times(&bus).await.len(), 60);
 }
 
 #[tokio::test]
 async fn values_match_their_timestamps() {
     let bus = InMemoryBus::default();
     catch_up(
-        &mut follower(ScriptedTransport::server(one_deployment), &bus),
+        &mut new_follower(ScriptedTransport::server(reply_with_one_deployment), &bus),
         NOW,
     )
     .await;

@@ -8,7 +8,7 @@ use axum::routing::get;
 use picket_core::config::Cluster;
 use picket_core::ports::PortError;
 
-fn transport(url: &str, token_file: &str) -> Result<HttpTransport, PortError> {
+fn new_transport(url: &str, token_file: &str) -> Result<HttpTransport, PortError> {
     drop(rustls::crypto::ring::default_provider().install_default());
     HttpTransport::new(&Cluster {
         prometheus_url: url.to_owned(),
@@ -18,7 +18,7 @@ fn transport(url: &str, token_file: &str) -> Result<HttpTransport, PortError> {
 }
 
 /// Starts a server that echoes the path and credentials of each request, and returns its address.
-async fn echo() -> String {
+async fn start_echo_server() -> String {
     let answer = async |uri: Uri, headers: HeaderMap| {
         let authorization = headers
             .get("authorization")
@@ -35,7 +35,7 @@ async fn echo() -> String {
 
 #[tokio::test]
 async fn sends_credentials_and_path_prefix() {
-    let address = echo().await;
+    let address = start_echo_server().await;
     let ask = async |transport: HttpTransport| {
         let reply = transport
             .get("/api/v1/query", &[("query", "a + b{}".to_owned())])
@@ -43,7 +43,7 @@ async fn sends_credentials_and_path_prefix() {
             .unwrap();
         String::from_utf8(reply.body).unwrap()
     };
-    let with_user = transport(
+    let with_user = new_transport(
         &format!("http://mona:s%40fe@{address}/select/0/prometheus/"),
         "",
     )
@@ -55,7 +55,7 @@ async fn sends_credentials_and_path_prefix() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("token");
     std::fs::write(&file, "abc\n").unwrap();
-    let with_token = transport(&format!("http://{address}"), file.to_str().unwrap()).unwrap();
+    let with_token = new_transport(&format!("http://{address}"), file.to_str().unwrap()).unwrap();
     assert_eq!(
         ask(with_token).await,
         "/api/v1/query?query=a+%2B+b%7B%7D Bearer abc"
@@ -67,7 +67,7 @@ async fn refused_connection_is_unavailable() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     drop(listener);
-    let error = Prometheus::new(transport(&format!("http://{address}"), "").unwrap())
+    let error = Prometheus::new(new_transport(&format!("http://{address}"), "").unwrap())
         .newest_sample_age_s()
         .await
         .unwrap_err();
@@ -99,7 +99,7 @@ fn wrong_settings_name_the_key_and_never_the_password() {
         ),
         ("https://prom:9090", "/nowhere", "prometheus_token_file"),
     ] {
-        let error = transport(url, token_file).unwrap_err().to_string();
+        let error = new_transport(url, token_file).unwrap_err().to_string();
         assert!(
             error.contains(key) && !error.contains("secret"),
             "{url}: {error}"

@@ -10,13 +10,13 @@ use super::server::{Prometheus, Reply, Transport};
 use picket_core::ports::PortResult;
 
 /// Returns a matrix response with one series.
-fn matrix(labels: &str, values: &str) -> String {
+fn matrix_response(labels: &str, values: &str) -> String {
     format!(
         r#"{{"status":"success","data":{{"resultType":"matrix","result":[{{"metric":{{{labels}}},"values":[{values}]}}]}}}}"#
     )
 }
 
-const EMPTY: &str = r#"{"status":"success","data":{"resultType":"vector","result":[]}}"#;
+const EMPTY_RESPONSE: &str = r#"{"status":"success","data":{"resultType":"vector","result":[]}}"#;
 
 /// A transport that computes each response from the path and parameters.
 struct ScriptedTransport<F>(F);
@@ -42,7 +42,7 @@ fn reply(status: u16, body: &str) -> Reply {
     }
 }
 
-fn parameter<'a>(parameters: &'a [(&str, String)], name: &str) -> &'a str {
+fn parameter_value<'a>(parameters: &'a [(&str, String)], name: &str) -> &'a str {
     parameters
         .iter()
         .find(|(known, _)| *known == name)

@@ -30,25 +30,25 @@ const PROMETHEUS: ServerProgram = ServerProgram {
 };
 
 /// When the first samples were taken. They are 15 s apart.
-const FIRST_S: i64 = 1_797_987_600;
-const SAMPLES: i64 = 80;
+const FIRST_SAMPLE_S: i64 = 1_797_987_600;
+const SAMPLES_PER_SERIES: i64 = 80;
 /// The index of the sample at which a container is OOM-killed.
-const KILLED: i64 = 78;
+const OOM_KILL_SAMPLE: i64 = 78;
 
 /// A metric with its labels, and a function from the sample index to the value.
 type SeriesSpec = (&'static str, fn(i64) -> Option<f64>);
 
-const SHOP: [SeriesSpec; 33] = [
+const SHOP_SERIES: [SeriesSpec; 33] = [
     ("kube_deployment_spec_replicas deployment='cart'", |_| {
         Some(2.0)
     }),
     (
         "kube_deployment_status_replicas_available deployment='cart'",
-        |n| Some(if n < KILLED { 2.0 } else { 1.0 }),
+        |n| Some(if n < OOM_KILL_SAMPLE { 2.0 } else { 1.0 }),
     ),
     (
         "kube_pod_container_status_restarts_total pod='cart-1',container='cart'",
-        |n| Some(if n < KILLED { 4.0 } else { 5.0 }),
+        |n| Some(if n < OOM_KILL_SAMPLE { 4.0 } else { 5.0 }),
     ),
     (
         "kube_pod_container_status_restarts_total pod='cart-1',container='proxy'",
@@ -71,11 +71,11 @@ const SHOP: [SeriesSpec; 33] = [
     (
         "kube_pod_container_status_waiting_reason \
          pod='cart-1',container='cart',reason='CrashLoopBackOff'",
-        |n| (n >= KILLED).then_some(1.0),
+        |n| (n >= OOM_KILL_SAMPLE).then_some(1.0),
     ),
     (
         "kube_pod_container_status_ready pod='cart-1',container='cart'",
-        |n| Some(if n < KILLED { 1.0 } else { 0.0 }),
+        |n| Some(if n < OOM_KILL_SAMPLE { 1.0 } else { 0.0 }),
     ),
     (
         "kube_pod_container_status_ready pod='cart-1',container='proxy'",
@@ -119,7 +119,7 @@ const SHOP: [SeriesSpec; 33] = [
     ),
     (
         "container_memory_working_set_bytes pod='gone-1',container='gone'",
-        |n| (n < KILLED).then_some(50.0),
+        |n| (n < OOM_KILL_SAMPLE).then_some(50.0),
     ),
     (
         "container_cpu_usage_seconds_total pod='cart-1',container='cart'",
@@ -170,7 +170,7 @@ const SHOP: [SeriesSpec; 33] = [
 ];
 
 /// Proxies, each with the histogram of one callee: (labels, metric).
-const PROXIES: [(&str, &str); 9] = [
+const PROXY_HISTOGRAMS: [(&str, &str); 9] = [
     (
         "namespace='shop',pod='cart-1',reporter='destination',response_code='200'",
         "istio_request_duration_milliseconds",
@@ -217,25 +217,25 @@ const PROXIES: [(&str, &str); 9] = [
 ];
 
 /// All series in the OpenMetrics format.
-fn series() -> String {
+fn open_metrics_text() -> String {
     let mut text = String::new();
     let mut write = |metric: &str, labels: &str, value: &dyn Fn(i64) -> Option<f64>| {
-        for (n, value) in (0..=SAMPLES).filter_map(|n| Some((n, value(n)?))) {
+        for (n, value) in (0..=SAMPLES_PER_SERIES).filter_map(|n| Some((n, value(n)?))) {
             writeln!(
                 text,
                 "{metric}{{{}}} {value} {}",
                 labels.replace('\'', "\""),
-                FIRST_S + 15 * n
+                FIRST_SAMPLE_S + 15 * n
             )
             .unwrap();
         }
     };
     write("kube_node_info", "node='n1'", &|_| Some(1.0));
-    for (known, value) in SHOP {
+    for (known, value) in SHOP_SERIES {
         let (metric, labels) = known.split_once(' ').unwrap();
         write(metric, &format!("namespace='shop',{labels}"), &value);
     }
-    for (labels, metric) in PROXIES {
+    for (labels, metric) in PROXY_HISTOGRAMS {
         write(&format!("{metric}_count"), labels, &|n| Some(n as f64));
         write(
             &format!("{metric}_bucket"),
@@ -252,7 +252,7 @@ fn series() -> String {
 }
 
 /// Formats the identity and the value of a point.
-fn line(point: &MetricPoint) -> (String, String) {
+fn format_point(point: &MetricPoint) -> (String, String) {
     let resource = &point.resource;
     let who = format!(
         "{}/{}",
@@ -285,7 +285,7 @@ async fn converts_exporter_series_to_measures() {
         };
         HttpTransport::new(&cluster).unwrap()
     };
-    let files = [("series", series()), ("settings", String::new())];
+    let files = [("series", open_metrics_text()), ("settings", String::new())];
     let files: Vec<_> = files
         .iter()
         .map(|(name, text)| (*name, text.as_str()))
@@ -304,7 +304,7 @@ async fn converts_exporter_series_to_measures() {
         "east".into(),
         "",
     );
-    let last = Timestamp((FIRST_S + 15 * SAMPLES) * 1_000);
+    let last = Timestamp((FIRST_SAMPLE_S + 15 * SAMPLES_PER_SERIES) * 1_000);
     while follower.step(last.plus_ms(5_000)).await.unwrap() < Duration::from_secs(1) {}
 
     let all = Subscription {
@@ -320,7 +320,7 @@ async fn converts_exporter_series_to_measures() {
             };
             times.insert(point.at);
             if point.at == last {
-                newest.extend([line(point)]);
+                newest.extend([format_point(point)]);
             }
         }
     }

@@ -1,8 +1,8 @@
 //! Tests the conversion of query results to signals.
 
-use super::{matrix, reply};
-use crate::answer::series;
-use crate::measures::measures;
+use super::{matrix_response, reply};
+use crate::answer::series_from_reply;
+use crate::measures::all_measures;
 use crate::request_sources::RequestSources;
 use crate::signals::PointConverter;
 use picket_core::ids::ServiceId;
@@ -10,8 +10,8 @@ use picket_core::signal::{MetricPoint, MetricValue};
 use picket_core::time::Timestamp;
 
 /// Converts a response with the first measure that has this name and source.
-fn points(name: &str, source: &str, answer: &str) -> Vec<MetricPoint> {
-    let measure = measures()
+fn convert_response(name: &str, source: &str, answer: &str) -> Vec<MetricPoint> {
+    let measure = all_measures()
         .into_iter()
         .find(|measure| measure.name == name && measure.source.starts_with(source))
         .unwrap();
@@ -19,16 +19,16 @@ fn points(name: &str, source: &str, answer: &str) -> Vec<MetricPoint> {
         cluster: &"east".into(),
         sources: &mut RequestSources::default(),
     };
-    reader.points(&measure, series(&reply(200, answer)).unwrap())
+    reader.points(&measure, series_from_reply(&reply(200, answer)).unwrap())
 }
 
 #[test]
 fn prefers_exported_pod_labels() {
     let labels = r#""container":"main","exported_container":"cart","exported_namespace":"shop","exported_pod":"cart-7d4b9c6f5-x2x9k","last_terminated_reason":"OOMKilled","namespace":"monitoring","pod":"ksm-1""#;
-    let got = points(
+    let got = convert_response(
         "k8s.container.restarts",
         "kube",
-        &matrix(labels, r#"[1797988350,"1"]"#),
+        &matrix_response(labels, r#"[1797988350,"1"]"#),
     );
     let resource = &got[0].resource;
     assert_eq!(
@@ -54,10 +54,10 @@ fn prefers_exported_pod_labels() {
 
 #[test]
 fn a_deployment_is_the_workload() {
-    let got = points(
+    let got = convert_response(
         "k8s.deployment.desired",
         "kube",
-        &matrix(r#""deployment":"cart","namespace":"shop""#, r#"[1,"2"]"#),
+        &matrix_response(r#""deployment":"cart","namespace":"shop""#, r#"[1,"2"]"#),
     );
     assert_eq!(
         got[0].resource.service,
@@ -67,11 +67,11 @@ fn a_deployment_is_the_workload() {
 
 #[test]
 fn skips_non_finite_values() {
-    let answer = matrix(
+    let answer = matrix_response(
         r#""namespace":"shop","pod":"db-0""#,
         r#"[1,"NaN"],[2,"0.2"],[3,"+Inf"]"#,
     );
-    let got = points("container.cpu.usage", "container", &answer);
+    let got = convert_response("container.cpu.usage", "container", &answer);
     assert_eq!(
         got.iter().map(|point| point.at).collect::<Vec<_>>(),
         [Timestamp(2_000)]
@@ -81,10 +81,10 @@ fn skips_non_finite_values() {
 #[test]
 fn series_without_a_pod_or_workload_are_left_out() {
     assert_eq!(
-        points(
+        convert_response(
             "container.memory.working_set",
             "container",
-            &matrix(r#""namespace":"""#, r#"[1,"5"]"#)
+            &matrix_response(r#""namespace":"""#, r#"[1,"5"]"#)
         ),
         []
     );
@@ -100,7 +100,7 @@ fn buckets_of_a_call_become_one_histogram() {
     let result = [one("+Inf", 10), one("100", 4), one("25", 1)].join(",");
     let answer =
         format!(r#"{{"status":"success","data":{{"resultType":"matrix","result":[{result}]}}}}"#);
-    let got = points("http.client.request.duration", "istio", &answer);
+    let got = convert_response("http.client.request.duration", "istio", &answer);
     assert_eq!(got.len(), 1);
     assert_eq!(
         (

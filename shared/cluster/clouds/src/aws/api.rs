@@ -1,9 +1,9 @@
 //! Sends signed requests to AWS, in the protocols JSON 1.1 (ECS) and Query (Auto Scaling).
 
-use super::credentials::{Credentials, Keys};
-use super::error::Failure;
-use super::sign::{Scope, Unsigned, signature};
-use super::sources::Sources;
+use super::credentials::{AccessKeys, CredentialsCache};
+use super::error::RequestFailure;
+use super::sign::{SigningScope, UnsignedRequest, signature_headers};
+use super::sources::CredentialsFetcher;
 use crate::clock::Clock;
 use crate::error::CloudError;
 use crate::http::Http;
@@ -15,7 +15,7 @@ use serde_json::Value;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-const ECS_TARGET: &str = "AmazonEC2ContainerServiceV20141113";
+const ECS_TARGET_HEADER_PREFIX: &str = "AmazonEC2ContainerServiceV20141113";
 const AUTOSCALING_VERSION: &str = "2011-01-01";
 
 /// The signing time of a request and the deadline for its response.
@@ -31,7 +31,7 @@ pub(super) struct RequestTiming {
 
 /// A response from AWS with the time on its clock.
 #[derive(Clone, Debug)]
-pub(super) struct Reply<T> {
+pub(super) struct TimestampedReply<T> {
     /// The `Date` header, in seconds since the Unix epoch.
     pub server_time_s: i64,
     pub body: T,
@@ -39,14 +39,14 @@ pub(super) struct Reply<T> {
 
 /// A client for the AWS APIs.
 #[derive(Debug)]
-pub(super) struct Api {
+pub(super) struct AwsClient {
     http: Http,
-    credentials: Credentials,
+    credentials: CredentialsCache,
     endpoints: AwsEndpoints,
     timeout: Duration,
 }
 
-impl Api {
+impl AwsClient {
     /// Creates a client.
     ///
     /// # Errors
@@ -58,11 +58,12 @@ impl Api {
         env: &dyn Fn(&str) -> Option<String>,
     ) -> Result<Self, CloudError> {
         let endpoints = settings.aws.endpoints.clone();
-        let sources = Sources::new(http.clone(), &settings.aws.credentials, &endpoints, env)?;
+        let sources =
+            CredentialsFetcher::new(http.clone(), &settings.aws.credentials, &endpoints, env)?;
         let timeout = Duration::from_millis(settings.timeout_ms);
         Ok(Self {
             http,
-            credentials: Credentials::new(sources, clock),
+            credentials: CredentialsCache::new(sources, clock),
             endpoints,
             timeout,
         })
@@ -75,11 +76,14 @@ impl Api {
         operation: &str,
         body: &Value,
         timing: RequestTiming,
-    ) -> Result<Reply<Value>, Failure> {
-        let url = address(self.endpoints.ecs.as_deref(), "ecs", region);
+    ) -> Result<TimestampedReply<Value>, RequestFailure> {
+        let url = endpoint_url(self.endpoints.ecs.as_deref(), "ecs", region);
         let headers = [
             ("content-type", "application/x-amz-json-1.1".to_owned()),
-            ("x-amz-target", format!("{ECS_TARGET}.{operation}")),
+            (
+                "x-amz-target",
+                format!("{ECS_TARGET_HEADER_PREFIX}.{operation}"),
+            ),
         ];
         let reply = self
             .call(
@@ -91,8 +95,9 @@ impl Api {
                 timing,
             )
             .await?;
-        let body = serde_json::from_slice(&reply.body).map_err(|e| unreadable(operation, &e))?;
-        Ok(Reply {
+        let body =
+            serde_json::from_slice(&reply.body).map_err(|e| unreadable_response(operation, &e))?;
+        Ok(TimestampedReply {
             server_time_s: reply.server_time_s,
             body,
         })
@@ -105,8 +110,8 @@ impl Api {
         action: &str,
         parameters: &[(&str, &str)],
         timing: RequestTiming,
-    ) -> Result<Reply<String>, Failure> {
-        let url = address(self.endpoints.autoscaling.as_deref(), "autoscaling", region);
+    ) -> Result<TimestampedReply<String>, RequestFailure> {
+        let url = endpoint_url(self.endpoints.autoscaling.as_deref(), "autoscaling", region);
         let all = [
             &[("Action", action), ("Version", AUTOSCALING_VERSION)],
             parameters,
@@ -122,12 +127,12 @@ impl Api {
                 "autoscaling",
                 region,
                 &headers,
-                super::form(&all).into_bytes(),
+                super::encode_form(&all).into_bytes(),
                 timing,
             )
             .await?;
-        let body = String::from_utf8(reply.body).map_err(|e| unreadable(action, &e))?;
-        Ok(Reply {
+        let body = String::from_utf8(reply.body).map_err(|e| unreadable_response(action, &e))?;
+        Ok(TimestampedReply {
             server_time_s: reply.server_time_s,
             body,
         })
@@ -141,15 +146,19 @@ impl Api {
         headers: &[(&'static str, String)],
         body: Vec<u8>,
         timing: RequestTiming,
-    ) -> Result<Reply<Vec<u8>>, Failure> {
-        let keys = self.credentials.get().await.map_err(Failure::Local)?;
-        let unsigned = Unsigned {
+    ) -> Result<TimestampedReply<Vec<u8>>, RequestFailure> {
+        let keys = self
+            .credentials
+            .get()
+            .await
+            .map_err(RequestFailure::Local)?;
+        let unsigned = UnsignedRequest {
             method: "POST",
             url,
             headers,
             body: &body,
         };
-        let scope = Scope {
+        let scope = SigningScope {
             region,
             service,
             at_s: timing.signed_s,
@@ -158,7 +167,11 @@ impl Api {
             // AWS did not carry out the request, so even a write can be sent again.
             Err(failure) if failure.has_invalid_keys() => {
                 self.credentials.discard(&keys).await;
-                let renewed = self.credentials.get().await.map_err(Failure::Local)?;
+                let renewed = self
+                    .credentials
+                    .get()
+                    .await
+                    .map_err(RequestFailure::Local)?;
                 if renewed == keys {
                     return Err(failure);
                 }
@@ -170,20 +183,20 @@ impl Api {
 
     async fn send(
         &self,
-        unsigned: &Unsigned<'_>,
-        scope: &Scope<'_>,
-        keys: &Keys,
+        unsigned: &UnsignedRequest<'_>,
+        scope: &SigningScope<'_>,
+        keys: &AccessKeys,
         timing: RequestTiming,
-    ) -> Result<Reply<Vec<u8>>, Failure> {
+    ) -> Result<TimestampedReply<Vec<u8>>, RequestFailure> {
         let service = scope.service;
-        let signed = signature(unsigned, scope, keys).map_err(|why| {
-            Failure::Local(PortError::refused(format!("signing for {service}"), why))
+        let signed = signature_headers(unsigned, scope, keys).map_err(|why| {
+            RequestFailure::Local(PortError::refused(format!("signing for {service}"), why))
         })?;
         let limit = self
             .timeout
             .min(timing.until.saturating_duration_since(Instant::now()));
         if limit.is_zero() {
-            return Err(Failure::Local(PortError::Timeout {
+            return Err(RequestFailure::Local(PortError::Timeout {
                 what: format!("{service}: the deadline passed before the request was sent"),
             }));
         }
@@ -201,35 +214,35 @@ impl Api {
             .http
             .send(request, limit)
             .await
-            .map_err(Failure::TransportError)?;
+            .map_err(RequestFailure::TransportError)?;
         if !(200..300).contains(&response.status) {
-            return Err(Failure::read(&response));
+            return Err(RequestFailure::read(&response));
         }
-        let server_time_s =
-            date(&response).ok_or_else(|| unreadable(service, &"it has no Date header"))?;
-        Ok(Reply {
+        let server_time_s = parse_date_header(&response)
+            .ok_or_else(|| unreadable_response(service, &"it has no Date header"))?;
+        Ok(TimestampedReply {
             server_time_s,
             body: response.body,
         })
     }
 }
 
-fn address(set: Option<&str>, service: &str, region: &str) -> String {
+fn endpoint_url(set: Option<&str>, service: &str, region: &str) -> String {
     match set {
         Some(url) => url.replace("{region}", region),
         None => format!("https://{service}.{region}.amazonaws.com/"),
     }
 }
 
-fn date(response: &Response) -> Option<i64> {
+fn parse_date_header(response: &Response) -> Option<i64> {
     let at = httpdate::parse_http_date(response.header("date")?).ok()?;
     i64::try_from(at.duration_since(std::time::UNIX_EPOCH).ok()?.as_secs()).ok()
 }
 
 /// The request succeeded, but its response cannot be parsed, so the outcome
 /// is unknown to the caller.
-fn unreadable(what: &str, why: &dyn std::fmt::Display) -> Failure {
-    Failure::TransportError(crate::http::TransportError::Unknown(format!(
+fn unreadable_response(what: &str, why: &dyn std::fmt::Display) -> RequestFailure {
+    RequestFailure::TransportError(crate::http::TransportError::Unknown(format!(
         "cannot parse the response to {what}: {why}"
     )))
 }

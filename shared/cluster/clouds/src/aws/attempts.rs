@@ -13,18 +13,18 @@ const ATTEMPTS_MAX: usize = 256;
 
 /// The claims tried by this process, with their results.
 #[derive(Debug, Default)]
-pub(super) struct Attempts {
-    tried: Mutex<VecDeque<Attempt>>,
+pub(super) struct WriteAttempts {
+    tried: Mutex<VecDeque<WriteAttempt>>,
 }
 
 #[derive(Debug)]
-struct Attempt {
+struct WriteAttempt {
     entry: EntryId,
     /// True once it is certain that the write did not land.
     without_effect: bool,
 }
 
-impl Attempts {
+impl WriteAttempts {
     /// Records an attempt. Returns `false` if the claim was tried before, because it
     /// must not be tried twice.
     pub(super) fn begin(&self, entry: &EntryId) -> bool {
@@ -35,7 +35,7 @@ impl Attempts {
         if tried.len() == ATTEMPTS_MAX {
             tried.pop_front();
         }
-        tried.push_back(Attempt {
+        tried.push_back(WriteAttempt {
             entry: entry.clone(),
             without_effect: false,
         });
@@ -43,7 +43,7 @@ impl Attempts {
     }
 
     /// Records that the write was not sent or was refused.
-    pub(super) fn had_no_effect(&self, entry: &EntryId) {
+    pub(super) fn record_no_effect(&self, entry: &EntryId) {
         if let Some(attempt) = self
             .lock()
             .iter_mut()
@@ -60,7 +60,7 @@ impl Attempts {
             .any(|attempt| attempt.entry == *entry && attempt.without_effect)
     }
 
-    fn lock(&self) -> MutexGuard<'_, VecDeque<Attempt>> {
+    fn lock(&self) -> MutexGuard<'_, VecDeque<WriteAttempt>> {
         self.tried.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -71,8 +71,8 @@ mod tests {
 
     #[test]
     fn records_one_attempt_per_claim() {
-        let (attempts, entry) = (Attempts::default(), EntryId::from("act-1"));
-        attempts.had_no_effect(&entry);
+        let (attempts, entry) = (WriteAttempts::default(), EntryId::from("act-1"));
+        attempts.record_no_effect(&entry);
         assert!(
             !attempts.is_without_effect(&entry),
             "the outcome of an untried claim is unknown"
@@ -82,17 +82,17 @@ mod tests {
             !attempts.is_without_effect(&entry),
             "an attempt in progress may have an effect"
         );
-        attempts.had_no_effect(&entry);
+        attempts.record_no_effect(&entry);
         assert!(attempts.is_without_effect(&entry));
         assert!(!attempts.begin(&entry));
     }
 
     #[test]
     fn evicts_oldest_attempt() {
-        let attempts = Attempts::default();
+        let attempts = WriteAttempts::default();
         for i in 0..=ATTEMPTS_MAX {
             assert!(attempts.begin(&format!("act-{i}").into()));
-            attempts.had_no_effect(&format!("act-{i}").into());
+            attempts.record_no_effect(&format!("act-{i}").into());
         }
         assert!(!attempts.is_without_effect(&"act-0".into()));
         assert!(attempts.is_without_effect(&format!("act-{ATTEMPTS_MAX}").into()));

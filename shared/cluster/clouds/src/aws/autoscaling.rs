@@ -1,10 +1,10 @@
 //! Reads and changes EC2 Auto Scaling groups (public document: Amazon EC2 Auto Scaling
 //! API reference, 2011-01-01).
 
-use super::api::{Api, Reply, RequestTiming};
-use super::error::Failure;
+use super::api::{AwsClient, RequestTiming, TimestampedReply};
+use super::error::RequestFailure;
 use super::reading::Reading;
-use super::stamp::Stamp;
+use super::stamp::PicketTags;
 use super::xml;
 use crate::error::sanitize;
 use crate::plan::Change;
@@ -23,31 +23,31 @@ const FINAL_STATES: [&str; 5] = [
     "RollbackFailed",
 ];
 /// Tags of groups that belong to other AWS services.
-const OWNER_TAGS: [&str; 3] = [
+const AWS_SERVICE_OWNER_TAGS: [&str; 3] = [
     "eks:nodegroup-name",
     "AmazonECSManaged",
     "elasticbeanstalk:environment-id",
 ];
 
-pub(super) async fn read(
-    api: &Api,
+pub(super) async fn describe_group(
+    api: &AwsClient,
     region: &str,
     group: &str,
     timing: RequestTiming,
-) -> Result<Reply<Option<Reading>>, Failure> {
+) -> Result<TimestampedReply<Option<Reading>>, RequestFailure> {
     let named = [("AutoScalingGroupNames.member.1", group)];
     let groups = api
         .autoscaling(region, "DescribeAutoScalingGroups", &named, timing)
         .await?;
     let damaged = |why: String| {
-        Failure::Local(PortError::Damaged {
+        RequestFailure::Local(PortError::Damaged {
             what: format!("the Auto Scaling response for {group}"),
             why,
         })
     };
-    let reading = group_of(&groups.body, group).map_err(damaged)?;
+    let reading = parse_group(&groups.body, group).map_err(damaged)?;
     let Some(mut reading) = reading else {
-        return Ok(Reply {
+        return Ok(TimestampedReply {
             server_time_s: groups.server_time_s,
             body: None,
         });
@@ -63,35 +63,37 @@ pub(super) async fn read(
     reading.snapshot.rollout = newest;
     reading.snapshot.busy = in_progress.then(|| "an instance refresh is in progress".to_owned());
     // Use the earlier time, because both responses were valid by then.
-    Ok(Reply {
+    Ok(TimestampedReply {
         server_time_s: groups.server_time_s.min(refreshes.server_time_s),
         body: Some(reading),
     })
 }
 
-fn group_of(body: &str, name: &str) -> Result<Option<Reading>, String> {
-    let document = xml::document(body)?;
+fn parse_group(body: &str, name: &str) -> Result<Option<Reading>, String> {
+    let document = xml::parse_document(body)?;
     let result = xml::find_descendant(&document, "DescribeAutoScalingGroupsResult")
         .ok_or("it is not a list of groups")?;
-    let mut groups = xml::members(result, "AutoScalingGroups");
-    let Some(group) = groups.find(|group| xml::text(*group, "AutoScalingGroupName") == Some(name))
+    let mut groups = xml::list_members(result, "AutoScalingGroups");
+    let Some(group) =
+        groups.find(|group| xml::child_text(*group, "AutoScalingGroupName") == Some(name))
     else {
         return Ok(None);
     };
-    let number = |what: &str| xml::number(group, what).ok_or_else(|| format!("{what} is missing"));
-    let tags: Vec<_> = xml::members(group, "Tags")
+    let number =
+        |what: &str| xml::child_number(group, what).ok_or_else(|| format!("{what} is missing"));
+    let tags: Vec<_> = xml::list_members(group, "Tags")
         .filter_map(|tag| {
             Some((
-                xml::text(tag, "Key")?,
-                xml::text(tag, "Value").unwrap_or_default(),
+                xml::child_text(tag, "Key")?,
+                xml::child_text(tag, "Value").unwrap_or_default(),
             ))
         })
         .collect();
-    let stamp = Stamp::of(tags.iter().copied());
+    let stamp = PicketTags::of(tags.iter().copied());
     let other_unit = capacity_unit(group)
         .map(|unit| format!("its capacity is counted in {unit}, not in instances"));
     let (size, size_min, size_max) = if other_unit.is_some() {
-        let instances = xml::members(group, "Instances").count();
+        let instances = xml::list_members(group, "Instances").count();
         (instances.try_into().unwrap_or(u32::MAX), None, None)
     } else {
         (
@@ -103,16 +105,16 @@ fn group_of(body: &str, name: &str) -> Result<Option<Reading>, String> {
     let snapshot = Snapshot {
         id: name.to_owned(),
         size,
-        running: Some(in_service(group)),
+        running: Some(count_in_service(group)),
         size_min,
         size_max,
         rollout: None,
-        template: template(group),
+        template: launch_template_id(group),
         // An instance refresh keeps at least three quarters of the instances, or replaces one at a
         // time if that is not possible.
         kept: Some(size.saturating_sub(size.div_ceil(4).max(1))),
-        size_is_held: other_unit.clone().or_else(|| suspended(group)),
-        restart_is_held: other_unit.or_else(|| undeployed_template(group)),
+        size_is_held: other_unit.clone().or_else(|| suspension_reason(group)),
+        restart_is_held: other_unit.or_else(|| undeployed_template_reason(group)),
         hands_off: unmanaged_reason(group, &tags, &stamp),
         busy: None,
         action_id: stamp.action_id,
@@ -125,30 +127,40 @@ fn group_of(body: &str, name: &str) -> Result<Option<Reading>, String> {
     }))
 }
 
-fn unmanaged_reason(group: Node<'_, '_>, tags: &[(&str, &str)], stamp: &Stamp) -> Option<String> {
+fn unmanaged_reason(
+    group: Node<'_, '_>,
+    tags: &[(&str, &str)],
+    stamp: &PicketTags,
+) -> Option<String> {
     if stamp.unmanaged {
-        return Some(format!("it is tagged {}=false", super::stamp::MANAGED));
+        return Some(format!("it is tagged {}=false", super::stamp::MANAGED_TAG));
     }
-    if let Some((key, _)) = tags.iter().find(|(key, _)| OWNER_TAGS.contains(key)) {
+    if let Some((key, _)) = tags
+        .iter()
+        .find(|(key, _)| AWS_SERVICE_OWNER_TAGS.contains(key))
+    {
         return Some(format!("it belongs to another service of AWS (tag {key})"));
     }
     // AWS sets the status only while it deletes the group.
-    xml::text(group, "Status")
+    xml::child_text(group, "Status")
         .filter(|status| !status.is_empty())
         .map(|status| format!("its status is {}", sanitize(status)))
 }
 
-/// Returns why the group does not follow its desired size: launching or terminating is suspended.
-fn suspended(group: Node<'_, '_>) -> Option<String> {
-    let mut names = xml::members(group, "SuspendedProcesses")
-        .filter_map(|process| xml::text(process, "ProcessName"));
+/// Returns why the group would not reach its desired size: launching or terminating is suspended.
+fn suspension_reason(group: Node<'_, '_>) -> Option<String> {
+    let mut names = xml::list_members(group, "SuspendedProcesses")
+        .filter_map(|process| xml::child_text(process, "ProcessName"));
     names
         .find(|name| matches!(*name, "Launch" | "Terminate"))
         .map(|name| format!("its process {name} is suspended"))
 }
 
 /// Returns the elements with this name in the mixed instances policy, including its overrides.
-fn in_policy<'a, 'd: 'a>(group: Node<'a, 'd>, name: &str) -> impl Iterator<Item = Node<'a, 'd>> {
+fn mixed_policy_elements<'a, 'd: 'a>(
+    group: Node<'a, 'd>,
+    name: &str,
+) -> impl Iterator<Item = Node<'a, 'd>> {
     xml::child(group, "MixedInstancesPolicy")
         .into_iter()
         .flat_map(|policy| policy.descendants())
@@ -157,8 +169,8 @@ fn in_policy<'a, 'd: 'a>(group: Node<'a, 'd>, name: &str) -> impl Iterator<Item 
 
 /// Returns the unit of the desired capacity, unless it is one instance.
 fn capacity_unit(group: Node<'_, '_>) -> Option<String> {
-    match xml::text(group, "DesiredCapacityType") {
-        None | Some("units") => in_policy(group, "WeightedCapacity")
+    match xml::child_text(group, "DesiredCapacityType") {
+        None | Some("units") => mixed_policy_elements(group, "WeightedCapacity")
             .any(|weight| weight.text().is_some_and(|weight| weight.trim() != "1"))
             .then(|| "weighted units".to_owned()),
         Some(unit) => Some(sanitize(unit)),
@@ -167,16 +179,16 @@ fn capacity_unit(group: Node<'_, '_>) -> Option<String> {
 
 /// Returns why an instance refresh could deploy something that does not run now. Picket does not
 /// pin the version for the refresh, because AWS would store it in the group's own settings.
-fn undeployed_template(group: Node<'_, '_>) -> Option<String> {
+fn undeployed_template_reason(group: Node<'_, '_>) -> Option<String> {
     let version_of = |launch| {
         (
-            xml::text(launch, "LaunchTemplateId"),
-            xml::text(launch, "Version").unwrap_or("$Default"),
+            xml::child_text(launch, "LaunchTemplateId"),
+            xml::child_text(launch, "Version").unwrap_or("$Default"),
         )
     };
     let wanted: Vec<_> = xml::child(group, "LaunchTemplate")
         .into_iter()
-        .chain(in_policy(group, "LaunchTemplateSpecification"))
+        .chain(mixed_policy_elements(group, "LaunchTemplateSpecification"))
         .map(version_of)
         .collect();
     if let Some((_, alias)) = wanted.iter().find(|(_, version)| version.starts_with('$')) {
@@ -186,17 +198,17 @@ fn undeployed_template(group: Node<'_, '_>) -> Option<String> {
             sanitize(alias)
         ));
     }
-    let configuration = |node| xml::text(node, "LaunchConfigurationName");
+    let configuration = |node| xml::child_text(node, "LaunchConfigurationName");
     let is_current = |instance| match xml::child(instance, "LaunchTemplate") {
         Some(launch) => wanted.contains(&version_of(launch)),
         None => wanted.is_empty() && configuration(instance) == configuration(group),
     };
     let why = "a restart would deploy a launch template or configuration that not all instances \
                run yet; start the instance refresh yourself";
-    (!xml::members(group, "Instances").all(is_current)).then(|| why.to_owned())
+    (!xml::list_members(group, "Instances").all(is_current)).then(|| why.to_owned())
 }
 
-fn template(group: Node<'_, '_>) -> Option<String> {
+fn launch_template_id(group: Node<'_, '_>) -> Option<String> {
     let launch = xml::child(group, "LaunchTemplate").or_else(|| {
         let policy = xml::child(group, "MixedInstancesPolicy")?;
         xml::child(
@@ -206,27 +218,27 @@ fn template(group: Node<'_, '_>) -> Option<String> {
     });
     match launch {
         Some(launch) => {
-            let part = |name| xml::text(launch, name).unwrap_or_default();
+            let part = |name| xml::child_text(launch, name).unwrap_or_default();
             Some(format!("{}@{}", part("LaunchTemplateId"), part("Version")))
         }
-        None => xml::text(group, "LaunchConfigurationName").map(str::to_owned),
+        None => xml::child_text(group, "LaunchConfigurationName").map(str::to_owned),
     }
 }
 
 /// Returns the id of the newest refresh, and whether any refresh is in progress. A refresh without
 /// a start time counts as the newest.
 fn newest_refresh(body: &str) -> Result<(Option<String>, bool), String> {
-    let document = xml::document(body)?;
+    let document = xml::parse_document(body)?;
     let result = xml::find_descendant(&document, "DescribeInstanceRefreshesResult")
         .ok_or("it is not a list of refreshes")?;
     let mut all = Vec::new();
     let mut in_progress = false;
-    for refresh in xml::members(result, "InstanceRefreshes") {
-        let id = xml::text(refresh, "InstanceRefreshId").ok_or("a refresh has no id")?;
-        in_progress |=
-            !xml::text(refresh, "Status").is_some_and(|status| FINAL_STATES.contains(&status));
+    for refresh in xml::list_members(result, "InstanceRefreshes") {
+        let id = xml::child_text(refresh, "InstanceRefreshId").ok_or("a refresh has no id")?;
+        in_progress |= !xml::child_text(refresh, "Status")
+            .is_some_and(|status| FINAL_STATES.contains(&status));
         let started =
-            xml::text(refresh, "StartTime").and_then(|at| at.parse::<jiff::Timestamp>().ok());
+            xml::child_text(refresh, "StartTime").and_then(|at| at.parse::<jiff::Timestamp>().ok());
         all.push((started.unwrap_or(jiff::Timestamp::MAX), id));
     }
     // For equal times, keep the order of AWS, which is newest first.
@@ -234,13 +246,13 @@ fn newest_refresh(body: &str) -> Result<(Option<String>, bool), String> {
     Ok((newest.map(|(_, id)| (*id).to_owned()), in_progress))
 }
 
-pub(super) async fn tag(
-    api: &Api,
+pub(super) async fn set_tags(
+    api: &AwsClient,
     region: &str,
     group: &str,
     tags: &[(&'static str, String)],
     timing: RequestTiming,
-) -> Result<(), Failure> {
+) -> Result<(), RequestFailure> {
     let mut parameters = Vec::new();
     for (i, (key, value)) in tags.iter().enumerate() {
         let mut put = |field: &str, value: &str| {
@@ -262,14 +274,14 @@ pub(super) async fn tag(
         .map(drop)
 }
 
-pub(super) async fn change(
-    api: &Api,
+pub(super) async fn apply_change(
+    api: &AwsClient,
     region: &str,
     group: &str,
     change: Change,
     min_healthy_percentage: u8,
     timing: RequestTiming,
-) -> Result<Option<String>, Failure> {
+) -> Result<Option<String>, RequestFailure> {
     let named = ("AutoScalingGroupName", group);
     match change {
         Change::Size(size) => {
@@ -298,12 +310,12 @@ pub(super) async fn change(
             let reply = api
                 .autoscaling(region, "StartInstanceRefresh", &parameters, timing)
                 .await?;
-            let id = xml::document(&reply.body).ok().and_then(|document| {
+            let id = xml::parse_document(&reply.body).ok().and_then(|document| {
                 let result = xml::find_descendant(&document, "StartInstanceRefreshResult")?;
-                xml::text(result, "InstanceRefreshId").map(str::to_owned)
+                xml::child_text(result, "InstanceRefreshId").map(str::to_owned)
             });
             let unknown = || {
-                Failure::TransportError(crate::http::TransportError::Unknown(
+                RequestFailure::TransportError(crate::http::TransportError::Unknown(
                     "the refresh has no id".to_owned(),
                 ))
             };
@@ -313,12 +325,12 @@ pub(super) async fn change(
 }
 
 /// Counts healthy instances in service.
-fn in_service(group: Node<'_, '_>) -> u32 {
+fn count_in_service(group: Node<'_, '_>) -> u32 {
     let serves = |instance: &Node<'_, '_>| {
-        xml::text(*instance, "LifecycleState") == Some("InService")
-            && xml::text(*instance, "HealthStatus") == Some("Healthy")
+        xml::child_text(*instance, "LifecycleState") == Some("InService")
+            && xml::child_text(*instance, "HealthStatus") == Some("Healthy")
     };
-    xml::members(group, "Instances")
+    xml::list_members(group, "Instances")
         .filter(serves)
         .count()
         .try_into()
@@ -329,13 +341,13 @@ fn in_service(group: Node<'_, '_>) -> u32 {
 mod tests {
     use super::*;
 
-    const GROUP: &str = "<DescribeAutoScalingGroupsResponse xmlns='http://autoscaling.amazonaws.com/doc/2011-01-01/'>\
+    const GROUP_XML: &str = "<DescribeAutoScalingGroupsResponse xmlns='http://autoscaling.amazonaws.com/doc/2011-01-01/'>\
         <DescribeAutoScalingGroupsResult><AutoScalingGroups><member><AutoScalingGroupName>web</AutoScalingGroupName><MinSize>1</MinSize>\
         <MaxSize>10</MaxSize><DesiredCapacity>3</DesiredCapacity>MORE</member></AutoScalingGroups></DescribeAutoScalingGroupsResult>\
         </DescribeAutoScalingGroupsResponse>";
 
-    fn group(more: &str) -> Snapshot {
-        group_of(&GROUP.replace("MORE", more), "web")
+    fn group_snapshot_with(more: &str) -> Snapshot {
+        parse_group(&GROUP_XML.replace("MORE", more), "web")
             .unwrap()
             .unwrap()
             .snapshot
@@ -343,7 +355,7 @@ mod tests {
 
     #[test]
     fn parses_group() {
-        let read = group(
+        let read = group_snapshot_with(
             "<LaunchTemplate><LaunchTemplateId>lt-1</LaunchTemplateId><Version>4</Version></LaunchTemplate>",
         );
         assert_eq!(
@@ -364,12 +376,15 @@ mod tests {
         ]
         .concat();
         assert_eq!(
-            group(&format!("<Instances>{instances}</Instances>")).running,
+            group_snapshot_with(&format!("<Instances>{instances}</Instances>")).running,
             Some(1)
         );
         assert_eq!((read.hands_off, read.size_is_held), (None, None));
-        assert_eq!(group_of(&GROUP.replace("MORE", ""), "other"), Ok(None));
-        assert!(group_of("<a/>", "web").is_err());
+        assert_eq!(
+            parse_group(&GROUP_XML.replace("MORE", ""), "other"),
+            Ok(None)
+        );
+        assert!(parse_group("<a/>", "web").is_err());
     }
 
     #[test]
@@ -378,76 +393,80 @@ mod tests {
             format!("<Tags><member><Key>{key}</Key><Value>{value}</Value></member></Tags>")
         };
         assert!(
-            group(&tag("eks:nodegroup-name", "apps"))
+            group_snapshot_with(&tag("eks:nodegroup-name", "apps"))
                 .hands_off
                 .is_some()
         );
         assert!(
-            group(&tag("picket.dev/managed", "false"))
+            group_snapshot_with(&tag("picket.dev/managed", "false"))
                 .hands_off
                 .is_some()
         );
         assert!(
-            group("<Status>Delete in progress</Status>")
+            group_snapshot_with("<Status>Delete in progress</Status>")
                 .hands_off
                 .is_some()
         );
         let suspended = "<SuspendedProcesses><member><ProcessName>Launch</ProcessName></member></SuspendedProcesses>";
-        assert!(group(suspended).size_is_held.is_some());
+        assert!(group_snapshot_with(suspended).size_is_held.is_some());
     }
 
-    fn element(path: &str, content: &str) -> String {
+    fn nested_xml_element(path: &str, content: &str) -> String {
         path.rsplit('/').fold(content.to_owned(), |inner, name| {
             format!("<{name}>{inner}</{name}>")
         })
     }
 
-    const OVERRIDE: &str = "MixedInstancesPolicy/LaunchTemplate/Overrides/member";
+    const OVERRIDE_XML_PATH: &str = "MixedInstancesPolicy/LaunchTemplate/Overrides/member";
 
     #[test]
-    fn a_restart_deploys_no_other_template() {
+    fn refuses_restart_that_could_deploy_another_template() {
         let launch = |path: &str, version| {
-            element(
+            nested_xml_element(
                 path,
-                &(element("LaunchTemplateId", "lt-1") + &element("Version", version)),
+                &(nested_xml_element("LaunchTemplateId", "lt-1")
+                    + &nested_xml_element("Version", version)),
             )
         };
         let running = launch("Instances/member/LaunchTemplate", "4");
         for path in [
             "LaunchTemplate",
-            &format!("{OVERRIDE}/LaunchTemplateSpecification"),
+            &format!("{OVERRIDE_XML_PATH}/LaunchTemplateSpecification"),
         ] {
-            let held = |version| group(&(launch(path, version) + &running)).restart_is_held;
+            let held =
+                |version| group_snapshot_with(&(launch(path, version) + &running)).restart_is_held;
             assert_eq!(held("4"), None);
             assert!(held("5").unwrap().contains("not all instances"));
             for alias in ["$Latest", "$Default"] {
                 assert!(held(alias).unwrap().contains(alias));
             }
         }
-        let changed = element("LaunchConfigurationName", "new")
-            + &element("Instances/member/LaunchConfigurationName", "old");
-        assert!(group(&changed).restart_is_held.is_some());
+        let changed = nested_xml_element("LaunchConfigurationName", "new")
+            + &nested_xml_element("Instances/member/LaunchConfigurationName", "old");
+        assert!(group_snapshot_with(&changed).restart_is_held.is_some());
     }
 
     #[test]
-    fn other_units_are_not_taken_for_instances() {
-        let weight = |weight| element(&format!("{OVERRIDE}/WeightedCapacity"), weight);
-        let unit = |unit| element("DesiredCapacityType", unit);
+    fn does_not_treat_other_capacity_units_as_instances() {
+        let weight =
+            |weight| nested_xml_element(&format!("{OVERRIDE_XML_PATH}/WeightedCapacity"), weight);
+        let unit = |unit| nested_xml_element("DesiredCapacityType", unit);
         for (setting, name) in [
             (unit("vcpu"), "vcpu"),
             (unit("memory-mib"), "memory-mib"),
             (weight("4"), "weighted"),
         ] {
-            let read = group(&(setting + &element("Instances/member", "")));
+            let read =
+                group_snapshot_with(&(setting + &nested_xml_element("Instances/member", "")));
             assert_eq!(read.size, 1);
             assert!(read.size_is_held.unwrap().contains(name));
         }
-        let plain = group(&(unit("units") + &weight("1")));
+        let plain = group_snapshot_with(&(unit("units") + &weight("1")));
         assert_eq!((plain.size, plain.size_is_held), (3, None));
     }
 
     #[test]
-    fn the_newest_refresh_counts() {
+    fn finds_newest_instance_refresh() {
         let list = |members: &str| {
             format!(
                 "<R><DescribeInstanceRefreshesResult><InstanceRefreshes>{members}</InstanceRefreshes></DescribeInstanceRefreshesResult></R>"

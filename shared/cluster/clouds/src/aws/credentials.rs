@@ -1,6 +1,6 @@
 //! Caches AWS credentials and renews them before they expire.
 
-use super::sources::Sources;
+use super::sources::CredentialsFetcher;
 use crate::clock::Clock;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::secret::Secret;
@@ -12,7 +12,7 @@ const REFRESH_MARGIN_S: i64 = 300;
 
 /// A set of AWS credentials.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Keys {
+pub(super) struct AccessKeys {
     pub id: String,
     pub secret: Secret,
     pub token: Option<Secret>,
@@ -21,20 +21,20 @@ pub(super) struct Keys {
 }
 
 /// Provides valid credentials.
-pub(super) struct Credentials {
-    sources: Sources,
-    cached: Mutex<Option<Keys>>,
+pub(super) struct CredentialsCache {
+    sources: CredentialsFetcher,
+    cached: Mutex<Option<AccessKeys>>,
     clock: Arc<dyn Clock>,
 }
 
-impl std::fmt::Debug for Credentials {
+impl std::fmt::Debug for CredentialsCache {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Credentials").finish_non_exhaustive()
     }
 }
 
-impl Credentials {
-    pub(super) fn new(sources: Sources, clock: Arc<dyn Clock>) -> Self {
+impl CredentialsCache {
+    pub(super) fn new(sources: CredentialsFetcher, clock: Arc<dyn Clock>) -> Self {
         Self {
             sources,
             cached: Mutex::new(None),
@@ -44,7 +44,7 @@ impl Credentials {
 
     /// Returns the credentials. If new ones are needed, one caller fetches
     /// them while the others wait.
-    pub(super) async fn get(&self) -> PortResult<Keys> {
+    pub(super) async fn get(&self) -> PortResult<AccessKeys> {
         let mut cached = self.cached.lock().await;
         let now = self.clock.now_s();
         if let Some(keys) = cached.as_ref().filter(|keys| {
@@ -70,7 +70,7 @@ impl Credentials {
     }
 
     /// Drops credentials that AWS refused, so that the next call fetches new ones.
-    pub(super) async fn discard(&self, refused: &Keys) {
+    pub(super) async fn discard(&self, refused: &AccessKeys) {
         let mut cached = self.cached.lock().await;
         if cached.as_ref() == Some(refused) {
             *cached = None;

@@ -1,46 +1,49 @@
 //! Reads and changes services of Elastic Container Service (public document: Amazon ECS
 //! API reference, 2014-11-13).
 
-use super::api::{Api, Reply, RequestTiming};
-use super::error::Failure;
+use super::api::{AwsClient, RequestTiming, TimestampedReply};
+use super::error::RequestFailure;
 use super::reading::Reading;
-use super::stamp::Stamp;
+use super::stamp::PicketTags;
 use crate::error::sanitize;
 use crate::plan::Change;
 use crate::snapshot::Snapshot;
 use picket_core::ports::PortError;
 use serde_json::{Value, json};
 
-pub(super) async fn read(
-    api: &Api,
+pub(super) async fn describe_service(
+    api: &AwsClient,
     region: &str,
     cluster: &str,
     service: &str,
     timing: RequestTiming,
-) -> Result<Reply<Option<Reading>>, Failure> {
+) -> Result<TimestampedReply<Option<Reading>>, RequestFailure> {
     let body = json!({"cluster": cluster, "services": [service], "include": ["TAGS"]});
     let reply = api.ecs(region, "DescribeServices", &body, timing).await?;
     let found = reply.body["services"]
         .as_array()
         .and_then(|services| services.first());
     let reading = match found.filter(|service| service["status"] != "INACTIVE") {
-        Some(found) => Some(reading(found).map_err(|why| Failure::Local(damaged(service, &why)))?),
+        Some(found) => Some(
+            parse_service(found)
+                .map_err(|why| RequestFailure::Local(invalid_response(service, &why)))?,
+        ),
         None => None,
     };
-    Ok(Reply {
+    Ok(TimestampedReply {
         server_time_s: reply.server_time_s,
         body: reading,
     })
 }
 
-fn damaged(service: &str, why: &str) -> PortError {
+fn invalid_response(service: &str, why: &str) -> PortError {
     PortError::Damaged {
         what: format!("the ECS response for {service}"),
         why: why.to_owned(),
     }
 }
 
-fn reading(service: &Value) -> Result<Reading, String> {
+fn parse_service(service: &Value) -> Result<Reading, String> {
     let text = |value: &Value| value.as_str().map(str::to_owned);
     let size = service["desiredCount"]
         .as_u64()
@@ -50,7 +53,7 @@ fn reading(service: &Value) -> Result<Reading, String> {
         .as_array()
         .map(Vec::as_slice)
         .unwrap_or_default();
-    let stamp = Stamp::of(
+    let stamp = PicketTags::of(
         tags.iter()
             .filter_map(|tag| Some((tag["key"].as_str()?, tag["value"].as_str()?))),
     );
@@ -69,7 +72,7 @@ fn reading(service: &Value) -> Result<Reading, String> {
         .and_then(Value::as_str)
         .unwrap_or("ECS");
     let hands_off = if stamp.unmanaged {
-        Some(format!("it is tagged {}=false", super::stamp::MANAGED))
+        Some(format!("it is tagged {}=false", super::stamp::MANAGED_TAG))
     } else if status != "ACTIVE" {
         Some(format!("it is {}", sanitize(status)))
     } else if controller != "ECS" {
@@ -91,7 +94,7 @@ fn reading(service: &Value) -> Result<Reading, String> {
         size_max: None,
         rollout: primary.and_then(|deployment| text(&deployment["id"])),
         template: text(&service["taskDefinition"]),
-        kept: Some(min_running(service, size)),
+        kept: Some(min_tasks_during_deployment(service, size)),
         size_is_held: daemon.then(|| "it runs one task on every instance (DAEMON)".to_owned()),
         restart_is_held: restart_blocker(service, size),
         hands_off,
@@ -115,7 +118,7 @@ fn healthy_percent(service: &Value) -> u64 {
 }
 
 /// Returns the number of tasks that a deployment keeps running.
-fn min_running(service: &Value, size: u32) -> u32 {
+fn min_tasks_during_deployment(service: &Value, size: u32) -> u32 {
     let up = (u64::from(size) * healthy_percent(service)).div_ceil(100);
     u32::try_from(up).unwrap_or(size)
 }
@@ -124,7 +127,7 @@ fn min_running(service: &Value, size: u32) -> u32 {
 /// service's settings would take down more.
 fn restart_blocker(service: &Value, size: u32) -> Option<String> {
     let healthy = healthy_percent(service);
-    let down = size.saturating_sub(min_running(service, size));
+    let down = size.saturating_sub(min_tasks_during_deployment(service, size));
     let reserved = size.div_ceil(4).max(1);
     (down > reserved).then(|| {
         format!(
@@ -135,12 +138,12 @@ fn restart_blocker(service: &Value, size: u32) -> Option<String> {
 }
 
 /// Returns the images of a task definition.
-pub(super) async fn images(
-    api: &Api,
+pub(super) async fn task_definition_images(
+    api: &AwsClient,
     region: &str,
     definition: &str,
     timing: RequestTiming,
-) -> Result<Vec<String>, Failure> {
+) -> Result<Vec<String>, RequestFailure> {
     let body = json!({"taskDefinition": definition});
     let reply = api
         .ecs(region, "DescribeTaskDefinition", &body, timing)
@@ -149,11 +152,14 @@ pub(super) async fn images(
     reply.body["taskDefinition"]["containerDefinitions"]
         .as_array()
         .and_then(|containers| containers.iter().map(image).collect())
-        .ok_or_else(|| Failure::Local(damaged(definition, "an image is missing")))
+        .ok_or_else(|| RequestFailure::Local(invalid_response(definition, "an image is missing")))
 }
 
 /// Checks that no image name can resolve to other content than at the last deployment.
-pub(super) fn ensure_pinned(images: &[String], immutable: &[String]) -> Result<(), String> {
+pub(super) fn ensure_images_immutable(
+    images: &[String],
+    immutable: &[String],
+) -> Result<(), String> {
     let is_pinned = |image: &str| {
         let repository = image
             .rsplit_once(':')
@@ -171,13 +177,13 @@ pub(super) fn ensure_pinned(images: &[String], immutable: &[String]) -> Result<(
     }
 }
 
-pub(super) async fn tag(
-    api: &Api,
+pub(super) async fn set_tags(
+    api: &AwsClient,
     region: &str,
     arn: &str,
     tags: &[(&'static str, String)],
     timing: RequestTiming,
-) -> Result<(), Failure> {
+) -> Result<(), RequestFailure> {
     let tags: Vec<_> = tags
         .iter()
         .map(|(key, value)| json!({"key": key, "value": value}))
@@ -192,14 +198,14 @@ pub(super) async fn tag(
     .map(drop)
 }
 
-pub(super) async fn change(
-    api: &Api,
+pub(super) async fn apply_change(
+    api: &AwsClient,
     region: &str,
     cluster: &str,
     service: &str,
     change: Change,
     timing: RequestTiming,
-) -> Result<Option<String>, Failure> {
+) -> Result<Option<String>, RequestFailure> {
     let mut body = json!({"cluster": cluster, "service": service});
     match change {
         Change::Size(size) => body["desiredCount"] = json!(size),
@@ -224,7 +230,7 @@ pub(super) async fn change(
 mod tests {
     use super::*;
 
-    fn service() -> Value {
+    fn sample_service_json() -> Value {
         json!({"serviceArn": "arn:aws:ecs:r:1:service/shop/cart", "status": "ACTIVE", "desiredCount": 3, "taskDefinition": "cart:1",
             "schedulingStrategy": "REPLICA", "deploymentController": {"type": "ECS"}, "tags": [{"key": "picket.dev/fence", "value": "9"}],
             "deployments": [{"id": "ecs-svc/1", "status": "PRIMARY", "rolloutState": "COMPLETED"}]})
@@ -232,7 +238,7 @@ mod tests {
 
     #[test]
     fn parses_idle_service() {
-        let reading = reading(&service()).unwrap();
+        let reading = parse_service(&sample_service_json()).unwrap();
         assert_eq!(
             (reading.snapshot.size, reading.snapshot.rollout.as_deref()),
             (3, Some("ecs-svc/1"))
@@ -247,9 +253,9 @@ mod tests {
     #[test]
     fn detects_busy_and_unmanaged_services() {
         let with = |pointer: &str, value: Value| {
-            let mut service = service();
+            let mut service = sample_service_json();
             *service.pointer_mut(pointer).unwrap() = value;
-            reading(&service).unwrap().snapshot
+            parse_service(&service).unwrap().snapshot
         };
         assert!(
             with("/deployments/0/rolloutState", json!("IN_PROGRESS"))
@@ -283,7 +289,7 @@ mod tests {
                 .size_is_held
                 .is_some()
         );
-        assert!(reading(&json!({"serviceArn": "a"})).is_err());
+        assert!(parse_service(&json!({"serviceArn": "a"})).is_err());
     }
 
     #[test]
@@ -306,12 +312,18 @@ mod tests {
             );
         }
         assert_eq!(
-            (restart_blocker(&json!({}), 3), min_running(&json!({}), 3)),
+            (
+                restart_blocker(&json!({}), 3),
+                min_tasks_during_deployment(&json!({}), 3)
+            ),
             (None, 3),
             "AWS's own default is 100 %"
         );
         assert_eq!(
-            (min_running(&service(50), 3), min_running(&service(0), 1)),
+            (
+                min_tasks_during_deployment(&service(50), 3),
+                min_tasks_during_deployment(&service(0), 1)
+            ),
             (2, 0)
         );
     }

@@ -1,14 +1,14 @@
 //! Converts errors of AWS into port errors.
 
 use super::xml;
-use crate::error::{Call, sanitize, server_side, transport_error};
+use crate::error::{CallKind, sanitize, server_error, transport_error};
 use crate::http::TransportError;
 use picket_core::ports::PortError;
 use picket_http::Response;
 
 /// Why a request failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Failure {
+pub(super) enum RequestFailure {
     /// There was no response.
     TransportError(TransportError),
     /// The error occurred in this process. Nothing was sent, or the request was a read.
@@ -22,7 +22,7 @@ pub(super) enum Failure {
 }
 
 /// Error codes for throttling.
-const THROTTLES: [&str; 7] = [
+const THROTTLING_CODES: [&str; 7] = [
     "Throttling",
     "ThrottlingException",
     "ThrottledException",
@@ -32,36 +32,38 @@ const THROTTLES: [&str; 7] = [
     "LimitExceededException",
 ];
 /// Error codes for a conflict with another operation in progress.
-const CONFLICTS: [&str; 3] = [
+const CONFLICT_CODES: [&str; 3] = [
     "ScalingActivityInProgress",
     "InstanceRefreshInProgress",
     "UpdateInProgressException",
 ];
 /// Auto Scaling rejects a request with this code and HTTP 500 while another update is pending.
-const BUSY: &str = "ResourceContention";
+const UPDATE_PENDING_CODE: &str = "ResourceContention";
 /// Error codes for keys that have expired or were deleted.
-const INVALID_KEYS: [&str; 4] = [
+const INVALID_KEY_CODES: [&str; 4] = [
     "ExpiredToken",
     "ExpiredTokenException",
     "InvalidClientTokenId",
     "UnrecognizedClientException",
 ];
-const MISSING: [&str; 4] = [
+const NOT_FOUND_CODES: [&str; 4] = [
     "ServiceNotFoundException",
     "ClusterNotFoundException",
     "ServiceNotActiveException",
     "ResourceNotFoundException",
 ];
-const EXPIRED: [&str; 3] = ["ExpiredToken", "ExpiredTokenException", "RequestExpired"];
+const EXPIRED_CODES: [&str; 3] = ["ExpiredToken", "ExpiredTokenException", "RequestExpired"];
 
 /// How long to wait after throttling, in milliseconds.
-const BACK_OFF_MS: u64 = 2000;
+const THROTTLING_BACKOFF_MS: u64 = 2000;
 
-impl Failure {
+impl RequestFailure {
     /// Parses an error response.
     pub(super) fn read(response: &Response) -> Self {
         let body = String::from_utf8_lossy(&response.body);
-        let (code, message) = json(&body).or_else(|| of_xml(&body)).unwrap_or_default();
+        let (code, message) = parse_json_error(&body)
+            .or_else(|| parse_xml_error(&body))
+            .unwrap_or_default();
         let code = response
             .header("x-amzn-errortype")
             .map_or(code, |header| header.to_owned());
@@ -87,16 +89,18 @@ impl Failure {
         match self {
             Self::TransportError(TransportError::NotSent(_)) | Self::Local(_) => true,
             Self::TransportError(_) => false,
-            Self::Service { status, code, .. } => (400..500).contains(status) || code == BUSY,
+            Self::Service { status, code, .. } => {
+                (400..500).contains(status) || code == UPDATE_PENDING_CODE
+            }
         }
     }
 
     /// Returns true if AWS does not accept the keys and new ones may help.
     pub(super) fn has_invalid_keys(&self) -> bool {
-        matches!(self, Self::Service { code, .. } if INVALID_KEYS.contains(&code.as_str()))
+        matches!(self, Self::Service { code, .. } if INVALID_KEY_CODES.contains(&code.as_str()))
     }
 
-    pub(super) fn port_error(self, what: &str, call: Call) -> PortError {
+    pub(super) fn port_error(self, what: &str, call: CallKind) -> PortError {
         let (status, code, message) = match self {
             Self::TransportError(error) => return transport_error(what, call, error),
             Self::Local(error) => return error,
@@ -108,22 +112,22 @@ impl Failure {
         };
         let (what, code) = (what.to_owned(), code.as_str());
         let why = format!("{code}: {message} (HTTP {status})");
-        if code == BUSY {
+        if code == UPDATE_PENDING_CODE {
             PortError::Unavailable { what, why }
         } else if status >= 500 {
-            server_side(&what, call, why)
-        } else if THROTTLES.contains(&code) || status == 429 {
+            server_error(&what, call, why)
+        } else if THROTTLING_CODES.contains(&code) || status == 429 {
             PortError::Full {
                 what,
-                retry_after_ms: BACK_OFF_MS,
+                retry_after_ms: THROTTLING_BACKOFF_MS,
             }
-        } else if CONFLICTS.contains(&code) {
+        } else if CONFLICT_CODES.contains(&code) {
             PortError::Conflict { what }
-        } else if MISSING.contains(&code)
+        } else if NOT_FOUND_CODES.contains(&code)
             || code == "ValidationError" && message.contains("not found")
         {
             PortError::NotFound { what }
-        } else if EXPIRED.contains(&code) {
+        } else if EXPIRED_CODES.contains(&code) {
             PortError::Unavailable { what, why }
         } else {
             PortError::refused(what, why)
@@ -131,7 +135,7 @@ impl Failure {
     }
 }
 
-fn json(body: &str) -> Option<(String, String)> {
+fn parse_json_error(body: &str) -> Option<(String, String)> {
     let body: serde_json::Value = serde_json::from_str(body).ok()?;
     let text = |name: &str| {
         body.get(name)
@@ -146,12 +150,14 @@ fn json(body: &str) -> Option<(String, String)> {
     ))
 }
 
-fn of_xml(body: &str) -> Option<(String, String)> {
-    let document = xml::document(body).ok()?;
+fn parse_xml_error(body: &str) -> Option<(String, String)> {
+    let document = xml::parse_document(body).ok()?;
     let error = xml::find_descendant(&document, "Error")?;
     Some((
-        xml::text(error, "Code")?.to_owned(),
-        xml::text(error, "Message").unwrap_or_default().to_owned(),
+        xml::child_text(error, "Code")?.to_owned(),
+        xml::child_text(error, "Message")
+            .unwrap_or_default()
+            .to_owned(),
     ))
 }
 
@@ -168,8 +174,8 @@ mod tests {
         }
     }
 
-    fn meaning(status: u16, body: &str) -> PortError {
-        Failure::read(&response(status, body)).port_error("x", Call::Write)
+    fn write_error_for(status: u16, body: &str) -> PortError {
+        RequestFailure::read(&response(status, body)).port_error("x", CallKind::Write)
     }
 
     #[test]
@@ -182,49 +188,54 @@ mod tests {
             )
         };
         assert!(matches!(
-            meaning(400, &json("ThrottlingException")),
+            write_error_for(400, &json("ThrottlingException")),
             PortError::Full { .. }
         ));
         assert!(matches!(
-            meaning(400, &xml("Throttling")),
+            write_error_for(400, &xml("Throttling")),
             PortError::Full { .. }
         ));
         assert!(matches!(
-            meaning(400, &json("AccessDeniedException")),
+            write_error_for(400, &json("AccessDeniedException")),
             PortError::Refused { .. }
         ));
         assert!(matches!(
-            meaning(403, &xml("AccessDenied")),
+            write_error_for(403, &xml("AccessDenied")),
             PortError::Refused { .. }
         ));
         assert!(matches!(
-            meaning(400, &json("ServiceNotFoundException")),
+            write_error_for(400, &json("ServiceNotFoundException")),
             PortError::NotFound { .. }
         ));
         assert!(matches!(
-            meaning(400, &xml("InstanceRefreshInProgress")),
+            write_error_for(400, &xml("InstanceRefreshInProgress")),
             PortError::Conflict { .. }
         ));
         assert!(matches!(
-            meaning(403, &json("ExpiredTokenException")),
+            write_error_for(403, &json("ExpiredTokenException")),
             PortError::Unavailable { .. }
         ));
         assert!(matches!(
-            meaning(500, &json("ServerException")),
+            write_error_for(500, &json("ServerException")),
             PortError::Timeout { .. }
         ));
-        assert!(matches!(meaning(503, "<html>"), PortError::Timeout { .. }));
         assert!(matches!(
-            meaning(400, "nonsense"),
+            write_error_for(503, "<html>"),
+            PortError::Timeout { .. }
+        ));
+        assert!(matches!(
+            write_error_for(400, "nonsense"),
             PortError::Refused { .. }
         ));
     }
 
     #[test]
     fn only_rejected_or_unsent_requests_have_no_effect() {
-        assert!(Failure::read(&response(400, "{}")).changed_nothing());
-        assert!(!Failure::read(&response(500, "{}")).changed_nothing());
-        assert!(!Failure::TransportError(TransportError::InTime).changed_nothing());
-        assert!(Failure::TransportError(TransportError::NotSent("x".into())).changed_nothing());
+        assert!(RequestFailure::read(&response(400, "{}")).changed_nothing());
+        assert!(!RequestFailure::read(&response(500, "{}")).changed_nothing());
+        assert!(!RequestFailure::TransportError(TransportError::TimedOut).changed_nothing());
+        assert!(
+            RequestFailure::TransportError(TransportError::NotSent("x".into())).changed_nothing()
+        );
     }
 }

@@ -1,20 +1,20 @@
 //! Executes actions on AWS in four steps (compare, stamp, compare, change)
 //! and proves their outcome.
 
-use super::api::{Api, RequestTiming};
-use super::attempts::Attempts;
+use super::api::{AwsClient, RequestTiming};
+use super::attempts::WriteAttempts;
 use super::ecs;
-use super::error::Failure;
-use super::fences::{Progress, STEPS_MAX, Step};
+use super::error::RequestFailure;
+use super::fences::{FENCE_STEPS_MAX, FenceProgress, FenceStep};
 use super::horizon;
-use super::read_lag::ReadLag;
+use super::read_lag::StaleReadBackoff;
 use super::reading::Reading;
 use super::resource::Resource;
 use super::stamp;
 use crate::clock::Clock;
-use crate::error::{Call, CloudError};
+use crate::error::{CallKind, CloudError};
 use crate::http::Http;
-use crate::object::{label, object, refused};
+use crate::object::{display_name, object_ref, refusal_error};
 use crate::plan::{self, AppliedChange, Change, fence_above};
 use crate::settings::{CloudSettings, CloudTarget};
 use crate::snapshot::Snapshot;
@@ -30,9 +30,9 @@ use std::time::{Duration, Instant};
 
 /// The AWS client and its settings, shared by all targets of a cluster.
 #[derive(Clone)]
-pub(crate) struct Aws {
-    api: Arc<Api>,
-    attempts: Arc<Attempts>,
+pub(crate) struct AwsConnection {
+    api: Arc<AwsClient>,
+    attempts: Arc<WriteAttempts>,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) lifetime_s: u64,
     pub(super) patience_s: u64,
@@ -41,7 +41,7 @@ pub(crate) struct Aws {
     immutable_repositories: Arc<[String]>,
 }
 
-impl Aws {
+impl AwsConnection {
     /// Creates the client.
     ///
     /// # Errors
@@ -51,7 +51,7 @@ impl Aws {
         settings: &CloudSettings,
         clock: Arc<dyn Clock>,
     ) -> Result<Self, CloudError> {
-        let api = Api::new(http, settings, clock.clone(), &|name| {
+        let api = AwsClient::new(http, settings, clock.clone(), &|name| {
             std::env::var(name).ok()
         })?;
         Ok(Self {
@@ -71,14 +71,14 @@ impl Aws {
         let resource = Resource::of(target, self.min_healthy_percentage)?;
         Some(AwsTarget {
             aws: self.clone(),
-            at: object(target),
+            at: object_ref(target),
             target: target.clone(),
             resource,
         })
     }
 
     /// Returns the current time for signing a read or a fence.
-    pub(super) fn timing(&self) -> RequestTiming {
+    pub(super) fn request_timing(&self) -> RequestTiming {
         RequestTiming {
             signed_s: self.clock.now_s(),
             until: Instant::now() + self.write_timeout,
@@ -89,7 +89,7 @@ impl Aws {
 /// A resource on AWS.
 #[derive(Clone)]
 pub(crate) struct AwsTarget {
-    pub(super) aws: Aws,
+    pub(super) aws: AwsConnection,
     pub(super) at: ObjectRef,
     target: CloudTarget,
     resource: Resource,
@@ -102,45 +102,47 @@ impl AwsTarget {
             .resource
             .read(&self.aws.api, timing)
             .await
-            .map_err(|e| self.error(e, Call::Read))?;
+            .map_err(|e| self.to_port_error(e, CallKind::Read))?;
         Ok((reply.body, reply.server_time_s))
     }
 
     pub(crate) async fn snapshot(&self) -> PortResult<Option<Snapshot>> {
         Ok(self
-            .read(self.aws.timing())
+            .read(self.aws.request_timing())
             .await?
             .0
             .map(|reading| reading.snapshot))
     }
 
-    pub(super) async fn tag(
+    pub(super) async fn set_tags(
         &self,
         id: &str,
         tags: &[(&'static str, String)],
         timing: RequestTiming,
-    ) -> Result<(), Failure> {
-        self.resource.tag(&self.aws.api, id, tags, timing).await
+    ) -> Result<(), RequestFailure> {
+        self.resource
+            .set_tags(&self.aws.api, id, tags, timing)
+            .await
     }
 
-    pub(super) fn error(&self, failure: Failure, call: Call) -> PortError {
-        failure.port_error(&label(&self.at), call)
+    pub(super) fn to_port_error(&self, failure: RequestFailure, call: CallKind) -> PortError {
+        failure.port_error(&display_name(&self.at), call)
     }
 
-    fn change_of(&self, work: &Work, reading: &Reading) -> PortResult<Change> {
-        plan::change(work, &self.at, &self.target, &reading.snapshot)
-            .map_err(|why| refused(&self.at, why))
+    fn plan_change(&self, work: &Work, reading: &Reading) -> PortResult<Change> {
+        plan::change_for_work(work, &self.at, &self.target, &reading.snapshot)
+            .map_err(|why| refusal_error(&self.at, why))
     }
 
-    fn reading_of(&self, before: &TargetSnapshot) -> PortResult<Reading> {
+    fn decode_reading(&self, before: &TargetSnapshot) -> PortResult<Reading> {
         if before.object != self.at {
-            return Err(refused(
+            return Err(refusal_error(
                 &self.at,
                 "the prepared state belongs to another object",
             ));
         }
         serde_json::from_value(before.content.clone()).map_err(|e| PortError::Damaged {
-            what: format!("the prepared state of {}", label(&self.at)),
+            what: format!("the prepared state of {}", display_name(&self.at)),
             why: e.to_string(),
         })
     }
@@ -152,24 +154,29 @@ impl AwsTarget {
             return Ok(());
         };
         let definition = reading.snapshot.template.as_deref().unwrap_or_default();
-        let images = ecs::images(&self.aws.api, region, definition, self.aws.timing())
-            .await
-            .map_err(|e| self.error(e, Call::Read))?;
-        ecs::ensure_pinned(&images, &self.aws.immutable_repositories)
-            .map_err(|why| refused(&self.at, why))
+        let images = ecs::task_definition_images(
+            &self.aws.api,
+            region,
+            definition,
+            self.aws.request_timing(),
+        )
+        .await
+        .map_err(|e| self.to_port_error(e, CallKind::Read))?;
+        ecs::ensure_images_immutable(&images, &self.aws.immutable_repositories)
+            .map_err(|why| refusal_error(&self.at, why))
     }
 
     pub(crate) async fn prepare(&self, work: &Work) -> PortResult<TargetSnapshot> {
-        let (reading, _) = self.read(self.aws.timing()).await?;
+        let (reading, _) = self.read(self.aws.request_timing()).await?;
         let reading = reading.ok_or_else(|| PortError::NotFound {
-            what: label(&self.at),
+            what: display_name(&self.at),
         })?;
-        if self.change_of(work, &reading)? == Change::Restart {
+        if self.plan_change(work, &reading)? == Change::Restart {
             self.ensure_images_pinned(&reading).await?;
         }
         let content =
-            serde_json::to_value(&reading).map_err(|e| refused(&self.at, e.to_string()))?;
-        let (resource_version, token) = (reading.version(), stamp::highest(&reading));
+            serde_json::to_value(&reading).map_err(|e| refusal_error(&self.at, e.to_string()))?;
+        let (resource_version, token) = (reading.version(), stamp::highest_token(&reading));
         Ok(TargetSnapshot {
             object: self.at.clone(),
             resource_version,
@@ -186,12 +193,12 @@ impl AwsTarget {
     ) -> PortResult<Receipt> {
         let entry = claimed.entry();
         if !self.aws.attempts.begin(entry) {
-            return Err(refused(&self.at, "this claim was already attempted"));
+            return Err(refusal_error(&self.at, "this claim was already attempted"));
         }
         let mut effect_sent = false;
         let done = self.try_once(claimed, before, now, &mut effect_sent).await;
         if done.is_err() && !effect_sent {
-            self.aws.attempts.had_no_effect(entry);
+            self.aws.attempts.record_no_effect(entry);
         }
         done
     }
@@ -205,38 +212,44 @@ impl AwsTarget {
         effect_sent: &mut bool,
     ) -> PortResult<Receipt> {
         let (entry, token) = (claimed.entry(), claimed.token());
-        let reading = self.reading_of(before)?;
+        let reading = self.decode_reading(before)?;
         if before.token.is_some_and(|current| current > token) {
-            return Err(refused(&self.at, "it has accepted a higher fencing token"));
+            return Err(refusal_error(
+                &self.at,
+                "it has accepted a higher fencing token",
+            ));
         }
         if !stamp::is_valid_tag_value(entry) {
-            return Err(refused(&self.at, "the entry's id is not a valid tag value"));
+            return Err(refusal_error(
+                &self.at,
+                "the entry's id is not a valid tag value",
+            ));
         }
-        let change = self.change_of(claimed.work(), &reading)?;
+        let change = self.plan_change(claimed.work(), &reading)?;
         // Take the time before the first comparison. All writes are signed with it, so AWS refuses
         // them after a fixed period.
-        let timing = self.aws.timing();
-        let predates_reading = |current: &Reading| stamp::highest(current) < before.token;
-        self.compare(timing, &before.resource_version, predates_reading)
+        let timing = self.aws.request_timing();
+        let predates_reading = |current: &Reading| stamp::highest_token(current) < before.token;
+        self.ensure_unchanged(timing, &before.resource_version, predates_reading)
             .await?;
         let act = stamp::action_tags(entry, token);
-        self.tag(&reading.snapshot.id, &act, timing)
+        self.set_tags(&reading.snapshot.id, &act, timing)
             .await
-            .map_err(|e| self.error(e, Call::Write))?;
+            .map_err(|e| self.to_port_error(e, CallKind::Write))?;
         let mut stamped = reading.clone();
         (stamped.snapshot.action_id, stamped.snapshot.token) =
             (Some(entry.to_string()), Some(token));
         let predates_stamp = |current: &Reading| {
             current.version() == before.resource_version || predates_reading(current)
         };
-        self.compare(timing, &stamped.version(), predates_stamp)
+        self.ensure_unchanged(timing, &stamped.version(), predates_stamp)
             .await?;
         *effect_sent = true;
         let rollout = match self.resource.change(&self.aws.api, change, timing).await {
             Ok(rollout) => rollout,
             Err(failure) => {
                 *effect_sent = !failure.changed_nothing();
-                return Err(self.error(failure, Call::Write));
+                return Err(self.to_port_error(failure, CallKind::Write));
             }
         };
         let mut made = stamped;
@@ -244,13 +257,13 @@ impl AwsTarget {
             Change::Size(size) => made.snapshot.size = size,
             Change::Restart => made.snapshot.rollout = rollout,
         }
-        Ok(self.receipt(entry, &reading, change, &made, before, now))
+        Ok(self.build_receipt(entry, &reading, change, &made, before, now))
     }
 
-    /// Checks that the resource is unchanged. The result can only prevent a write; it never
-    /// replaces what was read before the claim [M3]. Only an outdated read is repeated: after a
-    /// read with a newer change, an outdated one could hide that change.
-    async fn compare(
+    /// Checks that the resource still has `version`. The result can only prevent a write; it never
+    /// replaces what was read before the claim [M3]. The read is retried only if it is outdated:
+    /// once a read has shown a newer change, a retry could return old data that hides it.
+    async fn ensure_unchanged(
         &self,
         timing: RequestTiming,
         version: &str,
@@ -258,13 +271,13 @@ impl AwsTarget {
     ) -> PortResult<()> {
         // The last third of the time is left for the write.
         let until = timing.until - self.aws.write_timeout / 3;
-        let mut lag = ReadLag::default();
+        let mut lag = StaleReadBackoff::default();
         loop {
             let (current, server_time_s) = self.read(timing).await?;
             if !horizon::clock_agrees(timing.signed_s, server_time_s) {
                 return Err(self.clock_skew_error(timing, server_time_s));
             }
-            let what = label(&self.at);
+            let what = display_name(&self.at);
             match current {
                 None => return Err(PortError::NotFound { what }),
                 Some(current) if current.snapshot.busy.is_some() => {
@@ -275,19 +288,19 @@ impl AwsTarget {
                 Some(_) => return Err(PortError::Conflict { what }),
             }
             if !lag.pause(until).await {
-                return Err(self.lag_error());
+                return Err(self.stale_read_error());
             }
         }
     }
 
-    pub(super) fn lag_error(&self) -> PortError {
+    pub(super) fn stale_read_error(&self) -> PortError {
         PortError::Unavailable {
-            what: label(&self.at),
+            what: display_name(&self.at),
             why: "AWS did not show Picket's tags within write_timeout_ms".to_owned(),
         }
     }
 
-    fn receipt(
+    fn build_receipt(
         &self,
         entry: &EntryId,
         read: &Reading,
@@ -296,7 +309,7 @@ impl AwsTarget {
         before: &TargetSnapshot,
         now: Timestamp,
     ) -> Receipt {
-        plan::receipt(AppliedChange {
+        plan::build_receipt(AppliedChange {
             at: &self.at,
             entry,
             before: &read.snapshot,
@@ -315,18 +328,18 @@ impl AwsTarget {
         before: &TargetSnapshot,
         now: Timestamp,
     ) -> PortResult<Proof> {
-        let read = self.reading_of(before)?;
-        let change = self.change_of(work, &read)?;
+        let read = self.decode_reading(before)?;
+        let change = self.plan_change(work, &read)?;
         let known_absent = self.aws.attempts.is_without_effect(entry);
         let needed = fence_above(token, None);
-        let mut progress = Progress::new(self.aws.patience_s);
-        for _ in 0..STEPS_MAX {
-            let timing = self.aws.timing();
+        let mut progress = FenceProgress::new(self.aws.patience_s);
+        for _ in 0..FENCE_STEPS_MAX {
+            let timing = self.aws.request_timing();
             let (current, server_time_s) = self.read(timing).await?;
             let Some(current) = current else {
                 return Ok(Proof::Neither(format!(
                     "{} does not exist any more",
-                    label(&self.at)
+                    display_name(&self.at)
                 )));
             };
             let has_stamp = current.snapshot.action_id.as_deref() == Some(entry.as_str());
@@ -335,33 +348,36 @@ impl AwsTarget {
                 && plan::shows_effect(change, &read.snapshot, &current.snapshot)
             {
                 return Ok(Proof::Effect(
-                    self.receipt(entry, &read, change, &current, before, now),
+                    self.build_receipt(entry, &read, change, &current, before, now),
                 ));
             }
             if known_absent && current.fence >= Some(needed) {
                 return Ok(Proof::Absence);
             }
             match self
-                .step(needed, &current, server_time_s, timing, &mut progress)
+                .advance_fence(needed, &current, server_time_s, timing, &mut progress)
                 .await?
             {
-                Step::Again => {}
-                Step::Passed => return Ok(self.conclude(entry, change, &read, &current)),
+                FenceStep::Again => {}
+                FenceStep::Passed => {
+                    return Ok(self.proof_after_fence(entry, change, &read, &current));
+                }
                 // `Unavailable` would make the caller retry at once and delay its other work.
-                Step::NotYet(left_s) => {
+                FenceStep::NotYet(left_s) => {
                     let why = format!(
                         "the outcome is not known yet: a write signed before the fence may still \
                          land for {left_s} s"
                     );
-                    return Err(refused(&self.at, why));
+                    return Err(refusal_error(&self.at, why));
                 }
             }
         }
         Err(self.contention_error())
     }
 
-    /// Decides the outcome once nothing of the claim can land any more.
-    fn conclude(
+    /// Decides the outcome after the fence has become effective, when no write of the claim can
+    /// land any more.
+    fn proof_after_fence(
         &self,
         entry: &EntryId,
         change: Change,
@@ -379,12 +395,15 @@ impl AwsTarget {
             } else {
                 Proof::Neither(format!(
                     "{} has this action's stamp but does not show its change",
-                    label(&self.at)
+                    display_name(&self.at)
                 ))
             };
         }
         if (&is.action_id, is.token) != (&was.action_id, was.token) {
-            return Proof::Neither(format!("{} has another action's stamp", label(&self.at)));
+            return Proof::Neither(format!(
+                "{} has another action's stamp",
+                display_name(&self.at)
+            ));
         }
         // The previous stamp is still there, so this action never wrote its own, and no change is
         // sent without it. If there was no previous stamp, another person may have removed this
@@ -396,13 +415,13 @@ impl AwsTarget {
         } else {
             Proof::Neither(format!(
                 "{} was changed by another writer and has no stamp",
-                label(&self.at)
+                display_name(&self.at)
             ))
         }
     }
 
     pub(super) fn clock_skew_error(&self, timing: RequestTiming, server_time_s: i64) -> PortError {
-        refused(
+        refusal_error(
             &self.at,
             format!(
                 "this machine's clock differs from AWS's by {} s",

@@ -2,21 +2,21 @@
 
 use super::api::RequestTiming;
 use super::executor::AwsTarget;
-use super::horizon::{self, Fence};
-use super::read_lag::ReadLag;
+use super::horizon::{self, FenceState};
+use super::read_lag::StaleReadBackoff;
 use super::reading::Reading;
 use super::stamp;
-use crate::error::Call;
-use crate::object::label;
+use crate::error::CallKind;
+use crate::object::display_name;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::scope::FencingToken;
 use std::time::Instant;
 
 /// Maximum number of steps to raise one fence, including reads and waits.
-pub(super) const STEPS_MAX: usize = 12;
+pub(super) const FENCE_STEPS_MAX: usize = 12;
 
 /// The progress of raising a fence.
-pub(super) enum Step {
+pub(super) enum FenceStep {
     /// A step was done; read the resource again.
     Again,
     /// The call has waited as long as it may. The fence becomes effective after this many seconds.
@@ -25,20 +25,21 @@ pub(super) enum Step {
     Passed,
 }
 
-/// What one call remembers between its steps.
-pub(super) struct Progress {
+/// The state that one `prove` or `fence` call keeps between its steps.
+pub(super) struct FenceProgress {
     patience_s: u64,
-    /// The state that the last write has ended, and until when the call waits for it to show.
-    written: Option<(Fence, Instant)>,
-    lag: ReadLag,
+    /// The fence's state before the last write. A read that still shows this state is outdated, and
+    /// is repeated until the deadline.
+    written: Option<(FenceState, Instant)>,
+    lag: StaleReadBackoff,
 }
 
-impl Progress {
+impl FenceProgress {
     pub(super) fn new(patience_s: u64) -> Self {
         Self {
             patience_s,
             written: None,
-            lag: ReadLag::default(),
+            lag: StaleReadBackoff::default(),
         }
     }
 }
@@ -46,18 +47,18 @@ impl Progress {
 impl AwsTarget {
     /// Performs the next step for a fence. The tags are signed with the time of the read, so that a
     /// delayed request cannot lower a fence that is already effective.
-    pub(super) async fn step(
+    pub(super) async fn advance_fence(
         &self,
         needed: FencingToken,
         current: &Reading,
         server_time_s: i64,
         timing: RequestTiming,
-        progress: &mut Progress,
-    ) -> PortResult<Step> {
+        progress: &mut FenceProgress,
+    ) -> PortResult<FenceStep> {
         if !horizon::clock_agrees(timing.signed_s, server_time_s) {
             return Err(self.clock_skew_error(timing, server_time_s));
         }
-        let state = horizon::fence(
+        let state = horizon::fence_state(
             needed,
             current.fence,
             current.seen,
@@ -68,58 +69,58 @@ impl AwsTarget {
             && ended == state
         {
             return if progress.lag.pause(until).await {
-                Ok(Step::Again)
+                Ok(FenceStep::Again)
             } else {
-                Err(self.lag_error())
+                Err(self.stale_read_error())
             };
         }
         let tags = match state {
-            Fence::Missing => stamp::fence_tags(needed),
-            Fence::Unseen(fence) => stamp::fence_seen_tags(fence, server_time_s),
-            Fence::Pending(left_s) if progress.patience_s > 0 => {
+            FenceState::Missing => stamp::fence_tags(needed),
+            FenceState::Unseen(fence) => stamp::fence_seen_tags(fence, server_time_s),
+            FenceState::Pending(left_s) if progress.patience_s > 0 => {
                 let wait_s = left_s.min(progress.patience_s);
                 progress.patience_s -= wait_s;
                 self.aws.clock.wait_s(wait_s).await;
-                return Ok(Step::Again);
+                return Ok(FenceStep::Again);
             }
-            Fence::Pending(left_s) => return Ok(Step::NotYet(left_s)),
-            Fence::Passed => return Ok(Step::Passed),
+            FenceState::Pending(left_s) => return Ok(FenceStep::NotYet(left_s)),
+            FenceState::Passed => return Ok(FenceStep::Passed),
         };
-        self.tag(&current.snapshot.id, &tags, timing)
+        self.set_tags(&current.snapshot.id, &tags, timing)
             .await
-            .map_err(|e| self.error(e, Call::Write))?;
+            .map_err(|e| self.to_port_error(e, CallKind::Write))?;
         progress.written = Some((state, timing.until));
-        Ok(Step::Again)
+        Ok(FenceStep::Again)
     }
 
     pub(super) fn contention_error(&self) -> PortError {
         PortError::Unavailable {
-            what: format!("fence of {}", label(&self.at)),
-            why: format!("the resource kept changing; gave up after {STEPS_MAX} steps"),
+            what: format!("fence of {}", display_name(&self.at)),
+            why: format!("the resource kept changing; gave up after {FENCE_STEPS_MAX} steps"),
         }
     }
 
     pub(crate) async fn fence(&self, token: FencingToken) -> PortResult<()> {
-        let mut progress = Progress::new(self.aws.patience_s);
-        for _ in 0..STEPS_MAX {
-            let timing = self.aws.timing();
+        let mut progress = FenceProgress::new(self.aws.patience_s);
+        for _ in 0..FENCE_STEPS_MAX {
+            let timing = self.aws.request_timing();
             let (current, server_time_s) = self.read(timing).await?;
             let Some(current) = current else {
                 return Ok(());
             };
             match self
-                .step(token, &current, server_time_s, timing, &mut progress)
+                .advance_fence(token, &current, server_time_s, timing, &mut progress)
                 .await?
             {
-                Step::Again => {}
-                Step::Passed => return Ok(()),
-                Step::NotYet(left_s) => {
+                FenceStep::Again => {}
+                FenceStep::Passed => return Ok(()),
+                FenceStep::NotYet(left_s) => {
                     let why = format!(
                         "the fence is set, but a write signed before it may still land for \
                          {left_s} s"
                     );
                     return Err(PortError::Unavailable {
-                        what: label(&self.at),
+                        what: display_name(&self.at),
                         why,
                     });
                 }

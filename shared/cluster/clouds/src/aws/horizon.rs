@@ -14,13 +14,13 @@
 use picket_core::scope::FencingToken;
 
 /// Maximum difference between this machine's clock and AWS's, in seconds. Actions check it.
-pub(super) const SKEW_MAX_S: i64 = 60;
+pub(super) const CLOCK_SKEW_MAX_S: i64 = 60;
 /// The clock difference, plus the same again for requests in flight and outdated reads.
-const MARGIN_S: i64 = 2 * SKEW_MAX_S;
+const FENCE_SAFETY_MARGIN_S: i64 = 2 * CLOCK_SKEW_MAX_S;
 
 /// The state of a fence.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub(super) enum Fence {
+pub(super) enum FenceState {
     /// The fence's tag is missing. It must be set.
     Missing,
     /// The tag is set, but the time of its first read is not recorded. It must be recorded
@@ -33,37 +33,37 @@ pub(super) enum Fence {
 }
 
 /// Returns the state of the fence at `needed` or above, for a read at `now_s` on AWS's clock.
-pub(super) fn fence(
+pub(super) fn fence_state(
     needed: FencingToken,
     current: Option<FencingToken>,
     seen: Option<(FencingToken, i64)>,
     now_s: i64,
     lifetime_s: u64,
-) -> Fence {
+) -> FenceState {
     let Some(current) = current.filter(|current| *current >= needed) else {
-        return Fence::Missing;
+        return FenceState::Missing;
     };
     // The recorded time may belong to a higher fence. That is safe, because it is later
     // than the time of this one.
-    let Some((_, since_s)) =
-        seen.filter(|(fence, at)| *fence >= needed && *at <= now_s.saturating_add(MARGIN_S))
-    else {
-        return Fence::Unseen(current);
+    let Some((_, since_s)) = seen.filter(|(fence, at)| {
+        *fence >= needed && *at <= now_s.saturating_add(FENCE_SAFETY_MARGIN_S)
+    }) else {
+        return FenceState::Unseen(current);
     };
     let lifetime_s = i64::try_from(lifetime_s).unwrap_or(i64::MAX);
     let left = since_s
         .saturating_add(lifetime_s)
-        .saturating_add(MARGIN_S)
+        .saturating_add(FENCE_SAFETY_MARGIN_S)
         .saturating_sub(now_s);
     u64::try_from(left)
         .ok()
         .filter(|left| *left > 0)
-        .map_or(Fence::Passed, Fence::Pending)
+        .map_or(FenceState::Passed, FenceState::Pending)
 }
 
 /// Returns true if the clocks agree well enough for an action.
 pub(super) fn clock_agrees(local_time_s: i64, server_time_s: i64) -> bool {
-    local_time_s.abs_diff(server_time_s) <= SKEW_MAX_S.unsigned_abs()
+    local_time_s.abs_diff(server_time_s) <= CLOCK_SKEW_MAX_S.unsigned_abs()
 }
 
 #[cfg(test)]
@@ -74,47 +74,50 @@ mod tests {
 
     #[test]
     fn a_fence_passes_through_its_stages() {
-        assert_eq!(fence(T(8), None, None, 1000, 900), Fence::Missing);
         assert_eq!(
-            fence(T(8), Some(T(7)), Some((T(7), 0)), 1000, 900),
-            Fence::Missing
+            fence_state(T(8), None, None, 1000, 900),
+            FenceState::Missing
         );
         assert_eq!(
-            fence(T(8), Some(T(8)), None, 1000, 900),
-            Fence::Unseen(T(8))
+            fence_state(T(8), Some(T(7)), Some((T(7), 0)), 1000, 900),
+            FenceState::Missing
         );
         assert_eq!(
-            fence(T(8), Some(T(8)), Some((T(8), 1000)), 1000, 900),
-            Fence::Pending(1020)
+            fence_state(T(8), Some(T(8)), None, 1000, 900),
+            FenceState::Unseen(T(8))
         );
         assert_eq!(
-            fence(T(8), Some(T(8)), Some((T(8), 1000)), 2019, 900),
-            Fence::Pending(1)
+            fence_state(T(8), Some(T(8)), Some((T(8), 1000)), 1000, 900),
+            FenceState::Pending(1020)
         );
         assert_eq!(
-            fence(T(8), Some(T(8)), Some((T(8), 1000)), 2020, 900),
-            Fence::Passed
+            fence_state(T(8), Some(T(8)), Some((T(8), 1000)), 2019, 900),
+            FenceState::Pending(1)
+        );
+        assert_eq!(
+            fence_state(T(8), Some(T(8)), Some((T(8), 1000)), 2020, 900),
+            FenceState::Passed
         );
     }
 
     #[test]
     fn only_equal_or_higher_fence_counts() {
         assert_eq!(
-            fence(T(8), Some(T(9)), Some((T(9), 1000)), 5000, 900),
-            Fence::Passed
+            fence_state(T(8), Some(T(9)), Some((T(9), 1000)), 5000, 900),
+            FenceState::Passed
         );
         assert_eq!(
-            fence(T(9), Some(T(9)), Some((T(8), 1000)), 5000, 900),
-            Fence::Unseen(T(9))
+            fence_state(T(9), Some(T(9)), Some((T(8), 1000)), 5000, 900),
+            FenceState::Unseen(T(9))
         );
         // The recorded fence is no longer set.
         assert_eq!(
-            fence(T(9), Some(T(8)), Some((T(9), 1000)), 5000, 900),
-            Fence::Missing
+            fence_state(T(9), Some(T(8)), Some((T(9), 1000)), 5000, 900),
+            FenceState::Missing
         );
         assert_eq!(
-            fence(T(8), Some(T(8)), Some((T(8), 9000)), 1000, 900),
-            Fence::Unseen(T(8)),
+            fence_state(T(8), Some(T(8)), Some((T(8), 9000)), 1000, 900),
+            FenceState::Unseen(T(8)),
             "a future time is ignored"
         );
     }

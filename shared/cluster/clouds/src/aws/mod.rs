@@ -24,10 +24,10 @@ mod sources;
 mod stamp;
 mod xml;
 
-pub(crate) use executor::{Aws, AwsTarget};
+pub(crate) use executor::{AwsConnection, AwsTarget};
 
 /// Encodes parameters as a form, the body of requests in the Query protocol.
-fn form(pairs: &[(&str, &str)]) -> String {
+fn encode_form(pairs: &[(&str, &str)]) -> String {
     let mut url = reqwest::Url::parse("http://form/").expect("a constant");
     url.query_pairs_mut().extend_pairs(pairs);
     url.query().unwrap_or_default().to_owned()

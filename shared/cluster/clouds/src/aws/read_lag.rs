@@ -1,4 +1,4 @@
-//! Waits for a write to show. Reads on AWS are eventually consistent.
+//! Waits until reads return the result of a write. Reads on AWS are eventually consistent.
 
 use picket_core::retry::Backoff;
 use std::time::Instant;
@@ -10,11 +10,11 @@ const BACKOFF: Backoff = Backoff {
 
 /// The pauses between the outdated reads of one call.
 #[derive(Default)]
-pub(super) struct ReadLag {
+pub(super) struct StaleReadBackoff {
     pauses: u32,
 }
 
-impl ReadLag {
+impl StaleReadBackoff {
     /// Waits before the next read. Returns false at once if the pause would end after `until`.
     pub(super) async fn pause(&mut self, until: Instant) -> bool {
         self.pauses += 1;

@@ -1,7 +1,7 @@
 //! A common interface for the two kinds of AWS resources.
 
-use super::api::{Api, Reply, RequestTiming};
-use super::error::Failure;
+use super::api::{AwsClient, RequestTiming, TimestampedReply};
+use super::error::RequestFailure;
 use super::reading::Reading;
 use super::{autoscaling, ecs};
 use crate::plan::Change;
@@ -46,62 +46,71 @@ impl Resource {
     /// Returns `None` in the reply if the resource does not exist.
     pub(super) async fn read(
         &self,
-        api: &Api,
+        api: &AwsClient,
         timing: RequestTiming,
-    ) -> Result<Reply<Option<Reading>>, Failure> {
+    ) -> Result<TimestampedReply<Option<Reading>>, RequestFailure> {
         match self {
             Self::Ecs {
                 region,
                 cluster,
                 service,
-            } => ecs::read(api, region, cluster, service, timing).await,
-            Self::Asg { region, group, .. } => autoscaling::read(api, region, group, timing).await,
-        }
-    }
-
-    /// Sets tags and keeps all others.
-    pub(super) async fn tag(
-        &self,
-        api: &Api,
-        id: &str,
-        tags: &[(&'static str, String)],
-        timing: RequestTiming,
-    ) -> Result<(), Failure> {
-        match self {
-            Self::Ecs { region, .. } => ecs::tag(api, region, id, tags, timing).await,
+            } => ecs::describe_service(api, region, cluster, service, timing).await,
             Self::Asg { region, group, .. } => {
-                autoscaling::tag(api, region, group, tags, timing).await
+                autoscaling::describe_group(api, region, group, timing).await
             }
         }
     }
 
-    /// Performs the write with the effect. For a restart, returns the id of the new rollout.
+    /// Sets tags and keeps all others.
+    pub(super) async fn set_tags(
+        &self,
+        api: &AwsClient,
+        id: &str,
+        tags: &[(&'static str, String)],
+        timing: RequestTiming,
+    ) -> Result<(), RequestFailure> {
+        match self {
+            Self::Ecs { region, .. } => ecs::set_tags(api, region, id, tags, timing).await,
+            Self::Asg { region, group, .. } => {
+                autoscaling::set_tags(api, region, group, tags, timing).await
+            }
+        }
+    }
+
+    /// Resizes or restarts the resource. For a restart, returns the id of the new rollout.
     pub(super) async fn change(
         &self,
-        api: &Api,
+        api: &AwsClient,
         change: Change,
         timing: RequestTiming,
-    ) -> Result<Option<String>, Failure> {
+    ) -> Result<Option<String>, RequestFailure> {
         match self {
             Self::Ecs {
                 region,
                 cluster,
                 service,
-            } => ecs::change(api, region, cluster, service, change, timing).await,
+            } => ecs::apply_change(api, region, cluster, service, change, timing).await,
             Self::Asg {
                 region,
                 group,
                 min_healthy_percentage,
             } => {
-                autoscaling::change(api, region, group, change, *min_healthy_percentage, timing)
-                    .await
+                autoscaling::apply_change(
+                    api,
+                    region,
+                    group,
+                    change,
+                    *min_healthy_percentage,
+                    timing,
+                )
+                .await
             }
         }
     }
 
-    /// Returns true if the newest rollout reported by AWS can never be an earlier one again.
-    /// Instance refreshes are kept for six weeks. For ECS services, AWS reports only deployments
-    /// with tasks, and after a rollback an earlier one is the newest again.
+    /// Returns true if AWS keeps reporting the last rollout as the newest, even after a rollback.
+    /// It keeps instance refreshes for six weeks. For ECS services, it reports only deployments
+    /// with tasks, so after a rollback an earlier one is the newest again.
     pub(super) const fn keeps_rollouts(&self) -> bool {
         matches!(self, Self::Asg { .. })
     }

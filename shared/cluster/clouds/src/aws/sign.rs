@@ -1,13 +1,13 @@
 //! Signs requests with Signature Version 4, using the `aws-sigv4` crate.
 
-use super::credentials::Keys;
+use super::credentials::AccessKeys;
 use aws_credential_types::Credentials;
 use aws_sigv4::http_request::{SignableBody, SignableRequest, SigningSettings, sign};
 use aws_sigv4::sign::v4;
 use std::time::{Duration, UNIX_EPOCH};
 
 /// The request to sign.
-pub(super) struct Unsigned<'a> {
+pub(super) struct UnsignedRequest<'a> {
     pub method: &'a str,
     pub url: &'a str,
     pub headers: &'a [(&'static str, String)],
@@ -15,7 +15,7 @@ pub(super) struct Unsigned<'a> {
 }
 
 /// The scope and time of a signature.
-pub(super) struct Scope<'a> {
+pub(super) struct SigningScope<'a> {
     pub region: &'a str,
     pub service: &'a str,
     /// Seconds since the Unix epoch. AWS refuses the request a fixed time later, which limits how
@@ -27,10 +27,10 @@ pub(super) struct Scope<'a> {
 ///
 /// # Errors
 /// Returns an error if the request is invalid. The message never contains a key.
-pub(super) fn signature(
-    request: &Unsigned<'_>,
-    scope: &Scope<'_>,
-    keys: &Keys,
+pub(super) fn signature_headers(
+    request: &UnsignedRequest<'_>,
+    scope: &SigningScope<'_>,
+    keys: &AccessKeys,
 ) -> Result<Vec<(String, String)>, String> {
     let token = keys.token.as_ref().map(|token| token.expose().to_owned());
     let identity =
@@ -75,13 +75,13 @@ mod tests {
     /// of IAM, 30 August 2015.
     #[test]
     fn the_documented_example_has_the_documented_signature() {
-        let keys = Keys {
+        let keys = AccessKeys {
             id: "AKIDEXAMPLE".into(),
             secret: Secret::new("wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY"),
             token: None,
             expires_s: None,
         };
-        let request = Unsigned {
+        let request = UnsignedRequest {
             method: "GET",
             url: "https://iam.amazonaws.com/?Action=ListUsers&Version=2010-05-08",
             headers: &[(
@@ -90,12 +90,12 @@ mod tests {
             )],
             body: b"",
         };
-        let scope = Scope {
+        let scope = SigningScope {
             region: "us-east-1",
             service: "iam",
             at_s: 1_440_938_160,
         };
-        let headers = signature(&request, &scope, &keys).unwrap();
+        let headers = signature_headers(&request, &scope, &keys).unwrap();
         let value = |name: &str| {
             headers
                 .iter()

@@ -1,10 +1,10 @@
 //! Sources of AWS credentials (public documents: "Standardized credential providers" of the AWS
 //! SDKs and Tools reference guide).
 
-use super::credentials::Keys;
+use super::credentials::AccessKeys;
 use super::xml;
 use crate::error::{CloudError, sanitize};
-use crate::http::{Http, is_local};
+use crate::http::{Http, is_local_url};
 use crate::secret::read_file;
 use crate::settings::{AwsCredentialsFrom, AwsEndpoints};
 use picket_core::secret::Secret;
@@ -14,15 +14,15 @@ use serde::Deserialize;
 use std::path::PathBuf;
 use std::time::Duration;
 
-const TIMEOUT: Duration = Duration::from_secs(5);
-const METADATA: &str = "http://169.254.169.254";
-const CONTAINER_HOST: &str = "http://169.254.170.2";
+const CREDENTIALS_FETCH_TIMEOUT: Duration = Duration::from_secs(5);
+const INSTANCE_METADATA_URL: &str = "http://169.254.169.254";
+const CONTAINER_CREDENTIALS_URL: &str = "http://169.254.170.2";
 const METADATA_TOKEN_LIFE_S: &str = "21600";
 
 /// A source of credentials with its parameters.
 #[derive(Clone, Debug)]
-pub(super) enum Source {
-    Fixed(Keys),
+pub(super) enum CredentialsSource {
+    Fixed(AccessKeys),
     File {
         path: PathBuf,
         profile: String,
@@ -44,14 +44,14 @@ pub(super) enum Source {
 
 /// The configured source and a client to access it.
 #[derive(Clone, Debug)]
-pub(super) struct Sources {
+pub(super) struct CredentialsFetcher {
     http: Http,
-    source: Source,
+    source: CredentialsSource,
 }
 
-type Environment<'a> = &'a dyn Fn(&str) -> Option<String>;
+type EnvLookup<'a> = &'a dyn Fn(&str) -> Option<String>;
 
-impl Sources {
+impl CredentialsFetcher {
     /// Selects the source.
     ///
     /// # Errors
@@ -60,20 +60,20 @@ impl Sources {
         http: Http,
         from: &AwsCredentialsFrom,
         endpoints: &AwsEndpoints,
-        env: Environment<'_>,
+        env: EnvLookup<'_>,
     ) -> Result<Self, CloudError> {
         let missing = |why: &str| CloudError::new("clouds.aws.credentials", why);
-        let instance = || Source::Instance {
+        let instance = || CredentialsSource::Instance {
             url: endpoints
                 .instance_metadata
                 .clone()
-                .unwrap_or_else(|| METADATA.to_owned()),
+                .unwrap_or_else(|| INSTANCE_METADATA_URL.to_owned()),
         };
         let source = match from {
-            AwsCredentialsFrom::Environment => environment(env).ok_or_else(|| {
+            AwsCredentialsFrom::Environment => access_keys_source(env).ok_or_else(|| {
                 missing("AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY are not set")
             })?,
-            AwsCredentialsFrom::File { path, profile } => Source::File {
+            AwsCredentialsFrom::File { path, profile } => CredentialsSource::File {
                 path: path.clone(),
                 profile: profile.clone(),
             },
@@ -81,19 +81,18 @@ impl Sources {
                 role_arn,
                 token_file,
                 region,
-            } => Source::WebIdentity {
-                sts: sts(endpoints, region),
+            } => CredentialsSource::WebIdentity {
+                sts: sts_url(endpoints, region),
                 role_arn: role_arn.clone(),
                 token_file: token_file.clone(),
             },
-            AwsCredentialsFrom::Container => {
-                container(env)?.ok_or_else(|| missing("AWS_CONTAINER_CREDENTIALS_* is not set"))?
-            }
+            AwsCredentialsFrom::Container => container_source(env)?
+                .ok_or_else(|| missing("AWS_CONTAINER_CREDENTIALS_* is not set"))?,
             AwsCredentialsFrom::Instance => instance(),
             AwsCredentialsFrom::Automatic => {
-                match environment(env).or_else(|| web_identity(env, endpoints)) {
+                match access_keys_source(env).or_else(|| web_identity_source(env, endpoints)) {
                     Some(source) => source,
-                    None => container(env)?.unwrap_or_else(instance),
+                    None => container_source(env)?.unwrap_or_else(instance),
                 }
             }
         };
@@ -101,20 +100,22 @@ impl Sources {
     }
 
     /// Fetches new credentials.
-    pub(super) async fn fetch(&self) -> Result<Keys, String> {
+    pub(super) async fn fetch(&self) -> Result<AccessKeys, String> {
         match &self.source {
-            Source::Fixed(keys) => Ok(keys.clone()),
-            Source::File { path, profile } => profile_of(&read_file(path).await?, profile)
-                .ok_or_else(|| format!("{}: no keys for profile `{profile}`", path.display())),
-            Source::WebIdentity {
+            CredentialsSource::Fixed(keys) => Ok(keys.clone()),
+            CredentialsSource::File { path, profile } => {
+                parse_profile(&read_file(path).await?, profile)
+                    .ok_or_else(|| format!("{}: no keys for profile `{profile}`", path.display()))
+            }
+            CredentialsSource::WebIdentity {
                 sts,
                 role_arn,
                 token_file,
             } => {
-                self.assume(sts, role_arn, &read_file(token_file).await?)
+                self.assume_role(sts, role_arn, &read_file(token_file).await?)
                     .await
             }
-            Source::Container {
+            CredentialsSource::Container {
                 url,
                 authorization,
                 authorization_file,
@@ -128,13 +129,13 @@ impl Sources {
                     Some(authorization) => request.header("authorization", authorization.expose()),
                     None => request,
                 };
-                of_json(
+                parse_json_credentials(
                     &self
                         .send(request, "the container's credentials endpoint")
                         .await?,
                 )
             }
-            Source::Instance { url } => self.instance(url).await,
+            CredentialsSource::Instance { url } => self.fetch_from_instance_metadata(url).await,
         }
     }
 
@@ -145,7 +146,7 @@ impl Sources {
     ) -> Result<Response, String> {
         let response = self
             .http
-            .send(request, TIMEOUT)
+            .send(request, CREDENTIALS_FETCH_TIMEOUT)
             .await
             .map_err(|e| format!("{endpoint}: {e:?}"))?;
         if response.status == 200 {
@@ -155,7 +156,12 @@ impl Sources {
         }
     }
 
-    async fn assume(&self, sts: &str, role_arn: &str, token: &str) -> Result<Keys, String> {
+    async fn assume_role(
+        &self,
+        sts: &str,
+        role_arn: &str,
+        token: &str,
+    ) -> Result<AccessKeys, String> {
         let form = [
             ("Action", "AssumeRoleWithWebIdentity"),
             ("Version", "2011-06-15"),
@@ -166,27 +172,27 @@ impl Sources {
         let request = self.http.request(Method::POST, sts);
         let request = request
             .header("content-type", "application/x-www-form-urlencoded")
-            .body(super::form(&form));
+            .body(super::encode_form(&form));
         let response = self.send(request, "STS").await?;
         let body = String::from_utf8(response.body).map_err(|_| "the STS response is not UTF-8")?;
-        let document = xml::document(&body)?;
+        let document = xml::parse_document(&body)?;
         let found = xml::find_descendant(&document, "Credentials")
             .ok_or("the STS response has no credentials")?;
         let text = |name: &str| {
-            xml::text(found, name)
+            xml::child_text(found, name)
                 .map(str::to_owned)
                 .ok_or_else(|| format!("the STS response has no {name}"))
         };
-        Ok(Keys {
+        Ok(AccessKeys {
             id: text("AccessKeyId")?,
             secret: Secret::new(text("SecretAccessKey")?),
             token: Some(Secret::new(text("SessionToken")?)),
-            expires_s: Some(seconds(&text("Expiration")?)?),
+            expires_s: Some(parse_epoch_seconds(&text("Expiration")?)?),
         })
     }
 
     /// Uses the Instance Metadata Service, version 2, which needs a session token first.
-    async fn instance(&self, url: &str) -> Result<Keys, String> {
+    async fn fetch_from_instance_metadata(&self, url: &str) -> Result<AccessKeys, String> {
         let endpoint = "the instance's metadata service";
         let request = self
             .http
@@ -220,8 +226,8 @@ impl Sources {
             .lines()
             .next()
             .map(str::trim)
-            .filter(|role| is_role(role));
-        of_json(
+            .filter(|role| is_valid_role_name(role));
+        parse_json_credentials(
             &get(role.ok_or_else(|| {
                 format!("{endpoint} returned no role: the instance has no profile")
             })?)
@@ -230,7 +236,7 @@ impl Sources {
     }
 }
 
-fn is_role(name: &str) -> bool {
+fn is_valid_role_name(name: &str) -> bool {
     (1..=64).contains(&name.len())
         && name
             .chars()
@@ -239,9 +245,9 @@ fn is_role(name: &str) -> bool {
         && name != ".."
 }
 
-fn environment(env: Environment<'_>) -> Option<Source> {
+fn access_keys_source(env: EnvLookup<'_>) -> Option<CredentialsSource> {
     let named = |name: &str| env(name).filter(|value| !value.is_empty());
-    Some(Source::Fixed(Keys {
+    Some(CredentialsSource::Fixed(AccessKeys {
         id: named("AWS_ACCESS_KEY_ID")?,
         secret: Secret::new(named("AWS_SECRET_ACCESS_KEY")?),
         token: named("AWS_SESSION_TOKEN").map(Secret::new),
@@ -249,16 +255,16 @@ fn environment(env: Environment<'_>) -> Option<Source> {
     }))
 }
 
-fn web_identity(env: Environment<'_>, endpoints: &AwsEndpoints) -> Option<Source> {
+fn web_identity_source(env: EnvLookup<'_>, endpoints: &AwsEndpoints) -> Option<CredentialsSource> {
     let region = env("AWS_REGION").or_else(|| env("AWS_DEFAULT_REGION"))?;
-    Some(Source::WebIdentity {
-        sts: sts(endpoints, &region),
+    Some(CredentialsSource::WebIdentity {
+        sts: sts_url(endpoints, &region),
         role_arn: env("AWS_ROLE_ARN")?,
         token_file: env("AWS_WEB_IDENTITY_TOKEN_FILE")?.into(),
     })
 }
 
-fn sts(endpoints: &AwsEndpoints, region: &str) -> String {
+fn sts_url(endpoints: &AwsEndpoints, region: &str) -> String {
     endpoints
         .sts
         .as_deref()
@@ -267,13 +273,13 @@ fn sts(endpoints: &AwsEndpoints, region: &str) -> String {
 }
 
 /// Returns `None` if the environment does not define a container source.
-fn container(env: Environment<'_>) -> Result<Option<Source>, CloudError> {
+fn container_source(env: EnvLookup<'_>) -> Result<Option<CredentialsSource>, CloudError> {
     let url = match (
         env("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"),
         env("AWS_CONTAINER_CREDENTIALS_FULL_URI"),
     ) {
-        (Some(path), _) if path.starts_with('/') => format!("{CONTAINER_HOST}{path}"),
-        (None, Some(url)) if is_local(&url) || url.starts_with("https://") => url,
+        (Some(path), _) if path.starts_with('/') => format!("{CONTAINER_CREDENTIALS_URL}{path}"),
+        (None, Some(url)) if is_local_url(&url) || url.starts_with("https://") => url,
         (None, None) => return Ok(None),
         _ => {
             let what = "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI, AWS_CONTAINER_CREDENTIALS_FULL_URI";
@@ -283,7 +289,7 @@ fn container(env: Environment<'_>) -> Result<Option<Source>, CloudError> {
             ));
         }
     };
-    Ok(Some(Source::Container {
+    Ok(Some(CredentialsSource::Container {
         url,
         authorization: env("AWS_CONTAINER_AUTHORIZATION_TOKEN").map(Secret::new),
         authorization_file: env("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE").map(PathBuf::from),
@@ -299,12 +305,16 @@ struct CredentialsResponse {
     expiration: Option<String>,
 }
 
-fn of_json(response: &Response) -> Result<Keys, String> {
+fn parse_json_credentials(response: &Response) -> Result<AccessKeys, String> {
     // serde's error message could contain parts of the credentials.
     let read: CredentialsResponse = serde_json::from_slice(&response.body)
         .map_err(|e| format!("the credentials cannot be read (line {})", e.line()))?;
-    let expires_s = read.expiration.as_deref().map(seconds).transpose()?;
-    Ok(Keys {
+    let expires_s = read
+        .expiration
+        .as_deref()
+        .map(parse_epoch_seconds)
+        .transpose()?;
+    Ok(AccessKeys {
         id: read.access_key_id,
         secret: Secret::new(read.secret_access_key),
         token: read.token.map(Secret::new),
@@ -312,14 +322,14 @@ fn of_json(response: &Response) -> Result<Keys, String> {
     })
 }
 
-fn seconds(text: &str) -> Result<i64, String> {
+fn parse_epoch_seconds(text: &str) -> Result<i64, String> {
     text.parse::<jiff::Timestamp>()
         .map(jiff::Timestamp::as_second)
         .map_err(|_| format!("`{}` is not a timestamp", sanitize(text)))
 }
 
 /// Reads the credentials of one profile in a shared credentials file.
-fn profile_of(text: &str, profile: &str) -> Option<Keys> {
+fn parse_profile(text: &str, profile: &str) -> Option<AccessKeys> {
     let mut inside = false;
     let (mut id, mut secret, mut token) = (None, None, None);
     for line in text
@@ -343,7 +353,7 @@ fn profile_of(text: &str, profile: &str) -> Option<Keys> {
         }
     }
     // The file contains no expiry time. It is read again when AWS refuses the credentials.
-    Some(Keys {
+    Some(AccessKeys {
         id: id?,
         secret: secret?,
         token,
@@ -355,7 +365,10 @@ fn profile_of(text: &str, profile: &str) -> Option<Keys> {
 mod tests {
     use super::*;
 
-    fn source(from: &AwsCredentialsFrom, set: &[(&str, &str)]) -> Result<Source, CloudError> {
+    fn select_source(
+        from: &AwsCredentialsFrom,
+        set: &[(&str, &str)],
+    ) -> Result<CredentialsSource, CloudError> {
         let env = |name: &str| {
             set.iter()
                 .find(|(n, _)| *n == name)
@@ -363,7 +376,7 @@ mod tests {
         };
         // Creating an HTTP client needs a TLS provider.
         let _ = rustls::crypto::ring::default_provider().install_default();
-        Sources::new(
+        CredentialsFetcher::new(
             Http::new(false).unwrap(),
             from,
             &AwsEndpoints::default(),
@@ -373,7 +386,7 @@ mod tests {
     }
 
     #[test]
-    fn the_environment_decides_in_the_documented_order() {
+    fn selects_source_from_environment_in_documented_order() {
         let keys = [
             ("AWS_ACCESS_KEY_ID", "id"),
             ("AWS_SECRET_ACCESS_KEY", "key"),
@@ -386,23 +399,26 @@ mod tests {
         let pod = [("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", "/v2/x")];
         let auto = AwsCredentialsFrom::Automatic;
         assert!(matches!(
-            source(&auto, &[&keys[..], &web, &pod].concat()),
-            Ok(Source::Fixed(_))
+            select_source(&auto, &[&keys[..], &web, &pod].concat()),
+            Ok(CredentialsSource::Fixed(_))
         ));
         assert!(
-            matches!(source(&auto, &[&web[..], &pod].concat()), Ok(Source::WebIdentity { sts, .. }) if sts == "https://sts.eu-west-1.amazonaws.com")
+            matches!(select_source(&auto, &[&web[..], &pod].concat()), Ok(CredentialsSource::WebIdentity { sts, .. }) if sts == "https://sts.eu-west-1.amazonaws.com")
         );
         assert!(
-            matches!(source(&auto, &pod), Ok(Source::Container { url, .. }) if url == "http://169.254.170.2/v2/x")
+            matches!(select_source(&auto, &pod), Ok(CredentialsSource::Container { url, .. }) if url == "http://169.254.170.2/v2/x")
         );
-        assert!(matches!(source(&auto, &[]), Ok(Source::Instance { .. })));
-        assert!(source(&AwsCredentialsFrom::Environment, &pod).is_err());
+        assert!(matches!(
+            select_source(&auto, &[]),
+            Ok(CredentialsSource::Instance { .. })
+        ));
+        assert!(select_source(&AwsCredentialsFrom::Environment, &pod).is_err());
         let evil = [(
             "AWS_CONTAINER_CREDENTIALS_FULL_URI",
             "http://evil.example.com/",
         )];
         assert!(
-            source(&AwsCredentialsFrom::Container, &evil).is_err(),
+            select_source(&AwsCredentialsFrom::Container, &evil).is_err(),
             "remote plain HTTP is rejected"
         );
     }
@@ -410,20 +426,20 @@ mod tests {
     #[test]
     fn one_profile_of_a_file_is_read() {
         let text = "[default]\naws_access_key_id = A\naws_secret_access_key = B\n\n# c\n[ops]\naws_access_key_id=C\naws_secret_access_key=D=\naws_session_token=E\n";
-        assert_eq!(profile_of(text, "default").unwrap().id, "A");
-        let ops = profile_of(text, "ops").unwrap();
+        assert_eq!(parse_profile(text, "default").unwrap().id, "A");
+        let ops = parse_profile(text, "ops").unwrap();
         assert_eq!(
             (ops.secret.expose(), ops.token.unwrap().expose().to_owned()),
             ("D=", "E".to_owned())
         );
-        assert_eq!(profile_of(text, "none"), None);
+        assert_eq!(parse_profile(text, "none"), None);
     }
 
     #[test]
     fn keys_are_not_printed() {
         let printed = format!(
             "{:?}",
-            source(
+            select_source(
                 &AwsCredentialsFrom::Environment,
                 &[
                     ("AWS_ACCESS_KEY_ID", "id"),

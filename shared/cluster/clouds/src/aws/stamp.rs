@@ -8,21 +8,21 @@ use picket_core::ids::EntryId;
 use picket_core::scope::FencingToken;
 
 /// The ledger entry of the last action on this resource.
-pub(super) const ACTION_ID: &str = "picket.dev/action-id";
+pub(super) const ACTION_ID_TAG: &str = "picket.dev/action-id";
 /// The token of that action.
-pub(super) const FENCING_TOKEN: &str = "picket.dev/fencing-token";
+pub(super) const FENCING_TOKEN_TAG: &str = "picket.dev/fencing-token";
 /// The highest fence. Actions with a lower token must not start on this resource.
-pub(super) const FENCE: &str = "picket.dev/fence";
+pub(super) const FENCE_TAG: &str = "picket.dev/fence";
 /// `FENCE@SECONDS`: a read showed this fence at this time on AWS's clock.
-pub(super) const FENCE_SEEN: &str = "picket.dev/fence-seen";
+pub(super) const FENCE_SEEN_TAG: &str = "picket.dev/fence-seen";
 /// If this is `false`, Picket does not change the resource.
-pub(super) const MANAGED: &str = "picket.dev/managed";
+pub(super) const MANAGED_TAG: &str = "picket.dev/managed";
 
-const VALUE_MAX: usize = 256;
+const TAG_VALUE_LENGTH_MAX: usize = 256;
 
 /// The values of Picket's tags.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Stamp {
+pub(super) struct PicketTags {
     pub action_id: Option<String>,
     pub token: Option<FencingToken>,
     pub fence: Option<FencingToken>,
@@ -30,22 +30,22 @@ pub(super) struct Stamp {
     pub unmanaged: bool,
 }
 
-impl Stamp {
+impl PicketTags {
     /// Reads Picket's tags and ignores all others.
     pub(super) fn of<'a>(tags: impl Iterator<Item = (&'a str, &'a str)>) -> Self {
         let mut stamp = Self::default();
         let token = |value: &str| value.parse().ok().map(FencingToken);
         for (key, value) in tags {
             match key {
-                ACTION_ID => stamp.action_id = Some(value.to_owned()),
-                FENCING_TOKEN => stamp.token = token(value),
-                FENCE => stamp.fence = token(value),
-                FENCE_SEEN => {
+                ACTION_ID_TAG => stamp.action_id = Some(value.to_owned()),
+                FENCING_TOKEN_TAG => stamp.token = token(value),
+                FENCE_TAG => stamp.fence = token(value),
+                FENCE_SEEN_TAG => {
                     stamp.seen = value
                         .split_once('@')
                         .and_then(|(fence, at)| Some((token(fence)?, at.parse().ok()?)));
                 }
-                MANAGED => stamp.unmanaged = value == "false",
+                MANAGED_TAG => stamp.unmanaged = value == "false",
                 _ => {}
             }
         }
@@ -56,32 +56,32 @@ impl Stamp {
 /// Returns the tags of an action.
 pub(super) fn action_tags(entry: &EntryId, token: FencingToken) -> Vec<(&'static str, String)> {
     vec![
-        (ACTION_ID, entry.to_string()),
-        (FENCING_TOKEN, token.to_string()),
+        (ACTION_ID_TAG, entry.to_string()),
+        (FENCING_TOKEN_TAG, token.to_string()),
     ]
 }
 
 /// Returns the tag of a fence.
 pub(super) fn fence_tags(fence: FencingToken) -> Vec<(&'static str, String)> {
-    vec![(FENCE, fence.to_string())]
+    vec![(FENCE_TAG, fence.to_string())]
 }
 
 /// Returns the tag with the time at which a fence was first read.
 pub(super) fn fence_seen_tags(fence: FencingToken, at_s: i64) -> Vec<(&'static str, String)> {
-    vec![(FENCE_SEEN, format!("{fence}@{at_s}"))]
+    vec![(FENCE_SEEN_TAG, format!("{fence}@{at_s}"))]
 }
 
 /// Returns true if the entry's id is valid as a tag value.
 pub(super) fn is_valid_tag_value(entry: &EntryId) -> bool {
     let text = entry.as_str();
-    (1..=VALUE_MAX).contains(&text.len())
+    (1..=TAG_VALUE_LENGTH_MAX).contains(&text.len())
         && text
             .chars()
             .all(|c| c.is_ascii_alphanumeric() || "+-=._:/@".contains(c))
 }
 
 /// Returns the highest token on the resource, from an action or a fence.
-pub(super) fn highest(reading: &Reading) -> Option<FencingToken> {
+pub(super) fn highest_token(reading: &Reading) -> Option<FencingToken> {
     reading.snapshot.token.max(reading.fence)
 }
 
@@ -97,10 +97,10 @@ mod tests {
             fence_seen_tags(FencingToken(9), 1_700_000_000),
         ]
         .concat();
-        let stamp = Stamp::of(
+        let stamp = PicketTags::of(
             tags.iter()
                 .map(|(key, value)| (*key, value.as_str()))
-                .chain([("owner", "shop"), (MANAGED, "false")]),
+                .chain([("owner", "shop"), (MANAGED_TAG, "false")]),
         );
         assert_eq!(stamp.action_id.as_deref(), Some("act-1"));
         assert_eq!(
@@ -110,8 +110,8 @@ mod tests {
         assert_eq!(stamp.seen, Some((FencingToken(9), 1_700_000_000)));
         assert!(stamp.unmanaged);
         assert_eq!(
-            Stamp::of([(FENCE_SEEN, "nonsense"), (FENCE, "-1")].into_iter()),
-            Stamp::default()
+            PicketTags::of([(FENCE_SEEN_TAG, "nonsense"), (FENCE_TAG, "-1")].into_iter()),
+            PicketTags::default()
         );
     }
 

@@ -6,7 +6,7 @@ use roxmltree::{Document, Node, ParsingOptions};
 const NODES_MAX: u32 = 200_000;
 
 /// Parses a document. Documents with a DTD are refused.
-pub(super) fn document(text: &str) -> Result<Document<'_>, String> {
+pub(super) fn parse_document(text: &str) -> Result<Document<'_>, String> {
     let options = ParsingOptions {
         allow_dtd: false,
         nodes_limit: NODES_MAX,
@@ -33,17 +33,17 @@ pub(super) fn find_descendant<'a, 'd>(
 }
 
 /// Returns the text of a child.
-pub(super) fn text<'a>(node: Node<'a, '_>, name: &str) -> Option<&'a str> {
+pub(super) fn child_text<'a>(node: Node<'a, '_>, name: &str) -> Option<&'a str> {
     child(node, name)?.text().map(str::trim)
 }
 
 /// Returns a child's text as an integer.
-pub(super) fn number(node: Node<'_, '_>, name: &str) -> Option<u32> {
-    text(node, name)?.parse().ok()
+pub(super) fn child_number(node: Node<'_, '_>, name: &str) -> Option<u32> {
+    child_text(node, name)?.parse().ok()
 }
 
 /// Returns the members of a list.
-pub(super) fn members<'a, 'd: 'a>(
+pub(super) fn list_members<'a, 'd: 'a>(
     node: Node<'a, 'd>,
     name: &str,
 ) -> impl Iterator<Item = Node<'a, 'd>> {
@@ -61,13 +61,13 @@ mod tests {
     fn parses_lists_and_rejects_entities() {
         let text =
             r#"<A xmlns="x"><B><member><C>1</C></member><member><C> 2 </C></member></B></A>"#;
-        let document = document(text).unwrap();
-        let numbers: Vec<_> = members(document.root_element(), "B")
-            .filter_map(|member| number(member, "C"))
+        let document = parse_document(text).unwrap();
+        let numbers: Vec<_> = list_members(document.root_element(), "B")
+            .filter_map(|member| child_number(member, "C"))
             .collect();
         assert_eq!(numbers, [1, 2]);
         assert!(find_descendant(&document, "C").is_some());
-        assert!(super::document(r#"<!DOCTYPE a [<!ENTITY b "c">]><a>&b;</a>"#).is_err());
-        assert!(super::document("<a>").is_err());
+        assert!(super::parse_document(r#"<!DOCTYPE a [<!ENTITY b "c">]><a>&b;</a>"#).is_err());
+        assert!(super::parse_document("<a>").is_err());
     }
 }

@@ -1,8 +1,8 @@
 //! Sends requests to the Azure Resource Manager.
 
-use super::credentials::Credentials;
+use super::credentials::TokenCache;
 use crate::clock::Clock;
-use crate::error::{Call, transport_error};
+use crate::error::{CallKind, transport_error};
 use crate::http::Http;
 use crate::settings::CloudSettings;
 use picket_core::ports::{PortError, PortResult};
@@ -14,21 +14,21 @@ use std::time::{Duration, Instant};
 
 /// A client for the Azure Resource Manager.
 #[derive(Debug)]
-pub(super) struct Api {
+pub(super) struct ResourceManagerClient {
     http: Http,
-    credentials: Credentials,
+    credentials: TokenCache,
     management: String,
     timeout: Duration,
 }
 
 /// A conditional write.
-pub(super) struct Write<'a> {
+pub(super) struct ConditionalWrite<'a> {
     pub method: Method,
     pub if_match: &'a str,
     pub body: &'a Value,
 }
 
-impl Api {
+impl ResourceManagerClient {
     pub(super) fn new(http: Http, settings: &CloudSettings, clock: Arc<dyn Clock>) -> Self {
         let management = settings
             .azure
@@ -36,7 +36,7 @@ impl Api {
             .management
             .trim_end_matches('/')
             .to_owned();
-        let credentials = Credentials::new(http.clone(), settings.azure.clone(), clock);
+        let credentials = TokenCache::new(http.clone(), settings.azure.clone(), clock);
         Self {
             http,
             credentials,
@@ -57,7 +57,7 @@ impl Api {
             .http
             .request(Method::GET, &format!("{}{path}", self.management))
             .query(&[("api-version", version)]);
-        self.send(what, Call::Read, request, until).await
+        self.send(what, CallKind::Read, request, until).await
     }
 
     /// Reads the state of an operation at the URL from a write's response.
@@ -67,14 +67,19 @@ impl Api {
         url: &str,
         until: Instant,
     ) -> PortResult<Response> {
-        if !self.is_ours(url) {
+        if !self.is_management_url(url) {
             return Err(PortError::refused(
                 what,
                 "the operation's status URL points to another host",
             ));
         }
-        self.send(what, Call::Read, self.http.request(Method::GET, url), until)
-            .await
+        self.send(
+            what,
+            CallKind::Read,
+            self.http.request(Method::GET, url),
+            until,
+        )
+        .await
     }
 
     /// Sends a write. Returns the response whatever its status.
@@ -83,7 +88,7 @@ impl Api {
         what: &str,
         path: &str,
         version: &str,
-        write: Write<'_>,
+        write: ConditionalWrite<'_>,
         until: Instant,
     ) -> PortResult<Response> {
         let request = self
@@ -92,7 +97,7 @@ impl Api {
             .query(&[("api-version", version)]);
         self.send(
             what,
-            Call::Write,
+            CallKind::Write,
             request.header("if-match", write.if_match).json(write.body),
             until,
         )
@@ -102,7 +107,7 @@ impl Api {
     async fn send(
         &self,
         what: &str,
-        call: Call,
+        call: CallKind,
         request: reqwest::RequestBuilder,
         until: Instant,
     ) -> PortResult<Response> {
@@ -128,7 +133,7 @@ impl Api {
 
     /// Returns true if the URL belongs to the configured host. The token must
     /// not be sent to any other.
-    fn is_ours(&self, url: &str) -> bool {
+    fn is_management_url(&self, url: &str) -> bool {
         let parse = |text: &str| reqwest::Url::parse(text).ok();
         parse(url)
             .zip(parse(&self.management))

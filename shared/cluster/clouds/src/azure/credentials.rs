@@ -15,10 +15,10 @@ use tokio::sync::Mutex;
 
 /// Tokens are renewed this long before they expire.
 const REFRESH_MARGIN_S: i64 = 300;
-const TIMEOUT: Duration = Duration::from_secs(5);
-const ASSERTION: &str = "urn:ietf:params:oauth:client-assertion-type:jwt-bearer";
+const TOKEN_FETCH_TIMEOUT: Duration = Duration::from_secs(5);
+const CLIENT_ASSERTION_TYPE: &str = "urn:ietf:params:oauth:client-assertion-type:jwt-bearer";
 /// The API version for tokens of the metadata service.
-const METADATA_VERSION: &str = "2018-02-01";
+const METADATA_API_VERSION: &str = "2018-02-01";
 
 #[derive(Clone, Debug)]
 struct CachedToken {
@@ -27,14 +27,14 @@ struct CachedToken {
 }
 
 /// Provides valid tokens.
-pub(super) struct Credentials {
+pub(super) struct TokenCache {
     http: Http,
     settings: AzureSettings,
     clock: Arc<dyn Clock>,
     cached: Mutex<Option<CachedToken>>,
 }
 
-impl std::fmt::Debug for Credentials {
+impl std::fmt::Debug for TokenCache {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Credentials").finish_non_exhaustive()
     }
@@ -47,7 +47,7 @@ struct CredentialsResponse {
     expires_in: Value,
 }
 
-impl Credentials {
+impl TokenCache {
     pub(super) fn new(http: Http, settings: AzureSettings, clock: Arc<dyn Clock>) -> Self {
         Self {
             http,
@@ -101,11 +101,11 @@ impl Credentials {
                 let assertion = read_file(token_file).await?;
                 (
                     "the login endpoint",
-                    self.login(
+                    self.login_request(
                         tenant,
                         client,
                         &[
-                            ("client_assertion_type", ASSERTION),
+                            ("client_assertion_type", CLIENT_ASSERTION_TYPE),
                             ("client_assertion", &assertion),
                         ],
                     )?,
@@ -119,7 +119,7 @@ impl Credentials {
                 let secret = read_file(secret_file).await?;
                 (
                     "the login endpoint",
-                    self.login(tenant, client, &[("client_secret", &secret)])?,
+                    self.login_request(tenant, client, &[("client_secret", &secret)])?,
                 )
             }
             AzureCredentialsFrom::ManagedIdentity { client } => {
@@ -129,7 +129,7 @@ impl Credentials {
                 );
                 let audience = format!("{}/", self.settings.endpoints.management);
                 let mut query = vec![
-                    ("api-version", METADATA_VERSION),
+                    ("api-version", METADATA_API_VERSION),
                     ("resource", audience.as_str()),
                 ];
                 query.extend(client.as_deref().map(|client| ("client_id", client)));
@@ -144,7 +144,7 @@ impl Credentials {
         };
         let response = self
             .http
-            .send(request, TIMEOUT)
+            .send(request, TOKEN_FETCH_TIMEOUT)
             .await
             .map_err(|e| format!("{endpoint}: {e:?}"))?;
         if response.status != 200 {
@@ -164,7 +164,7 @@ impl Credentials {
         })
     }
 
-    fn login(
+    fn login_request(
         &self,
         tenant: &str,
         client: &str,

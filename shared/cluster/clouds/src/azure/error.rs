@@ -1,16 +1,16 @@
 //! Converts errors of the Azure Resource Manager into port errors.
 
-use crate::error::{Call, sanitize, server_side};
+use crate::error::{CallKind, sanitize, server_error};
 use picket_core::ports::PortError;
 use picket_http::Response;
 use serde_json::Value;
 
 /// How long to wait if the response does not say, in seconds.
-const BACK_OFF_S: u64 = 5;
+const DEFAULT_RETRY_AFTER_S: u64 = 5;
 
 /// Converts an error response.
-pub(super) fn port_error(what: &str, call: Call, response: &Response) -> PortError {
-    let (code, message) = read(&response.body);
+pub(super) fn port_error(what: &str, call: CallKind, response: &Response) -> PortError {
+    let (code, message) = parse_code_and_message(&response.body);
     let (what, why) = (
         what.to_owned(),
         format!("{code}: {message} (HTTP {})", response.status),
@@ -27,15 +27,15 @@ pub(super) fn port_error(what: &str, call: Call, response: &Response) -> PortErr
             what,
             retry_after_ms: response
                 .retry_after()
-                .map_or(BACK_OFF_S, |delay| delay.as_secs())
+                .map_or(DEFAULT_RETRY_AFTER_S, |delay| delay.as_secs())
                 * 1000,
         },
-        500.. => server_side(&what, call, why),
+        500.. => server_error(&what, call, why),
         _ => PortError::refused(what, why),
     }
 }
 
-fn read(body: &[u8]) -> (String, String) {
+fn parse_code_and_message(body: &[u8]) -> (String, String) {
     let body: Value = serde_json::from_slice(body).unwrap_or_default();
     // Compute wraps the error in `error`; AKS does not always.
     let error = body.get("error").unwrap_or(&body);
@@ -47,14 +47,14 @@ fn read(body: &[u8]) -> (String, String) {
 mod tests {
     use super::*;
 
-    fn meaning(status: u16, body: &str, retry_after: Option<&str>) -> PortError {
+    fn port_error_for(status: u16, body: &str, retry_after: Option<&str>) -> PortError {
         let mut headers = reqwest::header::HeaderMap::new();
         if let Some(after) = retry_after {
             headers.insert("retry-after", after.parse().unwrap());
         }
         port_error(
             "x",
-            Call::Write,
+            CallKind::Write,
             &Response {
                 is_truncated: false,
                 status,
@@ -68,36 +68,45 @@ mod tests {
     fn maps_statuses_to_errors() {
         let expired = r#"{"error":{"code":"ExpiredAuthenticationToken"}}"#;
         assert!(matches!(
-            meaning(401, expired, None),
-            PortError::Unavailable { .. }
-        ));
-        assert!(matches!(meaning(412, "", None), PortError::Conflict { .. }));
-        assert!(matches!(meaning(404, "", None), PortError::NotFound { .. }));
-        assert!(matches!(
-            meaning(409, r#"{"error":{"code":"OperationNotAllowed"}}"#, None),
+            port_error_for(401, expired, None),
             PortError::Unavailable { .. }
         ));
         assert!(matches!(
-            meaning(409, r#"{"error":{"code":"ScopeLocked"}}"#, None),
+            port_error_for(412, "", None),
+            PortError::Conflict { .. }
+        ));
+        assert!(matches!(
+            port_error_for(404, "", None),
+            PortError::NotFound { .. }
+        ));
+        assert!(matches!(
+            port_error_for(409, r#"{"error":{"code":"OperationNotAllowed"}}"#, None),
+            PortError::Unavailable { .. }
+        ));
+        assert!(matches!(
+            port_error_for(409, r#"{"error":{"code":"ScopeLocked"}}"#, None),
             PortError::Refused { .. }
         ));
         assert_eq!(
-            meaning(429, "", Some("7")),
+            port_error_for(429, "", Some("7")),
             PortError::Full {
                 what: "x".into(),
                 retry_after_ms: 7000
             }
         );
         assert!(matches!(
-            meaning(429, "", Some("soon")),
+            port_error_for(429, "", Some("soon")),
             PortError::Full {
                 retry_after_ms: 5000,
                 ..
             }
         ));
-        assert!(matches!(meaning(500, "", None), PortError::Timeout { .. }));
+        assert!(matches!(
+            port_error_for(500, "", None),
+            PortError::Timeout { .. }
+        ));
         assert!(
-            matches!(meaning(403, r#"{"code":"AuthorizationFailed"}"#, None), PortError::Refused { why, .. } if why.contains("AuthorizationFailed"))
+            matches!(port_error_for(403, r#"{"code":"AuthorizationFailed"}"#, None), PortError::Refused { why, .. } if why.contains("AuthorizationFailed"))
         );
     }
 }

@@ -1,15 +1,15 @@
 //! Executes actions on Azure with a compare-and-set, and proves their outcome.
 
-use super::api::{Api, Write};
+use super::api::{ConditionalWrite, ResourceManagerClient};
 use super::error::port_error;
-use super::operation::{Progress, poll_operation};
+use super::operation::{OperationStatus, poll_operation};
 use super::permissions;
 use super::resource::{Reading, Resource};
 use super::stamp;
 use crate::clock::Clock;
-use crate::error::Call;
+use crate::error::CallKind;
 use crate::http::Http;
-use crate::object::{label, object, refused};
+use crate::object::{display_name, object_ref, refusal_error};
 use crate::plan::{self, AppliedChange, Change, fence_above};
 use crate::settings::{CloudSettings, CloudTarget};
 use crate::snapshot::Snapshot;
@@ -26,19 +26,19 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// How often a fence is tried on a resource that keeps changing, before the attempt fails.
-const ATTEMPTS_MAX: usize = 5;
+const FENCE_ATTEMPTS_MAX: usize = 5;
 
 /// The Azure client, shared by all targets of a cluster.
 #[derive(Clone)]
-pub(crate) struct Azure {
-    api: Arc<Api>,
+pub(crate) struct AzureConnection {
+    api: Arc<ResourceManagerClient>,
     write_timeout: Duration,
 }
 
-impl Azure {
+impl AzureConnection {
     pub(crate) fn new(http: Http, settings: &CloudSettings, clock: Arc<dyn Clock>) -> Self {
         Self {
-            api: Arc::new(Api::new(http, settings, clock)),
+            api: Arc::new(ResourceManagerClient::new(http, settings, clock)),
             write_timeout: Duration::from_millis(settings.write_timeout_ms),
         }
     }
@@ -48,7 +48,7 @@ impl Azure {
         let resource = Resource::of(target)?;
         Some(AzureTarget {
             azure: self.clone(),
-            at: object(target),
+            at: object_ref(target),
             target: target.clone(),
             resource,
         })
@@ -58,7 +58,7 @@ impl Azure {
 /// A resource on Azure.
 #[derive(Clone)]
 pub(crate) struct AzureTarget {
-    azure: Azure,
+    azure: AzureConnection,
     at: ObjectRef,
     target: CloudTarget,
     resource: Resource,
@@ -71,7 +71,7 @@ impl AzureTarget {
 
     /// Reads the resource. Returns `None` if it does not exist.
     async fn read(&self) -> PortResult<Option<Reading>> {
-        let what = label(&self.at);
+        let what = display_name(&self.at);
         let response = self
             .azure
             .api
@@ -83,7 +83,7 @@ impl AzureTarget {
             )
             .await?;
         if response.status != 200 {
-            return match port_error(&what, Call::Read, &response) {
+            return match port_error(&what, CallKind::Read, &response) {
                 PortError::NotFound { .. } => Ok(None),
                 error => Err(error),
             };
@@ -112,17 +112,17 @@ impl AzureTarget {
             .azure
             .api
             .get(
-                &label(&self.at),
+                &display_name(&self.at),
                 &path,
-                permissions::VERSION,
+                permissions::API_VERSION,
                 self.write_deadline(),
             )
             .await?;
         let list: Value = serde_json::from_slice(&response.body).unwrap_or_default();
-        match permissions::allow(&list, self.resource.write_action())
+        match permissions::allows_action(&list, self.resource.write_action())
             .filter(|_| response.status == 200)
         {
-            Some(false) => Err(refused(
+            Some(false) => Err(refusal_error(
                 &self.at,
                 format!(
                     "the actuator's credentials do not allow {}",
@@ -142,14 +142,14 @@ impl AzureTarget {
         until: Instant,
     ) -> PortResult<Response> {
         if tags.len() > stamp::TAGS_MAX {
-            return Err(refused(
+            return Err(refusal_error(
                 &self.at,
                 format!("it would have more than {} tags", stamp::TAGS_MAX),
             ));
         }
         let (method, body) = self.resource.write(reading, size, tags);
-        let what = label(&self.at);
-        let write = Write {
+        let what = display_name(&self.at);
+        let write = ConditionalWrite {
             method,
             if_match: &reading.version,
             body: &body,
@@ -168,40 +168,40 @@ impl AzureTarget {
         if matches!(response.status, 200..=202) {
             Ok(response)
         } else {
-            Err(port_error(&what, Call::Write, &response))
+            Err(port_error(&what, CallKind::Write, &response))
         }
     }
 
-    fn change_of(&self, work: &Work, reading: &Reading) -> PortResult<u32> {
-        match plan::change(work, &self.at, &self.target, &reading.snapshot)
-            .map_err(|why| refused(&self.at, why))?
+    fn planned_size(&self, work: &Work, reading: &Reading) -> PortResult<u32> {
+        match plan::change_for_work(work, &self.at, &self.target, &reading.snapshot)
+            .map_err(|why| refusal_error(&self.at, why))?
         {
             Change::Size(size) => Ok(size),
-            Change::Restart => Err(refused(&self.at, "restarts are not supported")),
+            Change::Restart => Err(refusal_error(&self.at, "restarts are not supported")),
         }
     }
 
-    fn reading_of(&self, before: &TargetSnapshot) -> PortResult<Reading> {
+    fn decode_reading(&self, before: &TargetSnapshot) -> PortResult<Reading> {
         if before.object != self.at {
-            return Err(refused(
+            return Err(refusal_error(
                 &self.at,
                 "the prepared state belongs to another object",
             ));
         }
         serde_json::from_value(before.content.clone()).map_err(|e| PortError::Damaged {
-            what: format!("the prepared state of {}", label(&self.at)),
+            what: format!("the prepared state of {}", display_name(&self.at)),
             why: e.to_string(),
         })
     }
 
     pub(crate) async fn prepare(&self, work: &Work) -> PortResult<TargetSnapshot> {
         let reading = self.read().await?.ok_or_else(|| PortError::NotFound {
-            what: label(&self.at),
+            what: display_name(&self.at),
         })?;
-        self.change_of(work, &reading)?;
+        self.planned_size(work, &reading)?;
         self.check_write_permission().await?;
         let content =
-            serde_json::to_value(&reading).map_err(|e| refused(&self.at, e.to_string()))?;
+            serde_json::to_value(&reading).map_err(|e| refusal_error(&self.at, e.to_string()))?;
         Ok(TargetSnapshot {
             object: self.at.clone(),
             resource_version: reading.version,
@@ -217,30 +217,36 @@ impl AzureTarget {
         now: Timestamp,
     ) -> PortResult<Receipt> {
         let entry = claimed.entry();
-        let reading = self.reading_of(before)?;
+        let reading = self.decode_reading(before)?;
         if before
             .token
             .is_some_and(|existing| existing > claimed.token())
         {
-            return Err(refused(&self.at, "it has accepted a higher fencing token"));
+            return Err(refusal_error(
+                &self.at,
+                "it has accepted a higher fencing token",
+            ));
         }
         if !stamp::is_valid_tag_value(entry) {
-            return Err(refused(&self.at, "the entry's id is not a valid tag value"));
+            return Err(refusal_error(
+                &self.at,
+                "the entry's id is not a valid tag value",
+            ));
         }
-        let size = self.change_of(claimed.work(), &reading)?;
+        let size = self.planned_size(claimed.work(), &reading)?;
         let until = self.write_deadline();
         let accepted = self
             .write(
                 &reading,
                 Some(size),
-                &stamp::with_action(&reading.tags, entry, claimed.token()),
+                &stamp::with_action_tags(&reading.tags, entry, claimed.token()),
                 until,
             )
             .await?;
-        if let Progress::Failed(why) =
-            poll_operation(&self.azure.api, &label(&self.at), &accepted, until).await
+        if let OperationStatus::Failed(why) =
+            poll_operation(&self.azure.api, &display_name(&self.at), &accepted, until).await
         {
-            return Err(refused(
+            return Err(refusal_error(
                 &self.at,
                 format!("Azure accepted the operation, but it failed: {why}"),
             ));
@@ -251,10 +257,10 @@ impl AzureTarget {
             .read(&body)
             .map(|made| made.version)
             .unwrap_or_default();
-        Ok(self.receipt(entry, &reading, size, version, now))
+        Ok(self.build_receipt(entry, &reading, size, version, now))
     }
 
-    fn receipt(
+    fn build_receipt(
         &self,
         entry: &EntryId,
         reading: &Reading,
@@ -262,7 +268,7 @@ impl AzureTarget {
         version: String,
         now: Timestamp,
     ) -> Receipt {
-        plan::receipt(AppliedChange {
+        plan::build_receipt(AppliedChange {
             at: &self.at,
             entry,
             before: &reading.snapshot,
@@ -281,36 +287,36 @@ impl AzureTarget {
         before: &TargetSnapshot,
         now: Timestamp,
     ) -> PortResult<Proof> {
-        let reading = self.reading_of(before)?;
-        let size = self.change_of(work, &reading)?;
-        for _ in 0..ATTEMPTS_MAX {
+        let reading = self.decode_reading(before)?;
+        let size = self.planned_size(work, &reading)?;
+        for _ in 0..FENCE_ATTEMPTS_MAX {
             let Some(current) = self.read().await? else {
                 return Ok(Proof::Neither(format!(
                     "{} does not exist any more",
-                    label(&self.at)
+                    display_name(&self.at)
                 )));
             };
             if current.snapshot.action_id.as_deref() == Some(entry.as_str()) {
                 return Ok(if current.failed {
                     Proof::Neither(format!(
                         "the write was accepted, and an operation on {} has failed since",
-                        label(&self.at)
+                        display_name(&self.at)
                     ))
                 } else {
-                    // The receipt contains what Azure accepted. The current state may already
-                    // include later changes by others, which an undo must detect. Their version is
-                    // not that of the action.
+                    // The receipt contains what Azure accepted. If another client has changed the
+                    // resource since, the current version does not belong to this action and is
+                    // left out. An undo must detect such a change.
                     let matches_write = current.matches_write(
                         &reading,
                         size,
-                        &stamp::with_action(&reading.tags, entry, token),
+                        &stamp::with_action_tags(&reading.tags, entry, token),
                     );
                     let version = if matches_write {
                         current.version
                     } else {
                         String::new()
                     };
-                    Proof::Effect(self.receipt(entry, &reading, size, version, now))
+                    Proof::Effect(self.build_receipt(entry, &reading, size, version, now))
                 });
             }
             if stamp::was_fenced_on(&current.tags, &reading.version) {
@@ -319,11 +325,11 @@ impl AzureTarget {
             if current.version != reading.version {
                 return Ok(Proof::Neither(format!(
                     "{} was changed since it was read",
-                    label(&self.at)
+                    display_name(&self.at)
                 )));
             }
             match self
-                .raise(&current, fence_above(token, current.snapshot.token))
+                .raise_fence(&current, fence_above(token, current.snapshot.token))
                 .await
             {
                 Ok(()) => return Ok(Proof::Absence),
@@ -336,11 +342,11 @@ impl AzureTarget {
 
     /// Raises the fence, provided that the resource still has the version that was
     /// read. Changes nothing else.
-    async fn raise(&self, current: &Reading, fence: FencingToken) -> PortResult<()> {
+    async fn raise_fence(&self, current: &Reading, fence: FencingToken) -> PortResult<()> {
         self.write(
             current,
             None,
-            &stamp::with_fence(&current.tags, fence, &current.version),
+            &stamp::with_fence_tags(&current.tags, fence, &current.version),
             self.write_deadline(),
         )
         .await
@@ -348,7 +354,7 @@ impl AzureTarget {
     }
 
     pub(crate) async fn fence(&self, token: FencingToken) -> PortResult<()> {
-        for _ in 0..ATTEMPTS_MAX {
+        for _ in 0..FENCE_ATTEMPTS_MAX {
             let Some(current) = self.read().await? else {
                 return Ok(());
             };
@@ -359,7 +365,7 @@ impl AzureTarget {
             {
                 return Ok(());
             }
-            match self.raise(&current, token).await {
+            match self.raise_fence(&current, token).await {
                 // The next iteration checks the result.
                 Ok(()) | Err(PortError::Conflict { .. } | PortError::NotFound { .. }) => {}
                 Err(error) => return Err(error),
@@ -370,8 +376,8 @@ impl AzureTarget {
 
     fn contention_error(&self) -> PortError {
         PortError::Unavailable {
-            what: format!("fence of {}", label(&self.at)),
-            why: format!("the resource kept changing; gave up after {ATTEMPTS_MAX} attempts"),
+            what: format!("fence of {}", display_name(&self.at)),
+            why: format!("the resource kept changing; gave up after {FENCE_ATTEMPTS_MAX} attempts"),
         }
     }
 }

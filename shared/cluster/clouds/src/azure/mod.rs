@@ -14,4 +14,4 @@ mod permissions;
 mod resource;
 mod stamp;
 
-pub(crate) use executor::{Azure, AzureTarget};
+pub(crate) use executor::{AzureConnection, AzureTarget};

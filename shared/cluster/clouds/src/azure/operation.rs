@@ -1,21 +1,21 @@
 //! Follows long-running operations (public document: Azure Resource Manager, "Track
 //! asynchronous Azure operations").
 
-use super::api::Api;
+use super::api::ResourceManagerClient;
 use super::error::port_error;
-use crate::error::{Call, sanitize};
+use crate::error::{CallKind, sanitize};
 use picket_core::ports::{PortError, PortResult};
 use picket_http::Response;
 use serde_json::Value;
 use std::time::{Duration, Instant};
 
-const PAUSE_S: u64 = 1;
+const DEFAULT_POLL_INTERVAL_S: u64 = 1;
 /// Minimum pause, even if Azure asks for a shorter one.
-const PAUSE_MIN: Duration = Duration::from_millis(100);
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(100);
 
 /// The state of an operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Progress {
+pub(super) enum OperationStatus {
     Succeeded,
     /// With Azure's error message.
     Failed(String),
@@ -26,37 +26,37 @@ pub(super) enum Progress {
 /// Polls an accepted operation until it has finished or the deadline is near.
 /// Unreadable responses are ignored.
 pub(super) async fn poll_operation(
-    api: &Api,
+    api: &ResourceManagerClient,
     what: &str,
     accepted: &Response,
     until: Instant,
-) -> Progress {
-    let Some((url, has_status)) = address(accepted) else {
-        return Progress::Succeeded;
+) -> OperationStatus {
+    let Some((url, has_status)) = polling_url(accepted) else {
+        return OperationStatus::Succeeded;
     };
     let mut pause_s = accepted
         .retry_after()
-        .map_or(PAUSE_S, |delay| delay.as_secs());
+        .map_or(DEFAULT_POLL_INTERVAL_S, |delay| delay.as_secs());
     loop {
         // There must be time for another pause and response.
-        let pause = Duration::from_secs(pause_s).max(PAUSE_MIN);
+        let pause = Duration::from_secs(pause_s).max(POLL_INTERVAL_MIN);
         if Instant::now() + pause >= until {
-            return Progress::Running;
+            return OperationStatus::Running;
         }
         tokio::time::sleep(pause).await;
         let polled = match api.poll_operation(what, &url, until).await {
             Ok(response) => response,
             Err(PortError::Refused { why, .. }) => {
                 tracing::warn!(what, why, "cannot poll the operation");
-                return Progress::Running;
+                return OperationStatus::Running;
             }
             Err(_) => continue,
         };
         pause_s = polled
             .retry_after()
-            .map_or(PAUSE_S, |delay| delay.as_secs());
-        match state(&polled, has_status) {
-            Ok(Progress::Running) | Err(_) => {}
+            .map_or(DEFAULT_POLL_INTERVAL_S, |delay| delay.as_secs());
+        match parse_operation_status(&polled, has_status) {
+            Ok(OperationStatus::Running) | Err(_) => {}
             Ok(over) => return over,
         }
     }
@@ -64,7 +64,7 @@ pub(super) async fn poll_operation(
 
 /// Returns the URL to poll. `Azure-AsyncOperation` reports the state in the body, `Location`
 /// only by the HTTP status.
-fn address(accepted: &Response) -> Option<(String, bool)> {
+fn polling_url(accepted: &Response) -> Option<(String, bool)> {
     let named = |name: &str| accepted.header(name).map(str::to_owned);
     match (named("azure-asyncoperation"), named("location")) {
         (Some(url), _) => Some((url, true)),
@@ -73,29 +73,29 @@ fn address(accepted: &Response) -> Option<(String, bool)> {
     }
 }
 
-fn state(polled: &Response, has_status: bool) -> PortResult<Progress> {
+fn parse_operation_status(polled: &Response, has_status: bool) -> PortResult<OperationStatus> {
     if !has_status {
         return match polled.status {
-            202 => Ok(Progress::Running),
-            200 | 201 | 204 => Ok(Progress::Succeeded),
-            _ => Err(port_error("operation", Call::Read, polled)),
+            202 => Ok(OperationStatus::Running),
+            200 | 201 | 204 => Ok(OperationStatus::Succeeded),
+            _ => Err(port_error("operation", CallKind::Read, polled)),
         };
     }
     if polled.status != 200 && polled.status != 202 {
-        return Err(port_error("operation", Call::Read, polled));
+        return Err(port_error("operation", CallKind::Read, polled));
     }
     let body: Value = serde_json::from_slice(&polled.body).unwrap_or_default();
     Ok(match body["status"].as_str() {
-        Some("Succeeded") => Progress::Succeeded,
+        Some("Succeeded") => OperationStatus::Succeeded,
         Some(ended @ ("Failed" | "Canceled")) => {
             let text = |name: &str| body["error"][name].as_str().unwrap_or_default();
-            Progress::Failed(sanitize(&format!(
+            OperationStatus::Failed(sanitize(&format!(
                 "{ended}: {}: {}",
                 text("code"),
                 text("message")
             )))
         }
-        _ => Progress::Running,
+        _ => OperationStatus::Running,
     })
 }
 
@@ -125,7 +125,7 @@ mod tests {
     fn supports_both_polling_headers() {
         let operation = ("azure-asyncoperation", "https://h/o");
         assert_eq!(
-            address(&response(
+            polling_url(&response(
                 201,
                 &[operation, ("location", "https://h/l")],
                 ""
@@ -133,24 +133,27 @@ mod tests {
             Some(("https://h/o".into(), true))
         );
         assert_eq!(
-            address(&response(202, &[("location", "https://h/l")], "")),
+            polling_url(&response(202, &[("location", "https://h/l")], "")),
             Some(("https://h/l".into(), false))
         );
-        assert_eq!(address(&response(200, &[], "")), None);
-        assert_eq!(state(&response(202, &[], ""), false), Ok(Progress::Running));
+        assert_eq!(polling_url(&response(200, &[], "")), None);
         assert_eq!(
-            state(&response(200, &[], ""), false),
-            Ok(Progress::Succeeded)
+            parse_operation_status(&response(202, &[], ""), false),
+            Ok(OperationStatus::Running)
         );
         assert_eq!(
-            state(&response(200, &[], r#"{"status":"InProgress"}"#), true),
-            Ok(Progress::Running)
+            parse_operation_status(&response(200, &[], ""), false),
+            Ok(OperationStatus::Succeeded)
         );
         assert_eq!(
-            state(&response(200, &[], r#"{"status":"Succeeded"}"#), true),
-            Ok(Progress::Succeeded)
+            parse_operation_status(&response(200, &[], r#"{"status":"InProgress"}"#), true),
+            Ok(OperationStatus::Running)
         );
-        let failed = state(
+        assert_eq!(
+            parse_operation_status(&response(200, &[], r#"{"status":"Succeeded"}"#), true),
+            Ok(OperationStatus::Succeeded)
+        );
+        let failed = parse_operation_status(
             &response(
                 200,
                 &[],
@@ -158,7 +161,9 @@ mod tests {
             ),
             true,
         );
-        assert!(matches!(failed, Ok(Progress::Failed(why)) if why.contains("QuotaExceeded")));
-        assert!(state(&response(500, &[], ""), true).is_err());
+        assert!(
+            matches!(failed, Ok(OperationStatus::Failed(why)) if why.contains("QuotaExceeded"))
+        );
+        assert!(parse_operation_status(&response(500, &[], ""), true).is_err());
     }
 }

@@ -4,10 +4,10 @@
 use picket_core::pattern::matches;
 use serde_json::Value;
 
-pub(super) const VERSION: &str = "2022-04-01";
+pub(super) const API_VERSION: &str = "2022-04-01";
 
 /// Returns whether the permissions allow an action, or `None` if the list is invalid.
-pub(super) fn allow(list: &Value, action: &str) -> Option<bool> {
+pub(super) fn allows_action(list: &Value, action: &str) -> Option<bool> {
     let roles = list.get("value")?.as_array()?;
     let any = |role: &Value, field: &str| {
         role[field].as_array().is_some_and(|patterns| {
@@ -29,7 +29,7 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    const WRITE: &str = "Microsoft.Compute/virtualMachineScaleSets/write";
+    const WRITE_ACTION: &str = "Microsoft.Compute/virtualMachineScaleSets/write";
 
     #[test]
     fn applies_patterns_and_exclusions() {
@@ -51,8 +51,8 @@ mod tests {
             (json!([]), json!([]), false),
         ] {
             let list = json!({"value": [{"actions": actions, "notActions": not_actions}]});
-            assert_eq!(allow(&list, WRITE), Some(allowed), "{list}");
+            assert_eq!(allows_action(&list, WRITE_ACTION), Some(allowed), "{list}");
         }
-        assert_eq!(allow(&json!({}), WRITE), None);
+        assert_eq!(allows_action(&json!({}), WRITE_ACTION), None);
     }
 }

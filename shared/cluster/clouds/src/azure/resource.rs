@@ -12,7 +12,7 @@ use serde_json::{Map, Value, json};
 const IDLE_STATES: [&str; 3] = ["Succeeded", "Failed", "Canceled"];
 /// Properties of an agent pool that Azure sets itself, or that a change of
 /// the size must not affect.
-const NOT_WRITTEN: [&str; 6] = [
+const PROPERTIES_OMITTED_FROM_WRITES: [&str; 6] = [
     "provisioningState",
     "eTag",
     "currentOrchestratorVersion",
@@ -125,8 +125,8 @@ impl Resource {
     /// Returns an error if a required field is missing.
     pub(super) fn read(&self, body: &Value) -> Result<Reading, String> {
         match self {
-            Self::AksPool { .. } => agent_pool(body),
-            Self::Vmss { .. } => scale_set(body),
+            Self::AksPool { .. } => parse_agent_pool(body),
+            Self::Vmss { .. } => parse_scale_set(body),
         }
     }
 
@@ -159,7 +159,7 @@ impl Resource {
     }
 }
 
-fn agent_pool(body: &Value) -> Result<Reading, String> {
+fn parse_agent_pool(body: &Value) -> Result<Reading, String> {
     let properties = body["properties"]
         .as_object()
         .ok_or("it has no properties")?;
@@ -192,16 +192,16 @@ fn agent_pool(body: &Value) -> Result<Reading, String> {
         (None, stopped.then_some("it is stopped"))
     };
     let mut rest = properties.clone();
-    rest.retain(|name, _| !NOT_WRITTEN.contains(&name.as_str()));
+    rest.retain(|name, _| !PROPERTIES_OMITTED_FROM_WRITES.contains(&name.as_str()));
     rest.remove("tags");
     let version = properties
         .get("eTag")
         .and_then(Value::as_str)
         .ok_or("it has no eTag")?;
     let size = properties.get("count").and_then(Value::as_u64);
-    reading(
+    build_reading(
         body,
-        Parts {
+        KindSpecificFields {
             version,
             size,
             state: text("provisioningState"),
@@ -213,7 +213,7 @@ fn agent_pool(body: &Value) -> Result<Reading, String> {
     )
 }
 
-fn scale_set(body: &Value) -> Result<Reading, String> {
+fn parse_scale_set(body: &Value) -> Result<Reading, String> {
     let tags = body["tags"].as_object().cloned().unwrap_or_default();
     let rest = body["sku"].as_object().cloned().ok_or("it has no sku")?;
     let version = body["etag"].as_str().ok_or("it has no etag")?;
@@ -227,9 +227,9 @@ fn scale_set(body: &Value) -> Result<Reading, String> {
         .pointer("/properties/provisioningState")
         .and_then(Value::as_str)
         .unwrap_or_default();
-    reading(
+    build_reading(
         body,
-        Parts {
+        KindSpecificFields {
             version,
             size,
             state,
@@ -241,7 +241,7 @@ fn scale_set(body: &Value) -> Result<Reading, String> {
     )
 }
 
-struct Parts<'a> {
+struct KindSpecificFields<'a> {
     version: &'a str,
     size: Option<u64>,
     state: &'a str,
@@ -251,8 +251,8 @@ struct Parts<'a> {
     hands_off: Option<&'static str>,
 }
 
-fn reading(body: &Value, parts: Parts<'_>) -> Result<Reading, String> {
-    let Parts {
+fn build_reading(body: &Value, parts: KindSpecificFields<'_>) -> Result<Reading, String> {
+    let KindSpecificFields {
         version,
         size,
         state,
@@ -262,7 +262,7 @@ fn reading(body: &Value, parts: Parts<'_>) -> Result<Reading, String> {
         hands_off,
     } = parts;
     let at_rest = IDLE_STATES.contains(&state);
-    let managed = stamp::read(&tags, stamp::MANAGED) != Some("false");
+    let managed = stamp::tag_value(&tags, stamp::MANAGED_TAG) != Some("false");
     let snapshot = Snapshot {
         id: body["id"].as_str().unwrap_or_default().to_owned(),
         size: size
@@ -279,11 +279,11 @@ fn reading(body: &Value, parts: Parts<'_>) -> Result<Reading, String> {
         hands_off: if managed {
             hands_off.map(str::to_owned)
         } else {
-            Some(format!("it is tagged {}=false", stamp::MANAGED))
+            Some(format!("it is tagged {}=false", stamp::MANAGED_TAG))
         },
         busy: (!at_rest).then(|| format!("an operation is in progress ({})", sanitize(state))),
-        action_id: stamp::read(&tags, stamp::ACTION_ID).map(str::to_owned),
-        token: stamp::token(&tags),
+        action_id: stamp::tag_value(&tags, stamp::ACTION_ID_TAG).map(str::to_owned),
+        token: stamp::fencing_token(&tags),
     };
     Ok(Reading {
         snapshot,
@@ -298,7 +298,7 @@ fn reading(body: &Value, parts: Parts<'_>) -> Result<Reading, String> {
 mod tests {
     use super::*;
 
-    fn pool() -> Value {
+    fn sample_pool_json() -> Value {
         json!({"id": "/x", "properties": {"count": 3, "eTag": "e1", "provisioningState": "Succeeded", "vmSize": "Standard_D4s_v5", "mode": "User",
             "type": "VirtualMachineScaleSets", "powerState": {"code": "Running"}, "nodeImageVersion": "AKS-1", "tags": {"owner": "shop"}}})
     }
@@ -306,7 +306,7 @@ mod tests {
     #[test]
     fn pool_write_omits_read_only_properties() {
         let pool_at = Resource::AksPool { path: "/p".into() };
-        let reading = pool_at.read(&pool()).unwrap();
+        let reading = pool_at.read(&sample_pool_json()).unwrap();
         assert_eq!(
             (
                 reading.snapshot.size,
@@ -315,7 +315,7 @@ mod tests {
             ),
             (3, "e1", false)
         );
-        let tags = stamp::with_action(
+        let tags = stamp::with_action_tags(
             &reading.tags,
             &"act-1".into(),
             picket_core::scope::FencingToken(7),
@@ -332,10 +332,10 @@ mod tests {
     #[test]
     fn detects_busy_and_unmanaged_pools() {
         let with = |pointer: &str, value: Value| {
-            let mut pool = pool();
+            let mut pool = sample_pool_json();
             let (parent, name) = pointer.rsplit_once('/').unwrap();
             pool.pointer_mut(parent).unwrap()[name] = value;
-            agent_pool(&pool).unwrap()
+            parse_agent_pool(&pool).unwrap()
         };
         assert!(
             with("/properties/enableAutoScaling", json!(true))
@@ -363,7 +363,7 @@ mod tests {
         );
         assert!(with("/properties/provisioningState", json!("Failed")).failed);
         assert!(
-            agent_pool(&json!({"properties": {"count": 1}})).is_err(),
+            parse_agent_pool(&json!({"properties": {"count": 1}})).is_err(),
             "without an eTag there is no condition"
         );
     }

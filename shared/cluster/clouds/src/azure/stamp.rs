@@ -9,21 +9,21 @@ use picket_core::scope::FencingToken;
 use serde_json::{Map, Value, json};
 
 /// The ledger entry of the last action on this resource.
-pub(super) const ACTION_ID: &str = "picket.dev.action-id";
+pub(super) const ACTION_ID_TAG: &str = "picket.dev.action-id";
 /// The highest token that the resource has accepted.
-pub(super) const FENCING_TOKEN: &str = "picket.dev.fencing-token";
+pub(super) const FENCING_TOKEN_TAG: &str = "picket.dev.fencing-token";
 /// A digest of the version on which the last fence was raised. It shows a later proof that the
 /// compare-and-set on that version succeeded.
-pub(super) const FENCED_VERSION: &str = "picket.dev.fenced-version";
+pub(super) const FENCED_VERSION_TAG: &str = "picket.dev.fenced-version";
 /// If this is `false`, Picket does not change the resource.
-pub(super) const MANAGED: &str = "picket.dev.managed";
+pub(super) const MANAGED_TAG: &str = "picket.dev.managed";
 
-const VALUE_MAX: usize = 256;
+const TAG_VALUE_LENGTH_MAX: usize = 256;
 /// Maximum number of tags on Azure.
 pub(super) const TAGS_MAX: usize = 50;
 
 /// Returns the value of a tag.
-pub(super) fn read<'a>(tags: &'a Map<String, Value>, name: &str) -> Option<&'a str> {
+pub(super) fn tag_value<'a>(tags: &'a Map<String, Value>, name: &str) -> Option<&'a str> {
     tags.iter()
         .find(|(key, _)| key.eq_ignore_ascii_case(name))?
         .1
@@ -31,48 +31,51 @@ pub(super) fn read<'a>(tags: &'a Map<String, Value>, name: &str) -> Option<&'a s
 }
 
 /// Returns the highest token on the resource.
-pub(super) fn token(tags: &Map<String, Value>) -> Option<FencingToken> {
-    read(tags, FENCING_TOKEN)?.parse().ok().map(FencingToken)
+pub(super) fn fencing_token(tags: &Map<String, Value>) -> Option<FencingToken> {
+    tag_value(tags, FENCING_TOKEN_TAG)?
+        .parse()
+        .ok()
+        .map(FencingToken)
 }
 
 /// Returns the tags with the stamp of an action.
-pub(super) fn with_action(
+pub(super) fn with_action_tags(
     tags: &Map<String, Value>,
     entry: &EntryId,
     token: FencingToken,
 ) -> Map<String, Value> {
-    with(
+    with_tags(
         tags,
         &[
-            (ACTION_ID, entry.to_string()),
-            (FENCING_TOKEN, token.to_string()),
+            (ACTION_ID_TAG, entry.to_string()),
+            (FENCING_TOKEN_TAG, token.to_string()),
         ],
     )
 }
 
 /// Returns the tags with a fence raised on `version`.
-pub(super) fn with_fence(
+pub(super) fn with_fence_tags(
     tags: &Map<String, Value>,
     fence: FencingToken,
     version: &str,
 ) -> Map<String, Value> {
-    with(
+    with_tags(
         tags,
         &[
-            (FENCING_TOKEN, fence.to_string()),
-            (FENCED_VERSION, version_digest(version)),
+            (FENCING_TOKEN_TAG, fence.to_string()),
+            (FENCED_VERSION_TAG, version_digest(version)),
         ],
     )
 }
 
 /// Returns true if the current fence was raised on exactly this version.
 pub(super) fn was_fenced_on(tags: &Map<String, Value>, version: &str) -> bool {
-    read(tags, FENCED_VERSION) == Some(version_digest(version).as_str())
+    tag_value(tags, FENCED_VERSION_TAG) == Some(version_digest(version).as_str())
 }
 
 /// Returns true if the entry's id is valid as a tag value.
 pub(super) fn is_valid_tag_value(entry: &EntryId) -> bool {
-    (1..=VALUE_MAX).contains(&entry.as_str().chars().count())
+    (1..=TAG_VALUE_LENGTH_MAX).contains(&entry.as_str().chars().count())
         && !entry.as_str().chars().any(char::is_control)
 }
 
@@ -81,7 +84,7 @@ fn version_digest(version: &str) -> String {
     Digest::of(version.as_bytes()).0
 }
 
-fn with(tags: &Map<String, Value>, set: &[(&str, String)]) -> Map<String, Value> {
+fn with_tags(tags: &Map<String, Value>, set: &[(&str, String)]) -> Map<String, Value> {
     let keep = |key: &String| !set.iter().any(|(name, _)| key.eq_ignore_ascii_case(name));
     let mut made: Map<String, Value> = tags
         .iter()
@@ -100,21 +103,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn other_tags_stay_and_case_does_not_matter() {
+    fn keeps_other_tags_and_ignores_case_of_names() {
         let Value::Object(tags) = json!({"owner": "shop", "Picket.Dev.Fencing-Token": "3"}) else {
             unreachable!()
         };
-        assert_eq!(token(&tags), Some(FencingToken(3)));
-        let made = with_action(&tags, &"act-1".into(), FencingToken(7));
+        assert_eq!(fencing_token(&tags), Some(FencingToken(3)));
+        let made = with_action_tags(&tags, &"act-1".into(), FencingToken(7));
         assert_eq!(made.len(), 3);
         assert_eq!(
-            (read(&made, ACTION_ID), token(&made), read(&made, "owner")),
+            (
+                tag_value(&made, ACTION_ID_TAG),
+                fencing_token(&made),
+                tag_value(&made, "owner")
+            ),
             (Some("act-1"), Some(FencingToken(7)), Some("shop"))
         );
-        let fenced = with_fence(&made, FencingToken(8), "\"v1\"");
+        let fenced = with_fence_tags(&made, FencingToken(8), "\"v1\"");
         assert!(was_fenced_on(&fenced, "\"v1\"") && !was_fenced_on(&fenced, "\"v2\""));
         assert_eq!(
-            read(&fenced, ACTION_ID),
+            tag_value(&fenced, ACTION_ID_TAG),
             Some("act-1"),
             "a fence keeps the action id"
         );
@@ -122,7 +129,12 @@ mod tests {
 
     #[test]
     fn tag_names_are_valid_on_azure() {
-        for name in [ACTION_ID, FENCING_TOKEN, FENCED_VERSION, MANAGED] {
+        for name in [
+            ACTION_ID_TAG,
+            FENCING_TOKEN_TAG,
+            FENCED_VERSION_TAG,
+            MANAGED_TAG,
+        ] {
             assert!(
                 !name.contains(['<', '>', '%', '&', '\\', '?', '/']),
                 "{name}"

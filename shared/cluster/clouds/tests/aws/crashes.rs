@@ -1,7 +1,7 @@
 //! Tests an actuator that crashes between any two calls, or whose calls are lost or delayed. There
 //! is at most one effect, and every proof is correct.
 
-use crate::fixture::{Cloud, Fixture, KINDS, Kind};
+use crate::fixture::{ACTION_KINDS, ActionKind, Fixture, MockAws};
 use crate::gate::Fault;
 use picket_clouds::CloudExecutor;
 use picket_core::ports::{PortError, Proof, RemediationExecutor as _, TargetSnapshot};
@@ -26,11 +26,16 @@ async fn prove(
         .await
 }
 
-/// Executes the action until its call number `at` meets the fault, and drops it there. Returns
-/// `false` if it has no such call.
-async fn crash(fixture: &Fixture<'_>, before: &TargetSnapshot, at: usize, fault: Fault) -> bool {
+/// Injects the fault into the action's call number `at`, and cancels the action there to simulate a
+/// crash. Returns `false` if the action makes fewer calls.
+async fn crash_at_call(
+    fixture: &Fixture<'_>,
+    before: &TargetSnapshot,
+    at: usize,
+    fault: Fault,
+) -> bool {
     let gate = &fixture.cloud.proxy.gate;
-    gate.arm(at, fault);
+    gate.schedule_fault(at, fault);
     let (executor, work) = (fixture.executor(), fixture.act());
     let ended = gate
         .run_until_fault(async {
@@ -39,7 +44,7 @@ async fn crash(fixture: &Fixture<'_>, before: &TargetSnapshot, at: usize, fault:
                 .await
         })
         .await;
-    gate.disarm();
+    gate.clear_fault();
     match ended {
         None => true,
         Some(done) => {
@@ -49,7 +54,7 @@ async fn crash(fixture: &Fixture<'_>, before: &TargetSnapshot, at: usize, fault:
     }
 }
 
-fn is_true(proof: &Proof, effects: u64) -> bool {
+fn proof_matches_effects(proof: &Proof, effects: u64) -> bool {
     match proof {
         Proof::Effect(_) => effects == 1,
         Proof::Absence => effects == 0,
@@ -59,15 +64,15 @@ fn is_true(proof: &Proof, effects: u64) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn proof_is_correct_after_crash_at_any_call() {
-    let cloud = Cloud::start().await;
+    let cloud = MockAws::start().await;
     let mut outcomes = std::collections::BTreeMap::<String, usize>::new();
-    for kind in KINDS {
+    for kind in ACTION_KINDS {
         for fault in [Fault::Lose, Fault::LoseAnswer] {
             let mut crashes = 0;
             for at in 0..CALLS_MAX {
                 let fixture = cloud.fixture(kind).await;
                 let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
-                if !crash(&fixture, &before, at, fault).await {
+                if !crash_at_call(&fixture, &before, at, fault).await {
                     break;
                 }
                 crashes += 1;
@@ -75,7 +80,7 @@ async fn proof_is_correct_after_crash_at_any_call() {
                 assert!(effects <= 1);
                 // Without waiting for signatures to expire, a new process can only
                 // recognise an effect.
-                match prove(&fixture.non_waiting(), &fixture, &before).await {
+                match prove(&fixture.non_waiting_executor(), &fixture, &before).await {
                     Ok(Proof::Effect(_)) => assert_eq!(effects, 1, "{kind:?} {fault:?} at {at}"),
                     Err(PortError::Refused { why, .. }) => {
                         assert!(why.contains("is not known yet"), "{why}")
@@ -85,7 +90,7 @@ async fn proof_is_correct_after_crash_at_any_call() {
                 for _ in 0..2 {
                     let proof = prove(&fixture.executor(), &fixture, &before).await.unwrap();
                     assert!(
-                        is_true(&proof, effects),
+                        proof_matches_effects(&proof, effects),
                         "{kind:?} {fault:?} at {at}: {proof:?}, {effects} effects"
                     );
                     let name = format!(
@@ -108,7 +113,7 @@ async fn proof_is_correct_after_crash_at_any_call() {
                     .unwrap();
             }
             // The steps are compare, stamp, compare, change. Reading a group takes two calls.
-            let calls = if matches!(kind, Kind::EcsScale | Kind::EcsRestart) {
+            let calls = if matches!(kind, ActionKind::EcsScale | ActionKind::EcsRestart) {
                 4
             } else {
                 6
@@ -117,7 +122,7 @@ async fn proof_is_correct_after_crash_at_any_call() {
         }
     }
     // The results that docs/clouds.md describes, for each kind.
-    for kind in KINDS {
+    for kind in ACTION_KINDS {
         assert!(
             outcomes.contains_key(&format!("{kind:?} Effect"))
                 && outcomes.contains_key(&format!("{kind:?} Absence")),
@@ -125,7 +130,7 @@ async fn proof_is_correct_after_crash_at_any_call() {
         );
         assert_eq!(
             outcomes.contains_key(&format!("{kind:?} Neither")),
-            kind != Kind::AsgRestart,
+            kind != ActionKind::AsgRestart,
             "only the refresh list is conclusive: {outcomes:?}"
         );
     }
@@ -133,17 +138,17 @@ async fn proof_is_correct_after_crash_at_any_call() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn delayed_call_cannot_land_after_proof() {
-    let cloud = Cloud::start().await;
-    for kind in KINDS {
+    let cloud = MockAws::start().await;
+    for kind in ACTION_KINDS {
         for at in 0..CALLS_MAX {
             let fixture = cloud.fixture(kind).await;
             let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
-            if !crash(&fixture, &before, at, Fault::Hold).await {
+            if !crash_at_call(&fixture, &before, at, Fault::Hold).await {
                 break;
             }
             assert!(
                 matches!(
-                    prove(&fixture.non_waiting(), &fixture, &before).await,
+                    prove(&fixture.non_waiting_executor(), &fixture, &before).await,
                     Err(PortError::Refused { .. })
                 ),
                 "{kind:?} at {at}"
@@ -155,7 +160,7 @@ async fn delayed_call_cannot_land_after_proof() {
             );
             let state = (fixture.state().await, fixture.changes().await);
             assert_eq!(state.1, 0);
-            cloud.proxy.gate.release().await;
+            cloud.proxy.gate.release_delayed_call().await;
             assert_eq!(
                 (fixture.state().await, fixture.changes().await),
                 state,
@@ -167,25 +172,25 @@ async fn delayed_call_cannot_land_after_proof() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn proof_detects_delayed_call_that_landed() {
-    let cloud = Cloud::start().await;
-    for kind in KINDS {
-        let last = if matches!(kind, Kind::EcsScale | Kind::EcsRestart) {
+    let cloud = MockAws::start().await;
+    for kind in ACTION_KINDS {
+        let last = if matches!(kind, ActionKind::EcsScale | ActionKind::EcsRestart) {
             3
         } else {
             5
         };
         let fixture = cloud.fixture(kind).await;
         let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
-        assert!(crash(&fixture, &before, last, Fault::Hold).await);
+        assert!(crash_at_call(&fixture, &before, last, Fault::Hold).await);
         assert!(
-            prove(&fixture.non_waiting(), &fixture, &before)
+            prove(&fixture.non_waiting_executor(), &fixture, &before)
                 .await
                 .is_err(),
             "it may still land"
         );
-        cloud.proxy.gate.release().await;
+        cloud.proxy.gate.release_delayed_call().await;
         assert_eq!(fixture.changes().await, 1, "the signature was still valid");
-        let proof = prove(&fixture.non_waiting(), &fixture, &before)
+        let proof = prove(&fixture.non_waiting_executor(), &fixture, &before)
             .await
             .unwrap();
         assert!(matches!(proof, Proof::Effect(_)), "{kind:?}: {proof:?}");
@@ -194,9 +199,9 @@ async fn proof_detects_delayed_call_that_landed() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn proof_is_correct_after_lost_response_or_server_error() {
-    let cloud = Cloud::start().await;
-    for kind in KINDS {
-        let last = if matches!(kind, Kind::EcsScale | Kind::EcsRestart) {
+    let cloud = MockAws::start().await;
+    for kind in ACTION_KINDS {
+        let last = if matches!(kind, ActionKind::EcsScale | ActionKind::EcsRestart) {
             3
         } else {
             5
@@ -208,8 +213,8 @@ async fn proof_is_correct_after_lost_response_or_server_error() {
         ] {
             let fixture = cloud.fixture(kind).await;
             let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
-            cloud.proxy.gate.arm(last, fault);
-            let executor = fixture.with_short_timeouts();
+            cloud.proxy.gate.schedule_fault(last, fault);
+            let executor = fixture.executor_with_short_timeouts();
             let done = executor
                 .execute(&claimed("act-1", &fixture.act(), 7), &before, NOW)
                 .await;
@@ -219,7 +224,10 @@ async fn proof_is_correct_after_lost_response_or_server_error() {
             );
             let effects = fixture.changes().await;
             let proof = prove(&executor, &fixture, &before).await.unwrap();
-            assert!(is_true(&proof, effects), "{kind:?} {fault:?}: {proof:?}");
+            assert!(
+                proof_matches_effects(&proof, effects),
+                "{kind:?} {fault:?}: {proof:?}"
+            );
             assert_eq!(
                 matches!(proof, Proof::Effect(_)),
                 effects == 1,

@@ -19,22 +19,22 @@ use std::sync::atomic::{AtomicU64, Ordering};
 pub const LONG_WAIT_S: u64 = 7200;
 
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum ActionKind {
     EcsScale,
     EcsRestart,
     AsgScale,
     AsgRestart,
 }
 
-pub const KINDS: [Kind; 4] = [
-    Kind::EcsScale,
-    Kind::EcsRestart,
-    Kind::AsgScale,
-    Kind::AsgRestart,
+pub const ACTION_KINDS: [ActionKind; 4] = [
+    ActionKind::EcsScale,
+    ActionKind::EcsRestart,
+    ActionKind::AsgScale,
+    ActionKind::AsgRestart,
 ];
 
 /// A moto server with a proxy, shared by independent test cases.
-pub struct Cloud {
+pub struct MockAws {
     pub moto: Moto,
     pub proxy: Arc<Proxy>,
     pub clock: TestClock,
@@ -42,7 +42,7 @@ pub struct Cloud {
     made: AtomicU64,
 }
 
-impl Cloud {
+impl MockAws {
     pub async fn start() -> Self {
         let clock = TestClock::at(SystemClock.now_s());
         let moto = Moto::start().await;
@@ -77,14 +77,14 @@ impl Cloud {
         }
     }
 
-    pub async fn fixture(&self, kind: Kind) -> Fixture<'_> {
+    pub async fn fixture(&self, kind: ActionKind) -> Fixture<'_> {
         let name = format!("svc-{}", self.made.fetch_add(1, Ordering::SeqCst));
         match kind {
-            Kind::EcsScale | Kind::EcsRestart => {
+            ActionKind::EcsScale | ActionKind::EcsRestart => {
                 let service = json!({"cluster": "shop", "serviceName": name, "taskDefinition": "cart:1", "desiredCount": 3});
                 self.moto.ecs("CreateService", &service).await;
             }
-            Kind::AsgScale | Kind::AsgRestart => {
+            ActionKind::AsgScale | ActionKind::AsgRestart => {
                 let parameters = [
                     ("AutoScalingGroupName", name.as_str()),
                     ("LaunchConfigurationName", "lc"),
@@ -115,8 +115,8 @@ impl Cloud {
 }
 
 pub struct Fixture<'a> {
-    pub cloud: &'a Cloud,
-    pub kind: Kind,
+    pub cloud: &'a MockAws,
+    pub kind: ActionKind,
     pub name: String,
     external_changes: AtomicU64,
 }
@@ -124,12 +124,12 @@ pub struct Fixture<'a> {
 impl Fixture<'_> {
     pub fn settings(&self) -> CloudSettings {
         let target = match self.kind {
-            Kind::EcsScale | Kind::EcsRestart => CloudTarget::Ecs {
+            ActionKind::EcsScale | ActionKind::EcsRestart => CloudTarget::Ecs {
                 region: "eu-west-1".into(),
                 cluster: "shop".into(),
                 service: self.name.clone(),
             },
-            Kind::AsgScale | Kind::AsgRestart => CloudTarget::Asg {
+            ActionKind::AsgScale | ActionKind::AsgRestart => CloudTarget::Asg {
                 region: "eu-west-1".into(),
                 group: self.name.clone(),
             },
@@ -161,14 +161,14 @@ impl Fixture<'_> {
     }
 
     /// Creates an executor that does not wait for signatures to expire.
-    pub fn non_waiting(&self) -> CloudExecutor {
+    pub fn non_waiting_executor(&self) -> CloudExecutor {
         let mut settings = self.settings();
         settings.aws.patience_s = 0;
         self.executor_with(&settings)
     }
 
     /// Creates an executor with short timeouts.
-    pub fn with_short_timeouts(&self) -> CloudExecutor {
+    pub fn executor_with_short_timeouts(&self) -> CloudExecutor {
         let mut settings = self.settings();
         (settings.timeout_ms, settings.write_timeout_ms) = (1500, 9000);
         self.executor_with(&settings)
@@ -201,7 +201,7 @@ impl Fixture<'_> {
     /// Returns the current value of a tag.
     pub async fn tag(&self, key: &str) -> Option<String> {
         match self.kind {
-            Kind::EcsScale | Kind::EcsRestart => {
+            ActionKind::EcsScale | ActionKind::EcsRestart => {
                 let service = self.service().await;
                 let tag = service["tags"]
                     .as_array()?
@@ -209,7 +209,7 @@ impl Fixture<'_> {
                     .find(|tag| tag["key"] == key)?;
                 Some(tag["value"].as_str()?.to_owned())
             }
-            Kind::AsgScale | Kind::AsgRestart => {
+            ActionKind::AsgScale | ActionKind::AsgRestart => {
                 let group = self.group().await;
                 let (_, rest) = group.split_once(&format!("<Key>{key}</Key><Value>"))?;
                 Some(rest.split_once("</Value>")?.0.to_owned())
@@ -217,11 +217,11 @@ impl Fixture<'_> {
         }
     }
 
-    /// Changes the size as another person.
+    /// Changes the size directly, as a user outside Picket would.
     pub async fn resize(&self, size: u32) {
         self.external_changes.fetch_add(1, Ordering::SeqCst);
         match self.kind {
-            Kind::EcsScale | Kind::EcsRestart => {
+            ActionKind::EcsScale | ActionKind::EcsRestart => {
                 self.cloud
                     .moto
                     .ecs(
@@ -230,7 +230,7 @@ impl Fixture<'_> {
                     )
                     .await;
             }
-            Kind::AsgScale | Kind::AsgRestart => {
+            ActionKind::AsgScale | ActionKind::AsgRestart => {
                 let size = size.to_string();
                 let parameters = [
                     ("AutoScalingGroupName", self.name.as_str()),
@@ -256,43 +256,46 @@ impl Sink for Fixture<'_> {
 
     fn act(&self) -> Work {
         self.work(match self.kind {
-            Kind::EcsScale | Kind::AsgScale => Remediation::Scale {
+            ActionKind::EcsScale | ActionKind::AsgScale => Remediation::Scale {
                 replicas: 5,
                 from: 3,
             },
-            Kind::EcsRestart | Kind::AsgRestart => Remediation::RolloutRestart,
+            ActionKind::EcsRestart | ActionKind::AsgRestart => Remediation::RolloutRestart,
         })
     }
 
     async fn state(&self) -> Value {
         match self.kind {
-            Kind::EcsScale => self.service().await["desiredCount"].clone(),
-            Kind::EcsRestart => self.service().await["deployments"][0]["id"].clone(),
-            Kind::AsgScale => {
+            ActionKind::EcsScale => self.service().await["desiredCount"].clone(),
+            ActionKind::EcsRestart => self.service().await["deployments"][0]["id"].clone(),
+            ActionKind::AsgScale => {
                 let group = self.group().await;
                 let (_, rest) = group.split_once("<DesiredCapacity>").unwrap();
                 json!(rest.split_once('<').unwrap().0.parse::<u32>().unwrap())
             }
-            Kind::AsgRestart => json!(self.cloud.proxy.newest_refresh(&self.name)),
+            ActionKind::AsgRestart => json!(self.cloud.proxy.newest_refresh(&self.name)),
         }
     }
 
     async fn changes(&self) -> u64 {
-        self.cloud.proxy.effects(&self.name) + self.external_changes.load(Ordering::SeqCst)
+        self.cloud.proxy.effect_count(&self.name) + self.external_changes.load(Ordering::SeqCst)
     }
 
     async fn change_externally(&self) {
         match self.kind {
-            Kind::EcsScale | Kind::AsgScale => self.resize(4).await,
-            Kind::EcsRestart => {
+            ActionKind::EcsScale | ActionKind::AsgScale => self.resize(4).await,
+            ActionKind::EcsRestart => {
                 self.external_changes.fetch_add(1, Ordering::SeqCst);
                 let again =
                     json!({"cluster": "shop", "service": self.name, "forceNewDeployment": true});
                 self.cloud.moto.ecs("UpdateService", &again).await;
             }
-            Kind::AsgRestart => {
+            ActionKind::AsgRestart => {
                 self.external_changes.fetch_add(1, Ordering::SeqCst);
-                self.cloud.proxy.refresh(&self.name, "Successful").unwrap();
+                self.cloud
+                    .proxy
+                    .start_instance_refresh(&self.name, "Successful")
+                    .unwrap();
             }
         }
     }

@@ -1,6 +1,6 @@
 //! Tests the sources of credentials and their renewal before they expire.
 
-use crate::fixture::{Cloud, Fixture, Kind};
+use crate::fixture::{ActionKind, Fixture, MockAws};
 use crate::gate::TestClock;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode};
@@ -19,8 +19,8 @@ fn settings(fixture: &Fixture<'_>, credentials: AwsCredentialsFrom) -> CloudSett
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_web_identity_is_exchanged_and_renewed() {
-    let cloud = Cloud::start().await;
-    let fixture = cloud.fixture(Kind::EcsScale).await;
+    let cloud = MockAws::start().await;
+    let fixture = cloud.fixture(ActionKind::EcsScale).await;
     let dir = tempfile::tempdir().unwrap();
     let token_file = dir.path().join("token");
     std::fs::write(&token_file, "eyJhbGciOi.hush\n").unwrap();
@@ -35,7 +35,7 @@ async fn a_web_identity_is_exchanged_and_renewed() {
         executor.prepare(&fixture.act()).await.unwrap();
     }
     assert_eq!(
-        cloud.proxy.times("AssumeRoleWithWebIdentity"),
+        cloud.proxy.successful_calls("AssumeRoleWithWebIdentity"),
         1,
         "keys are kept"
     );
@@ -46,7 +46,7 @@ async fn a_web_identity_is_exchanged_and_renewed() {
     cloud.clock.advance(3600 - 200);
     executor.prepare(&fixture.act()).await.unwrap();
     assert_eq!(
-        cloud.proxy.times("AssumeRoleWithWebIdentity"),
+        cloud.proxy.successful_calls("AssumeRoleWithWebIdentity"),
         2,
         "and renewed before they expire"
     );
@@ -61,13 +61,13 @@ async fn a_web_identity_is_exchanged_and_renewed() {
     );
 }
 
-struct Metadata {
+struct MockInstanceMetadata {
     asked: AtomicUsize,
     clock: TestClock,
 }
 
-async fn role(
-    State(metadata): State<Arc<Metadata>>,
+async fn handle_role_request(
+    State(metadata): State<Arc<MockInstanceMetadata>>,
     headers: HeaderMap,
     path: Option<Path<String>>,
 ) -> Result<String, StatusCode> {
@@ -91,9 +91,9 @@ async fn role(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn fetches_instance_role_with_imdsv2() {
-    let cloud = Cloud::start().await;
-    let fixture = cloud.fixture(Kind::AsgScale).await;
-    let metadata = Arc::new(Metadata {
+    let cloud = MockAws::start().await;
+    let fixture = cloud.fixture(ActionKind::AsgScale).await;
+    let metadata = Arc::new(MockInstanceMetadata {
         asked: AtomicUsize::new(0),
         clock: cloud.clock.clone(),
     });
@@ -106,10 +106,13 @@ async fn fetches_instance_role_with_imdsv2() {
     };
     let app = axum::Router::new()
         .route("/latest/api/token", put(session))
-        .route("/latest/meta-data/iam/security-credentials/", get(role))
+        .route(
+            "/latest/meta-data/iam/security-credentials/",
+            get(handle_role_request),
+        )
         .route(
             "/latest/meta-data/iam/security-credentials/{role}",
-            get(role),
+            get(handle_role_request),
         )
         .with_state(metadata.clone());
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -14,12 +14,12 @@ mod races;
 mod refusals;
 mod service_behaviour;
 
-use fixture::{Cloud, KINDS};
+use fixture::{ACTION_KINDS, MockAws};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn conforms() {
-    let cloud = Cloud::start().await;
-    for kind in KINDS {
+async fn passes_executor_conformance_suite() {
+    let cloud = MockAws::start().await;
+    for kind in ACTION_KINDS {
         picket_executor_conformance::all(|| cloud.fixture(kind)).await;
     }
 }

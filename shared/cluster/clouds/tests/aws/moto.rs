@@ -6,8 +6,8 @@ use std::process::{Child, Command, Stdio};
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-const HERE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/python");
-const START: Duration = Duration::from_secs(60);
+const PYTHON_TESTS_DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/python");
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 /// A placeholder signature. moto reads the region and the service from it, but does not verify it.
 const DUMMY_AUTHORIZATION: &str = "AWS4-HMAC-SHA256 \
                                    Credential=AKID/20260101/eu-west-1/SERVICE/aws4_request, \
@@ -31,7 +31,7 @@ impl Drop for Moto {
 impl Moto {
     pub async fn start() -> Self {
         let _ = rustls::crypto::ring::default_provider().install_default();
-        let program = program();
+        let program = moto_server_path();
         let http = reqwest::Client::builder().no_proxy().build().unwrap();
         // Another process may take the port before the server does.
         for _ in 0..5 {
@@ -63,7 +63,7 @@ impl Moto {
 
     async fn is_up(&mut self) -> bool {
         let begun = Instant::now();
-        while begun.elapsed() < START {
+        while begun.elapsed() < STARTUP_TIMEOUT {
             if self.child.try_wait().unwrap().is_some() {
                 return false;
             }
@@ -81,7 +81,7 @@ impl Moto {
         false
     }
 
-    /// Calls an operation of ECS as another person.
+    /// Calls an ECS operation directly, without the proxy.
     pub async fn ecs(&self, operation: &str, body: &Value) -> Value {
         let request = self.http.post(&self.url).header(
             "authorization",
@@ -105,7 +105,7 @@ impl Moto {
         answer.json().await.unwrap()
     }
 
-    /// Calls an action of Auto Scaling as another person.
+    /// Calls an Auto Scaling action directly, without the proxy.
     pub async fn autoscaling(&self, action: &str, parameters: &[(&str, &str)]) -> String {
         let mut form = reqwest::Url::parse("http://form/").unwrap();
         form.query_pairs_mut()
@@ -127,24 +127,24 @@ impl Moto {
 
 /// Returns the path of the server program. The virtual environment is created once and kept in
 /// the user's cache directory.
-fn program() -> PathBuf {
-    static MADE: OnceLock<PathBuf> = OnceLock::new();
-    MADE.get_or_init(make).clone()
+fn moto_server_path() -> PathBuf {
+    static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
+    PROGRAM.get_or_init(install_moto).clone()
 }
 
-fn make() -> PathBuf {
+fn install_moto() -> PathBuf {
     let cache = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
     let cache = cache
         .or_else(|| std::env::home_dir().map(|home| home.join(".cache")))
         .expect("a home directory");
     let venv = cache.join("picket").join("venv-moto");
-    let requirements = format!("{HERE}/requirements.txt");
+    let requirements = format!("{PYTHON_TESTS_DIR}/requirements.txt");
     let wanted = std::fs::read(&requirements).expect("tests/python/requirements.txt");
     // Written last, so an interrupted installation has no such file.
     let stamp = venv.join("requirements.installed");
     if !std::fs::read(&stamp).is_ok_and(|installed| installed == wanted) {
         let hint = "install Python 3 with venv (Debian, Ubuntu: `apt-get install python3-venv`)";
-        run(
+        run_or_panic(
             Command::new("python3")
                 .args(["-m", "venv", "--clear"])
                 .arg(&venv),
@@ -160,13 +160,13 @@ fn make() -> PathBuf {
             "-r",
             &requirements,
         ]);
-        run(&mut pip, "pip needs a package index that it can reach");
+        run_or_panic(&mut pip, "pip needs a package index that it can reach");
         std::fs::write(&stamp, wanted).expect("the virtual environment can be written to");
     }
     venv.join("bin").join("moto_server")
 }
 
-fn run(command: &mut Command, hint: &str) {
+fn run_or_panic(command: &mut Command, hint: &str) {
     let output = command
         .output()
         .unwrap_or_else(|error| panic!("{command:?}: {error}: {hint}"));

@@ -2,7 +2,7 @@
 //! requests that are unsigned or too old, returns its time, and stores instance refreshes. It
 //! also injects faults into calls.
 
-use crate::gate::{Gate, Handling, TestClock};
+use crate::gate::{CallHandling, FaultInjector, TestClock};
 use crate::moto::Moto;
 use axum::body::Bytes;
 use axum::extract::State;
@@ -14,11 +14,11 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, UNIX_EPOCH};
 
 /// AWS's documents say five minutes, but errors of some services say fifteen.
-pub const LIFE_S: i64 = 900;
+pub const SIGNATURE_LIFETIME_S: i64 = 900;
 
 pub struct Proxy {
     pub url: String,
-    pub gate: Gate,
+    pub gate: FaultInjector,
     pub clock: TestClock,
     /// Offset of AWS's clock from the test's clock.
     pub skew_s: Mutex<i64>,
@@ -31,13 +31,13 @@ pub struct Proxy {
     pub deleted_key: Mutex<Option<&'static str>>,
     /// The last current response about a service, and how many reads will repeat it.
     outdated: Mutex<(Bytes, u32)>,
-    refreshes: Mutex<BTreeMap<String, Vec<Refresh>>>,
+    refreshes: Mutex<BTreeMap<String, Vec<InstanceRefresh>>>,
     moto: String,
     http: reqwest::Client,
 }
 
 #[derive(Clone)]
-struct Refresh {
+struct InstanceRefresh {
     id: String,
     started_s: i64,
     status: &'static str,
@@ -48,7 +48,7 @@ impl Proxy {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let proxy = Arc::new(Self {
             url: format!("http://{}", listener.local_addr().unwrap()),
-            gate: Gate::default(),
+            gate: FaultInjector::default(),
             clock,
             skew_s: Mutex::new(0),
             done: Mutex::default(),
@@ -71,8 +71,8 @@ impl Proxy {
         self.clock.now_s() + *self.skew_s.lock().unwrap()
     }
 
-    /// Returns how many effects a service or group has received.
-    pub fn effects(&self, name: &str) -> u64 {
+    /// Returns how often a service or group was resized or restarted.
+    pub fn effect_count(&self, name: &str) -> u64 {
         let effects = [
             "UpdateService",
             "SetDesiredCapacity",
@@ -86,7 +86,7 @@ impl Proxy {
             .count() as u64
     }
 
-    pub fn times(&self, operation: &str) -> usize {
+    pub fn successful_calls(&self, operation: &str) -> usize {
         self.done
             .lock()
             .unwrap()
@@ -95,15 +95,19 @@ impl Proxy {
             .count()
     }
 
-    /// Starts an instance refresh as another person. It either ends at once or never.
-    pub fn refresh(&self, group: &str, status: &'static str) -> Result<String, &'static str> {
+    /// Starts an instance refresh as a user outside Picket would. It either ends at once or never.
+    pub fn start_instance_refresh(
+        &self,
+        group: &str,
+        status: &'static str,
+    ) -> Result<String, &'static str> {
         let mut refreshes = self.refreshes.lock().unwrap();
         let list = refreshes.entry(group.to_owned()).or_default();
         if list.iter().any(|refresh| refresh.status == "InProgress") {
             return Err("InstanceRefreshInProgress");
         }
         let id = format!("refresh-{}", list.len() + 1);
-        list.push(Refresh {
+        list.push(InstanceRefresh {
             id: id.clone(),
             started_s: self.clock.now_s(),
             status,
@@ -120,7 +124,7 @@ impl Proxy {
             .map(|refresh| refresh.id.clone())
     }
 
-    fn described(&self, group: &str) -> String {
+    fn refreshes_xml(&self, group: &str) -> String {
         let refreshes = self.refreshes.lock().unwrap();
         let members = refreshes
             .get(group)
@@ -128,7 +132,7 @@ impl Proxy {
             .flatten()
             .rev()
             .map(|refresh| {
-                let started = httpdate_iso(refresh.started_s);
+                let started = format_rfc3339(refresh.started_s);
                 format!(
                     "<member><InstanceRefreshId>{}</InstanceRefreshId><AutoScalingGroupName>{group}</AutoScalingGroupName><Status>{}</Status>\
                  <StartTime>{started}</StartTime></member>",
@@ -145,15 +149,15 @@ impl Proxy {
     /// Handles a request when it arrives. The signature's age is checked now,
     /// whenever the request was sent.
     async fn serve(&self, headers: &HeaderMap, body: &Bytes) -> Response {
-        let call = Call::read(headers, body);
+        let call = ParsedRequest::read(headers, body);
         if call.service != "sts" {
             let signed = headers
                 .get("x-amz-date")
-                .and_then(|at| seconds_of(at.to_str().ok()?));
+                .and_then(|at| parse_amz_date(at.to_str().ok()?));
             let Some(signed) = signed else {
                 return call.error(403, "MissingAuthenticationToken");
             };
-            if (self.now_s() - signed).abs() > LIFE_S {
+            if (self.now_s() - signed).abs() > SIGNATURE_LIFETIME_S {
                 return call.error(403, "SignatureDoesNotMatch: Signature expired");
             }
         }
@@ -170,7 +174,7 @@ impl Proxy {
         }
         let response = match call.operation.as_str() {
             "DescribeInstanceRefreshes" => {
-                (StatusCode::OK, self.described(&call.name)).into_response()
+                (StatusCode::OK, self.refreshes_xml(&call.name)).into_response()
             }
             "StartInstanceRefresh" => {
                 assert_eq!(
@@ -185,7 +189,7 @@ impl Proxy {
                         .map(String::as_str),
                     Some("90")
                 );
-                match self.refresh(&call.name, "Successful") {
+                match self.start_instance_refresh(&call.name, "Successful") {
                     Ok(id) => format!(
                         "<StartInstanceRefreshResponse><StartInstanceRefreshResult><InstanceRefreshId>{id}</InstanceRefreshId>\
                          </StartInstanceRefreshResult></StartInstanceRefreshResponse>"
@@ -240,20 +244,22 @@ impl Proxy {
 async fn handle(State(proxy): State<Arc<Proxy>>, headers: HeaderMap, body: Bytes) -> Response {
     // Handle the request in a task of its own, so that it continues if its sender disconnects.
     let task = tokio::spawn(async move {
-        let handling = proxy.gate.pass().await;
+        let handling = proxy.gate.next_handling().await;
         let mut response = match handling {
-            Handling::Lost => std::future::pending().await,
-            Handling::Reject(status, code) => Call::read(&headers, &body).error(status, code),
-            Handling::Forward | Handling::Unanswered | Handling::Late => {
+            CallHandling::Lost => std::future::pending().await,
+            CallHandling::Reject(status, code) => {
+                ParsedRequest::read(&headers, &body).error(status, code)
+            }
+            CallHandling::Forward | CallHandling::Unanswered | CallHandling::Late => {
                 proxy.serve(&headers, &body).await
             }
         };
         match handling {
-            Handling::Unanswered => {
-                proxy.gate.reach();
+            CallHandling::Unanswered => {
+                proxy.gate.report_fault_reached();
                 std::future::pending().await
             }
-            Handling::Late => proxy.gate.finish(),
+            CallHandling::Late => proxy.gate.report_delayed_call_done(),
             _ => {}
         }
         let at = UNIX_EPOCH + Duration::from_secs(u64::try_from(proxy.now_s()).unwrap());
@@ -266,14 +272,14 @@ async fn handle(State(proxy): State<Arc<Proxy>>, headers: HeaderMap, body: Bytes
 }
 
 /// A parsed request.
-struct Call {
+struct ParsedRequest {
     service: &'static str,
     operation: String,
     name: String,
     form: HashMap<String, String>,
 }
 
-impl Call {
+impl ParsedRequest {
     fn read(headers: &HeaderMap, body: &Bytes) -> Self {
         let text = |name: &str| {
             headers
@@ -350,12 +356,12 @@ fn httpdate(at: std::time::SystemTime) -> String {
     httpdate::fmt_http_date(at)
 }
 
-fn httpdate_iso(seconds: i64) -> String {
+fn format_rfc3339(seconds: i64) -> String {
     jiff::Timestamp::from_second(seconds).unwrap().to_string()
 }
 
 /// Parses a time like `20150830T123600Z`.
-fn seconds_of(text: &str) -> Option<i64> {
+fn parse_amz_date(text: &str) -> Option<i64> {
     let part = |range: std::ops::Range<usize>| text.get(range);
     let iso = format!(
         "{}-{}-{}T{}:{}:{}Z",

@@ -1,6 +1,6 @@
 //! Tests two competing actuators, and changes by other people.
 
-use crate::fixture::{Cloud, KINDS, Kind};
+use crate::fixture::{ACTION_KINDS, ActionKind, MockAws};
 use crate::gate::Fault;
 use picket_core::action::Remediation;
 use picket_core::ports::{PortError, Proof, RemediationExecutor as _};
@@ -10,14 +10,14 @@ use picket_executor_conformance::{NOW, Sink as _, claimed};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn fence_blocks_stale_actuator() {
-    let cloud = Cloud::start().await;
-    for kind in [Kind::EcsScale, Kind::AsgScale] {
-        let last = if kind == Kind::EcsScale { 3 } else { 5 };
+    let cloud = MockAws::start().await;
+    for kind in [ActionKind::EcsScale, ActionKind::AsgScale] {
+        let last = if kind == ActionKind::EcsScale { 3 } else { 5 };
         for at in 0..=last {
             let fixture = cloud.fixture(kind).await;
             let (old, act) = (fixture.executor(), fixture.act());
             let before = old.prepare(&act).await.unwrap();
-            cloud.proxy.gate.arm(at, Fault::Hold);
+            cloud.proxy.gate.schedule_fault(at, Fault::Hold);
             let claim = claimed("act-1", &act, 7);
             let waking = tokio::spawn(async move { old.execute(&claim, &before, NOW).await });
             assert!(
@@ -31,7 +31,7 @@ async fn fence_blocks_stale_actuator() {
             // The fence must not be confirmed while AWS would still accept the
             // old actuator's write.
             let early = fixture
-                .non_waiting()
+                .non_waiting_executor()
                 .fence(&fixture.act(), FencingToken(8))
                 .await;
             assert!(
@@ -53,7 +53,7 @@ async fn fence_blocks_stale_actuator() {
                 .execute(&claimed("act-2", &second, 9), &before, NOW)
                 .await
                 .unwrap();
-            cloud.proxy.gate.release().await;
+            cloud.proxy.gate.release_delayed_call().await;
             let woken = waking.await.unwrap();
             assert!(woken.is_err(), "{kind:?} at {at}: {woken:?}");
             assert_eq!(
@@ -72,10 +72,10 @@ async fn fence_blocks_stale_actuator() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn delayed_fence_cannot_lower_confirmed_fence() {
-    let cloud = Cloud::start().await;
-    let fixture = cloud.fixture(Kind::EcsScale).await;
-    let old = fixture.non_waiting();
-    cloud.proxy.gate.arm(1, Fault::Hold);
+    let cloud = MockAws::start().await;
+    let fixture = cloud.fixture(ActionKind::EcsScale).await;
+    let old = fixture.non_waiting_executor();
+    cloud.proxy.gate.schedule_fault(1, Fault::Hold);
     let act = fixture.act();
     let late = tokio::spawn(async move { old.fence(&act, FencingToken(8)).await });
     assert!(
@@ -91,15 +91,15 @@ async fn delayed_fence_cannot_lower_confirmed_fence() {
         .fence(&fixture.act(), FencingToken(9))
         .await
         .unwrap();
-    cloud.proxy.gate.release().await;
+    cloud.proxy.gate.release_delayed_call().await;
     let _ = late.await.unwrap();
     assert_eq!(fixture.tag("picket.dev/fence").await.as_deref(), Some("9"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn undo_requires_unchanged_resource() {
-    let cloud = Cloud::start().await;
-    for kind in [Kind::EcsScale, Kind::AsgScale] {
+    let cloud = MockAws::start().await;
+    for kind in [ActionKind::EcsScale, ActionKind::AsgScale] {
         let fixture = cloud.fixture(kind).await;
         let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
         let receipt = fixture
@@ -142,9 +142,9 @@ async fn undo_requires_unchanged_resource() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn same_process_proves_refused_write_immediately() {
-    let cloud = Cloud::start().await;
-    for kind in KINDS {
-        let reads = if matches!(kind, Kind::EcsScale | Kind::EcsRestart) {
+    let cloud = MockAws::start().await;
+    for kind in ACTION_KINDS {
+        let reads = if matches!(kind, ActionKind::EcsScale | ActionKind::EcsRestart) {
             1
         } else {
             2
@@ -152,12 +152,12 @@ async fn same_process_proves_refused_write_immediately() {
         // AWS refuses either the stamp or the change.
         for at in [reads, 2 * reads + 1] {
             let fixture = cloud.fixture(kind).await;
-            let executor = fixture.non_waiting();
+            let executor = fixture.non_waiting_executor();
             let before = executor.prepare(&fixture.act()).await.unwrap();
             cloud
                 .proxy
                 .gate
-                .arm(at, Fault::Answer(400, "AccessDeniedException"));
+                .schedule_fault(at, Fault::Answer(400, "AccessDeniedException"));
             let done = executor
                 .execute(&claimed("act-1", &fixture.act(), 7), &before, NOW)
                 .await;
@@ -180,7 +180,7 @@ async fn same_process_proves_refused_write_immediately() {
                 }
             };
             assert!(
-                prove(fixture.non_waiting()).await.is_err(),
+                prove(fixture.non_waiting_executor()).await.is_err(),
                 "another process cannot know the outcome"
             );
             assert_eq!(
@@ -204,8 +204,8 @@ async fn same_process_proves_refused_write_immediately() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn intervening_action_makes_proof_inconclusive() {
-    let cloud = Cloud::start().await;
-    let fixture = cloud.fixture(Kind::EcsScale).await;
+    let cloud = MockAws::start().await;
+    let fixture = cloud.fixture(ActionKind::EcsScale).await;
     let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
     let second = fixture.work(Remediation::Scale {
         replicas: 7,

@@ -1,6 +1,6 @@
 //! Tests requests that are refused before they are sent, and requests that AWS refuses.
 
-use crate::fixture::{Cloud, Kind};
+use crate::fixture::{ActionKind, MockAws};
 use crate::gate::Fault;
 use picket_core::action::Remediation;
 use picket_core::ports::{PortError, RemediationExecutor as _};
@@ -9,10 +9,10 @@ use serde_json::json;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn prepare_rejects_impossible_actions() {
-    let cloud = Cloud::start().await;
+    let cloud = MockAws::start().await;
     let (ecs, group) = (
-        cloud.fixture(Kind::EcsScale).await,
-        cloud.fixture(Kind::AsgScale).await,
+        cloud.fixture(ActionKind::EcsScale).await,
+        cloud.fixture(ActionKind::AsgScale).await,
     );
     for fixture in [&ecs, &group] {
         for (remediation, word) in [
@@ -88,10 +88,13 @@ async fn prepare_rejects_impossible_actions() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rejects_busy_and_unmanaged_resources() {
-    let cloud = Cloud::start().await;
-    let group = cloud.fixture(Kind::AsgScale).await;
+    let cloud = MockAws::start().await;
+    let group = cloud.fixture(ActionKind::AsgScale).await;
     let before = group.executor().prepare(&group.act()).await.unwrap();
-    cloud.proxy.refresh(&group.name, "InProgress").unwrap();
+    cloud
+        .proxy
+        .start_instance_refresh(&group.name, "InProgress")
+        .unwrap();
     let answer = group.executor().prepare(&group.act()).await;
     assert!(
         matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("in progress")),
@@ -102,7 +105,7 @@ async fn rejects_busy_and_unmanaged_resources() {
         .execute(&claimed("act-1", &group.act(), 7), &before, NOW)
         .await;
     assert!(matches!(late, Err(PortError::Conflict { .. })), "{late:?}");
-    let ecs = cloud.fixture(Kind::EcsScale).await;
+    let ecs = cloud.fixture(ActionKind::EcsScale).await;
     let service = json!({"cluster": "shop", "services": [ecs.name]});
     let arn =
         cloud.moto.ecs("DescribeServices", &service).await["services"][0]["serviceArn"].clone();
@@ -120,9 +123,9 @@ async fn rejects_busy_and_unmanaged_resources() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn clock_skew_prevents_writes() {
-    let cloud = Cloud::start().await;
+    let cloud = MockAws::start().await;
     for skew_s in [-120, 120] {
-        let fixture = cloud.fixture(Kind::EcsScale).await;
+        let fixture = cloud.fixture(ActionKind::EcsScale).await;
         let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
         *cloud.proxy.skew_s.lock().unwrap() = skew_s;
         let answer = fixture
@@ -152,10 +155,13 @@ async fn clock_skew_prevents_writes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn maps_aws_errors() {
-    let cloud = Cloud::start().await;
-    let fixture = cloud.fixture(Kind::EcsScale).await;
+    let cloud = MockAws::start().await;
+    let fixture = cloud.fixture(ActionKind::EcsScale).await;
     let prepare = |status, code| {
-        cloud.proxy.gate.arm(0, Fault::Answer(status, code));
+        cloud
+            .proxy
+            .gate
+            .schedule_fault(0, Fault::Answer(status, code));
         let executor = fixture.executor();
         let act = fixture.act();
         async move { executor.prepare(&act).await.unwrap_err() }

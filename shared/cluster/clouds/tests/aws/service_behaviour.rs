@@ -1,6 +1,6 @@
 //! Tests documented behaviour of AWS: mutable tags, outdated reads, busy groups, deleted keys.
 
-use crate::fixture::{Cloud, Kind};
+use crate::fixture::{ActionKind, MockAws};
 use crate::gate::Fault;
 use picket_clouds::AwsCredentialsFrom;
 use picket_core::ports::{PortError, Proof, RemediationExecutor as _};
@@ -10,17 +10,17 @@ use serde_json::json;
 
 /// The cases share one server, because it takes seconds to start.
 #[tokio::test(flavor = "multi_thread")]
-async fn copes_with_documented_behaviour() {
-    let cloud = Cloud::start().await;
+async fn handles_documented_aws_behaviour() {
+    let cloud = MockAws::start().await;
     restarts_only_pinned_images(&cloud).await;
-    a_busy_group_has_changed_nothing(&cloud).await;
+    write_refused_by_busy_group_has_no_effect(&cloud).await;
     rereads_deleted_keys(&cloud).await;
     waits_for_outdated_reads(&cloud).await;
     sends_no_change_while_the_stamp_does_not_show(&cloud).await;
 }
 
-async fn restarts_only_pinned_images(cloud: &Cloud) {
-    let fixture = cloud.fixture(Kind::EcsRestart).await;
+async fn restarts_only_pinned_images(cloud: &MockAws) {
+    let fixture = cloud.fixture(ActionKind::EcsRestart).await;
     let container = json!({"name": "c", "image": "registry.local:5000/cart:stable", "memory": 64});
     let definition = json!({"family": "tagged", "containerDefinitions": [container]});
     cloud.moto.ecs("RegisterTaskDefinition", &definition).await;
@@ -42,15 +42,15 @@ async fn restarts_only_pinned_images(cloud: &Cloud) {
     prepare("registry.local:5000/cart").await.unwrap();
 }
 
-async fn a_busy_group_has_changed_nothing(cloud: &Cloud) {
-    let fixture = cloud.fixture(Kind::AsgScale).await;
-    let (executor, act) = (fixture.non_waiting(), fixture.act());
+async fn write_refused_by_busy_group_has_no_effect(cloud: &MockAws) {
+    let fixture = cloud.fixture(ActionKind::AsgScale).await;
+    let (executor, act) = (fixture.non_waiting_executor(), fixture.act());
     let before = executor.prepare(&act).await.unwrap();
     // The sixth request is the change.
     cloud
         .proxy
         .gate
-        .arm(5, Fault::Answer(500, "ResourceContention"));
+        .schedule_fault(5, Fault::Answer(500, "ResourceContention"));
     let claim = claimed("act-1", &act, 7);
     let error = executor.execute(&claim, &before, NOW).await.unwrap_err();
     assert!(matches!(error, PortError::Unavailable { .. }), "{error}");
@@ -58,9 +58,9 @@ async fn a_busy_group_has_changed_nothing(cloud: &Cloud) {
     assert_eq!(proof.await, Ok(Proof::Absence));
 }
 
-async fn rereads_deleted_keys(cloud: &Cloud) {
+async fn rereads_deleted_keys(cloud: &MockAws) {
     *cloud.proxy.deleted_key.lock().unwrap() = Some("DELETED");
-    for kind in [Kind::EcsScale, Kind::AsgScale] {
+    for kind in [ActionKind::EcsScale, ActionKind::AsgScale] {
         let (fixture, file) = (
             cloud.fixture(kind).await,
             tempfile::NamedTempFile::new().unwrap(),
@@ -83,8 +83,8 @@ async fn rereads_deleted_keys(cloud: &Cloud) {
     }
 }
 
-async fn waits_for_outdated_reads(cloud: &Cloud) {
-    let fixture = cloud.fixture(Kind::EcsScale).await;
+async fn waits_for_outdated_reads(cloud: &MockAws) {
+    let fixture = cloud.fixture(ActionKind::EcsScale).await;
     let (executor, act) = (fixture.executor(), fixture.act());
     let before = executor.prepare(&act).await.unwrap();
     *cloud.proxy.read_lag.lock().unwrap() = 2;
@@ -96,18 +96,18 @@ async fn waits_for_outdated_reads(cloud: &Cloud) {
         (fixture.state().await, fixture.changes().await),
         (json!(5), 1)
     );
-    let tagged = cloud.proxy.times("TagResource");
+    let tagged = cloud.proxy.successful_calls("TagResource");
     executor.fence(&act, FencingToken(8)).await.unwrap();
     assert_eq!(
-        cloud.proxy.times("TagResource") - tagged,
+        cloud.proxy.successful_calls("TagResource") - tagged,
         2,
         "the fence and its time are written once each"
     );
 }
 
-async fn sends_no_change_while_the_stamp_does_not_show(cloud: &Cloud) {
-    let fixture = cloud.fixture(Kind::EcsScale).await;
-    let (executor, act) = (fixture.with_short_timeouts(), fixture.act());
+async fn sends_no_change_while_the_stamp_does_not_show(cloud: &MockAws) {
+    let fixture = cloud.fixture(ActionKind::EcsScale).await;
+    let (executor, act) = (fixture.executor_with_short_timeouts(), fixture.act());
     let before = executor.prepare(&act).await.unwrap();
     *cloud.proxy.read_lag.lock().unwrap() = u32::MAX;
     let error = executor

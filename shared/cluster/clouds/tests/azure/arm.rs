@@ -2,7 +2,7 @@
 //! with each write, `If-Match`, long-running operations and conflicts with them,
 //! throttling, and a login endpoint.
 
-use crate::gate::{Gate, Handling};
+use crate::gate::{CallHandling, FaultInjector};
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::State;
@@ -12,14 +12,14 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-pub struct Arm {
+pub struct MockResourceManager {
     pub url: String,
-    pub gate: Gate,
-    state: Mutex<Inner>,
+    pub gate: FaultInjector,
+    state: Mutex<MockState>,
 }
 
 #[derive(Default)]
-struct Inner {
+struct MockState {
     resources: BTreeMap<String, Value>,
     /// Number of polls until the resource's operation has finished; 0 if none is in progress.
     pending: BTreeMap<String, u32>,
@@ -33,19 +33,19 @@ struct Inner {
     throttled: bool,
 }
 
-impl Arm {
+impl MockResourceManager {
     pub async fn start() -> Arc<Self> {
         let _ = rustls::crypto::ring::default_provider().install_default();
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let inner = Inner {
+        let inner = MockState {
             length: 1,
             may_write: true,
-            ..Inner::default()
+            ..MockState::default()
         };
         let url = format!("http://{}", listener.local_addr().unwrap());
         let arm = Arc::new(Self {
             url,
-            gate: Gate::default(),
+            gate: FaultInjector::default(),
             state: Mutex::new(inner),
         });
         let app = axum::Router::new().fallback(handle).with_state(arm.clone());
@@ -53,18 +53,18 @@ impl Arm {
         arm
     }
 
-    /// Creates a resource as another person.
+    /// Creates a resource as a user outside Picket would.
     pub fn put(&self, path: &str, body: Value) {
         let mut inner = self.state.lock().unwrap();
         inner.resources.insert(path.to_owned(), body);
-        inner.bump(path);
+        inner.bump_etag(path);
     }
 
-    /// Changes a resource as another person.
+    /// Changes a resource as a user outside Picket would.
     pub fn change(&self, path: &str, change: impl FnOnce(&mut Value)) {
         let mut inner = self.state.lock().unwrap();
         change(inner.resources.get_mut(path).unwrap());
-        inner.bump(path);
+        inner.bump_etag(path);
     }
 
     pub fn read(&self, path: &str) -> Value {
@@ -86,16 +86,16 @@ impl Arm {
             .unwrap_or(0)
     }
 
-    pub fn logins(&self) -> u64 {
+    pub fn login_count(&self) -> u64 {
         self.state.lock().unwrap().logins
     }
 
-    pub fn operations_take(&self, answers: u32, ends_badly: bool) {
+    pub fn set_operation_outcome(&self, answers: u32, ends_badly: bool) {
         let mut inner = self.state.lock().unwrap();
         (inner.length, inner.ends_badly) = (answers, ends_badly);
     }
 
-    pub fn may_write(&self, may: bool) {
+    pub fn set_write_permission(&self, may: bool) {
         self.state.lock().unwrap().may_write = may;
     }
 
@@ -107,7 +107,7 @@ impl Arm {
         let path = uri.path();
         let mut inner = self.state.lock().unwrap();
         if let Some(tenant) = path.strip_suffix("/oauth2/v2.0/token") {
-            return inner.login(tenant, body);
+            return inner.handle_login(tenant, body);
         }
         let known = |token: &str| {
             token
@@ -121,13 +121,17 @@ impl Arm {
             .and_then(|token| known(token.to_str().ok()?))
             .is_none()
         {
-            return failed(401, "InvalidAuthenticationToken");
+            return error_response(401, "InvalidAuthenticationToken");
         }
         if inner.throttled {
-            return ([("retry-after", "7")], failed(429, "TooManyRequests")).into_response();
+            return (
+                [("retry-after", "7")],
+                error_response(429, "TooManyRequests"),
+            )
+                .into_response();
         }
         if let Some(of) = path.strip_prefix("/operations") {
-            return inner.operation(of);
+            return inner.poll_operation(of);
         }
         if let Some(of) = path.strip_suffix("/providers/Microsoft.Authorization/permissions") {
             assert!(inner.resources.contains_key(of));
@@ -147,12 +151,12 @@ impl Arm {
         };
         assert_eq!(asked, expected);
         if !inner.resources.contains_key(path) {
-            return failed(404, "ResourceNotFound");
+            return error_response(404, "ResourceNotFound");
         }
         match *method {
             Method::GET => {
                 // Each read advances the operation in progress.
-                inner.tick(path);
+                inner.advance_operation(path);
                 Json(inner.resources[path].clone()).into_response()
             }
             Method::PUT | Method::PATCH => {
@@ -165,13 +169,13 @@ impl Arm {
                 let body = serde_json::from_slice(body).unwrap();
                 inner.write(&self.url, path, method, &condition, &body)
             }
-            _ => failed(405, "MethodNotAllowed"),
+            _ => error_response(405, "MethodNotAllowed"),
         }
     }
 }
 
-impl Inner {
-    fn login(&mut self, tenant: &str, body: &Bytes) -> Response {
+impl MockState {
+    fn handle_login(&mut self, tenant: &str, body: &Bytes) -> Response {
         let url = reqwest::Url::parse(&format!(
             "http://form/?{}",
             std::str::from_utf8(body).unwrap()
@@ -198,15 +202,15 @@ impl Inner {
                 .is_some_and(|secret| secret == "hush"),
         };
         if !proven {
-            return failed(401, "invalid_client");
+            return error_response(401, "invalid_client");
         }
         self.logins += 1;
         Json(json!({"token_type": "Bearer", "expires_in": 3599, "access_token": format!("token-{}", self.logins)})).into_response()
     }
 
-    fn operation(&mut self, path: &str) -> Response {
-        self.tick(path);
-        let failed = state(&self.resources[path]) == "Failed";
+    fn poll_operation(&mut self, path: &str) -> Response {
+        self.advance_operation(path);
+        let failed = provisioning_state(&self.resources[path]) == "Failed";
         let body = match (self.pending.get(path).is_some_and(|left| *left > 0), failed) {
             (true, _) => json!({"status": "InProgress"}),
             (false, false) => json!({"status": "Succeeded"}),
@@ -226,12 +230,12 @@ impl Inner {
         body: &Value,
     ) -> Response {
         if self.pending.get(path).is_some_and(|left| *left > 0) {
-            return failed(409, "OperationNotAllowed");
+            return error_response(409, "OperationNotAllowed");
         }
         let pool = path.contains("agentPools");
         let standing = self.resources[path].clone();
-        if version(&standing) != condition {
-            return failed(
+        if etag(&standing) != condition {
+            return error_response(
                 412,
                 if pool {
                     "EtagMismatch"
@@ -260,14 +264,14 @@ impl Inner {
                     made[name] = value.clone();
                 }
             }
-            _ => return failed(405, "MethodNotAllowed"),
+            _ => return error_response(405, "MethodNotAllowed"),
         }
         if size(&made) != size(&standing) {
             *self.changes.entry(path.to_owned()).or_default() += 1;
         }
         made["properties"]["provisioningState"] = json!("Updating");
         self.resources.insert(path.to_owned(), made);
-        self.bump(path);
+        self.bump_etag(path);
         self.pending.insert(path.to_owned(), self.length);
         let headers = [
             ("azure-asyncoperation", format!("{url}/operations{path}")),
@@ -282,7 +286,7 @@ impl Inner {
     }
 
     /// Advances an operation by one step.
-    fn tick(&mut self, path: &str) {
+    fn advance_operation(&mut self, path: &str) {
         let Some(left) = self.pending.get_mut(path).filter(|left| **left > 0) else {
             return;
         };
@@ -299,7 +303,7 @@ impl Inner {
         }
     }
 
-    fn bump(&mut self, path: &str) {
+    fn bump_etag(&mut self, path: &str) {
         self.versions += 1;
         let version = json!(format!("\"{}\"", self.versions));
         let resource = self.resources.get_mut(path).unwrap();
@@ -311,13 +315,13 @@ impl Inner {
     }
 }
 
-fn state(resource: &Value) -> &str {
+fn provisioning_state(resource: &Value) -> &str {
     resource["properties"]["provisioningState"]
         .as_str()
         .unwrap_or_default()
 }
 
-fn version(resource: &Value) -> &str {
+fn etag(resource: &Value) -> &str {
     resource["properties"]["eTag"]
         .as_str()
         .or_else(|| resource["etag"].as_str())
@@ -331,13 +335,13 @@ pub fn size(resource: &Value) -> u64 {
         .unwrap()
 }
 
-fn failed(status: u16, code: &str) -> Response {
+fn error_response(status: u16, code: &str) -> Response {
     let body = json!({"error": {"code": code, "message": "as the test wants it"}});
     (StatusCode::from_u16(status).unwrap(), Json(body)).into_response()
 }
 
 async fn handle(
-    State(arm): State<Arc<Arm>>,
+    State(arm): State<Arc<MockResourceManager>>,
     method: Method,
     uri: Uri,
     headers: HeaderMap,
@@ -347,23 +351,23 @@ async fn handle(
     let task = tokio::spawn(async move {
         // Do not count logins, because a new executor needs one and an older one does not.
         let handling = if uri.path().ends_with("/token") {
-            Handling::Forward
+            CallHandling::Forward
         } else {
-            arm.gate.pass().await
+            arm.gate.next_handling().await
         };
         let response = match handling {
-            Handling::Lost => std::future::pending().await,
-            Handling::Reject(status, code) => failed(status, code),
-            Handling::Forward | Handling::Unanswered | Handling::Late => {
+            CallHandling::Lost => std::future::pending().await,
+            CallHandling::Reject(status, code) => error_response(status, code),
+            CallHandling::Forward | CallHandling::Unanswered | CallHandling::Late => {
                 arm.serve(&method, &uri, &headers, &body)
             }
         };
         match handling {
-            Handling::Unanswered => {
-                arm.gate.reach();
+            CallHandling::Unanswered => {
+                arm.gate.report_fault_reached();
                 std::future::pending().await
             }
-            Handling::Late => arm.gate.finish(),
+            CallHandling::Late => arm.gate.report_delayed_call_done(),
             _ => {}
         }
         response

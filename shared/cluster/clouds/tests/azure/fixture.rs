@@ -1,6 +1,6 @@
 //! An agent pool or scale set with an action to execute.
 
-use crate::arm::{Arm, size};
+use crate::arm::{MockResourceManager, size};
 use crate::gate::TestClock;
 use picket_clouds::{
     AzureCredentialsFrom, AzureEndpoints, AzureSettings, CloudExecutor, CloudSettings, CloudTarget,
@@ -16,39 +16,39 @@ use std::sync::atomic::{AtomicU64, Ordering};
 const SUBSCRIPTION: &str = "00000000-0000-0000-0000-000000000001";
 
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum ResourceKind {
     AksPool,
     Vmss,
 }
 
-pub const KINDS: [Kind; 2] = [Kind::AksPool, Kind::Vmss];
+pub const RESOURCE_KINDS: [ResourceKind; 2] = [ResourceKind::AksPool, ResourceKind::Vmss];
 
 pub struct Fixture {
-    pub arm: Arc<Arm>,
-    pub kind: Kind,
+    pub arm: Arc<MockResourceManager>,
+    pub kind: ResourceKind,
     pub clock: TestClock,
     pub secrets: tempfile::TempDir,
     external_changes: AtomicU64,
 }
 
 impl Fixture {
-    pub async fn new(kind: Kind) -> Self {
+    pub async fn new(kind: ResourceKind) -> Self {
         let secrets = tempfile::tempdir().unwrap();
         std::fs::write(secrets.path().join("token"), "hush\n").unwrap();
         let fixture = Self {
-            arm: Arm::start().await,
+            arm: MockResourceManager::start().await,
             kind,
             clock: TestClock::at(1_800_000_000),
             secrets,
             external_changes: AtomicU64::new(0),
         };
         let body = match kind {
-            Kind::AksPool => {
+            ResourceKind::AksPool => {
                 json!({"id": fixture.path(), "name": "apps", "properties": {"count": 3, "vmSize": "Standard_D4s_v5", "mode": "User",
                 "type": "VirtualMachineScaleSets", "enableAutoScaling": false, "provisioningState": "Succeeded",
                 "powerState": {"code": "Running"}, "tags": {"owner": "shop"}}})
             }
-            Kind::Vmss => {
+            ResourceKind::Vmss => {
                 json!({"id": fixture.path(), "name": "batch", "location": "westeurope", "tags": {"owner": "shop"},
                 "sku": {"name": "Standard_D4s_v5", "tier": "Standard", "capacity": 3}, "properties": {"provisioningState": "Succeeded"}})
             }
@@ -60,23 +60,25 @@ impl Fixture {
     pub fn path(&self) -> String {
         let group = format!("/subscriptions/{SUBSCRIPTION}/resourceGroups/shop/providers");
         match self.kind {
-            Kind::AksPool => {
+            ResourceKind::AksPool => {
                 format!("{group}/Microsoft.ContainerService/managedClusters/east/agentPools/apps")
             }
-            Kind::Vmss => format!("{group}/Microsoft.Compute/virtualMachineScaleSets/batch"),
+            ResourceKind::Vmss => {
+                format!("{group}/Microsoft.Compute/virtualMachineScaleSets/batch")
+            }
         }
     }
 
     pub fn settings(&self) -> CloudSettings {
         let (subscription, resource_group) = (SUBSCRIPTION.to_owned(), "shop".to_owned());
         let target = match self.kind {
-            Kind::AksPool => CloudTarget::AksPool {
+            ResourceKind::AksPool => CloudTarget::AksPool {
                 subscription,
                 resource_group,
                 cluster: "east".into(),
                 pool: "apps".into(),
             },
-            Kind::Vmss => CloudTarget::Vmss {
+            ResourceKind::Vmss => CloudTarget::Vmss {
                 subscription,
                 resource_group,
                 name: "batch".into(),
@@ -129,7 +131,7 @@ impl Fixture {
 
     pub fn resize(&self, to: u32) {
         self.external_changes.fetch_add(1, Ordering::SeqCst);
-        let pointer = if self.kind == Kind::AksPool {
+        let pointer = if self.kind == ResourceKind::AksPool {
             "/properties/count"
         } else {
             "/sku/capacity"

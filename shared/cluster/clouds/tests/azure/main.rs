@@ -7,7 +7,7 @@ mod fixture;
 #[path = "../gate/mod.rs"]
 mod gate;
 
-use fixture::{Fixture, KINDS, Kind};
+use fixture::{Fixture, RESOURCE_KINDS, ResourceKind};
 use gate::Fault;
 use picket_clouds::{AzureCredentialsFrom, CloudExecutor};
 use picket_core::action::Remediation;
@@ -36,21 +36,21 @@ async fn prove(
 }
 
 #[tokio::test]
-async fn conforms() {
-    for kind in KINDS {
+async fn passes_executor_conformance_suite() {
+    for kind in RESOURCE_KINDS {
         picket_executor_conformance::all(|| Fixture::new(kind)).await;
     }
 }
 
 #[tokio::test]
 async fn proof_is_correct_after_crash_at_any_call() {
-    for kind in KINDS {
+    for kind in RESOURCE_KINDS {
         for fault in [Fault::Lose, Fault::LoseAnswer, Fault::Hold] {
             let mut crashes = 0;
             for at in 0..CALLS_MAX {
                 let fixture = Fixture::new(kind).await;
                 let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
-                fixture.arm.gate.arm(at, fault);
+                fixture.arm.gate.schedule_fault(at, fault);
                 let (executor, work) = (fixture.executor(), fixture.act());
                 let ended = fixture
                     .arm
@@ -61,7 +61,7 @@ async fn proof_is_correct_after_crash_at_any_call() {
                             .await
                     })
                     .await;
-                fixture.arm.gate.disarm();
+                fixture.arm.gate.clear_fault();
                 if let Some(done) = ended {
                     done.unwrap();
                     break;
@@ -81,7 +81,7 @@ async fn proof_is_correct_after_crash_at_any_call() {
                     );
                 }
                 if fault == Fault::Hold {
-                    fixture.arm.gate.release().await;
+                    fixture.arm.gate.release_delayed_call().await;
                 }
                 assert_eq!(
                     fixture.changes().await,
@@ -96,11 +96,11 @@ async fn proof_is_correct_after_crash_at_any_call() {
 
 #[tokio::test]
 async fn stale_actuator_gets_conflict() {
-    for kind in KINDS {
+    for kind in RESOURCE_KINDS {
         let fixture = Fixture::new(kind).await;
         let (old, act) = (fixture.executor(), fixture.act());
         let before = old.prepare(&act).await.unwrap();
-        fixture.arm.gate.arm(0, Fault::Hold);
+        fixture.arm.gate.schedule_fault(0, Fault::Hold);
         let claim = claimed("act-1", &act, 7);
         let waking = tokio::spawn(async move { old.execute(&claim, &before, NOW).await });
         assert!(
@@ -126,7 +126,7 @@ async fn stale_actuator_gets_conflict() {
             .execute(&claimed("act-2", &second, 9), &before, NOW)
             .await
             .unwrap();
-        fixture.arm.gate.release().await;
+        fixture.arm.gate.release_delayed_call().await;
         let woken = waking.await.unwrap();
         assert!(
             matches!(woken, Err(PortError::Conflict { .. })),
@@ -143,7 +143,7 @@ async fn stale_actuator_gets_conflict() {
 
 #[tokio::test]
 async fn earlier_fence_proves_absence() {
-    for kind in KINDS {
+    for kind in RESOURCE_KINDS {
         let fixture = Fixture::new(kind).await;
         let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
         fixture
@@ -176,9 +176,9 @@ async fn earlier_fence_proves_absence() {
 
 #[tokio::test]
 async fn running_operation_blocks_further_writes() {
-    for kind in KINDS {
+    for kind in RESOURCE_KINDS {
         let fixture = Fixture::new(kind).await;
-        fixture.arm.operations_take(1000, false);
+        fixture.arm.set_operation_outcome(1000, false);
         let mut settings = fixture.settings();
         (settings.timeout_ms, settings.write_timeout_ms) = (1000, 1500);
         let hasty = fixture.executor_with(&settings);
@@ -214,9 +214,9 @@ async fn running_operation_blocks_further_writes() {
 
 #[tokio::test]
 async fn failed_operation_makes_proof_inconclusive() {
-    for kind in KINDS {
+    for kind in RESOURCE_KINDS {
         let fixture = Fixture::new(kind).await;
-        fixture.arm.operations_take(2, true);
+        fixture.arm.set_operation_outcome(2, true);
         let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
         let done = fixture
             .executor()
@@ -236,7 +236,7 @@ async fn failed_operation_makes_proof_inconclusive() {
 
 #[tokio::test]
 async fn prepare_rejects_impossible_actions() {
-    for kind in KINDS {
+    for kind in RESOURCE_KINDS {
         let fixture = Fixture::new(kind).await;
         let refused = async |remediation: Remediation, word: &str| {
             let answer = fixture.executor().prepare(&fixture.work(remediation)).await;
@@ -255,7 +255,7 @@ async fn prepare_rejects_impossible_actions() {
         .await;
         refused(Remediation::RolloutRestart, "supported action: scale").await;
         refused(Remediation::Quarantine, "supported action: scale").await;
-        fixture.arm.may_write(false);
+        fixture.arm.set_write_permission(false);
         refused(
             Remediation::Scale {
                 replicas: 5,
@@ -264,10 +264,10 @@ async fn prepare_rejects_impossible_actions() {
             "/write",
         )
         .await;
-        fixture.arm.may_write(true);
+        fixture.arm.set_write_permission(true);
         fixture.arm.change(&fixture.path(), |resource| {
             let tags = json!({"picket.dev.managed": "false"});
-            if kind == Kind::AksPool {
+            if kind == ResourceKind::AksPool {
                 resource["properties"]["tags"] = tags
             } else {
                 resource["tags"] = tags
@@ -282,7 +282,7 @@ async fn prepare_rejects_impossible_actions() {
         )
         .await;
     }
-    let fixture = Fixture::new(Kind::AksPool).await;
+    let fixture = Fixture::new(ResourceKind::AksPool).await;
     fixture.arm.change(&fixture.path(), |pool| {
         pool["properties"]["enableAutoScaling"] = json!(true)
     });
@@ -295,7 +295,7 @@ async fn prepare_rejects_impossible_actions() {
 
 #[tokio::test]
 async fn undo_requires_unchanged_resource() {
-    for kind in KINDS {
+    for kind in RESOURCE_KINDS {
         let fixture = Fixture::new(kind).await;
         let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
         let receipt = fixture
@@ -320,7 +320,7 @@ async fn undo_requires_unchanged_resource() {
 
 #[tokio::test]
 async fn proven_receipt_omits_foreign_version() {
-    for kind in KINDS {
+    for kind in RESOURCE_KINDS {
         let fixture = Fixture::new(kind).await;
         let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
         let receipt = fixture
@@ -337,7 +337,7 @@ async fn proven_receipt_omits_foreign_version() {
             receipt,
             "{kind:?}: as good as the lost answer"
         );
-        let owner = if kind == Kind::AksPool {
+        let owner = if kind == ResourceKind::AksPool {
             "/properties/tags/owner"
         } else {
             "/tags/owner"
@@ -362,7 +362,7 @@ async fn proven_receipt_omits_foreign_version() {
 
 #[tokio::test]
 async fn maps_azure_errors() {
-    let fixture = Fixture::new(Kind::Vmss).await;
+    let fixture = Fixture::new(ResourceKind::Vmss).await;
     fixture.arm.throttle(true);
     assert!(matches!(
         fixture.executor().prepare(&fixture.act()).await,
@@ -378,7 +378,10 @@ async fn maps_azure_errors() {
         (409, "ScopeLocked", "refused"),
         (403, "AuthorizationFailed", "refused"),
     ] {
-        fixture.arm.gate.arm(0, Fault::Answer(status, code));
+        fixture
+            .arm
+            .gate
+            .schedule_fault(0, Fault::Answer(status, code));
         let error = fixture
             .executor()
             .execute(&claimed("act-1", &fixture.act(), 7), &before, NOW)
@@ -394,15 +397,15 @@ async fn maps_azure_errors() {
 
 #[tokio::test]
 async fn tokens_are_kept_renewed_and_not_printed() {
-    let fixture = Fixture::new(Kind::AksPool).await;
+    let fixture = Fixture::new(ResourceKind::AksPool).await;
     let executor = fixture.executor();
     for _ in 0..2 {
         executor.prepare(&fixture.act()).await.unwrap();
     }
-    assert_eq!(fixture.arm.logins(), 1);
+    assert_eq!(fixture.arm.login_count(), 1);
     fixture.clock.advance(3400);
     executor.prepare(&fixture.act()).await.unwrap();
-    assert_eq!(fixture.arm.logins(), 2, "before it expires");
+    assert_eq!(fixture.arm.login_count(), 2, "before it expires");
     assert!(!format!("{executor:?} {:?}", fixture.settings()).contains("hush"));
     std::fs::write(fixture.secrets.path().join("token"), "wrong").unwrap();
     fixture.clock.advance(3500);

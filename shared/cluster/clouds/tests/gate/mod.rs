@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 /// No step of the tests takes this long.
-pub const LIMIT: Duration = Duration::from_secs(20);
+pub const TEST_STEP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The fault for one call.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
@@ -26,7 +26,7 @@ pub enum Fault {
 
 /// Decides which call gets a fault.
 #[derive(Debug)]
-pub struct Gate {
+pub struct FaultInjector {
     armed: Mutex<Option<(usize, Fault)>>,
     reached: watch::Sender<bool>,
     released: watch::Sender<bool>,
@@ -35,7 +35,7 @@ pub struct Gate {
 
 /// How to handle a call.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub enum Handling {
+pub enum CallHandling {
     /// Pass it on and return the response.
     Forward,
     /// Drop it.
@@ -48,7 +48,7 @@ pub enum Handling {
     Reject(u16, &'static str),
 }
 
-impl Default for Gate {
+impl Default for FaultInjector {
     fn default() -> Self {
         let signal = || watch::channel(false).0;
         Self {
@@ -60,9 +60,9 @@ impl Default for Gate {
     }
 }
 
-impl Gate {
-    /// Injects the fault into the call after `after` others.
-    pub fn arm(&self, after: usize, fault: Fault) {
+impl FaultInjector {
+    /// Lets `after` calls pass and injects the fault into the next one.
+    pub fn schedule_fault(&self, after: usize, fault: Fault) {
         for signal in [&self.reached, &self.released, &self.done] {
             signal.send_replace(false);
         }
@@ -70,54 +70,53 @@ impl Gate {
     }
 
     /// Lets all further calls pass.
-    pub fn disarm(&self) {
+    pub fn clear_fault(&self) {
         *self.armed.lock().unwrap() = None;
     }
 
     /// Decides how to handle the next call. Must be called once for each.
-    pub async fn pass(&self) -> Handling {
+    pub async fn next_handling(&self) -> CallHandling {
         let fault = {
             let mut armed = self.armed.lock().unwrap();
             match armed.take() {
                 Some((0, fault)) => fault,
                 Some((left, fault)) => {
                     *armed = Some((left - 1, fault));
-                    return Handling::Forward;
+                    return CallHandling::Forward;
                 }
-                None => return Handling::Forward,
+                None => return CallHandling::Forward,
             }
         };
         match fault {
             Fault::Lose => {
                 self.reached.send_replace(true);
-                Handling::Lost
+                CallHandling::Lost
             }
-            Fault::LoseAnswer => Handling::Unanswered,
-            Fault::Answer(status, code) => Handling::Reject(status, code),
+            Fault::LoseAnswer => CallHandling::Unanswered,
+            Fault::Answer(status, code) => CallHandling::Reject(status, code),
             Fault::Hold => {
                 let mut released = self.released.subscribe();
                 self.reached.send_replace(true);
                 released.wait_for(|released| *released).await.unwrap();
-                Handling::Late
+                CallHandling::Late
             }
         }
     }
 
-    /// Reports that a call met its fault.
-    pub fn reach(&self) {
+    /// Reports that the fault was injected into a call.
+    pub fn report_fault_reached(&self) {
         self.reached.send_replace(true);
     }
 
     /// Reports that a delayed call was carried out or refused.
-    pub fn finish(&self) {
+    pub fn report_delayed_call_done(&self) {
         self.done.send_replace(true);
     }
 
-    /// Waits until a call meets the fault, or until `other` has finished. Returns the result
-    /// of `other` in that case.
+    /// Runs `other` until the fault is injected. Returns its result if it finishes before that.
     pub async fn run_until_fault<T>(&self, other: impl Future<Output = T>) -> Option<T> {
         let mut reached = self.reached.subscribe();
-        tokio::time::timeout(LIMIT, async {
+        tokio::time::timeout(TEST_STEP_TIMEOUT, async {
             tokio::select! {
                 biased;
                 _ = reached.wait_for(|reached| *reached) => None,
@@ -129,10 +128,10 @@ impl Gate {
     }
 
     /// Releases the delayed call and waits until it is done.
-    pub async fn release(&self) {
+    pub async fn release_delayed_call(&self) {
         let mut done = self.done.subscribe();
         self.released.send_replace(true);
-        tokio::time::timeout(LIMIT, done.wait_for(|done| *done))
+        tokio::time::timeout(TEST_STEP_TIMEOUT, done.wait_for(|done| *done))
             .await
             .expect("the held call is done")
             .unwrap();

@@ -1,7 +1,7 @@
 //! Checks a permit, takes its locks, reads its target and claims it.
 
 use super::outer_locks::AcquireResult;
-use super::recovery::is_granted;
+use super::recovery::is_claim_granted;
 use super::{Actuator, ClaimError, PendingPermit, SentClaim};
 use picket_core::claim::{ClaimRequest, ClaimedAction};
 use picket_core::coordination::{Answer, Command};
@@ -30,7 +30,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         let sent = match self.sent.get(&entry) {
             Some(sent) => sent.clone(),
             None => {
-                self.check(permit).await?;
+                self.validate_permit(permit).await?;
                 self.take_locks(epoch, permit, clock).await?;
                 match self.prepare_claim(epoch, pending, clock).await {
                     Err(void @ (ClaimError::Void(_) | ClaimError::NotPossible(_))) => {
@@ -41,7 +41,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
                 }
             }
         };
-        if !self.locks.still_held(&entry).await {
+        if !self.locks.renew_and_check_held(&entry).await {
             self.handle_lost_lock(&entry, clock).await?;
             return Ok(None);
         }
@@ -73,7 +73,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             Answer::Refused { violations } => {
                 self.ports.journal.forget(&entry).await?;
                 let detail = serde_json::json!({ "violations": violations });
-                self.audit(clock(), "claim_refused", entry.as_str(), detail)
+                self.append_audit_record(clock(), "claim_refused", entry.as_str(), detail)
                     .await?;
                 if violations.iter().all(|v| v.rule == LimitRule::StaleFacts) {
                     return Err(ClaimError::Later(PortError::Unavailable {
@@ -112,8 +112,13 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
                         "holder": holder,
                         "scopes": body.tokens.keys().collect::<Vec<_>>(),
                     });
-                    self.audit(clock(), "waits_for_outer_lock", body.entry.as_str(), detail)
-                        .await?;
+                    self.append_audit_record(
+                        clock(),
+                        "waits_for_outer_lock",
+                        body.entry.as_str(),
+                        detail,
+                    )
+                    .await?;
                 }
                 Err(ClaimError::Waiting)
             }
@@ -149,13 +154,14 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             "why": "the outer lock was lost before the claim was answered",
             "state": state,
         });
-        self.audit(clock(), "outer_lock_lost", entry.as_str(), detail)
+        self.append_audit_record(clock(), "outer_lock_lost", entry.as_str(), detail)
             .await?;
         match self.sent.remove(entry) {
             // The claim was accepted, and nothing was written for it. A proof can confirm that.
             Some(sent)
-                if known
-                    .is_some_and(|e| e.waits_for_fence() && is_granted(e, &sent.journal.claim)) =>
+                if known.is_some_and(|e| {
+                    e.waits_for_fence() && is_claim_granted(e, &sent.journal.claim)
+                }) =>
             {
                 self.unproven.push(sent.journal)
             }
@@ -199,11 +205,11 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             "before": before.object,
             "version": before.resource_version,
         });
-        if let Some(outer) = self.locks.record(&body.entry) {
+        if let Some(outer) = self.locks.audit_details(&body.entry) {
             detail["outer_lock"] = outer;
         }
         let audit_hash = self
-            .audit(clock(), "claim_intent", body.entry.as_str(), detail)
+            .append_audit_record(clock(), "claim_intent", body.entry.as_str(), detail)
             .await?;
         let claim = ClaimRequest {
             entry: body.entry.clone(),
@@ -229,7 +235,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         })
     }
 
-    async fn check(&self, permit: &Permit) -> Result<(), ClaimError> {
+    async fn validate_permit(&self, permit: &Permit) -> Result<(), ClaimError> {
         permit
             .verify(&self.settings.key)
             .map_err(|e| ClaimError::Void(e.to_string()))?;

@@ -12,11 +12,11 @@ use picket_core::time::Timestamp;
 use std::collections::VecDeque;
 
 /// Maximum number of tracked preparations. Far fewer actions can be open at once.
-const PREPARED_MAX: usize = 64;
+const TRACKED_PREPARATIONS_MAX: usize = 64;
 /// Maximum number of cleanup attempts. After that, an operator must clean up.
-const TRIES_MAX: u32 = 10;
+const CLEANUP_ATTEMPTS_MAX: u32 = 10;
 /// Pause after a failure, so that an unavailable server does not slow down every step.
-const PAUSE_MS: i64 = 30_000;
+const RETRY_DELAY_MS: i64 = 30_000;
 
 /// Tracks prepared work by digest, because a new proposal of the same work reuses the earlier
 /// preparation.
@@ -37,7 +37,7 @@ impl CleanupQueue {
         self.forget(digest);
         self.newly_cancelled.retain(|(known, _)| known != digest);
         self.due.retain(|(known, ..)| known != digest);
-        if self.prepared.len() >= PREPARED_MAX {
+        if self.prepared.len() >= TRACKED_PREPARATIONS_MAX {
             self.prepared.pop_front();
         }
         self.prepared.push_back((digest.clone(), work.clone()));
@@ -48,7 +48,7 @@ impl CleanupQueue {
         self.prepared.retain(|(known, _)| known != digest);
     }
 
-    fn cancelled(&mut self, digest: &Digest) {
+    fn mark_cancelled(&mut self, digest: &Digest) {
         if let Some(at) = self.prepared.iter().position(|(known, _)| known == digest) {
             self.newly_cancelled.extend(self.prepared.remove(at));
         }
@@ -75,13 +75,13 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             .values()
             .any(|pending| pending.permit.body.digest == entry.digest);
         if entry.state == EntryState::Cancelled && !is_wanted {
-            self.cleanup.cancelled(&entry.digest);
+            self.cleanup.mark_cancelled(&entry.digest);
         }
     }
 
     /// Cleans up one preparation, unless a STOP is waiting for fences. Failures are retried or
     /// logged, and never fail the step.
-    pub(super) async fn abandon_one(
+    pub(super) async fn clean_up_one_preparation(
         &mut self,
         status: &CoordinatorStatus,
         clock: &(dyn Fn() -> Timestamp + Send + Sync),
@@ -100,9 +100,9 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         match self.ports.executor.abandon(&work).await {
             Ok(()) => self.cleanup.not_before = None,
             Err(PortError::Unavailable { .. } | PortError::Timeout { .. })
-                if tries + 1 < TRIES_MAX =>
+                if tries + 1 < CLEANUP_ATTEMPTS_MAX =>
             {
-                self.cleanup.not_before = Some(clock().plus_ms(PAUSE_MS));
+                self.cleanup.not_before = Some(clock().plus_ms(RETRY_DELAY_MS));
                 self.cleanup.due.push_back((digest, work, tries + 1));
             }
             Err(error) => {

@@ -45,7 +45,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             "open_claims": works.len(),
             "read_only_namespaces": read_only_namespaces,
         });
-        self.audit(
+        self.append_audit_record(
             clock(),
             "fences_raised",
             self.settings.cluster.as_str(),
@@ -85,7 +85,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         let ledger = self.ports.coordinator.entries(0).await?;
         let open = ledger
             .into_iter()
-            .filter(|e| e.waits_for_fence() && self.is_ours(e));
+            .filter(|e| e.waits_for_fence() && self.targets_own_cluster(e));
         let mut works: Vec<Work> = open
             .filter(|e| restored || e.tokens.values().all(|t| *t < token))
             .map(|e| e.work)

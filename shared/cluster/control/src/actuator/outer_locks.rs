@@ -38,7 +38,7 @@ pub(super) enum AcquireResult {
 
 /// Returns true while an entry needs its outer lock: its claim may be in flight or is unresolved
 /// [M12], or its write may still land. An undo acquires its own lock.
-pub(super) const fn keeps_lock(entry: &LedgerEntry) -> bool {
+pub(super) const fn needs_outer_lock(entry: &LedgerEntry) -> bool {
     matches!(
         entry.state,
         EntryState::Permitted | EntryState::Claimed | EntryState::Indeterminate
@@ -110,7 +110,7 @@ impl<L: OuterLock> OuterLocks<L> {
 
     /// Renews an entry's locks once half of the TTL has passed, and returns whether they are still
     /// valid.
-    pub(super) async fn still_held(&mut self, entry: &EntryId) -> bool {
+    pub(super) async fn renew_and_check_held(&mut self, entry: &EntryId) -> bool {
         if let (Some(port), Some(held)) = (&self.port, self.held.get_mut(entry)) {
             // If the server does not answer, the lock stays valid for its remaining time.
             let _ = renew(port, held).await;
@@ -157,7 +157,7 @@ impl<L: OuterLock> OuterLocks<L> {
     }
 
     /// Describes an entry's locks for the claim's audit record.
-    pub(super) fn record(&self, entry: &EntryId) -> Option<serde_json::Value> {
+    pub(super) fn audit_details(&self, entry: &EntryId) -> Option<serde_json::Value> {
         let held = self.held.get(entry)?;
         Some(
             serde_json::json!({ "holder": held.holder, "scopes": held.scopes, "fences": held.fences }),

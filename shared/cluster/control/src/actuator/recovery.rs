@@ -16,11 +16,11 @@ use picket_core::time::Timestamp;
 
 /// Number of ended ledger entries to read after a restart. The journal also retains claims of ended
 /// actions.
-const ENDED_MAX: usize = 256;
+const ENDED_ENTRIES_READ_MAX: usize = 256;
 
 /// Returns true if the ledger granted exactly this claim. Another process may have claimed the
 /// entry with a different reading of the target.
-pub(super) fn is_granted(entry: &LedgerEntry, claim: &ClaimRequest) -> bool {
+pub(super) fn is_claim_granted(entry: &LedgerEntry, claim: &ClaimRequest) -> bool {
     entry.claim.as_ref() == Some(claim)
 }
 
@@ -29,8 +29,12 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
 {
     /// Rebuilds the state after an actuator restart or a coordinator restore. Earlier claims are
     /// proven, and their writes are never repeated [M4].
-    pub(super) async fn resume(&mut self, restored: bool) -> PortResult<()> {
-        let ledger = self.ports.coordinator.entries(ENDED_MAX).await?;
+    pub(super) async fn rebuild_state_from_journal(&mut self, restored: bool) -> PortResult<()> {
+        let ledger = self
+            .ports
+            .coordinator
+            .entries(ENDED_ENTRIES_READ_MAX)
+            .await?;
         self.sent.clear();
         self.permits.clear();
         self.unproven.clear();
@@ -38,13 +42,13 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         self.retained.clear();
         self.unfenced = ledger
             .iter()
-            .filter(|e| e.waits_for_fence() && self.is_ours(e))
+            .filter(|e| e.waits_for_fence() && self.targets_own_cluster(e))
             .map(|e| (e.id.clone(), e.clone()))
             .collect();
         for mut journal in self.ports.journal.open_entries().await? {
             let granted = ledger
                 .iter()
-                .find(|e| e.id == *journal.entry() && is_granted(e, &journal.claim));
+                .find(|e| e.id == *journal.entry() && is_claim_granted(e, &journal.claim));
             match (
                 granted.map(LedgerEntry::waits_for_fence),
                 journal.report.as_ref().map(Report::is_fenced),
@@ -107,7 +111,10 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         clock: &(dyn Fn() -> Timestamp + Send + Sync),
     ) -> PortResult<()> {
         let journals = self.ports.journal.open_entries().await?;
-        match journals.into_iter().find(|j| is_granted(entry, &j.claim)) {
+        match journals
+            .into_iter()
+            .find(|j| is_claim_granted(entry, &j.claim))
+        {
             Some(journal) if journal.report.is_none() => self.prove(epoch, journal, clock).await,
             journal => self.fence_unproven(epoch, entry, journal, clock).await,
         }
@@ -147,7 +154,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         };
         if let Some(journal) = journal {
             return self
-                .settle(
+                .record_and_report_outcome(
                     epoch,
                     JournalEntry {
                         report: Some(report),
@@ -157,7 +164,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
                 )
                 .await;
         }
-        self.audit(
+        self.append_audit_record(
             clock(),
             "cannot_tell",
             entry.id.as_str(),
@@ -167,7 +174,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         self.submit_report(epoch, &entry.id, report).await
     }
 
-    pub(super) async fn prove_all(
+    pub(super) async fn prove_pending_claims(
         &mut self,
         epoch: u64,
         clock: &(dyn Fn() -> Timestamp + Send + Sync),
@@ -209,7 +216,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
                 landed: None,
                 fenced: true,
             },
-            // Nothing was read or raised.
+            // The executor refused the request, so it neither read the target nor raised a fence.
             Err(PortError::Refused { what, why, .. }) => Report::CannotTell {
                 why: format!("{what}: {why}"),
                 landed: None,
@@ -220,11 +227,12 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
                 return Err(error);
             }
         });
-        self.settle(epoch, journal, clock()).await
+        self.record_and_report_outcome(epoch, journal, clock())
+            .await
     }
 
     /// Writes the outcome to the journal, the audit log and the coordinator, in this order.
-    pub(super) async fn settle(
+    pub(super) async fn record_and_report_outcome(
         &mut self,
         epoch: u64,
         mut journal: JournalEntry,
@@ -244,12 +252,13 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         };
         let subject = journal.entry().to_string();
         self.unreported.push(journal);
-        self.audit(now, kind, &subject, detail).await?;
-        self.report_all(epoch).await
+        self.append_audit_record(now, kind, &subject, detail)
+            .await?;
+        self.send_pending_reports(epoch).await
     }
 
     /// Sends pending reports. Reported entries stay in the journal until a backup covers them.
-    pub(super) async fn report_all(&mut self, epoch: u64) -> PortResult<()> {
+    pub(super) async fn send_pending_reports(&mut self, epoch: u64) -> PortResult<()> {
         while let Some(journal) = self.unreported.first() {
             if let Some(report) = journal.report.clone() {
                 let entry = journal.entry().clone();

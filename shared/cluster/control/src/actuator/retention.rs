@@ -13,8 +13,8 @@ use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
 /// Limits for one page of an upload. They keep it below the coordinator's maximum request size.
-const PAGE_ACTS_MAX: usize = 64;
-const PAGE_BYTES_MAX: usize = 512 << 10;
+const UPLOAD_PAGE_ACTIONS_MAX: usize = 64;
+const UPLOAD_PAGE_BYTES_MAX: usize = 512 << 10;
 
 /// Finished entries that are still in the journal.
 #[derive(Debug)]
@@ -58,7 +58,7 @@ impl RetainedEntries {
     }
 
     /// Removes and returns the entries that a backup covers or that exceed the age or count limit.
-    fn take_covered(
+    fn take_backed_up_or_expired(
         &mut self,
         status: &CoordinatorStatus,
         age_ms: i64,
@@ -96,13 +96,13 @@ impl RetainedEntries {
 }
 
 /// Returns at least one page, because an empty journal must be uploaded too.
-fn pages(acts: impl Iterator<Item = JournaledAct>) -> Vec<Vec<JournaledAct>> {
+fn split_into_upload_pages(acts: impl Iterator<Item = JournaledAct>) -> Vec<Vec<JournaledAct>> {
     let mut pages = vec![Vec::new()];
     let mut bytes = 0;
     for act in acts {
         let size = serde_json::to_vec(&act).map_or(0, |json| json.len());
         let page = pages.last().map_or(0, Vec::len);
-        if page > 0 && (page >= PAGE_ACTS_MAX || bytes + size > PAGE_BYTES_MAX) {
+        if page > 0 && (page >= UPLOAD_PAGE_ACTIONS_MAX || bytes + size > UPLOAD_PAGE_BYTES_MAX) {
             pages.push(Vec::new());
             bytes = 0;
         }
@@ -117,12 +117,15 @@ fn pages(acts: impl Iterator<Item = JournaledAct>) -> Vec<Vec<JournaledAct>> {
 impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLock>
     Actuator<C, X, A, J, L>
 {
-    pub(super) async fn forget_covered(&mut self, status: &CoordinatorStatus) -> PortResult<()> {
+    pub(super) async fn remove_backed_up_journal_entries(
+        &mut self,
+        status: &CoordinatorStatus,
+    ) -> PortResult<()> {
         // A restored coordinator may not know these entries yet.
         if status.restore.is_some() {
             return Ok(());
         }
-        for entry in self.retained.take_covered(
+        for entry in self.retained.take_backed_up_or_expired(
             status,
             self.settings.journal_age_ms,
             self.settings.journal_entries_max,
@@ -146,7 +149,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         if !asked {
             return Ok(());
         }
-        let pages = pages(
+        let pages = split_into_upload_pages(
             self.ports
                 .journal
                 .open_entries()

@@ -35,11 +35,11 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
-const TTL_MS: u64 = 30_000;
-const WRITE_MS: i64 = 3000;
+const LOCK_TTL_MS: u64 = 30_000;
+const WRITE_TIMEOUT_MS: i64 = 3000;
 const DAY_MS: i64 = 24 * 3_600_000;
 
-fn work() -> Work {
+fn sample_work() -> Work {
     Work::Do {
         action: Action {
             service: ServiceId::new("east", "shop", "cart"),
@@ -52,7 +52,7 @@ fn scope() -> Scope {
     Scope::Namespace("east".into(), "shop".into())
 }
 
-fn key() -> SigningKey {
+fn signing_key() -> SigningKey {
     SigningKey::from_bytes(&[7; 32])
 }
 
@@ -60,8 +60,8 @@ fn permit(entry: &str, namespace: &str) -> Permit {
     let body = PermitBody {
         entry: entry.into(),
         cluster: "east".into(),
-        work: work(),
-        digest: work().digest(),
+        work: sample_work(),
+        digest: sample_work().digest(),
         tokens: BTreeMap::from([(
             Scope::Namespace("east".into(), namespace.to_owned()),
             FencingToken(3),
@@ -73,10 +73,10 @@ fn permit(entry: &str, namespace: &str) -> Permit {
         restore_epoch: 0,
         demonstration: false,
     };
-    Permit::sign(body, &key())
+    Permit::sign(body, &signing_key())
 }
 
-fn proposal() -> Proposal {
+fn sample_proposal() -> Proposal {
     Proposal {
         id: "p".into(),
         agent: AgentKind::Sre,
@@ -86,7 +86,7 @@ fn proposal() -> Proposal {
         confidence: 0.9,
         services_degraded: 1,
         symptoms: Vec::new(),
-        action: work().action().clone(),
+        action: sample_work().action().clone(),
         evidence_echo: Timestamp(0),
         replay: false,
         monthly_saving_usd: None,
@@ -96,7 +96,7 @@ fn proposal() -> Proposal {
 
 /// How the coordinator responds to a claim.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq)]
-enum Claims {
+enum ClaimResponse {
     #[default]
     Confirmed,
     Refused,
@@ -107,10 +107,10 @@ enum Claims {
 }
 
 #[derive(Default)]
-struct Ledger {
+struct FakeLedger {
     entries: BTreeMap<EntryId, FakeEntry>,
     changes: Vec<(EntryId, EntryState)>,
-    claims: Claims,
+    claims: ClaimResponse,
     granted: BTreeMap<EntryId, RequestId>,
     epochs: u64,
     stop: StopView,
@@ -128,8 +128,8 @@ struct FakeEntry {
     fenced: bool,
 }
 
-impl Ledger {
-    fn set(&mut self, id: &EntryId, state: EntryState) {
+impl FakeLedger {
+    fn set_entry_state(&mut self, id: &EntryId, state: EntryState) {
         self.entries.get_mut(id).expect("a known entry").state = state;
         self.changes.push((id.clone(), state));
     }
@@ -144,7 +144,7 @@ impl Ledger {
             child: None,
             work: body.work.clone(),
             digest: body.digest.clone(),
-            proposal: proposal(),
+            proposal: sample_proposal(),
             severity: Severity::Three,
             cost_pods: 1,
             violations: Vec::new(),
@@ -170,8 +170,8 @@ impl Ledger {
 
 /// A fake coordinator, target and lock server that record their calls in order.
 #[derive(Clone)]
-struct World {
-    ledger: Arc<Mutex<Ledger>>,
+struct FakePorts {
+    ledger: Arc<Mutex<FakeLedger>>,
     calls: Arc<Mutex<Vec<String>>>,
     now_ms: Arc<AtomicU64>,
     locks: InMemoryLockServer,
@@ -190,7 +190,7 @@ struct World {
     during_refresh: fn(&Self),
 }
 
-impl World {
+impl FakePorts {
     fn new() -> Self {
         let now_ms = Arc::new(AtomicU64::new(1_000_000));
         let read = Arc::clone(&now_ms);
@@ -223,15 +223,18 @@ impl World {
         ledger.changes.push((entry.into(), EntryState::Permitted));
     }
 
-    fn set(&self, entry: &str, state: EntryState) {
-        self.ledger.lock().unwrap().set(&entry.into(), state);
+    fn set_entry_state(&self, entry: &str, state: EntryState) {
+        self.ledger
+            .lock()
+            .unwrap()
+            .set_entry_state(&entry.into(), state);
     }
 
-    fn claims(&self, claims: Claims) {
+    fn set_claim_response(&self, claims: ClaimResponse) {
         self.ledger.lock().unwrap().claims = claims;
     }
 
-    fn state(&self, entry: &str) -> EntryState {
+    fn entry_state(&self, entry: &str) -> EntryState {
         self.ledger.lock().unwrap().entries[&EntryId::from(entry)].state
     }
 
@@ -247,20 +250,20 @@ impl World {
     }
 
     /// Returns the recorded calls and clears them.
-    fn calls(&self) -> Vec<String> {
+    fn take_calls(&self) -> Vec<String> {
         std::mem::take(&mut *self.calls.lock().unwrap())
     }
 
-    fn pass_ms(&self, ms: u64) {
+    fn advance_time_ms(&self, ms: u64) {
         self.now_ms.fetch_add(ms, Ordering::SeqCst);
     }
 
     fn actuator(&self) -> Actuator<Self, Self, InMemoryAuditLog, FileJournal, InMemoryOuterLock> {
         let settings = ActuatorSettings {
             cluster: "east".into(),
-            key: key().verifying_key(),
+            key: signing_key().verifying_key(),
             deadline_ms: 25_000,
-            write_timeout_ms: WRITE_MS,
+            write_timeout_ms: WRITE_TIMEOUT_MS,
             demonstration: false,
             journal_age_ms: DAY_MS,
             journal_entries_max: 3,
@@ -277,7 +280,7 @@ impl World {
             ports,
             Some(OuterLocking {
                 lock: self.locks.client(),
-                ttl_ms: TTL_MS,
+                ttl_ms: LOCK_TTL_MS,
             }),
         )
     }
@@ -295,7 +298,7 @@ impl World {
             .await
     }
 
-    async fn audited(&self, kind: &str) -> usize {
+    async fn count_audit_records(&self, kind: &str) -> usize {
         self.audit
             .read(1, 1000)
             .await
@@ -306,7 +309,7 @@ impl World {
     }
 }
 
-impl Coordinator for World {
+impl Coordinator for FakePorts {
     async fn submit(&self, request_id: RequestId, command: Command) -> PortResult<Answer> {
         match &command {
             Command::Register | Command::UploadJournal { .. } => {}
@@ -321,17 +324,19 @@ impl Coordinator for World {
             Command::Claim { claim } => {
                 // Like the real coordinator, this one confirms only the granted request again.
                 let granted = ledger.granted.get(&claim.entry);
-                if ledger.claims == Claims::Refused || granted.is_some_and(|id| *id != request_id) {
+                if ledger.claims == ClaimResponse::Refused
+                    || granted.is_some_and(|id| *id != request_id)
+                {
                     return Ok(Answer::Refused {
                         violations: vec![Violation::new(LimitRule::Cooldown, None, "too soon")],
                     });
                 }
-                if ledger.claims != (Claims::Unanswered { committed: false }) {
+                if ledger.claims != (ClaimResponse::Unanswered { committed: false }) {
                     ledger.entries.get_mut(&claim.entry).unwrap().claim = Some(claim.clone());
-                    ledger.set(&claim.entry, EntryState::Claimed);
+                    ledger.set_entry_state(&claim.entry, EntryState::Claimed);
                     ledger.granted.insert(claim.entry.clone(), request_id);
                 }
-                if ledger.claims != Claims::Confirmed {
+                if ledger.claims != ClaimResponse::Confirmed {
                     return Err(PortError::Timeout {
                         what: "claim".into(),
                     });
@@ -345,7 +350,7 @@ impl Coordinator for World {
                     token: FencingToken(3),
                 };
                 Ok(Answer::Claimed {
-                    confirmation: ClaimConfirmation::sign(body, &key()),
+                    confirmation: ClaimConfirmation::sign(body, &signing_key()),
                 })
             }
             Command::Report { entry, report, .. } => {
@@ -367,11 +372,11 @@ impl Coordinator for World {
                     (state, _) => state,
                 };
                 known.report = Some(report);
-                ledger.set(&entry, state);
+                ledger.set_entry_state(&entry, state);
                 Ok(Answer::Done)
             }
             Command::Withdraw { entry, .. } => {
-                ledger.set(&entry, EntryState::Cancelled);
+                ledger.set_entry_state(&entry, EntryState::Cancelled);
                 Ok(Answer::Done)
             }
             Command::FenceRaised { stop_epoch, .. } => {
@@ -453,7 +458,7 @@ impl Coordinator for World {
     }
 }
 
-impl RemediationExecutor for World {
+impl RemediationExecutor for FakePorts {
     async fn prepare(&self, _work: &Work) -> PortResult<TargetSnapshot> {
         self.record_call("read");
         if self
@@ -551,7 +556,7 @@ impl RemediationExecutor for World {
     }
 }
 
-async fn foreign(world: &World, name: &str) -> InMemoryOuterLock {
+async fn lock_as_other_client(world: &FakePorts, name: &str) -> InMemoryOuterLock {
     let lock = world.locks.client();
     let scope = Scope::Namespace("east".into(), name.into());
     lock.acquire(&scope, "deploy-17", 1_000_000)

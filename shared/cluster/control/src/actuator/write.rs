@@ -9,7 +9,7 @@ use picket_core::ports::{
 use picket_core::time::Timestamp;
 
 /// The maximum number of writes for one claim while the target's status keeps changing.
-pub(super) const WRITES_MAX: usize = 10;
+pub(super) const WRITE_ATTEMPTS_MAX: usize = 10;
 
 impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLock>
     Actuator<C, X, A, J, L>
@@ -28,7 +28,8 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         match written {
             Ok(receipt) => {
                 journal.report = Some(Report::Applied { receipt });
-                self.settle(epoch, journal, clock()).await
+                self.record_and_report_outcome(epoch, journal, clock())
+                    .await
             }
             // An error does not prove that the write had no effect, because the first copy may have
             // landed [M2].
@@ -56,7 +57,9 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
                 .execute(claimed, &target, claimed.claimed_at())
                 .await
             {
-                Err(conflict @ PortError::Conflict { .. }) if writes < WRITES_MAX => conflict,
+                Err(conflict @ PortError::Conflict { .. }) if writes < WRITE_ATTEMPTS_MAX => {
+                    conflict
+                }
                 answer => return answer,
             };
             target = executor

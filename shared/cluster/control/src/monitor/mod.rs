@@ -15,10 +15,10 @@ use picket_core::action::RemediationKind;
 use picket_core::anomaly::Symptom;
 use picket_core::outcome::Outcome;
 use picket_core::time::Timestamp;
-use sample::{ERRORS_WORSE, SampleVerdict};
-use sequential::PageTest;
+use sample::{HARMFUL_ERROR_RATIO_INCREASE, SampleVerdict};
+use sequential::CusumTest;
 
-/// A watched action.
+/// An applied action under observation, with health samples from before and after it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Watch {
     pub kind: RemediationKind,
@@ -35,85 +35,89 @@ pub struct Watch {
 }
 
 /// Samples within this time after a write are ignored, because pods are still being replaced.
-const SETTLE_MS: i64 = 15_000;
+const IGNORE_AFTER_WRITE_MS: i64 = 15_000;
 /// The approximate minimum time between two samples. It bounds the number of samples in a window.
-const SAMPLE_MS: i64 = 5_000;
-/// The minimum number of samples for the bound of the harm test: those of ten minutes. Otherwise
-/// two bad samples in a row would be sufficient in a short window.
+const SAMPLE_INTERVAL_MS_MIN: i64 = 5_000;
+/// The harm test computes its threshold for at least this many samples (ten minutes). Otherwise two
+/// bad samples in a row would trigger it in a short window.
 const HARM_TEST_SAMPLES_MIN: f64 = 120.0;
 /// The probability that a sample seems worse: by chance without a change, and after a real
 /// deterioration.
-const HARM: (f64, f64) = (0.02, 0.6);
+const HARM_PROBABILITIES: (f64, f64) = (0.02, 0.6);
 /// The probability that a sample seems healthy: without a recovery, and after one.
-const HEALTHY: (f64, f64) = (0.3, 0.95);
+const HEALTHY_PROBABILITIES: (f64, f64) = (0.3, 0.95);
 /// The maximum probability that a watch calls a harmless action harmful.
-const FALSE_HARM: f64 = 0.05;
-/// The bound for a recovery: three healthy samples in a row. If the result is wrong, the incident
-/// opens again soon.
-const RECOVERY_BOUND: f64 = 3.0;
-/// The bound for a cost saving: six samples without harm.
-const SAVING_BOUND: f64 = 6.5;
-/// The bound for a larger volume: seven healthy samples in a row. The forecast starts again with
-/// the new size, and a volume that still fills shows no symptom until it has six new points.
-const VOLUME_BOUND: f64 = 7.5;
+const FALSE_ALARM_RATE: f64 = 0.05;
+/// The test threshold for a recovery, which three healthy samples in a row reach. It can be low,
+/// because the incident soon reopens after a wrong result.
+const RECOVERY_TEST_THRESHOLD: f64 = 3.0;
+/// The test threshold for a cost-saving action, which six samples without harm reach.
+const COST_SAVING_TEST_THRESHOLD: f64 = 6.5;
+/// The test threshold for a volume expansion, which seven healthy samples in a row reach. The disk
+/// forecast restarts after a resize and needs six new points before it can report that the volume
+/// is still filling.
+const VOLUME_EXPANSION_TEST_THRESHOLD: f64 = 7.5;
 /// The minimum number of samples for a grade.
 const SAMPLES_MIN: usize = 3;
 /// The number of samples at the end of the window that must be healthy.
-const SAMPLES_AT_END: usize = 2;
+const FINAL_HEALTHY_SAMPLES_MIN: usize = 2;
 /// The action has no effect if this many samples in a row show neither health nor an improvement.
-const SAMPLES_STUCK: usize = 5;
-/// An improvement reduces the failures or the latency below this share of the first of these
-/// samples.
-const STUCK_SHARE: f64 = 0.8;
+const STAGNANT_SAMPLES_MIN: usize = 5;
+/// The service counts as improving if its error ratio or latency falls below this fraction of its
+/// value at the start of the last `STAGNANT_SAMPLES_MIN` samples.
+const IMPROVEMENT_RATIO: f64 = 0.8;
 
 impl Watch {
     /// Returns the grade, or `None` if the watch must continue. `window_ms` limits the watch.
     #[must_use]
     pub fn grade(&self, now: Timestamp, window_ms: i64) -> Option<Outcome> {
-        let (samples, verdicts) = self.fresh_samples();
+        let (samples, verdicts) = self.samples_with_new_reports();
         let last = samples.last().map(|l| &l.target);
-        if let Some(harm) = self.harm_in(&verdicts, window_ms) {
+        if let Some(harm) = self.detect_harm(&verdicts, window_ms) {
             return Some(harm);
         }
-        let bound = if self.is_saving() {
-            SAVING_BOUND
+        let bound = if self.is_cost_saving() {
+            COST_SAVING_TEST_THRESHOLD
         } else if self.kind == RemediationKind::ExpandVolume {
-            VOLUME_BOUND
+            VOLUME_EXPANSION_TEST_THRESHOLD
         } else {
-            RECOVERY_BOUND
+            RECOVERY_TEST_THRESHOLD
         };
-        let healthy = PageTest {
-            p_null: HEALTHY.0,
-            p_alternative: HEALTHY.1,
+        let healthy = CusumTest {
+            p_null: HEALTHY_PROBABILITIES.0,
+            p_alternative: HEALTHY_PROBABILITIES.1,
             bound,
         };
         let is_healthy =
             |verdict: &SampleVerdict| verdict.healthy && (verdict.harm.is_none() || verdict.common);
         if verdicts.last().is_some_and(is_healthy)
-            && healthy.holds(verdicts.iter().map(|w| Some(is_healthy(w))))
+            && healthy.reaches_bound(verdicts.iter().map(|w| Some(is_healthy(w))))
         {
             return Some(Outcome::Recovered {
                 why: format!(
                     "the symptoms are gone after {} samples{}",
                     samples.len(),
-                    figures(last)
+                    format_metrics(last)
                 ),
             });
         }
         let targets: Vec<_> = samples.iter().map(|l| &l.target).collect();
-        if !self.undo && !self.is_saving() && is_stagnant(&targets, &verdicts) {
+        if !self.undo && !self.is_cost_saving() && is_stagnant(&targets, &verdicts) {
             // An early grade leaves more time for another remedy.
             return Some(Outcome::NoEffect {
-                why: format!("no improvement in {SAMPLES_STUCK} samples{}", figures(last)),
+                why: format!(
+                    "no improvement in {STAGNANT_SAMPLES_MIN} samples{}",
+                    format_metrics(last)
+                ),
             });
         }
         if now.since_ms(self.applied_at) < window_ms {
             return None;
         }
         let lacks_pods = samples.len() >= SAMPLES_MIN
-            && samples[samples.len() - SAMPLES_AT_END..]
+            && samples[samples.len() - FINAL_HEALTHY_SAMPLES_MIN..]
                 .iter()
-                .all(|sample| self.lost_pods(sample));
+                .all(|sample| self.has_lost_ready_pods(sample));
         if lacks_pods && !self.undo {
             // The pods of a rollout have until the end of the window to become ready.
             return Some(Outcome::Regressed {
@@ -123,13 +127,13 @@ impl Watch {
         Some(self.final_grade(&verdicts, last, window_ms))
     }
 
-    /// Returns the harm that a cost saving causes after a good grade, until the window ends. Other
-    /// actions are not undone this late: the undo would bring back the fault that they ended, and
-    /// the harm may come from a new fault.
+    /// Detects harm from a cost-saving action that already has a good grade. Returns `None` for
+    /// other actions, which are not undone this late: the undo would bring back the fault that they
+    /// fixed, and the harm may come from a new fault.
     #[must_use]
-    pub fn late_harm(&self, window_ms: i64) -> Option<Outcome> {
-        if self.is_saving() {
-            self.harm_in(&self.fresh_samples().1, window_ms)
+    pub fn detect_late_harm(&self, window_ms: i64) -> Option<Outcome> {
+        if self.is_cost_saving() {
+            self.detect_harm(&self.samples_with_new_reports().1, window_ms)
         } else {
             None
         }
@@ -139,17 +143,18 @@ impl Watch {
     /// less often than the observer samples, so several samples can show the same report. A report
     /// counts if the interval that it covers began after the action. A report that arrives much
     /// sooner than usual after the last one mostly covers the same time again.
-    fn fresh_samples(&self) -> (Vec<&Sample>, Vec<SampleVerdict>) {
+    fn samples_with_new_reports(&self) -> (Vec<&Sample>, Vec<SampleVerdict>) {
         let settled = self
             .after
             .iter()
-            .filter(|l| l.target.at.since_ms(self.applied_at) >= SETTLE_MS);
+            .filter(|l| l.target.at.since_ms(self.applied_at) >= IGNORE_AFTER_WRITE_MS);
         let mut last = None;
         let is_new = |(_, verdict): &(&Sample, SampleVerdict)| {
             let Some((reported, every_ms)) = verdict.report else {
                 return true;
             };
-            let is_after = reported.since_ms(self.applied_at) >= SETTLE_MS.max(2 * every_ms);
+            let is_after =
+                reported.since_ms(self.applied_at) >= IGNORE_AFTER_WRITE_MS.max(2 * every_ms);
             let is_next = is_after
                 && last.is_none_or(|last| reported.since_ms(last) >= (every_ms * 4 / 5).max(1));
             if is_next {
@@ -158,11 +163,11 @@ impl Watch {
             is_next
         };
         let read = |sample| {
-            let verdict = sample::evaluate(self.kind, &self.symptoms, &self.before, sample);
+            let verdict = sample::evaluate_sample(self.kind, &self.symptoms, &self.before, sample);
             (
                 sample,
                 SampleVerdict {
-                    healthy: verdict.healthy && !self.lost_pods(sample),
+                    healthy: verdict.healthy && !self.has_lost_ready_pods(sample),
                     ..verdict
                 },
             )
@@ -172,7 +177,7 @@ impl Watch {
 
     /// Returns whether pods are missing or not ready although all pods were ready before the
     /// action. Applies only to actions that replace pods.
-    fn lost_pods(&self, sample: &Sample) -> bool {
+    fn has_lost_ready_pods(&self, sample: &Sample) -> bool {
         let replaces = matches!(
             self.kind,
             RemediationKind::RolloutRestart
@@ -183,12 +188,12 @@ impl Watch {
         replaces && self.before.lacks_pods == Some(false) && sample.lacks_pods == Some(true)
     }
 
-    fn harm_in(&self, verdicts: &[SampleVerdict], window_ms: i64) -> Option<Outcome> {
-        let harm = PageTest::over(
-            ((window_ms / SAMPLE_MS) as f64).max(HARM_TEST_SAMPLES_MIN),
-            FALSE_HARM,
-            HARM.0,
-            HARM.1,
+    fn detect_harm(&self, verdicts: &[SampleVerdict], window_ms: i64) -> Option<Outcome> {
+        let harm = CusumTest::with_false_alarm_rate(
+            ((window_ms / SAMPLE_INTERVAL_MS_MIN) as f64).max(HARM_TEST_SAMPLES_MIN),
+            FALSE_ALARM_RATE,
+            HARM_PROBABILITIES.0,
+            HARM_PROBABILITIES.1,
         );
         // The newest sample must show harm, because harm that has ended needs no undo.
         let Some(SampleVerdict {
@@ -199,7 +204,7 @@ impl Watch {
         else {
             return None;
         };
-        let holds = harm.holds(verdicts.iter().map(|w| {
+        let holds = harm.reaches_bound(verdicts.iter().map(|w| {
             if w.common && w.harm.is_some() {
                 None
             } else {
@@ -221,12 +226,12 @@ impl Watch {
         last: Option<&Health>,
         window_ms: i64,
     ) -> Outcome {
-        let samples = if self.is_saving() {
+        let samples = if self.is_cost_saving() {
             2 * SAMPLES_MIN
         } else {
             SAMPLES_MIN
         };
-        let end = &verdicts[verdicts.len().saturating_sub(SAMPLES_AT_END)..];
+        let end = &verdicts[verdicts.len().saturating_sub(FINAL_HEALTHY_SAMPLES_MIN)..];
         if verdicts.len() < samples {
             Outcome::Inconclusive {
                 why: format!(
@@ -237,13 +242,13 @@ impl Watch {
             }
         } else if end.iter().all(|w| w.healthy) {
             Outcome::Recovered {
-                why: format!("healthy at the end of the window{}", figures(last)),
+                why: format!("healthy at the end of the window{}", format_metrics(last)),
             }
         } else if end.iter().all(|w| w.common) {
             Outcome::Inconclusive {
                 why: format!(
                     "the rest of the cluster is worse too, so the effect is unknown{}",
-                    figures(last)
+                    format_metrics(last)
                 ),
             }
         } else {
@@ -254,14 +259,18 @@ impl Watch {
                 "the symptoms persist"
             };
             Outcome::NoEffect {
-                why: format!("{what} after {} s{}", window_ms / 1000, figures(last)),
+                why: format!(
+                    "{what} after {} s{}",
+                    window_ms / 1000,
+                    format_metrics(last)
+                ),
             }
         }
     }
 
     /// Returns whether the action only saves costs. Nothing was wrong before it, so "healthy" means
     /// "no harm".
-    fn is_saving(&self) -> bool {
+    fn is_cost_saving(&self) -> bool {
         self.symptoms
             .iter()
             .any(|s| matches!(s, Symptom::OverRequested | Symptom::Idle))
@@ -271,18 +280,22 @@ impl Watch {
 /// Returns whether requests fail or are slow without an improvement, and none of the last samples
 /// was healthy.
 fn is_stagnant(targets: &[&Health], verdicts: &[SampleVerdict]) -> bool {
-    let Some(from) = targets.len().checked_sub(SAMPLES_STUCK) else {
+    let Some(from) = targets.len().checked_sub(STAGNANT_SAMPLES_MIN) else {
         return false;
     };
     let (Some(first), Some(last)) = (targets[from..].first(), targets.last()) else {
         return false;
     };
-    let failing = last.error_ratio.is_some_and(|now| now > ERRORS_WORSE);
+    let failing = last
+        .error_ratio
+        .is_some_and(|now| now > HARMFUL_ERROR_RATIO_INCREASE);
     let better = |then: Option<f64>, now: Option<f64>| {
         then.zip(now)
-            .is_some_and(|(then, now)| now < then * STUCK_SHARE)
+            .is_some_and(|(then, now)| now < then * IMPROVEMENT_RATIO)
     };
-    let fewer = first.error_ratio.is_some_and(|then| then > ERRORS_WORSE)
+    let fewer = first
+        .error_ratio
+        .is_some_and(|then| then > HARMFUL_ERROR_RATIO_INCREASE)
         && better(first.error_ratio, last.error_ratio);
     let faster = !first.has_normal_latency() && better(first.p95_s, last.p95_s);
     (failing || !last.has_normal_latency())
@@ -291,7 +304,7 @@ fn is_stagnant(targets: &[&Health], verdicts: &[SampleVerdict]) -> bool {
         && verdicts[from..].iter().all(|w| !w.healthy && !w.common)
 }
 
-fn figures(health: Option<&Health>) -> String {
+fn format_metrics(health: Option<&Health>) -> String {
     let Some(health) = health else {
         return String::new();
     };

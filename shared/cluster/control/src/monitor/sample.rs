@@ -41,52 +41,52 @@ pub struct Sample {
 }
 
 /// Latency up to this factor of the usual value is normal.
-const LATENCY_USUAL: f64 = 1.5;
+const NORMAL_LATENCY_FACTOR_MAX: f64 = 1.5;
 /// An error ratio up to this much above the usual value is normal.
-const ERRORS_USUAL: f64 = 0.02;
+const NORMAL_ERROR_RATIO_INCREASE_MAX: f64 = 0.02;
 /// Latency above this factor of the value before the action is worse.
-const LATENCY_WORSE: f64 = 1.5;
+const HARMFUL_LATENCY_FACTOR: f64 = 1.5;
 /// An error ratio higher by more than this than before the action is worse.
-pub(super) const ERRORS_WORSE: f64 = 0.05;
+pub(super) const HARMFUL_ERROR_RATIO_INCREASE: f64 = 0.05;
 /// Differences of latency below this value do not matter.
-const LATENCY_FLOOR_S: f64 = 0.05;
-/// The minimum number of peers for a statement about the whole cluster.
+const NEGLIGIBLE_LATENCY_CHANGE_S: f64 = 0.05;
+/// The minimum number of peers needed to conclude that the whole cluster has deteriorated.
 const PEERS_MIN: usize = 3;
 
 /// A service counts as silent after this many report intervals without a report, but not before
-/// `SILENT_MS`.
-const SILENT_REPORTS: i64 = 3;
-const SILENT_MS: i64 = 20_000;
+/// `SILENT_AFTER_MS_MIN`.
+const SILENT_AFTER_MISSED_REPORTS: i64 = 3;
+const SILENT_AFTER_MS_MIN: i64 = 20_000;
 
 impl Health {
-    /// Returns whether the service still sends reports. The age of a sample is then the age of the
-    /// last report.
-    pub(super) fn reports(&self) -> bool {
+    /// Returns whether the service's last report is recent enough that it does not count as silent.
+    pub(super) fn is_reporting(&self) -> bool {
         self.reported.is_some_and(|(last, every_ms)| {
-            self.at.since_ms(last) <= SILENT_MS.max(SILENT_REPORTS * every_ms)
+            self.at.since_ms(last)
+                <= SILENT_AFTER_MS_MIN.max(SILENT_AFTER_MISSED_REPORTS * every_ms)
         })
     }
 
     /// Returns whether the latency is normal or unknown.
     pub(super) fn has_normal_latency(&self) -> bool {
-        within(self.p95_s, self.p95_usual_s, |now, usual| {
-            now <= usual * LATENCY_USUAL + LATENCY_FLOOR_S
+        is_normal_or_unknown(self.p95_s, self.p95_usual_s, |now, usual| {
+            now <= usual * NORMAL_LATENCY_FACTOR_MAX + NEGLIGIBLE_LATENCY_CHANGE_S
         })
     }
 
     /// Returns whether the error ratio is normal or unknown.
     pub(super) fn has_normal_errors(&self) -> bool {
-        within(self.error_ratio, self.error_ratio_usual, |now, usual| {
-            now <= usual + ERRORS_USUAL
+        is_normal_or_unknown(self.error_ratio, self.error_ratio_usual, |now, usual| {
+            now <= usual + NORMAL_ERROR_RATIO_INCREASE_MAX
         })
     }
 
     /// Describes how the service is worse than before, or returns `None` if it is not.
-    fn worse_than(&self, before: &Self) -> Option<String> {
+    fn describe_deterioration(&self, before: &Self) -> Option<String> {
         if let (Some(now), Some(before)) = (
             self.error_ratio,
             before.error_ratio.or(self.error_ratio_usual),
-        ) && now > before + ERRORS_WORSE
+        ) && now > before + HARMFUL_ERROR_RATIO_INCREASE
         {
             return Some(format!(
                 "{:.1} % of requests fail, {:.1} % did before the action",
@@ -95,7 +95,7 @@ impl Health {
             ));
         }
         if let (Some(now), Some(before)) = (self.p95_s, before.p95_s.or(self.p95_usual_s))
-            && now > before * LATENCY_WORSE + LATENCY_FLOOR_S
+            && now > before * HARMFUL_LATENCY_FACTOR + NEGLIGIBLE_LATENCY_CHANGE_S
         {
             return Some(format!(
                 "p95 is {:.0} ms, it was {:.0} ms before the action",
@@ -121,7 +121,7 @@ pub(super) struct SampleVerdict {
 
 /// Compares a sample with the one before the action. The figures of a quarantined workload are
 /// ignored, because the action cuts it off on purpose.
-pub(super) fn evaluate(
+pub(super) fn evaluate_sample(
     kind: RemediationKind,
     symptoms: &[Symptom],
     before: &Sample,
@@ -133,26 +133,31 @@ pub(super) fn evaluate(
             ..SampleVerdict::default()
         };
     }
-    let counts = |s: &Symptom| has_impact(*s) || (is_risk(*s) && symptoms.contains(s));
+    let counts = |s: &Symptom| has_impact(*s) || (is_early_warning(*s) && symptoms.contains(s));
     let healthy = !now.target.active.iter().any(counts)
         && now.target.has_normal_latency()
         && now.target.has_normal_errors();
-    let happened = new_symptom(kind, symptoms, before, now).map(|why| (why, None));
+    let happened = describe_new_symptom(kind, symptoms, before, now).map(|why| (why, None));
     let harm = happened
-        .or_else(|| Some((now.target.worse_than(&before.target)?, now.target.reported)))
-        .or_else(|| caller_harmed(before, now));
+        .or_else(|| {
+            Some((
+                now.target.describe_deterioration(&before.target)?,
+                now.target.reported,
+            ))
+        })
+        .or_else(|| find_harmed_caller(before, now));
     let (harm, report) = harm.map_or((None, now.target.reported), |(why, report)| {
         (Some(why), report)
     });
     SampleVerdict {
         healthy,
         harm,
-        common: is_common(before, now),
-        report: report.filter(|_| before.target.reports()),
+        common: is_harm_cluster_wide(before, now),
+        report: report.filter(|_| before.target.is_reporting()),
     }
 }
 
-fn new_symptom(
+fn describe_new_symptom(
     kind: RemediationKind,
     symptoms: &[Symptom],
     before: &Sample,
@@ -176,20 +181,20 @@ fn new_symptom(
 
 /// Finds a caller that was healthy before the action and is worse now, and returns the reason with
 /// the caller's report. A caller that was unhealthy before proves nothing about the action.
-fn caller_harmed(before: &Sample, now: &Sample) -> Option<(String, Option<(Timestamp, i64)>)> {
+fn find_harmed_caller(before: &Sample, now: &Sample) -> Option<(String, Option<(Timestamp, i64)>)> {
     now.callers.iter().find_map(|(service, health)| {
         let then = before
             .callers
             .get(service)
             .filter(|then| then.has_normal_latency() && then.has_normal_errors())?;
         health
-            .worse_than(then)
+            .describe_deterioration(then)
             .map(|why| (format!("at its caller {service}: {why}"), health.reported))
     })
 }
 
 /// Returns whether at least half of the peers are worse too.
-fn is_common(before: &Sample, now: &Sample) -> bool {
+fn is_harm_cluster_wide(before: &Sample, now: &Sample) -> bool {
     let compared: Vec<_> = now
         .peers
         .iter()
@@ -197,14 +202,14 @@ fn is_common(before: &Sample, now: &Sample) -> bool {
         .collect();
     let worse = compared
         .iter()
-        .filter(|(health, then)| health.worse_than(then).is_some())
+        .filter(|(health, then)| health.describe_deterioration(then).is_some())
         .count();
     compared.len() >= PEERS_MIN && worse * 2 >= compared.len()
 }
 
 /// Returns whether a symptom is a risk without an effect on users yet. Traffic, CPU and memory
 /// usage vary too much to grade an action.
-const fn is_risk(symptom: Symptom) -> bool {
+const fn is_early_warning(symptom: Symptom) -> bool {
     matches!(
         symptom,
         Symptom::DiskFilling
@@ -214,7 +219,12 @@ const fn is_risk(symptom: Symptom) -> bool {
     )
 }
 
-fn within(now: Option<f64>, usual: Option<f64>, holds: impl Fn(f64, f64) -> bool) -> bool {
+/// Compares the current value with the usual one by `holds`. Returns true if either is missing.
+fn is_normal_or_unknown(
+    now: Option<f64>,
+    usual: Option<f64>,
+    holds: impl Fn(f64, f64) -> bool,
+) -> bool {
     match (now, usual) {
         (Some(now), Some(usual)) => holds(now, usual),
         _ => true,

@@ -9,7 +9,7 @@
 
 /// A sequential test on boolean samples.
 #[derive(Copy, Clone, Debug, PartialEq)]
-pub(super) struct PageTest {
+pub(super) struct CusumTest {
     /// Probability of a positive sample under the null hypothesis, 0..1.
     pub p_null: f64,
     /// Probability of a positive sample under the alternative, 0..1. Must exceed `p_null`.
@@ -18,9 +18,14 @@ pub(super) struct PageTest {
     pub bound: f64,
 }
 
-impl PageTest {
+impl CusumTest {
     /// Creates a test whose false alarm probability over `samples` samples is at most `alpha`.
-    pub fn over(samples: f64, alpha: f64, p_null: f64, p_alternative: f64) -> Self {
+    pub fn with_false_alarm_rate(
+        samples: f64,
+        alpha: f64,
+        p_null: f64,
+        p_alternative: f64,
+    ) -> Self {
         Self {
             p_null,
             p_alternative,
@@ -30,7 +35,7 @@ impl PageTest {
 
     /// Returns whether the sum has reached the bound at the last sample. `None` leaves the sum
     /// unchanged.
-    pub fn holds(&self, samples: impl IntoIterator<Item = Option<bool>>) -> bool {
+    pub fn reaches_bound(&self, samples: impl IntoIterator<Item = Option<bool>>) -> bool {
         let (yes, no) = (
             (self.p_alternative / self.p_null).ln(),
             ((1.0 - self.p_alternative) / (1.0 - self.p_null)).ln(),
@@ -50,15 +55,16 @@ mod tests {
     use rand::{RngExt as _, SeedableRng as _};
     use rand_chacha::ChaCha8Rng;
 
-    const HARM: fn(f64) -> PageTest = |samples| PageTest::over(samples, 0.05, 0.02, 0.6);
+    const HARM_TEST: fn(f64) -> CusumTest =
+        |samples| CusumTest::with_false_alarm_rate(samples, 0.05, 0.02, 0.6);
 
-    fn first_alarm(test: &PageTest, samples: &[bool]) -> Option<usize> {
-        (1..=samples.len()).find(|n| test.holds(samples[..*n].iter().map(|yes| Some(*yes))))
+    fn first_alarm(test: &CusumTest, samples: &[bool]) -> Option<usize> {
+        (1..=samples.len()).find(|n| test.reaches_bound(samples[..*n].iter().map(|yes| Some(*yes))))
     }
 
     #[test]
     fn detects_change_despite_one_contrary_sample() {
-        let test = HARM(120.0);
+        let test = HARM_TEST(120.0);
         assert_eq!(first_alarm(&test, &[true; 5]), Some(3));
         assert_eq!(
             first_alarm(&test, &[true, true, false, true, false, true]),
@@ -80,14 +86,14 @@ mod tests {
             Some(103),
             "earlier samples do not delay detection"
         );
-        assert!(test.holds([Some(true), None, Some(true), None, None, Some(true)]));
-        assert!(!test.holds([]));
+        assert!(test.reaches_bound([Some(true), None, Some(true), None, None, Some(true)]));
+        assert!(!test.reaches_bound([]));
     }
 
     #[test]
     fn false_alarm_rate_is_bounded() {
         let (samples, runs) = (120, 20_000);
-        let test = HARM(f64::from(samples));
+        let test = HARM_TEST(f64::from(samples));
         let mut random = ChaCha8Rng::seed_from_u64(7);
         let mut alarms_at = |yes: f64| {
             let mut run = |_| {

@@ -15,20 +15,20 @@ fn health(at_s: i64, p95_s: f64, error_ratio: f64, active: &[Symptom]) -> Health
     }
 }
 
-fn alone(target: Health) -> Sample {
+fn sample_of_target(target: Health) -> Sample {
     Sample {
         target,
         ..Sample::default()
     }
 }
 
-fn watch(after: Vec<Sample>) -> Watch {
+fn rollback_watch(after: Vec<Sample>) -> Watch {
     Watch {
         kind: RemediationKind::Rollback,
         undo: false,
         symptoms: vec![Symptom::LatencyHigh, Symptom::ErrorRateHigh],
         applied_at: Timestamp(0),
-        before: alone(health(
+        before: sample_of_target(health(
             0,
             0.5,
             0.2,
@@ -44,18 +44,21 @@ fn grade_of(watch: &Watch, now_s: i64) -> Option<&'static str> {
         .map(|o| o.as_str())
 }
 
-fn grade(after: Vec<Health>, now_s: i64) -> Option<&'static str> {
-    grade_of(&watch(after.into_iter().map(alone).collect()), now_s)
+fn grade_rollback(after: Vec<Health>, now_s: i64) -> Option<&'static str> {
+    grade_of(
+        &rollback_watch(after.into_iter().map(sample_of_target).collect()),
+        now_s,
+    )
 }
 
 #[test]
 fn larger_volume_is_watched_until_its_forecast_has_enough_points() {
     let grade_after = |later: &[Symptom], now_s: i64| {
-        let sample = |at| alone(health(at, 0.1, 0.0, if at < 45 { &[] } else { later }));
+        let sample = |at| sample_of_target(health(at, 0.1, 0.0, if at < 45 { &[] } else { later }));
         let expansion = Watch {
             kind: RemediationKind::ExpandVolume,
             symptoms: vec![Symptom::DiskFilling],
-            ..watch((15..=now_s).step_by(5).map(sample).collect())
+            ..rollback_watch((15..=now_s).step_by(5).map(sample).collect())
         };
         grade_of(&expansion, now_s)
     };
@@ -67,9 +70,12 @@ fn larger_volume_is_watched_until_its_forecast_has_enough_points() {
 #[test]
 fn three_healthy_samples_mean_recovery() {
     let good = |at| health(at, 0.1, 0.0, &[]);
-    assert_eq!(grade(vec![good(5), good(10), good(15), good(20)], 20), None);
     assert_eq!(
-        grade(vec![good(15), good(20), good(25)], 25),
+        grade_rollback(vec![good(5), good(10), good(15), good(20)], 20),
+        None
+    );
+    assert_eq!(
+        grade_rollback(vec![good(15), good(20), good(25)], 25),
         Some("recovered")
     );
 }
@@ -77,14 +83,14 @@ fn three_healthy_samples_mean_recovery() {
 #[test]
 fn three_worse_samples_mean_regression() {
     let worse = |at| health(at, 0.5, 0.4, &[Symptom::ErrorRateHigh]);
-    assert_eq!(grade(vec![worse(15), worse(20)], 20), None);
+    assert_eq!(grade_rollback(vec![worse(15), worse(20)], 20), None);
     assert_eq!(
-        grade(vec![worse(15), worse(20), worse(25)], 25),
+        grade_rollback(vec![worse(15), worse(20), worse(25)], 25),
         Some("regressed")
     );
     let good = health(25, 0.1, 0.0, &[]);
     assert_eq!(
-        grade(vec![worse(15), worse(20), good, worse(30)], 30),
+        grade_rollback(vec![worse(15), worse(20), good, worse(30)], 30),
         Some("regressed")
     );
 }
@@ -99,7 +105,7 @@ fn transient_harm_is_not_undone() {
         health(30, 0.1, 0.0, &[]),
         health(35, 0.1, 0.0, &[]),
     ];
-    assert_eq!(grade(samples, 35), Some("recovered"));
+    assert_eq!(grade_rollback(samples, 35), Some("recovered"));
 }
 
 #[test]
@@ -108,10 +114,10 @@ fn newly_unready_pods_mean_regression() {
         let samples = (3..=now_s / 5)
             .map(|i| Sample {
                 lacks_pods: now,
-                ..alone(health(i * 5, 0.1, 0.0, &[]))
+                ..sample_of_target(health(i * 5, 0.1, 0.0, &[]))
             })
             .collect();
-        let mut watch = watch(samples);
+        let mut watch = rollback_watch(samples);
         watch.before.lacks_pods = before;
         grade_of(&watch, now_s)
     };
@@ -142,9 +148,9 @@ fn harm_of_a_saving_is_still_found_after_a_good_grade() {
     let late = |symptom: Symptom, samples: Vec<Health>| {
         let act = Watch {
             symptoms: vec![symptom],
-            ..watch(samples.into_iter().map(alone).collect())
+            ..rollback_watch(samples.into_iter().map(sample_of_target).collect())
         };
-        act.late_harm(60_000).map(|o| o.as_str())
+        act.detect_late_harm(60_000).map(|o| o.as_str())
     };
     let samples = vec![
         good(15),
@@ -170,9 +176,13 @@ fn harm_of_a_saving_is_still_found_after_a_good_grade() {
 fn unchanged_health_means_no_effect() {
     let same = |at| health(at, 0.5, 0.2, &[Symptom::ErrorRateHigh]);
     let samples: Vec<_> = (3..12).map(|i| same(i * 5)).collect();
-    assert_eq!(grade(samples[..4].to_vec(), 20), None, "four looks");
     assert_eq!(
-        grade(samples, 59),
+        grade_rollback(samples[..4].to_vec(), 20),
+        None,
+        "four looks"
+    );
+    assert_eq!(
+        grade_rollback(samples, 59),
         Some("no_effect"),
         "the failures do not fall"
     );
@@ -185,32 +195,35 @@ fn unchanged_health_means_no_effect() {
             &[Symptom::ErrorRateHigh],
         )
     };
-    assert_eq!(grade((3..10).map(falling).collect(), 50), None);
+    assert_eq!(grade_rollback((3..10).map(falling).collect(), 50), None);
     let slow = |i: i64| health(i * 5, 0.5, 0.0, &[Symptom::LatencyHigh]);
-    assert_eq!(grade((3..7).map(slow).collect(), 34), None);
+    assert_eq!(grade_rollback((3..7).map(slow).collect(), 34), None);
     assert_eq!(
-        grade((3..8).map(slow).collect(), 39),
+        grade_rollback((3..8).map(slow).collect(), 39),
         Some("no_effect"),
         "as slow as ever"
     );
     let faster = |i: i64| health(i * 5, 0.5 - 0.025 * i as f64, 0.0, &[Symptom::LatencyHigh]);
     assert_eq!(
-        grade((3..8).map(faster).collect(), 39),
+        grade_rollback((3..8).map(faster).collect(), 39),
         None,
         "latency is improving"
     );
     // A service with a symptom but normal latency and errors is watched for the whole window.
     let seen = |i: i64| health(i * 5, 0.1, 0.0, &[Symptom::LatencyHigh]);
-    assert_eq!(grade((3..12).map(seen).collect(), 59), None);
-    assert_eq!(grade((3..12).map(seen).collect(), 60), Some("no_effect"));
-    assert_eq!(grade(vec![], 60), Some("inconclusive"));
+    assert_eq!(grade_rollback((3..12).map(seen).collect(), 59), None);
+    assert_eq!(
+        grade_rollback((3..12).map(seen).collect(), 60),
+        Some("no_effect")
+    );
+    assert_eq!(grade_rollback(vec![], 60), Some("inconclusive"));
 }
 
 #[test]
 fn a_quarantined_workload_is_not_graded_by_its_traffic() {
-    let mut watch = watch(
+    let mut watch = rollback_watch(
         (3..6)
-            .map(|i| alone(health(i * 5, 9.0, 1.0, &[Symptom::ErrorRateHigh])))
+            .map(|i| sample_of_target(health(i * 5, 9.0, 1.0, &[Symptom::ErrorRateHigh])))
             .collect(),
     );
     watch.kind = RemediationKind::Quarantine;
@@ -232,13 +245,13 @@ fn with_peers(mut sample: Sample, p95_s: f64, count: usize) -> Sample {
 
 #[test]
 fn cluster_wide_harm_is_not_blamed_on_action() {
-    let worse = |at| alone(health(at, 2.0, 0.4, &[Symptom::ErrorRateHigh]));
+    let worse = |at| sample_of_target(health(at, 2.0, 0.4, &[Symptom::ErrorRateHigh]));
     for (peers_p95_s, count, expected) in [
         (0.1, 4, Some("regressed")),
         (3.0, 4, None),
         (3.0, 2, Some("regressed")),
     ] {
-        let mut watch = watch(
+        let mut watch = rollback_watch(
             (3..8)
                 .map(|i| with_peers(worse(i * 5), peers_p95_s, count))
                 .collect(),
@@ -250,7 +263,7 @@ fn cluster_wide_harm_is_not_blamed_on_action() {
             "{count} peers at {peers_p95_s} s"
         );
     }
-    let mut watch = watch((3..12).map(|i| with_peers(worse(i * 5), 3.0, 4)).collect());
+    let mut watch = rollback_watch((3..12).map(|i| with_peers(worse(i * 5), 3.0, 4)).collect());
     watch.before = with_peers(watch.before, 0.1, 4);
     assert_eq!(
         grade_of(&watch, 60),
@@ -268,13 +281,13 @@ fn harm_to_healthy_caller_means_regression() {
             ..sample
         }
     };
-    let target_well = |at| alone(health(at, 0.1, 0.0, &[]));
+    let target_well = |at| sample_of_target(health(at, 0.1, 0.0, &[]));
     let after = |error_ratio| {
         (3..6)
             .map(|i| caller(target_well(i * 5), error_ratio))
             .collect::<Vec<_>>()
     };
-    let mut watch = watch(after(0.3));
+    let mut watch = rollback_watch(after(0.3));
     watch.before = caller(watch.before, 0.0);
     let graded = watch.grade(Timestamp(25_000), 60_000);
     assert!(
@@ -291,11 +304,11 @@ fn harm_to_healthy_caller_means_regression() {
 
 #[test]
 fn a_saving_is_watched_for_longer() {
-    let good = |i: i64| alone(health(i * 5, 0.1, 0.0, &[]));
+    let good = |i: i64| sample_of_target(health(i * 5, 0.1, 0.0, &[]));
     let saving = |samples: i64| Watch {
         symptoms: vec![Symptom::OverRequested],
         before: good(0),
-        ..watch((3..3 + samples).map(good).collect())
+        ..rollback_watch((3..3 + samples).map(good).collect())
     };
     assert_eq!(grade_of(&saving(5), 40), None);
     assert_eq!(grade_of(&saving(6), 45), Some("recovered"));
@@ -304,7 +317,11 @@ fn a_saving_is_watched_for_longer() {
 /// Grades an action on a service that reports every `every_s` seconds, in a window of ten minutes.
 /// `after` returns whether the report of a given second is healthy. Returns the second of the
 /// grade, and the grade.
-fn graded_after_s(every_s: i64, before_s: i64, after: impl Fn(i64) -> bool) -> (i64, &'static str) {
+fn time_and_result_of_grading(
+    every_s: i64,
+    before_s: i64,
+    after: impl Fn(i64) -> bool,
+) -> (i64, &'static str) {
     let sample = |at_s: i64| {
         let reported_s = at_s - (at_s - before_s).rem_euclid(every_s);
         let (p95_s, errors, active) = if reported_s > 0 && after(reported_s) {
@@ -313,18 +330,18 @@ fn graded_after_s(every_s: i64, before_s: i64, after: impl Fn(i64) -> bool) -> (
             (0.9, 0.5, vec![Symptom::LatencyHigh])
         };
         let reported = Some((Timestamp(reported_s * 1000), every_s * 1000));
-        alone(Health {
+        sample_of_target(Health {
             reported,
             ..health(at_s, p95_s, errors, &active)
         })
     };
     let mut watch = Watch {
-        before: alone(Health {
+        before: sample_of_target(Health {
             p95_s: Some(0.5),
             error_ratio: Some(0.2),
             ..sample(0).target
         }),
-        ..watch(Vec::new())
+        ..rollback_watch(Vec::new())
     };
     for at_s in (5..=600).step_by(5) {
         watch.after.push(sample(at_s));
@@ -338,20 +355,26 @@ fn graded_after_s(every_s: i64, before_s: i64, after: impl Fn(i64) -> bool) -> (
 #[test]
 fn counts_each_report_once() {
     // Reports that cover any time before the action do not count.
-    assert_eq!(graded_after_s(5, 0, |_| true), (25, "recovered"));
     assert_eq!(
-        graded_after_s(60, -20, |_| true),
+        time_and_result_of_grading(5, 0, |_| true),
+        (25, "recovered")
+    );
+    assert_eq!(
+        time_and_result_of_grading(60, -20, |_| true),
         (280, "recovered"),
         "the reports of 160, 220 and 280 s"
     );
-    assert_eq!(graded_after_s(60, -20, |_| false), (280, "regressed"));
     assert_eq!(
-        graded_after_s(60, -20, |at_s| at_s > 160),
+        time_and_result_of_grading(60, -20, |_| false),
+        (280, "regressed")
+    );
+    assert_eq!(
+        time_and_result_of_grading(60, -20, |at_s| at_s > 160),
         (340, "recovered"),
         "one bad report is no harm"
     );
     assert_eq!(
-        graded_after_s(300, -20, |_| true),
+        time_and_result_of_grading(300, -20, |_| true),
         (600, "inconclusive"),
         "one report is too little"
     );
@@ -360,13 +383,13 @@ fn counts_each_report_once() {
 #[test]
 fn missing_reports_are_inconclusive() {
     let silent = |at_s| {
-        alone(Health {
+        sample_of_target(Health {
             reported: Some((Timestamp(-5_000), 5_000)),
             ..health(at_s, 0.1, 0.0, &[])
         })
     };
-    let mut watch = watch((1..13).map(|i| silent(i * 5)).collect());
-    watch.before = alone(Health {
+    let mut watch = rollback_watch((1..13).map(|i| silent(i * 5)).collect());
+    watch.before = sample_of_target(Health {
         reported: Some((Timestamp(-5_000), 5_000)),
         ..watch.before.target
     });
@@ -374,7 +397,7 @@ fn missing_reports_are_inconclusive() {
     assert_eq!(grade_of(&watch, 60), Some("inconclusive"));
     // New symptoms count even if the service sends no reports.
     let looping = |at_s| {
-        alone(Health {
+        sample_of_target(Health {
             active: vec![Symptom::CrashLoop],
             ..silent(at_s).target
         })
@@ -385,8 +408,9 @@ fn missing_reports_are_inconclusive() {
 
 #[test]
 fn pod_that_crashed_before_a_rollback_is_no_regression() {
-    let unavailable = |i: i64| alone(health(i * 5, 0.1, 0.0, &[Symptom::ReplicasUnavailable]));
-    let mut watch = watch((3..=12).map(unavailable).collect());
+    let unavailable =
+        |i: i64| sample_of_target(health(i * 5, 0.1, 0.0, &[Symptom::ReplicasUnavailable]));
+    let mut watch = rollback_watch((3..=12).map(unavailable).collect());
     assert_eq!(grade_of(&watch, 60), Some("regressed"));
     watch.symptoms = vec![Symptom::CrashLoop];
     watch.before.lacks_pods = Some(true);

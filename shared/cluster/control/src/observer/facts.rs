@@ -1,6 +1,6 @@
 //! Reads the facts of the cluster and posts them to the coordinator.
 
-use super::{Observer, json, service_level};
+use super::{Observer, json, latency_and_error_ratio};
 use picket_core::action::Remediation;
 use picket_core::coordination::{Answer, Command, LedgerEntry};
 use picket_core::facts::{ClusterFacts, ServiceFacts};
@@ -15,15 +15,15 @@ use std::collections::{BTreeMap, BTreeSet};
 const ERROR_BUDGET: f64 = 0.01;
 /// The maximum number of services in one command. A command may have a megabyte, and a service with
 /// many callers takes one or two kilobytes.
-const SERVICES_IN_COMMAND: usize = 500;
-/// The target of an action is read directly for this long after the action, because a watch may
-/// report its last pods late.
-const TARGET_AFTER_MS: i64 = 60_000;
+const SERVICES_PER_COMMAND_MAX: usize = 500;
+/// For this long after an action, the observer reads its target directly from the API server,
+/// because a Kubernetes watch may report pod changes late.
+const DIRECT_READ_AFTER_ACTION_MS: i64 = 60_000;
 
 impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     pub(super) async fn post_facts(&mut self, epoch: u64, now: Timestamp) -> PortResult<()> {
-        // The time is read from the coordinator before the cluster is read, so the facts can only
-        // be younger than they claim [M9].
+        // Read the coordinator's time before reading the cluster, so that the facts are never older
+        // than their timestamp says [M9].
         let echo = self.coordinator.now(self.revision).await?;
         // The reservations are read first too. An action that is claimed meanwhile may then be
         // counted twice, but a released one is never missed.
@@ -34,7 +34,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             .map(expected_unready_pods)
             .collect();
         self.targets
-            .retain(|_, open_at| echo.since_ms(*open_at) < TARGET_AFTER_MS);
+            .retain(|_, open_at| echo.since_ms(*open_at) < DIRECT_READ_AFTER_ACTION_MS);
         let of_cluster = open
             .iter()
             .map(|e| &e.work.action().service)
@@ -52,7 +52,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         for (id, facts, sizes) in read {
             self.graph.observe_service(&id);
             self.foreign_changes.read(&id, &sizes, echo);
-            services.insert(id.clone(), self.complete(&id, facts));
+            services.insert(id.clone(), self.add_graph_and_telemetry(&id, facts));
             readings.insert(id, sizes);
         }
         let cluster = self.settings.cluster.clone();
@@ -64,7 +64,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             graph_version: self.graph.version(),
             services,
         };
-        self.post(&facts).await?;
+        self.post_changed_facts(&facts).await?;
         self.published.restore(&self.bus, &facts).await?;
         let read_at = now.plus_ms(-self.reader.staleness_ms());
         self.revision_health
@@ -82,7 +82,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
 
     /// Posts the changes since the last accepted facts, or all facts if the coordinator does not
     /// support changes.
-    async fn post(&mut self, facts: &ClusterFacts) -> PortResult<()> {
+    async fn post_changed_facts(&mut self, facts: &ClusterFacts) -> PortResult<()> {
         let (mut known, mut is_complete) = match self
             .posted
             .take()
@@ -92,8 +92,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             None => {
                 // The first command of a large cluster contains only some of the services. Its old
                 // timestamp prevents actions until the rest has followed.
-                let first = self.page(facts.clone(), Timestamp::default());
-                self.post_whole(&first).await?;
+                let first = self.next_facts_page(facts.clone(), Timestamp::default());
+                self.post_all_facts(&first).await?;
                 let is_complete = first.services.len() == facts.services.len();
                 (first, is_complete)
             }
@@ -101,7 +101,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         while !is_complete {
             let (changes, gone) = facts.changes_since(&known);
             let changed = changes.services.len();
-            let page = self.page(changes, known.echo);
+            let page = self.next_facts_page(changes, known.echo);
             is_complete = page.services.len() == changed;
             let command = Command::PostChanges {
                 facts: Box::new(page.clone()),
@@ -118,7 +118,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                         ..facts.clone()
                     };
                     is_complete = true;
-                    self.post_whole(&known).await?;
+                    self.post_all_facts(&known).await?;
                 }
                 Ok(_) => known.apply_changes(page, &gone),
                 Err(error) => return Err(error),
@@ -128,7 +128,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         Ok(())
     }
 
-    async fn post_whole(&mut self, facts: &ClusterFacts) -> PortResult<()> {
+    async fn post_all_facts(&mut self, facts: &ClusterFacts) -> PortResult<()> {
         match self
             .submit_facts(
                 "",
@@ -146,12 +146,12 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         }
     }
 
-    /// Returns the part of these services that fits into one command. While some are missing, the
-    /// facts keep the timestamp `echo`.
-    fn page(&mut self, mut facts: ClusterFacts, echo: Timestamp) -> ClusterFacts {
+    /// Truncates the facts to the services that fit into one command, and assigns the next sequence
+    /// number. Truncated facts get the older timestamp `echo`, so that they do not count as fresh.
+    fn next_facts_page(&mut self, mut facts: ClusterFacts, echo: Timestamp) -> ClusterFacts {
         self.seq += 1;
         facts.seq = self.seq;
-        if let Some(next) = facts.services.keys().nth(SERVICES_IN_COMMAND).cloned() {
+        if let Some(next) = facts.services.keys().nth(SERVICES_PER_COMMAND_MAX).cloned() {
             drop(facts.services.split_off(&next));
             facts.echo = echo;
         }
@@ -169,7 +169,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     }
 
     /// Completes the facts from the cluster's API with the graph and the telemetry.
-    fn complete(&self, id: &ServiceId, mut facts: ServiceFacts) -> ServiceFacts {
+    fn add_graph_and_telemetry(&self, id: &ServiceId, mut facts: ServiceFacts) -> ServiceFacts {
         facts.dependants = self.graph.dependants(id).into_keys().collect();
         let touched: BTreeSet<_> = self
             .graph
@@ -179,7 +179,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             .chain([id.namespace.clone()])
             .collect();
         facts.namespaces_touched = touched.into_iter().collect();
-        let (_, errors) = service_level(&self.detector, id);
+        let (_, errors) = latency_and_error_ratio(&self.detector, id);
         // Service level objectives that users define take precedence over the estimate from the
         // error ratio.
         let configured = self

@@ -10,9 +10,9 @@ use picket_core::topics;
 use std::collections::BTreeMap;
 
 /// The bus keeps a value for a week, so the observer publishes the time again every day.
-const REPUBLISH_MS: i64 = 24 * 60 * 60_000;
+const REPUBLISH_INTERVAL_MS: i64 = 24 * 60 * 60_000;
 
-/// The time of Picket's first scan at a cluster. The bus keeps it across restarts of the observer.
+/// The time when Picket first scanned a cluster. The bus keeps it across restarts of the observer.
 #[derive(Debug, Default)]
 pub(super) struct FirstScan {
     /// `None` until the observer has read the bus.
@@ -55,7 +55,7 @@ impl FirstScan {
         };
         if self
             .published_at
-            .is_none_or(|published_at| now.since_ms(published_at) >= REPUBLISH_MS)
+            .is_none_or(|published_at| now.since_ms(published_at) >= REPUBLISH_INTERVAL_MS)
         {
             bus.put(&topic, json(&at)).await?;
             self.published_at = Some(now);
@@ -82,7 +82,7 @@ impl FirstScan {
 
     /// Returns whether a problem began before Picket's first scan. Returns `true` for a workload
     /// that the last update did not contain.
-    pub fn was_there_before(&self, workload: &ServiceId) -> bool {
+    pub fn predates_first_scan(&self, workload: &ServiceId) -> bool {
         self.decided.get(workload).copied().unwrap_or(true)
     }
 }

@@ -10,7 +10,7 @@ use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, VecDeque};
 
 /// A change within this time after a proposal counts as a response to the same incident.
-const WITHIN_MS: i64 = 3_600_000;
+const RESPONSE_WINDOW_MS: i64 = 3_600_000;
 /// Maximum number of tracked proposals. The oldest are dropped first.
 pub(super) const PROPOSALS_MAX: usize = 64;
 
@@ -59,8 +59,9 @@ impl ForeignChanges {
                 .filter(|(_, (_, entry))| entry.work.action().service == *service);
             // The previous reading must not predate the proposal. Otherwise the change could have
             // come first.
-            let of_now = of_service
-                .filter(|(_, (at, _))| before_at >= *at && echo.since_ms(*at) <= WITHIN_MS);
+            let of_now = of_service.filter(|(_, (at, _))| {
+                before_at >= *at && echo.since_ms(*at) <= RESPONSE_WINDOW_MS
+            });
             let judged: Vec<_> = of_now
                 .filter_map(|(id, (_, entry))| {
                     let agrees = foreign::agrees(&entry.work.action().remediation, &change)?;
@@ -82,7 +83,7 @@ impl ForeignChanges {
         }
     }
 
-    /// Returns the next evidence to submit.
+    /// Returns the oldest evidence that has not been submitted to the coordinator yet.
     pub fn first(&self) -> Option<&(EntryId, ForeignEvidence)> {
         self.found.front()
     }

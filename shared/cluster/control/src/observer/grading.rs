@@ -1,7 +1,7 @@
 //! Watches the actions in the ledger and sends their grades.
 
 use super::foreign_changes::PROPOSALS_MAX;
-use super::{Observer, service_level};
+use super::{Observer, latency_and_error_ratio};
 use crate::monitor::{Health, Sample, Watch};
 use picket_core::anomaly::Anomaly;
 use picket_core::coordination::{Command, LedgerEntry};
@@ -17,14 +17,14 @@ use picket_detection::Detector;
 use std::collections::BTreeSet;
 
 /// An anomaly counts as over if it was last seen longer ago than this.
-const EVENT_FRESH_MS: i64 = 10_000;
+const ANOMALY_ENDS_AFTER_MS: i64 = 10_000;
 /// The maximum number of callers that are watched together with an action's target.
 const CALLERS_MAX: usize = 8;
 /// The maximum number of unrelated services that the target is compared with.
 const PEERS_MAX: usize = 12;
 
 impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
-    pub(super) async fn has_arrived(&self, entry: &LedgerEntry) -> PortResult<bool> {
+    pub(super) async fn has_change_reached_cluster(&self, entry: &LedgerEntry) -> PortResult<bool> {
         match &entry.report {
             Some(Report::Applied { receipt }) if receipt.object.delivered().is_some() => {
                 self.reader.shows(receipt).await
@@ -50,7 +50,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 .filter(|caller| {
                     let own = self.active.iter().filter(|a| &a.service == *caller);
                     let blamed: Vec<_> = own.filter_map(|a| a.peer.as_ref()).collect();
-                    !are_unrelated(&self.graph, service, &blamed)
+                    !blames_only_unrelated_services(&self.graph, service, &blamed)
                 })
                 .map(|of| (of.clone(), health(of)))
                 .collect();
@@ -97,7 +97,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             }
             let is_settled = self.settled.contains(id);
             let grade = if is_settled {
-                watch.late_harm(window_ms)
+                watch.detect_late_harm(window_ms)
             } else {
                 watch.grade(seen, window_ms)
             };
@@ -166,11 +166,11 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 .collect();
             let before = Sample {
                 target: health(service),
-                callers: callers(&self.graph, service)
+                callers: watched_callers(&self.graph, service)
                     .into_iter()
                     .map(|of| (of.clone(), health(&of)))
                     .collect(),
-                peers: peers(&self.graph, service, &acted_on)
+                peers: unrelated_services(&self.graph, service, &acted_on)
                     .into_iter()
                     .map(|of| (of.clone(), health(&of)))
                     .collect(),
@@ -229,9 +229,13 @@ fn lacks_pods(posted: Option<&ClusterFacts>, service: &ServiceId) -> Option<bool
     Some(known.ready < known.desired.max(known.total))
 }
 
-/// Returns whether a caller blames at least one dependency, and only such that the action cannot
-/// have affected: they are not the target, do not call it, and share no dependency with it.
-fn are_unrelated(graph: &ServiceGraph, target: &ServiceId, blamed: &[&ServiceId]) -> bool {
+/// Returns true if `blamed` is not empty and the action cannot have affected any service in it:
+/// none of them is the target, calls it, or shares a dependency with it.
+fn blames_only_unrelated_services(
+    graph: &ServiceGraph,
+    target: &ServiceId,
+    blamed: &[&ServiceId],
+) -> bool {
     let with_dependencies = |service: &ServiceId| -> BTreeSet<ServiceId> {
         let dependencies = graph.dependencies(service).into_keys();
         dependencies.chain([service.clone()]).collect()
@@ -243,7 +247,7 @@ fn are_unrelated(graph: &ServiceGraph, target: &ServiceId, blamed: &[&ServiceId]
 }
 
 /// Returns the callers that are watched together with the service.
-fn callers(graph: &ServiceGraph, service: &ServiceId) -> Vec<ServiceId> {
+fn watched_callers(graph: &ServiceGraph, service: &ServiceId) -> Vec<ServiceId> {
     graph
         .callers(service)
         .into_iter()
@@ -254,7 +258,7 @@ fn callers(graph: &ServiceGraph, service: &ServiceId) -> Vec<ServiceId> {
 
 /// Returns services of the same cluster that have no direct or indirect calls to or from this one,
 /// spread evenly over their names.
-fn peers(
+fn unrelated_services(
     graph: &ServiceGraph,
     service: &ServiceId,
     acted_on: &BTreeSet<ServiceId>,
@@ -275,10 +279,11 @@ fn peers(
 }
 
 fn health(detector: &Detector, active: &[Anomaly], service: &ServiceId, at: Timestamp) -> Health {
-    let (latency, errors) = service_level(detector, service);
+    let (latency, errors) = latency_and_error_ratio(detector, service);
     // The detector reports an event as active for some time after it. Here it counts only while it
     // still happens.
-    let fresh = |a: &&Anomaly| &a.service == service && at.since_ms(a.last_seen) <= EVENT_FRESH_MS;
+    let fresh =
+        |a: &&Anomaly| &a.service == service && at.since_ms(a.last_seen) <= ANOMALY_ENDS_AFTER_MS;
     let mut symptoms: Vec<_> = active.iter().filter(fresh).map(|a| a.symptom).collect();
     symptoms.sort_unstable();
     symptoms.dedup();
@@ -304,7 +309,8 @@ mod tests {
         for (caller, callee) in [("cart", "db"), ("orders", "db"), ("web", "search")] {
             graph.observe_call(&id(caller), &id(callee), Timestamp(0), 1);
         }
-        let ignores = |blamed: &[&ServiceId]| are_unrelated(&graph, &id("cart"), blamed);
+        let ignores =
+            |blamed: &[&ServiceId]| blames_only_unrelated_services(&graph, &id("cart"), blamed);
         assert!(ignores(&[&id("search")]));
         assert!(!ignores(&[]));
         for related in ["cart", "db", "orders"] {

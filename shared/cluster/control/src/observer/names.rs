@@ -11,7 +11,7 @@ use picket_core::workload_names::WorkloadNames;
 use std::collections::BTreeMap;
 
 /// Unchanged values are republished, because the bus deletes them after a week.
-const REPEAT_MS: i64 = 5 * 86_400_000;
+const REPUBLISH_INTERVAL_MS: i64 = 5 * 86_400_000;
 const CONCURRENT_PUTS: usize = 64;
 
 /// The time and digest of the last publication for each workload.
@@ -50,7 +50,7 @@ impl PublishedNames {
         current.retain(|workload, value| {
             let known = self.written.get(*workload);
             known.is_none_or(|(at, digest)| {
-                now.since_ms(*at) >= REPEAT_MS || *digest != Digest::of(value)
+                now.since_ms(*at) >= REPUBLISH_INTERVAL_MS || *digest != Digest::of(value)
             })
         });
         let mut changed: Vec<(ServiceId, Option<Vec<u8>>)> = current

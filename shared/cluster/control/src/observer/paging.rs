@@ -10,12 +10,12 @@ use std::collections::BTreeMap;
 
 /// The open pages of a cluster.
 #[derive(Debug, Default)]
-pub(super) struct Paging {
+pub(super) struct OpenPages {
     open: BTreeMap<ServiceId, ProblemPage>,
     has_read: bool,
 }
 
-impl Paging {
+impl OpenPages {
     /// Publishes the `due` pages of workloads without an open page, and ends the pages of workloads
     /// that no longer have a problem.
     pub async fn update<B: Bus>(

@@ -3,7 +3,7 @@
 
 use super::first_scan::FirstScan;
 use super::json;
-use super::paging::Paging;
+use super::paging::OpenPages;
 use picket_core::action::Digest;
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::cluster_problem::{ClusterProblem, Impact};
@@ -25,12 +25,12 @@ const DIAGNOSIS_GRACE_MS: i64 = 60_000;
 /// incident.
 const INCIDENTS_MAX: usize = 500;
 /// The tier of a service without a configured one.
-const TIER_UNKNOWN: u8 = 2;
-/// The observer pages people at once about problems of severity 1 up to this one, through the
-/// channels that they have configured.
+const DEFAULT_TIER: u8 = 2;
+/// The least severe level for which the observer pages people immediately. Severity 1 is the most
+/// severe.
 const SEVERITY_PAGED_MAX: u8 = 2;
 /// The score of anomalies that the API reports directly.
-const CERTAIN: f64 = 10.0;
+const API_ANOMALY_SCORE: f64 = 10.0;
 
 /// The incidents that this observer publishes on the bus.
 #[derive(Debug, Default)]
@@ -46,7 +46,7 @@ pub(super) struct ProblemIncidents {
     /// The opening time of the oldest incident from the cluster's API on the bus.
     oldest: Option<Timestamp>,
     first_scan: FirstScan,
-    paging: Paging,
+    paging: OpenPages,
     revision: u64,
 }
 
@@ -61,7 +61,7 @@ impl ProblemIncidents {
         is_seen_by_agents: bool,
         now: Timestamp,
     ) -> PortResult<()> {
-        self.listen(bus, cluster).await?;
+        self.read_incidents(bus, cluster).await?;
         self.explained_until
             .retain(|workload, _| problems.iter().any(|problem| problem.workload == *workload));
         let earlier = |workload: &ServiceId| {
@@ -75,7 +75,7 @@ impl ProblemIncidents {
         let is_due = |problem: &&ClusterProblem| {
             let is_open = self.open.contains_key(&problem.workload);
             let must_wait = is_seen_by_agents
-                && !self.first_scan.was_there_before(&problem.workload)
+                && !self.first_scan.predates_first_scan(&problem.workload)
                 && !is_open
                 && now.since_ms(problem.since) < DIAGNOSIS_GRACE_MS;
             !must_wait
@@ -84,7 +84,7 @@ impl ProblemIncidents {
                     .values()
                     .flatten()
                     .any(|workload| *workload == problem.workload)
-                && !self.is_past(problem)
+                && !self.is_resolved_crash(problem)
         };
         let wanted: BTreeMap<&ServiceId, &ClusterProblem> = problems
             .iter()
@@ -95,8 +95,8 @@ impl ProblemIncidents {
         let mut changed = Vec::new();
         for (workload, problem) in &wanted {
             let known = self.open.get(*workload);
-            let was_there_before = self.first_scan.was_there_before(workload);
-            let record = incident(
+            let was_there_before = self.first_scan.predates_first_scan(workload);
+            let record = incident_for_problem(
                 problem,
                 was_there_before,
                 known,
@@ -134,14 +134,14 @@ impl ProblemIncidents {
         }
         let due = problems
             .iter()
-            .filter_map(|problem| self.page(problem))
+            .filter_map(|problem| self.page_for_problem(problem))
             .collect();
         self.paging.update(bus, cluster, due, problems, now).await
     }
 
-    /// Returns true if containers were killed or crashed before an agent's incident about it was
-    /// resolved, and all pods are ready again. The cluster's API shows this for up to an hour.
-    fn is_past(&self, problem: &ClusterProblem) -> bool {
+    /// Returns true for an OOM kill or crash that an agent's resolved incident already covered, if
+    /// all pods are ready again. The cluster's API keeps showing such a problem for up to an hour.
+    fn is_resolved_crash(&self, problem: &ClusterProblem) -> bool {
         problem.impact == Impact::AtRisk
             && matches!(
                 problem.symptom,
@@ -155,9 +155,9 @@ impl ProblemIncidents {
 
     /// Returns the page for a problem that began after Picket's first scan, if the problem's own
     /// incident or an agent's has severity 1 or 2 and needs a person.
-    fn page(&self, problem: &ClusterProblem) -> Option<ProblemPage> {
+    fn page_for_problem(&self, problem: &ClusterProblem) -> Option<ProblemPage> {
         let workload = &problem.workload;
-        if self.first_scan.was_there_before(workload) || problem.impact == Impact::AtRisk {
+        if self.first_scan.predates_first_scan(workload) || problem.impact == Impact::AtRisk {
             return None;
         }
         let own = self
@@ -185,7 +185,7 @@ impl ProblemIncidents {
 
     /// Reads the agents' incidents, and after a start also those that an earlier observer has left
     /// open.
-    async fn listen<B: Bus>(&mut self, bus: &B, cluster: &ClusterName) -> PortResult<()> {
+    async fn read_incidents<B: Bus>(&mut self, bus: &B, cluster: &ClusterName) -> PortResult<()> {
         let is_first = self.revision == 0;
         for value in bus
             .latest(IncidentRecord::TOPIC_PREFIX, self.revision)
@@ -237,7 +237,7 @@ impl ProblemIncidents {
 }
 
 /// Returns the incident of a problem. Keeps its id and its opening time if it is already `known`.
-fn incident(
+fn incident_for_problem(
     problem: &ClusterProblem,
     was_there_before: bool,
     known: Option<&IncidentRecord>,
@@ -248,7 +248,7 @@ fn incident(
     let new_id = || {
         format!(
             "{}{}-{}",
-            IncidentRecord::FROM_API,
+            IncidentRecord::API_ID_PREFIX,
             &Digest::of(workload.to_string().as_bytes()).0[..12],
             now.0
         )
@@ -258,7 +258,7 @@ fn incident(
     let opened_at = known.map_or(now, |known| known.incident.opened_at);
     let is_ready = u32::from(problem.impact != Impact::Down);
     let unknown = ServiceFacts {
-        tier: TIER_UNKNOWN,
+        tier: DEFAULT_TIER,
         ready: is_ready,
         total: 1,
         desired: 1,
@@ -271,7 +271,7 @@ fn incident(
         symptom,
         detector: DetectorKind::Direct,
         series: problem.reason.clone(),
-        score: CERTAIN,
+        score: API_ANOMALY_SCORE,
         direction: Direction::Up,
         value: 1.0,
         expected: 0.0,

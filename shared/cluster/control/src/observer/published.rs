@@ -10,7 +10,7 @@ use picket_core::topics::{self, PublishedService};
 use std::collections::BTreeMap;
 
 /// Unchanged values are republished, because the bus deletes them after a week.
-const REPEAT_MS: i64 = 5 * 86_400_000;
+const REPUBLISH_INTERVAL_MS: i64 = 5 * 86_400_000;
 const CONCURRENT_PUTS: usize = 64;
 
 /// The last published values, with their times.
@@ -51,7 +51,7 @@ impl ServicePublisher {
         facts: &ClusterFacts,
         readings: &BTreeMap<ServiceId, Readings>,
     ) -> PortResult<()> {
-        let changed = self.changed(facts, readings);
+        let changed = self.changed_services(facts, readings);
         for together in changed.chunks(CONCURRENT_PUTS) {
             let puts = together.iter().map(|service| async move {
                 bus.put(&topics::service(&service.service), json(service))
@@ -82,7 +82,7 @@ impl ServicePublisher {
         if self
             .graph
             .as_ref()
-            .is_some_and(|(at, put)| now.since_ms(*at) < REPEAT_MS && *put == graph)
+            .is_some_and(|(at, put)| now.since_ms(*at) < REPUBLISH_INTERVAL_MS && *put == graph)
         {
             return Ok(());
         }
@@ -91,7 +91,7 @@ impl ServicePublisher {
         Ok(())
     }
 
-    fn changed(
+    fn changed_services(
         &self,
         facts: &ClusterFacts,
         readings: &BTreeMap<ServiceId, Readings>,
@@ -100,7 +100,7 @@ impl ServicePublisher {
                         known: &picket_core::facts::ServiceFacts,
                         sizes: Option<&Readings>| {
             self.services.get(service).is_some_and(|(at, put)| {
-                facts.echo.since_ms(*at) < REPEAT_MS
+                facts.echo.since_ms(*at) < REPUBLISH_INTERVAL_MS
                     && put.facts.as_ref() == Some(known)
                     && Some(&put.readings) == sizes
             })

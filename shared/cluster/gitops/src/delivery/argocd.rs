@@ -1,7 +1,7 @@
 //! A client for Argo CD's REST API (argo-cd.readthedocs.io, API docs: ApplicationService).
 
 use super::{Delivery, DeliveryController, Hold, Revert};
-use crate::http::{Api, Credential, items, text};
+use crate::http::{JsonClient, TokenHeader, array_at, text_at};
 use crate::settings::ControllerSettings;
 use picket_core::ports::PortResult;
 use reqwest::{Method, Url};
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use std::time::Duration;
 
 /// Maximum number of out-of-sync objects in a result.
-const OUT_OF_SYNC_MAX: usize = 50;
+const OUT_OF_SYNC_OBJECTS_MAX: usize = 50;
 /// Argo CD answers a refresh only when it has compared the whole Application, and a sync only when
 /// it has resolved the revision.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(60);
@@ -18,7 +18,7 @@ const SYNC_TIMEOUT: Duration = Duration::from_secs(60);
 /// cluster differ from the branch.
 #[derive(Clone, Debug)]
 pub struct ArgoCd {
-    api: Api,
+    api: JsonClient,
     application: String,
     namespace: String,
 }
@@ -37,12 +37,12 @@ impl ArgoCd {
             namespace,
             ..
         } = settings;
-        let api = Api::new(
+        let api = JsonClient::new(
             "Argo CD",
             url,
             token_file,
             ca_file,
-            Credential::Bearer,
+            TokenHeader::Bearer,
             timeout,
         )?;
         Ok(Self {
@@ -52,10 +52,10 @@ impl ArgoCd {
         })
     }
 
-    fn at(&self, more: &[&str]) -> PortResult<Url> {
+    fn application_url(&self, more: &[&str]) -> PortResult<Url> {
         let mut url = self
             .api
-            .at(&[&["api", "v1", "applications", &self.application], more].concat())?;
+            .url_for(&[&["api", "v1", "applications", &self.application], more].concat())?;
         if !self.namespace.is_empty() {
             url.query_pairs_mut()
                 .append_pair("appNamespace", &self.namespace);
@@ -64,7 +64,10 @@ impl ArgoCd {
     }
 
     async fn closed_window(&self) -> PortResult<Option<String>> {
-        let windows = self.api.get(self.at(&["syncwindows"])?, &[]).await?;
+        let windows = self
+            .api
+            .get(self.application_url(&["syncwindows"])?, &[])
+            .await?;
         Ok(closed_window(&windows).map(|when| {
             format!(
                 "Argo CD does not sync the Application {} {when}",
@@ -78,7 +81,10 @@ impl DeliveryController for ArgoCd {
     /// Refreshes an Application that syncs automatically; Argo CD would refuse any revision except
     /// its own branch. Syncs any other Application to the revision, which needs no refresh.
     async fn request_sync(&self, revision: &str, _at: &str) -> PortResult<()> {
-        let (api, mut url) = (self.api.with_timeout_at_least(SYNC_TIMEOUT), self.at(&[])?);
+        let (api, mut url) = (
+            self.api.with_timeout_at_least(SYNC_TIMEOUT),
+            self.application_url(&[])?,
+        );
         if has_auto_sync(&api.get(url.clone(), &[]).await?) {
             url.query_pairs_mut().append_pair("refresh", "normal");
             return api.get(url, &[]).await.map(drop);
@@ -93,7 +99,7 @@ impl DeliveryController for ArgoCd {
             "prune": false,
             "dryRun": false,
         });
-        api.send(Method::POST, self.at(&["sync"])?, &[], &body)
+        api.send(Method::POST, self.application_url(&["sync"])?, &[], &body)
             .await
             .map(drop)
     }
@@ -102,13 +108,15 @@ impl DeliveryController for ArgoCd {
         if let Some(why) = self.closed_window().await? {
             return Ok(Some(Hold::Planned(why)));
         }
-        let application = self.api.get(self.at(&[])?, &[]).await?;
+        let application = self.api.get(self.application_url(&[])?, &[]).await?;
         let is_busy = application["operation"].is_object() && !has_auto_sync(&application);
         Ok(is_busy.then_some(Hold::Busy))
     }
 
     async fn delivery(&self) -> PortResult<Delivery> {
-        Ok(read(&self.api.get(self.at(&[])?, &[]).await?))
+        Ok(parse_delivery(
+            &self.api.get(self.application_url(&[])?, &[]).await?,
+        ))
     }
 }
 
@@ -119,14 +127,14 @@ fn has_auto_sync(application: &Value) -> bool {
         .is_some_and(|a| a.is_object() && a.get("enabled") != Some(&Value::Bool(false)))
 }
 
-/// Describes the window that blocks automatic syncs. The response's `canSync` is about manual
-/// syncs, and the exception for those is meant for people.
+/// Describes the sync window that blocks automatic syncs. Ignores the response's `canSync`: it
+/// applies to manual syncs, which a window may allow for operators but not for Picket.
 fn closed_window(windows: &Value) -> Option<String> {
     let find = |list: &str, kind: &str| {
-        let window = items(windows, list)
+        let window = array_at(windows, list)
             .iter()
             .find(|window| window["kind"] == kind)?;
-        let (schedule, duration) = (text(window, "/schedule"), text(window, "/duration"));
+        let (schedule, duration) = (text_at(window, "/schedule"), text_at(window, "/duration"));
         Some(format!("its {kind} window (`{schedule}` for {duration})"))
     };
     match (
@@ -139,8 +147,8 @@ fn closed_window(windows: &Value) -> Option<String> {
     }
 }
 
-fn named(resource: &Value) -> String {
-    let [kind, namespace, name] = ["/kind", "/namespace", "/name"].map(|at| text(resource, at));
+fn resource_name(resource: &Value) -> String {
+    let [kind, namespace, name] = ["/kind", "/namespace", "/name"].map(|at| text_at(resource, at));
     format!("{kind} {namespace}/{name}")
 }
 
@@ -148,24 +156,28 @@ fn named(resource: &Value) -> String {
 fn last_revert(application: &Value) -> Option<Revert> {
     let state = application.pointer("/status/operationState")?;
     let is_self_heal = state["operation"]["initiatedBy"]["automated"] == true
-        && !items(state, "/operation/sync/resources").is_empty();
-    let synced = items(state, "/syncResult/resources").iter();
+        && !array_at(state, "/operation/sync/resources").is_empty();
+    let synced = array_at(state, "/syncResult/resources").iter();
     (is_self_heal && state["phase"] == "Succeeded").then(|| Revert {
-        started_at: text(state, "/startedAt").to_owned(),
-        objects: synced.take(OUT_OF_SYNC_MAX).map(named).collect(),
+        started_at: text_at(state, "/startedAt").to_owned(),
+        objects: synced
+            .take(OUT_OF_SYNC_OBJECTS_MAX)
+            .map(resource_name)
+            .collect(),
     })
 }
 
-fn read(application: &Value) -> Delivery {
-    let field =
-        |pointer: &str| Some(text(application, pointer).to_owned()).filter(|text| !text.is_empty());
+fn parse_delivery(application: &Value) -> Delivery {
+    let field = |pointer: &str| {
+        Some(text_at(application, pointer).to_owned()).filter(|text| !text.is_empty())
+    };
     let (sync, health) = (
-        text(application, "/status/sync/status"),
-        text(application, "/status/health/status"),
+        text_at(application, "/status/sync/status"),
+        text_at(application, "/status/health/status"),
     );
     let (phase, message) = (
-        text(application, "/status/operationState/phase"),
-        text(application, "/status/operationState/message"),
+        text_at(application, "/status/operationState/phase"),
+        text_at(application, "/status/operationState/message"),
     );
     let last_synced =
         field("/status/operationState/syncResult/revision").filter(|_| phase == "Succeeded");
@@ -176,13 +188,13 @@ fn read(application: &Value) -> Delivery {
     } else {
         last_synced
     };
-    let conditions = items(application, "/status/conditions").iter();
+    let conditions = array_at(application, "/status/conditions").iter();
     let broken: Vec<_> = conditions
-        .filter(|c| text(c, "/type").ends_with("Error"))
-        .map(|c| text(c, "/message"))
+        .filter(|c| text_at(c, "/type").ends_with("Error"))
+        .map(|c| text_at(c, "/message"))
         .collect();
-    let resources = items(application, "/status/resources").iter();
-    let differing = resources.filter(|r| text(r, "/status") == "OutOfSync");
+    let resources = array_at(application, "/status/resources").iter();
+    let differing = resources.filter(|r| text_at(r, "/status") == "OutOfSync");
     let heals =
         application.pointer("/spec/syncPolicy/automated/selfHeal") == Some(&Value::Bool(true));
     let mut why = format!("sync {sync}, health {health}");
@@ -199,7 +211,10 @@ fn read(application: &Value) -> Delivery {
         // incident is expected to be unhealthy.
         has_failed: matches!(phase, "Failed" | "Error") || !broken.is_empty(),
         why,
-        out_of_sync: differing.take(OUT_OF_SYNC_MAX).map(named).collect(),
+        out_of_sync: differing
+            .take(OUT_OF_SYNC_OBJECTS_MAX)
+            .map(resource_name)
+            .collect(),
         self_heals: heals && has_auto_sync(application),
         last_revert: last_revert(application),
     }

@@ -2,22 +2,22 @@
 //! Kustomization v1, GitRepository v1).
 
 use super::{Delivery, DeliveryController, Hold};
-use crate::http::{Api, Credential, text};
+use crate::http::{JsonClient, TokenHeader, text_at};
 use crate::settings::{ControllerSettings, is_label};
 use picket_core::ports::{PortError, PortResult};
 use reqwest::{Method, Url};
 use serde_json::{Value, json};
 use std::time::Duration;
 
-const KUSTOMIZE: &str = "kustomize.toolkit.fluxcd.io";
-const SOURCE: &str = "source.toolkit.fluxcd.io";
-const REQUESTED_AT: &str = "reconcile.fluxcd.io/requestedAt";
-const MERGE: [(&str, &str); 1] = [("content-type", "application/merge-patch+json")];
+const KUSTOMIZE_API_GROUP: &str = "kustomize.toolkit.fluxcd.io";
+const SOURCE_API_GROUP: &str = "source.toolkit.fluxcd.io";
+const REQUESTED_AT_ANNOTATION: &str = "reconcile.fluxcd.io/requestedAt";
+const MERGE_PATCH_HEADERS: [(&str, &str); 1] = [("content-type", "application/merge-patch+json")];
 
 /// A Flux Kustomization.
 #[derive(Clone, Debug)]
 pub struct Flux {
-    api: Api,
+    api: JsonClient,
     name: String,
     namespace: String,
 }
@@ -36,12 +36,12 @@ impl Flux {
             namespace,
             ..
         } = settings;
-        let api = Api::new(
+        let api = JsonClient::new(
             "Flux",
             url,
             token_file,
             ca_file,
-            Credential::Bearer,
+            TokenHeader::Bearer,
             timeout,
         )?;
         Ok(Self {
@@ -51,40 +51,53 @@ impl Flux {
         })
     }
 
-    /// Suspends or resumes the Kustomization. Only for people; no action of Picket calls this.
+    /// Suspends or resumes the Kustomization. Meant for operators; no action of Picket calls
+    /// this.
     pub async fn suspend(&self, suspended: bool) -> PortResult<()> {
         self.patch(
-            self.kustomization()?,
+            self.kustomization_url()?,
             &json!({"spec": {"suspend": suspended}}),
         )
         .await
     }
 
-    fn kustomization(&self) -> PortResult<Url> {
-        self.object(KUSTOMIZE, "kustomizations", &self.namespace, &self.name)
+    fn kustomization_url(&self) -> PortResult<Url> {
+        self.object_url(
+            KUSTOMIZE_API_GROUP,
+            "kustomizations",
+            &self.namespace,
+            &self.name,
+        )
     }
 
     /// Returns the address of the Kustomization's GitRepository.
-    fn source(&self, kustomization: &Value) -> Option<Url> {
+    fn source_url(&self, kustomization: &Value) -> Option<Url> {
         let source = kustomization.pointer("/spec/sourceRef")?;
-        let name = text(source, "/name");
-        let namespace = Some(text(source, "/namespace"))
+        let name = text_at(source, "/name");
+        let namespace = Some(text_at(source, "/namespace"))
             .filter(|n| !n.is_empty())
             .unwrap_or(&self.namespace);
         if source["kind"] != "GitRepository" || !is_label(name) || !is_label(namespace) {
             return None;
         }
-        self.object(SOURCE, "gitrepositories", namespace, name).ok()
+        self.object_url(SOURCE_API_GROUP, "gitrepositories", namespace, name)
+            .ok()
     }
 
-    fn object(&self, group: &str, plural: &str, namespace: &str, name: &str) -> PortResult<Url> {
+    fn object_url(
+        &self,
+        group: &str,
+        plural: &str,
+        namespace: &str,
+        name: &str,
+    ) -> PortResult<Url> {
         self.api
-            .at(&["apis", group, "v1", "namespaces", namespace, plural, name])
+            .url_for(&["apis", group, "v1", "namespaces", namespace, plural, name])
     }
 
     async fn patch(&self, url: Url, patch: &Value) -> PortResult<()> {
         self.api
-            .send(Method::PATCH, url, &MERGE, patch)
+            .send(Method::PATCH, url, &MERGE_PATCH_HEADERS, patch)
             .await
             .map(drop)
     }
@@ -93,25 +106,25 @@ impl Flux {
 impl DeliveryController for Flux {
     /// Requests a fetch of the source, then a reconciliation of the Kustomization.
     async fn request_sync(&self, _revision: &str, at: &str) -> PortResult<()> {
-        let request = json!({"metadata": {"annotations": {REQUESTED_AT: at}}});
-        let kustomization = self.api.get(self.kustomization()?, &[]).await?;
-        if let Some(source) = self.source(&kustomization) {
+        let request = json!({"metadata": {"annotations": {REQUESTED_AT_ANNOTATION: at}}});
+        let kustomization = self.api.get(self.kustomization_url()?, &[]).await?;
+        if let Some(source) = self.source_url(&kustomization) {
             match self.patch(source, &request).await {
                 // Without the right to annotate the source, still request the reconciliation.
                 Ok(()) | Err(PortError::Refused { .. } | PortError::NotFound { .. }) => {}
                 Err(error) => return Err(error),
             }
         }
-        self.patch(self.kustomization()?, &request).await
+        self.patch(self.kustomization_url()?, &request).await
     }
 
     async fn hold(&self) -> PortResult<Option<Hold>> {
-        let kustomization = self.api.get(self.kustomization()?, &[]).await?;
+        let kustomization = self.api.get(self.kustomization_url()?, &[]).await?;
         let why = format!("Flux's Kustomization {} is suspended", self.name);
         if is_suspended(&kustomization) {
             return Ok(Some(Hold::Planned(why)));
         }
-        let Some(source) = self.source(&kustomization) else {
+        let Some(source) = self.source_url(&kustomization) else {
             return Ok(None);
         };
         let source = self.api.get(source, &[]).await?;
@@ -119,7 +132,9 @@ impl DeliveryController for Flux {
     }
 
     async fn delivery(&self) -> PortResult<Delivery> {
-        Ok(read(&self.api.get(self.kustomization()?, &[]).await?))
+        Ok(parse_delivery(
+            &self.api.get(self.kustomization_url()?, &[]).await?,
+        ))
     }
 }
 
@@ -133,20 +148,22 @@ fn is_suspended(object: &Value) -> bool {
     object["spec"]["suspend"] == true
 }
 
-fn read(kustomization: &Value) -> Delivery {
+fn parse_delivery(kustomization: &Value) -> Delivery {
     let suspended = is_suspended(kustomization);
     let conditions = kustomization
         .pointer("/status/conditions")
         .and_then(Value::as_array)
         .into_iter()
         .flatten();
-    let ready = conditions.into_iter().find(|c| text(c, "/type") == "Ready");
-    let status = ready.map_or("Unknown", |c| text(c, "/status"));
+    let ready = conditions
+        .into_iter()
+        .find(|c| text_at(c, "/type") == "Ready");
+    let status = ready.map_or("Unknown", |c| text_at(c, "/status"));
     let words = ready
-        .map(|c| format!("{}: {}", text(c, "/reason"), text(c, "/message")))
+        .map(|c| format!("{}: {}", text_at(c, "/reason"), text_at(c, "/message")))
         .unwrap_or_default();
     Delivery {
-        applied: commit_of(text(kustomization, "/status/lastAppliedRevision")),
+        applied: commit_of(text_at(kustomization, "/status/lastAppliedRevision")),
         has_failed: status == "False" || suspended,
         why: if suspended {
             "it is suspended".to_owned()

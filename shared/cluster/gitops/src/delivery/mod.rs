@@ -45,9 +45,9 @@ pub struct Revert {
 /// Why a controller would not deliver a commit now.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Hold {
-    /// People have stopped deliveries. The text says how.
+    /// An operator has paused deliveries, for example with a sync window. The text says how.
     Planned(String),
-    /// It would refuse the sync request, because another sync is running.
+    /// The controller would refuse a sync request, because another sync is running.
     Busy,
 }
 

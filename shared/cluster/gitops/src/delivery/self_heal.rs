@@ -8,11 +8,11 @@ use std::collections::BTreeMap;
 /// window.
 const REVERT_THRESHOLD: usize = 3;
 /// Self-heal waits seconds to minutes between attempts.
-const WINDOW_MS: i64 = 15 * 60 * 1000;
+const REVERT_WINDOW_MS: i64 = 15 * 60 * 1000;
 /// Maximum number of tracked objects.
-const OBJECTS_MAX: usize = 1000;
+const TRACKED_OBJECTS_MAX: usize = 1000;
 
-/// Tracks one delivery. It depends only on its input.
+/// Counts how often the controller of one branch reverts each object. Performs no I/O.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SelfHealWatch {
     commit: Option<String>,
@@ -30,7 +30,7 @@ struct DriftHistory {
 }
 
 impl DriftHistory {
-    /// Polls may see both a drift and its revert, so the two are not added.
+    /// Polls may see both a drift and its revert, so adding the two would count it twice.
     fn count(&self) -> usize {
         self.drifted_at.len().max(self.reverted_at.len())
     }
@@ -53,7 +53,10 @@ impl SelfHealWatch {
             self.commit.clone_from(&delivery.applied);
         }
         for name in &delivery.out_of_sync {
-            if let Some(history) = self.history(name).filter(|history| !history.is_out_of_sync) {
+            if let Some(history) = self
+                .drift_history_of(name)
+                .filter(|history| !history.is_out_of_sync)
+            {
                 history.drifted_at.push(now);
             }
         }
@@ -63,7 +66,7 @@ impl SelfHealWatch {
         for (name, history) in &mut self.out {
             history.is_out_of_sync = delivery.out_of_sync.contains(name);
             for times in [&mut history.drifted_at, &mut history.reverted_at] {
-                times.retain(|at| now.since_ms(*at) <= WINDOW_MS);
+                times.retain(|at| now.since_ms(*at) <= REVERT_WINDOW_MS);
             }
         }
         self.out
@@ -81,15 +84,15 @@ impl SelfHealWatch {
         }
         self.counted_revert = Some(revert.started_at.clone());
         for name in &revert.objects {
-            if let Some(history) = self.history(name) {
+            if let Some(history) = self.drift_history_of(name) {
                 history.reverted_at.push(now);
             }
         }
     }
 
     /// Returns `None` if there is no room for another object.
-    fn history(&mut self, name: &str) -> Option<&mut DriftHistory> {
-        let has_room = self.out.len() < OBJECTS_MAX || self.out.contains_key(name);
+    fn drift_history_of(&mut self, name: &str) -> Option<&mut DriftHistory> {
+        let has_room = self.out.len() < TRACKED_OBJECTS_MAX || self.out.contains_key(name);
         has_room.then(|| self.out.entry(name.to_owned()).or_default())
     }
 }
@@ -98,7 +101,7 @@ impl SelfHealWatch {
 mod tests {
     use super::*;
 
-    fn look(out: &[&str], applied: &str, self_heals: bool) -> Delivery {
+    fn delivery_status(out: &[&str], applied: &str, self_heals: bool) -> Delivery {
         Delivery {
             applied: Some(applied.into()),
             has_failed: false,
@@ -110,21 +113,21 @@ mod tests {
     }
 
     /// Simulates an object that gets out of sync and back once per minute. Returns the last result.
-    fn after(times: i64, applied: impl Fn(i64) -> String, heals: bool) -> Vec<String> {
+    fn simulate_drifts(times: i64, applied: impl Fn(i64) -> String, heals: bool) -> Vec<String> {
         let mut watch = SelfHealWatch::default();
         let mut said = Vec::new();
         for turn in 0..times {
             said = watch.observe(
-                &look(&["Deployment shop/cart"], &applied(turn), heals),
+                &delivery_status(&["Deployment shop/cart"], &applied(turn), heals),
                 Timestamp(turn * 60_000),
             );
             let at_work = Delivery {
                 applied: None,
-                ..look(&["Deployment shop/cart"], "", heals)
+                ..delivery_status(&["Deployment shop/cart"], "", heals)
             };
             watch.observe(&at_work, Timestamp(turn * 60_000 + 15_000));
             watch.observe(
-                &look(&[], &applied(turn), heals),
+                &delivery_status(&[], &applied(turn), heals),
                 Timestamp(turn * 60_000 + 30_000),
             );
         }
@@ -133,21 +136,27 @@ mod tests {
 
     #[test]
     fn reports_object_reverted_three_times() {
-        assert!(after(2, |_| "c".into(), true).is_empty());
-        assert_eq!(after(3, |_| "c".into(), true), ["Deployment shop/cart"]);
+        assert!(simulate_drifts(2, |_| "c".into(), true).is_empty());
+        assert_eq!(
+            simulate_drifts(3, |_| "c".into(), true),
+            ["Deployment shop/cart"]
+        );
         assert!(
-            after(5, |turn| format!("c{turn}"), true).is_empty(),
+            simulate_drifts(5, |turn| format!("c{turn}"), true).is_empty(),
             "each drift belongs to a new commit"
         );
         assert!(
-            after(5, |_| "c".into(), false).is_empty(),
+            simulate_drifts(5, |_| "c".into(), false).is_empty(),
             "self-heal is off"
         );
         let mut watch = SelfHealWatch::default();
         for turn in 0..10 {
             assert!(
                 watch
-                    .observe(&look(&["Deployment shop/cart"], "c", true), Timestamp(turn))
+                    .observe(
+                        &delivery_status(&["Deployment shop/cart"], "c", true),
+                        Timestamp(turn)
+                    )
                     .is_empty(),
                 "continuous drift counts once"
             );

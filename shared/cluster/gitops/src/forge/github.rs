@@ -1,7 +1,7 @@
 //! A client for GitHub's REST API, version 2022-11-28 (docs.github.com/rest: pulls).
 
-use super::{NewRequest, Request, RequestState};
-use crate::http::{Api, text};
+use super::{NewPullRequest, PullRequest, PullRequestState};
+use crate::http::{JsonClient, text_at};
 use picket_core::ports::PortResult;
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -16,14 +16,14 @@ pub(super) fn owner_and_name(project: &str) -> (&str, &str) {
 }
 
 pub(super) async fn request_state(
-    api: &Api,
+    api: &JsonClient,
     project: &str,
     branch: &str,
     base: &str,
     commit: &str,
-) -> PortResult<RequestState> {
+) -> PortResult<PullRequestState> {
     let (owner, name) = owner_and_name(project);
-    let mut url = api.at(&["repos", owner, name, "pulls"])?;
+    let mut url = api.url_for(&["repos", owner, name, "pulls"])?;
     url.query_pairs_mut()
         .append_pair("state", "all")
         .append_pair("head", &format!("{owner}:{branch}"))
@@ -34,27 +34,27 @@ pub(super) async fn request_state(
         .as_array()
         .into_iter()
         .flatten()
-        .filter(|pull| text(pull, "/head/ref") == branch)
+        .filter(|pull| text_at(pull, "/head/ref") == branch)
         .collect();
-    if let Some(open) = pulls.iter().find(|pull| text(pull, "/state") == "open") {
-        return request(api, open).map(RequestState::Open);
+    if let Some(open) = pulls.iter().find(|pull| text_at(pull, "/state") == "open") {
+        return parse_request(api, open).map(PullRequestState::Open);
     }
     let closed = |pull: &&&Value| {
-        text(pull, "/head/sha") == commit && pull.get("merged_at").is_none_or(Value::is_null)
+        text_at(pull, "/head/sha") == commit && pull.get("merged_at").is_none_or(Value::is_null)
     };
     pulls
         .iter()
         .find(closed)
-        .map_or(Ok(RequestState::None), |pull| {
-            request(api, pull).map(RequestState::Rejected)
+        .map_or(Ok(PullRequestState::None), |pull| {
+            parse_request(api, pull).map(PullRequestState::Rejected)
         })
 }
 
 pub(super) async fn open_request(
-    api: &Api,
+    api: &JsonClient,
     project: &str,
-    new_request: &NewRequest<'_>,
-) -> PortResult<Request> {
+    new_request: &NewPullRequest<'_>,
+) -> PortResult<PullRequest> {
     let (owner, name) = owner_and_name(project);
     let body = json!({
         "title": new_request.title,
@@ -65,29 +65,33 @@ pub(super) async fn open_request(
     let answer = api
         .send(
             Method::POST,
-            api.at(&["repos", owner, name, "pulls"])?,
+            api.url_for(&["repos", owner, name, "pulls"])?,
             &HEADERS,
             &body,
         )
         .await?;
-    request(api, &answer)
+    parse_request(api, &answer)
 }
 
-pub(super) async fn close(api: &Api, project: &str, request: &Request) -> PortResult<()> {
+pub(super) async fn close_request(
+    api: &JsonClient,
+    project: &str,
+    request: &PullRequest,
+) -> PortResult<()> {
     let (owner, name) = owner_and_name(project);
-    let url = api.at(&["repos", owner, name, "pulls", &request.number.to_string()])?;
+    let url = api.url_for(&["repos", owner, name, "pulls", &request.number.to_string()])?;
     api.send(Method::PATCH, url, &HEADERS, &json!({"state": "closed"}))
         .await
         .map(drop)
 }
 
-fn request(api: &Api, pull: &Value) -> PortResult<Request> {
+fn parse_request(api: &JsonClient, pull: &Value) -> PortResult<PullRequest> {
     let number = pull
         .get("number")
         .and_then(Value::as_u64)
         .ok_or_else(|| api.unavailable("a pull request without a number"))?;
-    Ok(Request {
+    Ok(PullRequest {
         number,
-        url: text(pull, "/html_url").to_owned(),
+        url: text_at(pull, "/html_url").to_owned(),
     })
 }

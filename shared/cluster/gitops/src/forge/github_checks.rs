@@ -5,8 +5,8 @@
 //! have ended, and an external system may not have reported yet.
 
 use super::github::{HEADERS, owner_and_name};
-use super::{Checks, NewRequest, Request};
-use crate::http::{Api, items, text};
+use super::{CheckStatus, NewPullRequest, PullRequest};
+use crate::http::{JsonClient, array_at, text_at};
 use picket_core::ports::{PortError, PortResult};
 use serde_json::Value;
 
@@ -14,51 +14,55 @@ use serde_json::Value;
 const PER_PAGE: usize = 100;
 
 pub(super) struct Repository<'a> {
-    pub api: &'a Api,
+    pub api: &'a JsonClient,
     pub project: &'a str,
 }
 
 impl Repository<'_> {
     pub(super) async fn checks(
         &self,
-        change: &NewRequest<'_>,
-        request: &Request,
-    ) -> PortResult<Checks> {
+        change: &NewPullRequest<'_>,
+        request: &PullRequest,
+    ) -> PortResult<CheckStatus> {
         let commit = change.commit;
         // Suites come first: once they have ended, the list of their runs is complete.
         let suites = match self.list(&["commits", commit, "check-suites"], &[]).await {
             Err(error) if error.is_missing_permission() => {
-                return self.without_checks_api(commit, request).await;
+                return self.checks_without_checks_api(commit, request).await;
             }
             answer => answer?,
         };
         let runs = self.list(&["commits", commit, "check-runs"], &[]).await?;
-        let mut reported = self.statuses(commit).await?;
-        reported.extend(items(&runs, "/check_runs").iter().map(named_outcome));
-        let suites = items(&suites, "/check_suites")
+        let mut reported = self.commit_statuses(commit).await?;
+        reported.extend(array_at(&runs, "/check_runs").iter().map(named_outcome));
+        let suites = array_at(&suites, "/check_suites")
             .iter()
             .filter_map(suite_outcome);
-        let checks = Checks::all(
+        let checks = CheckStatus::all(
             reported
                 .iter()
                 .map(|(_, check)| check.clone())
                 .chain(suites),
         );
-        if checks != Checks::Passed {
+        if checks != CheckStatus::Passed {
             return Ok(checks);
         }
-        let mut missing = self.required(change.base).await?;
+        let mut missing = self.required_checks(change.base).await?;
         missing.retain(|required| !reported.iter().any(|(name, _)| name == required));
         Ok(if missing.is_empty() {
-            Checks::Passed
+            CheckStatus::Passed
         } else {
-            Checks::Pending(format!("required, but not begun: {}", missing.join(", ")))
+            CheckStatus::Pending(format!("required, but not begun: {}", missing.join(", ")))
         })
     }
 
     /// Fine-grained tokens cannot read checks. They see workflow runs and statuses, and only the
     /// merge state tells them about required checks and the checks of other apps.
-    async fn without_checks_api(&self, commit: &str, request: &Request) -> PortResult<Checks> {
+    async fn checks_without_checks_api(
+        &self,
+        commit: &str,
+        request: &PullRequest,
+    ) -> PortResult<CheckStatus> {
         let workflows = match self
             .list(&["actions", "runs"], &[("head_sha", commit)])
             .await
@@ -70,44 +74,44 @@ impl Repository<'_> {
             }
             answer => answer?,
         };
-        let mut reported = self.statuses(commit).await?;
+        let mut reported = self.commit_statuses(commit).await?;
         reported.extend(
-            items(&workflows, "/workflow_runs")
+            array_at(&workflows, "/workflow_runs")
                 .iter()
                 .map(named_outcome),
         );
-        let checks = Checks::all(reported.into_iter().map(|(_, check)| check));
-        if checks != Checks::Passed {
+        let checks = CheckStatus::all(reported.into_iter().map(|(_, check)| check));
+        if checks != CheckStatus::Passed {
             return Ok(checks);
         }
         let pull = self
             .get(&["pulls", &request.number.to_string()], &[])
             .await?;
-        Ok(match text(&pull, "/mergeable_state") {
-            _ if text(&pull, "/head/sha") != commit => {
-                Checks::Pending("the request still shows another commit".to_owned())
+        Ok(match text_at(&pull, "/mergeable_state") {
+            _ if text_at(&pull, "/head/sha") != commit => {
+                CheckStatus::Pending("the request still shows another commit".to_owned())
             }
-            "clean" | "has_hooks" => Checks::Passed,
-            state => Checks::Pending(format!("its merge state is `{state}`")),
+            "clean" | "has_hooks" => CheckStatus::Passed,
+            state => CheckStatus::Pending(format!("its merge state is `{state}`")),
         })
     }
 
-    async fn statuses(&self, commit: &str) -> PortResult<Vec<(String, Checks)>> {
+    async fn commit_statuses(&self, commit: &str) -> PortResult<Vec<(String, CheckStatus)>> {
         let combined = self.list(&["commits", commit, "status"], &[]).await?;
         let named = |status: &Value| {
-            let name = text(status, "/context");
-            let check = match text(status, "/state") {
-                "success" => Checks::Passed,
-                "pending" => Checks::Pending(name.to_owned()),
-                state => Checks::Failed(format!("{name}: {state}")),
+            let name = text_at(status, "/context");
+            let check = match text_at(status, "/state") {
+                "success" => CheckStatus::Passed,
+                "pending" => CheckStatus::Pending(name.to_owned()),
+                state => CheckStatus::Failed(format!("{name}: {state}")),
             };
             (name.to_owned(), check)
         };
-        Ok(items(&combined, "/statuses").iter().map(named).collect())
+        Ok(array_at(&combined, "/statuses").iter().map(named).collect())
     }
 
     /// Returns the checks that branch protection and rulesets require.
-    async fn required(&self, branch: &str) -> PortResult<Vec<String>> {
+    async fn required_checks(&self, branch: &str) -> PortResult<Vec<String>> {
         let protected = self.get(&["branches", branch], &[]).await?;
         let rules = match self.list(&["rules", "branches", branch], &[]).await {
             // Older servers and private repositories on the free plan have no rulesets.
@@ -115,11 +119,11 @@ impl Repository<'_> {
             Err(error) if error.is_missing_permission() => Value::Null,
             answer => answer?,
         };
-        let by_rules = items(&rules, "")
+        let by_rules = array_at(&rules, "")
             .iter()
-            .flat_map(|rule| items(rule, "/parameters/required_status_checks"))
+            .flat_map(|rule| array_at(rule, "/parameters/required_status_checks"))
             .map(|check| &check["context"]);
-        let by_protection = items(&protected, "/protection/required_status_checks/contexts");
+        let by_protection = array_at(&protected, "/protection/required_status_checks/contexts");
         Ok(by_rules
             .chain(by_protection)
             .filter_map(Value::as_str)
@@ -133,7 +137,7 @@ impl Repository<'_> {
             .get(path, &[query, &[("per_page", &per_page)]].concat())
             .await?;
         if list["total_count"].as_u64() > Some(PER_PAGE as u64)
-            || items(&list, "").len() >= PER_PAGE
+            || array_at(&list, "").len() >= PER_PAGE
         {
             let why = format!(
                 "{} has too many entries for a page of {PER_PAGE}",
@@ -146,29 +150,31 @@ impl Repository<'_> {
 
     async fn get(&self, path: &[&str], query: &[(&str, &str)]) -> PortResult<Value> {
         let (owner, name) = owner_and_name(self.project);
-        let mut url = self.api.at(&[&["repos", owner, name], path].concat())?;
+        let mut url = self
+            .api
+            .url_for(&[&["repos", owner, name], path].concat())?;
         url.query_pairs_mut().extend_pairs(query);
         self.api.get(url, &HEADERS).await
     }
 }
 
-fn named_outcome(run: &Value) -> (String, Checks) {
-    let name = text(run, "/name");
-    (name.to_owned(), outcome(name, run))
+fn named_outcome(run: &Value) -> (String, CheckStatus) {
+    let name = text_at(run, "/name");
+    (name.to_owned(), run_outcome(name, run))
 }
 
-fn outcome(name: &str, run: &Value) -> Checks {
-    match (text(run, "/status"), text(run, "/conclusion")) {
-        ("completed", "success" | "neutral" | "skipped") => Checks::Passed,
-        ("completed", conclusion) => Checks::Failed(format!("{name}: {conclusion}")),
-        _ => Checks::Pending(name.to_owned()),
+fn run_outcome(name: &str, run: &Value) -> CheckStatus {
+    match (text_at(run, "/status"), text_at(run, "/conclusion")) {
+        ("completed", "success" | "neutral" | "skipped") => CheckStatus::Passed,
+        ("completed", conclusion) => CheckStatus::Failed(format!("{name}: {conclusion}")),
+        _ => CheckStatus::Pending(name.to_owned()),
     }
 }
 
-/// Returns the outcome of a suite that blocks a merge. GitHub creates a suite for
-/// every installed app, and that of an app that runs nothing stays queued forever.
-fn suite_outcome(suite: &Value) -> Option<Checks> {
-    let app = text(suite, "/app/slug");
+/// Returns the outcome of a check suite if it blocks the merge. Ignores unused suites: GitHub
+/// creates one for every installed app, and it stays queued forever if the app runs no checks.
+fn suite_outcome(suite: &Value) -> Option<CheckStatus> {
+    let app = text_at(suite, "/app/slug");
     let is_used = app == "github-actions" || suite["latest_check_runs_count"].as_u64() > Some(0);
-    Some(outcome(app, suite)).filter(|check| is_used && *check != Checks::Passed)
+    Some(run_outcome(app, suite)).filter(|check| is_used && *check != CheckStatus::Passed)
 }

@@ -1,20 +1,20 @@
 //! A client for GitLab's REST API v4 (docs.gitlab.com/api: merge_requests, pipelines).
 
-use super::{Checks, NewRequest, Request, RequestState};
-use crate::http::{Api, items, text};
+use super::{CheckStatus, NewPullRequest, PullRequest, PullRequestState};
+use crate::http::{JsonClient, array_at, text_at};
 use picket_core::ports::PortResult;
 use reqwest::Method;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 pub(super) async fn request_state(
-    api: &Api,
+    api: &JsonClient,
     project: &str,
     branch: &str,
     base: &str,
     commit: &str,
-) -> PortResult<RequestState> {
-    let mut url = api.at(&["projects", project, "merge_requests"])?;
+) -> PortResult<PullRequestState> {
+    let mut url = api.url_for(&["projects", project, "merge_requests"])?;
     url.query_pairs_mut()
         .append_pair("state", "all")
         .append_pair("source_branch", branch)
@@ -24,29 +24,29 @@ pub(super) async fn request_state(
         .as_array()
         .into_iter()
         .flatten()
-        .filter(|merge| text(merge, "/source_branch") == branch)
+        .filter(|merge| text_at(merge, "/source_branch") == branch)
         .collect();
     if let Some(open) = merges
         .iter()
-        .find(|merge| matches!(text(merge, "/state"), "opened" | "locked"))
+        .find(|merge| matches!(text_at(merge, "/state"), "opened" | "locked"))
     {
-        return request(api, open).map(RequestState::Open);
+        return parse_request(api, open).map(PullRequestState::Open);
     }
     let closed =
-        |merge: &&&Value| text(merge, "/state") == "closed" && text(merge, "/sha") == commit;
+        |merge: &&&Value| text_at(merge, "/state") == "closed" && text_at(merge, "/sha") == commit;
     merges
         .iter()
         .find(closed)
-        .map_or(Ok(RequestState::None), |merge| {
-            request(api, merge).map(RequestState::Rejected)
+        .map_or(Ok(PullRequestState::None), |merge| {
+            parse_request(api, merge).map(PullRequestState::Rejected)
         })
 }
 
 pub(super) async fn open_request(
-    api: &Api,
+    api: &JsonClient,
     project: &str,
-    new_request: &NewRequest<'_>,
-) -> PortResult<Request> {
+    new_request: &NewPullRequest<'_>,
+) -> PortResult<PullRequest> {
     let body = json!({
         "source_branch": new_request.branch,
         "target_branch": new_request.base,
@@ -57,16 +57,20 @@ pub(super) async fn open_request(
     let answer = api
         .send(
             Method::POST,
-            api.at(&["projects", project, "merge_requests"])?,
+            api.url_for(&["projects", project, "merge_requests"])?,
             &[],
             &body,
         )
         .await?;
-    request(api, &answer)
+    parse_request(api, &answer)
 }
 
-pub(super) async fn close(api: &Api, project: &str, request: &Request) -> PortResult<()> {
-    let url = api.at(&[
+pub(super) async fn close_request(
+    api: &JsonClient,
+    project: &str,
+    request: &PullRequest,
+) -> PortResult<()> {
+    let url = api.url_for(&[
         "projects",
         project,
         "merge_requests",
@@ -79,8 +83,12 @@ pub(super) async fn close(api: &Api, project: &str, request: &Request) -> PortRe
 
 /// Combines the newest pipeline of each ref: a commit can have one for its branch and one for its
 /// merge request.
-pub(super) async fn checks(api: &Api, project: &str, commit: &str) -> PortResult<Checks> {
-    let mut url = api.at(&["projects", project, "pipelines"])?;
+pub(super) async fn pipeline_status(
+    api: &JsonClient,
+    project: &str,
+    commit: &str,
+) -> PortResult<CheckStatus> {
+    let mut url = api.url_for(&["projects", project, "pipelines"])?;
     url.query_pairs_mut()
         .append_pair("sha", commit)
         .append_pair("order_by", "id")
@@ -88,33 +96,33 @@ pub(super) async fn checks(api: &Api, project: &str, commit: &str) -> PortResult
         .append_pair("per_page", "100");
     let answer = api.get(url, &[]).await?;
     let mut seen = BTreeSet::new();
-    let newest = items(&answer, "")
+    let newest = array_at(&answer, "")
         .iter()
-        .filter(|pipeline| seen.insert(text(pipeline, "/ref")));
-    Ok(Checks::all(newest.map(outcome)))
+        .filter(|pipeline| seen.insert(text_at(pipeline, "/ref")));
+    Ok(CheckStatus::all(newest.map(pipeline_outcome)))
 }
 
-fn outcome(pipeline: &Value) -> Checks {
+fn pipeline_outcome(pipeline: &Value) -> CheckStatus {
     let (id, status) = (
         pipeline.get("id").cloned().unwrap_or_default(),
-        text(pipeline, "/status"),
+        text_at(pipeline, "/status"),
     );
     let summary = format!("pipeline {id}: {status}");
     match status {
-        "success" => Checks::Passed,
-        // A skipped or cancelled pipeline has checked nothing.
-        "failed" | "canceled" | "canceling" | "skipped" => Checks::Failed(summary),
-        _ => Checks::Pending(summary),
+        "success" => CheckStatus::Passed,
+        // A skipped or cancelled pipeline counts as failed, because it has not tested the commit.
+        "failed" | "canceled" | "canceling" | "skipped" => CheckStatus::Failed(summary),
+        _ => CheckStatus::Pending(summary),
     }
 }
 
-fn request(api: &Api, merge: &Value) -> PortResult<Request> {
+fn parse_request(api: &JsonClient, merge: &Value) -> PortResult<PullRequest> {
     let number = merge
         .get("iid")
         .and_then(Value::as_u64)
         .ok_or_else(|| api.unavailable("a merge request without a number"))?;
-    Ok(Request {
+    Ok(PullRequest {
         number,
-        url: text(merge, "/web_url").to_owned(),
+        url: text_at(merge, "/web_url").to_owned(),
     })
 }

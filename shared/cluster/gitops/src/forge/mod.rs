@@ -4,14 +4,14 @@ mod github;
 mod github_checks;
 mod gitlab;
 
-use crate::http::{Api, Credential};
+use crate::http::{JsonClient, TokenHeader};
 use crate::settings::{ForgeKind, ForgeSettings};
 use picket_core::ports::PortResult;
 use std::time::Duration;
 
 /// The status of a request's checks.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Checks {
+pub(crate) enum CheckStatus {
     /// All checks succeeded.
     Passed,
     /// Some checks are not finished; the text names them.
@@ -20,7 +20,7 @@ pub(crate) enum Checks {
     Failed(String),
 }
 
-impl Checks {
+impl CheckStatus {
     /// Combines the results of single checks. At least one must have run.
     fn all(checks: impl Iterator<Item = Self>) -> Self {
         let (mut has_passed, mut pending, mut failed) = (false, Vec::new(), Vec::new());
@@ -45,7 +45,7 @@ impl Checks {
 
 /// An open request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Request {
+pub(crate) struct PullRequest {
     pub number: u64,
     /// The address of its page.
     pub url: String,
@@ -53,17 +53,17 @@ pub(crate) struct Request {
 
 /// The state of the requests for a branch.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum RequestState {
-    Open(Request),
+pub(crate) enum PullRequestState {
+    Open(PullRequest),
     /// The request for exactly this commit was closed without a merge, so a person rejected it.
-    Rejected(Request),
+    Rejected(PullRequest),
     /// There is no request for it.
     None,
 }
 
 /// The content of a new request.
 #[derive(Clone, Debug)]
-pub(crate) struct NewRequest<'a> {
+pub(crate) struct NewPullRequest<'a> {
     /// The branch with the change.
     pub branch: &'a str,
     /// The head of that branch.
@@ -79,7 +79,7 @@ pub(crate) struct NewRequest<'a> {
 /// A project on GitHub or GitLab.
 #[derive(Clone, Debug)]
 pub(crate) struct Forge {
-    api: Api,
+    api: JsonClient,
     kind: ForgeKind,
     project: String,
     require_checks: bool,
@@ -93,10 +93,10 @@ impl Forge {
     pub(crate) fn of(settings: &ForgeSettings, timeout: Duration) -> Result<Option<Self>, String> {
         let (what, credential) = match settings.kind {
             ForgeKind::None => return Ok(None),
-            ForgeKind::GitHub => ("GitHub", Credential::Bearer),
-            ForgeKind::GitLab => ("GitLab", Credential::PrivateToken),
+            ForgeKind::GitHub => ("GitHub", TokenHeader::Bearer),
+            ForgeKind::GitLab => ("GitLab", TokenHeader::PrivateToken),
         };
-        let api = Api::new(
+        let api = JsonClient::new(
             what,
             &settings.api_url,
             &settings.token_file,
@@ -116,20 +116,25 @@ impl Forge {
     ///
     /// # Errors
     /// `Refused` if a person closed the request for this commit.
-    pub(crate) async fn request(&self, new_request: &NewRequest<'_>) -> PortResult<Request> {
+    pub(crate) async fn request(
+        &self,
+        new_request: &NewPullRequest<'_>,
+    ) -> PortResult<PullRequest> {
         match self
             .request_state(new_request.branch, new_request.base, new_request.commit)
             .await?
         {
-            RequestState::Open(request) => Ok(request),
-            RequestState::Rejected(request) => Err(self.api.refused(&format!(
+            PullRequestState::Open(request) => Ok(request),
+            PullRequestState::Rejected(request) => Err(self.api.refused(&format!(
                 "the request {} was closed without merging",
                 request.url
             ))),
-            RequestState::None if self.kind == ForgeKind::GitLab => {
+            PullRequestState::None if self.kind == ForgeKind::GitLab => {
                 gitlab::open_request(&self.api, &self.project, new_request).await
             }
-            RequestState::None => github::open_request(&self.api, &self.project, new_request).await,
+            PullRequestState::None => {
+                github::open_request(&self.api, &self.project, new_request).await
+            }
         }
     }
 
@@ -139,7 +144,7 @@ impl Forge {
         branch: &str,
         base: &str,
         commit: &str,
-    ) -> PortResult<RequestState> {
+    ) -> PortResult<PullRequestState> {
         match self.kind {
             ForgeKind::GitLab => {
                 gitlab::request_state(&self.api, &self.project, branch, base, commit).await
@@ -152,13 +157,13 @@ impl Forge {
     /// `Passed` without a call.
     pub(crate) async fn checks(
         &self,
-        change: &NewRequest<'_>,
-        request: &Request,
-    ) -> PortResult<Checks> {
+        change: &NewPullRequest<'_>,
+        request: &PullRequest,
+    ) -> PortResult<CheckStatus> {
         let (api, project) = (&self.api, self.project.as_str());
         match self.kind {
-            _ if !self.require_checks => Ok(Checks::Passed),
-            ForgeKind::GitLab => gitlab::checks(api, project, change.commit).await,
+            _ if !self.require_checks => Ok(CheckStatus::Passed),
+            ForgeKind::GitLab => gitlab::pipeline_status(api, project, change.commit).await,
             _ => {
                 github_checks::Repository { api, project }
                     .checks(change, request)
@@ -168,10 +173,10 @@ impl Forge {
     }
 
     /// Closes a request without merging it.
-    pub(crate) async fn close(&self, request: &Request) -> PortResult<()> {
+    pub(crate) async fn close(&self, request: &PullRequest) -> PortResult<()> {
         match self.kind {
-            ForgeKind::GitLab => gitlab::close(&self.api, &self.project, request).await,
-            _ => github::close(&self.api, &self.project, request).await,
+            ForgeKind::GitLab => gitlab::close_request(&self.api, &self.project, request).await,
+            _ => github::close_request(&self.api, &self.project, request).await,
         }
     }
 }

@@ -7,7 +7,7 @@ use std::path::Path;
 
 /// A script that answers git's prompts for the user name and the password. It reads the password
 /// from the token's file and contains no secret itself.
-const ASKPASS: &str = "#!/bin/sh\ncase \"$1\" in\n  Username*) printf '%s\\n' \"$PICKET_GIT_USER\" ;;\n  *) cat \"$PICKET_GIT_TOKEN_FILE\" ;;\nesac\n";
+const ASKPASS_SCRIPT: &str = "#!/bin/sh\ncase \"$1\" in\n  Username*) printf '%s\\n' \"$PICKET_GIT_USER\" ;;\n  *) cat \"$PICKET_GIT_TOKEN_FILE\" ;;\nesac\n";
 
 /// Environment variables that give git access to one repository.
 #[derive(Clone, Debug, Default)]
@@ -26,7 +26,7 @@ impl Access {
             "GIT_ALLOW_PROTOCOL".to_owned(),
             transport.as_str().to_owned(),
         )];
-        variables.extend(super::account::variables(folder)?);
+        variables.extend(super::account::nss_wrapper_env(folder)?);
         match transport {
             Transport::File => {}
             Transport::Ssh => {
@@ -38,7 +38,7 @@ impl Access {
             }
             Transport::Https => {
                 let program = folder.join("askpass");
-                write_program(&program)?;
+                write_askpass_script(&program)?;
                 variables.push(("GIT_ASKPASS".to_owned(), program.display().to_string()));
                 variables.push(("PICKET_GIT_USER".to_owned(), entry.https_user.clone()));
                 variables.push((
@@ -78,7 +78,7 @@ fn ssh_command(key: &str, known_hosts: &str) -> String {
     format!("ssh -F /dev/null -i '{key}'{options} -o UserKnownHostsFile='\"{known_hosts}\"'")
 }
 
-fn write_program(at: &Path) -> std::io::Result<()> {
+fn write_askpass_script(at: &Path) -> std::io::Result<()> {
     // Write to a new file and rename it, because a running script must not be modified.
     let fresh = at.with_extension("new");
     let mut file = std::fs::OpenOptions::new()
@@ -87,7 +87,7 @@ fn write_program(at: &Path) -> std::io::Result<()> {
         .truncate(true)
         .mode(0o700)
         .open(&fresh)?;
-    file.write_all(ASKPASS.as_bytes())?;
+    file.write_all(ASKPASS_SCRIPT.as_bytes())?;
     drop(file);
     std::fs::rename(&fresh, at)
 }

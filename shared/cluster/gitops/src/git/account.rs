@@ -1,4 +1,4 @@
-//! Gives ssh an account if the process runs under a user id that has none, as on OpenShift.
+//! Provides a passwd entry if the process runs under a user id that has none, as on OpenShift.
 //! Without one, `ssh` and `ssh-keygen` refuse to start.
 
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::process::Command;
 use std::sync::LazyLock;
 
 /// The user id of this process, if it has no name.
-static NAMELESS_USER: LazyLock<Option<u32>> = LazyLock::new(|| {
+static UID_WITHOUT_PASSWD_ENTRY: LazyLock<Option<u32>> = LazyLock::new(|| {
     let id = |option| Command::new("id").arg(option).output().ok();
     if id("-un")?.status.success() {
         return None;
@@ -19,8 +19,8 @@ static NAMELESS_USER: LazyLock<Option<u32>> = LazyLock::new(|| {
 
 /// Returns the variables with which nss_wrapper serves an account from files in `folder`, or none
 /// if the user has an account.
-pub(super) fn variables(folder: &Path) -> std::io::Result<Vec<(String, String)>> {
-    let Some(uid) = *NAMELESS_USER else {
+pub(super) fn nss_wrapper_env(folder: &Path) -> std::io::Result<Vec<(String, String)>> {
+    let Some(uid) = *UID_WITHOUT_PASSWD_ENTRY else {
         return Ok(Vec::new());
     };
     let account = format!("picket:x:{uid}:0::/nonexistent:/bin/sh\n");

@@ -75,19 +75,19 @@ impl Mirror {
             variables,
         };
         self.git()
-            .line(run)
+            .output_line(run)
             .await
-            .map_err(|failure| self.failed(failure))
+            .map_err(|failure| self.to_port_error(failure))
     }
 
     /// Creates the tree of `base` with the changes applied.
     pub(crate) async fn tree(&self, base: &str, changes: &[Change]) -> PortResult<String> {
-        let failed = |failure| self.failed(failure);
+        let failed = |failure| self.to_port_error(failure);
         let whole = format!("{base}^{{tree}}");
         if changes.is_empty() {
             return self
                 .git()
-                .line(Run::of(&[
+                .output_line(Run::of(&[
                     "rev-parse",
                     "--verify",
                     "--end-of-options",
@@ -120,7 +120,7 @@ impl Mirror {
                 input: Some(change.text.as_bytes()),
                 ..Run::of(&["hash-object", "-w", "-t", "blob", "--stdin"])
             };
-            let blob = self.git().line(run).await.map_err(failed)?;
+            let blob = self.git().output_line(run).await.map_err(failed)?;
             lines.extend(format!("{} {blob}\t{}\0", change.mode, change.path).into_bytes());
         }
         let write = Run {
@@ -129,7 +129,7 @@ impl Mirror {
         };
         self.git().output(write).await.map_err(failed)?;
         self.git()
-            .line(with_index(&["write-tree"]))
+            .output_line(with_index(&["write-tree"]))
             .await
             .map_err(failed)
     }

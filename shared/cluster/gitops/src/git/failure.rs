@@ -21,7 +21,7 @@ pub(crate) enum Failure {
 
 /// Messages of git, ssh and servers (in the C locale) about insufficient
 /// credentials. A retry cannot help.
-const NOT_ALLOWED: [&str; 13] = [
+const PERMISSION_DENIED_MESSAGES: [&str; 13] = [
     "permission denied",
     "authentication failed",
     "could not read username",
@@ -37,7 +37,7 @@ const NOT_ALLOWED: [&str; 13] = [
     "you are not allowed to",
 ];
 /// Messages about a wrong set-up, each with its remedy.
-const REMEDIES: [(&str, &str); 2] = [
+const SETUP_ERROR_HINTS: [(&str, &str); 2] = [
     (
         "requested URL returned error: 30",
         "Picket follows no redirects: set `repository` to the current clone URL, including `.git`",
@@ -47,13 +47,15 @@ const REMEDIES: [(&str, &str); 2] = [
         "ssh needs an account for the user id: install nss_wrapper (Debian: libnss-wrapper)",
     ),
 ];
-const NO_BRANCH: &str = "couldn't find remote ref";
+const MISSING_BRANCH_MESSAGE: &str = "couldn't find remote ref";
 
 /// Converts a failed read into a port error. `what` names the object that was read.
 pub(crate) fn port_error(what: &str, failure: Failure) -> PortError {
     let what = what.to_owned();
     if let Failure::Exited { stderr, .. } = &failure
-        && let Some((_, remedy)) = REMEDIES.iter().find(|(words, _)| stderr.contains(words))
+        && let Some((_, remedy)) = SETUP_ERROR_HINTS
+            .iter()
+            .find(|(words, _)| stderr.contains(words))
     {
         return PortError::refused(what, format!("{stderr}; {remedy}"));
     }
@@ -67,8 +69,10 @@ pub(crate) fn port_error(what: &str, failure: Failure) -> PortError {
             why: "git timed out".to_owned(),
         },
         Failure::OutputTooLarge => PortError::refused(what, "git's output exceeds the size limit"),
-        Failure::Exited { stderr, .. } if is_no_branch(&stderr) => PortError::NotFound { what },
-        Failure::Exited { stderr, .. } if is_not_allowed(&stderr) => {
+        Failure::Exited { stderr, .. } if is_missing_branch(&stderr) => {
+            PortError::NotFound { what }
+        }
+        Failure::Exited { stderr, .. } if is_permission_denied(&stderr) => {
             PortError::refused(what, stderr)
         }
         Failure::Exited { code, stderr } => PortError::Unavailable {
@@ -79,13 +83,15 @@ pub(crate) fn port_error(what: &str, failure: Failure) -> PortError {
 }
 
 /// Returns true if the credentials are insufficient.
-pub(super) fn is_not_allowed(stderr: &str) -> bool {
+pub(super) fn is_permission_denied(stderr: &str) -> bool {
     let stderr = stderr.to_lowercase();
-    NOT_ALLOWED.iter().any(|words| stderr.contains(words))
+    PERMISSION_DENIED_MESSAGES
+        .iter()
+        .any(|words| stderr.contains(words))
 }
 
-fn is_no_branch(stderr: &str) -> bool {
-    stderr.to_lowercase().contains(NO_BRANCH)
+fn is_missing_branch(stderr: &str) -> bool {
+    stderr.to_lowercase().contains(MISSING_BRANCH_MESSAGE)
 }
 
 #[cfg(test)]

@@ -80,11 +80,11 @@ impl Mirror {
                 ..Run::of(&args)
             })
             .await
-            .map_err(|failure| self.failed(failure))?;
+            .map_err(|failure| self.to_port_error(failure))?;
         let text = String::from_utf8_lossy(&output);
         text.split('\0')
             .filter(|record| !record.trim().is_empty())
-            .map(|record| self.read(record))
+            .map(|record| self.parse_commit(record))
             .collect()
     }
 
@@ -110,13 +110,13 @@ impl Mirror {
             })
     }
 
-    fn read(&self, record: &str) -> PortResult<Commit> {
+    fn parse_commit(&self, record: &str) -> PortResult<Commit> {
         let mut lines = record.splitn(8, '\n');
         let mut next = || lines.next().unwrap_or_default().to_owned();
         let (id, parents, tree, author, committer, at, signature) =
             (next(), next(), next(), next(), next(), next(), next());
         let at_s = at.parse().map_err(|_| {
-            self.failed(Failure::Exited {
+            self.to_port_error(Failure::Exited {
                 code: 0,
                 stderr: "cannot parse the output of `git log`".to_owned(),
             })

@@ -5,12 +5,12 @@ use picket_core::ports::{PortError, PortResult};
 use tokio::sync::{Mutex, MutexGuard};
 
 /// The local reference to the branch's head.
-const HEAD: &str = "refs/picket/head";
+const LOCAL_HEAD_REF: &str = "refs/picket/head";
 /// Prefix of the local references to Picket's request branches.
-const REQUESTS: &str = "refs/picket/requests/";
+const LOCAL_REQUEST_REF_PREFIX: &str = "refs/picket/requests/";
 /// Lock files that remain if git is killed. It is safe to delete them, because no other
 /// process uses the directory.
-const LOCKS: [&str; 4] = [
+const GIT_LOCK_FILES: [&str; 4] = [
     "refs/picket/head.lock",
     "packed-refs.lock",
     "shallow.lock",
@@ -55,7 +55,7 @@ impl Mirror {
         format!("refs/heads/{}", self.branch)
     }
 
-    pub(super) fn failed(&self, failure: Failure) -> PortError {
+    pub(super) fn to_port_error(&self, failure: Failure) -> PortError {
         port_error(&self.name(), failure)
     }
 
@@ -68,8 +68,8 @@ impl Mirror {
     /// branches with this prefix.
     pub(crate) async fn fetch(&self, requests: &str) -> PortResult<String> {
         self.ensure_initialized().await?;
-        let branch = format!("+{}:{HEAD}", self.reference());
-        let all_requests = format!("+refs/heads/{requests}*:{REQUESTS}*");
+        let branch = format!("+{}:{LOCAL_HEAD_REF}", self.reference());
+        let all_requests = format!("+refs/heads/{requests}*:{LOCAL_REQUEST_REF_PREFIX}*");
         let mut args = vec![
             "fetch",
             "--quiet",
@@ -86,8 +86,8 @@ impl Mirror {
         self.git
             .output(Run::of(&args))
             .await
-            .map_err(|failure| self.failed(failure))?;
-        self.resolve(HEAD)
+            .map_err(|failure| self.to_port_error(failure))?;
+        self.resolve(LOCAL_HEAD_REF)
             .await?
             .ok_or_else(|| PortError::NotFound { what: self.name() })
     }
@@ -95,7 +95,8 @@ impl Mirror {
     /// Returns the head of a request branch as of the last fetch. `name`
     /// excludes the common prefix.
     pub(crate) async fn request(&self, name: &str) -> PortResult<Option<String>> {
-        self.resolve(&format!("{REQUESTS}{name}")).await
+        self.resolve(&format!("{LOCAL_REQUEST_REF_PREFIX}{name}"))
+            .await
     }
 
     async fn resolve(&self, reference: &str) -> PortResult<Option<String>> {
@@ -110,7 +111,7 @@ impl Mirror {
             .git
             .run(run)
             .await
-            .map_err(|failure| self.failed(failure))?;
+            .map_err(|failure| self.to_port_error(failure))?;
         let id = String::from_utf8_lossy(&ended.stdout).trim().to_owned();
         Ok(is_object_id(&id).then_some(id))
     }
@@ -125,7 +126,7 @@ impl Mirror {
             .git
             .run(Run::of(&["cat-file", "-e", &kind]))
             .await
-            .map_err(|failure| self.failed(failure))?;
+            .map_err(|failure| self.to_port_error(failure))?;
         Ok(ended.code == 0)
     }
 
@@ -139,11 +140,11 @@ impl Mirror {
             .git
             .run(Run::of(&["merge-base", "--is-ancestor", older, newer]))
             .await;
-        match ended.map_err(|failure| self.failed(failure))? {
+        match ended.map_err(|failure| self.to_port_error(failure))? {
             ended if ended.code == 0 => Ok(true),
             ended if ended.code == 1 => Ok(false),
             ended if self.has_commit(older).await? && self.has_commit(newer).await? => Err(self
-                .failed(Failure::Exited {
+                .to_port_error(Failure::Exited {
                     code: ended.code,
                     stderr: ended.stderr,
                 })),
@@ -164,7 +165,7 @@ impl Mirror {
             why: e.to_string(),
         };
         tokio::fs::create_dir_all(folder).await.map_err(damaged)?;
-        for lock in LOCKS {
+        for lock in GIT_LOCK_FILES {
             match tokio::fs::remove_file(folder.join(lock)).await {
                 Err(e) if e.kind() != std::io::ErrorKind::NotFound => return Err(damaged(e)),
                 _ => {}
@@ -181,7 +182,7 @@ impl Mirror {
             self.git
                 .output(run)
                 .await
-                .map_err(|failure| self.failed(failure))?;
+                .map_err(|failure| self.to_port_error(failure))?;
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! Runs git once.
+//! Runs a single git command as a child process.
 
 use super::{Access, Failure};
 use nix::sys::signal::{Signal, killpg};
@@ -90,7 +90,7 @@ impl Git {
         let _group = ProcessGroup::of(&child);
         match tokio::time::timeout(
             self.timeout,
-            finish(&mut child, run.input.unwrap_or_default()),
+            collect_output(&mut child, run.input.unwrap_or_default()),
         )
         .await
         {
@@ -113,7 +113,7 @@ impl Git {
     }
 
     /// Same as [`Git::output`], but returns text without the final line break.
-    pub(crate) async fn line(&self, run: Run<'_>) -> Result<String, Failure> {
+    pub(crate) async fn output_line(&self, run: Run<'_>) -> Result<String, Failure> {
         let output = self.output(run).await?;
         Ok(String::from_utf8_lossy(&output)
             .trim_end_matches('\n')
@@ -161,7 +161,7 @@ impl Git {
     }
 }
 
-async fn finish(child: &mut Child, input: &[u8]) -> Result<RunOutput, Failure> {
+async fn collect_output(child: &mut Child, input: &[u8]) -> Result<RunOutput, Failure> {
     let broken = |e: std::io::Error| Failure::BrokenPipe(e.to_string());
     let (mut stdin, stdout, stderr) =
         (child.stdin.take(), child.stdout.take(), child.stderr.take());
@@ -205,12 +205,12 @@ async fn finish(child: &mut Child, input: &[u8]) -> Result<RunOutput, Failure> {
     Ok(RunOutput {
         code: status.code().unwrap_or(-1),
         stdout,
-        stderr: printable(&error_output),
+        stderr: to_printable_line(&error_output),
     })
 }
 
 /// Joins the lines and removes control characters.
-fn printable(text: &[u8]) -> String {
+fn to_printable_line(text: &[u8]) -> String {
     let text = String::from_utf8_lossy(text);
     let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
     lines

@@ -1,7 +1,7 @@
 //! Moves a branch with a compare-and-set push: the branch must still be at
 //! the commit that was read.
 
-use super::failure::is_not_allowed;
+use super::failure::is_permission_denied;
 use super::{Failure, Mirror, Run};
 use picket_core::ports::{PortError, PortResult};
 
@@ -15,7 +15,7 @@ pub(crate) enum Lease<'a> {
 }
 
 /// Messages of git (in the C locale) that mean that the branch is not in the expected state.
-const MOVED: [&str; 8] = [
+const BRANCH_MOVED_MESSAGES: [&str; 8] = [
     "stale info",
     "fetch first",
     "non-fast-forward",
@@ -26,7 +26,7 @@ const MOVED: [&str; 8] = [
     "needs force",
 ];
 /// Messages that mean that nothing was sent.
-const NOT_SENT: [&str; 6] = [
+const NOT_SENT_MESSAGES: [&str; 6] = [
     "could not resolve host",
     "failed to connect",
     "connection refused",
@@ -69,7 +69,7 @@ impl Mirror {
             .run(run)
             .await
             .map_err(|failure| transport_error(&self.name(), failure))?;
-        outcome(
+        parse_push_result(
             &self.name(),
             reference,
             ended.code,
@@ -98,11 +98,11 @@ impl Mirror {
         match self.git().run(run).await {
             // The branch may have moved in the meantime. The actual push detects that.
             Ok(ended) if ended.code == 0 || ended.stdout.contains(&b'!') => Ok(()),
-            Ok(ended) => Err(self.failed(Failure::Exited {
+            Ok(ended) => Err(self.to_port_error(Failure::Exited {
                 code: ended.code,
                 stderr: ended.stderr,
             })),
-            Err(failure) => Err(self.failed(failure)),
+            Err(failure) => Err(self.to_port_error(failure)),
         }
     }
 }
@@ -121,7 +121,13 @@ fn transport_error(what: &str, failure: Failure) -> PortError {
 
 /// Interprets the result for the branch. A line of `--porcelain` is
 /// `<flag>\t<from>:<to>\t<summary> (<reason>)`.
-fn outcome(what: &str, reference: &str, code: i32, output: &str, stderr: &str) -> PortResult<()> {
+fn parse_push_result(
+    what: &str,
+    reference: &str,
+    code: i32,
+    output: &str,
+    stderr: &str,
+) -> PortResult<()> {
     let ours = |line: &&str| {
         line.split('\t')
             .nth(1)
@@ -134,22 +140,26 @@ fn outcome(what: &str, reference: &str, code: i32, output: &str, stderr: &str) -
             line.splitn(3, '\t').nth(2).unwrap_or_default(),
         )
     }) {
-        Some((Some('!'), reason)) if MOVED.iter().any(|words| reason.contains(words)) => {
+        Some((Some('!'), reason))
+            if BRANCH_MOVED_MESSAGES
+                .iter()
+                .any(|words| reason.contains(words)) =>
+        {
             Err(PortError::Conflict {
                 what: what.to_owned(),
             })
         }
         Some((Some('!'), reason)) => Err(PortError::refused(what, format!("{reason}; {stderr}"))),
         Some(_) if code == 0 => Ok(()),
-        _ => Err(unsent(what, stderr)),
+        _ => Err(error_from_stderr(what, stderr)),
     }
 }
 
-fn unsent(what: &str, stderr: &str) -> PortError {
+fn error_from_stderr(what: &str, stderr: &str) -> PortError {
     let lower = stderr.to_lowercase();
-    if is_not_allowed(stderr) {
+    if is_permission_denied(stderr) {
         PortError::refused(what, stderr)
-    } else if NOT_SENT.iter().any(|words| lower.contains(words)) {
+    } else if NOT_SENT_MESSAGES.iter().any(|words| lower.contains(words)) {
         PortError::Unavailable {
             what: what.to_owned(),
             why: stderr.to_owned(),
@@ -168,7 +178,7 @@ mod tests {
     #[test]
     fn classifies_push_results() {
         let of = |line: &str| {
-            outcome(
+            parse_push_result(
                 "b",
                 "refs/heads/main",
                 i32::from(line.starts_with('!')),
@@ -202,7 +212,7 @@ mod tests {
             refused("pre-receive hook declined"),
             Err(PortError::Refused { .. })
         ));
-        let broken = |stderr: &str| outcome("b", "refs/heads/main", 128, "", stderr);
+        let broken = |stderr: &str| parse_push_result("b", "refs/heads/main", 128, "", stderr);
         assert!(matches!(
             broken("fatal: the remote end hung up unexpectedly"),
             Err(PortError::Timeout { .. })
@@ -216,7 +226,7 @@ mod tests {
             Err(PortError::Refused { .. })
         ));
         assert!(matches!(
-            outcome(
+            parse_push_result(
                 "b",
                 "refs/heads/main",
                 1,

@@ -43,12 +43,12 @@ impl Mirror {
             .git()
             .output(Run::of(&args))
             .await
-            .map_err(|failure| self.failed(failure))?;
+            .map_err(|failure| self.to_port_error(failure))?;
         // Skip paths that are not UTF-8, because Picket could not write them.
         let records = output
             .split(|byte| *byte == 0)
             .filter_map(|record| std::str::from_utf8(record).ok());
-        Ok(records.filter_map(entry_of).collect())
+        Ok(records.filter_map(parse_entry).collect())
     }
 
     /// Lists the files below a folder that contain this text.
@@ -76,12 +76,12 @@ impl Mirror {
             .git()
             .run(Run::of(&args))
             .await
-            .map_err(|failure| self.failed(failure))?;
+            .map_err(|failure| self.to_port_error(failure))?;
         match ended.code {
             0 => {}
             1 => return Ok(Vec::new()),
             code => {
-                return Err(self.failed(Failure::Exited {
+                return Err(self.to_port_error(Failure::Exited {
                     code,
                     stderr: ended.stderr,
                 }));
@@ -131,7 +131,7 @@ impl Mirror {
             .git()
             .output(run)
             .await
-            .map_err(|failure| self.failed(failure))?;
+            .map_err(|failure| self.to_port_error(failure))?;
         let mut rest = output.as_slice();
         let mut files = Vec::with_capacity(entries.len());
         for entry in entries {
@@ -161,7 +161,7 @@ impl Mirror {
 }
 
 /// Parses `<mode> blob <id> <length>\t<path>`.
-fn entry_of(record: &str) -> Option<Entry> {
+fn parse_entry(record: &str) -> Option<Entry> {
     let (head, path) = record.split_once('\t')?;
     let mut words = head.split_whitespace();
     let (mode, kind, blob, bytes) = (words.next()?, words.next()?, words.next()?, words.next()?);

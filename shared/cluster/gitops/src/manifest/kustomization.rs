@@ -1,6 +1,6 @@
 //! Reads kustomizations: what they change in a manifest, and which of them list it.
 
-use super::{folder_of, joined};
+use super::{folder_of, join_path};
 use crate::git::File;
 use crate::yaml::{self, EditResult};
 use picket_core::action::RemediationKind;
@@ -14,7 +14,7 @@ pub(crate) fn is_kustomization(path: &str) -> bool {
     )
 }
 
-fn read(file: &File) -> EditResult<Value> {
+fn parse_kustomization(file: &File) -> EditResult<Value> {
     let documents = yaml::parse(&file.text).map_err(|why| format!("{}: {why}", file.path))?;
     let root = documents
         .first()
@@ -23,7 +23,7 @@ fn read(file: &File) -> EditResult<Value> {
         .map_err(|why| format!("{}: {why}", file.path))
 }
 
-fn list<'a>(value: &'a Value, key: &str) -> impl Iterator<Item = &'a Value> {
+fn items_under<'a>(value: &'a Value, key: &str) -> impl Iterator<Item = &'a Value> {
     value
         .get(key)
         .and_then(Value::as_array)
@@ -33,20 +33,22 @@ fn list<'a>(value: &'a Value, key: &str) -> impl Iterator<Item = &'a Value> {
 
 /// Returns why a change of the manifest would not reach the cluster unmodified, or why a
 /// kustomization cannot be read. `None` if there is no obstacle.
-pub(crate) fn obstacle(
+pub(crate) fn edit_blocker(
     kustomizations: &[File],
     kind: &str,
     name: &str,
     remediation: RemediationKind,
 ) -> Option<String> {
-    kustomizations.iter().find_map(|file| match read(file) {
-        Ok(kustomization) => overrides(&kustomization, kind, name, remediation)
-            .map(|why| format!("{} {why}", file.path)),
-        Err(why) => Some(why),
-    })
+    kustomizations
+        .iter()
+        .find_map(|file| match parse_kustomization(file) {
+            Ok(kustomization) => override_reason(&kustomization, kind, name, remediation)
+                .map(|why| format!("{} {why}", file.path)),
+            Err(why) => Some(why),
+        })
 }
 
-fn overrides(
+fn override_reason(
     kustomization: &Value,
     kind: &str,
     name: &str,
@@ -61,12 +63,14 @@ fn overrides(
         return Some("changes names".to_owned());
     }
     if remediation == RemediationKind::Scale
-        && list(kustomization, "replicas")
+        && items_under(kustomization, "replicas")
             .any(|r| r.get("name").and_then(Value::as_str) == Some(name))
     {
         return Some(format!("sets the replicas of {name}"));
     }
-    if remediation == RemediationKind::Rollback && list(kustomization, "images").next().is_some() {
+    if remediation == RemediationKind::Rollback
+        && items_under(kustomization, "images").next().is_some()
+    {
         return Some(
             "sets images, so the manifest's history does not show what was deployed".to_owned(),
         );
@@ -74,7 +78,7 @@ fn overrides(
     let keys = ["patches", "patchesStrategicMerge", "patchesJson6902"];
     let meant = keys
         .iter()
-        .flat_map(|key| list(kustomization, key))
+        .flat_map(|key| items_under(kustomization, key))
         .any(|patch| may_target(patch, kind, name));
     meant.then(|| format!("patches {name}"))
 }
@@ -107,7 +111,10 @@ pub(crate) fn namespace_of(kustomizations: &[File], manifest: &str) -> EditResul
             .iter()
             .filter(|file| folder_of(&file.path) == folder)
         {
-            if let Some(namespace) = read(file)?.get("namespace").and_then(Value::as_str) {
+            if let Some(namespace) = parse_kustomization(file)?
+                .get("namespace")
+                .and_then(Value::as_str)
+            {
                 return Ok(Some(namespace.to_owned()));
             }
         }
@@ -123,17 +130,17 @@ pub(crate) fn namespace_of(kustomizations: &[File], manifest: &str) -> EditResul
 ///
 /// # Errors
 /// Returns an error if a kustomization cannot be read.
-pub(crate) fn listing<'a>(
+pub(crate) fn kustomizations_listing<'a>(
     kustomizations: &'a [File],
     manifest: &str,
     name: &str,
 ) -> EditResult<Vec<(&'a File, String)>> {
     let mut found = Vec::new();
     for file in kustomizations {
-        let read = read(file)?;
-        let listed = list(&read, "resources")
+        let read = parse_kustomization(file)?;
+        let listed = items_under(&read, "resources")
             .filter_map(Value::as_str)
-            .find(|path| joined(folder_of(&file.path), path) == manifest);
+            .find(|path| join_path(folder_of(&file.path), path) == manifest);
         if let Some(path) = listed {
             let beside = path
                 .rsplit_once('/')

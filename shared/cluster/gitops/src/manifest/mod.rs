@@ -2,7 +2,9 @@
 
 mod kustomization;
 
-pub(crate) use kustomization::{is_kustomization, listing, namespace_of, obstacle};
+pub(crate) use kustomization::{
+    edit_blocker, is_kustomization, kustomizations_listing, namespace_of,
+};
 
 use crate::git::File;
 use crate::yaml::{self, EditResult, Node};
@@ -28,7 +30,7 @@ pub(crate) struct ObjectKey<'a> {
 }
 
 impl ObjectKey<'_> {
-    fn is(&self, root: &Node) -> bool {
+    fn matches_document(&self, root: &Node) -> bool {
         let field = |path: [&str; 2]| {
             root.get(path[0])
                 .and_then(|node| node.get(path[1]))
@@ -61,7 +63,7 @@ pub(crate) fn find_in_text(text: &str, wanted: ObjectKey<'_>) -> EditResult<Vec<
         })
     };
     roots
-        .filter(|(_, root)| wanted.is(root))
+        .filter(|(_, root)| wanted.matches_document(root))
         .map(manifest)
         .collect()
 }
@@ -91,7 +93,10 @@ pub(crate) fn find_unique(text: &str, wanted: ObjectKey<'_>) -> EditResult<Manif
 ///
 /// # Errors
 /// Returns an error if there are several, or if a file that may contain one cannot be parsed.
-pub(crate) fn find(files: &[File], wanted: ObjectKey<'_>) -> EditResult<Option<(usize, Manifest)>> {
+pub(crate) fn find_manifest(
+    files: &[File],
+    wanted: ObjectKey<'_>,
+) -> EditResult<Option<(usize, Manifest)>> {
     let mut found = Vec::new();
     for (position, file) in files.iter().enumerate() {
         match find_in_text(&file.text, wanted) {
@@ -127,7 +132,7 @@ pub(crate) fn folder_of(path: &str) -> &str {
 }
 
 /// Resolves a path relative to a folder.
-pub(crate) fn joined(folder: &str, path: &str) -> String {
+pub(crate) fn join_path(folder: &str, path: &str) -> String {
     let mut parts: Vec<&str> = folder.split('/').filter(|part| !part.is_empty()).collect();
     for part in path
         .split('/')

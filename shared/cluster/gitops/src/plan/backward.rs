@@ -1,6 +1,9 @@
 //! Plans the undo of an action [M5].
 
-use super::{EditedFile, Manifest, Reading, STAMP, object_key, quarantine, spliced, target};
+use super::{
+    ACTION_ID_POINTER, EditedFile, Manifest, Reading, object_key, quarantine, restore_entry,
+    target_object,
+};
 use crate::pointer::{Fields, values_at};
 use crate::yaml::EditResult;
 use picket_core::action::{Action, Remediation, Reversibility};
@@ -10,7 +13,7 @@ use serde_json::Value;
 
 /// Every field that the action wrote must be unchanged. Only these fields are restored. If the file
 /// is still exactly as the action left it, the earlier file is restored byte by byte.
-pub(super) fn text(
+pub(super) fn plan_undo_edit(
     action: &Action,
     reading: &Reading,
     found: Option<&Manifest>,
@@ -19,7 +22,7 @@ pub(super) fn text(
     if action.kind().reversibility() == Reversibility::None {
         return Err(format!("{} cannot be undone", action.kind()));
     }
-    if receipt.object != target(action) {
+    if receipt.object != target_object(action) {
         return Err("the receipt belongs to another object".to_owned());
     }
     let (file, found) = reading
@@ -30,7 +33,7 @@ pub(super) fn text(
     let written = |fields: &Fields| -> Fields {
         fields
             .iter()
-            .filter(|(pointer, _)| *pointer != STAMP)
+            .filter(|(pointer, _)| *pointer != ACTION_ID_POINTER)
             .map(|(p, v)| (p.clone(), v.clone()))
             .collect()
     };
@@ -46,7 +49,10 @@ pub(super) fn text(
     }
     let keys: Vec<String> = before.keys().cloned().collect();
     if matches!(action.remediation, Remediation::Quarantine) {
-        return Ok((keys, quarantine::file(&action.service, &lifted_spec())));
+        return Ok((
+            keys,
+            quarantine::network_policy_yaml(&action.service, &lifted_spec()),
+        ));
     }
     if let Some(earlier) = reading
         .earlier
@@ -68,9 +74,9 @@ pub(super) fn text(
         let earlier = reading.earlier.as_ref().ok_or(
             "the branch no longer contains the version of the file from before the action",
         )?;
-        file.text = spliced(&file, object_key(&target(action)), pointer, earlier)?;
+        file.text = restore_entry(&file, object_key(&target_object(action)), pointer, earlier)?;
     }
-    let now = reading.manifest_in(&file.text, &target(action))?;
+    let now = reading.manifest_in(&file.text, &target_object(action))?;
     let restored = values_at(&now.object, whole.keys());
     if restored
         .iter()

@@ -1,7 +1,7 @@
 //! The fields that an action sets. They are the same as those of the Kubernetes executor, except
 //! for its annotations on the workload.
 
-use crate::pointer::{Fields, step};
+use crate::pointer::{Fields, escape_segment};
 use crate::yaml::EditResult;
 use picket_core::action::Remediation;
 use picket_core::quantity;
@@ -9,11 +9,14 @@ use picket_core::time::Timestamp;
 use serde_json::{Value, json};
 
 /// The annotation that `kubectl rollout restart` sets.
-const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
+const RESTARTED_AT_ANNOTATION: &str = "kubectl.kubernetes.io/restartedAt";
 
 /// Returns the JSON pointer of the annotation in a Deployment.
-pub(crate) fn restarted_at() -> String {
-    format!("/spec/template/metadata/annotations/{}", step(RESTARTED_AT))
+pub(crate) fn restarted_at_pointer() -> String {
+    format!(
+        "/spec/template/metadata/annotations/{}",
+        escape_segment(RESTARTED_AT_ANNOTATION)
+    )
 }
 
 /// Formats a time in whole seconds, as kubectl does. Commit dates have the same precision.
@@ -25,13 +28,13 @@ pub(super) fn rfc3339(at: Timestamp) -> EditResult<String> {
 
 /// Returns the new field values for actions that change fields of an existing object. `stamp`
 /// is the time of a restart.
-pub(super) fn forward(
+pub(super) fn fields_for_action(
     remediation: &Remediation,
     object: &Value,
     stamp: &str,
 ) -> EditResult<Fields> {
     Ok(match remediation {
-        Remediation::RolloutRestart => Fields::from([(restarted_at(), json!(stamp))]),
+        Remediation::RolloutRestart => Fields::from([(restarted_at_pointer(), json!(stamp))]),
         Remediation::Scale { replicas, from } => {
             let current = match object.pointer("/spec/replicas") {
                 None => 1,
@@ -52,34 +55,34 @@ pub(super) fn forward(
             container,
             limit_bytes,
         } => {
-            let at = container_at(object, container)?;
-            let limit = amount(
+            let at = container_pointer(object, container)?;
+            let limit = quantity_field(
                 object,
                 format!("{at}/resources/limits/memory"),
                 quantity::bytes(*limit_bytes),
             );
-            Fields::from([name_of(&at, container), limit])
+            Fields::from([container_name_field(&at, container), limit])
         }
         Remediation::SetResources {
             container,
             cpu_request_millicores,
             memory_bytes,
         } => {
-            let at = container_at(object, container)?;
+            let at = container_pointer(object, container)?;
             let memory = quantity::bytes(*memory_bytes);
             Fields::from([
-                name_of(&at, container),
-                amount(
+                container_name_field(&at, container),
+                quantity_field(
                     object,
                     format!("{at}/resources/requests/cpu"),
                     quantity::millicores(*cpu_request_millicores),
                 ),
-                amount(
+                quantity_field(
                     object,
                     format!("{at}/resources/requests/memory"),
                     memory.clone(),
                 ),
-                amount(object, format!("{at}/resources/limits/memory"), memory),
+                quantity_field(object, format!("{at}/resources/limits/memory"), memory),
             ])
         }
         Remediation::ExpandVolume { size_bytes, .. } => {
@@ -91,7 +94,7 @@ pub(super) fn forward(
                     object.pointer(&at).unwrap_or(&Value::Null)
                 ));
             }
-            Fields::from([amount(object, at, quantity::bytes(*size_bytes))])
+            Fields::from([quantity_field(object, at, quantity::bytes(*size_bytes))])
         }
         Remediation::SetReplicaBounds {
             min, max, from_max, ..
@@ -120,7 +123,7 @@ pub(super) fn forward(
 }
 
 /// Keeps the existing text if it denotes the same quantity.
-fn amount(object: &Value, at: String, wanted: String) -> (String, Value) {
+fn quantity_field(object: &Value, at: String, wanted: String) -> (String, Value) {
     let current = object
         .pointer(&at)
         .filter(|value| quantity::of(value).is_some_and(|n| Some(n) == quantity::parse(&wanted)));
@@ -128,7 +131,7 @@ fn amount(object: &Value, at: String, wanted: String) -> (String, Value) {
     (at, value)
 }
 
-fn container_at(object: &Value, name: &str) -> EditResult<String> {
+fn container_pointer(object: &Value, name: &str) -> EditResult<String> {
     let in_list = |list: &str| {
         let at = format!("/spec/template/spec/{list}");
         let containers = object.pointer(&at)?.as_array()?;
@@ -142,7 +145,7 @@ fn container_at(object: &Value, name: &str) -> EditResult<String> {
 
 /// Adds the container's name to the receipt, so that an undo never writes to another
 /// container at the same index.
-fn name_of(at: &str, name: &str) -> (String, Value) {
+fn container_name_field(at: &str, name: &str) -> (String, Value) {
     (format!("{at}/name"), json!(name))
 }
 
@@ -157,8 +160,9 @@ mod tests {
 
     #[test]
     fn the_fields_are_those_of_the_direct_executor() {
-        let of =
-            |remediation: &Remediation| forward(remediation, &deployment(), "2023-11-14T22:13:20Z");
+        let of = |remediation: &Remediation| {
+            fields_for_action(remediation, &deployment(), "2023-11-14T22:13:20Z")
+        };
         let limit = of(&Remediation::SetMemoryLimit {
             container: "cart".into(),
             limit_bytes: 2 << 30,

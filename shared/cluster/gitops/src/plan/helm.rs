@@ -1,7 +1,7 @@
 //! Changes a Deployment through the Helm values that its chart renders. Plans and receipts use the
 //! fields of the Deployment, so the observer can tell when the change has arrived.
 
-use super::edited;
+use super::edit_fields;
 use crate::git::File;
 use crate::manifest::Manifest;
 use crate::pointer::{self, Fields};
@@ -10,17 +10,17 @@ use crate::yaml::{self, EditResult};
 use picket_core::action::{Action, Remediation};
 use serde_json::{Value, json};
 
-const CONTAINERS: &str = "/spec/template/spec/containers";
+const CONTAINERS_POINTER: &str = "/spec/template/spec/containers";
 
 /// Returns each configured field of the Deployment with the pointer of its value.
-fn sources(values: &HelmValues) -> impl Iterator<Item = (String, &String)> {
+fn value_pointers_by_field(values: &HelmValues) -> impl Iterator<Item = (String, &String)> {
     let resources = values
         .containers
         .iter()
         .enumerate()
         .map(|(index, container)| {
             (
-                format!("{CONTAINERS}/{index}/resources"),
+                format!("{CONTAINERS_POINTER}/{index}/resources"),
                 &container.resources,
             )
         });
@@ -67,7 +67,7 @@ pub(crate) fn ensure_applicable(
     if !is_set {
         return Err(format!("its `helm` settings have no {key}"));
     }
-    let Some(deployed) = live.and_then(|live| live.pointer(CONTAINERS)) else {
+    let Some(deployed) = live.and_then(|live| live.pointer(CONTAINERS_POINTER)) else {
         return Ok(());
     };
     let mut containers = values.containers.iter().enumerate();
@@ -80,12 +80,12 @@ pub(crate) fn ensure_applicable(
 
 /// Returns the only document that has all configured values. Helm ignores unknown values, so a
 /// value that Picket added under a misspelt name would have no effect.
-fn document(values: &HelmValues, text: &str) -> EditResult<Manifest> {
+fn find_values_document(values: &HelmValues, text: &str) -> EditResult<Manifest> {
     let mut found = Vec::new();
     for (index, document) in yaml::parse(text)?.iter().enumerate() {
         let Some(root) = &document.root else { continue };
         let object = yaml::value(root)?;
-        if sources(values).all(|(_, source)| object.pointer(source).is_some()) {
+        if value_pointers_by_field(values).all(|(_, source)| object.pointer(source).is_some()) {
             found.push(Manifest {
                 index,
                 object,
@@ -94,7 +94,9 @@ fn document(values: &HelmValues, text: &str) -> EditResult<Manifest> {
         }
     }
     found.pop().filter(|_| found.is_empty()).ok_or_else(|| {
-        let wanted: Vec<_> = sources(values).map(|(_, source)| source.as_str()).collect();
+        let wanted: Vec<_> = value_pointers_by_field(values)
+            .map(|(_, source)| source.as_str())
+            .collect();
         format!(
             "exactly one document of {} must set all of {}",
             values.file,
@@ -104,15 +106,15 @@ fn document(values: &HelmValues, text: &str) -> EditResult<Manifest> {
 }
 
 /// Returns the part of the Deployment that the values in the text determine.
-pub(super) fn deployment(values: &HelmValues, text: &str) -> EditResult<Manifest> {
-    let document = document(values, text)?;
+pub(super) fn deployment_from_values(values: &HelmValues, text: &str) -> EditResult<Manifest> {
+    let document = find_values_document(values, text)?;
     let containers: Vec<_> = values
         .containers
         .iter()
         .map(|container| json!({"name": container.name}))
         .collect();
     let mut object = json!({"spec": {"template": {"spec": {"containers": containers}}}});
-    for (field, source) in sources(values) {
+    for (field, source) in value_pointers_by_field(values) {
         document
             .object
             .pointer(source)
@@ -133,11 +135,11 @@ pub(super) fn with_fields(
     let mut changed = Fields::new();
     for (field, value) in fields {
         if deployment.object.pointer(field) != Some(value) {
-            let source = sources(values)
+            let source = value_pointers_by_field(values)
                 .find_map(|(prefix, source)| Some(source.clone() + field.strip_prefix(&prefix)?))
                 .ok_or_else(|| format!("its `helm` settings name no value for {field}"))?;
             changed.insert(source, value.clone());
         }
     }
-    edited(file, &document(values, &file.text)?, &changed)
+    edit_fields(file, &find_values_document(values, &file.text)?, &changed)
 }

@@ -6,7 +6,7 @@ mod fields;
 pub(crate) mod helm;
 mod quarantine;
 
-pub(crate) use fields::restarted_at;
+pub(crate) use fields::restarted_at_pointer;
 pub(crate) use quarantine::file_name;
 
 use crate::git::{Change, File};
@@ -15,7 +15,7 @@ use crate::pointer::{self, Fields, values_at};
 use crate::settings::HelmValues;
 use crate::yaml::{self, EditResult};
 use picket_core::action::{Action, Remediation};
-use picket_core::outcome::{IN_GIT, ObjectRef};
+use picket_core::outcome::{GIT_KIND_PREFIX, ObjectRef};
 use picket_core::proposal::Work;
 use picket_core::quarantine::{PodSelector, policy_name};
 use picket_core::time::Timestamp;
@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 /// Field of receipts that contains the entry's id, as in the commit's trailer.
-pub(crate) const STAMP: &str = "/commit/Picket-Action-Id";
+pub(crate) const ACTION_ID_POINTER: &str = "/commit/Picket-Action-Id";
 
 /// Everything that was read before the claim. Stored in
 /// [`picket_core::ports::TargetSnapshot::content`].
@@ -59,7 +59,7 @@ impl Reading {
     /// Returns the target as a version of the file describes it.
     pub(crate) fn manifest_in(&self, text: &str, at: &ObjectRef) -> EditResult<Manifest> {
         match &self.helm {
-            Some(values) => helm::deployment(values, text),
+            Some(values) => helm::deployment_from_values(values, text),
             None => manifest::find_unique(text, object_key(at)),
         }
     }
@@ -68,7 +68,7 @@ impl Reading {
     fn with_fields(&self, file: &File, found: &Manifest, fields: &Fields) -> EditResult<String> {
         match &self.helm {
             Some(values) => helm::with_fields(values, file, found, fields),
-            None => edited(file, found, fields),
+            None => edit_fields(file, found, fields),
         }
     }
 }
@@ -91,7 +91,7 @@ pub(crate) struct Plan {
 }
 
 /// Returns the object that an action changes.
-pub(crate) fn target(action: &Action) -> ObjectRef {
+pub(crate) fn target_object(action: &Action) -> ObjectRef {
     let service = &action.service;
     let (kind, name) = match &action.remediation {
         Remediation::ExpandVolume { claim, .. } => ("PersistentVolumeClaim", claim.clone()),
@@ -109,7 +109,7 @@ pub(crate) fn target(action: &Action) -> ObjectRef {
         }
     };
     ObjectRef {
-        kind: format!("{IN_GIT}{kind}"),
+        kind: format!("{GIT_KIND_PREFIX}{kind}"),
         namespace: service.namespace.clone(),
         name,
     }
@@ -130,7 +130,7 @@ pub(crate) fn ensure_supported(action: &Action) -> EditResult<()> {
 /// Returns the object's identity as used in manifests.
 pub(crate) fn object_key(at: &ObjectRef) -> ObjectKey<'_> {
     ObjectKey {
-        kind: at.kind.strip_prefix(IN_GIT).unwrap_or(&at.kind),
+        kind: at.kind.strip_prefix(GIT_KIND_PREFIX).unwrap_or(&at.kind),
         namespace: &at.namespace,
         name: &at.name,
     }
@@ -142,7 +142,7 @@ pub(crate) fn object_key(at: &ObjectRef) -> ObjectKey<'_> {
 /// Returns why the files do not allow the change.
 pub(crate) fn plan(work: &Work, reading: &Reading, at: Timestamp) -> EditResult<Plan> {
     let action = work.action();
-    let target = target(action);
+    let target = target_object(action);
     let found = reading
         .file
         .as_ref()
@@ -155,8 +155,10 @@ pub(crate) fn plan(work: &Work, reading: &Reading, at: Timestamp) -> EditResult<
         return Err(why.to_owned());
     }
     let text = match work {
-        Work::Undo { receipt, .. } => backward::text(action, reading, found.as_ref(), receipt)?,
-        Work::Do { .. } => forward(action, reading, found.as_ref(), at)?,
+        Work::Undo { receipt, .. } => {
+            backward::plan_undo_edit(action, reading, found.as_ref(), receipt)?
+        }
+        Work::Do { .. } => plan_action_edit(action, reading, found.as_ref(), at)?,
     };
     let (keys, text) = text;
     let made = reading
@@ -202,7 +204,7 @@ pub(crate) fn unmanaged_reason(object: &Value) -> Option<&'static str> {
 /// The changed pointers for the receipt, and the file's new text.
 type EditedFile = (Vec<String>, String);
 
-fn forward(
+fn plan_action_edit(
     action: &Action,
     reading: &Reading,
     found: Option<&Manifest>,
@@ -213,12 +215,12 @@ fn forward(
                                                      the cluster's API, not through git"
             .to_owned()),
         Remediation::Quarantine => {
-            if found.is_some_and(|policy| !quarantine::is_ours(&policy.object)) {
+            if found.is_some_and(|policy| !quarantine::is_created_by_picket(&policy.object)) {
                 return Err("a policy of this name exists and was not created by Picket".to_owned());
             }
             Ok((
                 vec!["/spec".to_owned()],
-                quarantine::file(&action.service, &reading.pods.closed_spec()?),
+                quarantine::network_policy_yaml(&action.service, &reading.pods.closed_spec()?),
             ))
         }
         Remediation::Rollback { .. } => {
@@ -230,7 +232,7 @@ fn forward(
             let pointer = "/spec/template".to_owned();
             Ok((
                 vec![pointer.clone()],
-                spliced(file, object_key(&target(action)), &pointer, earlier)?,
+                restore_entry(file, object_key(&target_object(action)), &pointer, earlier)?,
             ))
         }
         remediation => {
@@ -244,7 +246,7 @@ fn forward(
                 .as_ref()
                 .and_then(|request| request.restarted_at.clone());
             let stamp = requested.map_or_else(|| fields::rfc3339(at), Ok)?;
-            let fields = fields::forward(remediation, &found.object, &stamp)?;
+            let fields = fields::fields_for_action(remediation, &found.object, &stamp)?;
             let text = reading.with_fields(file, found, &fields)?;
             Ok((fields.into_keys().collect(), text))
         }
@@ -252,7 +254,7 @@ fn forward(
 }
 
 /// Sets fields in the file and verifies the result.
-pub(super) fn edited(file: &File, found: &Manifest, fields: &Fields) -> EditResult<String> {
+pub(super) fn edit_fields(file: &File, found: &Manifest, fields: &Fields) -> EditResult<String> {
     let (mut text, mut expected) = (file.text.clone(), found.object.clone());
     for (pointer, value) in fields {
         if found.object.pointer(pointer).unwrap_or(&Value::Null) != value {
@@ -261,11 +263,11 @@ pub(super) fn edited(file: &File, found: &Manifest, fields: &Fields) -> EditResu
                 .ok_or_else(|| format!("{pointer} is not a valid path in the manifest"))?;
         }
     }
-    checked(text, found.index, &expected)
+    verify_edit(text, found.index, &expected)
 }
 
 /// Replaces one entry of the file by its earlier text and verifies the result.
-pub(super) fn spliced(
+pub(super) fn restore_entry(
     file: &File,
     wanted: ObjectKey<'_>,
     pointer: &str,
@@ -283,11 +285,11 @@ pub(super) fn spliced(
         .ok_or_else(|| format!("{pointer} is missing from the earlier version"))?;
     pointer::set(&mut expected, pointer, value)
         .ok_or_else(|| format!("{pointer} is not a valid path in the manifest"))?;
-    checked(text, found.index, &expected)
+    verify_edit(text, found.index, &expected)
 }
 
 /// Verifies an in-place edit by parsing the new text.
-fn checked(text: String, index: usize, expected: &Value) -> EditResult<String> {
+fn verify_edit(text: String, index: usize, expected: &Value) -> EditResult<String> {
     let documents =
         yaml::parse(&text).map_err(|why| format!("it cannot be edited in place: {why}"))?;
     let made = documents

@@ -29,12 +29,12 @@ impl fmt::Display for GitOpsProblem {
 }
 
 #[derive(Default)]
-struct Check {
+struct ProblemCollector {
     problems: Vec<GitOpsProblem>,
 }
 
-impl Check {
-    fn when(&mut self, wrong: bool, key: &str, why: &str) {
+impl ProblemCollector {
+    fn report_if(&mut self, wrong: bool, key: &str, why: &str) {
         if wrong {
             self.problems.push(GitOpsProblem {
                 key: key.to_owned(),
@@ -48,27 +48,27 @@ impl GitOpsSettings {
     /// Returns all problems of the settings. Does not access any file.
     #[must_use]
     pub fn problems(&self) -> Vec<GitOpsProblem> {
-        let mut check = Check::default();
+        let mut check = ProblemCollector::default();
         let seconds = |s: u64| !(1..=TIMEOUT_S_MAX).contains(&s);
-        check.when(
+        check.report_if(
             seconds(self.git_timeout_s),
             "git_timeout_s",
             "must be between 1 and 120",
         );
-        check.when(
+        check.report_if(
             seconds(self.http_timeout_s),
             "http_timeout_s",
             "must be between 1 and 120",
         );
-        check.when(
-            !is_name(&self.author_name),
+        check.report_if(
+            !is_valid_name(&self.author_name),
             "author_name",
             "must be a name without `<`, `>` or line breaks",
         );
-        let is_address = is_name(&self.author_email)
+        let is_address = is_valid_name(&self.author_email)
             && self.author_email.contains('@')
             && !self.author_email.contains(' ');
-        check.when(
+        check.report_if(
             !is_address,
             "author_email",
             "must be an email address such as `picket@example.com`",
@@ -77,13 +77,13 @@ impl GitOpsSettings {
             ("signing_key_file", &self.signing_key_file),
             ("allowed_signers_file", &self.allowed_signers_file),
         ] {
-            check.when(
-                !is_file(file),
+            check.report_if(
+                !is_safe_file_path(file),
                 key,
                 "must be empty or an absolute path without quotes",
             );
         }
-        check.when(
+        check.report_if(
             self.entries.len() > ENTRIES_MAX,
             "entries",
             "must have at most 500 entries",
@@ -97,26 +97,31 @@ impl GitOpsSettings {
 }
 
 impl GitOpsEntry {
-    fn check<'a>(&'a self, at: &str, taken: &mut BTreeSet<(&'a str, &'a str)>, check: &mut Check) {
+    fn check<'a>(
+        &'a self,
+        at: &str,
+        taken: &mut BTreeSet<(&'a str, &'a str)>,
+        check: &mut ProblemCollector,
+    ) {
         let key = |name: &str| format!("{at}.{name}");
-        check.when(
+        check.report_if(
             self.cluster.is_empty(),
             &key("cluster"),
             "name a cluster of `mesh.clusters`",
         );
-        check.when(
+        check.report_if(
             self.namespaces.is_empty(),
             &key("namespaces"),
             "name at least one namespace",
         );
         for namespace in &self.namespaces {
-            check.when(
+            check.report_if(
                 !is_label(namespace),
                 &key("namespaces"),
                 &format!("`{namespace}` is not a valid namespace name"),
             );
             let first = taken.insert((&self.cluster, namespace));
-            check.when(
+            check.report_if(
                 !first,
                 &key("namespaces"),
                 &format!(
@@ -125,13 +130,13 @@ impl GitOpsEntry {
                 ),
             );
         }
-        check.when(
-            !is_branch(&self.branch),
+        check.report_if(
+            !is_valid_branch_name(&self.branch),
             &key("branch"),
             "must be a branch name such as `main`",
         );
-        check.when(
-            !is_path(&self.path),
+        check.report_if(
+            !is_valid_relative_path(&self.path),
             &key("path"),
             "must be a folder in the repository without `.` or `..`, such as `clusters/east`",
         );
@@ -141,19 +146,19 @@ impl GitOpsEntry {
         self.controller.check(&format!("{at}.controller"), check);
     }
 
-    fn check_helm(&self, at: &str, check: &mut Check) {
+    fn check_helm(&self, at: &str, check: &mut ProblemCollector) {
         for (workload, values) in &self.helm {
             let key = format!("{at}.helm.{workload}");
             let is_covered = workload.split_once('/').is_some_and(|(namespace, name)| {
                 is_label(name) && self.namespaces.iter().any(|own| own == namespace)
             });
-            check.when(
+            check.report_if(
                 !is_covered,
                 &key,
                 "must be `NAMESPACE/NAME` with one of the entry's namespaces",
             );
-            check.when(
-                values.file.is_empty() || !is_path(&values.file),
+            check.report_if(
+                values.file.is_empty() || !is_valid_relative_path(&values.file),
                 &format!("{key}.file"),
                 "must be a file below `path`, such as `cart/values.yaml`",
             );
@@ -162,7 +167,7 @@ impl GitOpsEntry {
                 .iter()
                 .map(|container| &container.resources);
             for pointer in resources.chain([&values.replicas, &values.pod_annotations]) {
-                check.when(
+                check.report_if(
                     !pointer.is_empty() && !pointer.starts_with('/'),
                     &key,
                     &format!("`{pointer}` must be a JSON pointer, such as `/cart/replicaCount`"),
@@ -171,7 +176,7 @@ impl GitOpsEntry {
         }
     }
 
-    fn check_repository(&self, at: &str, check: &mut Check) {
+    fn check_repository(&self, at: &str, check: &mut ProblemCollector) {
         let key = |name: &str| format!("{at}.{name}");
         let url = &self.repository;
         let plain = !url.is_empty()
@@ -181,20 +186,20 @@ impl GitOpsEntry {
                 .all(|c| c.is_ascii_graphic() && !"'\"\\`$".contains(c));
         let rest = url.split_once("://").map_or("", |(_, rest)| rest);
         let host = rest.split('/').next().unwrap_or_default();
-        check.when(
+        check.report_if(
             !plain || self.transport().is_none(),
             &key("repository"),
             "must be `ssh://git@host/path`, `https://host/path` or `file:///path`",
         );
         let account = host.rsplit_once('@').map_or("", |(account, _)| account);
         let https = self.transport() == Some(Transport::Https);
-        check.when(
+        check.report_if(
             account.contains(':') || https && !account.is_empty(),
             &key("repository"),
             "the URL must not contain credentials: use `ssh_key_file`, or `https_user` and \
              `https_token_file`",
         );
-        check.when(
+        check.report_if(
             rest.starts_with('-') || host.contains("@-"),
             &key("repository"),
             "the host must not begin with `-`",
@@ -206,26 +211,26 @@ impl GitOpsEntry {
             ("https_ca_file", &self.https_ca_file),
         ];
         for (name, file) in files {
-            check.when(
-                !is_file(file),
+            check.report_if(
+                !is_safe_file_path(file),
                 &key(name),
                 "must be empty or an absolute path without quotes",
             );
         }
         if self.transport() == Some(Transport::Ssh) {
-            check.when(
+            check.report_if(
                 self.ssh_key_file.is_empty(),
                 &key("ssh_key_file"),
                 "is required for an ssh repository",
             );
-            check.when(
+            check.report_if(
                 self.known_hosts_file.is_empty(),
                 &key("known_hosts_file"),
                 "is required for an ssh repository",
             );
         }
         if https {
-            check.when(
+            check.report_if(
                 self.https_token_file.is_empty(),
                 &key("https_token_file"),
                 "is required for an https repository",
@@ -235,7 +240,7 @@ impl GitOpsEntry {
 }
 
 impl ForgeSettings {
-    fn check(&self, at: &str, check: &mut Check) {
+    fn check(&self, at: &str, check: &mut ProblemCollector) {
         if self.kind == ForgeKind::None {
             return;
         }
@@ -249,14 +254,14 @@ impl ForgeSettings {
         );
         let parts: Vec<&str> = self.project.split('/').collect();
         let whole = parts.iter().all(|part| {
-            !part.is_empty() && !matches!(*part, "." | "..") && part.chars().all(is_safe)
+            !part.is_empty() && !matches!(*part, "." | "..") && part.chars().all(is_name_char)
         });
         let counted = if self.kind == ForgeKind::GitHub {
             parts.len() == 2
         } else {
             parts.len() >= 2
         };
-        check.when(
+        check.report_if(
             !whole || !counted,
             &format!("{at}.project"),
             "must be `owner/name`",
@@ -265,19 +270,19 @@ impl ForgeSettings {
 }
 
 impl ControllerSettings {
-    fn check(&self, at: &str, check: &mut Check) {
+    fn check(&self, at: &str, check: &mut ProblemCollector) {
         if self.kind == ControllerKind::None {
             return;
         }
         check_api(at, "url", &self.url, &self.token_file, &self.ca_file, check);
-        check.when(
+        check.report_if(
             !is_label(&self.application),
             &format!("{at}.application"),
             "name the Application or Kustomization",
         );
         let named = is_label(&self.namespace)
             || self.kind == ControllerKind::ArgoCd && self.namespace.is_empty();
-        check.when(
+        check.report_if(
             !named,
             &format!("{at}.namespace"),
             "name the namespace of the Application or Kustomization",
@@ -285,7 +290,14 @@ impl ControllerSettings {
     }
 }
 
-fn check_api(at: &str, name: &str, url: &str, token_file: &str, ca_file: &str, check: &mut Check) {
+fn check_api(
+    at: &str,
+    name: &str,
+    url: &str,
+    token_file: &str,
+    ca_file: &str,
+    check: &mut ProblemCollector,
+) {
     let parsed = reqwest::Url::parse(url).ok();
     let here = parsed
         .as_ref()
@@ -297,28 +309,28 @@ fn check_api(at: &str, name: &str, url: &str, token_file: &str, ca_file: &str, c
             && url.query().is_none()
             && url.fragment().is_none()
     });
-    check.when(
+    check.report_if(
         !good,
         &format!("{at}.{name}"),
         "must be an `https://` URL without credentials; `http://` is allowed only on loopback",
     );
-    check.when(
-        token_file.is_empty() || !is_file(token_file),
+    check.report_if(
+        token_file.is_empty() || !is_safe_file_path(token_file),
         &format!("{at}.token_file"),
         "must be the absolute path of the token file",
     );
-    check.when(
-        !is_file(ca_file),
+    check.report_if(
+        !is_safe_file_path(ca_file),
         &format!("{at}.ca_file"),
         "must be empty or an absolute path",
     );
 }
 
-fn is_safe(c: char) -> bool {
+fn is_name_char(c: char) -> bool {
     c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.')
 }
 
-fn is_name(text: &str) -> bool {
+fn is_valid_name(text: &str) -> bool {
     !text.trim().is_empty()
         && text.len() <= 200
         && !text.contains(['<', '>'])
@@ -326,7 +338,7 @@ fn is_name(text: &str) -> bool {
 }
 
 /// Accepts an empty text, or an absolute path that is safe inside single quotes.
-fn is_file(text: &str) -> bool {
+fn is_safe_file_path(text: &str) -> bool {
     text.is_empty()
         || text.starts_with('/')
             && !text.contains(['\'', '"'])
@@ -344,18 +356,18 @@ pub(crate) fn is_label(text: &str) -> bool {
 }
 
 /// Accepts a safe subset of the names that git allows (git-check-ref-format).
-fn is_branch(text: &str) -> bool {
+fn is_valid_branch_name(text: &str) -> bool {
     let part = |part: &str| {
         !part.is_empty()
             && !part.starts_with(['.', '-'])
             && !part.ends_with('.')
             && !part.ends_with(".lock")
-            && part.chars().all(is_safe)
+            && part.chars().all(is_name_char)
     };
     text.len() <= 200 && text.split('/').all(part) && !text.contains("..")
 }
 
-fn is_path(text: &str) -> bool {
+fn is_valid_relative_path(text: &str) -> bool {
     let text = text.trim_matches('/');
     let part = |part: &str| {
         !part.is_empty()
@@ -369,7 +381,7 @@ fn is_path(text: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn good() -> GitOpsSettings {
+    fn valid_settings() -> GitOpsSettings {
         let entry = GitOpsEntry {
             cluster: "east".into(),
             namespaces: vec!["shop".into()],
@@ -400,8 +412,8 @@ mod tests {
         }
     }
 
-    fn problem(change: impl FnOnce(&mut GitOpsSettings)) -> Vec<String> {
-        let mut settings = good();
+    fn invalid_keys_after(change: impl FnOnce(&mut GitOpsSettings)) -> Vec<String> {
+        let mut settings = valid_settings();
         change(&mut settings);
         settings
             .problems()
@@ -412,63 +424,66 @@ mod tests {
 
     #[test]
     fn reports_each_invalid_key() {
-        assert_eq!(good().problems(), []);
+        assert_eq!(valid_settings().problems(), []);
         assert_eq!(
-            problem(|s| s.entries[0].repository = "git@host:team/deploy.git".into()),
+            invalid_keys_after(|s| s.entries[0].repository = "git@host:team/deploy.git".into()),
             ["entries[0].repository"]
         );
         assert_eq!(
-            problem(|s| s.entries[0].repository = "ssh://git:secret@host/r".into()),
+            invalid_keys_after(|s| s.entries[0].repository = "ssh://git:secret@host/r".into()),
             ["entries[0].repository"]
         );
         assert_eq!(
-            problem(|s| s.entries[0].repository = "ssh://-oProxyCommand=x/r".into()),
+            invalid_keys_after(|s| s.entries[0].repository = "ssh://-oProxyCommand=x/r".into()),
             ["entries[0].repository"]
         );
         assert_eq!(
-            problem(|s| s.entries[0].repository = "https://me@host/r".into()).len(),
+            invalid_keys_after(|s| s.entries[0].repository = "https://me@host/r".into()).len(),
             2,
             "the account, and no token"
         );
         assert_eq!(
-            problem(|s| s.entries[0].ssh_key_file = String::new()),
+            invalid_keys_after(|s| s.entries[0].ssh_key_file = String::new()),
             ["entries[0].ssh_key_file"]
         );
         assert_eq!(
-            problem(|s| s.entries[0].ssh_key_file = "/a'; rm -rf /'".into()),
+            invalid_keys_after(|s| s.entries[0].ssh_key_file = "/a'; rm -rf /'".into()),
             ["entries[0].ssh_key_file"]
         );
         assert_eq!(
-            problem(|s| s.entries[0].branch = "--all".into()),
+            invalid_keys_after(|s| s.entries[0].branch = "--all".into()),
             ["entries[0].branch"]
         );
         assert_eq!(
-            problem(|s| s.entries[0].branch = "a..b".into()),
+            invalid_keys_after(|s| s.entries[0].branch = "a..b".into()),
             ["entries[0].branch"]
         );
         assert_eq!(
-            problem(|s| s.entries[0].path = "a/../../etc".into()),
+            invalid_keys_after(|s| s.entries[0].path = "a/../../etc".into()),
             ["entries[0].path"]
         );
         assert_eq!(
-            problem(|s| s.entries[0].forge.api_url = "http://api.github.com".into()),
+            invalid_keys_after(|s| s.entries[0].forge.api_url = "http://api.github.com".into()),
             ["entries[0].forge.api_url"]
         );
         assert_eq!(
-            problem(|s| s.entries[0].forge.project = "deploy".into()),
+            invalid_keys_after(|s| s.entries[0].forge.project = "deploy".into()),
             ["entries[0].forge.project"]
         );
         assert_eq!(
-            problem(|s| s.entries[0].controller.namespace = String::new()),
+            invalid_keys_after(|s| s.entries[0].controller.namespace = String::new()),
             ["entries[0].controller.namespace"]
         );
         assert_eq!(
-            problem(|s| s.author_email = "picket <x>".into()),
+            invalid_keys_after(|s| s.author_email = "picket <x>".into()),
             ["author_email"]
         );
-        assert_eq!(problem(|s| s.git_timeout_s = 0), ["git_timeout_s"]);
         assert_eq!(
-            problem(|s| s.entries.push(s.entries[0].clone())),
+            invalid_keys_after(|s| s.git_timeout_s = 0),
+            ["git_timeout_s"]
+        );
+        assert_eq!(
+            invalid_keys_after(|s| s.entries.push(s.entries[0].clone())),
             ["entries[1].namespaces"]
         );
     }

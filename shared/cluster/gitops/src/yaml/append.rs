@@ -22,7 +22,7 @@ pub(crate) fn append(source: &str, key: &str, text: &str) -> EditResult<String> 
     };
     let last = items.last().ok_or_else(|| format!("`{key}` is empty"))?;
     let (at, added) = if list.is_flow {
-        (last.last(source), format!(", {}", scalar::key(text)))
+        (last.last(source), format!(", {}", scalar::format_key(text)))
     } else {
         let at = lines::end(source, last.last(source));
         let newline = lines::line_break(source);
@@ -38,7 +38,7 @@ pub(crate) fn append(source: &str, key: &str, text: &str) -> EditResult<String> 
         };
         (
             at,
-            format!("{lead}{indent}- {}{newline}", scalar::key(text)),
+            format!("{lead}{indent}- {}{newline}", scalar::format_key(text)),
         )
     };
     let mut edited = source.to_owned();

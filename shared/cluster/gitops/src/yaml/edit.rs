@@ -21,12 +21,12 @@ pub(crate) fn set(source: &str, index: usize, pointer: &str, value: &Value) -> E
         .get(index)
         .and_then(|document| document.root.as_ref())
         .ok_or("the document is empty")?;
-    let steps = pointer::steps(pointer);
+    let steps = pointer::split_pointer(pointer);
     let to_error = |why: String| format!("{pointer} cannot be edited in place: {why}");
     let piece = if value.is_null() {
-        removal(source, root, &steps)
+        replacement_to_remove(source, root, &steps)
     } else {
-        writing(source, root, &steps, value)
+        replacement_to_set(source, root, &steps, value)
     };
     let (range, text) = piece.map_err(to_error)?;
     let mut edited = source.to_owned();
@@ -35,7 +35,7 @@ pub(crate) fn set(source: &str, index: usize, pointer: &str, value: &Value) -> E
 }
 
 /// Returns the existing nodes on the path, and the number of steps that they cover.
-fn deepest<'a>(root: &'a Node, steps: &[String]) -> EditResult<(Vec<&'a Node>, usize)> {
+fn existing_path<'a>(root: &'a Node, steps: &[String]) -> EditResult<(Vec<&'a Node>, usize)> {
     let mut path = vec![root];
     for (taken, step) in steps.iter().enumerate() {
         let at = path[path.len() - 1];
@@ -62,11 +62,16 @@ fn deepest<'a>(root: &'a Node, steps: &[String]) -> EditResult<(Vec<&'a Node>, u
     Ok((path, steps.len()))
 }
 
-fn writing(source: &str, root: &Node, steps: &[String], value: &Value) -> EditResult<Replacement> {
-    let (path, taken) = deepest(root, steps)?;
+fn replacement_to_set(
+    source: &str,
+    root: &Node,
+    steps: &[String],
+    value: &Value,
+) -> EditResult<Replacement> {
+    let (path, taken) = existing_path(root, steps)?;
     let at = path[path.len() - 1];
     if taken < steps.len() {
-        return insertion(source, at, &steps[taken..], value);
+        return replacement_to_insert(source, at, &steps[taken..], value);
     }
     let Kind::Scalar(old, style) = &at.kind else {
         return Err("it is not a scalar".to_owned());
@@ -86,11 +91,14 @@ fn writing(source: &str, root: &Node, steps: &[String], value: &Value) -> EditRe
     {
         return Err("it spans several lines".to_owned());
     }
-    Ok((at.start..at.end, scalar::text(value, Some(*style))?))
+    Ok((
+        at.start..at.end,
+        scalar::format_scalar(value, Some(*style))?,
+    ))
 }
 
 /// Inserts new entries into an existing map.
-fn insertion(
+fn replacement_to_insert(
     source: &str,
     map: &Node,
     missing: &[String],
@@ -99,16 +107,16 @@ fn insertion(
     if !matches!(map.kind, Kind::Map(_)) {
         return Err("its parent is not a map".to_owned());
     }
-    let value = scalar::text(value, None)?;
+    let value = scalar::format_scalar(value, None)?;
     if map.is_flow {
         let inner = missing
             .iter()
             .skip(1)
-            .map(|step| format!("{{{}: ", scalar::key(step)))
+            .map(|step| format!("{{{}: ", scalar::format_key(step)))
             .collect::<String>();
         let entry = format!(
             "{}: {inner}{value}{}",
-            scalar::key(&missing[0]),
+            scalar::format_key(&missing[0]),
             "}".repeat(missing.len() - 1)
         );
         return Ok(match map.entries().last() {
@@ -130,7 +138,11 @@ fn insertion(
     );
     let mut text = String::new();
     for (depth, step) in missing.iter().enumerate() {
-        text += &format!("{}{}:", " ".repeat(indent + 2 * depth), scalar::key(step));
+        text += &format!(
+            "{}{}:",
+            " ".repeat(indent + 2 * depth),
+            scalar::format_key(step)
+        );
         text += &if depth + 1 == missing.len() {
             format!(" {value}{newline}")
         } else {
@@ -144,8 +156,8 @@ fn insertion(
     Ok((at..at, text))
 }
 
-fn removal(source: &str, root: &Node, steps: &[String]) -> EditResult<Replacement> {
-    let (path, taken) = deepest(root, steps)?;
+fn replacement_to_remove(source: &str, root: &Node, steps: &[String]) -> EditResult<Replacement> {
+    let (path, taken) = existing_path(root, steps)?;
     if taken < steps.len() {
         return Err("it does not exist".to_owned());
     }
@@ -162,7 +174,7 @@ fn removal(source: &str, root: &Node, steps: &[String]) -> EditResult<Replacemen
     else {
         return Err("it is an item of a list".to_owned());
     };
-    if parent.is_flow || !lines::is_first(source, key.start) {
+    if parent.is_flow || !lines::is_first_on_line(source, key.start) {
         return Err("it shares its line with something else".to_owned());
     }
     let last = if value.is_unwritten() {

@@ -8,50 +8,50 @@ use serde_json::Value;
 pub(crate) fn emit(value: &Value) -> String {
     let mut text = String::new();
     match value {
-        Value::Object(map) if !map.is_empty() => entries(&mut text, value, 0),
-        other => text += &format!("{}\n", leaf(other)),
+        Value::Object(map) if !map.is_empty() => write_entries(&mut text, value, 0),
+        other => text += &format!("{}\n", format_inline(other)),
     }
     text
 }
 
-fn entries(text: &mut String, value: &Value, indent: usize) {
+fn write_entries(text: &mut String, value: &Value, indent: usize) {
     let Value::Object(map) = value else { return };
     for (key, part) in map {
-        *text += &format!("{}{}:", " ".repeat(indent), scalar::key(key));
-        below(text, part, indent);
+        *text += &format!("{}{}:", " ".repeat(indent), scalar::format_key(key));
+        write_value(text, part, indent);
     }
 }
 
-fn below(text: &mut String, part: &Value, indent: usize) {
+fn write_value(text: &mut String, part: &Value, indent: usize) {
     match part {
         Value::Object(map) if !map.is_empty() => {
             text.push('\n');
-            entries(text, part, indent + 2);
+            write_entries(text, part, indent + 2);
         }
         Value::Array(list) if !list.is_empty() => {
             text.push('\n');
             for item in list {
-                self::item(text, item, indent);
+                write_list_item(text, item, indent);
             }
         }
-        other => *text += &format!(" {}\n", leaf(other)),
+        other => *text += &format!(" {}\n", format_inline(other)),
     }
 }
 
 /// Writes a list item. The first entry of a map is on the same line as the dash.
-fn item(text: &mut String, item: &Value, indent: usize) {
+fn write_list_item(text: &mut String, item: &Value, indent: usize) {
     let blanks = " ".repeat(indent);
     match item {
         Value::Object(map) if !map.is_empty() => {
             let mut inner = String::new();
-            entries(&mut inner, item, indent + 2);
+            write_entries(&mut inner, item, indent + 2);
             *text += &format!("{blanks}- {}", inner.trim_start());
         }
         // For a list within a list, write JSON, which is valid YAML.
-        other => *text += &format!("{blanks}- {}\n", leaf(other)),
+        other => *text += &format!("{blanks}- {}\n", format_inline(other)),
     }
 }
 
-fn leaf(value: &Value) -> String {
-    scalar::text(value, None).unwrap_or_else(|_| value.to_string())
+fn format_inline(value: &Value) -> String {
+    scalar::format_scalar(value, None).unwrap_or_else(|_| value.to_string())
 }

@@ -26,7 +26,7 @@ pub(super) fn column(source: &str, at: usize) -> usize {
 }
 
 /// Returns true if only spaces precede `at` in its line.
-pub(super) fn is_first(source: &str, at: usize) -> bool {
+pub(super) fn is_first_on_line(source: &str, at: usize) -> bool {
     source
         .get(start(source, at)..at)
         .unwrap_or_default()

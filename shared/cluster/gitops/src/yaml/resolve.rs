@@ -15,7 +15,7 @@ pub(crate) fn value(node: &Node) -> EditResult<Value> {
         return Err("it uses an anchor, an alias or a tag".to_owned());
     }
     match &node.kind {
-        Kind::Scalar(text, ScalarStyle::Plain) => Ok(plain(text)),
+        Kind::Scalar(text, ScalarStyle::Plain) => Ok(plain_scalar_to_json(text)),
         Kind::Scalar(text, _) => Ok(Value::String(text.clone())),
         Kind::List(items) => items
             .iter()
@@ -40,16 +40,16 @@ pub(crate) fn value(node: &Node) -> EditResult<Value> {
 }
 
 /// Converts a plain scalar.
-pub(super) fn plain(text: &str) -> Value {
+pub(super) fn plain_scalar_to_json(text: &str) -> Value {
     match text {
         "" | "~" | "null" | "Null" | "NULL" => Value::Null,
         "true" | "True" | "TRUE" => Value::Bool(true),
         "false" | "False" | "FALSE" => Value::Bool(false),
-        _ => number(text).unwrap_or_else(|| Value::String(text.to_owned())),
+        _ => parse_number(text).unwrap_or_else(|| Value::String(text.to_owned())),
     }
 }
 
-fn number(text: &str) -> Option<Value> {
+fn parse_number(text: &str) -> Option<Value> {
     let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
     if !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit()) {
         let text = text.strip_prefix('+').unwrap_or(text);

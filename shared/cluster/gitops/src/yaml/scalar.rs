@@ -11,37 +11,41 @@ const RESERVED_WORDS: [&str; 8] = ["y", "n", "yes", "no", "on", "off", "true", "
 ///
 /// # Errors
 /// Returns an error for lists, maps and `null`.
-pub(super) fn text(value: &Value, previous_style: Option<ScalarStyle>) -> EditResult<String> {
+pub(super) fn format_scalar(
+    value: &Value,
+    previous_style: Option<ScalarStyle>,
+) -> EditResult<String> {
     match (value, previous_style) {
         (Value::Number(number), _) => Ok(number.to_string()),
         (Value::Bool(flag), _) => Ok(flag.to_string()),
-        (Value::String(text), Some(ScalarStyle::DoubleQuoted)) => Ok(quoted(text)),
+        (Value::String(text), Some(ScalarStyle::DoubleQuoted)) => Ok(double_quote(text)),
         (Value::String(text), Some(ScalarStyle::SingleQuoted))
             if text.chars().all(|c| !c.is_control()) =>
         {
             Ok(format!("'{}'", text.replace('\'', "''")))
         }
-        (Value::String(text), _) if is_plain(text) => Ok(text.clone()),
-        (Value::String(text), _) => Ok(quoted(text)),
+        (Value::String(text), _) if can_be_unquoted(text) => Ok(text.clone()),
+        (Value::String(text), _) => Ok(double_quote(text)),
         _ => Err("the value is not a scalar".to_owned()),
     }
 }
 
 /// Every JSON string is a valid double-quoted YAML string.
-fn quoted(text: &str) -> String {
+fn double_quote(text: &str) -> String {
     Value::String(text.to_owned()).to_string()
 }
 
 /// Returns true if every parser reads the unquoted text as this string. Text that starts with a
 /// digit is accepted only as a quantity, such as `512Mi`, because other forms may be read as a
 /// number, a date or a time.
-pub(super) fn is_plain(text: &str) -> bool {
+pub(super) fn can_be_unquoted(text: &str) -> bool {
     let safe = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.' | '/');
     let begins = text.starts_with(|c: char| c.is_ascii_alphabetic());
     let word = begins
         && text.chars().all(safe)
         && !RESERVED_WORDS.contains(&text.to_ascii_lowercase().as_str());
-    (word || is_quantity(text)) && resolve::plain(text) == Value::String(text.to_owned())
+    (word || is_quantity(text))
+        && resolve::plain_scalar_to_json(text) == Value::String(text.to_owned())
 }
 
 fn is_quantity(text: &str) -> bool {
@@ -56,10 +60,10 @@ fn is_quantity(text: &str) -> bool {
 }
 
 /// Writes a key of a map.
-pub(super) fn key(text: &str) -> String {
-    if is_plain(text) {
+pub(super) fn format_key(text: &str) -> String {
+    if can_be_unquoted(text) {
         text.to_owned()
     } else {
-        quoted(text)
+        double_quote(text)
     }
 }

@@ -18,9 +18,9 @@ pub(crate) fn splice(
     from: &str,
     from_index: usize,
 ) -> EditResult<String> {
-    let (old, old_column) = lines_of(source, index, pointer)?;
-    let (new, new_column) = lines_of(from, from_index, pointer)?;
-    let mut text = shifted(&from[new], new_column, old_column)?;
+    let (old, old_column) = entry_line_range(source, index, pointer)?;
+    let (new, new_column) = entry_line_range(from, from_index, pointer)?;
+    let mut text = reindent(&from[new], new_column, old_column)?;
     if source.len() > old.end && !text.ends_with('\n') {
         text.push_str(lines::line_break(source));
     }
@@ -30,13 +30,17 @@ pub(crate) fn splice(
 }
 
 /// Returns the range of an entry's lines, and its column.
-fn lines_of(source: &str, index: usize, pointer: &str) -> EditResult<(Range<usize>, usize)> {
+fn entry_line_range(
+    source: &str,
+    index: usize,
+    pointer: &str,
+) -> EditResult<(Range<usize>, usize)> {
     let documents = parse(source)?;
     let root = documents
         .get(index)
         .and_then(|document| document.root.as_ref())
         .ok_or("the document is empty")?;
-    let steps = pointer::steps(pointer);
+    let steps = pointer::split_pointer(pointer);
     let (last, path) = steps
         .split_last()
         .ok_or("cannot replace the whole document")?;
@@ -49,7 +53,7 @@ fn lines_of(source: &str, index: usize, pointer: &str) -> EditResult<(Range<usiz
         .iter()
         .find(|(key, _)| key.text() == Some(last.as_str()));
     let (key, value) = entry.ok_or_else(|| format!("{pointer} does not exist"))?;
-    if parent.is_flow || !lines::is_first(source, key.start) {
+    if parent.is_flow || !lines::is_first_on_line(source, key.start) {
         return Err(format!("{pointer} shares its line with something else"));
     }
     let end = if value.is_unwritten() {
@@ -64,7 +68,7 @@ fn lines_of(source: &str, index: usize, pointer: &str) -> EditResult<(Range<usiz
 }
 
 /// Indents the lines for another column.
-fn shifted(text: &str, from: usize, to: usize) -> EditResult<String> {
+fn reindent(text: &str, from: usize, to: usize) -> EditResult<String> {
     if from == to {
         return Ok(text.to_owned());
     }

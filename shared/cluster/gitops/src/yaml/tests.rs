@@ -52,20 +52,20 @@ data:
     replicas: 3
 ";
 
-fn read(text: &str, index: usize) -> Value {
+fn parse_document(text: &str, index: usize) -> Value {
     value(parse(text).unwrap()[index].root.as_ref().unwrap()).unwrap()
 }
 
 /// Sets a field, checks that nothing else changed, and returns the new text.
-fn edited(text: &str, index: usize, pointer: &str, to: &Value) -> String {
+fn set_field_and_verify(text: &str, index: usize, pointer: &str, to: &Value) -> String {
     let made = set(text, index, pointer, to).unwrap();
-    let mut expected = read(text, index);
+    let mut expected = parse_document(text, index);
     pointer::set(&mut expected, pointer, to).unwrap();
-    assert_eq!(read(&made, index), expected, "{made}");
+    assert_eq!(parse_document(&made, index), expected, "{made}");
     made
 }
 
-fn differing(from: &str, to: &str) -> (Vec<String>, Vec<String>) {
+fn changed_lines(from: &str, to: &str) -> (Vec<String>, Vec<String>) {
     let (old, new): (Vec<_>, Vec<_>) = (from.lines().collect(), to.lines().collect());
     let same_before = old.iter().zip(&new).take_while(|(a, b)| a == b).count();
     let rest = old.len().min(new.len()) - same_before;
@@ -87,64 +87,67 @@ fn differing(from: &str, to: &str) -> (Vec<String>, Vec<String>) {
 
 #[test]
 fn keeps_scalar_style_and_comment() {
-    let made = edited(MANIFEST, 1, "/spec/replicas", &json!(5));
+    let made = set_field_and_verify(MANIFEST, 1, "/spec/replicas", &json!(5));
     assert_eq!(
-        differing(MANIFEST, &made),
+        changed_lines(MANIFEST, &made),
         (
             vec!["  replicas: 3  # see the capacity plan".into()],
             vec!["  replicas: 5  # see the capacity plan".into()]
         )
     );
-    let made = edited(
+    let made = set_field_and_verify(
         MANIFEST,
         1,
         "/spec/template/spec/containers/1/resources/limits/memory",
         &json!("1Gi"),
     );
     assert_eq!(
-        differing(MANIFEST, &made).1,
+        changed_lines(MANIFEST, &made).1,
         ["            memory: \"1Gi\" # measured"]
     );
-    let made = edited(
+    let made = set_field_and_verify(
         MANIFEST,
         1,
         "/spec/template/spec/containers/1/resources/requests/cpu",
         &json!("2"),
     );
     assert_eq!(
-        differing(MANIFEST, &made).1,
+        changed_lines(MANIFEST, &made).1,
         ["            cpu: \"2\""],
         "text that looks like a number is quoted"
     );
-    let made = edited(
+    let made = set_field_and_verify(
         MANIFEST,
         1,
         "/spec/template/spec/containers/1/image",
         &json!("cart:3"),
     );
-    assert_eq!(differing(MANIFEST, &made).1, ["      - image: 'cart:3'"]);
+    assert_eq!(
+        changed_lines(MANIFEST, &made).1,
+        ["      - image: 'cart:3'"]
+    );
 }
 
 #[test]
 fn inserts_missing_fields() {
-    let made = edited(
+    let made = set_field_and_verify(
         MANIFEST,
         1,
         "/spec/template/spec/containers/1/resources/requests/memory",
         &json!("1Gi"),
     );
     assert_eq!(
-        differing(MANIFEST, &made),
+        changed_lines(MANIFEST, &made),
         (vec![], vec!["            memory: 1Gi".into()])
     );
-    let made = edited(
+    let made = set_field_and_verify(
         MANIFEST,
         1,
         "/spec/template/spec/containers/0/resources/limits/memory",
         &json!("1Gi"),
     );
     assert_eq!(
-        differing(MANIFEST, &made),
+        changed_lines(MANIFEST, &made),
         (
             vec![],
             vec![
@@ -155,36 +158,36 @@ fn inserts_missing_fields() {
         )
     );
     let at = "/spec/template/metadata/annotations/kubectl.kubernetes.io~1restartedAt";
-    let made = edited(MANIFEST, 1, at, &json!("2023-11-14T22:13:20Z"));
+    let made = set_field_and_verify(MANIFEST, 1, at, &json!("2023-11-14T22:13:20Z"));
     let lines = [
         "    metadata:",
         "      annotations:",
         "        kubectl.kubernetes.io/restartedAt: \"2023-11-14T22:13:20Z\"",
     ];
-    assert_eq!(differing(MANIFEST, &made).1, lines);
-    let made = edited(MANIFEST, 1, "/metadata/labels/new", &json!("yes"));
+    assert_eq!(changed_lines(MANIFEST, &made).1, lines);
+    let made = set_field_and_verify(MANIFEST, 1, "/metadata/labels/new", &json!("yes"));
     assert_eq!(
-        differing(MANIFEST, &made).1,
+        changed_lines(MANIFEST, &made).1,
         ["  labels: {app: cart, tier: \"1\", new: \"yes\"}"]
     );
-    let made = edited(
+    let made = set_field_and_verify(
         MANIFEST,
         1,
         "/spec/strategy/rollingUpdate/maxSurge",
         &json!(1),
     );
     assert_eq!(
-        differing(MANIFEST, &made).1,
+        changed_lines(MANIFEST, &made).1,
         ["    rollingUpdate: {maxSurge: 1}"]
     );
-    let made = edited("spec:\n  a: 1", 0, "/spec/b", &json!(2));
+    let made = set_field_and_verify("spec:\n  a: 1", 0, "/spec/b", &json!(2));
     assert_eq!(made, "spec:\n  a: 1\n  b: 2\n");
     assert_eq!(
-        edited("a: |\n  text\n\n", 0, "/b", &json!(2)),
+        set_field_and_verify("a: |\n  text\n\n", 0, "/b", &json!(2)),
         "a: |\n  text\nb: 2\n\n"
     );
     assert_eq!(
-        edited("a: 1\r\nb: 2\r\n", 0, "/c", &json!(3)),
+        set_field_and_verify("a: 1\r\nb: 2\r\n", 0, "/c", &json!(3)),
         "a: 1\r\nb: 2\r\nc: 3\r\n"
     );
 }
@@ -196,8 +199,11 @@ fn removes_inserted_fields() {
         "/spec/template/spec/containers/0/resources/limits/memory",
         "/spec/paused",
     ] {
-        let made = edited(MANIFEST, 1, pointer, &json!("x"));
-        assert_eq!(edited(&made, 1, pointer, &Value::Null), MANIFEST);
+        let made = set_field_and_verify(MANIFEST, 1, pointer, &json!("x"));
+        assert_eq!(
+            set_field_and_verify(&made, 1, pointer, &Value::Null),
+            MANIFEST
+        );
     }
 }
 
@@ -237,8 +243,8 @@ fn splice_keeps_comments() {
         "spec:\n    z: 2\n    template:\n      # first\n      a: 1\n      b: |\n        x\nkind: D\n"
     );
     assert_eq!(
-        read(&made, 0)["spec"]["template"],
-        read(old, 0)["spec"]["template"]
+        parse_document(&made, 0)["spec"]["template"],
+        parse_document(old, 0)["spec"]["template"]
     );
     assert!(splice("spec: {template: {}}\n", 0, "/spec/template", old, 0).is_err());
 }
@@ -268,11 +274,11 @@ fn appends_list_item() {
 #[test]
 fn emitted_yaml_round_trips() {
     let object = json!({"a": {"b": [{"c": 1, "d": [{"e": "x"}, {"e": "no"}]}, {}], "f": {}}, "g": "1e3", "h": "a: b", "i": null, "j": "2020-01-01"});
-    assert_eq!(read(&emit(&object), 0), object);
+    assert_eq!(parse_document(&emit(&object), 0), object);
 }
 
 /// Generates manifests in many different styles.
-fn manifests() -> impl Strategy<Value = String> {
+fn arbitrary_manifest() -> impl Strategy<Value = String> {
     let note = prop_oneof![Just(""), Just("  # why"), Just(" # a: b")];
     let quote = prop_oneof![Just(""), Just("'"), Just("\"")];
     let gap = prop_oneof![
@@ -323,16 +329,16 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
-    fn exactly_the_field_changes_and_other_lines_stay(text in manifests(), to in 0..100u32, which in 0..4usize) {
+    fn exactly_the_field_changes_and_other_lines_stay(text in arbitrary_manifest(), to in 0..100u32, which in 0..4usize) {
         let (pointer, new) = [
             ("/spec/replicas", json!(to)),
             ("/spec/template/containers/1/resources/limits/memory", json!(format!("{to}Gi"))),
             ("/spec/template/containers/0/resources/limits/memory", json!(format!("{to}Gi"))),
             ("/spec/template/metadata/annotations/a.b~1c", json!("2023-11-14T22:13:20Z")),
         ][which].clone();
-        let made = edited(&text, 0, pointer, &new);
-        prop_assert_eq!(read(&made, 1), read(&text, 1));
-        let (old, new) = differing(&text, &made);
+        let made = set_field_and_verify(&text, 0, pointer, &new);
+        prop_assert_eq!(parse_document(&made, 1), parse_document(&text, 1));
+        let (old, new) = changed_lines(&text, &made);
         // An edit replaces one line or adds up to three.
         prop_assert!(old.len() <= 1 && new.len() <= 3 && (old.is_empty() || new.len() == 1), "{old:?} {new:?}");
         prop_assert_eq!(made.contains("\r\n"), text.contains("\r\n"));

@@ -66,7 +66,7 @@ impl Node {
             .map(|(_, value)| value)
     }
 
-    /// Returns true if there is no text, as after `key:`.
+    /// Returns true if the node has no source text, like the missing value in `key:`.
     pub(crate) const fn is_unwritten(&self) -> bool {
         matches!(self.kind, Kind::Scalar(..)) && self.start == self.end
     }
@@ -149,17 +149,19 @@ pub(crate) fn parse(source: &str) -> EditResult<Vec<Document>> {
                     },
                     style,
                 );
-                put(
+                attach_node(
                     &mut documents,
                     &mut open,
                     node(kind, false, anchor != 0 || tag.is_some()),
                 )?;
             }
-            Event::Alias(_) => put(&mut documents, &mut open, node(Kind::Alias, false, true))?,
+            Event::Alias(_) => {
+                attach_node(&mut documents, &mut open, node(Kind::Alias, false, true))?
+            }
             Event::SequenceEnd | Event::MappingEnd => {
                 let mut done = open.pop().ok_or("unexpected end of a collection")?.node;
                 done.end = range.end;
-                put(&mut documents, &mut open, done)?;
+                attach_node(&mut documents, &mut open, done)?;
             }
             _ => {}
         }
@@ -167,7 +169,11 @@ pub(crate) fn parse(source: &str) -> EditResult<Vec<Document>> {
     Ok(documents)
 }
 
-fn put(documents: &mut [Document], open: &mut [OpenCollection], node: Node) -> EditResult<()> {
+fn attach_node(
+    documents: &mut [Document],
+    open: &mut [OpenCollection],
+    node: Node,
+) -> EditResult<()> {
     let Some(parent) = open.last_mut() else {
         let document = documents
             .last_mut()

@@ -1,13 +1,20 @@
 //! Tests how actions change files, and which changes are refused.
 
-use crate::repository::{CART, NOW, Repository, cart, scale, work, work_on};
+use crate::repository::{
+    CART_MANIFEST_PATH, NOW, Repository, cart_manifest, scale_work, work, work_on,
+};
 use picket_core::action::Remediation;
 use picket_core::outcome::Receipt;
 use picket_core::ports::{PortError, RemediationExecutor as _};
 use picket_core::proposal::Work;
 use picket_executor_conformance::claimed;
 
-async fn apply(repository: &Repository, entry: &str, token: u64, work: &Work) -> Receipt {
+async fn prepare_and_execute(
+    repository: &Repository,
+    entry: &str,
+    token: u64,
+    work: &Work,
+) -> Receipt {
     let executor = repository.executor();
     let before = executor.prepare(work).await.unwrap();
     executor
@@ -16,14 +23,14 @@ async fn apply(repository: &Repository, entry: &str, token: u64, work: &Work) ->
         .unwrap()
 }
 
-pub fn undo(work: &Work, receipt: &Receipt) -> Work {
+pub fn undo_work(work: &Work, receipt: &Receipt) -> Work {
     Work::Undo {
         action: work.action().clone(),
         receipt: receipt.clone(),
     }
 }
 
-async fn refused(repository: &Repository, work: &Work) -> String {
+async fn refusal_reason(repository: &Repository, work: &Work) -> String {
     match repository.executor().prepare(work).await {
         Err(PortError::Refused { why, .. }) => why,
         other => panic!("{work:?}: {other:?}"),
@@ -34,10 +41,10 @@ async fn refused(repository: &Repository, work: &Work) -> String {
 async fn commit_has_trailers_and_changes_one_line() {
     let repository = Repository::new();
     let head = repository.head();
-    let receipt = apply(&repository, "act-1", 7, &scale(5)).await;
+    let receipt = prepare_and_execute(&repository, "act-1", 7, &scale_work(5)).await;
     assert_eq!(
-        repository.show(CART).unwrap(),
-        cart(2, 5),
+        repository.read_file(CART_MANIFEST_PATH).unwrap(),
+        cart_manifest(2, 5),
         "comments and all"
     );
     assert_eq!(
@@ -58,7 +65,7 @@ async fn commit_has_trailers_and_changes_one_line() {
         (receipt.object.kind.as_str(), receipt.object.name.as_str()),
         ("git/Deployment", "cart")
     );
-    let message = repository.message("main");
+    let message = repository.commit_message("main");
     assert_eq!(
         message.lines().collect::<Vec<_>>(),
         [
@@ -91,23 +98,29 @@ async fn undo_restores_bytes_and_keeps_other_changes() {
         limit_bytes: 1 << 30,
     });
     let repository = Repository::new();
-    let receipt = apply(&repository, "act-1", 7, &limit).await;
-    apply(&repository, "act-2", 8, &undo(&limit, &receipt)).await;
-    assert_eq!(repository.show(CART).unwrap(), cart(2, 3));
-    assert!(repository.message("main").contains(&format!(
+    let receipt = prepare_and_execute(&repository, "act-1", 7, &limit).await;
+    prepare_and_execute(&repository, "act-2", 8, &undo_work(&limit, &receipt)).await;
+    assert_eq!(
+        repository.read_file(CART_MANIFEST_PATH).unwrap(),
+        cart_manifest(2, 3)
+    );
+    assert!(repository.commit_message("main").contains(&format!(
         "Picket-Undoes: {}",
         receipt.resource_version_after
     )));
     // Another person changed a different field of the same file.
     let repository = Repository::new();
-    let receipt = apply(&repository, "act-1", 7, &limit).await;
+    let receipt = prepare_and_execute(&repository, "act-1", 7, &limit).await;
     let theirs = repository
-        .show(CART)
+        .read_file(CART_MANIFEST_PATH)
         .unwrap()
         .replace("replicas: 3", "replicas: 4");
-    repository.commit("by hand", &[(CART, &theirs)]);
-    apply(&repository, "act-2", 8, &undo(&limit, &receipt)).await;
-    assert_eq!(repository.show(CART).unwrap(), cart(2, 4));
+    repository.commit("by hand", &[(CART_MANIFEST_PATH, &theirs)]);
+    prepare_and_execute(&repository, "act-2", 8, &undo_work(&limit, &receipt)).await;
+    assert_eq!(
+        repository.read_file(CART_MANIFEST_PATH).unwrap(),
+        cart_manifest(2, 4)
+    );
 }
 
 #[tokio::test]
@@ -116,21 +129,27 @@ async fn undo_of_rollback_keeps_other_changes() {
         Repository::new(),
         work(Remediation::Rollback { to_revision: 1 }),
     );
-    let receipt = apply(&repository, "act-1", 7, &rollback).await;
-    assert_eq!(repository.show(CART).unwrap(), cart(1, 3));
-    repository.commit("by hand", &[(CART, &cart(1, 4))]);
-    apply(&repository, "act-2", 8, &undo(&rollback, &receipt)).await;
-    assert_eq!(repository.show(CART).unwrap(), cart(2, 4));
+    let receipt = prepare_and_execute(&repository, "act-1", 7, &rollback).await;
+    assert_eq!(
+        repository.read_file(CART_MANIFEST_PATH).unwrap(),
+        cart_manifest(1, 3)
+    );
+    repository.commit("by hand", &[(CART_MANIFEST_PATH, &cart_manifest(1, 4))]);
+    prepare_and_execute(&repository, "act-2", 8, &undo_work(&rollback, &receipt)).await;
+    assert_eq!(
+        repository.read_file(CART_MANIFEST_PATH).unwrap(),
+        cart_manifest(2, 4)
+    );
 }
 
 #[tokio::test]
 async fn undo_requires_latest_action_commit() {
     let repository = Repository::new();
-    let receipt = apply(&repository, "act-1", 7, &scale(5)).await;
-    apply(&repository, "act-2", 8, &scale(7)).await;
-    repository.commit("by hand", &[(CART, &cart(2, 5))]);
+    let receipt = prepare_and_execute(&repository, "act-1", 7, &scale_work(5)).await;
+    prepare_and_execute(&repository, "act-2", 8, &scale_work(7)).await;
+    repository.commit("by hand", &[(CART_MANIFEST_PATH, &cart_manifest(2, 5))]);
     assert!(
-        refused(&repository, &undo(&scale(5), &receipt))
+        refusal_reason(&repository, &undo_work(&scale_work(5), &receipt))
             .await
             .contains("another act")
     );
@@ -139,14 +158,14 @@ async fn undo_requires_latest_action_commit() {
         .after
         .insert("/commit/Picket-Action-Id".into(), "act-9".into());
     assert!(
-        refused(&repository, &undo(&scale(5), &strange))
+        refusal_reason(&repository, &undo_work(&scale_work(5), &strange))
             .await
             .contains("stamp")
     );
     strange = receipt;
     strange.resource_version_after = "0".repeat(40);
     assert!(
-        refused(&repository, &undo(&scale(5), &strange))
+        refusal_reason(&repository, &undo_work(&scale_work(5), &strange))
             .await
             .contains("not on the branch")
     );
@@ -157,11 +176,14 @@ async fn quarantine_keeps_the_expressions_of_the_selector() {
     let repository = Repository::new();
     let selector =
         "matchLabels: {}\n    matchExpressions: [{key: app, operator: In, values: [cart]}]";
-    let manifest = cart(2, 3).replace("matchLabels: {app: cart}", selector);
-    repository.commit("select by an expression", &[(CART, &manifest)]);
-    apply(&repository, "act-1", 7, &work(Remediation::Quarantine)).await;
+    let manifest = cart_manifest(2, 3).replace("matchLabels: {app: cart}", selector);
+    repository.commit(
+        "select by an expression",
+        &[(CART_MANIFEST_PATH, &manifest)],
+    );
+    prepare_and_execute(&repository, "act-1", 7, &work(Remediation::Quarantine)).await;
     let policy = repository
-        .show("clusters/east/shop/picket-quarantine-cart.yaml")
+        .read_file("clusters/east/shop/picket-quarantine-cart.yaml")
         .unwrap();
     assert!(
         policy.contains("matchExpressions:") && policy.contains("operator: In"),
@@ -173,9 +195,9 @@ async fn quarantine_keeps_the_expressions_of_the_selector() {
 #[tokio::test]
 async fn quarantine_is_added_to_kustomization() {
     let (repository, quarantine) = (Repository::new(), work(Remediation::Quarantine));
-    let receipt = apply(&repository, "act-1", 7, &quarantine).await;
+    let receipt = prepare_and_execute(&repository, "act-1", 7, &quarantine).await;
     let policy = repository
-        .show("clusters/east/shop/picket-quarantine-cart.yaml")
+        .read_file("clusters/east/shop/picket-quarantine-cart.yaml")
         .unwrap();
     assert!(
         policy.starts_with("apiVersion: networking.k8s.io/v1\nkind: NetworkPolicy\nmetadata:\n"),
@@ -187,33 +209,33 @@ async fn quarantine_is_added_to_kustomization() {
     );
     let kustomization = "clusters/east/shop/kustomization.yaml";
     assert_eq!(
-        repository.show(kustomization).unwrap(),
+        repository.read_file(kustomization).unwrap(),
         "# what is delivered\nresources:\n- cart.yaml\n- volume.yaml\n- picket-quarantine-cart.yaml\n"
     );
-    apply(&repository, "act-2", 8, &undo(&quarantine, &receipt)).await;
+    prepare_and_execute(&repository, "act-2", 8, &undo_work(&quarantine, &receipt)).await;
     assert!(
         repository
-            .show("clusters/east/shop/picket-quarantine-cart.yaml")
+            .read_file("clusters/east/shop/picket-quarantine-cart.yaml")
             .unwrap()
             .contains("picket.dev/quarantine: lifted")
     );
-    apply(&repository, "act-3", 9, &quarantine).await;
+    prepare_and_execute(&repository, "act-3", 9, &quarantine).await;
     assert_eq!(
         repository
-            .show("clusters/east/shop/picket-quarantine-cart.yaml")
+            .read_file("clusters/east/shop/picket-quarantine-cart.yaml")
             .unwrap(),
         policy
     );
     assert_eq!(
         repository
-            .show(kustomization)
+            .read_file(kustomization)
             .unwrap()
             .matches("quarantine")
             .count(),
         1
     );
     assert_eq!(
-        repository.git_bare(&["diff", "--stat", "main~3..main", "--", CART]),
+        repository.git_bare(&["diff", "--stat", "main~3..main", "--", CART_MANIFEST_PATH]),
         "",
         "the manifest is not touched"
     );
@@ -232,32 +254,32 @@ async fn rejects_unsupported_changes_with_reason() {
         (
             "2 manifests define it",
             folder("twin.yaml"),
-            cart(2, 3),
-            scale(5),
+            cart_manifest(2, 3),
+            scale_work(5),
         ),
         (
             "sets the replicas",
             folder("over/kustomization.yaml"),
             "resources: [../x]\nreplicas: [{name: cart, count: 3}]\n".into(),
-            scale(5),
+            scale_work(5),
         ),
         (
             "patches cart",
             folder("over/kustomization.yaml"),
             "patches:\n- path: p.yaml\n  target: {kind: Deployment, name: cart}\n".into(),
-            scale(5),
+            scale_work(5),
         ),
         (
             "patches cart",
             folder("over/kustomization.yaml"),
             "patches:\n- patch: x\n  target: {labelSelector: a=b}\n".into(),
-            scale(5),
+            scale_work(5),
         ),
         (
             "changes names",
             folder("over/kustomization.yaml"),
             "namePrefix: x-\n".into(),
-            scale(5),
+            scale_work(5),
         ),
         (
             "sets images",
@@ -269,47 +291,47 @@ async fn rejects_unsupported_changes_with_reason() {
             "namespace other",
             folder("kustomization.yaml"),
             "namespace: other\nresources: [cart.yaml]\n".into(),
-            scale(5),
+            scale_work(5),
         ),
         (
             "does not change a DaemonSet",
-            CART.into(),
-            cart(2, 3).replace("Deployment", "DaemonSet"),
+            CART_MANIFEST_PATH.into(),
+            cart_manifest(2, 3).replace("Deployment", "DaemonSet"),
             work_on("DaemonSet/cart", Remediation::Quarantine),
         ),
         (
             "Helm chart",
             folder("Chart.yaml"),
             "name: shop\n".into(),
-            scale(5),
+            scale_work(5),
         ),
         (
             "cannot be read",
             folder("templates/cart.yaml"),
             "kind: Deployment\nmetadata: {name: cart}\nspec:\n  x: {{ .Values.x }}\n  {{- y }}\n"
                 .into(),
-            scale(5),
+            scale_work(5),
         ),
         (
             "its replicas are",
-            CART.into(),
-            cart(2, 3).replace("replicas: 3", "replicas: \"{{ .Values.n }}\""),
-            scale(5),
+            CART_MANIFEST_PATH.into(),
+            cart_manifest(2, 3).replace("replicas: 3", "replicas: \"{{ .Values.n }}\""),
+            scale_work(5),
         ),
         (
             "anchor",
-            CART.into(),
-            cart(2, 3).replace("replicas: 3", "replicas: &n 3"),
-            scale(5),
+            CART_MANIFEST_PATH.into(),
+            cart_manifest(2, 3).replace("replicas: 3", "replicas: &n 3"),
+            scale_work(5),
         ),
         (
             "picket.dev/managed",
-            CART.into(),
-            cart(2, 3).replace(
+            CART_MANIFEST_PATH.into(),
+            cart_manifest(2, 3).replace(
                 "  namespace: shop",
                 "  namespace: shop\n  labels: {picket.dev/managed: \"false\"}",
             ),
-            scale(5),
+            scale_work(5),
         ),
         (
             "already in the desired state",
@@ -373,36 +395,36 @@ async fn rejects_unsupported_changes_with_reason() {
         let repository = Repository::new();
         repository.commit("by hand", &[(&path, &text)]);
         let head = repository.head();
-        let why = refused(&repository, &work).await;
+        let why = refusal_reason(&repository, &work).await;
         assert!(why.contains(words), "{words}: {why}");
         assert_eq!(repository.head(), head);
     }
 }
 
 #[tokio::test]
-async fn a_rollback_needs_a_history() {
+async fn rollback_requires_earlier_version_of_manifest() {
     let repository = Repository::new();
     repository.commit(
         "moved",
         &[(
             "clusters/east/shop/pay.yaml",
-            &cart(1, 3).replace("name: cart", "name: pay"),
+            &cart_manifest(1, 3).replace("name: cart", "name: pay"),
         )],
     );
-    let why = refused(
+    let why = refusal_reason(
         &repository,
         &work_on("pay", Remediation::Rollback { to_revision: 1 }),
     )
     .await;
     assert!(why.contains("no other pod template"), "{why}");
-    apply(
+    prepare_and_execute(
         &repository,
         "act-1",
         7,
         &work(Remediation::Rollback { to_revision: 1 }),
     )
     .await;
-    let why = refused(&repository, &work(Remediation::Rollback { to_revision: 1 })).await;
+    let why = refusal_reason(&repository, &work(Remediation::Rollback { to_revision: 1 })).await;
     assert!(
         why.contains("already rolled back"),
         "must not roll forward: {why}"
@@ -419,23 +441,32 @@ async fn a_namespace_without_an_entry_is_not_touched() {
             remediation: Remediation::RolloutRestart,
         },
     };
-    assert!(refused(&repository, &elsewhere).await.contains("no entry"));
+    assert!(
+        refusal_reason(&repository, &elsewhere)
+            .await
+            .contains("no entry")
+    );
     assert!(
         !repository.executor().serves(&service)
-            && repository.executor().serves(&scale(5).action().service)
+            && repository
+                .executor()
+                .serves(&scale_work(5).action().service)
     );
 }
 
 #[tokio::test]
-async fn a_restart_is_no_release_to_roll_back_to() {
+async fn rollback_skips_restart_commits() {
     let (repository, restart) = (Repository::new(), work(Remediation::RolloutRestart));
     let rollback = work(Remediation::Rollback { to_revision: 1 });
-    apply(&repository, "act-1", 7, &restart).await;
-    apply(&repository, "act-2", 8, &rollback).await;
-    assert_eq!(repository.show(CART).unwrap(), cart(1, 3));
-    apply(&repository, "act-3", 9, &restart).await;
+    prepare_and_execute(&repository, "act-1", 7, &restart).await;
+    prepare_and_execute(&repository, "act-2", 8, &rollback).await;
+    assert_eq!(
+        repository.read_file(CART_MANIFEST_PATH).unwrap(),
+        cart_manifest(1, 3)
+    );
+    prepare_and_execute(&repository, "act-3", 9, &restart).await;
     assert!(
-        refused(&repository, &rollback)
+        refusal_reason(&repository, &rollback)
             .await
             .contains("already rolled back")
     );
@@ -446,16 +477,19 @@ async fn changes_a_native_sidecar() {
     let repository = Repository::new();
     let with_sidecar = |limit: &str| {
         let mesh = format!("{{name: mesh, resources: {{limits: {{memory: {limit}}}}}}}");
-        cart(2, 3).replace(
+        cart_manifest(2, 3).replace(
             "containers:",
             &format!("initContainers: [{mesh}]\n      containers:"),
         )
     };
-    repository.commit("mesh", &[(CART, &with_sidecar("64Mi"))]);
+    repository.commit("mesh", &[(CART_MANIFEST_PATH, &with_sidecar("64Mi"))]);
     let limit = work(Remediation::SetMemoryLimit {
         container: "mesh".into(),
         limit_bytes: 96 << 20,
     });
-    apply(&repository, "act-1", 7, &limit).await;
-    assert_eq!(repository.show(CART).unwrap(), with_sidecar("96Mi"));
+    prepare_and_execute(&repository, "act-1", 7, &limit).await;
+    assert_eq!(
+        repository.read_file(CART_MANIFEST_PATH).unwrap(),
+        with_sidecar("96Mi")
+    );
 }

@@ -1,30 +1,30 @@
 //! Tests checks that appear late, tokens that cannot read checks, and rate limits.
 
-use crate::forges::Forge;
-use crate::repository::{NOW, scale};
-use crate::server::{Server, reply};
+use crate::forges::MockForge;
+use crate::repository::{NOW, scale_work};
+use crate::server::{MockServer, json_response};
 use picket_core::ports::{PortError, RemediationExecutor as _};
 use picket_gitops::{ForgeKind, GitOpsExecutor};
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex};
 
-async fn assert_mergeable(forge: &Forge) {
-    forge.executor().prepare(&scale(5)).await.unwrap();
+async fn assert_mergeable(forge: &MockForge) {
+    forge.executor().prepare(&scale_work(5)).await.unwrap();
 }
 
 #[tokio::test]
 async fn waits_for_jobs_that_are_not_listed_yet() {
-    let forge = Forge::new(ForgeKind::GitHub).await;
-    forge.green();
+    let forge = MockForge::new(ForgeKind::GitHub).await;
+    forge.pass_checks();
     let workflow = |status: &str, conclusion: Option<&str>| {
         let app = json!({"slug": "github-actions"});
         let suite = json!({"app": app, "status": status, "conclusion": conclusion});
         forge.respond("/check-suites", 200, json!({"check_suites": [suite]}));
     };
     workflow("in_progress", None);
-    forge.pending(&scale(5), "github-actions").await;
+    forge.assert_pending(&scale_work(5), "github-actions").await;
     workflow("completed", Some("startup_failure"));
-    let error = forge.executor().prepare(&scale(5)).await.unwrap_err();
+    let error = forge.executor().prepare(&scale_work(5)).await.unwrap_err();
     assert!(matches!(error, PortError::Refused { .. }), "{error}");
     workflow("completed", Some("success"));
     assert_mergeable(&forge).await;
@@ -32,13 +32,15 @@ async fn waits_for_jobs_that_are_not_listed_yet() {
 
 #[tokio::test]
 async fn waits_for_required_checks_that_have_not_begun() {
-    let forge = Forge::new(ForgeKind::GitHub).await;
-    forge.green();
+    let forge = MockForge::new(ForgeKind::GitHub).await;
+    forge.pass_checks();
     let branch = json!({"protection": {"required_status_checks": {"contexts": ["ci", "scan"]}}});
     forge.respond("/deploy/branches/main", 200, branch);
     let rules = json!([{"parameters": {"required_status_checks": [{"context": "e2e"}]}}]);
     forge.respond("/rules/branches/main", 200, rules);
-    forge.pending(&scale(5), "not begun: e2e, scan").await;
+    forge
+        .assert_pending(&scale_work(5), "not begun: e2e, scan")
+        .await;
     let statuses = ["e2e", "scan"].map(|name| json!({"context": name, "state": "success"}));
     forge.respond("/status", 200, json!({"statuses": statuses}));
     assert_mergeable(&forge).await;
@@ -46,27 +48,27 @@ async fn waits_for_required_checks_that_have_not_begun() {
 
 #[tokio::test]
 async fn a_fine_grained_token_uses_workflows_and_the_merge_state() {
-    let forge = Forge::new(ForgeKind::GitHub).await;
+    let forge = MockForge::new(ForgeKind::GitHub).await;
     let forbidden = json!({"message": "Resource not accessible by personal access token"});
     for path in ["/check-suites", "/check-runs", "/actions/runs"] {
         forge.respond(path, 403, forbidden.clone());
     }
-    let error = forge.executor().prepare(&scale(5)).await.unwrap_err();
+    let error = forge.executor().prepare(&scale_work(5)).await.unwrap_err();
     assert!(error.to_string().contains("`actions: read`"), "{error}");
     let commit = forge
         .repository
-        .git_bare(&["rev-parse", &forge.branch(&scale(5))]);
+        .git_bare(&["rev-parse", &forge.branch(&scale_work(5))]);
     let show = |run: &Value, state: &str| {
         forge.respond("/actions/runs", 200, json!({"workflow_runs": [run]}));
         let pull = json!({"head": {"sha": commit}, "mergeable_state": state});
         forge.respond("/pulls/1", 200, pull);
     };
     show(&json!({"name": "lint", "status": "queued"}), "clean");
-    forge.pending(&scale(5), "lint").await;
+    forge.assert_pending(&scale_work(5), "lint").await;
     let passed = json!({"name": "lint", "status": "completed", "conclusion": "success"});
     for state in ["blocked", "unstable", "unknown"] {
         show(&passed, state);
-        forge.pending(&scale(5), state).await;
+        forge.assert_pending(&scale_work(5), state).await;
     }
     show(&passed, "clean");
     assert_mergeable(&forge).await;
@@ -74,7 +76,7 @@ async fn a_fine_grained_token_uses_workflows_and_the_merge_state() {
 
 #[tokio::test]
 async fn waits_for_the_pipelines_of_both_branch_and_request() {
-    let forge = Forge::new(ForgeKind::GitLab).await;
+    let forge = MockForge::new(ForgeKind::GitLab).await;
     let pipelines = |status: &str| {
         json!([
             {"id": 3, "ref": "refs/merge-requests/1/head", "status": "success"},
@@ -83,31 +85,33 @@ async fn waits_for_the_pipelines_of_both_branch_and_request() {
         ])
     };
     forge.respond("/pipelines", 200, pipelines("running"));
-    forge.pending(&scale(5), "pipeline 2: running").await;
+    forge
+        .assert_pending(&scale_work(5), "pipeline 2: running")
+        .await;
     forge.respond("/pipelines", 200, pipelines("success"));
     assert_mergeable(&forge).await;
 }
 
 #[tokio::test]
-async fn looks_at_running_checks_every_ten_seconds() {
-    let forge = Forge::new(ForgeKind::GitHub).await;
+async fn polls_running_checks_every_ten_seconds() {
+    let forge = MockForge::new(ForgeKind::GitHub).await;
     let now = Arc::new(Mutex::new(NOW));
     let (time, state) = (now.clone(), forge.repository.path().join("state"));
     let clock = Arc::new(move || *time.lock().unwrap());
     let executor = GitOpsExecutor::open(&forge.settings(), &"east".into(), &state, clock).unwrap();
-    let pending = executor.prepare(&scale(5)).await.unwrap_err();
+    let pending = executor.prepare(&scale_work(5)).await.unwrap_err();
     let requests = forge.server.all().len();
-    forge.green();
+    forge.pass_checks();
     *now.lock().unwrap() = NOW.plus_ms(9_999);
-    assert_eq!(executor.prepare(&scale(5)).await, Err(pending));
+    assert_eq!(executor.prepare(&scale_work(5)).await, Err(pending));
     assert_eq!(forge.server.all().len(), requests);
     *now.lock().unwrap() = NOW.plus_ms(10_000);
-    executor.prepare(&scale(5)).await.unwrap();
+    executor.prepare(&scale_work(5)).await.unwrap();
 }
 
 #[tokio::test]
 async fn sends_nothing_until_a_rate_limit_ends() {
-    let forge = Forge::new(ForgeKind::GitHub).await;
+    let forge = MockForge::new(ForgeKind::GitHub).await;
     let used_up = vec![
         ("x-ratelimit-remaining", "0"),
         ("x-ratelimit-reset", "1700000900"),
@@ -120,8 +124,8 @@ async fn sends_nothing_until_a_rate_limit_ends() {
         (429, vec![], "", 60),
         (429, vec![("retry-after", "0")], "", 0),
     ] {
-        let server = Server::start_async(move |_| {
-            let mut response = reply(status, &json!({"documentation_url": page}));
+        let server = MockServer::start_async(move |_| {
+            let mut response = json_response(status, &json!({"documentation_url": page}));
             for (name, value) in &headers {
                 response.headers_mut().insert(*name, value.parse().unwrap());
             }
@@ -131,9 +135,13 @@ async fn sends_nothing_until_a_rate_limit_ends() {
         let mut settings = forge.settings();
         settings.entries[0].forge.api_url.clone_from(&server.url);
         let executor = forge.repository.executor_with(&settings, "state");
-        let first = executor.prepare(&scale(5)).await.unwrap_err().to_string();
+        let first = executor
+            .prepare(&scale_work(5))
+            .await
+            .unwrap_err()
+            .to_string();
         assert!(first.ends_with(&format!("another {pause_s} s")), "{first}");
-        let second = executor.prepare(&scale(5)).await.unwrap_err();
+        let second = executor.prepare(&scale_work(5)).await.unwrap_err();
         assert!(matches!(second, PortError::Unavailable { .. }), "{second}");
         assert_eq!(server.all().len(), if pause_s == 0 { 2 } else { 1 });
     }

@@ -1,6 +1,6 @@
 //! Tests that each claim takes effect at most once, despite crashes, races and forged commits.
 
-use crate::repository::{CART, NOW, Repository, cart, scale, work};
+use crate::repository::{CART_MANIFEST_PATH, NOW, Repository, cart_manifest, scale_work, work};
 use picket_core::action::Remediation;
 use picket_core::ports::{PortError, Proof, RemediationExecutor as _};
 use picket_core::scope::FencingToken;
@@ -19,7 +19,7 @@ async fn exactly_one_concurrent_push_wins() {
             repository.executor_with(&repository.settings(), "b"),
         ];
         let works = [
-            scale(5),
+            scale_work(5),
             work(Remediation::SetMemoryLimit {
                 container: "cart".into(),
                 limit_bytes: 1 << 30,
@@ -64,7 +64,7 @@ async fn exactly_one_concurrent_push_wins() {
                 "{entry}: {proof:?}"
             );
         }
-        assert_eq!(repository.commits(&[CART]), 3);
+        assert_eq!(repository.commit_count(&[CART_MANIFEST_PATH]), 3);
     }
 }
 
@@ -73,8 +73,8 @@ async fn proof_is_correct_after_crash_at_any_point() {
     let (mut landed, mut lost) = (0, 0);
     for step in 0..24_u64 {
         let repository = Repository::new();
-        let before = repository.executor().prepare(&scale(5)).await.unwrap();
-        let claim = claimed("act-1", &scale(5), 7);
+        let before = repository.executor().prepare(&scale_work(5)).await.unwrap();
+        let claim = claimed("act-1", &scale_work(5), 7);
         let executor = repository.executor();
         // The future is dropped at an arbitrary point, which also terminates its git processes.
         let answer = tokio::time::timeout(
@@ -85,12 +85,21 @@ async fn proof_is_correct_after_crash_at_any_point() {
         drop(executor);
         let proof = repository
             .executor()
-            .prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW)
+            .prove(
+                &"act-1".into(),
+                FencingToken(7),
+                &scale_work(5),
+                &before,
+                NOW,
+            )
             .await
             .unwrap();
         match &proof {
             Proof::Effect(receipt) => {
-                assert_eq!(repository.show(CART).unwrap(), cart(2, 5));
+                assert_eq!(
+                    repository.read_file(CART_MANIFEST_PATH).unwrap(),
+                    cart_manifest(2, 5)
+                );
                 if let Ok(answer) = answer {
                     assert_eq!(*receipt, answer.unwrap());
                 }
@@ -98,22 +107,37 @@ async fn proof_is_correct_after_crash_at_any_point() {
             }
             Proof::Absence => {
                 assert!(answer.is_err(), "it was answered: {answer:?}");
-                assert_eq!(repository.show(CART).unwrap(), cart(2, 3));
+                assert_eq!(
+                    repository.read_file(CART_MANIFEST_PATH).unwrap(),
+                    cart_manifest(2, 3)
+                );
                 lost += 1;
             }
             Proof::Neither(why) => panic!("{why}"),
         }
-        let state = (repository.show(CART), repository.commits(&[CART]));
+        let state = (
+            repository.read_file(CART_MANIFEST_PATH),
+            repository.commit_count(&[CART_MANIFEST_PATH]),
+        );
         drop(repository.executor().execute(&claim, &before, NOW).await);
         assert_eq!(
-            (repository.show(CART), repository.commits(&[CART])),
+            (
+                repository.read_file(CART_MANIFEST_PATH),
+                repository.commit_count(&[CART_MANIFEST_PATH])
+            ),
             state,
             "nothing lands after the proof, and nothing twice"
         );
         assert_eq!(
             repository
                 .executor()
-                .prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW)
+                .prove(
+                    &"act-1".into(),
+                    FencingToken(7),
+                    &scale_work(5),
+                    &before,
+                    NOW
+                )
                 .await
                 .unwrap(),
             proof
@@ -128,15 +152,15 @@ async fn proof_is_correct_after_crash_at_any_point() {
 #[tokio::test]
 async fn executes_from_fresh_mirror() {
     let repository = Repository::new();
-    let before = repository.executor().prepare(&scale(5)).await.unwrap();
+    let before = repository.executor().prepare(&scale_work(5)).await.unwrap();
     let elsewhere = repository.executor_with(&repository.settings(), "elsewhere");
     let receipt = elsewhere
-        .execute(&claimed("act-1", &scale(5), 7), &before, NOW)
+        .execute(&claimed("act-1", &scale_work(5), 7), &before, NOW)
         .await
         .unwrap();
     let again = repository
         .executor()
-        .execute(&claimed("act-1", &scale(5), 7), &before, NOW)
+        .execute(&claimed("act-1", &scale_work(5), 7), &before, NOW)
         .await
         .unwrap();
     assert_eq!(
@@ -149,14 +173,20 @@ async fn executes_from_fresh_mirror() {
 async fn an_effect_is_found_under_later_commits() {
     let repository = Repository::new();
     let executor = repository.executor();
-    let before = executor.prepare(&scale(5)).await.unwrap();
+    let before = executor.prepare(&scale_work(5)).await.unwrap();
     let receipt = executor
-        .execute(&claimed("act-1", &scale(5), 7), &before, NOW)
+        .execute(&claimed("act-1", &scale_work(5), 7), &before, NOW)
         .await
         .unwrap();
-    repository.commit("by hand", &[(CART, &cart(3, 9))]);
+    repository.commit("by hand", &[(CART_MANIFEST_PATH, &cart_manifest(3, 9))]);
     let proof = executor
-        .prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW)
+        .prove(
+            &"act-1".into(),
+            FencingToken(7),
+            &scale_work(5),
+            &before,
+            NOW,
+        )
         .await
         .unwrap();
     assert_eq!(proof, Proof::Effect(receipt));
@@ -166,10 +196,16 @@ async fn an_effect_is_found_under_later_commits() {
 async fn a_rewritten_history_proves_nothing() {
     let repository = Repository::new();
     let executor = repository.executor();
-    let before = executor.prepare(&scale(5)).await.unwrap();
-    repository.rewrite();
+    let before = executor.prepare(&scale_work(5)).await.unwrap();
+    repository.rewrite_last_commit();
     let proof = executor
-        .prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW)
+        .prove(
+            &"act-1".into(),
+            FencingToken(7),
+            &scale_work(5),
+            &before,
+            NOW,
+        )
         .await
         .unwrap();
     assert!(
@@ -177,12 +213,18 @@ async fn a_rewritten_history_proves_nothing() {
         "{proof:?}"
     );
     let late = executor
-        .execute(&claimed("act-1", &scale(5), 7), &before, NOW)
+        .execute(&claimed("act-1", &scale_work(5), 7), &before, NOW)
         .await;
     assert!(matches!(late, Err(PortError::Conflict { .. })), "{late:?}");
     repository.git_bare(&["update-ref", "-d", "refs/heads/main"]);
     let proof = executor
-        .prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW)
+        .prove(
+            &"act-1".into(),
+            FencingToken(7),
+            &scale_work(5),
+            &before,
+            NOW,
+        )
         .await
         .unwrap();
     assert!(
@@ -195,11 +237,17 @@ async fn a_rewritten_history_proves_nothing() {
 async fn ignores_forged_stamp_and_fence() {
     let repository = Repository::new();
     let executor = repository.executor();
-    let before = executor.prepare(&scale(5)).await.unwrap();
+    let before = executor.prepare(&scale_work(5)).await.unwrap();
     let forged = "picket: scale\n\nPicket-Action-Id: act-1\nPicket-Act: scale\nPicket-Fencing-Token: ns:east/shop 99\n";
-    repository.commit(forged, &[(CART, &cart(2, 5))]);
+    repository.commit(forged, &[(CART_MANIFEST_PATH, &cart_manifest(2, 5))]);
     let proof = executor
-        .prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW)
+        .prove(
+            &"act-1".into(),
+            FencingToken(7),
+            &scale_work(5),
+            &before,
+            NOW,
+        )
         .await
         .unwrap();
     assert!(
@@ -223,14 +271,17 @@ async fn fences_are_per_namespace_and_persistent() {
     settings.entries[0].namespaces.push("pay".into());
     let executor = repository.executor_with(&settings, "state");
     executor.fence_all(FencingToken(9)).await.unwrap();
-    let message = repository.message("main");
+    let message = repository.commit_message("main");
     assert!(
         message.contains("Picket-Fencing-Token: ns:east/shop 9")
             && message.contains("Picket-Fencing-Token: ns:east/pay 9"),
         "{message}"
     );
     let fenced = repository.head();
-    executor.fence(&scale(5), FencingToken(8)).await.unwrap();
+    executor
+        .fence(&scale_work(5), FencingToken(8))
+        .await
+        .unwrap();
     drop(executor);
     let executor = repository.executor_with(&settings, "another");
     executor.fence_all(FencingToken(9)).await.unwrap();
@@ -244,9 +295,12 @@ async fn fences_are_per_namespace_and_persistent() {
         "",
         "a fence changes no file"
     );
-    executor.fence(&scale(5), FencingToken(12)).await.unwrap();
+    executor
+        .fence(&scale_work(5), FencingToken(12))
+        .await
+        .unwrap();
     assert_eq!(
-        executor.prepare(&scale(5)).await.unwrap().token,
+        executor.prepare(&scale_work(5)).await.unwrap().token,
         Some(FencingToken(12))
     );
 }
@@ -254,14 +308,14 @@ async fn fences_are_per_namespace_and_persistent() {
 #[tokio::test]
 async fn protected_branch_refuses_with_reason() {
     let repository = Repository::new();
-    let before = repository.executor().prepare(&scale(5)).await.unwrap();
-    let hook = repository.bare().join("hooks/pre-receive");
+    let before = repository.executor().prepare(&scale_work(5)).await.unwrap();
+    let hook = repository.bare_path().join("hooks/pre-receive");
     std::fs::create_dir_all(hook.parent().unwrap()).unwrap();
     std::fs::write(&hook, "#!/bin/sh\necho 'main is frozen' >&2\nexit 1\n").unwrap();
     std::fs::set_permissions(&hook, std::fs::Permissions::from_mode(0o755)).unwrap();
     let answer = repository
         .executor()
-        .execute(&claimed("act-1", &scale(5), 7), &before, NOW)
+        .execute(&claimed("act-1", &scale_work(5), 7), &before, NOW)
         .await;
     assert!(
         matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("main is frozen")),
@@ -270,7 +324,13 @@ async fn protected_branch_refuses_with_reason() {
     // The server refuses the fence too, so the proof must be retried.
     let proof = repository
         .executor()
-        .prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW)
+        .prove(
+            &"act-1".into(),
+            FencingToken(7),
+            &scale_work(5),
+            &before,
+            NOW,
+        )
         .await;
     assert!(
         matches!(proof, Err(PortError::Unavailable { .. })),
@@ -279,7 +339,13 @@ async fn protected_branch_refuses_with_reason() {
     std::fs::remove_file(&hook).unwrap();
     let proof = repository
         .executor()
-        .prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW)
+        .prove(
+            &"act-1".into(),
+            FencingToken(7),
+            &scale_work(5),
+            &before,
+            NOW,
+        )
         .await
         .unwrap();
     assert_eq!(proof, Proof::Absence);
@@ -288,8 +354,8 @@ async fn protected_branch_refuses_with_reason() {
 #[tokio::test]
 async fn proof_finds_push_that_timed_out() {
     let repository = Repository::new();
-    let before = repository.executor().prepare(&scale(5)).await.unwrap();
-    let hook = repository.bare().join("hooks/post-receive");
+    let before = repository.executor().prepare(&scale_work(5)).await.unwrap();
+    let hook = repository.bare_path().join("hooks/post-receive");
     std::fs::create_dir_all(hook.parent().unwrap()).unwrap();
     // The branch has moved, but the response never arrives.
     std::fs::write(&hook, "#!/bin/sh\nexec sleep 60\n").unwrap();
@@ -298,14 +364,20 @@ async fn proof_finds_push_that_timed_out() {
     settings.git_timeout_s = 2;
     let executor = repository.executor_with(&settings, "state");
     let answer = executor
-        .execute(&claimed("act-1", &scale(5), 7), &before, NOW)
+        .execute(&claimed("act-1", &scale_work(5), 7), &before, NOW)
         .await;
     assert!(
         matches!(answer, Err(PortError::Timeout { .. })),
         "{answer:?}"
     );
     let proof = executor
-        .prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW)
+        .prove(
+            &"act-1".into(),
+            FencingToken(7),
+            &scale_work(5),
+            &before,
+            NOW,
+        )
         .await
         .unwrap();
     assert!(matches!(proof, Proof::Effect(_)), "{proof:?}");
@@ -314,7 +386,7 @@ async fn proof_finds_push_that_timed_out() {
 #[tokio::test]
 async fn removes_stale_git_lock() {
     let repository = Repository::new();
-    repository.executor().prepare(&scale(5)).await.unwrap();
+    repository.executor().prepare(&scale_work(5)).await.unwrap();
     let mut copies = std::fs::read_dir(repository.path().join("state"))
         .unwrap()
         .map(|entry| entry.unwrap().path());
@@ -324,7 +396,7 @@ async fn removes_stale_git_lock() {
     assert_eq!(
         repository
             .executor()
-            .prepare(&scale(5))
+            .prepare(&scale_work(5))
             .await
             .unwrap()
             .resource_version,
@@ -370,9 +442,9 @@ async fn ignores_unsigned_trailers_if_signers_are_configured() {
     settings.signing_key_file = key.display().to_string();
     settings.allowed_signers_file = signers.display().to_string();
     let executor = repository.executor_with(&settings, "state");
-    let before = executor.prepare(&scale(5)).await.unwrap();
+    let before = executor.prepare(&scale_work(5)).await.unwrap();
     let receipt = executor
-        .execute(&claimed("act-1", &scale(5), 7), &before, NOW)
+        .execute(&claimed("act-1", &scale_work(5), 7), &before, NOW)
         .await
         .unwrap();
     assert!(
@@ -381,7 +453,13 @@ async fn ignores_unsigned_trailers_if_signers_are_configured() {
             .contains("BEGIN SSH SIGNATURE")
     );
     let proof = executor
-        .prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW)
+        .prove(
+            &"act-1".into(),
+            FencingToken(7),
+            &scale_work(5),
+            &before,
+            NOW,
+        )
         .await
         .unwrap();
     assert_eq!(proof, Proof::Effect(receipt));
@@ -390,7 +468,7 @@ async fn ignores_unsigned_trailers_if_signers_are_configured() {
     // requires no signatures.
     repository
         .executor_with(&repository.settings(), "unsigned")
-        .fence(&scale(5), FencingToken(40))
+        .fence(&scale_work(5), FencingToken(40))
         .await
         .unwrap();
     let restart = work(Remediation::RolloutRestart);

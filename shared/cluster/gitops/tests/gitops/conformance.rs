@@ -1,31 +1,31 @@
 //! Runs the common conformance suite for each kind of action.
 
-use crate::repository::{CART, Repository, cart, work};
+use crate::repository::{CART_MANIFEST_PATH, Repository, cart_manifest, work};
 use picket_core::action::Remediation;
 use picket_core::proposal::Work;
 use picket_executor_conformance::Sink;
 use picket_gitops::GitOpsExecutor;
 use serde_json::{Value, json};
 
-const VOLUME: &str = "clusters/east/shop/volume.yaml";
-const POLICY: &str = "clusters/east/shop/picket-quarantine-cart.yaml";
+const VOLUME_PATH: &str = "clusters/east/shop/volume.yaml";
+const POLICY_PATH: &str = "clusters/east/shop/picket-quarantine-cart.yaml";
 
-struct Branch {
+struct ActionFixture {
     repository: Repository,
     remediation: Remediation,
 }
 
-impl Branch {
+impl ActionFixture {
     const fn file(&self) -> &'static str {
         match self.remediation {
-            Remediation::ExpandVolume { .. } => VOLUME,
-            Remediation::Quarantine => POLICY,
-            _ => CART,
+            Remediation::ExpandVolume { .. } => VOLUME_PATH,
+            Remediation::Quarantine => POLICY_PATH,
+            _ => CART_MANIFEST_PATH,
         }
     }
 }
 
-impl Sink for Branch {
+impl Sink for ActionFixture {
     type Executor = GitOpsExecutor;
 
     fn executor(&self) -> GitOpsExecutor {
@@ -40,27 +40,27 @@ impl Sink for Branch {
         // A lifted policy has no effect.
         json!(
             self.repository
-                .show(self.file())
+                .read_file(self.file())
                 .filter(|text| !text.contains("picket.dev/quarantine: lifted"))
         )
     }
 
     async fn changes(&self) -> u64 {
-        self.repository.commits(&[self.file()])
+        self.repository.commit_count(&[self.file()])
     }
 
     async fn change_externally(&self) {
-        let state = self.repository.show(self.file());
+        let state = self.repository.read_file(self.file());
         let (file, text) = match self.remediation {
             Remediation::ExpandVolume { .. } => (
-                VOLUME,
+                VOLUME_PATH,
                 state
                     .unwrap()
                     .replace("storage: 10Gi", "storage: 15Gi")
                     .replace("storage: 20Gi", "storage: 30Gi"),
             ),
             Remediation::Quarantine => (
-                POLICY,
+                POLICY_PATH,
                 state
                     .unwrap_or(
                         "kind: NetworkPolicy\nmetadata: {name: picket-quarantine-cart}\nspec: {}\n"
@@ -69,17 +69,19 @@ impl Sink for Branch {
                     .replace("Egress", "Ingress"),
             ),
             _ => (
-                CART,
-                cart(7, 4).replace("512Mi", "640Mi").replace("250m", "300m"),
+                CART_MANIFEST_PATH,
+                cart_manifest(7, 4)
+                    .replace("512Mi", "640Mi")
+                    .replace("250m", "300m"),
             ),
         };
         self.repository.commit("by hand", &[(file, &text)]);
     }
 }
 
-async fn conforms(remediation: Remediation) {
+async fn run_conformance_suite(remediation: Remediation) {
     picket_executor_conformance::all(|| async {
-        Branch {
+        ActionFixture {
             repository: Repository::new(),
             remediation: remediation.clone(),
         }
@@ -88,18 +90,18 @@ async fn conforms(remediation: Remediation) {
 }
 
 #[tokio::test]
-async fn restart() {
-    conforms(Remediation::RolloutRestart).await;
+async fn restart_passes_conformance_suite() {
+    run_conformance_suite(Remediation::RolloutRestart).await;
 }
 
 #[tokio::test]
-async fn rollback() {
-    conforms(Remediation::Rollback { to_revision: 1 }).await;
+async fn rollback_passes_conformance_suite() {
+    run_conformance_suite(Remediation::Rollback { to_revision: 1 }).await;
 }
 
 #[tokio::test]
-async fn scale() {
-    conforms(Remediation::Scale {
+async fn scaling_passes_conformance_suite() {
+    run_conformance_suite(Remediation::Scale {
         replicas: 5,
         from: 3,
     })
@@ -107,8 +109,8 @@ async fn scale() {
 }
 
 #[tokio::test]
-async fn memory_limit() {
-    conforms(Remediation::SetMemoryLimit {
+async fn memory_limit_change_passes_conformance_suite() {
+    run_conformance_suite(Remediation::SetMemoryLimit {
         container: "cart".into(),
         limit_bytes: 1 << 30,
     })
@@ -116,8 +118,8 @@ async fn memory_limit() {
 }
 
 #[tokio::test]
-async fn resources() {
-    conforms(Remediation::SetResources {
+async fn resource_change_passes_conformance_suite() {
+    run_conformance_suite(Remediation::SetResources {
         container: "cart".into(),
         cpu_request_millicores: 1500,
         memory_bytes: 768 << 20,
@@ -126,8 +128,8 @@ async fn resources() {
 }
 
 #[tokio::test]
-async fn expand_volume() {
-    conforms(Remediation::ExpandVolume {
+async fn volume_expansion_passes_conformance_suite() {
+    run_conformance_suite(Remediation::ExpandVolume {
         claim: "data-cart".into(),
         size_bytes: 20 << 30,
     })
@@ -135,6 +137,6 @@ async fn expand_volume() {
 }
 
 #[tokio::test]
-async fn quarantine() {
-    conforms(Remediation::Quarantine).await;
+async fn quarantine_passes_conformance_suite() {
+    run_conformance_suite(Remediation::Quarantine).await;
 }

@@ -1,7 +1,7 @@
 //! Tests the sync requests to Argo CD and Flux, and the interpretation of their status.
 
-use crate::repository::{CART, NOW, Repository, cart, scale};
-use crate::server::{Server, reply};
+use crate::repository::{CART_MANIFEST_PATH, NOW, Repository, cart_manifest, scale_work};
+use crate::server::{MockServer, json_response};
 use picket_core::ports::{PortError, RemediationExecutor as _};
 use picket_executor_conformance::claimed;
 use picket_gitops::{
@@ -11,26 +11,26 @@ use serde_json::{Value, json};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-const APPLICATION: &str = "/api/v1/applications/shop";
-const KUSTOMIZATION: &str =
+const APPLICATION_PATH: &str = "/api/v1/applications/shop";
+const KUSTOMIZATION_PATH: &str =
     "/apis/kustomize.toolkit.fluxcd.io/v1/namespaces/flux-system/kustomizations/shop";
-const SOURCE: &str =
+const GIT_REPOSITORY_PATH: &str =
     "/apis/source.toolkit.fluxcd.io/v1/namespaces/flux-system/gitrepositories/deploy";
 
-type Object = Arc<Mutex<(u16, Value)>>;
+type SharedResponse = Arc<Mutex<(u16, Value)>>;
 
-pub async fn controller(
+pub async fn start_mock_controller(
     repository: &Repository,
     kind: ControllerKind,
-) -> (Server, Object, GitOpsSettings) {
-    let object: Object = Arc::new(Mutex::new((200, json!({}))));
+) -> (MockServer, SharedResponse, GitOpsSettings) {
+    let object: SharedResponse = Arc::new(Mutex::new((200, json!({}))));
     let shown = object.clone();
-    let server = Server::start(move |asked| {
+    let server = MockServer::start(move |asked| {
         assert_eq!(asked.header("authorization"), "Bearer t0ken");
         let (status, object) = shown.lock().unwrap().clone();
         (
             status,
-            if asked.path == SOURCE {
+            if asked.path == GIT_REPOSITORY_PATH {
                 json!({})
             } else {
                 object
@@ -56,23 +56,26 @@ pub async fn controller(
     (server, object, settings)
 }
 
-fn show(object: &Object, value: Value) {
+fn set_response(object: &SharedResponse, value: Value) {
     *object.lock().unwrap() = (200, value);
 }
 
 #[tokio::test]
 async fn syncs_argo_cd_and_reads_status() {
     let repository = Repository::new();
-    let (server, object, settings) = controller(&repository, ControllerKind::ArgoCd).await;
+    let (server, object, settings) =
+        start_mock_controller(&repository, ControllerKind::ArgoCd).await;
     let executor = repository.executor_with(&settings, "state");
-    let before = executor.prepare(&scale(5)).await.unwrap();
+    let before = executor.prepare(&scale_work(5)).await.unwrap();
     let commit = executor
-        .execute(&claimed("act-1", &scale(5), 7), &before, NOW)
+        .execute(&claimed("act-1", &scale_work(5), 7), &before, NOW)
         .await
         .unwrap()
         .resource_version_after;
-    server.answered(|asked| asked.method == "POST").await;
-    let synced = server.requests("POST", &format!("{APPLICATION}/sync"));
+    server
+        .wait_until_answered(|asked| asked.method == "POST")
+        .await;
+    let synced = server.requests("POST", &format!("{APPLICATION_PATH}/sync"));
     assert_eq!(synced.len(), 1);
     assert_eq!(
         (&synced[0].body["revision"], &synced[0].body["prune"]),
@@ -120,7 +123,7 @@ async fn syncs_argo_cd_and_reads_status() {
         ),
     ];
     for (status, applied, has_failed) in cases {
-        show(&object, json!({ "status": status }));
+        set_response(&object, json!({ "status": status }));
         let is = argocd.delivery().await.unwrap();
         assert_eq!(
             (is.applied.as_deref(), is.has_failed),
@@ -143,7 +146,8 @@ async fn syncs_argo_cd_and_reads_status() {
 #[tokio::test]
 async fn reports_delivery_problem_once() {
     let repository = Repository::new();
-    let (_server, object, settings) = controller(&repository, ControllerKind::ArgoCd).await;
+    let (_server, object, settings) =
+        start_mock_controller(&repository, ControllerKind::ArgoCd).await;
     let mut watch = repository.executor_with(&settings, "state").deliveries();
     let heals = json!({"syncPolicy": {"automated": {"selfHeal": true}}});
     let cart = |status: &str| {
@@ -153,7 +157,7 @@ async fn reports_delivery_problem_once() {
     };
     let mut reported = Vec::new();
     for turn in 0..10 {
-        show(
+        set_response(
             &object,
             cart(if turn % 2 == 0 { "OutOfSync" } else { "Synced" }),
         );
@@ -169,7 +173,7 @@ async fn reports_delivery_problem_once() {
             .contains("Deployment shop/cart keeps being changed in the cluster and reverted"),
         "{reported:?}"
     );
-    show(
+    set_response(
         &object,
         json!({"status": {"operationState": {"phase": "Failed", "message": "no such image"}}}),
     );
@@ -183,21 +187,22 @@ async fn reports_delivery_problem_once() {
 #[tokio::test]
 async fn auto_sync_only_refreshes_and_sync_failure_keeps_merge() {
     let repository = Repository::new();
-    let (server, object, settings) = controller(&repository, ControllerKind::ArgoCd).await;
-    show(
+    let (server, object, settings) =
+        start_mock_controller(&repository, ControllerKind::ArgoCd).await;
+    set_response(
         &object,
         json!({"spec": {"syncPolicy": {"automated": {"selfHeal": true}}}, "status": {
         "sync": {"status": "OutOfSync"}, "resources": [{"kind": "Deployment", "namespace": "shop", "name": "cart", "status": "OutOfSync"},
         {"kind": "Service", "namespace": "shop", "name": "cart", "status": "Synced"}]}}),
     );
     let executor = repository.executor_with(&settings, "state");
-    let before = executor.prepare(&scale(5)).await.unwrap();
+    let before = executor.prepare(&scale_work(5)).await.unwrap();
     executor
-        .execute(&claimed("act-1", &scale(5), 7), &before, NOW)
+        .execute(&claimed("act-1", &scale_work(5), 7), &before, NOW)
         .await
         .unwrap();
     server
-        .answered(|asked| asked.query == "refresh=normal")
+        .wait_until_answered(|asked| asked.query == "refresh=normal")
         .await;
     assert!(server.all().iter().all(|asked| asked.method == "GET"));
     let argocd =
@@ -210,7 +215,7 @@ async fn auto_sync_only_refreshes_and_sync_failure_keeps_merge() {
     let second = picket_core::proposal::Work::Do {
         action: picket_core::action::Action {
             remediation: picket_core::action::Remediation::RolloutRestart,
-            ..scale(5).action().clone()
+            ..scale_work(5).action().clone()
         },
     };
     let before = executor.prepare(&second).await.unwrap();
@@ -219,8 +224,8 @@ async fn auto_sync_only_refreshes_and_sync_failure_keeps_merge() {
         .await
         .unwrap();
     assert_ne!(
-        repository.show(CART).unwrap(),
-        cart(2, 5),
+        repository.read_file(CART_MANIFEST_PATH).unwrap(),
+        cart_manifest(2, 5),
         "the merge is the effect"
     );
 }
@@ -228,22 +233,22 @@ async fn auto_sync_only_refreshes_and_sync_failure_keeps_merge() {
 #[tokio::test]
 async fn syncs_flux_and_reads_status() {
     let repository = Repository::new();
-    let (server, object, settings) = controller(&repository, ControllerKind::Flux).await;
-    show(
+    let (server, object, settings) = start_mock_controller(&repository, ControllerKind::Flux).await;
+    set_response(
         &object,
         json!({"spec": {"sourceRef": {"kind": "GitRepository", "name": "deploy"}}}),
     );
     let executor = repository.executor_with(&settings, "state");
-    let before = executor.prepare(&scale(5)).await.unwrap();
+    let before = executor.prepare(&scale_work(5)).await.unwrap();
     let commit = executor
-        .execute(&claimed("act-1", &scale(5), 7), &before, NOW)
+        .execute(&claimed("act-1", &scale_work(5), 7), &before, NOW)
         .await
         .unwrap()
         .resource_version_after;
     server
-        .answered(|asked| asked.is("PATCH", KUSTOMIZATION))
+        .wait_until_answered(|asked| asked.is("PATCH", KUSTOMIZATION_PATH))
         .await;
-    for path in [SOURCE, KUSTOMIZATION] {
+    for path in [GIT_REPOSITORY_PATH, KUSTOMIZATION_PATH] {
         let asked = server.requests("PATCH", path);
         assert_eq!(asked.len(), 1, "{path}");
         assert_eq!(
@@ -272,7 +277,7 @@ async fn syncs_flux_and_reads_status() {
         (suspended, &commit, true, "suspended"),
     ];
     for (shown, applied, has_failed, why) in cases {
-        show(&object, shown.clone());
+        set_response(&object, shown.clone());
         let is = flux.delivery().await.unwrap();
         assert_eq!(
             (is.applied.as_ref(), is.has_failed),
@@ -283,7 +288,11 @@ async fn syncs_flux_and_reads_status() {
     }
     flux.suspend(false).await.unwrap();
     assert_eq!(
-        server.requests("PATCH", KUSTOMIZATION).last().unwrap().body,
+        server
+            .requests("PATCH", KUSTOMIZATION_PATH)
+            .last()
+            .unwrap()
+            .body,
         json!({"spec": {"suspend": false}})
     );
 }
@@ -291,10 +300,10 @@ async fn syncs_flux_and_reads_status() {
 #[tokio::test]
 async fn a_slow_argo_cd_neither_delays_the_action_nor_loses_the_sync() {
     let repository = Repository::new();
-    let (_, _, mut settings) = controller(&repository, ControllerKind::ArgoCd).await;
+    let (_, _, mut settings) = start_mock_controller(&repository, ControllerKind::ArgoCd).await;
     let action_ended = Arc::new(tokio::sync::Notify::new());
     let ended = action_ended.clone();
-    let server = Server::start_async(move |asked| {
+    let server = MockServer::start_async(move |asked| {
         let ended = ended.clone();
         async move {
             if asked.query.contains("refresh") {
@@ -302,25 +311,28 @@ async fn a_slow_argo_cd_neither_delays_the_action_nor_loses_the_sync() {
             } else if asked.method == "POST" {
                 ended.notified().await;
             }
-            reply(200, &json!({}))
+            json_response(200, &json!({}))
         }
     })
     .await;
     settings.entries[0].controller.url.clone_from(&server.url);
     let executor = repository.executor_with(&settings, "state");
-    let before = executor.prepare(&scale(5)).await.unwrap();
+    let before = executor.prepare(&scale_work(5)).await.unwrap();
     executor
-        .execute(&claimed("act-1", &scale(5), 7), &before, NOW)
+        .execute(&claimed("act-1", &scale_work(5), 7), &before, NOW)
         .await
         .unwrap();
     action_ended.notify_one();
-    server.answered(|asked| asked.method == "POST").await;
+    server
+        .wait_until_answered(|asked| asked.method == "POST")
+        .await;
 }
 
 #[tokio::test]
 async fn commits_only_while_sync_windows_allow_it() {
     let repository = Repository::new();
-    let (_server, object, settings) = controller(&repository, ControllerKind::ArgoCd).await;
+    let (_server, object, settings) =
+        start_mock_controller(&repository, ControllerKind::ArgoCd).await;
     let executor = repository.executor_with(&settings, "state");
     let argocd =
         picket_gitops::ArgoCd::new(&settings.entries[0].controller, Duration::from_secs(5))
@@ -342,28 +354,28 @@ async fn commits_only_while_sync_windows_allow_it() {
             Some("during its deny window (`0 22 * * *` for 8h)"),
         ),
     ] {
-        show(
+        set_response(
             &object,
             json!({"assignedWindows": assigned, "activeWindows": active, "canSync": true}),
         );
-        match (executor.prepare(&scale(5)).await, reason) {
+        match (executor.prepare(&scale_work(5)).await, reason) {
             (Ok(_), None) => {}
             (Err(PortError::Refused { why, .. }), Some(reason)) if why.contains(reason) => {}
             other => panic!("{other:?}"),
         }
         assert_eq!(argocd.request_sync("c", "").await.is_ok(), reason.is_none());
     }
-    show(&object, json!({"operation": {"sync": {}}}));
-    let busy = executor.prepare(&scale(5)).await.unwrap_err();
+    set_response(&object, json!({"operation": {"sync": {}}}));
+    let busy = executor.prepare(&scale_work(5)).await.unwrap_err();
     assert!(matches!(busy, PortError::Unavailable { .. }), "{busy}");
 }
 
 #[tokio::test]
 async fn commits_nothing_while_flux_is_suspended() {
     let repository = Repository::new();
-    let (_, _, mut settings) = controller(&repository, ControllerKind::Flux).await;
-    for suspended in [KUSTOMIZATION, SOURCE] {
-        let server = Server::start(move |asked| {
+    let (_, _, mut settings) = start_mock_controller(&repository, ControllerKind::Flux).await;
+    for suspended in [KUSTOMIZATION_PATH, GIT_REPOSITORY_PATH] {
+        let server = MockServer::start(move |asked| {
             let source = json!({"kind": "GitRepository", "name": "deploy"});
             let spec = json!({"sourceRef": source, "suspend": asked.path == suspended});
             (200, json!({"spec": spec}))
@@ -371,7 +383,7 @@ async fn commits_nothing_while_flux_is_suspended() {
         .await;
         settings.entries[0].controller.url.clone_from(&server.url);
         let executor = repository.executor_with(&settings, "state");
-        let error = executor.prepare(&scale(5)).await.unwrap_err();
+        let error = executor.prepare(&scale_work(5)).await.unwrap_err();
         assert!(
             matches!(&error, PortError::Refused { why, .. } if why.contains("is suspended")),
             "{error}"
@@ -382,7 +394,8 @@ async fn commits_nothing_while_flux_is_suspended() {
 #[tokio::test]
 async fn notices_self_heal_between_two_polls() {
     let repository = Repository::new();
-    let (_server, object, settings) = controller(&repository, ControllerKind::ArgoCd).await;
+    let (_server, object, settings) =
+        start_mock_controller(&repository, ControllerKind::ArgoCd).await;
     let cart = json!([{"kind": "Deployment", "namespace": "shop", "name": "cart"}]);
     for (automated, expected) in [(true, [0, 0, 0, 0, 1]), (false, [0; 5])] {
         let mut watch = repository.executor_with(&settings, "state").deliveries();
@@ -398,7 +411,7 @@ async fn notices_self_heal_between_two_polls() {
                 "spec": {"syncPolicy": {"automated": {"selfHeal": true}}},
                 "status": {"sync": sync, "operationState": operation},
             });
-            show(&object, application);
+            set_response(&object, application);
             assert_eq!(
                 watch.poll(NOW.plus_ms(minute * 60_000)).await.len(),
                 expected

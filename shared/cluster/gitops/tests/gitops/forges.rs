@@ -1,8 +1,8 @@
 //! Tests that requests are opened once, and merged only when their checks have succeeded.
 
-use crate::repository::{CART, NOW, Repository, cart, scale, work};
-use crate::routes::Cluster;
-use crate::server::{RecordedRequest, Server};
+use crate::repository::{CART_MANIFEST_PATH, NOW, Repository, cart_manifest, scale_work, work};
+use crate::routes::MockClusterExecutor;
+use crate::server::{MockServer, RecordedRequest};
 use picket_core::action::Remediation;
 use picket_core::ports::{PortError, Proof, RemediationExecutor as _};
 use picket_core::proposal::Work;
@@ -19,7 +19,7 @@ use std::sync::{Arc, Mutex};
 
 /// The state of the mock forge.
 #[derive(Default)]
-struct Project {
+struct MockProject {
     /// Responses that replace the usual ones, by the end of their path.
     responses: BTreeMap<&'static str, (u16, Value)>,
     requests: Vec<Value>,
@@ -29,10 +29,10 @@ struct Project {
     broken: Option<u16>,
 }
 
-pub struct Forge {
+pub struct MockForge {
     pub repository: Repository,
-    pub server: Server,
-    project: Arc<Mutex<Project>>,
+    pub server: MockServer,
+    project: Arc<Mutex<MockProject>>,
     kind: ForgeKind,
 }
 
@@ -49,7 +49,11 @@ fn head_of(bare: &PathBuf, branch: &str) -> String {
     String::from_utf8(output.stdout).unwrap().trim().to_owned()
 }
 
-fn github(project: &mut Project, asked: &RecordedRequest, bare: &PathBuf) -> (u16, Value) {
+fn handle_github_request(
+    project: &mut MockProject,
+    asked: &RecordedRequest,
+    bare: &PathBuf,
+) -> (u16, Value) {
     assert_eq!(asked.header("authorization"), "Bearer t0ken");
     assert_eq!(asked.header("accept"), "application/vnd.github+json");
     assert_eq!(asked.header("x-github-api-version"), "2022-11-28");
@@ -107,7 +111,11 @@ fn github(project: &mut Project, asked: &RecordedRequest, bare: &PathBuf) -> (u1
     )
 }
 
-fn gitlab(project: &mut Project, asked: &RecordedRequest, bare: &PathBuf) -> (u16, Value) {
+fn handle_gitlab_request(
+    project: &mut MockProject,
+    asked: &RecordedRequest,
+    bare: &PathBuf,
+) -> (u16, Value) {
     assert_eq!(asked.header("private-token"), "t0ken");
     let requests = "/api/v4/projects/team%2Fdeploy/merge_requests";
     if asked.is("GET", requests) {
@@ -157,11 +165,14 @@ fn gitlab(project: &mut Project, asked: &RecordedRequest, bare: &PathBuf) -> (u1
     )
 }
 
-impl Forge {
+impl MockForge {
     pub async fn new(kind: ForgeKind) -> Self {
-        let (repository, project) = (Repository::new(), Arc::new(Mutex::new(Project::default())));
-        let (bare, shared) = (repository.bare(), project.clone());
-        let server = Server::start(move |asked| {
+        let (repository, project) = (
+            Repository::new(),
+            Arc::new(Mutex::new(MockProject::default())),
+        );
+        let (bare, shared) = (repository.bare_path(), project.clone());
+        let server = MockServer::start(move |asked| {
             let mut project = shared.lock().unwrap();
             if let Some(status) = project.broken {
                 return (status, json!({"message": "so it is"}));
@@ -174,9 +185,9 @@ impl Forge {
                 return response.clone();
             }
             if kind == ForgeKind::GitLab {
-                gitlab(&mut project, asked, &bare)
+                handle_gitlab_request(&mut project, asked, &bare)
             } else {
-                github(&mut project, asked, &bare)
+                handle_github_request(&mut project, asked, &bare)
             }
         });
         std::fs::write(repository.path().join("token"), "t0ken\n").unwrap();
@@ -209,7 +220,7 @@ impl Forge {
         self.repository.executor_with(&self.settings(), "state")
     }
 
-    fn checks(&self, github: Value, gitlab: &str) {
+    fn set_checks(&self, github: Value, gitlab: &str) {
         self.project.lock().unwrap().checks = if self.kind == ForgeKind::GitLab {
             json!(gitlab)
         } else {
@@ -217,14 +228,14 @@ impl Forge {
         };
     }
 
-    pub fn green(&self) {
-        self.checks(
+    pub fn pass_checks(&self) {
+        self.set_checks(
             json!({"name": "ci", "status": "completed", "conclusion": "success"}),
             "success",
         );
     }
 
-    pub async fn pending(&self, work: &Work, words: &str) {
+    pub async fn assert_pending(&self, work: &Work, words: &str) {
         let head = self.repository.head();
         match self.executor().prepare(work).await {
             Err(PortError::Unavailable { why, .. }) => assert!(why.contains(words), "{why}"),
@@ -245,7 +256,7 @@ impl Forge {
             .insert(path_end, (status, body));
     }
 
-    fn opened(&self) -> usize {
+    fn request_count(&self) -> usize {
         self.project.lock().unwrap().requests.len()
     }
 
@@ -259,15 +270,15 @@ const FORGES: [ForgeKind; 2] = [ForgeKind::GitHub, ForgeKind::GitLab];
 #[tokio::test]
 async fn opens_request_once_and_merges_after_checks() {
     for kind in FORGES {
-        let forge = Forge::new(kind).await;
-        forge.pending(&scale(5), "begun").await;
-        forge.checks(
+        let forge = MockForge::new(kind).await;
+        forge.assert_pending(&scale_work(5), "begun").await;
+        forge.set_checks(
             json!({"name": "ci", "status": "in_progress", "conclusion": null}),
             "running",
         );
         forge
-            .pending(
-                &scale(5),
+            .assert_pending(
+                &scale_work(5),
                 if kind == ForgeKind::GitLab {
                     "pipeline 41: running"
                 } else {
@@ -275,26 +286,26 @@ async fn opens_request_once_and_merges_after_checks() {
                 },
             )
             .await;
-        assert_eq!(forge.opened(), 1);
+        assert_eq!(forge.request_count(), 1);
         let request = forge.project.lock().unwrap().requests[0].to_string();
         assert!(
             request.contains("scale east/shop/cart from 3 to 5 replicas")
-                && request.contains(&scale(5).digest().0),
+                && request.contains(&scale_work(5).digest().0),
             "{request}"
         );
-        let branch = forge.branch(&scale(5));
+        let branch = forge.branch(&scale_work(5));
         let requested = forge.repository.git_bare(&["rev-parse", &branch]);
-        forge.green();
+        forge.pass_checks();
         // A change of another file does not invalidate the request.
         forge
             .repository
             .commit("by hand", &[("README.md", "two carts\n")]);
         let head = forge.repository.head();
-        let before = forge.executor().prepare(&scale(5)).await.unwrap();
+        let before = forge.executor().prepare(&scale_work(5)).await.unwrap();
         assert_eq!(before.resource_version, head);
         let receipt = forge
             .executor()
-            .execute(&claimed("act-1", &scale(5), 7), &before, NOW)
+            .execute(&claimed("act-1", &scale_work(5), 7), &before, NOW)
             .await
             .unwrap();
         assert_eq!(
@@ -304,65 +315,82 @@ async fn opens_request_once_and_merges_after_checks() {
             format!("{head} {requested}"),
             "a merge of the request"
         );
-        assert_eq!(forge.repository.show(CART).unwrap(), cart(2, 5));
-        assert_eq!(forge.repository.show("README.md").unwrap(), "two carts\n");
+        assert_eq!(
+            forge.repository.read_file(CART_MANIFEST_PATH).unwrap(),
+            cart_manifest(2, 5)
+        );
+        assert_eq!(
+            forge.repository.read_file("README.md").unwrap(),
+            "two carts\n"
+        );
         let proof = forge
             .executor()
-            .prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW)
+            .prove(
+                &"act-1".into(),
+                FencingToken(7),
+                &scale_work(5),
+                &before,
+                NOW,
+            )
             .await
             .unwrap();
         assert_eq!(proof, Proof::Effect(receipt));
-        assert_eq!(forge.opened(), 1);
+        assert_eq!(forge.request_count(), 1);
     }
 }
 
 #[tokio::test]
 async fn refuses_failed_checks_and_closed_request() {
     for kind in FORGES {
-        let forge = Forge::new(kind).await;
-        forge.checks(
+        let forge = MockForge::new(kind).await;
+        forge.set_checks(
             json!({"name": "ci", "status": "completed", "conclusion": "failure"}),
             "failed",
         );
-        let answer = forge.executor().prepare(&scale(5)).await;
+        let answer = forge.executor().prepare(&scale_work(5)).await;
         assert!(
             matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("have failed")),
             "{answer:?}"
         );
-        forge.green();
+        forge.pass_checks();
         forge.project.lock().unwrap().requests[0]["state"] = "closed".into();
-        let answer = forge.executor().prepare(&scale(5)).await;
+        let answer = forge.executor().prepare(&scale_work(5)).await;
         assert!(
             matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("was closed without merging")),
             "{answer:?}"
         );
-        assert_eq!(forge.opened(), 1);
-        assert_eq!(forge.repository.show(CART).unwrap(), cart(2, 3));
+        assert_eq!(forge.request_count(), 1);
+        assert_eq!(
+            forge.repository.read_file(CART_MANIFEST_PATH).unwrap(),
+            cart_manifest(2, 3)
+        );
     }
 }
 
 #[tokio::test]
 async fn rebuilds_request_after_file_change() {
-    let forge = Forge::new(ForgeKind::GitHub).await;
-    forge.pending(&scale(5), "begun").await;
+    let forge = MockForge::new(ForgeKind::GitHub).await;
+    forge.assert_pending(&scale_work(5), "begun").await;
     let first = forge
         .repository
-        .git_bare(&["rev-parse", &forge.branch(&scale(5))]);
-    forge.repository.commit("v3", &[(CART, &cart(3, 3))]);
-    forge.pending(&scale(5), "begun").await;
+        .git_bare(&["rev-parse", &forge.branch(&scale_work(5))]);
+    forge
+        .repository
+        .commit("v3", &[(CART_MANIFEST_PATH, &cart_manifest(3, 3))]);
+    forge.assert_pending(&scale_work(5), "begun").await;
     let second = forge
         .repository
-        .git_bare(&["rev-parse", &forge.branch(&scale(5))]);
+        .git_bare(&["rev-parse", &forge.branch(&scale_work(5))]);
     assert_ne!(first, second);
     assert_eq!(
         forge
             .repository
-            .git_bare(&["show", &format!("{second}:{CART}")]),
-        cart(3, 5).trim_end()
+            .git_bare(&["show", &format!("{second}:{CART_MANIFEST_PATH}")]),
+        cart_manifest(3, 5).trim_end()
     );
-    assert_eq!(forge.opened(), 1, "the request follows its branch");
+    assert_eq!(forge.request_count(), 1, "the request follows its branch");
     // Commits that others add to the request's branch must not be merged.
-    forge.green();
+    forge.pass_checks();
     let work_tree = forge.repository.path().join("other");
     forge.repository.git(
         forge.repository.path(),
@@ -370,7 +398,7 @@ async fn rebuilds_request_after_file_change() {
             "clone",
             "--quiet",
             "--branch",
-            &forge.branch(&scale(5)),
+            &forge.branch(&scale_work(5)),
             "deploy.git",
             "other",
         ],
@@ -380,51 +408,55 @@ async fn rebuilds_request_after_file_change() {
         .repository
         .git(&work_tree, &["commit", "--quiet", "-a", "-m", "slipped in"]);
     forge.repository.git(&work_tree, &["push", "--quiet"]);
-    let before = forge.executor().prepare(&scale(5)).await.unwrap();
+    let before = forge.executor().prepare(&scale_work(5)).await.unwrap();
     forge
         .executor()
-        .execute(&claimed("act-1", &scale(5), 7), &before, NOW)
+        .execute(&claimed("act-1", &scale_work(5), 7), &before, NOW)
         .await
         .unwrap();
     assert_eq!(
         (
-            forge.repository.show("README.md").unwrap(),
-            forge.repository.show(CART).unwrap()
+            forge.repository.read_file("README.md").unwrap(),
+            forge.repository.read_file(CART_MANIFEST_PATH).unwrap()
         ),
-        ("a cart is a cart\n".into(), cart(3, 5))
+        ("a cart is a cart\n".into(), cart_manifest(3, 5))
     );
 }
 
 #[tokio::test]
 async fn repeated_action_opens_new_request() {
-    let forge = Forge::new(ForgeKind::GitHub).await;
-    forge.green();
+    let forge = MockForge::new(ForgeKind::GitHub).await;
+    forge.pass_checks();
     for (entry, token) in [("act-1", 7), ("act-2", 8)] {
-        let before = forge.executor().prepare(&scale(5)).await.unwrap();
+        let before = forge.executor().prepare(&scale_work(5)).await.unwrap();
         forge
             .executor()
-            .execute(&claimed(entry, &scale(5), token), &before, NOW)
+            .execute(&claimed(entry, &scale_work(5), token), &before, NOW)
             .await
             .unwrap();
-        assert_eq!(forge.repository.show(CART).unwrap(), cart(2, 5));
+        assert_eq!(
+            forge.repository.read_file(CART_MANIFEST_PATH).unwrap(),
+            cart_manifest(2, 5)
+        );
         let mut project = forge.project.lock().unwrap();
         let request = project.requests.last_mut().unwrap();
         (request["state"], request["merged_at"]) = ("closed".into(), "2023-11-14T22:13:20Z".into());
         drop(project);
-        forge
-            .repository
-            .commit("back by hand", &[(CART, &cart(2, 3))]);
+        forge.repository.commit(
+            "back by hand",
+            &[(CART_MANIFEST_PATH, &cart_manifest(2, 3))],
+        );
     }
-    assert_eq!(forge.opened(), 2);
+    assert_eq!(forge.request_count(), 2);
 }
 
 #[tokio::test]
 async fn restart_uses_time_of_request() {
     let (forge, restart) = (
-        Forge::new(ForgeKind::GitHub).await,
+        MockForge::new(ForgeKind::GitHub).await,
         work(Remediation::RolloutRestart),
     );
-    forge.green();
+    forge.pass_checks();
     let before = forge.executor().prepare(&restart).await.unwrap();
     let later = NOW.plus_ms(3_600_000);
     let receipt = forge
@@ -435,7 +467,7 @@ async fn restart_uses_time_of_request() {
     assert!(
         forge
             .repository
-            .show(CART)
+            .read_file(CART_MANIFEST_PATH)
             .unwrap()
             .contains("kubectl.kubernetes.io/restartedAt: \"2023-11-14T22:13:20Z\"")
     );
@@ -450,15 +482,19 @@ async fn restart_uses_time_of_request() {
 #[tokio::test]
 async fn abandon_closes_request() {
     for kind in FORGES {
-        let forge = Forge::new(kind).await;
-        forge.executor().abandon(&scale(5)).await.unwrap();
-        forge.pending(&scale(5), "begun").await;
+        let forge = MockForge::new(kind).await;
+        forge.executor().abandon(&scale_work(5)).await.unwrap();
+        forge.assert_pending(&scale_work(5), "begun").await;
         let mut settings = forge.settings();
         settings.entries[0].route = Route::Git;
         let routes = Routes::of(&settings, &"east".into());
-        let routed = Routed::new(Cluster::new(Ok(json!({}))), forge.executor(), routes);
+        let routed = Routed::new(
+            MockClusterExecutor::new(Ok(json!({}))),
+            forge.executor(),
+            routes,
+        );
         for _ in 0..2 {
-            routed.abandon(&scale(5)).await.unwrap();
+            routed.abandon(&scale_work(5)).await.unwrap();
         }
         assert_eq!(forge.project.lock().unwrap().requests[0]["state"], "closed");
         assert_eq!(
@@ -470,10 +506,10 @@ async fn abandon_closes_request() {
 
 #[tokio::test]
 async fn maps_forge_errors() {
-    let forge = Forge::new(ForgeKind::GitHub).await;
+    let forge = MockForge::new(ForgeKind::GitHub).await;
     let answer = async |status: u16| {
         forge.project.lock().unwrap().broken = Some(status);
-        forge.executor().prepare(&scale(5)).await.unwrap_err()
+        forge.executor().prepare(&scale_work(5)).await.unwrap_err()
     };
     for status in [401, 403, 422, 302] {
         assert!(
@@ -494,5 +530,8 @@ async fn maps_forge_errors() {
         matches!(&error, PortError::Refused { why, .. } if why.contains("contains no token")),
         "{error:?}"
     );
-    assert_eq!(forge.repository.show(CART).unwrap(), cart(2, 3));
+    assert_eq!(
+        forge.repository.read_file(CART_MANIFEST_PATH).unwrap(),
+        cart_manifest(2, 3)
+    );
 }

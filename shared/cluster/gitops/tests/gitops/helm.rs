@@ -1,8 +1,8 @@
 //! Tests changes of Helm values.
 
-use crate::acts::undo;
-use crate::repository::{NOW, Repository, scale, work};
-use crate::routes::Cluster;
+use crate::acts::undo_work;
+use crate::repository::{NOW, Repository, scale_work, work};
+use crate::routes::MockClusterExecutor;
 use picket_core::action::Remediation;
 use picket_core::outcome::Receipt;
 use picket_core::ports::{Proof, RemediationExecutor as _};
@@ -11,8 +11,8 @@ use picket_executor_conformance::claimed;
 use picket_gitops::{GitOpsSettings, HelmValues, Route, Routed, Routes};
 use serde_json::json;
 
-const FILE: &str = "clusters/east/shop/release.yaml";
-const RELEASE: &str = "\
+const RELEASE_PATH: &str = "clusters/east/shop/release.yaml";
+const RELEASE_YAML: &str = "\
 kind: HelmRepository
 ---
 kind: HelmRelease
@@ -40,18 +40,21 @@ fn settings(repository: &Repository, change: fn(&mut HelmValues)) -> GitOpsSetti
     settings
 }
 
-fn routed(repository: &Repository, change: fn(&mut HelmValues)) -> Routed<Cluster> {
+fn routed_executor(
+    repository: &Repository,
+    change: fn(&mut HelmValues),
+) -> Routed<MockClusterExecutor> {
     let settings = settings(repository, change);
     let pod = json!({"containers": [{"name": "proxy"}, {"name": "cart"}]});
     Routed::new(
-        Cluster::new(Ok(json!({"spec": {"template": {"spec": pod}}}))),
+        MockClusterExecutor::new(Ok(json!({"spec": {"template": {"spec": pod}}}))),
         repository.executor_with(&settings, "state"),
         Routes::of(&settings, &"east".into()),
     )
 }
 
-async fn apply(repository: &Repository, token: u64, work: &Work) -> Receipt {
-    let executor = routed(repository, |_| {});
+async fn prepare_and_execute(repository: &Repository, token: u64, work: &Work) -> Receipt {
+    let executor = routed_executor(repository, |_| {});
     let claim = claimed(&format!("act-{token}"), work, token);
     let before = executor.prepare(work).await.unwrap();
     let receipt = executor.execute(&claim, &before, NOW).await.unwrap();
@@ -63,40 +66,40 @@ async fn apply(repository: &Repository, token: u64, work: &Work) -> Receipt {
 #[tokio::test]
 async fn changes_values_and_undoes_the_change() {
     let repository = Repository::new();
-    repository.commit("a release", &[(FILE, RELEASE)]);
-    let shown = || repository.show(FILE).unwrap();
-    let receipt = apply(&repository, 1, &scale(5)).await;
-    assert_eq!(shown(), RELEASE.replace("Count: 3", "Count: 5"));
-    apply(&repository, 2, &undo(&scale(5), &receipt)).await;
-    assert_eq!(shown(), RELEASE);
+    repository.commit("a release", &[(RELEASE_PATH, RELEASE_YAML)]);
+    let shown = || repository.read_file(RELEASE_PATH).unwrap();
+    let receipt = prepare_and_execute(&repository, 1, &scale_work(5)).await;
+    assert_eq!(shown(), RELEASE_YAML.replace("Count: 3", "Count: 5"));
+    prepare_and_execute(&repository, 2, &undo_work(&scale_work(5), &receipt)).await;
+    assert_eq!(shown(), RELEASE_YAML);
 
     let limit = work(Remediation::SetMemoryLimit {
         container: "cart".into(),
         limit_bytes: 1 << 30,
     });
-    let receipt = apply(&repository, 3, &limit).await;
-    assert_eq!(shown(), RELEASE.replace("512Mi", "1Gi"));
+    let receipt = prepare_and_execute(&repository, 3, &limit).await;
+    assert_eq!(shown(), RELEASE_YAML.replace("512Mi", "1Gi"));
     assert_eq!(
         receipt.after["/spec/template/spec/containers/1/resources/limits/memory"],
         "1Gi"
     );
     repository.commit(
         "by hand",
-        &[(FILE, &shown().replace("Count: 3", "Count: 4"))],
+        &[(RELEASE_PATH, &shown().replace("Count: 3", "Count: 4"))],
     );
-    apply(&repository, 4, &undo(&limit, &receipt)).await;
-    assert_eq!(shown(), RELEASE.replace("Count: 3", "Count: 4"));
+    prepare_and_execute(&repository, 4, &undo_work(&limit, &receipt)).await;
+    assert_eq!(shown(), RELEASE_YAML.replace("Count: 3", "Count: 4"));
 
-    apply(&repository, 5, &work(Remediation::RolloutRestart)).await;
+    prepare_and_execute(&repository, 5, &work(Remediation::RolloutRestart)).await;
     assert!(shown().contains("podAnnotations: {kubectl.kubernetes.io/restartedAt: "));
 }
 
 #[tokio::test]
 async fn refuses_what_the_values_do_not_cover() {
     let repository = Repository::new();
-    repository.commit("a release", &[(FILE, RELEASE)]);
+    repository.commit("a release", &[(RELEASE_PATH, RELEASE_YAML)]);
     let refuses = async |work: Work, change: fn(&mut HelmValues), reason: &str| {
-        let error = routed(&repository, change)
+        let error = routed_executor(&repository, change)
             .prepare(&work)
             .await
             .unwrap_err();
@@ -108,10 +111,10 @@ async fn refuses_what_the_values_do_not_cover() {
         "helm rollback",
     )
     .await;
-    refuses(scale(5), |v| v.replicas.clear(), "have no `replicas`").await;
-    refuses(scale(5), |v| v.replicas.push('s'), "replicaCounts").await;
-    refuses(scale(5), |v| v.file.push('s'), "does not exist").await;
-    refuses(scale(5), |v| v.containers.reverse(), "order").await;
+    refuses(scale_work(5), |v| v.replicas.clear(), "have no `replicas`").await;
+    refuses(scale_work(5), |v| v.replicas.push('s'), "replicaCounts").await;
+    refuses(scale_work(5), |v| v.file.push('s'), "does not exist").await;
+    refuses(scale_work(5), |v| v.containers.reverse(), "order").await;
     let problems = settings(&repository, |v| v.replicas = "cart.replicas".into()).problems();
     assert!(problems[0].why.contains("JSON pointer"));
 }

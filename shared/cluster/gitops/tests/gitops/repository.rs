@@ -10,9 +10,9 @@ use std::process::Command;
 use std::sync::{Arc, LazyLock};
 
 pub const NOW: Timestamp = Timestamp(1_700_000_000_000);
-pub const CART: &str = "clusters/east/shop/cart.yaml";
+pub const CART_MANIFEST_PATH: &str = "clusters/east/shop/cart.yaml";
 
-const VOLUME: &str = "\
+const VOLUME_YAML: &str = "\
 # Where carts are kept.
 apiVersion: v1
 kind: PersistentVolumeClaim
@@ -27,7 +27,7 @@ spec:
 
 /// Returns the manifest of the Deployment with this version of the image and
 /// this number of replicas.
-pub fn cart(version: u32, replicas: u32) -> String {
+pub fn cart_manifest(version: u32, replicas: u32) -> String {
     format!(
         "\
 # The cart. Owned by team-shop.
@@ -74,14 +74,14 @@ impl Repository {
     /// Creates a repository whose history contains two versions of the cart. It is copied from one
     /// that is built only once.
     pub fn new() -> Self {
-        static FIRST: LazyLock<Repository> = LazyLock::new(Repository::seeded);
+        static TEMPLATE_REPOSITORY: LazyLock<Repository> = LazyLock::new(Repository::seeded);
         let made = Self {
             folder: tempfile::tempdir().unwrap(),
         };
         for part in ["deploy.git", "work"] {
             let copied = Command::new("cp")
                 .arg("-r")
-                .arg(FIRST.path().join(part))
+                .arg(TEMPLATE_REPOSITORY.path().join(part))
                 .arg(made.path())
                 .status()
                 .unwrap();
@@ -115,12 +115,12 @@ impl Repository {
             "the shop",
             &[
                 ("README.md", "a cart is a cart\n"),
-                (CART, &cart(1, 3)),
-                ("clusters/east/shop/volume.yaml", VOLUME),
+                (CART_MANIFEST_PATH, &cart_manifest(1, 3)),
+                ("clusters/east/shop/volume.yaml", VOLUME_YAML),
                 ("clusters/east/shop/kustomization.yaml", kustomization),
             ],
         );
-        made.commit("cart v2", &[(CART, &cart(2, 3))]);
+        made.commit("cart v2", &[(CART_MANIFEST_PATH, &cart_manifest(2, 3))]);
         made
     }
 
@@ -128,7 +128,7 @@ impl Repository {
         self.folder.path()
     }
 
-    pub fn bare(&self) -> PathBuf {
+    pub fn bare_path(&self) -> PathBuf {
         self.folder.path().join("deploy.git")
     }
 
@@ -137,7 +137,7 @@ impl Repository {
     }
 
     pub fn url(&self) -> String {
-        format!("file://{}", self.bare().display())
+        format!("file://{}", self.bare_path().display())
     }
 
     /// Runs git as another person and returns its output.
@@ -169,7 +169,7 @@ impl Repository {
 
     /// Runs git in the bare repository.
     pub fn git_bare(&self, args: &[&str]) -> String {
-        self.git(&self.bare(), args)
+        self.git(&self.bare_path(), args)
     }
 
     /// Commits and pushes files as another person.
@@ -190,7 +190,7 @@ impl Repository {
     }
 
     /// Replaces the last commit of the branch with a force push.
-    pub fn rewrite(&self) {
+    pub fn rewrite_last_commit(&self) {
         let work = self.work();
         self.git(&work, &["pull", "--quiet", "--ff-only", "origin", "main"]);
         self.git(
@@ -205,19 +205,19 @@ impl Repository {
     }
 
     /// Returns a file on the branch.
-    pub fn show(&self, path: &str) -> Option<String> {
-        let output = self.try_git(&self.bare(), &["show", &format!("main:{path}")]);
+    pub fn read_file(&self, path: &str) -> Option<String> {
+        let output = self.try_git(&self.bare_path(), &["show", &format!("main:{path}")]);
         output
             .status
             .success()
             .then(|| String::from_utf8(output.stdout).unwrap())
     }
 
-    pub fn message(&self, commit: &str) -> String {
+    pub fn commit_message(&self, commit: &str) -> String {
         self.git_bare(&["log", "-1", "--format=%B", commit])
     }
 
-    pub fn commits(&self, path: &[&str]) -> u64 {
+    pub fn commit_count(&self, path: &[&str]) -> u64 {
         self.git_bare(
             &[
                 &["rev-list", "--count", "--first-parent", "main", "--"],
@@ -271,6 +271,6 @@ pub fn work_on(name: &str, remediation: Remediation) -> Work {
     }
 }
 
-pub fn scale(replicas: u32) -> Work {
+pub fn scale_work(replicas: u32) -> Work {
     work(Remediation::Scale { replicas, from: 3 })
 }

@@ -1,7 +1,7 @@
 //! Tests which executor handles an action, and that later steps use the same one.
 
-use crate::delivery::controller;
-use crate::repository::{CART, NOW, Repository, cart, scale, work_on};
+use crate::delivery::start_mock_controller;
+use crate::repository::{CART_MANIFEST_PATH, NOW, Repository, cart_manifest, scale_work, work_on};
 use picket_core::action::{Action, Remediation};
 use picket_core::claim::ClaimedAction;
 use picket_core::ids::{EntryId, ServiceId};
@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use std::sync::Mutex;
 
 /// A mock of the Kubernetes executor that records its calls.
-pub struct Cluster {
+pub struct MockClusterExecutor {
     /// The pod template of the revision to roll back to.
     revision: Value,
     prepares: PortResult<Value>,
@@ -28,7 +28,7 @@ pub struct Cluster {
     calls: Mutex<Vec<&'static str>>,
 }
 
-impl Cluster {
+impl MockClusterExecutor {
     pub fn new(prepares: PortResult<Value>) -> Self {
         Self {
             revision: Value::Null,
@@ -47,12 +47,12 @@ impl Cluster {
         }
     }
 
-    fn note(&self, what: &'static str) {
+    fn record_call(&self, what: &'static str) {
         self.calls.lock().unwrap().push(what);
     }
 }
 
-impl TargetInspector for Cluster {
+impl TargetInspector for MockClusterExecutor {
     async fn inspect(&self, _: &Work) -> PortResult<TargetSnapshot> {
         let target = self.prepares.clone()?;
         Ok(TargetSnapshot {
@@ -64,11 +64,11 @@ impl TargetInspector for Cluster {
     }
 }
 
-impl RemediationExecutor for Cluster {
+impl RemediationExecutor for MockClusterExecutor {
     async fn prepare(&self, work: &Work) -> PortResult<TargetSnapshot> {
-        self.note("prepare");
+        self.record_call("prepare");
         if self.is_read_only {
-            return Err(forbidden());
+            return Err(forbidden_error());
         }
         self.inspect(work).await
     }
@@ -79,7 +79,7 @@ impl RemediationExecutor for Cluster {
         before: &TargetSnapshot,
         _: Timestamp,
     ) -> PortResult<Receipt> {
-        self.note("execute");
+        self.record_call("execute");
         Ok(Receipt {
             object: before.object.clone(),
             ..Receipt::default()
@@ -94,22 +94,26 @@ impl RemediationExecutor for Cluster {
         _: &TargetSnapshot,
         _: Timestamp,
     ) -> PortResult<Proof> {
-        self.note("prove");
+        self.record_call("prove");
         Ok(Proof::Absence)
     }
 
     async fn fence(&self, _: &Work, _: FencingToken) -> PortResult<()> {
-        self.note("fence");
+        self.record_call("fence");
         self.fences.clone()
     }
 
     async fn fence_all(&self, _: FencingToken) -> PortResult<Vec<String>> {
-        self.note("fence_all");
+        self.record_call("fence_all");
         Ok(Vec::new())
     }
 }
 
-fn routed(repository: &Repository, route: Route, cluster: Cluster) -> Routed<Cluster> {
+fn routed_executor(
+    repository: &Repository,
+    route: Route,
+    cluster: MockClusterExecutor,
+) -> Routed<MockClusterExecutor> {
     let mut settings = repository.settings();
     settings.entries[0].route = route;
     let routes = Routes::of(&settings, &"east".into());
@@ -120,36 +124,46 @@ fn routed(repository: &Repository, route: Route, cluster: Cluster) -> Routed<Clu
     )
 }
 
-fn forbidden() -> PortError {
+fn forbidden_error() -> PortError {
     PortError::missing_permission(
         "Deployment shop/cart",
         "the actuator's credentials do not allow `patch`",
     )
 }
 
-fn calls(routed: &Routed<Cluster>) -> Vec<&'static str> {
+fn recorded_calls(routed: &Routed<MockClusterExecutor>) -> Vec<&'static str> {
     routed.direct().calls.lock().unwrap().clone()
 }
 
 #[tokio::test]
 async fn git_route_only_reads_the_cluster() {
     let repository = Repository::new();
-    let routed = routed(&repository, Route::Git, Cluster::new(Ok(json!({}))));
-    let before = routed.prepare(&scale(5)).await.unwrap();
+    let routed = routed_executor(
+        &repository,
+        Route::Git,
+        MockClusterExecutor::new(Ok(json!({}))),
+    );
+    let before = routed.prepare(&scale_work(5)).await.unwrap();
     assert_eq!(before.object.kind, "git/Deployment");
     let receipt = routed
-        .execute(&claimed("act-1", &scale(5), 7), &before, NOW)
+        .execute(&claimed("act-1", &scale_work(5), 7), &before, NOW)
         .await
         .unwrap();
     assert_eq!(
         routed
-            .prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW)
+            .prove(
+                &"act-1".into(),
+                FencingToken(7),
+                &scale_work(5),
+                &before,
+                NOW
+            )
             .await
             .unwrap(),
         Proof::Effect(receipt.clone())
     );
     let undo = Work::Undo {
-        action: scale(5).action().clone(),
+        action: scale_work(5).action().clone(),
         receipt,
     };
     let before = routed.prepare(&undo).await.unwrap();
@@ -157,12 +171,17 @@ async fn git_route_only_reads_the_cluster() {
         .execute(&claimed("act-2", &undo, 8), &before, NOW)
         .await
         .unwrap();
-    assert_eq!(repository.show(CART).unwrap(), cart(2, 3));
-    assert_eq!(calls(&routed), ["prepare"]);
+    assert_eq!(
+        repository.read_file(CART_MANIFEST_PATH).unwrap(),
+        cart_manifest(2, 3)
+    );
+    assert_eq!(recorded_calls(&routed), ["prepare"]);
     routed.fence_all(FencingToken(20)).await.unwrap();
-    assert_eq!(calls(&routed), ["prepare", "fence_all"]);
+    assert_eq!(recorded_calls(&routed), ["prepare", "fence_all"]);
     assert!(
-        repository.message("main").contains("ns:east/shop 20"),
+        repository
+            .commit_message("main")
+            .contains("ns:east/shop 20"),
         "git is fenced too"
     );
 }
@@ -176,21 +195,31 @@ async fn falls_back_to_git_if_forbidden_or_managed() {
         (Ok(free), false),
         (Ok(managed), true),
         (Ok(labelled), true),
-        (Err(forbidden()), true),
+        (Err(forbidden_error()), true),
     ] {
         let repository = Repository::new();
-        let routed = routed(&repository, Route::Fallback, Cluster::new(answer));
-        let before = routed.prepare(&scale(5)).await.unwrap();
+        let routed = routed_executor(
+            &repository,
+            Route::Fallback,
+            MockClusterExecutor::new(answer),
+        );
+        let before = routed.prepare(&scale_work(5)).await.unwrap();
         let receipt = routed
-            .execute(&claimed("act-1", &scale(5), 7), &before, NOW)
+            .execute(&claimed("act-1", &scale_work(5), 7), &before, NOW)
             .await
             .unwrap();
         routed
-            .prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW)
+            .prove(
+                &"act-1".into(),
+                FencingToken(7),
+                &scale_work(5),
+                &before,
+                NOW,
+            )
             .await
             .unwrap();
         let undo = Work::Undo {
-            action: scale(5).action().clone(),
+            action: scale_work(5).action().clone(),
             receipt,
         };
         routed.prepare(&undo).await.unwrap();
@@ -200,10 +229,10 @@ async fn falls_back_to_git_if_forbidden_or_managed() {
         } else {
             &["prepare", "execute", "prove", "prepare", "fence"]
         };
-        assert_eq!(calls(&routed), expected);
+        assert_eq!(recorded_calls(&routed), expected);
         assert_eq!(
-            repository.show(CART).unwrap(),
-            cart(2, if in_git { 5 } else { 3 })
+            repository.read_file(CART_MANIFEST_PATH).unwrap(),
+            cart_manifest(2, if in_git { 5 } else { 3 })
         );
     }
 }
@@ -219,14 +248,18 @@ async fn other_errors_do_not_fall_back() {
             why: "away".into(),
         },
     ] {
-        let routed = routed(
+        let routed = routed_executor(
             &repository,
             Route::Fallback,
-            Cluster::new(Err(error.clone())),
+            MockClusterExecutor::new(Err(error.clone())),
         );
-        assert_eq!(routed.prepare(&scale(5)).await, Err(error));
+        assert_eq!(routed.prepare(&scale_work(5)).await, Err(error));
     }
-    let routed = routed(&repository, Route::Fallback, Cluster::new(Err(forbidden())));
+    let routed = routed_executor(
+        &repository,
+        Route::Fallback,
+        MockClusterExecutor::new(Err(forbidden_error())),
+    );
     let answer = routed
         .prepare(&work_on("pay", Remediation::RolloutRestart))
         .await;
@@ -239,24 +272,24 @@ async fn other_errors_do_not_fall_back() {
 #[tokio::test]
 async fn fences_every_possible_route() {
     let repository = Repository::new();
-    let mut cluster = Cluster::new(Err(forbidden()));
-    cluster.fences = Err(forbidden());
-    let routed_there = routed(&repository, Route::Fallback, cluster);
+    let mut cluster = MockClusterExecutor::new(Err(forbidden_error()));
+    cluster.fences = Err(forbidden_error());
+    let routed_there = routed_executor(&repository, Route::Fallback, cluster);
     routed_there
-        .fence(&scale(5), FencingToken(9))
+        .fence(&scale_work(5), FencingToken(9))
         .await
         .unwrap();
-    assert_eq!(calls(&routed_there), ["fence"]);
-    assert!(repository.message("main").contains("ns:east/shop 9"));
+    assert_eq!(recorded_calls(&routed_there), ["fence"]);
+    assert!(repository.commit_message("main").contains("ns:east/shop 9"));
     drop(routed_there);
-    let mut cluster = Cluster::new(Ok(json!({})));
+    let mut cluster = MockClusterExecutor::new(Ok(json!({})));
     cluster.fences = Err(PortError::Unavailable {
         what: "the API".into(),
         why: "away".into(),
     });
-    let away = routed(&repository, Route::Fallback, cluster);
+    let away = routed_executor(&repository, Route::Fallback, cluster);
     assert!(
-        away.fence(&scale(5), FencingToken(9)).await.is_err(),
+        away.fence(&scale_work(5), FencingToken(9)).await.is_err(),
         "the action may have used the direct route"
     );
     let elsewhere = Work::Do {
@@ -267,28 +300,33 @@ async fn fences_every_possible_route() {
     };
     assert_eq!(
         away.prepare(&elsewhere).await.unwrap().object,
-        Cluster::at(),
+        MockClusterExecutor::at(),
         "a namespace that is not named goes directly"
     );
 }
 
 #[tokio::test]
-async fn git_route_keeps_to_the_preconditions_of_the_cluster() {
+async fn git_route_respects_cluster_preconditions() {
     let repository = Repository::new();
     let prepare = async |error| {
-        routed(&repository, Route::Git, Cluster::new(Err(error)))
-            .prepare(&scale(5))
-            .await
+        routed_executor(
+            &repository,
+            Route::Git,
+            MockClusterExecutor::new(Err(error)),
+        )
+        .prepare(&scale_work(5))
+        .await
     };
     let autoscaled = PortError::refused("cart", "an autoscaler sets its replicas");
     assert_eq!(prepare(autoscaled.clone()).await, Err(autoscaled));
-    prepare(forbidden()).await.unwrap();
+    prepare(forbidden_error()).await.unwrap();
 }
 
 #[tokio::test]
 async fn recognises_label_tracking_without_a_manifest() {
     let repository = Repository::new();
-    let (_server, _, mut settings) = controller(&repository, ControllerKind::ArgoCd).await;
+    let (_server, _, mut settings) =
+        start_mock_controller(&repository, ControllerKind::ArgoCd).await;
     settings.entries[0].route = Route::Fallback;
     settings.entries[0].controller.namespace = "team".into();
     for (setting, key, value, is_tracked) in [
@@ -300,7 +338,7 @@ async fn recognises_label_tracking_without_a_manifest() {
     ] {
         settings.entries[0].controller.tracking_label = setting.into();
         let routed = Routed::new(
-            Cluster::new(Ok(json!({"metadata": {"labels": {key: value}}}))),
+            MockClusterExecutor::new(Ok(json!({"metadata": {"labels": {key: value}}}))),
             repository.executor_with(&settings, "state"),
             Routes::of(&settings, &"east".into()),
         );
@@ -308,7 +346,7 @@ async fn recognises_label_tracking_without_a_manifest() {
             .prepare(&work_on("pay", Remediation::RolloutRestart))
             .await
         {
-            Ok(before) if !is_tracked => assert_eq!(before.object, Cluster::at()),
+            Ok(before) if !is_tracked => assert_eq!(before.object, MockClusterExecutor::at()),
             Err(error) if is_tracked => assert!(error.to_string().contains("Argo CD"), "{error}"),
             other => panic!("{key}={value}: {other:?}"),
         }
@@ -321,7 +359,7 @@ async fn a_stateful_set_is_not_taken_for_the_deployment_of_its_name() {
     for route in [Route::Git, Route::Fallback] {
         let managed = json!({"metadata": {"labels": {"kustomize.toolkit.fluxcd.io/name": "a"}}});
         let restart = work_on("StatefulSet/cart", Remediation::RolloutRestart);
-        let error = routed(&repository, route, Cluster::new(Ok(managed)))
+        let error = routed_executor(&repository, route, MockClusterExecutor::new(Ok(managed)))
             .prepare(&restart)
             .await
             .unwrap_err();
@@ -340,14 +378,17 @@ async fn rolls_back_to_the_proposed_revision() {
         (Route::Fallback, true),
     ] {
         let repository = Repository::new();
-        repository.commit("another bad release", &[(CART, &cart(3, 3))]);
+        repository.commit(
+            "another bad release",
+            &[(CART_MANIFEST_PATH, &cart_manifest(3, 3))],
+        );
         let with_revision = |image: &str| {
             let containers =
                 ["proxy:1", image].map(|name| json!({"image": format!("registry.local/{name}")}));
-            let mut cluster = Cluster::new(Ok(json!({})));
+            let mut cluster = MockClusterExecutor::new(Ok(json!({})));
             cluster.revision = json!({"spec": {"containers": containers}});
             cluster.is_read_only = is_read_only;
-            routed(&repository, route, cluster)
+            routed_executor(&repository, route, cluster)
         };
         let rollback = work_on("cart", Remediation::Rollback { to_revision: 1 });
         let error = with_revision("cart:v0")
@@ -361,7 +402,11 @@ async fn rolls_back_to_the_proposed_revision() {
             .execute(&claimed("act-1", &rollback, 7), &before, NOW)
             .await
             .unwrap();
-        assert_eq!(repository.show(CART).unwrap(), cart(1, 3), "{route:?}");
+        assert_eq!(
+            repository.read_file(CART_MANIFEST_PATH).unwrap(),
+            cart_manifest(1, 3),
+            "{route:?}"
+        );
     }
 }
 
@@ -369,24 +414,32 @@ async fn rolls_back_to_the_proposed_revision() {
 async fn git_route_commits_no_quarantine_that_the_cluster_refuses() {
     let repository = Repository::new();
     let prepare = async |error| {
-        routed(&repository, Route::Git, Cluster::new(Err(error)))
-            .prepare(&work_on("cart", Remediation::Quarantine))
-            .await
+        routed_executor(
+            &repository,
+            Route::Git,
+            MockClusterExecutor::new(Err(error)),
+        )
+        .prepare(&work_on("cart", Remediation::Quarantine))
+        .await
     };
     let shared = PortError::refused("cart", "its selector also matches other pods");
     assert_eq!(prepare(shared.clone()).await, Err(shared));
-    prepare(forbidden()).await.unwrap();
+    prepare(forbidden_error()).await.unwrap();
 }
 
 #[tokio::test]
 async fn renews_a_delivered_certificate_directly() {
     let repository = Repository::new();
     let managed = json!({"metadata": {"labels": {"kustomize.toolkit.fluxcd.io/name": "a"}}});
-    let routed = routed(&repository, Route::Fallback, Cluster::new(Ok(managed)));
+    let routed = routed_executor(
+        &repository,
+        Route::Fallback,
+        MockClusterExecutor::new(Ok(managed)),
+    );
     let secret = "cart-tls".into();
     let renewal = work_on("cart", Remediation::RenewCertificate { secret });
     assert_eq!(
         routed.prepare(&renewal).await.unwrap().object,
-        Cluster::at()
+        MockClusterExecutor::at()
     );
 }

@@ -32,20 +32,20 @@ impl RecordedRequest {
     }
 }
 
-pub struct Server {
+pub struct MockServer {
     pub url: String,
     asked: watch::Sender<Vec<RecordedRequest>>,
     task: tokio::task::JoinHandle<()>,
 }
 
-impl Server {
+impl MockServer {
     /// Starts a server that answers with a status and JSON.
     pub async fn start(
         answer: impl Fn(&RecordedRequest) -> (u16, Value) + Send + Sync + 'static,
     ) -> Self {
         Self::start_async(move |asked| {
             let (status, value) = answer(&asked);
-            std::future::ready(reply(status, &value))
+            std::future::ready(json_response(status, &value))
         })
         .await
     }
@@ -94,7 +94,7 @@ impl Server {
     }
 
     /// Waits until the server has answered such a request.
-    pub async fn answered(&self, is_wanted: impl Fn(&RecordedRequest) -> bool) {
+    pub async fn wait_until_answered(&self, is_wanted: impl Fn(&RecordedRequest) -> bool) {
         let mut log = self.asked.subscribe();
         let found = log.wait_for(|log| log.iter().any(&is_wanted));
         tokio::time::timeout(Duration::from_secs(20), found)
@@ -108,7 +108,7 @@ impl Server {
     }
 }
 
-pub fn reply(status: u16, value: &Value) -> Response {
+pub fn json_response(status: u16, value: &Value) -> Response {
     let status = StatusCode::from_u16(status).unwrap();
     let location = [("location", "http://127.0.0.1:1/elsewhere")];
     if status.is_redirection() {
@@ -117,7 +117,7 @@ pub fn reply(status: u16, value: &Value) -> Response {
     (status, value.to_string()).into_response()
 }
 
-impl Drop for Server {
+impl Drop for MockServer {
     fn drop(&mut self) {
         self.task.abort();
     }

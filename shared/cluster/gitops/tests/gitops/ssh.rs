@@ -1,7 +1,7 @@
 //! Tests access over ssh with a separate server process.
 
-use crate::forges::Forge;
-use crate::repository::{CART, NOW, Repository, cart, scale};
+use crate::forges::MockForge;
+use crate::repository::{CART_MANIFEST_PATH, NOW, Repository, cart_manifest, scale_work};
 use picket_core::ports::{PortError, Proof, RemediationExecutor as _};
 use picket_core::scope::FencingToken;
 use picket_executor_conformance::claimed;
@@ -23,7 +23,7 @@ impl Drop for Sshd {
     }
 }
 
-fn key(at: &Path) -> String {
+fn generate_key(at: &Path) -> String {
     let made = Command::new("ssh-keygen")
         .args(["-q", "-t", "ed25519", "-N", "", "-f"])
         .arg(at)
@@ -33,13 +33,13 @@ fn key(at: &Path) -> String {
     std::fs::read_to_string(format!("{}.pub", at.display())).unwrap()
 }
 
-fn account() -> String {
+fn current_user() -> String {
     let output = Command::new("id").arg("-un").output().unwrap();
     String::from_utf8(output.stdout).unwrap().trim().to_owned()
 }
 
 /// Starts an ssh server. Retries with another port if the chosen one is taken in the meantime.
-fn sshd(folder: &Path) -> Sshd {
+fn start_sshd(folder: &Path) -> Sshd {
     let deadline = Instant::now() + Duration::from_secs(20);
     loop {
         let port = TcpListener::bind("127.0.0.1:0")
@@ -86,8 +86,8 @@ fn settings(repository: &Repository, port: u16, folder: &Path) -> GitOpsSettings
     let entry = &mut settings.entries[0];
     entry.repository = format!(
         "ssh://{}@127.0.0.1:{port}{}",
-        account(),
-        repository.bare().display()
+        current_user(),
+        repository.bare_path().display()
     );
     entry.ssh_key_file = folder.join("client").display().to_string();
     entry.known_hosts_file = folder.join("known hosts").display().to_string();
@@ -99,10 +99,13 @@ async fn ssh_uses_only_configured_keys() {
     let repository = Repository::new();
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
-    let (host, client) = (key(&folder.join("host")), key(&folder.join("client")));
-    key(&folder.join("stranger"));
+    let (host, client) = (
+        generate_key(&folder.join("host")),
+        generate_key(&folder.join("client")),
+    );
+    generate_key(&folder.join("stranger"));
     std::fs::write(folder.join("authorized"), client).unwrap();
-    let sshd = sshd(folder);
+    let sshd = start_sshd(folder);
     std::fs::write(
         folder.join("known hosts"),
         format!("[127.0.0.1]:{} {host}", sshd.port),
@@ -111,27 +114,36 @@ async fn ssh_uses_only_configured_keys() {
     let good = settings(&repository, sshd.port, folder);
 
     let executor = repository.executor_with(&good, "state");
-    let before = executor.prepare(&scale(5)).await.unwrap_or_else(|e| {
+    let before = executor.prepare(&scale_work(5)).await.unwrap_or_else(|e| {
         panic!(
             "{e}; {}",
             std::fs::read_to_string(folder.join("sshd.log")).unwrap()
         )
     });
     let receipt = executor
-        .execute(&claimed("act-1", &scale(5), 7), &before, NOW)
+        .execute(&claimed("act-1", &scale_work(5), 7), &before, NOW)
         .await
         .unwrap();
-    assert_eq!(repository.show(CART).unwrap(), cart(2, 5));
+    assert_eq!(
+        repository.read_file(CART_MANIFEST_PATH).unwrap(),
+        cart_manifest(2, 5)
+    );
     let proof = executor
-        .prove(&"act-1".into(), FencingToken(7), &scale(5), &before, NOW)
+        .prove(
+            &"act-1".into(),
+            FencingToken(7),
+            &scale_work(5),
+            &before,
+            NOW,
+        )
         .await
         .unwrap();
     assert_eq!(proof, Proof::Effect(receipt));
     executor.fence_all(FencingToken(9)).await.unwrap();
-    let fresh = executor.prepare(&scale(6)).await.unwrap();
-    repository.commit("by hand", &[(CART, &cart(2, 4))]);
+    let fresh = executor.prepare(&scale_work(6)).await.unwrap();
+    repository.commit("by hand", &[(CART_MANIFEST_PATH, &cart_manifest(2, 4))]);
     let stale = executor
-        .execute(&claimed("act-2", &scale(6), 10), &fresh, NOW)
+        .execute(&claimed("act-2", &scale_work(6), 10), &fresh, NOW)
         .await;
     assert!(
         matches!(stale, Err(PortError::Conflict { .. })),
@@ -143,7 +155,7 @@ async fn ssh_uses_only_configured_keys() {
     stranger.entries[0].ssh_key_file = folder.join("stranger").display().to_string();
     let answer = repository
         .executor_with(&stranger, "stranger")
-        .prepare(&scale(5))
+        .prepare(&scale_work(5))
         .await;
     assert!(
         matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("Permission denied")),
@@ -152,7 +164,7 @@ async fn ssh_uses_only_configured_keys() {
     std::fs::write(folder.join("known hosts"), "").unwrap();
     let answer = repository
         .executor_with(&good, "unknown")
-        .prepare(&scale(5))
+        .prepare(&scale_work(5))
         .await;
     assert!(
         matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("Host key verification failed")),
@@ -161,7 +173,7 @@ async fn ssh_uses_only_configured_keys() {
     drop(sshd);
     let answer = repository
         .executor_with(&good, "away")
-        .prepare(&scale(5))
+        .prepare(&scale_work(5))
         .await;
     assert!(
         matches!(answer, Err(PortError::Unavailable { .. })),
@@ -169,7 +181,13 @@ async fn ssh_uses_only_configured_keys() {
     );
     let proof = repository
         .executor_with(&good, "away")
-        .prove(&"act-2".into(), FencingToken(10), &scale(6), &fresh, NOW)
+        .prove(
+            &"act-2".into(),
+            FencingToken(10),
+            &scale_work(6),
+            &fresh,
+            NOW,
+        )
         .await;
     assert!(
         matches!(proof, Err(PortError::Unavailable { .. })),
@@ -179,10 +197,13 @@ async fn ssh_uses_only_configured_keys() {
 
 #[tokio::test]
 async fn reports_a_read_only_key_in_the_words_of_the_server() {
-    let forge = Forge::new(ForgeKind::GitHub).await;
+    let forge = MockForge::new(ForgeKind::GitHub).await;
     let folder = forge.repository.path();
-    let (host, client) = (key(&folder.join("host")), key(&folder.join("client")));
-    let sshd = sshd(folder);
+    let (host, client) = (
+        generate_key(&folder.join("host")),
+        generate_key(&folder.join("client")),
+    );
+    let sshd = start_sshd(folder);
     std::fs::write(
         folder.join("known hosts"),
         format!("[127.0.0.1]:{} {host}", sshd.port),
@@ -211,28 +232,32 @@ async fn reports_a_read_only_key_in_the_words_of_the_server() {
             format!("command=\"{command}\" {client}"),
         )
         .unwrap();
-        let error = executor.prepare(&scale(5)).await.unwrap_err();
+        let error = executor.prepare(&scale_work(5)).await.unwrap_err();
         assert!(error.to_string().contains(message), "{error}");
         assert_eq!(matches!(error, PortError::Refused { .. }), is_final);
     }
 }
 
-/// Starts the server, and then itself as the client under a user id without an account.
+/// Starts the server, then runs this test again in a child process as the client, under a user id
+/// without a passwd entry.
 #[tokio::test]
 #[ignore = "needs user namespaces and nss_wrapper"]
 async fn ssh_works_under_a_random_user_id() {
-    const SETTINGS: &str = "PICKET_TEST_GITOPS_SETTINGS";
+    const SETTINGS_ENV_VAR: &str = "PICKET_TEST_GITOPS_SETTINGS";
     let repository = Repository::new();
-    if let Ok(settings) = std::env::var(SETTINGS) {
+    if let Ok(settings) = std::env::var(SETTINGS_ENV_VAR) {
         assert!(!Command::new("ssh").arg("-V").status().unwrap().success());
         let executor = repository.executor_with(&serde_json::from_str(&settings).unwrap(), "state");
         executor.fence_all(FencingToken(9)).await.unwrap();
         return;
     }
     let folder = repository.path();
-    let (host, client) = (key(&folder.join("host")), key(&folder.join("client")));
+    let (host, client) = (
+        generate_key(&folder.join("host")),
+        generate_key(&folder.join("client")),
+    );
     std::fs::write(folder.join("authorized"), client).unwrap();
-    let sshd = sshd(folder);
+    let sshd = start_sshd(folder);
     std::fs::write(
         folder.join("known hosts"),
         format!("[127.0.0.1]:{} {host}", sshd.port),
@@ -244,8 +269,8 @@ async fn ssh_works_under_a_random_user_id() {
         .args(["--map-user=1000680000", "--map-group=0"])
         .arg(std::env::current_exe().unwrap())
         .args(["--ignored", "ssh_works_under_a_random_user_id"])
-        .env(SETTINGS, serde_json::to_string(&settings).unwrap())
+        .env(SETTINGS_ENV_VAR, serde_json::to_string(&settings).unwrap())
         .status();
     assert!(client.unwrap().success());
-    assert!(repository.message("main").contains("ns:east/shop 9"));
+    assert!(repository.commit_message("main").contains("ns:east/shop 9"));
 }

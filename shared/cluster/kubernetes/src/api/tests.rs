@@ -10,7 +10,7 @@ fn rejects_names_that_escape_the_path() {
         );
     }
     assert_eq!(
-        collection(&Kind::namespace("shop")).unwrap(),
+        collection_path(&Kind::namespace("shop")).unwrap(),
         "/api/v1/namespaces"
     );
     assert!(

@@ -4,27 +4,27 @@ use super::conditions::refusal_reason;
 use super::*;
 use crate::certificate::request_issuance;
 
-pub(super) async fn all<W: TestCluster, F: Future<Output = W>>(make: &impl Fn() -> F) {
-    renews_only_after_the_cause_of_a_failure_is_gone(&seeded(make().await)).await;
-    proof_fences_a_late_second_write(&seeded(make().await)).await;
-    proves_effect_after_issuance_has_ended(&seeded(make().await)).await;
+pub(super) async fn run_suite<W: TestCluster, F: Future<Output = W>>(make: &impl Fn() -> F) {
+    renews_only_after_the_cause_of_a_failure_is_gone(&seed_cluster(make().await)).await;
+    proof_fences_a_late_second_write(&seed_cluster(make().await)).await;
+    proves_effect_after_issuance_has_ended(&seed_cluster(make().await)).await;
 }
 
-pub(super) fn reference() -> ObjectRef {
+pub(super) fn certificate_ref() -> ObjectRef {
     Kind::Certificate.named("shop", "cart")
 }
 
-fn renewal() -> Remediation {
+fn renew_remediation() -> Remediation {
     Remediation::RenewCertificate {
         secret: "cart-tls".into(),
     }
 }
 
 async fn renews_only_after_the_cause_of_a_failure_is_gone<W: TestCluster>(world: &W) {
-    let mut certificate = world.read(&reference()).unwrap();
+    let mut certificate = world.read(&certificate_ref()).unwrap();
     certificate["status"]["conditions"] = json!([{"type": "Issuing", "status": "True"}]);
     world.put_external(certificate.clone());
-    let why = refusal_reason(world, &renewal()).await.unwrap();
+    let why = refusal_reason(world, &renew_remediation()).await.unwrap();
     assert!(why.contains("issuing it already"), "{why}");
 
     certificate["status"] = json!({
@@ -42,7 +42,7 @@ async fn renews_only_after_the_cause_of_a_failure_is_gone<W: TestCluster>(world:
                 "metadata": {"name": "ca", "namespace": namespace},
                 "status": {"conditions": [ready]},
             }));
-            let why = refusal_reason(world, &renewal()).await;
+            let why = refusal_reason(world, &renew_remediation()).await;
             assert_eq!(why.is_none(), renews, "{kind} {ready}: {why:?}");
             assert!(why.is_none_or(|why| why.contains("rateLimited")));
         }
@@ -50,29 +50,29 @@ async fn renews_only_after_the_cause_of_a_failure_is_gone<W: TestCluster>(world:
 }
 
 async fn proof_fences_a_late_second_write<W: TestCluster>(world: &W) {
-    let (executor, work, objects) = (executor(world), work(renewal()), world.objects());
+    let (executor, work, objects) = (executor(world), work(renew_remediation()), world.objects());
     let before = executor.prepare(&work).await.unwrap();
     let first = json!({"metadata": {"annotations": {ACTION_ID: "act-1", FENCING_TOKEN: "7"}}});
     let stamped = objects
-        .patch(&reference(), &first, Mode::Commit)
+        .patch(&certificate_ref(), &first, Mode::Commit)
         .await
         .unwrap();
     let proof = executor
         .prove(&"act-1".into(), FencingToken(7), &work, &before, NOW)
         .await;
     assert!(matches!(proof, Ok(Proof::Neither(_))), "{proof:?}");
-    let late = request_issuance(&objects, &reference(), &stamped, NOW, Mode::Commit).await;
+    let late = request_issuance(&objects, &certificate_ref(), &stamped, NOW, Mode::Commit).await;
     assert!(matches!(late, Err(PortError::Conflict { .. })), "{late:?}");
 }
 
 async fn proves_effect_after_issuance_has_ended<W: TestCluster>(world: &W) {
-    let (executor, work) = (executor(world), work(renewal()));
+    let (executor, work) = (executor(world), work(renew_remediation()));
     let before = executor.prepare(&work).await.unwrap();
     executor
         .execute(&claimed("act-1", &work, 7), &before, NOW)
         .await
         .unwrap();
-    let mut issued = world.read(&reference()).unwrap();
+    let mut issued = world.read(&certificate_ref()).unwrap();
     issued["status"] = json!({"revision": 2});
     world.put_external(issued);
     let proof = executor

@@ -7,7 +7,7 @@ pub(super) async fn refuses_failed_preconditions<W: TestCluster, F: Future<Outpu
     make: &impl Fn() -> F,
 ) {
     let refused = async |world: &W, why: &str, wanted: &[RemediationKind]| {
-        for remediation in catalogue() {
+        for remediation in sample_remediations() {
             let answer = executor(world).prepare(&work(remediation.clone())).await;
             let is_refused = matches!(&answer, Err(PortError::Refused { why: reason, .. }) if reason.contains(why));
             assert_eq!(
@@ -17,7 +17,7 @@ pub(super) async fn refuses_failed_preconditions<W: TestCluster, F: Future<Outpu
             );
         }
     };
-    let world = seeded(make().await);
+    let world = seed_cluster(make().await);
     let mut rolling = world.read(&deployment_ref()).unwrap();
     rolling["status"]["updatedReplicas"] = json!(1);
     world.put_external(rolling);
@@ -29,7 +29,7 @@ pub(super) async fn refuses_failed_preconditions<W: TestCluster, F: Future<Outpu
     )
     .await;
 
-    let world = seeded(make().await);
+    let world = seed_cluster(make().await);
     let mut paused = world.read(&deployment_ref()).unwrap();
     paused["spec"]["paused"] = json!(true);
     world.put_external(paused);
@@ -45,7 +45,7 @@ pub(super) async fn refuses_failed_preconditions<W: TestCluster, F: Future<Outpu
     )
     .await;
 
-    let world = seeded(make().await);
+    let world = seed_cluster(make().await);
     for (name, workload) in [("other", "pay"), ("cart-scaler", "cart")] {
         world.put_external(autoscaler(name, workload));
         refused(
@@ -56,7 +56,7 @@ pub(super) async fn refuses_failed_preconditions<W: TestCluster, F: Future<Outpu
         .await;
     }
 
-    let world = seeded(make().await);
+    let world = seed_cluster(make().await);
     world.put_external(autoscaler("cart-scaler", "pay"));
     refused(
         &world,
@@ -65,7 +65,7 @@ pub(super) async fn refuses_failed_preconditions<W: TestCluster, F: Future<Outpu
     )
     .await;
 
-    let world = seeded(make().await);
+    let world = seed_cluster(make().await);
     world.put_external(json!({"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "team", "namespace": "shop"},
         "spec": {"hard": {"limits.memory": "2Gi"}}, "status": {"used": {"limits.memory": "1536Mi"}}}));
     for (remediation, has_room) in [
@@ -97,8 +97,8 @@ pub(super) async fn refuses_failed_preconditions<W: TestCluster, F: Future<Outpu
             },
             true,
         ),
-        // Three additional times 128 MiB would fit, but the first new pod beside the three old ones
-        // does not.
+        // The quota has room for 128 MiB more in each of the three pods, but not for the first new
+        // pod while the three old ones still run.
         (
             Remediation::SetMemoryLimit {
                 container: "cart".into(),
@@ -112,7 +112,7 @@ pub(super) async fn refuses_failed_preconditions<W: TestCluster, F: Future<Outpu
         assert_eq!(is_refused, !has_room, "{remediation:?}: {answer:?}");
     }
 
-    let (world, container) = (seeded(make().await), || "cart".to_owned());
+    let (world, container) = (seed_cluster(make().await), || "cart".to_owned());
     for leap in [
         Remediation::SetMemoryLimit {
             container: container(),
@@ -141,7 +141,7 @@ pub(super) async fn refuses_failed_preconditions<W: TestCluster, F: Future<Outpu
     }
 }
 
-fn memory_limit(mebibytes: u64) -> Remediation {
+fn memory_limit_remediation(mebibytes: u64) -> Remediation {
     Remediation::SetMemoryLimit {
         container: "cart".into(),
         limit_bytes: mebibytes << 20,
@@ -163,11 +163,16 @@ pub(super) async fn refusal_reason<W: TestCluster>(
 pub(super) async fn respects_limit_ranges_and_quotas<W: TestCluster, F: Future<Output = W>>(
     make: &impl Fn() -> F,
 ) {
-    let world = seeded(make().await);
+    let world = seed_cluster(make().await);
     world.put_external(json!({"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": "team", "namespace": "shop"},
         "spec": {"limits": [{"type": "Container", "max": {"memory": "800Mi"}, "default": {"memory": "300Mi"}, "defaultRequest": {"memory": "300Mi"}}]}}));
-    assert_eq!(refusal_reason(&world, &memory_limit(800)).await, None);
-    let why = refusal_reason(&world, &memory_limit(801)).await.unwrap();
+    assert_eq!(
+        refusal_reason(&world, &memory_limit_remediation(800)).await,
+        None
+    );
+    let why = refusal_reason(&world, &memory_limit_remediation(801))
+        .await
+        .unwrap();
     assert!(
         why.contains("container cart: the namespace's LimitRange allows at most 800Mi of memory"),
         "{why}"
@@ -217,11 +222,13 @@ pub(super) async fn respects_limit_ranges_and_quotas<W: TestCluster, F: Future<O
 pub(super) async fn refuses_externally_managed_fields<W: TestCluster, F: Future<Output = W>>(
     make: &impl Fn() -> F,
 ) {
-    let world = seeded(make().await);
+    let world = seed_cluster(make().await);
     let target = json!({"apiVersion": "apps/v1", "kind": "Deployment", "name": "cart"});
     world.put_external(json!({"apiVersion": "autoscaling.k8s.io/v1", "kind": "VerticalPodAutoscaler",
         "metadata": {"name": "sizes", "namespace": "shop"}, "spec": {"targetRef": target, "updatePolicy": {"updateMode": "Recreate"}}}));
-    let why = refusal_reason(&world, &memory_limit(800)).await.unwrap();
+    let why = refusal_reason(&world, &memory_limit_remediation(800))
+        .await
+        .unwrap();
     assert!(
         why.contains("container cart are set by the VerticalPodAutoscaler sizes"),
         "{why}"
@@ -231,7 +238,7 @@ pub(super) async fn refuses_externally_managed_fields<W: TestCluster, F: Future<
         None
     );
 
-    let world = seeded(make().await);
+    let world = seed_cluster(make().await);
     let mut kedas = autoscaler("cart-scaler", "cart");
     kedas["metadata"]["ownerReferences"] = json!([{"apiVersion": "keda.sh/v1alpha1", "kind": "ScaledObject", "name": "cart-queue", "uid": "1", "controller": true}]);
     world.put_external(kedas);
@@ -248,19 +255,21 @@ pub(super) async fn refuses_externally_managed_fields<W: TestCluster, F: Future<
     .unwrap();
     assert_eq!(why, "its bounds are set by the ScaledObject cart-queue");
 
-    let world = seeded(make().await);
+    let world = seed_cluster(make().await);
     world.put_external(
         json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "cart-v2-x", "namespace": "shop", "labels": {"app": "cart"},
             "ownerReferences": [{"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "cart-v2", "uid": "1", "controller": true}]},
         "spec": {"containers": [{"name": "cart", "resources": {"limits": {"memory": "16Mi"}}}]}}),
     );
-    let why = refusal_reason(&world, &memory_limit(800)).await.unwrap();
+    let why = refusal_reason(&world, &memory_limit_remediation(800))
+        .await
+        .unwrap();
     assert!(
         why.contains("its pods have a memory limit of 16Mi, but its template specifies 512Mi"),
         "{why}"
     );
 
-    let world = seeded(make().await);
+    let world = seed_cluster(make().await);
     let mut pending = world
         .read(&Kind::PersistentVolumeClaim.named("shop", "data-cart"))
         .unwrap();

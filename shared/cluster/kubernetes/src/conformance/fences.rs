@@ -11,7 +11,7 @@ pub(super) async fn a_stale_version_conflicts<W: TestCluster, F: Future<Output =
         ("/metadata/labels/picket.dev~1managed", json!("false")),
         ("/metadata/annotations/team", json!("shop")),
     ] {
-        let world = seeded(make().await);
+        let world = seed_cluster(make().await);
         let (executor, work) = (
             executor(&world),
             work(Remediation::Scale {
@@ -20,7 +20,7 @@ pub(super) async fn a_stale_version_conflicts<W: TestCluster, F: Future<Output =
             }),
         );
         let before = executor.prepare(&work).await.unwrap();
-        let theirs = with(
+        let theirs = with_fields(
             &world.read(&before.object).unwrap(),
             &Fields::from([(field.to_owned(), value)]),
         )
@@ -38,7 +38,7 @@ pub(super) async fn a_stale_version_conflicts<W: TestCluster, F: Future<Output =
     }
 }
 
-pub(super) async fn a_lower_token_is_refused_by_the_sink<W: TestCluster>(world: &W) {
+pub(super) async fn store_refuses_lower_token<W: TestCluster>(world: &W) {
     let (executor, first) = (
         executor(world),
         work(Remediation::Scale {

@@ -8,7 +8,7 @@ const SCALE_UP: Remediation = Remediation::Scale {
     from: 3,
 };
 
-pub(super) async fn all<W: TestCluster + Send + Sync, F: Future<Output = W> + Send>(
+pub(super) async fn run_suite<W: TestCluster + Send + Sync, F: Future<Output = W> + Send>(
     make: &impl Fn() -> F,
 ) {
     let rollback = Remediation::Rollback { to_revision: 1 };
@@ -27,8 +27,11 @@ pub(super) async fn all<W: TestCluster + Send + Sync, F: Future<Output = W> + Se
             }
         })
         .await;
-        leaves_deployment_of_same_name_alone(&with_workload(seeded(make().await), kind), kind)
-            .await;
+        leaves_deployment_of_same_name_alone(
+            &with_workload(seed_cluster(make().await), kind),
+            kind,
+        )
+        .await;
         quarantine_selects_its_pods(&with_workload(make().await, kind), kind).await;
         stop_fences_namespace_without_deployments(&with_workload(make().await, kind)).await;
     }
@@ -71,7 +74,7 @@ fn with_workload<W: TestCluster>(world: W, kind: Kind) -> W {
     let mut workload = json!({
         "apiVersion": kind.api_version(), "kind": kind.as_str(),
         "metadata": {"name": "cart", "namespace": "shop"},
-        "spec": {"selector": {"matchLabels": {"app": "cart"}}, "template": template("v2")},
+        "spec": {"selector": {"matchLabels": {"app": "cart"}}, "template": pod_template("v2")},
         "status": {"observedGeneration": 1},
     });
     if kind == Kind::DaemonSet {
@@ -83,7 +86,10 @@ fn with_workload<W: TestCluster>(world: W, kind: Kind) -> W {
     }
     world.put_external(workload);
     for revision in [1, 2] {
-        let (mut template, hash) = (template(&format!("v{revision}")), format!("r{revision}"));
+        let (mut template, hash) = (
+            pod_template(&format!("v{revision}")),
+            format!("r{revision}"),
+        );
         template["$patch"] = json!("replace");
         world.put_external(json!({
             "apiVersion": "apps/v1", "kind": "ControllerRevision", "revision": revision,
@@ -94,7 +100,11 @@ fn with_workload<W: TestCluster>(world: W, kind: Kind) -> W {
     world
 }
 
-async fn act<W: TestCluster>(world: &W, work: &Work, token: u64) -> Result<Receipt, PortError> {
+async fn execute_work<W: TestCluster>(
+    world: &W,
+    work: &Work,
+    token: u64,
+) -> Result<Receipt, PortError> {
     let before = executor(world).prepare(work).await?;
     executor(world)
         .execute(&claimed(&format!("act-{token}"), work, token), &before, NOW)
@@ -106,7 +116,7 @@ async fn leaves_deployment_of_same_name_alone<W: TestCluster>(world: &W, kind: K
     world.put_external(autoscaler("cart-scaler", "cart"));
     let deployment = world.read(&deployment_ref());
     let spec = || world.read(&kind.named("shop", "cart")).unwrap()["spec"].take();
-    for (token, remediation) in (1..).step_by(2).zip(catalogue()) {
+    for (token, remediation) in (1..).step_by(2).zip(sample_remediations()) {
         // The autoscaler belongs to the Deployment, and a quarantine would select its pods too.
         let is_refused = matches!(
             (kind, remediation.kind()),
@@ -118,14 +128,14 @@ async fn leaves_deployment_of_same_name_alone<W: TestCluster>(world: &W, kind: K
                 )
         );
         let (work, before) = (work_on(kind, remediation), spec());
-        let answer = act(world, &work, token).await;
+        let answer = execute_work(world, &work, token).await;
         assert_eq!(answer.is_err(), is_refused, "{work:?}: {answer:?}");
         let action = work.action().clone();
         if let Ok(receipt) = answer
             && action.kind().reversibility() != Reversibility::None
         {
             assert_ne!(spec(), before, "{work:?}");
-            act(world, &Work::Undo { action, receipt }, token + 1)
+            execute_work(world, &Work::Undo { action, receipt }, token + 1)
                 .await
                 .unwrap();
             assert_eq!(spec(), before, "{work:?}");
@@ -136,11 +146,14 @@ async fn leaves_deployment_of_same_name_alone<W: TestCluster>(world: &W, kind: K
 
 async fn quarantine_selects_its_pods<W: TestCluster>(world: &W, kind: Kind) {
     let work = work_on(kind, Remediation::Quarantine);
-    let (action, receipt) = (work.action().clone(), act(world, &work, 1).await.unwrap());
+    let (action, receipt) = (
+        work.action().clone(),
+        execute_work(world, &work, 1).await.unwrap(),
+    );
     let policy = receipt.object.clone();
     let spec = || world.read(&policy).unwrap()["spec"].take();
     assert_eq!(spec()["podSelector"]["matchLabels"], json!({"app": "cart"}));
-    act(world, &Work::Undo { action, receipt }, 2)
+    execute_work(world, &Work::Undo { action, receipt }, 2)
         .await
         .unwrap();
     assert_eq!(spec(), lifted_spec());
@@ -149,7 +162,7 @@ async fn quarantine_selects_its_pods<W: TestCluster>(world: &W, kind: Kind) {
 async fn stop_fences_namespace_without_deployments<W: TestCluster>(world: &W) {
     executor(world).fence_all(FencingToken(9)).await.unwrap();
     let namespace = world.read(&Kind::namespace("shop")).unwrap();
-    assert_eq!(stamp::token(&namespace), Some(FencingToken(9)));
+    assert_eq!(stamp::fencing_token(&namespace), Some(FencingToken(9)));
 }
 
 async fn undo_does_not_delete_volumes<W: TestCluster>(world: &W) {
@@ -159,8 +172,11 @@ async fn undo_does_not_delete_volumes<W: TestCluster>(world: &W) {
     set["spec"]["persistentVolumeClaimRetentionPolicy"] = json!({"whenScaled": "Delete"});
     world.put_external(set);
     let work = work_on(Kind::StatefulSet, SCALE_UP);
-    let (action, receipt) = (work.action().clone(), act(world, &work, 1).await.unwrap());
-    let error = act(world, &Work::Undo { action, receipt }, 2)
+    let (action, receipt) = (
+        work.action().clone(),
+        execute_work(world, &work, 1).await.unwrap(),
+    );
+    let error = execute_work(world, &Work::Undo { action, receipt }, 2)
         .await
         .unwrap_err();
     assert!(error.to_string().contains("delete volumes"), "{error}");
@@ -175,6 +191,8 @@ async fn detects_rewritten_pods<W: TestCluster>(world: &W, kind: Kind, hash: &st
         container: "cart".into(),
         limit_bytes: 1 << 30,
     };
-    let error = act(world, &work_on(kind, raise), 1).await.unwrap_err();
+    let error = execute_work(world, &work_on(kind, raise), 1)
+        .await
+        .unwrap_err();
     assert!(error.to_string().contains("limit of 16Mi"), "{error}");
 }

@@ -2,7 +2,7 @@
 
 use super::*;
 
-pub(super) async fn is_proven_after_a_lost_answer<W: TestCluster>(
+pub(super) async fn proves_effect_after_lost_response<W: TestCluster>(
     world: &W,
     remediation: &Remediation,
 ) {
@@ -29,7 +29,7 @@ pub(super) async fn is_proven_after_a_lost_answer<W: TestCluster>(
     );
 }
 
-pub(super) async fn is_proven_absent_when_never_sent<W: TestCluster>(
+pub(super) async fn proves_absence_of_unsent_write<W: TestCluster>(
     world: &W,
     remediation: &Remediation,
 ) {
@@ -45,7 +45,7 @@ pub(super) async fn is_proven_absent_when_never_sent<W: TestCluster>(
         None,
         "a fence must not set an action id"
     );
-    match &reading(&before)["target"] {
+    match &target_in_snapshot(&before)["target"] {
         Value::Null => assert_eq!(fenced["spec"], lifted_spec()),
         target => assert_eq!(fenced["spec"], target["spec"]),
     }

@@ -3,10 +3,10 @@
 use super::conditions::refusal_reason;
 use super::*;
 
-pub(super) async fn all<W: TestCluster, F: Future<Output = W>>(make: &impl Fn() -> F) {
-    a_second_quarantine_uses_the_same_policy(&seeded(make().await)).await;
-    spares_a_canary_or_is_refused(&seeded(make().await)).await;
-    leaves_a_foreign_policy_alone(&seeded(make().await)).await;
+pub(super) async fn run_suite<W: TestCluster, F: Future<Output = W>>(make: &impl Fn() -> F) {
+    a_second_quarantine_uses_the_same_policy(&seed_cluster(make().await)).await;
+    spares_a_canary_or_is_refused(&seed_cluster(make().await)).await;
+    leaves_a_foreign_policy_alone(&seed_cluster(make().await)).await;
 }
 
 async fn a_second_quarantine_uses_the_same_policy<W: TestCluster>(world: &W) {
@@ -16,7 +16,7 @@ async fn a_second_quarantine_uses_the_same_policy<W: TestCluster>(world: &W) {
         .execute(&claimed("act-1", &work, 7), &before, NOW)
         .await
         .unwrap();
-    let lift = undo(Remediation::Quarantine, receipt);
+    let lift = undo_work(Remediation::Quarantine, receipt);
     let second = executor.prepare(&lift).await.unwrap();
     executor
         .execute(&claimed("act-2", &lift, 8), &second, NOW)
@@ -36,7 +36,10 @@ async fn a_second_quarantine_uses_the_same_policy<W: TestCluster>(world: &W) {
 }
 
 async fn spares_a_canary_or_is_refused<W: TestCluster>(world: &W) {
-    let (labels, mut pod) = (json!({"app": "cart", "track": "canary"}), template("v3"));
+    let (labels, mut pod) = (
+        json!({"app": "cart", "track": "canary"}),
+        pod_template("v3"),
+    );
     pod["metadata"]["labels"] = labels.clone();
     world.put_external(json!({
         "apiVersion": "apps/v1", "kind": "Deployment",

@@ -1,34 +1,37 @@
-//! Tests that a write gets through status updates, and through no other change.
+//! Tests that a write is retried after a status update, but not after any other change.
 
 use super::*;
 use picket_core::action::Reversibility;
 
-pub(super) async fn all<W: TestCluster, F: Future<Output = W>>(make: &impl Fn() -> F) {
+pub(super) async fn run_suite<W: TestCluster, F: Future<Output = W>>(make: &impl Fn() -> F) {
     // A NetworkPolicy has no status.
-    for remediation in catalogue()
+    for remediation in sample_remediations()
         .into_iter()
         .filter(|one| *one != Remediation::Quarantine)
     {
-        let world = ready_for(make().await, &remediation);
+        let world = seed_for_remediation(make().await, &remediation);
         let action = work(remediation.clone());
         proof_fences_the_second_write(&world, &action).await;
-        let receipt = lands_once(&world, &action, "act-2", 8).await;
+        let receipt = assert_write_lands_once(&world, &action, "act-2", 8).await;
         if remediation.kind().reversibility() != Reversibility::None {
-            lands_once(&world, &undo(remediation, receipt), "act-3", 9).await;
+            assert_write_lands_once(&world, &undo_work(remediation, receipt), "act-3", 9).await;
         }
     }
-    other_changes_prevent_a_second_write(&seeded(make().await)).await;
+    other_changes_prevent_a_second_write(&seed_cluster(make().await)).await;
 }
 
-fn set<W: TestCluster>(world: &W, at: &ObjectRef, pointer: &str, value: Value) {
+fn set_field_externally<W: TestCluster>(world: &W, at: &ObjectRef, pointer: &str, value: Value) {
     let fields = Fields::from([(pointer.to_owned(), value)]);
-    world.put_external(with(&world.read(at).unwrap(), &fields).unwrap());
+    world.put_external(with_fields(&world.read(at).unwrap(), &fields).unwrap());
 }
 
 /// Returns the target as it is read before and after a status update.
-async fn read_twice<W: TestCluster>(world: &W, work: &Work) -> [TargetSnapshot; 2] {
+async fn read_before_and_after_status_update<W: TestCluster>(
+    world: &W,
+    work: &Work,
+) -> [TargetSnapshot; 2] {
     let before = executor(world).prepare(work).await.unwrap();
-    set(
+    set_field_externally(
         world,
         &before.object,
         "/status/message",
@@ -38,9 +41,14 @@ async fn read_twice<W: TestCluster>(world: &W, work: &Work) -> [TargetSnapshot; 
     [before, refreshed.expect("only the status has changed")]
 }
 
-async fn lands_once<W: TestCluster>(world: &W, work: &Work, entry: &str, token: u64) -> Receipt {
+async fn assert_write_lands_once<W: TestCluster>(
+    world: &W,
+    work: &Work,
+    entry: &str,
+    token: u64,
+) -> Receipt {
     let (executor, claim) = (executor(world), claimed(entry, work, token));
-    let [before, refreshed] = read_twice(world, work).await;
+    let [before, refreshed] = read_before_and_after_status_update(world, work).await;
     let receipt = executor.execute(&claim, &refreshed, NOW).await.unwrap();
     assert!(has_fields(
         &world.read(&before.object).unwrap(),
@@ -67,7 +75,7 @@ async fn lands_once<W: TestCluster>(world: &W, work: &Work, entry: &str, token: 
 
 async fn proof_fences_the_second_write<W: TestCluster>(world: &W, work: &Work) {
     let (executor, claim) = (executor(world), claimed("act-1", work, 7));
-    let [before, refreshed] = read_twice(world, work).await;
+    let [before, refreshed] = read_before_and_after_status_update(world, work).await;
     let proof = executor
         .prove(claim.entry(), claim.token(), work, &before, NOW)
         .await;
@@ -94,7 +102,7 @@ async fn other_changes_prevent_a_second_write<W: TestCluster>(world: &W) {
     ] {
         let before = executor(world).prepare(work).await.unwrap();
         for value in values {
-            set(world, &before.object, pointer, value);
+            set_field_externally(world, &before.object, pointer, value);
             let answer = executor(world).refresh(work, &before, 1).await;
             assert_eq!(answer, Ok(None), "{pointer}");
         }

@@ -51,7 +51,7 @@ impl Objects for &RecordingObjects {
     }
 }
 
-fn recording(busy: usize) -> RecordingObjects {
+fn recording_objects(busy: usize) -> RecordingObjects {
     let recording = RecordingObjects {
         objects: InMemoryObjects::default(),
         patches: Mutex::default(),
@@ -65,7 +65,7 @@ fn recording(busy: usize) -> RecordingObjects {
     recording
 }
 
-fn scale() -> Work {
+fn scale_work() -> Work {
     let remediation = Remediation::Scale {
         replicas: 5,
         from: 3,
@@ -80,16 +80,19 @@ fn scale() -> Work {
 
 #[tokio::test]
 async fn prepare_retries_after_status_update() {
-    for (busy, is_ready) in [(READS_MAX - 1, true), (READS_MAX, false)] {
-        let recording = recording(busy);
-        let answer = Executor::new(&recording).prepare(&scale()).await;
+    for (busy, is_ready) in [
+        (PREPARE_ATTEMPTS_MAX - 1, true),
+        (PREPARE_ATTEMPTS_MAX, false),
+    ] {
+        let recording = recording_objects(busy);
+        let answer = Executor::new(&recording).prepare(&scale_work()).await;
         assert_eq!(answer.is_ok(), is_ready, "{busy}: {answer:?}");
     }
 }
 
 #[tokio::test]
 async fn patch_includes_token_equal_to_fence() {
-    let (recording, work) = (recording(0), scale());
+    let (recording, work) = (recording_objects(0), scale_work());
     let executor = Executor::new(&recording);
     executor.fence(&work, FencingToken(8)).await.unwrap();
     let before = executor.prepare(&work).await.unwrap();

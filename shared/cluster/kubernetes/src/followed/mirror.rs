@@ -2,10 +2,10 @@
 
 use super::fact_kinds;
 use crate::KubernetesReader;
-use crate::guard::{self, Guards};
-use crate::namespace::Namespace;
+use crate::guard::{self, CriticalServices};
+use crate::namespace::NamespaceObjects;
 use crate::objects::Kind;
-use crate::reader::{Service, text};
+use crate::reader::{ServiceState, text_at};
 use crate::usage::PodInfo;
 use picket_core::ids::{ClusterName, EntryId};
 use picket_core::time::Timestamp;
@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 type WatchKey = (Kind, Option<String>);
 
 /// How the cluster can be read now.
-pub(super) enum State {
+pub(super) enum SyncState {
     Syncing,
     Followed,
     ListOnly,
@@ -32,15 +32,15 @@ pub(super) enum State {
 pub(super) struct Mirror {
     /// The number of followed namespaces; 0 means all.
     namespace_count: usize,
-    namespaces: BTreeMap<String, Namespace>,
+    namespaces: BTreeMap<String, NamespaceObjects>,
     /// The objects that show what the cluster depends on, by kind, namespace and name.
     guard_objects: BTreeMap<Kind, BTreeMap<Key, Value>>,
     access: BTreeMap<WatchKey, Access>,
-    /// The time until which no change was missed.
+    /// The time up to which each watch is known to have reported every change.
     as_of: BTreeMap<WatchKey, Instant>,
-    guards: Option<Arc<Guards>>,
+    guards: Option<Arc<CriticalServices>>,
     /// The services of namespaces that have not changed since they were computed.
-    services: BTreeMap<String, Vec<Service>>,
+    services: BTreeMap<String, Vec<ServiceState>>,
     /// The objects from which problems and names are derived.
     view: View,
 }
@@ -105,9 +105,9 @@ impl Mirror {
     }
 
     fn put(&mut self, kind: Kind, mut object: Value) {
-        let named = |pointer: &str| text(&object, pointer).unwrap_or_default().to_owned();
+        let named = |pointer: &str| text_at(&object, pointer).unwrap_or_default().to_owned();
         let (namespace, name) = (named("/metadata/namespace"), named("/metadata/name"));
-        if Namespace::KINDS.contains(&kind) {
+        if NamespaceObjects::KINDS.contains(&kind) {
             if self
                 .namespaces
                 .entry(namespace.clone())
@@ -118,7 +118,7 @@ impl Mirror {
             }
             return;
         }
-        if !guard::LISTED.contains(&kind) {
+        if !guard::DEPENDENCY_KINDS.contains(&kind) {
             return;
         }
         if let Value::Object(fields) = &mut object {
@@ -172,17 +172,17 @@ impl Mirror {
         }
     }
 
-    pub fn state(&self) -> State {
+    pub fn state(&self) -> SyncState {
         let by_lists = |((kind, _), access): (&WatchKey, &Access)| match access {
             Access::Listed => true,
-            // The lists then report the missing permission.
+            // Fall back to list requests, which report the missing permission.
             Access::Refused | Access::NotServed => {
-                Namespace::KINDS.contains(kind) && !Namespace::is_optional(*kind)
+                NamespaceObjects::KINDS.contains(kind) && !NamespaceObjects::is_optional(*kind)
             }
             Access::Watched | Access::Lost { .. } => false,
         };
         if self.access.iter().any(by_lists) {
-            return State::ListOnly;
+            return SyncState::ListOnly;
         }
         let lost = self.access.values().find_map(|access| match access {
             Access::Lost { why } => Some(why.clone()),
@@ -198,9 +198,9 @@ impl Mirror {
             })
             .sum();
         match lost {
-            Some(why) => State::Lost(why),
-            None if self.access.len() < expected => State::Syncing,
-            None => State::Followed,
+            Some(why) => SyncState::Lost(why),
+            None if self.access.len() < expected => SyncState::Syncing,
+            None => SyncState::Followed,
         }
     }
 
@@ -242,9 +242,9 @@ impl Mirror {
     pub fn services(
         &mut self,
         reader: &KubernetesReader,
-        direct: &BTreeMap<String, Namespace>,
+        direct: &BTreeMap<String, NamespaceObjects>,
         reserved: &BTreeMap<EntryId, u32>,
-    ) -> Vec<Service> {
+    ) -> Vec<ServiceState> {
         let guards = match &self.guards {
             Some(guards) => guards.clone(),
             None => {
@@ -255,7 +255,7 @@ impl Mirror {
                         .filter(|((of, _), _)| *of == kind)
                         .all(|(_, access)| *access == Access::Watched)
                 };
-                let lists = guard::LISTED.map(|kind| {
+                let lists = guard::DEPENDENCY_KINDS.map(|kind| {
                     let objects = self
                         .guard_objects
                         .get(&kind)
@@ -265,11 +265,11 @@ impl Mirror {
                     (kind, is_watched(kind).then_some(objects))
                 });
                 self.guards
-                    .insert(Arc::new(Guards::from_lists(&lists.into())))
+                    .insert(Arc::new(CriticalServices::from_lists(&lists.into())))
                     .clone()
             }
         };
-        let mut found: Vec<Service> = direct
+        let mut found: Vec<ServiceState> = direct
             .values()
             .flat_map(|namespace| reader.services(namespace, &guards, reserved))
             .collect();
@@ -299,7 +299,7 @@ impl Mirror {
         found
     }
 
-    pub fn add_release_jobs(&self, services: &mut [Service]) {
+    pub fn add_release_jobs(&self, services: &mut [ServiceState]) {
         let jobs = self.view.inventory.release_jobs();
         for (service, _, readings) in services {
             let job = jobs.get(service.namespace.as_str());

@@ -1,14 +1,14 @@
-//! Scenes with the custom resources of cert-manager and Argo Rollouts. They test the API server,
+//! Tests with the custom resources of cert-manager and Argo Rollouts. They cover the API server,
 //! the roles and the admission policies. The controllers of these add-ons must not be installed.
 
 use super::*;
 use picket_core::outcome::ObjectRef;
 
-const DEFINITIONS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
+const CRD_PATH: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 
 impl Fixture {
     /// Defines the kind in a real cluster, unless an earlier run has done so.
-    pub(super) async fn define(&self, kind: Kind) {
+    pub(super) async fn install_crd(&self, kind: Kind) {
         if self.actuator.serves(kind).await.unwrap() {
             return;
         }
@@ -24,21 +24,27 @@ impl Fixture {
                 }],
             },
         });
-        let (code, answer) =
-            send_request(&self.admin, "POST", DEFINITIONS, JSON, &definition).await;
+        let (code, answer) = send_request(
+            &self.admin,
+            "POST",
+            CRD_PATH,
+            JSON_CONTENT_TYPE,
+            &definition,
+        )
+        .await;
         // Another test may define it at the same time.
         assert!(matches!(code, 201 | 409), "{answer}");
         let served = async { while self.actuator.list(kind, None).await.is_err() {} };
-        tokio::time::timeout(ROLLOUT_MAX, served).await.unwrap();
+        tokio::time::timeout(ROLLOUT_TIMEOUT, served).await.unwrap();
     }
 
     async fn create_custom(&self, kind: Kind, spec: Value, status: Value) -> ObjectRef {
-        self.define(kind).await;
+        self.install_crd(kind).await;
         let (at, admin) = (
             kind.named(&self.service.namespace, "web"),
             self.admin_objects(),
         );
-        let mut object = crate::executor::blank(&at);
+        let mut object = crate::executor::empty_object(&at);
         object["spec"] = spec;
         admin.create(&at, &object, Mode::Commit).await.unwrap();
         admin
@@ -104,6 +110,8 @@ pub(super) async fn restarts_rollout_without_a_release(scene: &Fixture) {
         .await
         .unwrap();
     let restarted = scene.actuator.get(&at).await.unwrap();
-    assert!(restarted["spec"]["restartAt"].is_string() && rollout::is_by_picket(&restarted));
+    assert!(
+        restarted["spec"]["restartAt"].is_string() && rollout::is_started_by_picket(&restarted)
+    );
     assert_eq!(restarted["spec"]["template"], template);
 }

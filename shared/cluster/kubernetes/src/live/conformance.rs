@@ -1,17 +1,17 @@
 //! Runs the conformance suite of all executors in a real cluster, while its controllers work.
 
 use super::*;
-use crate::executor::version;
+use crate::executor::resource_version;
 use kube::api::WatchEvent;
 use picket_core::ids::EntryId;
 use picket_core::time::Timestamp;
 use picket_executor_conformance::Sink;
 use std::cell::Cell;
 
-const CONTAINER: &str = "app";
+const CONTAINER_NAME: &str = "app";
 
 /// One action on a workload of its own.
-struct LiveSink {
+struct LiveActionFixture {
     scene: Fixture,
     work: Work,
     /// The workload at the start of the test.
@@ -32,11 +32,11 @@ fn is_settled(workload: &Value) -> bool {
 
 fn manifest(scene: &Fixture, memory: &str, replicas: u32) -> Value {
     let mut manifest = scene.manifest(memory, replicas);
-    manifest["spec"]["template"]["spec"]["containers"][0]["name"] = json!(CONTAINER);
+    manifest["spec"]["template"]["spec"]["containers"][0]["name"] = json!(CONTAINER_NAME);
     manifest
 }
 
-impl LiveSink {
+impl LiveActionFixture {
     async fn create(mut scene: Fixture, number: u32, remediation: Remediation) -> Self {
         let (kind, namespace) = (scene.kind(), scene.service.namespace.clone());
         // The workload of the previous test is no longer needed.
@@ -44,13 +44,13 @@ impl LiveSink {
             &scene.admin,
             "DELETE",
             &kind.path(Some(&namespace)),
-            JSON,
+            JSON_CONTENT_TYPE,
             &Value::Null,
         )
         .await;
         let name = format!("case-{number}");
         scene.service = ServiceId::of_workload("real", &namespace, kind.as_str(), &name);
-        let at = workload::of_service(&scene.service);
+        let at = workload::ref_for_service(&scene.service);
         let mut initial = scene
             .admin_objects()
             .create(&at, &manifest(&scene, "64Mi", 1), Mode::Commit)
@@ -74,7 +74,7 @@ impl LiveSink {
     }
 }
 
-impl Sink for LiveSink {
+impl Sink for LiveActionFixture {
     type Executor = RetryingExecutor;
 
     fn executor(&self) -> RetryingExecutor {
@@ -92,15 +92,18 @@ impl Sink for LiveSink {
     /// Counts the changes of the spec in the server's history of the workload.
     async fn changes(&self) -> u64 {
         let (scene, mut last) = (&self.scene, self.initial.clone());
-        let newest = version(Some(&scene.workload().await));
-        let (namespace, first) = (Some(&*scene.service.namespace), version(Some(&last)));
+        let newest = resource_version(Some(&scene.workload().await));
+        let (namespace, first) = (
+            Some(&*scene.service.namespace),
+            resource_version(Some(&last)),
+        );
         let mut events = scene
             .admin_objects()
-            .watch(scene.kind(), namespace, &first, ROLLOUT_MAX)
+            .watch(scene.kind(), namespace, &first, ROLLOUT_TIMEOUT)
             .await
             .unwrap();
         let mut changes = 0;
-        while version(Some(&last)) != newest {
+        while resource_version(Some(&last)) != newest {
             if let WatchEvent::Modified(next) = events.next().await.unwrap().unwrap()
                 && next["metadata"]["uid"] == last["metadata"]["uid"]
             {
@@ -170,16 +173,16 @@ impl RemediationExecutor for RetryingExecutor {
 }
 
 /// Deleting a namespace is slow, so the tests share one. Only the last of them fences it.
-async fn conforms(name: &str, kind: Kind, remediation: Remediation) {
+async fn run_conformance_suite(name: &str, kind: Kind, remediation: Remediation) {
     let scene = Fixture::real_namespace(&format!("suite-{name}"), kind).await;
-    scene.define(kind).await;
+    scene.install_crd(kind).await;
     let count = Cell::new(0);
     picket_executor_conformance::all(|| {
         count.set(count.get() + 1);
-        LiveSink::create(scene.clone(), count.get(), remediation.clone())
+        LiveActionFixture::create(scene.clone(), count.get(), remediation.clone())
     })
     .await;
-    scene.end().await;
+    scene.clean_up().await;
 }
 
 macro_rules! suites {
@@ -190,7 +193,7 @@ macro_rules! suites {
                 #[tokio::test]
                 #[ignore = "needs a cluster: cargo xtask test --real-cluster"]
                 async fn $name() {
-                    conforms(stringify!($name), Kind::$kind, $remediation).await;
+                    run_conformance_suite(stringify!($name), Kind::$kind, $remediation).await;
                 }
             )*
         }
@@ -203,11 +206,11 @@ suites! {
     scale_up: Deployment, Remediation::Scale { replicas: 2, from: 1 };
     scale_to_zero: Deployment, Remediation::Scale { replicas: 0, from: 1 };
     memory: Deployment, Remediation::SetMemoryLimit {
-        container: CONTAINER.into(),
+        container: CONTAINER_NAME.into(),
         limit_bytes: 128 << 20,
     };
     resources: Deployment, Remediation::SetResources {
-        container: CONTAINER.into(),
+        container: CONTAINER_NAME.into(),
         cpu_request_millicores: 50,
         memory_bytes: 48 << 20,
     };

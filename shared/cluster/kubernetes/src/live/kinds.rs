@@ -1,4 +1,4 @@
-//! Scenes with the controllers of StatefulSets and DaemonSets.
+//! Tests with the controllers of StatefulSets and DaemonSets.
 
 use super::*;
 use crate::KubernetesReader;
@@ -7,14 +7,17 @@ use picket_core::ports::{ClusterReader as _, Readings};
 
 impl Fixture {
     pub(super) async fn change_spec(&self, spec: Value) {
-        let (at, patch) = (workload::of_service(&self.service), json!({"spec": spec}));
+        let (at, patch) = (
+            workload::ref_for_service(&self.service),
+            json!({"spec": spec}),
+        );
         self.admin_objects()
             .patch(&at, &patch, Mode::Commit)
             .await
             .unwrap();
     }
 
-    async fn observe(&self) -> (ServiceFacts, Readings) {
+    async fn read_service_facts(&self) -> (ServiceFacts, Readings) {
         let reader = KubernetesReader::new(self.service.cluster.clone(), self.admin_objects())
             .within(vec![self.service.namespace.clone()]);
         let all = reader
@@ -29,7 +32,7 @@ impl Fixture {
     }
 
     async fn assert_pod_limits(&self, expected: &str) {
-        let workload = self.rolled_out().await;
+        let workload = self.wait_for_rollout().await;
         let pods = self
             .actuator
             .list(Kind::Pod, Some(&self.service.namespace))
@@ -45,7 +48,7 @@ impl Fixture {
     }
 }
 
-fn updated(workload: &Value) -> Option<u64> {
+fn updated_pods(workload: &Value) -> Option<u64> {
     let status = &workload["status"];
     status["updatedReplicas"]
         .as_u64()
@@ -53,7 +56,7 @@ fn updated(workload: &Value) -> Option<u64> {
 }
 
 pub(super) async fn changes_reach_pods_and_are_undone(scene: &Fixture) {
-    let (facts, readings) = scene.observe().await;
+    let (facts, readings) = scene.read_service_facts().await;
     assert_eq!(
         (facts.ready, facts.kept_ready, facts.foreign_rollout),
         (facts.desired, Some(facts.desired - 1), false)
@@ -69,10 +72,10 @@ pub(super) async fn changes_reach_pods_and_are_undone(scene: &Fixture) {
     scene.assert_pod_limits("512Mi").await;
     assert_eq!(scene.apply("600Mi", false).await.0, 200, "without force");
 
-    let at = workload::of_service(&scene.service);
+    let at = workload::ref_for_service(&scene.service);
     for (client, token) in [(scene.actuator.clone(), "1"), (scene.admin_objects(), "99")] {
         assert_eq!(
-            crate::fences::is_refused(&client, &at, json!(token)).await,
+            crate::fences::is_token_refused(&client, &at, json!(token)).await,
             Ok(true)
         );
     }
@@ -85,9 +88,9 @@ pub(super) async fn rolls_back_stuck_release(scene: &Fixture) {
         .change_spec(json!({"template": {"spec": {"schedulerName": "absent"}}}))
         .await;
     scene
-        .wait_until(|workload| updated(workload) == Some(1) && unready(workload) == 1)
+        .wait_until(|workload| updated_pods(workload) == Some(1) && unready_pods(workload) == 1)
         .await;
-    let (facts, readings) = scene.observe().await;
+    let (facts, readings) = scene.read_service_facts().await;
     assert_eq!(facts.disrupted_by_others, 1);
     let (_, to_revision) = readings.revision.unwrap();
     scene
@@ -98,16 +101,29 @@ pub(super) async fn rolls_back_stuck_release(scene: &Fixture) {
         )
         .await;
     if scene.kind() == Kind::StatefulSet {
-        scene.wait_until(|set| updated(set) == Some(3)).await;
-        let pod = scene.observe().await.1.circumstances.blocking_pod.unwrap();
+        scene.wait_until(|set| updated_pods(set) == Some(3)).await;
+        let pod = scene
+            .read_service_facts()
+            .await
+            .1
+            .circumstances
+            .blocking_pod
+            .unwrap();
         assert_eq!(pod, format!("{}-3", scene.service.workload_name()));
         scene
             .assert_refused(Remediation::RolloutRestart, &format!("delete pod {pod}"))
             .await;
         let path = scene.path("/api/v1", &format!("pods/{pod}"));
-        send_request(&scene.admin, "DELETE", &path, JSON, &Value::Null).await;
+        send_request(
+            &scene.admin,
+            "DELETE",
+            &path,
+            JSON_CONTENT_TYPE,
+            &Value::Null,
+        )
+        .await;
     }
-    assert_eq!(scene.rolled_out().await["spec"]["template"], good);
+    assert_eq!(scene.wait_for_rollout().await["spec"]["template"], good);
 }
 
 pub(super) async fn respects_partition_and_on_delete(scene: &Fixture) {
@@ -116,14 +132,14 @@ pub(super) async fn respects_partition_and_on_delete(scene: &Fixture) {
         "template": {"metadata": {"annotations": {"release": "2"}}},
     });
     scene.change_spec(canary).await;
-    assert_eq!(updated(&scene.rolled_out().await), Some(1));
+    assert_eq!(updated_pods(&scene.wait_for_rollout().await), Some(1));
     scene
         .assert_refused(
             Remediation::RolloutRestart,
             "3 of its pods would not change",
         )
         .await;
-    let (_, to_revision) = scene.observe().await.1.revision.unwrap();
+    let (_, to_revision) = scene.read_service_facts().await.1.revision.unwrap();
     scene
         .act(
             "act-1",
@@ -132,7 +148,7 @@ pub(super) async fn respects_partition_and_on_delete(scene: &Fixture) {
         )
         .await;
     scene
-        .wait_until(|set| updated(set) == Some(4) && unready(set) == 0)
+        .wait_until(|set| updated_pods(set) == Some(4) && unready_pods(set) == 0)
         .await;
 
     scene
@@ -151,5 +167,5 @@ pub(super) async fn respects_partition_and_on_delete(scene: &Fixture) {
             }),
         )
         .await;
-    assert_eq!(scene.rolled_out().await["status"]["readyReplicas"], 5);
+    assert_eq!(scene.wait_for_rollout().await["status"]["readyReplicas"], 5);
 }

@@ -1,4 +1,4 @@
-//! A scene in which two Deployments share the label that one of them selects by.
+//! Tests a quarantine when two Deployments share the label that one of them selects by.
 
 use super::*;
 
@@ -12,7 +12,8 @@ pub(super) async fn spares_other_workloads_and_is_lifted(scene: &Fixture) {
     canary["spec"]["selector"] = selector.clone();
     canary["spec"]["template"]["metadata"]["labels"]["track"] = json!("canary");
     let path = scene.path("/apis/apps/v1", "deployments");
-    let (code, answer) = send_request(&scene.admin, "POST", &path, JSON, &canary).await;
+    let (code, answer) =
+        send_request(&scene.admin, "POST", &path, JSON_CONTENT_TYPE, &canary).await;
     assert_eq!(code, 201, "{answer}");
     scene
         .assert_refused(Remediation::Quarantine, "Deployment cart-canary")

@@ -1,8 +1,8 @@
-//! A scene in which a controller updates the status between the read and the write.
+//! Tests an action when a controller updates the status between the read and the write.
 
 use super::*;
 
-const LIMIT: &str = "/spec/template/spec/containers/0/resources/limits/memory";
+const MEMORY_LIMIT_POINTER: &str = "/spec/template/spec/containers/0/resources/limits/memory";
 
 impl Fixture {
     async fn delete_one_pod(&self) {
@@ -21,7 +21,14 @@ impl Fixture {
             "/api/v1",
             &format!("pods/{}", pod["name"].as_str().unwrap()),
         );
-        let (code, answer) = send_request(&self.admin, "DELETE", &path, JSON, &Value::Null).await;
+        let (code, answer) = send_request(
+            &self.admin,
+            "DELETE",
+            &path,
+            JSON_CONTENT_TYPE,
+            &Value::Null,
+        )
+        .await;
         assert_eq!(code, 200, "{answer}");
     }
 
@@ -48,13 +55,20 @@ pub(super) async fn action_and_undo_land(scene: &Fixture) {
         limit_bytes: 768 << 20,
     });
     let receipt = scene.act_while_a_pod_is_lost("act-1", 1, &raise).await;
-    assert_eq!(scene.rolled_out().await.pointer(LIMIT).unwrap(), "768Mi");
+    assert_eq!(
+        scene
+            .wait_for_rollout()
+            .await
+            .pointer(MEMORY_LIMIT_POINTER)
+            .unwrap(),
+        "768Mi"
+    );
 
     let action = raise.action().clone();
     scene
         .act_while_a_pod_is_lost("act-2", 2, &Work::Undo { action, receipt })
         .await;
     let undone = scene.workload().await;
-    assert_eq!(undone.pointer(LIMIT).unwrap(), "512Mi");
+    assert_eq!(undone.pointer(MEMORY_LIMIT_POINTER).unwrap(), "512Mi");
     assert_eq!(undone["metadata"]["generation"], generation + 2);
 }

@@ -1,6 +1,6 @@
 //! Reads the revisions of a workload and the readiness of their pods.
 
-use super::{label, text};
+use super::{label, text_at};
 use crate::namespace::Pod;
 use crate::{revisions, stamp, strategy};
 use picket_core::revisions::{REVISIONS_MAX, Revision, RevisionHistory, TemplateId};
@@ -9,28 +9,28 @@ use serde_json::Value;
 use std::cmp::Reverse;
 
 /// `sets` contains the workload's own revisions, as a `Namespace` stores them.
-pub(super) fn read(workload: &Value, sets: &[&Value], pods: &[&Pod]) -> RevisionHistory {
+pub(super) fn build_history(workload: &Value, sets: &[&Value], pods: &[&Pod]) -> RevisionHistory {
     let desired = strategy::replicas(workload);
     let mut found: Vec<_> = sets
         .iter()
-        .filter_map(|set| revision(set, pods, desired))
+        .filter_map(|set| build_revision(set, pods, desired))
         .collect();
     found.sort_by_key(|revision| Reverse(revision.number));
     found.truncate(REVISIONS_MAX);
     // The watches of a workload and of its revisions can disagree for a moment.
-    if found.first().map(|newest| newest.number) != revisions::current(workload, sets) {
+    if found.first().map(|newest| newest.number) != revisions::current_number(workload, sets) {
         found.clear();
     }
     RevisionHistory {
         revisions: found,
         is_from_chart: label(workload, "app.kubernetes.io/managed-by") == Some("Helm")
-            || stamp::read(workload, "meta.helm.sh/release-name").is_some(),
+            || stamp::annotation_value(workload, "meta.helm.sh/release-name").is_some(),
         ..RevisionHistory::default()
     }
 }
 
-fn revision(set: &Value, pods: &[&Pod], desired: u32) -> Option<Revision> {
-    let name = text(set, "/metadata/name")?;
+fn build_revision(set: &Value, pods: &[&Pod], desired: u32) -> Option<Revision> {
+    let name = text_at(set, "/metadata/name")?;
     let ready_times: Option<Vec<_>> = pods
         .iter()
         .filter(|pod| pod.is_live && pod.has_revision(name))
@@ -39,9 +39,9 @@ fn revision(set: &Value, pods: &[&Pod], desired: u32) -> Option<Revision> {
     // A revision without a stored template differs from all others.
     let template = revisions::stored_template(set).and_then(Value::as_str);
     Some(Revision {
-        number: revisions::number(set)?,
+        number: revisions::revision_number(set)?,
         template: TemplateId::of(template.unwrap_or(name)),
-        created: text(set, "/metadata/creationTimestamp").and_then(Timestamp::parse),
+        created: text_at(set, "/metadata/creationTimestamp").and_then(Timestamp::parse),
         ready_since: ready_times
             .filter(|times| times.len() >= desired as usize)
             .and_then(|times| times.into_iter().max()),
@@ -53,8 +53,8 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    const EARLY: &str = "2026-01-05T08:00:00Z";
-    const LATE: &str = "2026-01-05T09:00:00Z";
+    const EARLIER_TIME: &str = "2026-01-05T08:00:00Z";
+    const LATER_TIME: &str = "2026-01-05T09:00:00Z";
 
     #[test]
     fn revision_is_ready_since_its_last_pod() {
@@ -74,17 +74,17 @@ mod tests {
                     "status": {"conditions": [ready]},
                 }))
             };
-            let first = pod("5f", "True", EARLY);
+            let first = pod("5f", "True", EARLIER_TIME);
             for (second, expected) in [
-                (pod("5f", "True", LATE), Timestamp::parse(LATE)),
-                (pod("5f", "False", LATE), None),
+                (pod("5f", "True", LATER_TIME), Timestamp::parse(LATER_TIME)),
+                (pod("5f", "False", LATER_TIME), None),
                 (pod("5f", "True", "unknown"), None),
-                (pod("6g", "True", LATE), None),
+                (pod("6g", "True", LATER_TIME), None),
             ] {
-                let found = revision(&set, &[&second, &first], 2).unwrap();
+                let found = build_revision(&set, &[&second, &first], 2).unwrap();
                 assert_eq!(found.ready_since, expected, "{second:?}");
             }
-            assert_eq!(revision(&set, &[], 0).unwrap().ready_since, None);
+            assert_eq!(build_revision(&set, &[], 0).unwrap().ready_since, None);
         }
     }
 }

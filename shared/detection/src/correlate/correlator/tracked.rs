@@ -1,7 +1,7 @@
 //! One incident with the anomalies that belong to it.
 
-use super::Subject;
-use crate::correlate::symptoms::{agent, name, rank};
+use super::StandaloneRiskKey;
+use crate::correlate::symptoms::{responsible_agent, specificity_rank, symptom_name};
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::facts::{ClusterFacts, ServiceFacts};
 use picket_core::graph::ServiceGraph;
@@ -12,15 +12,15 @@ use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of graph edges stored with an incident.
-const SUBGRAPH_MAX: usize = 400;
-type Key = (ServiceId, Symptom, Option<ServiceId>, Option<String>);
+const SUBGRAPH_EDGES_MAX: usize = 400;
+type AnomalyKey = (ServiceId, Symptom, Option<ServiceId>, Option<String>);
 
 #[derive(Clone, Debug)]
 pub(super) struct TrackedIncident {
     pub incident: Incident,
-    pub subject: Subject,
+    pub subject: StandaloneRiskKey,
     pub root_symptom: Symptom,
-    pub members: BTreeMap<Key, Anomaly>,
+    pub members: BTreeMap<AnomalyKey, Anomaly>,
     pub last_active: Timestamp,
     /// When anomalies were last traced to the root service.
     pub root_seen: Timestamp,
@@ -31,14 +31,14 @@ impl TrackedIncident {
     pub(super) fn new(
         id: IncidentId,
         root: ServiceId,
-        subject: Subject,
+        subject: StandaloneRiskKey,
         root_symptom: Symptom,
         fingerprint: String,
         now: Timestamp,
     ) -> Self {
         let incident = Incident {
             id,
-            agent: agent(root_symptom),
+            agent: responsible_agent(root_symptom),
             fingerprint,
             services: vec![root.clone()],
             service: root,
@@ -62,8 +62,8 @@ impl TrackedIncident {
     }
 
     /// Removes alerts that no longer fire. Measured anomalies are kept.
-    pub(super) fn drop_resolved(&mut self, reported: &[Anomaly]) {
-        let reported: BTreeSet<Key> = reported.iter().map(key).collect();
+    pub(super) fn drop_resolved_alerts(&mut self, reported: &[Anomaly]) {
+        let reported: BTreeSet<AnomalyKey> = reported.iter().map(anomaly_key).collect();
         self.members
             .retain(|key, anomaly| anomaly.alert_level().is_none() || reported.contains(key));
     }
@@ -72,7 +72,7 @@ impl TrackedIncident {
     pub(super) fn add(&mut self, anomalies: Vec<Anomaly>) -> bool {
         let mut has_new = false;
         for mut anomaly in anomalies {
-            let key = key(&anomaly);
+            let key = anomaly_key(&anomaly);
             let full = self.members.len() >= Incident::ANOMALIES_MAX;
             match self.members.get_mut(&key) {
                 Some(known) => {
@@ -93,7 +93,7 @@ impl TrackedIncident {
     /// changed.
     pub(super) fn refresh(&mut self, graph: &ServiceGraph, facts: Option<&ClusterFacts>) -> bool {
         let mut anomalies: Vec<Anomaly> = self.members.values().cloned().collect();
-        anomalies.sort_by_key(|a| (a.onset, key(a)));
+        anomalies.sort_by_key(|a| (a.onset, anomaly_key(a)));
         let incident = &mut self.incident;
         let root = incident.service.clone();
         let mut services = vec![root.clone()];
@@ -138,14 +138,14 @@ impl TrackedIncident {
         let moved = incident.services.first() != Some(&root);
         if moved {
             self.root_symptom = root_symptom(&root, &anomalies);
-            incident.agent = agent(self.root_symptom);
+            incident.agent = responsible_agent(self.root_symptom);
             incident.fingerprint = fingerprint(&root, self.root_symptom, self.subject.as_ref());
         }
         let changed =
             moved || incident.services.len() != services.len() || incident.severity != severity;
         if changed || incident.subgraph.is_empty() {
             incident.subgraph = graph.calls_around(&services);
-            incident.subgraph.truncate(SUBGRAPH_MAX);
+            incident.subgraph.truncate(SUBGRAPH_EDGES_MAX);
         }
         incident.onset = anomalies
             .iter()
@@ -163,7 +163,7 @@ impl TrackedIncident {
     pub(super) fn is_repeated_by(
         &self,
         root: &ServiceId,
-        subject: &Subject,
+        subject: &StandaloneRiskKey,
         group: &[Anomaly],
     ) -> bool {
         &self.incident.service == root
@@ -174,7 +174,7 @@ impl TrackedIncident {
     }
 }
 
-pub(super) fn key(anomaly: &Anomaly) -> Key {
+pub(super) fn anomaly_key(anomaly: &Anomaly) -> AnomalyKey {
     // The key of an alert must not change when the alert is attributed to a node.
     let peer = anomaly
         .peer
@@ -194,7 +194,7 @@ pub(super) fn root_symptom(root: &ServiceId, anomalies: &[Anomaly]) -> Symptom {
         anomalies
             .iter()
             .filter(|a| !own || &a.service == root)
-            .min_by_key(|a| (rank(a.symptom), a.onset))
+            .min_by_key(|a| (specificity_rank(a.symptom), a.onset))
             .map(|a| a.symptom)
     };
     most_specific(true)
@@ -208,7 +208,7 @@ pub(super) fn fingerprint(
     subject: Option<&(Symptom, Option<String>)>,
 ) -> String {
     match subject.and_then(|(_, object)| object.as_deref()) {
-        Some(object) => format!("{root}|{}|{object}", name(symptom)),
-        None => format!("{root}|{}", name(symptom)),
+        Some(object) => format!("{root}|{}|{object}", symptom_name(symptom)),
+        None => format!("{root}|{}", symptom_name(symptom)),
     }
 }

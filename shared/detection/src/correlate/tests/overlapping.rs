@@ -4,44 +4,47 @@ use super::*;
 
 #[test]
 fn two_faults_are_two_incidents_even_under_one_caller() {
-    let mut bench = Bench::new();
+    let mut bench = CorrelatorFixture::new();
     let all = [
         anomaly("db", Symptom::LatencyHigh, 0),
-        about("cart", "db", 0),
+        slow_calls_anomaly("cart", "db", 0),
         anomaly("index", Symptom::ErrorRateHigh, 3),
-        about("search", "index", 3),
-        about("web", "cart", 1),
-        about("web", "search", 4),
+        slow_calls_anomaly("search", "index", 3),
+        slow_calls_anomaly("web", "cart", 1),
+        slow_calls_anomaly("web", "search", 4),
     ];
-    let events = bench.at(10, &all);
+    let events = bench.ingest_as_seen_at(10, &all);
     let roots: Vec<_> = events
         .iter()
         .map(|e| e.incident().service.name.as_str())
         .collect();
     assert_eq!(roots, ["db", "index"]);
     assert!(
-        bench.open().iter().all(|i| i.services.contains(&id("web"))),
+        bench
+            .open()
+            .iter()
+            .all(|i| i.services.contains(&service_id("web"))),
         "the caller suffers from both"
     );
 }
 
 #[test]
 fn caller_gets_own_incident_only_after_quiet_period() {
-    let mut bench = Bench::new();
+    let mut bench = CorrelatorFixture::new();
     let caller = [
-        about("cart", "db", 0),
+        slow_calls_anomaly("cart", "db", 0),
         anomaly("cart", Symptom::LatencyHigh, 0),
         anomaly("web", Symptom::LatencyHigh, 0),
     ];
-    bench.at(
+    bench.ingest_as_seen_at(
         10,
         &[&caller[..], &[anomaly("db", Symptom::LatencyHigh, 0)]].concat(),
     );
     for s in [15, 20, 25, 30] {
-        bench.at(s, &caller);
+        bench.ingest_as_seen_at(s, &caller);
         assert_eq!(bench.open().len(), 1, "at {s} s");
     }
-    bench.at(35, &caller);
+    bench.ingest_as_seen_at(35, &caller);
     assert_eq!(
         bench
             .open()
@@ -50,20 +53,22 @@ fn caller_gets_own_incident_only_after_quiet_period() {
             .collect::<Vec<_>>(),
         ["db", "cart"]
     );
-    assert_eq!(bench.open()[1].services, [id("cart"), id("web")]);
+    assert_eq!(
+        bench.open()[1].services,
+        [service_id("cart"), service_id("web")]
+    );
 }
 
 #[test]
-fn own_trouble_and_late_callees_are_not_blamed_downstream() {
-    let mut bench = Bench::new();
-    // cart is killed for memory while db happens to be slow; web's trouble is older than db's by
-    // far.
+fn callee_is_not_blamed_for_callers_own_or_earlier_fault() {
+    let mut bench = CorrelatorFixture::new();
+    // cart is OOM-killed while db happens to be slow. web's anomaly begins long before db's.
     let all = [
         anomaly("cart", Symptom::OomKilled, 0),
         anomaly("cart", Symptom::LatencyHigh, 0),
         anomaly("db", Symptom::LatencyHigh, 5),
     ];
-    bench.at(10, &all);
+    bench.ingest_as_seen_at(10, &all);
     assert_eq!(
         bench
             .open()
@@ -73,8 +78,8 @@ fn own_trouble_and_late_callees_are_not_blamed_downstream() {
         ["cart", "db"]
     );
     assert_eq!(bench.open()[0].fingerprint, "east/shop/cart|oom_killed");
-    let mut late = Bench::new();
-    late.at(
+    let mut late = CorrelatorFixture::new();
+    late.ingest_as_seen_at(
         60,
         &[
             anomaly("cart", Symptom::LatencyHigh, 0),
@@ -86,16 +91,16 @@ fn own_trouble_and_late_callees_are_not_blamed_downstream() {
 
 #[test]
 fn later_callee_fault_is_separate_incident() {
-    let mut bench = Bench::new();
-    bench.at(10, &[anomaly("cart", Symptom::CrashLoop, 5)]);
-    bench.at(30, &[anomaly("cart", Symptom::CrashLoop, 5)]);
-    // The loop is over; now the database is slow, and its caller notices.
+    let mut bench = CorrelatorFixture::new();
+    bench.ingest_as_seen_at(10, &[anomaly("cart", Symptom::CrashLoop, 5)]);
+    bench.ingest_as_seen_at(30, &[anomaly("cart", Symptom::CrashLoop, 5)]);
+    // The crash loop has ended. Now the database is slow, which slows down its caller.
     for s in [60, 65, 70] {
-        bench.at(
+        bench.ingest_as_seen_at(
             s,
             &[
                 anomaly("db", Symptom::LatencyHigh, 55),
-                about("cart", "db", 55),
+                slow_calls_anomaly("cart", "db", 55),
             ],
         );
     }
@@ -106,30 +111,39 @@ fn later_callee_fault_is_separate_incident() {
         .collect();
     assert!(roots.contains(&"db".to_owned()), "{roots:?}");
     assert!(
-        !bench.correlator.open().any(|i| i.service == id("db")
-            && i.anomalies.iter().any(|a| a.symptom == Symptom::CrashLoop))
+        !bench
+            .correlator
+            .open()
+            .any(|i| i.service == service_id("db")
+                && i.anomalies.iter().any(|a| a.symptom == Symptom::CrashLoop))
     );
 }
 
 #[test]
 fn sibling_fault_is_separate_incident() {
-    let mut bench = Bench::new();
+    let mut bench = CorrelatorFixture::new();
     let cause = [
         anomaly("cart", Symptom::CrashLoop, 5),
         anomaly("web", Symptom::LatencyHigh, 6),
         anomaly("search", Symptom::CpuHigh, 8),
     ];
-    bench.at(10, &cause);
-    bench.at(15, &cause);
-    // The loop ends; search, a sibling whose busy CPU was context, has trouble of its own.
-    bench.at(
+    bench.ingest_as_seen_at(10, &cause);
+    bench.ingest_as_seen_at(15, &cause);
+    // The crash loop ends. search, whose high CPU was only context so far, now has a fault of its
+    // own.
+    bench.ingest_as_seen_at(
         20,
         &[
             anomaly("search", Symptom::LatencyHigh, 15),
             anomaly("search", Symptom::TrafficHigh, 15),
         ],
     );
-    assert!(bench.correlator.open().any(|i| i.service == id("search")));
+    assert!(
+        bench
+            .correlator
+            .open()
+            .any(|i| i.service == service_id("search"))
+    );
 }
 
 #[test]
@@ -139,23 +153,23 @@ fn recent_rollout_can_make_caller_a_root() {
         ..anomaly(service, Symptom::ErrorRateHigh, onset_s)
     };
     let incidents = |own_ratio: f64, changed_at_s: Option<i64>| {
-        let mut bench = Bench::new();
+        let mut bench = CorrelatorFixture::new();
         let change = |s: i64| ChangeEvent {
-            service: id("cart"),
+            service: service_id("cart"),
             kind: ChangeKind::Deployment,
-            at: at(s),
+            at: at_second(s),
             what: "v2".into(),
         };
         for s in [90, 95, 100, 105, 110] {
             bench.correlator.note_changes(
                 &changed_at_s.map(change).into_iter().collect::<Vec<_>>(),
-                at(s),
+                at_second(s),
             );
             let mut seen = vec![failing("db", 0.3, 90)];
             if s >= 100 {
                 seen.push(failing("cart", own_ratio, 100));
             }
-            bench.at(s, &seen);
+            bench.ingest_as_seen_at(s, &seen);
         }
         bench
             .open()
@@ -185,22 +199,22 @@ fn caller_worse_than_callee_gets_own_incident() {
     };
     let slow =
         |service: &str, ms: f64, s: i64| value(ms, 20.0, anomaly(service, Symptom::LatencyHigh, s));
-    let waits = |ms: f64, s: i64| value(ms, 20.0, about("cart", "db", s));
+    let waits = |ms: f64, s: i64| value(ms, 20.0, slow_calls_anomaly("cart", "db", s));
     let calls_fail = |ratio: f64, s: i64| {
         value(
             ratio,
             0.0,
             Anomaly {
                 symptom: Symptom::DependencyErrorsHigh,
-                ..about("cart", "db", s)
+                ..slow_calls_anomaly("cart", "db", s)
             },
         )
     };
     let incidents = |later: Vec<Anomaly>| {
-        let mut bench = Bench::new();
+        let mut bench = CorrelatorFixture::new();
         let first = vec![slow("db", 45.0, 0), waits(45.0, 0)];
-        bench.at(10, &first);
-        bench.at(45, &[first, later].concat());
+        bench.ingest_as_seen_at(10, &first);
+        bench.ingest_as_seen_at(45, &[first, later].concat());
         bench
             .open()
             .into_iter()
@@ -232,18 +246,18 @@ fn caller_worse_than_callee_gets_own_incident() {
         ["db"],
         "it was down"
     );
-    // A callee slow enough for deadlines to pass.
-    let mut stuck = Bench::new();
+    // The callee is so slow that calls to it time out.
+    let mut stuck = CorrelatorFixture::new();
     let all = [
         slow("db", 900.0, 0),
         waits(900.0, 0),
         calls_fail(0.4, 5),
         failing("cart", 0.4, 5),
     ];
-    stuck.at(10, &all);
+    stuck.ingest_as_seen_at(10, &all);
     assert_eq!(stuck.open().len(), 1);
-    let mut lossy = Bench::new();
-    lossy.at(
+    let mut lossy = CorrelatorFixture::new();
+    lossy.ingest_as_seen_at(
         10,
         &[slow("db", 45.0, 0), waits(600.0, 0), slow("cart", 600.0, 0)],
     );

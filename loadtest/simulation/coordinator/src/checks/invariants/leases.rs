@@ -19,7 +19,7 @@ impl InvariantChecker<'_> {
             .unwrap_or_default()
     }
 
-    /// Shortens leases that were given notice.
+    /// Shortens each preempted lease, so that it ends at its preemption time.
     pub(super) fn apply_preemptions(&mut self, state: &State) {
         for (scope, held) in &mut self.held {
             let notice = state

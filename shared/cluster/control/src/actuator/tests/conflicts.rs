@@ -1,27 +1,33 @@
 //! Writes that conflict with another change of their target.
 
 use super::*;
-use crate::actuator::write::WRITES_MAX;
+use crate::actuator::write::WRITE_ATTEMPTS_MAX;
 
-fn conflicts(count: usize) -> Vec<PortError> {
+fn conflict_errors(count: usize) -> Vec<PortError> {
     let what = "Deployment shop/cart".to_owned();
     vec![PortError::Conflict { what }; count]
 }
 
 /// Carries out one permit. Returns the number of writes and the state of the entry.
-async fn act(world: &World, errors: Vec<PortError>) -> (usize, EntryState) {
+async fn execute_permit_with_errors(
+    world: &FakePorts,
+    errors: Vec<PortError>,
+) -> (usize, EntryState) {
     *world.write_errors.lock().unwrap() = errors;
     world.permit("act-1", "shop");
     world.step(&mut world.actuator()).await.unwrap();
-    let calls = world.calls();
+    let calls = world.take_calls();
     let writes = calls.iter().filter(|call| call.starts_with("write"));
-    (writes.count(), world.state("act-1"))
+    (writes.count(), world.entry_state("act-1"))
 }
 
 #[tokio::test]
 async fn writes_on_the_newest_version_after_status_updates() {
-    let world = World::new();
-    assert_eq!(act(&world, conflicts(2)).await, (3, EntryState::Observing));
+    let world = FakePorts::new();
+    assert_eq!(
+        execute_permit_with_errors(&world, conflict_errors(2)).await,
+        (3, EntryState::Observing)
+    );
     let report = world.entries(0).await.unwrap().remove(0).report;
     let Some(Report::Applied { receipt }) = report else {
         panic!("{report:?}")
@@ -31,8 +37,9 @@ async fn writes_on_the_newest_version_after_status_updates() {
 
 #[tokio::test]
 async fn limits_the_number_of_writes() {
-    let result = act(&World::new(), conflicts(WRITES_MAX)).await;
-    assert_eq!(result, (WRITES_MAX, EntryState::Failed));
+    let result =
+        execute_permit_with_errors(&FakePorts::new(), conflict_errors(WRITE_ATTEMPTS_MAX)).await;
+    assert_eq!(result, (WRITE_ATTEMPTS_MAX, EntryState::Failed));
 }
 
 #[tokio::test]
@@ -41,32 +48,41 @@ async fn does_not_repeat_an_unanswered_write() {
         what: "write".into(),
     };
     assert_eq!(
-        act(&World::new(), vec![timeout]).await,
+        execute_permit_with_errors(&FakePorts::new(), vec![timeout]).await,
         (1, EntryState::Failed)
     );
 }
 
 #[tokio::test]
 async fn does_not_write_to_a_changed_target() {
-    let world = World {
+    let world = FakePorts {
         is_target_changed: true,
-        ..World::new()
+        ..FakePorts::new()
     };
-    assert_eq!(act(&world, conflicts(1)).await, (1, EntryState::Failed));
+    assert_eq!(
+        execute_permit_with_errors(&world, conflict_errors(1)).await,
+        (1, EntryState::Failed)
+    );
 }
 
 #[tokio::test]
 async fn does_not_write_again_after_failover_stop_or_deadline() {
-    let events: [fn(&World); 3] = [
+    let events: [fn(&FakePorts); 3] = [
         |world| world.ledger.lock().unwrap().epochs += 1,
         |world| world.ledger.lock().unwrap().stop.epoch += 1,
-        |world| world.pass_ms(22_001),
+        |world| world.advance_time_ms(22_001),
     ];
     for (index, during_refresh) in events.into_iter().enumerate() {
-        let world = World {
+        let world = FakePorts {
             during_refresh,
-            ..World::new()
+            ..FakePorts::new()
         };
-        assert_eq!(act(&world, conflicts(1)).await.0, 1, "event {index}");
+        assert_eq!(
+            execute_permit_with_errors(&world, conflict_errors(1))
+                .await
+                .0,
+            1,
+            "event {index}"
+        );
     }
 }

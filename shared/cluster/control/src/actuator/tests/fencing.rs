@@ -2,8 +2,8 @@
 
 use super::*;
 
-impl World {
-    fn stop(&self, epoch: u64, token: u64) {
+impl FakePorts {
+    fn set_stop(&self, epoch: u64, token: u64) {
         let mut ledger = self.ledger.lock().unwrap();
         ledger.stop = StopView {
             set: true,
@@ -15,52 +15,52 @@ impl World {
     }
 
     /// Adds an entry that a process with another journal has claimed.
-    fn claimed_elsewhere(&self, entry: &str, state: EntryState) {
+    fn add_foreign_claim(&self, entry: &str, state: EntryState) {
         self.permit(entry, "shop");
         let mut ledger = self.ledger.lock().unwrap();
         let known = ledger.entries.get_mut(&entry.into()).unwrap();
         known.claim = Some(ClaimRequest {
             entry: entry.into(),
-            digest: work().digest(),
+            digest: sample_work().digest(),
             actuator_epoch: 99,
             before_digest: Digest::of(b"other"),
             audit_hash: Digest::of(b"other"),
         });
-        ledger.set(&entry.into(), state);
+        ledger.set_entry_state(&entry.into(), state);
     }
 
-    fn fenced(&self, entry: &str) -> bool {
+    fn is_fenced(&self, entry: &str) -> bool {
         self.ledger.lock().unwrap().entries[&EntryId::from(entry)].fenced
     }
 }
 
 #[tokio::test]
 async fn stop_raises_and_reports_fences_once() {
-    let world = World::new();
+    let world = FakePorts::new();
     let mut actuator = world.actuator();
     world.step(&mut actuator).await.unwrap();
     assert_eq!(
-        world.calls(),
+        world.take_calls(),
         Vec::<String>::new(),
         "no fences before the first STOP"
     );
-    world.stop(1, 9);
+    world.set_stop(1, 9);
     for _ in 0..3 {
         world.step(&mut actuator).await.unwrap();
     }
     assert_eq!(
-        world.calls(),
+        world.take_calls(),
         ["fence all 9, unlocked", "fences raised, unlocked"]
     );
-    assert_eq!(world.audited("fences_raised").await, 1);
+    assert_eq!(world.count_audit_records("fences_raised").await, 1);
     let report = actuator.take_stop_report().unwrap();
     assert_eq!(report.stop_epoch, 1);
     assert_eq!(report.read_only_namespaces, ["kube-system"]);
     assert_eq!(actuator.take_stop_report(), None);
-    world.stop(2, 11);
+    world.set_stop(2, 11);
     world.step(&mut actuator).await.unwrap();
     assert_eq!(
-        world.calls(),
+        world.take_calls(),
         ["fence all 11, unlocked", "fences raised, unlocked"],
         "every STOP raises the fences again"
     );
@@ -68,49 +68,49 @@ async fn stop_raises_and_reports_fences_once() {
 
 #[tokio::test]
 async fn unconfirmed_fences_are_not_reported_and_do_not_block() {
-    let world = World::new();
+    let world = FakePorts::new();
     let mut actuator = world.actuator();
     world.targets_unavailable.store(true, Ordering::SeqCst);
-    world.stop(1, 9);
+    world.set_stop(1, 9);
     world.permit("act-1", "shop");
     assert!(matches!(
         world.step(&mut actuator).await,
         Err(PortError::Unavailable { .. })
     ));
-    assert_eq!(world.calls()[0], "fence all 9, unlocked");
+    assert_eq!(world.take_calls()[0], "fence all 9, unlocked");
     assert_eq!(
         world.ledger.lock().unwrap().stop.fences_missing.len(),
         1,
         "still stopping"
     );
     assert_eq!(
-        world.state("act-1"),
+        world.entry_state("act-1"),
         EntryState::Observing,
         "only the coordinator decides what is permitted"
     );
     world.targets_unavailable.store(false, Ordering::SeqCst);
     world.step(&mut actuator).await.unwrap();
     assert_eq!(
-        world.calls(),
+        world.take_calls(),
         ["fence all 9, locked", "fences raised, locked"]
     );
 }
 
 #[tokio::test]
 async fn restart_proves_claims_and_raises_missing_fences() {
-    let world = World::new();
+    let world = FakePorts::new();
     let mut actuator = world.actuator();
-    world.claims(Claims::Unanswered { committed: true });
+    world.set_claim_response(ClaimResponse::Unanswered { committed: true });
     world.permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap_err();
-    world.calls();
-    world.stop(1, 9);
+    world.take_calls();
+    world.set_stop(1, 9);
     drop(actuator);
-    world.claims(Claims::Confirmed);
+    world.set_claim_response(ClaimResponse::Confirmed);
     let mut actuator = world.actuator();
     world.step(&mut actuator).await.unwrap();
     assert_eq!(
-        world.calls(),
+        world.take_calls(),
         [
             "prove, locked",
             "report, locked",
@@ -118,18 +118,18 @@ async fn restart_proves_claims_and_raises_missing_fences() {
             "fences raised, locked"
         ]
     );
-    assert!(world.fenced("act-1"));
+    assert!(world.is_fenced("act-1"));
 }
 
 #[tokio::test]
 async fn stop_fences_and_reports_foreign_claim() {
-    let world = World::new();
-    world.claimed_elsewhere("act-1", EntryState::Claimed);
-    world.stop(1, 9);
+    let world = FakePorts::new();
+    world.add_foreign_claim("act-1", EntryState::Claimed);
+    world.set_stop(1, 9);
     let mut actuator = world.actuator();
     world.step(&mut actuator).await.unwrap();
     assert_eq!(
-        world.calls(),
+        world.take_calls(),
         [
             "fence all 9, unlocked",
             "fence 9, unlocked",
@@ -139,7 +139,7 @@ async fn stop_fences_and_reports_foreign_claim() {
         ]
     );
     assert_eq!(
-        (world.state("act-1"), world.fenced("act-1")),
+        (world.entry_state("act-1"), world.is_fenced("act-1")),
         (EntryState::Indeterminate, true)
     );
 }
@@ -152,38 +152,41 @@ async fn fences_manually_resolved_entry() {
         EntryState::Failed,
         EntryState::Settled,
     ] {
-        let world = World::new();
-        world.claimed_elsewhere("act-1", state);
+        let world = FakePorts::new();
+        world.add_foreign_claim("act-1", state);
         let mut actuator = world.actuator();
         for _ in 0..2 {
             world.step(&mut actuator).await.unwrap();
         }
         assert_eq!(
-            world.calls(),
+            world.take_calls(),
             ["fence 4, unlocked", "report, unlocked"],
             "{state:?}: once"
         );
-        assert_eq!((world.state("act-1"), world.fenced("act-1")), (state, true));
+        assert_eq!(
+            (world.entry_state("act-1"), world.is_fenced("act-1")),
+            (state, true)
+        );
     }
 }
 
 /// The ledger granted another process's claim, which was based on a different reading.
 #[tokio::test]
 async fn stale_journal_does_not_prove_granted_claim() {
-    let world = World::new();
+    let world = FakePorts::new();
     let mut actuator = world.actuator();
-    world.claims(Claims::Unanswered { committed: false });
+    world.set_claim_response(ClaimResponse::Unanswered { committed: false });
     world.permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap_err();
     drop(actuator);
-    world.calls();
-    world.claimed_elsewhere("act-1", EntryState::Claimed);
+    world.take_calls();
+    world.add_foreign_claim("act-1", EntryState::Claimed);
     let mut actuator = world.actuator();
     world.step(&mut actuator).await.unwrap();
     assert_eq!(
-        world.calls(),
+        world.take_calls(),
         ["fence 4, locked", "report, locked"],
         "not proven on its own reading"
     );
-    assert_eq!(world.state("act-1"), EntryState::Indeterminate);
+    assert_eq!(world.entry_state("act-1"), EntryState::Indeterminate);
 }

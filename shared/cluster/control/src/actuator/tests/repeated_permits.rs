@@ -3,8 +3,8 @@
 use super::*;
 use picket_core::ports::Journal as _;
 
-fn repeat_permit(world: &World) {
-    world.calls();
+fn repeat_permit(world: &FakePorts) {
+    world.take_calls();
     let changes = &mut world.ledger.lock().unwrap().changes;
     changes.push(("act-1".into(), EntryState::Permitted));
 }
@@ -13,7 +13,7 @@ fn repeat_permit(world: &World) {
 async fn repeated_permit_changes_neither_target_nor_journal() {
     let what = "write".to_owned();
     for errors in [vec![], vec![PortError::Timeout { what }]] {
-        let world = World::new();
+        let world = FakePorts::new();
         let mut actuator = world.actuator();
         *world.write_errors.lock().unwrap() = errors;
         world.permit("act-1", "shop");
@@ -23,7 +23,7 @@ async fn repeated_permit_changes_neither_target_nor_journal() {
 
         repeat_permit(&world);
         world.step(&mut actuator).await.unwrap();
-        assert_eq!(world.calls(), [""; 0]);
+        assert_eq!(world.take_calls(), [""; 0]);
         let after = actuator.ports().journal.open_entries().await.unwrap();
         assert_eq!(after, before);
     }
@@ -31,15 +31,15 @@ async fn repeated_permit_changes_neither_target_nor_journal() {
 
 #[tokio::test]
 async fn repeated_permit_is_refused_after_its_claim_has_left_the_journal() {
-    let world = World::new();
+    let world = FakePorts::new();
     let mut actuator = world.actuator();
     world.permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap();
-    world.set("act-1", EntryState::Settled);
+    world.set_entry_state("act-1", EntryState::Settled);
     world.ledger.lock().unwrap().backup_revision = u64::MAX;
 
     repeat_permit(&world);
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.calls(), ["read, locked", "claim, locked"]);
-    assert_eq!(world.audited("claim_refused").await, 1);
+    assert_eq!(world.take_calls(), ["read, locked", "claim, locked"]);
+    assert_eq!(world.count_audit_records("claim_refused").await, 1);
 }

@@ -3,8 +3,8 @@
 use super::*;
 use picket_core::ports::{Journal as _, JournalEntry};
 
-impl World {
-    async fn journaled(&self) -> Vec<JournalEntry> {
+impl FakePorts {
+    async fn journal_entries(&self) -> Vec<JournalEntry> {
         FileJournal::open(self.journal.path())
             .unwrap()
             .open_entries()
@@ -12,15 +12,15 @@ impl World {
             .unwrap()
     }
 
-    async fn names(&self) -> Vec<String> {
-        self.journaled()
+    async fn journal_entry_ids(&self) -> Vec<String> {
+        self.journal_entries()
             .await
             .iter()
             .map(|journal| journal.entry().to_string())
             .collect()
     }
 
-    fn backed_up(&self, revision: u64) {
+    fn set_backup_revision(&self, revision: u64) {
         self.ledger.lock().unwrap().backup_revision = revision;
     }
 
@@ -29,7 +29,7 @@ impl World {
     }
 
     /// Restores the coordinator from a backup that predates all actions.
-    fn restored(&self) {
+    fn restore_from_backup(&self) {
         let mut ledger = self.ledger.lock().unwrap();
         let (mut changes, epoch) = (Vec::new(), ledger.restore_epoch + 1);
         std::mem::swap(&mut ledger.changes, &mut changes);
@@ -56,52 +56,52 @@ impl World {
 
 #[tokio::test]
 async fn retains_action_until_backup() {
-    let world = World::new();
+    let world = FakePorts::new();
     let mut actuator = world.actuator();
     world.permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.state("act-1"), EntryState::Observing);
-    let retained = world.journaled().await.remove(0);
+    assert_eq!(world.entry_state("act-1"), EntryState::Observing);
+    let retained = world.journal_entries().await.remove(0);
     assert!(
         matches!(retained.report, Some(Report::Applied { .. }))
             && retained.before.content.is_null(),
         "{retained:?}"
     );
     let reported = world.revision();
-    world.backed_up(reported - 1);
+    world.set_backup_revision(reported - 1);
     for _ in 0..2 {
         world.step(&mut actuator).await.unwrap();
         assert_eq!(
-            world.names().await,
+            world.journal_entry_ids().await,
             ["act-1"],
             "the backup has the claim but not its result"
         );
     }
-    world.backed_up(reported);
+    world.set_backup_revision(reported);
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.names().await, Vec::<String>::new());
+    assert_eq!(world.journal_entry_ids().await, Vec::<String>::new());
 }
 
 #[tokio::test]
 async fn restart_retains_entries_without_reporting_again() {
-    let world = World::new();
+    let world = FakePorts::new();
     let mut actuator = world.actuator();
     world.permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap();
-    world.calls();
+    world.take_calls();
     let mut actuator = world.actuator();
     world.step(&mut actuator).await.unwrap();
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.calls(), Vec::<String>::new());
-    assert_eq!(world.names().await, ["act-1"]);
-    world.backed_up(world.revision());
+    assert_eq!(world.take_calls(), Vec::<String>::new());
+    assert_eq!(world.journal_entry_ids().await, ["act-1"]);
+    world.set_backup_revision(world.revision());
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.names().await, Vec::<String>::new());
+    assert_eq!(world.journal_entry_ids().await, Vec::<String>::new());
 }
 
 #[tokio::test]
 async fn the_journal_is_bounded_in_length_and_age() {
-    let world = World::new();
+    let world = FakePorts::new();
     let mut actuator = world.actuator();
     for n in 1..=5 {
         world.permit(&format!("act-{n}"), "shop");
@@ -109,27 +109,27 @@ async fn the_journal_is_bounded_in_length_and_age() {
         world.step(&mut actuator).await.unwrap();
     }
     assert_eq!(
-        world.names().await,
+        world.journal_entry_ids().await,
         ["act-3", "act-4", "act-5"],
         "the oldest are dropped"
     );
-    world.pass_ms(DAY_MS.unsigned_abs());
+    world.advance_time_ms(DAY_MS.unsigned_abs());
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.names().await, Vec::<String>::new());
+    assert_eq!(world.journal_entry_ids().await, Vec::<String>::new());
 }
 
 #[tokio::test]
 async fn restore_proves_fences_and_uploads_journal_once() {
-    let world = World::new();
+    let world = FakePorts::new();
     let mut actuator = world.actuator();
     world.permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap();
-    world.claims(Claims::Unanswered { committed: true });
+    world.set_claim_response(ClaimResponse::Unanswered { committed: true });
     world.permit("act-2", "pay");
     world.step(&mut actuator).await.unwrap_err();
-    world.calls();
-    world.claims(Claims::Confirmed);
-    world.restored();
+    world.take_calls();
+    world.set_claim_response(ClaimResponse::Confirmed);
+    world.restore_from_backup();
     let before = world.ledger.lock().unwrap().epochs;
     for _ in 0..3 {
         world.step(&mut actuator).await.unwrap();
@@ -152,7 +152,7 @@ async fn restore_proves_fences_and_uploads_journal_once() {
         panic!("{uploaded:?}")
     };
     assert_eq!([first, second], ["act-1", "act-2"]);
-    let calls = world.calls();
+    let calls = world.take_calls();
     let order: Vec<_> = calls
         .iter()
         .filter_map(|what| what.split(',').next())
@@ -167,7 +167,7 @@ async fn restore_proves_fences_and_uploads_journal_once() {
         ]
     );
     assert_eq!(
-        world.names().await.len(),
+        world.journal_entry_ids().await.len(),
         2,
         "until the new ledger is backed up"
     );

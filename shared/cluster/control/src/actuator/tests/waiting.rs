@@ -4,12 +4,12 @@ use super::*;
 
 #[tokio::test]
 async fn unready_target_does_not_block_others() {
-    let world = World::new();
+    let world = FakePorts::new();
     let mut actuator = world.actuator();
     world.not_ready.store(2, Ordering::SeqCst);
     world.permit("act-1", "shop");
     world.permit("act-2", "pay");
-    let states = || [world.state("act-1"), world.state("act-2")];
+    let states = || [world.entry_state("act-1"), world.entry_state("act-2")];
     world.step(&mut actuator).await.unwrap_err();
     assert_eq!(states(), [EntryState::Permitted; 2]);
     world.not_ready.store(1, Ordering::SeqCst);
@@ -21,77 +21,81 @@ async fn unready_target_does_not_block_others() {
 
 #[tokio::test]
 async fn cleans_up_after_cancelled_action() {
-    let world = World::new();
+    let world = FakePorts::new();
     let mut actuator = world.actuator();
     world.not_ready.store(9, Ordering::SeqCst);
     world.permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap_err();
-    world.set("act-1", EntryState::Expired);
-    world.calls();
+    world.set_entry_state("act-1", EntryState::Expired);
+    world.take_calls();
     for _ in 0..2 {
         world.step(&mut actuator).await.unwrap();
     }
     assert_eq!(
-        world.calls(),
+        world.take_calls(),
         Vec::<String>::new(),
         "a new proposal will reuse the preparation"
     );
     // The work is proposed again and cancelled before the actuator sees a permit.
     world.permit("act-2", "shop");
     world.ledger.lock().unwrap().changes.pop();
-    world.set("act-2", EntryState::Cancelled);
+    world.set_entry_state("act-2", EntryState::Cancelled);
     world.step(&mut actuator).await.unwrap();
     assert_eq!(
-        world.calls(),
+        world.take_calls(),
         Vec::<String>::new(),
         "a STOP may have caused the cancellation, and its fences come first"
     );
     for _ in 0..2 {
         world.step(&mut actuator).await.unwrap();
     }
-    assert_eq!(world.calls(), ["abandon, unlocked"], "once");
+    assert_eq!(world.take_calls(), ["abandon, unlocked"], "once");
 }
 
 #[tokio::test]
 async fn retries_failed_cleanup_after_pause() {
-    let world = World::new();
+    let world = FakePorts::new();
     let mut actuator = world.actuator();
     world.not_ready.store(1, Ordering::SeqCst);
     world.permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap_err();
-    world.set("act-1", EntryState::Cancelled);
+    world.set_entry_state("act-1", EntryState::Cancelled);
     world.targets_unavailable.store(true, Ordering::SeqCst);
-    world.calls();
+    world.take_calls();
     for _ in 0..5 {
         world.step(&mut actuator).await.unwrap();
     }
-    assert_eq!(world.calls(), ["abandon, unlocked"], "not at every step");
+    assert_eq!(
+        world.take_calls(),
+        ["abandon, unlocked"],
+        "not at every step"
+    );
     world.targets_unavailable.store(false, Ordering::SeqCst);
-    world.pass_ms(30_000);
+    world.advance_time_ms(30_000);
     for _ in 0..2 {
         world.step(&mut actuator).await.unwrap();
     }
-    assert_eq!(world.calls(), ["abandon, unlocked"]);
+    assert_eq!(world.take_calls(), ["abandon, unlocked"]);
 }
 
 #[tokio::test]
 async fn skips_cleanup_of_work_permitted_again() {
-    let world = World::new();
+    let world = FakePorts::new();
     let mut actuator = world.actuator();
     world.not_ready.store(2, Ordering::SeqCst);
     world.permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap_err();
-    world.set("act-1", EntryState::Cancelled);
+    world.set_entry_state("act-1", EntryState::Cancelled);
     world.permit("act-2", "shop");
     world.step(&mut actuator).await.unwrap_err();
     world.step(&mut actuator).await.unwrap();
     world.step(&mut actuator).await.unwrap();
     assert!(
         !world
-            .calls()
+            .take_calls()
             .iter()
             .any(|calls| calls.starts_with("abandon")),
         "the same work, under another entry"
     );
-    assert_eq!(world.state("act-2"), EntryState::Observing);
+    assert_eq!(world.entry_state("act-2"), EntryState::Observing);
 }

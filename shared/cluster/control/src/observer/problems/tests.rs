@@ -5,7 +5,7 @@ use picket_core::pages::has_open_page;
 
 const NOW: Timestamp = Timestamp(10_000_000);
 
-fn problem(workload: &str, was_there_before: bool) -> ClusterProblem {
+fn sample_problem(workload: &str, was_there_before: bool) -> ClusterProblem {
     ClusterProblem {
         workload: ServiceId::new("east", "shop", workload),
         reason: "CrashLoopBackOff".into(),
@@ -19,7 +19,7 @@ fn problem(workload: &str, was_there_before: bool) -> ClusterProblem {
     }
 }
 
-async fn open(bus: &InMemoryBus) -> Vec<(String, bool)> {
+async fn open_incidents(bus: &InMemoryBus) -> Vec<(String, bool)> {
     let records = bus.latest(IncidentRecord::TOPIC_PREFIX, 0).await.unwrap();
     let records = records
         .iter()
@@ -38,7 +38,7 @@ async fn open(bus: &InMemoryBus) -> Vec<(String, bool)> {
     open
 }
 
-async fn look(
+async fn update_incidents(
     incidents: &mut ProblemIncidents,
     bus: &InMemoryBus,
     problems: &[ClusterProblem],
@@ -69,7 +69,7 @@ async fn look(
 
 /// Returns for each page the workload, whether the page has ended, and whether an agent has
 /// sent it.
-async fn pages(bus: &InMemoryBus) -> Vec<(String, bool, bool)> {
+async fn published_pages(bus: &InMemoryBus) -> Vec<(String, bool, bool)> {
     let pages = ProblemPage::of_cluster(bus, &"east".into()).await.unwrap();
     let mut pages: Vec<_> = pages
         .into_iter()
@@ -86,8 +86,8 @@ async fn pages(bus: &InMemoryBus) -> Vec<(String, bool, bool)> {
 }
 
 /// Publishes an agent's incident about a problem.
-async fn put_agents(bus: &InMemoryBus, of: &ClusterProblem, names_cause: bool, asks: bool) {
-    let mut record = incident(of, false, None, None, NOW);
+async fn put_agent_incident(bus: &InMemoryBus, of: &ClusterProblem, names_cause: bool, asks: bool) {
+    let mut record = incident_for_problem(of, false, None, None, NOW);
     record.incident.id = "inc-1".into();
     record.incident.severity = picket_core::severity::Severity::One;
     record.needs_person_since = asks.then_some(NOW);
@@ -105,10 +105,10 @@ async fn put_agents(bus: &InMemoryBus, of: &ClusterProblem, names_cause: bool, a
 #[tokio::test]
 async fn opens_and_resolves_incident_per_problem() {
     let (bus, mut incidents) = (InMemoryBus::default(), ProblemIncidents::default());
-    let both = [problem("old", true), problem("new", false)];
-    look(&mut incidents, &bus, &both, false, 0).await;
+    let both = [sample_problem("old", true), sample_problem("new", false)];
+    update_incidents(&mut incidents, &bus, &both, false, 0).await;
     assert_eq!(
-        open(&bus).await,
+        open_incidents(&bus).await,
         [("new".to_owned(), true), ("old".to_owned(), false)]
     );
     let written = bus
@@ -119,7 +119,7 @@ async fn opens_and_resolves_incident_per_problem() {
         .map(|value| value.revision)
         .max()
         .unwrap();
-    look(&mut incidents, &bus, &both, false, 5_000).await;
+    update_incidents(&mut incidents, &bus, &both, false, 5_000).await;
     assert!(
         bus.latest(IncidentRecord::TOPIC_PREFIX, written)
             .await
@@ -129,25 +129,32 @@ async fn opens_and_resolves_incident_per_problem() {
     );
     // A restarted observer finds all problems already present.
     let mut next = ProblemIncidents::default();
-    look(&mut next, &bus, &[problem("new", true)], false, 9_000).await;
-    assert_eq!(open(&bus).await, [("new".to_owned(), true)]);
-    look(&mut next, &bus, &[], false, 12_000).await;
-    assert!(open(&bus).await.is_empty());
+    update_incidents(
+        &mut next,
+        &bus,
+        &[sample_problem("new", true)],
+        false,
+        9_000,
+    )
+    .await;
+    assert_eq!(open_incidents(&bus).await, [("new".to_owned(), true)]);
+    update_incidents(&mut next, &bus, &[], false, 12_000).await;
+    assert!(open_incidents(&bus).await.is_empty());
 }
 
 #[tokio::test]
-async fn an_agent_with_telemetry_goes_first() {
+async fn waits_for_agent_diagnosis_when_telemetry_exists() {
     let (bus, mut incidents) = (InMemoryBus::default(), ProblemIncidents::default());
-    let found = [problem("cart", false)];
-    look(&mut incidents, &bus, &found, true, 5_000).await;
+    let found = [sample_problem("cart", false)];
+    update_incidents(&mut incidents, &bus, &found, true, 5_000).await;
     assert!(
-        open(&bus).await.is_empty(),
+        open_incidents(&bus).await.is_empty(),
         "an agent may still find the cause"
     );
-    look(&mut incidents, &bus, &found, true, DIAGNOSIS_GRACE_MS).await;
-    assert_eq!(open(&bus).await.len(), 1);
-    put_agents(&bus, &found[0], true, false).await;
-    look(
+    update_incidents(&mut incidents, &bus, &found, true, DIAGNOSIS_GRACE_MS).await;
+    assert_eq!(open_incidents(&bus).await.len(), 1);
+    put_agent_incident(&bus, &found[0], true, false).await;
+    update_incidents(
         &mut incidents,
         &bus,
         &found,
@@ -155,9 +162,12 @@ async fn an_agent_with_telemetry_goes_first() {
         DIAGNOSIS_GRACE_MS + 5_000,
     )
     .await;
-    assert!(open(&bus).await.is_empty(), "the agent names the cause");
+    assert!(
+        open_incidents(&bus).await.is_empty(),
+        "the agent names the cause"
+    );
     assert_eq!(
-        pages(&bus).await,
+        published_pages(&bus).await,
         [("cart".to_owned(), false, false)],
         "it is broken as before"
     );
@@ -168,7 +178,7 @@ async fn an_agent_with_telemetry_goes_first() {
             .unwrap(),
         "the agent need not page"
     );
-    look(&mut incidents, &bus, &[], true, DIAGNOSIS_GRACE_MS + 10_000).await;
+    update_incidents(&mut incidents, &bus, &[], true, DIAGNOSIS_GRACE_MS + 10_000).await;
     assert!(
         !has_open_page(&bus, &"east".into(), &services)
             .await
@@ -183,11 +193,11 @@ async fn ignores_oom_kill_that_agent_resolved() {
         symptom: Some(Symptom::OomKilled),
         impact,
         since: NOW.plus_ms(later_ms),
-        ..problem("cart", false)
+        ..sample_problem("cart", false)
     };
     let found = killed(Impact::AtRisk, 0);
-    put_agents(&bus, &found, true, false).await;
-    look(
+    put_agent_incident(&bus, &found, true, false).await;
+    update_incidents(
         &mut incidents,
         &bus,
         std::slice::from_ref(&found),
@@ -201,7 +211,7 @@ async fn ignores_oom_kill_that_agent_resolved() {
         (IncidentStatus::Resolved, NOW.plus_ms(100_000));
     bus.put("incident.inc-1", json(&record)).await.unwrap();
     for mut observer in [incidents, ProblemIncidents::default()] {
-        look(
+        update_incidents(
             &mut observer,
             &bus,
             std::slice::from_ref(&found),
@@ -210,10 +220,10 @@ async fn ignores_oom_kill_that_agent_resolved() {
         )
         .await;
         assert!(
-            open(&bus).await.is_empty(),
+            open_incidents(&bus).await.is_empty(),
             "the API still shows the last kill"
         );
-        look(
+        update_incidents(
             &mut observer,
             &bus,
             &[killed(Impact::Degraded, 0)],
@@ -221,9 +231,9 @@ async fn ignores_oom_kill_that_agent_resolved() {
             205_000,
         )
         .await;
-        assert_eq!(open(&bus).await.len(), 1, "a pod is missing");
-        look(&mut observer, &bus, &[], true, 210_000).await;
-        look(
+        assert_eq!(open_incidents(&bus).await.len(), 1, "a pod is missing");
+        update_incidents(&mut observer, &bus, &[], true, 210_000).await;
+        update_incidents(
             &mut observer,
             &bus,
             &[killed(Impact::AtRisk, 150_000)],
@@ -231,8 +241,8 @@ async fn ignores_oom_kill_that_agent_resolved() {
             300_000,
         )
         .await;
-        assert_eq!(open(&bus).await.len(), 1, "it was killed again");
-        look(&mut observer, &bus, &[], true, 310_000).await;
+        assert_eq!(open_incidents(&bus).await.len(), 1, "it was killed again");
+        update_incidents(&mut observer, &bus, &[], true, 310_000).await;
     }
 }
 
@@ -240,12 +250,15 @@ async fn ignores_oom_kill_that_agent_resolved() {
 async fn pages_once_for_new_severe_problem() {
     let (bus, mut incidents) = (InMemoryBus::default(), ProblemIncidents::default());
     let mut found = vec![
-        problem("old", true),
-        problem("new", false),
-        problem("of-little-weight", false),
+        sample_problem("old", true),
+        sample_problem("new", false),
+        sample_problem("of-little-weight", false),
     ];
-    look(&mut incidents, &bus, &found, false, 0).await;
-    assert_eq!(pages(&bus).await, [("new".to_owned(), false, false)]);
+    update_incidents(&mut incidents, &bus, &found, false, 0).await;
+    assert_eq!(
+        published_pages(&bus).await,
+        [("new".to_owned(), false, false)]
+    );
     let paged_revision = bus
         .latest(ProblemPage::TOPIC_PREFIX, 0)
         .await
@@ -257,7 +270,7 @@ async fn pages_once_for_new_severe_problem() {
         .iter_mut()
         .for_each(|problem| problem.was_there_before = true);
     let mut next = ProblemIncidents::default();
-    look(&mut next, &bus, &found, false, 5_000).await;
+    update_incidents(&mut next, &bus, &found, false, 5_000).await;
     assert!(
         bus.latest(ProblemPage::TOPIC_PREFIX, paged_revision)
             .await
@@ -266,20 +279,23 @@ async fn pages_once_for_new_severe_problem() {
         "no second page"
     );
     found.retain(|problem| problem.workload.name != "new");
-    look(&mut next, &bus, &found, false, 10_000).await;
-    assert_eq!(pages(&bus).await, [("new".to_owned(), true, false)]);
+    update_incidents(&mut next, &bus, &found, false, 10_000).await;
+    assert_eq!(
+        published_pages(&bus).await,
+        [("new".to_owned(), true, false)]
+    );
 }
 
 #[tokio::test]
 async fn problem_during_observer_downtime_is_new() {
     let bus = InMemoryBus::default();
-    look(&mut ProblemIncidents::default(), &bus, &[], false, 0).await;
+    update_incidents(&mut ProblemIncidents::default(), &bus, &[], false, 0).await;
     let since = |workload: &str, later_ms: i64| ClusterProblem {
         since: NOW.plus_ms(later_ms),
-        ..problem(workload, true)
+        ..sample_problem(workload, true)
     };
     let found = [since("late", 60_000), since("old", -60_000)];
-    look(
+    update_incidents(
         &mut ProblemIncidents::default(),
         &bus,
         &found,
@@ -288,19 +304,25 @@ async fn problem_during_observer_downtime_is_new() {
     )
     .await;
     assert_eq!(
-        open(&bus).await,
+        open_incidents(&bus).await,
         [("late".to_owned(), true), ("old".to_owned(), false)]
     );
-    assert_eq!(pages(&bus).await, [("late".to_owned(), false, false)]);
+    assert_eq!(
+        published_pages(&bus).await,
+        [("late".to_owned(), false, false)]
+    );
 }
 
 #[tokio::test]
 async fn does_not_repeat_agent_page() {
     let (bus, mut incidents) = (InMemoryBus::default(), ProblemIncidents::default());
-    let found = [problem("cart", false)];
-    put_agents(&bus, &found[0], true, true).await;
-    look(&mut incidents, &bus, &found, true, 5_000).await;
-    assert_eq!(pages(&bus).await, [("cart".to_owned(), false, true)]);
+    let found = [sample_problem("cart", false)];
+    put_agent_incident(&bus, &found[0], true, true).await;
+    update_incidents(&mut incidents, &bus, &found, true, 5_000).await;
+    assert_eq!(
+        published_pages(&bus).await,
+        [("cart".to_owned(), false, true)]
+    );
     assert!(
         !has_open_page(&bus, &"east".into(), &[found[0].workload.clone()])
             .await
