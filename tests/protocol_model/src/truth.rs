@@ -6,11 +6,11 @@ use crate::setup::{AGENTS, LEDGER_SLOTS, RESTORE_EPOCHS, SCOPES, SINKS};
 /// restore epoch, then by slot.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Hash)]
 pub struct GroundTruth {
-    /// Writes that landed, as bits.
+    /// For each entry, a bit for each of its writes that the API server accepted.
     pub landed: [[u8; LEDGER_SLOTS]; RESTORE_EPOCHS],
-    /// Writes that were reported as absent, as bits.
+    /// For each entry, a bit for each of its writes that the actuator reported as not applied.
     pub absent: [[u8; LEDGER_SLOTS]; RESTORE_EPOCHS],
-    /// Entries that were withdrawn, as bits.
+    /// A bit for each entry that was withdrawn.
     pub withdrawn: [u8; RESTORE_EPOCHS],
     /// The epoch of the actuator whose claim was granted; 0 for none.
     pub claimed_by: [[u8; LEDGER_SLOTS]; RESTORE_EPOCHS],

@@ -29,7 +29,7 @@ fn sre_phase_state(w: &World) -> PhaseState {
 }
 
 #[test]
-fn operator_change_judges_shadowed_action_once() {
+fn manual_change_counts_once_as_evidence_for_shadow_proposal() {
     let mut w = World::with(settings(), Phase::Observe);
     let (id, _) = w.propose(memory_limit_proposal(service("shop", 1)));
     let said = foreign_evidence_command(&w, &id, true);

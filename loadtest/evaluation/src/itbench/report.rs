@@ -41,7 +41,7 @@ pub struct ScenarioResult {
     pub roots: Vec<String>,
     /// Services that count as right.
     pub right: Vec<String>,
-    /// Rank of the best right service, from 1; `None` if no right service was ranked.
+    /// Rank of the first correct service, from 1; `None` if no correct service was ranked.
     pub position: Option<usize>,
     /// Number of services that were ranked.
     pub ranked: usize,

@@ -95,7 +95,7 @@ fn journal_has_batches(folder: &Path) -> bool {
 
 /// Starts a new owner, and checks that the store has the batches before `accepted`. It may also
 /// have the one that was being written.
-async fn assert_complete(place: &str, folder: &Path, accepted: i64) {
+async fn assert_accepted_batches_stored(place: &str, folder: &Path, accepted: i64) {
     let owner = new_owner(open_store(place), &folder.join("journal"));
     owner.catch_up().await.unwrap();
     owner.roll_up().await.unwrap();
@@ -142,7 +142,7 @@ async fn survives_kills(place: &str, folder: &Path, mut server: Option<PostgresS
         accepted = std::iter::from_fn(|| owner.accepted()).fold(last, i64::max) + 1;
         crashing.into_iter().for_each(PostgresServer::restart);
     }
-    assert_complete(place, folder, accepted).await;
+    assert_accepted_batches_stored(place, folder, accepted).await;
 }
 
 #[tokio::test]
@@ -203,7 +203,7 @@ async fn cut_off_from_postgresql() {
     link.send_replace(true);
     assert!(owner.write(next) && !journal_has_batches(folder.path()));
     drop(owner);
-    assert_complete(&place, folder.path(), next + 1).await;
+    assert_accepted_batches_stored(&place, folder.path(), next + 1).await;
 }
 
 /// Writes until neither the database nor the journal has room. Returns the refused batch.
@@ -219,7 +219,7 @@ async fn keeps_accepted_batches_at_file_size_limit() {
     let place = folder.path().join("store.db").display().to_string();
     let accepted = write_until_refused(&mut OwnerProcess::start(&place, folder.path(), "800"));
     assert!(journal_has_batches(folder.path()));
-    assert_complete(&place, folder.path(), accepted).await;
+    assert_accepted_batches_stored(&place, folder.path(), accepted).await;
 }
 
 /// A file system of 1 MiB.
@@ -244,7 +244,7 @@ impl SmallDisk {
         self.mount("remount,size=64m");
         assert!(owner.write(refused) && !journal_has_batches(folder));
         drop(owner);
-        assert_complete(place, folder, refused + 1).await;
+        assert_accepted_batches_stored(place, folder, refused + 1).await;
     }
 }
 
