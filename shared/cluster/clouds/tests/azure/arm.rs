@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-pub struct MockResourceManager {
+pub struct MockAzureApi {
     pub url: String,
     pub gate: FaultInjector,
     state: Mutex<MockState>,
@@ -33,7 +33,7 @@ struct MockState {
     throttled: bool,
 }
 
-impl MockResourceManager {
+impl MockAzureApi {
     pub async fn start() -> Arc<Self> {
         let _ = rustls::crypto::ring::default_provider().install_default();
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -341,7 +341,7 @@ fn error_response(status: u16, code: &str) -> Response {
 }
 
 async fn handle(
-    State(arm): State<Arc<MockResourceManager>>,
+    State(arm): State<Arc<MockAzureApi>>,
     method: Method,
     uri: Uri,
     headers: HeaderMap,

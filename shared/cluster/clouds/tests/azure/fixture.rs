@@ -1,6 +1,6 @@
 //! An agent pool or scale set with an action to execute.
 
-use crate::arm::{MockResourceManager, size};
+use crate::arm::{MockAzureApi, size};
 use crate::gate::TestClock;
 use picket_clouds::{
     AzureCredentialsFrom, AzureEndpoints, AzureSettings, CloudExecutor, CloudSettings, CloudTarget,
@@ -24,7 +24,7 @@ pub enum ResourceKind {
 pub const RESOURCE_KINDS: [ResourceKind; 2] = [ResourceKind::AksPool, ResourceKind::Vmss];
 
 pub struct Fixture {
-    pub arm: Arc<MockResourceManager>,
+    pub arm: Arc<MockAzureApi>,
     pub kind: ResourceKind,
     pub clock: TestClock,
     pub secrets: tempfile::TempDir,
@@ -36,7 +36,7 @@ impl Fixture {
         let secrets = tempfile::tempdir().unwrap();
         std::fs::write(secrets.path().join("token"), "hush\n").unwrap();
         let fixture = Self {
-            arm: MockResourceManager::start().await,
+            arm: MockAzureApi::start().await,
             kind,
             clock: TestClock::at(1_800_000_000),
             secrets,

@@ -273,7 +273,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
     }
 
     async fn submit_report(&self, epoch: u64, entry: &EntryId, report: Report) -> PortResult<()> {
-        // An unfenced report is later followed by a fenced one, which needs a different request id.
+        // The actuator reports again once no late write is possible, under another request id.
         let fenced = if report.is_fenced() { "fenced" } else { "open" };
         let command = Command::Report {
             entry: entry.clone(),
