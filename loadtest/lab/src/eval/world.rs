@@ -211,11 +211,11 @@ impl World {
             .collect();
         let plans = spec.faults(&names);
         let bus = InMemoryBus::default().with_retention(BATCHES_RETAINED);
-        let journals = std::env::temp_dir().join(format!(
-            "picket-eval-{}-{seed}-{}",
-            std::process::id(),
-            emitter.map_or("", Emitter::as_str)
-        ));
+        // Several worlds with the same seed may run in one process.
+        static CREATED: std::sync::atomic::AtomicU64 = std::sync::atomic::AtomicU64::new(0);
+        let number = CREATED.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+        let folder_name = format!("picket-eval-{}-{number}", std::process::id());
+        let journals = std::env::temp_dir().join(folder_name);
         let mut change_feeds = BTreeMap::new();
         let (mut clusters, mut observers, mut actuators) =
             (BTreeMap::new(), Vec::new(), Vec::new());

@@ -3,9 +3,8 @@ use picket_loadtest::disturbance::Disturbance;
 use picket_loadtest::report::score;
 use picket_loadtest::scenario::Scenario;
 
-/// Two runs have 32 faults in total. With only one run, the p95 would be the maximum. The folder of a run is
-/// named after its seed, so no other test may use these seeds.
-const SEEDS: [u64; 2] = [9001, 9002];
+/// Two runs have 32 faults in total. With only one run, the p95 would be the maximum.
+const SEEDS: [u64; 2] = [1, 2];
 
 #[tokio::test]
 async fn most_faults_of_the_demo_end_within_two_minutes() {
