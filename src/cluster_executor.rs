@@ -21,13 +21,13 @@ pub struct ClusterExecutor {
     clouds: Option<CloudExecutor>,
 }
 
-/// How objects in the cluster itself are changed.
+/// Whether cluster objects are changed only through the API server, or also through git commits.
 enum ClusterRoute {
     Direct(KubernetesExecutor),
     Routed(Box<Routed<KubernetesExecutor>>),
 }
 
-/// Makes the same call on the executor that is responsible for the work.
+/// Runs `$call` on the executor that handles the target of `$work`.
 macro_rules! dispatch {
     ($cluster_executor:expr, $work:expr, $executor:ident => $call:expr) => {
         match (&$cluster_executor.clouds, &$cluster_executor.cluster) {

@@ -40,7 +40,7 @@ pub fn parse(path: &Path) -> anyhow::Result<Config> {
     parse_text(&read_text_with_limit(path)?).with_context(|| path.display().to_string())
 }
 
-/// Reads a file that the configuration refers to, by the same rules.
+/// Reads a YAML file that the configuration refers to, in the same way as the configuration.
 ///
 /// # Errors
 /// Returns an error if the file cannot be read, is not YAML, or contains an unknown key.

@@ -1,5 +1,5 @@
-//! Counts and traces the calls of a role to its ports. The code of the pipeline records no
-//! telemetry itself.
+//! Records metrics and spans for calls to the coordinator, the diagnosis engine and the pager. The
+//! calling code records no telemetry itself.
 
 use crate::own_telemetry::{self, OwnTelemetry};
 use picket_core::coordination::{Answer, Command, CoordinatorStatus, LedgerEntry, WatchPage};
@@ -14,7 +14,7 @@ use std::time::SystemTime;
 const INCIDENT_ATTRIBUTE: &str = "picket.incident";
 const ENTRY_ATTRIBUTE: &str = "picket.entry";
 
-/// Wraps a port and counts its calls.
+/// Wraps an implementation of a port trait, such as `Coordinator`, and counts its calls.
 #[derive(Clone, Debug)]
 pub struct InstrumentedPort<P>(pub P);
 
@@ -63,7 +63,8 @@ impl<C: Coordinator> Coordinator for InstrumentedPort<C> {
     }
 }
 
-/// What a traced command is about. Periodic commands, such as posting facts, are not traced.
+/// The incident or ledger entry that a traced command refers to. Periodic commands, such as posting
+/// facts, are not traced.
 enum TraceSubject {
     Proposal(IncidentId),
     Entry(EntryId),
@@ -84,8 +85,8 @@ impl TraceSubject {
         })
     }
 
-    /// Returns the position and the attributes of the span. A proposal is the root of its entry's
-    /// trace.
+    /// Returns the span's position in its trace, and its attributes. A proposal is the root of its
+    /// entry's trace.
     fn describe(
         self,
         answer: &PortResult<Answer>,
@@ -119,8 +120,8 @@ fn count_read(call: &'static str) {
     metrics::counter!("picket_reads_total", "call" => call).increment(1);
 }
 
-/// Returns the labels for a command: its name, and a detail that is useful to operators. Only
-/// commands of roles have labels, because the coordinator counts those of people.
+/// Returns a command's metric labels: its name and, for some commands, the reported result.
+/// Commands from users are labelled `other`, because the coordinator counts those itself.
 fn command_metric_labels(command: &Command) -> (&'static str, &'static str) {
     match command {
         Command::Propose { .. } | Command::ProposeRuled { .. } => ("propose", ""),

@@ -24,7 +24,7 @@ pub enum LabCommand {
     Sim(Arguments),
 }
 
-/// Any arguments. `picket-lab` checks them.
+/// Arguments that are passed to `picket-lab` unchecked.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Arguments {
     /// Arguments to pass to `picket-lab`.

@@ -15,7 +15,7 @@ const LINES_PER_WINDOW_MAX: u32 = 5;
 /// Length of the period in which lines are counted.
 const RATE_LIMIT_WINDOW: Duration = Duration::from_secs(60);
 
-/// Counts the lines from one place in the code.
+/// Counts the lines that one log statement has written in the current window.
 struct LineCounter {
     since: Instant,
     written: u32,

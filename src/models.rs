@@ -10,7 +10,7 @@ use picket_models::{ApiKey, HttpModel, ModelSettings};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-/// The usual estimate for English text.
+/// Approximate bytes per language model token in English text.
 const BYTES_PER_TOKEN: usize = 4;
 
 /// Returns the models of an agent: the configured one, and the one for a second opinion. A model is

@@ -17,12 +17,11 @@ use picket_kubernetes::{FollowedReader, KubernetesReader};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-/// Real time for which the observer waits for a configured Prometheus at startup. The baselines
-/// must learn from its history first, because they ignore samples that are older than those they
-/// already have.
+/// How long the observer waits for a configured Prometheus at startup, in real time. Its history
+/// must be loaded first, because baselines ignore samples older than their newest one.
 const PROMETHEUS_STARTUP_WAIT: Duration = Duration::from_secs(120);
 
-/// Combines all readers of a cluster.
+/// Reads a cluster's state from its API server and, if configured, from cloud providers.
 pub struct ObserverReader {
     cluster: Kubernetes,
     clouds: Option<CloudReader>,

@@ -1,4 +1,4 @@
-//! Creates the outer lock that the configuration selects.
+//! Creates the external lock in etcd or Redis that an actuator must hold in addition to its lease.
 
 use anyhow::Context as _;
 use picket_adapters::outer_lock::{Access, LockSettings};
@@ -11,7 +11,7 @@ use picket_etcd::EtcdLock;
 use picket_redis::{RedisLock, WEAK_GUARANTEE_WARNING};
 use std::time::Duration;
 
-/// The outer lock of one of the supported servers.
+/// A lock client for etcd or Redis, as selected by the configuration.
 #[derive(Clone, Debug)]
 pub enum ConfiguredLock {
     Etcd(EtcdLock),
@@ -19,8 +19,8 @@ pub enum ConfiguredLock {
     Redis(RedisLock),
 }
 
-/// Returns the outer lock that every claim needs. `None` if only the ledger's own leases are used.
-/// It connects at the first claim.
+/// Returns the external lock that an actuator must acquire to claim an action, or `None` if only
+/// the coordinator's leases are used. The client connects on first use.
 ///
 /// # Errors
 /// Returns an error if a configured file cannot be read, or if this binary was built without

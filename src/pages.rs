@@ -43,8 +43,8 @@ async fn send_unsent_pages<B: Bus, N: Notifier>(
     Ok(())
 }
 
-/// Follows the pages about all clusters for the chat channels, until the returned view is dropped.
-/// The view keeps pages that the bus has deleted.
+/// Polls the bus for pages about all clusters, which the chat channels then post. Polling stops
+/// when the returned view is dropped. The view keeps pages that the bus has deleted.
 #[must_use]
 pub fn watch_pages<B: Bus + 'static>(bus: B) -> ProblemsView {
     let (sender, receiver) = watch::channel(Vec::new());

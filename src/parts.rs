@@ -1,5 +1,4 @@
-//! The health reports of the mesh's components: how each component sends its own, and how those of
-//! the others are received.
+//! Publishes this component's health reports and receives those of the other components.
 
 use crate::side_files;
 use crate::wiring::Wiring;
@@ -44,8 +43,8 @@ pub fn expected_components(config: &Config) -> BTreeSet<Part> {
     }
     let chatops = &config.orchestration.chatops;
     let is_named = !chatops.channels_file.is_empty() || !chatops.slack_webhook.is_empty();
-    // Only the dashboard's machine has the file with the channels, and the file may switch all of
-    // them off.
+    // The chat settings file exists only on the dashboard's machine, and it may disable all
+    // channels.
     if side_files::read_chat_settings(config).map_or(is_named, |settings| !settings.is_off()) {
         parts.insert(Part::Chat);
     }

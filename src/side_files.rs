@@ -51,7 +51,7 @@ pub fn read_gitops_settings(
     if i64::try_from(needed_ms).unwrap_or(i64::MAX) > have_ms {
         bail!(
             "{file}: a push may take {needed_ms} ms, and timing.write_timeout is {have_ms} ms: \
-             raise that, or lower git_timeout_s"
+             raise timing.write_timeout, or lower git_timeout_s"
         );
     }
     Ok(Some(settings))
@@ -77,7 +77,7 @@ pub fn read_cloud_settings(
     if i64::try_from(needed_ms).unwrap_or(i64::MAX) > have_ms {
         bail!(
             "{file}: write_timeout_ms is {needed_ms} ms, and timing.write_timeout is {have_ms} \
-             ms: raise that, or lower the former"
+             ms: raise timing.write_timeout, or lower write_timeout_ms"
         );
     }
     Ok(Some(settings))

@@ -1,5 +1,5 @@
-//! Tells `picket stop` which namespaces have no fence. The reports travel over the bus, and STOP
-//! itself does not depend on them.
+//! Tells `picket stop` which namespaces an actuator could not fence because it has no write access.
+//! Actuators send these reports over the bus. STOP itself does not depend on them.
 
 use crate::wiring::Wiring;
 use picket_core::ids::ClusterName;

@@ -1,5 +1,5 @@
-//! Counts telemetry that belongs to no workload for `/metrics`, and publishes it with a fix for
-//! `picket doctor` and the dashboard.
+//! Counts telemetry that cannot be matched to a workload, for `/metrics`. Publishes the counts with
+//! a suggested fix for `picket doctor` and the dashboard.
 
 use picket_core::ids::ClusterName;
 use picket_core::ports::{Bus as _, PortResult};
@@ -27,7 +27,7 @@ pub struct Sender {
     pub signals: u64,
 }
 
-/// Publishes the counts of one agent.
+/// Publishes on the bus how many signals an agent could not match to a workload.
 pub struct UnattributedPublisher {
     clusters: Vec<ClusterName>,
     published: BTreeMap<ClusterName, Vec<Sender>>,

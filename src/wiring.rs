@@ -194,7 +194,7 @@ pub async fn reader(cluster: &Cluster) -> anyhow::Result<KubernetesReader> {
         .within(cluster.namespaces.clone()))
 }
 
-/// Creates a client for the cluster's objects that uses the same credentials. `timeout_ms` is the
+/// Creates a Kubernetes API client with the observer's read-only credentials. `timeout_ms` is the
 /// timeout of one call, in real time.
 ///
 /// # Errors

@@ -1,4 +1,5 @@
-//! `picket approve | deny | undo | resolve | stop | resume`: a person's decisions on actions.
+//! `picket approve | deny | undo | resolve | stop | resume`: commands with which users control
+//! actions.
 
 use super::user_client;
 use crate::wiring::Wiring;
@@ -242,8 +243,8 @@ pub fn describe_result(entry: &LedgerEntry) -> Option<String> {
     }
 }
 
-/// Prints the progress of STOP. It is in force at once, but writes of actions that were claimed
-/// before may still land for a while.
+/// Prints the progress of STOP. STOP blocks new actions at once, but actions that were already
+/// claimed may still write for a while.
 async fn print_stop_progress(wiring: &Wiring, keep_undos: bool) -> anyhow::Result<()> {
     let client = user_client(wiring)?;
     let until = tokio::time::Instant::now() + STOP_PROGRESS_TIMEOUT;

@@ -139,8 +139,8 @@ fn start_restore(wiring: &Wiring, options: &RestoreOptions) -> anyhow::Result<()
         bail!("a backup file and --id are required")
     };
     let by = person();
-    // The command writes local files, so no server authenticates the user. Check here that the
-    // person who is recorded as responsible has a certificate of this mesh.
+    // The command only writes local files, so no server authenticates the user. Check here that the
+    // user who is recorded as responsible has a certificate of this mesh.
     Identity::read(wiring.pki(), &by)
         .with_context(|| format!("{by} needs a certificate to restore a backup"))?;
     let address = wiring

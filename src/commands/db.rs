@@ -55,18 +55,18 @@ pub enum DbCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Show the stored measures of a workload.
+    /// Show the stored metrics of a workload.
     Measures(history::MeasuresArgs),
     /// List the store's copy of the audit records of all clusters.
     Audit(history::AuditArgs),
 }
 
-/// Sends a question to the process that owns the store and returns its answer.
+/// Sends a query to the dashboard process, which owns the store, and returns the response.
 pub async fn ask(wiring: &Wiring, question: &Question) -> anyhow::Result<Answer> {
     store::client::query_store(&wiring.bus().await?, question).await
 }
 
-/// Returns the error for an answer of the wrong type.
+/// Returns the error for a store response of the wrong type.
 pub fn unexpected_answer<T>() -> anyhow::Result<T> {
     bail!("unexpected response from the dashboard")
 }
@@ -230,7 +230,7 @@ fn print_store_status(status: &OwnerStatus) -> anyhow::Result<()> {
     }
     if status.waiting_bytes > 0 {
         println!(
-            "{} of {} wait in the journal for the database",
+            "waiting to be written to the database: {} (limit {})",
             format_mib(status.waiting_bytes),
             format_mib(status.waiting_bytes_max)
         );

@@ -254,7 +254,8 @@ pub async fn run(wiring: &Wiring, command: &IncidentCommand) -> anyhow::Result<(
     }
 }
 
-/// Publishes a judgement for the store. The coordinator keeps only the counts.
+/// Publishes the user's verdict on a diagnosis, so that the store records it. The coordinator keeps
+/// only the number of correct and incorrect diagnoses.
 async fn publish_grade(wiring: &Wiring, mut grade: Adjudication) -> anyhow::Result<()> {
     grade.by = super::person().to_string();
     grade.at = super::user_client(wiring)?.status().await?.now;

@@ -195,7 +195,8 @@ fn confirmation_label(document: &TeamDocument) -> String {
     }
 }
 
-/// Describes what a document supports: `memory_leak (rollout_restart, set_memory_limit)`.
+/// Formats the causes that a runbook covers, each with the actions that it recommends:
+/// `memory_leak (rollout_restart, set_memory_limit)`.
 fn describe_supported_causes(supports: &[(Cause, Vec<RemediationKind>)]) -> String {
     let one = |(cause, remedies): &(Cause, Vec<RemediationKind>)| {
         let remedies: Vec<_> = remedies.iter().map(|kind| kind.as_str()).collect();
@@ -212,7 +213,7 @@ fn describe_supported_causes(supports: &[(Cause, Vec<RemediationKind>)]) -> Stri
     }
 }
 
-/// Returns all documents of the team.
+/// Fetches all documents that users have added to the store.
 async fn fetch_documents(wiring: &Wiring) -> anyhow::Result<Vec<TeamDocument>> {
     let (mut all, mut after) = (Vec::new(), DocumentId::default());
     loop {
@@ -230,8 +231,8 @@ async fn fetch_documents(wiring: &Wiring) -> anyhow::Result<Vec<TeamDocument>> {
 }
 
 async fn confirm_documents(wiring: &Wiring, ids: &[String], json: bool) -> anyhow::Result<()> {
-    // Every client of the bus can send requests to the store, so it accepts only confirmations that
-    // a person has signed.
+    // Any bus client can send requests to the store, so the store accepts only confirmations that a
+    // user has signed.
     let identity = Identity::read(wiring.pki(), &super::person())?;
     let known = fetch_documents(wiring).await?;
     let mut confirmed = Vec::new();
@@ -266,7 +267,7 @@ async fn confirm_documents(wiring: &Wiring, ids: &[String], json: bool) -> anyho
     Ok(())
 }
 
-/// Removes nothing if one of the ids is unknown.
+/// Removes documents from the store. Removes none if one of the ids is unknown.
 async fn remove_documents(wiring: &Wiring, ids: &[String], json: bool) -> anyhow::Result<()> {
     let matches = |document: &DocumentId, id: &str| {
         document.as_str() == id || (id.ends_with('/') && document.as_str().starts_with(id))

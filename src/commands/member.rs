@@ -68,7 +68,7 @@ enum MemberCommand {
 /// Time between two queries while a node catches up.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The connection for a change, with the deadline of the whole command.
+/// Applies membership changes to the coordinator, all within the command's deadline.
 struct MembershipSession<'a> {
     wiring: &'a Wiring,
     deadline: Instant,

@@ -1,5 +1,4 @@
-//! The commands that read the mesh's state or change it at a person's request. Each has its own
-//! module.
+//! The CLI commands that read or change the mesh's state. Each has its own module.
 
 pub mod act;
 pub mod audit;
@@ -37,17 +36,17 @@ use picket_core::ids::{Principal, RequestId};
 use picket_core::limits::Violation;
 use picket_core::ports::Coordinator as _;
 
-/// Environment variable with the name of the person who runs the command.
+/// Environment variable with the name of the user who runs the command.
 const PERSON_VARIABLE: &str = "PICKET_AS";
 
-/// Returns the person who runs the command: the value of `PICKET_AS`, or else the operator of a
-/// mesh on this machine.
+/// Returns the user who runs the command: the value of `PICKET_AS`, or else the default user of a
+/// local mesh.
 #[must_use]
 pub fn person() -> Principal {
     Principal::Human(std::env::var(PERSON_VARIABLE).unwrap_or_else(|_| OPERATOR.to_owned()))
 }
 
-/// Returns a coordinator client that uses this person's certificate.
+/// Returns a coordinator client that uses the current user's certificate.
 fn user_client(wiring: &Wiring) -> anyhow::Result<CoordinatorClient> {
     wiring.coordinator(&person())
 }
@@ -56,7 +55,7 @@ fn new_request_id() -> RequestId {
     RequestId(format!("cli-{:016x}", rand::random::<u64>()))
 }
 
-/// Submits a command in this person's name. A refusal becomes an error with its reasons.
+/// Submits a command as the current user. A refusal becomes an error with its reasons.
 async fn submit(wiring: &Wiring, command: Command) -> anyhow::Result<Answer> {
     submit_with_client(&user_client(wiring)?, command).await
 }

@@ -1,4 +1,4 @@
-//! Reads what is going on in the mesh, for the commands that summarise it.
+//! Reads the coordinator's status, actions and open incidents for commands such as `picket top`.
 
 use crate::wiring::Wiring;
 use picket_coordinator_client::CoordinatorClient;
@@ -31,7 +31,7 @@ impl OverviewReader {
         })
     }
 
-    /// Includes all open actions, and the newest `ended_max` of the others.
+    /// Reads the current state, with all open actions and the newest `ended_max` finished ones.
     pub async fn read(&self, ended_max: usize) -> anyhow::Result<Overview> {
         Ok(Overview {
             status: self.coordinator.status().await?,

@@ -97,8 +97,9 @@ struct FreezeSchedule {
     when: SpannedYamlMap,
 }
 
-/// Returns the first invalid selector or time that `Policy` would accept, or reject without an
-/// explanation. Returns `None` if the text has another structure, which `read` reports.
+/// Describes the first empty cluster or namespace name, or invalid freeze schedule. Deserialising
+/// `Policy` accepts these mistakes or rejects them with an unclear error. Also returns `None` if
+/// the text is not a policy, which `read` reports.
 fn find_selector_problem(text: &str) -> Option<String> {
     let placed: PolicySelectors = serde_saphyr::from_str(text).ok()?;
     let lists = [("caps", &placed.caps), ("freezes", &placed.freezes)];

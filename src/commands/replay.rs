@@ -40,7 +40,7 @@ pub struct ReplayOptions {
 
 /// Cluster name for recorded telemetry. No real cluster has this name.
 const REPLAY_CLUSTER_NAME: &str = "recorded";
-/// Interval between two measurements in NAB and PetShop.
+/// Sample interval of the NAB and PetShop data sets.
 const TABLE_SAMPLE_INTERVAL_MS: i64 = 300_000;
 /// Event time between two steps of an agent that reads live telemetry.
 const LIVE_STEP_INTERVAL_MS: i64 = 5_000;

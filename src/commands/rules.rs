@@ -67,7 +67,8 @@ pub fn replace_agent_rules(
     Ok(Policy { rules, ..policy })
 }
 
-/// The rules to evaluate, by agent: those from files, or else those in force.
+/// The Cedar rules to evaluate for each agent: those from the given files, or else the current
+/// ones.
 struct AgentRules(BTreeMap<AgentKind, RuleSet>);
 
 impl AgentRules {
@@ -115,8 +116,8 @@ impl AgentRules {
     }
 }
 
-/// Shows which rule decides on a question. `question` is a file with a question or a ledger entry,
-/// or the id of an entry.
+/// Prints which rule allows or denies an action. `question` is a ledger entry id, or the path of a
+/// file with a rule query or a ledger entry.
 ///
 /// # Errors
 /// Returns an error if there is no question in it, or if the rules cannot be read.
@@ -202,7 +203,7 @@ pub async fn replay(
         })
         .collect();
     println!(
-        "{} proposals; refused by rules then {}, now {}",
+        "{} proposals; the rules refused {} at the time and would refuse {} now",
         replayed.asked, replayed.refused_then, replayed.refused_now
     );
     table::print(
@@ -213,13 +214,13 @@ pub async fn replay(
     Ok(())
 }
 
-/// An entry for which the rules now decide differently.
+/// A past proposal that the tested rules decide differently than the rules at the time did.
 #[derive(serde::Serialize)]
 struct Change {
     entry: String,
     agent: AgentKind,
     act: String,
-    /// The state of the entry.
+    /// The state that the ledger entry actually reached.
     then: picket_core::ledger::EntryState,
     now: RuleAnswer,
 }

@@ -11,7 +11,8 @@ use picket_core::ports::{Bus as _, TopicValue};
 use picket_nats::JetStreamBus;
 use std::time::Duration;
 
-/// Allows for retries, which take some seconds if the Alertmanager does not answer.
+/// Time to wait for the result. It allows for several seconds of retries if the Alertmanager does
+/// not respond.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(45);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 

@@ -76,7 +76,7 @@ async fn collect_bundle(wiring: &Wiring) -> Value {
     })
 }
 
-/// Omits the contents of changed objects, which may hold secrets.
+/// Summarises a ledger entry without the contents of changed objects, which may hold secrets.
 fn action_summary(entry: &LedgerEntry) -> Value {
     json!({
         "id": entry.id,

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
-/// Rows of each table while the screen is refreshed, so that its top stays visible.
+/// Maximum rows per table in live mode, so that the output fits on the screen.
 const LIVE_ROWS_MAX: usize = 10;
 
 #[derive(Clone, Debug, clap::Args)]

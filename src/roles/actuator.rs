@@ -21,10 +21,10 @@ use std::time::Duration;
 
 /// How long one query to the ledger waits for a change, in real time.
 const LEDGER_WATCH_TIMEOUT_MS: u64 = 500;
-/// Real time between two steps. It is short, because the query already waits.
+/// Real time between two steps. It is short, because each step already blocks on the ledger watch.
 const STEP_INTERVAL_MS: u64 = 20;
 
-/// Real time between two checks of the GitOps controllers that deliver the branches.
+/// Real time between two checks that the GitOps controllers sync Picket's commits.
 const GITOPS_POLL_INTERVAL: Duration = Duration::from_secs(20);
 /// Maximum number of actions in the journal, which a restore needs. This is some megabytes on disk,
 /// and weeks of actions in one cluster.
@@ -36,7 +36,7 @@ pub fn audit_file(cluster: &str) -> String {
     format!("audit-{}.sqlite", picket_core::signal::clean_token(cluster))
 }
 
-/// The ports of a cluster's actuator.
+/// The coordinator client, executor, audit log and journal that an actuator uses in production.
 pub type Ports = ActuatorPorts<
     InstrumentedPort<CoordinatorClient>,
     ClusterExecutor,
@@ -52,7 +52,7 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
     run_with(wiring, cluster, |ports| ports).await
 }
 
-/// Same as [`run`], but `wrap` can put its own code around the ports.
+/// Same as [`run`], but lets `wrap` replace or decorate the actuator's dependencies.
 ///
 /// # Errors
 /// Returns an error if the actuator cannot start.

@@ -62,7 +62,7 @@ pub fn load_retriever() -> anyhow::Result<Retriever> {
     Ok(retriever)
 }
 
-/// Returns the local embedding model. It caches new embeddings until the caller seals the cache.
+/// Loads the local embedding model. New embeddings are cached until the caller calls `seal`.
 ///
 /// # Errors
 /// Returns an error if the model is missing.
@@ -78,8 +78,8 @@ pub fn embedder() -> anyhow::Result<Arc<CachedEmbedder<MiniLm>>> {
     )))
 }
 
-/// Same as [`load_retriever`], but searches by words only if no model is installed. If a model is
-/// configured and cannot be loaded, that is an error.
+/// Same as [`load_retriever`], but falls back to keyword search if no model is installed. Fails if
+/// a configured model cannot be loaded.
 pub fn load_retriever_with_fallback() -> anyhow::Result<Retriever> {
     match model::locate() {
         Err(missing @ PortError::NotFound { .. })
@@ -172,7 +172,7 @@ async fn refresh_rules(
 /// # Errors
 /// Returns an error if they cannot start.
 pub async fn run(wiring: &Wiring, kinds: &[AgentKind], replay: bool) -> anyhow::Result<()> {
-    // An error in the settings of the models should appear before the slow steps.
+    // Create the language model clients first, so that invalid settings fail before the slow steps.
     let panels = kinds
         .iter()
         .map(|_| model_panel(wiring))

@@ -53,8 +53,8 @@ pub fn settings(config: &Config, demonstration: bool) -> Settings {
 /// Length of a normal day.
 const SECONDS_PER_DAY: f64 = 86_400.0;
 
-/// Shortens a day to `day_s` seconds and an hour to a 24th of that, for runs in which agents earn
-/// their phases.
+/// Shortens the day that promotion periods are measured in to `day_s` seconds, and the hour
+/// accordingly. Demos use this to promote agents quickly.
 pub fn compress_days(settings: &mut Settings, day_s: f64) {
     settings.gate.days_min *= day_s / SECONDS_PER_DAY;
     settings.episode_ms = (day_s * 1000.0) as i64;

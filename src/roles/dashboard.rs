@@ -1,4 +1,4 @@
-//! `picket dashboard`: serves the dashboard, submits approvals and STOP in a person's name, and
+//! `picket dashboard`: serves the dashboard, submits approvals and STOP on behalf of a user, and
 //! runs the store.
 
 use super::{chat, site_phase, store};

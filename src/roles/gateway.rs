@@ -116,8 +116,8 @@ pub async fn run(wiring: &Wiring, options: &GatewayOptions) -> anyhow::Result<()
     Ok(())
 }
 
-/// Reports the result of every publication. While no telemetry arrives, it reports that the gateway
-/// works.
+/// Wraps an ingestor and reports the result of each request as the gateway's health. While no
+/// telemetry arrives, it reports the gateway as healthy.
 struct ReportingIngestor<I, R> {
     ingestor: I,
     reporter: R,

@@ -73,8 +73,8 @@ pub async fn run_steps_until_shutdown(
     }
 }
 
-/// Pauses between steps. They are short while steps succeed, and grow (with jitter) while steps
-/// fail.
+/// Computes the pause between steps. It is short while steps succeed, and grows with jitter while
+/// they fail.
 #[derive(Debug)]
 struct RetryState {
     every: Duration,

@@ -13,7 +13,8 @@ const BACKOFF: Backoff = Backoff {
     max_ms: 30_000,
 };
 
-/// Returns the cap that limits all actions to a phase. The highest phase needs none.
+/// Returns the policy cap that limits all agents to the phase `at_most`, or `None` for the highest
+/// phase.
 pub(super) fn global_phase_cap(at_most: Phase) -> Option<PhaseCap> {
     (at_most < Phase::Autonomous).then_some(PhaseCap {
         agent: None,
@@ -25,7 +26,7 @@ pub(super) fn global_phase_cap(at_most: Phase) -> Option<PhaseCap> {
 }
 
 /// Removes the cap for the `previous` value of `current_phase`, and adds the cap for `wanted`. All
-/// other caps stay, so that a restart never lifts a cap that a person has set.
+/// other caps stay, so that a restart never removes a cap that a user has set.
 fn replace_cap(mut caps: Vec<PhaseCap>, previous: Option<Phase>, wanted: Phase) -> Vec<PhaseCap> {
     let outdated = previous
         .filter(|phase| *phase != wanted)

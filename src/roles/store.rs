@@ -25,11 +25,12 @@ use std::time::Duration;
 const DATABASE_VARIABLE: &str = "DATABASE_URL";
 /// Real time between two reads of the ledger and the bus.
 const POLL_INTERVAL_MS: u64 = 1_000;
-/// Real time between two attempts to aggregate measures into longer intervals.
+/// Real time between two attempts to aggregate stored metrics into longer intervals.
 const ROLL_UP_INTERVAL_MS: u64 = 10_000;
-/// Enough for tens of thousands of decisions or ten thousand incidents.
+/// Maximum size of the journal that buffers records while the database is down. It holds tens of
+/// thousands of decisions or ten thousand incidents.
 const JOURNAL_BYTES_MAX: u64 = 64 << 20;
-/// Maximum number of questions that are answered concurrently.
+/// Maximum number of store queries that are served concurrently.
 const CONCURRENT_QUERIES_MAX: usize = 8;
 const PRUNE_INTERVAL: Duration = Duration::from_secs(3_600);
 /// Delay before the store subscribes again after the bus has closed the subscription.

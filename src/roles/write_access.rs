@@ -9,7 +9,8 @@ use std::time::Duration;
 /// Real time between two checks.
 const POLL_INTERVAL: Duration = Duration::from_secs(20);
 
-/// Forwards reports. A step only counts as successful while the cluster accepts the credentials.
+/// Wraps the actuator's health reporter, and reports a failure while the cluster rejects the
+/// actuator's credentials.
 pub struct WriteAccessReporter<R> {
     reporter: R,
     last_error: Mutex<Option<PortError>>,

@@ -7,11 +7,11 @@ use picket_kubernetes::{ApiObjects, Kubeconfig, ObserverAccount};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Tokens expire after at most one day.
+/// How often the service account token is renewed. Tokens expire after at most one day.
 const TOKEN_RENEWAL_INTERVAL: Duration = Duration::from_secs(3600);
 
-/// Creates the account, and returns the access that uses it. Its token is renewed while this
-/// process runs.
+/// Creates the service account and returns a kubeconfig that uses it. The token is renewed while
+/// this process runs.
 pub async fn create(
     access: &Kubeconfig,
     namespaces: &[String],
@@ -22,7 +22,7 @@ pub async fn create(
     account
         .apply(&server)
         .await
-        .context("the account for Picket cannot be created")?;
+        .context("cannot create Picket's service account")?;
     let token_file = folder.join("observer.token");
     renew_token(&account, &server, &token_file).await?;
     let file = folder.join("observer.kubeconfig");

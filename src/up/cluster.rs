@@ -15,7 +15,8 @@ const QUEUED_UPDATES_MAX: usize = 64;
 const SYNC_TIMEOUT: Duration = Duration::from_secs(60);
 /// Changes within this period are shown together.
 const DEBOUNCE: Duration = Duration::from_millis(300);
-/// Some problems appear without an update, such as a pod that never becomes ready.
+/// Maximum time between two refreshes. Some problems appear without a watch event, such as a pod
+/// that never becomes ready.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 pub struct WatchedCluster {

@@ -19,7 +19,7 @@ use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// The person in whose name the dashboard submits commands.
+/// The user on whose behalf the dashboard submits commands.
 const DASHBOARD_USER: &str = "operator";
 const INGEST_TOKEN_FILE: &str = "ingest.token";
 /// Timeout of one call in the search for a Prometheus, in real time.
@@ -27,7 +27,7 @@ const PROMETHEUS_TIMEOUT_MS: u64 = 5_000;
 /// Time in which the bus must start. It reads its files first.
 const BUS_START_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The running components.
+/// The Picket processes that `picket up` has started for one cluster.
 pub struct Mesh {
     supervisor: Supervisor,
     /// Address of the dashboard.
@@ -44,7 +44,7 @@ pub struct Mesh {
     _lock: File,
 }
 
-/// Returns the folder with the data about the cluster of this context.
+/// Returns the data directory for the cluster of a kubeconfig context.
 pub fn data_folder_for_context(context: &str) -> anyhow::Result<PathBuf> {
     let set = |name: &str| {
         std::env::var_os(name)

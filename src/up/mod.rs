@@ -77,10 +77,10 @@ pub async fn run(options: &UpOptions) -> anyhow::Result<()> {
                 &mesh::data_folder_for_context(&context)?,
             )
             .await?,
-            "nothing but an account for Picket is written to it",
+            "Picket creates only its own service account",
         )
     } else {
-        (own, "nothing is written to it")
+        (own, "Picket changes nothing in it")
     };
     let objects = ApiObjects::new(access.client().await?, CALL_TIMEOUT_MS);
     let clock = RunClock::real();
@@ -171,7 +171,7 @@ impl DashboardState {
     fn status_text(&self) -> String {
         match self {
             Self::Disabled => String::new(),
-            Self::Starting(_) => "The page is starting.".to_owned(),
+            Self::Starting(_) => "The dashboard is starting.".to_owned(),
             Self::Running(mesh) => {
                 let metrics = if mesh.metrics.is_empty() {
                     String::new()
@@ -187,7 +187,7 @@ impl DashboardState {
                     mesh.remote_write_file.display()
                 )
             }
-            Self::Failed(why) => format!("There is no page: {why}"),
+            Self::Failed(why) => format!("Dashboard unavailable: {why}"),
         }
     }
 

@@ -31,7 +31,7 @@ const SERVICE_PORT_NAMES: [&str; 4] = ["web", "http-web", "http", "prometheus"];
 /// kube-state-metrics.
 const PROBE_QUERY: &str = r#"count by (__name__) ({__name__=~"up|kube_node_info"})"#;
 
-/// The result of the search.
+/// The result of searching a cluster for a Prometheus server.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SearchResult {
     /// The URL of the server, if one was found.

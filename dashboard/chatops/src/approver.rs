@@ -1,4 +1,4 @@
-//! Submits approvals and denials to the coordinator on behalf of a person.
+//! Submits approvals and denials to the coordinator on behalf of a user.
 
 use crate::people::ApproverName;
 use picket_core::action::Digest;
@@ -7,11 +7,11 @@ use picket_core::ids::{EntryId, RequestId};
 use picket_core::ports::{Coordinator, PortError, PortResult};
 use std::collections::BTreeMap;
 
-/// Approves and denies as a person. The coordinator identifies the principal by the connection, so
-/// an implementation needs one connection per person.
+/// Approves and denies ledger entries on behalf of a user. The coordinator authenticates the
+/// connection, so an implementation needs one connection per user.
 pub trait Approver: Send + Sync + 'static {
-    /// Approves exactly this digest, as shown under this stop epoch [M7, M8]. The same `request_id`
-    /// MUST get the first answer again.
+    /// Approves the entry if its action digest and the stop epoch still match those that the user
+    /// saw [M7, M8]. A retry with the same `request_id` MUST return the original response.
     fn approve(
         &self,
         person: &ApproverName,
@@ -21,7 +21,7 @@ pub trait Approver: Send + Sync + 'static {
         stop_epoch: u64,
     ) -> impl Future<Output = PortResult<Answer>> + Send;
 
-    /// Denies the entry. The same `request_id` MUST get the first answer again.
+    /// Denies the entry. A retry with the same `request_id` MUST return the original response.
     fn deny(
         &self,
         person: &ApproverName,
@@ -31,12 +31,12 @@ pub trait Approver: Send + Sync + 'static {
     ) -> impl Future<Output = PortResult<Answer>> + Send;
 }
 
-/// One coordinator client per person, each with that person's certificate.
+/// One coordinator client per user, each authenticated with that user's certificate.
 #[derive(Debug)]
 pub struct ClientsByPerson<C>(BTreeMap<String, C>);
 
 impl<C> ClientsByPerson<C> {
-    /// Maps names of people, without `human:`, to their clients.
+    /// Takes pairs of a user name, without the `human:` prefix, and that user's client.
     #[must_use]
     pub fn new(clients: impl IntoIterator<Item = (String, C)>) -> Self {
         Self(clients.into_iter().collect())

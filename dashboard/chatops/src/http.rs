@@ -15,14 +15,14 @@ const LIST_BYTES_MAX: usize = 8 << 20;
 /// Maximum length of a response quoted in an error.
 const EXCERPT_CHARS_MAX: usize = 200;
 
-/// An HTTP client for messages and lists.
+/// An HTTP client for JSON requests, with a timeout and retries.
 #[derive(Clone, Debug)]
 pub struct Http {
     client: reqwest::Client,
     backoff: RetryLimits,
 }
 
-/// A response.
+/// An HTTP response with a size-limited body.
 #[derive(Clone, Debug)]
 pub struct Reply {
     pub status: u16,

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// What a person may do from a chat.
+/// What a user may do from a chat.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Role {
@@ -16,7 +16,7 @@ pub enum Role {
     Viewer,
 }
 
-/// A person's name as in their certificate (`kim` for `human:kim`).
+/// A user name as it appears in the user's certificate (`kim` for `human:kim`).
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PersonName(String);
 
@@ -83,7 +83,7 @@ impl fmt::Display for SlackUser {
     }
 }
 
-/// A person who may approve and deny. Only [`PeopleDirectory::approver`] creates one.
+/// The name of a user who may approve and deny. Only [`PeopleDirectory::approver`] creates one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ApproverName(PersonName);
 
@@ -125,7 +125,7 @@ impl PeopleDirectory {
         )
     }
 
-    /// Returns the person who decides when this account presses a button.
+    /// Returns the approver that this Slack account is mapped to.
     ///
     /// # Errors
     /// Returns an error if the account has no approver role.

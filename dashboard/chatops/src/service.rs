@@ -80,7 +80,7 @@ pub struct ChatOps<A> {
     answers: AnswerClients,
 }
 
-/// The data and clients that are needed to answer alerts.
+/// The clients and stored state for sending diagnoses in reply to alerts.
 struct AnswerClients {
     answer_log: Arc<AnswerLog>,
     grafana: Option<GrafanaAnnotations>,
@@ -127,13 +127,13 @@ impl AnswerClients {
     }
 }
 
-/// Dependencies of the answers to alerts.
+/// What the caller must provide so that the service can reply to alerts.
 pub struct AnswerContext<B> {
-    /// Provides the incidents.
+    /// The bus from which incidents are read.
     pub bus: B,
-    /// Returns the service of an alert.
+    /// Maps an alert to the affected service.
     pub service_of: AlertServiceLookup,
-    /// Returns who has confirmed a silence on the command line.
+    /// Verifies a silence confirmation from the command line and returns its signer.
     pub signer_of: SignatureVerifier,
     pub pace: AnswerDelays,
 }
@@ -254,13 +254,13 @@ impl<A: Approver> ChatOps<A> {
         }
     }
 
-    /// Also reports these problems of workloads, and when they are over.
+    /// Also sends notifications when the workload problems in `problems` start and end.
     #[must_use]
     pub fn with_problems(self, problems: ProblemsView) -> Self {
         Self { problems, ..self }
     }
 
-    /// Starts to answer alerts, as configured. Needs a Tokio runtime.
+    /// Starts the tasks that reply to alerts with diagnoses, as configured. Needs a Tokio runtime.
     #[must_use]
     pub fn with_answers<B: Bus + Clone + 'static>(mut self, with: AnswerContext<B>) -> Self {
         let AnswerContext {
@@ -467,7 +467,7 @@ impl<A: Approver> ChatOps<A> {
             () = shutdown => Ok(()),
             () = followed => Ok(()),
             () = notifier.run() => Ok(()),
-            served = served => Err(broken("the listener for Slack's presses", served.err().map_or_else(|| "it ended".into(), |e| e.to_string()))),
+            served = served => Err(broken("the listener for Slack buttons", served.err().map_or_else(|| "it ended".into(), |e| e.to_string()))),
             dead = wait_for_worker_exit(&mut workers) => Err(broken("a channel", dead)),
         };
         if let Some(handler) = presses {

@@ -22,14 +22,14 @@ pub struct ChatOpsSettings {
     pub teams: TeamsSettings,
     /// PagerDuty: alerts, one-way.
     pub pagerduty: PagerDutySettings,
-    /// Answers to alerts, each off until it is configured.
+    /// Replies to alerts with Picket's diagnosis. Each kind of reply is off until it is configured.
     pub answers: AnswerSettings,
     /// The dashboard's URL, for links in messages. Empty disables links. Required with Teams, whose
     /// only button is this link.
     pub dashboard_url: String,
 }
 
-/// Slack.
+/// Settings for Slack messages and buttons.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct SlackSettings {
@@ -90,7 +90,7 @@ pub struct PersonSettings {
     pub role: Role,
 }
 
-/// Microsoft Teams.
+/// Settings for Microsoft Teams messages.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct TeamsSettings {
@@ -98,7 +98,7 @@ pub struct TeamsSettings {
     pub webhook: Secret,
 }
 
-/// PagerDuty.
+/// Settings for PagerDuty alerts.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct PagerDutySettings {
@@ -119,7 +119,7 @@ impl Default for PagerDutySettings {
     }
 }
 
-/// Maximum number of people. More are probably a mistake in the file.
+/// Maximum length of `slack.people`. A longer list is probably a configuration mistake.
 const PEOPLE_MAX: usize = 1000;
 
 impl ChatOpsSettings {
@@ -202,7 +202,7 @@ impl ChatOpsSettings {
         }
     }
 
-    /// Returns true if neither a channel nor an answer is configured.
+    /// Returns true if no notification channel and no reply to alerts is configured.
     #[must_use]
     pub const fn is_off(&self) -> bool {
         !self.slack.can_post()
@@ -219,8 +219,8 @@ impl SlackSettings {
         !self.webhook.is_empty() || !self.bot_token_file.is_empty()
     }
 
-    /// Returns the directory of people. Entries that
-    /// [`ChatOpsSettings::problems`] reports are left out.
+    /// Builds the map from Slack accounts to users. Skips the invalid entries that
+    /// [`ChatOpsSettings::problems`] reports.
     #[must_use]
     pub fn directory(&self) -> PeopleDirectory {
         let read = |p: &PersonSettings| {

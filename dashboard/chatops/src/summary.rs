@@ -33,11 +33,11 @@ const DIGEST_DIGITS_SHOWN: usize = 12;
 pub struct Summary {
     /// The title, in one line.
     pub title: String,
-    /// The explanation for the person who decides, or the result; may be empty.
+    /// The explanation for the approver, or the action's result; may be empty.
     pub body: String,
     /// Labels and values, at most ten.
     pub facts: Vec<(&'static str, String)>,
-    /// The deadline of the question, in coordinator time.
+    /// When the approval request expires, in coordinator time.
     pub until: Option<Timestamp>,
     /// The entry, the proposing agent, and the incident.
     pub footer: String,
@@ -295,7 +295,7 @@ fn answered_summary(entry: &LedgerEntry) -> Summary {
     }
 }
 
-/// Returns true if a person denied the entry.
+/// Returns true if a user denied the entry.
 #[must_use]
 pub fn denied_by_a_person(entry: &LedgerEntry) -> bool {
     entry
@@ -304,7 +304,7 @@ pub fn denied_by_a_person(entry: &LedgerEntry) -> bool {
         .any(|v| v.rule == LimitRule::DeniedByHuman)
 }
 
-/// Returns the violation that the ledger will contain after a person's denial.
+/// Returns the violation that the ledger records when the user `by` denies an entry.
 #[must_use]
 pub fn denial_violation(by: &str) -> Violation {
     Violation::new(LimitRule::DeniedByHuman, None, by)
@@ -398,8 +398,8 @@ fn format_percent(ratio: f64) -> String {
     }
 }
 
-/// Explains why a person's approval is needed. The order of the reasons follows PROTOCOL.md. The
-/// agent's phase is not part of the entry.
+/// Explains why the entry needs approval. Reasons are checked in the order given in PROTOCOL.md.
+/// The agent's phase is the fallback reason, because the entry does not record it.
 fn approval_reason(entry: &LedgerEntry) -> String {
     if let Some(oscillation) = entry
         .violations

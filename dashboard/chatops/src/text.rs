@@ -1,4 +1,4 @@
-//! Sanitises text from outside for display.
+//! Sanitises untrusted text for display.
 
 /// Returns true for invisible characters that change how other text is displayed: direction
 /// overrides and isolates, zero-width characters, and byte-order marks.

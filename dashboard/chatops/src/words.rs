@@ -15,7 +15,7 @@ pub fn json_name_with_spaces<T: Serialize>(value: &T) -> String {
     }
 }
 
-/// The start of a title, without its punctuation.
+/// The first words of a message title, such as `Fixed`, without punctuation.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub enum TitlePrefix {
     Status(&'static str),

@@ -1,5 +1,5 @@
-//! Handles the page's buttons. Each press sends one command to the coordinator on behalf of the
-//! configured person; a request id makes sure that a repeated press is done only once.
+//! Handles the dashboard's buttons. Each press sends one command to the coordinator on behalf of
+//! the configured user. A request id ensures that a repeated press takes effect only once.
 
 use crate::feed::SnapshotFeed;
 use crate::wire::{CommandRequest, CommandResult};
@@ -19,9 +19,9 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longest reason that is stored.
 const REASON_CHARS_MAX: usize = 500;
 
-/// The dependencies of the button handlers.
+/// Turns presses of the dashboard's buttons into coordinator commands.
 pub struct ButtonHandlers<H> {
-    /// Sends commands to the coordinator on behalf of the person.
+    /// A coordinator client that is authenticated as the dashboard's user.
     pub human: Arc<H>,
     /// Holds the snapshot that the page shows.
     pub feed: Arc<SnapshotFeed>,
@@ -29,7 +29,7 @@ pub struct ButtonHandlers<H> {
     pub refresh: Arc<Notify>,
 }
 
-/// The HTTP status and body of an answer to a button.
+/// The HTTP status and body of the response to a button press.
 pub type CommandResponse = (StatusCode, Json<CommandResult>);
 
 impl<H: Coordinator> ButtonHandlers<H> {
@@ -41,7 +41,7 @@ impl<H: Coordinator> ButtonHandlers<H> {
         self.submit_command("stop", &act, command).await
     }
 
-    /// Ends the STOP that the page showed.
+    /// Releases STOP, if the stop epoch is still the one that the page showed.
     pub async fn resume(&self, act: CommandRequest) -> CommandResponse {
         self.submit_command(
             "resume",

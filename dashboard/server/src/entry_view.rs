@@ -137,8 +137,8 @@ fn approval_reason(entry: &LedgerEntry, phase: Option<Phase>) -> String {
     }
 }
 
-/// Lists the limits that the entry breaks, with reasons. The limits that hold are listed only if
-/// the entry passed the check.
+/// Lists the safety limits that the entry violates, with reasons. Satisfied limits are listed only
+/// if the entry passed the coordinator's safety check.
 fn checked_limits(entry: &LedgerEntry) -> Vec<Rule> {
     let mut rules: Vec<Rule> = entry
         .violations
@@ -183,7 +183,7 @@ fn checked_limits(entry: &LedgerEntry) -> Vec<Rule> {
     rules
 }
 
-/// Returns everyone who has approved so far, in order.
+/// Returns the names of the approvers so far, joined with "and".
 fn format_approvers(entry: &LedgerEntry) -> Option<String> {
     let people: Vec<_> = entry
         .first_approved_by
@@ -194,8 +194,8 @@ fn format_approvers(entry: &LedgerEntry) -> Option<String> {
     (!people.is_empty()).then(|| people.join(" and "))
 }
 
-/// Describes the actuator's report. If the entry is no longer claimed but its scope still waits
-/// for a fence, says that too.
+/// Describes the actuator's report. Adds a note if the entry is no longer claimed but keeps its
+/// lease until late writes are fenced off.
 fn describe_report_and_fence(entry: &LedgerEntry) -> String {
     let said = entry.report.as_ref().map(describe_report);
     let waits = (entry.waits_for_fence() && entry.state != EntryState::Claimed)

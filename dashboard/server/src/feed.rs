@@ -11,7 +11,7 @@ use tokio::sync::watch;
 /// example of a sleeping laptop.
 const STORED_CHANGES_MAX: usize = 1024;
 
-/// The data that bring a reader up to date.
+/// What a client needs to catch up: a full snapshot, or the changes that it missed.
 #[derive(Clone, Debug, PartialEq)]
 pub enum FeedUpdate {
     /// The whole snapshot and its number: the reader is new, or the changes that it

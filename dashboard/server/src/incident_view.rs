@@ -63,7 +63,7 @@ pub fn to_incident_view(
     }
 }
 
-/// Returns true if the entry itself already asks a person to do something.
+/// Returns true if the ledger entry is unfinished and needs approval or investigation.
 fn needs_person(entry: &Entry) -> bool {
     matches!(entry.state.tone, Tone::Asks | Tone::Bad) && !entry.state.over
 }

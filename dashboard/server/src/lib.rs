@@ -42,9 +42,9 @@ pub struct DashboardConfig {
     /// Further `NAME:PORT` values that are accepted in the `Host` header, for example of a
     /// published container port.
     pub hosts: Vec<String>,
-    /// The person on whose behalf the buttons send commands, as the page shows it (`human:kim`).
+    /// The user on whose behalf the buttons send commands, as the page shows it (`human:kim`).
     pub person: String,
-    /// The thresholds of the promotion gate.
+    /// The thresholds that an agent must meet to be promoted to the next phase.
     pub gate: GateRule,
     /// Pause between two polls of the coordinator and the bus, in real time.
     pub poll_ms: u64,
@@ -54,7 +54,7 @@ pub struct DashboardConfig {
     /// If the coordinator or the bus has not answered for this long (real time), the page says that
     /// its data are old. It must be longer than a leader election.
     pub old_after_ms: u64,
-    /// Marks the page as that of a sandbox.
+    /// Shows a banner that marks the clusters as a sandbox.
     pub sandbox: bool,
 }
 
@@ -73,7 +73,7 @@ impl Default for DashboardConfig {
     }
 }
 
-/// Why the dashboard does not run.
+/// An error that prevents the dashboard from starting or stops it.
 #[derive(Debug, thiserror::Error)]
 pub enum DashboardError {
     /// The address can be reached from other machines, but the page has no sign-in.

@@ -17,16 +17,16 @@ use tokio::sync::Notify;
 const SETTLED_ENTRIES_MAX: usize = 40;
 /// Number of incidents kept. Resolved ones are removed first, starting with the oldest.
 const INCIDENTS_MAX: usize = 80;
-/// Larger records are ignored, because no incident is that large.
+/// Maximum size of a bus record. Larger ones are ignored, because no valid incident is that large.
 const RECORD_BYTES_MAX: usize = 1 << 20;
 /// Prefix of the topics on which agents publish telemetry that belongs to no workload.
 const UNATTRIBUTED_TOPIC_PREFIX: &str = "unattributed.";
-/// A call that takes longer counts as unanswered.
+/// Timeout for one call to the coordinator or the bus.
 const CALL_DEADLINE: Duration = Duration::from_secs(3);
 
 /// Polls one coordinator and one bus.
 pub struct SnapshotPoller<C, B> {
-    /// Reads with the rights of the dashboard.
+    /// A coordinator client that is authenticated as the dashboard, not as its user.
     pub coordinator: Arc<C>,
     /// Where agents publish incidents and observers publish freshness.
     pub bus: Arc<B>,
@@ -37,7 +37,7 @@ pub struct SnapshotPoller<C, B> {
     pub feed: Arc<SnapshotFeed>,
     /// Notified after a button was pressed; starts a poll at once.
     pub refresh: Arc<Notify>,
-    /// The state of Picket's parts.
+    /// The health of Picket's components.
     pub parts: PartsView,
     /// Gets the result of every poll.
     pub reporter: Arc<dyn WorkReporter>,
@@ -112,8 +112,8 @@ impl<C: Coordinator, B: Bus> SnapshotPoller<C, B> {
         let mut fault = None;
         match status {
             Ok(mut status) => {
-                // With this flag, the footer states that no real actuator accepts the permits. That
-                // is false in a sandbox, which has a banner instead.
+                // If `demonstration` is set, the page's footer says that no real actuator accepts
+                // the permits. That is false in a sandbox, which shows a banner instead.
                 status.demonstration &= !self.sandbox;
                 polled.status = Some(status);
             }

@@ -9,11 +9,11 @@ use crate::wire;
 use picket_core::parts::{Part, PartHealth, PartState, span};
 use picket_core::time::Timestamp;
 
-/// Maximum number of parts named in the headline; the strip at the top of the page names all of
-/// them.
+/// Maximum number of components named in the headline. The status bar at the top of the page names
+/// all of them.
 const PARTS_IN_HEADLINE_MAX: usize = 3;
 
-/// When a source of the page's data last answered.
+/// When the coordinator or the bus last responded to a poll.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq)]
 pub struct LastResponse {
     /// The time on the mesh's clock, which a demo may speed up. `None` before the first answer.
@@ -54,8 +54,8 @@ pub fn describe_outage(polled: &PolledState, now: Timestamp) -> String {
     if polled.bus.is_old {
         sentences.push(silent("bus", polled.bus, &Part::Bus.missing()));
     }
-    // Parts that need the coordinator or the bus fail because of them, so they are
-    // not reported separately.
+    // While the coordinator or the bus is down, components that depend on it fail too. Do not
+    // report those failures separately.
     let is_known = !sentences.is_empty();
     let is_news = |state: &&PartState| {
         state.part != Part::Bus
@@ -113,7 +113,7 @@ fn format_minutes(ms: i64) -> String {
     }
 }
 
-/// Converts the state of the parts into the form that the page shows.
+/// Converts component health into the form that the page shows.
 #[must_use]
 pub fn to_part_views(states: &[PartState]) -> Vec<wire::Part> {
     let part = |state: &PartState| {
@@ -123,8 +123,8 @@ pub fn to_part_views(states: &[PartState]) -> Vec<wire::Part> {
             title: state.part.title(),
             standing: state.standing.as_str().to_owned(),
             is_trouble,
-            // For a working part, this time would change with every poll and
-            // cause constant updates.
+            // For a healthy component, this time would change with every poll and cause constant
+            // updates.
             since_ms: state.since().filter(|_| is_trouble).map(|at| at.0),
             error: state
                 .failure
@@ -142,7 +142,8 @@ pub fn to_part_views(states: &[PartState]) -> Vec<wire::Part> {
     states.iter().map(part).collect()
 }
 
-/// Marks the clusters whose freshness is unknown because a part that would report it does not work.
+/// Marks the age of a cluster's data as unknown if its observer, the gateway, the bus or the
+/// coordinator is down.
 #[must_use]
 pub fn mark_unknown_freshness(
     mut freshness: wire::Freshness,

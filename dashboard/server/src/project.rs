@@ -1,4 +1,4 @@
-//! Computes the page's snapshot from what the coordinator and the bus answered. Pure functions.
+//! Pure functions that build the page's snapshot from the responses of the coordinator and the bus.
 
 use crate::outage::{self, LastResponse};
 use crate::wire::Clock;
@@ -34,14 +34,14 @@ pub struct PolledState {
     pub coordinator: LastResponse,
     /// When the bus last answered.
     pub bus: LastResponse,
-    /// The state of Picket's parts.
+    /// The health of Picket's components.
     pub parts: Vec<PartState>,
 }
 
 /// Settings that do not change while the server runs.
 #[derive(Clone, Debug)]
 pub struct ViewSettings {
-    /// The thresholds of the promotion gate.
+    /// The thresholds that an agent must meet to be promoted to the next phase.
     pub gate: GateRule,
     /// The person on whose behalf the buttons send commands.
     pub person: String,
@@ -248,7 +248,8 @@ fn build_freshness_view(polled: &PolledState, fresh_within_ms: i64) -> Freshness
     }
 }
 
-/// Maximum number of senders listed for each cluster. Those with the most signals are listed first.
+/// Maximum number of senders of unattributed telemetry listed per cluster. Those with the most
+/// signals are listed first.
 const SENDERS_PER_CLUSTER_MAX: usize = 20;
 /// Maximum number of services named in the headline; the rest are counted.
 const SERVICES_IN_HEADLINE_MAX: usize = 3;
@@ -331,7 +332,7 @@ fn build_headline(
         }),
         (look > 0).then(|| {
             format!(
-                "{} checking by a person.",
+                "{} manual review.",
                 words::format_count(look, "result needs", "results need")
             )
         }),
@@ -347,7 +348,7 @@ fn build_headline(
         text.push_str(" Nothing needs your approval.");
     }
     if !safety.outage.is_empty() {
-        // During an outage the summary may be wrong, so show it only if something needs a person.
+        // During an outage the summary may be stale, so show it only if an operator has to act.
         text = if tone == Tone::Asks {
             format!("{} Last known: {text}", safety.outage)
         } else {

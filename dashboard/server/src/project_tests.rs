@@ -137,7 +137,7 @@ fn a_settled_action_that_did_harm_needs_checking() {
     (harmful.paging, harmful.state.over) = (true, true);
     let line = build_headline(&sample_safety_view(0, false), &[], &[harmful], None);
     assert!(
-        line.text.contains("1 result needs checking by a person."),
+        line.text.contains("1 result needs manual review."),
         "{}",
         line.text
     );

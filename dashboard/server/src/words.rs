@@ -82,7 +82,7 @@ pub fn describe_abstention(why: &Abstention) -> String {
     }
 }
 
-/// Says what a limit requires.
+/// Returns the condition that a safety limit enforces, as the page words it.
 #[must_use]
 pub const fn describe_limit(rule: LimitRule) -> &'static str {
     match rule {
@@ -146,7 +146,7 @@ pub const LISTED_LIMITS: [LimitRule; 20] = [
     LimitRule::ReplicaCeiling,
 ];
 
-/// Returns the words and the tone of an entry's state. `helped` is the result of
+/// Returns the label and colour category of an entry's state. `helped` is the result of
 /// [`picket_core::coordination::LedgerEntry::helped`].
 #[must_use]
 pub fn entry_state_view(of: EntryState, helped: Option<bool>) -> State {

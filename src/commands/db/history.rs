@@ -16,7 +16,7 @@ pub struct MeasuresArgs {
     /// How far to look back, such as `7d`.
     #[arg(long, default_value = "1h", value_name = "TIME")]
     since: Span,
-    /// Length of a step: 1m, 10m or 1h.
+    /// Time resolution: 1m, 10m or 1h.
     #[arg(long, default_value = "1m", value_name = "TIME", value_parser = parse_step)]
     step: Step,
     /// Print JSON.

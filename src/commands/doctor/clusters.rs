@@ -1,5 +1,6 @@
-//! Checks the API server of a cluster. Both credentials must work. The actuator's rights must be
-//! enough for its actions and no more, and writes without a fencing token must be refused.
+//! Checks access to a cluster's API server. The observer's and the actuator's credentials must
+//! work, the actuator must have only the permissions that actions need, and writes without a
+//! fencing token must be rejected.
 
 use super::report::Check;
 use super::with_timeout;

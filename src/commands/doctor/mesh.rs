@@ -66,7 +66,7 @@ pub fn check_certificates(wiring: &Wiring) -> Vec<Check> {
     }]
 }
 
-/// Checks each node, and then the state that they report.
+/// Checks that each coordinator node responds, and then the status that the nodes report.
 pub async fn check_coordinators(wiring: &Wiring) -> Vec<Check> {
     let mut checks = Vec::new();
     let mut first_status: Option<CoordinatorStatus> = None;
@@ -187,7 +187,7 @@ pub fn check_embedding_model() -> Check {
     }
 }
 
-/// Maximum number of senders that one check names.
+/// Maximum number of senders named in one warning about unattributed telemetry.
 const SENDERS_PER_CHECK_MAX: usize = 3;
 
 /// Checks whether all telemetry belongs to a workload. Returns a warning for each reason why some

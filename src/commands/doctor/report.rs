@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 #[serde(rename_all = "lowercase")]
 pub enum Status {
     Ok,
-    /// The mesh works, but something is missing.
+    /// The mesh works, but an optional feature is missing.
     Warning,
-    /// Something will not work.
+    /// A required feature does not work.
     Failed,
 }
 
@@ -35,7 +35,7 @@ impl Check {
         }
     }
 
-    /// Creates the result of a check that found something missing that the mesh can do without.
+    /// Creates the result of a check that found a problem that does not stop the mesh.
     pub fn warning(
         name: impl Into<String>,
         found: impl Into<String>,

@@ -99,9 +99,9 @@ fn start_command(part: &Part) -> String {
 
 fn removal_hint(part: &Part) -> &'static str {
     match part {
-        Part::Agent { .. } => ", or leave it out of mesh.agents",
+        Part::Agent { .. } => ", or remove it from mesh.agents",
         Part::Observer { .. } | Part::Actuator { .. } => {
-            ", or leave its token's file out of mesh.clusters"
+            ", or remove its token file from mesh.clusters"
         }
         _ => "",
     }

@@ -13,16 +13,16 @@ use picket_diagnosis::team::{ShortVector, TeamPassage, Unreadable, read};
 use picket_store::{Answer, Question, TeamDocument};
 use std::path::PathBuf;
 
-/// Maximum size of a document in a question to the store. The bus accepts 1 MiB.
+/// Maximum size of the request that stores one document. The bus accepts messages up to 1 MiB.
 const QUESTION_BYTES_MAX: usize = 1_000_000;
 
 #[derive(Default, serde::Serialize)]
 pub struct Summary {
     added: Vec<DocumentId>,
-    /// The added documents that can support actions once a person confirms them.
+    /// Added documents that agents can base actions on once a user confirms them.
     to_confirm: Vec<DocumentId>,
     removed: Vec<DocumentId>,
-    /// The store keeps the earlier versions of these.
+    /// Documents that could not be added. The store keeps their previous versions.
     failed: Vec<DocumentId>,
 }
 
@@ -81,7 +81,7 @@ pub async fn sync_repository(wiring: &Wiring, repository: &str) -> anyhow::Resul
     Ok(summary)
 }
 
-/// A file that cannot be read does not stop the others.
+/// Adds the files to the store. A file that cannot be read does not stop the others.
 async fn store_all(wiring: &Wiring, found: Vec<RunbookFile>) -> anyhow::Result<Summary> {
     let found = deduplicate(found)?;
     ensure!(!found.is_empty(), "no Markdown files found");

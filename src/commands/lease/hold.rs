@@ -165,7 +165,7 @@ pub async fn run(wiring: &Wiring, command: &HoldCommand) -> anyhow::Result<()> {
     }
 }
 
-/// Repeats the same request until the lease is granted. The repetition keeps the request's place in
+/// Polls with the same lease request until it is granted. Each repeat keeps the request's place in
 /// the queue.
 async fn wait_in_queue(wiring: &Wiring, command: Command, timeout: Span) -> anyhow::Result<Answer> {
     let (client, id) = (user_client(wiring)?, new_request_id());

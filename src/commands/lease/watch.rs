@@ -23,7 +23,7 @@ enum LeaseEvent {
         token: FencingToken,
         at: Timestamp,
     },
-    /// The holder will be preempted.
+    /// The holder was notified that its lease will be preempted.
     Noticed {
         scope: Scope,
         holder: String,

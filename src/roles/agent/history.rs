@@ -15,12 +15,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::task::JoinSet;
 
-/// Time between two saves of the baselines. The bus must still have the telemetry since the last
-/// one when an agent starts.
+/// Time between two saves of the baselines. It must be shorter than the bus's retention, because a
+/// restarted agent replays the telemetry since the last save.
 const BASELINE_SAVE_INTERVAL_MS: i64 = 10 * 60_000;
 /// Maximum number of services whose baselines one step uploads, to keep the step short.
 const SERVICES_PER_STEP: usize = 25;
-/// How far back measures are sent. A detector keeps its values this long at the default interval.
+/// Maximum age of the metrics that are sent to the store. The detector keeps samples this long at
+/// the default interval.
 const MEASURE_BACKLOG_MAX_MS: i64 = 29 * 60_000;
 const LOOKUP_DEADLINE: Duration = Duration::from_secs(120);
 
@@ -28,7 +29,8 @@ pub struct HistorySync {
     bus: JetStreamBus,
     /// The agent under whose name the process saves its baselines.
     agent: AgentKind,
-    /// All agents read the same telemetry, so only one writes measures.
+    /// Whether this process writes metrics to the store. All agents read the same telemetry, so
+    /// only one does.
     writes_measures: bool,
     loading: JoinSet<Vec<(ServiceId, Learned)>>,
     clusters: BTreeMap<ClusterName, ClusterUploads>,

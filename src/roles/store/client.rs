@@ -7,7 +7,7 @@ use picket_nats::JetStreamBus;
 use picket_store::{Answer, Question, SUBJECT};
 use serde::Serialize;
 
-/// The bus accepts messages of 1 MiB.
+/// Maximum size of the records in one message. The bus accepts messages up to 1 MiB.
 const RECORDS_BYTES_MAX: usize = 900_000;
 const BACKOFF: Backoff = Backoff {
     first_ms: 250,
@@ -16,7 +16,7 @@ const BACKOFF: Backoff = Backoff {
 /// The first failures are not logged, because the dashboard may start after the other roles.
 const FAILURES_BEFORE_WARNING: u32 = 8;
 
-/// Sends a question to the process that owns the store and returns its answer.
+/// Sends a query to the dashboard process, which owns the store, and returns the response.
 pub async fn query_store(bus: &JetStreamBus, question: &Question) -> anyhow::Result<Answer> {
     let text = match bus.ask(SUBJECT, serde_json::to_vec(question)?).await {
         Err(PortError::NotFound { .. }) => bail!(
@@ -77,7 +77,7 @@ fn split_into_messages<T: Serialize>(purpose: &str, records: Vec<T>) -> Vec<Vec<
                 parts.push(vec![record]);
                 room = RECORDS_BYTES_MAX - bytes;
             }
-            _ => tracing::warn!(bytes, "failed to {purpose}: one is too large for the bus"),
+            _ => tracing::warn!(bytes, "failed to {purpose}: a record is too large for the bus"),
         }
     }
     parts

@@ -10,18 +10,18 @@ use std::sync::{Mutex, PoisonError};
 /// Maximum number of recorded answers. The oldest are removed first, because their incidents ended
 /// long ago.
 const ANSWERS_MAX: usize = 4096;
-/// Maximum number of answers of one kind to one incident. It limits the messages if the diagnosis
-/// keeps changing.
+/// Maximum number of diagnoses that one receiver gets for one incident. This limits the number of
+/// messages if the diagnosis keeps changing.
 const ANSWERS_PER_INCIDENT_MAX: usize = 3;
 
-/// The record of sent answers.
+/// Records which diagnoses were sent in reply to alerts, and to which receivers.
 #[derive(Debug)]
 pub struct AnswerLog {
     path: PathBuf,
     answers: Mutex<VecDeque<AnswerKey>>,
 }
 
-/// The receiver, the incident and the verdict of an answer.
+/// Identifies a sent diagnosis as (receiver, incident id, verdict).
 type AnswerKey = (String, String, String);
 
 impl AnswerLog {

@@ -1,5 +1,5 @@
-//! Follows the incidents on the bus and sends one kind of answer. Each kind has its own follower,
-//! so that an unavailable server does not delay the others.
+//! Watches the incidents on the bus and sends their diagnoses to one receiver, such as Grafana.
+//! Each receiver has its own task, so that an unavailable server does not delay the others.
 
 use super::answer_log::AnswerLog;
 use super::finding::Finding;
@@ -12,17 +12,17 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Sends an answer to the alerts of an incident.
+/// Sends the diagnosis of an incident to one receiver, in reply to the incident's alerts.
 pub trait AnswerSender: Send + Sync + 'static {
-    /// The name of the receiver in metrics and in the record of answers.
+    /// The receiver's name in metrics and in the [`AnswerLog`].
     const TO: &'static str;
 
-    /// Sends the answer. `NotFound` MUST mean that a retry may succeed soon, because the alert may
-    /// not have arrived yet.
+    /// Sends the diagnosis. MUST return `NotFound` only if a retry may succeed soon, because the
+    /// alert may not have reached the receiver yet.
     fn answer(&self, finding: &Finding) -> impl Future<Output = PortResult<()>> + Send;
 }
 
-/// The delays of an [`Answerer`].
+/// Polling and retry intervals of an [`Answerer`].
 #[derive(Copy, Clone, Debug)]
 pub struct AnswerDelays {
     /// Time between two reads of the incidents.
@@ -30,7 +30,7 @@ pub struct AnswerDelays {
     /// How long a diagnosis must stay unchanged before it is sent. The first diagnosis is often
     /// replaced by a better one.
     pub settle: Duration,
-    /// Delays after failures. After the last attempt, the answer is dropped.
+    /// Backoff after a failed send. After the last attempt, the diagnosis is dropped.
     pub failures: RetryLimits,
 }
 
@@ -52,7 +52,7 @@ impl Default for AnswerDelays {
 
 /// Deadline of a call to the bus.
 const BUS_DEADLINE: Duration = Duration::from_secs(10);
-/// Maximum number of waiting findings. If there are more, those of the newest incidents are
+/// Maximum number of diagnoses waiting to be sent. Beyond it, diagnoses of the newest incidents are
 /// dropped.
 const PENDING_ANSWERS_MAX: usize = 500;
 
@@ -182,7 +182,7 @@ impl<B: Bus, A: AnswerSender> Answerer<B, A> {
                 tracing::error!(%error, "cannot record a sent answer; a restart will send it again");
             }
             if let Err(error) = &answered {
-                tracing::warn!(%error, incident = %id, to = A::TO, result, "alerts could not be answered");
+                tracing::warn!(%error, incident = %id, to = A::TO, result, "cannot send the diagnosis");
                 if matches!(
                     error,
                     PortError::Unavailable { .. }

@@ -7,11 +7,11 @@ use picket_core::diagnosis::{Abstention, Verdict};
 use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::incident_record::IncidentRecord;
 
-/// Maximum number of alert names that an answer searches for.
+/// Maximum number of alert names per incident to look up in Slack or Alertmanager.
 const ALERT_NAMES_MAX: usize = 8;
 const SENTENCE_CHARS_MAX: usize = 1500;
 
-/// A diagnosis to send as an answer to alerts.
+/// The diagnosis of an incident, prepared for sending in reply to the incident's alerts.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Finding {
     pub incident: Incident,
@@ -22,8 +22,9 @@ pub struct Finding {
 }
 
 impl Finding {
-    /// Returns the finding for an incident. Returns `None` if the incident has no alert or is over,
-    /// or if Picket has neither found a cause nor handed the incident to a person.
+    /// Extracts the diagnosis from an incident record. Returns `None` if the incident has no alert
+    /// or is closed, or if Picket has neither found a cause nor escalated the incident to an
+    /// operator.
     #[must_use]
     pub fn of(record: &IncidentRecord) -> Option<Self> {
         let (incident, diagnosis) = (&record.incident, record.diagnosis.as_ref()?);
@@ -72,7 +73,7 @@ impl Finding {
         name.split_once('/').map_or(name, |(_, name)| name)
     }
 
-    /// Returns the content of a message about the finding.
+    /// Returns the content of a chat message that presents this diagnosis.
     #[must_use]
     pub fn summary(&self) -> Summary {
         Summary {

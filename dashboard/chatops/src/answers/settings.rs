@@ -1,4 +1,5 @@
-//! Settings for the answers to alerts. Each answer is disabled until its address is set.
+//! Settings for replying to alerts with Picket's diagnosis. Each kind of reply is disabled until
+//! its address is set.
 
 use reqwest::Url;
 use schemars::JsonSchema;
@@ -8,12 +9,12 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct AnswerSettings {
-    /// The diagnosis as an annotation.
+    /// Adds each diagnosis to Grafana as an annotation.
     pub grafana: GrafanaSettings,
     /// Id of the Slack channel that receives alerts. Picket replies with its diagnosis in the
     /// alert's thread. Empty disables replies; needs `slack.bot_token_file`.
     pub thread_in: String,
-    /// Silences that a person confirms, one entry for each cluster.
+    /// Alertmanagers in which Picket may silence alerts after a user confirms, one per cluster.
     pub silences: Vec<SilenceSettings>,
 }
 
@@ -35,7 +36,7 @@ pub struct SilenceSettings {
     pub cluster: String,
     /// URL of the cluster's Alertmanager.
     pub url: String,
-    /// File with a bearer token for it; empty for none.
+    /// File with a bearer token for the Alertmanager; empty for none.
     pub token_file: String,
     /// How long a silence lasts.
     pub minutes: u32,
@@ -53,7 +54,7 @@ impl Default for SilenceSettings {
 }
 
 impl AnswerSettings {
-    /// Returns true if no answer is configured.
+    /// Returns true if annotations, thread replies and silences are all disabled.
     #[must_use]
     pub const fn is_off(&self) -> bool {
         self.grafana.url.is_empty() && self.thread_in.is_empty() && self.silences.is_empty()

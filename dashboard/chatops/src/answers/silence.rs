@@ -1,5 +1,4 @@
-//! Proposes to silence the alerts of a diagnosed incident, and silences them after a person has
-//! confirmed.
+//! Proposes to silence the alerts of a diagnosed incident, and silences them after a user confirms.
 
 use super::alertmanager::{Alertmanager, Labels};
 use super::answer_log::{read_json_or_default, write_json};
@@ -21,10 +20,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Maximum number of stored proposals. The oldest are removed first.
 const PROPOSALS_MAX: usize = 500;
-/// Maximum number of alerts that one confirmation silences. A person could not review a longer
-/// list.
+/// Maximum number of alerts that one confirmation silences. A longer list is too hard to review.
 const ALERTS_PER_SILENCE_MAX: usize = 20;
-/// How long a person can confirm a proposal.
+/// How long a proposed silence can be confirmed.
 const PROPOSAL_TTL_MS: i64 = 12 * 3_600_000;
 
 /// A function that maps an alert's labels and cluster to the affected service.
@@ -37,12 +35,12 @@ pub struct Proposal {
     pub service: ServiceId,
     /// All labels of each alert to silence.
     pub alerts: Vec<Labels>,
-    /// Identifies the alerts that were shown to the person.
+    /// Digest of `alerts`. A confirmation must match it, so it covers only the alerts the user saw.
     pub digest: Digest,
     pub minutes: u32,
     /// Wall-clock time of the proposal, in milliseconds.
     pub made_at: i64,
-    /// The person who confirmed the silence. Set once all alerts are silenced.
+    /// The user who confirmed the silence. Set once all alerts are silenced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub silenced_by: Option<String>,
     /// Why the last confirmation failed.
@@ -83,7 +81,7 @@ pub struct Silences {
     servers: BTreeMap<ClusterName, Alertmanager>,
     wall: Clock,
     proposals: Mutex<Vec<Proposal>>,
-    /// Allows one confirmation at a time, so that two people cannot silence the same alerts twice.
+    /// Serialises confirmations, so that two users cannot silence the same alerts twice.
     confirming: tokio::sync::Mutex<()>,
 }
 
@@ -131,7 +129,7 @@ impl Silences {
         write_json(&self.path, &*proposals)
     }
 
-    /// Silences the alerts of a proposal in a person's name.
+    /// Silences the alerts of a proposal on behalf of the user `by`.
     ///
     /// # Errors
     /// `NotFound` if there is no proposal for the incident. `Refused` if the proposal was already
@@ -154,7 +152,7 @@ impl Silences {
         }
         if proposal.digest != *digest {
             return Err(refused(
-                "the alerts have changed since it was shown; look at the newest proposal"
+                "the alerts have changed since it was proposed; review the latest proposal"
                     .to_owned(),
             ));
         }

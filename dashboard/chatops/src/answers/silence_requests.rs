@@ -1,7 +1,6 @@
-//! Silences alerts after a person has confirmed this on the command line. The command sends the
-//! confirmation over the bus, because only this process calls the Alertmanagers. Every client of
-//! the bus can publish there, so a confirmation counts only if it is signed with the key of a
-//! person's certificate.
+//! Silences alerts after a user confirms with `picket incident silence`. That command sends the
+//! confirmation over the bus, because only this process calls the Alertmanagers. Any bus client can
+//! publish a confirmation, so it is accepted only if signed with a user's certificate key.
 
 use super::silence::{Silences, publish_proposal};
 use picket_core::action::Digest;
@@ -14,24 +13,23 @@ use std::time::Duration;
 
 /// Time between two reads of the bus.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Ignore older confirmations. They were sent to an earlier process, or while this one was not
-/// running.
+/// Older confirmations are ignored, because they were sent before this process started.
 const CONFIRMATION_AGE_MAX_MS: i64 = 60_000;
 
-/// A function that verifies the signature of a statement and returns the signer.
+/// A function that takes signed bytes and their signature, verifies it, and returns the signer.
 pub type SignatureVerifier = Arc<dyn Fn(&[u8], &str) -> Result<Principal, String> + Send + Sync>;
 
-/// A person's confirmation of a proposal.
+/// A user's signed confirmation of a proposed silence.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SilenceRequest {
     pub incident: IncidentId,
-    /// The digest of the alerts that were shown.
+    /// Digest of the alerts that the command showed to the user.
     pub digest: Digest,
-    /// The name that the command gives, for logs only. The signature identifies the person.
+    /// The user name that the command reports, for logs only. The signature authenticates the user.
     pub by: String,
     /// Wall-clock time of the confirmation, in milliseconds.
     pub at: i64,
-    /// The person's signature of [`SilenceRequest::statement`].
+    /// The user's signature over [`SilenceRequest::statement`].
     #[serde(default)]
     pub signature: String,
 }
@@ -40,7 +38,7 @@ impl SilenceRequest {
     /// Prefix of the bus topics with confirmations.
     pub const TOPIC_PREFIX: &'static str = "silence-confirmed.";
 
-    /// Returns what the person signs.
+    /// Returns the bytes that the user signs.
     #[must_use]
     pub fn statement(&self) -> Vec<u8> {
         format!(
@@ -50,7 +48,7 @@ impl SilenceRequest {
         .into_bytes()
     }
 
-    /// Returns the person who has signed the confirmation.
+    /// Verifies the signature and returns the user who signed.
     fn signer(&self, signer_of: &SignatureVerifier) -> PortResult<Principal> {
         let refused = |why: String| PortError::refused("the confirmation", why);
         if self.signature.is_empty() {
@@ -66,7 +64,7 @@ impl SilenceRequest {
     }
 }
 
-/// Follows the confirmations on the bus.
+/// Polls the bus for silence confirmations and applies them.
 pub struct SilenceRequests<B> {
     pub bus: B,
     pub silences: Arc<Silences>,

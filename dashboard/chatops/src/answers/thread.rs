@@ -15,7 +15,7 @@ use tokio::sync::OnceCell;
 const ALERT_SEARCH_LOOKBACK_MS: i64 = 10 * 60_000;
 const SEARCHED_MESSAGES_MAX: &str = "200";
 
-/// Sends replies in one channel.
+/// Posts diagnoses as replies to alert messages in one Slack channel.
 pub struct ThreadReplies {
     client: Arc<SlackClient>,
     channel: String,

@@ -7,7 +7,7 @@ use picket_core::ledger::EntryState;
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// A channel for messages.
+/// A service that Picket sends notifications to.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Channel {
@@ -35,13 +35,13 @@ impl Channel {
 pub enum MessageKind {
     /// Ask for approval, with buttons if the channel supports them.
     Ask,
-    /// Remove the buttons of an earlier question, because it is asked again.
+    /// Remove the buttons of an earlier approval request, because a new request replaces it.
     AskedAgain,
-    /// Remove the buttons: the question was answered, or the action is in progress.
+    /// Remove the buttons, because the approval request was decided or the action is in progress.
     Answered,
-    /// A person must look at the entry.
+    /// Ask an operator to investigate the entry.
     Page,
-    /// The entry has ended.
+    /// Report that the entry has reached a final state.
     Over,
     /// The ledger no longer contains the entry.
     Gone,
@@ -74,21 +74,20 @@ pub struct OutgoingMessage {
     pub channel: Channel,
     pub kind: MessageKind,
     pub entry: EntryId,
-    /// The number of states in the entry's history. It distinguishes repeated
-    /// visits to the same state.
+    /// Length of the entry's state history. Distinguishes repeated visits to the same state.
     pub step: usize,
 }
 
-/// What an entry needs from people.
+/// The kind of operator attention that a ledger entry needs.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 enum AttentionNeeded {
-    /// It waits for a person's approval.
+    /// The entry is waiting for approval.
     Asking,
-    /// It waits for a person to look at it.
+    /// The entry is waiting for an operator to investigate.
     Paging,
-    /// It is in progress and needs no person.
+    /// The action is in progress and needs no attention.
     InProgress,
-    /// It has ended.
+    /// The entry has reached a final state.
     Over,
 }
 
@@ -104,7 +103,8 @@ fn attention_needed(entry: &LedgerEntry) -> AttentionNeeded {
     }
 }
 
-/// Returns true if the entry needs a person. Such messages must never be dropped silently.
+/// Returns true if the entry needs approval or investigation. Messages about such entries must
+/// never be dropped silently.
 #[must_use]
 pub fn needs_person(entry: &LedgerEntry) -> bool {
     matches!(
@@ -144,8 +144,8 @@ pub fn due_entry_messages(
     all
 }
 
-/// Returns the messages that close everything that is still open for an entry that the
-/// ledger no longer contains.
+/// Returns the messages that close the open chat messages and the alert of an entry that was
+/// removed from the ledger.
 #[must_use]
 pub fn due_messages_for_removed_entry(previous: &SentLog, id: &EntryId) -> Vec<OutgoingMessage> {
     let Some(sent_log) = previous.of(id) else {
@@ -201,8 +201,9 @@ fn due_chat_messages(
     }
 }
 
-/// An alert is open while an action has severity 1 or 2, and while a person must look at the entry.
-/// An undo belongs to its parent's alert, unless a person must look at the undo itself.
+/// Decides whether to raise or resolve the entry's PagerDuty alert. The alert is open while an
+/// action of severity 1 or 2 is unfinished, or while the entry needs investigation. An undo gets
+/// its own alert only if it needs investigation.
 fn due_alert_message(open: Option<Alarm>, entry: &LedgerEntry) -> Option<MessageKind> {
     let looks = attention_needed(entry) == AttentionNeeded::Paging;
     let is_severe = entry.severity.number() <= 2
@@ -210,8 +211,8 @@ fn due_alert_message(open: Option<Alarm>, entry: &LedgerEntry) -> Option<Message
         && attention_needed(entry) != AttentionNeeded::Over;
     match open {
         None => (looks || is_severe).then_some(MessageKind::Raise),
-        // Update the alert, because the action has gone wrong. A person may have acknowledged it
-        // while it only asked for approval.
+        // Update the alert, because the action has failed. An operator may have acknowledged the
+        // alert while it was only an approval request.
         Some(alarm) if looks => {
             (!alarm.looks || alarm.step != entry.history.len()).then_some(MessageKind::Raise)
         }

@@ -10,7 +10,8 @@ const ENDED_ENTRIES_MAX: usize = 2048;
 /// Maximum number of entries. The coordinator keeps far fewer open.
 const ENTRIES_MAX: usize = 8192;
 
-/// The bridge updates this cache, and the button handler reads it.
+/// The latest known state of each ledger entry. The ledger follower writes it, and the handler for
+/// Slack buttons reads it.
 #[derive(Debug, Default)]
 pub struct EntryCache(RwLock<CachedEntries>);
 

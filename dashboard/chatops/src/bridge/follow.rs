@@ -13,10 +13,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Number of ended entries to read with the whole ledger.
+/// Maximum number of finished entries to include in a full read of the ledger.
 const SETTLED_ENTRIES_MAX: usize = 1000;
-/// How long to wait for a change. While STOP is set or after an overflow, this is also the pause
-/// between two readings of the whole ledger.
+/// Timeout of one watch call. While STOP is set or after a queue overflow, this is also the
+/// interval between full reads of the ledger.
 const LEDGER_WATCH_TIMEOUT_MS: u64 = 5000;
 /// Deadline of a call to the coordinator, in addition to the time that the call waits for a change.
 const CALL_DEADLINE: Duration = Duration::from_secs(10);
@@ -86,8 +86,8 @@ impl<C: Coordinator> LedgerFollower<C> {
             .count()
             > 0;
         self.needs_full_read |= page.compacted || overflowed;
-        // Collect the ids before reading the entries. Ids added during the reading belong
-        // to entries that exist.
+        // Collect the ids from the sent log before reading the ledger. Otherwise an id recorded in
+        // between would look like that of a removed entry.
         let open: BTreeSet<EntryId> = if self.needs_full_read {
             self.store
                 .read(|sent_log| sent_log.ids().cloned().collect())
@@ -102,10 +102,9 @@ impl<C: Coordinator> LedgerFollower<C> {
                 .map(|change| change.entry)
                 .collect()
         };
-        // Read the stop epoch after the entries. If a STOP happens in between, it cancels
-        // the entries, so their questions are void anyway. In the opposite order, a
-        // question asked after the STOP could carry the epoch from before it, and its
-        // approval would never be valid.
+        // Read the stop epoch after the entries. A STOP in between cancels the entries, so their
+        // approval requests are void anyway. In the opposite order, a request created after the
+        // STOP could carry the previous epoch, and approving it would always fail.
         let asks = entries
             .iter()
             .any(|entry| entry.state == EntryState::AwaitingApproval);
@@ -129,8 +128,8 @@ impl<C: Coordinator> LedgerFollower<C> {
             if !self.entry_cache.record(&entry) {
                 continue;
             }
-            // STOP is about to cancel the entry. If the entry still exists afterwards, the next
-            // reading of the whole ledger finds it, with the new epoch.
+            // STOP is about to cancel the entry. If the entry is still waiting afterwards, the next
+            // full read of the ledger queues it with the new epoch.
             if is_stopped && entry.state == EntryState::AwaitingApproval {
                 held_back = true;
                 continue;

@@ -1,5 +1,5 @@
-//! Reports components of the mesh that are silent or failing, and workloads that are broken.
-//! Reports again when they work.
+//! Sends a notification when a Picket component stops reporting or fails, or when a workload
+//! breaks, and another when it recovers.
 
 use super::decide::{Channel, MessageKind, OutgoingMessage};
 use super::pending::{MessageSubject, QueueItem};
@@ -17,10 +17,10 @@ use tokio::time::Instant;
 /// How often the components and the workloads are checked.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The state of a component.
+/// A component's health, with the key under which notifications about it are recorded.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PartUpdate {
-    /// The id under which its messages are recorded, for example `part-observer-east`.
+    /// The key in the sent log, for example `part-observer-east`.
     pub id: EntryId,
     /// The component's health. Its timestamps use the mesh's clock, which a demo may speed up.
     pub state: PartState,
@@ -87,8 +87,7 @@ pub struct HealthNotifier {
     pub grace_period: Duration,
     /// Returns the workload problems to report.
     pub problems: ProblemsView,
-    /// The recorded messages about components and workloads. It is separate from the one for ledger
-    /// entries.
+    /// The log of messages sent about components and workloads. Ledger entries have a separate log.
     pub store: Arc<SentLogFile>,
     pub queues: Vec<Arc<ChannelQueue>>,
 }

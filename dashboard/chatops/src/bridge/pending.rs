@@ -89,9 +89,11 @@ pub enum PutOutcome {
     Queued,
     /// The item is queued, and this entry was dropped to make room.
     Evicted(EntryId),
-    /// The item was dropped: it needs no person, and the queue is full of items that do.
+    /// The item was dropped: it is only a status update, and the queue is full of approval requests
+    /// and pages.
     Dropped,
-    /// The item needs a person, but the queue is full of such items. It must be queued again later.
+    /// The item is an approval request or page, but the queue is full of those. The caller must
+    /// queue it again later.
     Full,
 }
 
@@ -131,7 +133,7 @@ impl PendingItems {
     }
 
     /// Queues an item. A newer state replaces an older one and keeps its position. If the queue is
-    /// full, the oldest item that needs no person is dropped.
+    /// full, the oldest status update is dropped.
     pub fn put(&mut self, item: QueueItem) -> PutOutcome {
         let id = item.subject.id().clone();
         if let Some(waiting) = self.items.get_mut(&id) {

@@ -1,4 +1,4 @@
-//! Workload problems that are reported to people although Picket proposes no action.
+//! Workload problems that operators are notified of although Picket proposes no action.
 
 use super::decide::OutgoingMessage;
 use super::parts::due_health_messages;
@@ -17,7 +17,7 @@ pub struct Problem {
     pub severity: Severity,
     /// A description in one sentence.
     pub summary: String,
-    /// What a person should do next.
+    /// The suggested next step for an operator.
     pub next_step: String,
     /// When the problem started, on the mesh's clock, which a demo may speed up.
     pub since: Timestamp,

@@ -44,7 +44,7 @@ struct QueueState {
     pending: PendingItems,
     /// The entry that the worker is processing. Its messages may not be recorded yet.
     in_flight: Option<EntryId>,
-    /// True if an item was dropped since the last reading of the whole ledger.
+    /// True if an item was dropped since the last full read of the ledger.
     overflowed: bool,
     /// Why the worker could not send its last item.
     last_error: Option<PortError>,
@@ -99,9 +99,8 @@ impl ChannelQueue {
         self.lock().last_error = last_error;
     }
 
-    /// Queues an item. If the queue is full, an item is dropped and counted, and the
-    /// next reading of the whole ledger queues it again. If a question has to be
-    /// dropped, this also logs an error.
+    /// Queues an item. If the queue is full, an item is dropped and counted, and the next full read
+    /// of the ledger queues it again. Dropping an approval request or page also logs an error.
     pub fn put(&self, item: QueueItem) {
         let mut inner = self.lock();
         inner.put(self.channel, item);
@@ -110,8 +109,8 @@ impl ChannelQueue {
         self.wakeup.notify_one();
     }
 
-    /// Returns true once after an overflow, as soon as half of the queue is free: the whole
-    /// ledger must then be read.
+    /// Returns true if the caller must read the full ledger to recover dropped items. This happens
+    /// once per overflow, as soon as half of the queue is free.
     #[must_use]
     pub fn take_resync_request(&self) -> bool {
         let mut inner = self.lock();

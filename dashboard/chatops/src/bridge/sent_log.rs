@@ -16,15 +16,15 @@ use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
-/// The kind of the last message in a chat about an entry.
+/// The kind of the last chat message about a ledger entry.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Stage {
-    /// A question that waits for an answer.
+    /// An approval request that is still open.
     Asked,
-    /// A request to look at the entry.
+    /// A request to investigate the entry.
     Paged,
-    /// A question that no longer waits for an answer.
+    /// An approval request that was decided or replaced.
     Answered,
 }
 
@@ -33,25 +33,25 @@ pub enum Stage {
 #[serde(deny_unknown_fields)]
 pub struct LastMessage {
     pub stage: Stage,
-    /// The number of states in the entry's history at that time.
+    /// Length of the entry's state history when the message was sent.
     pub step: usize,
-    /// The message, if it can be updated.
+    /// Reference to the posted message, if the channel supports editing it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub post: Option<PostRef>,
 }
 
-/// An open alert.
+/// An open PagerDuty alert about a ledger entry.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Alarm {
-    /// True if a person must look at the entry, false if the alert is open only
-    /// because of its severity.
+    /// True if the entry needs investigation, false if the alert is open only because of the
+    /// action's severity.
     pub looks: bool,
-    /// The number of states in the entry's history at that time.
+    /// Length of the entry's state history when the alert was raised.
     pub step: usize,
 }
 
-/// The recorded messages about an entry. Channels where nothing is open are left out.
+/// The open chat messages and the open alert of one ledger entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct EntryMessages {
@@ -59,8 +59,8 @@ pub struct EntryMessages {
     chats: BTreeMap<Channel, LastMessage>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub alarm: Option<Alarm>,
-    /// Increases with every recorded message. When the record is full, the entry with the
-    /// lowest value is removed.
+    /// Sequence number of the last recorded message. When the log is full, the entry with the
+    /// lowest number is evicted.
     noted: u64,
 }
 
@@ -76,9 +76,9 @@ impl EntryMessages {
     }
 }
 
-/// The recorded messages about everything that is still open on a channel. Once an entry is
-/// closed on all channels, its record is removed. That is safe, because no message is sent about
-/// an ended entry without a record.
+/// The open chat messages and alerts of all ledger entries. An entry is removed once it is closed
+/// on all channels. This causes no duplicates, because a finished entry that is not in the log gets
+/// no message.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct SentLog {
@@ -86,11 +86,11 @@ pub struct SentLog {
     noted: u64,
 }
 
-/// Maximum number of entries. The coordinator keeps far fewer open.
+/// Maximum number of ledger entries in a [`SentLog`]. The coordinator keeps far fewer open.
 pub const ENTRIES_MAX: usize = 4096;
 
 impl SentLog {
-    /// Returns the record of an entry.
+    /// Returns the open messages about a ledger entry.
     #[must_use]
     pub fn of(&self, id: &EntryId) -> Option<&EntryMessages> {
         self.entries.get(id)
@@ -101,8 +101,9 @@ impl SentLog {
         self.entries.keys()
     }
 
-    /// Records a message. `looks` means that a person must look at the entry. `post` is the
-    /// message, if it can be updated. Returns an entry whose record was removed to make room.
+    /// Records a sent message. `looks` is true if the entry needs investigation. `post` refers to
+    /// the posted message, if it can be edited. Returns the id of an entry that was evicted to make
+    /// room.
     pub fn record(
         &mut self,
         sent: &OutgoingMessage,
@@ -206,12 +207,12 @@ impl SentLogFile {
         })
     }
 
-    /// Reads the record.
+    /// Calls `at` with the in-memory log and returns its result.
     pub fn read<R>(&self, at: impl FnOnce(&SentLog) -> R) -> R {
         at(&self.sent_log.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Changes the record and writes the file. If writing fails, the change remains in memory.
+    /// Applies `edit` to the log and saves the file. If saving fails, the change remains in memory.
     ///
     /// # Errors
     /// `Unavailable` if the file cannot be written. After a restart, messages sent

@@ -32,7 +32,7 @@ pub struct ChannelWorker<D> {
 pub struct RetryDelays {
     /// Back-off while the channel is down.
     pub down: RetryLimits,
-    /// Pause before a question that the channel refused is sent again.
+    /// Delay before resending an approval request or page that the channel rejected.
     pub refused: Duration,
 }
 
@@ -59,7 +59,7 @@ const MESSAGES_PER_ITEM_MAX: usize = 4;
 enum SendError {
     /// The channel is down.
     Down(PortError),
-    /// The channel refused a message that a person must see.
+    /// The channel rejected an approval request or page, which must not be dropped.
     Refused(PortError),
 }
 

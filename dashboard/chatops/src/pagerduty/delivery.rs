@@ -11,7 +11,7 @@ use picket_core::secret::Secret;
 use picket_core::time::Clock;
 use reqwest::Url;
 
-/// The PagerDuty channel.
+/// Raises and resolves PagerDuty alerts.
 pub struct PagerDutyDelivery {
     http: Http,
     url: Url,

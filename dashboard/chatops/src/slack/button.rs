@@ -1,5 +1,5 @@
-//! The value of a button: the question that it answers, signed with Picket's own key. The signature
-//! prevents forged buttons, and a button expires with its question.
+//! Signs and verifies the `value` of a Slack button, which identifies an approval request. The
+//! signature prevents forged buttons, and a button expires with its request.
 
 use picket_core::action::Digest;
 use picket_core::ids::EntryId;
@@ -22,8 +22,8 @@ const SIGNATURE_DOMAIN_PREFIX: &[u8] = b"picket chatops button 1";
 pub enum Verb {
     Approve,
     Deny,
-    /// Silences the alerts of an incident. The question then contains the incident's id instead of
-    /// an entry's.
+    /// Silences the alerts of an incident. The button's `value` then contains an incident id
+    /// instead of a ledger entry id.
     Silence,
 }
 
@@ -61,24 +61,24 @@ impl Verb {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ApprovalQuestion {
     pub entry: EntryId,
-    /// The digest that was shown.
+    /// Digest of the action that the message shows.
     pub digest: Digest,
-    /// The stop epoch that was shown.
+    /// The stop epoch when the message was posted. A later STOP invalidates the approval.
     pub stop_epoch: u64,
     /// The deadline on the mesh's clock, which a demo may speed up.
     pub expires: Timestamp,
 }
 
-/// Why a button has no effect.
+/// Why a button's `value` failed verification.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ButtonRefused {
-    /// The value has another format.
+    /// The value is not in Picket's format.
     #[error("this is not a Picket button")]
     Malformed,
     /// The value was altered or signed with another key.
     #[error("this button was altered or comes from another Picket installation")]
     Forged,
-    /// The question's deadline has passed.
+    /// The approval request has expired.
     #[error("the request has expired")]
     Expired,
 }
@@ -164,8 +164,8 @@ impl ButtonKey {
         (crate::text::utf16_len(&value) <= VALUE_UTF16_LEN_MAX).then_some(value)
     }
 
-    /// Verifies the `value` of a pressed button and returns its question. `now` is the time on the
-    /// mesh's clock.
+    /// Verifies the `value` of a pressed button and returns its approval request. `now` is the time
+    /// on the mesh's clock.
     ///
     /// # Errors
     /// Returns an error if the value was not signed with this key or the question has expired. The
@@ -200,7 +200,7 @@ impl ButtonKey {
     }
 }
 
-/// Encodes each part with its length, so that different questions never produce the same bytes.
+/// Encodes each field with its length, so that different requests never produce the same bytes.
 fn signed_bytes(verb: Verb, question: &ApprovalQuestion) -> Vec<u8> {
     let (stop, expires) = (
         question.stop_epoch.to_be_bytes(),

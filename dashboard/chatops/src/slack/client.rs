@@ -25,9 +25,9 @@ pub struct PostRef {
 /// How messages are posted.
 #[derive(Clone)]
 pub enum Transport {
-    /// Through an incoming webhook, to its one channel.
+    /// Posts through an incoming webhook, which is bound to one channel.
     Webhook(Url),
-    /// As a bot.
+    /// Posts through the Web API with a bot token.
     Bot {
         token: BotToken,
         channel: String,

@@ -1,4 +1,4 @@
-//! The Slack channel of the bridge.
+//! Sends notifications to Slack.
 
 use super::button::ButtonKey;
 use super::client::{PostRef, SlackClient};
@@ -49,8 +49,8 @@ impl ChannelSender for SlackDelivery {
                 message::problem_message(&update.problem, &self.dashboard)
             }
         };
-        // Post questions and pages as new messages, because Slack notifies people only of those.
-        // All other changes update the existing message.
+        // Post approval requests and pages as new messages, because Slack does not notify users of
+        // edits. All other changes edit the existing message.
         let Some(post) = post.filter(|_| !matches!(kind, MessageKind::Ask | MessageKind::Page))
         else {
             return self.client.post(&message).await;

@@ -13,7 +13,7 @@ use serde::Deserialize;
 /// only an acknowledgement.
 pub const OPEN_ACTION_ID: &str = "picket_open";
 
-/// Restrictions for accepted button presses.
+/// The Slack workspace, app and response origin that a button press must match.
 #[derive(Clone, Debug)]
 pub struct AllowedSource {
     /// The workspace id; `None` accepts any.
@@ -57,7 +57,7 @@ pub struct UnverifiedPress {
     pressed_at: Timestamp,
 }
 
-/// A press of a button that Picket created and whose question is open. Only
+/// A verified press of a button that Picket signed and that has not expired. Only
 /// [`UnverifiedPress::verify`] creates values of this type.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Press {
@@ -65,9 +65,9 @@ pub struct Press {
     pub user: SlackUser,
     pub verb: Verb,
     pub entry: EntryId,
-    /// The digest that was shown.
+    /// Digest of the action that the message showed.
     pub digest: Digest,
-    /// The stop epoch that was shown.
+    /// The stop epoch when the message was posted.
     pub stop_epoch: u64,
     /// The approval deadline on the mesh's clock, which a demo may speed up.
     pub expires: Timestamp,

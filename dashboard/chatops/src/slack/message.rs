@@ -28,8 +28,8 @@ const CONTEXT_LENGTH_MAX: usize = 2000;
 const FIELDS_PER_SECTION_MAX: usize = 10;
 /// Maximum length of the notification text. Slack truncates it at 4000.
 const NOTIFICATION_LENGTH_MAX: usize = 1000;
-/// Lifetime of a question if the coordinator gives no deadline. Equal to the
-/// default of `approval_ttl`.
+/// Lifetime of an approval request if the coordinator gives no deadline. Equal to the default of
+/// `approval_ttl`.
 const DEFAULT_APPROVAL_TTL_MS: i64 = 15 * 60_000;
 
 /// A message to post.
@@ -40,13 +40,13 @@ pub struct Message {
     pub blocks: Vec<Value>,
 }
 
-/// Everything that a message needs besides the entry.
+/// The inputs for building a Slack message, other than the ledger entry.
 #[derive(Copy, Clone, Debug)]
 pub struct MessageContext<'a> {
     /// Signs buttons. With `None`, the message has no buttons, because no listener is configured.
     pub key: Option<&'a ButtonKey>,
     pub dashboard: &'a DashboardLinks,
-    /// The stop epoch for the question.
+    /// The current stop epoch, which is signed into the buttons.
     pub stop_epoch: u64,
     /// The current time on the mesh's clock, which a demo may speed up.
     pub now: Timestamp,

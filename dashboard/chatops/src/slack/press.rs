@@ -23,20 +23,20 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Everything that is needed to handle button presses.
+/// Verifies Slack button presses, submits the decisions to the coordinator and responds in Slack.
 pub struct PressHandler<A> {
     /// The app's signing secret.
     pub signing: Secret,
     /// Signs and verifies buttons.
     pub key: ButtonKey,
     pub directory: PeopleDirectory,
-    /// Submits decisions to the coordinator in a person's name.
+    /// Submits decisions to the coordinator on behalf of a user.
     pub approver: A,
     /// Sends the responses.
     pub client: Arc<SlackClient>,
     /// The newest known state of the ledger entries.
     pub entry_cache: Arc<EntryCache>,
-    /// Restrictions for accepted button presses.
+    /// The Slack workspace, app and response origin that a press must match.
     pub expected: AllowedSource,
     pub dashboard: DashboardLinks,
     /// The mesh's clock, which a demo may speed up. Approval deadlines use it.
@@ -47,7 +47,7 @@ pub struct PressHandler<A> {
     pub approve_deadline: Duration,
     /// Retries of the call to the coordinator, all with the same request id.
     pub backoff: RetryLimits,
-    /// The questions answered so far.
+    /// Recent presses and decisions, for detecting duplicates.
     pub answered: Mutex<PressLog>,
     /// Limits the number of presses in progress.
     pub presses: PressLimiter,
@@ -97,7 +97,7 @@ pub const APPROVE_BACKOFF: RetryLimits = RetryLimits {
     attempts: 4,
 };
 
-/// The result of a button press.
+/// How to respond in Slack to a button press.
 #[derive(Clone, Debug, PartialEq)]
 enum PressReply {
     /// The coordinator accepted the decision.
@@ -207,7 +207,7 @@ impl<A: Approver> PressHandler<A> {
                     PressReply::Ephemeral("refused", self.explain_refusal(press, &why.join("; "))),
                 )
             }
-            // Two people must approve this entry. The question stays open for the second one.
+            // Two users must approve this entry. The request stays open for the second one.
             Ok(Answer::Decided {
                 decision: Decision::AwaitingApproval,
                 ..
@@ -305,7 +305,7 @@ impl<A: Approver> PressHandler<A> {
         }
     }
 
-    /// Builds the message that replaces the question after the decision.
+    /// Builds the message that replaces the approval request after the decision.
     fn decision_message(&self, person: &ApproverName, press: &Press) -> Value {
         let now = (self.clock)();
         let Some(mut entry) = self.entry_cache.get(&press.entry) else {

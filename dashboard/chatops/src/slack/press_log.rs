@@ -1,5 +1,5 @@
-//! Remembers which questions were answered through this process, so that a second button press gets
-//! an immediate explanation. The coordinator still makes every decision.
+//! Remembers which approval requests were decided through this process, so that a second button
+//! press gets an immediate explanation. The coordinator still makes every decision.
 
 use super::button::Verb;
 use super::interaction::Press;
@@ -8,25 +8,25 @@ use picket_core::ids::{EntryId, RequestId};
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, VecDeque};
 
-/// Maximum number of questions. The oldest ones are removed first.
+/// Maximum number of remembered approval requests. The oldest are removed first.
 const QUESTIONS_MAX: usize = 1024;
 
-/// Identifies a question. If an entry needs approval twice, the two questions
-/// have different deadlines.
+/// Identifies an approval request by entry and deadline. If an entry needs approval twice, the two
+/// requests have different deadlines.
 type QuestionKey = (EntryId, Timestamp);
 
-/// What is known about a button press before the coordinator is asked.
+/// Whether a button press is new, a duplicate, or for a request that is already decided.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PressStatus {
-    /// Nothing is known; ask the coordinator.
+    /// The press is new and must be submitted to the coordinator.
     New,
     /// The same press was delivered before. The first delivery is answered or in progress.
     Repeat,
-    /// This person has already decided.
+    /// The given user has already approved or denied the request.
     Decided(PersonName, Verb),
 }
 
-/// The button presses by question.
+/// Recent button presses, grouped by approval request.
 #[derive(Debug, Default)]
 pub struct PressLog {
     questions: BTreeMap<QuestionKey, QuestionPresses>,
@@ -39,7 +39,7 @@ struct QuestionPresses {
     decided: Option<(PersonName, Verb)>,
 }
 
-/// Maximum number of presses per question.
+/// Maximum number of remembered presses per approval request.
 const PRESSES_PER_QUESTION_MAX: usize = 64;
 
 impl PressLog {
@@ -81,7 +81,7 @@ impl PressLog {
         }
     }
 
-    /// Returns who decided.
+    /// Returns the user who approved or denied the request, and which of the two they did.
     #[must_use]
     pub fn decision_for(&self, press: &Press) -> Option<(PersonName, Verb)> {
         self.questions.get(&question_key(press))?.decided.clone()

@@ -17,7 +17,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Limits for requests.
+/// Rate limit and timeout for incoming requests from Slack.
 #[derive(Copy, Clone, Debug)]
 pub struct RequestLimits {
     /// Requests per second from one address. Behind a proxy, all requests

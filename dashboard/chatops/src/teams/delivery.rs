@@ -1,4 +1,4 @@
-//! The Microsoft Teams channel of the bridge.
+//! Sends notifications to Microsoft Teams.
 
 use super::card::{render_entry_card, render_with_link};
 use crate::bridge::decide::{Channel, MessageKind};

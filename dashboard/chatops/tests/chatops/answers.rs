@@ -70,7 +70,7 @@ impl Bus for InMemoryBus {
     }
 }
 
-/// An incident that an alert opened, as an agent publishes it.
+/// Returns the record that an agent publishes for an incident opened by an alert.
 pub fn incident_from_alert(cause: &str) -> IncidentRecord {
     let anomaly = json!({
         "service": "main/shop/cart", "pod": null, "symptom": "crash_loop", "detector": "alert", "series": "KubePodCrashLooping: cart restarts",

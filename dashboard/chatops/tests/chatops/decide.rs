@@ -39,7 +39,8 @@ fn messages_on(sent: &[(Channel, MessageKind)], channel: Channel) -> Vec<Message
         .collect()
 }
 
-/// Returns the messages on a channel for each state, starting with the question.
+/// Moves an entry through `states`, and returns the messages sent on `channel` at each step. The
+/// first step is the approval request.
 fn messages_per_state(channel: Channel, first: LedgerEntry, states: &[S]) -> Vec<Vec<MessageKind>> {
     let mut sent_log = SentLog::default();
     let mut entry = first;
@@ -146,7 +147,7 @@ fn pages_on_each_failure() {
             vec![MessageKind::Over]
         ]
     );
-    // The buttons of a question are removed even if its answer was missed.
+    // The buttons of an approval request are removed even if the bridge missed the decision.
     let mut sent_log = SentLog::default();
     send_due(
         &mut sent_log,
@@ -176,7 +177,7 @@ fn sends_nothing_if_no_person_is_needed() {
             "{state:?}"
         );
     }
-    // A question is not asked after its deadline.
+    // No approval request is sent after its deadline.
     let late = due_entry_messages(
         &SentLog::default(),
         &with_low_severity(entry_awaiting_approval("a")),

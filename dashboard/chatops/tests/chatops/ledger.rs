@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 
-/// The ledger as seen by one person.
+/// A handle to the in-memory ledger that submits commands as one user.
 #[derive(Clone)]
 pub struct ScriptedLedger {
     who: String,
@@ -49,7 +49,7 @@ impl ScriptedLedger {
         }
     }
 
-    /// Returns the same ledger for another person.
+    /// Returns a handle to the same ledger for another user.
     pub fn as_person(&self, who: &str) -> Self {
         Self {
             who: who.into(),
@@ -76,12 +76,12 @@ impl ScriptedLedger {
         self.lock().entries[id].clone()
     }
 
-    /// Removes an entry, as the coordinator does some time after its end.
+    /// Removes an entry, as the coordinator does some time after the entry has finished.
     pub fn remove_entry(&self, id: &str) {
         self.lock().entries.remove(id);
     }
 
-    /// Removes the stored changes.
+    /// Discards the change history, as log compaction does.
     pub fn compact(&self) {
         let mut inner = self.lock();
         inner.forgotten = inner.revision;
