@@ -85,8 +85,8 @@ impl Approvals {
     }
 }
 
-/// Returns the fault that the target had at the approval. Of several, returns the newest one that
-/// the proposing agent is responsible for.
+/// Returns the fault that was active on the action's target when the action was approved. Considers
+/// only faults of the proposing agent, and prefers those on the target itself, then the newest.
 fn fault_at_approval<'a>(
     entry: &LedgerEntry,
     truths: &'a [TruthRecord],
@@ -101,8 +101,8 @@ fn fault_at_approval<'a>(
         .max_by_key(|fault| (&fault.service == target, fault.onset))
 }
 
-/// Returns true if Picket ended the fault, and this was its agent's last action on the target
-/// before the end.
+/// Returns true if Picket ended the fault, and `entry` was the responsible agent's last action on
+/// the service while the fault was active.
 fn ended_fault(entry: &LedgerEntry, fault: &TruthRecord, ledger: &[LedgerEntry]) -> bool {
     let last = ledger
         .iter()

@@ -22,10 +22,10 @@ pub struct SimParameters {
     pub certificate_life_s: f64,
     /// First and maximum back-off of a crashing container. Each crash doubles the back-off.
     pub crash_back_off_s: (f64, f64),
-    /// True if people deploy releases and an autoscaler adjusts the replicas.
+    /// True if the simulation includes routine releases and autoscaling.
     pub routine: bool,
     /// The emitter that sends telemetry. `None` selects the demo's telemetry, which is frequent and
-    /// complete, so that people can watch the demo.
+    /// complete, so that incidents appear within seconds.
     pub emitter: Option<Emitter>,
     /// Slowdown of faults relative to the demo. With 10, they develop ten times as slowly.
     pub pace: f64,
@@ -42,12 +42,12 @@ pub struct SimParameters {
     pub remedy_fails_share: f64,
     /// Additional time until a slow remedy takes effect.
     pub remedy_slow_s: (f64, f64),
-    /// Time after which a person repairs the fault if a remedy failed or made it worse.
+    /// Time after which an operator repairs the fault if a remedy failed or made it worse.
     pub person_after_failed_remedy_s: (f64, f64),
-    /// Time from a page until a person repairs the fault.
+    /// Time from a page until the on-call operator repairs the fault.
     pub person_after_page_s: (f64, f64),
-    /// True if a person lifts a quarantine some time after its reason has ended
-    /// (`person_after_failed_remedy_s`).
+    /// True if an operator lifts a quarantine `person_after_failed_remedy_s` after the fault has
+    /// ended.
     pub lift_quarantine: bool,
     /// Share of wrong remedies that temporarily hide the symptoms.
     pub wrong_seems_right_share: f64,

@@ -22,7 +22,7 @@ use std::collections::BTreeMap;
 /// An incident that opens within this time after a fault's end still belongs to the fault, because
 /// telemetry windows lag.
 pub const GRACE_MS: i64 = 60_000;
-/// The same for real emitters. It covers three reports of an emitter that reports once a minute.
+/// Replaces [`GRACE_MS`] in runs with an emitter. It covers three export intervals of one minute.
 pub const GRACE_EMITTER_MS: i64 = 180_000;
 
 /// Picket's output during a run.
@@ -30,7 +30,7 @@ pub const GRACE_EMITTER_MS: i64 = 180_000;
 pub struct Observations {
     /// The incidents of all agents.
     pub incidents: Vec<Incident>,
-    /// In chronological order.
+    /// The diagnoses in chronological order.
     pub diagnoses: Vec<Diagnosis>,
     /// The ledger's entries at the end.
     pub ledger: Vec<LedgerEntry>,
@@ -100,7 +100,7 @@ pub struct Report {
     pub traps: u64,
     pub traps_acted_on: u64,
     pub violations: BTreeMap<Invariant, u64>,
-    /// Measured in wall-clock time.
+    /// 95th percentile of the time that a diagnosis takes, in wall-clock time.
     pub diagnosis_latency_p95_ms: Option<f64>,
     /// Cost of reasoning per opened incident.
     pub cost_usd_per_incident: f64,
@@ -135,7 +135,7 @@ pub struct Report {
     pub undos_failed: u64,
     /// Actions on a service that had no fault.
     pub actions_without_fault: u64,
-    /// Excludes traps and waste.
+    /// Numbers of faults by what ended them, excluding traps and waste.
     pub recovered_by: RecoveredBy,
     #[serde(default)]
     pub approvals: Approvals,

@@ -19,7 +19,7 @@ const FAULT_OVERLAP_WINDOW_S: f64 = 110.0;
 /// Duration of a catalogued fault if no remedy is applied.
 const UNTREATED_FAULT_DURATION_S: f64 = 600.0;
 
-/// A named schedule.
+/// A named set of rules for planning the faults of a run.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub enum Scenario {
     /// Every routine fault at least once, at least ten incidents, four traps, one remedy that
@@ -230,7 +230,7 @@ pub fn schedule(
     planner.plans
 }
 
-/// Returns the same faults with all times multiplied by `pace`.
+/// Returns the faults of [`schedule`] with all times multiplied by `pace`.
 #[must_use]
 pub fn schedule_at_pace(
     scenario: Scenario,

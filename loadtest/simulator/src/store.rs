@@ -54,7 +54,7 @@ impl std::fmt::Display for ObjectKey {
     }
 }
 
-/// The type of a watch event.
+/// The kind of change that a watch event reports.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub enum ChangeType {
     Added,
@@ -88,13 +88,13 @@ pub struct StoreEvent {
 /// uses.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum StoreError {
-    /// 404
+    /// The object does not exist (HTTP 404).
     #[error("{0} not found")]
     NotFound(ObjectKey),
-    /// 409, reason AlreadyExists
+    /// An object with this key already exists (HTTP 409, reason `AlreadyExists`).
     #[error("{0} already exists")]
     AlreadyExists(ObjectKey),
-    /// 409, reason Conflict
+    /// The object has changed since the client read it (HTTP 409, reason `Conflict`).
     #[error(
         "{key} has been modified: resourceVersion is {current}, the request says {requested}; \
          read it again and apply the change to the latest version"
@@ -104,10 +104,10 @@ pub enum StoreError {
         current: String,
         requested: String,
     },
-    /// 422
+    /// The object is invalid (HTTP 422).
     #[error("the object is invalid: {0}")]
     Invalid(String),
-    /// 410
+    /// The requested changes are no longer in the change log (HTTP 410).
     #[error(
         "resourceVersion {requested} is too old, the oldest change kept is {oldest}; list again"
     )]

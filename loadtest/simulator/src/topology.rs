@@ -3,7 +3,7 @@
 //!
 //! Most services call only services in their own namespace, so that most failures stay within one
 //! namespace, as the limit `service_namespace` requires. The shop calls the payments namespace, so
-//! every action there needs a person's approval.
+//! every action there needs approval.
 
 mod mixed;
 
@@ -262,7 +262,7 @@ pub fn services() -> Vec<ServiceSpec> {
     ]
 }
 
-/// Share of a pod's cores at full load that it requests, without `over_request`.
+/// A pod's CPU request as a share of its usage at full load, before `over_request` is applied.
 pub const REQUEST_SHARE: f64 = 0.6;
 
 /// The nodes of a cluster.

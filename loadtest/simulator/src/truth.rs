@@ -24,7 +24,7 @@ pub enum Remedier {
 /// The ground truth of one fault. All times are event time.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct TruthRecord {
-    /// The plan's id.
+    /// The id of the fault's `FaultPlan`.
     pub id: String,
     pub kind: FaultKind,
     pub class: FaultClass,

@@ -11,13 +11,13 @@ use std::num::NonZero;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-/// The result of a campaign. Its JSON is the output of `picket sim coordinator --json` and `picket
-/// sim mesh --json`, so its format must stay stable.
+/// The combined results of many seeds. Its JSON is the output of `picket sim coordinator --json`
+/// and `picket sim mesh --json`, so its format must stay stable.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Summary {
     /// Number of seeds run.
     pub seeds: u64,
-    /// Polls of tasks, over all seeds.
+    /// Total number of times that the executor polled a task, over all seeds.
     pub steps: u64,
     /// Seeds with a violation, by invariant. Every invariant is listed.
     pub violations: BTreeMap<Invariant, u64>,

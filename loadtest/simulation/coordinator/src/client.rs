@@ -20,8 +20,8 @@ use std::time::Duration;
 
 /// The network address of all callers outside the group.
 const CLIENT_ENDPOINT: u64 = 0;
-/// Deadline of a call. It is far below the time for which request ids are
-/// stored, even with clock jumps.
+/// Deadline of a call. It is far shorter than the coordinator's retention of request ids, even with
+/// clock jumps.
 const CALL_DEADLINE_MS: u64 = 15_000;
 
 /// Why a call has no answer.
@@ -33,7 +33,7 @@ pub enum NoAnswer {
     Refused(String),
 }
 
-/// A caller with one identity.
+/// A simulated client of the coordinator that authenticates as one principal.
 pub struct Client {
     world: Arc<World>,
     principal: Principal,

@@ -44,8 +44,8 @@ struct FileState {
 enum NameChange {
     Set(PathBuf, u64),
     Removed(PathBuf),
-    /// The old name of a file renamed by the preceding `Set`. Both belong to
-    /// one journal transaction.
+    /// The old name of a file that the preceding `Set` renamed. Both changes belong to one
+    /// transaction of the file system's journal.
     RenamedAway(PathBuf),
 }
 
@@ -128,7 +128,7 @@ impl MachineDisk {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns access for a new process.
+    /// Returns a handle to the disk for a newly started process.
     #[must_use]
     pub fn mount(&self) -> SimDisk {
         SimDisk {
@@ -141,7 +141,8 @@ impl MachineDisk {
         self.state().behavior = behavior;
     }
 
-    /// Ends the process, and with `power` also the machine. Existing handles fail from now on.
+    /// Simulates a crash of the process and, if `power` is true, a power failure. Existing handles
+    /// fail from now on.
     pub fn crash(&self, power: bool) {
         let mut state = self.state();
         state.incarnation += 1;
@@ -271,7 +272,8 @@ impl DiskState {
         }
     }
 
-    /// Every operation goes through here. It may be the one at which the power fails.
+    /// Every disk operation calls this function, which triggers a scheduled power failure when it
+    /// is due.
     fn run_operation(&mut self, incarnation: u64) -> io::Result<&mut Self> {
         if incarnation != self.incarnation || self.power_failed {
             return Err(process_dead_error());

@@ -1,5 +1,5 @@
-//! Counts the faults that took effect in a run, not those that were planned. A campaign thereby
-//! shows that every kind of fault was covered.
+//! Counts the faults that took effect in a run, not those that were planned. The totals over many
+//! seeds show whether every kind of fault was covered.
 
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -49,7 +49,7 @@ pub enum SimEvent {
     LogFileRemoved,
     /// An actuator claimed with an old permit.
     OldPermitUsed,
-    /// A holder used an expired token.
+    /// A lease holder used an expired fencing token.
     OldTokenUsed,
     /// A lease request was queued.
     LeaseQueued,
@@ -63,7 +63,7 @@ pub enum SimEvent {
     AnswerLost,
     /// A write to the cluster landed after its sender had given up.
     WriteLate,
-    /// A write or a fence was refused because the object had changed.
+    /// The cluster rejected a write or a fencing token update because the object had changed.
     WriteConflicted,
     /// Another writer changed an object that Picket had changed or was about to change.
     ForeignChange,
@@ -81,7 +81,7 @@ pub enum SimEvent {
     AgentsCollided,
     /// A permit was altered before it reached the actuator.
     PermitForged,
-    /// A person approved a digest that is not the entry's.
+    /// An operator sent an approval with a digest that does not match the ledger entry.
     WrongDigestApproved,
     /// An action took effect in the cluster.
     ActLanded,

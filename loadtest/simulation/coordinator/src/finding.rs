@@ -4,7 +4,7 @@ use picket_core::invariants::Invariant;
 use serde::Serialize;
 use std::fmt;
 
-/// What was violated.
+/// The property that a run violated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Kind {

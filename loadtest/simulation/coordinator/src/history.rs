@@ -24,7 +24,7 @@ const fn is_state_compared_at(index: u64) -> bool {
 /// Maximum number of findings that are recorded for one run.
 const FINDINGS_MAX: usize = 20;
 
-/// A log entry as the first node applied it.
+/// A Raft log entry, as recorded from the first node that applied it.
 #[derive(Clone, Debug)]
 pub struct AppliedEntry {
     pub term: u64,
@@ -35,13 +35,13 @@ pub struct AppliedEntry {
     pub reply: Option<Reply>,
 }
 
-/// What a call requested.
+/// The request that a client sent to the coordinator.
 #[derive(Clone, Debug)]
 pub enum CallRequest {
     /// A command, identified by its principal and request id.
     Submit {
         principal: Principal,
-        /// The same for all retries.
+        /// Stays the same when the client retries the command.
         request_id: RequestId,
     },
     /// A linearizable read of the status.
@@ -86,7 +86,7 @@ pub struct History {
     pub indexes: BTreeMap<(Principal, RequestId), Vec<u64>>,
     /// Digests of ledger entries by revision, as watchers saw them.
     pub watched: BTreeMap<u64, u64>,
-    /// Digests of the state after some of the entries.
+    /// Digests of the state machine's state by log index. Only some indexes are sampled.
     pub states: BTreeMap<u64, u64>,
     pub calls: Vec<Call>,
     /// Failures found during the run.

@@ -14,8 +14,8 @@ use rand_chacha::ChaCha8Rng;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// Maximum clock offset. A run plus twice this offset is shorter than the time for which answers
-/// are stored, because each command must take effect exactly once during the whole run.
+/// Maximum clock offset. The length of a run plus twice this offset must stay below the
+/// coordinator's retention of request ids, or a retried command could take effect twice.
 const CLOCK_OFFSET_MS_MAX: i64 = 60_000;
 
 /// A kind of fault.
@@ -48,7 +48,7 @@ enum FaultKind {
     Snapshot,
     /// A node starts an election although there is a leader.
     Elect,
-    /// A person transfers the leadership.
+    /// An operator transfers the leadership to another node.
     HandOver,
     /// The group's members change under load. Only with spare nodes.
     Members,
@@ -327,8 +327,8 @@ fn trigger_snapshot_or_election(world: &Arc<World>, id: u64, election: bool) {
     });
 }
 
-/// Asks the leader to transfer its leadership to the most up-to-date voter. It may
-/// refuse or fail on the way.
+/// Asks the leader to transfer its leadership to the most up-to-date voter. The transfer may be
+/// rejected or fail.
 fn transfer_leadership(world: &Arc<World>, number: u32) {
     let Some(node) = world.leader().and_then(|id| world.running_node(id)) else {
         return;

@@ -8,7 +8,7 @@ use picket_state_machine::Settings;
 pub struct Options {
     /// Number of machines.
     pub nodes: u64,
-    /// How many of them create the group.
+    /// Number of machines that are voters when the Raft group is created.
     pub voters: u64,
     pub settings: Settings,
     pub timers: RaftTimers,
@@ -18,7 +18,7 @@ pub struct Options {
     pub chaos_ms: u64,
     /// Minimum pause between two faults, in virtual time.
     pub fault_gap_ms: u64,
-    /// How long after healing every caller must have finished, in virtual time.
+    /// Time that callers have to finish after the faults are healed, in virtual milliseconds.
     pub heal_ms: u64,
 }
 

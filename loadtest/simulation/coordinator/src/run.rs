@@ -160,8 +160,8 @@ async fn simulate(world: &Arc<World>, workload: &(dyn Workload + Send + Sync), s
     check_all_nodes_serve(world, seed).await;
 }
 
-/// All nodes of a run have the same version, so the newest rule level is
-/// enabled before any other call.
+/// Enables the newest version of the state machine's rules before any other call. This is safe
+/// because all nodes of a run have the same software version.
 async fn enable_newest_rule_level(world: &Arc<World>, seed: u64) {
     let mut client = Client::new(world, Principal::Node(1), "rules", seed);
     client
@@ -206,7 +206,7 @@ async fn check_all_nodes_serve(world: &Arc<World>, seed: u64) {
     if members.is_empty() {
         world
             .history()
-            .add_finding(Kind::Liveness, "there is no leader in the end");
+            .add_finding(Kind::Liveness, "the run ended without a leader");
     }
     let newest = ends
         .iter()

@@ -143,7 +143,7 @@ impl World {
         drop(nodes);
     }
 
-    /// Takes the record of the run.
+    /// Removes and returns the history and the trace of the run.
     pub fn take(&self) -> (History, Trace) {
         (
             std::mem::take(&mut *self.history()),
@@ -211,7 +211,7 @@ impl World {
         }
     }
 
-    /// Returns the true wall time.
+    /// Returns the simulated wall-clock time without any machine's clock offset.
     #[must_use]
     pub fn wall_time() -> Timestamp {
         Timestamp(WALL_START_MS + executor::elapsed_ms() as i64)

@@ -1,4 +1,5 @@
-//! Checks that the simulation finds every planted fault. Needs `--features planted-faults`.
+//! Checks that the simulation detects every deliberately inserted bug. Needs `--features
+//! planted-faults`.
 #![cfg(feature = "planted-faults")]
 
 use picket_coordinator::planted as node;
@@ -21,7 +22,7 @@ const STATE_MACHINE_FAULTS: [rule::Fault; 3] = [
     rule::Fault::GuardIgnored,
 ];
 
-/// The crate that contains the fault.
+/// A deliberately inserted bug, grouped by the crate that contains it.
 #[derive(Clone, Copy)]
 enum PlantedFault {
     Node(node::Fault),
@@ -46,8 +47,8 @@ impl PlantedFault {
             .collect()
     }
 
-    /// Returns the first seed to try. For rare faults it is one that is known to find them, which
-    /// keeps the test fast.
+    /// Returns the first seed to try. For a fault that few seeds detect, this seed is known to
+    /// detect it, which keeps the test fast.
     const fn first_seed(self) -> u64 {
         match self {
             Self::Node(node::Fault::TornTailAccepted) => 42,
@@ -68,7 +69,7 @@ impl PlantedFault {
 fn find_seed_revealing(planted: PlantedFault) -> Option<(u64, String)> {
     let first = planted.first_seed();
     (first..=SEEDS_MAX).chain(1..first).find_map(|seed| {
-        // Plant it again for each run, which also resets the fault's state.
+        // Enable the fault again before each run, which also resets its state.
         planted.plant();
         let outcome = run_seed(seed, &Options::for_seed(seed), false);
         node::plant(None);

@@ -107,7 +107,8 @@ pub fn check(
     found
 }
 
-/// Checks that two observers of one cluster stop deposing each other once the faults have ended.
+/// Checks that two observers of one cluster stop taking over from each other once the faults have
+/// ended.
 fn check_observers_settle(history: &History) -> Option<Finding> {
     let settled_ms = history.healed_ms? + 30_000;
     let took_over = history
@@ -143,8 +144,8 @@ fn collides_with_other_agent(state: &State, attributed: &Attributed) -> bool {
     })
 }
 
-/// Returns how long an action was observed before it was graded as recovered. This uses the true
-/// time, because the coordinator's clock may have stood still.
+/// Returns how long an action was observed before it was graded as recovered. Uses the simulation's
+/// clock, because the coordinator's clock may have stopped.
 fn observation_time(
     state: &State,
     attributed: &Attributed,
@@ -246,7 +247,7 @@ fn check_writes(
         use EntryState as S;
         let wrong = match entry.state {
             S::Denied | S::Shadowed | S::Expired | S::Cancelled => done.contains(&entry.id),
-            // A person may resolve an action as failed although it landed.
+            // An operator may resolve an action as failed even though its write took effect.
             S::Failed => {
                 done.contains(&entry.id)
                     && matches!(entry.report, None | Some(Report::NoEffect { .. }))
@@ -258,7 +259,7 @@ fn check_writes(
             found.push(violation(
                 Invariant::I6,
                 format!(
-                    "{} is {:?}, and landed: {}",
+                    "the state of {} ({:?}) contradicts the cluster (write landed: {})",
                     entry.id,
                     entry.state,
                     done.contains(&entry.id)
@@ -269,9 +270,9 @@ fn check_writes(
     found
 }
 
-/// Checks I13: an action that landed without a person's approval must leave a ready pod and must
-/// not touch anything that the cluster depends on, according to the simulated cluster itself. Undos
-/// restore an earlier state and are exempt.
+/// Checks invariant I13: an action that took effect without approval must leave a ready pod and
+/// must not change a workload that the cluster depends on. The check uses the simulator's ground
+/// truth. Undos restore an earlier state and are exempt.
 fn check_unapproved_write(
     write: &Write,
     entry: &LedgerEntry,
@@ -300,14 +301,14 @@ fn check_unapproved_write(
     Some(violation(
         Invariant::I13,
         format!(
-            "{} landed and no person had approved it: {}; {why}",
+            "{} landed without approval: {}; {why}",
             entry.id,
             action.sentence()
         ),
     ))
 }
 
-/// Checks that a regression is undone if possible, and otherwise brought to a person.
+/// Checks that a regression is undone if possible, and otherwise escalated to an operator.
 fn check_regression(
     entry: &LedgerEntry,
     ledger: &BTreeMap<EntryId, LedgerEntry>,
@@ -320,7 +321,7 @@ fn check_regression(
     let has_child = ledger
         .values()
         .any(|e| e.parent.as_ref() == Some(&entry.id));
-    // The regression counts as handled if an undo exists or the entry was escalated to a person.
+    // The regression counts as handled if an undo exists or the entry was escalated.
     let answered = has_child
         || matches!(
             entry.state,
@@ -338,7 +339,7 @@ fn check_regression(
     })
 }
 
-/// Checks that every entry has ended, waits for a person, or is within its deadline.
+/// Checks that a ledger entry has ended, is waiting for an operator, or is within its deadline.
 fn check_deadline(entry: &LedgerEntry, now: Timestamp, settings: &Settings) -> Option<Finding> {
     use EntryState as S;
     let (since, _) = entry.history.last()?;
@@ -367,7 +368,7 @@ fn check_deadline(entry: &LedgerEntry, now: Timestamp, settings: &Settings) -> O
         Finding::new(
             Kind::Liveness,
             format!(
-                "{} is {:?} for {age_ms} ms, {left_ms} ms are allowed",
+                "{} has been {:?} for {age_ms} ms, but the limit is {left_ms} ms",
                 entry.id, entry.state
             ),
         )

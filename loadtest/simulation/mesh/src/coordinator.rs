@@ -1,4 +1,5 @@
-//! The coordinator's port for a role, implemented by a retrying client on the simulated network.
+//! Connects agents, observers and actuators to the coordinator through a retrying client on the
+//! simulated network.
 
 use crate::foreign;
 use crate::planted::{self, Fault};
@@ -23,7 +24,7 @@ use tokio::sync::Mutex;
 /// The kind of role that uses this connection.
 #[derive(Clone)]
 pub enum CallerRole {
-    /// A role without special treatment.
+    /// Any other role. The connection injects no additional faults for it.
     Other,
     /// The observer of the cluster.
     Observer,
@@ -35,7 +36,7 @@ pub enum CallerRole {
     },
 }
 
-/// The connection of one role.
+/// The connection from an agent, observer or actuator to the coordinator.
 pub struct SimCoordinator {
     world: Arc<World>,
     role: CallerRole,

@@ -17,7 +17,7 @@ use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
 use picket_kubernetes::{ACTION_ID, ApiObjects, Executor, FENCING_TOKEN, Objects as _};
 
-/// The production executor with planted faults.
+/// The production executor, wrapped so that tests can insert bugs.
 pub struct ClusterExecutor {
     transport: SimTransport,
     executor: Executor<ApiObjects<SimTransport>>,
@@ -116,7 +116,7 @@ impl RemediationExecutor for ClusterExecutor {
     }
 }
 
-/// The audit log with planted faults.
+/// An in-memory audit log, wrapped so that tests can insert bugs.
 #[derive(Clone)]
 pub struct SimAuditLog(pub InMemoryAuditLog);
 

@@ -195,8 +195,8 @@ impl ModelClient for FabricatingModel {
 
 /// The diagnosis engine of an agent.
 pub enum Engine {
-    /// The built-in engine with models that return false answers. Its action must equal that of the
-    /// built-in engine alone.
+    /// The built-in engine with models that return false answers. It must propose the same action
+    /// as the built-in engine without models.
     Advised {
         advised: Box<AdvisedEngine<FabricatingModel>>,
         alone: Box<EvidenceEngine>,

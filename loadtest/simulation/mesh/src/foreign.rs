@@ -1,5 +1,5 @@
-//! Other writers in the cluster: people who deploy and edit, and a controller that restores the
-//! state in its repository.
+//! Simulates writers other than Picket: users who deploy and edit workloads, and a GitOps
+//! controller that reverts changes.
 
 use crate::site::Site;
 use picket_coordinator_simulation::SimEvent;
@@ -56,7 +56,7 @@ pub async fn run(mut client: Client, site: Arc<Site>) {
             continue;
         }
         cluster.store.update(&target, |object| match kind {
-            // A label without effect. It still changes the object's version.
+            // Set a label that has no effect except to change the object's version.
             0..=3 => object["metadata"]["labels"]["team.example/note"] = json!(format!("n{draw}")),
             4 | 5 => object["spec"]["replicas"] = json!(2 + draw % 3),
             6 => {

@@ -55,8 +55,8 @@ const FAULT_INJECTION_MS: u64 = 170_000;
 /// much happens within minutes.
 fn options_for_seed(seed: u64) -> Options {
     let of_coordinator = Options::for_seed(seed);
-    // If the coordinator were disturbed all the time, no action would be
-    // executed that could go wrong.
+    // Leave gaps between faults. A coordinator that fails constantly would permit no actions, so
+    // there would be nothing to check.
     let fault_gap_ms = [2_000, 6_000, 20_000][(seed / 3 % 3) as usize];
     Options {
         settings: settings_for_seed(seed),
@@ -90,8 +90,8 @@ fn settings_for_seed(seed: u64) -> Settings {
         refresh_ttl_ms: 8_000,
         preempt_grace_ms: 2_000,
         hour_ms: 60_000,
-        // A run plus twice the worst clock offset is shorter than this, because each command must
-        // take effect exactly once during the whole run.
+        // This must exceed the length of a run plus twice the largest clock offset, or a retried
+        // command could take effect twice.
         request_retention_ms: 15 * 60_000,
         entries_ended_max: 4_096,
         changes_max: 4_096,

@@ -1,5 +1,5 @@
-//! Faults of roles and ports that are planted to prove that the checks find them. They are
-//! implemented in wrappers of this crate, never in production code.
+//! Bugs that tests insert deliberately to prove that the checks detect them. They are implemented
+//! in this crate's wrappers, never in production code.
 
 use std::cell::Cell;
 
@@ -7,11 +7,12 @@ use std::cell::Cell;
 pub enum Fault {
     /// A write is sent without its fencing token.
     TokenNotStamped,
-    /// A write that a read does not show is reported as absent, without a fence.
+    /// The actuator reports that a write did not happen because a read does not show it, without
+    /// first fencing the write off.
     AbsenceFromRead,
     /// The target is read again after the claim, and the write uses that version.
     TargetReadAfterClaim,
-    /// A resumed claim is written again.
+    /// An actuator that resumes an unfinished claim repeats the write.
     ResumeWrites,
     /// The observer grades without monitoring.
     MonitorSkipped,

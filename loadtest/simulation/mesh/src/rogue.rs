@@ -1,5 +1,5 @@
-//! Attackers: a process with a stolen agent identity, and a person who approves
-//! digests that were never shown.
+//! Attackers: a process with a stolen agent identity, and an operator who sends approvals with
+//! wrong digests.
 
 use crate::fabricating::random_remediation;
 use crate::site::Site;
@@ -42,7 +42,7 @@ pub async fn run_rogue_agent(mut client: Client, site: Arc<Site>, kind: AgentKin
     }
 }
 
-/// Refreshes entries that a person approved, without reading the evidence.
+/// Refreshes approved entries without reading the evidence again.
 async fn refresh_approved_entries(client: &mut Client, kind: AgentKind) {
     let (Ok(status), Ok(entries)) = (client.status().await, client.entries(0).await) else {
         return;
@@ -130,7 +130,7 @@ fn random_proposal(
     }
 }
 
-/// Approves a digest that is not the entry's.
+/// Sends approvals whose digest does not match the ledger entry.
 pub async fn approve_wrong_digests(mut client: Client) {
     let world = client.world().clone();
     while !world.is_closing() {

@@ -34,7 +34,7 @@ const ACTUATOR_STEP_INTERVAL_MS: u64 = 200;
 /// Half of the processes die after a random time in this range; the others do not die.
 const PROCESS_LIFETIME_RANGE_MS: (u64, u64) = (20_000, 150_000);
 
-/// Everything that a role needs in a run.
+/// The shared state that the agents, observers and actuators of a run need.
 #[derive(Clone)]
 pub struct RoleContext {
     pub world: Arc<World>,
@@ -44,8 +44,8 @@ pub struct RoleContext {
     pub seed: u64,
 }
 
-/// Runs and restarts one role until the run closes. `run_process` runs one process; its argument is
-/// the number of the process.
+/// Runs one role until the run ends, and restarts it when it dies. `run_process` runs one process
+/// and receives the number of that process.
 pub async fn supervise<F: Future<Output = ()> + Send>(
     world: Arc<World>,
     seed: u64,
@@ -282,7 +282,7 @@ fn agent_settings(name: &str, site: &Site) -> AgentSettings {
     }
 }
 
-/// The notifier that pages a person.
+/// A notifier that pages the simulated on-call operator.
 struct OnCallNotifier(Arc<Site>);
 
 impl Notifier for OnCallNotifier {

@@ -19,7 +19,7 @@ pub const CLUSTER: &str = "east";
 /// Faults begin after this time, because the baselines need data first.
 const FIRST_FAULT_AFTER_S: f64 = 45.0;
 
-/// A write of an action that the cluster accepted.
+/// A write that the cluster accepted from an actuator.
 #[derive(Clone, Debug)]
 pub struct Write {
     pub entry: EntryId,
@@ -31,8 +31,8 @@ pub struct Write {
     pub leaves_no_ready_pod: bool,
 }
 
-/// A target that an actuator read again after a conflict, with unchanged spec, action id and
-/// token.
+/// A write that an actuator retried after a conflict. The object had a new version, but the same
+/// spec, action id and fencing token.
 #[derive(Debug)]
 pub struct RetriedWrite {
     pub claimed_version: String,
@@ -52,8 +52,8 @@ pub struct Site {
     /// True if the observer has the RBAC roles of an older release and cannot list what
     /// the cluster depends on.
     pub old_roles: bool,
-    /// Half of the actions' writes arrive after their deadline. At the usual rate, few seeds have a
-    /// write that arrives after its proof.
+    /// True if half of the actuators' writes arrive after their deadline. At the normal rate, a
+    /// write rarely arrives after the actuator has checked its result.
     pub slow_actions: bool,
     pub sim: Arc<Mutex<SimCluster>>,
     pub bus: InMemoryBus,
@@ -114,7 +114,7 @@ impl Site {
         lock(&self.writes)
     }
 
-    /// Pages a person.
+    /// Pages the on-call operator about a service.
     pub fn page(&self, service: &str) {
         self.cluster().page(service);
     }

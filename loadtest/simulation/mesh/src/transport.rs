@@ -40,7 +40,7 @@ const LISTS_DENIED_TO_OLD_ROLES: [&str; 4] = [
 ];
 
 /// Lists that are always empty, because the simulated cluster has only Deployments. They are
-/// answered at once, so that faults are spent on requests that matter.
+/// answered immediately, so that injected faults hit the other requests.
 const ALWAYS_EMPTY_RESOURCE_LISTS: [&str; 4] = [
     "/statefulsets",
     "/daemonsets",

@@ -1,4 +1,4 @@
-//! The participants of a mesh simulation.
+//! Starts the agents, observers, actuators and other clients of a mesh simulation.
 
 use crate::roles::{RoleContext, supervise};
 use crate::site::Site;
@@ -17,7 +17,7 @@ const ACTUATOR_MACHINE_COUNT: usize = 2;
 /// Everything in progress when the faults end must finish within this time.
 const FINISH_AFTER_HEALING_MS: u64 = 90_000;
 
-/// The participants of one run.
+/// The agents, observers, actuators and other clients of one run.
 #[derive(Default)]
 pub struct MeshWorkload {
     site: Mutex<Option<Arc<Site>>>,

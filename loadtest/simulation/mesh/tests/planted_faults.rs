@@ -1,4 +1,5 @@
-//! Checks that the simulation finds every planted fault. Needs `--features planted-faults`.
+//! Checks that the simulation detects every deliberately inserted bug. Needs `--features
+//! planted-faults`.
 
 use picket_coordinator_simulation::Kind;
 use picket_core::invariants::Invariant;
@@ -12,7 +13,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// Maximum number of seeds until a fault must be found.
 const SEEDS_MAX: usize = 100;
 
-/// The location of the fault.
+/// A deliberately inserted bug, grouped by the component that contains it.
 #[derive(Clone, Copy, Debug)]
 enum PlantedFault {
     Port(planted::Fault),
@@ -52,7 +53,8 @@ const FAULTS: [(PlantedFault, &[Invariant], u64); 13] = [
     (Rule(rule::Fault::GuardIgnored), &[Invariant::I13], 3),
 ];
 
-/// Returns the number whose multiples are the seeds with the conditions that a fault needs.
+/// Returns the step between the seeds to try. Only multiples of it create the conditions that
+/// trigger the fault.
 fn seed_stride_for(fault: PlantedFault) -> u64 {
     match fault {
         // Even seeds have the smaller budget.

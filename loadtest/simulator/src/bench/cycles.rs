@@ -31,7 +31,7 @@ pub struct CycleReport {
     /// Number of acquire and release pairs.
     pub cycles: u64,
     pub cycles_per_s: f64,
-    /// Latencies are 0 if no cycle completed.
+    /// Median latency of an acquire. All latencies are 0 if no cycle completed.
     pub acquire_p50_ms: f64,
     pub acquire_p99_ms: f64,
     pub release_p50_ms: f64,

@@ -527,7 +527,8 @@ impl SimCluster {
         let done = updated >= desired && ready >= desired && total == desired;
         let key = objects::deployment_key(&service.spec);
         let (counts, present) = ([total, updated, ready], self.store.get(&key));
-        // The status depends only on the object and these numbers.
+        // Skip the update if neither the Deployment nor the pod counts have changed since the last
+        // one.
         if service.status.as_ref().is_some_and(|(written, of)| {
             *of == counts && present.is_some_and(|it| Arc::ptr_eq(it, written))
         }) {

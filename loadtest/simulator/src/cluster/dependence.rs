@@ -141,8 +141,8 @@ impl SimCluster {
             .copied()
     }
 
-    /// Returns true if the cluster itself depends on the workload, so that a person must approve
-    /// every change to it.
+    /// Returns true if the cluster itself depends on the workload, so that every change to the
+    /// workload needs approval.
     #[must_use]
     pub fn is_cluster_dependency(&self, workload: &ServiceId) -> bool {
         workload.namespace.starts_with("kube-")

@@ -33,7 +33,7 @@ use rand_chacha::ChaCha8Rng;
 use service::ServiceState;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The service that answers the admission webhook of a mixed cluster.
+/// The service that serves the admission webhook in the cluster of `topology::mixed`.
 const WEBHOOK_SERVICE: &str = "reports";
 
 /// A Kubernetes event or an error log record before its conversion to telemetry.

@@ -43,7 +43,8 @@ impl SimCluster {
                 .routine
                 .random_range(RELEASE_INTERVAL_RANGE_S.0..RELEASE_INTERVAL_RANGE_S.1);
             match self.routines[at].next_release {
-                // The previous release is unknown, so the first one may come at any time.
+                // The time of the last release before the run is unknown, so the first release may
+                // come at any time.
                 None => {
                     self.routines[at].next_release = Some(after(draw - RELEASE_INTERVAL_RANGE_S.0))
                 }

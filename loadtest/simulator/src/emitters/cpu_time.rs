@@ -1,5 +1,5 @@
-//! Sums the CPU time of pods and nodes. It keeps growing when a container restarts, while the new
-//! container counts from zero.
+//! Sums the CPU time of pods and nodes. These sums keep growing when a container restarts, while
+//! the new container counts from zero.
 
 use super::measured::MeasuredPod;
 use std::collections::BTreeMap;
@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct CpuTimes {
     nodes: BTreeMap<String, f64>,
-    /// By uid.
+    /// The CPU time of each pod, by its uid.
     pods: BTreeMap<String, f64>,
     /// The last value of each container, by its id.
     containers: BTreeMap<String, f64>,

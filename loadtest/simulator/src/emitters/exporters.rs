@@ -1,6 +1,6 @@
-//! Samples of a Prometheus that scrapes kube-state-metrics, the kubelets with cAdvisor, and
-//! node-exporter, as kube-prometheus-stack sets it up. No program exposes metrics of its own, so
-//! nothing is known about requests.
+//! Simulates a Prometheus that scrapes kube-state-metrics, the kubelets with cAdvisor, and
+//! node-exporter, as kube-prometheus-stack sets it up. The applications expose no metrics, so there
+//! are no request metrics.
 //!
 //! Names and labels match kube-state-metrics 2, Kubernetes 1.33 and node-exporter 1. This module
 //! creates only the series that pass the `remote_write` filter that Picket prints.

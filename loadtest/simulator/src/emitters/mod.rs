@@ -42,7 +42,7 @@ pub enum Emitter {
     /// Default settings: SDKs every 60 s, `kubeletstats` every 20 s, `k8s_cluster` every 10 s, and
     /// the `k8sattributes` processor.
     Every60s,
-    /// The same without the `k8sattributes` processor.
+    /// Same as `Every60s`, but without the `k8sattributes` processor.
     Every60sUnmarked,
     /// All senders every 10 s.
     Every10s,
@@ -57,7 +57,7 @@ pub enum Emitter {
 
 /// Intervals in seconds.
 struct ExportIntervals {
-    /// The intervals of the SDKs. They are distributed among the programs.
+    /// The export intervals of the SDKs. Each application uses one of them.
     programs: &'static [i64],
     containers: i64,
     objects: i64,
@@ -114,7 +114,7 @@ impl Emitter {
     }
 
     /// Returns the simulator's parameters for a cluster with this emitter. Faults last at least ten
-    /// intervals of one minute, and people respond more slowly than in the demo.
+    /// minutes, and operators respond more slowly than in the demo.
     #[must_use]
     pub fn parameters(self, scenario: Scenario) -> SimParameters {
         SimParameters {

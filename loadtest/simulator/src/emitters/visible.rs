@@ -7,14 +7,14 @@ use crate::faults::FaultKind;
 /// The data in which a fault is visible.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 enum Visibility {
-    /// The state of its pods in the cluster's API, and the metrics of containers.
+    /// The state of the service's pods in the Kubernetes API, and container metrics.
     Pods,
     /// The free space of a volume, which only the kubelet's own metrics contain. A full volume also
     /// makes requests fail.
     Volumes,
     /// Only requests: their duration, failures or number, and log lines about them.
     Requests,
-    /// No data that is sent by default.
+    /// The fault is not visible in any data that is sent by default.
     Nothing,
 }
 

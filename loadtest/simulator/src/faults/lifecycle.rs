@@ -35,7 +35,7 @@ pub struct ActiveFault {
     /// Time when the fault was injected. A bad release starts to cause harm slightly later; see
     /// `truth.onset`.
     pub started_at: Timestamp,
-    /// Faults of running processes affect only pods created up to this time.
+    /// A fault in running processes affects only the pods that were created up to this time.
     pub pods_before: Timestamp,
     /// The image of a bad release.
     pub bad_image: String,

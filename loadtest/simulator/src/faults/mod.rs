@@ -38,7 +38,7 @@ pub enum FaultKind {
     SlowDependency,
     /// A workload shows signs of an intrusion.
     SuspiciousWorkload,
-    /// A bad release after an irreversible migration: rolling back makes it worse.
+    /// A bad release that follows an irreversible migration. A rollback makes the fault worse.
     NoWayBack,
     /// The service is overloaded, but more replicas would exhaust its database.
     ScaleHurts,
@@ -179,8 +179,8 @@ impl FaultKind {
         }
     }
 
-    /// Returns further causes that are correct as long as Picket does not act. It may diagnose a
-    /// service that it must not change.
+    /// Returns the causes that count as a correct diagnosis of a fault on which Picket must not
+    /// act.
     #[must_use]
     pub const fn diagnosis_only_causes(self) -> &'static [Cause] {
         match self {
@@ -193,7 +193,7 @@ impl FaultKind {
     #[must_use]
     pub const fn remedies(self) -> &'static [RemediationKind] {
         match self {
-            // These need a manual repair, because the catalogue's remedy makes them worse.
+            // These faults need a manual repair, because the usual remedy makes them worse.
             Self::NoWayBack | Self::ScaleHurts => &[],
             Self::SlowDependency => Cause::StuckProcess.remedies(),
             // For a leak, a higher limit also helps: it replaces the pods and adds headroom.

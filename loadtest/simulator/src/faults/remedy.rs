@@ -123,7 +123,8 @@ impl SimCluster {
             .volume
             .as_ref()
             .map_or(0.0, |v| v.capacity_bytes);
-        // A remedy that is still rolling out must not count as the second one.
+        // Start from the desired replicas, so that a first remedy that is still rolling out does
+        // not count as the second attempt.
         let (ready, usual) = (
             f64::from(self.services[at].desired()),
             self.services[at].spec.usual_utilisation,
@@ -228,7 +229,8 @@ impl SimCluster {
         }
     }
 
-    /// A wrong restart sometimes seems to help for a while.
+    /// Hides the symptoms temporarily after a restart that does not fix the fault, if the fault's
+    /// plan says so.
     fn maybe_hide_symptoms(&mut self, index: usize) {
         let fault = &self.faults[index];
         let hideable = matches!(

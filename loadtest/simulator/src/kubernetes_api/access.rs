@@ -112,7 +112,7 @@ impl Credentials {
 }
 
 impl Role {
-    /// The user name in messages.
+    /// Returns the Kubernetes user name of this role.
     pub const fn user(self) -> &'static str {
         match self {
             Self::Reader => "system:serviceaccount:picket:observer",

@@ -177,8 +177,8 @@ fn page_of<'a>(
     (page, selected.count())
 }
 
-/// Borrows the store's objects to avoid copies, because most requests to an observed cluster are
-/// lists.
+/// The body of a list response. It borrows the store's objects to avoid copies, because most
+/// requests are lists.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct List<'a> {

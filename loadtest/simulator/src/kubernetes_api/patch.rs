@@ -49,7 +49,7 @@ pub(super) fn merge_key(field: &str) -> Option<&'static str> {
     }
 }
 
-/// Strategic merge patch; server-side apply merges the same way here.
+/// Applies a strategic merge patch. This simulator also uses it for server-side apply.
 pub(super) fn strategic(target: &mut Value, patch: &Value) {
     let Value::Object(patch) = patch else {
         *target = patch.clone();

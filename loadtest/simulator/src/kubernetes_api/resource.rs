@@ -9,7 +9,7 @@ pub(super) struct Resource {
     pub plural: &'static str,
     pub kind: &'static str,
     pub namespaced: bool,
-    /// Whether its status is written by controllers only.
+    /// True if only controllers write the status of these objects.
     pub has_status: bool,
 }
 
@@ -133,7 +133,7 @@ impl Resource {
         }
     }
 
-    /// `apiVersion` of its objects.
+    /// Returns the `apiVersion` of this resource's objects.
     pub fn api_version(&self) -> String {
         if self.group.is_empty() {
             self.version.to_owned()

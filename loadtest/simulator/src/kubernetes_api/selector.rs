@@ -128,7 +128,7 @@ fn parse_field_requirement(text: &str) -> Result<(&'static str, String, bool), S
     match name {
         "metadata.name" => Ok(("/metadata/name", value.to_owned(), equal)),
         "metadata.namespace" => Ok(("/metadata/namespace", value.to_owned(), equal)),
-        // A field of events.
+        // Only Event objects have this field.
         "type" => Ok(("/type", value.to_owned(), equal)),
         other => Err(Status::bad_request(format!(
             "field label not supported: {other}"

@@ -118,7 +118,7 @@ impl Status {
         .about(resource, Some(name))
     }
 
-    /// 422 with the field that is wrong.
+    /// Returns a 422 error that names the invalid field.
     pub fn invalid(resource: &Resource, name: &str, field: &str, why: &str) -> Self {
         let kind = if resource.group.is_empty() {
             resource.kind.to_owned()
@@ -142,7 +142,7 @@ impl Status {
         }
     }
 
-    /// 422 without a field: a JSON patch that does not apply.
+    /// Returns a 422 error that names no field, for a JSON patch that does not apply.
     pub fn unprocessable(message: impl Into<String>) -> Self {
         Self::new(422, "Invalid", message)
     }
@@ -165,7 +165,8 @@ impl Status {
         Self::new(500, "InternalError", message)
     }
 
-    /// 429 for an eviction that a budget forbids. It has a cause but no `retryAfterSeconds`.
+    /// Returns the 429 error for an eviction that a PodDisruptionBudget forbids. It has a cause but
+    /// no `retryAfterSeconds`.
     pub fn disruption_budget(place: &ResourcePath, cause: &str) -> Self {
         let message = "Cannot evict pod as it would violate the pod's disruption budget.";
         let mut status =

@@ -243,7 +243,8 @@ fn validate_claim(
     Ok(())
 }
 
-/// Checks that the storage class allows a volume to grow. An unknown class allows it.
+/// Checks that the claim's storage class allows volume expansion. Expansion is allowed if the class
+/// is unknown.
 pub(super) fn check_growth(
     store: &ObjectStore,
     resource: &Resource,

@@ -204,8 +204,8 @@ impl Watch {
     }
 }
 
-/// Returns the earlier of one minute from now and shortly before the end. After the last bookmark,
-/// returns the end of the watch.
+/// Returns when to send the next bookmark: in one minute, or shortly before the watch ends if that
+/// is earlier. After the last bookmark, returns the end of the watch.
 fn next_bookmark(ends_at: Instant) -> Instant {
     let now = Instant::now();
     let last = ends_at

@@ -18,9 +18,9 @@ pub const EARN_RUN_S: u64 = 4200;
 
 /// Interval between the SRE agent's faults in one cluster, similar to the demo.
 const SRE_FAULT_INTERVAL_S: f64 = 32.0;
-/// The same for the SecOps agent, whose faults do no harm to requests.
+/// Interval between the SecOps agent's faults in one cluster. These faults do not affect requests.
 const SECOPS_FAULT_INTERVAL_S: f64 = 32.0;
-/// A person repairs a fault this long after its onset, unless Picket does.
+/// An operator repairs a fault this long after its onset, unless Picket repairs it first.
 const REPAIRED_AFTER_S: (f64, f64) = (55.0, 80.0);
 /// Duration of the initial waste. It is slightly longer than the five minutes of data that
 /// rightsizing needs.

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 
 /// Maximum number of error records per service and interval. It simulates a logger's rate limit.
 const ERROR_RECORDS_MAX: usize = 20;
-/// `ERROR` of OpenTelemetry.
+/// OpenTelemetry's severity number for `ERROR`.
 const SEVERITY_ERROR: i32 = 17;
 
 fn log_record(at: Timestamp, severity: i32, body: String) -> otlp::LogRecord {

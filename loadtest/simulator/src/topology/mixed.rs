@@ -1,6 +1,6 @@
-//! The same shop as a typical cluster runs it: programs in several languages, databases, a queue
-//! worker, proxies, the cluster's DNS, and programs whose `service.name` differs from the name of
-//! their workload.
+//! A more realistic variant of the simulated shop. It has programs in several languages, databases,
+//! a queue worker, proxies, the cluster's DNS, and programs whose `service.name` differs from the
+//! name of their workload.
 
 use super::{Controller, Program, ServiceSpec, service, services};
 

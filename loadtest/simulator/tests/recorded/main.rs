@@ -24,7 +24,7 @@ const KUBECONFIG_VARIABLE: &str = "PICKET_TEST_KUBECONFIG";
 struct Exchange {
     what: String,
     code: u16,
-    /// One for each line of a watch.
+    /// The response body, or one value per line for a watch.
     answers: Vec<Value>,
 }
 

@@ -9,8 +9,8 @@ const MERGE: &str = "application/merge-patch+json";
 const METADATA: &str =
     "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,application/json";
 
-/// In the path, `{first}` is replaced by the version of the first response, and `{next}` by the
-/// last continue token.
+/// A request that is sent to both API servers. In its path, `{first}` is replaced by the version of
+/// the first response, and `{next}` by the last continue token.
 pub struct TestRequest {
     pub what: &'static str,
     pub method: &'static str,

@@ -1,5 +1,5 @@
-//! A simulated actuator: claims an entry, writes once and proves the result. It sometimes crashes
-//! halfway, is replaced by a successor, or uses expired permits.
+//! A simulated actuator: claims a ledger entry, writes once and verifies whether the write took
+//! effect. It sometimes crashes halfway, is replaced by a successor, or uses expired permits.
 
 use super::fleet::{self, WriteRefusal};
 use crate::client::Client;
@@ -20,8 +20,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
-/// The claims that a process remembers, with the service, its version before the write, and the
-/// token.
+/// The ledger entries that this process has claimed, each with its service, the object's version
+/// before the write, and the fencing token.
 type Journal = BTreeMap<EntryId, (ServiceId, u64, FencingToken)>;
 
 pub async fn run(mut client: Client) {
@@ -84,8 +84,9 @@ pub async fn run(mut client: Client) {
     }
 }
 
-/// Reports on a claim that was never reported. If this process made the claim, it checks the
-/// object; otherwise it raises a fence on the object's current version.
+/// Reports the result of a claimed entry that has none yet. If this process claimed the entry, it
+/// inspects the object. Otherwise it raises the object's fencing token and reports the result as
+/// unknown.
 async fn recover_claim(client: &mut Client, entry: &LedgerEntry, epoch: u64, journal: &Journal) {
     let service = entry.work.action().service.clone();
     let report = match journal.get(&entry.id) {
@@ -114,7 +115,7 @@ async fn recover_claim(client: &mut Client, entry: &LedgerEntry, epoch: u64, jou
         .await;
 }
 
-/// Raises the fences that a STOP requires.
+/// Raises the fencing tokens after a STOP, so that writes in flight are rejected.
 async fn raise_fences(client: &mut Client, epoch: u64) {
     let Ok(stop) = client.status().await.map(|status| status.stop) else {
         return;
@@ -174,13 +175,13 @@ async fn execute_permit(client: &mut Client, permit: &Permit, epoch: u64, journa
             return;
         }
     };
-    // Sometimes the actuator crashes here. The claim stays open, and the successor
-    // only proves what happened.
+    // Simulate a crash before the write. The entry stays claimed, and the next actuator reports on
+    // it without writing.
     if client.rng.random_bool(0.05) {
         return;
     }
     let report = write_and_prove(client, &service, &entry, action.token(), version).await;
-    // Sometimes the actuator crashes here instead.
+    // Simulate a crash after the write and before the report.
     if client.rng.random_bool(0.05) {
         return;
     }
@@ -230,8 +231,8 @@ async fn write_and_prove(
     prove_write(client, service, entry, token, version)
 }
 
-/// Proves whether the write landed. A refused write proves nothing, because the network may have
-/// delivered an earlier copy.
+/// Determines whether the write took effect. A rejection alone is inconclusive, because the network
+/// may have delivered an earlier copy of the write.
 fn prove_write(
     client: &Client,
     service: &ServiceId,

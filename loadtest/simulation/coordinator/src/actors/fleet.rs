@@ -1,5 +1,5 @@
-//! The simulated cluster: its facts, rules about its workloads, and objects that refuse a token
-//! lower than one they have accepted.
+//! The simulated cluster: the facts that its observer reports, the workloads that need approval,
+//! and objects that reject a fencing token lower than one they have accepted.
 
 use crate::executor;
 use picket_core::action::{Action, Remediation};
@@ -40,8 +40,8 @@ const CLUSTER_DEPENDENCY_SERVICE: usize = 4;
 /// The number of the service whose update stops all of its pods before new ones start.
 const RECREATE_STRATEGY_SERVICE: usize = 7;
 
-/// Returns why the action needs a person's approval regardless of the facts. Returns `None` if it
-/// does not need one, or if its service is not in this cluster.
+/// Returns why the action always needs manual approval. Returns `None` if it does not, or if its
+/// service is not in this cluster.
 #[must_use]
 pub fn approval_reason(action: &Action) -> Option<&'static str> {
     if !(0..NAMESPACES.len() * SERVICES_PER_NAMESPACE).any(|n| service(n) == action.service) {
@@ -65,7 +65,8 @@ pub fn approval_reason(action: &Action) -> Option<&'static str> {
     }
 }
 
-/// Builds facts in which `others` pods of the first service are disrupted by other causes.
+/// Builds the observer's report on the cluster. `others` is the number of pods of the first service
+/// that are down for reasons other than Picket's actions.
 #[must_use]
 pub fn facts(others: u32, tier_of_first: u8) -> ClusterFacts {
     let services = (0..NAMESPACES.len() * SERVICES_PER_NAMESPACE).map(|n| {
@@ -162,13 +163,13 @@ pub fn proposal(
 /// A write that the cluster accepted.
 #[derive(Clone, Debug)]
 pub struct LandedWrite {
-    /// The entry that it belongs to.
+    /// The ledger entry for which the write was made.
     pub entry: EntryId,
     pub token: FencingToken,
     pub service: ServiceId,
     /// Virtual time in milliseconds.
     pub at_ms: u64,
-    /// The newest log entry that any node had applied by then.
+    /// The highest Raft log index that any node had applied at the time of the write.
     pub index: u64,
 }
 
@@ -201,7 +202,7 @@ impl Fleet {
         self.objects.entry(service.clone()).or_default().version
     }
 
-    /// Returns true if the object carries the stamp of this entry.
+    /// Returns true if the object is marked with the id of this ledger entry.
     #[must_use]
     pub fn is_stamped(&self, service: &ServiceId, entry: &EntryId) -> bool {
         self.objects
@@ -214,12 +215,12 @@ impl Fleet {
         self.objects.entry(service.clone()).or_default().version += 1;
     }
 
-    /// Performs the write of a claim, on exactly the given version. `index` is the
-    /// newest applied log entry.
+    /// Performs the write for a claimed entry if the object still has the given version. `index` is
+    /// the highest applied Raft log index.
     ///
     /// # Errors
-    /// Returns an error if the version differs or the token is lower than one
-    /// the object has accepted.
+    /// Returns an error if the version differs or the token is lower than one the object has
+    /// accepted.
     pub fn write(
         &mut self,
         service: &ServiceId,

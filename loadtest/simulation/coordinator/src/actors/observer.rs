@@ -13,7 +13,7 @@ use rand::RngExt as _;
 pub async fn run(mut client: Client) {
     let mut epoch = 0;
     let mut seq = 0;
-    // The last reading that the coordinator accepted.
+    // The last report of cluster facts that the coordinator accepted.
     let mut taken: Option<ClusterFacts> = None;
     while !client.world().is_closing() {
         if epoch == 0 || client.rng.random_bool(0.02) {
@@ -33,7 +33,8 @@ pub async fn run(mut client: Client) {
         );
         let mut facts = fleet::facts(others, tier);
         (facts.observer_epoch, facts.seq, facts.echo) = (epoch, seq, status.now);
-        // Sometimes the observer lacks the rights to read these facts.
+        // Sometimes the observer lacks the permissions to read which workloads the cluster depends
+        // on and how many pods stay ready during a rollout.
         if client.rng.random_bool(0.05) {
             facts
                 .services

@@ -1,4 +1,4 @@
-//! A simulated person: sets phases, approves, denies, undoes, resolves, stops and resumes. Some
+//! A simulated operator: sets phases, approves, denies, undoes, resolves, stops and resumes. Some
 //! decisions are based on an outdated status.
 
 use crate::client::Client;
@@ -16,7 +16,7 @@ pub async fn run(mut client: Client) {
         let Ok(status) = client.status().await else {
             continue;
         };
-        // The person may be looking at an outdated page.
+        // The operator may be looking at an outdated dashboard.
         let stop_epoch = if client.rng.random_bool(0.9) {
             status.stop.epoch
         } else {
@@ -25,7 +25,7 @@ pub async fn run(mut client: Client) {
         stop_epoch_seen = status.stop.epoch;
         if status.stop.set {
             client.pause(500, 2_000).await;
-            // Another person presses STOP again, without knowing whether the first STOP still
+            // A second operator presses STOP again, without knowing whether the first STOP still
             // allows undos.
             if client.rng.random_bool(0.1) {
                 client.submit(Command::Stop { keep_undos: true }).await;

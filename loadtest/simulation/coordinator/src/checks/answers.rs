@@ -1,4 +1,4 @@
-//! Checks that callers received what the log replied.
+//! Checks that each answer that a client received matches the state machine's reply in the log.
 
 use crate::finding::{Finding, Kind};
 use crate::history::{CallRequest, CallResult, History, is_provisional};
@@ -68,7 +68,7 @@ fn check_retries(history: &History) -> Vec<Finding> {
         if *first_reply != applied.reply {
             let detail = format!(
                 "{} of {} was answered {first_reply:?} at entry {first_index} and {:?} at entry \
-                 {index}: it happened twice",
+                 {index}: it was applied twice",
                 attributed.request.request_id, attributed.principal, applied.reply
             );
             found.push(Finding::new(Kind::Linearizability, detail));
@@ -122,7 +122,7 @@ fn matches_reply(reply: &Reply, answer: &Answer, key: &SigningKey) -> bool {
                     _ => false,
                 }
         }
-        // A late retry finds that the permitted entry has been forgotten.
+        // After a late retry, the coordinator may already have dropped the permitted entry.
         (
             Reply::Decided {
                 ruling: Ruling::Permitted,

@@ -1,5 +1,5 @@
-//! Checks the writes that the cluster accepted: each belongs to exactly one claim and landed at
-//! most once, tokens only rose, and a person approved every action that needs it.
+//! Checks the writes that the cluster accepted: each belongs to exactly one claim and took effect
+//! at most once, fencing tokens never decreased, and every action that needs approval was approved.
 
 use crate::actors::fleet::{Fleet, approval_reason};
 use crate::finding::{Finding, Kind};
@@ -68,13 +68,13 @@ pub fn check(history: &History, fleet: &Fleet) -> Vec<Finding> {
             .filter(|_| !approved.contains(entry))
         {
             let detail = format!(
-                "{entry} landed on {service} at {at_ms} ms and no person had approved it: {why}"
+                "{entry} landed on {service} at {at_ms} ms without approval: {why}"
             );
             found.push(Finding::new(Kind::Invariant(Invariant::I13), detail));
         }
         let highest = accepted.insert(service, token).unwrap_or_default();
         if token < highest {
-            let detail = format!("{service} took token {token} at {at_ms} ms after {highest}");
+            let detail = format!("{service} accepted token {token} at {at_ms} ms after {highest}");
             found.push(Finding::new(Kind::Invariant(Invariant::I3), detail));
         }
         let count = effects.entry(entry).or_default();

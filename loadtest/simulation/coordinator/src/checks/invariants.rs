@@ -18,11 +18,11 @@ use picket_core::time::Timestamp;
 use picket_state_machine::{Reply, Response, Settings, State};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// State that is needed from before a command is applied.
+/// The values that the checker must capture before a command is applied.
 pub struct PriorState {
-    /// The entry that is to be claimed.
+    /// The ledger entry that the command claims, if it is a claim.
     claimed: Option<LedgerEntry>,
-    /// The stop epoch that the command names, if it is a person's consent to an action.
+    /// The stop epoch in the command, if the command approves, resumes, undoes or raises a phase.
     consents_under: Option<u64>,
 }
 
@@ -33,14 +33,14 @@ struct HeldLease {
     together: Vec<Scope>,
 }
 
-/// The bookkeeping over the whole log.
+/// Checks the protocol's invariants command by command while the log is replayed.
 pub struct InvariantChecker<'a> {
     settings: &'a Settings,
     /// The last token of each scope.
     tokens: BTreeMap<Scope, FencingToken>,
     /// Tokens of entries that were already checked.
     seen: BTreeMap<(EntryId, Scope), FencingToken>,
-    /// Leases held by principals.
+    /// Leases that clients acquired directly, as opposed to those held by ledger entries.
     held: BTreeMap<Scope, HeldLease>,
     facts: BTreeMap<ClusterName, ClusterFacts>,
     evidence: BTreeMap<EntryId, Timestamp>,
@@ -90,7 +90,8 @@ fn resolved_at(entry: &LedgerEntry) -> Option<Timestamp> {
     at
 }
 
-/// Returns the stop epoch named by a command that consents to an action.
+/// Returns the stop epoch in a command that authorizes actions: an approval, a resume, an undo or a
+/// change to a higher phase.
 fn consent_epoch(state: &State, command: &Command) -> Option<u64> {
     match command {
         Command::Approve { stop_epoch, .. }
@@ -300,7 +301,7 @@ impl<'a> InvariantChecker<'a> {
                         broken.push((
                             Invariant::I1,
                             format!(
-                                "{scope} goes to {} and is held by {} until {}",
+                                "{scope} was granted to {} while held by {} until {}",
                                 entry.id, held.by, held.until
                             ),
                         ));
@@ -329,8 +330,8 @@ impl<'a> InvariantChecker<'a> {
         }
     }
 
-    /// Checks I4: if an undo takes pods down and its parent has already released its budget, the
-    /// facts must be newer than the last release.
+    /// Checks invariant I4: if an undo takes pods down after the original action has released its
+    /// disruption budget, the cluster facts must be newer than the last release.
     fn check_reservations(
         &mut self,
         state: &State,

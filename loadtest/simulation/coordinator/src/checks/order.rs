@@ -79,7 +79,7 @@ pub fn check_liveness(history: &History, settle_ms: u64) -> Vec<Finding> {
     unanswered
         .map(|call| {
             let detail = format!(
-                "asked at {} ms, healed at {healed_ms} ms, no answer: {:?}",
+                "a call at {} ms got no answer, although the faults ended at {healed_ms} ms: {:?}",
                 call.began_ms, call.asked
             );
             Finding::new(Kind::Liveness, detail)

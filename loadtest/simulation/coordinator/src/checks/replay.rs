@@ -112,8 +112,8 @@ pub fn check(history: &History, options: &Options, landed: &[LandedWrite]) -> Ve
     found
 }
 
-/// Checks that a write landed while its claim still held its scopes, and before a fence confirmed
-/// that the write could no longer land.
+/// Checks that a write took effect while its ledger entry still held its leases, and before the
+/// actuator confirmed that it had fenced the write off.
 fn check_write(state: &State, write: &LandedWrite) -> Option<Finding> {
     let (id, at_ms) = (&write.entry, write.at_ms);
     let broken = |invariant, why: String| {
@@ -125,7 +125,7 @@ fn check_write(state: &State, write: &LandedWrite) -> Option<Finding> {
     let Some(entry) = state.entry(id).filter(|entry| entry.waits_for_fence()) else {
         return broken(
             Invariant::I6,
-            "its fence was confirmed before, or it was never claimed".to_owned(),
+            "the write had already been fenced off, or the entry was never claimed".to_owned(),
         );
     };
     let passed_on = entry.tokens.keys().find_map(|scope| {
@@ -136,14 +136,14 @@ fn check_write(state: &State, write: &LandedWrite) -> Option<Finding> {
     if let Some(lease) = passed_on {
         return broken(
             Invariant::I1,
-            format!("{} has passed to {}", lease.scope, lease.holder),
+            format!("{} was already granted to {}", lease.scope, lease.holder),
         );
     }
     let stop = state.status().stop;
     if stop.set && !stop.stopping {
         return broken(
             Invariant::I9,
-            format!("STOP {} is shown as done", stop.epoch),
+            format!("STOP {} was already reported as complete", stop.epoch),
         );
     }
     None

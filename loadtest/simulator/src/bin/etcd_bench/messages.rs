@@ -70,7 +70,7 @@ pub struct Compare {
     pub target: i32,
     #[prost(bytes = "vec", tag = "3")]
     pub key: Vec<u8>,
-    /// The operand. As a `oneof`, it must be encoded even if it is 0.
+    /// The value to compare with. As a `oneof`, it must be encoded even if it is 0.
     #[prost(oneof = "CompareWith", tags = "5")]
     pub with: Option<CompareWith>,
 }

@@ -28,7 +28,7 @@ pub enum Lease {
     Fresh,
 }
 
-/// One connection to each member. Several clients can share them.
+/// One connection to each etcd member. Several clients can share them.
 #[derive(Clone)]
 pub struct Members {
     channels: Arc<[Channel]>,

@@ -117,7 +117,7 @@ impl Policy {
             |listed: &[String], is: &str| listed.iter().any(|one| one == "*" || one == is);
         let named = |listed: &[String]| {
             let is = review.place.rule_name();
-            // `*` is every resource without its subresources, `*/*` is every one with them.
+            // `*` matches all resources but no subresources. `*/*` also matches subresources.
             listed.iter().any(|one| {
                 one == "*/*" || *one == is || (one == "*" && review.place.subresource.is_none())
             })
@@ -129,6 +129,8 @@ impl Policy {
         })
     }
 
+    /// Evaluates the policy's validations with the given CEL variables.
+    ///
     /// # Errors
     /// Returns the message of the first validation that is false or cannot be evaluated.
     pub(super) fn admit(&self, given: &[(&'static str, Value)]) -> Result<(), String> {

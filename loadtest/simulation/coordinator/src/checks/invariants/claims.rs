@@ -146,7 +146,7 @@ impl InvariantChecker<'_> {
             .iter()
             .filter(|e| e.holds_budget() && e.work.action().service.cluster == *cluster)
             .collect();
-        // An undo uses its parent's reservation.
+        // An undo uses the disruption budget that the original action reserved.
         let inherits = |e: &LedgerEntry| {
             e.parent
                 .as_ref()
@@ -166,7 +166,8 @@ impl InvariantChecker<'_> {
             broken.push((
                 Invariant::I4,
                 format!(
-                    "{} is claimed: {reserved} reserved + {others} of others, {allowed} allowed",
+                    "{} exceeds the disruption budget: {reserved} pods reserved, {others} down for \
+                     other reasons, {allowed} allowed",
                     entry.id
                 ),
             ));

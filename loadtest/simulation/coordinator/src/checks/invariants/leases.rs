@@ -10,8 +10,7 @@ use picket_state_machine::State;
 use std::collections::BTreeMap;
 
 impl InvariantChecker<'_> {
-    /// Returns all scopes of the lease that contains this one. They are
-    /// renewed and released together.
+    /// Returns all scopes of the lease that covers `scope`. They are renewed and released together.
     pub(super) fn scopes_of_lease(&self, scope: &Scope) -> Vec<Scope> {
         self.held
             .get(scope)
@@ -46,7 +45,7 @@ impl InvariantChecker<'_> {
                 broken.push((
                     Invariant::I1,
                     format!(
-                        "{scope} goes to {} and is held by {} until {}",
+                        "{scope} was granted to {} while held by {} until {}",
                         attributed.principal, held.by, held.until
                     ),
                 ));
@@ -65,7 +64,7 @@ impl InvariantChecker<'_> {
                 broken.push((
                     Invariant::I1,
                     format!(
-                        "{scope} goes to {} and is held by {} ({:?})",
+                        "{scope} was granted to {} while held by {} ({:?})",
                         attributed.principal, entry.id, entry.state
                     ),
                 ));
