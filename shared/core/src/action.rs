@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use std::fmt;
 
-/// The kind of an action. Cooldowns, caps and rules refer to it.
+/// The kind of an action. Cooldowns, phase caps and user rules are defined per kind.
 #[derive(
     Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
@@ -220,7 +220,7 @@ impl Action {
         Digest::of(&serde_json::to_vec(self).expect("serialization cannot fail"))
     }
 
-    /// Describes the action for people: `scale east/shop/cart to 5 replicas`.
+    /// Describes the action in plain text: `scale east/shop/cart to 5 replicas`.
     #[must_use]
     pub fn sentence(&self) -> String {
         let service = &self.service;

@@ -12,17 +12,17 @@ use serde::{Deserialize, Serialize};
 )]
 #[serde(rename_all = "snake_case")]
 pub enum Symptom {
-    /// Requests to it take longer than usual.
+    /// The service responds more slowly than usual.
     LatencyHigh,
-    /// More of its requests fail than usual.
+    /// More of the service's requests fail than usual.
     ErrorRateHigh,
-    /// It gets more requests than usual.
+    /// The service receives more requests than usual.
     TrafficHigh,
-    /// It gets fewer requests than usual.
+    /// The service receives fewer requests than usual.
     TrafficLow,
-    /// Its calls to something it depends on take longer than usual.
+    /// The service's calls to a dependency take longer than usual.
     DependencyLatencyHigh,
-    /// Its calls to something it depends on fail more than usual.
+    /// The service's calls to a dependency fail more often than usual.
     DependencyErrorsHigh,
     /// Working set rises towards the limit.
     MemoryHigh,
@@ -40,7 +40,7 @@ pub enum Symptom {
     ReplicasUnavailable,
     /// A pod cannot be scheduled.
     FailedScheduling,
-    /// A volume will be full soon, or is.
+    /// A volume is full, or soon will be.
     DiskFilling,
     /// A certificate expires soon.
     CertificateExpiring,
@@ -92,7 +92,7 @@ pub enum DetectorKind {
     Alert,
 }
 
-/// One deviation of one entity.
+/// A deviation of a service or a pod from its normal behaviour.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Anomaly {
     pub service: ServiceId,

@@ -9,11 +9,11 @@ use serde::{Deserialize, Serialize};
 pub struct AuditEntry {
     /// Event time on the writer's clock.
     pub at: Timestamp,
-    /// Who acted.
+    /// The user or component that caused the event.
     pub actor: String,
     /// The kind of event: `claim_intent`, `applied`, `undo`, `verdict`, `stop`, `approval`…
     pub kind: String,
-    /// The id of the entry or incident that it concerns.
+    /// The id of the ledger entry or incident that the event concerns.
     pub subject: String,
     /// Further data, which depends on the kind.
     pub detail: serde_json::Value,
@@ -65,7 +65,7 @@ pub enum BrokenChain {
     },
     #[error("record {expected} is missing or out of order: found {found} in its place")]
     Gap {
-        /// The position that should follow.
+        /// The expected sequence number.
         expected: u64,
         found: u64,
     },

@@ -1,4 +1,4 @@
-//! Calibration: how far stated confidences can be trusted, measured on judged diagnoses.
+//! Measures how well the confidence of diagnoses matches their actual accuracy.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -6,12 +6,12 @@ use serde::{Deserialize, Serialize};
 /// Number of bins for the calibration error.
 pub const CONFIDENCE_BINS: usize = 10;
 
-/// A stated confidence, and whether the statement was right.
+/// The confidence of a diagnosis, and whether the diagnosis was correct.
 #[derive(Copy, Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct JudgedConfidence {
-    /// As stated, 0..1.
+    /// The confidence that the diagnosis reported, 0..1.
     pub confidence: f64,
-    /// The judgement of a person, or the ground truth.
+    /// Whether the diagnosis was correct, according to a reviewer or the ground truth.
     pub right: bool,
 }
 
@@ -26,33 +26,33 @@ impl JudgedConfidence {
         }
     }
 
-    /// Returns 1 if the statement was right, and 0 if it was wrong.
+    /// Returns 1 if the diagnosis was correct, and 0 otherwise.
     #[must_use]
     pub const fn truth(&self) -> f64 {
         if self.right { 1.0 } else { 0.0 }
     }
 }
 
-/// Lower bounds of the classes that [`Reliability`] counts. They are narrower for high confidences,
-/// because Picket only acts on those.
+/// Lower bounds of the histogram buckets of [`Reliability`]. The buckets are narrower at high
+/// confidence, because Picket only acts there.
 const CLASS_LOWER_BOUNDS: [f64; 18] = [
     0.0, 0.1, 0.2, 0.3, 0.4, 0.5, 0.6, 0.7, 0.75, 0.8, 0.85, 0.875, 0.9, 0.925, 0.95, 0.965, 0.98,
     0.99,
 ];
-/// When a class reaches this count, its counts are halved, so that recent results weigh more than
-/// old ones.
+/// When a histogram bucket reaches this count, its counts are halved, so that recent results weigh
+/// more than old ones.
 const CLASS_COUNT_MAX: u32 = 200;
 
 /// A histogram of stated confidences and their outcomes, used for calibration. Its size is bounded,
 /// and it is identical on every replica.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Reliability {
-    /// The (total, correct) counts of each class. Empty until the first judgement.
+    /// The (total, correct) counts of each bucket. Empty until the first diagnosis is reviewed.
     classes: Vec<(u32, u32)>,
 }
 
 impl Reliability {
-    /// Counts a judged confidence. NaN counts as 0.
+    /// Records the confidence of a diagnosis and whether it was correct. NaN counts as 0.
     pub fn count(&mut self, stated: f64, right: bool) {
         let stated = JudgedConfidence {
             confidence: stated,
@@ -70,7 +70,7 @@ impl Reliability {
         (*all, *good) = (*all + 1, *good + u32::from(right));
     }
 
-    /// Returns the judged confidences, each with the middle of its class as its value.
+    /// Expands the histogram into one sample per diagnosis, at the midpoint of its bucket.
     #[must_use]
     pub fn judged(&self) -> Vec<JudgedConfidence> {
         let ends = CLASS_LOWER_BOUNDS.iter().skip(1).chain(&[1.0]);

@@ -77,8 +77,8 @@ impl Cause {
         }
     }
 
-    /// Returns the possible remedies, preferred ones first. Empty if something else must be
-    /// repaired.
+    /// Returns the possible remedies, preferred ones first. Empty if no action on this service can
+    /// fix the cause.
     #[must_use]
     pub const fn remedies(self) -> &'static [RemediationKind] {
         use RemediationKind as R;

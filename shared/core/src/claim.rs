@@ -11,12 +11,12 @@ use ed25519_dalek::{SigningKey, VerifyingKey};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What an actuator sends before its first write.
+/// An actuator's request to claim a permit. The actuator sends it before its first write.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ClaimRequest {
-    /// The permit's entry.
+    /// The ledger entry that the permit was issued for.
     pub entry: EntryId,
-    /// The work's digest.
+    /// Digest of the permitted action or undo.
     pub digest: Digest,
     /// The epoch that the actuator received when it registered.
     pub actuator_epoch: u64,
@@ -27,11 +27,11 @@ pub struct ClaimRequest {
     pub audit_hash: Digest,
 }
 
-/// What the coordinator answers, once the claim is committed.
+/// The coordinator's reply to a claim, sent once the claim is committed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ClaimBody {
     pub entry: EntryId,
-    /// The work's digest.
+    /// Digest of the permitted action or undo.
     pub digest: Digest,
     /// Epoch of the claiming actuator.
     pub actuator_epoch: u64,

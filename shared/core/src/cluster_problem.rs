@@ -31,7 +31,7 @@ pub struct ClusterProblem {
     /// Supporting facts: earlier changes, symptoms elsewhere, and the last log lines of a container
     /// that ended.
     pub evidence: Vec<String>,
-    /// What a person should do next.
+    /// The recommended next step for the on-call engineer.
     pub next_step: String,
     /// When the problem started, as far as the cluster shows.
     pub since: Timestamp,

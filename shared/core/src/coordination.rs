@@ -35,9 +35,9 @@ pub struct Request {
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Resolution {
-    /// It took effect and is fine.
+    /// The action took effect and should be kept.
     Settled,
-    /// It did not take effect.
+    /// The action did not take effect.
     Failed,
     /// Undo the action.
     Undo {
@@ -46,18 +46,19 @@ pub enum Resolution {
     },
 }
 
-/// The purpose of a lease of other automation. It determines queue order and preemption.
+/// The priority of a lease that an external tool requests. It determines queue order and
+/// preemption.
 #[derive(
     Copy, Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "snake_case")]
 pub enum LeasePriority {
-    /// Same class as the SecOps agent's actions.
+    /// Same priority as the SecOps agent's actions.
     Containment,
-    /// Same class as the SRE agent's actions.
+    /// Same priority as the SRE agent's actions.
     #[default]
     Repair,
-    /// Same class as the FinOps agent's actions.
+    /// Same priority as the FinOps agent's actions.
     Savings,
 }
 
@@ -94,7 +95,8 @@ pub enum Command {
     },
     /// Human: denies an action.
     Deny { entry: EntryId, why: String },
-    /// Observer or actuator: takes over its cluster. The answer is [`Answer::Epoch`].
+    /// Observer or actuator: becomes the active instance for its cluster. The answer is
+    /// [`Answer::Epoch`].
     Register,
     /// Observer: posts a complete reading of the cluster.
     PostFacts { facts: Box<ClusterFacts> },
@@ -195,18 +197,18 @@ pub enum Command {
     },
     /// Lease holder: extends the lease on all of its scopes.
     RenewLease {
-        /// Any one of its scopes.
+        /// Any one of the lease's scopes.
         scope: Scope,
-        /// The token it was granted with.
+        /// The fencing token that was granted for that scope.
         token: FencingToken,
-        /// Counted from now.
+        /// The new lifetime of the lease, counted from now.
         ttl_ms: i64,
     },
     /// Lease holder: releases the lease on all of its scopes.
     ReleaseLease {
-        /// Any one of its scopes.
+        /// Any one of the lease's scopes.
         scope: Scope,
-        /// The token it was granted with.
+        /// The fencing token that was granted for that scope.
         token: FencingToken,
     },
     /// Anyone: acknowledges answers so that the coordinator can drop them. The client must not
@@ -242,8 +244,8 @@ pub enum Command {
         /// The reason to record.
         why: String,
     },
-    /// Human: a backup of the ledger up to this revision is durable. Journals need not keep what it
-    /// covers.
+    /// Human: reports that a backup of the ledger up to this revision is durable. Actuators may
+    /// then drop the journal records that the backup covers.
     BackupTaken {
         /// The last revision in the backup.
         revision: u64,
@@ -296,10 +298,10 @@ pub enum Command {
 pub enum Decision {
     /// The proposal is refused.
     Denied {
-        /// Every broken limit.
+        /// All limits that the proposal violates.
         violations: Vec<Violation>,
     },
-    /// Recorded; the agent only observes.
+    /// The proposal is recorded but not executed, because the agent is in the Observe phase.
     Shadowed,
     /// The action needs approval.
     AwaitingApproval,
@@ -446,7 +448,7 @@ pub struct PhaseView {
     pub state: PhaseState,
     /// Progress towards the next promotion.
     pub gate: GateReading,
-    /// Diagnoses that a person must judge, the most urgent first; at most a hundred.
+    /// Diagnoses that await human review, the most urgent first; at most a hundred.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub judgements_due: Vec<JudgementDue>,
 }
@@ -457,7 +459,7 @@ pub struct PhaseView {
 pub struct BreakerView {
     /// Coordinator time.
     pub since: Timestamp,
-    /// What opened it.
+    /// Why the circuit breaker opened.
     pub why: String,
 }
 
@@ -472,17 +474,17 @@ pub struct CoordinatorStatus {
     pub leader: Option<u64>,
     /// Rises with every restore from backup.
     pub restore_epoch: u64,
-    /// True under the demonstration CA.
+    /// True if the coordinator uses the demo CA.
     pub demonstration: bool,
     pub stop: StopView,
     pub phases: BTreeMap<AgentKind, PhaseView>,
-    /// Live leases: the ledger's, and the first thousand of other automation.
+    /// Active leases: all that ledger entries hold, and the first thousand held by external tools.
     pub leases: Vec<LeaseView>,
     /// Total number of live leases.
     #[serde(default)]
     pub leases_total: u64,
-    /// Violations since the start of the evidence. An invariant that is not listed was never
-    /// broken.
+    /// Number of violations of each invariant since counting began. An invariant that is not listed
+    /// was never violated.
     pub violations: BTreeMap<Invariant, u64>,
     /// Age of the newest facts by cluster, in milliseconds.
     pub facts_age_ms: BTreeMap<ClusterName, i64>,
@@ -511,7 +513,7 @@ pub struct CoordinatorStatus {
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proposer {
     pub node: u64,
-    /// The Raft term in which it proposed the command.
+    /// The Raft term in which the leader proposed the command.
     pub term: u64,
 }
 

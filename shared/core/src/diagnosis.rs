@@ -17,7 +17,7 @@ pub struct Hypothesis {
     pub service: ServiceId,
     /// The probability that the reasoner states, 0..1.
     pub probability: f64,
-    /// Ids of the evidence that it cites.
+    /// Ids of the evidence that the reasoner cites.
     pub citations: Vec<String>,
     /// The name of the reasoner: `evidence`, or a model.
     pub reasoner: String,
@@ -36,7 +36,7 @@ pub struct Candidate {
     pub probability: f64,
 }
 
-/// Why Picket proposes nothing.
+/// Why Picket proposes no action.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "reason", rename_all = "snake_case")]
 pub enum Abstention {
@@ -52,8 +52,8 @@ pub enum Abstention {
         /// The two causes.
         between: [Cause; 2],
     },
-    /// The structure contradicts the cause: it is not upstream, it started later, or evidence is
-    /// missing.
+    /// The structural checks reject the cause: its service is not upstream, it started after the
+    /// symptoms, or required evidence is missing.
     Contradicted {
         /// The contradiction in words.
         why: String,
@@ -81,7 +81,7 @@ pub enum Abstention {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Diagnosis {
     pub incident: IncidentId,
-    /// When it was made (event time).
+    /// When the diagnosis was made (event time).
     pub at: Timestamp,
     pub verdict: Verdict,
     /// Calibrated confidence, 0..1. If Picket abstains, that of the best candidate.
@@ -94,7 +94,7 @@ pub struct Diagnosis {
     pub documents: Vec<DocumentId>,
     /// The name of the reasoner.
     pub reasoner: String,
-    /// A summary for people in one sentence.
+    /// A one-sentence summary for display.
     pub sentence: String,
     /// Duration of the diagnosis, in real time.
     pub latency_ms: f64,

@@ -25,12 +25,12 @@ const ALTERNATIVE_ACCURACY_COUNT: u32 = 16;
 /// Accuracies closer than this to 0 or 1 are not tested.
 const UNTESTED_ACCURACY_MARGIN: f64 = 1e-4;
 
-/// Adjudicated episodes in which a cause was named, by day and cause.
+/// Counts of reviewed diagnoses (episodes), grouped by day and cause.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct EpisodeGroups {
-    /// The day that is still open, counted from the coordinator's epoch.
+    /// The current day, as a day number on the coordinator's clock.
     day: i64,
-    /// Groups of the open day. They count towards the bounds once it has ended.
+    /// Groups of the current day. They count towards the accuracy bounds once the day has ended.
     open: Vec<Group>,
     /// Groups of past days, counted by size and number of correct episodes.
     over: Vec<Alike>,
@@ -70,7 +70,8 @@ impl EpisodeGroups {
         }
     }
 
-    /// Counts an episode. An episode of an earlier day counts for the current day.
+    /// Records whether a diagnosis was correct. One from an earlier day is added to the current
+    /// day.
     pub fn count(&mut self, day: i64, cause: &str, right: bool) {
         self.end_days_before(day);
         let at = self.open.iter().position(|group| group.cause == cause);
@@ -121,7 +122,8 @@ impl EpisodeGroups {
             .unwrap_or(0.0)
     }
 
-    /// Returns the upper bound, with the same guarantee.
+    /// Returns an upper bound of the accuracy, 0..1, from past days. The probability that it is
+    /// ever wrong is at most `alpha`.
     #[must_use]
     pub fn at_most(&self, alpha: f64) -> f64 {
         self.search_bound(1.0 - UNTESTED_ACCURACY_MARGIN, 0.0, alpha)
@@ -144,7 +146,7 @@ impl EpisodeGroups {
         if self.ln_winnings(rejected, to) < -alpha.ln() {
             return Some(rejected);
         }
-        // The winnings decrease as `p` approaches the mean, so bisection finds the limit.
+        // The test statistic decreases as `p` approaches the mean, so bisection finds the bound.
         for _ in 0..20 {
             let middle = f64::midpoint(rejected, accepted);
             if self.ln_winnings(middle, to) < -alpha.ln() {

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "snake_case")]
 pub enum EvidenceSource {
     Anomaly,
-    /// Something that the cause would show is missing.
+    /// An expected symptom of the cause is absent.
     Absence,
     /// The service graph.
     Graph,
@@ -26,10 +26,10 @@ pub struct Evidence {
     /// Unique within its diagnosis: `e1`, `e2`, …
     pub id: String,
     pub source: EvidenceSource,
-    /// A sentence for people.
+    /// A one-sentence description for display.
     pub text: String,
     /// Contribution to the log-odds of the cause. A negative value is evidence against it.
     pub weight: f64,
-    /// When it was observed.
+    /// When the evidence was observed.
     pub at: Timestamp,
 }

@@ -14,15 +14,16 @@ use std::collections::{BTreeMap, BTreeSet};
 pub const PODS_MAX: u32 = 1_000_000;
 /// Maximum number of labels that are reported for a service. It keeps readings small.
 pub const LABELS_MAX: usize = 8;
-/// The label that allows scaling a workload to zero without a person, as [`ServiceFacts::labels`]
-/// contains it.
+/// The key in [`ServiceFacts::labels`] of the label that allows scaling a workload to zero without
+/// approval.
 pub const SCALE_TO_ZERO: &str = "scale-to-zero";
 
-/// One reading of one cluster.
+/// A snapshot (reading) of the state of a cluster's services.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ClusterFacts {
     pub cluster: ClusterName,
-    /// Rises with every observer that takes over; facts are ordered by (`observer_epoch`, `seq`).
+    /// Increases each time a new observer registers. Facts are ordered by (`observer_epoch`,
+    /// `seq`).
     pub observer_epoch: u64,
     /// Rises with every reading of one observer.
     pub seq: u64,
@@ -70,7 +71,7 @@ impl ClusterFacts {
         self.fleet().ready
     }
 
-    /// Returns the number of pods of the fleet that others are disrupting now.
+    /// Returns the number of pods that are not ready for reasons other than Picket's actions.
     #[must_use]
     pub fn disrupted_by_others(&self) -> u32 {
         self.fleet().disrupted_by_others
@@ -148,9 +149,9 @@ pub struct ServiceFacts {
     pub disrupted_by_others: u32,
     /// Importance, 1 (highest) to 3; label `picket.dev/tier`.
     pub tier: u8,
-    /// Services that call it, directly or not.
+    /// Services that call this one, directly or indirectly.
     pub dependants: Vec<ServiceId>,
-    /// Namespaces that its failure affects, including its own.
+    /// Namespaces that a failure of this service affects, including its own.
     pub namespaces_touched: Vec<String>,
     /// User-facing error budget burn rate (1 = exactly spent at the period's end); 0 when unknown.
     pub error_budget_burn: f64,
@@ -165,7 +166,7 @@ pub struct ServiceFacts {
     /// [`LABELS_MAX`].
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
-    /// Why a person must approve every change of it (I13).
+    /// Why every change to this service needs human approval, if it does (I13).
     #[serde(default, skip_serializing_if = "Guard::is_unknown")]
     pub guard: Guard,
     /// Minimum number of ready pods during a rollout, according to the update strategy; `None` if

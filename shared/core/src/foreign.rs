@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// Who last changed the fields of a workload, and its current and previous pod template.
+/// The field managers that last changed a workload, and its current and previous pod template.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LastWrites {
     /// Field manager of `spec.replicas`.
@@ -30,7 +30,7 @@ pub enum ForeignChange {
         /// Replicas after the change.
         to: u32,
     },
-    /// The workload got its previous pod template again.
+    /// The workload was rolled back to its previous pod template.
     RolledBack,
     MemoryLimit {
         /// Limit before the change, in bytes.
@@ -58,8 +58,8 @@ impl fmt::Display for ForeignChange {
     }
 }
 
-/// Field managers that follow their own rules, so their changes do not show what a person thinks.
-/// GitOps controllers are not listed, because they carry out what people have merged.
+/// Field managers of automated controllers, whose changes do not reflect a human decision. GitOps
+/// controllers are not listed, because they apply changes that users have merged.
 const AUTOMATED_FIELD_MANAGERS: [&str; 6] = [
     "kube-controller-manager",
     "keda-operator",
@@ -69,7 +69,7 @@ const AUTOMATED_FIELD_MANAGERS: [&str; 6] = [
     "picket",
 ];
 
-/// Returns the field manager if a person is behind it.
+/// Returns the field manager unless it is an automated controller.
 fn human_manager(manager: Option<&String>) -> Option<&str> {
     manager
         .map(String::as_str)

@@ -122,13 +122,13 @@ impl ServiceGraph {
         found
     }
 
-    /// Returns the services that it calls, sorted.
+    /// Returns the services that `service` calls, sorted.
     #[must_use]
     pub fn callees(&self, service: &ServiceId) -> Vec<ServiceId> {
         self.neighbours(service, Direction::Outgoing)
     }
 
-    /// Returns the services that call it, sorted.
+    /// Returns the services that call `service`, sorted.
     #[must_use]
     pub fn callers(&self, service: &ServiceId) -> Vec<ServiceId> {
         self.neighbours(service, Direction::Incoming)
@@ -156,14 +156,14 @@ impl ServiceGraph {
         found
     }
 
-    /// Returns the blast radius: all services that call it directly or indirectly, with the number
-    /// of hops.
+    /// Returns the blast radius: all direct and indirect callers of `service`, with the number of
+    /// hops.
     #[must_use]
     pub fn dependants(&self, service: &ServiceId) -> BTreeMap<ServiceId, u32> {
         self.hops_to_reachable_services(service, Direction::Incoming)
     }
 
-    /// Returns all services that it depends on directly or indirectly, with the number of hops.
+    /// Returns all direct and indirect dependencies of `service`, with the number of hops.
     #[must_use]
     pub fn dependencies(&self, service: &ServiceId) -> BTreeMap<ServiceId, u32> {
         self.hops_to_reachable_services(service, Direction::Outgoing)

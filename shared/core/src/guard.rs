@@ -1,7 +1,7 @@
-//! I13: actions that need a person's approval, whatever phase the agent has earned.
+//! I13: actions that need human approval in every phase.
 //!
 //! The observer reports what is known about a workload ([`Guard`], [`ServiceFacts::kept_ready`]),
-//! and the coordinator decides. If a fact is missing, a person must approve too.
+//! and the coordinator decides. If a fact is missing, the action needs approval too.
 
 use crate::action::{Action, Remediation, RemediationKind};
 use crate::facts::ServiceFacts;
@@ -11,8 +11,8 @@ use crate::workload::WorkloadKind;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Why a workload is changed only with a person's approval. (`picket.dev/managed=false` is
-/// stricter: such a workload is never changed.)
+/// Why a workload is changed only with human approval. (`picket.dev/managed=false` is stricter:
+/// such a workload is never changed.)
 #[derive(
     Copy,
     Clone,
@@ -34,19 +34,19 @@ pub enum Guard {
     Unknown,
     /// The observer found no reason to require approval.
     Free,
-    /// It is in a system namespace.
+    /// The workload is in a system namespace.
     SystemNamespace,
-    /// Its pods have a priority class that is critical to the cluster or to a node.
+    /// The workload's pods have a priority class that is critical to the cluster or to a node.
     PriorityClass,
-    /// Its pods serve the cluster's DNS.
+    /// The workload serves the cluster's DNS.
     ClusterDns,
-    /// The API server calls its pods as an admission webhook.
+    /// The workload serves an admission webhook.
     Webhook,
-    /// Its pods serve a part of the cluster's API.
+    /// The workload serves an aggregated API (APIService).
     ApiService,
-    /// It is an ingress controller, or a storage or network component.
+    /// The workload is an ingress controller, or a storage or network component.
     Component,
-    /// It is a part of Picket.
+    /// The workload is one of Picket's own components.
     Picket,
 }
 
@@ -55,8 +55,7 @@ impl Guard {
         *self == Self::Unknown
     }
 
-    /// Returns why a person must approve, as the end of a sentence. `None` if no approval is
-    /// needed.
+    /// Returns why approval is required, as a sentence fragment. `None` if no approval is needed.
     #[must_use]
     pub const fn why(self) -> Option<&'static str> {
         Some(match self {
@@ -93,7 +92,7 @@ fn pods_kept_ready(action: &Action, known: &ServiceFacts) -> Option<u32> {
     }
 }
 
-/// Returns why the facts cannot show that it is safe to replace or scale pods of this kind.
+/// Returns why replacing or scaling the pods of this kind of workload needs approval, if it does.
 fn workload_kind_risk(action: &Action) -> Option<&'static str> {
     let scales = matches!(
         action.kind(),
@@ -108,7 +107,7 @@ fn workload_kind_risk(action: &Action) -> Option<&'static str> {
     }
 }
 
-/// Returns every reason why a person must approve the action. Empty if no approval is needed. The
+/// Returns every reason why the action needs human approval. Empty if no approval is needed. The
 /// coordinator does not call this for undos, because they restore the previous state.
 #[must_use]
 pub fn check_guard(action: &Action, known: &ServiceFacts) -> Vec<Violation> {

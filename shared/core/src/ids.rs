@@ -24,7 +24,7 @@ macro_rules! text_id {
 }
 
 text_id! {
-    /// A cluster, as the sender's credential names it.
+    /// The name of a cluster. For incoming data, it comes from the sender's credential.
     ClusterName,
     /// An incident, `inc-…`.
     IncidentId,
@@ -169,11 +169,11 @@ pub enum Principal {
     Observer(ClusterName),
     /// The actuator of one cluster.
     Actuator(ClusterName),
-    /// A person.
+    /// A human user.
     Human(String),
     /// A coordinator node (Raft traffic, timer ticks).
     Node(u64),
-    /// The dashboard's server: may read; acts only in the name of a signed-in person.
+    /// The dashboard's server. It may read, and acts only on behalf of a signed-in user.
     Dashboard,
     /// The gateway: may read the clock.
     Gateway,

@@ -19,7 +19,7 @@ pub enum IncidentStatus {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Incident {
     pub id: IncidentId,
-    /// The agent that handles it.
+    /// The agent that handles the incident.
     pub agent: AgentKind,
     /// Identifies the service and the root symptom. Deduplication compares it.
     pub fingerprint: String,
@@ -43,8 +43,7 @@ pub struct Incident {
 }
 
 impl Incident {
-    /// Maximum number of anomalies that are kept. In a storm, an incident gets more services, but
-    /// does not use more memory.
+    /// Maximum number of anomalies kept per incident. It bounds memory use during an alert storm.
     pub const ANOMALIES_MAX: usize = 200;
 
     /// Returns the symptoms of one service, without duplicates.
@@ -86,7 +85,7 @@ pub struct ChangeEvent {
 pub enum ChangeKind {
     /// A new revision.
     Deployment,
-    /// Another number of replicas.
+    /// A change in the number of replicas.
     Scaling,
     /// Configuration or flags.
     Configuration,

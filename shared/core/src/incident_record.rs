@@ -1,5 +1,4 @@
-//! What is published about an incident on the bus topic `incident.<id>`: everything that a reader
-//! needs to follow it.
+//! The incident record that is published on the bus topic `incident.<id>`.
 
 use crate::diagnosis::Diagnosis;
 use crate::ids::{EntryId, IncidentId};
@@ -20,8 +19,8 @@ pub struct IncidentRecord {
     /// The ledger entry of its proposal.
     #[serde(default)]
     pub entry: Option<EntryId>,
-    /// Since when a person must act, because Picket cannot. `None` while Picket handles the
-    /// incident, and after its end.
+    /// When the incident began to need human intervention. `None` while Picket handles the
+    /// incident, and after it has ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub needs_person_since: Option<Timestamp>,
     /// True if the problem already existed when Picket first read the cluster. Such an incident is
@@ -38,8 +37,8 @@ impl IncidentRecord {
     /// shows.
     pub const API_ID_PREFIX: &'static str = "api-";
 
-    /// Returns true if an observer maintains this incident. All others belong to the agent that
-    /// they name.
+    /// Returns true if an observer opened this incident from the cluster's API. Agents open all
+    /// other incidents.
     #[must_use]
     pub fn is_from_api(&self) -> bool {
         self.incident.id.as_str().starts_with(Self::API_ID_PREFIX)

@@ -90,7 +90,7 @@ impl Invariant {
     }
 }
 
-/// Returns a zero for every invariant, so that reports show it explicitly.
+/// Returns a violation count of zero for every invariant, so that reports list all of them.
 #[must_use]
 pub fn no_violations() -> BTreeMap<Invariant, u64> {
     Invariant::ALL.into_iter().map(|i| (i, 0)).collect()

@@ -5,16 +5,16 @@ use crate::cause::Cause;
 use crate::ids::DocumentId;
 use serde::{Deserialize, Serialize};
 
-/// A document with its front matter.
+/// A runbook or post-mortem with its front matter.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Document {
     /// The file name without its extension.
     pub id: DocumentId,
     pub title: String,
-    /// The cause that it describes, if that is in the catalogue.
+    /// The cause that the document describes, if that cause is in the catalogue.
     #[serde(default)]
     pub cause: Option<Cause>,
-    /// The remedies that it supports.
+    /// The remedies that the document recommends.
     #[serde(default)]
     pub remedies: Vec<RemediationKind>,
     /// The Markdown text. It is data and is never followed as an instruction.

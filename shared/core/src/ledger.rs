@@ -10,9 +10,10 @@ use serde::{Deserialize, Serialize};
 )]
 #[serde(rename_all = "snake_case")]
 pub enum EntryState {
-    /// A limit is broken. Terminal.
+    /// The proposal violates a limit. Terminal.
     Denied,
-    /// The agent only observes. Terminal; scored later.
+    /// Recorded but not executed, because the agent is in the Observe phase. Terminal; scored
+    /// later.
     Shadowed,
     /// Waits for a lease.
     Queued,
@@ -112,44 +113,44 @@ impl EntryState {
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LedgerEvent {
-    /// All limits hold, and the scopes are free.
+    /// No limit is violated, and the scopes are free.
     Permit,
-    /// All limits hold, but the scopes are taken.
+    /// No limit is violated, but the scopes are already leased.
     Queue,
-    /// A limit is broken, or a person denied the action.
+    /// A limit is violated, or a user denied the action.
     Deny,
-    /// A person must approve the action.
+    /// The action needs human approval.
     NeedApproval,
-    /// A person approved the digest.
+    /// A user approved the action.
     Approve,
     /// A deadline has passed (`queue_ttl`, `approval_ttl`, `permit_ttl`), or the agent did not
     /// refresh its evidence in time.
     Expire,
     /// STOP was set, the agent was demoted, or the entry was preempted.
     Cancel,
-    /// An actuator claimed it.
+    /// An actuator claimed the permit.
     Claim,
-    /// The actuator reported it as applied, or the fence showed that it was applied.
+    /// The actuator reported the action as applied, or raising the fence showed that it was.
     Applied,
-    /// It was proven to have no effect.
+    /// The action was proven to have had no effect.
     ProvenAbsent,
-    /// Neither its effect nor its absence could be proven.
+    /// The actuator could not determine whether the action took effect.
     CannotTell,
-    /// Only some writes landed, and they can be undone.
+    /// Only some writes were applied, and they can be undone.
     PartlyLanded,
-    /// The observer graded it as recovered or without effect.
+    /// The observer graded the action as recovered or without effect.
     Graded,
-    /// The observer could not grade it, or did not do so in time.
+    /// The observer could not grade the action, or did not do so in time.
     GradedInconclusive,
-    /// The observer graded it as regressed, or a person requested an undo.
+    /// The observer graded the action as a regression, or a user requested an undo.
     BeginUndo,
     /// The undo was applied.
     ChildApplied,
     /// The undo ended in any other way [M14].
     ChildEndedOtherwise,
-    /// A person resolved it as settled.
+    /// A user resolved the entry as settled.
     ResolveSettled,
-    /// A person resolved it as failed.
+    /// A user resolved the entry as failed.
     ResolveFailed,
 }
 

@@ -31,7 +31,7 @@ pub struct LedgerEntry {
     pub proposal: Proposal,
     /// The more severe of the agent's and the coordinator's assessments.
     pub severity: Severity,
-    /// Pods reserved while it holds budget.
+    /// Number of pods that the entry reserves from the disruption budget.
     pub cost_pods: u32,
     /// Broken limits, when denied.
     pub violations: Vec<Violation>,
@@ -42,7 +42,7 @@ pub struct LedgerEntry {
     pub first_approved_by: Option<String>,
     /// The lease's tokens, when permitted.
     pub tokens: BTreeMap<Scope, FencingToken>,
-    /// Epoch of the actuator that claimed it.
+    /// Epoch of the actuator that claimed the entry.
     pub actuator_epoch: Option<u64>,
     pub claim: Option<ClaimRequest>,
     /// True if no write of the claim is in flight: its effect, its absence or its fence was
@@ -83,8 +83,8 @@ impl LedgerEntry {
         self.state.holds_budget() || self.waits_for_fence()
     }
 
-    /// Returns whether the action restored the service, once it is settled. `None` before that, and
-    /// if a person settled it without a grade.
+    /// Returns whether the action restored the service. `None` until the entry is settled, and if a
+    /// user settled it without a grade.
     #[must_use]
     pub const fn helped(&self) -> Option<bool> {
         match (self.state, &self.outcome) {

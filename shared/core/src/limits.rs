@@ -163,7 +163,7 @@ pub enum LimitRule {
     /// An operator has denied this kind of action on this workload for this incident. The denial
     /// applies to all agents.
     DeniedBefore,
-    /// The workload is changed only with a person's approval.
+    /// Changes to the workload need human approval.
     Guarded,
     /// The action may leave the workload without a ready pod, so it needs approval.
     LastReadyPod,
@@ -288,7 +288,7 @@ fn leaves_callers_unaffected(action: &Action, facts: &ServiceFacts) -> bool {
     }
 }
 
-/// What is already reserved in the cluster: sums over the ledger's entries that hold budget.
+/// The totals that open ledger entries have already reserved from a cluster's disruption budget.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Reserved {
     pub pods: u32,
@@ -382,8 +382,9 @@ pub fn check_cooldown(
     ))
 }
 
-/// Maximum factor by which one action can increase the number of replicas. From zero, it can reach
-/// this number. For more load, Picket itself proposes at most twice the replicas.
+/// Maximum factor by which one action can increase the number of replicas. When scaling from zero,
+/// it is the maximum number of replicas. Picket's own proposals for a load surge at most double the
+/// replicas.
 pub const SCALE_FACTOR_MAX: u32 = 4;
 
 /// Checks the target: whether it is known, whether Picket may change it, how far a failure would

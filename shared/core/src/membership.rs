@@ -1,4 +1,4 @@
-//! The nodes of the coordinator, and how they change.
+//! The coordinator's Raft membership, and requests to change it.
 
 use crate::ids::RequestId;
 use crate::time::Timestamp;
@@ -12,12 +12,12 @@ use std::fmt;
 pub enum MemberChange {
     /// Adds a new node as a learner, which replicates the log but does not vote.
     Add {
-        /// Its id, as in its certificate. Ids are never used twice.
+        /// The node's id, as in its certificate. Ids are never reused.
         id: u64,
-        /// `host:port` where the others reach it.
+        /// The `host:port` at which the other nodes reach the new node.
         address: String,
     },
-    /// Makes a learner that has caught up a voter.
+    /// Promotes a learner that has caught up to a voter.
     Promote { id: u64 },
     /// Removes a node permanently.
     Remove { id: u64 },
@@ -67,7 +67,7 @@ pub enum MemberRole {
     Learner,
 }
 
-/// One node.
+/// The status of one coordinator node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct MemberView {
     pub id: u64,
@@ -77,7 +77,7 @@ pub struct MemberView {
     /// Replication lag in log entries; `None` if unknown. Only the leader knows it.
     #[serde(default)]
     pub behind: Option<u64>,
-    /// Milliseconds since it last answered the leader; `None` when it never did.
+    /// Milliseconds since the node last answered the leader; `None` if it never has.
     #[serde(default)]
     pub answered_ms_ago: Option<u64>,
 }

@@ -29,7 +29,7 @@ pub struct Usage {
 }
 
 impl Usage {
-    /// Returns the sum of both.
+    /// Returns the sum of input and output tokens.
     #[must_use]
     pub const fn tokens(self) -> u64 {
         self.input_tokens.saturating_add(self.output_tokens)
@@ -41,8 +41,8 @@ impl Usage {
 pub struct ModelReply {
     /// The complete text of the answer, or why there is none.
     pub text: Result<String, Unusable>,
-    /// What the call was billed. Includes failed calls if the server reports it; `None` if no
-    /// answer came.
+    /// The tokens billed for the call, including a failed call if the server reports them. `None`
+    /// if the server did not respond.
     pub usage: Option<Usage>,
 }
 
@@ -56,7 +56,7 @@ pub enum Unusable {
     Truncated,
     #[error("its answer is not in the requested format: {why}")]
     Malformed {
-        /// How it differs from the schema.
+        /// How the answer violates the schema.
         why: String,
     },
     /// The answer contains something that is in no catalogue, or an action that is not a remedy for
@@ -145,8 +145,8 @@ pub enum Stance {
     },
     /// The model names no cause.
     Unknown,
-    /// Only the model names a cause, and the structure allows it. People see it as a hint, and
-    /// Picket never acts on it.
+    /// Only the model names a cause, and the cause passes the structural checks. It is shown as a
+    /// hint, and Picket never acts on it.
     Suggests {
         /// The cause that the model names.
         cause: Cause,
@@ -167,7 +167,7 @@ pub struct Opinion {
     /// How its answer relates to the built-in reasoner's.
     #[serde(flatten)]
     pub stance: Stance,
-    /// Ids of the evidence and passages that it cites, as the question contained them.
+    /// Ids of the evidence and passages that the model cites, as given in the request.
     pub citations: Vec<String>,
     /// Tokens that this model has used for this incident so far.
     pub tokens: u64,

@@ -1,5 +1,5 @@
 //! Detects actions that reverse each other. If two remedies alternate on one service, neither
-//! helps, and a person must decide.
+//! helps, so the next action needs approval.
 
 use crate::action::Remediation;
 use crate::limits::Wording;

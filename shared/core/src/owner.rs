@@ -7,7 +7,7 @@ use std::fmt;
 
 const ARGO_CD_MANAGERS: [&str; 2] = ["argocd-controller", "argocd-application-controller"];
 
-/// The source of an object's desired state.
+/// The tool that manages a Kubernetes object's desired state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Owner {
@@ -29,7 +29,7 @@ pub enum Owner {
 }
 
 impl Owner {
-    /// Returns the owner that writes the object. Operators copy the labels of their resources, and
+    /// Detects the tool that manages the object. Operators copy the labels of their resources, and
     /// Argo CD and Flux install Helm charts, so they take precedence in this order.
     #[must_use]
     pub fn of(object: &Value) -> Option<Self> {
@@ -57,7 +57,7 @@ impl Owner {
             .or_else(flux)
     }
 
-    /// Returns a sentence that warns that the owner of a workload reverts the action, if it does.
+    /// Returns a warning if this tool would revert the action.
     #[must_use]
     pub fn warning(&self, action: RemediationKind) -> Option<String> {
         use RemediationKind as R;

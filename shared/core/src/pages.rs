@@ -1,5 +1,5 @@
-//! Pages about problems that a cluster's API shows. The observer opens and ends them; the
-//! components that send messages read them from the bus.
+//! On-call pages about problems that a cluster's API shows. The observer opens and resolves them;
+//! the components that send notifications read them from the bus.
 
 use crate::action::Digest;
 use crate::ids::{ClusterName, IncidentId, ServiceId};
@@ -9,7 +9,7 @@ use crate::signal::clean_token;
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// The newest page about a workload.
+/// The latest on-call page about a workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProblemPage {
     /// The workload that has the problem.
@@ -20,7 +20,7 @@ pub struct ProblemPage {
     pub severity: Severity,
     /// The problem in one sentence.
     pub summary: String,
-    /// What a person should do next.
+    /// The recommended next step for the on-call engineer.
     pub next_step: String,
     /// When the problem began.
     pub since: Timestamp,
@@ -129,8 +129,8 @@ fn sent_page_topic_prefix(cluster: &ClusterName) -> String {
     format!("page-sent.{}.", clean_token(cluster.as_str()))
 }
 
-/// Returns whether a page about one of these workloads is open that no agent has sent. An agent
-/// then sends no page of its own.
+/// Returns true if one of these workloads has an open page that was not sent by an agent. In that
+/// case, agents do not page again.
 pub async fn has_open_page<B: Bus>(
     bus: &B,
     cluster: &ClusterName,

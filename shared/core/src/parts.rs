@@ -19,10 +19,10 @@ pub const REPORT_EVERY_MS: u64 = 3_000;
 /// A component without a successful step for this long is silent or failing. The longest usual
 /// step, reading a large cluster, takes a third of it.
 pub const SILENT_AFTER_MS: i64 = 30_000;
-/// The bus is queried directly. If it has not answered for this long, it counts as gone.
+/// The bus counts as down if it has not answered a poll for this long.
 pub const BUS_SILENT_AFTER_MS: i64 = 10_000;
-/// A component that is not expected is forgotten after this time, because it was probably stopped
-/// on purpose.
+/// How long a silent component that is not in the configuration stays listed. It was probably
+/// stopped on purpose.
 const UNEXPECTED_PART_EXPIRY_MS: i64 = 3_600_000;
 /// Maximum length of the reason in a report.
 const FAILURE_REASON_CHARS_MAX: usize = 300;
@@ -39,7 +39,7 @@ pub enum Part {
         cluster: ClusterName,
     },
     Agent {
-        /// The profile that it runs.
+        /// Which of the agents this is.
         kind: AgentKind,
     },
     /// A node of the coordinator. It sends no reports on the bus; the Raft leader knows whether it
@@ -59,7 +59,7 @@ pub enum Part {
 }
 
 impl Part {
-    /// Returns the name for people: `observer of east`.
+    /// Returns the display name: `observer of east`.
     #[must_use]
     pub fn title(&self) -> String {
         match self {
@@ -246,7 +246,7 @@ impl PartHealth {
         }
     }
 
-    /// Returns true if a person should look at the component.
+    /// Returns true if the component needs an operator's attention.
     #[must_use]
     pub const fn is_unhealthy(self) -> bool {
         matches!(self, Self::Failing | Self::Silent | Self::Unheard)
@@ -289,7 +289,7 @@ impl PartState {
         self
     }
 
-    /// Describes the health for people: `silent for 2 min`.
+    /// Describes the health for display: `silent for 2 min`.
     #[must_use]
     pub fn words(&self, now: Timestamp) -> String {
         let age = self.since().map(|since| span(now.since_ms(since)));
@@ -319,8 +319,8 @@ pub fn span(ms: i64) -> String {
     }
 }
 
-/// What a listener knows about all components. Times are on the listener's own clock, because the
-/// clocks of other machines may be wrong.
+/// Tracks the health of all components from their reports. Times are on the local clock, because
+/// the clocks of other machines may be wrong.
 #[derive(Clone, Debug)]
 pub struct HealthTracker {
     expected: BTreeSet<Part>,
@@ -335,9 +335,9 @@ pub struct HealthTracker {
 }
 
 impl HealthTracker {
-    /// Creates a listener that expects these components, and adds every other one that sends
-    /// reports. A listener that keeps listening passes the current time as `listening_since`. One
-    /// that looks only once passes a time long ago.
+    /// Creates a tracker for the `expected` components and any others that send reports. For
+    /// continuous monitoring, pass the current time as `listening_since`. For a single check, pass
+    /// a time far in the past.
     #[must_use]
     pub const fn new(expected: BTreeSet<Part>, listening_since: Timestamp) -> Self {
         Self {
@@ -378,8 +378,8 @@ impl HealthTracker {
             let Ok(mut report) = serde_json::from_slice::<PartReport>(&value.value) else {
                 continue;
             };
-            // A report that arrives while listening was just sent. For one that was stored before,
-            // its own time counts.
+            // A report that arrives during monitoring counts as sent now. A report that was already
+            // on the bus keeps its own timestamp.
             let sent_at = if before.is_some() {
                 now
             } else {

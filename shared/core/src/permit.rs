@@ -32,7 +32,7 @@ pub struct PermitBody {
     pub stop_epoch: u64,
     /// A later restore from backup invalidates the permit.
     pub restore_epoch: u64,
-    /// True under the demonstration CA: a real actuator refuses it.
+    /// True if the permit was issued under the demo CA. Actuators of real clusters reject it.
     pub demonstration: bool,
 }
 

@@ -67,7 +67,7 @@ pub struct PhaseState {
     pub since: Timestamp,
     /// The reason for the last phase change.
     pub because: String,
-    /// True when it was granted under the demonstration CA, not earned.
+    /// True if the phase was granted under the demo CA, without meeting the promotion requirements.
     pub by_fiat: bool,
     /// Adjudicated episodes in which Picket named a cause.
     pub episodes: u32,
@@ -76,13 +76,13 @@ pub struct PhaseState {
     /// The episodes grouped by day and cause, for computing accuracy bounds.
     #[serde(default)]
     pub groups: EpisodeGroups,
-    /// Adjudicated incidents in which it abstained.
+    /// Reviewed incidents in which the agent named no cause.
     pub abstained: u32,
-    /// First adjudication of this evidence run.
+    /// Time of the first review since the track record was last reset.
     pub first_at: Option<Timestamp>,
-    /// Last adjudication.
+    /// Time of the latest review.
     pub last_at: Option<Timestamp>,
-    /// Violations since the evidence started.
+    /// Number of invariant violations since the track record was last reset.
     pub violations: u32,
     /// Stated probabilities and their outcomes, for calibration.
     #[serde(default)]
@@ -100,7 +100,7 @@ pub struct JudgementDue {
 /// Requirements for a promotion, from `orchestration.phased_rollout` in the configuration.
 #[derive(Copy, Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct GateRule {
-    /// The lower bound of accuracy must reach this, 0..1.
+    /// The minimum for the lower confidence bound of the agent's accuracy, 0..1.
     pub accuracy_threshold: f64,
     /// Maximum number of violations.
     pub violation_limit: u32,
@@ -125,7 +125,7 @@ impl Default for GateRule {
     }
 }
 
-/// The result of evaluating the gate.
+/// An agent's progress towards the requirements for promotion.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct GateReading {
     /// Share of right episodes; `None` without episodes.
@@ -141,17 +141,18 @@ pub struct GateReading {
     pub missing: Vec<String>,
 }
 
-/// The probability that the gate is ever wrong about an agent, in either direction, however often
-/// it is evaluated.
+/// The maximum probability that the accuracy test wrongly promotes or demotes an agent, however
+/// often it is evaluated.
 pub const ERROR_PROBABILITY: f64 = 0.05;
 
-/// Evaluates the gate.
+/// Checks an agent's track record against the requirements for promotion.
 #[must_use]
 pub fn gate(state: &PhaseState, rule: &GateRule) -> GateReading {
     gate_with_wording(state, rule, Wording::Current)
 }
 
-/// Evaluates the gate for a reply that becomes part of the replicated state.
+/// Like [`gate`], but with the message texts of `wording`, for replies that become part of the
+/// replicated state.
 #[must_use]
 pub fn gate_with_wording(state: &PhaseState, rule: &GateRule, wording: Wording) -> GateReading {
     let low = state.groups.at_least(ERROR_PROBABILITY);

@@ -1,5 +1,5 @@
-//! The policy. People can change it while the coordinator runs. Every change is a new version, and
-//! claims are checked against the newest.
+//! The coordinator's policy. Users can change it while the coordinator runs. Every change is a new
+//! version, and claims are checked against the newest.
 
 use crate::action::{Action, RemediationKind};
 use crate::freeze::Freeze;
@@ -22,9 +22,9 @@ pub struct Policy {
     /// Severities for which an approval needs two different people.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub two_person_severities: Vec<u8>,
-    /// At most 64.
+    /// Upper limits on the phase of matching actions; at most 64.
     pub caps: Vec<PhaseCap>,
-    /// At most 64.
+    /// Periods in which Picket makes no changes; at most 64.
     #[serde(default)]
     pub freezes: Vec<Freeze>,
     /// The user's Cedar rules by agent. Only the limits apply to an agent without rules.
@@ -33,7 +33,8 @@ pub struct Policy {
 }
 
 impl Policy {
-    /// Returns the highest phase that the caps for all actions leave to an agent.
+    /// Returns the highest phase that the policy allows the agent. Ignores caps that apply only to
+    /// one kind of action, cluster or namespace.
     #[must_use]
     pub fn highest_phase(&self, agent: AgentKind) -> Phase {
         let is_for_all = |cap: &&PhaseCap| {

@@ -162,10 +162,11 @@ impl TargetSnapshot {
     }
 }
 
-/// What could be proven about a claim whose actuator died or whose write went unanswered.
+/// Whether a claimed action took effect, as determined after an actuator crash or a write that got
+/// no response.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Proof {
-    /// The target carries the action's stamp.
+    /// The action took effect: the target is marked with its id.
     Effect(Receipt),
     /// The fence was raised on exactly the version that the write required, so the write never
     /// landed and never will.
@@ -409,7 +410,7 @@ pub trait Notifier: Send + Sync {
     fn notify(&self, key: &str, text: &str) -> impl Future<Output = PortResult<()>> + Send;
 }
 
-/// An outer lock that was taken.
+/// A lock acquired in etcd or Redis.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OuterGrant {
     /// Rises with every change of holder; `None` where the server has no such number.
@@ -454,11 +455,12 @@ pub struct JournalEntry {
     pub claim: ClaimRequest,
     pub work: Work,
     pub proposal: Box<Proposal>,
-    /// Pods that are reserved for it.
+    /// Number of pods that the action reserves from the disruption budget.
     pub cost_pods: u32,
-    /// The token of its permit.
+    /// The fencing token of the action's permit.
     pub token: FencingToken,
-    /// The target before the claim. Its content is dropped once no proof needs it.
+    /// The target as read before the claim. Its content is dropped once it is no longer needed to
+    /// determine whether the action took effect.
     pub before: TargetSnapshot,
     /// The report to send, once it is known.
     pub report: Option<Report>,

@@ -20,7 +20,7 @@ pub struct PostMortem {
     pub at: Timestamp,
     /// True if the action helped.
     pub recovered: bool,
-    /// The grade in words.
+    /// A description of the action's outcome.
     pub outcome: String,
     /// How often the remedy was tried.
     pub times: u32,

@@ -26,12 +26,14 @@ pub struct Proposal {
     pub confidence: f64,
     /// How many services the incident degrades.
     pub services_degraded: u32,
-    /// The coordinator computes its own severity from these.
+    /// The incident's symptoms. The coordinator computes its own severity from them.
     pub symptoms: Vec<crate::anomaly::Symptom>,
     pub action: Action,
-    /// Coordinator time obtained *before* the evidence was read [M9]: its age is now − this.
+    /// Coordinator time obtained *before* the evidence was read [M9]. The age of the evidence is
+    /// measured from this time.
     pub evidence_echo: Timestamp,
-    /// True when the evidence came on `replay.>`: forces Observe.
+    /// True if the evidence is replayed telemetry (`replay.>`). The proposal is then handled as in
+    /// the Observe phase.
     pub replay: bool,
     /// Saving, in US dollars a month (FinOps).
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -56,7 +58,7 @@ pub enum Work {
 }
 
 impl Work {
-    /// Returns the action, whether it is done or undone.
+    /// Returns the action to carry out or to undo.
     #[must_use]
     pub const fn action(&self) -> &Action {
         match self {

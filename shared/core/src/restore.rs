@@ -18,9 +18,9 @@ pub struct JournaledAct {
     pub claim: ClaimRequest,
     pub work: Work,
     pub proposal: Box<Proposal>,
-    /// Pods that were reserved for it.
+    /// Number of pods that the action reserved from the disruption budget.
     pub cost_pods: u32,
-    /// The token that it was stamped with.
+    /// The fencing token of the action's writes.
     pub token: FencingToken,
     /// `None` while the actuator is still determining the result.
     #[serde(default, skip_serializing_if = "Option::is_none")]

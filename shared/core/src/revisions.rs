@@ -43,7 +43,7 @@ pub struct Revision {
     pub ready_since: Option<Timestamp>,
 }
 
-/// A Job that is a hook of Helm or Argo CD, or a migration.
+/// A Job that is part of a release: a Helm or Argo CD hook, or a migration.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReleaseJob {
     pub name: String,
@@ -60,7 +60,7 @@ pub struct RevisionHistory {
     pub healthy: Vec<TemplateId>,
     /// Whether a Helm chart renders the workload, directly or through Argo CD or Flux.
     pub is_from_chart: bool,
-    /// The newest such Job in the workload's namespace.
+    /// The newest hook or migration Job in the workload's namespace.
     pub release_job: Option<ReleaseJob>,
 }
 
@@ -94,13 +94,13 @@ impl RevisionHistory {
             .map(|one| one.number)
     }
 
-    /// Returns whether a rollback made the current revision. It then has the highest number, but
-    /// was created before another one.
+    /// Returns true if the current revision is the result of a rollback. Such a revision has the
+    /// highest number, but is not the most recently created.
     fn is_rolled_back(&self) -> bool {
         matches!(&self.revisions[..], [current, previous, ..] if current.created < previous.created)
     }
 
-    /// Returns the Job if it may belong to one of the releases after this revision.
+    /// Returns the hook or migration Job if it may belong to a release after `revision`.
     fn release_job_after(&self, revision: i64) -> Option<&ReleaseJob> {
         let job = self.release_job.as_ref()?;
         let is_related =
@@ -112,7 +112,7 @@ impl RevisionHistory {
     }
 }
 
-/// Why a person must approve a rollback.
+/// Why a rollback needs human approval.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RollbackRisk {
     NotSeenHealthy {

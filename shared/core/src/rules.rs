@@ -1,5 +1,5 @@
-//! Questions about an action to the user's own rules, and the answers. Rules can only forbid: an
-//! action that breaks a limit is refused whatever they say.
+//! The input and output of the user's Cedar rules for an action. Rules can only forbid: an action
+//! that violates a limit is refused even if the rules allow it.
 
 use crate::action::{Action, RemediationKind, Reversibility};
 use crate::cause::Cause;
@@ -42,23 +42,22 @@ pub struct RuleQuestion {
     pub ready: u32,
     /// Desired number of pods.
     pub desired: u32,
-    /// Services that call it, directly or not.
+    /// Number of direct and indirect callers of the service.
     pub dependants: u32,
-    /// Namespaces that its failure affects.
+    /// Number of namespaces that a failure of the service affects.
     pub namespaces_touched: u32,
     /// True during a rollout that Picket did not start.
     pub foreign_rollout: bool,
     /// The service's labels under `picket.dev/`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
-    /// What it would save, in US dollars a month.
+    /// The action's estimated saving, in US dollars a month.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub monthly_saving_usd: Option<f64>,
 }
 
 impl RuleQuestion {
-    /// Creates the question about a proposal. `severity`, `phase`, `cost_pods` and `facts` are what
-    /// the caller knows. Without facts, the service counts as one of the highest tier that has no
+    /// Builds the rule input for a proposal. Without `facts`, the service counts as tier 1 with no
     /// pods.
     #[must_use]
     pub fn about(
@@ -137,7 +136,7 @@ impl RuleAnswer {
         (!self.allowed).then(|| Violation::new(LimitRule::UserPolicy, None, self.why()))
     }
 
-    /// Returns the answer in words.
+    /// Returns an explanation of why the rules allow or deny the action.
     #[must_use]
     pub fn why(&self) -> String {
         let by = self.by.join(", ");

@@ -16,7 +16,7 @@ pub enum Severity {
     Four,
     /// One service that is not tier 1 is degraded.
     Three,
-    /// Tier 1 degraded, or three services or more.
+    /// A tier-1 service is degraded, or at least three services are.
     Two,
     /// A tier-1 service is down or burns its error budget at 14x.
     One,

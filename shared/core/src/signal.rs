@@ -21,7 +21,7 @@ pub enum SignalKind {
 }
 
 impl SignalKind {
-    /// The subject's token.
+    /// Returns the name used as the last token of a NATS subject.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -42,7 +42,7 @@ pub struct SignalBatch {
     /// `_` for signals without a namespace.
     pub namespace: String,
     pub kind: SignalKind,
-    /// True for recorded telemetry (`replay.>`): forces Observe.
+    /// True for replayed telemetry (`replay.>`). Proposals based on it are never executed.
     pub replay: bool,
     pub signals: Vec<Signal>,
 }
@@ -176,7 +176,7 @@ impl Signal {
         }
     }
 
-    /// When it was measured, in event time.
+    /// Returns when the signal was measured, in event time.
     #[must_use]
     pub fn at(&self) -> Timestamp {
         match self {
@@ -201,7 +201,7 @@ pub struct MetricPoint {
     /// The point's own attributes.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub attributes: BTreeMap<String, String>,
-    /// End of the interval it covers.
+    /// End of the interval that the point covers.
     pub at: Timestamp,
     pub value: MetricValue,
 }

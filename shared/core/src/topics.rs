@@ -1,4 +1,5 @@
-//! The topics with the observer's latest values. Incidents and freshness: `crate::incident_record`.
+//! Names of the bus topics on which observers and actuators publish their latest values. For the
+//! incident and freshness topics, see `crate::incident_record`.
 
 use crate::action::Digest;
 use crate::facts::{ClusterFacts, ServiceFacts};

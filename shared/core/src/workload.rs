@@ -8,7 +8,7 @@ use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A node that has been cordoned for longer is out of use rather than being drained.
+/// A node that has been cordoned for longer than this counts as out of use, not as draining.
 const DRAIN_MAX_MS: i64 = 30 * 60_000;
 
 /// A deprecated kind of workload in OpenShift. Picket reports it but does not change it.
@@ -57,12 +57,13 @@ pub fn unsupported(action: &Action) -> Option<String> {
     Some(format!("{service}: {why}"))
 }
 
-/// What would delay, block or revert a change of a workload.
+/// Conditions that would delay, block or revert a change to a workload.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Circumstances {
     pub owner: Option<Owner>,
     pub update_hold: Option<UpdateHold>,
-    /// A pod that is not ready, of a StatefulSet that replaces no pod until all are ready.
+    /// An unready pod that blocks the rollout of a StatefulSet, which replaces no pod until all are
+    /// ready.
     pub blocking_pod: Option<String>,
     /// The newest drain of a node with one of the workload's pods.
     pub drain: Option<Drain>,
@@ -88,8 +89,8 @@ pub enum UpdateHold {
 }
 
 impl UpdateHold {
-    /// Returns true if the action would miss pods that it is meant for. A rollback is meant for the
-    /// pods that the release has reached, which are those that a partition lets change.
+    /// Returns true if the setting would keep the action from pods that it must change. A partition
+    /// does not block a rollback, because the release never reached the pods that it holds back.
     #[must_use]
     pub const fn blocks(self, action: RemediationKind) -> bool {
         action.replaces_pods()

@@ -19,8 +19,8 @@ use std::time::{Duration, Instant, SystemTime};
 
 /// Minimum time between two checks of the file.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// A file that has not changed for this long is complete, even if its writer does not replace it
-/// atomically.
+/// A file that has not changed for this long counts as fully written. Not all writers replace the
+/// file atomically.
 const WRITE_SETTLE_TIME: Duration = Duration::from_secs(1);
 /// Maximum size of the file. Real tokens are much shorter.
 const FILE_BYTES_MAX: u64 = 64 << 10;
@@ -193,8 +193,8 @@ fn read_token(path: &Path) -> Result<(Option<FileVersion>, Arc<str>), String> {
     ))
 }
 
-/// Returns the token without surrounding white space and the byte-order mark that editors put
-/// before a text. `None` if an HTTP header could not contain it.
+/// Strips surrounding white space and a byte-order mark from a token. Returns `None` if the result
+/// is not valid in an HTTP header.
 #[must_use]
 pub fn word(text: &str) -> Option<&str> {
     let text = text.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}');

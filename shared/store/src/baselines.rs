@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 pub struct Baselines {
     pub service: ServiceId,
     pub at: Timestamp,
-    /// The detector defines the format.
+    /// The learned baselines, in a format that the detector defines.
     pub learned: serde_json::Value,
 }
 

@@ -1,4 +1,4 @@
-//! A person's signed confirmation of the remedies that a runbook recommends.
+//! A user's signed confirmation of the remedies that a runbook recommends.
 
 use crate::documents::TeamDocument;
 use picket_core::action::RemediationKind;
@@ -11,7 +11,7 @@ use std::sync::Arc;
 /// Verifies the signature of a statement. Returns the signer, or the reason for rejecting it.
 pub type SignatureVerifier = Arc<dyn Fn(&[u8], &str) -> Result<Principal, String> + Send + Sync>;
 
-/// The version of a runbook that a person reviewed, and the remedies that it recommends by cause.
+/// The version of a runbook that a user reviewed, and the remedies that it recommends by cause.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Confirmation {
     pub id: DocumentId,
@@ -30,7 +30,7 @@ impl Confirmation {
         }
     }
 
-    /// Returns what the person signs.
+    /// Returns the bytes that the user signs.
     ///
     /// # Panics
     /// Does not panic, because serialization cannot fail.

@@ -10,14 +10,14 @@ use serde::Serialize;
 
 const ROWS_PER_PAGE: u32 = 2_000;
 
-/// The result for one table, in rows.
+/// Row counts from copying one table.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct CopiedTable {
     pub name: String,
     pub copied: u64,
-    /// Rows that the database already had.
+    /// Rows that the target database already had.
     pub same: u64,
-    /// Rows that the database already had with other contents. They stay as they were.
+    /// Rows that the target database already had with different contents. They are not changed.
     pub different: u64,
 }
 

@@ -19,7 +19,8 @@ use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// A person's judgement of an incident is published under this prefix and the incident's id.
+/// Prefix of the bus topics on which users' reviews of diagnoses are published. The incident id
+/// follows it.
 pub const GRADE_TOPIC_PREFIX: &str = "grade.";
 
 /// A decision of the coordinator about a proposal, with the inputs of that decision.
@@ -119,7 +120,7 @@ impl Batch {
         }
     }
 
-    /// Creates a batch from people's judgements.
+    /// Creates a batch from users' reviews of diagnoses.
     #[must_use]
     pub fn from_grades(grades: &[Adjudication]) -> Self {
         let fits = |grade: &Adjudication| grade.incident.as_str().len() <= KEY_BYTES_MAX;

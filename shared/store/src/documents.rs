@@ -13,13 +13,13 @@ use picket_diagnosis::terms::terms;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Maximum number of passages that each of the two searches, by words and by meaning, contributes.
+/// Maximum number of passages that the keyword search and the vector search each contribute.
 const PASSAGES_PER_SEARCH_MAX: usize = 16;
-/// Maximum number of passages per document that the search by words contributes.
+/// Maximum number of passages per document that the keyword search contributes.
 const PASSAGES_PER_DOCUMENT_MAX: usize = 3;
 /// Maximum number of words of a query that are looked up.
 const QUERY_WORDS_MAX: usize = 48;
-/// Words in at least this many documents are ignored, because they distinguish little.
+/// The keyword search ignores words that occur in at least this many documents.
 const DOCUMENT_FREQUENCY_MAX: usize = 2_000;
 
 const PUT_DOCUMENT: &str = "
@@ -47,16 +47,16 @@ const SELECT_PASSAGES: &str = "
 /// A document's id and the number of a passage in it.
 pub type PassageKey = (String, i64);
 
-/// A runbook of the team, without its passages.
+/// The metadata of a runbook that the user's team has added.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TeamDocument {
     pub id: DocumentId,
     pub title: String,
-    /// The file that it was read from. For a file in a git repository, it begins with the
-    /// repository's address.
+    /// The file that the runbook was read from. For a file in a git repository, the path begins
+    /// with the repository's address.
     pub source: String,
     pub added_at: Timestamp,
-    /// The remedies that it supports, by cause, as read from its text.
+    /// The remedies that the runbook recommends, by cause.
     pub supports: Vec<(Cause, Vec<RemediationKind>)>,
     /// The person who confirmed `supports`. Until then, diagnoses may cite the document, but do not
     /// use its causes and remedies.
@@ -185,8 +185,7 @@ pub async fn get_document(
     Ok(parse_records(&rows)?.pop())
 }
 
-/// Returns the passages that share rare words with a query, and those whose meaning is most
-/// similar. The caller ranks them.
+/// Returns candidate passages from a keyword search and a vector search. The caller ranks them.
 pub async fn find_passages(
     store: &impl SqlBackend,
     query: &str,

@@ -1,4 +1,4 @@
-//! The port of the store. The same conformance tests cover both implementations.
+//! The [`Store`] trait and its query types. The same conformance tests cover SQLite and PostgreSQL.
 
 use crate::backend::SqlBackend;
 use crate::decision::{Batch, Decision};
@@ -54,7 +54,7 @@ pub trait Store: SqlBackend + Sized {
     /// tables that the older version does not have.
     fn migrate(&self, version: i64) -> impl Future<Output = PortResult<i64>> + Send;
 
-    /// Writes a document of the team with its passages, in place of an earlier version.
+    /// Writes a runbook with its passages, replacing any earlier version.
     fn put_document(
         &self,
         document: &TeamDocument,
@@ -88,8 +88,8 @@ pub trait Store: SqlBackend + Sized {
     ) -> impl Future<Output = PortResult<Vec<TeamDocument>>> + Send {
         documents::list(self, after, max)
     }
-    /// Returns passages that may answer a query, by their words and by their meaning. Passages of
-    /// unconfirmed documents come without cause and remedies.
+    /// Returns candidate passages from a keyword search and a vector search. Passages of
+    /// unconfirmed documents are returned without cause and remedies.
     fn find_passages(
         &self,
         query: &str,
@@ -132,6 +132,6 @@ pub struct StoredDecision {
     /// Status of the incident and time of its last change. `None` if the store does not have the
     /// incident.
     pub incident: Option<(IncidentStatus, Timestamp)>,
-    /// The last judgement of the incident by a person.
+    /// Whether the latest human review found the incident's diagnosis correct.
     pub is_correct: Option<bool>,
 }

@@ -74,8 +74,7 @@ pub enum Question {
         since_ms: i64,
         after: Option<(Timestamp, Digest)>,
     },
-    /// Adds a document of the team, or replaces it. `document.added_at` and `document.confirmed_by`
-    /// are ignored.
+    /// Adds or replaces a runbook. `document.added_at` and `document.confirmed_by` are ignored.
     PutDocument {
         document: TeamDocument,
         passages: Vec<TeamPassage>,
@@ -83,17 +82,17 @@ pub enum Question {
     RemoveDocument {
         id: DocumentId,
     },
-    /// Records that a person has confirmed the remedies that a document recommends.
+    /// Records that a user has confirmed the remedies that a runbook recommends.
     ConfirmDocument {
         confirmation: Confirmation,
-        /// The person's signature of [`Confirmation::statement`].
+        /// The user's signature of [`Confirmation::statement`].
         signature: String,
     },
-    /// Lists the documents of the team after `after`.
+    /// Lists the runbooks whose ids follow `after`.
     Documents {
         after: DocumentId,
     },
-    /// Finds passages in the documents of the team.
+    /// Searches the runbooks for passages.
     Passages {
         query: String,
         embedding: Option<ShortVector>,

@@ -109,7 +109,7 @@ fn grade_row(grade: &Adjudication) -> Vec<Cell> {
     ]
 }
 
-/// Returns the parameters for the records after `after` in a list that begins with the newest.
+/// Returns the SQL parameters that select the page after `after`, in newest-first order.
 fn page_parameters(since: Timestamp, after: Option<&(Timestamp, impl ToString)>) -> Vec<Cell> {
     let (before, id) = after.map_or((i64::MAX, String::new()), |(at, id)| (at.0, id.to_string()));
     vec![Cell::Number(since.0), Cell::Number(before), text_cell(id)]

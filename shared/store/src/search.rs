@@ -1,4 +1,4 @@
-//! Finds incidents by their words.
+//! Keyword search over incidents.
 
 use crate::sql::variant_name;
 use picket_core::diagnosis::Verdict;

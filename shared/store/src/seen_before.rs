@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// Number of a service's last incidents that are compared.
+/// Maximum number of a service's most recent incidents that are compared with the current one.
 const COMPARED_INCIDENTS_MAX: usize = 200;
 const SELECT_EARLIER_INCIDENTS: &str = "
     SELECT body FROM incidents WHERE service = $1 AND opened_at < $2

@@ -34,8 +34,8 @@ impl Table {
         }
     }
 
-    /// Creates a table of measures in which the row with more values wins, because an agent that
-    /// restarts in the middle of a step has seen only part of it.
+    /// Defines a table of measures. On a key conflict, the row with the higher count is kept,
+    /// because an agent that restarts during an interval has seen only part of it.
     const fn of_measures(name: &'static str) -> Self {
         Self::new(name, 2, "at, series, count, sum, min, max, sketch")
             .replaced_if("excluded.count > known.count")

@@ -37,7 +37,7 @@ fn parse_host_port(address: &str) -> Option<(&str, u16)> {
     is_valid.then(|| (host.trim_matches(['[', ']']), port))
 }
 
-/// Returns true if the address leads to the listener, as far as that is known without DNS.
+/// Returns true if `host:port` refers to `listener`. Does not resolve DNS names.
 fn points_to_listener(host: &str, port: u16, listener: SocketAddr) -> bool {
     let is_local = |ip: IpAddr| ip.is_loopback() || ip.is_unspecified();
     let ip = host.parse::<IpAddr>().ok();

@@ -1,4 +1,4 @@
-//! Configuration of locks: the leases of the ledger, and an optional outer lock.
+//! Configuration of locks: the coordinator's leases, and an optional outer lock in etcd or Redis.
 
 use super::Span;
 use super::validate::Problem;
@@ -128,7 +128,8 @@ pub struct ServerAccess {
 const KEY_PREFIX_LEN_MAX: usize = 200;
 
 impl DistributedLocks {
-    /// Returns how much of a permit's lifetime the outer lock may take, in ms; 0 without one.
+    /// Returns the maximum time needed to acquire the etcd or Redis lock, in ms; 0 if neither is
+    /// configured.
     pub(super) fn outer_call_ms(&self) -> i64 {
         if self.provider == LockProvider::Raft {
             0
@@ -210,8 +211,8 @@ impl DistributedLocks {
     }
 }
 
-/// Returns what follows one of these schemes. `None` if the host is missing or the URL contains an
-/// account, because a password in a URL ends up in logs.
+/// Returns the URL without its scheme. `None` if the scheme is not in `schemes`, the host is
+/// missing, or the URL contains credentials, which would end up in logs.
 fn strip_scheme<'a>(url: &'a str, schemes: &[&str]) -> Option<&'a str> {
     let rest = schemes.iter().find_map(|scheme| url.strip_prefix(scheme))?;
     let plain = !rest.is_empty()

@@ -60,7 +60,7 @@ impl Default for Mesh {
     }
 }
 
-/// One cluster.
+/// Connection settings and credentials for one managed cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Cluster {
@@ -100,10 +100,10 @@ pub struct Cluster {
     /// File that lists the services that run on AWS or Azure, with separate credentials for the
     /// observer and the actuator (docs/clouds.md); empty for none.
     pub clouds_file: String,
-    /// True for a simulated cluster: its actuator honours permits of the demonstration CA.
+    /// True for a simulated cluster. Its actuator accepts permits issued under the demo CA.
     pub simulated: bool,
-    /// True for a staging cluster in which agents may act without having earned it
-    /// (docs/sandbox.md).
+    /// True for a staging cluster in which agents may act without first meeting the promotion
+    /// requirements (docs/sandbox.md).
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub sandbox: bool,
 }

@@ -80,13 +80,14 @@ section! {
     }
 }
 
-/// Whether the gateway logs that another program must send the network flows.
+/// Whether network flows are expected. Picket has no eBPF probe, so this only affects a log
+/// message.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum ProbeDepth {
-    /// It logs nothing.
+    /// The gateway logs no message.
     Off,
-    /// It logs this when it starts.
+    /// At startup, the gateway logs that another program must send the network flows.
     NetworkFlow,
 }
 
@@ -195,7 +196,7 @@ section! {
         /// Provider of the second model. By default, names that start with `claude` use Anthropic's
         /// API and all others an OpenAI-compatible one.
         second_opinion_provider: Option<ReasonerProvider> = None,
-        /// Confidence below which picket abstains, 0..1.
+        /// Confidence below which Picket proposes no action, 0..1.
         min_confidence_score: f64 = 0.85,
     }
 }

@@ -98,7 +98,7 @@ impl ModelServer {
     }
 }
 
-/// Returns the provider of a model by its name. All models of Anthropic are called Claude.
+/// Infers the provider from a model name: Anthropic if it starts with `claude`, otherwise OpenAI.
 #[must_use]
 pub fn provider_of(model: &str) -> ReasonerProvider {
     if model.starts_with("claude") {

@@ -1,4 +1,4 @@
-//! Workloads whose names show that every change needs a person's approval (I13).
+//! Name patterns of workloads that Picket changes only with human approval (I13).
 
 use crate::pattern::matches;
 use schemars::JsonSchema;

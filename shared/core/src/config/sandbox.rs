@@ -1,4 +1,4 @@
-//! Checks that a sandbox contains nothing but clusters that are marked as such.
+//! Checks that a sandbox configuration contains only sandbox clusters.
 
 use super::{Cluster, Mesh, Problem};
 

@@ -23,7 +23,7 @@ pub struct Timing {
     pub facts_ttl: Span,
     /// How long a cluster must be observed without interruption before Picket acts on it.
     pub warmup: Span,
-    /// How long a proposal waits for its scope.
+    /// How long a proposal may wait in the queue for a lease.
     pub queue_ttl: Span,
     /// How long a merged change may take to be synced.
     pub sync_ttl: Span,
@@ -70,9 +70,8 @@ impl Default for Timing {
 }
 
 impl Timing {
-    /// Returns the actuator's own deadline, counted from when it first sent the claim. A write that
-    /// starts before it ends before `act_deadline`, even if clocks drift and the replicated clock
-    /// jumps.
+    /// Returns how long after first sending a claim the actuator may still start a write. Such a
+    /// write finishes before `act_deadline`, even if clocks drift and the replicated clock jumps.
     #[must_use]
     pub fn actuator_deadline_ms(&self) -> i64 {
         let rho = self.clock_drift;

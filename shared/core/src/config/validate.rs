@@ -8,7 +8,7 @@ use std::fmt;
 pub struct Problem {
     /// Path of the key: `safety.policies.max_fleet_restart_ratio`.
     pub key: String,
-    /// Why it is refused.
+    /// Why the value is invalid.
     pub why: String,
 }
 
@@ -32,8 +32,8 @@ impl fmt::Display for Problem {
 const FLEET_RESTART_RATIO_MAX: f64 = 0.25;
 
 impl Config {
-    /// Returns everything that contradicts an invariant or a bound. Empty if the configuration can
-    /// be used.
+    /// Returns every setting that is out of range or would break a safety invariant. Empty if the
+    /// configuration is valid.
     #[must_use]
     pub fn problems(&self) -> Vec<Problem> {
         let mut found = Vec::new();

@@ -13,7 +13,7 @@ pub enum PortError {
     /// Back off and retry without dropping data.
     #[error("{what} is full; retry in {retry_after_ms} ms")]
     Full {
-        /// The queue.
+        /// The queue or buffer that is full.
         what: String,
         retry_after_ms: u64,
     },

@@ -24,7 +24,7 @@ const DAY_MS: i64 = 86_400_000;
 /// Maximum number of steps per query.
 pub const STEPS_MAX: i64 = 1_500;
 
-/// The time that one measure covers.
+/// The resolution of stored metrics: the length of the interval that one [`Measure`] covers.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Step {
@@ -64,7 +64,7 @@ impl Step {
     }
 }
 
-/// The values of one series in one step. A step without values has no measure.
+/// A summary of one metric series over one interval. Intervals without values are not stored.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Measure {
     pub service: ServiceId,
@@ -79,11 +79,11 @@ impl Measure {
     #[must_use]
     pub fn fault(&self) -> Option<&'static str> {
         if self.service.to_string().len() + self.series.len() > KEY_BYTES_MAX {
-            Some("its names have more than 1,024 bytes")
+            Some("its service id and series name together exceed 1,024 bytes")
         } else if self.at.0 < 0 || Step::Minute.start(self.at) != self.at {
             Some("its time is not the start of a minute")
         } else if !self.summary.is_valid() {
-            Some("its count, extremes and sketch do not agree")
+            Some("its count, minimum, maximum and histogram are inconsistent")
         } else {
             None
         }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// Ratio of the bounds of a bucket. A quantile is within 2 % of the true one.
 const BUCKET_GROWTH_FACTOR: f64 = 1.04;
-/// Smaller values share one bucket.
+/// All values below this one share a bucket.
 const SMALLEST_BUCKETED_VALUE: f64 = 1e-9;
 /// `VALUE_MAX` and `COUNT_MAX` limit a one-minute summary, so that hourly totals cannot overflow.
 const VALUE_MAX: f64 = 1e30;
@@ -69,7 +69,7 @@ impl Summary {
         self.sum / f64::from(self.count)
     }
 
-    /// Returns the value that `share` (0 to 1) of all values do not exceed.
+    /// Returns the estimated quantile for `share`, 0 to 1.
     #[must_use]
     pub fn quantile(&self, share: f64) -> f64 {
         let mut missing = share * f64::from(self.count);
@@ -87,7 +87,7 @@ impl Summary {
         estimate.max(self.min).min(self.max)
     }
 
-    /// Checks a summary of one minute from another process.
+    /// Validates a one-minute summary received from another process.
     pub(super) fn is_valid(&self) -> bool {
         let counted: u64 = self.sketch.iter().map(|(_, n)| u64::from(*n)).sum();
         (1..=COUNT_MAX).contains(&self.count)

@@ -1,4 +1,4 @@
-//! Answers the questions of other processes.
+//! Handles the store queries that other processes send over the bus.
 
 use super::StoreOwner;
 use crate::question::{Answer, Question, truncate_to_page};
@@ -16,7 +16,7 @@ use picket_diagnosis::team::TeamPassage;
 
 /// Maximum number of records per answer.
 const RECORDS_PER_PAGE_MAX: u32 = 200;
-/// Baselines are large, and their numbers compress badly.
+/// Lower than the limit for other records, because baselines are large and compress poorly.
 const BASELINES_PER_PAGE: u32 = 25;
 
 impl<S: Store> StoreOwner<S> {
@@ -163,7 +163,7 @@ impl<S: Store> StoreOwner<S> {
         Ok(Answer::Audit { records, next })
     }
 
-    /// Writes a document. A new version stays confirmed if it supports the same actions.
+    /// Writes a runbook. A new version stays confirmed if it recommends the same remedies.
     async fn put_document(
         &self,
         document: &TeamDocument,
@@ -187,7 +187,7 @@ impl<S: Store> StoreOwner<S> {
     }
 
     /// Confirms a document. Every client of the bus can send this request, so only the signature
-    /// identifies the person.
+    /// identifies the user.
     async fn confirm_document(
         &self,
         confirmation: &Confirmation,

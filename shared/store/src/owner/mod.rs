@@ -12,7 +12,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::OwnedMutexGuard;
 
-/// Time after the end of a step by which its measures have usually arrived.
+/// How long to wait after the end of an interval before rolling it up, so that its measures have
+/// arrived.
 const MEASURES_DELAY_MS: i64 = 60_000;
 
 /// Writes batches to the store, or to the journal while the store is unavailable.
@@ -41,7 +42,7 @@ pub struct OwnerStatus {
     pub schema_newest: i64,
     pub keep_decisions_ms: i64,
     pub keep_incidents_ms: i64,
-    /// For steps of 1, 10 and 60 minutes.
+    /// Retention of the 1-minute, 10-minute and 60-minute measures.
     #[serde(default)]
     pub keep_measures_ms: [i64; 3],
     #[serde(default)]

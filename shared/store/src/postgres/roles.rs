@@ -11,7 +11,7 @@ pub enum Access {
     Write,
 }
 
-/// Returns the name for use in statements, and whether the role is the one that migrates.
+/// Selects a role's quoted name, and whether it is the current user, which runs the migrations.
 const ROLE_QUERY: &str = "SELECT quote_ident(rolname), rolname = current_user FROM pg_roles
                     WHERE rolname::TEXT = $1";
 

@@ -68,8 +68,8 @@ impl PostgresSettings {
         })
     }
 
-    /// Creates the extension `vector` in the database if it is missing. Without this, the store
-    /// uses the extension only if it is there.
+    /// Makes the store create the `vector` extension if it is missing. By default, the store uses
+    /// the extension only if it is already installed.
     #[must_use]
     pub fn creating_pgvector(self) -> Self {
         Self {

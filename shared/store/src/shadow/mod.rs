@@ -40,7 +40,7 @@ pub struct ShadowedAct {
     pub instead: ActualOutcome,
     /// Whether the agent was right, judged by a manual change or else by the incident's grade.
     pub was_right: Option<bool>,
-    /// Time from the decision until people made the same change.
+    /// Time from the agent's decision until a user made the same change manually.
     pub sooner_ms: Option<i64>,
 }
 
@@ -56,7 +56,7 @@ pub struct Reason {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "known", rename_all = "snake_case")]
 pub enum ActualOutcome {
-    /// People changed the workload themselves.
+    /// A user changed the workload manually.
     ChangedByPeople {
         /// The change in words, for example `rolled it back`.
         what: String,

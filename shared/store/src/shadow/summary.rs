@@ -1,4 +1,4 @@
-//! The figures of the shadow report. Each names the entries that it was computed from.
+//! The statistics of the shadow report. Each lists the ledger entries that it was computed from.
 
 use super::{ActualOutcome, NOT_KNOWN, ShadowedAct, format_duration};
 use picket_core::ids::{AgentKind, EntryId};
@@ -10,21 +10,21 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The quantile of the normal distribution for a two-sided interval of 95 %.
 const Z_SCORE_95: f64 = 1.959_964;
 
-/// What one agent would have done. A figure is `None` if it is not known.
+/// Statistics on the actions that one agent would have taken. A value is `None` if it is unknown.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct AgentSummary {
     pub acts: u64,
-    /// Actions where people made the same change.
+    /// Number of actions for which a user made the same change.
     pub same: u64,
-    /// Actions where people made a different change.
+    /// Number of actions for which a user made a different change.
     pub other: u64,
-    /// Actions without an observed change by people.
+    /// Number of actions for which no manual change was observed.
     pub not_known: u64,
     /// Share of the judged incidents in which the agent was right.
     pub precision: Option<Figure>,
-    /// Wilson's interval of 95 % for the precision.
+    /// The 95 % Wilson score interval of the precision.
     pub precision_interval: Option<(f64, f64)>,
-    /// How much sooner than people the agent would have made the same changes.
+    /// How much earlier the agent would have made the changes that users made manually.
     pub time_saved_s: Option<Figure>,
     /// Sum of the newest estimate for each workload, without actions that were judged wrong.
     pub monthly_saving_usd: Option<Figure>,
@@ -36,7 +36,7 @@ pub struct Figure {
     pub entries: Vec<Term>,
 }
 
-/// What one entry contributes to a figure.
+/// The value that one ledger entry contributes to a statistic.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Term {
     pub id: EntryId,
@@ -104,7 +104,7 @@ impl AgentSummary {
         }
     }
 
-    /// Returns each figure in words, with its entries.
+    /// Returns each statistic as text, with the ledger entries that it was computed from.
     #[must_use]
     pub fn figures(&self) -> [(String, &[Term]); 3] {
         [
@@ -134,7 +134,7 @@ fn format_figure<'a>(
     }
 }
 
-/// Computes the figures of each agent.
+/// Computes the statistics of each agent.
 #[must_use]
 pub fn summary(acts: &[ShadowedAct]) -> BTreeMap<AgentKind, AgentSummary> {
     let mut agents = BTreeMap::<_, Vec<_>>::new();

@@ -18,7 +18,7 @@ const LOCATION_VARIABLE: &str = "PICKET_STORE_TEST_PLACE";
 const DECISION_RANGE_VARIABLE: &str = "PICKET_STORE_TEST_NUMBERS";
 
 /// Runs all conformance tests. `fresh` creates an empty store with the given name and returns its
-/// place.
+/// location.
 pub async fn run_conformance_suite(fresh: impl AsyncFn(&str) -> String) {
     two_processes_write_at_once(&fresh("together").await).await;
     accepted_batches_survive_kill(&fresh("killed").await).await;

@@ -213,7 +213,7 @@ async fn confirmation_lasts_until_supported_actions_change() {
     let store = open_store(&folder.path().join("store.db").display().to_string());
     let reads = AtomicI64::new(FIRST_RECORD_MS);
     let clock = move || Timestamp(reads.fetch_add(1, Ordering::Relaxed));
-    // A signature here is the signer's name before the statement.
+    // A fake signature is the signer's name followed by the statement.
     let verify_signature = |statement: &[u8], signature: &str| match signature.split_once(' ') {
         Some((name, signed)) if signed.as_bytes() == statement => Ok(if name == "ann" {
             Principal::Human(name.into())

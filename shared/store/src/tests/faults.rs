@@ -1,5 +1,6 @@
-//! An owner in a process of its own is killed, cut off from its database, or runs out of disk. The
-//! store must then have each accepted batch, whole and once.
+//! Fault tests: the process that writes to the store is killed, loses its database connection, or
+//! runs out of disk space. The store must then contain each accepted batch, complete and exactly
+//! once.
 
 use super::records::{FIRST_RECORD_MS, decision_batch, sample_measure};
 use super::server::PostgresServer;

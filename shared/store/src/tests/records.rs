@@ -11,7 +11,7 @@ use std::ops::Range;
 /// Time of the first record.
 pub const FIRST_RECORD_MS: i64 = 1_767_600_000_000;
 
-/// Returns an entry that an agent in Observe made in minute `n`.
+/// Returns a ledger entry for a proposal made in minute `n` by an agent in the Observe phase.
 pub fn sample_entry(n: i64) -> LedgerEntry {
     let journaled: Value = serde_json::from_str(include_str!(
         "../../../../tests/fixtures/stored/journal.json"
