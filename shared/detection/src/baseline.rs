@@ -20,11 +20,11 @@ pub(crate) const MAD_TO_SIGMA: f64 = 1.4826;
 /// sample is uncertain.
 const SMALL_SAMPLE_CORRECTION: f64 = 4.0;
 
-/// A stored level is used for this many time constants. A running baseline would have forgotten it
-/// by then.
+/// A stored baseline is valid for this many time constants. After that, its values would have
+/// almost no weight in a running baseline.
 const STORED_LEVEL_LIFETIME_TIME_CONSTANTS: f64 = 4.0;
 
-/// The state of a warm baseline.
+/// The mean and variance of a baseline that has completed its warm-up.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Level {
     at: Timestamp,
@@ -127,7 +127,7 @@ impl Baseline {
         })
     }
 
-    /// Skips the rest of the warm-up by adopting a stored level, if that level is recent.
+    /// Skips the rest of the warm-up by adopting a stored mean and variance, if they are recent.
     pub(crate) fn resume(&mut self, level: &Level) {
         let lifetime = 0.0..STORED_LEVEL_LIFETIME_TIME_CONSTANTS * self.tau_ms;
         let is_recent = |last: Timestamp| lifetime.contains(&(last.since_ms(level.at) as f64));

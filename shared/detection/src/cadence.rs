@@ -6,7 +6,8 @@ use picket_core::time::Timestamp;
 const TIMEOUT_INTERVALS: f64 = 2.5;
 /// Intervals after which a report is late.
 const OVERDUE_INTERVALS: f64 = 1.5;
-/// Two long pauses within this many reports change the interval. A single one is only a gap.
+/// The estimated interval grows if two long pauses occur within this many reports. A single long
+/// pause is treated as an outage.
 const LONG_PAUSE_REMEMBERED_FOR_REPORTS: u8 = 16;
 
 /// The reporting interval of a series or sender. If several emitters report in turn, it is the

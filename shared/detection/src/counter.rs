@@ -18,9 +18,9 @@ const COUNTER_AGE_FOR_RATE_MIN_MS: i64 = 1_000;
 /// The increase since the previous point.
 #[derive(Clone, Debug, Default)]
 pub struct Increment {
-    /// Observations, or the sum's increase.
+    /// Number of new observations of a histogram, or the increase of a sum.
     pub count: f64,
-    /// By bucket; empty for a sum.
+    /// The new observations by histogram bucket. Empty for a sum.
     pub distribution: Distribution,
     /// Time that the increment covers.
     pub dt_ms: i64,

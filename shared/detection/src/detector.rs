@@ -46,7 +46,7 @@ pub struct Detector {
     left_out: u64,
     /// Median delay of metrics.
     late_ms: i64,
-    /// The highest recent novelties of unrecognised gauges.
+    /// The highest recent novelty scores of gauges that have no dedicated detector.
     records: NoveltyRecords,
     recent: Option<CachedAttribution>,
 }
@@ -194,7 +194,8 @@ impl Detector {
         let is_metric = matches!(signal, Signal::Metric(_));
         let service = match service {
             Ok(service) => service,
-            // A metric of such an object need not concern a workload, so it does not count as lost.
+            // Metrics of other Kubernetes objects often belong to no workload, so do not count them
+            // as unattributed.
             Err(_) if is_other && is_metric => return None,
             Err(reason) => {
                 self.lost.count(sender(signal, resource), reason, at);
@@ -377,7 +378,7 @@ impl Detector {
         self.services.get(service)?.burn_rate(now, &self.settings)
     }
 
-    /// Changes seen since then, oldest first.
+    /// Returns the rollouts and other changes from `since` on, oldest first.
     #[must_use]
     pub fn changes(&self, since: Timestamp) -> Vec<ChangeEvent> {
         self.changes.since(since)

@@ -11,7 +11,8 @@ impl Distribution {
     /// Maximum number of buckets. Further bounds are merged into a neighbouring bucket.
     const BUCKETS_MAX: usize = 512;
 
-    /// A histogram's buckets: `counts` has one more than `bounds`, the overflow.
+    /// Creates a distribution from a histogram. `counts` has one more entry than `bounds`, for the
+    /// overflow bucket.
     pub fn of(bounds: &[f64], counts: &[u64]) -> Self {
         let mut all = Self::default();
         for (i, count) in counts.iter().enumerate() {

@@ -6,7 +6,8 @@ use picket_core::ids::ServiceId;
 use picket_core::signal::{NetworkFlow, Signal, Span, SpanKind};
 use std::collections::{HashMap, VecDeque};
 
-/// Joins the two sides of a call, whichever arrives first.
+/// Finds the edges of the call graph. Matches the client span and the server span of a call, which
+/// may arrive in either order.
 #[derive(Debug, Default)]
 pub struct EdgeFinder {
     /// Callers, by the id of their client span.
@@ -19,7 +20,7 @@ pub struct EdgeFinder {
 
 /// Maximum number of spans per side. The oldest are dropped first.
 const PENDING_SPANS_MAX: usize = 50_000;
-/// Maximum number of flow counters. All are cleared when it is reached.
+/// Maximum number of network flow counters. All counters are cleared at this limit.
 const FLOW_COUNTERS_MAX: usize = 50_000;
 
 #[derive(Debug, Default)]

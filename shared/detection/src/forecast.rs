@@ -18,15 +18,16 @@ const NORMAL_QUANTILE_90: f64 = 1.28;
 /// slow changes.
 const LOOKBACK_POINT_COUNTS: [usize; 3] = [6, 24, 96];
 
-/// Minimum change, in standard deviations of a point. The ends of a line through six points have an
-/// error of about 1.4.
+/// Minimum change for a trend, in standard deviations of the noise. Noise alone moves the ends of a
+/// line through six points by about 1.4 standard deviations.
 const CHANGE_MIN_SIGMA: f64 = 6.0;
 
 /// Maximum share of a change that a single step may have. A larger step is a jump to another level,
 /// which does not continue.
 const SINGLE_STEP_SHARE_OF_CHANGE_MAX: f64 = 0.7;
 
-/// A trend continues while it keeps this share of its slope over `TREND_POINTS` points.
+/// A trend counts as ongoing while its slope over `TREND_POINTS` points is at least this share of
+/// its overall slope.
 const CONTINUED_SLOPE_SHARE_MIN: f64 = 0.33;
 const TREND_POINTS: usize = 6;
 

@@ -33,7 +33,7 @@ const IDLE_RESET_GAP_MS: i64 = 600_000;
 /// A service is idle only after this multiple of its longest observed pause.
 const IDLE_TO_LONGEST_PAUSE_FACTOR: i64 = 3;
 
-/// Reports without a gap between them.
+/// A period in which a counter was reported regularly, without gaps.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub struct GaplessReportPeriod {
     from: Timestamp,
@@ -66,12 +66,13 @@ impl GaplessReportPeriod {
         self.until = at;
     }
 
-    /// Restarts the run, because the last report covers only the time since `from`.
+    /// Moves the start of the period to `from`, because the last report covers only the time since
+    /// then.
     pub const fn restart(&mut self, from: Timestamp) {
         self.from = from;
     }
 
-    /// Returns the intersection of two runs.
+    /// Returns the time that both periods cover.
     pub fn common(self, other: Self) -> Self {
         Self {
             from: self.from.max(other.from),
@@ -106,9 +107,9 @@ pub enum CounterGrowth {
 /// How long a service has been without requests.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub struct Idleness {
-    /// Time that was measured without a request since the last one.
+    /// Measured time without requests since the last request.
     pub quiet_ms: i64,
-    /// Time after which it is idle.
+    /// Time without requests after which the service counts as idle.
     pub needed_ms: i64,
     /// The longest pause between two requests that was seen.
     pub longest_pause_ms: i64,
@@ -120,10 +121,10 @@ pub struct Idleness {
 /// Tracks the idle time of one service.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct IdleTracker {
-    /// End of the time that has been counted.
+    /// End of the period that has been added to the idle time so far.
     until: Option<Timestamp>,
     quiet_ms: i64,
-    /// The last request, or when the count began.
+    /// Time of the last request, or the time at which tracking began.
     pause_since: Option<Timestamp>,
     longest_pause_ms: i64,
     /// Time of the last reset, excluding resets caused by a new counter. After a restart of the
@@ -174,7 +175,7 @@ impl IdleTracker {
         self.until = Some(until);
     }
 
-    /// Returns true once this tracker has counted up to the end of an earlier one.
+    /// Returns true once this tracker has measured up to the time at which `earlier` stopped.
     pub fn has_reached(&self, earlier: &Self) -> bool {
         self.until >= earlier.until
     }

@@ -16,8 +16,8 @@ pub struct Intake {
     /// Translates Prometheus samples, in the same way for every consumer.
     exporters: Exporters,
     newest: Option<Timestamp>,
-    /// Whether metrics, spans or flows have arrived. Senders report these at an interval, so
-    /// silence then means a gap.
+    /// Whether metrics, spans or flows have arrived. Senders report these periodically, so from
+    /// then on, silence means that telemetry is missing.
     is_measured: bool,
     /// Whether the last pull returned nothing.
     is_drained: bool,

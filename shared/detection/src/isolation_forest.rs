@@ -7,16 +7,16 @@
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 
-/// Trees in a forest.
+/// Number of trees in a forest.
 pub const TREE_COUNT: usize = 100;
-/// Rows that a tree is grown from.
+/// Number of training rows that are sampled for each tree.
 pub const ROWS_PER_TREE: usize = 256;
 const LEAF_MARKER: u32 = u32::MAX;
 
-/// One cut, or a leaf.
+/// A node of a tree: either a split on one feature, or a leaf.
 #[derive(Copy, Clone, Debug)]
 struct Node {
-    /// Feature cut on; [`LEAF_MARKER`] for a leaf.
+    /// Index of the feature that the node splits on, or [`LEAF_MARKER`] for a leaf.
     feature: u32,
     /// The threshold of the cut. For a leaf, the estimated remaining path length of its rows.
     value: f32,
@@ -216,7 +216,7 @@ impl IsolationForest {
         (-(total / self.roots.len() as f32) / self.normal_path).exp2()
     }
 
-    /// The score that a share `contamination` of these rows reaches or exceeds.
+    /// Returns the score above which the share `contamination` of these rows lies.
     #[must_use]
     pub fn threshold<R: AsRef<[f32]>>(&self, rows: &[R], contamination: f64) -> f32 {
         let mut scores: Vec<f64> = rows

@@ -12,7 +12,7 @@ pub(crate) type Features = [f32; 7];
 
 /// Number of windows needed to fit the first forest.
 const TRAINING_ROWS_MIN: usize = 64;
-/// Windows kept (two subsamples' worth).
+/// Maximum number of windows kept for training. This is twice the sample size of one tree.
 const TRAINING_ROWS_MAX: usize = 512;
 /// Number of windows between refits.
 const WINDOWS_BETWEEN_REFITS: u64 = 120;
@@ -28,7 +28,7 @@ pub(crate) struct JointAnomaly {
     pub last_seen: Timestamp,
 }
 
-/// The forest of one service and the reservoir that it is grown from.
+/// The Isolation Forest of one service and the sample of windows that it is trained on.
 #[derive(Clone, Debug)]
 pub(crate) struct JointDetector {
     rows: Vec<Features>,

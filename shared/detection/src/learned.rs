@@ -6,10 +6,11 @@ use crate::seasonal::Seasons;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The baselines, seasons and idle time of one service.
+/// The baselines, seasonal profiles and idle time of one service.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Learned {
-    /// A detector ignores other formats than [`Self::FORMAT`].
+    /// Version of the stored format. A detector ignores state whose version is not
+    /// [`Self::FORMAT`].
     pub(crate) format: u32,
     pub(crate) series: BTreeMap<String, LearnedSeries>,
     pub(crate) idle: Option<IdleTracker>,

@@ -133,7 +133,7 @@ mod tests {
     fn forked_workers_are_counted_apart() {
         let mut workers = PerProcessCounters::default();
         let mut added = 0.0;
-        // Two workers with thousands of requests each, of which every one serves ten a minute.
+        // Two workers have served thousands of requests each, and now serve ten a minute each.
         for minute in 1..=10 {
             for (start_s, total) in [(1, 50_000.0), (2, 90_000.0)] {
                 added += count(

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 /// Slots per day, of 5 minutes each.
 const SLOTS_PER_DAY: i64 = 288;
-/// Number of earlier cycles that must have shown a deviation.
+/// A deviation is expected once it has occurred on this many earlier days or weeks.
 const CYCLES_WITH_DEVIATION_MIN: u32 = 2;
 /// A slot is reset after more than this many cycles without a deviation.
 const CYCLES_WITHOUT_DEVIATION_MAX: i64 = 2;
@@ -27,7 +27,7 @@ struct Slot {
     peak: f64,
 }
 
-/// The recurring deviations of one series.
+/// The daily and weekly recurring deviations of one series from its baseline.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Seasons {
     daily: Season,
@@ -70,14 +70,14 @@ impl Seasons {
         }
     }
 
-    /// Continues from the seasons of an earlier detector.
+    /// Merges in the profiles that a detector stored before a restart.
     pub fn resume(&mut self, earlier: &Self) {
         self.daily.resume(&earlier.daily);
         self.weekly.resume(&earlier.weekly);
     }
 }
 
-/// The deviations that recur with one period.
+/// The deviations from the baseline that recur every day, or every week.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Season {
     period_ms: i64,
@@ -153,7 +153,8 @@ impl Season {
             return;
         };
         if known.cycle == cycle {
-            // Within one cycle only its largest deviation counts; the first cycle's is the profile.
+            // Only the largest deviation within a cycle counts. In the first cycle, it also becomes
+            // the expected deviation.
             if deviation.abs() > known.peak.abs() {
                 known.peak = deviation;
                 if known.cycles == 1 {

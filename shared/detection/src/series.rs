@@ -101,7 +101,7 @@ impl SeriesKind {
     }
 }
 
-/// A series as the dashboard and the monitor see it.
+/// A read-only snapshot of a series and its baseline, for use outside the detector.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct SeriesView {
     /// Metric name and distinguishing attributes.
@@ -112,11 +112,11 @@ pub struct SeriesView {
     pub points: Vec<(Timestamp, f64)>,
     /// The baseline value, or `None` before the first point.
     pub expected: Option<f64>,
-    /// The standard deviation, in the series' unit; `None` while the baseline is cold.
+    /// The standard deviation, in the series' unit, or `None` while the baseline is warming up.
     pub sigma: Option<f64>,
 }
 
-/// A breach that has been confirmed.
+/// A deviation from the baseline that has lasted long enough to be reported.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct ConfirmedBreach {
     pub symptom: Symptom,
@@ -301,7 +301,8 @@ impl Series {
         self.cadence.every_ms()
     }
 
-    /// The breach, once confirmed and as long as it lasts.
+    /// Returns the current deviation from the baseline, if it has lasted long enough to be
+    /// reported.
     pub fn confirmed(&self) -> Option<ConfirmedBreach> {
         let (direction, score, value, expected) = self.breach.filter(|_| self.gate.is_active())?;
         let symptom = match direction {

@@ -11,7 +11,7 @@ pub struct DetectionSettings {
     pub baseline_window_ms: i64,
     /// Standard deviations from the baseline at which a value is a breach.
     pub threshold_sigma: f64,
-    /// Share of a service's windows that the Isolation Forest may call unusual, 0..0.5.
+    /// Share of a service's windows that the Isolation Forest may flag as unusual, from 0 to 0.5.
     pub contamination: f64,
     /// Consecutive breaches until an anomaly is raised; two are enough when the score is twice the
     /// threshold.
@@ -22,7 +22,7 @@ pub struct DetectionSettings {
     pub warmup_ms: i64,
     /// How often windows are evaluated.
     pub interval_ms: i64,
-    /// A breach this long is slowly accepted as the new level.
+    /// After a deviation has lasted this long, the baseline gradually adapts to it.
     pub accept_after_ms: i64,
     /// How long a single event (OOM kill, restart, security finding) counts as present.
     pub event_hold_ms: i64,
@@ -30,11 +30,11 @@ pub struct DetectionSettings {
     pub replicas_patience_ms: i64,
     /// Seed of the Isolation Forests.
     pub seed: u64,
-    /// A certificate with less time left than this is a finding.
+    /// A certificate is reported if it expires within this time.
     pub certificate_warn_s: f64,
-    /// A volume that will be full within this time is a finding.
+    /// A volume is reported if it is forecast to be full within this time.
     pub disk_horizon_s: f64,
-    /// Memory that will reach its limit within this time is a finding.
+    /// Memory usage is reported if it is forecast to reach its limit within this time.
     pub memory_horizon_s: f64,
     /// Maximum number of services.
     pub services_max: usize,

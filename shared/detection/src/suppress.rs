@@ -2,7 +2,7 @@
 
 use picket_core::time::Timestamp;
 
-/// Windows without a breach until an anomaly is over.
+/// Number of consecutive windows without a breach after which an anomaly is cleared.
 const CLEAR_AFTER_QUIET_WINDOWS: u32 = 2;
 
 /// Counts the consecutive breaches of one series or condition.
@@ -16,8 +16,8 @@ pub struct BreachCounter {
 }
 
 impl BreachCounter {
-    /// Records a window and returns whether the gate is active. `needed` consecutive breaches
-    /// activate it, and two windows without one clear it.
+    /// Records a window and returns whether the anomaly is active. `needed` consecutive breaches
+    /// activate it, and two windows without a breach clear it.
     pub fn step(&mut self, breach: bool, at: Timestamp, needed: u32) -> bool {
         if breach {
             if self.breaches == 0 && !self.active {

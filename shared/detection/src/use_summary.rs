@@ -18,13 +18,13 @@ pub struct UseSummary {
     pub memory_request_bytes: Option<f64>,
     /// Memory limit of a pod.
     pub memory_limit_bytes: Option<f64>,
-    /// Pods whose CPU and memory are both being read.
+    /// Number of pods that currently report both CPU and memory usage.
     pub pods: usize,
     /// Number of windows in which both CPU and memory were read.
     pub points: u64,
-    /// Number of distinct hours of the day, up to 24, in which both were read.
+    /// Number of distinct hours of the day, up to 24, in which CPU and memory usage were reported.
     pub hours: u32,
-    /// Time that it covers.
+    /// Length of the period that the summary covers.
     pub span_ms: i64,
 }
 
@@ -56,8 +56,8 @@ impl HalfWindowUsage {
     }
 }
 
-/// Two generations of half a window each. The older one is dropped as a whole, which bounds memory
-/// and expires old peaks.
+/// CPU and memory usage over the long window, stored as two halves. The older half is dropped as a
+/// whole, which bounds memory and expires old peaks.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct UsageHistory {
     now: Option<HalfWindowUsage>,
@@ -69,9 +69,9 @@ pub(crate) struct UsageHistory {
 /// When a resource was measured.
 #[derive(Copy, Clone, Debug, Default)]
 struct MeasurementCoverage {
-    /// True if it was measured since the last point.
+    /// True if the resource was measured since the last window that was counted.
     lately: bool,
-    /// Hours of the day, a bit for each.
+    /// Bit mask of the hours of the day in which the resource was measured.
     hours: u32,
 }
 
@@ -111,7 +111,8 @@ impl UsageHistory {
         self.memory_read.record(at);
     }
 
-    /// Closes a window. It counts as a point if both CPU and memory were read since the last point.
+    /// Closes a window. The window is counted only if both CPU and memory usage were reported since
+    /// the last counted window.
     pub fn close_window(&mut self, at: Timestamp, window_ms: i64) {
         if self.cpu_read.lately && self.memory_read.lately {
             (self.cpu_read.lately, self.memory_read.lately) = (false, false);

@@ -7,8 +7,8 @@ use super::weights::Weights;
 use rayon::prelude::*;
 use serde::Deserialize;
 
-/// Maximum number of rows that go through a layer in one block: their data fits
-/// in the second-level cache.
+/// Maximum number of rows that go through a layer in one block, chosen so that their data fits in
+/// the L2 cache.
 const ROWS_PER_BLOCK_MAX: usize = 16 * TILE_ROWS;
 /// With fewer rows per thread than this, the threads split the columns of each
 /// product instead of the rows.
@@ -320,7 +320,7 @@ impl Bert {
                     Some(place as usize * hidden).filter(|from| *from < table.len())
                 };
                 let word = entries(&self.words, *id)
-                    .ok_or_else(|| format!("token {id} is beyond the model's vocabulary"))?;
+                    .ok_or_else(|| format!("token {id} is not in the model's vocabulary"))?;
                 let kind = entries(&self.types, *kind)
                     .ok_or_else(|| format!("the model has no token type {kind}"))?;
                 let begin = rows.len();

@@ -110,7 +110,8 @@ impl PackedMatrix {
     }
 }
 
-/// Returns the columns per panel: two registers of the widest kind that this processor has.
+/// Computes the number of columns per panel, which fills two of the processor's widest SIMD
+/// registers.
 struct PanelWidth;
 
 impl WithSimd for PanelWidth {
@@ -184,7 +185,7 @@ impl WithSimd for ProductKernel<'_> {
     }
 }
 
-/// The inputs of one tile of sums.
+/// The inputs for computing one tile, a small block of the product that fits in registers.
 struct Tile<'a, S: Simd> {
     x: &'a [f32],
     stride: usize,

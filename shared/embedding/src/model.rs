@@ -12,9 +12,9 @@ pub const DIR_VARIABLE: &str = "PICKET_MODEL_DIR";
 pub const CACHE_PATH: &str = "picket/models/all-MiniLM-L6-v2";
 /// The file with the model's weights.
 pub const WEIGHTS: &str = "model.safetensors";
-/// The file with its tokenizer.
+/// The file with the model's tokenizer.
 pub const TOKENIZER: &str = "tokenizer.json";
-/// The file with its configuration.
+/// The file with the model's configuration.
 pub const CONFIG: &str = "config.json";
 /// SHA-256 of the files that determine the vectors.
 pub const CHECKSUMS: [(&str, &str); 2] = [
@@ -27,7 +27,7 @@ pub const CHECKSUMS: [(&str, &str); 2] = [
         "be50c3628f2bf5bb5e3a7f17b1f74611b2561a3a27eeab05e5aa30f411572037",
     ),
 ];
-/// Largest file that is read; the model's weights have 91 MB.
+/// Maximum size of a model file. The model's weights take 91 MB.
 pub const FILE_MAX_BYTES: u64 = 512 * 1024 * 1024;
 
 /// Returns the model's directory: `PICKET_MODEL_DIR` if it is set, or else the one in the user's

@@ -9,7 +9,7 @@ pub struct Weights<'a> {
 }
 
 impl<'a> Weights<'a> {
-    /// Reads a file's bytes.
+    /// Parses the contents of a safetensors file.
     pub fn new(bytes: &'a [u8]) -> Result<Self, String> {
         Ok(Self {
             tensors: SliceSafetensors::new(bytes).map_err(|e| e.to_string())?,

@@ -143,8 +143,8 @@ impl Inventory {
         }
     }
 
-    /// Ends the reading of a complete list of one kind, in one namespace or in all. Removes stored
-    /// objects that are not in the list.
+    /// Records that all objects of a kind have been listed, in one namespace or in all, and removes
+    /// the stored objects that were not in the list.
     pub fn end_of_list(&mut self, kind: Kind, namespace: Option<&str>, listed: &BTreeSet<Key>) {
         if let Some(table) = self.table(kind) {
             table.keep(&|key| {

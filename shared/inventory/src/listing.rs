@@ -17,7 +17,7 @@ pub struct ListedProblem {
     #[serde(flatten)]
     pub problem: Problem,
     /// True if the problem existed when Picket first read the cluster. Such a problem is listed,
-    /// but never pages a person.
+    /// but does not trigger a page.
     pub was_there_before: bool,
     #[serde(skip)]
     pub last_seen: Timestamp,

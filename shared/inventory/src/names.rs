@@ -7,8 +7,8 @@ use picket_core::workload_names::{PodNames, WorkloadNames};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Subject {
-    /// Returns the id of the workload among all clusters. The namespace of cluster-scoped objects
-    /// is written as `_`.
+    /// Returns the workload's ID, which is unique across clusters. The namespace of cluster-scoped
+    /// objects is written as `_`.
     #[must_use]
     pub fn in_cluster(&self, cluster: &ClusterName) -> ServiceId {
         let namespace = if self.namespace.is_empty() {
@@ -27,7 +27,7 @@ impl Inventory {
         let services = self.services_by_pod();
         let mut names: BTreeMap<Subject, WorkloadNames> = BTreeMap::new();
         for ((namespace, name), pod) in &self.pods {
-            // Another pod may soon get the address and the name of a finished one.
+            // The IP address and the name of a finished pod may soon be reused by another pod.
             if pod.is_finished() {
                 continue;
             }

@@ -24,14 +24,14 @@ pub enum Update {
         /// The keys of all objects in the list.
         listed: BTreeSet<Key>,
     },
-    /// The access to a kind has changed.
+    /// The way in which a kind can be read has changed.
     Access {
         kind: Kind,
         /// The namespace; `None` for all.
         namespace: Option<String>,
         access: Access,
     },
-    /// All changes before `as_of` were sent.
+    /// All changes before `as_of` have been sent as updates.
     Current {
         kind: Kind,
         /// The namespace; `None` for all.
@@ -40,7 +40,7 @@ pub enum Update {
     },
 }
 
-/// How objects of a kind can be read.
+/// Whether and how Picket can read the objects of a kind from the API server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Access {
     /// Changes arrive as they happen.
@@ -58,7 +58,7 @@ pub enum Access {
     },
 }
 
-/// The state of a cluster that is being followed.
+/// A cluster's inventory, kept current by list and watch updates, and which kinds can be read.
 #[derive(Debug, Default)]
 pub struct View {
     /// The objects that were read.
@@ -111,7 +111,7 @@ impl View {
         })
     }
 
-    /// Returns the kinds that the credentials do not allow to read.
+    /// Returns the kinds that the credentials are not allowed to read.
     #[must_use]
     pub fn refused(&self) -> BTreeSet<Kind> {
         self.access
@@ -121,7 +121,7 @@ impl View {
             .collect()
     }
 
-    /// Returns the reason if the server does not answer for some kind.
+    /// Returns the error if the API server is unreachable for any kind.
     #[must_use]
     pub fn lost(&self) -> Option<&str> {
         self.access.values().find_map(|access| match access {

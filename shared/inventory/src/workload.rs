@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Workload {
     pub workload: Subject,
-    /// Number of pods that it should have.
+    /// Desired number of pods.
     pub desired: u32,
     /// Number of pods that are ready.
     pub ready: u32,

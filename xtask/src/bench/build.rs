@@ -1,17 +1,17 @@
-//! Builds the programs to measure and the one that measures etcd.
+//! Builds Picket and the load generator for etcd.
 
 use crate::cargo::{cargo, target_directory};
 use anyhow::{Context as _, bail};
 use std::path::PathBuf;
 
-/// Where the programs are and how they were built.
+/// The paths of the built executables and the Cargo profile that they were built with.
 pub struct Programs {
     /// The `picket` executable. It starts `picket-lab` from the same folder for benchmarks and
     /// evaluations.
     pub picket: PathBuf,
     /// The program that puts the same load on etcd.
     pub etcd_bench: PathBuf,
-    /// Cargo's profile, with changes through environment variables.
+    /// The Cargo profile, including overrides from environment variables.
     pub profile: String,
     /// Cargo's target folder. Measurements keep their data below it, so that
     /// they are on the same disk.

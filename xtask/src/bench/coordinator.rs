@@ -15,8 +15,8 @@ use std::path::{Path, PathBuf};
 
 /// Number of clients for measuring acquires while many leases are held.
 const HELD_LEASES_CLIENT_COUNT: &str = "16";
-/// Maximum number of connections that the clients of a load share. On two cores, more connections
-/// make neither service faster.
+/// Maximum number of connections that the benchmark's clients share. On two cores, more connections
+/// make neither the coordinator nor etcd faster.
 const CONNECTIONS_MAX: usize = 4;
 
 /// A service to compare the coordinator with.
@@ -161,7 +161,8 @@ fn measure_cycles(
     Ok(rows)
 }
 
-/// Command-line options for one load; both programs take the same.
+/// Command-line options for one run of a load generator. Those of Picket and etcd take the same
+/// options.
 struct LoadArguments {
     clients: String,
     connections: String,

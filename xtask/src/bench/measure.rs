@@ -1,4 +1,4 @@
-//! Runs one load.
+//! Helpers to run a load generator and to summarise its results.
 
 use anyhow::{Context as _, bail};
 use serde_json::Value;

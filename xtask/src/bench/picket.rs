@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Instant;
 
-/// The user that the load runs as.
+/// The user as which the load generator authenticates.
 const BENCH_USER: &str = "bench";
 
 /// A coordinator with three nodes.

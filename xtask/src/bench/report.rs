@@ -4,16 +4,16 @@ use super::measure::median;
 use serde_json::Value;
 use std::fmt::Write as _;
 
-/// The name of the table in the document.
+/// The name that marks the results table in the Markdown file given to `--write`.
 pub const TABLE_NAME: &str = "cargo xtask bench coordinator";
 
-/// The reports of all rounds with one number of clients.
+/// The throughput results of all rounds for one number of clients.
 pub struct CycleRow {
     pub clients: usize,
     pub picket: Vec<Value>,
-    /// etcd with one lease that was granted before.
+    /// Results for etcd when acquires reuse a lease that was granted in advance.
     pub standing: Vec<Value>,
-    /// etcd with a new lease for each acquire.
+    /// Results for etcd when each acquire is granted a new lease.
     pub fresh: Vec<Value>,
 }
 
@@ -30,15 +30,15 @@ pub struct Report {
     pub cycles: Vec<CycleRow>,
     /// Time without service after each kill of the coordinator's leader.
     pub failover_ms: Vec<f64>,
-    /// The same for etcd.
+    /// Time without service after each kill of etcd's leader.
     pub etcd_failover_ms: Vec<f64>,
     /// Number of leases that were held.
     pub leases: Option<usize>,
-    /// Resident memory of each process while these leases were held.
+    /// Resident memory of each coordinator process while `leases` leases were held.
     pub resident_mb: Vec<f64>,
-    /// p99 of an acquire before these leases existed.
+    /// p99 latency of an acquire while no leases were held.
     pub p99_empty_ms: Option<f64>,
-    /// p99 of an acquire while they were held.
+    /// p99 latency of an acquire while `leases` leases were held.
     pub p99_full_ms: Option<f64>,
     /// Size of the log in megabytes, and seconds until the restarted node answered.
     pub restart: Option<(u64, f64)>,
@@ -53,7 +53,7 @@ fn total_errors(reports: &[Value]) -> u64 {
 }
 
 impl Report {
-    /// Returns the text for the document.
+    /// Formats the results as Markdown.
     pub fn markdown(&self) -> String {
         let mut text = format!("{}\n", self.heading());
         if !self.cycles.is_empty() {

@@ -9,11 +9,11 @@ pub struct EvalInputs<'a> {
     pub from: u64,
 }
 
-/// One table of the document.
+/// One evaluation, which produces one table of results.
 pub struct Section {
-    /// Its name on the command line and in the document.
+    /// The name that selects the section with `--only` and marks its table in the Markdown file.
     pub name: &'static str,
-    /// The data that it needs; it is skipped if they are missing.
+    /// Path of the data set that the section needs. The section is skipped if it is missing.
     pub needs: Option<PathBuf>,
     /// One run for each row.
     pub runs: Vec<RowCommand>,
@@ -54,7 +54,7 @@ fn row_command(label: &str, arguments: &[&str]) -> RowCommand {
     }
 }
 
-/// Returns all sections in the order of the document.
+/// Returns all sections in the order in which their tables appear in the documentation.
 pub fn sections(inputs: &EvalInputs<'_>) -> Vec<Section> {
     vec![
         nab_section(inputs),

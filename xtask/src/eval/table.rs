@@ -13,7 +13,7 @@ pub struct Row {
     pub took: Duration,
 }
 
-/// Returns the text for the document: the commands, the machine and the table.
+/// Formats a section's results as Markdown: the commands, the machine and the table.
 pub fn markdown(
     section: &Section,
     rows: &[Row],
@@ -57,8 +57,7 @@ pub fn markdown(
     text
 }
 
-/// Replaces the path of the data folder with `DIR`, because the user's paths do
-/// not belong in a document.
+/// Replaces the path of the data folder with `DIR`, to keep local paths out of the documentation.
 fn redact_data_path(arguments: &[String], section: &Section) -> String {
     let folder = section
         .needs

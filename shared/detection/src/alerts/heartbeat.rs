@@ -17,7 +17,7 @@ const EXPIRY_MS: i64 = 48 * 3_600_000;
 #[derive(Clone, Debug)]
 pub(super) struct Heartbeat {
     last: Timestamp,
-    /// Usual interval.
+    /// Usual time between two heartbeats.
     gap_ms: Option<i64>,
     /// When the sender resolved the alert.
     ended: Option<Timestamp>,

@@ -49,7 +49,7 @@ struct FiringAlert {
     last_seen: Timestamp,
     /// When the alert was resolved. Only node alerts are kept after that.
     ended: Option<Timestamp>,
-    /// The node whose failure caused it.
+    /// The failed node that caused this alert.
     taken_down_by: Option<ServiceId>,
 }
 
@@ -122,7 +122,7 @@ impl Alerts {
 
     fn end(&mut self, key: AlertKey, until: Timestamp, at: Timestamp) {
         match self.firing.get_mut(&key) {
-            // The alert has fired again since.
+            // The alert has fired again since it was resolved.
             Some(alert) if alert.since > until => return,
             Some(alert) if alert.symptom == Symptom::NodeUnavailable => {
                 alert.ended = Some(alert.ended.unwrap_or(at))

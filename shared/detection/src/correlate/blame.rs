@@ -24,7 +24,7 @@ const EXCESS_LATENCY_FACTOR: f64 = 3.0;
 /// Maximum number of calls that are followed.
 const CALLS_FOLLOWED_MAX: usize = 32;
 
-/// The anomalies of one service. `own` is true if one of them is a problem of the service itself.
+/// The anomalies of one service. `own` is true if one of them cannot be caused by a callee.
 #[derive(Default)]
 struct ServiceAnomalies<'a> {
     anomalies: Vec<&'a Anomaly>,
@@ -32,7 +32,7 @@ struct ServiceAnomalies<'a> {
     own: bool,
 }
 
-/// The current anomalies by service, and the data for finding their roots.
+/// Finds the root cause of each service's current anomalies in the call graph.
 pub(super) struct RootCauseFinder<'a> {
     by_service: BTreeMap<&'a ServiceId, ServiceAnomalies<'a>>,
     changed: &'a BTreeSet<ServiceId>,
@@ -46,8 +46,8 @@ pub(super) struct RootCauseFinder<'a> {
 }
 
 impl<'a> RootCauseFinder<'a> {
-    /// `changed` contains the services with a rollout so recent that it may be the cause of their
-    /// trouble. `monitored` contains those that report the requests that they serve.
+    /// `changed` contains the services with a rollout so recent that it may have caused their
+    /// anomalies. `monitored` contains the services that report the requests that they serve.
     pub fn new(
         anomalies: &'a [Anomaly],
         changed: &'a BTreeSet<ServiceId>,
@@ -86,8 +86,8 @@ impl<'a> RootCauseFinder<'a> {
         }
     }
 
-    /// Returns the root of each service with trouble. It is the service itself if nothing else
-    /// explains the trouble.
+    /// Maps each service with anomalies to the service that causes them. A service maps to itself
+    /// if no callee explains its anomalies.
     pub fn roots(&self) -> BTreeMap<ServiceId, ServiceId> {
         self.by_service
             .keys()
@@ -95,7 +95,7 @@ impl<'a> RootCauseFinder<'a> {
             .collect()
     }
 
-    /// Returns true if a service has trouble that no callee can have caused.
+    /// Returns true if a service has anomalies that no callee can have caused.
     pub fn has_own_fault(&self, service: &ServiceId) -> bool {
         self.by_service.get(service).is_some_and(|s| s.own)
             || self.is_worse_than_callees_explain(service)
@@ -110,7 +110,7 @@ impl<'a> RootCauseFinder<'a> {
                 break;
             };
             if !seen.insert(next.clone()) {
-                // The calls form a cycle. The service that showed trouble first is the cause.
+                // The calls form a cycle. Blame the service whose anomalies began first.
                 let first = seen
                     .iter()
                     .filter_map(|s| Some((self.by_service.get(s)?.onset?, s)))
@@ -122,8 +122,8 @@ impl<'a> RootCauseFinder<'a> {
         at
     }
 
-    /// Returns the callee that causes a service's trouble, unless the service's own rollout
-    /// explains it better.
+    /// Returns the callee that causes a service's anomalies, unless the service's own rollout
+    /// explains them better.
     fn blamed_callee(&self, service: &ServiceId) -> Option<ServiceId> {
         self.causing_callee(service).filter(|callee| {
             !(self.changed.contains(service) && self.is_worse_than(service, callee))
@@ -273,8 +273,8 @@ impl<'a> RootCauseFinder<'a> {
                 .find(|p| self.is_blamed_by_callers(p));
             return accused.cloned();
         }
-        // Otherwise slowness and failures come from the nearest callee that shows trouble. A full
-        // connection pool is a consequence of waiting.
+        // Otherwise, blame slowness and failures on the nearest callee with anomalies. A full
+        // connection pool can also result from waiting for a callee.
         let inheritable = |a: &&Anomaly| {
             is_about_peer(a.symptom)
                 || matches!(
@@ -305,7 +305,8 @@ impl<'a> RootCauseFinder<'a> {
         self.by_service.get(service).and_then(|s| s.onset)
     }
 
-    /// Returns true if a callee shows trouble that began in time to be the cause.
+    /// Returns true if a callee's anomalies began at a time that allows them to be the cause of a
+    /// caller's anomalies that began at `onset`.
     fn callee_trouble_began_in_time(&self, callee: &ServiceId, onset: Timestamp) -> bool {
         self.onset(callee)
             .is_some_and(|began| self.later_ms.contains(&began.since_ms(onset)))

@@ -28,8 +28,8 @@ const RESOLVED_INCIDENTS_KEPT_MAX: usize = 200;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct CorrelationSettings {
-    /// Anomalies this far apart can have one cause, and an incident resolved this recently is
-    /// reopened rather than repeated.
+    /// Anomalies at most this far apart can have the same cause. A fault that recurs within this
+    /// time reopens its resolved incident instead of opening a new one.
     pub dedup_window_ms: i64,
     /// Maximum number of open incidents per service.
     pub max_incidents_per_service: usize,
@@ -40,8 +40,8 @@ pub struct CorrelationSettings {
     /// Maximum distance in the call graph over which latency is attributed to a callee and context
     /// is added to an incident.
     pub group_hops: u32,
-    /// Time to wait for a callee's own report before opening an incident that only its callers
-    /// show.
+    /// If only the callers of a service have anomalies, how long to wait for that service's own
+    /// metrics before opening an incident.
     pub settle_ms: i64,
     /// Interval at which an open incident is reported again with its current values.
     pub refresh_ms: i64,
@@ -73,9 +73,9 @@ impl Default for CorrelationSettings {
 pub enum IncidentEvent {
     /// The incident was opened or reopened.
     Opened(Incident),
-    /// Its services, severity, root or values changed.
+    /// The incident's services, severity, root cause or values changed.
     Updated(Incident),
-    /// No anomaly for the quiet period, or merged into the incident of its cause.
+    /// The incident had no anomaly for `quiet_ms`, or was merged into the incident of its cause.
     Resolved(Incident),
 }
 
@@ -89,9 +89,11 @@ impl IncidentEvent {
     }
 }
 
-/// Symptom and object of a standalone risk, or `None` for a fault of the service.
+/// Symptom and object of a risk that gets its own incident, such as an expiring certificate. `None`
+/// for a fault of the service.
 type StandaloneRiskKey = Option<(Symptom, Option<String>)>;
-/// Root and subject, by which the current anomalies are grouped.
+/// The key by which anomalies are grouped into incidents: the root cause service and, for a risk
+/// with its own incident, that risk.
 type GroupKey = (ServiceId, StandaloneRiskKey);
 
 /// Groups the anomalies of one cluster into incidents.
@@ -101,7 +103,7 @@ pub struct Correlator {
     configured: CorrelationSettings,
     /// The effective settings, adapted to the reporting interval.
     settings: CorrelationSettings,
-    /// How much later than its effect a cause may be seen.
+    /// Maximum time by which a cause may be detected later than its effect.
     later_ms: i64,
     cluster: ClusterName,
     next: u64,
@@ -285,7 +287,7 @@ impl Correlator {
         }
     }
 
-    /// True when the open incident of its service has the same anomaly.
+    /// Returns true if the open incident of the anomaly's service already contains the anomaly.
     fn is_in_open_incident(&self, anomaly: &Anomaly) -> bool {
         let of_service = self
             .open
@@ -327,8 +329,8 @@ impl Correlator {
         true
     }
 
-    /// Moves an open incident to a deeper root if one was found, or merges it into that root's
-    /// incident.
+    /// If the cause of an open incident turns out to be further down the call graph, makes that
+    /// service the incident's root, or merges the incident into that service's incident.
     fn update_roots(
         &mut self,
         roots: &mut BTreeMap<ServiceId, ServiceId>,

@@ -30,8 +30,9 @@ impl Detector {
         })
     }
 
-    /// Returns what has been learned about a service. It includes restored seasons and idle time
-    /// for which no telemetry has arrived yet, so that saving it loses nothing.
+    /// Returns what has been learned about a service. The result includes restored seasonal
+    /// profiles and idle time that are still waiting for telemetry, so that saving it loses
+    /// nothing.
     #[must_use]
     pub fn learned(&self, service: &ServiceId) -> Option<Learned> {
         let mut learned = self.services.get(service)?.learned();

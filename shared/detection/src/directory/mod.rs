@@ -158,7 +158,7 @@ impl Directory {
             resource.service.namespace.as_str(),
         );
         if let Some(owner) = owners::from_attributes(resource) {
-            // A ReplicaSet or a Job may have an owner of another kind.
+            // The ReplicaSet or Job may itself be owned by a controller of another kind.
             let above = (!self.known.contains_key(&owner))
                 .then(|| {
                     self.names
@@ -262,7 +262,8 @@ impl Directory {
             .is_some_and(|(id, _)| id.namespace == namespace && &id.cluster == cluster)
     }
 
-    /// Resolves a host or service name as `caller` would.
+    /// Returns the workload that `caller` reaches at `host`, which is a pod address or a DNS name.
+    /// A name without a namespace is looked up in the caller's namespace.
     #[must_use]
     pub fn callee(&self, caller: &ServiceId, host: &str) -> Option<&ServiceId> {
         if let Some(pod) = self.addresses.find_in_cluster(host).unique_match() {

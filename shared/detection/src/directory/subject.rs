@@ -17,7 +17,8 @@ const POD_OWNER_KINDS: [(&str, &str); 6] = [
     ("Job", "k8s.job.name"),
 ];
 
-/// Marks an object that can be matched to a workload only by its name.
+/// Attribute that holds the kind of a Kubernetes object that owns no pods. Such an object can be
+/// matched to a workload only by its name.
 pub(crate) const OTHER_OBJECT_KIND_ATTRIBUTE: &str = "k8s.object.kind";
 
 /// Returns true if the resource is named after an object that may not belong to a workload.

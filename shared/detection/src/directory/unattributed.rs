@@ -12,18 +12,18 @@ const OVERFLOW_SENDER_NAME: &str = "others";
 /// Why a signal belongs to no workload.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Unattributed {
-    /// Several workloads share its name.
+    /// Several workloads use the signal's service name.
     SharedName,
-    /// It names a pod that the observer does not know.
+    /// The signal names a pod that the observer does not know.
     UnknownPod,
-    /// It is about a node.
+    /// The signal describes a node.
     Node,
-    /// It names neither a service nor a pod.
+    /// The signal names neither a service nor a pod.
     Nameless,
 }
 
 impl Unattributed {
-    /// The label of the counter.
+    /// Returns the reason as the value of a metric label.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -34,7 +34,7 @@ impl Unattributed {
         }
     }
 
-    /// What the user can do about it.
+    /// Returns advice on how the user can get such signals attributed to a workload.
     #[must_use]
     pub const fn fix(self) -> &'static str {
         match self {

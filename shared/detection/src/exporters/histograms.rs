@@ -13,18 +13,18 @@ use std::collections::BTreeMap;
 
 /// Maximum number of bucket series that are tracked.
 const SERIES_MAX: usize = 500_000;
-/// From this scrape on, a new series is assumed to have started at 0 since the previous scrape. The
-/// first scrapes may be incomplete, so the first value of a series that appears in them does not
-/// count as an increase.
+/// From the scrape with this number on, a new series is assumed to have been 0 at the previous
+/// scrape. Earlier scrapes may be incomplete, so the first value of a series that appears in them
+/// does not count as an increase.
 const SCRAPES_UNTIL_ALL_SERIES_KNOWN: u32 = 3;
 /// Number of scrape times that are kept, including the current one. A series is expected if it
 /// appeared in one of the earlier ones.
 const SCRAPE_TIMES_KEPT: usize = 4;
-/// If the preferred metric family sends no histogram for this long, in ms, a family that comes
-/// later in the table may replace it.
+/// If the preferred metric family sends no histogram for this long, a family that comes later in
+/// `SERIES_RULES` may replace it.
 const PREFERRED_FAMILY_TIMEOUT_MS: i64 = 600_000;
 
-/// Namespace, pod, and index of the family in the table.
+/// Namespace, pod, and index of the metric family in `SERIES_RULES`.
 type PodFamilyKey = (String, String, usize);
 
 /// Status class (the first digit) and callee of requests.
@@ -127,8 +127,9 @@ impl RequestHistogramBuilder {
         }
     }
 
-    /// Returns whether this family reports the pod's requests. A proxy counts the requests of its
-    /// pod a second time, so only the family that comes first in the table is used.
+    /// Returns true if this metric family is the one used for the pod's requests. A proxy counts
+    /// the requests of its pod a second time, so only the family that comes first in `SERIES_RULES`
+    /// is used.
     fn is_preferred_family(
         &mut self,
         rank: usize,

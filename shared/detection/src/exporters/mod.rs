@@ -51,7 +51,7 @@ impl Exporters {
         let mut points = Vec::new();
         let mut is_counted = None;
         for (rank, row) in rules_for_series(sample.name) {
-            // Evaluated once per sample, and only for series in the table.
+            // Select the Prometheus replica once per sample, and only for series that have a rule.
             if !*is_counted.get_or_insert_with(|| self.replicas.is_from_selected_replica(&sample)) {
                 break;
             }

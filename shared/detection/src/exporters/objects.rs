@@ -37,7 +37,8 @@ pub(super) enum ObjectSeriesKind {
     NodeName,
     /// Capacity or available space of a node's disk. The field is the metric name.
     NodeDisk(&'static str),
-    /// Metric of a database or a queue. The field is the label that distinguishes its parts.
+    /// Metric of a database or a queue. The field is the label that tells apart several databases
+    /// or queues on one server.
     Store(&'static str),
     /// Lag of a consumer group. It belongs to the workload or Service with the name of the group,
     /// if one exists.

@@ -88,7 +88,7 @@ impl<'a> Sample<'a> {
     }
 }
 
-/// Returns the FNV-1a hash of the texts and the borders between them. It is the same in every
+/// Returns the FNV-1a hash of the texts, with a separator after each. The hash is the same in every
 /// process.
 pub(super) fn hash<'a>(texts: impl Iterator<Item = &'a str>) -> u64 {
     let bytes = texts.flat_map(|text| text.bytes().chain([0xff]));

@@ -8,8 +8,8 @@ use super::objects::ObjectSeriesKind as O;
 pub(super) struct SeriesRule {
     pub series: &'static str,
     pub becomes: Conversion,
-    /// True if the query API is asked for the raw series, and not for a result that the server
-    /// computes from it.
+    /// True if Picket reads the raw samples of this series from the Prometheus query API, rather
+    /// than the result of a PromQL expression over it.
     is_queried: bool,
 }
 
@@ -19,7 +19,7 @@ pub(super) enum Conversion {
     OfObject(O),
 }
 
-/// A histogram of requests, and the meaning of its labels.
+/// Describes a Prometheus histogram of request durations and the meaning of its labels.
 pub(super) struct Requests {
     /// Name of the series without `_bucket`.
     pub family: &'static str,
@@ -276,7 +276,7 @@ static SERIES_RULES: &[SeriesRule] = &[
     queried_object_rule("pyrra_requests:rate5m", O::Total),
 ];
 
-/// Returns the rows of a series, each with its index in the table.
+/// Returns the rules for a series, each with its index in `SERIES_RULES`.
 pub(super) fn rules_for_series(series: &str) -> impl Iterator<Item = (usize, &'static SeriesRule)> {
     SERIES_RULES
         .iter()

@@ -30,9 +30,9 @@ pub enum CallMetricSource {
     Celery,
     /// A sidecar proxy.
     Proxy,
-    /// The Collector, from spans.
+    /// The OpenTelemetry Collector's spanmetrics connector.
     SpanMetrics,
-    /// The Collector, from pairs of spans.
+    /// The OpenTelemetry Collector's servicegraph connector.
     ServiceGraph,
 }
 
@@ -55,14 +55,14 @@ impl CallMetricSource {
     }
 }
 
-/// Calls that a point counts.
+/// The calls that one metric point counts, and how to interpret them.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Calls<'a> {
     pub side: CallSide,
     pub source: CallMetricSource,
     /// The callee, for outgoing calls.
     pub peer: Option<Peer<'a>>,
-    /// True when all of them failed.
+    /// True if the point counts only failed calls.
     pub failed: bool,
     /// Factor that converts the durations to milliseconds.
     pub to_ms: f64,
@@ -328,7 +328,7 @@ pub(crate) struct ServiceGraphEndpoints<'a> {
 }
 
 impl<'a> ServiceGraphEndpoints<'a> {
-    /// Returns the side that took the measurement.
+    /// Returns the name of the client or the server, depending on which measured the call.
     pub(crate) const fn measured(self) -> &'a str {
         if self.by_client {
             self.client
@@ -338,7 +338,8 @@ impl<'a> ServiceGraphEndpoints<'a> {
     }
 }
 
-/// The sides of a point of the servicegraph connector; `None` for any other.
+/// Returns the client and server of a point from the servicegraph connector, or `None` for any
+/// other point.
 pub(crate) fn graph_sides(point: &MetricPoint) -> Option<ServiceGraphEndpoints<'_>> {
     let view = point.name.strip_prefix("traces_service_graph_request_")?;
     let side = |key: &str| {

@@ -28,8 +28,8 @@ pub(super) fn map_to_measure(point: &MetricPoint) -> Option<MetricMapping<'_>> {
     MetricMapping::plain(measure)
 }
 
-/// The kernel acts on the working set. The other metrics of these emitters vary without affecting
-/// users.
+/// Returns true for container metrics that detection ignores. The kernel acts on the working set;
+/// the other metrics vary without affecting users.
 fn is_redundant(name: &str) -> bool {
     let rest = name
         .strip_prefix("container.")

@@ -44,7 +44,7 @@ pub enum Measure {
     MemoryRequest,
     /// Number of restarts of a container.
     Restarts,
-    /// Whether a container takes requests.
+    /// Whether a container is ready to serve requests.
     Ready,
     /// Free space on the disk that a container writes to, in bytes.
     DiskFree,
@@ -58,7 +58,7 @@ pub enum Measure {
     VolumeSize,
     /// Pods that a workload should have.
     ReplicasDesired,
-    /// Pods of a workload that take requests.
+    /// Number of a workload's pods that are available to serve requests.
     ReplicasAvailable,
     /// Time until a certificate expires, in seconds.
     CertificateLeft,
@@ -74,7 +74,7 @@ pub enum Measure {
     RuntimeMemory,
     /// The size to which one pool of a managed heap can grow, in bytes.
     HeapLimit,
-    /// Time that a runtime keeps its program waiting, in seconds.
+    /// Time for which a language runtime paused the program, in seconds.
     RuntimePause,
     /// Share of the time that a runtime is busy.
     RuntimeBusy,

@@ -10,11 +10,11 @@ pub(crate) struct SpanCall<'a> {
     pub peer: Option<Peer<'a>>,
     pub failed: bool,
     pub ms: f64,
-    /// True when its callee makes no spans: a database or a queue.
+    /// True if the callee is a database or a queue, which emits no spans of its own.
     pub to_store: bool,
 }
 
-/// The call of a span; `None` for work within a program.
+/// Returns the call that a span describes, or `None` for an internal span.
 pub(crate) fn span_call(span: &Span) -> Option<SpanCall<'_>> {
     let side = match span.kind {
         SpanKind::Server | SpanKind::Consumer => CallSide::Served,

@@ -3,7 +3,7 @@
 use super::ServiceState;
 
 impl ServiceState {
-    /// True when one of its pods was last seen on the node.
+    /// Returns true if one of the service's pods was last seen on the node.
     pub fn runs_on(&self, node: &str) -> bool {
         self.pods
             .values()

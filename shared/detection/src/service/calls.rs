@@ -33,7 +33,7 @@ pub(super) struct Calls {
     closed: Option<Timestamp>,
     /// Calls and failures of the latest windows, with the end of each.
     trend: VecDeque<(Timestamp, f64, f64)>,
-    /// When each source counted these calls last.
+    /// When each source last reported these calls.
     sources: BTreeMap<CallMetricSource, Timestamp>,
 }
 
@@ -90,10 +90,9 @@ impl Calls {
         self.last_at = self.last_at.max(Some(at));
     }
 
-    /// Returns the share of calls that failed in the last two reports, relative to the highest
-    /// share of two consecutive reports before. If few calls were seen, the true value is
-    /// uncertain, and the result is the lower end of its likely range. Returns `None` if there were
-    /// no calls.
+    /// Returns the error ratio of the last two reports divided by the highest error ratio of two
+    /// consecutive earlier reports. The result is reduced by the sampling error, which is large if
+    /// there were few calls. Returns `None` if there were no calls.
     pub(super) fn errors_relative_to_peak(&self, now: Timestamp, every_ms: i64) -> Option<f64> {
         let reports = PEAK_LOOKBACK_REPORTS_MIN.max(PEAK_LOOKBACK_MS / every_ms.max(1_000));
         let share = |reports_ago: i64| {
@@ -121,8 +120,8 @@ impl Calls {
         Some(((late - late_sigma) / highest).clamp(0.0, 1.0))
     }
 
-    /// Closes the window when its interval is over; `None` when it is not, and when nothing was
-    /// reported in it (which is not the same as no calls).
+    /// Closes the window and returns its calls. Returns `None` if the interval is not over yet, or
+    /// if no report arrived in it. A missing report does not mean that there were no calls.
     pub(super) fn close(&mut self, now: Timestamp) -> Option<Sample> {
         self.last_at?;
         if !is_due(self.closed, now, self.every_ms.unwrap_or(0)) {

@@ -79,8 +79,9 @@ impl ServiceState {
                 *last = c.read.unwrap_or_default();
             }
             if c.met {
-                // A condition stays active for one window after it was last met and keeps its
-                // detector. Memory that a kill has just freed is thus still reported as rising.
+                // A condition stays active for one window after it was last met, and keeps its
+                // detector kind. Memory is therefore still reported as rising right after an OOM
+                // kill.
                 *detector = c.detector;
             }
             let detector = *detector;

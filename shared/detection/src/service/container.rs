@@ -24,7 +24,7 @@ pub(super) struct Container {
     pub cpu_limit: LatestGaugeValue,
     pub cpu_request: LatestGaugeValue,
     pub restarts: LatestGaugeValue,
-    /// 1 while it waits in `CrashLoopBackOff`.
+    /// 1 while the container is in `CrashLoopBackOff`.
     pub looping: LatestGaugeValue,
     pub disk_free: LatestGaugeValue,
     pub disk_size: LatestGaugeValue,

@@ -49,7 +49,7 @@ pub(super) struct UsageShare {
     pub value: f64,
     /// When the usage was measured.
     pub read: Timestamp,
-    /// Time between its reports.
+    /// Time between two reports of the usage.
     pub every_ms: i64,
 }
 

@@ -15,7 +15,8 @@ impl ServiceState {
         }
     }
 
-    /// Takes the parts of `stored` for which telemetry has arrived, and leaves the others.
+    /// Restores the parts of `stored` for which telemetry has arrived and removes them from
+    /// `stored`. The other parts stay there for a later call.
     pub fn restore(&mut self, stored: &mut Learned) {
         for series in self.series.values_mut() {
             if let Some(learned) = stored.series.remove(&series.name) {

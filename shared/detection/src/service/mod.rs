@@ -117,10 +117,10 @@ pub(crate) struct ServiceState {
     findings: security::Findings,
     series: BTreeMap<String, Series>,
     gauges: BTreeMap<String, gauges::Gauge>,
-    /// Time that runtimes have kept their programs waiting, by series.
+    /// Counters of the time for which language runtimes paused the program, by series.
     pauses: BTreeMap<String, PerProcessCounters>,
-    /// For each condition: its gate, the time of the last evaluated reading, and the detector that
-    /// last found it met.
+    /// For each condition: its count of consecutive breaches, the time of the last evaluated
+    /// reading, and the kind of detector that last found the condition met.
     gates: BTreeMap<(Symptom, Option<String>), (BreachCounter, Timestamp, DetectorKind)>,
     joint: JointDetector,
     long: UsageHistory,
@@ -178,7 +178,7 @@ impl ServiceState {
         self.last_seen
     }
 
-    /// The time between two reports of the requests that it serves.
+    /// Returns the interval at which the service reports the requests that it serves.
     pub const fn requests_every_ms(&self) -> Option<i64> {
         self.requests_every_ms
     }
@@ -221,7 +221,8 @@ impl ServiceState {
     }
 }
 
-/// A stable hash of a name: the forest's seed must not change with the compiler's hasher.
+/// Returns the FNV-1a hash of a name. It seeds the Isolation Forest, so unlike the standard hasher,
+/// it must not change between Rust versions.
 fn fnv1a(text: &str) -> u64 {
     text.bytes().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)

@@ -92,8 +92,8 @@ impl ServiceState {
         }
     }
 
-    /// Processes a metric that gives more detail about trouble. A counter of pauses is converted
-    /// into the share of each interval that the program waited.
+    /// Processes a metric that adds detail to an incident but cannot open one. A counter of runtime
+    /// pauses is converted into the share of each interval for which the program was paused.
     fn observe_supporting_detail(
         &mut self,
         point: &MetricPoint,
@@ -353,8 +353,8 @@ impl ServiceState {
         record_event(Symptom::Restarts, "k8s.container.restarts");
     }
 
-    /// Detects a restart when a container's CPU time starts anew. It counts only if the container's
-    /// restarts are not reported.
+    /// Detects a restart from a reset of the container's CPU time counter. Used only if no metric
+    /// reports the container's restarts.
     fn detect_restart_from_cpu_time(
         &mut self,
         context: ReadingContext<'_>,

@@ -24,7 +24,7 @@ pub(super) struct Rate {
 #[derive(Clone, Debug, Default)]
 pub(super) struct CallCounter {
     pub processes: PerProcessCounters,
-    /// True when it counts requests served.
+    /// True if the counter counts incoming requests, false for outgoing calls.
     pub served: bool,
 }
 
@@ -36,7 +36,8 @@ pub(super) struct Pool {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Pod {
-    /// When it appeared. `None` if it may have existed before its service was first seen.
+    /// When the pod first reported. `None` if it may have existed before its service was first
+    /// seen.
     pub appeared: Option<Timestamp>,
     uid: Option<String>,
     /// The uid of the previous pod with this name, whose last reports may still arrive.
@@ -112,7 +113,8 @@ impl Pod {
         get_or_insert_bounded(&mut self.pools, name)
     }
 
-    /// Returns the share of each container, or that of the whole pod if no container has one.
+    /// Returns the usage share that `of` computes for each container. Falls back to the share of
+    /// the whole pod if no container has one.
     pub(super) fn shares(
         &self,
         of: impl Fn(&Container) -> Option<UsageShare>,

@@ -25,13 +25,13 @@ const SPAN_REPORT_INTERVAL_MS: i64 = 60_000;
 /// A container counts as measured if its usage was reported within this time, in ms, however rarely
 /// its collector reports.
 const USAGE_READING_AGE_MAX_MS: i64 = 300_000;
-/// If a container restarted within this time, in ms, the service's trouble is attributed to it.
+/// A container that restarted within this time is assumed to be the faulty one of its pod.
 const RECENT_RESTART_MS: i64 = 600_000;
 
 impl ServiceState {
-    /// Returns the name of the main container: the one that restarted last, because a remedy is
-    /// meant for it, or else the one that uses the most memory. Proxies and other helpers beside a
-    /// program are small.
+    /// Returns the name of the main container. This is the container that restarted last, because a
+    /// remedy should target it, or else the one that uses the most memory, because sidecars are
+    /// usually small.
     pub(super) fn main_container(&self) -> String {
         let all = || {
             self.pods

@@ -12,8 +12,8 @@ use std::collections::BTreeMap;
 /// Call metrics appear with the first call. A service that sends only spans for this long is
 /// assumed to have none.
 const CALL_METRICS_WAIT_MS: i64 = 60_000;
-/// Minimum time for which the previous report of sibling counters can serve as the start of a new
-/// counter.
+/// A new counter is assumed to have been zero at the previous report of the same metric, if that
+/// report is recent. This is the lower bound on the age that still counts as recent.
 const SIBLING_REPORT_VALID_MIN_MS: i64 = 30_000;
 
 /// Calls derived from spans.

@@ -103,8 +103,8 @@ impl ServiceState {
             return;
         }
         let is_first = self.templates.is_empty();
-        // Of the templates that fell silent, only the newest is kept. If its pods return after an
-        // outage, that is not a rollout.
+        // Of the templates whose pods no longer report, keep only the newest, so that the return of
+        // its pods after an outage does not count as a rollout.
         let newest = self.templates.values().max().copied();
         self.templates.retain(|_, last_report| {
             Some(*last_report) == newest || at.since_ms(*last_report) <= timeout_ms

@@ -1,4 +1,5 @@
-//! Tracks the findings of runtime security sensors. They are retained for as long as events.
+//! Tracks the findings of runtime security sensors such as Falco. A finding stays active for as
+//! long as a Kubernetes event does.
 
 use super::controllers::{Classification, classify};
 use super::{Detection, OBJECTS_PER_SERVICE_MAX, ServiceState};

@@ -12,12 +12,13 @@ const DAY_MS: i64 = 24 * HOUR_MS;
 /// Minimum weight of the newest occurrence of an hour or a weekday.
 const NEWEST_HOUR_WEIGHT_MIN: f64 = 0.1;
 const NEWEST_DAY_WEIGHT_MIN: f64 = 0.25;
-/// A profile that removes a third of the mean deviation gets full weight.
+/// Converts a profile's reduction of the prediction error into its weight. A profile that reduces
+/// the error by a third gets full weight.
 const WEIGHT_PER_ERROR_REDUCTION: f64 = 3.0;
 /// Prevents division by zero.
 const DIVISOR_MIN: f64 = 1e-300;
 
-/// Means per slot of a cycle.
+/// The mean deviation for each slot of a cycle: each hour of a day, or each day of a week.
 #[derive(Clone, Debug)]
 struct CycleProfile<const N: usize> {
     slots: [f64; N],

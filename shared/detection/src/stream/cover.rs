@@ -8,14 +8,16 @@
 
 use super::scale::RobustMeanDeviation;
 
-/// How much the radius grows at a time.
+/// Factor by which the radius grows when there are too many centres.
 const RADIUS_GROWTH_FACTOR: f64 = 1.25;
-/// Maximum novelty, in deviations. A change of a constant series has this novelty.
+/// Upper limit of the novelty score, in mean absolute deviations. Any change of a constant series
+/// gets this score.
 const NOVELTY_MAX: f64 = 1e6;
 /// Relative difference below which values are equal, to ignore rounding errors.
 const RELATIVE_EQUALITY_TOLERANCE: f64 = 1e-12;
 
-/// A cover of a `D`-dimensional space, each axis measured in its own deviations.
+/// Approximates all past points of a `D`-dimensional series by a bounded set of balls with the same
+/// radius. Distances along each axis are in that axis' mean absolute deviations.
 #[derive(Clone, Debug)]
 pub(crate) struct PastPointsSummary<const D: usize> {
     axes: [RobustMeanDeviation; D],
@@ -39,8 +41,8 @@ impl<const D: usize> PastPointsSummary<D> {
         }
     }
 
-    /// Adds a point and returns its distance from the cover, in deviations. Returns 0 for the first
-    /// point and for points inside the cover.
+    /// Adds a point and returns its distance from the nearest ball, in mean absolute deviations.
+    /// Returns 0 for the first point and for points inside a ball.
     pub fn add_and_score_point(&mut self, place: [f64; D]) -> f64 {
         for (axis, value) in self.axes.iter_mut().zip(place) {
             axis.learn(value);

@@ -1,4 +1,5 @@
-//! Combines three views of a series and passes their largest novelty to the alert gate.
+//! Scores how unusual a value is by moving averages, by recent extremes and by time of day and
+//! week. The highest of the three scores decides whether an alert is raised.
 
 use super::calendar::DailyWeeklyPattern;
 use super::cover::PastPointsSummary;
@@ -11,13 +12,14 @@ use picket_core::time::Timestamp;
 /// Values are clamped to this many mean absolute deviations, so that the levels can recover from an
 /// outlier.
 const DEVIATIONS_MAX: f64 = 1e4;
-/// Clamp that prevents overflow while a series has no deviation yet.
+/// Values are clamped to this, to prevent overflow while the deviation of a series is still zero.
 const VALUE_MAX: f64 = 1e150;
 
 /// The score of one observation.
 #[derive(Copy, Clone, Debug, Default, PartialEq)]
 pub struct StreamScore {
-    /// Distance from all earlier behaviour, in mean absolute deviations, before suppression.
+    /// Distance from all earlier values, in mean absolute deviations, whether or not it raises an
+    /// alert.
     pub novelty: f64,
     /// 0 unless this is an alert. Alerts score 1/2, 2/3, 4/5, 8/9, … for a novelty of 1, 2, 4, 8, …
     /// times the threshold. Finer steps would not predict faults better.
@@ -198,13 +200,14 @@ impl StreamDetector {
         StreamScore { novelty, score }
     }
 
-    /// Returns the winsorised mean, or `None` before the first observation.
+    /// Returns the mean of the series with outliers clipped, or `None` before the first
+    /// observation.
     #[must_use]
     pub fn mean(&self) -> Option<f64> {
         self.origin.map(|origin| origin + self.members.scale.mean())
     }
 
-    /// Memory that it holds at present, in bytes.
+    /// Returns the detector's current memory use in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {
         let NoveltyEnsemble {

@@ -1,5 +1,5 @@
-//! Decides which novelties become alerts. Suppression affects accuracy more than the measure of
-//! novelty does.
+//! Decides which novelty scores raise an alert. Suppressing repeated alerts affects accuracy more
+//! than the way in which novelty is scored.
 
 use super::profile::{StreamProfile, WINDOW_MAX};
 use super::sliding::SlidingMax;

@@ -6,11 +6,11 @@ use serde::{Deserialize, Serialize};
 pub(crate) const WINDOW_MAX: usize = 10_000;
 
 /// The parameters of a [`super::StreamDetector`]. Lengths are counted in observations, so that one
-/// profile serves every interval.
+/// profile suits every reporting interval.
 ///
-/// The default lies on a plateau of the Numenta Anomaly Benchmark's development files: it scores
-/// 72.3 (standard profile), and between 66 and 75 when any one length or weight is halved or
-/// doubled.
+/// The default scores 72.3 on the development files of the Numenta Anomaly Benchmark (standard
+/// profile). It is not sensitive to tuning: the score stays between 66 and 75 when any one length
+/// or weight is halved or doubled.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct StreamProfile {
@@ -25,8 +25,8 @@ pub struct StreamProfile {
     pub envelope_weight: f64,
     /// Whether the detector also reports values that are unusual for the hour and the weekday.
     pub calendar: bool,
-    /// Maximum number of points that each member keeps to describe normal values. Each point takes
-    /// 16 bytes and makes scoring slower.
+    /// Maximum number of past points that each of the detector's checks stores to describe normal
+    /// values. Each point takes 16 bytes and makes scoring slower.
     pub centres: usize,
     /// Initial distance from a stored point within which a value counts as seen before, in mean
     /// absolute deviations.
@@ -36,11 +36,12 @@ pub struct StreamProfile {
     pub bar: f64,
     /// Share of `bar` by which each recent alert raises the threshold.
     pub fatigue: f64,
-    /// Time constant with which an alert stops being recent.
+    /// Time constant with which the threshold falls back to `bar` after an alert.
     pub fatigue_memory: f64,
-    /// After an alert this many observations raise no further one.
+    /// Number of observations after an alert during which no further alert is raised.
     pub refractory: usize,
-    /// An alert's novelty must exceed every one in this many observations before it.
+    /// An observation raises an alert only if its novelty score is higher than those of this many
+    /// preceding observations.
     pub recent: usize,
     /// Number of initial observations that are not scored.
     pub warm_up: u64,
@@ -73,8 +74,8 @@ impl Default for StreamProfile {
 }
 
 impl StreamProfile {
-    /// Returns a profile for monitoring many series at once. It has no calendar and few centres,
-    /// and needs half the memory and time of the default.
+    /// Returns a profile for monitoring many series at once. It ignores daily and weekly patterns
+    /// and stores fewer past points, and needs half the memory and time of the default.
     #[must_use]
     pub fn lean() -> Self {
         Self {

@@ -3,8 +3,8 @@
 /// Number of initial observations that are not clipped.
 const UNCLIPPED_OBSERVATIONS: u64 = 50;
 
-/// A mean and a mean absolute deviation whose residuals are winsorised; both plain averages at
-/// first, exponential ones later.
+/// A running mean and mean absolute deviation that clip outliers. Early observations have equal
+/// weights, and later ones are weighted exponentially.
 #[derive(Clone, Debug)]
 pub(crate) struct RobustMeanDeviation {
     clip: f64,

@@ -1,4 +1,4 @@
-//! Signals that need no statistics.
+//! Tests faults that are detected directly from a signal, without a baseline.
 
 use super::emitter::{
     DetectorFixture, INTERVAL_MS, START_MS, ServiceBehaviour, event, gauge, id, resource,

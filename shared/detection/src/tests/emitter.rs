@@ -131,7 +131,7 @@ impl Emitter {
         n
     }
 
-    /// The containers restart: cumulative histograms begin anew.
+    /// Simulates a restart of the containers, which resets the cumulative histograms.
     pub fn restart(&mut self, at: Timestamp) {
         for counts in self.ok.iter_mut().chain(&mut self.failed) {
             counts.fill(0);

@@ -265,8 +265,8 @@ fn detector_restart_resets_idle_time() {
     assert_eq!(cart.run(21, &BOTH_PODS), Some(20));
 }
 
-/// Returns a service that was idle until minute 500, and a new detector with the stored history.
-/// The bus has the telemetry after `minute`.
+/// Returns a service that was idle until minute 500 and whose detector was then restarted from
+/// stored state. The replay of telemetry resumes after `minute`.
 fn restored_idle_service(minute: i64) -> WatchedService {
     let mut cart = WatchedService::new(2);
     cart.run(500, &BOTH_PODS);

@@ -30,9 +30,9 @@ pub struct Problem {
     pub summary: String,
     /// Supporting facts: earlier changes, and symptoms elsewhere that this problem causes.
     pub evidence: Vec<String>,
-    /// What a person should do next.
+    /// What the user should do next.
     pub next_step: String,
-    /// When it started, as far as the cluster shows.
+    /// When the problem started, according to the cluster's objects.
     #[serde(rename = "since_ms")]
     pub since: Timestamp,
     /// The container whose log may explain the problem.
@@ -78,15 +78,15 @@ pub struct ContainerLog {
 /// it explains the others.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Reason {
-    /// A node does not answer.
+    /// A node is not ready or has stopped reporting its status.
     NodeNotReady,
-    /// A quota leaves no room for pods.
+    /// A ResourceQuota prevents the creation of pods.
     QuotaExceeded,
     /// Pods cannot be created.
     FailedCreate,
-    /// A claim has no volume.
+    /// A PersistentVolumeClaim is not bound to a volume.
     UnboundVolume,
-    /// No node fits a pod.
+    /// A pod cannot be scheduled on any node.
     FailedScheduling,
     /// An image cannot be pulled.
     ImagePull,
@@ -110,7 +110,7 @@ pub enum Reason {
     RolloutStuck,
     /// The workload has fewer pods than it should have.
     MissingPods,
-    /// A node lacks some resource.
+    /// A node is under resource pressure, such as `DiskPressure`.
     NodePressure,
     /// A Service has no ready pod.
     NoEndpoints,

@@ -1,4 +1,4 @@
-//! Problems of nodes: they do not answer, or lack some resource.
+//! Problems of nodes: not ready, or under resource pressure.
 
 use super::{Impact, Problem, Reason, with_reason};
 use crate::inventory::Inventory;

@@ -38,7 +38,7 @@ pub struct PodProblem<'a> {
     pub since: Timestamp,
 }
 
-/// Information that is needed in addition to the pod itself.
+/// The state of the cluster and the workload that is needed to diagnose a pod.
 pub struct PodContext<'a> {
     pub inventory: &'a Inventory,
     pub warnings: &'a WarningEvents<'a>,
@@ -65,7 +65,7 @@ pub fn find_pod_problem<'a>(pod: &'a Pod, context: &PodContext<'_>) -> Option<Po
             found(
                 Reason::Terminating,
                 None,
-                "deleted, and still there after its grace period".into(),
+                "still terminating after its grace period".into(),
                 deletion_deadline,
             )
         } else {
@@ -90,7 +90,7 @@ pub fn find_pod_problem<'a>(pod: &'a Pod, context: &PodContext<'_>) -> Option<Po
         return found(
             Reason::NodeNotReady,
             None,
-            format!("on node {}, which does not answer", pod.node),
+            format!("on node {}, which is not ready", pod.node),
             node.ready.since.unwrap_or(pod.created),
         );
     }

@@ -7,8 +7,8 @@ use crate::record::Service;
 use crate::{Kind, Subject};
 use picket_core::time::Timestamp;
 
-/// Time after which a state counts as a problem. Endpoints follow their pods within seconds, but a
-/// new Service or autoscaler needs longer.
+/// Time after which a Service without endpoints, or a failing autoscaler, counts as a problem.
+/// Endpoints follow their pods within seconds, but a new Service or autoscaler needs longer.
 const NEW_OBJECT_GRACE_MS: i64 = 2 * 60_000;
 
 /// A finding on a Service or an autoscaler. If a workload behind it has a problem, the finding
@@ -17,8 +17,8 @@ pub struct Symptom {
     pub of: Vec<Subject>,
     /// The text to add as evidence to the problem of a workload.
     pub evidence: String,
-    /// The problem to report if no workload explains the symptom. `None` if it means nothing by
-    /// itself.
+    /// The problem to report if no workload explains the symptom. `None` if the symptom is harmless
+    /// by itself.
     pub alone: Option<Problem>,
 }
 
@@ -137,7 +137,7 @@ pub fn find_autoscaler_symptoms(inventory: &Inventory, now: Timestamp) -> Vec<Sy
                 )
             } else if limited.holds == Some(true) && autoscaler.current >= autoscaler.max {
                 let what = format!(
-                    "HorizontalPodAutoscaler {} has reached its maximum of {} pods and wants more",
+                    "HorizontalPodAutoscaler {} has reached its maximum of {} pods and needs more",
                     key.1, autoscaler.max
                 );
                 (

@@ -283,10 +283,10 @@ fn next_step(workload: &Subject, finding: &PodProblem<'_>) -> String {
             format!("Check the image's name and tag, and the pull secret: {describe}")
         }
         Reason::CannotStart => {
-            format!("Check the command, ConfigMaps and Secrets that it names: {describe}")
+            format!("Check the pod's command, ConfigMaps and Secrets: {describe}")
         }
         Reason::FailedScheduling => {
-            format!("Add a node, or lower what the pod requests: {describe}")
+            format!("Add a node, or lower the pod's resource requests: {describe}")
         }
         Reason::UnboundVolume => {
             format!(

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 /// A controller whose pods run until they are replaced.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Controller {
-    /// Number of pods that it should have.
+    /// Desired number of pods.
     pub desired: u32,
     /// Number of pods with the newest template.
     pub updated: u32,

@@ -19,7 +19,7 @@ pub struct Node {
     /// `DiskPressure`).
     pub pressures: Vec<(&'static str, Condition)>,
     pub cordoned: bool,
-    /// When it was cordoned, or the Cluster Autoscaler began to remove it.
+    /// When the node was cordoned, or the Cluster Autoscaler began to remove it.
     pub draining_since: Option<Timestamp>,
 }
 
@@ -85,7 +85,7 @@ impl Record for Service {
 pub struct EndpointSlice {
     pub service: String,
     pub ready: u32,
-    /// Names of the pods behind it, ready or not.
+    /// Names of the pods in the slice, whether they are ready or not.
     pub pods: Vec<String>,
 }
 
@@ -192,7 +192,7 @@ pub struct Certificate {
     pub ready: Condition,
     pub secret: String,
     pub expires: Option<Timestamp>,
-    /// When cert-manager plans to renew it.
+    /// When cert-manager plans to renew the certificate.
     pub renews: Option<Timestamp>,
 }
 

@@ -16,7 +16,7 @@ pub struct Job {
     pub failed: u32,
     pub given_up: Condition,
     pub complete: Condition,
-    /// Whether it is a hook of Helm or Argo CD, or is named like a migration.
+    /// Whether the Job is a Helm or Argo CD hook, or is named like a migration.
     pub is_release_step: bool,
 }
 

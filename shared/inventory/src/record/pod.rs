@@ -26,7 +26,7 @@ pub struct Pod {
     pub ready: Condition,
     /// Init containers come first, in the order in which they run.
     pub containers: Vec<Container>,
-    /// PersistentVolumeClaims that it mounts.
+    /// Names of the PersistentVolumeClaims that the pod mounts.
     pub claims: Vec<String>,
     pub uid: String,
     /// The ControllerRevision of a StatefulSet's pod.
@@ -44,7 +44,7 @@ pub struct Pod {
 pub struct Container {
     pub name: String,
     pub image: String,
-    /// True if it must end before the regular containers start.
+    /// True for an init container, which must finish before the regular containers start.
     pub is_init: bool,
     pub ready: bool,
     pub restarts: u32,

@@ -159,7 +159,7 @@ impl TrackedIncident {
         changed
     }
 
-    /// Returns true if the group is a recurrence of this resolved incident.
+    /// Returns true if a group of anomalies is a recurrence of this resolved incident.
     pub(super) fn is_repeated_by(
         &self,
         root: &ServiceId,
@@ -188,7 +188,8 @@ pub(super) fn anomaly_key(anomaly: &Anomaly) -> AnomalyKey {
     )
 }
 
-/// Returns the most specific symptom of the root, or of its callers if the root shows none.
+/// Returns the most specific symptom of the root cause service, or of its callers if that service
+/// shows none.
 pub(super) fn root_symptom(root: &ServiceId, anomalies: &[Anomaly]) -> Symptom {
     let most_specific = |own: bool| {
         anomalies
