@@ -34,20 +34,20 @@ const ENDED_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Configuration of a node.
 #[derive(Clone)]
 pub struct NodeConfig {
-    /// Its id, the same as in its certificate `node:N`.
+    /// The node's id. It must match the common name `node:N` in its certificate.
     pub id: u64,
     pub listen: String,
     /// `host:port` of the nodes, including this one. These take precedence over the addresses in
     /// the group's membership.
     pub peers: BTreeMap<u64, String>,
-    /// Directory for its log, vote and snapshot. Not shared with other nodes.
+    /// Directory for the node's log, vote and snapshot. Not shared with other nodes.
     pub data_dir: PathBuf,
     /// Directory with the certificates and the permit-signing key.
     pub pki_dir: PathBuf,
     /// Settings of the state machine, the same on every node. They are stored on the first start;
     /// later starts use the stored ones.
     pub settings: Settings,
-    /// The time that this node proposes while it leads.
+    /// The clock with which this node timestamps commands while it is the leader.
     pub clock: Clock,
     /// True on one node of a new group: it creates the group if its log is empty. False on nodes
     /// that join an existing group.

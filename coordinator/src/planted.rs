@@ -3,7 +3,7 @@
 
 use std::cell::Cell;
 
-/// A fault. At most one is planted at a time.
+/// A deliberate bug that a test can enable. At most one is enabled at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
     /// Acknowledges a vote before it is on disk.
@@ -60,7 +60,7 @@ thread_local! {
     static LOCAL_COUNTER: Cell<u64> = const { Cell::new(0) };
 }
 
-/// Plants a fault on this thread, or removes it.
+/// Enables a fault on this thread. `None` disables the current one.
 #[cfg(feature = "planted-faults")]
 pub fn plant(fault: Option<Fault>) {
     PLANTED_FAULT.set(fault);

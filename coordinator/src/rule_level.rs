@@ -1,4 +1,5 @@
-//! The leader raises the rule level once every member supports the newer rules.
+//! Rolling upgrades: the leader switches the group to a newer version of the state machine's logic
+//! (a higher "rule level") once every member supports it.
 
 use crate::api::Node;
 use crate::api::peer_calls::PeerCalls as _;

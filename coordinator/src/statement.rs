@@ -123,7 +123,7 @@ mod tests {
             reader.signer_of(b"silence inc-1", &foreign).is_err(),
             "another CA has issued the certificate"
         );
-        // The certificate of one person with the signature of another.
+        // Combine one principal's certificate with another principal's signature.
         let of_dashboard = reader.sign(b"silence inc-1").unwrap();
         let (certificate, _) = signature.split_once('.').unwrap();
         let (_, signed) = of_dashboard.split_once('.').unwrap();

@@ -1,4 +1,4 @@
-//! The leader's clock ticks.
+//! The leader's periodic `Tick` commands, which advance the replicated clock.
 
 use crate::api::Node;
 use crate::raft::{EncodedRequest, Host};

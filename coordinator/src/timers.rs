@@ -10,7 +10,8 @@ pub struct RaftTimers {
     /// Minimum time that a follower waits, after the leader's lease of `election_max_ms` has
     /// expired, before it starts an election. During the lease it votes for no other node.
     pub election_min_ms: u64,
-    /// Maximum of that wait. Also the length of the lease.
+    /// Maximum time that a follower waits before it starts an election. Also the length of the
+    /// leader's lease.
     pub election_max_ms: u64,
     /// Interval at which the leader proposes clock ticks.
     pub tick_ms: u64,

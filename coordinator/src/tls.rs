@@ -13,7 +13,7 @@ use std::sync::Arc;
 /// Why a certificate cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
-    #[error("{}: {why}; `picket` makes certificates with its PKI command", path.display())]
+    #[error("{}: {why}; create certificates with `picket pki`", path.display())]
     File {
         /// The missing or unreadable file.
         path: PathBuf,

@@ -75,7 +75,7 @@ struct Inner {
     once: SingleUseIds,
 }
 
-/// A call, independent of the attempts made for it.
+/// One request to the coordinator's API. The client may need several attempts to complete it.
 pub(crate) enum Call<'a> {
     Submit {
         id: &'a RequestId,
@@ -246,7 +246,7 @@ impl CoordinatorClient {
         }
     }
 
-    /// Fetches the limits, approvals and caps in force.
+    /// Fetches the current policy: action limits, approval requirements and caps on agent autonomy.
     ///
     /// # Errors
     /// `Unavailable` or `Timeout` if no node answers.

@@ -99,7 +99,7 @@ impl FailedAttempt {
         }
     }
 
-    /// Handles a command without an answer.
+    /// Handles a command whose connection failed or timed out before the answer arrived.
     pub(crate) fn from_call_failure(lost: CallFailure, call: &str, endpoint: &str) -> Self {
         match lost {
             CallFailure::NotSent(why) => Self::unreachable(&why, endpoint),

@@ -20,8 +20,8 @@ impl CoordinatorClient {
         .await
     }
 
-    /// Changes the group's members. Only people may do this. Each attempt goes to another node
-    /// until it reaches the leader, so all nodes must be configured as endpoints.
+    /// Changes the members of the Raft group. Requires a human principal. Each attempt goes to
+    /// another node until it reaches the leader, so all nodes must be configured as endpoints.
     ///
     /// # Errors
     /// `Refused` with the reason, or `Timeout` if the outcome is unknown. The same

@@ -10,7 +10,7 @@ const LONG_POLL_TIMEOUT_MS: u64 = 20_000;
 /// Pause after a failed request.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 
-/// An event of the watch.
+/// What [`LedgerWatch::next`] returns: a ledger change, or a notice that changes were missed.
 #[derive(Clone, Debug, PartialEq)]
 pub enum WatchEvent {
     /// The next change. Revisions are consecutive, without gaps or duplicates.

@@ -13,7 +13,7 @@ use picket_core::rules::RuleQuestion;
 use picket_core::time::Timestamp;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// What the agent knows about the rules in force.
+/// The agent's local copy of the user's Cedar rules.
 #[derive(Default)]
 struct CachedRules {
     version: Option<u64>,

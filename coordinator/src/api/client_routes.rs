@@ -21,7 +21,8 @@ use std::time::Duration;
 
 /// Upper bound for `wait_ms` of a watch.
 const WATCH_WAIT_MAX_MS: u64 = 30_000;
-/// Upper bound for `settled_max`: ended entries in one response.
+/// Upper bound for the query parameter `settled_max`, the number of finished ledger entries in one
+/// response.
 const SETTLED_ENTRIES_MAX: usize = 10_000;
 
 fn documented_routes() -> Vec<DocumentedRoute> {

@@ -55,7 +55,7 @@ pub struct Node<C: Host = TypeConfig> {
     pub signing_key: SigningKey,
     /// Identifies the CA ([`crate::pki::cluster_id`]).
     pub cluster_id: String,
-    /// The time that this node proposes while it leads.
+    /// The clock with which this node timestamps commands while it is the leader.
     pub clock: Clock,
     /// The user's Cedar rules.
     pub rules: rules::RuleCache,

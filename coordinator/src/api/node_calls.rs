@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 
-/// Deadline for receiving the greeting and answering it.
+/// Deadline for receiving and answering a peer's first frame, in which it identifies itself.
 const GREETING_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Serves another node until its connection ends.
@@ -324,7 +324,7 @@ impl PartialSnapshot {
 
     fn end(receiving: Option<Self>) -> CallResult<Self> {
         let whole = receiving.filter(|of| of.bytes.len() as u64 == of.head.len_bytes);
-        whole.ok_or_else(|| Problem::bad_request("snapshot", "a part of it is missing"))
+        whole.ok_or_else(|| Problem::bad_request("snapshot", "the snapshot is incomplete"))
     }
 }
 

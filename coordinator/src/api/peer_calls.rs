@@ -28,7 +28,8 @@ pub trait PeerCalls: Clone + Send + Sync + 'static {
         timeout: Duration,
     ) -> impl Future<Output = Result<MembersView, Problem>> + Send;
 
-    /// Asks a node for the newest rule level that it supports.
+    /// Asks a node for the newest version of the state machine's logic ([`RuleLevel`]) that it
+    /// supports.
     fn rule_level(
         &self,
         node: u64,

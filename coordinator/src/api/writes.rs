@@ -17,7 +17,7 @@ use std::time::Duration;
 
 const CALL_NAME: &str = "submit";
 /// How long a command waits for a new leader. This is longer than an election, so the command can
-/// go ahead as soon as there is a leader instead of waiting for the caller's retry.
+/// proceed as soon as there is a leader instead of waiting for the caller's retry.
 const LEADER_WAIT: Duration = Duration::from_secs(1);
 
 /// Submits a client's command on any node.
@@ -175,7 +175,7 @@ fn answer_before_commit<C: Host>(node: &Node<C>, proposed: LogCommand) -> Result
     ))
 }
 
-/// Implements `Fault::ForwardedUnderNewId`.
+/// Replaces the request id, to inject the test fault `Fault::ForwardedUnderNewId`.
 fn with_new_request_id(encoded: &EncodedRequest) -> EncodedRequest {
     let mut request = encoded.request().clone();
     request.request_id.0.push('+');

@@ -25,15 +25,15 @@ pub struct Header {
     pub cluster_id: String,
     /// The public key that verified permits, in hex.
     pub permit_key: String,
-    /// The time of the replicated clock.
+    /// When the backup was taken, on the coordinator's replicated clock.
     pub taken_at: Timestamp,
-    /// The person who requested the backup.
+    /// The operator who requested the backup.
     pub taken_by: String,
-    /// The node that wrote it.
+    /// Id of the node that wrote the backup.
     pub node: u64,
     /// Revision of the ledger. The backup contains everything up to it.
     pub revision: u64,
-    /// Restore epoch of the group when the backup was taken.
+    /// The group's restore epoch at the time of the backup. Every restore increases the epoch.
     pub restore_epoch: u64,
     state_bytes: u64,
     state_sha256: String,
@@ -68,7 +68,7 @@ pub enum BackupError {
         path: PathBuf,
         error: io::Error,
     },
-    /// It is a backup file, but its content is damaged.
+    /// The file is a backup, but its content is damaged.
     #[error("{} is damaged at byte {offset}: {why}; use another backup", path.display())]
     Damaged {
         path: PathBuf,
@@ -76,7 +76,7 @@ pub enum BackupError {
         offset: u64,
         why: String,
     },
-    /// It is not a backup file, or it has an unsupported version.
+    /// The file is not a backup, or has an unsupported format version.
     #[error("{} is not a backup that this version of picket can read: {why}", path.display())]
     Unsupported {
         path: PathBuf,

@@ -15,10 +15,10 @@ use std::fs;
 use std::io;
 use std::path::PathBuf;
 
-/// Options of the new group.
+/// Describes the single-node Raft group that a backup is restored into.
 #[derive(Clone, Debug)]
 pub struct NewGroup {
-    /// Id of its first node.
+    /// Id of the new group's first node.
     pub id: u64,
     /// `host:port` at which other nodes will reach the first node.
     pub address: String,
@@ -30,7 +30,7 @@ pub struct NewGroup {
     /// Settings from the configuration. Nodes that join later must have the same. The limits in
     /// force come from the backup.
     pub settings: Settings,
-    /// The person who ordered the restore.
+    /// The operator who requested the restore.
     pub by: Principal,
     /// The new restore epoch. Defaults to the backup's epoch plus one. It must be higher than every
     /// epoch this coordinator has had.
@@ -50,7 +50,7 @@ pub struct RestoredGroup {
     pub restore_epoch: u64,
     /// Revision of the backup. Later changes are lost.
     pub backup_revision: u64,
-    /// Nodes of the lost group. Their ids must not be reused.
+    /// Ids of the nodes of the group that was backed up. They must not be reused.
     pub lost_nodes: Vec<u64>,
     /// True if a new permit-signing key was created. Then every actuator needs the new
     /// `permit-verify.pub` before it starts again.

@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 #[derive(Clone, Debug, Default)]
 pub(super) struct SegmentCatalog(Arc<Mutex<Vec<Segment>>>);
 
-/// What the caller of [`SegmentSegmentCatalog::next_truncate_step`] must do on disk.
+/// What the caller of [`SegmentCatalog::next_truncate_step`] must do on disk.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum TruncateStep {
     /// Nothing; the truncation is complete.

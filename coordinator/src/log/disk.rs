@@ -41,7 +41,8 @@ pub struct DiskLog<C: Host = TypeConfig> {
     writer_handle: Arc<Mutex<Option<WriterHandle<C::Disk>>>>,
 }
 
-/// Released by `DiskLog::close`, so that a restart within one process finds everything written.
+/// The writer thread and the directory lock. `DiskLog::close` releases both, so that a restart
+/// within one process finds all writes on disk.
 struct WriterHandle<D: Disk> {
     worker: D::Worker,
     lock: D::Lock,
@@ -362,8 +363,8 @@ impl<C: Host> RaftLogStorage<C> for DiskLog<C> {
         {
             let mut memory = self.memory();
             memory.committed = committed;
-            // Installing a snapshot commits entries that this log never held. The hint covers only
-            // entries in the log.
+            // Installing a snapshot commits entries that this log never held. The commit hint (the
+            // last committed log id, saved on disk) may refer only to entries in the log.
             if committed.is_some_and(|c| memory.last.is_none_or(|last| last.index < c.index)) {
                 return Ok(());
             }

@@ -24,7 +24,7 @@ pub async fn replace(disk: &impl Disk, path: &Path, parts: &[&[u8]]) -> Result<(
     sync_dir(disk, dir).await
 }
 
-/// Same as [`replace`], but without syncing. Only used by planted faults.
+/// Same as [`replace`], but without syncing. Only used for fault injection in tests.
 pub(crate) fn replace_unsynced(
     disk: &impl Disk,
     path: &Path,

@@ -51,8 +51,8 @@ pub(super) enum Job<C: Host> {
     },
 }
 
-/// Queued appends that share one sync. Every commit also queues a hint; hints do not split the
-/// group, and the newest one is written after the sync.
+/// Queued appends that share one sync. Every commit also queues an update of the commit hint file;
+/// these updates do not split the batch, and the newest one is written after the sync.
 struct Batch<C: Host> {
     records: Vec<(u64, Vec<u8>)>,
     waiting: Vec<IOFlushed<C>>,
@@ -60,7 +60,7 @@ struct Batch<C: Host> {
 }
 
 impl<C: Host> Batch<C> {
-    /// Adds the queued appends and hints. Returns the first job of another kind.
+    /// Moves queued appends and commit hints into the batch. Returns the first job of another kind.
     fn drain_queued(&mut self, jobs: &mut Receiver<Job<C>>) -> Option<Job<C>> {
         loop {
             match jobs.try_recv() {
@@ -170,8 +170,8 @@ impl<D: Disk> Writer<D> {
         let refused = self.refuse_after_failure();
         // The receiver may have been dropped. The job is done anyway.
         match (job, refused) {
-            // A hint must not cover entries that could not be written: the node would refuse to
-            // start.
+            // The commit hint must not refer to entries that could not be written: the node would
+            // refuse to start.
             (Job::Hint { .. }, Some(_)) if !is_planted(Fault::HintAfterFailure) => {}
             (Job::Close, _) => {}
             (Job::Append { done, .. }, Some(refused)) => done.io_completed(Err(refused)),

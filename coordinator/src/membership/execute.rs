@@ -25,8 +25,8 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(4);
 /// Carries out a change on the leader. Retrying is safe: steps that are already done are skipped.
 ///
 /// # Errors
-/// `forbidden` for anyone but people, `refused` with the reason if the change is not possible now,
-/// `unavailable` if this node is not the leader.
+/// `forbidden` unless the caller is a human principal, `refused` with the reason if the change is
+/// not possible now, `unavailable` if this node is not the leader.
 pub async fn change<C: Host>(
     node: &Node<C>,
     who: Principal,

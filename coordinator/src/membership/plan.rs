@@ -10,7 +10,7 @@ pub const LAG_ENTRIES_MAX: u64 = 1_000;
 /// just before a change can still delay it.
 pub const UNRESPONSIVE_AFTER_MS: u64 = 1_500;
 
-/// The leader's next step.
+/// The next step that the leader takes to carry out a membership change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MembershipStep {
     /// The change is already in effect.
@@ -147,9 +147,9 @@ fn check_up_to_date(member: &MemberView) -> Result<(), String> {
     }
 }
 
-/// Checks that a majority of the new voters is running, because the change would stop the group
-/// otherwise. `moving` is the node that gains or loses its vote. If that is the leader, it
-/// transfers leadership first.
+/// Returns the step that makes `voters` the voters, or an error if fewer than a majority of them
+/// respond. `moving` is the node that gains or loses its vote. If that is the leader, the step is a
+/// transfer of leadership.
 fn change_voters(
     view: &MembersView,
     me: u64,

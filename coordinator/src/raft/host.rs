@@ -27,7 +27,7 @@ pub trait Host:
     /// Calls to other nodes.
     type Peers: PeerCalls;
 
-    /// Called after each applied entry. Only the simulation implements it.
+    /// Hook that runs after each applied entry. Only the simulation overrides it.
     fn applied(_entry: &Entry, _effect: &Effect, _state: &State) {}
 }
 

@@ -38,11 +38,11 @@ pub enum CallError {
     Failed(u64, String),
 }
 
-/// Builds the first frame, `(kind, body)`, for a node. It tells the node who is calling. The answer
-/// must have kind 0.
+/// Builds the first frame of a connection, `(kind, body)`, from the id of the target node. The
+/// frame identifies the caller, and the target accepts it by answering with kind 0.
 pub type Greeting = Arc<dyn Fn(u64) -> (u8, Vec<u8>) + Send + Sync>;
 
-/// Opens connections.
+/// Opens TLS connections to the other coordinator nodes.
 pub struct Dialer {
     tls: TlsConnector,
     addresses: AddressBook,
@@ -251,7 +251,7 @@ impl Link {
             .map_err(|e| self.failed(&e))
     }
 
-    /// Turns a lost call into an error that names the node.
+    /// Converts a transport failure into an error that names the node.
     pub fn failed(&self, lost: &CallFailure) -> CallError {
         CallError::Failed(self.node, lost.to_string())
     }

@@ -46,7 +46,7 @@ impl EncodedRequest {
     }
 }
 
-/// Stored before the request's JSON.
+/// The sender, proposer and time of a command. The log stores them before the request's JSON.
 #[derive(Serialize, Deserialize)]
 struct Head {
     principal: Principal,
@@ -124,16 +124,16 @@ impl LogCommand {
         &self.0.bytes
     }
 
-    /// Parses a received command, so that one that cannot be applied never enters the log. Keeps
-    /// the result for [`Self::read`].
+    /// Parses a received command, so that an invalid one never enters the log. Caches the result
+    /// for [`Self::read`].
     pub fn check(&self) -> Result<(), ParseError> {
         let parsed = self.read()?;
         *self.0.parsed.lock().unwrap_or_else(PoisonError::into_inner) = Some(Box::new(parsed));
         Ok(())
     }
 
-    /// Returns the parsed command. This removes the kept result, so that the entry holds only its
-    /// bytes afterwards.
+    /// Returns the parsed command: the cached one if there is one, which empties the cache to save
+    /// memory, or else a newly parsed one.
     pub fn read(&self) -> Result<(Attributed, Timestamp), ParseError> {
         if let Some(parsed) = self
             .0

@@ -267,7 +267,7 @@ impl<C: Host> RaftSnapshotBuilder<C> for Machine<C> {
             };
             (meta, applied.state.rule_level(), applied.state.frozen())
         };
-        // The state is a frozen copy, so commands are applied while it is written.
+        // Serialise a copy of the state, so that commands can be applied in the meantime.
         let json = C::Disk::run_blocking(async move { snapshot::write(&frozen, level) }).await??;
         let json = if is_planted(Fault::SnapshotWithoutAnswers) {
             strip_cached_answers(&json)?
@@ -287,7 +287,8 @@ pub fn addresses_of(membership: &Membership) -> BTreeMap<u64, String> {
         .collect()
 }
 
-/// Implements `Fault::SnapshotWithoutAnswers`.
+/// Removes the cached answers from a snapshot, to inject the test fault
+/// `Fault::SnapshotWithoutAnswers`.
 fn strip_cached_answers(json: &[u8]) -> Result<Vec<u8>, serde_json::Error> {
     // Skip the header line that snapshots of later rule levels begin with.
     let at = json
@@ -303,7 +304,7 @@ fn strip_cached_answers(json: &[u8]) -> Result<Vec<u8>, serde_json::Error> {
     Ok(corrupted)
 }
 
-/// Implements `Fault::TokenFromLocalCounter`.
+/// Replaces the fencing tokens in a reply, to inject the test fault `Fault::TokenFromLocalCounter`.
 fn corrupt_tokens(reply: &mut Reply) {
     if let Reply::Leased { tokens, .. } = reply {
         tokens

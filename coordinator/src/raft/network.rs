@@ -28,7 +28,7 @@ use std::time::Duration;
 const APPENDS_IN_FLIGHT: usize = 8;
 /// If a follower does not confirm an append request within this time, it is sent again.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
-/// Snapshots are sent in chunks of this size, with this many unanswered at a time.
+/// Snapshots are sent in chunks of this size.
 const CHUNK_BYTES: usize = 256 << 10;
 const CHUNKS_IN_FLIGHT: usize = 4;
 
@@ -41,7 +41,7 @@ enum TrafficClass {
     Snapshot,
 }
 
-/// The links opened so far.
+/// The links created so far, by node id and traffic class.
 type Links = Arc<Mutex<BTreeMap<(u64, TrafficClass), Arc<Link>>>>;
 
 /// The connections to the other nodes.
@@ -53,7 +53,7 @@ pub struct Peers {
     settings_digest: Arc<str>,
 }
 
-/// A node's answer.
+/// Another node's response to a call: the result frame or an error.
 pub enum Answer {
     Done(Frame),
     Problem(Problem),
@@ -202,7 +202,7 @@ impl RaftNetworkFactory<TypeConfig> for Peers {
     }
 }
 
-/// One node, reached over one of the connections.
+/// The Raft network client for one other node and one traffic class.
 pub struct Peer {
     link: Arc<Link>,
 }

@@ -11,7 +11,7 @@ use openraft::{EntryPayload, Membership};
 
 /// Far above any real term: a thousand elections per second for eight thousand years.
 const TERM_MAX: u64 = 1 << 48;
-/// The same bound for log indexes.
+/// Upper bound for log indexes, far above any that a real group reaches.
 const INDEX_MAX: u64 = 1 << 48;
 
 /// Checks that the vote names the caller itself.

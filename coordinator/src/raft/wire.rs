@@ -34,8 +34,8 @@ pub mod call_kind {
     pub const SNAPSHOT_END: u8 = 9;
     /// Asks for the node's view of the members.
     pub const MEMBERS: u8 = 10;
-    /// Asks for the newest rule level that the node supports. Versions without rule levels answer
-    /// that the kind is unknown.
+    /// Asks for the newest version of the state machine's logic (rule level) that the node
+    /// supports. Releases without rule levels answer that the kind is unknown.
     pub const RULE_LEVEL: u8 = 11;
 }
 

@@ -14,7 +14,8 @@ use picket_core::limits::{
 use picket_core::phase::Phase;
 use picket_core::severity::{Severity, severity};
 
-/// Returns how the cost of a rollout is counted at the rule level in force.
+/// Returns the method for counting the pods that a rollout takes down. It depends on the group's
+/// rule level.
 fn rollout_cost(state: &State) -> RolloutCost {
     if state.rule_level() < RuleLevel::THIRD {
         RolloutCost::Quarter
@@ -24,7 +25,7 @@ fn rollout_cost(state: &State) -> RolloutCost {
 }
 
 /// Returns the number of pods that the action would make unavailable, based on the newest facts. An
-/// undo keeps the cost of its parent [M14].
+/// undo keeps the cost of the action that it reverses [M14].
 pub(crate) fn current_pod_cost(state: &State, entry: &Entry) -> u32 {
     if entry.is_undo() {
         return entry.view.cost_pods;
@@ -62,8 +63,9 @@ pub(crate) fn current_severity(state: &State, entry: &Entry) -> Severity {
         .fold(entry.view.severity.more_severe(own), Severity::more_severe)
 }
 
-/// Returns true if a person must approve the action: because of the agent's phase or the severity,
-/// because it reverses an action of the last hour, or because its workload is protected (I13).
+/// Returns true if an operator must approve the action: because of the agent's phase or the
+/// severity, because it reverses an action of the last hour, or because its workload is protected
+/// (I13).
 pub(crate) fn needs_approval(state: &State, entry: &Entry) -> bool {
     phase::effective_phase(state, entry) < Phase::Autonomous
         || state.settings.needs_approval(entry.view.severity)
@@ -71,7 +73,7 @@ pub(crate) fn needs_approval(state: &State, entry: &Entry) -> bool {
         || guard::needs_approval(state, entry)
 }
 
-/// Returns how many different people must approve at the current severity.
+/// Returns how many different operators must approve at the current severity.
 pub(crate) fn approvers_needed(state: &State, entry: &Entry) -> usize {
     if state
         .settings
@@ -90,15 +92,15 @@ pub(crate) fn lacks_approval(state: &State, entry: &Entry) -> bool {
     needs_approval(state, entry) && !has_approval(state, entry)
 }
 
-/// Returns true if enough people approved this digest under the current stop epoch.
+/// Returns true if enough operators approved exactly this action, and no STOP was set since.
 pub(crate) fn has_approval(state: &State, entry: &Entry) -> bool {
     entry.approved_under(state.stop.epoch)
         && entry.approver_count() >= approvers_needed(state, entry)
 }
 
-/// Returns every broken limit. For an undo only STOP and a restore count here: it inherits its
-/// parent's budget, and is exempt from cooldown and phase. The claim checks that its facts are
-/// fresh.
+/// Returns every limit that the entry violates. For an undo, only STOP and a pending restore are
+/// checked here: it inherits the original action's budget, and is exempt from cooldown and phase.
+/// The freshness of its facts is checked when it is claimed.
 pub(crate) fn broken_limits(state: &State, entry: &Entry) -> Vec<Violation> {
     let broken = check_limits(state, entry);
     if state.rule_level() < RuleLevel::THIRD {

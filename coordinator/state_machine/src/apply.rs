@@ -88,7 +88,8 @@ pub fn apply(state: &mut State, attributed: &Attributed, at: Timestamp) -> Respo
     };
     queue::grant_free_scopes(state);
     phase::demote_on_internal_violation(state, before);
-    // A client that waits repeats the same request, and must then get a new answer.
+    // Do not cache `Waiting`: a queued client polls by repeating the same request, and needs a
+    // fresh answer each time.
     if !idempotent && !matches!(answer, Reply::Waiting { .. }) {
         state.dedupe.insert(principal, request, &answer, now);
     }
@@ -218,7 +219,8 @@ fn dispatch(state: &mut State, attributed: &Attributed) -> Reply {
     }
 }
 
-/// Raises the rule level, starting with the next command. It never falls.
+/// Switches to a newer version of the state machine's logic, starting with the next command. The
+/// level never decreases.
 pub(crate) fn raise_rule_level(state: &mut State, level: u16) -> Reply {
     state.rule_level = state.rule_level.max(RuleLevel(level));
     Reply::Done

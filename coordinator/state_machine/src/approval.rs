@@ -1,4 +1,4 @@
-//! Approvals and denials by people. After an approval the agent reads its evidence again.
+//! Approvals and denials by operators. After an approval the agent reads its evidence again.
 
 use crate::entry::Approval;
 use crate::planted::{Fault, is_planted};
@@ -26,8 +26,8 @@ fn require_state(state: &State, id: &EntryId, wanted: EntryState) -> Result<(), 
     }
 }
 
-/// Approves an entry. The approval counts only for the digest and the stop epoch that the person
-/// was shown [M7, M8].
+/// Approves an entry. The approval is valid only for the action digest and the stop epoch that the
+/// operator was shown [M7, M8].
 pub(crate) fn approve(
     state: &mut State,
     who: &Principal,

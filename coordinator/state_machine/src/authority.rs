@@ -135,9 +135,9 @@ pub(crate) fn unknown_entry_violation(entry: &EntryId) -> Violation {
     ))
 }
 
-/// Checks that the person who authorises something, such as a resume, a promotion or an undo, was
-/// shown the current stop epoch [M7]. Otherwise a delayed resume could lift a later STOP that its
-/// sender never saw.
+/// Checks that the operator who authorises a resume, a promotion or an undo was shown the current
+/// stop epoch, which every STOP increases [M7]. Otherwise a delayed resume could lift a later STOP
+/// that its sender never saw.
 pub(crate) fn check_shown_stop_epoch(state: &State, shown: u64) -> Result<(), Violation> {
     if shown == state.stop.epoch || is_planted(Fault::ConsentWithoutStopEpoch) {
         return Ok(());

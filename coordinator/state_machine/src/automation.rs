@@ -1,5 +1,5 @@
-//! Leases for automation outside Picket ("other automation"). A client acquires a lease at once or
-//! through the queue, and the lease expires unless the client renews it.
+//! Leases for automation outside Picket ("external automation"). A client acquires a lease at once
+//! or through the queue, and the lease expires unless the client renews it.
 
 use crate::data::leases::{Holder, LeaseId, LeaseTerms};
 use crate::reply::Reply;

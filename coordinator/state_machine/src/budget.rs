@@ -9,7 +9,8 @@ use picket_core::ids::{ClusterName, EntryId};
 use picket_core::invariants::Invariant;
 use picket_core::limits::{Reserved, budget_pods};
 
-/// Returns the fleet as it is counted at a rule level.
+/// Returns the cluster's totals from which the disruption budget is computed. DaemonSet pods are
+/// excluded from rule level 5 on.
 pub(crate) fn fleet_at_level(level: RuleLevel, facts: &ClusterFacts) -> Fleet {
     if level < RuleLevel::FIFTH {
         Fleet::of(facts.services.values())
@@ -18,8 +19,8 @@ pub(crate) fn fleet_at_level(level: RuleLevel, facts: &ClusterFacts) -> Fleet {
     }
 }
 
-/// Returns the reservations of a cluster. An undo inherits its parent's reservation, so the two
-/// count once [M14].
+/// Returns how much of a cluster's disruption budget is reserved. An undo inherits the original
+/// action's reservation, so the two count once [M14].
 pub(crate) fn total_reservations(
     state: &State,
     cluster: &ClusterName,
@@ -109,8 +110,8 @@ pub(crate) fn record_reservation(state: &mut State, cluster: &ClusterName) {
     }
 }
 
-/// Records the reservation of a claim that was found in an actuator's journal. This ledger never
-/// allowed it, so the allowance is raised to include it.
+/// Records the reservation of a claim that was found in an actuator's journal after a restore. The
+/// claim never passed this ledger's budget check, so the recorded budget is raised to cover it.
 pub(crate) fn record_journaled_reservation(state: &mut State, cluster: &ClusterName) {
     let pods = total_reservations(state, cluster, None).pods;
     if let Some(book) = state.clusters.get_mut(cluster) {
@@ -119,8 +120,8 @@ pub(crate) fn record_journaled_reservation(state: &mut State, cluster: &ClusterN
     }
 }
 
-/// Records a release of budget. If the action was carried out (`acted`), later claims need facts
-/// that were read after this release [M10].
+/// Records that an entry released its share of the disruption budget. If the action was carried out
+/// (`acted`), later claims need facts that were read after this time [M10].
 pub(crate) fn record_release(state: &mut State, cluster: &ClusterName, acted: bool) {
     let now = state.now();
     let pods = total_reservations(state, cluster, None).pods;

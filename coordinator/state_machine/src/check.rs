@@ -65,8 +65,9 @@ fn check_leases(state: &State, broken: &mut Vec<(Invariant, String)>) {
             ));
         }
     }
-    // During a restore, a journal may name a claim on a scope that an older entry still holds. No
-    // scope is passed on before the release, and by then all targets are fenced.
+    // After a restore, an actuator's journal may contain a claim on a scope that an older entry
+    // still holds. This is safe: no scope changes hands until an operator resumes, and by then all
+    // targets are fenced.
     for entry in state
         .entries
         .values()
@@ -112,8 +113,8 @@ fn check_leases(state: &State, broken: &mut Vec<(Invariant, String)>) {
     }
 }
 
-/// I6: an entry is in the queue exactly if it is Queued, and every deadline is registered.
-/// Otherwise an entry could be forgotten.
+/// I6: an entry is in the queue if and only if it is Queued, and every deadline is registered.
+/// Otherwise an entry could wait forever.
 fn check_queue(state: &State, broken: &mut Vec<(Invariant, String)>) {
     let mut deadlines = BTreeSet::new();
     for entry in state.open.iter().filter_map(|id| state.entries.get(id)) {
@@ -196,7 +197,7 @@ fn check_budgets(state: &State, broken: &mut Vec<(Invariant, String)>) {
     }
 }
 
-/// I6: every history follows the transition table.
+/// I6: the state history of every entry follows the transition table.
 fn check_histories(state: &State, broken: &mut Vec<(Invariant, String)>) {
     use EntryState as S;
     for entry in state.entries.values() {

@@ -7,7 +7,7 @@
 //! - If the clock of a new leader is behind, the replicated clock continues from its last value. It
 //!   does not stand still, because that would lengthen every lease.
 //! - If it is ahead, the replicated clock jumps forward, because permits, evidence and facts must
-//!   never look newer than they are. Leases of other automation are extended by the part of the
+//!   never look newer than they are. Leases of external clients are extended by the part of the
 //!   jump that exceeds ε.
 
 use picket_core::coordination::{Command, Proposer};
@@ -37,8 +37,8 @@ impl Clock {
         proposer.is_some_and(|p| p.term < self.term)
     }
 
-    /// Advances the clock to a proposed time. Returns by how many milliseconds leases must be
-    /// extended, which is above 0 only at a change of leader.
+    /// Advances the clock to a leader's timestamp. Returns the milliseconds by which leases must be
+    /// extended to compensate for a jump; this is 0 except at a change of leader.
     pub(crate) fn advance(
         &mut self,
         proposer: Option<Proposer>,

@@ -13,8 +13,8 @@ const fn is_unresolved(state: EntryState) -> bool {
     state.is_unresolved_claim() || matches!(state, EntryState::Observing)
 }
 
-/// Returns true if this transition starts the cooldown, because it resolves a claim. Inconclusive
-/// also resolves a claim, because nothing more will be learned.
+/// Returns true if the transition ends the period in which a claimed action is unresolved or under
+/// observation. That includes a move to Inconclusive, because no further result will arrive.
 pub(crate) fn is_started_by(from: EntryState, to: EntryState) -> bool {
     if is_planted(Fault::CooldownFromClaim) {
         return to == EntryState::Claimed;
@@ -27,8 +27,8 @@ pub(crate) fn start(state: &mut State, service: ServiceId, kind: RemediationKind
     if state.cooldowns.len() >= state.settings.cooldowns_max {
         prune(state);
     }
-    // The cooldown of an action in progress is kept even beyond the limit, because I5 matters more
-    // than memory. While the limit is reached, no new permits are issued.
+    // Store the cooldown even if `cooldowns_max` is reached: dropping it would let the action
+    // repeat too early (I5). No new permits are issued while the table is full.
     state
         .cooldowns
         .entry(service)

@@ -15,7 +15,7 @@ use std::sync::Arc;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct CachedReply {
     place: u64,
-    /// Shared with a snapshot that is being written.
+    /// `Arc` lets a snapshot share the reply without a deep copy.
     reply: Arc<Reply>,
 }
 

@@ -1,5 +1,5 @@
-//! A person's denial is final for an incident: no agent can propose that kind of action on that
-//! workload again.
+//! Once an operator denies an action, no agent can propose that kind of action on that workload
+//! again for the same incident.
 //!
 //! The ledger removes ended entries when there are too many, so a busy hour could remove a denial
 //! while its incident continues. Therefore denials are kept here.
@@ -11,10 +11,10 @@ use picket_core::action::Action;
 use picket_core::ids::{EntryId, IncidentId, Principal};
 use picket_core::limits::{LimitRule, Violation};
 
-/// A denial is removed if it was not repeated, and the action was not proposed, for this long.
+/// A denial is forgotten after this long without another denial or proposal of the same action.
 pub(crate) const RETENTION_MS: i64 = 7 * 24 * 3_600_000;
 
-/// Records that a person has denied an entry.
+/// Records that an operator has denied an entry.
 pub(crate) fn record(state: &mut State, id: &EntryId, who: &Principal) {
     if state.rule_level() < RuleLevel::SECOND {
         return;
@@ -37,8 +37,8 @@ pub(crate) fn record(state: &mut State, id: &EntryId, who: &Principal) {
     });
 }
 
-/// Returns the violation if a person has denied this action for the incident. The denial is then
-/// kept for the full time again.
+/// Returns a violation if an operator has denied this action for the incident, and restarts the
+/// denial's retention period.
 pub(crate) fn check_and_refresh(
     state: &mut State,
     incident: &IncidentId,

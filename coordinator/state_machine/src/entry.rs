@@ -13,7 +13,7 @@ use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// A person's approval of one digest under one stop epoch.
+/// An operator's approval. It is valid for one action digest and one stop epoch.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Approval {
     pub digest: Digest,
@@ -51,22 +51,22 @@ impl Entry {
         matches!(self.view.work, Work::Undo { .. })
     }
 
-    /// Returns true if the approval is for this entry's digest and this stop epoch. An approval
-    /// that was given for another digest or stop epoch is void [M7].
+    /// Returns true if the entry has an approval for its own action digest that was given in this
+    /// stop epoch. Any other approval is invalid [M7].
     pub(crate) fn approved_under(&self, stop_epoch: u64) -> bool {
         self.approval
             .as_ref()
             .is_some_and(|a| a.digest == self.view.digest && a.stop_epoch == stop_epoch)
     }
 
-    /// Returns how many different people have approved.
+    /// Returns how many different operators have approved.
     pub(crate) fn approver_count(&self) -> usize {
         usize::from(self.view.approved_by.is_some())
             + usize::from(self.view.first_approved_by.is_some())
     }
 
-    /// Returns the receipt that an undo needs. `None` if the action cannot be undone or nothing of
-    /// it landed.
+    /// Returns the actuator's record of the change, which an undo needs. `None` if the action is
+    /// irreversible or changed nothing.
     pub(crate) fn undo_receipt(&self) -> Option<&Receipt> {
         if self.is_undo() || self.view.work.action().kind().reversibility() == Reversibility::None {
             return None;
@@ -98,7 +98,8 @@ impl Entry {
         self.view.state.holds_budget() || self.waits_for_fence()
     }
 
-    /// Returns true if the entry has ended and no write of it can land any more.
+    /// Returns true if the entry is in a terminal state and no delayed write for it can still reach
+    /// the target.
     pub(crate) fn is_over(&self) -> bool {
         self.view.state.is_terminal() && !self.waits_for_fence()
     }

@@ -7,7 +7,8 @@ use crate::{bounds, facts, fences};
 use picket_core::ids::Principal;
 use picket_core::limits::LimitRule;
 
-/// Returns a new epoch for the caller. It contains `restore_epoch` [M13].
+/// Registers an observer or actuator and returns its new epoch. The high bits hold `restore_epoch`,
+/// so epochs keep increasing across restores [M13].
 pub(crate) fn register(state: &mut State, who: &Principal) -> Reply {
     let (Principal::Observer(cluster) | Principal::Actuator(cluster)) = who else {
         return Reply::refused(LimitRule::NotAllowed, format!("{who} has no epoch"));

@@ -22,7 +22,8 @@ pub(crate) fn expire(state: &mut State) {
     // deadlines does not change the order.
     let over: std::collections::BTreeSet<EntryId> = over.into_iter().collect();
     for id in over {
-        // The end of a child may have changed its parent in the meantime, so check again.
+        // Expiring an undo may have changed the original action's entry, so check the deadline
+        // again.
         let Some(at) = state
             .entries
             .get(&id)
@@ -46,8 +47,8 @@ pub(crate) fn expire(state: &mut State) {
     }
 }
 
-/// Removes data that is kept only for a while. No decision depends on whether it is still there, so
-/// this runs only on ticks.
+/// Removes records whose retention period has passed. No decision depends on when they are removed,
+/// so this runs only on ticks.
 pub(crate) fn prune(state: &mut State) {
     let (now, retention_ms, episode_ms) = (
         state.now(),

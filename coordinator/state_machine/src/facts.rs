@@ -25,7 +25,7 @@ pub(crate) fn get_or_create_cluster<'a>(
     Some(state.clusters.entry(cluster.clone()).or_default())
 }
 
-/// Stores a complete reading, if it is newer than the last one.
+/// Stores an observer's complete set of cluster facts, if it is newer than the stored one.
 pub(crate) fn store_full_reading(state: &mut State, facts: &ClusterFacts) -> Reply {
     let level = state.rule_level();
     store_if_newer(state, facts, |book, echo| {

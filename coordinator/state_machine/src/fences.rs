@@ -26,8 +26,8 @@ pub(crate) fn fenced_and_unfenced_clusters(state: &State) -> (Vec<ClusterName>, 
     (names(confirmed), names(missing))
 }
 
-/// Returns the clusters whose targets are not fenced, or where a write of the lost group may still
-/// land.
+/// Returns the clusters whose targets are not fenced, or where a write from before the restore may
+/// still take effect.
 pub(crate) fn unfenced_clusters(state: &State) -> BTreeSet<ClusterName> {
     let waiting = state
         .open
@@ -40,8 +40,8 @@ pub(crate) fn unfenced_clusters(state: &State) -> BTreeSet<ClusterName> {
         .collect()
 }
 
-/// Records that the cluster's targets refuse all writes of the lost group. The new group has not
-/// claimed anything yet.
+/// Records that the cluster's targets reject all writes from before the restore. No action has been
+/// claimed since the restore, so this covers every claim in the ledger.
 pub(crate) fn confirm_fences(state: &mut State, cluster: &ClusterName) {
     let waiting = state
         .open

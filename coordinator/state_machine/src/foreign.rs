@@ -9,7 +9,8 @@ use picket_core::foreign::ForeignEvidence;
 use picket_core::ids::EntryId;
 use picket_core::limits::LimitRule;
 
-/// Records the observer's evidence, once for each entry, and only if Picket did not act itself.
+/// Records whether an operator's manual change agreed with a proposal. Counts once per entry, and
+/// only if Picket did not carry out the action itself.
 pub(crate) fn record_evidence(
     state: &mut State,
     id: &EntryId,

@@ -115,8 +115,8 @@ pub(crate) fn check_epoch(state: &State, entry: &Entry, observer_epoch: u64) -> 
 }
 
 /// Processes a regression. The action is undone if possible. Otherwise the entry becomes
-/// Inconclusive, which pages a person and never counts as recovered. This also happens if an undo
-/// itself regressed.
+/// Inconclusive, which pages an operator and never counts as recovered. This also happens if an
+/// undo itself regressed.
 fn handle_regression(state: &mut State, id: &EntryId, outcome: Outcome, at: EntryState) -> Reply {
     let first_time = state.entries.get(id).is_some_and(|e| {
         e.view

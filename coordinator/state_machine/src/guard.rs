@@ -1,4 +1,5 @@
-//! I13: actions that a person must approve in every phase, according to the newest facts.
+//! Protects critical workloads (invariant I13): some actions need an operator's approval in every
+//! phase. The newest cluster facts determine which.
 
 use crate::entry::Entry;
 use crate::level::RuleLevel;
@@ -11,8 +12,8 @@ use picket_core::invariants::Invariant;
 use picket_core::ledger::EntryState;
 use picket_core::limits::Violation;
 
-/// Returns why a person must approve the action; empty if no approval is needed. An undo restores
-/// the state before its action, and is exempt.
+/// Returns why an operator must approve the action; empty if no approval is needed. An undo is
+/// exempt, because it restores the previous state.
 pub(crate) fn approval_reasons(state: &State, entry: &Entry) -> Vec<Violation> {
     if state.rule_level() < RuleLevel::SECOND || entry.is_undo() {
         return Vec::new();
@@ -29,7 +30,7 @@ pub(crate) fn approval_reasons(state: &State, entry: &Entry) -> Vec<Violation> {
         .unwrap_or_default()
 }
 
-/// Returns true if I13 requires a person's approval for the action.
+/// Returns true if the workload is protected, so that an operator must approve the action (I13).
 pub(crate) fn needs_approval(state: &State, entry: &Entry) -> bool {
     let forgotten = is_planted(Fault::GuardIgnored)
         || (is_planted(Fault::GuardOnlyAtProposal) && entry.view.state == EntryState::Permitted);
@@ -45,7 +46,7 @@ pub(crate) fn attach_approval_reasons(state: &State, entry: &mut Entry) {
     }
 }
 
-/// Counts a violation if a claimed action needed a person's approval and did not have it.
+/// Counts a violation if an action on a protected workload was claimed without approval.
 pub(crate) fn record_claim(state: &mut State, id: &EntryId) {
     let Some(entry) = state.entries.get(id) else {
         return;

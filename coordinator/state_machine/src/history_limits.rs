@@ -1,6 +1,5 @@
-//! Limits that depend on the history of a cluster: how many actions there were, how many ended
-//! badly, whether an action reverses an earlier one, and whether the cluster was observed for long
-//! enough.
+//! Limits that depend on the history of a cluster: how many actions there were, how many failed,
+//! whether an action reverses an earlier one, and whether the cluster was observed for long enough.
 
 use crate::data::cluster::RecentAction;
 use crate::entry::Entry;
@@ -14,7 +13,7 @@ use picket_core::ledger::EntryState;
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::oscillation::reversal_reason;
 
-/// Returns the limits of this module that the action breaks. The caller exempts undos.
+/// Returns the history-based limits that the action violates. The caller exempts undos.
 pub(crate) fn violations(state: &State, entry: &Entry) -> Vec<Violation> {
     let (now, rules, action) = (
         state.now(),
@@ -60,7 +59,8 @@ pub(crate) fn violations(state: &State, entry: &Entry) -> Vec<Violation> {
     broken
 }
 
-/// Returns why a person must decide, if the action reverses another action of the last hour.
+/// Returns a violation if the action reverses another action of the last hour. It then needs an
+/// operator's approval.
 pub(crate) fn oscillation_violation(state: &State, entry: &Entry) -> Option<Violation> {
     if entry.is_undo() {
         return None;
@@ -130,7 +130,7 @@ pub(crate) fn record_outcome(state: &mut State, cluster: &ClusterName, to: Entry
     }
 }
 
-/// Closes the breaker at a person's request.
+/// Closes the cluster's circuit breaker at an operator's request.
 pub(crate) fn reset_breaker(state: &mut State, who: &Principal, cluster: &ClusterName) -> Reply {
     let Some(book) = state.clusters.get_mut(cluster) else {
         return Reply::refused(

@@ -14,8 +14,8 @@ use picket_core::scope::{FencingToken, Scope};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Returns true while an entry needs its lease: while its action may be in progress or must still
-/// be proven [M12], and until its fence is confirmed, whatever a person has decided.
+/// Returns true while an entry needs its lease: while it is permitted, while the result of its
+/// action is unknown [M12], and until its fence is confirmed, even if an operator has resolved it.
 pub(crate) fn is_needed_by(state: &State, entry: &Entry) -> bool {
     let at = entry.view.state;
     matches!(at, EntryState::Permitted)
@@ -76,9 +76,8 @@ pub(crate) fn entry_terms(state: &State, starved: bool) -> LeaseTerms {
     }
 }
 
-/// Gives new tokens to all leases after a restore. The lost group may have issued higher tokens
-/// than the backup contains (I2). Other automation does not know the new tokens, so its leases
-/// expire.
+/// Gives new tokens to all leases after a restore, because higher tokens may have been issued after
+/// the backup was taken (I2). External clients do not know the new tokens, so their leases expire.
 pub(crate) fn reissue_tokens(state: &mut State) {
     let held: Vec<LeaseId> = state.leases.iter().map(|(id, _)| id).collect();
     let held: Vec<Lease> = held
@@ -110,7 +109,7 @@ pub(crate) fn reissue_tokens(state: &mut State) {
     }
 }
 
-/// Ends the expired leases of other automation, and extends those of entries.
+/// Removes the expired leases of external clients, and extends those of ledger entries.
 pub(crate) fn expire(state: &mut State) {
     let now = state.now();
     let prolonged = now.plus_ms(state.settings.lease_ttl_ms);

@@ -151,8 +151,8 @@ fn release_resources(state: &mut State, id: &EntryId, reserved: bool) {
     }
 }
 
-/// Records that no write of the entry's claim can land any more, and releases what was held only
-/// for that reason.
+/// Records that the target now rejects delayed writes for this entry, and releases the leases and
+/// budget that were held only to guard against them.
 pub(crate) fn confirm_fence(state: &mut State, id: &EntryId) {
     let Some(entry) = state.entries.get_mut(id) else {
         return;
@@ -163,7 +163,7 @@ pub(crate) fn confirm_fence(state: &mut State, id: &EntryId) {
     release_resources(state, id, reserved);
 }
 
-/// Moves the parent of an undo according to the new state of the undo [M14].
+/// Updates the entry of the original action when its undo changes state [M14].
 fn update_parent(state: &mut State, parent: &EntryId, child: &EntryId, at: EntryState) {
     if state
         .entries
@@ -280,7 +280,7 @@ fn evict_oldest(state: &mut State) {
     }
 }
 
-/// Releases the scopes of an entry. After a failed undo, the parent gets them, because its action
+/// Releases the scopes of an entry. After a failed undo they return to the original action, which
 /// is still unresolved [M12].
 fn release_scopes(state: &mut State, id: &EntryId) {
     let Some(entry) = state.entries.get(id) else {

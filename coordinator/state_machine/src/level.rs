@@ -11,17 +11,17 @@ use picket_core::limits::Wording;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The rules of one release. A released level never changes. A new rule that changes an answer
-/// belongs to the next level.
+/// The version of the state machine's decision logic. A released level never changes: any change
+/// that alters an answer belongs to the next level.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct RuleLevel(pub u16);
 
 impl RuleLevel {
-    /// The rules from before levels were recorded.
+    /// The behaviour of releases that predate rule levels.
     pub const FIRST: Self = Self(1);
-    /// A person's denial is final for an incident, I13 holds, and observers can post changes
-    /// instead of all facts.
+    /// An operator's denial is final for an incident, actions on protected workloads need approval
+    /// (I13), and observers can post incremental updates of the facts.
     pub const SECOND: Self = Self(2);
     /// A rollout costs as many pods as the workload's update strategy takes down, refusals name
     /// their setting, a permit can be withdrawn, and a settled action can be undone.
@@ -35,8 +35,8 @@ impl RuleLevel {
     /// The newest level that this program knows.
     pub const NEWEST: Self = Self::FIFTH;
 
-    /// Returns the level from which on every node can read this command. Below it, the command must
-    /// not go into the log.
+    /// Returns the lowest level at which every node can parse this command. Below that level, the
+    /// command must not enter the log.
     #[must_use]
     pub const fn of(command: &Command) -> Self {
         match command {

@@ -45,7 +45,7 @@ impl PermittedAction {
 }
 
 impl State {
-    /// Returns the permission of a committed entry; `None` unless the entry is Permitted.
+    /// Returns the proof that an entry's action is permitted; `None` unless the entry is Permitted.
     #[must_use]
     pub fn permitted(&self, entry: &EntryId) -> Option<PermittedAction> {
         let entry = self
@@ -58,9 +58,9 @@ impl State {
     }
 }
 
-/// Takes the entry's scopes and creates its permit. Only `apply` calls this, when every limit holds
-/// and the scopes are free. `out_of_turn` is true if the entry was served before its priority after
-/// a long wait.
+/// Leases the entry's scopes and creates its permit. Only `apply` calls this, when no limit is
+/// violated and the scopes are free. `out_of_turn` is true if the entry skipped ahead of higher
+/// priorities because it had waited too long.
 pub(crate) fn issue(state: &mut State, entry: &mut Entry, out_of_turn: bool) {
     let now = state.now();
     let terms = lease::entry_terms(state, out_of_turn);
@@ -155,9 +155,9 @@ pub fn sign_answer(state: &State, reply: &Reply, key: &SigningKey) -> Answer {
     }
 }
 
-/// Returns the permission that existed when the reply was made. The actuator watches the ledger,
-/// and may have claimed the permit before the reply is signed. The agent still learns the decision,
-/// and a claimed permit cannot be used again.
+/// Returns the permitted action even if the entry has since left state Permitted. The actuator
+/// watches the ledger, and may claim the permit before the agent's reply is signed. Returning it is
+/// safe, because a claimed permit cannot be used again.
 fn issued_permission(state: &State, entry: &EntryId) -> Option<PermittedAction> {
     Some(PermittedAction {
         body: state.entries.get(entry)?.permit.clone()?,

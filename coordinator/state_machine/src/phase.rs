@@ -1,4 +1,4 @@
-//! The phase of an agent decides how much it may do without a person. An agent qualifies for a
+//! The phase of an agent decides how much it may do without an operator. An agent qualifies for a
 //! higher phase through diagnoses that were judged correct, and a single violation demotes it.
 
 use crate::data::phases::day_number;
@@ -30,8 +30,8 @@ pub(crate) fn observe_violation(entry: &Entry, wording: Wording) -> Violation {
     Violation::new(LimitRule::NotAllowed, Some(Invariant::I7), why)
 }
 
-/// Deletes the evidence of an agent and moves it to Observe, because the evidence was earned with
-/// another model, catalogue or calibration.
+/// Deletes an agent's accuracy record and moves it to Observe, because the record was collected
+/// with another model, catalogue or calibration.
 pub(crate) fn restart_evidence(
     state: &mut State,
     who: &Principal,
@@ -81,8 +81,8 @@ pub(crate) fn demote(state: &mut State, agent: AgentKind, to: Phase, because: &s
     }
 }
 
-/// Sets a phase at a person's request. Lowering is always allowed. Raising goes one phase at a
-/// time, the agent must meet the promotion criteria, and the person must have been shown the
+/// Sets a phase at an operator's request. Lowering is always allowed. Raising goes one phase at a
+/// time, the agent must meet the promotion criteria, and the operator must have been shown the
 /// current stop epoch. The criteria do not apply under the demonstration CA.
 pub(crate) fn set_phase(
     state: &mut State,
@@ -148,8 +148,8 @@ pub(crate) enum CountResult {
     Full,
 }
 
-/// Counts an episode, at most once a day, and lowers the agent's phase if the evidence shows that
-/// its accuracy is too low.
+/// Adds a judged incident to the agent's accuracy record, at most once a day, and lowers the
+/// agent's phase if its accuracy is too low.
 pub(crate) fn count_episode(state: &mut State, judgement: Judgement<'_>) -> CountResult {
     let wording = state.wording();
     let Judgement {
@@ -201,7 +201,7 @@ pub(crate) fn count_episode(state: &mut State, judgement: Judgement<'_>) -> Coun
     CountResult::Yes
 }
 
-/// Counts a person's judgement of an incident.
+/// Records an operator's verdict on whether an incident was diagnosed correctly.
 pub(crate) fn record_adjudication(state: &mut State, judgement: &Adjudication) -> Reply {
     // An operator's own change has already been counted as the judgement of this incident.
     if state
@@ -242,7 +242,8 @@ pub(crate) fn count_regression(state: &mut State, id: &EntryId) {
     else {
         return;
     };
-    // If the episode cannot be stored, it is not counted. The action pages a person, who judges it.
+    // If the table of judged incidents is full, the regression is not counted here. The action
+    // pages an operator, who judges it.
     let episode = format!("regressed/{id}");
     let _ = count_episode(
         state,

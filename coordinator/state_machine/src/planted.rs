@@ -48,24 +48,25 @@ pub enum Fault {
     LeaseGrantedWhileHeld,
     /// A scope is granted again with its previous token.
     TokenNotRaised,
-    /// A resume, a promotion or an undo is accepted although its sender was shown another stop
+    /// A resume, a promotion or an undo is accepted although its sender was shown an outdated stop
     /// epoch.
     ConsentWithoutStopEpoch,
     /// A second STOP allows undos that the first one forbade.
     StopLoosened,
-    /// A person's decision releases the scopes and the budget of an action whose write may still
-    /// land.
+    /// An operator's resolution releases the scopes and the budget of an action whose write may
+    /// still take effect.
     FenceNotAwaited,
-    /// An undo reserves budget again, based on facts from before the last release.
+    /// An undo reserves budget again, based on facts that were read before budget was last
+    /// released.
     UndoAnewOnOldFacts,
-    /// After a restore, an action that the ledger does not know as claimed is only listed. No
-    /// person must resolve it.
+    /// After a restore, a claim that is found only in an actuator's journal is listed, but no
+    /// operator has to resolve it.
     JournalOnlyListed,
     /// A freeze is checked when an action is proposed, but not when it is claimed.
     FreezeOnlyAtProposal,
     /// The breaker closes by itself after a minute.
     BreakerClosesWithTime,
-    /// An approval counts for an action whatever digest the person was shown.
+    /// An approval is accepted even if the operator was shown a different action digest.
     ApprovalOfAnotherDigest,
     /// A cooldown starts with the claim instead of its resolution.
     CooldownFromClaim,
@@ -73,10 +74,10 @@ pub enum Fault {
     FactsAgedByArrival,
     /// A permit can be claimed more than once.
     PermitReused,
-    /// Actions that only a person may approve (I13) need no approval.
+    /// Actions on protected workloads (I13) need no approval.
     GuardIgnored,
-    /// Whether only a person may approve an action (I13) is checked when it is proposed, but not
-    /// when it is claimed.
+    /// Whether a workload is protected (I13) is checked when an action is proposed, but not when it
+    /// is claimed.
     GuardOnlyAtProposal,
 }
 

@@ -1,4 +1,5 @@
-//! Changes the policy at a person's request. Every change goes through the log and gets a version.
+//! Changes the policy at an operator's request. Every change goes through the log and gets a
+//! version.
 
 use crate::ledger;
 use crate::phase;

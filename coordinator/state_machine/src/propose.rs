@@ -115,7 +115,7 @@ pub(crate) fn propose(state: &mut State, proposal: &Proposal, rules: Option<&Rul
     } else if phase == Phase::Observe || state.stop.set {
         EntryState::Shadowed
     } else if admission::needs_approval(state, &entry) {
-        // These violations do not refuse the action. They tell the person why an approval is
+        // These violations do not deny the action. They tell the operator why an approval is
         // needed.
         entry
             .view

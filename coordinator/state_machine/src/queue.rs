@@ -15,10 +15,11 @@ use picket_core::scope::Scope;
 use picket_core::time::Timestamp;
 use std::collections::BTreeSet;
 
-/// A priority is the class of the work times this value, plus the severity. Lower priorities go
-/// first.
+/// A priority is the work class (containment, repair or savings) times this value, plus the
+/// severity. Lower values go first.
 const PRIORITIES_PER_CLASS: u8 = 8;
-/// Other automation has no severity. It goes behind the agents' actions of the same class.
+/// Requests of external clients have no severity. This rank puts them behind the agents' actions of
+/// the same work class.
 const AUTOMATION_SEVERITY_RANK: u8 = 5;
 
 /// Returns the priority of an entry. Undos go first, then the agent's class decides, then the
@@ -35,7 +36,7 @@ pub(crate) fn priority(settings: &Settings, entry: &Entry) -> u8 {
     class * PRIORITIES_PER_CLASS + entry.view.severity.number()
 }
 
-/// Returns the priority of a request by other automation.
+/// Returns the priority of an external client's lease request.
 pub(crate) const fn priority_of_request(settings: &Settings, wanted: LeasePriority) -> u8 {
     let class = match wanted {
         LeasePriority::Containment => settings.priorities.containment,
@@ -168,8 +169,8 @@ fn cancel_unneeded_preemptions(state: &mut State) {
     }
 }
 
-/// Returns the priority that a waiter must beat. `None` if the holder cannot be preempted: its
-/// action is claimed, or it is protected for a while after a long wait.
+/// Returns the priority of a lease's holder. `None` if the holder cannot be preempted: its action
+/// is claimed, or the lease is temporarily protected because it was granted after a long wait.
 fn holders_priority(state: &State, lease: &Lease) -> Option<u8> {
     if lease
         .terms
@@ -309,9 +310,9 @@ fn permit_queued_entry(state: &mut State, id: &EntryId, starved: bool) {
     let _ = ledger::transition_with(state, id, LedgerEvent::Permit, |e| *e = entry);
 }
 
-/// Grants free scopes to a queued request of other automation. The client learns of the grant when
-/// it repeats the request. Until then the lease expires when the place in the queue would have, so
-/// a dead client blocks the others no longer than it would have in the queue.
+/// Grants free scopes to an external client's queued request. The client learns of the grant when
+/// it next polls. Until then the lease expires when its queue slot would have, so a dead client
+/// blocks the others no longer than it would have in the queue.
 fn grant_to_queued_request(state: &mut State, waiter: &Waiter) {
     let (WaiterId::Request { principal, request }, Some(place)) = (&waiter.asker, waiter.place)
     else {

@@ -14,16 +14,16 @@ use std::collections::BTreeMap;
 #[serde(tag = "ruling", rename_all = "snake_case")]
 pub enum Ruling {
     Denied {
-        /// Every broken limit.
+        /// Every limit that the proposal violates.
         violations: Vec<Violation>,
     },
     /// Only recorded, because the agent is in Observe or STOP is set.
     Shadowed,
-    /// Waits for a person's approval.
+    /// Waits for an operator's approval.
     AwaitingApproval,
     /// Waits in the queue for its scopes.
     Queued {
-        /// Number of waiters ahead of it.
+        /// Number of waiters ahead of this entry.
         position: u32,
     },
     /// Permitted. [`crate::permit_for`] signs the permit.
@@ -47,14 +47,14 @@ pub enum Reply {
     },
     /// Answer to Claim.
     Claimed {
-        /// The leader signs it.
+        /// The confirmed claim, which the leader signs before sending it.
         claim: ClaimBody,
     },
     /// Answer to `AcquireLease`, `QueueLease` and `RenewLease`.
     Leased {
         /// One token per scope.
         tokens: BTreeMap<Scope, FencingToken>,
-        /// Coordinator time.
+        /// When the lease expires, on the coordinator's clock.
         expires_at: Timestamp,
         /// When the lease is preempted, if a waiter with precedence wants one of its scopes.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -72,7 +72,7 @@ pub enum Reply {
     Done,
     /// The command was refused.
     Refused {
-        /// All reasons.
+        /// Every reason for the refusal.
         violations: Vec<Violation>,
     },
 }

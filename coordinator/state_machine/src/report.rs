@@ -11,9 +11,10 @@ use picket_core::ledger::{EntryState, LedgerEvent};
 use picket_core::limits::LimitRule;
 use picket_core::outcome::Report;
 
-/// Processes a report. It counts only while the entry is Claimed, and only from the current
-/// actuator [M13]. A late report changes no state, but it can confirm that no write of the claim
-/// can land any more. All other reports are only written to the audit log.
+/// Processes an actuator's report on an action. It takes effect only while the entry is Claimed,
+/// and only if it comes from the current actuator [M13]. A late report changes no state, but it can
+/// confirm that the target now rejects delayed writes. All other reports are only written to the
+/// audit log.
 pub(crate) fn handle_report(
     state: &mut State,
     id: &EntryId,

@@ -5,10 +5,10 @@
 //!
 //! - The new group has a higher `restore_epoch`, which puts its tokens, epochs, ids and revisions
 //!   above all earlier ones.
-//! - Nothing that could act without a person is restored.
+//! - Nothing that could act without an operator is restored.
 //! - No action is claimed or undone until every target is fenced at the new epoch, every actuator's
-//!   journal was read or waived, the longest cooldown and `act_deadline` have passed, and a person
-//!   has released the restore.
+//!   journal was read or waived, the longest cooldown and `act_deadline` have passed, and an
+//!   operator has released the restore.
 
 use crate::data::leases::Holder;
 use crate::data::restore::{JournalStatus, Restore};
@@ -33,7 +33,7 @@ const UNKNOWN_LISTED_MAX: usize = 64;
 /// Parameters of a restore.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RestoreOrder {
-    /// The person who restores the backup, for the record.
+    /// The operator who restores the backup. Used only for the record.
     pub by: Principal,
     /// Must be higher than all earlier restore epochs of this coordinator, including those of other
     /// restores from the same backup.
@@ -45,7 +45,7 @@ pub struct RestoreOrder {
 /// Why a backup cannot be restored.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RestoreError {
-    /// Tokens would not increase.
+    /// The requested restore epoch is out of range, so fencing tokens would not increase.
     #[error(
         "restore epoch {wanted} must be above the backup's ({backup}) and at most \
          {RESTORE_EPOCH_MAX}"
@@ -64,8 +64,8 @@ impl State {
     /// Returns the first state of a new group, made from a backup.
     ///
     /// # Errors
-    /// Returns [`RestoreError`] if tokens would not increase, or if the order does not come from a
-    /// person.
+    /// Returns [`RestoreError`] if the restore epoch is out of range, or if the caller is not a
+    /// human principal.
     pub fn restore(mut self, order: &RestoreOrder) -> Result<Self, RestoreError> {
         let backup = self.tokens.restore_epoch();
         if order.restore_epoch <= backup || order.restore_epoch > RESTORE_EPOCH_MAX {
@@ -80,10 +80,12 @@ impl State {
         let state = &mut self;
         state.clock = state.clock.restored(order.at);
         state.tokens = Tokens::restored(order.restore_epoch);
-        // Revisions of the lost group are void, so its watchers must read the whole ledger again.
+        // Revisions from before the restore are invalid, so watchers must read the whole ledger
+        // again.
         state.log.kept.clear();
         state.log.revision = FencingToken::new(order.restore_epoch, 0).0;
-        // Answers of the lost group are void, and clients that were waiting must ask again.
+        // Cached answers from before the restore are invalid, and clients that were waiting must
+        // ask again.
         state.dedupe = Dedupe::default();
         state.waiting.remove_lease_requests();
         let now = state.now();
@@ -134,8 +136,8 @@ impl State {
             };
             entry.approval = None;
             if entry.view.state == EntryState::Claimed {
-                // Clear the deadline: only the actuator's journal, or a person who waives it, may
-                // decide how this action ended.
+                // Clear the deadline: the action stays unresolved until the actuator uploads its
+                // journal or an operator waives the upload.
                 ledger::set_deadline(state, id, None);
             }
         }
@@ -145,7 +147,7 @@ impl State {
 }
 
 /// Processes a page of an actuator's journal. It contains reports on open entries, and actions that
-/// this ledger does not know, which are shown to the person who releases the restore.
+/// this ledger does not know, which are shown to the operator who ends the restore.
 pub(crate) fn process_journal_page(
     state: &mut State,
     who: &Principal,
@@ -203,8 +205,8 @@ pub(crate) fn process_journal_page(
     Reply::Done
 }
 
-/// Adds an action of the lost group that this ledger does not know as claimed. Its result is
-/// unknown, so a person must decide.
+/// Adds an action that was claimed after the backup was taken. Its result is unknown, so an
+/// operator must resolve it.
 fn import_unknown_claim(
     state: &mut State,
     cluster: &ClusterName,
@@ -288,7 +290,7 @@ fn settle_journal(state: &mut State, cluster: &ClusterName) {
     }
 }
 
-/// Continues without the journal of a cluster, at a person's request.
+/// Continues without the journal of a cluster, at an operator's request.
 pub(crate) fn waive_journal(state: &mut State, cluster: &ClusterName) -> Reply {
     match state.clusters.get(cluster).map(|b| b.journal.clone()) {
         Some(JournalStatus::Missing) if state.restore.is_some() => {
@@ -306,7 +308,7 @@ pub(crate) fn waive_journal(state: &mut State, cluster: &ClusterName) -> Reply {
     }
 }
 
-/// Records that a person has stored a backup. Actuators need not keep journal records that it
+/// Records that an operator has stored a backup. Actuators need not keep journal records that it
 /// covers.
 pub(crate) fn record_backup(state: &mut State, revision: u64) -> Reply {
     if revision > state.log.revision {

@@ -23,7 +23,7 @@ pub(crate) fn blocking_violation(state: &State) -> Option<Violation> {
     Some(Violation::new(LimitRule::Restoring, None, why))
 }
 
-/// Returns what the release still needs, apart from the person's confirmation.
+/// Returns the conditions that must still be met before an operator can end the restore.
 pub(crate) fn unmet_conditions(state: &State) -> Vec<String> {
     let Some(view) = view(state) else {
         return Vec::new();
@@ -69,7 +69,7 @@ pub(crate) fn view(state: &State) -> Option<RestoreView> {
     })
 }
 
-/// Ends the restore at a person's request, if nothing is missing.
+/// Ends the restore at an operator's request, if all its conditions are met.
 pub(crate) fn release(state: &mut State) -> Result<(), Reply> {
     let missing = unmet_conditions(state);
     if !missing.is_empty() {

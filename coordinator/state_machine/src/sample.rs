@@ -1,4 +1,4 @@
-//! Selects diagnoses that a person must judge. A hash of the incident id decides, which prevents
+//! Selects diagnoses that an operator must judge. A hash of the incident id decides, which prevents
 //! cherry-picking. A diagnosis that is not judged in time counts as wrong (docs/autonomy.md).
 
 use crate::data::phases::PendingJudgement;
@@ -8,7 +8,7 @@ use picket_core::ids::{AgentKind, IncidentId};
 use picket_core::phase::JudgementDue;
 use picket_core::proposal::Proposal;
 
-/// Number of days in which a person can judge a diagnosis.
+/// Number of days that an operator has to judge a diagnosis.
 const JUDGEMENT_DEADLINE_DAYS: i64 = 7;
 /// Maximum number of diagnoses that wait for a judgement. While it is reached, no further ones are
 /// selected.

@@ -48,11 +48,11 @@ pub struct Settings {
     pub gate: GateRule,
     /// Severities whose actions always need approval. 1 and 2 are always included.
     pub approval_severities: Vec<u8>,
-    /// Severities whose actions need the approval of two different people, if they need approval at
-    /// all.
+    /// Severities whose actions need the approval of two different operators, if they need approval
+    /// at all.
     #[serde(default)]
     pub two_person_severities: Vec<u8>,
-    /// Upper limits for the phase in which certain actions run.
+    /// Caps on the autonomy phase that applies to matching actions.
     pub caps: Vec<PhaseCap>,
     /// Periods in which Picket changes nothing.
     pub freezes: Vec<Freeze>,
@@ -60,7 +60,7 @@ pub struct Settings {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub rules: BTreeMap<AgentKind, String>,
     pub priorities: Priorities,
-    /// True under the demonstration CA. People can raise phases without evidence, and a real
+    /// True under the demonstration CA. Operators can promote agents without evidence, and a real
     /// actuator refuses the permits.
     pub demonstration: bool,
     /// Whether an action keeps its leases until it is graded. If false, it keeps them until it is
@@ -73,21 +73,22 @@ pub struct Settings {
     /// Additional time after `act_deadline_ms` in which the actuator can prove what happened. After
     /// that the entry becomes Indeterminate.
     pub report_grace_ms: i64,
-    /// Time within which a person must approve.
+    /// Time within which an operator must approve.
     pub approval_ttl_ms: i64,
     /// Maximum time that an entry waits for its scopes.
     pub queue_ttl_ms: i64,
-    /// Time within which a merged change must be synced.
+    /// Time within which a change that was merged in Git must be synced to the cluster.
     pub sync_ttl_ms: i64,
     /// Time for which the observer watches an action.
     pub monitor_window_ms: i64,
-    /// Length of a lease of the ledger, which extends it as long as the entry needs it.
+    /// TTL of a lease that a ledger entry holds. It is extended automatically as long as the entry
+    /// needs it.
     pub lease_ttl_ms: i64,
     /// Time within which the agent must read its evidence again after an approval.
     pub refresh_ttl_ms: i64,
-    /// Time between the notice to a permitted action and its preemption.
+    /// Time between the preemption notice for a permitted action and its preemption.
     pub preempt_grace_ms: i64,
-    /// Other automation is preempted half its TTL after the notice, but not earlier than
+    /// An external client's lease is preempted half its TTL after the notice, but not earlier than
     /// `preempt_grace_ms` and not later than this.
     pub preempt_grace_max_ms: i64,
     /// A waiter that has waited longer than this goes before every priority except undos.
@@ -101,10 +102,10 @@ pub struct Settings {
     /// Largest forward jump of the replicated clock at a change of leader for which leases are not
     /// extended (ε).
     pub clock_jump_ms: i64,
-    /// Length of a day for the evidence. The same episode counts once in it, and its episodes with
-    /// the same cause form one group.
+    /// Length of a day in the agents' accuracy records. A judged incident counts once in this
+    /// period, and incidents with the same cause in it form one group.
     pub episode_ms: i64,
-    /// A person must judge one in this many diagnoses.
+    /// An operator must judge one in this many diagnoses.
     pub judge_one_in: u32,
     /// Period over which rates, failures and oscillation are counted.
     pub hour_ms: i64,
@@ -120,9 +121,9 @@ pub struct Settings {
     pub requests_total_max: usize,
     /// Maximum number of principals whose answers are kept.
     pub principals_max: usize,
-    /// Maximum number of leases that other automation holds in total.
+    /// Maximum number of leases that external clients hold in total.
     pub leases_max: usize,
-    /// Maximum number of lease requests of other automation that wait.
+    /// Maximum number of queued lease requests from external clients.
     pub waiters_max: usize,
     /// Maximum number of free scopes whose last token is kept.
     pub tokens_remembered_max: usize,
@@ -131,7 +132,8 @@ pub struct Settings {
     pub cooldowns_max: usize,
     /// Maximum number of clusters.
     pub clusters_max: usize,
-    /// Maximum number of episodes of the last day that are kept, so that each counts once.
+    /// Maximum number of judged incidents of the last day that are remembered, so that each counts
+    /// once.
     pub episodes_max: usize,
 }
 
@@ -198,7 +200,8 @@ pub enum SettingsError {
     TooMany,
     #[error("{0} must be 1 to {RECENT_ACTIONS_MAX}")]
     Count(&'static str),
-    /// Names a setting, its minimum, and the reason for it.
+    /// A duration is too short. Holds the setting's name, its minimum, and the reason for the
+    /// minimum.
     #[error("{0} must be at least {1}: {2}")]
     TooShort(&'static str, &'static str, &'static str),
 }

@@ -52,7 +52,7 @@ pub struct State {
     pub(crate) policy_version: u64,
     /// The newest backup covers the ledger up to this revision.
     pub(crate) backup_revision: u64,
-    /// Set from a restore until a person releases it.
+    /// Set from a restore until an operator resumes. It blocks all actions.
     pub(crate) restore: Option<Restore>,
     /// The nodes of the coordinator's group.
     #[serde(default)]

@@ -1,4 +1,4 @@
-//! STOP: blocks all actions until a person releases it.
+//! STOP, the emergency stop: blocks all actions until an operator resumes.
 
 use crate::entry::Entry;
 use crate::planted::{Fault, is_planted};
@@ -67,9 +67,9 @@ fn reissue_undo(state: &mut State, id: &EntryId) {
     ledger::append_to_change_log(state, id);
 }
 
-/// Releases STOP at a person's request, if the person was shown the current stop epoch. Agents stay
-/// in Observe until they are promoted again. After a restore this also releases the restore, and is
-/// refused while something is missing for that.
+/// Lifts STOP at an operator's request, if the operator was shown the current stop epoch. Agents
+/// stay in Observe until they are promoted again. After a restore this also ends the restore, and
+/// is refused until the restore's conditions are met.
 pub(crate) fn resume(state: &mut State, who: &Principal, shown: u64) -> Reply {
     if let Err(violation) = authority::check_shown_stop_epoch(state, shown) {
         return Reply::Refused {

@@ -10,7 +10,8 @@ pub(crate) const COUNTER_MAX: u64 = (1 << FencingToken::COUNTER_BITS) - (1 << 20
 /// Highest restore epoch for which entry ids sort by age.
 pub(crate) const RESTORE_EPOCH_MAX: u64 = 9_999;
 
-/// `restore_epoch << 40 | counter` (I2).
+/// Issues fencing tokens of the form `restore_epoch << 40 | counter`, so that they keep increasing
+/// across restores (I2).
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Tokens {
     restore_epoch: u64,

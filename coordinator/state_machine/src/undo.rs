@@ -151,7 +151,7 @@ fn create_undo_entry(state: &mut State, parent: &Entry, receipt: Receipt, child_
     child.view.parent = Some(id.clone());
     child.view.severity = parent.view.severity;
     child.view.cost_pods = undo_budget::cost(state, parent);
-    // An undo follows the observer's grade or a person's request, so its evidence is current.
+    // An undo follows the observer's grade or an operator's request, so its evidence is current.
     child.evidence_echo = state.now();
     // The undo takes over its parent's scopes with new tokens in the same command, so that no other
     // action can run between the action and its undo.
@@ -185,7 +185,7 @@ fn begin_if_epoch_is_current(state: &mut State, id: &EntryId, shown: u64) -> Rep
     )
 }
 
-/// Undoes an entry at a person's request. `shown` is the stop epoch that the person saw.
+/// Undoes an entry at an operator's request. `shown` is the stop epoch that the operator saw.
 pub(crate) fn begin_on_request(state: &mut State, id: &EntryId, shown: u64) -> Reply {
     match state.entries.get(id).map(|e| e.view.state) {
         None => Reply::Refused {
@@ -212,7 +212,7 @@ pub(crate) fn begin_on_request(state: &mut State, id: &EntryId, shown: u64) -> R
     }
 }
 
-/// Applies a person's decision on an action whose result is unknown or whose undo failed.
+/// Applies an operator's decision on an action whose result is unknown or whose undo failed.
 pub(crate) fn resolve(state: &mut State, id: &EntryId, resolution: Resolution) -> Reply {
     match state.entries.get(id).map(|e| e.view.state) {
         None => {

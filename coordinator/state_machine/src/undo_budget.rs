@@ -1,4 +1,5 @@
-//! The disruption budget of an undo whose parent has released its reservation (I4).
+//! Budget checks for an undo whose original action has already released its share of the disruption
+//! budget (I4).
 
 use crate::entry::Entry;
 use crate::level::RuleLevel;

@@ -12,8 +12,8 @@ use picket_core::phase::gate;
 use picket_core::scope::Scope;
 use std::collections::BTreeMap;
 
-/// Maximum number of leases of other automation in one status, and of waiters per scope. Every role
-/// reads the status often, so it must stay small.
+/// Maximum number of external clients' leases that a status response lists. Every component reads
+/// the status often, so it must stay small.
 const LEASES_SHOWN_MAX: usize = 1000;
 const WAITERS_SHOWN_MAX: usize = 100;
 

@@ -24,7 +24,7 @@ const REPORTED_POSITION_MAX: usize = 1000;
 pub(crate) enum WaiterId {
     /// An entry of the ledger. It waits while its state is Queued.
     Entry(EntryId),
-    /// A request of other automation. It waits as long as the client repeats it.
+    /// An external client's lease request. It stays queued as long as the client repeats it.
     Request {
         principal: String,
         request: RequestId,
@@ -52,12 +52,12 @@ pub(crate) struct Waiter {
     pub asker: WaiterId,
     /// Sorted.
     pub scopes: Vec<Scope>,
-    /// See [`crate::queue`]; 0 is an undo.
+    /// Lower values are served first, and undos have 0. See [`crate::queue`].
     pub priority: u8,
     pub since: Timestamp,
     /// True if it has waited longer than `starvation_ms`.
     pub starved: bool,
-    /// When the place expires; `None` for entries.
+    /// The queue slot of an external client's request; `None` for ledger entries.
     pub place: Option<QueueSlot>,
 }
 
@@ -95,7 +95,7 @@ impl WaiterRank {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(from = "Stored")]
 pub(crate) struct WaitQueue {
-    /// By order of arrival.
+    /// The waiters, keyed by order of arrival.
     waiters: BTreeMap<u64, Waiter>,
     order: u64,
     #[serde(skip)]
@@ -187,7 +187,8 @@ impl WaitQueue {
         self.remove(self.index.by_asker.get(asker).copied()?)
     }
 
-    /// Removes all requests of other automation. After a restore, the clients send them again.
+    /// Removes all lease requests of external clients. After a restore, the clients send them
+    /// again.
     pub(crate) fn remove_lease_requests(&mut self) {
         let orders: Vec<u64> = self.index.lapses.iter().map(|(_, order)| *order).collect();
         for order in orders {
@@ -203,12 +204,12 @@ impl WaitQueue {
         self.waiters.get(&rank.order)
     }
 
-    /// Returns the number of waiting requests of other automation.
+    /// Returns the number of queued lease requests from external clients.
     pub(crate) fn requests(&self) -> usize {
         self.index.lapses.len()
     }
 
-    /// Extends the place of a request that the client has repeated.
+    /// Extends the queue slot of a request that the client has repeated.
     pub(crate) fn renew_place(&mut self, asker: &WaiterId, lapses_at: Timestamp) {
         let Some(order) = self.index.by_asker.get(asker).copied() else {
             return;
@@ -290,7 +291,8 @@ impl WaitQueue {
         std::mem::take(&mut self.index.changed_scopes)
     }
 
-    /// Removes expired places, and marks waiters as starved, which moves them forward.
+    /// Removes expired queue slots, and moves waiters that have waited longer than `starvation_ms`
+    /// forward.
     pub(crate) fn expire(&mut self, now: Timestamp, starvation_ms: i64) {
         while let Some((_, order)) = self
             .index
@@ -320,7 +322,7 @@ impl WaitQueue {
         }
     }
 
-    /// Extends all places after a change of leader has moved the clock.
+    /// Extends all queue slots after a change of leader has moved the clock forward.
     pub(crate) fn extend_expiries(&mut self, ms: i64) {
         let askers: Vec<(WaiterId, Timestamp)> = self
             .waiters

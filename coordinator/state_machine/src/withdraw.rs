@@ -1,5 +1,5 @@
 //! Cancels entries whose action is allowed but will not be carried out, because the cluster would
-//! refuse it or the incident is over. The person who approved the action sees the reason at once.
+//! refuse it or the incident is over. The operator who approved the action sees the reason at once.
 
 use crate::level::RuleLevel;
 use crate::reply::Reply;

@@ -38,9 +38,9 @@ use world::*;
 /// fault needed 165 of them, most needed at most 40.
 const SEEDS_MAX: u8 = 250;
 
-/// Faults that the random runs cannot find: their moves never approve another action than the one
-/// shown, no reading takes long to arrive, and most runs are shorter than the cooldown. The
-/// simulation of the whole mesh finds these faults.
+/// Faults that the random runs cannot find: they always approve the action that was shown, their
+/// facts always arrive promptly, and most runs are shorter than the cooldown. The simulation of the
+/// whole system finds these faults.
 const NOT_FOUND_BY_RANDOM_RUNS: [Fault; 3] = [
     Fault::ApprovalOfAnotherDigest,
     Fault::FactsAgedByArrival,

@@ -60,7 +60,7 @@ fn voters(view: &MembersView) -> Vec<u64> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_are_added_promoted_removed_and_replaced_while_clients_write() {
-    // The log is purged all the time, so that a newcomer needs a snapshot.
+    // The log is purged frequently, so that a new node needs a snapshot.
     let mut group = TestCluster::start_with(RaftTimers {
         snapshot_every: 200,
         entries_kept: 20,

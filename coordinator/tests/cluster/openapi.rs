@@ -7,7 +7,7 @@ use picket_core::coordination::{Command, Decision, Request};
 use picket_core::ids::Principal;
 use serde_json::{Value, json};
 
-/// Validates a value against the schema at `pointer` in the document.
+/// Validates a value against the schema at the JSON pointer `pointer` in the OpenAPI document.
 fn assert_valid(document: &Value, pointer: &str, value: &Value) {
     let mut schema = document
         .pointer(pointer)

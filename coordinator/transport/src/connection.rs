@@ -24,10 +24,10 @@ pub enum CallFailure {
     /// Nothing was sent.
     #[error("{0}")]
     NotSent(String),
-    /// The call was sent, but its outcome is unknown.
+    /// The connection closed after the call was sent. The outcome is unknown.
     #[error("the connection ended: {0}")]
     Ended(String),
-    /// The call was sent, but its outcome is unknown.
+    /// The call was sent, but no answer arrived in time. The outcome is unknown.
     #[error("no answer within {0:?}")]
     Timeout(Duration),
 }
@@ -55,7 +55,8 @@ pub struct PendingCall {
 }
 
 impl Connection {
-    /// Starts a background task that drives the stream. Any greeting must already be done.
+    /// Starts a background task that reads and writes the stream. The protocol's opening handshake,
+    /// if it has one, must already be complete.
     pub fn start(
         stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
         incoming: FrameReader,

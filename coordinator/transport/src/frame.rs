@@ -4,9 +4,9 @@ use bytes::{Buf as _, Bytes, BytesMut};
 use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
-/// Maximum frame size after the greeting.
+/// Maximum frame size once the peer has identified itself in its first frame (the greeting).
 pub const FRAME_MAX_BYTES: usize = 8 << 20;
-/// Maximum frame size before the greeting.
+/// Maximum size of a connection's first frame (the greeting), in which the peer identifies itself.
 pub const GREETING_MAX_BYTES: usize = 4 << 10;
 /// Size of everything before the body, including the length field.
 pub const HEAD_BYTES: usize = 4 + 8 + 1;
@@ -82,7 +82,7 @@ pub struct FrameReader {
 }
 
 impl FrameReader {
-    /// For a connection before its greeting: accepts only short frames.
+    /// Creates a reader for a new connection. It accepts only frames up to `GREETING_MAX_BYTES`.
     #[must_use]
     pub fn new() -> Self {
         Self {
@@ -100,7 +100,7 @@ impl FrameReader {
         }
     }
 
-    /// Accepts long frames from now on.
+    /// Accepts frames up to `FRAME_MAX_BYTES` from now on.
     pub const fn allow_large_frames(&mut self) {
         self.max_bytes = FRAME_MAX_BYTES;
     }

@@ -22,7 +22,7 @@ const QUEUE_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Pause after a failed renewal.
 const RENEW_RETRY_DELAY: Duration = Duration::from_millis(200);
 
-/// Options of a lease.
+/// The scopes to lease, the TTL, and the timing assumptions of a [`LeaseGuard`].
 #[derive(Clone, Debug, PartialEq)]
 pub struct LeaseOptions {
     /// Sorted, without duplicates, at most 16.
@@ -30,7 +30,7 @@ pub struct LeaseOptions {
     /// From 1 s to 1 h. It must be longer than `clock_jump_ms`, or the lease
     /// could never be relied on.
     pub ttl_ms: i64,
-    /// Timing guarantees of the coordinator.
+    /// The coordinator's timing settings, from which the guard computes when the lease may expire.
     pub terms: Terms,
 }
 
@@ -212,15 +212,15 @@ impl LeaseGuard {
             .saturating_duration_since(Instant::now())
     }
 
-    /// Returns when the lease ends because a request with higher priority is waiting. Finish the
-    /// work and release the lease before then.
+    /// Returns when the lease will be preempted, if a request with higher priority is waiting.
+    /// Finish the work and release the lease before then.
     #[must_use]
     pub fn preempt_at(&self) -> Option<Instant> {
         self.state.borrow().tenure.notice()
     }
 
-    /// Waits until a request with higher priority is waiting, and returns when the lease ends for
-    /// it. Returns `None` if the lease is lost without a notice.
+    /// Waits for a preemption notice, and returns when the lease will be preempted. Returns `None`
+    /// if the lease is lost without a notice.
     pub async fn noticed(&self) -> Option<Instant> {
         let mut state = self.state.clone();
         let changed = state

@@ -31,11 +31,11 @@ use std::time::{Duration, Instant};
 pub struct Terms {
     /// The fraction by which the leader's clock may run faster than this machine's.
     pub drift: f64,
-    /// `Settings::clock_jump_ms`.
+    /// Must match the coordinator's `Settings::clock_jump_ms`.
     pub clock_jump_ms: i64,
-    /// `Settings::preempt_grace_ms`.
+    /// Must match the coordinator's `Settings::preempt_grace_ms`.
     pub preempt_grace_ms: i64,
-    /// `Settings::preempt_grace_max_ms`.
+    /// Must match the coordinator's `Settings::preempt_grace_max_ms`.
     pub preempt_grace_max_ms: i64,
 }
 
@@ -73,9 +73,9 @@ impl Terms {
 /// The times in an answer that grants or renews a lease.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub struct Granted {
-    /// In coordinator time.
+    /// When the lease expires, on the coordinator's clock.
     pub expires_at: Timestamp,
-    /// In coordinator time.
+    /// When the lease will be preempted, on the coordinator's clock. `None` without a notice.
     pub preempt_at: Option<Timestamp>,
 }
 
@@ -86,7 +86,7 @@ pub struct Tenure {
     ttl_ms: i64,
     until: Instant,
     confirmed: Instant,
-    /// At this instant, the coordinator's clock showed at most this time.
+    /// A local instant, and an upper bound on what the coordinator's clock showed at that instant.
     clock: (Instant, Timestamp),
     notice: Option<Instant>,
 }

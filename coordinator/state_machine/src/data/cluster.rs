@@ -19,19 +19,20 @@ pub(crate) struct ClusterRecord {
     pub observer_epoch: u64,
     pub actuator_epoch: u64,
     pub facts: Option<ClusterFacts>,
-    /// When an action last released budget.
+    /// When an action last released its share of the disruption budget.
     pub released_at: Option<Timestamp>,
     /// Pods that are reserved now.
     pub reserved_pods: u32,
     /// Size of the disruption budget in pods at the time of the newest reservation.
     pub allowed_pods: u32,
-    /// The cluster's targets are fenced up to this stop epoch.
+    /// The newest stop epoch for which the actuator confirmed that its targets reject older fencing
+    /// tokens.
     pub fence_stop_epoch: u64,
     /// True once an actuator has registered. From then on there are targets that must be fenced.
     pub needs_fence: bool,
     /// Whether the actuator's journal was read after a restore.
     pub journal: JournalStatus,
-    /// History of the last hour.
+    /// Actions and failures of the last hour, and the circuit breaker.
     #[serde(default)]
     pub recent: RecentActivity,
 }
@@ -41,10 +42,10 @@ pub(crate) struct ClusterRecord {
 pub(crate) struct RecentActivity {
     /// Claimed actions, without undos.
     pub acts: VecDeque<RecentAction>,
-    /// Times at which actions ended badly.
+    /// Times at which actions failed. The circuit breaker counts them.
     pub failures: VecDeque<Timestamp>,
-    /// Set while the circuit breaker is open. It blocks all actions in the cluster until a person
-    /// resets it.
+    /// Set while the circuit breaker is open. It blocks all actions in the cluster until an
+    /// operator resets it.
     pub breaker: Option<BreakerView>,
     /// Since when the observer has reported on the cluster without a long gap.
     pub watched_since: Option<Timestamp>,
@@ -71,7 +72,8 @@ impl RecentActivity {
         }
     }
 
-    /// Records a reading. A long gap starts a new series.
+    /// Records that the observer posted facts. Resets `watched_since` if the gap since its previous
+    /// post exceeds three times `facts_ttl_ms`.
     pub(crate) fn record_reading(
         &mut self,
         now: Timestamp,

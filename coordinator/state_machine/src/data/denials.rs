@@ -15,7 +15,7 @@ pub(crate) struct Denial {
     pub service: ServiceId,
     pub kind: RemediationKind,
     pub by: String,
-    /// Time of the denial, or of the last proposal that it refused.
+    /// When the operator denied the action, or when an agent last proposed it again.
     pub at: Timestamp,
 }
 

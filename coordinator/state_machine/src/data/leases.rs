@@ -11,9 +11,9 @@ use std::sync::Arc;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Holder {
-    /// An entry of the ledger. The lease ends with the entry, not with time.
+    /// A ledger entry. The lease has no timeout and lasts as long as the entry needs it.
     Entry(EntryId),
-    /// Other automation. The lease expires.
+    /// An external client, by principal name. The lease expires unless the client renews it.
     Principal(String),
 }
 
@@ -26,13 +26,14 @@ impl Holder {
     }
 }
 
-/// The conditions of a lease.
+/// The expiry, priority and preemption protection of a lease.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LeaseTerms {
     pub expires_at: Timestamp,
-    /// The requested length. A queued request gets it in full when it picks up its lease.
+    /// The requested TTL. For a queued request it counts from when the client picks up the lease.
     pub ttl_ms: i64,
-    /// Priority of other automation. For an entry it is computed from the entry.
+    /// Queue priority if an external client holds the lease. The priority of a ledger entry is
+    /// computed on demand.
     pub priority: u8,
     /// Set if the lease was granted out of turn after a long wait. It is not preempted before this
     /// time.
@@ -47,8 +48,8 @@ pub(crate) struct Lease {
     /// Sorted by scope.
     pub scopes: Vec<(Scope, FencingToken)>,
     pub terms: LeaseTerms,
-    /// When the holder is preempted, because a waiter with precedence wants one of the scopes. A
-    /// claimed action is not preempted.
+    /// When the lease will be preempted, because a waiter with higher priority wants one of its
+    /// scopes. A claimed action is not preempted.
     pub preempt_at: Option<Timestamp>,
 }
 
@@ -69,16 +70,16 @@ impl Lease {
     }
 }
 
-/// The token of the lease's first scope. It is unique.
+/// A lease's unique id: the fencing token of its first scope.
 pub(crate) type LeaseId = u64;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(from = "Stored")]
 pub(crate) struct Leases {
-    /// Shared with a snapshot that is being written.
+    /// The active leases. `Arc` lets a snapshot share them without a deep copy.
     live: BTreeMap<LeaseId, Arc<Lease>>,
-    /// The last tokens of free scopes, oldest first. Tokens of forgotten scopes increase too,
-    /// because all scopes share one counter.
+    /// The last token of each free scope, oldest first. Evicting one is safe: all scopes share one
+    /// counter, so a scope's next token is always higher.
     last: BTreeMap<FencingToken, Scope>,
     #[serde(skip)]
     index: LeaseIndex,
@@ -289,8 +290,8 @@ impl Leases {
         self.get(id)
     }
 
-    /// Extends the leases of other automation after a change of leader has moved the clock. It
-    /// touches all of them, but this is rare.
+    /// Extends the leases of external clients after a change of leader has moved the clock forward.
+    /// This visits every such lease, but happens rarely.
     pub(crate) fn extend_expiries(&mut self, ms: i64) {
         let foreign: Vec<(LeaseId, Timestamp)> = self
             .live

@@ -10,9 +10,9 @@ use std::collections::{BTreeMap, VecDeque};
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Phases {
     pub by_agent: BTreeMap<AgentKind, PhaseState>,
-    /// When each episode was counted, by `agent/episode`.
+    /// When each judged incident was counted, keyed by `agent/episode`.
     pub episodes: BTreeMap<String, Timestamp>,
-    /// Diagnoses that a person must judge.
+    /// Randomly sampled diagnoses that an operator must mark as correct or wrong.
     #[serde(default)]
     pub sample: Sample,
 }
@@ -36,13 +36,15 @@ impl Phases {
         known
     }
 
-    /// Removes episodes that may be counted again.
+    /// Forgets incidents that were counted more than `episode_ms` ago, so that they can count
+    /// again.
     pub(crate) fn prune(&mut self, now: Timestamp, episode_ms: i64) {
         self.episodes.retain(|_, at| now.since_ms(*at) < episode_ms);
     }
 }
 
-/// Returns the day's number. Episodes are grouped by day, and the same episode counts once a day.
+/// Returns the number of whole days since the Unix epoch. Judged incidents are grouped by day, and
+/// each counts at most once a day.
 pub(crate) const fn day_number(now: Timestamp, day_ms: i64) -> i64 {
     now.0.div_euclid(day_ms)
 }

@@ -23,6 +23,6 @@ pub(crate) enum JournalStatus {
     NotNeeded,
     /// The actuator has not uploaded it yet.
     Missing,
-    /// It was read, or a person has waived it.
+    /// The journal was read, or an operator chose to continue without it.
     Settled,
 }

@@ -1,4 +1,4 @@
-//! Approvals and denials by people.
+//! Approvals and denials by operators.
 
 use super::world::*;
 use crate::{Reply, Ruling};

@@ -1,4 +1,4 @@
-//! A person's denial is final for its incident.
+//! An operator's denial is final for its incident.
 
 use super::world::*;
 use crate::denials::RETENTION_MS;

@@ -1,5 +1,5 @@
-//! A person can resolve an action with an unknown result, but its scope and budget stay held until
-//! its fence is confirmed.
+//! An operator can resolve an action with an unknown result, but its scope and budget stay held
+//! until its fence is confirmed.
 
 use super::world::*;
 use crate::{Reply, Ruling, Settings};

@@ -31,7 +31,7 @@ struct PlannedAction {
     service: prop::sample::Index,
     kind: u8,
     confidence: f64,
-    /// 0: stays permitted, 1: is claimed, 2: is applied and graded.
+    /// How far the action proceeds. 0: stays permitted, 1: is claimed, 2: is applied and graded.
     goes: u8,
 }
 

@@ -1,4 +1,4 @@
-//! Changes that people made themselves count as evidence for or against Picket's proposals.
+//! Manual changes by operators count as evidence for or against Picket's proposals.
 
 use super::world::*;
 use crate::Reply;

@@ -1,5 +1,5 @@
-//! I13: without a person's approval, no action leaves a workload without a ready pod or changes a
-//! workload that the cluster depends on.
+//! I13: without an operator's approval, no action leaves a workload without a ready pod or changes
+//! a workload that the cluster depends on.
 
 use super::world::*;
 use crate::{Reply, Response, RuleLevel, Ruling, State, apply};
@@ -71,7 +71,8 @@ pub(super) fn approve(w: &mut World, id: &EntryId) {
 #[test]
 fn scaling_cluster_dns_to_zero_needs_approval() {
     let coredns = ServiceId::new(CLUSTER, "kube-system", "coredns");
-    // Facts of an observer that knows I13, and of an observer of an older release.
+    // Test the facts of a current observer, and of an older one that does not report whether a
+    // workload is protected.
     for guard in [Guard::SystemNamespace, Guard::Unknown] {
         let mut w = World::with(settings(), Phase::Autonomous);
         let known = ServiceFacts {
@@ -221,8 +222,8 @@ impl FirstLevelNode {
     }
 }
 
-/// A log from before the second level leads to the same decisions and the same stored bytes as
-/// before.
+/// Replaying a log at rule level 1 gives the same decisions and stored bytes as the release that
+/// wrote it.
 #[test]
 fn first_rule_level_ignores_guards() {
     let newer = facts();

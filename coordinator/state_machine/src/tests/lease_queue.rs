@@ -1,4 +1,4 @@
-//! Other automation queues for leases.
+//! Tests of external clients that queue for leases.
 
 use super::world::*;
 use crate::{Priorities, Reply, Ruling, Settings, SettingsError};
@@ -24,7 +24,7 @@ fn person(name: &str) -> Principal {
     Principal::Human(name.into())
 }
 
-/// Sends a lease request whose id is the person's name, so that asking twice repeats the same
+/// Sends a lease request whose id is the caller's name, so that asking twice repeats the same
 /// request.
 fn request_lease(w: &mut World, name: &str, scopes: &[Scope], priority: P) -> Reply {
     let command = Command::QueueLease {

@@ -1,9 +1,9 @@
-//! Random moves of agents, people, observers, actuators and other automation.
+//! Random test steps ("moves") for agents, operators, observers, actuators and external clients.
 
 use proptest::prelude::*;
 
-/// One move. It refers to an entry by its position, so that random sequences affect entries that
-/// exist.
+/// One step of a randomised test. It refers to an entry by its position, so that random sequences
+/// affect entries that exist.
 #[derive(Clone, Debug)]
 pub enum Move {
     Propose {
@@ -119,7 +119,7 @@ pub enum Move {
     RestoreAfterLostClaims,
 }
 
-/// Generates whether the person acts on a dashboard page that predates the newest STOP.
+/// Generates whether the operator acts on a dashboard page that predates the newest STOP.
 fn stale_page() -> impl Strategy<Value = bool> {
     prop::bool::weighted(0.2)
 }

@@ -1,4 +1,4 @@
-//! How agents earn and lose phases.
+//! Promotion and demotion of agents between autonomy phases.
 
 use super::world::*;
 use crate::{Reply, Ruling, Settings};
@@ -183,7 +183,7 @@ fn demotion_does_not_cancel_undos() {
     w.claim(&child);
 }
 
-/// Creates a world in which a person must judge every diagnosis.
+/// Creates a world in which an operator must judge every diagnosis.
 fn world_sampling_every_diagnosis() -> World {
     World::with(
         Settings {

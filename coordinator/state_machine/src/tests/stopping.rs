@@ -195,8 +195,8 @@ fn reissued_undo_has_token_above_fence() {
     assert!(Some(token) > before && token > w.state.status().stop.fence_token);
 }
 
-/// Every authorisation by a person carries the stop epoch that the person was shown. One that was
-/// sent before a STOP is refused after it.
+/// Every authorisation carries the stop epoch that the operator was shown. One that was sent before
+/// a STOP is refused after it.
 #[test]
 fn rejects_consent_from_before_stop() {
     let mut w = World::new();

@@ -1,4 +1,4 @@
-//! A test world: one cluster with forty services, an observer, an actuator, agents and people.
+//! A test world: one cluster with forty services, an observer, an actuator, agents and operators.
 //! Every command goes to two replicas, of which one may have been loaded from a snapshot. All
 //! invariants that are visible in the state are checked afterwards.
 
@@ -289,7 +289,7 @@ impl World {
         self.send(&Principal::Node(1), Command::Tick);
     }
 
-    /// Returns the stop epoch that a person's page shows now.
+    /// Returns the stop epoch that the dashboard would show now.
     pub fn stop_epoch(&self) -> u64 {
         self.state.status().stop.epoch
     }
@@ -319,7 +319,7 @@ impl World {
         )
     }
 
-    /// Undoes an action at a person's request.
+    /// Undoes an action at an operator's request.
     pub fn undo(&mut self, entry: &EntryId) -> Reply {
         let stop_epoch = self.stop_epoch();
         self.send(
@@ -341,7 +341,7 @@ impl World {
         )
     }
 
-    /// Undoes an action whose result is unknown, at a person's request.
+    /// Undoes an action whose result is unknown, at an operator's request.
     pub fn resolve_by_undo(&mut self, entry: &EntryId) -> Reply {
         let stop_epoch = self.stop_epoch();
         self.resolve(entry, Resolution::Undo { stop_epoch })

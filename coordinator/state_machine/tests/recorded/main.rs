@@ -83,7 +83,7 @@ impl ReplayedGroup {
     }
 }
 
-/// Sends the commands that the random moves do not contain.
+/// Sends the commands that the random test steps never generate.
 fn send_remaining_commands(world: &mut World) {
     let proposal = memory_limit_proposal(service("shop", 7));
     let question = rule_question(&world.state, &proposal);

@@ -1,4 +1,4 @@
-//! Assertions that run after every move of a random test.
+//! Assertions that run after every step of a randomised test.
 
 use super::*;
 
@@ -93,8 +93,8 @@ impl CheckedWorld {
         self.broken |= !self.w.state.status().breakers.is_empty();
     }
 
-    /// I13: if the newest reading says that only a person may approve an action, it is claimed with
-    /// an approval or not at all. All actions of these runs replace pods or cut them off.
+    /// I13: if the newest facts mark a workload as protected, no action on it is claimed without an
+    /// approval. All actions in these tests replace or isolate pods, so the rule applies to each.
     pub(super) fn check_guard_approvals(&self, before: &BTreeMap<EntryId, LedgerEntry>) {
         for was in before
             .values()
@@ -119,7 +119,8 @@ impl CheckedWorld {
         }
     }
 
-    /// I4: an undo that reserves budget again uses facts from after the last release.
+    /// I4: an undo that needs a new reservation uses facts that were read after budget was last
+    /// released.
     pub(super) fn check_undo_uses_fresh_facts(&mut self, before: &BTreeMap<EntryId, LedgerEntry>) {
         for (id, was) in before {
             let Some(is) = self
@@ -151,8 +152,8 @@ impl CheckedWorld {
         {
             let is = self.w.state.entry(&was.id);
             if !is.is_some_and(LedgerEntry::holds_budget) {
-                // Use the time of the step that ended it. Confirming a fence does not change the
-                // state, so then use the current time.
+                // Use the time of the entry's last state change. Confirming a fence does not change
+                // the state, so in that case use the current time.
                 let stepped = is
                     .filter(|e| e.state != was.state)
                     .and_then(|e| e.history.last())

@@ -1,4 +1,4 @@
-//! The moves of clients that hold leases.
+//! Random test steps for clients that acquire, renew and release leases.
 
 use super::*;
 

@@ -48,7 +48,7 @@ struct AnsweredRequest {
 /// How long answers are kept.
 const ANSWER_RETENTION_MS: i64 = 5 * 60_000;
 
-/// The world, and everything that the checks remember about it.
+/// The test world, and the history that the invariant checks need.
 pub struct CheckedWorld {
     pub w: World,
     highest: BTreeMap<Scope, FencingToken>,
@@ -99,7 +99,7 @@ impl CheckedWorld {
         }
     }
 
-    /// Plays a move and runs all checks.
+    /// Performs one random test step and runs all checks.
     pub fn step(&mut self, act: &Move) {
         let before = self
             .w
@@ -164,8 +164,8 @@ impl CheckedWorld {
         epoch - u64::from(late && epoch > 0)
     }
 
-    /// Sends a person's authorisation, and asserts that it is refused if `shown` is not the current
-    /// stop epoch.
+    /// Sends an operator's authorisation, and asserts that it is refused if `shown` is not the
+    /// current stop epoch.
     fn send_consent(&mut self, shown: u64, command: Command) {
         let current = self.w.stop_epoch();
         let reply = self.w.send(&human(), command.clone());

@@ -1,4 +1,4 @@
-//! The moves of an operator.
+//! Random test steps for an operator.
 
 use super::*;
 
@@ -72,21 +72,22 @@ impl CheckedWorld {
                 }
             }
             Move::Stop { keep_undos } => self.stop(*keep_undos),
-            // An action does harm, and a person sets STOP.
+            // An action causes a regression, and an operator sets STOP.
             Move::RegressThenStop { entry, keep_undos } => {
                 let id = self.pick_entry_in_state(*entry, EntryState::Observing);
                 self.w.grade(&id, regressed_outcome());
                 self.stop(*keep_undos);
             }
-            // Two people set STOP. The second does not know that the first forbade undos. Then an
-            // action turns out to do harm.
+            // Two operators set STOP. The second does not know that the first forbade undos. Then
+            // an action causes a regression.
             Move::StopTwiceThenRegress { entry } => {
                 self.stop(false);
                 self.stop(true);
                 let id = self.pick_entry_in_state(*entry, EntryState::Observing);
                 self.w.grade(&id, regressed_outcome());
             }
-            // An action cannot be graded, and a person undoes it before the next reading.
+            // An action cannot be graded, and an operator undoes it before the observer posts new
+            // facts.
             Move::UndoInconclusive { entry } => {
                 let id = self.pick_entry_in_state(*entry, EntryState::Observing);
                 self.w

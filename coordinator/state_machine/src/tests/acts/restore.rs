@@ -1,4 +1,4 @@
-//! The moves of backup and restore.
+//! Random test steps for backup and restore.
 
 use super::*;
 
@@ -66,7 +66,8 @@ impl CheckedWorld {
                 self.w.replace(state);
                 self.w.term = 1;
                 self.w.skew_ms = 0;
-                // The leases of the lost group are void, because the fences refuse its tokens.
+                // Leases from before the restore are invalid, because the targets reject their
+                // fencing tokens.
                 self.undos_withheld = true;
                 (self.frozen_until, self.broken) = (None, false);
                 self.released_at = Some(self.w.state.now());

@@ -187,7 +187,7 @@ fn unknown_claim_is_indeterminate_and_pages_operator() {
     );
     let seen = w.state.status().restore.unwrap();
     assert_eq!(seen.unknown_acts, [known.clone(), later.clone()]);
-    // After the release a person can undo it.
+    // Once the restore has ended, an operator can undo the action.
     report_fence_raised(&mut w);
     w.advance_ms(6 * 60_000);
     assert_eq!(refusal_rules(w.resolve_by_undo(&later)), [L::Restoring]);
