@@ -3,12 +3,12 @@
 use crate::terms::terms;
 use std::collections::BTreeMap;
 
-/// How quickly repeated terms stop counting; the usual value.
+/// BM25's `k1`: how quickly further repetitions of a term stop raising the score. 1.2 is customary.
 const TERM_SATURATION_K1: f64 = 1.2;
-/// How much a passage's length counts; the usual value.
+/// BM25's `b`: how strongly long passages are penalised, 0 to 1. 0.75 is customary.
 const LENGTH_NORMALISATION_B: f64 = 0.75;
 
-/// An index over texts.
+/// A BM25 keyword index over a fixed set of passages.
 #[derive(Clone, Debug, Default)]
 pub struct Bm25 {
     lengths: Vec<usize>,
@@ -58,7 +58,7 @@ impl Bm25 {
         scores
     }
 
-    /// Returns the score that a text outside the index would have in it.
+    /// Scores a text that is not in the index, using the index's term statistics.
     #[must_use]
     pub fn score_of(&self, query: &str, text: &str) -> f64 {
         let words = terms(text);

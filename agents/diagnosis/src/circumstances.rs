@@ -6,7 +6,7 @@ use picket_core::ports::DiagnosisContext;
 use picket_core::revisions::RollbackRisk;
 use picket_core::workload::{DEPLOYMENT_CONFIG, describe_blocking_pod};
 
-/// Returns the reason if every change of this kind of workload is left to a person.
+/// Returns a reason if Picket never changes workloads of this kind.
 pub(crate) fn manual_kind_reason(service: &ServiceId) -> Option<String> {
     (service.kind() == Some(DEPLOYMENT_CONFIG))
         .then(|| "OpenShift DeploymentConfigs are left to their owners".to_owned())

@@ -56,7 +56,7 @@ pub struct Settings {
     /// An incident counts as fading if its measurements show no impact for this long. The default
     /// covers slightly more than two measurement windows.
     pub fading_ms: i64,
-    /// A rollout younger than this is not blamed yet.
+    /// A rollout is not named as the cause until it is at least this old.
     pub rollout_grace_ms: i64,
     /// Replaces `rollout_grace_ms` while the rollout is still replacing pods.
     pub rollout_settles_ms: i64,
@@ -174,7 +174,7 @@ impl EvidenceEngine {
         weighed: &mut [ScoredCause],
     ) -> PortResult<Diagnosis> {
         let confidence = |candidate: &ScoredCause| calibrator.apply(candidate.probability);
-        // Overlapping faults can have several true causes. Prefer those that this agent handles,
+        // If faults overlap, several causes can be true. Prefer the causes that this agent handles,
         // then those on the service with the main symptom.
         let mut sure: Vec<_> = (0..weighed.len())
             .filter(|i| confidence(&weighed[*i]) >= self.required_confidence(weighed[*i].cause))
@@ -279,10 +279,11 @@ impl EvidenceEngine {
     }
 
     /// Removes anomalies that are too old to be evidence, and those that began after `context.now`,
-    /// because the data about them are not complete yet. An alert holds until it is resolved. While
-    /// the newest measured anomaly is fresh, the age of the others is counted from it and not from
-    /// now. Anomalies that were seen together therefore expire together, and the diagnosis does not
-    /// change in between.
+    /// for which the data is incomplete. Alerts are kept until they are resolved.
+    ///
+    /// As long as the newest anomaly is fresh, the age of the others is measured from its
+    /// timestamp. Anomalies that were seen together thus expire together, which keeps the diagnosis
+    /// stable.
     fn without_stale_anomalies(&self, incident: &Incident, context: &DiagnosisContext) -> Incident {
         let mut fresh = incident.clone();
         let ttl_ms = |a: &Anomaly| window_ms(self.settings.evidence_ttl_ms, 3, &a.service, context);

@@ -8,8 +8,8 @@ use picket_core::ports::DiagnosisContext;
 /// application reports.
 const CONTAINER_SAMPLE_INTERVAL_MS: i64 = 20_000;
 
-/// Returns `least_ms`, or the duration of `reports` readings of the service's containers if that is
-/// longer.
+/// Returns the time that `reports` samples of the service's container metrics take, but at least
+/// `least_ms`.
 pub(crate) fn container_window_ms(
     least_ms: i64,
     reports: i64,
@@ -25,8 +25,7 @@ pub(crate) fn container_window_ms(
     })
 }
 
-/// Returns `least_ms`, or the duration of `reports` reporting intervals of the service if that is
-/// longer.
+/// Returns `reports` times the service's reporting interval, but at least `least_ms`.
 pub(crate) fn window_ms(
     least_ms: i64,
     reports: i64,

@@ -80,7 +80,8 @@ impl LateInteraction {
 }
 
 impl WeightedQuery {
-    /// Returns the weighted mean of these cosines, -1 to 1.
+    /// Returns the weighted mean of the cosines from [`Self::best_cosine_per_query_token`], -1 to
+    /// 1.
     pub fn score(&self, nearest: &[f32]) -> f64 {
         self.weights
             .iter()

@@ -1,4 +1,4 @@
-//! Recognises words that must not be changed: numbers and identifiers.
+//! Recognises numbers and identifiers, which compression tries to keep.
 
 /// Returns true for punctuation around a word that is not part of it.
 fn is_surrounding_punctuation(c: char) -> bool {

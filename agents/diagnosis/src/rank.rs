@@ -84,8 +84,8 @@ pub fn rank(incident: &Incident, context: &DiagnosisContext) -> Vec<RankedServic
                     SCORE_SHARE_PASSED_TO_CALLEES * scores[caller] * own[target] / total;
             }
         }
-        // In a cycle of calls, the scores feed each other, but they stay
-        // bounded because DAMPING < 1.
+        // Scores stay bounded even if the calls form a cycle, because
+        // `SCORE_SHARE_PASSED_TO_CALLEES` is below 1.
         scores = next;
     }
     let earliest = onset.values().min().copied();

@@ -1,5 +1,4 @@
-//! Finds the services that a service can harm or be harmed by, along calls that the graph and the
-//! incident show.
+//! Finds the transitive callers and callees of a service.
 
 use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;

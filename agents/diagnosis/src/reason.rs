@@ -19,10 +19,10 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Maximum number of services to examine, best ranked first. In a large outage, more
 /// would only take more time.
 const SERVICES_MAX: usize = 24;
-/// Smaller contributions are not listed as evidence.
+/// Observations with a smaller log-odds weight are not listed as evidence.
 const EVIDENCE_WEIGHT_MIN: f64 = 0.1;
 
-/// A cause on a service, with all its evidence.
+/// A candidate cause on one service, with its score and evidence.
 #[derive(Clone, Debug)]
 pub struct ScoredCause {
     pub cause: Cause,
@@ -36,14 +36,14 @@ pub struct ScoredCause {
     pub rival: Option<(Cause, f64)>,
     /// The evidence, strongest first. It gets its ids when this cause is chosen.
     pub evidence: Vec<Evidence>,
-    /// The strongest observation in favour, in its short form.
+    /// Summary of the strongest observation that supports this cause.
     pub main_reason: Option<String>,
     /// The symptoms that this cause is based on.
     pub key: BTreeSet<(ServiceId, Symptom)>,
 }
 
 impl ScoredCause {
-    /// Returns the entry for the ranking in a diagnosis.
+    /// Converts this into an entry of the diagnosis's ranking.
     #[must_use]
     pub fn candidate(&self) -> Candidate {
         Candidate {
@@ -234,8 +234,8 @@ fn score_cause_on_service<'a>(
     })
 }
 
-/// Returns the summary of the strongest sign in favour that was measured and not inferred from the
-/// graph. Of equally strong signs, the first one counts.
+/// Returns the summary of the strongest observation that supports the cause, excluding those
+/// inferred from the call graph. On a tie, the first one wins.
 fn main_reason(profile: &CauseProfile, answers: &BTreeMap<Sign, Observation>) -> Option<String> {
     use EvidenceSource::{Anomaly, Change, Facts};
     profile
@@ -342,8 +342,8 @@ fn unexplained_symptoms(
     found
 }
 
-/// Returns true if the two causes exclude each other. Faults may overlap, and causes with different
-/// symptoms can both be true, so only rivals share the odds.
+/// Returns true if the two causes are mutually exclusive, and so compete for probability. Causes
+/// that explain different symptoms can both be true.
 fn are_rivals(
     a: &ScoredCause,
     b: &ScoredCause,
@@ -370,8 +370,8 @@ fn are_rivals(
     covers(a, b) || covers(b, a) || a.key.is_empty() || b.key.is_empty()
 }
 
-/// Returns a cause's share of the odds among its rivals and the unknown cause, and the
-/// share of its strongest rival.
+/// Returns the probability of a cause, normalised over the cause itself, the causes that exclude it
+/// and the unknown cause. Also returns the strongest excluding cause with its probability.
 fn shares_of_odds(
     index: usize,
     all: &[ScoredCause],

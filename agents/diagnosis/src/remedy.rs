@@ -1,4 +1,4 @@
-//! Chooses the remedy for a weighed cause. If the evidence is too weak to act on, there is none.
+//! Chooses the remedy for a candidate cause, unless the evidence is too weak to act on.
 
 use crate::engine::affected_object;
 use crate::reason::ScoredCause;
@@ -11,7 +11,8 @@ use picket_core::cause::Cause;
 use picket_core::incident::Incident;
 use picket_core::ports::DiagnosisContext;
 
-/// Returns the remedy, which is the same for the built-in reasoner and for language models.
+/// Returns the action for a cause, whether the built-in reasoner or a language model named the
+/// cause.
 pub(crate) fn remedy_of(
     chosen: &ScoredCause,
     incident: &Incident,

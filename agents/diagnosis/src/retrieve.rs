@@ -17,7 +17,7 @@ const QUERY_MAX_CHARS: usize = 1000;
 /// Maximum number of passages of one document in a result. Otherwise one document could fill the
 /// result and hide others that support a remedy.
 const PASSAGES_PER_DOCUMENT_MAX: usize = 2;
-/// Number of passages that the pair scorer reads. Each takes some milliseconds.
+/// Number of top passages that the [`PairScorer`] reranks. Each takes a few milliseconds.
 const RERANKED_PASSAGES_MAX: usize = 24;
 
 /// Compares the query with single passages.
@@ -102,7 +102,7 @@ impl Retriever {
         })
     }
 
-    /// Sets a scorer that reads the best passages of each search together with the query.
+    /// Sets the scorer that reranks the top passages of each search.
     #[must_use]
     pub fn reranked_by(self, scorer: Arc<dyn PairScorer>) -> Self {
         Self {
@@ -111,7 +111,7 @@ impl Retriever {
         }
     }
 
-    /// Also searches the runbooks of the team.
+    /// Adds the user's own runbooks to every search.
     #[must_use]
     pub fn with_team(self, team: Arc<dyn TeamLibrary>) -> Self {
         Self {
@@ -120,7 +120,7 @@ impl Retriever {
         }
     }
 
-    /// Returns true if the runbooks of the team are searched too.
+    /// Returns true if searches include the user's own runbooks.
     #[must_use]
     pub const fn has_team(&self) -> bool {
         self.team.is_some()
@@ -211,10 +211,10 @@ impl Retriever {
             .collect())
     }
 
-    /// Returns the score of a passage of the team, on the scale of the built-in passages, so that
-    /// both can be ranked together. `of_documents` and `near` are the scales of the built-in
-    /// documents' and passages' scores. The team's passages have no token embeddings, so the cosine
-    /// of the whole passage replaces them.
+    /// Scores a passage from the user's own runbooks so that it can be ranked with the built-in
+    /// ones. `of_documents` and `near` are the mean and standard deviation of the scores of the
+    /// built-in documents and passages. User passages have no token embeddings, so the cosine of
+    /// the whole passage is used instead.
     fn score_team_passage(
         &self,
         found: &FoundPassage,
@@ -225,7 +225,7 @@ impl Retriever {
     ) -> f64 {
         let text = found.passage.indexed(&found.title);
         let score = self.words.score_of(query, &text);
-        // There is no scale if no built-in document contains a word of the query.
+        // The standard deviation is 0 if no built-in document contains a word of the query.
         let words = if of_documents.1 > 0.0 {
             z_score(score, of_documents)
         } else {
@@ -245,8 +245,8 @@ impl Retriever {
         }
     }
 
-    /// Adds the pair scorer's normalised scores, which count as much as each of the others.
-    /// Passages that it did not read get the lowest of its scores.
+    /// Adds the [`PairScorer`]'s normalised scores to the scores of the top passages. All other
+    /// passages get its lowest score.
     fn rerank(
         &self,
         scorer: &dyn PairScorer,

@@ -15,7 +15,8 @@ use picket_core::ports::DiagnosisContext;
 use picket_core::revisions::RollbackRisk;
 use picket_core::severity::has_impact;
 
-/// Errors and latency below this share of the last minute's peak count as receding.
+/// Errors and latency count as recovering once they fall below this share of the last minute's
+/// peak.
 const RECEDING_SHARE_OF_PEAK: f64 = 0.65;
 /// Replaces `RECEDING_SHARE_OF_PEAK` for the errors of a service with a long reporting interval.
 /// They are compared over at least three minutes, so they are less noisy.
@@ -26,9 +27,9 @@ const LONG_REPORTING_INTERVAL_MS: i64 = 10_000;
 const LOAD_FALLING_SHARE: f64 = 0.9;
 /// Time after a rollout in which a crash loop may still end by itself.
 const CRASH_GRACE_MS: i64 = 30_000;
-/// Picket waits for a receding impact only while the rollout is younger than this, or than
-/// `RECEDING_WAIT_REPORTS` reporting intervals. Caches may take ten minutes to fill, and the
-/// incident closes only a few reports after the impact ends.
+/// Picket waits for a service to recover by itself only while its rollout is younger than this, or
+/// than `RECEDING_WAIT_REPORTS` reporting intervals. Caches may take ten minutes to fill, and an
+/// incident stays open for a few reports after the recovery.
 const RECEDING_WAIT_MAX_MS: i64 = 90_000;
 /// Replaces `RECEDING_WAIT_MAX_MS` for a service with a long reporting interval.
 const RECEDING_WAIT_MAX_LONG_INTERVAL_MS: i64 = 1_000_000;
@@ -65,10 +66,9 @@ pub fn self_healing_reason(
         .or_else(|| receding_impact_reason(incident, context, leading))
 }
 
-/// Checks whether no harm was seen recently. Container kills and crash loops are excluded, because
-/// it is always quiet between two of these events. Alerts are excluded, because they are sent once.
-/// A service that has not reported since the last harm may be down, so its silence does not count
-/// as recovery.
+/// Returns a reason to wait if no symptom was seen recently. Ignores OOM kills and crash loops,
+/// which are intermittent, and alerts, which are sent only once. A service that has stopped
+/// reporting may be down, so it does not count as recovered.
 fn ended_reason(
     incident: &Incident,
     context: &DiagnosisContext,
@@ -111,7 +111,7 @@ fn ended_reason(
     .then(|| format!("nothing has deviated for {} s", quiet_ms / 1000))
 }
 
-/// Checks whether the load is higher but does no harm, or is already falling.
+/// Returns a reason to wait if the increased load is harmless or already falling.
 fn transient_load_reason(
     incident: &Incident,
     context: &DiagnosisContext,
@@ -174,7 +174,8 @@ fn transient_load_reason(
     })
 }
 
-/// Checks whether a rollout is so recent that unavailable pods and a few errors are normal.
+/// Returns a reason to wait if a rollout is so recent that unavailable pods and a few errors are
+/// normal.
 fn settling_rollout_reason(
     incident: &Incident,
     context: &DiagnosisContext,
@@ -227,8 +228,8 @@ fn settling_rollout_reason(
     })
 }
 
-/// Checks whether the problems after a recent rollout are receding, because caches
-/// fill and pods become ready.
+/// Returns a reason to wait if errors or latency are falling after a recent rollout, as they do
+/// while caches fill and pods become ready.
 fn receding_impact_reason(
     incident: &Incident,
     context: &DiagnosisContext,
@@ -334,8 +335,8 @@ fn has_errors_and_is_slow(service: &ServiceId, incident: &Incident) -> (bool, bo
     )
 }
 
-/// Returns two values for each kind of impact: its level relative to its peak, if reported, and the
-/// threshold below which it counts as receding.
+/// Returns one pair for errors and one for latency, if the service has that symptom: the current
+/// level as a share of its peak, and the share below which the service counts as recovering.
 fn remaining_impact(
     service: &ServiceId,
     (fails, is_slow): (bool, bool),

@@ -6,8 +6,8 @@ use crate::retrieve::{mean_and_deviation, z_scores};
 use picket_core::ports::{Embedder, Embedding, PortError, PortResult};
 use std::sync::Arc;
 
-/// Number of documents whose passages are compared token by token. From 8 to 64, the results on the
-/// public data hardly differ (docs/evaluation.md).
+/// Number of top documents whose passages are compared with the query token by token. Values from 8
+/// to 64 give nearly the same benchmark results (docs/evaluation.md).
 const CANDIDATE_DOCUMENTS_MAX: usize = 16;
 /// Number of passages compared per document, the most similar ones first. This limits the time per
 /// query, however long a document is.

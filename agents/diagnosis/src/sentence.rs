@@ -1,4 +1,4 @@
-//! Writes the sentence that summarises a diagnosis for people.
+//! Writes the one-sentence summary of a diagnosis that operators see.
 
 use crate::reason::{ScoredCause, cause_description};
 use crate::signs::symptom_description;

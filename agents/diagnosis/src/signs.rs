@@ -1,5 +1,5 @@
-//! Signs: yes-or-no questions about a service in an incident. Each answer has a sentence and a
-//! source.
+//! Evaluates signs: conditions of a service that count for or against a cause, such as "had a
+//! recent rollout". Each result has a description and a source.
 //!
 //! Most durations in these modules are minimums: for a service that reports rarely, they are
 //! extended to one or more of its reporting intervals.
@@ -28,7 +28,7 @@ use std::collections::BTreeSet;
 /// Minimum score of a serious security finding (direct signals score 10).
 pub(crate) const SERIOUS_FINDING_SCORE: f64 = 5.0;
 
-/// A question about one service.
+/// A condition of a service that counts as evidence for or against a cause.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Sign {
     Shows(Symptom),
@@ -59,7 +59,7 @@ pub enum Sign {
     MemoryForecast,
     /// Its memory rose for at least 45 s, up to the first kill if there was one.
     MemoryRampLong,
-    /// It was killed for memory without such a long rise.
+    /// It was OOM-killed, and its memory rose for less time than `MemoryRampLong` requires.
     MemoryRampShort,
     WorkingSetAtLimit,
     /// It gets more requests than usual now.
@@ -119,7 +119,7 @@ pub const fn is_independent_of_request_metrics(symptom: Symptom) -> bool {
     )
 }
 
-/// Answers questions about one service.
+/// Determines which [`Sign`]s are present for one service in an incident.
 #[derive(Debug)]
 pub struct SignEvaluator<'a> {
     incident: &'a Incident,

@@ -1,5 +1,5 @@
-//! Computes the values of a remedy from a service's readings. The result is `None`
-//! if a reading is missing.
+//! Computes the parameters of a remedy, such as a new memory limit or replica count, from a
+//! service's readings. The result is `None` if a reading is missing.
 
 use crate::circumstances::manual_kind_reason;
 use crate::obstacle::{killed_container, why_remedy_would_fail};
@@ -11,18 +11,20 @@ use picket_core::ports::{DiagnosisContext, Readings};
 
 const MIB: f64 = 1_048_576.0;
 const GIB: f64 = 1_073_741_824.0;
-/// Headroom above the highest working set, which the old limit had capped.
+/// The new memory limit is at least this multiple of the peak working set. The real demand may be
+/// higher than that peak, because the old limit capped it.
 const MEMORY_HEADROOM: f64 = 1.25;
 /// Minimum factor for raising a memory limit. With a smaller step, the container
 /// would soon be killed again.
 const MEMORY_GROWTH_FACTOR_MIN: f64 = 1.5;
 /// Target CPU use per replica, as a share of its limit.
 const TARGET_CPU_UTILISATION: f64 = 0.6;
-/// Largest factor of one scaling, so that a wrong reading cannot more than double the cost.
+/// One action multiplies the replica count by at most this, so that a wrong reading cannot more
+/// than double the cost.
 const REPLICA_GROWTH_FACTOR_MAX: u32 = 2;
 /// Minimum factor for expanding a volume.
 const VOLUME_GROWTH_FACTOR_MIN: f64 = 1.5;
-/// How long the expanded volume should last.
+/// An expanded volume should have room for this many seconds of growth at the current rate.
 const VOLUME_FORECAST_HORIZON_S: f64 = 7.0 * 86_400.0;
 /// Largest factor of one expansion. Otherwise a short burst of writes would be
 /// extrapolated to a whole week.
@@ -31,7 +33,8 @@ const VOLUME_GROWTH_FACTOR_MAX: f64 = 4.0;
 const VOLUME_USED_SHARE_MIN: f64 = 0.5;
 /// Rightsizing: headroom above the highest working set.
 const RIGHTSIZING_MEMORY_HEADROOM: f64 = 1.15;
-/// Rightsizing: headroom above the largest possible heap, for what its runtime needs beside it.
+/// Rightsizing: multiple of the maximum heap size that leaves room for the runtime's off-heap
+/// memory.
 const HEAP_HEADROOM: f64 = 1.25;
 /// Rightsizing: minimum memory request.
 const MEMORY_FLOOR_MIB: f64 = 64.0;
@@ -39,11 +42,12 @@ const MEMORY_FLOOR_MIB: f64 = 64.0;
 const CPU_FLOOR_MILLICORES: u64 = 25;
 const CPU_STEP_MILLICORES: f64 = 10.0;
 
-/// Returns the remedy for a cause on a service, or `None` if there is no remedy
-/// or a reading is missing.
+/// Returns the remedy for a cause on a service, or `None` if there is no remedy or a reading is
+/// missing.
 ///
-/// `object` names the volume claim, certificate or container that the symptom is about. Without it,
-/// the most urgent claim or certificate is used, and of several containers none.
+/// `object` names the affected volume claim, certificate or container. If it is `None`, the most
+/// urgent claim or certificate is chosen, and a memory limit is raised only if it is clear which
+/// container was killed.
 #[must_use]
 pub fn remedy_for(
     cause: Cause,

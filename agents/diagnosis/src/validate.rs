@@ -31,14 +31,12 @@ pub enum Rejection {
     Rivalled(Cause),
 }
 
-/// A rival cause with at least this share of the odds counts as supported by evidence.
+/// A hypothesis is rejected if a mutually exclusive cause has at least this probability.
 const RIVAL_SHARE_MIN: f64 = 0.25;
 
-/// Checks that no rival is supported by evidence. A rival with a quarter of the odds is too strong,
-/// however probable the first cause is.
+/// Rejects a cause if a mutually exclusive cause has a probability of `RIVAL_SHARE_MIN` or more.
 ///
-/// With the default thresholds, a cause that is probable enough never has such a rival. The check
-/// matters if the thresholds were lowered.
+/// The default confidence thresholds already rule this out. The check matters if they were lowered.
 pub fn check_no_rival(weighed: &ScoredCause) -> Result<(), Rejection> {
     match weighed.rival {
         Some((rival, share)) if share >= RIVAL_SHARE_MIN => Err(Rejection::Rivalled(rival)),

@@ -17,7 +17,7 @@ pub const STRONG_WEIGHT: f64 = 3.0;
 pub const MODERATE_WEIGHT: f64 = 1.5;
 /// Odds of about 1.6 to 1: only decides between otherwise equal causes.
 pub const WEAK_WEIGHT: f64 = 0.5;
-/// No influence.
+/// Even odds: the sign does not change the score.
 pub const ZERO_WEIGHT: f64 = 0.0;
 
 /// Log-odds of a cause on one service against the unknown cause, before any evidence.
@@ -27,7 +27,8 @@ pub const PRIOR_LOG_ODDS: f64 = -3.0;
 pub const CONFUSABLE_PRIOR_LOG_ODDS: f64 = -3.5;
 /// The log-odds that a cause must exceed to be more probable than an unknown one.
 pub const UNKNOWN_CAUSE_SCORE: f64 = 0.0;
-/// Added for the first place in the graph ranking; lower places get less in proportion.
+/// Log-odds added to causes on the top-ranked service. Other services get a part of it, in
+/// proportion to their ranking score.
 pub const TOP_RANK_WEIGHT: f64 = 1.0;
 /// Added for each symptom on the service that the cause does not explain.
 pub const UNEXPLAINED_SYMPTOM_PENALTY: f64 = -1.0;
@@ -42,7 +43,7 @@ pub const SOFTMAX_TEMPERATURE: f64 = 1.2;
 /// Highest confidence, because telemetry never proves a cause.
 pub const CONFIDENCE_MAX: f64 = 0.99;
 
-/// The weights of one sign.
+/// The log-odds that a sign adds to a cause's score when it is present or absent.
 #[derive(Copy, Clone, Debug)]
 pub struct SignWeights {
     pub sign: Sign,
@@ -68,7 +69,7 @@ const fn symptom_weights(symptom: Symptom, present: f64, absent: f64) -> SignWei
     }
 }
 
-/// The signs of a cause.
+/// The prior, the sign weights and the required evidence of one cause.
 #[derive(Clone, Debug)]
 pub struct CauseProfile {
     /// Log-odds before any evidence.
@@ -116,7 +117,7 @@ pub const fn cause_profile(cause: Cause) -> &'static CauseProfile {
 const MEMORY_LIMIT_TOO_LOW: CauseProfile = CauseProfile {
     prior: PRIOR_LOG_ODDS,
     rows: &[
-        // Without a kill for memory, the limit is not too low.
+        // A limit counts as too low only if a container was OOM-killed.
         symptom_weights(S::OomKilled, DECISIVE_WEIGHT, -DECISIVE_WEIGHT),
         // The service reaches the limit soon after each start; a leak takes longer.
         sign_weights(MemoryRampShort, MODERATE_WEIGHT, ZERO_WEIGHT),
@@ -207,7 +208,7 @@ const CRASH_LOOP: CauseProfile = CauseProfile {
         // Without a rollout, something else broke, and a rollback would not repair it.
         sign_weights(RolloutRecent, STRONG_WEIGHT, -STRONG_WEIGHT),
         symptom_weights(S::ReplicasUnavailable, MODERATE_WEIGHT, -WEAK_WEIGHT),
-        // If the containers are killed for memory, the cause is a memory problem.
+        // OOM kills point to a memory problem instead.
         symptom_weights(S::OomKilled, -DECISIVE_WEIGHT, WEAK_WEIGHT),
         symptom_weights(S::Restarts, WEAK_WEIGHT, ZERO_WEIGHT),
         sign_weights(FirstToShow, WEAK_WEIGHT, ZERO_WEIGHT),
@@ -279,9 +280,9 @@ const SLOW_DEPENDENCY: CauseProfile = CauseProfile {
     prior: CONFUSABLE_PRIOR_LOG_ODDS,
     rows: &[
         sign_weights(CallersSlow, STRONG_WEIGHT, -DECISIVE_WEIGHT),
-        // The service has no request metrics, so telemetry cannot show more. If it had metrics that
-        // say it is fast, the problem would be the network between the services. If they said that
-        // it is slow, it would be the place of the problem, but the reason would still be unknown.
+        // This cause applies only to services without request metrics. If a service's metrics
+        // showed it to be fast, the network would be at fault. If they showed it to be slow, the
+        // reason for that would still be unknown.
         sign_weights(Unmeasured, MODERATE_WEIGHT, -DECISIVE_WEIGHT),
         // A problem of the service itself is a better explanation.
         sign_weights(OwnResourceProblem, -STRONG_WEIGHT, MODERATE_WEIGHT),
@@ -358,7 +359,8 @@ const IDLE_SERVICE: CauseProfile = CauseProfile {
 const SCALED_TO_ZERO: CauseProfile = CauseProfile {
     prior: PRIOR_LOG_ODDS,
     rows: &[
-        // Only if Picket itself scaled it to zero. If a person did it, Picket does not undo it.
+        // Applies only if Picket scaled the service to zero. Picket never undoes an operator's
+        // scaling.
         sign_weights(ScaledToZero, STRONG_WEIGHT, -DECISIVE_WEIGHT),
         // Without callers, it should stay at zero.
         sign_weights(CallersComplain, STRONG_WEIGHT, -DECISIVE_WEIGHT),

@@ -27,7 +27,8 @@ pub fn findings(
     now: Timestamp,
 ) -> Vec<Anomaly> {
     if readings.replicas_desired == Some(0) {
-        // An operator who scales the service up again needs it, even before its first request.
+        // Restart the idle timer, so that a service that an operator scales up again is not
+        // reported as idle before its first request.
         detector.reset_idle_time(service, now);
     }
     // A service without pods wastes nothing. If the number of replicas is unknown, Picket cannot
@@ -72,8 +73,8 @@ fn waste_anomaly(
     }
 }
 
-/// Reports a service once it has been idle for longer than ever before. The anomaly's figures show
-/// whether that is long enough for an action.
+/// Reports a service that has gone without requests for longer than its longest earlier pause. The
+/// anomaly's `value` is the number of idle days, and `expected` the number that an action requires.
 fn idle_finding(service: &ServiceId, watched: &Idleness, now: Timestamp) -> Option<Anomaly> {
     let Idleness {
         quiet_ms,

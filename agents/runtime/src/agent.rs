@@ -38,8 +38,8 @@ pub(crate) struct StepInputs<'a> {
 }
 
 impl StepInputs<'_> {
-    /// Returns the coordinator's time at which the metrics about an action's target were last
-    /// complete.
+    /// Returns the time up to which the metrics of the action's cluster are complete, converted to
+    /// the coordinator's clock.
     fn evidence_time(self, action: &Action) -> Timestamp {
         let view = self.clusters.get(&action.service.cluster);
         let age_ms = view.map_or(0, |view| self.now.since_ms(view.seen_until(self.now)));
@@ -68,7 +68,7 @@ pub(crate) struct Agent<B, C, D, P, N> {
     acts: Vec<ChangeEvent>,
     /// The results of the actions of all agents.
     pub experience: PostMortemStore,
-    /// The remedies that people have denied, for any agent.
+    /// The remedies that operators have denied, for any agent.
     denials: Denials,
     nonce: u64,
 }
@@ -239,7 +239,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         self.publish_and_page(id, now).await
     }
 
-    /// Returns the reason if a person has denied the remedy.
+    /// Returns the reason if an operator has denied the remedy.
     fn denial_reason(&self, incident: &Incident, diagnosis: &Diagnosis) -> Option<String> {
         let Verdict::Cause {
             cause,
@@ -411,7 +411,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         Ok(())
     }
 
-    /// Publishes the state of a case, and pages a person if necessary.
+    /// Publishes the state of a case, and pages the on-call engineer if necessary.
     async fn publish_and_page(&mut self, id: &IncidentId, now: Timestamp) -> PortResult<()> {
         let may_page = !self.settings.replay && !self.profile.patient;
         let page_after_ms = self.settings.page_after_ms;
@@ -504,11 +504,11 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         self.publish_and_page(&id, now).await
     }
 
-    /// Refreshes an approved entry if the symptoms of its incident last, and withdraws it if they
-    /// are over.
+    /// Refreshes the evidence of an approved ledger entry while its incident still has symptoms,
+    /// and withdraws the entry otherwise.
     ///
-    /// A new diagnosis does not decide this: it might prefer another remedy, or none for a while,
-    /// and the person who approved this action would not learn why it was not carried out.
+    /// This does not depend on a new diagnosis, which might choose another remedy or none. The
+    /// approver would then never learn why the action did not run.
     async fn refresh_or_withdraw_approved(
         &mut self,
         entry: &LedgerEntry,

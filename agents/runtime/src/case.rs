@@ -32,7 +32,7 @@ const RESOLVED_CASE_RETENTION_MS: i64 = 10 * 60_000;
 /// tell a late approver that the incident is over.
 const IN_FLIGHT_CASE_RETENTION_MS: i64 = 60 * 60_000;
 
-/// The current stage of the work.
+/// What the agent is doing about an incident.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 enum CaseStage {
     /// The agent waits for the next diagnosis.
@@ -60,28 +60,28 @@ pub struct Case {
     pub incident: Incident,
     /// The latest diagnosis.
     pub diagnosis: Option<Diagnosis>,
-    /// The latest decision, as text for people.
+    /// The latest decision, as text for operators.
     pub decision: Option<String>,
     /// The latest ledger entry.
     pub entry: Option<EntryId>,
     /// The number of proposals that the coordinator did not deny.
     pub attempts: u32,
-    /// The time since which a person must act; `None` while the agent can act, and after the end of
-    /// the incident.
+    /// When the incident began to need an operator. `None` while the agent can still act, and after
+    /// the incident has ended.
     pub needs_person_since: Option<Timestamp>,
-    /// Whether a person was paged.
+    /// Whether the on-call engineer was paged.
     pub paged: bool,
-    /// What the store knows about earlier incidents of this kind, as text for people.
+    /// A summary of similar earlier incidents, as text for operators.
     pub(super) seen_before: Option<String>,
     pub(super) next_at: Timestamp,
     since: Timestamp,
     stage: CaseStage,
-    /// Whether the remedy is in its cooldown. The agent then pages a person without delay, because
-    /// it cannot help for now.
+    /// Whether the remedy is in its cooldown. The agent cannot act during a cooldown, so it pages
+    /// the on-call engineer at once.
     in_cooldown: bool,
     tried: BTreeSet<RemediationKind>,
-    /// The actions that the cluster would refuse, each with the reason and the time until which the
-    /// agent does not propose it again. `None` means never again: a person had approved the action.
+    /// Remedies that the cluster would reject, each with the reason and the earliest time to retry.
+    /// The time is `None` if an operator had approved the action; it is then never retried.
     not_possible: BTreeMap<RemediationKind, (String, Option<Timestamp>)>,
     /// The last action that was graded as a recovery, with the time of its grade.
     recovered: Option<(Timestamp, RemediationKind)>,
@@ -261,11 +261,11 @@ impl Case {
                 self.tried.insert(entry.work.action().kind());
                 self.retry_if_attempts_remain(now, attempts_max);
             }
-            // The answer to the proposal already contained the denial. Only a proposal that was
-            // queued or shown to a person is denied later.
+            // An immediate denial was already handled with the response to the proposal. Only
+            // proposals that were queued or awaiting approval are denied later.
             S::Denied if self.stage != CaseStage::Waiting => {}
             S::Denied if is_denied(entry) => {
-                // The agent looks for another remedy before it pages a person.
+                // Look for another remedy before paging the on-call engineer.
                 self.since = now;
                 self.retry_if_attempts_remain(now, attempts_max);
             }
@@ -306,8 +306,8 @@ impl Case {
         self.next_at = now;
     }
 
-    /// Returns whether a person must act, because the agent has no remedy left or has made no
-    /// progress for too long.
+    /// Returns whether an operator must step in, because the agent has no remedy left or has made
+    /// no progress for too long.
     pub(super) fn needs_person(&self, now: Timestamp, page_after_ms: i64) -> bool {
         let stuck = match self.stage {
             CaseStage::Done => true,
@@ -355,7 +355,8 @@ impl Case {
         )
     }
 
-    /// Returns the diagnosis for people to read. Earlier incidents are listed without a weight.
+    /// Returns the diagnosis as shown to operators, with similar earlier incidents added as
+    /// evidence of weight 0.
     pub(super) fn published_diagnosis(&self) -> Option<Diagnosis> {
         let mut diagnosis = self.diagnosis.clone()?;
         let history = self.seen_before.clone().map(|text| Evidence {

@@ -156,7 +156,7 @@ impl ClusterView {
         self.facts_cache.refresh(bus, &self.cluster).await
     }
 
-    /// Returns the telemetry that belongs to no workload.
+    /// Returns the counts of signals that could not be attributed to a workload.
     pub(super) fn unattributed(&self) -> impl Iterator<Item = UnattributedSignals> {
         self.detector.unattributed()
     }

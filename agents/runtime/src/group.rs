@@ -13,7 +13,8 @@ use picket_core::time::Timestamp;
 use picket_detection::{Detector, Learned, UnattributedSignals};
 use std::collections::BTreeMap;
 
-/// The number of ended entries to read if the coordinator no longer has all changes.
+/// Number of finished ledger entries to fetch when the agent has fallen too far behind to watch for
+/// changes.
 const ENDED_ENTRIES_MAX: usize = 100;
 
 /// The agents of one process. They read telemetry and the ledger once, through the ports of the

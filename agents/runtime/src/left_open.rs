@@ -16,7 +16,7 @@ pub(super) const REDETECTION_WAIT_MS: i64 = 60_000;
 /// anomalies.
 pub(super) const REDETECTION_WAIT_REPORTS: i64 = 12;
 
-/// Publishes the incidents as resolved, except for those that are `known`.
+/// Marks this agent's published incidents in `cluster` as resolved, except those in `known`.
 pub(super) async fn resolve_incidents_from_before_restart<B: Bus>(
     bus: &B,
     kind: AgentKind,

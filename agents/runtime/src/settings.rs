@@ -15,8 +15,8 @@ pub struct AgentProfile {
     pub findings: Option<FindAnomalies>,
     /// Returns the saving of an action in US dollars per month.
     pub monthly_saving_usd: fn(&Action, &Readings) -> Option<f64>,
-    /// Whether the agent's findings can wait. Such an agent carries out one action at a time, only
-    /// in clusters without other open incidents, and never pages a person.
+    /// Whether the agent's findings can wait. Such an agent runs one action at a time, only in
+    /// clusters without other open incidents, and never pages the on-call engineer.
     pub patient: bool,
 }
 
@@ -37,9 +37,11 @@ pub struct AgentSettings {
     pub settle_ms: i64,
     /// The time between two diagnoses of one incident.
     pub again_ms: i64,
-    /// A person is paged if the agent can neither diagnose nor fix an incident for this long.
+    /// The agent pages the on-call engineer if it can neither diagnose nor fix an incident for this
+    /// long.
     pub page_after_ms: i64,
-    /// The maximum number of proposals for one incident. A person is paged after that.
+    /// Maximum number of proposals for one incident. After that, the agent pages the on-call
+    /// engineer.
     pub attempts_max: u32,
     pub detection: DetectionSettings,
     pub correlation: CorrelationSettings,

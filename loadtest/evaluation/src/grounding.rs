@@ -1,5 +1,5 @@
-//! Evaluates compression: how much of the passages remains, and whether the right passage can still
-//! be distinguished from the others.
+//! Evaluates the compression of runbook passages: how much text remains, and whether the relevant
+//! passage still scores highest.
 
 use crate::retrieval::Question;
 use picket_core::knowledge::Passage;

@@ -16,11 +16,11 @@ pub struct CaseResult {
     pub truth: String,
     /// Rank of the true cause, from 1; `None` if it is not among the suspects.
     pub position: Option<usize>,
-    /// True if a suspect stood out enough to be named as the cause.
+    /// True if the top-ranked node deviated enough to be named as the cause.
     pub named: bool,
-    /// The first suspect.
+    /// The top-ranked node.
     pub first: Option<String>,
-    /// Why it is the first.
+    /// Why that node was ranked first.
     pub reasons: Vec<String>,
     /// Rank of the true cause by the largest z-score on the same readings, for comparison.
     pub by_largest_z: Option<usize>,

@@ -21,8 +21,8 @@ const JUDGE_AFTER_MS: i64 = 60_000;
 /// after the first approval.
 const ASSIST_DAYS_MIN: i64 = 7;
 
-/// One period in which an incident was open. If it opens again after it was judged, it is judged
-/// again.
+/// One period in which an incident was open. A reopened incident starts a new period, which is
+/// judged separately.
 #[derive(Clone, Debug)]
 struct OpenPeriod {
     number: u32,

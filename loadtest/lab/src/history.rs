@@ -96,7 +96,8 @@ impl History {
         )
     }
 
-    /// Returns everything as text. Times are seconds since `start`.
+    /// Formats the faults, incidents, diagnoses and ledger entries as text. Times are seconds since
+    /// `start`.
     #[must_use]
     pub fn text(&self, start: Timestamp, truths: &[TruthRecord], ledger: &[LedgerEntry]) -> String {
         let mut out = String::new();

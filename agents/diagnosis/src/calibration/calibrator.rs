@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 pub const PLATT_SAMPLES_MIN: usize = 30;
 /// Minimum number of judged incidents for isotonic regression (Niculescu-Mizil and Caruana 2005).
 pub const ISOTONIC_SAMPLES_MIN: usize = 1000;
-/// A curve needs at least this many right and this many wrong diagnoses.
+/// Fitting a curve requires at least this many correct and this many wrong diagnoses.
 pub const SAMPLES_PER_OUTCOME_MIN: usize = 5;
 
 /// How a calibrator was fitted.
@@ -38,7 +38,7 @@ enum Map {
     Isotonic { corners: Vec<(f64, f64)> },
 }
 
-/// The stored form: the function and the data that it is based on.
+/// The serialised form of a [`Calibrator`]: the fitted function and a summary of its input data.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct Snapshot {
     map: Map,
@@ -47,12 +47,12 @@ struct Snapshot {
     highest: f64,
 }
 
-/// Converts a stated confidence into a calibrated one. The function is
-/// monotone and maps 0..1 to 0..1.
+/// Converts the reasoner's raw confidence into a calibrated one. The function is monotone and maps
+/// 0..1 to 0..1.
 ///
-/// Only stated confidences are judged, and most of them are above the threshold for naming a cause.
-/// Outside that range, the fitted function is a guess. There it may lower a confidence but not
-/// raise it, so that no candidate passes the threshold only because more confident ones were right.
+/// Only diagnoses that name a cause are judged, so the fit mostly covers high confidences. Outside
+/// the fitted range, calibration may lower a confidence but never raises it. Otherwise a weak
+/// candidate could pass the threshold only because stronger ones were correct.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(try_from = "Snapshot", into = "Snapshot")]
 pub struct Calibrator(Snapshot);
@@ -69,7 +69,7 @@ impl Default for Calibrator {
 }
 
 impl Calibrator {
-    /// Fits a calibrator to judged incidents. Their number decides the method.
+    /// Fits a calibrator to judged incidents. The [`Method`] depends on how many there are.
     #[must_use]
     pub fn fit(judged: &[JudgedConfidence]) -> Self {
         let right = judged.iter().filter(|j| j.right).count();
@@ -146,7 +146,7 @@ impl Calibrator {
         }
     }
 
-    /// Returns the number of judged incidents that it was fitted to.
+    /// Returns the number of judged incidents that the calibrator was fitted to.
     #[must_use]
     pub const fn judged(&self) -> usize {
         self.0.judged

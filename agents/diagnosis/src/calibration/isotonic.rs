@@ -65,7 +65,7 @@ pub(super) fn fit(judged: &[JudgedConfidence]) -> Vec<(f64, f64)> {
         .collect()
 }
 
-/// Evaluates the function; beyond its ends it is constant.
+/// Interpolates linearly between `corners`. The result is constant outside their range.
 pub(super) fn apply(corners: &[(f64, f64)], stated: f64) -> f64 {
     let above = corners.partition_point(|(x, _)| *x < stated);
     match (

@@ -38,8 +38,8 @@ fn logistic(x: f64) -> f64 {
     }
 }
 
-/// Returns Platt's targets for right and wrong answers (his section 2.2): the expected truth under
-/// a uniform prior, so that no fit reaches certainty.
+/// Returns the values that replace 1 (correct) and 0 (wrong) as fitting targets, so that a fitted
+/// probability never reaches either extreme (Platt 1999, section 2.2).
 fn smoothed_targets(right: usize, wrong: usize) -> (f64, f64) {
     (
         (right as f64 + 1.0) / (right as f64 + 2.0),

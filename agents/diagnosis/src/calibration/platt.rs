@@ -17,7 +17,8 @@ const STEP_HALVINGS_MAX: u32 = 40;
 const GRADIENT_TOLERANCE: f64 = 1e-10;
 /// Added to the Hessian's diagonal, so that it can be inverted even if all scores are equal.
 const HESSIAN_RIDGE: f64 = 1e-12;
-/// Share of the predicted descent that a step must reach (Lin et al.).
+/// The line search accepts a step that lowers the loss by at least this share of the predicted
+/// amount (the Armijo condition).
 const SUFFICIENT_DESCENT_SHARE: f64 = 1e-4;
 
 #[derive(Copy, Clone, Debug, PartialEq)]

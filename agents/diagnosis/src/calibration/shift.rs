@@ -1,12 +1,11 @@
-//! Calibration for few judged incidents: one number that says by how much all stated odds are
-//! wrong.
+//! Calibration for small samples: adds one fitted constant to the log-odds of every confidence.
 
 use super::{log_odds, logistic};
 use picket_core::calibration::JudgedConfidence;
 
-/// Standard deviation of the prior. The logarithm of the factor by which the stated odds are wrong
-/// is assumed to be normally distributed around 0. So the reasoner is trusted until something is
-/// judged, and a factor of more than 2.7 in either direction is considered rare (5 %).
+/// Standard deviation of the normal prior on the log-odds shift. Its mean is 0, so confidences are
+/// unchanged without data. The prior gives a 5 % chance that the odds are off by a factor above
+/// 2.7.
 const PRIOR_SIGMA: f64 = 0.5;
 
 /// Returns the most probable shift of the log-odds for the judged incidents.

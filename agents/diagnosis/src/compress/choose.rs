@@ -1,4 +1,4 @@
-//! Chooses which units of the passages are kept: the most valuable ones that fit the budget.
+//! Selects the highest-scoring sentences, list items and code blocks that fit the token budget.
 
 use super::unit::{TextUnit, UnitKind, split_into_units};
 use crate::bm25::Bm25;
@@ -13,18 +13,18 @@ use std::collections::BTreeSet;
 /// Bonus for the text's position in the search results, divided by that position. The search
 /// ranking predicts relevance better than the words of a single sentence do.
 const RANK_BONUS: f64 = 1.0;
-/// Bonus for the first unit of a text, which usually says what the text is about.
+/// Bonus for a text's first sentence or block, which usually states its topic.
 const FIRST_UNIT_BONUS: f64 = 0.1;
 /// Bonus for a command: operators can run it, and they could not guess it.
 const COMMAND_BONUS: f64 = 1.2;
 /// Bonus for a number or an identifier.
 const LITERAL_BONUS: f64 = 0.3;
-/// Share of its heading's or predecessor's relevance that a unit inherits.
+/// A sentence or block inherits this share of the relevance of its heading or of the one before it.
 const INHERITED_RELEVANCE_SHARE: f64 = 0.5;
-/// Share of a code block's value that the line before it gets if it introduces the block ("Run:").
+/// A line that introduces a code block ("Run:") gets this share of the block's score.
 const CODE_INTRODUCTION_SCORE_SHARE: f64 = 0.9;
 
-/// A unit of one of the texts.
+/// A sentence or block that may be kept in the shortened text.
 struct CandidateUnit<'a> {
     text: usize,
     unit: TextUnit,

@@ -21,7 +21,7 @@ pub struct Compressed {
     /// The shortened texts, in the order of the input; empty if nothing of a text was kept.
     pub texts: Vec<String>,
     pub tokens_before: usize,
-    /// At most the budget.
+    /// Total number of tokens in `texts`. It never exceeds the budget.
     pub tokens_after: usize,
 }
 
@@ -78,8 +78,7 @@ pub fn compress_passages(
     ratio
 }
 
-/// A token budget with the tokenizer that counts it. A reasoner that reads
-/// passages gets one of these.
+/// A token budget for the passages sent to a language model, and the function that counts tokens.
 #[derive(Clone)]
 pub struct Compressor {
     /// Maximum number of tokens of all passages together.
@@ -103,7 +102,8 @@ impl std::fmt::Debug for Compressor {
     }
 }
 
-/// Returns a note to print at start if the chosen setting needs an explanation.
+/// Returns a startup message if the `context_compression` setting does not do what its name
+/// suggests.
 #[must_use]
 pub const fn note(chosen: Compression) -> Option<&'static str> {
     match chosen {

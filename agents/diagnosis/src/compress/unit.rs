@@ -14,7 +14,7 @@ pub(super) enum UnitKind {
     Sentence,
 }
 
-/// A range of the text without the white space around it.
+/// The byte range of one sentence or Markdown block, without surrounding white space.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct TextUnit {
     pub range: Range<usize>,
@@ -38,7 +38,7 @@ pub(super) fn split_into_units(text: &str) -> Vec<TextUnit> {
     splitter.units
 }
 
-/// A block that may continue in the next line.
+/// A Markdown block that has started and may continue on the next line.
 enum OpenBlock {
     /// Ends with a line that contains this fence.
     Fence(&'static str),

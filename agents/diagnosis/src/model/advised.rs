@@ -39,7 +39,7 @@ const CANDIDATES_WITH_PASSAGES: usize = 3;
 const CONSECUTIVE_FAILURES_MAX: u32 = 3;
 const BACKOFF_MS: i64 = 60_000;
 
-/// The models and the rules for asking them.
+/// The configured language models, with their token and spending limits.
 #[derive(Clone, Debug)]
 pub struct ModelPanel<M> {
     /// The models with their prices: the main model and the one for a second opinion. They do not
@@ -49,11 +49,11 @@ pub struct ModelPanel<M> {
     pub output_tokens_max: u32,
     /// Spending limits.
     pub caps: SpendingLimits,
-    /// How long one call of `diagnose` waits for the models, in ms of real time. With 0, it returns
-    /// at once, and a later diagnosis includes the answers. No action is proposed in the meantime,
-    /// which lasts at most as long as the timeout of the [`ModelClient`]s.
+    /// How long `diagnose` waits for the models, in ms of real time. With 0, it returns at once and
+    /// a later diagnosis includes the answers. No action is proposed until the models answer or
+    /// their [`ModelClient`]s time out.
     pub wait_ms: u64,
-    /// Shortens the passages for the models; without it they get the whole texts.
+    /// Shortens the runbook passages in the prompt. `None` sends them in full.
     pub compressor: Option<Compressor>,
 }
 

@@ -111,8 +111,8 @@ pub(super) fn parse_answer(text: &str, question: &Question) -> Result<ModelAnswe
 }
 
 fn not_in_catalogue_error(what: &str) -> Unusable {
-    // The model's wording is not repeated, because it may contain text from outside sources and
-    // would reach people and records.
+    // Do not quote the model's answer: it may contain untrusted text, and this error is stored and
+    // shown to operators.
     Unusable::OffCatalogue {
         why: format!("its {what} is not one of the offered values"),
     }

@@ -1,4 +1,4 @@
-//! The questions about one incident to the models, and their answers.
+//! Tracks the calls to language models for one incident, and their answers.
 
 use super::answer::ModelAnswer;
 use super::judge::find_scored_cause;
@@ -93,8 +93,8 @@ pub(super) fn compare_with_diagnosis(
             Stance::Agrees
         }
         (Some((named, on)), Some((cause, service))) => {
-            // Causes that exclude each other share the probability. If both add up to more than 1,
-            // there are two faults and not a choice between two causes.
+            // The probabilities of mutually exclusive causes add up to at most 1. A larger sum
+            // means that there are two separate faults.
             let together = find_scored_cause(weighed, *named, on).map_or(0.0, |w| w.probability)
                 + find_scored_cause(weighed, cause, &service).map_or(0.0, |w| w.probability);
             if together > 1.0 {

@@ -29,8 +29,7 @@ pub(super) fn check_answer(
     let Some(cause) = answer.cause else {
         return Ok(None);
     };
-    // The built-in reasoner found this cause too improbable to weigh, so no
-    // observation supports it.
+    // The built-in reasoner dropped this cause as too improbable, so no evidence supports it.
     let weighed =
         find_scored_cause(&question.weighed, cause, &answer.service).ok_or(Unusable::Uncited)?;
     let remedy = remedy_of(weighed, incident, context);

@@ -143,15 +143,15 @@ const LIST_PRICES: &[(&str, Price)] = &[
     ),
 ];
 
-/// Price of an unknown model: the highest on the lists, so that the spending limits hold
-/// without a configured price.
+/// Price assumed for an unknown model. It is the highest list price, so that the spending limits
+/// are not exceeded.
 const FALLBACK_PRICE: Price = Price {
     input: 15.0,
     output: 75.0,
 };
 
-/// Bytes per token for estimating a request's cost. Prose has more, but JSON with numbers and names
-/// is divided into smaller tokens.
+/// Bytes per token, for estimating a request's cost. English prose averages more, but the request
+/// is JSON with many numbers and names.
 const BYTES_PER_TOKEN: u64 = 3;
 
 /// Returns the price of a model: the configured one if there is one, else the one on the list.

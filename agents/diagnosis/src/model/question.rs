@@ -25,7 +25,7 @@ const CANDIDATES_KEPT_FOR_VALIDATION: usize = 32;
 /// Maximum number of passages that a model gets.
 const PASSAGES_MAX: usize = 6;
 
-/// A question, and the data for checking its answer.
+/// The incident data sent to a language model, and the candidates used to validate its answer.
 #[derive(Clone, Debug)]
 pub struct Question {
     /// The services that may be named; the first one has the id `s1`.

@@ -35,8 +35,8 @@ pub(super) fn is_iban(text: &str) -> bool {
     rest == Some(1)
 }
 
-/// Returns true for an address on the public internet, which may belong to a person. Addresses of
-/// pods, nodes, this machine and multicast groups are kept.
+/// Returns true for a public IP address, which counts as personal data. Private, loopback and
+/// multicast addresses return false.
 pub(super) fn is_public_address(text: &str) -> bool {
     match text.parse::<IpAddr>() {
         Ok(IpAddr::V4(address)) => is_public_v4(address),

@@ -148,8 +148,9 @@ impl<'a> SignEvaluator<'a> {
             .or_else(|| self.caller_anomaly(false))
     }
 
-    /// A service without a ready pod reports no failed requests. Another symptom of its own, such
-    /// as a kill for memory, explains the missing pods better.
+    /// Returns the `ReplicasUnavailable` anomaly if no pod is ready, because such a service cannot
+    /// report failed requests. Returns `None` if another local symptom, such as an OOM kill,
+    /// explains the missing pods.
     fn no_ready_pods_anomaly(&self) -> Option<&'a Anomaly> {
         let known = self.context.facts.as_ref()?.services.get(self.service)?;
         let has_other_symptom = self

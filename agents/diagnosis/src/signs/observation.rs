@@ -1,4 +1,4 @@
-//! The answer to a question about a service.
+//! The result of evaluating a [`super::Sign`] for a service.
 
 use super::{SignEvaluator, describe_measured_and_usual};
 use picket_core::anomaly::Anomaly;
@@ -7,9 +7,9 @@ use picket_core::time::Timestamp;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Observation {
-    /// `None` if there are no data to decide it.
+    /// Whether the sign is present, or `None` if the data to decide this is missing.
     pub present: Option<bool>,
-    /// The answer with its figures, for the list of evidence.
+    /// A description with the measured values, for the list of evidence.
     pub text: String,
     /// The short form, for a sentence that already names the service.
     pub summary: String,
@@ -28,7 +28,7 @@ impl Observation {
 }
 
 impl SignEvaluator<'_> {
-    /// `source` applies only if the sign is present. `at` defaults to now.
+    /// If the sign is absent, the source is `Absence` instead of `source`. `at` defaults to now.
     pub(super) fn build_observation(
         &self,
         present: bool,

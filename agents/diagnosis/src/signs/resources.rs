@@ -5,11 +5,11 @@ use crate::intervals::container_window_ms;
 use picket_core::anomaly::{DetectorKind, Symptom};
 use picket_core::evidence::EvidenceSource;
 
-/// If memory rises this long before the first kill, it is a leak; a limit that is
-/// too low is reached sooner.
+/// Memory that rises for this long before the first OOM kill indicates a leak. If the limit is
+/// merely too low, the container reaches it sooner.
 const LEAK_MEMORY_RISE_MIN_MS: i64 = 45_000;
 const LEAK_MEMORY_RISE_MIN_REPORTS: i64 = 9;
-/// A shorter rise of memory may only be the start of the service.
+/// Memory must rise for this long before a forecast counts. A shorter rise may be normal startup.
 const FORECAST_MEMORY_RISE_MIN_MS: i64 = 30_000;
 const FORECAST_MEMORY_RISE_MIN_REPORTS: i64 = 6;
 /// CPU usage counts as near the limit at or above this share of it, and as low below

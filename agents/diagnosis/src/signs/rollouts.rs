@@ -10,11 +10,11 @@ use picket_core::time::Timestamp;
 
 /// Timestamps of symptoms may be this much earlier than that of the change that caused them.
 const CHANGE_TIMESTAMP_TOLERANCE_MS: i64 = 20_000;
-/// A rollout this soon before the first harm is suspicious.
+/// A rollout at most this long before the first symptom is a likely cause.
 pub const SUSPICIOUS_ROLLOUT_AGE_MAX_MS: i64 = 120_000;
-/// A rollout this long before the first harm may still be the cause.
+/// A rollout at most this long before the first symptom is still a possible cause.
 pub const RECENT_ROLLOUT_AGE_MAX_MS: i64 = 600_000;
-/// A new revision this soon after an action of Picket comes from that action.
+/// A revision created within this time after one of Picket's actions is attributed to that action.
 const OWN_ACTION_TO_REVISION_MAX_MS: i64 = 60_000;
 /// Maximum length of a change's summary. It quotes versions from telemetry, which can be long, and
 /// the coordinator limits the length of the diagnosis sentence.

@@ -1,4 +1,4 @@
-//! Turns Markdown with remains of HTML and of site generators into plain Markdown.
+//! Strips HTML tags and static site generator directives from Markdown.
 
 use regex::Regex;
 use std::sync::LazyLock;
@@ -15,7 +15,7 @@ static HTML_TAG_REGEX: LazyLock<Regex> = LazyLock::new(|| {
 });
 static HTML_COMMENT_REGEX: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r"(?s)<!--.*?-->").expect("the expression is valid"));
-/// Instructions for Hugo and Jekyll.
+/// Matches Hugo shortcodes and Jekyll tags.
 static SITE_GENERATOR_SHORTCODE_REGEX: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"\{\{[<%].*?[%>]\}\}|\{%.*?%\}|\{:[^}]*\}").expect("the expression is valid")
 });

@@ -20,9 +20,9 @@ use picket_core::knowledge::Passage;
 use picket_core::ports::PortResult;
 use serde::{Deserialize, Serialize};
 
-/// A team document is cited only if it is among this many best documents. With a higher number,
-/// each diagnosis would cite a runbook, mostly an unrelated one. Built-in documents about the
-/// leading cause are not counted.
+/// A user's runbook is cited only if it ranks this high in the search results. With a larger value,
+/// most diagnoses would cite an unrelated runbook. Built-in documents about the most probable cause
+/// do not count towards the rank.
 const CITED_RANK_MAX: usize = 2;
 /// Number of passages to search for, so that they come from enough documents.
 const PASSAGES_SEARCHED: usize = 12;
@@ -60,7 +60,7 @@ impl TeamPassage {
 pub struct FoundPassage {
     pub document: DocumentId,
     pub title: String,
-    /// Has no cause and no remedies until a person has confirmed them.
+    /// Its `cause` and `remedies` are empty until an operator has confirmed them.
     pub passage: TeamPassage,
 }
 

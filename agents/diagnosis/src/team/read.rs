@@ -124,9 +124,8 @@ struct FrontMatter {
     remedies: Vec<RemediationKind>,
 }
 
-/// Returns the keys that Picket knows, and the text after the front matter. Other tools have keys
-/// of their own, which are ignored. Without an end, the first line is a rule and not the start of
-/// front matter.
+/// Returns the front matter and the text after it. Unknown keys are ignored, because other tools
+/// add their own. An opening `---` without a closing one is treated as a horizontal rule.
 fn split_front_matter(text: &str) -> (FrontMatter, &str) {
     let text = text.trim_start();
     let fence = text

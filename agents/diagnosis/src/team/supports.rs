@@ -129,7 +129,7 @@ const CAUSE_PHRASES: &[(Cause, &[&str])] = &[
     ),
 ];
 
-/// Phrases that tell people to do something, in lower case.
+/// Lower-case phrases that indicate that a runbook recommends each remedy.
 const REMEDY_PHRASES: &[(RemediationKind, &[&str])] = &[
     (
         RemediationKind::RolloutRestart,

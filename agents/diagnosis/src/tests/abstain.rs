@@ -235,7 +235,7 @@ fn idle_needs_full_observation_window() {
             ..
         }
     ));
-    // The early finding must not support another one either.
+    // The premature idle finding must not count as evidence for another finding either.
     let both = quiet(3.7)
         .with_symptom("mail", Symptom::OverRequested, 0)
         .diagnose();
@@ -280,7 +280,8 @@ fn unexplained_latency_names_no_cause() {
         .with_symptom("cart", Symptom::LatencyHigh, 65)
         .with_slow_dependency("cart", "pricing", 65);
     assert_no_cause(&scene);
-    // The callers' connection pools fill up because of it, which does not show its cause.
+    // The slow database fills its callers' connection pools, but that does not reveal why it is
+    // slow.
     let pools = scene
         .with_symptom("pricing", Symptom::ConnectionsSaturated, 70)
         .edit_readings("pricing", |r| r.cpu_utilization = Some(0.1));

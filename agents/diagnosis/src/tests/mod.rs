@@ -57,7 +57,7 @@ struct Scene {
 }
 
 impl Scene {
-    /// Starts at `now` seconds with healthy readings for every service. Harm does not recede.
+    /// Creates a scene at `now` seconds. Every service is healthy and none is marked as recovering.
     fn new(now: i64) -> Self {
         let mut graph = ServiceGraph::default();
         for (caller, callee) in [

@@ -8,8 +8,8 @@ use picket_core::diagnosis::Diagnosis;
 use picket_core::knowledge::Document;
 use std::sync::Arc;
 
-/// A library that returns its only document for each query. A person confirmed what it supports if
-/// `is_confirmed`.
+/// A library that returns the same runbook for every query. `is_confirmed` says whether an operator
+/// has confirmed the runbook's cause and remedies.
 struct SingleRunbookLibrary {
     is_confirmed: bool,
 }

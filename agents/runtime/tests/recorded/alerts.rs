@@ -18,7 +18,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 /// 2026-12-01T09:00:00Z, the time at which the cases start.
 const NOW: Timestamp = Timestamp(1_796_115_600_000);
-/// The token in the file of case 23, without the byte-order mark.
+/// The bearer token from the data of recorded case 23, without its byte-order mark.
 const TOKEN: &str = "0123456789abcdef0123456789abcdef";
 
 /// Posts a body to a gateway and returns the signals that the gateway publishes on the bus.

@@ -271,8 +271,8 @@ impl SimulatedCluster {
         points
     }
 
-    /// Returns an export of the program. Each recorded count is the mean of the increase per
-    /// minute.
+    /// Returns the metrics that a pod's SDK exports at `at`. On average, each counter grows by its
+    /// recorded value per minute.
     fn sdk_signals(
         &mut self,
         service: usize,

@@ -35,7 +35,7 @@ fn parse_otlp_number(value: &Value) -> Option<f64> {
     value.as_f64().or_else(|| value.as_str()?.parse().ok())
 }
 
-/// The workload of the first attribute of a resource that names one.
+/// Returns the workload that an OTLP resource should be attributed to, based on its attributes.
 fn expected_workload(resource: &Value) -> &'static str {
     let names = [
         "k8s.pod.name",

@@ -1,4 +1,4 @@
-//! Plays recordings to detection and correlation at their recorded times.
+//! Replays recorded telemetry through detection and correlation, using the recorded timestamps.
 
 use super::{detector, parse_otlp_request, read_data_file, read_signals};
 use picket_core::anomaly::{Anomaly, Symptom};

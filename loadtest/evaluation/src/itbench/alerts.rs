@@ -5,8 +5,8 @@ use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The score of each anomaly, in standard deviations. It is fixed, because an alert contains no
-/// measured value, only that a threshold was exceeded.
+/// The anomaly score given to every alert, in standard deviations. It is a constant because alerts
+/// carry no measured value.
 const ALERT_SCORE: f64 = 10.0;
 
 /// Returns the symptom that an alert stands for, or `None` if Picket has no such symptom. These

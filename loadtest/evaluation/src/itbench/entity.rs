@@ -126,8 +126,8 @@ impl GroundTruth {
         self.roots().flat_map(Group::services).collect()
     }
 
-    /// Returns the services that count as right: the root causes and every group that the ground
-    /// truth lists as an alias, directly or through other aliases.
+    /// Returns the services that are accepted as a correct answer: the root causes and their direct
+    /// and indirect aliases in the ground truth.
     pub(super) fn accepted_services(&self) -> BTreeSet<ServiceId> {
         let mut same: BTreeSet<&str> = self.roots().map(|group| group.id.as_str()).collect();
         loop {

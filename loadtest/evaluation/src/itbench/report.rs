@@ -14,7 +14,7 @@ pub enum ItBenchError {
     Diagnosis(#[from] PortError),
 }
 
-/// What can be evaluated in a scenario.
+/// How far a scenario can be evaluated, given its alerts and ground truth.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Outcome {
@@ -39,7 +39,7 @@ pub struct ScenarioResult {
     pub outcome: Outcome,
     /// Kind and id of each root-cause group.
     pub roots: Vec<String>,
-    /// Services that count as right.
+    /// Services that are accepted as a correct answer.
     pub right: Vec<String>,
     /// Rank of the first correct service, from 1; `None` if no correct service was ranked.
     pub position: Option<usize>,

@@ -5,8 +5,8 @@ use super::{ItBenchError, ItBenchReport, Outcome, ScenarioResult, evaluate};
 use crate::{Dataset, DatasetError};
 use std::path::Path;
 
-/// The truth is below `spec`. The root cause is the pod that is not ready, which also has an alias;
-/// other services suffer from it.
+/// Ground truth nested under `spec`. The root cause is a pod that is not ready and has an alias.
+/// Other services show symptoms too.
 const NOT_READY_TRUTH: &str = r"
 kind: GroundTruth
 spec:
@@ -26,8 +26,8 @@ spec:
     - {id: frontend-service-1, kind: Service, namespace: otel-demo, filter: ['frontend\b']}
 ";
 
-/// The truth is at the top level. The root cause is a feature flag, and one alert is about the
-/// object of an injected fault.
+/// Ground truth at the top level of the file. The root cause is a feature flag, and one alert is
+/// about the object that injects the fault.
 const FEATURE_FLAG_TRUTH: &str = r"
 alerts:
   - {id: HighRequestErrorRate, group_id: payment-service-1}

@@ -14,9 +14,9 @@ pub struct NabReport {
     /// Score with the standard profile and the threshold that is best for this data set,
     /// as in published scores.
     pub standard: f64,
-    /// The same with the profile that rewards few false positives.
+    /// Score with the profile that rewards few false positives.
     pub low_fp: f64,
-    /// The same with the profile that rewards few misses.
+    /// Score with the profile that rewards few misses.
     pub low_fn: f64,
     /// Score with the standard profile, where each half of the series is scored with the threshold
     /// that is best for the other half.

@@ -11,8 +11,8 @@ const SIGMOID_STEEPNESS: f64 = 5.0;
 /// labelled window.
 const FULL_COST_DISTANCE: f64 = 3.0;
 
-/// The scaled sigmoid: 0.98661 at -1 (start of a window), 0 at 0 (end of the
-/// window), -1 far behind it.
+/// NAB's scaled sigmoid, which weights a detection by its position relative to a labelled window:
+/// 0.98661 at -1 (window start), 0 at 0 (window end), and -1 long after the window.
 fn weight(position: f64) -> f64 {
     if position >= FULL_COST_DISTANCE {
         -1.0
@@ -21,7 +21,7 @@ fn weight(position: f64) -> f64 {
     }
 }
 
-/// A row that is scored.
+/// A row of a time series, with the detector's score and the value of a detection there.
 #[derive(Copy, Clone, Debug)]
 struct ScoredRow {
     score: f64,
@@ -32,7 +32,7 @@ struct ScoredRow {
     window: Option<(usize, usize)>,
 }
 
-/// The result if every row at or above a threshold is reported.
+/// The benchmark result for one detection threshold.
 #[derive(Copy, Clone, Debug, PartialEq)]
 pub struct Tally {
     /// The raw score: the value of the detections minus the costs of misses and false positives.
@@ -43,7 +43,7 @@ pub struct Tally {
     pub false_positive_rows: usize,
 }
 
-/// The best threshold and its result.
+/// The detection threshold with the highest raw score, and its result.
 #[derive(Copy, Clone, Debug, PartialEq)]
 pub struct Optimum {
     /// Rows with at least this score are reported; infinite if it is best to report none.
@@ -135,7 +135,7 @@ impl ScoredCorpus {
     }
 }
 
-/// Adds up the value of the reported rows.
+/// Adds up the benchmark score as detections are added.
 struct ScoreAccumulator {
     cost: CostProfile,
     windows: BTreeMap<(usize, usize), f64>,

@@ -10,8 +10,8 @@ const FAULT_WINDOW_SHAPE: WindowShape = WindowShape {
     before: 5,
     during: 3,
 };
-/// Rows around an injection that do not count as normal: one step before it, the fault,
-/// and five steps of recovery.
+/// Rows before and after a fault injection that are excluded from the normal period. The rows after
+/// it cover the fault and five steps of recovery.
 const ROWS_EXCLUDED_BEFORE_FAULT: usize = 1;
 const ROWS_EXCLUDED_AFTER_FAULT: usize = 8;
 
@@ -25,7 +25,7 @@ fn undisturbed_rows(day: &Day) -> Vec<bool> {
     (0..day.period.rows()).map(|row| !disturbed(row)).collect()
 }
 
-/// Returns the readings for the comparison with the largest z-score: eight metrics of pods.
+/// Returns the eight pod metrics that the largest-z-score baseline uses.
 fn baseline_metrics(period: &Period, services: &[String]) -> Period {
     let drop = ["PodServerLatencyP95(s)", "PodServerLatencyP99(s)"];
     let of_pods = |s: &&crate::series_ranking::Series| {
@@ -40,12 +40,12 @@ fn baseline_metrics(period: &Period, services: &[String]) -> Period {
     }
 }
 
-/// Ranks the services for every fault of a day and evaluates its normal windows. `progress` gets
-/// the number of finished steps and their total.
+/// Ranks the services for every fault of a day and checks the fault-free windows for false alarms.
+/// `progress` gets the number of finished steps and their total.
 ///
-/// The day without the listed faults counts as normal. A case is right if the service whose pod was
-/// injected is first (among the first three, five) of the services that have pods. The normal
-/// windows of each half of the day are judged by what was learned from the other half.
+/// A case counts for top 1, 3 or 5 if the service with the injected fault ranks that high among the
+/// services that have pods. The fault-free windows of each half of the day are checked against the
+/// normal ranges learned from the other half.
 ///
 /// # Errors
 /// Returns an error if a file cannot be read or has the wrong format, or if the

@@ -14,7 +14,7 @@ use std::path::Path;
 
 /// Length of a step in seconds.
 const STEP_S: f64 = 60.0;
-/// With more rows than this, a timestamp must be wrong.
+/// Upper limit on the time steps of one day. Exceeding it indicates a wrong timestamp.
 const ROWS_MAX: usize = 100_000;
 
 /// An injected fault.

@@ -37,8 +37,7 @@ fn period_for_metric(metrics: &Metrics, metric: &str, statistic: &str) -> Period
     }
 }
 
-/// Returns how the incident's rows are divided: those before the alarm's step (at
-/// least one) and the rest.
+/// Splits the incident's rows into those before the alarm (at least one) and the rest.
 fn window_shape(incident: &Incident) -> WindowShape {
     let rows = incident.metrics.times.len();
     let begun = incident

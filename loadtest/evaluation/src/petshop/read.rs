@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 /// Node, metric and statistic.
 pub(super) type Column = (String, String, String);
 
-/// Readings at regular steps.
+/// The contents of a `metrics.csv`: values at regular time steps, by column.
 pub(super) struct Metrics {
     /// The start of each step in Unix seconds, ascending.
     pub times: Vec<f64>,
@@ -146,8 +146,8 @@ fn read_target(path: &Path) -> Result<IncidentLabel, DatasetError> {
     ))
 }
 
-/// Returns the metrics that belong to a target: the only ones in its folder, or those
-/// with the same file name.
+/// Returns the metrics table for a `target.json`: the only table in its folder, or the one with the
+/// same file name.
 fn metrics_for_target<'a>(
     target: &Path,
     tables: &'a BTreeMap<PathBuf, Table>,
@@ -215,7 +215,7 @@ pub(super) fn read_scenarios(set: &Dataset) -> Result<Vec<Scenario>, DatasetErro
                 return Err(found.error_at(
                     0,
                     &format!(
-                        "no column of `{node}`, `{metric}`, `{statistic}`, which {} names",
+                        "missing column `{node}`, `{metric}`, `{statistic}`, named in {}",
                         path.display()
                     ),
                 ));

@@ -1,4 +1,4 @@
-//! Asks every question and records the rank of the first right document.
+//! Runs every query and records the rank of the first relevant document.
 
 use super::read::Question;
 use picket_core::ids::DocumentId;
@@ -7,7 +7,7 @@ use picket_diagnosis::Retriever;
 use serde::Serialize;
 use std::collections::BTreeSet;
 
-/// A question for which a wrong document, or none, was found first.
+/// A query whose top result was irrelevant or missing.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Miss {
     pub query: String,

@@ -38,7 +38,7 @@ impl NodeDeviations {
     }
 }
 
-/// Returns the metrics that show the symptoms of this kind of alert.
+/// Returns the kinds of metric that count as symptoms for this kind of alert.
 #[must_use]
 pub fn symptoms(alert: Option<MetricKind>) -> &'static [MetricKind] {
     match alert {
@@ -63,7 +63,7 @@ fn largest_deviation<'a>(
         .map(|(kind, t)| (kind, t.clone()))
 }
 
-/// Returns the signs of every node. Deviations within the normal range are ignored, except for the
+/// Returns the deviations of every node. Those within the normal range are ignored, except for the
 /// alerting node's symptom.
 #[must_use]
 pub fn signs(
@@ -164,7 +164,7 @@ pub fn blame(
             s.effect() * traffic(node)
         }
     };
-    // The largest effect of a node's own problem, or of one further down the calls.
+    // For each node, the largest local deviation among the node and its transitive callees.
     let mut reach: BTreeMap<&str, f64> = signs
         .iter()
         .map(|(node, s)| (node.as_str(), s.own.effect))

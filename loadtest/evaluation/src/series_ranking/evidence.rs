@@ -4,7 +4,8 @@ use super::normal_range::WindowDeviation;
 use super::series::{MetricKind, Series};
 use std::collections::BTreeMap;
 
-/// A deviation in the harmful direction.
+/// How far a metric moved in its harmful direction, such as up for latency or down for
+/// availability.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Deviation {
     /// Size of the deviation from the usual level or from the level just before, whichever is
@@ -13,9 +14,9 @@ pub struct Deviation {
     /// `effect` divided by the limit that 98 % of normal windows stay below. Values of 1 or more
     /// are significant.
     pub sigma: f64,
-    /// The series that shows it.
+    /// The name of the metric that deviated.
     pub metric: String,
-    /// First step of the incident above that limit.
+    /// First step of the incident at which the metric left its normal range.
     pub onset: Option<usize>,
 }
 
@@ -33,7 +34,7 @@ pub struct NodeEvidence {
     /// The largest deviation of each kind of metric. For [`MetricKind::Traffic`], it
     /// is the loss of traffic.
     pub deviations: BTreeMap<MetricKind, Deviation>,
-    /// For each kind, -log10 of the share of normal windows with values as high.
+    /// For each kind of metric, -log10 of the share of normal windows with values at least as high.
     pub surprises: BTreeMap<MetricKind, f64>,
     /// Mean number of requests during the incident, in the unit of the traffic series.
     pub traffic: f64,

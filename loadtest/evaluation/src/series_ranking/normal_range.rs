@@ -7,26 +7,26 @@ const NORMAL_LIMIT_QUANTILE: f64 = 0.98;
 /// Smaller deviations never count, however constant the series is. This log ratio
 /// corresponds to about 5 %.
 const EFFECT_MIN: f64 = 0.05;
-/// The same limit for availability, where every percent matters.
+/// Replaces `EFFECT_MIN` for availability, where even a drop of 1 % matters.
 const AVAILABILITY_EFFECT_MIN: f64 = 0.005;
 /// Added before taking logarithms, as a share of the usual level, because values may be 0.
 const LOG_OFFSET_SHARE: f64 = 0.05;
 /// With fewer normal windows than this, the series is ignored.
 const WINDOWS_MIN: usize = 30;
-/// With fewer rows than this, no line is fitted.
+/// Minimum number of rows for the linear regression of a metric on traffic.
 const FIT_ROWS_MIN: usize = 50;
 
-/// How far a window deviates.
+/// How far a series deviates from its normal range during one time window.
 #[derive(Copy, Clone, Debug, Default, PartialEq)]
 pub(crate) struct WindowDeviation {
-    /// Rise above the usual level and above the level just before, whichever is higher. It is a log
-    /// ratio; for availability, a share of the usual level.
+    /// Rise above the higher of two baselines: the usual level and the level just before the
+    /// incident. It is a log ratio; for availability, a share of the usual level.
     pub up: f64,
     /// `up` divided by the limit that 98 % of normal windows stay below.
     pub up_sigma: f64,
-    /// Fall below both levels, measured in the same way.
+    /// Fall below the lower of the two baselines, in the same unit as `up`.
     pub down: f64,
-    /// `down` divided by its limit.
+    /// `down` divided by the limit that 98 % of normal windows stay below.
     pub down_sigma: f64,
     /// -log10 of the share of normal windows with a mean as high.
     pub surprise: f64,
@@ -34,7 +34,7 @@ pub(crate) struct WindowDeviation {
     pub onset: Option<usize>,
 }
 
-/// The normal range, learned from the normal period.
+/// How much one series varies in a period without faults.
 #[derive(Clone, Debug)]
 pub(crate) struct NormalRange {
     kind: MetricKind,

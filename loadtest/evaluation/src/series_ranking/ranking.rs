@@ -1,4 +1,5 @@
-//! Sorts the suspects and decides whether one stands out.
+//! Ranks the candidate nodes and decides whether the top one deviates enough to be named as the
+//! cause.
 
 use super::blame::{NodeDeviations, blame, signs, symptoms};
 use super::call_graph::CallGraph;

@@ -97,7 +97,7 @@ impl LeaseService for LeaseClient {
             Answer::Leased { tokens, .. } => tokens
                 .into_values()
                 .next()
-                .ok_or_else(|| "a lease without a token".to_owned()),
+                .ok_or_else(|| "the lease has no token".to_owned()),
             other => Err(format!("{name}: {other:?}")),
         }
     }

@@ -41,8 +41,8 @@ pub struct DetectReport {
     pub iforest_fit_ms: f64,
     /// Median wall-clock time to score one row.
     pub iforest_score_us: f64,
-    /// Number of values that were at least three deviations off. It shows that the values were
-    /// really evaluated.
+    /// Number of values at least three standard deviations from their baseline. It confirms that
+    /// the benchmark did evaluate the values.
     pub breaches: u64,
 }
 

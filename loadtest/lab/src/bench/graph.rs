@@ -106,8 +106,8 @@ pub fn run(options: &GraphOptions) -> anyhow::Result<()> {
         dependants_mean,
     } = report;
     println!(
-        "{services} services, {edges} edges: a blast radius {blast_radius_us_p50:.1} us \
-         ({dependants_mean:.0} dependants), a call {update_us_p50:.2} us"
+        "{services} services, {edges} edges: blast radius query {blast_radius_us_p50:.1} us \
+         ({dependants_mean:.0} dependants), edge update {update_us_p50:.2} us"
     );
     Ok(())
 }

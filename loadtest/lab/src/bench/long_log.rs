@@ -1,5 +1,5 @@
-//! Makes the coordinator's log long. It uses readings of many services, because a log of small
-//! commands is soon replaced by a snapshot.
+//! Grows the coordinator's Raft log by posting large `ClusterFacts`. Small commands would not work,
+//! because a snapshot soon replaces them.
 
 use anyhow::{Context as _, bail, ensure};
 use picket_coordinator_client::CoordinatorClient;
@@ -8,11 +8,11 @@ use picket_core::facts::{ClusterFacts, ServiceFacts};
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::ports::Coordinator as _;
 
-/// Number of services in a reading. As JSON it has about 250 kB, far less than a node accepts.
+/// Number of services in each `ClusterFacts` command. Its JSON has about 250 kB, well below a
+/// node's size limit.
 const SERVICES_PER_READING: usize = 1_000;
 
-/// Posts readings of one cluster, one after the other, until they add up to this many megabytes.
-/// Returns their number.
+/// Posts `ClusterFacts` commands until they add up to `megabytes`. Returns how many were posted.
 ///
 /// # Errors
 /// Returns an error if a reading is refused.

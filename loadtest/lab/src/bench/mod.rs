@@ -30,7 +30,7 @@ pub enum BenchCommand {
     Policy(policy::PolicyOptions),
 }
 
-/// Runs a measurement. Only measurements of a mesh call `wiring`.
+/// Runs a benchmark. `wiring` is called only if the benchmark connects to a running installation.
 ///
 /// # Errors
 /// Returns an error if something that is measured cannot be reached or loaded.

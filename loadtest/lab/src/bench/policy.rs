@@ -28,8 +28,8 @@ const CLUSTER: &str = "bench";
 /// Number of decisions after which the facts are posted again. This keeps them fresh, and posting
 /// them is not measured.
 const DECISIONS_PER_READING: usize = 50;
-/// Number of services in a reading that fits into one command (1 MiB). In a larger cluster, only
-/// the first ones are used for decisions.
+/// Number of services whose facts fit into one command (1 MiB). In a larger cluster, proposals
+/// target only this many services.
 const SERVICES_PER_READING: usize = 3000;
 
 /// Options of the policy benchmark.
@@ -92,9 +92,9 @@ pub async fn run(options: &PolicyOptions) -> anyhow::Result<()> {
         decision_ms_p95,
     } = report;
     println!(
-        "{decisions} proposals in a cluster of {services} services ({permitted} permitted): the \
-         policy alone {policy_us_p50:.0} us, p95 {policy_us_p95:.0} us; with the answer of a \
-         coordinator that knows {services_coordinator} {decision_ms_p50:.1} ms, p95 \
+        "{decisions} proposals in a cluster of {services} services ({permitted} permitted): policy \
+         check p50 {policy_us_p50:.0} us, p95 {policy_us_p95:.0} us; including the coordinator's \
+         decision ({services_coordinator} services) p50 {decision_ms_p50:.1} ms, p95 \
          {decision_ms_p95:.1} ms"
     );
     Ok(())

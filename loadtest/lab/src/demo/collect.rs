@@ -11,7 +11,7 @@ use picket_loadtest::report::{self, Observations, Report};
 use picket_loadtest::scenario::Scenario;
 use picket_sqlite::SqliteAuditLog;
 
-/// Maximum number of ended entries that are read. A run creates fewer.
+/// Maximum number of finished ledger entries to read. No demo run creates this many.
 const ENTRIES_MAX: usize = 1000;
 
 /// The report of a demo run.

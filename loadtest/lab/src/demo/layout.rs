@@ -22,7 +22,7 @@ pub struct Layout {
     /// Address of the control interface of each simulated cluster, which receives the pages. It is
     /// not part of Picket's configuration.
     pub simulators: BTreeMap<String, String>,
-    /// Listener for the pages to the demo's on-call person. It is opened early, so that no other
+    /// Listener for pages to the simulated on-call engineer. It is opened early, so that no other
     /// process can take its port.
     pub pager: Arc<TcpListener>,
 }

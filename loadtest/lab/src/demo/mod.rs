@@ -69,8 +69,8 @@ const DEFAULT_LENGTH_S: u64 = 3600;
 /// 2026-01-05T08:00:00Z.
 const EVENT_START: Timestamp = Timestamp(1_767_600_000_000);
 
-/// Parses a speed at which all durations of the demo's configuration stay long enough. The demo
-/// uses the default durations.
+/// Parses `--speed`, and rejects a value that would make the default timeouts and intervals too
+/// short in real time.
 fn speed(text: &str) -> Result<f64, String> {
     let speed = text
         .parse()

@@ -1,5 +1,5 @@
-//! The demo's on-call person. Answers pages and approval requests after a realistic delay, and
-//! approves everything.
+//! Simulates an on-call engineer for the demo: answers pages and approval requests after a
+//! realistic delay, and approves everything.
 
 use super::layout::Layout;
 use axum::extract::State;
@@ -25,7 +25,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// Timeout for forwarding a page.
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The running tasks of the on-call person.
+/// The background tasks of the simulated on-call engineer.
 pub struct OnCall {
     work: JoinSet<()>,
 }

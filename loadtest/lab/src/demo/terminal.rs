@@ -88,7 +88,7 @@ impl Terminal {
     }
 }
 
-/// What has already been printed.
+/// Prints changes of incidents, ledger entries and agent phases, and remembers what it has printed.
 #[derive(Default)]
 pub struct View {
     revision: u64,

@@ -47,8 +47,8 @@ pub async fn run(options: &ItBenchOptions) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Formats the report for people: the score, the alerts that were left out, and every case whose
-/// cause is not ranked first.
+/// Formats the report as text: the score, the ignored alerts, and every case whose cause is not
+/// ranked first.
 fn format_table(report: &ItBenchReport) -> String {
     let percent = |share: f64| format!("{:.1} %", share * 100.0);
     let rows = [

@@ -43,7 +43,7 @@ pub async fn run(options: &NabOptions) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Formats the report for people.
+/// Formats the report as a text table.
 fn format_table(report: &NabReport) -> String {
     let rows = [
         ("standard profile", format!("{:.1}", report.standard)),

@@ -76,7 +76,7 @@ fn evaluate_retrieval(
     Ok(evaluate(&retriever, &questions, clock_ms, progress)?)
 }
 
-/// Formats the report for people.
+/// Formats the report as a text table.
 fn format_table(report: &RetrievalReport) -> String {
     let percent = |share: f64| format!("{:.1} %", share * 100.0);
     let rows = [

@@ -1,4 +1,4 @@
-//! Decides when errors of the roles end a simulated run.
+//! Decides whether an error from an agent, observer or actuator aborts a simulated run.
 
 use picket_core::ports::{PortError, PortResult};
 

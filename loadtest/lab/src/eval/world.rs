@@ -54,10 +54,11 @@ const STEP_MS: i64 = 1000;
 /// Length of one step in runs with an emitter. It equals the shortest interval at which emitters
 /// report.
 const STEP_EMITTER_MS: i64 = 5000;
-/// Time before the first fault in runs with an emitter. The baselines need it, because some
-/// emitters report only once a minute.
+/// Time before the first fault in runs with `--emitter`. Some telemetry arrives only once a minute,
+/// so the baselines take longer to learn.
 pub const WARMUP_EMITTER_S: f64 = 1350.0;
-/// Age at which an incident is judged in runs with an emitter.
+/// Age at which an incident's diagnosis is compared with the ground truth, in runs with
+/// `--emitter`.
 const JUDGE_EMITTER_MS: i64 = 600_000;
 /// Real-time timeout for a call to the simulated API. It is long, so that a slow machine does not
 /// change the score.
@@ -65,7 +66,7 @@ const CALL_TIMEOUT_MS: u64 = 60_000;
 /// Number of batches that are kept after all readers have read them. Keeping all batches of a day
 /// would need too much memory.
 const BATCHES_RETAINED: usize = 200;
-/// Maximum number of entries that are read at the end. A run creates fewer.
+/// Maximum number of ledger entries to read at the end of a run. No run creates this many.
 const ENTRIES_MAX: usize = 1000;
 
 type Sim = Arc<Mutex<SimCluster>>;
@@ -117,7 +118,7 @@ impl RunSpec {
     }
 }
 
-/// The complete state of a run.
+/// The simulated clusters and all of Picket's components for one evaluation run.
 pub struct World {
     now: Arc<AtomicI64>,
     bus: InMemoryBus,

@@ -7,7 +7,7 @@ use picket_loadtest::disturbance::Disturbance;
 use picket_loadtest::scenario::Scenario;
 use std::collections::BTreeSet;
 
-/// Event time in which the only fault of the run occurs and a person denies the proposed actions.
+/// Length of the run in event time. It covers one fault and the denial of the proposed actions.
 const RUN_DURATION_S: i64 = 600;
 /// Time between two checks.
 const POLL_INTERVAL_S: i64 = 5;
@@ -20,7 +20,7 @@ fn is_denied(entry: &LedgerEntry) -> bool {
             .any(|v| v.rule == LimitRule::DeniedByHuman)
 }
 
-/// Runs the whole pipeline with a person who denies every action.
+/// Runs the whole pipeline with an operator who denies every action.
 #[tokio::test]
 async fn denied_remedy_is_escalated_not_repeated() {
     let retriever = tokio::task::spawn_blocking(picket::roles::agent::retriever)

@@ -1,4 +1,4 @@
-//! The choice of the revision for a rollback, and who decides about it.
+//! Tests which revision a rollback restores, and when it needs approval.
 
 use ed25519_dalek::SigningKey;
 use picket_adapters::in_memory::InMemoryBus;

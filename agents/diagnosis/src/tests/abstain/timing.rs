@@ -194,7 +194,7 @@ fn long_reporting_interval_extends_rollout_grace_period() {
     assert!(
         matches!(receding.expect_abstention(), Abstention::SelfHealing { why } if why.contains("is recovering from"))
     );
-    // Ten minutes after the rollout, the trouble is over, but the incident is not closed yet.
+    // Ten minutes after the rollout, the errors have subsided, but the incident is still open.
     let fading = release(900).edit_readings("cart", |r| r.receding.errors = Some(0.1));
     assert!(
         matches!(fading.expect_abstention(), Abstention::SelfHealing { why } if why.contains("is recovering from"))

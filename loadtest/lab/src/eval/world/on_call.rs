@@ -1,4 +1,4 @@
-//! The on-call person of a run, who receives pages and answers requests for approval.
+//! Simulates the on-call engineer, who receives pages and answers approval requests.
 
 use super::{Sim, World, lock};
 use picket_core::coordination::Command;

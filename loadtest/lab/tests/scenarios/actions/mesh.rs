@@ -31,7 +31,7 @@ use serde_json::{Value, json};
 use std::sync::{Arc, Mutex};
 use tempfile::TempDir;
 
-/// 2026-12-01T09:00:00Z, the present time of the reported cases.
+/// 2026-12-01T09:00:00Z, the time at which the recorded cases start.
 const START: Timestamp = Timestamp(1_796_115_600_000);
 const CLUSTER: &str = "east";
 /// Timeout for an API call, in real time. It is long enough for a slow machine.
@@ -196,7 +196,7 @@ impl Mesh {
         self.coordinator.handle(Principal::Human("kim".into()))
     }
 
-    /// Submits a person's command, which must be accepted.
+    /// Submits a command as an operator and asserts that the coordinator accepts it.
     pub async fn submit(&self, command: Command) {
         let id = Digest::of(&serde_json::to_vec(&command).unwrap()).to_string();
         let answer = self
@@ -207,7 +207,7 @@ impl Mesh {
         assert!(!matches!(answer, Answer::Refused { .. }), "{answer:?}");
     }
 
-    /// Approves the first entry.
+    /// Approves the first ledger entry.
     pub async fn approve(&self) {
         let entry = self.entry().await;
         assert_eq!(entry.state, EntryState::AwaitingApproval, "{entry:?}");
@@ -223,7 +223,7 @@ impl Mesh {
         self.operator_client().entries(100).await.unwrap()
     }
 
-    /// Returns the first entry.
+    /// Returns the first ledger entry.
     pub async fn entry(&self) -> LedgerEntry {
         let entries = self.ledger().await.into_iter();
         match entries.min_by_key(|entry| entry.history[0].0) {
