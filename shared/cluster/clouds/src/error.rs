@@ -30,7 +30,7 @@ pub(crate) enum CallKind {
     Write,
 }
 
-/// Converts a request without a response.
+/// Converts the error of a request that got no response into a port error.
 pub(crate) fn transport_error(what: &str, call: CallKind, error: TransportError) -> PortError {
     match (error, call) {
         (TransportError::NotSent(why), _) | (TransportError::Unknown(why), CallKind::Read) => {

@@ -15,7 +15,7 @@ const SIZE_POINTER: &str = "/size";
 const ROLLOUT_POINTER: &str = "/rollout";
 const ACTION_ID_POINTER: &str = "/action_id";
 
-/// The change of an action.
+/// The change that an action makes to a cloud resource.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Change {
     /// Set the number of instances.
@@ -118,8 +118,8 @@ fn supported_actions(target: &CloudTarget) -> &'static str {
     }
 }
 
-/// Plans an undo [M5]: the action's stamp and every value that it wrote must be
-/// present in this reading.
+/// Plans an undo [M5]. The resource must still have the original action's stamp and every value
+/// that the action wrote.
 fn plan_undo(
     action: &Action,
     at: &ObjectRef,
@@ -207,7 +207,7 @@ pub(crate) fn build_receipt(made: AppliedChange<'_>) -> Receipt {
 pub(crate) fn shows_effect(change: Change, before: &Snapshot, current: &Snapshot) -> bool {
     match change {
         Change::Size(size) => current.size == size,
-        // A new rollout with another template is a deployment by someone else.
+        // A new rollout with a different template was started by another client.
         Change::Restart => {
             current.rollout.is_some()
                 && current.rollout != before.rollout
@@ -216,8 +216,8 @@ pub(crate) fn shows_effect(change: Change, before: &Snapshot, current: &Snapshot
     }
 }
 
-/// Returns a fence that no write of `claim` can pass. The tokens of a scope strictly increase (I2),
-/// so the next claim has at least this token.
+/// Returns a fence token that blocks all writes with the token `claim`. Tokens of a scope strictly
+/// increase (I2), so the fence does not block the next claim.
 pub(crate) fn fence_above(claim: FencingToken, existing: Option<FencingToken>) -> FencingToken {
     existing
         .unwrap_or_default()

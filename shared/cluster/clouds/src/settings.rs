@@ -156,7 +156,8 @@ pub enum AwsCredentialsFrom {
     WebIdentity {
         /// ARN of the role to assume.
         role_arn: String,
-        /// The token's file; read at every refresh.
+        /// Path of the web identity token. Picket reads the file each time it renews the
+        /// credentials.
         token_file: PathBuf,
         /// Region of the STS endpoint.
         region: String,
@@ -205,7 +206,7 @@ pub enum AzureCredentialsFrom {
         tenant: String,
         /// Client id of the application or managed identity.
         client: String,
-        /// The token's file; read at every refresh.
+        /// Path of the federated token. Picket reads the file each time it renews the access token.
         token_file: PathBuf,
     },
     /// A client secret in a file.
@@ -214,7 +215,7 @@ pub enum AzureCredentialsFrom {
         tenant: String,
         /// Client id of the application.
         client: String,
-        /// The secret's file; read at every refresh.
+        /// Path of the client secret. Picket reads the file each time it renews the access token.
         secret_file: PathBuf,
     },
     /// The managed identity of the machine.

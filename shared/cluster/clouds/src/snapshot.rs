@@ -38,14 +38,14 @@ pub(crate) struct Snapshot {
     pub busy: Option<String>,
     /// The ledger entry of the last action on the resource.
     pub action_id: Option<String>,
-    /// The token of that action.
+    /// The fencing token of the last action on the resource.
     pub token: Option<FencingToken>,
 }
 
 #[cfg(feature = "aws")]
 impl Snapshot {
-    /// Returns a digest of everything that an action depends on, as the version of resources
-    /// without one. Status fields are excluded.
+    /// Returns a digest of all fields that an action depends on, without status fields. The digest
+    /// serves as the version on clouds that have no resource versions.
     pub(crate) fn fingerprint(&self, fence: Option<FencingToken>) -> String {
         let bounds = (
             self.size,

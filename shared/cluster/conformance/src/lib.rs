@@ -17,7 +17,7 @@ use picket_core::ports::RemediationExecutor;
 use picket_core::proposal::Work;
 use serde_json::Value;
 
-/// A separate target, with one action that can be carried out there.
+/// An isolated test target, with one action that the executor under test can apply to it.
 pub trait Sink: Send + Sync {
     /// The executor under test.
     type Executor: RemediationExecutor;
@@ -43,7 +43,7 @@ pub trait Sink: Send + Sync {
     fn change_externally(&self) -> impl Future<Output = ()> + Send;
 }
 
-/// Runs the whole suite, each test in its own sink.
+/// Runs the whole suite. `make` creates a new fixture for each test.
 ///
 /// # Panics
 /// Panics if the executor does something wrong.

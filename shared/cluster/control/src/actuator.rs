@@ -203,8 +203,8 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         // An unproven claim blocks its own scopes but no other work.
         let proven = self.prove_pending_claims(epoch, clock).await;
         self.upload_after_restore(&status, epoch).await?;
-        // A fence that cannot be raised now delays no permit, because there are no permits during a
-        // STOP.
+        // A failure to raise the fences delays no permit, because the coordinator issues no permits
+        // during a STOP.
         let fenced = self.raise_stop_fences(&status, epoch, clock).await;
         self.follow_ledger(wait_ms).await?;
         let mut acted = Ok(());

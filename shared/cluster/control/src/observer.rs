@@ -42,8 +42,8 @@ pub struct ObserverSettings {
     pub name: String,
     /// Event time between two posts of facts.
     pub facts_period_ms: i64,
-    /// Event time between two publications of the graph. An edge without calls is removed after
-    /// twenty of them.
+    /// Event time between two publications of the service graph. An edge without calls is removed
+    /// after twenty such intervals.
     pub graph_refresh_ms: i64,
     /// Event time between two updates of the baselines.
     pub tick_ms: i64,
@@ -52,7 +52,7 @@ pub struct ObserverSettings {
     pub detection: DetectionSettings,
 }
 
-/// A standby observer takes over after this many missed readings.
+/// A standby observer takes over after the active one has missed this many posts of facts.
 const MISSED_READINGS_BEFORE_TAKEOVER: i64 = 4;
 /// An edge is removed after this many refresh intervals without a call.
 const IDLE_REFRESHES_BEFORE_EDGE_EXPIRY: i64 = 20;
@@ -80,8 +80,8 @@ pub struct Observer<B, C, R> {
     graph: ServiceGraph,
     active: Vec<Anomaly>,
     epoch: Option<u64>,
-    /// Whether another observer has taken over. This one is on standby until the other one stops
-    /// posting facts.
+    /// Whether another observer has taken over. This observer stays on standby until the active one
+    /// stops posting facts.
     is_standby: bool,
     seq: u64,
     revision: u64,

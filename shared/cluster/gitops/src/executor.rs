@@ -124,7 +124,7 @@ impl GitOpsExecutor {
         self.location(service).is_some()
     }
 
-    /// Returns a watch on the controllers of its branches.
+    /// Returns a poller for the Argo CD and Flux controllers of the configured branches.
     #[must_use]
     pub fn deliveries(&self) -> DeliveryWatch {
         let delivered = self
@@ -371,8 +371,8 @@ impl RemediationExecutor for GitOpsExecutor {
     }
 }
 
-/// Refuses to commit while the controller's deliveries are on hold. The commit would reach the
-/// cluster later, when the observer no longer checks the action's result.
+/// Refuses to commit while Argo CD or Flux would not sync. The commit would reach the cluster
+/// later, when the observer no longer checks the action's result.
 async fn ensure_deliverable(location: &ManifestLocation, at: &ObjectRef) -> PortResult<()> {
     let Some(controller) = &location.controller else {
         return Ok(());
@@ -416,8 +416,8 @@ fn make_permission_error_retryable(error: PortError) -> PortError {
     }
 }
 
-/// Fetches the commits of the reading again if the local copy was lost since `prepare`. Commits are
-/// identified by their content, so this reads nothing new [M3].
+/// Fetches the commits that `prepare` read, if the local copy was lost since. A commit id fixes the
+/// commit's content, so the write still depends only on data from before the claim [M3].
 async fn ensure_commits_fetched(
     location: &ManifestLocation,
     before: &TargetSnapshot,

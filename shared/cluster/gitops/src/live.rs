@@ -3,7 +3,7 @@
 use picket_core::ports::TargetSnapshot;
 use serde_json::Value;
 
-/// The state in the cluster. It is empty if the actuator's credentials do not allow reading it.
+/// The target's state in the cluster. Empty if the actuator's credentials cannot read the target.
 #[derive(Copy, Clone, Debug, Default)]
 pub(crate) struct LiveTarget<'a> {
     pub object: Option<&'a Value>,

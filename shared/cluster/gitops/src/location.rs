@@ -15,7 +15,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-/// Prefix of request branches.
+/// Prefix of the branches that Picket creates for pull requests.
 pub(crate) const REQUEST_BRANCH_PREFIX: &str = "picket/";
 /// How often a fence is tried on a branch that keeps changing, before the attempt fails.
 pub(crate) const FENCE_ATTEMPTS_MAX: usize = 5;
@@ -216,7 +216,7 @@ impl ManifestLocation {
         })
     }
 
-    /// Returns the scopes of its namespaces.
+    /// Returns the scope of each namespace that this location covers.
     pub(crate) fn scopes(&self) -> impl Iterator<Item = Scope> {
         self.entry.namespaces.iter().map(|namespace| {
             Scope::Namespace(self.entry.cluster.as_str().into(), namespace.clone())

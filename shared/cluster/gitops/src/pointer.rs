@@ -15,7 +15,7 @@ pub(crate) fn split_pointer(pointer: &str) -> Vec<String> {
         .collect()
 }
 
-/// Escapes a step.
+/// Escapes a key for use as one segment of a JSON pointer.
 pub(crate) fn escape_segment(key: &str) -> String {
     key.replace('~', "~0").replace('/', "~1")
 }

@@ -29,11 +29,11 @@ pub(crate) struct Claim<'a> {
     pub reading: &'a Reading,
 }
 
-/// What the branch shows.
+/// What the branch's history shows about a claim's commit.
 pub(crate) enum BranchState {
     /// The claim's commit is on the branch.
     Landed {
-        /// The id of that commit.
+        /// The id of the claim's commit.
         commit: String,
         planned: Plan,
     },

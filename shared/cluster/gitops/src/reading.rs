@@ -202,8 +202,8 @@ fn is_below(path: &str, folder: &str) -> bool {
             .is_some_and(|rest| rest.starts_with('/'))
 }
 
-/// The policy's file is placed next to the manifest of the Deployment, and is listed in
-/// the same kustomizations.
+/// Reads the files for a quarantine. The NetworkPolicy's file goes next to the Deployment's
+/// manifest, and into the same kustomizations.
 async fn read_for_quarantine(
     location: &ManifestLocation,
     action: &Action,
@@ -267,7 +267,8 @@ async fn read_for_quarantine(
 /// release.
 fn released_template(file: &str, key: ObjectKey<'_>) -> Option<Value> {
     let mut object = manifest::find_unique(file, key).ok()?.object;
-    // Setting it first also removes annotations that were empty before a restart.
+    // Setting the annotation before removing it also removes an `annotations` map that was empty
+    // before a restart.
     for value in [Value::Bool(true), Value::Null] {
         pointer::set(&mut object, &plan::restarted_at_pointer(), &value)?;
     }
@@ -346,8 +347,8 @@ async fn previous_release_file(
     Ok(None)
 }
 
-/// Checks [M5]: the action's commit must be on the branch and must be Picket's
-/// last change of this object.
+/// Reads the files for an undo. The original action's commit must be on the branch and must be
+/// Picket's last change of this object [M5].
 async fn read_for_undo(
     location: &ManifestLocation,
     head: &str,

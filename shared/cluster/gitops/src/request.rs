@@ -22,12 +22,14 @@ const BRANCH_DIGEST_DIGITS: usize = 16;
 /// second, which would use up GitHub's 5,000 requests an hour within minutes.
 const CHECKS_POLL_INTERVAL_MS: i64 = 10_000;
 
-/// The requests whose checks were running within the last [`CHECKS_POLL_INTERVAL_MS`], by name.
+/// The pull requests whose checks were running within the last [`CHECKS_POLL_INTERVAL_MS`], by
+/// branch name.
 #[derive(Debug, Default)]
 pub(crate) struct PendingChecks(Mutex<BTreeMap<String, (Timestamp, PortError)>>);
 
 impl PendingChecks {
-    /// Returns the cached error if the work's checks were pending less than [`CHECKS_POLL_INTERVAL_MS`] ago.
+    /// Returns the cached error if the work's checks were pending less than
+    /// [`CHECKS_POLL_INTERVAL_MS`] ago.
     pub(crate) fn ensure_recheck_due(&self, work: &Work, now: Timestamp) -> PortResult<()> {
         let mut pending = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         pending.retain(|_, (at, _)| *at <= now && now < at.plus_ms(CHECKS_POLL_INTERVAL_MS));
@@ -47,10 +49,10 @@ fn branch_name_of(work: &Work) -> String {
     work.digest().0.chars().take(BRANCH_DIGEST_DIGITS).collect()
 }
 
-/// Opens a request for the work if there is none, and returns it once its checks have succeeded.
+/// Opens a pull request for the work if there is none, and returns it once its checks have passed.
 ///
 /// # Errors
-/// `Unavailable` while checks are pending, `Refused` if one failed or a person closed the request.
+/// `Unavailable` while checks are pending, `Refused` if one failed or a user closed the request.
 pub(crate) async fn ensure_checks_passed(
     location: &ManifestLocation,
     forge: &Forge,
@@ -145,7 +147,7 @@ async fn reusable_request(
     Ok((mirror.tree(parent, &planned.changes).await? == made.tree).then_some(requested))
 }
 
-/// Returns the restart time in an existing request.
+/// Returns the `restartedAt` time that an existing pull request sets.
 async fn restart_time_in_request(
     location: &ManifestLocation,
     work: &Work,

@@ -215,7 +215,8 @@ impl<D: RemediationExecutor + TargetInspector> RemediationExecutor for Routed<D>
         }
     }
 
-    /// Fences both, because actions on either route may be in progress.
+    /// Raises the fences in both the cluster and git, because actions on either route may be in
+    /// progress.
     async fn fence_all(&self, token: FencingToken) -> PortResult<Vec<String>> {
         self.git.fence_all(token).await?;
         self.direct.fence_all(token).await

@@ -112,9 +112,9 @@ pub struct HelmValues {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct HelmContainer {
-    /// Its name in the pod template.
+    /// The container's name in the pod template.
     pub name: String,
-    /// The value with its `requests` and `limits`.
+    /// JSON pointer to the Helm value that holds the container's `requests` and `limits`.
     pub resources: String,
 }
 

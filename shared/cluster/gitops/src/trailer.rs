@@ -1,4 +1,5 @@
-//! Commit messages: a sentence for people, and trailers for the proof (git-interpret-trailers).
+//! Builds and parses commit messages: a readable summary, followed by git trailers from which
+//! Picket proves an action's outcome (git-interpret-trailers).
 
 use picket_core::ids::EntryId;
 use picket_core::outcome::ObjectRef;
@@ -29,9 +30,9 @@ pub(crate) struct Trailers {
     pub act: Option<String>,
     /// The changed object, for example `git/Deployment shop/cart`.
     pub target: Option<String>,
-    /// The commit that it undoes.
+    /// The id of the commit that this commit undoes.
     pub undoes: Option<String>,
-    /// The fences.
+    /// The fencing token of each scope.
     pub tokens: Vec<(Scope, FencingToken)>,
 }
 
@@ -104,7 +105,7 @@ pub(crate) fn fence_commit_message(tokens: &[(Scope, FencingToken)]) -> String {
         )
     });
     format!(
-        "picket: fence\n\nNothing is changed: writes that were prepared before this commit land no more.\n\n{}",
+        "picket: fence\n\nThis commit changes no files. It blocks writes prepared before it.\n\n{}",
         lines.collect::<String>()
     )
 }

@@ -21,8 +21,8 @@ use std::time::Duration;
 pub(super) const FIELD_MANAGER: &str = "picket";
 /// The maximum number of objects in one page of a list.
 const PAGE_LIMIT: usize = 500;
-/// The maximum number of pages of a list. Without it, an API server that repeats its `continue`
-/// token would block the reader for ever.
+/// The maximum number of pages of a list. The limit keeps an API server that repeats its `continue`
+/// token from blocking the reader forever.
 pub(super) const PAGES_MAX: usize = 1000;
 
 /// One page of a list.
@@ -155,7 +155,7 @@ impl ApiObjects {
         self
     }
 
-    /// Returns the last lines of a container's previous run.
+    /// Returns the last log lines of a container's previous run.
     ///
     /// # Errors
     /// Returns an error if the credentials do not allow it or the log no longer exists.

@@ -44,8 +44,8 @@ pub enum ClientError {
 }
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Closes connections that hang. It is longer than the deadline of any call, and longer than the
-/// minute for which a watch may be silent.
+/// Closes connections that hang. The timeout exceeds the deadline of any call, and the minute for
+/// which a watch may be silent.
 const READ_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Connects to a cluster's API server. Call it inside a tokio runtime.

@@ -188,8 +188,8 @@ fn sample_remediations() -> Vec<Remediation> {
     ]
 }
 
-/// Returns an autoscaler of this workload. The suite's namespace has one only for the action that
-/// needs it, because it would own the replicas.
+/// Returns a HorizontalPodAutoscaler for this workload. The suite adds one only for the action that
+/// needs it, because an autoscaler makes the executor refuse scaling actions.
 fn autoscaler(name: &str, workload: &str) -> Value {
     json!({"apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler", "metadata": {"name": name, "namespace": "shop"},
         "spec": {"minReplicas": 2, "maxReplicas": 9, "scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": workload}}})

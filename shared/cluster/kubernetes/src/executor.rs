@@ -67,7 +67,8 @@ impl<O: Objects> Executor<O> {
         &self.allowed_namespaces
     }
 
-    /// Finds and reads the object that the work writes. It is `None` if the action creates it.
+    /// Finds and reads the object that the work writes. The object is `None` if the action creates
+    /// it.
     async fn target(&self, work: &Work) -> PortResult<(ObjectRef, Option<Value>)> {
         let (at, remediation) = (
             plan::target_object(work.action()),

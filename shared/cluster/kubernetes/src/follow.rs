@@ -20,7 +20,7 @@ use tokio::time::Instant;
 const WATCH_DURATION: Duration = Duration::from_secs(60);
 /// The maximum length of the first watch after a failure.
 const PROBE_WATCH_DURATION: Duration = Duration::from_secs(10);
-/// The maximum delay of the end of a watch.
+/// How much longer than requested a watch may stay open and silent before it counts as dead.
 const WATCH_END_GRACE: Duration = Duration::from_secs(3);
 /// The time between two lists if watches are not allowed.
 const LIST_INTERVAL: Duration = Duration::from_secs(30);
@@ -32,7 +32,7 @@ const BACKOFF: Backoff = Backoff {
     max_ms: 30_000,
 };
 
-/// Follows the objects of one cluster, in some namespaces or in all.
+/// Lists and watches the objects of one cluster, in some namespaces or in all.
 #[derive(Clone)]
 pub struct Follower {
     objects: ApiObjects,
@@ -54,7 +54,7 @@ enum WatchEnd {
 }
 
 impl Follower {
-    /// Creates a follower for these namespaces, or for all if the list is empty.
+    /// Creates a watcher for these namespaces, or for all if the list is empty.
     #[must_use]
     pub const fn new(objects: ApiObjects, namespaces: Vec<String>) -> Self {
         Self {
@@ -72,7 +72,7 @@ impl Follower {
         self
     }
 
-    /// Follows these kinds until the receiver or the returned set is dropped.
+    /// Watches these kinds until the receiver or the returned set of tasks is dropped.
     #[must_use]
     pub fn start(&self, kinds: &[Kind], updates: &mpsc::Sender<Update>) -> JoinSet<()> {
         let mut tasks = JoinSet::new();
@@ -101,7 +101,7 @@ impl Follower {
     }
 }
 
-/// Follows one kind in one namespace, or in all.
+/// Lists and watches one kind in one namespace, or in all.
 struct KindWatcher {
     objects: ApiObjects,
     kind: Kind,

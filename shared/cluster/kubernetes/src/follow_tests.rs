@@ -1,5 +1,5 @@
-//! Tests the follower against the simulated API server, whose answers match those recorded from a
-//! real one.
+//! Tests the cluster watcher against the simulated API server, whose responses match those recorded
+//! from a real one.
 
 use super::*;
 use crate::client_from_router;

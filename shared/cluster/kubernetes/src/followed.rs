@@ -25,14 +25,14 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 
-/// The length of the watches for facts. The end of a watch proves that no change was missed until
-/// then. Facts may be 10 s old at a claim, so this leaves time for the pause between two readings
-/// and for an election.
+/// The duration of each watch on the kinds that facts are computed from. The end of a watch proves
+/// that no change was missed until then. Facts may be at most 10 s old at a claim, so this leaves
+/// time for the pause between two reads and for a leader election.
 const WATCH_DURATION: Duration = Duration::from_secs(4);
 /// The maximum number of queued updates. A page of a list is one update and takes several
 /// megabytes.
 const QUEUED_UPDATES_MAX: usize = 2;
-/// The deadline for the first lists. The largest clusters need less.
+/// The timeout for the first list of all kinds. Even the largest clusters need less.
 const INITIAL_SYNC_TIMEOUT: Duration = Duration::from_secs(60);
 
 const USAGE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -113,7 +113,7 @@ impl ProblemState {
 }
 
 impl FollowedReader {
-    /// Starts to follow the cluster. Call it inside a tokio runtime.
+    /// Creates the reader and starts its watches. Call this inside a tokio runtime.
     #[must_use]
     pub fn new(lists: KubernetesReader) -> Self {
         let (sender, mut updates) = mpsc::channel(QUEUED_UPDATES_MAX);

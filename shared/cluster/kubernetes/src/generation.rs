@@ -13,8 +13,8 @@ use serde_json::{Value, json};
 /// changed.
 pub const FENCED_GENERATIONS: &str = "picket.dev/fenced-generations";
 
-/// The space for this annotation and the four annotations of the Deployment controller, including a
-/// history of several revisions.
+/// The bytes to reserve for [`FENCED_GENERATIONS`] and the four annotations of the Deployment
+/// controller, including a history of several revisions.
 const RESERVED_ANNOTATION_BYTES: usize = 400;
 
 /// Returns whether a change of this object's spec increments its generation.

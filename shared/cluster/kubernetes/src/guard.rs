@@ -1,4 +1,4 @@
-//! Finds the workloads that the cluster itself depends on. A person must approve every change of
+//! Finds the workloads that the cluster itself depends on. An operator must approve every change to
 //! them (I13).
 //!
 //! The selectors of Services show which workloads serve the cluster's DNS, a webhook configuration
@@ -26,7 +26,7 @@ const NAME_LABELS: [&str; 4] = [
     "app.kubernetes.io/part-of",
 ];
 
-/// The kinds that are listed only for this purpose.
+/// The kinds that Picket lists only to find the Services that the cluster depends on.
 pub(super) const DEPENDENCY_KINDS: [Kind; 4] = [
     Kind::Service,
     Kind::ValidatingWebhookConfiguration,
@@ -80,8 +80,8 @@ impl CriticalServices {
         ))
     }
 
-    /// Creates the guards from the objects of each kind in [`DEPENDENCY_KINDS`]; `None` for a kind that the
-    /// credentials cannot list.
+    /// Finds the critical Services among the objects of each kind in [`DEPENDENCY_KINDS`]. A list
+    /// is `None` if the credentials cannot list its kind.
     pub fn from_lists(lists: &BTreeMap<Kind, Option<Vec<&Value>>>) -> Self {
         let of = |kind: Kind| lists.get(&kind).into_iter().flatten().flatten().copied();
         let mut referred = BTreeMap::new();
@@ -130,7 +130,7 @@ impl CriticalServices {
         }
     }
 
-    /// Returns the reason why a person must approve a change of this workload.
+    /// Returns whether, and why, an operator must approve a change to this workload.
     pub fn of(&self, workload: &Value, protected: &Protected) -> Guard {
         let namespace = text_at(workload, "/metadata/namespace").unwrap_or_default();
         if is_picket(workload, namespace) {
@@ -163,7 +163,8 @@ impl CriticalServices {
 }
 
 impl CriticalService {
-    /// Returns `None` if the Service does not select the workload's pods.
+    /// Returns why the workload is protected if this Service selects its pods, and `None`
+    /// otherwise.
     fn guard_of(&self, workload: &Value) -> Option<Guard> {
         let Some(selector) = &self.selector else {
             return Some(Guard::Unknown);

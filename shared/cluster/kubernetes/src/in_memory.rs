@@ -200,7 +200,7 @@ impl Objects for InMemoryObjects {
 
     async fn patch_status(&self, at: &ObjectRef, patch: &Value, mode: Mode) -> PortResult<Value> {
         if mode == Mode::DryRun {
-            // The admission policy asks for no token here.
+            // The admission policy requires no fencing token for a write to the status.
             return self.get(at).await;
         }
         let patch = json!({

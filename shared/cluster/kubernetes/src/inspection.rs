@@ -11,12 +11,12 @@ use picket_core::ports::PortResult;
 /// Whether the API server itself refuses writes without a fencing token.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub enum Enforcement {
-    /// The server refuses them.
+    /// The server refuses writes without a token.
     Enforced,
-    /// The server accepts them, because the admission policies are missing or do not apply to these
-    /// credentials.
+    /// The server accepts writes without a token, because the admission policies are missing or do
+    /// not apply to these credentials.
     Missing,
-    /// No object exists on which the credentials can try it.
+    /// There is no object on which the credentials can try such a write.
     Unknown,
 }
 
@@ -128,7 +128,8 @@ impl<O: Objects> Executor<O> {
         self.objects().may(verb, &at).await
     }
 
-    /// Tries a write without a token as a dry run.
+    /// Checks whether the API server enforces fences, by a dry run of a write without a fencing
+    /// token.
     ///
     /// # Errors
     /// When the server does not answer.

@@ -10,7 +10,7 @@ const LOGS_PER_UPDATE_MAX: usize = 10;
 /// The number of lines to read from each log.
 const LINES_PER_LOG: u32 = 5;
 
-/// The lines of each workload with a problem.
+/// The last log lines of each workload with a problem.
 #[derive(Clone, Debug, Default)]
 pub struct LastLines(BTreeMap<Subject, (ContainerLog, Vec<String>)>);
 
@@ -41,7 +41,7 @@ impl LastLines {
         self.0.extend(futures::future::join_all(read).await);
     }
 
-    /// Returns the lines of one workload.
+    /// Returns the last log lines of one workload.
     #[must_use]
     pub fn of(&self, workload: &Subject) -> &[String] {
         self.0.get(workload).map_or(&[], |(_, lines)| lines)

@@ -42,8 +42,8 @@ pub trait Objects: Send + Sync {
         patch: &Value,
         mode: Mode,
     ) -> impl Future<Output = PortResult<Value>> + Send;
-    /// Waits after this many conflicts in a row. Controllers update a status in bursts, and
-    /// attempts without a pause would all fall into the same burst.
+    /// Waits before a retry, given the number of conflicts in a row. Controllers update a status in
+    /// bursts, so immediate retries would all conflict with the same burst.
     fn pause(&self, _conflicts: usize) -> impl Future<Output = ()> + Send {
         std::future::ready(())
     }

@@ -246,8 +246,8 @@ fn action_fields(
     })
 }
 
-/// Returns the fields of an undo. The current object must still have the parent's stamp and every
-/// field that the parent wrote [M5].
+/// Returns the fields of an undo. The current object must still have the original action's stamp
+/// and every field that the action wrote [M5].
 fn undo_fields(action: &Action, reading: &Reading, receipt: &Receipt) -> Result<Fields, String> {
     if action.kind().reversibility() == Reversibility::None {
         return Err(format!("{} cannot be undone", action.kind()));

@@ -84,8 +84,8 @@ impl<O: Objects> Reader<O> {
         }
     }
 
-    /// Returns the missing permissions, as `verb kind`, without which every action needs an
-    /// approval (I13).
+    /// Returns the permissions, as `verb kind`, that the reader lacks to find the workloads that
+    /// the cluster depends on. While any is missing, every action needs an approval (I13).
     ///
     /// # Errors
     /// Returns an error if the server does not answer.

@@ -20,7 +20,7 @@ const RBAC_MANIFEST: &str = include_str!("../../../../deploy/kubernetes/rbac.yam
 /// The suffix for the paths of watches.
 const WATCH_QUERY: &str = "?watch=true";
 
-/// A request, in the form of a row in the document.
+/// A request to the API server, as one row of the table in `docs/kubernetes-api.md`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct ApiRequest {
     who: String,
@@ -127,7 +127,7 @@ fn path_with_placeholders(path: &str) -> String {
     steps.join("/")
 }
 
-/// Returns the rows of the document's table: account, method and path, content type.
+/// Returns the requests that the table in `docs/kubernetes-api.md` lists.
 fn documented_requests() -> BTreeSet<ApiRequest> {
     let rows = API_DOCUMENTATION.lines().filter_map(|line| {
         let cells: Vec<_> = line.split('|').map(str::trim).collect();
@@ -246,7 +246,7 @@ async fn every_request_is_documented_and_the_roles_grant_exactly_these() {
     assert_eq!(
         seen,
         documented_requests(),
-        "the document's table must hold\n{}",
+        "the table in docs/kubernetes-api.md must contain\n{}",
         rows(&seen)
     );
     assert_eq!(
@@ -254,7 +254,7 @@ async fn every_request_is_documented_and_the_roles_grant_exactly_these() {
             .filter_map(ApiRequest::required_permission)
             .collect::<BTreeSet<_>>(),
         granted_permissions(),
-        "what is asked, and what the roles grant"
+        "the roles must grant exactly the permissions that the requests need"
     );
 }
 

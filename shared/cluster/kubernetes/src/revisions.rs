@@ -36,7 +36,8 @@ pub(super) fn current_number(workload: &Value, own: &[&Value]) -> Option<i64> {
     }
 }
 
-/// A ControllerRevision stores its template as a patch of the workload.
+/// Returns the pod template that a revision stores. A ControllerRevision stores it as a patch of
+/// the workload.
 pub(super) fn stored_template(revision: &Value) -> Option<&Value> {
     revision
         .get("data")

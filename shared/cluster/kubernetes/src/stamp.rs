@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 /// The ledger entry of the last action on this object.
 pub const ACTION_ID: &str = "picket.dev/action-id";
-/// The highest token that this object has accepted (I3).
+/// The highest fencing token that this object has accepted (I3).
 pub const FENCING_TOKEN: &str = "picket.dev/fencing-token";
 /// The `metadata.generation` that Picket's write created. A rollout of a later generation belongs
 /// to another client.

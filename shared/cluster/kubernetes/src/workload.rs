@@ -25,7 +25,8 @@ pub(super) fn ref_for_service(service: &ServiceId) -> ObjectRef {
     }
 }
 
-/// The API server omits the kind in the items of a list, so the caller must add it.
+/// Returns the workload's kind. The API server omits `kind` in the items of a list, so the caller
+/// must have added it.
 pub(super) fn kind(workload: &Value) -> Kind {
     workload["kind"]
         .as_str()

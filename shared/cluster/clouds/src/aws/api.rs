@@ -239,8 +239,8 @@ fn parse_date_header(response: &Response) -> Option<i64> {
     i64::try_from(at.duration_since(std::time::UNIX_EPOCH).ok()?.as_secs()).ok()
 }
 
-/// The request succeeded, but its response cannot be parsed, so the outcome
-/// is unknown to the caller.
+/// Creates the error for a successful response that cannot be parsed. The caller does not learn the
+/// outcome of its request.
 fn unreadable_response(what: &str, why: &dyn std::fmt::Display) -> RequestFailure {
     RequestFailure::TransportError(crate::http::TransportError::Unknown(format!(
         "cannot parse the response to {what}: {why}"

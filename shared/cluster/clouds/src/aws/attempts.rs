@@ -8,7 +8,8 @@ use picket_core::ids::EntryId;
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Only a few claims are in progress at once. Older ones were proven long ago.
+/// The number of attempts to remember. Only a few claims are in progress at once, and the outcomes
+/// of older ones were proven long ago.
 const ATTEMPTS_MAX: usize = 256;
 
 /// The claims tried by this process, with their results.

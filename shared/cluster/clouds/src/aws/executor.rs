@@ -203,7 +203,8 @@ impl AwsTarget {
         done
     }
 
-    /// Executes the action. Sets `effect_sent` if the write with the effect may have landed.
+    /// Stamps the resource and then applies the change. Sets `effect_sent` if AWS may have accepted
+    /// the request that applies the change.
     async fn try_once(
         &self,
         claimed: &ClaimedAction,
@@ -405,9 +406,9 @@ impl AwsTarget {
                 display_name(&self.at)
             ));
         }
-        // The previous stamp is still there, so this action never wrote its own, and no change is
-        // sent without it. If there was no previous stamp, another person may have removed this
-        // action's stamp. Therefore everything else must be unchanged too.
+        // The previous stamp is still there, so this action wrote no stamp and therefore sent no
+        // change. If there was no previous stamp, another client may have removed this action's
+        // stamp, so the size, rollout and template must be unchanged too.
         let as_it_was =
             (is.size, &is.rollout, &is.template) == (was.size, &was.rollout, &was.template);
         if was.action_id.is_some() || as_it_was {

@@ -28,8 +28,8 @@ pub(super) enum FenceStep {
 /// The state that one `prove` or `fence` call keeps between its steps.
 pub(super) struct FenceProgress {
     patience_s: u64,
-    /// The fence's state before the last write. A read that still shows this state is outdated, and
-    /// is repeated until the deadline.
+    /// The fence's state before the last write, and a deadline. A read that still shows this state
+    /// is outdated, and is repeated until the deadline.
     written: Option<(FenceState, Instant)>,
     lag: StaleReadBackoff,
 }

@@ -15,7 +15,8 @@ use picket_core::scope::FencingToken;
 
 /// Maximum difference between this machine's clock and AWS's, in seconds. Actions check it.
 pub(super) const CLOCK_SKEW_MAX_S: i64 = 60;
-/// The clock difference, plus the same again for requests in flight and outdated reads.
+/// Extra wait before a fence counts as effective: the maximum clock skew, plus the same time again
+/// for requests in flight and outdated reads.
 const FENCE_SAFETY_MARGIN_S: i64 = 2 * CLOCK_SKEW_MAX_S;
 
 /// The state of a fence.

@@ -10,7 +10,8 @@ pub(super) struct Reading {
     pub snapshot: Snapshot,
     /// The highest fence on the resource.
     pub fence: Option<FencingToken>,
-    /// The fence that a read has shown, and when, on AWS's clock. Not part of the version.
+    /// The fence token that a read has returned, and the time of that read on AWS's clock.
+    /// [`Self::version`] ignores this field.
     #[serde(skip)]
     pub seen: Option<(FencingToken, i64)>,
 }

@@ -22,7 +22,7 @@ pub(super) enum Resource {
 }
 
 impl Resource {
-    /// Returns `None` if the target belongs to another cloud.
+    /// Returns the AWS resource that the target names, or `None` if it belongs to another cloud.
     pub(super) fn of(target: &CloudTarget, min_healthy_percentage: u8) -> Option<Self> {
         match target.clone() {
             CloudTarget::Ecs {
@@ -43,7 +43,7 @@ impl Resource {
         }
     }
 
-    /// Returns `None` in the reply if the resource does not exist.
+    /// Reads the resource from AWS. The reply contains `None` if the resource does not exist.
     pub(super) async fn read(
         &self,
         api: &AwsClient,

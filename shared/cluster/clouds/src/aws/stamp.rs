@@ -9,13 +9,13 @@ use picket_core::scope::FencingToken;
 
 /// The ledger entry of the last action on this resource.
 pub(super) const ACTION_ID_TAG: &str = "picket.dev/action-id";
-/// The token of that action.
+/// The fencing token of the last action on this resource.
 pub(super) const FENCING_TOKEN_TAG: &str = "picket.dev/fencing-token";
 /// The highest fence. Actions with a lower token must not start on this resource.
 pub(super) const FENCE_TAG: &str = "picket.dev/fence";
 /// `FENCE@SECONDS`: a read showed this fence at this time on AWS's clock.
 pub(super) const FENCE_SEEN_TAG: &str = "picket.dev/fence-seen";
-/// If this is `false`, Picket does not change the resource.
+/// Picket does not change a resource on which this tag is `false`.
 pub(super) const MANAGED_TAG: &str = "picket.dev/managed";
 
 const TAG_VALUE_LENGTH_MAX: usize = 256;

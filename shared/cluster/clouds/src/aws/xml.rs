@@ -2,7 +2,7 @@
 
 use roxmltree::{Document, Node, ParsingOptions};
 
-/// Maximum number of nodes. Responses about a single group or role have far fewer.
+/// Maximum number of XML nodes. Responses about a single group or role have far fewer.
 const NODES_MAX: u32 = 200_000;
 
 /// Parses a document. Documents with a DTD are refused.

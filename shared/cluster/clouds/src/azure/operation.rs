@@ -17,7 +17,7 @@ const POLL_INTERVAL_MIN: Duration = Duration::from_millis(100);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum OperationStatus {
     Succeeded,
-    /// With Azure's error message.
+    /// The operation failed with this error message from Azure.
     Failed(String),
     /// Accepted, but not finished by the deadline.
     Running,

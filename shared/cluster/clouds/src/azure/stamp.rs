@@ -12,10 +12,10 @@ use serde_json::{Map, Value, json};
 pub(super) const ACTION_ID_TAG: &str = "picket.dev.action-id";
 /// The highest token that the resource has accepted.
 pub(super) const FENCING_TOKEN_TAG: &str = "picket.dev.fencing-token";
-/// A digest of the version on which the last fence was raised. It shows a later proof that the
-/// compare-and-set on that version succeeded.
+/// A digest of the resource version (ETag) at which the last fence was raised. A later proof learns
+/// from this tag that the fence, and no other write, replaced that version.
 pub(super) const FENCED_VERSION_TAG: &str = "picket.dev.fenced-version";
-/// If this is `false`, Picket does not change the resource.
+/// Picket does not change a resource on which this tag is `false`.
 pub(super) const MANAGED_TAG: &str = "picket.dev.managed";
 
 const TAG_VALUE_LENGTH_MAX: usize = 256;

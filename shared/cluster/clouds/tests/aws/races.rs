@@ -1,4 +1,4 @@
-//! Tests two competing actuators, and changes by other people.
+//! Tests two competing actuators, and changes made outside Picket.
 
 use crate::fixture::{ACTION_KINDS, ActionKind, MockAws};
 use crate::gate::Fault;
@@ -111,7 +111,7 @@ async fn undo_requires_unchanged_resource() {
             action: fixture.act().action().clone(),
             receipt,
         };
-        // Another person changes the size between the read and the claim.
+        // Another client changes the size between the read and the claim.
         let before = fixture.executor().prepare(&undo).await.unwrap();
         fixture.resize(6).await;
         let late = fixture

@@ -155,8 +155,8 @@ async fn earlier_fence_proves_absence() {
             prove(&fixture.executor(), &fixture, &before).await.unwrap(),
             Proof::Absence
         );
-        // After a change by another person, it is unknown whether this action's
-        // write landed before it.
+        // After a change by another client, it is unknown whether this action's write took effect
+        // before that change.
         let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
         fixture.resize(4);
         let proof = prove(&fixture.executor(), &fixture, &before).await.unwrap();

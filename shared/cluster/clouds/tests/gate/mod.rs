@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// No step of the tests takes this long.
+/// The timeout of one test step. A passing test never reaches it.
 pub const TEST_STEP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The fault for one call.
@@ -36,13 +36,13 @@ pub struct FaultInjector {
 /// How to handle a call.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub enum CallHandling {
-    /// Pass it on and return the response.
+    /// Forward the call and return the response.
     Forward,
-    /// Drop it.
+    /// Drop the call.
     Lost,
-    /// Pass it on, but drop the response.
+    /// Forward the call, but drop the response.
     Unanswered,
-    /// Pass it on late, and report when it is done.
+    /// Forward the call after a delay, and report when it has finished.
     Late,
     /// Return this error at once.
     Reject(u16, &'static str),

@@ -125,8 +125,8 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         }
     }
 
-    /// Handles a lost outer lock. No claim is sent without it, but the ledger shows whether an
-    /// earlier copy was accepted.
+    /// Handles the loss of an outer lock. The actuator does not send the claim again without the
+    /// lock, and checks in the ledger whether the coordinator accepted an earlier attempt.
     async fn handle_lost_lock(
         &mut self,
         entry: &EntryId,
@@ -170,8 +170,8 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         Ok(())
     }
 
-    /// Reads the target, and records the reading and the permit in the audit log and the journal.
-    /// These are all steps between the checks and the claim.
+    /// Prepares a validated permit for its claim: reads the target, and records the target's state
+    /// and the permit in the audit log and the journal.
     async fn prepare_claim(
         &mut self,
         epoch: u64,
@@ -194,7 +194,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             .map_err(ClaimError::from_prepare)?;
         if before.token.is_some_and(|seen| seen > token) {
             return Err(ClaimError::Void(format!(
-                "the target carries token {:?}, the permit only {token}",
+                "the target's fencing token {:?} is higher than the permit's token {token}",
                 before.token
             )));
         }
@@ -254,7 +254,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         let now = self.ports.coordinator.now(self.revision).await?;
         if now >= body.expires_at {
             return Err(ClaimError::Void(format!(
-                "the permit expired at {}, it is {now}",
+                "the permit expired at {}; the current time is {now}",
                 body.expires_at
             )));
         }

@@ -13,7 +13,8 @@ use picket_core::topics::StopReport;
 impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLock>
     Actuator<C, X, A, J, L>
 {
-    /// Returns the report on the last STOP, once.
+    /// Removes and returns the report on the last STOP. Later calls return `None` until the next
+    /// STOP.
     pub const fn take_stop_report(&mut self) -> Option<StopReport> {
         self.stop_report.take()
     }

@@ -8,7 +8,7 @@ use picket_core::ports::{OuterLock, PortResult};
 use picket_core::scope::Scope;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The outer lock that claims need.
+/// The external lock service whose locks the actuator must hold before it claims a permit.
 #[derive(Debug)]
 pub struct OuterLocking<L> {
     pub lock: L,

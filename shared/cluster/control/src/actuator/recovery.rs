@@ -58,7 +58,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
                 (Some(false), None) => {
                     // Another process raised the fence, so the write's effect can no longer be
                     // determined.
-                    let why = "it was fenced before it was proven".to_owned();
+                    let why = "its target was fenced before its outcome was proven".to_owned();
                     journal.report = Some(Report::CannotTell {
                         why,
                         landed: None,
@@ -130,8 +130,8 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
                 .any(|journal| journal.entry() == id)
     }
 
-    /// Fences the target of an unprovable claim in its current state. An operator must resolve the
-    /// result.
+    /// Fences the current version of the target when the outcome of a claim cannot be proven. An
+    /// operator must then resolve the action manually.
     async fn fence_unproven(
         &mut self,
         epoch: u64,
@@ -144,8 +144,8 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             .executor
             .fence(&entry.work, FencingToken(token.0.saturating_add(1)))
             .await?;
-        let why = "nothing here could prove it; its target was fenced, so nothing more of it can \
-                   land"
+        let why = "the actuator could not prove the outcome; the target was fenced, so no late \
+                   write can take effect"
             .to_owned();
         let report = Report::CannotTell {
             why,
@@ -207,8 +207,8 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         journal.report = Some(match proof {
             Ok(Proof::Effect(receipt)) => Report::Applied { receipt },
             Ok(Proof::Absence) => Report::NoEffect {
-                why: "the fence was raised on exactly the version before: the write never took \
-                      effect and never will"
+                why: "the target was fenced while it was still unchanged, so the write did not \
+                      and cannot take effect"
                     .into(),
             },
             Ok(Proof::Neither(why)) => Report::CannotTell {
@@ -284,7 +284,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         if let Answer::Refused { violations } =
             self.ports.coordinator.submit(id.into(), command).await?
         {
-            tracing::debug!(%entry, ?violations, "a report was only audited");
+            tracing::debug!(%entry, ?violations, "the coordinator refused a report");
         }
         Ok(())
     }

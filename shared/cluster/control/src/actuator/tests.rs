@@ -178,7 +178,7 @@ struct FakePorts {
     audit: InMemoryAuditLog,
     journal: Arc<tempfile::TempDir>,
     targets_unavailable: Arc<AtomicBool>,
-    /// The number of readings for which the target is not ready yet.
+    /// How many more reads report that the target is not ready.
     not_ready: Arc<AtomicU64>,
     /// Whether the target refuses the permitted work.
     refuses: Arc<AtomicBool>,
@@ -186,7 +186,7 @@ struct FakePorts {
     write_errors: Arc<Mutex<Vec<PortError>>>,
     /// Whether more than the status of the target changes after the claim.
     is_target_changed: bool,
-    /// What happens while the target is read after a conflict.
+    /// A hook that runs while the actuator reads the target again after a conflict.
     during_refresh: fn(&Self),
 }
 

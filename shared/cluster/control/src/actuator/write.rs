@@ -14,7 +14,8 @@ pub(super) const WRITE_ATTEMPTS_MAX: usize = 10;
 impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLock>
     Actuator<C, X, A, J, L>
 {
-    /// Writes and reports the result. `stop_epoch` is that of the permit.
+    /// Writes the change and reports the result to the coordinator. `stop_epoch` is the STOP epoch
+    /// in the permit.
     pub(super) async fn execute(
         &mut self,
         epoch: u64,
@@ -66,8 +67,9 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
                 .refresh(claimed.work(), before, writes)
                 .await?
                 .ok_or(conflict)?;
-            // This must follow the read: a successor that registers later fences the version that
-            // was read, even if another client then removes its fence.
+            // Check the epochs after the read. An actuator that registers after this check fences
+            // the version that was just read, so the write fails even if another client removes
+            // that fence.
             self.check_epochs(sent.journal.claim.actuator_epoch, stop_epoch)
                 .await?;
         }
@@ -78,9 +80,9 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         let locked_ms =
             i64::try_from(self.locks.remaining_ms(sent.journal.entry())).unwrap_or(i64::MAX);
         let what = if left_ms < self.settings.write_timeout_ms {
-            "the claim took so long that no write may be started"
+            "too little time is left before the action's deadline to start a write"
         } else if locked_ms < self.settings.write_timeout_ms {
-            "the outer lock may end before a write would: none may be started"
+            "the write was not started, because the outer lock may expire before it finishes"
         } else {
             return Ok(());
         };

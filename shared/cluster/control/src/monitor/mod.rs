@@ -22,11 +22,11 @@ use sequential::CusumTest;
 #[derive(Clone, Debug, PartialEq)]
 pub struct Watch {
     pub kind: RemediationKind,
-    /// Whether it undoes an earlier action.
+    /// Whether the watched action undoes an earlier action.
     pub undo: bool,
     /// The symptoms that led to the action.
     pub symptoms: Vec<Symptom>,
-    /// The time at which it took effect (event time).
+    /// The time at which the action took effect (event time).
     pub applied_at: Timestamp,
     /// The last sample before the action.
     pub before: Sample,
@@ -46,7 +46,7 @@ const HARM_TEST_SAMPLES_MIN: f64 = 120.0;
 const HARM_PROBABILITIES: (f64, f64) = (0.02, 0.6);
 /// The probability that a sample seems healthy: without a recovery, and after one.
 const HEALTHY_PROBABILITIES: (f64, f64) = (0.3, 0.95);
-/// The maximum probability that a watch calls a harmless action harmful.
+/// The maximum probability that a harmless action is graded as harmful.
 const FALSE_ALARM_RATE: f64 = 0.05;
 /// The test threshold for a recovery, which three healthy samples in a row reach. It can be low,
 /// because the incident soon reopens after a wrong result.
@@ -68,7 +68,8 @@ const STAGNANT_SAMPLES_MIN: usize = 5;
 const IMPROVEMENT_RATIO: f64 = 0.8;
 
 impl Watch {
-    /// Returns the grade, or `None` if the watch must continue. `window_ms` limits the watch.
+    /// Returns the action's grade, or `None` if more samples are needed. `window_ms` is the maximum
+    /// time for which the action is watched.
     #[must_use]
     pub fn grade(&self, now: Timestamp, window_ms: i64) -> Option<Outcome> {
         let (samples, verdicts) = self.samples_with_new_reports();
@@ -121,7 +122,7 @@ impl Watch {
         if lacks_pods && !self.undo {
             // The pods of a rollout have until the end of the window to become ready.
             return Some(Outcome::Regressed {
-                why: "new pods are not ready, and the old ones were".to_owned(),
+                why: "new pods are not ready, although the old pods were ready".to_owned(),
             });
         }
         Some(self.final_grade(&verdicts, last, window_ms))
@@ -139,10 +140,10 @@ impl Watch {
         }
     }
 
-    /// Returns the samples that contain new information, each with its judgement. Services report
-    /// less often than the observer samples, so several samples can show the same report. A report
-    /// counts if the interval that it covers began after the action. A report that arrives much
-    /// sooner than usual after the last one mostly covers the same time again.
+    /// Returns the samples that contain a new telemetry report, each with its verdict. Services
+    /// report less often than the observer samples, so several samples can show the same report. A
+    /// report counts only if its interval began after the action and hardly overlaps that of the
+    /// previous report.
     fn samples_with_new_reports(&self) -> (Vec<&Sample>, Vec<SampleVerdict>) {
         let settled = self
             .after
@@ -212,7 +213,7 @@ impl Watch {
             }
         }));
         let why = why.clone();
-        // An undo is never undone, so a person must check the result.
+        // An undo is never undone, so an operator must check the result.
         holds.then_some(if self.undo {
             Outcome::Inconclusive { why }
         } else {

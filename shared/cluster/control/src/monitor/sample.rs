@@ -13,7 +13,7 @@ pub struct Health {
     pub at: Timestamp,
     /// The active symptoms of the service.
     pub active: Vec<Symptom>,
-    /// 95th percentile of its latency; `None` without requests.
+    /// The service's 95th percentile latency in seconds; `None` if it had no requests.
     pub p95_s: Option<f64>,
     /// The baseline of `p95_s`.
     pub p95_usual_s: Option<f64>,
@@ -40,13 +40,13 @@ pub struct Sample {
     pub lacks_pods: Option<bool>,
 }
 
-/// Latency up to this factor of the usual value is normal.
+/// Latency is normal up to this multiple of its baseline.
 const NORMAL_LATENCY_FACTOR_MAX: f64 = 1.5;
-/// An error ratio up to this much above the usual value is normal.
+/// The error ratio is normal up to this amount above its baseline.
 const NORMAL_ERROR_RATIO_INCREASE_MAX: f64 = 0.02;
-/// Latency above this factor of the value before the action is worse.
+/// Latency counts as harm if it exceeds this multiple of its value before the action.
 const HARMFUL_LATENCY_FACTOR: f64 = 1.5;
-/// An error ratio higher by more than this than before the action is worse.
+/// The error ratio counts as harm if it has risen by more than this amount since the action.
 pub(super) const HARMFUL_ERROR_RATIO_INCREASE: f64 = 0.05;
 /// Differences of latency below this value do not matter.
 const NEGLIGIBLE_LATENCY_CHANGE_S: f64 = 0.05;
@@ -115,12 +115,13 @@ pub(super) struct SampleVerdict {
     pub harm: Option<String>,
     /// Whether the whole cluster is worse too, so that the action may not be the cause.
     pub common: bool,
-    /// The report that the judgement is based on; `None` if it is based on a new symptom.
+    /// The time and interval (in ms) of the telemetry report that the verdict is based on; `None`
+    /// if the verdict is based on a new symptom.
     pub report: Option<(Timestamp, i64)>,
 }
 
-/// Compares a sample with the one before the action. The figures of a quarantined workload are
-/// ignored, because the action cuts it off on purpose.
+/// Compares a sample with the one before the action. The metrics of a quarantined workload are
+/// ignored, because the action blocks its traffic on purpose.
 pub(super) fn evaluate_sample(
     kind: RemediationKind,
     symptoms: &[Symptom],
@@ -219,7 +220,7 @@ const fn is_early_warning(symptom: Symptom) -> bool {
     )
 }
 
-/// Compares the current value with the usual one by `holds`. Returns true if either is missing.
+/// Returns `holds(now, usual)`, or true if either value is missing.
 fn is_normal_or_unknown(
     now: Option<f64>,
     usual: Option<f64>,

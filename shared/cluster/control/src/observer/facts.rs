@@ -13,8 +13,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The error budget of a service: one request in a hundred may fail. A burn rate of 1 uses exactly
 /// this budget.
 const ERROR_BUDGET: f64 = 0.01;
-/// The maximum number of services in one command. A command may have a megabyte, and a service with
-/// many callers takes one or two kilobytes.
+/// The maximum number of services in one command. A command is limited to one megabyte, and a
+/// service with many callers takes one or two kilobytes.
 const SERVICES_PER_COMMAND_MAX: usize = 500;
 /// For this long after an action, the observer reads its target directly from the API server,
 /// because a Kubernetes watch may report pod changes late.

@@ -9,7 +9,8 @@ use picket_core::time::Timestamp;
 use picket_core::topics;
 use std::collections::BTreeMap;
 
-/// The bus keeps a value for a week, so the observer publishes the time again every day.
+/// The bus deletes values after a week, so the observer republishes the time of the first scan
+/// every day.
 const REPUBLISH_INTERVAL_MS: i64 = 24 * 60 * 60_000;
 
 /// The time when Picket first scanned a cluster. The bus keeps it across restarts of the observer.

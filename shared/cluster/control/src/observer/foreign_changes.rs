@@ -46,7 +46,8 @@ impl ForeignChanges {
         }
     }
 
-    /// Processes a reading of a service that started at `echo` (coordinator time).
+    /// Compares a service's readings with the previous ones, and records whether each change agrees
+    /// with a tracked proposal. `echo` is the coordinator time at which the read began.
     pub fn read(&mut self, service: &ServiceId, readings: &Readings, echo: Timestamp) {
         let before = self.read.insert(service.clone(), (echo, readings.clone()));
         let Some((before_at, before)) = before else {

@@ -26,7 +26,7 @@ const DIAGNOSIS_GRACE_MS: i64 = 60_000;
 const INCIDENTS_MAX: usize = 500;
 /// The tier of a service without a configured one.
 const DEFAULT_TIER: u8 = 2;
-/// The least severe level for which the observer pages people immediately. Severity 1 is the most
+/// The observer pages immediately for incidents of this severity or worse. Severity 1 is the most
 /// severe.
 const SEVERITY_PAGED_MAX: u8 = 2;
 /// The score of anomalies that the API reports directly.
@@ -38,10 +38,10 @@ pub(super) struct ProblemIncidents {
     open: BTreeMap<ServiceId, IncidentRecord>,
     /// The workloads of the agents' open incidents with a known cause.
     explained: BTreeMap<IncidentId, Vec<ServiceId>>,
-    /// When the last such incident of a workload was resolved. Only workloads with a problem are
-    /// kept.
+    /// When an agent last resolved an incident with a known cause, for each workload that still has
+    /// a problem.
     explained_until: BTreeMap<ServiceId, Timestamp>,
-    /// The open incidents of agents that need a person.
+    /// The agents' open incidents that need an operator.
     escalated: BTreeMap<IncidentId, Incident>,
     /// The opening time of the oldest incident from the cluster's API on the bus.
     oldest: Option<Timestamp>,
@@ -154,7 +154,7 @@ impl ProblemIncidents {
     }
 
     /// Returns the page for a problem that began after Picket's first scan, if the problem's own
-    /// incident or an agent's has severity 1 or 2 and needs a person.
+    /// incident or an agent's incident has severity 1 or 2 and needs an operator.
     fn page_for_problem(&self, problem: &ClusterProblem) -> Option<ProblemPage> {
         let workload = &problem.workload;
         if self.first_scan.predates_first_scan(workload) || problem.impact == Impact::AtRisk {
@@ -309,7 +309,7 @@ fn incident_for_problem(
         .and_then(|known| known.needs_person_since)
         .unwrap_or(now);
     let before = if was_there_before {
-        "It was broken before Picket looked. "
+        "The problem began before Picket's first scan. "
     } else {
         ""
     };

@@ -1,5 +1,5 @@
-//! Adds the record of healthy revisions to each reading. The record is published with the
-//! readings, so the next observer continues it.
+//! Records which revisions of each service ran healthily. The history is published with the
+//! service's readings, so it survives a change of observer.
 
 use super::published::ServicePublisher;
 use picket_core::anomaly::{Anomaly, Symptom};

@@ -16,7 +16,7 @@ use crate::settings::{ControllerKind, ControllerSettings};
 use picket_core::ports::PortResult;
 use std::time::Duration;
 
-/// The status of a delivery.
+/// The sync status that Argo CD or Flux reports for a branch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Delivery {
     /// The last applied commit, if the controller reports it.
@@ -36,13 +36,13 @@ pub struct Delivery {
 /// An operation with which a controller reverted changes in the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Revert {
-    /// Its start as the controller reports it, which identifies the operation.
+    /// The start time that the controller reports. It also identifies the operation.
     pub started_at: String,
     /// The objects, as `Kind namespace/name`.
     pub objects: Vec<String>,
 }
 
-/// Why a controller would not deliver a commit now.
+/// Why Argo CD or Flux would not sync a commit now.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Hold {
     /// An operator has paused deliveries, for example with a sync window. The text says how.

@@ -16,7 +16,7 @@ const TRACKED_OBJECTS_MAX: usize = 1000;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SelfHealWatch {
     commit: Option<String>,
-    /// The start of the last revert that was counted.
+    /// The start time of the last revert that was counted.
     counted_revert: Option<String>,
     out: BTreeMap<String, DriftHistory>,
 }
@@ -30,7 +30,8 @@ struct DriftHistory {
 }
 
 impl DriftHistory {
-    /// Polls may see both a drift and its revert, so adding the two would count it twice.
+    /// Returns how often the object was reverted. Polls may see both a drift and its revert, so the
+    /// two counts are not added.
     fn count(&self) -> usize {
         self.drifted_at.len().max(self.reverted_at.len())
     }
@@ -90,7 +91,8 @@ impl SelfHealWatch {
         }
     }
 
-    /// Returns `None` if there is no room for another object.
+    /// Returns the object's history, and creates one if needed. Returns `None` if too many objects
+    /// are tracked already.
     fn drift_history_of(&mut self, name: &str) -> Option<&mut DriftHistory> {
         let has_room = self.out.len() < TRACKED_OBJECTS_MAX || self.out.contains_key(name);
         has_room.then(|| self.out.entry(name.to_owned()).or_default())

@@ -52,7 +52,7 @@ impl Repository<'_> {
         Ok(if missing.is_empty() {
             CheckStatus::Passed
         } else {
-            CheckStatus::Pending(format!("required, but not begun: {}", missing.join(", ")))
+            CheckStatus::Pending(format!("required, but not started: {}", missing.join(", ")))
         })
     }
 

@@ -9,7 +9,7 @@ use crate::settings::{ForgeKind, ForgeSettings};
 use picket_core::ports::PortResult;
 use std::time::Duration;
 
-/// The status of a request's checks.
+/// The status of a pull request's checks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum CheckStatus {
     /// All checks succeeded.
@@ -21,7 +21,8 @@ pub(crate) enum CheckStatus {
 }
 
 impl CheckStatus {
-    /// Combines the results of single checks. At least one must have run.
+    /// Combines the results of individual checks. The result is `Passed` only if at least one has
+    /// run.
     fn all(checks: impl Iterator<Item = Self>) -> Self {
         let (mut has_passed, mut pending, mut failed) = (false, Vec::new(), Vec::new());
         for check in checks {
@@ -43,40 +44,40 @@ impl CheckStatus {
     }
 }
 
-/// An open request.
+/// A pull request on GitHub, or a merge request on GitLab.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PullRequest {
     pub number: u64,
-    /// The address of its page.
+    /// The URL of the pull request's web page.
     pub url: String,
 }
 
-/// The state of the requests for a branch.
+/// The state of the pull requests for a branch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum PullRequestState {
     Open(PullRequest),
-    /// The request for exactly this commit was closed without a merge, so a person rejected it.
+    /// A user closed the pull request for exactly this commit without merging it.
     Rejected(PullRequest),
-    /// There is no request for it.
+    /// The branch has no pull request.
     None,
 }
 
-/// The content of a new request.
+/// The content of a new pull request.
 #[derive(Clone, Debug)]
 pub(crate) struct NewPullRequest<'a> {
     /// The branch with the change.
     pub branch: &'a str,
-    /// The head of that branch.
+    /// The head commit of `branch`.
     pub commit: &'a str,
     /// The branch to merge into.
     pub base: &'a str,
-    /// One line.
+    /// The title, on a single line.
     pub title: &'a str,
-    /// Markdown.
+    /// The description, in Markdown.
     pub body: &'a str,
 }
 
-/// A project on GitHub or GitLab.
+/// A client for one project on GitHub or GitLab.
 #[derive(Clone, Debug)]
 pub(crate) struct Forge {
     api: JsonClient,
@@ -112,10 +113,10 @@ impl Forge {
         }))
     }
 
-    /// Returns the open request for the branch, and opens one if there is none.
+    /// Returns the open pull request for the branch, and opens one if there is none.
     ///
     /// # Errors
-    /// `Refused` if a person closed the request for this commit.
+    /// `Refused` if a user closed the pull request for this commit.
     pub(crate) async fn request(
         &self,
         new_request: &NewPullRequest<'_>,
@@ -138,7 +139,7 @@ impl Forge {
         }
     }
 
-    /// Returns the state of the requests for the branch.
+    /// Returns the state of the pull requests for the branch.
     pub(crate) async fn request_state(
         &self,
         branch: &str,
@@ -172,7 +173,7 @@ impl Forge {
         }
     }
 
-    /// Closes a request without merging it.
+    /// Closes a pull request without merging it.
     pub(crate) async fn close(&self, request: &PullRequest) -> PortResult<()> {
         match self.kind {
             ForgeKind::GitLab => gitlab::close_request(&self.api, &self.project, request).await,

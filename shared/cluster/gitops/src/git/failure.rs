@@ -2,7 +2,7 @@
 
 use picket_core::ports::PortError;
 
-/// Why a run of git failed.
+/// Why a git command failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Failure {
     NotStarted(String),

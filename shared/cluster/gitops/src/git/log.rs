@@ -21,7 +21,7 @@ pub(crate) struct Commit {
     pub message: String,
 }
 
-/// Selects commits.
+/// The filters of a `git log` command.
 #[derive(Copy, Clone, Debug)]
 pub(crate) struct Query<'a> {
     /// Includes commits that are reachable from this one.
@@ -34,7 +34,7 @@ pub(crate) struct Query<'a> {
     pub path: Option<&'a str>,
     /// Maximum number of commits, newest first.
     pub max: usize,
-    /// File of allowed signers. Without it, no commit counts as signed.
+    /// Path of the allowed signers file. If `None`, no commit counts as signed.
     pub allowed_signers: Option<&'a str>,
 }
 

@@ -6,7 +6,7 @@ use tokio::sync::{Mutex, MutexGuard};
 
 /// The local reference to the branch's head.
 const LOCAL_HEAD_REF: &str = "refs/picket/head";
-/// Prefix of the local references to Picket's request branches.
+/// Prefix of the local references to the branches of Picket's pull requests.
 const LOCAL_REQUEST_REF_PREFIX: &str = "refs/picket/requests/";
 /// Lock files that remain if git is killed. It is safe to delete them, because no other
 /// process uses the directory.
@@ -27,7 +27,7 @@ pub(crate) struct Mirror {
 }
 
 impl Mirror {
-    /// Creates the value without accessing the repository.
+    /// Creates a mirror without accessing the repository.
     pub(crate) fn new(git: Git, url: String, branch: String) -> Self {
         Self {
             git,
@@ -92,8 +92,8 @@ impl Mirror {
             .ok_or_else(|| PortError::NotFound { what: self.name() })
     }
 
-    /// Returns the head of a request branch as of the last fetch. `name`
-    /// excludes the common prefix.
+    /// Returns the head of a pull request's branch as of the last fetch. `name` excludes the common
+    /// prefix.
     pub(crate) async fn request(&self, name: &str) -> PortResult<Option<String>> {
         self.resolve(&format!("{LOCAL_REQUEST_REF_PREFIX}{name}"))
             .await

@@ -34,7 +34,7 @@ pub(crate) struct Git {
     timeout: Duration,
 }
 
-/// The input of one run.
+/// The arguments and input of one git command.
 #[derive(Debug, Default)]
 pub(crate) struct Run<'a> {
     /// Additional `-c` settings.
@@ -48,7 +48,7 @@ pub(crate) struct Run<'a> {
 }
 
 impl<'a> Run<'a> {
-    /// Creates a run with only these arguments.
+    /// Creates a command that has only these arguments.
     pub(crate) fn of(args: &[&'a str]) -> Self {
         Self {
             args: args.to_vec(),
@@ -57,7 +57,7 @@ impl<'a> Run<'a> {
     }
 }
 
-/// The result of a run.
+/// The exit code and output of a git command.
 #[derive(Debug)]
 pub(crate) struct RunOutput {
     /// The exit code, or -1 if a signal ended the process.

@@ -5,7 +5,8 @@ use super::failure::is_permission_denied;
 use super::{Failure, Mirror, Run};
 use picket_core::ports::{PortError, PortResult};
 
-/// The expected state of the branch. The server compares it while it holds its lock.
+/// The state that the branch must be in for a push to succeed (`--force-with-lease`). The server
+/// checks it atomically with the update.
 #[derive(Copy, Clone, Debug)]
 pub(crate) enum Lease<'a> {
     /// The branch is at this commit.

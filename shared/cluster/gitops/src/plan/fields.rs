@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 /// The annotation that `kubectl rollout restart` sets.
 const RESTARTED_AT_ANNOTATION: &str = "kubectl.kubernetes.io/restartedAt";
 
-/// Returns the JSON pointer of the annotation in a Deployment.
+/// Returns the JSON pointer of the `restartedAt` annotation in a Deployment.
 pub(crate) fn restarted_at_pointer() -> String {
     format!(
         "/spec/template/metadata/annotations/{}",
@@ -122,7 +122,8 @@ pub(super) fn fields_for_action(
     })
 }
 
-/// Keeps the existing text if it denotes the same quantity.
+/// Returns the field at `at` with the quantity `wanted`. Keeps the existing text if it denotes the
+/// same quantity.
 fn quantity_field(object: &Value, at: String, wanted: String) -> (String, Value) {
     let current = object
         .pointer(&at)

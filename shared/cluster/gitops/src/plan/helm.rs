@@ -58,8 +58,8 @@ pub(crate) fn ensure_applicable(
         }
         _ => {
             return Err(
-                "a Helm release is more than a pod template: revert its commit, or use \
-                        `helm rollback`"
+                "Picket cannot roll back a whole Helm release: revert its commit, or use \
+                 `helm rollback`"
                     .to_owned(),
             );
         }

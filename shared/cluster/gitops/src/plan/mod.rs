@@ -73,10 +73,10 @@ impl Reading {
     }
 }
 
-/// A pull request with successful checks.
+/// A pull request whose checks have passed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CheckedRequest {
-    /// The head of its branch.
+    /// The head commit of the pull request's branch.
     pub commit: String,
     /// For a restart: the time in the changed file.
     pub restarted_at: Option<String>,

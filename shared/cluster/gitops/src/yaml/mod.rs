@@ -18,5 +18,5 @@ pub(crate) use resolve::value;
 pub(crate) use splice::splice;
 pub(crate) use tree::{Node, parse};
 
-/// A result with an error message for people: why a text cannot be parsed or edited in place.
+/// A result whose error tells the user why a YAML text cannot be parsed or edited in place.
 pub(crate) type EditResult<T> = Result<T, String>;

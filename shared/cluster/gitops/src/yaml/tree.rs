@@ -30,14 +30,14 @@ pub(crate) enum Kind {
 #[derive(Clone, Debug)]
 pub(crate) struct Node {
     pub kind: Kind,
-    /// Offset of its first byte.
+    /// Offset of the node's first byte.
     pub start: usize,
-    /// Offset after its last byte. A node in block style extends to the next
-    /// token; see [`Node::last`].
+    /// Offset after the node's last byte. A node in block style extends to the next token; see
+    /// [`Node::last`].
     pub end: usize,
-    /// True if it is written with brackets.
+    /// True if the node is written in flow style, with `[]` or `{}`.
     pub is_flow: bool,
-    /// True if it has a tag or an anchor, so that other nodes may refer to it.
+    /// True if the node has a tag or an anchor. Other nodes may refer to an anchor.
     pub has_anchor_or_tag: bool,
 }
 
@@ -71,8 +71,8 @@ impl Node {
         matches!(self.kind, Kind::Scalar(..)) && self.start == self.end
     }
 
-    /// Returns the offset after its last meaningful byte, without trailing
-    /// comments and white space.
+    /// Returns the offset at which the node's content ends, before trailing comments and white
+    /// space.
     pub(crate) fn last(&self, source: &str) -> usize {
         match &self.kind {
             Kind::List(items) if !self.is_flow => {

@@ -108,7 +108,7 @@ async fn undo_restores_bytes_and_keeps_other_changes() {
         "Picket-Undoes: {}",
         receipt.resource_version_after
     )));
-    // Another person changed a different field of the same file.
+    // Another user changed a different field of the same file.
     let repository = Repository::new();
     let receipt = prepare_and_execute(&repository, "act-1", 7, &limit).await;
     let theirs = repository

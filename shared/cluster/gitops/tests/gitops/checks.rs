@@ -39,7 +39,7 @@ async fn waits_for_required_checks_that_have_not_begun() {
     let rules = json!([{"parameters": {"required_status_checks": [{"context": "e2e"}]}}]);
     forge.respond("/rules/branches/main", 200, rules);
     forge
-        .assert_pending(&scale_work(5), "not begun: e2e, scan")
+        .assert_pending(&scale_work(5), "not started: e2e, scan")
         .await;
     let statuses = ["e2e", "scan"].map(|name| json!({"context": name, "state": "success"}));
     forge.respond("/status", 200, json!({"statuses": statuses}));

@@ -1,4 +1,4 @@
-//! A bare repository with manifests, and changes by other people.
+//! A bare test repository with manifests, and helpers to commit to it as another user.
 
 use picket_core::action::{Action, Remediation};
 use picket_core::ids::ServiceId;
@@ -71,8 +71,8 @@ pub struct Repository {
 }
 
 impl Repository {
-    /// Creates a repository whose history contains two versions of the cart. It is copied from one
-    /// that is built only once.
+    /// Creates a repository with two versions of the `cart` Deployment in its history, by copying a
+    /// template that is built only once.
     pub fn new() -> Self {
         static TEMPLATE_REPOSITORY: LazyLock<Repository> = LazyLock::new(Repository::seeded);
         let made = Self {
@@ -140,7 +140,7 @@ impl Repository {
         format!("file://{}", self.bare_path().display())
     }
 
-    /// Runs git as another person and returns its output.
+    /// Runs git as a user other than Picket and returns its output.
     pub fn git(&self, folder: &Path, args: &[&str]) -> String {
         let output = self.try_git(folder, args);
         assert!(
@@ -172,7 +172,7 @@ impl Repository {
         self.git(&self.bare_path(), args)
     }
 
-    /// Commits and pushes files as another person.
+    /// Commits and pushes files as a user other than Picket.
     pub fn commit(&self, message: &str, files: &[(&str, &str)]) {
         let work = self.work();
         // Before the first commit there is nothing to pull.

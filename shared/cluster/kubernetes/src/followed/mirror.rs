@@ -16,10 +16,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// A kind in one of the followed namespaces, or in all.
+/// Identifies a watch by its kind and namespace; `None` means all namespaces.
 type WatchKey = (Kind, Option<String>);
 
-/// How the cluster can be read now.
+/// Whether the watches are up to date, still starting, not allowed or disconnected.
 pub(super) enum SyncState {
     Syncing,
     Followed,
@@ -30,7 +30,7 @@ pub(super) enum SyncState {
 /// The state of the cluster according to the watches.
 #[derive(Default)]
 pub(super) struct Mirror {
-    /// The number of followed namespaces; 0 means all.
+    /// The number of watched namespaces; 0 means all.
     namespace_count: usize,
     namespaces: BTreeMap<String, NamespaceObjects>,
     /// The objects that show what the cluster depends on, by kind, namespace and name.
@@ -81,7 +81,7 @@ impl Mirror {
                 ref access,
             } if fact_kinds().any(|of_facts| of_facts == kind) => {
                 if *access == Access::Refused {
-                    // Objects that are no longer followed would give outdated facts.
+                    // Objects that are no longer watched would give outdated facts.
                     self.retain(kind, |known| {
                         namespace.as_ref().is_some_and(|name| known.0 != *name)
                     });
@@ -204,7 +204,7 @@ impl Mirror {
         }
     }
 
-    /// Returns how long the cluster may have changed without an update.
+    /// Returns the age of the oldest watch data, during which changes may have gone unreported.
     pub fn staleness(&self) -> Duration {
         self.as_of
             .values()

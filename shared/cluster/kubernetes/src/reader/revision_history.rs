@@ -8,7 +8,8 @@ use picket_core::time::Timestamp;
 use serde_json::Value;
 use std::cmp::Reverse;
 
-/// `sets` contains the workload's own revisions, as a `Namespace` stores them.
+/// Builds the revision history of a workload. `sets` contains the workload's own revisions, as
+/// `NamespaceObjects` stores them.
 pub(super) fn build_history(workload: &Value, sets: &[&Value], pods: &[&Pod]) -> RevisionHistory {
     let desired = strategy::replicas(workload);
     let mut found: Vec<_> = sets
