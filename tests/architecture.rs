@@ -148,8 +148,8 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
         ],
     ),
     ("picket-loadtest", &["picket-core"]),
-    // Runs all roles as they are released, with a simulated cluster, so it needs their crates. No
-    // released crate needs this one.
+    // This simulation runs the production code of all roles against a simulated cluster, so it
+    // needs their crates. No released crate depends on it.
     (
         "picket-mesh-simulation",
         &[
@@ -249,7 +249,7 @@ fn crates_depend_only_on_what_the_architecture_allows() {
         .map(|(name, list)| (*name, list.iter().copied().collect()))
         .collect();
     for (name, dependencies) in dependencies_by_crate() {
-        // These two programs connect all the others.
+        // These two binaries wire all other crates together, so they may depend on any of them.
         if name == "picket" || name == "picket-lab" {
             continue;
         }
@@ -332,8 +332,8 @@ fn pure_crates_have_only_pure_dependencies() {
     }
 }
 
-/// The planted faults, which test the checks, must not be in any release: no default feature turns
-/// them on, and no crate depends on them.
+/// Planted faults are deliberate bugs that test the checks. They must not be in any release: no
+/// default feature and no dependency may enable them.
 #[test]
 fn no_crate_turns_planted_faults_on() {
     let is_planted = |feature: &serde_json::Value| {
@@ -503,7 +503,7 @@ fn modules_of(file: &Path, is_root: bool) -> Vec<PathBuf> {
     found
 }
 
-/// A file that no crate reaches is never compiled.
+/// A file that no crate declares as a module is never compiled.
 #[test]
 fn every_file_belongs_to_a_module() {
     let list = |value: &serde_json::Value| value.as_array().cloned().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Checks that data written by the first release can be read and are written back byte for byte,
+//! Checks that data written by the first release can be read and is written back byte for byte,
 //! because digests are computed from the text. The coordinator's log has its own tests
 //! (`picket-state-machine`, `recorded`).
 

@@ -1,5 +1,5 @@
-//! Tests the page of a running mesh in a real browser: an incident appears and
-//! settles, and STOP takes effect.
+//! Tests the dashboard in a real browser: an incident appears and is resolved, and the emergency
+//! stop takes effect.
 
 use crate::run::DemoRun;
 use picket_core::phase::Phase;

@@ -138,7 +138,7 @@ fn searches_knowledge_base() {
     assert!(causes.iter().any(|c| c.starts_with("memory")), "{found:#}");
 }
 
-/// Checks without a container engine that the compose file and the binary fit together.
+/// Checks that the binary accepts the commands in the compose file. Needs no container engine.
 #[test]
 fn compose_file_matches_binary() {
     let deploy = Path::new(env!("CARGO_MANIFEST_DIR")).join("deploy");

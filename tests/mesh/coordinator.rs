@@ -285,7 +285,7 @@ fn manages_backs_up_and_restores_group() {
     );
     assert!(error_of(&config, &["policy", "set", file]).contains("does not follow"));
 
-    // Restarting the evidence, and retiring a cluster.
+    // Resets the evidence for an agent's promotion, then tries to retire an unknown cluster.
     assert_eq!(
         json_output_of(
             &config,

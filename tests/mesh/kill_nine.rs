@@ -141,8 +141,8 @@ async fn survives_actuator_crash() {
     stop_raises_the_fences(&run).await;
 }
 
-/// Sets STOP right after an actuator was killed. The restarted actuator must raise the fences, and
-/// only then may the status be "stopped".
+/// Sets the emergency stop right after an actuator was killed. The status may become "stopped" only
+/// after the restarted actuator has raised the fencing tokens on its targets.
 async fn stop_raises_the_fences(run: &DemoRun) {
     let operator = run.operator_client().await;
     let service = run

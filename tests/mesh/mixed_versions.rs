@@ -22,7 +22,7 @@ const OLD_BINARY_VARIABLE: &str = "PICKET_OLD_BINARY";
 const NODE_IDS: [u64; 3] = [1, 2, 3];
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Three nodes, and all requests that they have accepted.
+/// Three coordinator nodes, and all requests that they have accepted.
 struct Group {
     folder: tempfile::TempDir,
     addresses: BTreeMap<u64, String>,
@@ -129,7 +129,7 @@ impl Group {
         .await
     }
 
-    /// Sends the requests of an observer, an agent and a person to the current leader. Returns true
+    /// Sends the requests of an observer, an agent and a user to the current leader. Returns true
     /// if the group accepts a command that only the newer version supports.
     async fn send_requests(&mut self, turn: usize) -> bool {
         let (observer, agent) = (

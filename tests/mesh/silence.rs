@@ -1,5 +1,5 @@
-//! Tests processes that hang: the page and the doctor report them, and the page does
-//! not claim that all is well.
+//! Tests that the dashboard and `picket doctor` report hung processes, and that the dashboard does
+//! not show a healthy status meanwhile.
 
 use crate::run::DemoRun;
 use nix::sys::signal::Signal;

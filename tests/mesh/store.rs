@@ -127,7 +127,8 @@ async fn start_demo_in_observe_phase() -> DemoRun {
     run
 }
 
-/// Returns the incident of an action.
+/// Checks the reports on actions that were recorded but not executed in the Observe phase. Returns
+/// the incident of one such action.
 async fn reports_shadowed_actions(run: &DemoRun, database: &str) -> IncidentRecord {
     let acts_before = run
         .wait_until(

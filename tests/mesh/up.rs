@@ -79,7 +79,7 @@ async fn up_shows_the_problems_of_a_cluster_on_its_page() {
         .unwrap();
     assert!(page.status().is_success());
 
-    // A workload that breaks after the start pages a person.
+    // A workload that breaks after the start pages a user.
     crashing_deployment()
         .into_iter()
         .for_each(|object| up.create(object));

@@ -160,7 +160,7 @@ impl UpRun {
         }
     }
 
-    /// Stops it as Ctrl-C does, and returns its output.
+    /// Stops `picket up` as Ctrl-C does, and returns its output.
     pub fn end(self) -> String {
         self.stop();
         self.output_text("out")

@@ -1,4 +1,4 @@
-//! Starts, kills, pauses and resumes the processes of a group.
+//! Starts, kills, pauses and resumes the processes of a Raft group.
 
 use crate::namespaces::{self, CLIENT_ENDPOINT, Namespaces};
 use nix::sys::signal::{Signal, kill};
@@ -210,7 +210,7 @@ impl Group {
         Ok(())
     }
 
-    /// Returns the endpoint that represents the clients in a link.
+    /// Returns the id that stands for the clients in a (from, to) network link.
     #[must_use]
     pub const fn client_endpoint() -> u64 {
         CLIENT_ENDPOINT

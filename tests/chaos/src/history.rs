@@ -3,17 +3,17 @@
 /// What a client requested for a scope.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LockRequest {
-    /// The lease, either at once or through the queue.
+    /// Acquires the lease, either immediately or through the queue.
     Take,
-    /// A renewal of the lease with this token.
+    /// Renews the lease with this token.
     Renew(u64),
-    /// A release of the lease with this token.
+    /// Releases the lease with this token.
     Release(u64),
-    /// The current holder.
+    /// Reads the current holder.
     ReadHolder,
 }
 
-/// The answer. A lease is identified by its token.
+/// The coordinator's response to a `LockRequest`. A lease is identified by its fencing token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LockResponse {
     /// The lease was granted or renewed.
@@ -28,7 +28,7 @@ pub enum LockResponse {
     Unknown,
 }
 
-/// One call on one scope.
+/// One client call on one scope, with its response and its start and end times.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Operation {
     pub client: u32,

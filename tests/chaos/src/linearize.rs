@@ -34,11 +34,11 @@ pub enum SearchResult {
     },
     /// There is no order. The fields describe the longest partial order.
     None {
-        /// Number of placed calls.
+        /// Number of calls in the longest partial order.
         placed: usize,
-        /// The lock after them.
+        /// The state of the lock after those calls.
         lock: Lock,
-        /// The calls of which none can come next.
+        /// The candidates for the next call. The lock model rejects all of them.
         stuck: Vec<Operation>,
     },
     /// The search stopped after [`SEARCH_STEPS_MAX`] steps without a result.
@@ -48,14 +48,15 @@ pub enum SearchResult {
 /// The state of the search in one scope.
 struct Search<'a> {
     operations: &'a [Operation],
-    /// A random number for each call with an answer. Their sum identifies the set of placed calls.
+    /// A random number for each answered call. The sum of these numbers is a hash of the set of
+    /// calls ordered so far.
     marks: Vec<u64>,
     placed: Vec<bool>,
-    /// All calls before this index are placed.
+    /// All calls before this index are already ordered.
     first: usize,
-    /// Sum of the marks of the placed calls.
+    /// The hash of the calls ordered so far: the sum of their `marks`.
     set: u64,
-    /// Number of placed takes without an answer.
+    /// Number of unanswered `Take` calls ordered so far.
     unanswered_takes: usize,
 }
 

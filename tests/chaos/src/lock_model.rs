@@ -70,7 +70,7 @@ impl Lock {
             }
             (LockRequest::Take, LockResponse::Refused) => self.holder.is_some().then_some(self),
             // The client never learned about this lease, so it does not rely on it, and the lease
-            // may end at any time. Therefore all such takes are equivalent.
+            // may end at any time. Therefore all unanswered `Take` calls are equivalent.
             (LockRequest::Take, LockResponse::Unknown) => {
                 self.may_expire_before_end_of(operation).then_some(Self {
                     holder: Some(Holder {
@@ -115,8 +115,7 @@ impl Lock {
                 }),
                 _ => self.is_held_with(token).then_some(self),
             },
-            // A renewal that may have been applied only extends the lease. Leaving it
-            // out contradicts nothing.
+            // An unanswered renewal can only extend the lease, so the search can safely omit it.
             (LockRequest::Renew(_), LockResponse::Unknown) => None,
             _ => None,
         }

@@ -81,7 +81,7 @@ fn start_fault(
 
 fn end_fault(group: &mut Group, recovery: &FaultCleanup) -> io::Result<()> {
     match recovery {
-        // After a blackout, all nodes must be started.
+        // A blackout kills all nodes, so every node that is down is started.
         FaultCleanup::Start => group
             .ids()
             .into_iter()

@@ -41,7 +41,7 @@ fn parse_peer(text: &str) -> Result<(u64, String), String> {
 /// is sent again at the end.
 const ANSWER_RETENTION_MS: i64 = 60 * 60_000;
 
-/// How long a place in the queue is kept without a poll.
+/// How long the coordinator keeps a queued lease request that the client does not poll.
 pub const QUEUE_PLACE_TTL_MS: i64 = 2_000;
 
 /// The settings of all nodes in a run.

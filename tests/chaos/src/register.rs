@@ -11,7 +11,7 @@ pub struct AcceptedWrite {
     pub value: u64,
 }
 
-/// A refused access.
+/// A read or write that the register refused because its fencing token was too low.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RefusedAccess {
     /// The token of the lease used.

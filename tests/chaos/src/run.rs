@@ -179,8 +179,8 @@ pub async fn wait_until_serving(group: &Group) -> io::Result<Duration> {
     Ok(Duration::from_micros(clock::now_us() - began_us))
 }
 
-/// Sends every acknowledged command again under its id. The first answer must be repeated. If the
-/// command was lost, it would be applied again and answered differently.
+/// Resends every acknowledged command with its original id and expects the original response. A
+/// command that the coordinator had lost would be applied again and get a different response.
 async fn resend_acknowledged(
     group: &Group,
     records: &[WriterRecord],

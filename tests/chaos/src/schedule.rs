@@ -1,4 +1,4 @@
-//! Draws the schedule of faults from the seed before the run begins.
+//! Generates a random schedule of faults from the seed before the run begins.
 
 use rand::seq::SliceRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
@@ -26,9 +26,9 @@ pub enum Fault {
     Unheard,
     /// Packets from other nodes to the node are dropped. Clients are not affected.
     Deaf,
-    /// The links between it and one other node are cut. The third node reaches both.
+    /// The links between the node and one other node are cut. The third node reaches both.
     Parted,
-    /// Clients cannot reach it; the other nodes can.
+    /// Clients cannot reach the node; the other nodes can.
     Unreachable,
     /// All nodes are killed at the same time.
     Blackout,
@@ -76,8 +76,8 @@ impl fmt::Display for ScheduledFault {
     }
 }
 
-/// Draws faults for `seconds`. Every kind is used before any kind is repeated, except
-/// for the most common ones.
+/// Generates a fault schedule that lasts `seconds`. Each round uses every kind of fault once in
+/// random order, and crashes and pauses twice.
 #[must_use]
 pub fn draw(seed: u64, seconds: u64, nodes: &[u64], with_partitions: bool) -> Vec<ScheduledFault> {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);

@@ -1,4 +1,4 @@
-//! Checks a run by the clients' records and the registers, without the coordinator's own data.
+//! Checks a run against the clients' records and the registers, without the coordinator's own data.
 
 use crate::history::{LockRequest, LockResponse, Operation};
 use crate::linearize::{self, SearchResult};
@@ -7,7 +7,7 @@ use crate::writer::WriterRecord;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// Figures of a run and all violated guarantees.
+/// The statistics of a chaos run and the guarantees that it violated.
 #[derive(Clone, Debug, Default)]
 pub struct Verdict {
     /// Calls with an answer.
@@ -129,8 +129,8 @@ fn granted_leases(operations: &[Operation]) -> Vec<(u64, &Operation)> {
     granted
 }
 
-/// Checks I2: a lease granted after another one was known has a higher token,
-/// and no two have the same.
+/// Checks invariant I2: fencing tokens are unique, and a lease requested after another was granted
+/// has a higher token.
 fn check_tokens(scope: usize, granted: &[(u64, &Operation)]) -> Vec<String> {
     let mut found = Vec::new();
     // In the order of their tokens, no call may have ended before one with a lower token began.

@@ -57,11 +57,11 @@ pub struct GrantedLease {
 /// What a writer recorded.
 #[derive(Debug, Default)]
 pub struct WriterRecord {
-    /// Its calls, with the number of the scope.
+    /// The writer's calls, each with the index of its scope.
     pub operations: Vec<(usize, Operation)>,
-    /// Its acknowledged commands.
+    /// The commands that the coordinator acknowledged.
     pub acknowledged: Vec<AcknowledgedCommand>,
-    /// Its leases.
+    /// The leases that the writer was granted.
     pub granted: Vec<GrantedLease>,
     /// Number of calls without an answer.
     pub unknown: u64,
@@ -111,7 +111,7 @@ impl Writer {
         tokio::time::sleep(Duration::from_millis(ms)).await;
     }
 
-    /// Works until `closing` is set.
+    /// Acquires and uses leases in a loop until `closing` is set.
     pub async fn work(mut self) -> WriterRecord {
         while !self.shared.closing.load(Ordering::Relaxed) {
             if self.rng.random_bool(0.15) {
@@ -217,7 +217,7 @@ impl Writer {
                 self.record_granted_lease(&numbers, call, ttl_ms, &request_id, &command, &answer)
             }
             Ok(answer) if is_refusal(&answer, LimitRule::TargetBusy) => {
-                // With two scopes, it is unknown which one was leased.
+                // For a request with two scopes, the refusal does not say which one was busy.
                 if numbers.len() == 1 {
                     call.response = LockResponse::Refused;
                     self.record_call(&numbers, call);
@@ -300,7 +300,7 @@ impl Writer {
                 }
                 Ok(Answer::Waiting { .. }) => {
                     since_us = asked_us;
-                    // A place in the queue means that another lease is active.
+                    // The request is still queued, so another lease is active.
                     let held = Operation {
                         response: LockResponse::Refused,
                         began_us: asked_us,

@@ -31,7 +31,8 @@ use tower::ServiceExt as _;
 const INPUT_COUNT: u64 = 50_000;
 /// Number of concurrent callers.
 const CONCURRENT_CALLERS: u64 = 64;
-/// Allowed growth of memory during the second half. By then, every bounded collection is full.
+/// Allowed memory growth during the second half of the test. By then, every bounded collection is
+/// full.
 const MEMORY_GROWTH_MAX_MB: u64 = 150;
 /// Total limit of memory.
 const MEMORY_MAX_MB: u64 = 1_500;

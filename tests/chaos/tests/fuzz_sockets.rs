@@ -1,5 +1,5 @@
-//! Sends ten thousand inputs to real processes over sockets: below TLS, and above it with the
-//! certificates of clients and of a node.
+//! Sends ten thousand fuzzed inputs to real coordinator processes: as raw TCP data, and inside TLS
+//! sessions with the certificates of clients and of a node.
 
 use picket_coordinator::raft::machine::Machine;
 use picket_coordinator::raft::wire::ALPN;
@@ -70,7 +70,7 @@ fn http1_request(sample: &SampleRequest, path: &str) -> Vec<u8> {
     [head.into_bytes(), body.into_bytes()].concat()
 }
 
-/// Builds input to send above TLS.
+/// Builds fuzzed client input to send inside a TLS session.
 fn client_input(mutator: &mut Mutator, corpus: &[SampleRequest]) -> Vec<u8> {
     let path = *mutator.pick(&[
         "/v1/submit",
@@ -215,7 +215,7 @@ impl Fuzzer {
             .ok()
     }
 
-    /// Sends input below TLS.
+    /// Sends fuzzed bytes over plain TCP, without completing a TLS handshake.
     async fn fuzz_below_tls(&self, mutator: &mut Mutator) {
         let Some(mut stream) = self.connect().await else {
             return;
@@ -238,7 +238,7 @@ impl Fuzzer {
         send(&mut stream, &bytes).await;
     }
 
-    /// Sends input above TLS, as a random client or as a node.
+    /// Sends fuzzed input inside a TLS session, as a random client or as a node.
     async fn fuzz_above_tls(&self, mutator: &mut Mutator) {
         let Some(stream) = self.connect().await else {
             return;

@@ -23,14 +23,15 @@ pub enum ClaimStage {
     Refused,
     /// The actuator has read the target again and found only status updates.
     ReadAgain { version: u8 },
-    /// The actuator must read the targets, then raise the fence.
+    /// The actuator must find out whether its writes took effect: it reads the targets, then raises
+    /// their fencing token.
     Proving,
-    /// A fence was sent and is not answered.
+    /// A request to raise the fencing token was sent and is not answered.
     Fencing {
-        /// Writes that are known to have landed, as bits.
+        /// Bitmask of the writes that are known to have taken effect.
         landed: u8,
         sink: u8,
-        /// The version that the fence requires.
+        /// The version that the target must have for the fencing request to succeed.
         precondition: u8,
         /// True for the second attempt, on the target's newer version.
         again: bool,
@@ -49,7 +50,7 @@ pub struct JournaledClaim {
     pub token: u8,
     /// The targets as read before the claim.
     pub before: [Reading; SINKS],
-    /// The version that its last write returned.
+    /// The target's version after the actuator's last write.
     pub returned: u8,
     pub stage: ClaimStage,
 }
@@ -61,7 +62,7 @@ pub struct Actuator {
     pub epoch: u8,
     /// The claim in progress.
     pub job: Option<JournaledClaim>,
-    /// Actions before the restore that its journal contains, as bits. It
-    /// uploads them after a restore.
+    /// Bitmask of the journaled actions from before the restore. The actuator uploads them after a
+    /// restore.
     pub journal: u8,
 }

@@ -18,7 +18,7 @@ pub struct SearchResult {
     pub depth: usize,
     /// A violated invariant with the path to it.
     pub broken: Option<Counterexample>,
-    /// Witnesses that were not reached but should be.
+    /// The states that the configuration must reach but that the search did not find.
     pub unreached: Vec<&'static str>,
 }
 

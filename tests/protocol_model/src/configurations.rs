@@ -35,8 +35,8 @@ pub const PROOF: Setup = Setup {
     ..Setup::BLANK
 };
 
-/// The same on targets whose status updates change the version. An unchanged generation also
-/// proves that a write is absent.
+/// Like `PROOF`, but status updates change the targets' versions. An unchanged generation then also
+/// proves that a write did not take effect.
 pub const GENERATION: Setup = Setup {
     name: "generation",
     bounds: Bounds {
@@ -79,7 +79,7 @@ pub const RETRY: Setup = Setup {
     ..Setup::BLANK
 };
 
-/// The write of an action or of its undo is sent again, while a person sets STOP.
+/// The write of an action or of its undo is sent again, while a user sets STOP.
 pub const RETRY_UNDO: Setup = Setup {
     name: "retry, undo and stop",
     bounds: Bounds {
@@ -110,7 +110,7 @@ const ACTIONS_ON_SAME_TARGET: &[ActionSpec] = &[
     },
 ];
 
-/// Two agents act on the same target. Claims exceed their deadline, and a person resolves them
+/// Two agents act on the same target. Claims exceed their deadline, and a user resolves them
 /// while writes may still be in flight.
 pub const SUCCESSION: Setup = Setup {
     name: "succession",
@@ -131,7 +131,7 @@ pub const SUCCESSION: Setup = Setup {
     ..Setup::BLANK
 };
 
-/// Two agents act on the same target. Claims exceed their deadline, and no person resolves them.
+/// Two agents act on the same target. Claims exceed their deadline, and no user resolves them.
 pub const DEADLINES: Setup = Setup {
     name: "deadlines",
     acts: ACTIONS_ON_SAME_TARGET,
@@ -226,7 +226,7 @@ pub const WITHDRAWAL: Setup = Setup {
 };
 
 /// A cost-saving action and a repair act on one target, and both settle. Then the observer finds a
-/// regression or a person requests an undo, while another writer and the next action may have
+/// regression or a user requests an undo, while another writer and the next action may have
 /// changed the target.
 pub const LATE_UNDO: Setup = Setup {
     name: "late undo",
@@ -310,7 +310,7 @@ pub const TWO_SCOPES: Setup = Setup {
     ..Setup::BLANK
 };
 
-/// An action with two writes to one target. Only one of them may land.
+/// An action with two writes to one target, of which possibly only one takes effect.
 pub const TWO_WRITES: Setup = Setup {
     name: "two writes",
     acts: &[ActionSpec {

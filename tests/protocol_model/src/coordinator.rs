@@ -36,32 +36,33 @@ pub struct Entry {
     pub state: EntryState,
     /// The permit's token.
     pub token: u8,
-    /// The stop epoch of the permit.
+    /// The number of emergency stops before the permit was issued.
     pub stop_epoch: u8,
-    /// The stop epoch of a person's approval.
+    /// The number of emergency stops before a user approved the entry; `None` without an approval.
     pub approval: Option<u8>,
     /// True if the incident had severity 1 or 2 when the permit was issued.
     pub severe_at_permit: bool,
-    /// True if the workload needed a person's approval when the permit was issued.
+    /// True if the workload needed manual approval when the permit was issued.
     pub guarded_at_permit: bool,
-    /// The coordinator time echoed by its evidence.
+    /// The coordinator time that the agent obtained before it read the evidence for this entry.
     pub evidence: u8,
-    /// Ground truth: when its evidence was read.
+    /// The time at which the evidence was really read. Only the invariant checks use it.
     pub evidence_read_at: u8,
     pub claim: Option<Claim>,
     /// Writes reported as landed, as bits.
     pub landed: u8,
     /// True if a write was recognised only by the target's content.
     pub by_content: bool,
-    /// True once it is proven that none of its writes can land any more.
+    /// True once it is proven that none of the entry's writes can still take effect.
     pub fenced: bool,
     /// True if the current observer graded it.
     pub graded: bool,
     /// True if it was graded as a regression.
     pub regressed: bool,
-    /// True if a person resolved it.
+    /// True if a user resolved it.
     pub resolved: bool,
-    /// True if it is settled and pages a person, because harm was found later and is not undone.
+    /// True if the entry is settled but pages a user, because a regression was found later and has
+    /// not been undone.
     pub pages: bool,
 }
 
@@ -74,14 +75,14 @@ pub enum Holder {
     Other(u8),
 }
 
-/// Conditions for the release after a restore.
+/// The conditions that must be met before a user can release STOP after a restore.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct RestoreConditions {
     /// Targets whose fence was confirmed at the new restore epoch.
     pub fenced: [bool; SINKS],
     /// Actuators whose journal was uploaded.
     pub uploaded: [bool; ACTUATORS],
-    /// True if a person waived a journal.
+    /// True if a user allowed the restore to finish without an actuator's journal.
     pub waived: bool,
     /// True once the longest cooldown and `act_deadline` have passed.
     pub waited: bool,
@@ -89,7 +90,7 @@ pub struct RestoreConditions {
 
 impl RestoreConditions {
     /// Returns true if the waiting time has passed, all targets are fenced and all journals are
-    /// uploaded, so that a person may release the restore. Disabled rules are skipped.
+    /// uploaded, so that a user may release the restore. Disabled rules are skipped.
     #[must_use]
     pub fn are_met(&self, rules: Rules) -> bool {
         (self.waited || !rules.has(Rule::M13Wait))
@@ -125,7 +126,7 @@ pub struct Coordinator {
     pub phases: [Phase; AGENTS],
     /// Actions whose incident has severity 1 or 2, as bits.
     pub severe: u8,
-    /// Actions whose workload is known to need a person's approval, as bits.
+    /// Actions whose workload is known to need manual approval, as bits.
     pub guarded: u8,
     /// True if the observer cannot tell which other workloads need approval.
     pub blind: bool,

@@ -3,7 +3,7 @@ use crate::rules::{Rule, Rules};
 /// The id of an entry, including the restore epoch in which it was created.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Id {
-    /// The restore epoch.
+    /// The number of restores from a backup before the entry was created.
     pub restore_epoch: u8,
     /// Its position in the ledger: an action, or the undo of one.
     pub slot: u8,

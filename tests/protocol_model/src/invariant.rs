@@ -23,8 +23,8 @@ pub enum Invariant {
 }
 
 impl Invariant {
-    /// All invariants in the model. I12 (no model's value is used unvalidated) is missing, because
-    /// it is about content, not about the order of steps.
+    /// All invariants in the model. I12 (output of a language model is validated before use) is
+    /// missing, because it is about content, not about the order of steps.
     pub const ALL: [Self; 15] = [
         Self::I1,
         Self::I2,

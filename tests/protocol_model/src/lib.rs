@@ -21,7 +21,7 @@
 //! | observers | two processes, one current; facts and grades that arrive late and out of order |
 //! | sinks | objects with version, generation, fencing token, stamp and content; other writers and status updates change them too |
 //! | network | a growing set of messages: each is delivered never, once or often, in any order and with any delay; answers may be lost |
-//! | persons | approve, promote, undo (also what is settled), resolve, set STOP, release it; their messages may arrive late |
+//! | users | approve, promote, undo (also what is settled), resolve, set STOP, release it; their messages may arrive late |
 //! | withdrawals | agents withdraw what is not claimed, actuators withdraw permits; their messages may arrive late |
 //! | other automation | takes a lease and writes with its token, possibly after the lease has expired |
 //! | time | any deadline may pass at any moment, and any write may start late (nothing relies on an actuator's clock); ages are counted in a few ticks |
@@ -45,8 +45,8 @@
 //!
 //! I1-I11 and I13 have the numbers of `picket_core::invariants`; STOP, UNDO and WITHDRAWN have
 //! none. [`invariant::Invariant::description`] describes what is checked for each. They are checked
-//! against the ground truth ([`truth`]), not against what a process believes. I12 (no model's value
-//! is used unvalidated) is left out, because it is about content, not about the order of steps. Of
+//! against the ground truth ([`truth`]), not against what a process believes. I12 (LLM output is
+//! validated before use) is left out, because it is about content, not about the order of steps. Of
 //! I8, the order "record, then claim" is modelled, but not the hash chain.
 //!
 //! # Left out

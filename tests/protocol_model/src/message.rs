@@ -10,7 +10,8 @@ use crate::sink::Reading;
 pub enum Verdict {
     /// Every write took effect.
     Applied {
-        /// True if a write was recognised only by the target's content, without the stamp.
+        /// True if a write was recognised only by the target's content, not by its action id
+        /// annotation.
         by_content: bool,
     },
     /// No write took effect, and none will.
@@ -19,7 +20,8 @@ pub enum Verdict {
     CannotTell {
         /// Writes that are known to have landed, as bits.
         landed: u8,
-        /// True if the other writes are proven absent, so the action landed partially.
+        /// True if the other writes are proven to have had no effect, so the action was applied
+        /// partially.
         rest_absent: bool,
     },
 }
@@ -69,25 +71,25 @@ pub enum Message {
     },
     /// A write of an action.
     Write {
-        /// The entry, which becomes the stamp.
+        /// The id of the ledger entry. The write stores it in the target's action id annotation.
         id: Id,
         /// Its index among the entry's writes.
         write: u8,
         sink: u8,
         token: u8,
-        /// The version that it may replace.
+        /// The version that the target must have for the write to succeed.
         precondition: u8,
-        /// The content that it writes.
+        /// The target's new content.
         content: u8,
     },
-    /// A request to raise a target's fence.
+    /// A request to raise a target's fencing token, so that a delayed write is refused.
     Fence {
-        /// The entry whose absence it would prove.
+        /// The ledger entry whose delayed writes the request blocks.
         id: Id,
         sink: u8,
-        /// Higher than the claim's token.
+        /// The new fencing token, which is higher than the claim's.
         token: u8,
-        /// The version that it may replace.
+        /// The version that the target must have for the request to succeed.
         precondition: u8,
     },
     /// An actuator's report on a claim.
@@ -97,24 +99,24 @@ pub enum Message {
         epoch: u8,
         verdict: Verdict,
     },
-    /// A person's approval of an entry.
+    /// A user's approval of an entry.
     Approve {
         id: Id,
-        /// The stop epoch that the person saw.
+        /// The stop epoch that the user saw.
         stop_epoch: u8,
     },
-    /// A person's consent to an agent's next phase.
+    /// A user's request to promote an agent to the next phase.
     Promote {
         agent: u8,
         to: Phase,
-        /// The stop epoch that the person saw.
+        /// The stop epoch that the user saw.
         stop_epoch: u8,
     },
-    /// A person's request for an undo.
+    /// A user's request for an undo.
     Undo {
         /// The action to undo.
         id: Id,
-        /// The stop epoch that the person saw.
+        /// The stop epoch that the user saw.
         stop_epoch: u8,
     },
     /// A withdrawal of an action that will not be carried out.
@@ -123,9 +125,9 @@ pub enum Message {
         /// The actuator's epoch; `None` if the action's agent withdraws it.
         epoch: Option<u8>,
     },
-    /// A person's release of a STOP.
+    /// A user's request to release STOP.
     Release {
-        /// The stop epoch that the person saw.
+        /// The stop epoch that the user saw.
         stop_epoch: u8,
     },
     /// Facts from an observer.

@@ -37,8 +37,8 @@ pub fn check_state(setup: &Setup, s: &mut State) {
     s.broken.record_if(Invariant::I10, broken);
 }
 
-/// Checks I10: returns true if an action took effect, but neither Picket nor a
-/// person follows up on it.
+/// Returns true if an action took effect, but neither Picket nor a user follows up on it. This
+/// violates invariant I10.
 fn lacks_follow_up(s: &State, entry: &Entry) -> bool {
     let child = || {
         let place = undo_of(entry.id.slot) as usize;

@@ -1,19 +1,21 @@
 //! The rules of the protocol. Each can be turned off.
 
-/// A sentence of docs/protocol.md. M1-M14 are the marks used there. If two sentences share a mark,
-/// each has its own switch.
+/// A rule from docs/protocol.md, which labels its rules M1-M14. If two rules share a label, each
+/// has its own variant.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Rule {
-    /// Only a compare-and-set of the fence proves that a write is absent; a read proves nothing.
+    /// Only a compare-and-set that raises the fencing token proves that a write will not take
+    /// effect. A read does not.
     M1,
-    /// A refused write never proves absence.
+    /// A refused write does not prove that the write had no effect.
     M2,
     /// The first attempt of a write requires the version named by the claim.
     M3,
-    /// After a crash or a failover, an actuator only proves and never writes.
+    /// After a crash or a failover, an actuator only determines the outcome of a claim and never
+    /// resends its writes.
     M4,
-    /// An undo requires the parent's stamp and its after-values, in the same read that supplies
-    /// the version for the write.
+    /// An undo requires that the target still has the original action's id and values. The read
+    /// that checks this also supplies the version for the write.
     M5,
     /// The claim checks the current severity.
     M6,
@@ -22,7 +24,7 @@ pub enum Rule {
     /// STOP stays set until it is released. Until then there is no permit, claim or promotion, and
     /// earlier permits are void.
     M8,
-    /// Facts and evidence echo a coordinator time obtained before reading.
+    /// Facts and evidence carry a coordinator time that was obtained before they were read.
     M9Echo,
     /// Older facts never replace newer ones.
     M9Order,
@@ -36,50 +38,52 @@ pub enum Rule {
     /// Ids, tokens and epochs contain the restore epoch. Reports and grades from an old epoch are
     /// only recorded in the audit log.
     M13Epochs,
-    /// After a restore, nothing starts until every target's fence is confirmed at the new epoch,
+    /// After a restore, nothing starts until every target's fencing token is raised to the new
+    /// epoch.
     M13Fences,
-    /// … every actuator's journal is uploaded,
+    /// After a restore, nothing starts until every actuator's journal is uploaded.
     M13Journals,
-    /// … and the longest cooldown and `act_deadline` have passed.
+    /// After a restore, nothing starts until the longest cooldown and `act_deadline` have passed.
     M13Wait,
-    /// Any end of an undo except "applied" gives its parent the state
-    /// `UndoFailed`, which pages a person.
+    /// If an undo ends in any state but "applied", the original action becomes `UndoFailed`, which
+    /// pages a user.
     M14End,
-    /// An undo inherits its parent's reservation.
+    /// An undo inherits the budget reservation of the original action.
     M14Budget,
     /// A target refuses a token lower than one it has accepted.
     SinkToken,
     /// The audit record is durable before the claim is sent.
     AuditFirst,
-    /// A scope or a reservation passes on only once the target's fence is confirmed, even if a
-    /// person resolved the entry.
+    /// The next action gets a scope or a budget reservation only after the target's fencing token
+    /// has been raised, even if a user resolved the previous entry.
     Succession,
     /// A lease does not expire while its claim is unresolved.
     LeaseCoversClaim,
     /// Preemption cancels a permitted action, but lets a claimed one finish.
     PreemptPermitted,
-    /// An actuator proves the claim that was granted, not an older claim of the
-    /// same entry in its journal.
+    /// An actuator determines the outcome of the claim that was granted, not of an older claim of
+    /// the same entry in its journal.
     ProveGranted,
-    /// An undo must reserve budget again if its parent has released its reservation,
+    /// An undo must reserve budget again if the original action has released its reservation.
     UndoAsksAnew,
-    /// … based on facts read after the last release, as a claim does.
+    /// An undo that reserves budget again needs facts that were read after the last release of
+    /// budget, as a claim does.
     UndoAsksFresh,
     /// A second STOP never allows undos that the first one blocked.
     StopOnlyTightens,
-    /// A release names the stop epoch that it ends.
+    /// A request to release STOP applies only to the stop epoch that it names.
     ReleaseNamesStop,
-    /// To prove that a later write is absent, the fence requires the version that the previous
-    /// write left.
+    /// To rule out an action's second write, the fencing request requires the version that the
+    /// first write produced.
     LaterWriteFence,
     /// An actuator's journal keeps an action until a backup contains it.
     JournalKept,
     /// Disrupted pods count as Picket's own only while there is a reservation for
     /// them.
     OwnWhileReserved,
-    /// The claim checks again whether the action needs a person's approval (I13).
+    /// The claim checks again whether the action needs manual approval (I13).
     GuardAtClaim,
-    /// A workload needs a person's approval if the observer cannot tell whether it does (I13).
+    /// A workload needs manual approval if the observer cannot tell whether it does (I13).
     UnknownIsGuarded,
     /// Only an entry that is not claimed can be withdrawn.
     WithdrawUnclaimed,
@@ -88,14 +92,15 @@ pub enum Rule {
     /// A regression found after a good grade is undone only for cost-saving actions. Any other
     /// action has fixed a fault by then, which the undo would bring back.
     LateHarmOfSavings,
-    /// Harm found after a good grade pages a person if its undo ends without effect.
+    /// Harm found after a good grade pages a user if its undo ends without effect.
     LateHarmPages,
     /// The undo of a settled action that had to wait for its scope checks the budget again before
     /// it gets its permit.
     LateUndoAsksAgain,
-    /// A refused write is sent again only if a read shows nothing but status updates,
+    /// A refused write is sent again only if a read shows nothing but status updates.
     RetryUnchanged,
-    /// … and the actuator's epoch is still current after that read.
+    /// A refused write is sent again only if the actuator's epoch is still current after it has
+    /// reread the target.
     RetryCurrentEpoch,
 }
 

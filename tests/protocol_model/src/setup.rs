@@ -81,7 +81,7 @@ pub struct Bounds {
     pub foreign_equal: bool,
     /// Updates that change only a target's version.
     pub status_writes: u8,
-    /// Writes of others that remove a target's token and change nothing else.
+    /// How often other writers may remove a target's fencing token without changing anything else.
     pub fence_removals: u8,
     /// True if an actuator may send a refused write again. Needs `generation`.
     pub retries: bool,
@@ -89,25 +89,25 @@ pub struct Bounds {
     pub deadlines: bool,
     /// True if permits, queue places and approvals can expire.
     pub expiry: bool,
-    /// Resolutions by a person.
+    /// Resolutions by a user.
     pub resolves: u8,
-    /// True if the observer grades actions,
+    /// True if the observer grades actions.
     pub grades: bool,
-    /// … and may find regressions.
+    /// True if the observer may grade an action as a regression.
     pub regressions: bool,
-    /// Undos requested by a person.
+    /// Undos requested by a user.
     pub undos: u8,
     /// True if settled actions can still be undone, and be found harmful.
     pub late: bool,
     /// Withdrawals sent by agents and actuators.
     pub withdrawals: u8,
-    /// STOPs by a person.
+    /// STOPs by a user.
     pub stops: u8,
     /// True if STOP may also be set with permission for undos.
     pub keeping_stops: bool,
-    /// Releases sent by a person.
+    /// How often a user may request the release of STOP.
     pub releases: u8,
-    /// Promotions sent by a person.
+    /// Promotions sent by a user.
     pub promotions: u8,
     /// True if incidents can rise to severity 1 or 2.
     pub severity_rises: bool,
@@ -129,13 +129,13 @@ pub struct Bounds {
     pub cooldowns: bool,
     /// Restores from a backup. The model supports one backup and one restore.
     pub restores: u8,
-    /// True if journals can be lost, so that a person waives them.
+    /// True if journals can be lost, so that a user must let the restore finish without them.
     pub waivers: bool,
     /// Leases taken by other automation.
     pub other_leases: u8,
     /// True if leases can expire.
     pub lease_expiry: bool,
-    /// True if an unchanged generation also proves absence.
+    /// True if an unchanged generation also proves that a write did not take effect.
     pub generation: bool,
 }
 

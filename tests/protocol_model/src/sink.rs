@@ -1,4 +1,5 @@
-//! A target: an object with a version, a stamp and a fence. Other writers change it too.
+//! The target of a write: a Kubernetes object with a version, an action id annotation and a fencing
+//! token. Other writers change it too.
 
 use crate::id::Id;
 use crate::rules::{Rule, Rules};
@@ -44,7 +45,8 @@ impl Sink {
         self.version == precondition && (!rules.has(Rule::SinkToken) || token >= self.token)
     }
 
-    /// Changes the content as another writer would. Stamp and token stay unchanged.
+    /// Changes the content as another writer would. The action id and the fencing token stay
+    /// unchanged.
     pub const fn overwrite_content(&mut self, content: u8) {
         self.version += 1;
         self.generation += 1;

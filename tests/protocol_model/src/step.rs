@@ -11,9 +11,9 @@ pub enum Step {
     ReadEvidence(u8),
     /// An agent proposes an action.
     Propose(u8),
-    /// A person sees an entry and approves it.
+    /// A user sees an entry and approves it.
     SendApproval(u8),
-    /// An approved or queued entry continues.
+    /// An approved or queued entry advances towards its permit.
     AdvanceEntry(u8),
     /// A permit, a place in the queue or an approval expires.
     Expire(u8),
@@ -21,7 +21,7 @@ pub enum Step {
     Preempt(u8),
     /// An incident rises to severity 1 or 2.
     SeverityRises(u8),
-    /// The cluster starts to depend on an action's workload, so only a person
+    /// The cluster starts to depend on an action's workload, so only a user
     /// may approve changes to it.
     BecomeGuarded(u8),
     /// The observer loses the rights to see which workloads are protected.
@@ -38,7 +38,7 @@ pub enum Step {
     TimeOut(u8),
     /// After a refused write, an actuator reads the target, or checks its epoch and writes again.
     Retry(u8),
-    /// An actuator reads the targets and, if a write is missing, raises the fence.
+    /// An actuator reads the targets and, if a write is missing, raises the target's fencing token.
     Prove(u8),
     /// An actuator crashes.
     Crash(u8),
@@ -54,19 +54,19 @@ pub enum Step {
     SendGrade(u8, u8, Grade),
     /// The monitoring window ends without a grade.
     WindowOver(u8),
-    /// A person resolves an entry. True means settled, false means failed.
+    /// A user resolves an entry. True means settled, false means failed.
     Resolve(u8, bool),
-    /// A person asks for an undo.
+    /// A user asks for an undo.
     RequestUndo(u8),
     /// An agent withdraws its action, because the incident is over.
     AgentWithdraws(u8),
     /// An actuator withdraws a permit, because the cluster would refuse the change.
     ActuatorWithdraws(u8, u8),
-    /// A person sets STOP. True means that undos are allowed.
+    /// A user sets STOP. True means that undos are allowed.
     Stop(bool),
-    /// A person sends a release.
+    /// A user requests the release of STOP.
     SendRelease,
-    /// A person consents to an agent's next phase.
+    /// A user requests an agent's promotion to the next phase.
     SendPromotion(u8),
     /// A cooldown ends.
     CooldownOver(u8),
@@ -89,7 +89,7 @@ pub enum Step {
     BeginReading(u8),
     /// An observer reads the cluster and posts the facts.
     Read(u8),
-    /// Others take a pod down.
+    /// A cause outside Picket takes a pod down.
     Disrupt,
     /// The pods that an action took down come back.
     PodsRecover(u8),
@@ -101,7 +101,7 @@ pub enum Step {
     RestoreFence(u8),
     /// An actuator's journal is uploaded.
     Upload(u8),
-    /// An actuator's journal is lost and waived.
+    /// An actuator's journal is lost, and a user lets the restore finish without it.
     Waive(u8),
     /// The longest cooldown and `act_deadline` pass.
     RestoreDelayPasses,

@@ -6,11 +6,11 @@ use crate::invariant::Invariant;
 use crate::rules::Rule;
 use crate::setup::Setup;
 
-/// Shows that a rule is necessary: without it, an invariant is violated.
+/// A test case that shows that a rule is necessary: with the rule off, an invariant is violated.
 #[derive(Copy, Clone, Debug)]
 pub struct Switch {
     pub rule: Rule,
-    /// Rules that mask it and are turned off too.
+    /// Other rules that would hide the violation, and are therefore turned off too.
     pub masked_by: &'static [Rule],
     pub setup: Setup,
     /// The invariant that is violated.

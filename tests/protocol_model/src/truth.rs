@@ -30,9 +30,9 @@ pub struct GroundTruth {
     pub newest: (u8, u8, u8),
     /// True if a STOP without permission for undos was set and has not been released.
     pub undos_withheld: bool,
-    /// Actions whose workload needs a person's approval, as bits.
+    /// Actions whose workload needs manual approval, as bits.
     pub guarded: u8,
-    /// The stop epoch under which a person consented to each agent's phase.
+    /// The stop epoch under which a user consented to each agent's phase.
     pub consent: [u8; AGENTS],
 }
 

@@ -13,7 +13,7 @@ use stateright::Property;
 pub enum Witness {
     /// An action was claimed, landed and was reported.
     Applied,
-    /// An action was proven absent.
+    /// An action's writes were proven not to have taken effect.
     ProvenAbsent,
     /// The outcome of an action is unknown.
     Indeterminate,
@@ -25,11 +25,11 @@ pub enum Witness {
     Settled,
     /// An action with a regression was undone.
     RolledBack,
-    /// An undo failed, which pages a person.
+    /// An undo failed, which pages a user.
     UndoFailed,
     /// An action landed partially and was undone.
     PartUndone,
-    /// An action was claimed after a person's approval.
+    /// An action was claimed after a user's approval.
     ApprovedClaim,
     /// An action was claimed after a STOP was released.
     ClaimAfterRelease,
@@ -43,7 +43,7 @@ pub enum Witness {
     SecondObserverFacts,
     /// The grade of a second observer settled an action.
     SecondObserverGrade,
-    /// A second actuator proved a claim of the first one.
+    /// A second actuator determined the outcome of the first actuator's claim.
     TakenOver,
     /// An action was claimed after a restore.
     ClaimAfterRestore,
@@ -51,11 +51,12 @@ pub enum Witness {
     FoundInJournal,
     /// An action landed after other automation had written under its lease.
     AfterOther,
-    /// After a person resolved an entry, its fence was confirmed and the next action got the scope.
+    /// After a user resolved an entry, its fence was confirmed and the next action got the scope.
     ResolvedThenFenced,
     /// Both writes of an action landed.
     BothWrites,
-    /// Absence was proven on a newer version, because the generation was unchanged.
+    /// A write was ruled out on a newer version of the target, because the generation was
+    /// unchanged.
     AbsentLater,
     /// An action landed on a newer version than its claim names.
     AppliedOnRetry,
@@ -69,7 +70,7 @@ pub enum Witness {
     WithdrawnForNext,
     /// A settled action was undone.
     UndoneLate,
-    /// Harm was found after a good grade, and its undo failed, which pages a person.
+    /// Harm was found after a good grade, and its undo failed, which pages a user.
     LateHarmPaged,
 }
 

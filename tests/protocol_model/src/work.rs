@@ -8,7 +8,7 @@ use crate::state::State;
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub struct Write {
     pub sink: u8,
-    /// The content that it leaves.
+    /// The target's content after the write.
     pub content: u8,
 }
 
@@ -41,8 +41,8 @@ pub fn writes_of(setup: &Setup, s: &State, slot: u8) -> impl Iterator<Item = Wri
     })
 }
 
-/// Returns the content of a target after the parent's writes that landed. This is the
-/// after-value in the receipt.
+/// Returns the content that the original action's applied writes left in a target. The action's
+/// receipt records this value.
 #[must_use]
 pub fn content_after_parent_writes(setup: &Setup, s: &State, parent: u8, sink: u8) -> Option<u8> {
     let landed = s.coordinator.entries[parent as usize]?.landed;
@@ -64,8 +64,8 @@ pub struct WriteEvidence {
     pub missing: Option<u8>,
 }
 
-/// Reads all targets of an entry. The stamp, or content that equals the write's,
-/// shows that a write landed.
+/// Reads all targets of an entry. A write took effect if its target has the entry's action id or
+/// the written content.
 #[must_use]
 pub fn read_targets(setup: &Setup, s: &State, id: Id) -> WriteEvidence {
     let mut seen = WriteEvidence {
@@ -79,8 +79,8 @@ pub fn read_targets(setup: &Setup, s: &State, id: Id) -> WriteEvidence {
         let stamped = target
             .stamp
             .is_some_and(|stamp| stamp.is_indistinguishable_from(id, setup.rules));
-        // With several writes to one target, the stamp proves only the first one. The last one must
-        // be visible in the content.
+        // With several writes to one target, the action id proves only the first one. The last one
+        // must be visible in the content.
         let follows = writes.clone().take(index).any(|w| w.sink == write.sink);
         let last = writes.clone().filter(|w| w.sink == write.sink).last();
         if last.is_some_and(|w| target.content == w.content) || (stamped && !follows) {

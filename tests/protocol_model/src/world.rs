@@ -176,7 +176,7 @@ pub fn read_and_post_facts(setup: &Setup, s: &mut State, observer: usize) -> boo
     true
 }
 
-/// Others take a pod down.
+/// Takes a pod down for a reason outside Picket.
 pub fn take_down_foreign_pod(setup: &Setup, s: &mut State) -> bool {
     if s.counts.foreign_disruptions == setup.bounds.foreign_disruptions {
         return false;

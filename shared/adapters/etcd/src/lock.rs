@@ -74,7 +74,7 @@ impl EtcdLock {
             .map_err(|error| members.port_error(error))
     }
 
-    /// Applies one deadline to all requests of a call.
+    /// Applies one deadline to all etcd requests of a lock operation.
     async fn with_deadline<T>(
         &self,
         call: impl Future<Output = PortResult<T>> + Send,

@@ -70,7 +70,7 @@ pub(super) enum Request {
     DeleteKey,
 }
 
-/// The oldest key with a prefix.
+/// The oldest key under a scope's prefix. The client that created this key holds the lock.
 pub(super) struct LockOwner {
     pub key: Vec<u8>,
     pub holder: Vec<u8>,
@@ -124,8 +124,8 @@ impl CallError {
         )
     }
 
-    /// Tokens expire after some minutes, and when accounts change. etcd has no code for the second
-    /// case.
+    /// Returns true if etcd rejected the auth token. Tokens expire after a few minutes and when
+    /// accounts change. etcd has no status code for the second case.
     pub fn is_expired_token(&self) -> bool {
         matches!(self, Self::Status { code, message } if *code == code::UNAUTHENTICATED || message.contains("auth store is old"))
     }

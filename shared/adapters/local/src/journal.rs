@@ -1,4 +1,5 @@
-//! The actuator's journal on disk: one file per entry, and the highest token seen per scope.
+//! The actuator's journal on disk: one file per entry, and the highest fencing token seen per
+//! scope.
 
 use picket_core::ids::EntryId;
 use picket_core::ports::{Journal, JournalEntry, PortError, PortResult};

@@ -66,7 +66,8 @@ impl WorkReporter for BusReporter {
     }
 }
 
-/// Sends the newest report, but only if a step has finished since the previous one.
+/// Publishes the newest progress report whenever the component has finished a step since the last
+/// report.
 async fn send_reports<B: Bus, F: Future<Output = PortResult<B>> + Send>(
     mut reports: watch::Receiver<PartReport>,
     mut connect: impl FnMut() -> F,

@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout};
 
 /// The maximum number of stored calls. No new call starts while this many are in flight.
 const STORED_CALLS_MAX: usize = 64;
-/// The model gets the rest of the deadline after the connection is established.
+/// The timeout for connecting to the model server. It is part of the call's overall deadline.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Debug)]

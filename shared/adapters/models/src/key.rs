@@ -5,7 +5,7 @@ use picket_files::{TokenFile, word};
 use std::fmt;
 use std::sync::Arc;
 
-/// `Debug` does not print the key.
+/// The API key for a model provider. `Debug` does not print it.
 #[derive(Clone)]
 pub struct ApiKey(KeySource);
 

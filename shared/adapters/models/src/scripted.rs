@@ -35,7 +35,7 @@ struct ServerState {
     script: Arc<ResponseScript>,
 }
 
-/// The server stops when its runtime does.
+/// An in-process model server. It stops when the Tokio runtime shuts down.
 pub(super) struct ScriptedServer {
     /// The base URL, including the API version.
     pub address: String,

@@ -36,7 +36,7 @@ pub(super) fn describe_missing_model(model: &str, list: &Value) -> Option<String
     ))
 }
 
-/// The names appear in logs and chat, so the server must not be able to pass other text.
+/// Model names from the server appear in logs and chat messages, so arbitrary text is rejected.
 fn is_valid_model_name(id: &str) -> bool {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-._:/".contains(c);
     (1..=64).contains(&id.len()) && id.chars().all(is_allowed)

@@ -34,7 +34,7 @@ pub(super) fn decode(payload: &[u8], gzip: bool) -> Result<SignalBatch, String> 
         .map_err(|error| error.to_string())?;
     if text.len() as u64 > DECOMPRESSED_BYTES_MAX {
         return Err(format!(
-            "it decompresses to more than {DECOMPRESSED_BYTES_MAX} bytes"
+            "the payload decompresses to more than {DECOMPRESSED_BYTES_MAX} bytes"
         ));
     }
     serde_json::from_slice(&text).map_err(|error| error.to_string())

@@ -1,5 +1,5 @@
-//! Requests and answers between the processes of a mesh. The NATS server forwards them and does not
-//! store them.
+//! Request-reply messaging between Picket's processes. The NATS server forwards these messages and
+//! does not store them.
 
 use super::bus::JetStreamBus;
 use async_nats::{Client, Request, RequestError, RequestErrorKind, Subject, Subscriber};
@@ -128,7 +128,7 @@ fn decompress_answer(packed: &[u8]) -> Result<Vec<u8>, String> {
         .map_err(|error| error.to_string())?;
     if text.len() as u64 > ANSWER_BYTES_MAX {
         Err(format!(
-            "it decompresses to more than {ANSWER_BYTES_MAX} bytes"
+            "the answer decompresses to more than {ANSWER_BYTES_MAX} bytes"
         ))
     } else {
         Ok(text)

@@ -1,4 +1,5 @@
-//! Defines the two streams and verifies that the server has applied their settings.
+//! Defines the JetStream streams for telemetry and topics, and verifies that the server has applied
+//! their settings.
 
 use async_nats::jetstream::Context;
 use async_nats::jetstream::stream::{Config, DiscardPolicy, RetentionPolicy, StorageType, Stream};
@@ -9,7 +10,7 @@ pub(super) const TELEMETRY_STREAM: &str = "TELEMETRY";
 /// The stream with the latest value of each topic.
 pub(super) const TOPICS_STREAM: &str = "PICKET_TOPICS";
 
-/// The limits of the streams. All processes of a mesh use the same values.
+/// The limits of the JetStream streams. All Picket processes use the same values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StreamSettings {
     /// The maximum size of telemetry on disk. At this size, publishing returns `Full` until old

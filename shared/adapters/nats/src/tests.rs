@@ -368,7 +368,7 @@ async fn questions_reach_one_process_that_answers() {
     // The server handles the messages of one connection in order, so it has both subscriptions
     // once it has responded to this.
     owner.ask("picket.other", Vec::new()).await.unwrap_err();
-    // Longer than the server accepts without compression.
+    // This payload exceeds the server's size limit unless it is compressed.
     let long = vec![b'x'; 3 << 20];
     let expected = long.clone();
     let answering = tokio::spawn(async move {

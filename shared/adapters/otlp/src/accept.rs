@@ -89,7 +89,7 @@ impl Refusal {
     }
 }
 
-/// The part of the gateway that both protocols share.
+/// Authenticates, limits and publishes the requests of both the gRPC and the HTTP server.
 #[derive(Debug)]
 pub(super) struct RequestIntake<I> {
     ingestor: Arc<I>,

@@ -1,5 +1,5 @@
-//! Finds the subject of an alert from its labels. Prometheus mixes an exporter's labels with those
-//! of the measured object, and only the latter are used.
+//! Finds the object that an alert is about from the alert's labels. Prometheus mixes an exporter's
+//! labels with those of the measured object, and only the latter are used.
 
 use super::resource::owner_of_pod;
 use std::collections::BTreeMap;
@@ -42,8 +42,8 @@ const SERVICE_LABELS: [&str; 6] = [
     "k8s_app",
     "job",
 ];
-/// Prometheus adds this prefix if the exporter and the object have the same label. If any of these
-/// is present, the unprefixed labels describe the exporter.
+/// Prometheus adds the prefix `exported_` if the exporter and the measured object have the same
+/// label. If any of these labels is present, the unprefixed labels describe the exporter.
 const EXPORTED_LABELS: [&str; 6] = [
     "exported_namespace",
     "exported_pod",

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 pub const BATCH_SIGNALS_MAX: usize = 512;
 /// The size limit of a batch as JSON: half of the default payload limit of NATS.
 pub const BATCH_BYTES_MAX: usize = 512 * 1024;
-/// Room for a batch's own fields.
+/// Bytes reserved for the fields of a batch other than its signals.
 const BATCH_OVERHEAD_BYTES: usize = 4_096;
 
 /// Signals of a request that were not accepted, by reason.
@@ -36,7 +36,7 @@ impl Rejected {
     }
 }
 
-/// Gathers signals of one request.
+/// Collects the signals of one request into batches.
 pub struct Batches {
     cluster: ClusterName,
     open: BTreeMap<(String, SignalKind), (Vec<Signal>, usize)>,

@@ -1,4 +1,4 @@
-//! Finds the subject of a Falco event from its fields.
+//! Finds the workload or node that a Falco event is about from the event's fields.
 
 use super::attributes::sanitize;
 use super::resource::owner_of_pod;

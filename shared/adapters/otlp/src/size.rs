@@ -7,21 +7,21 @@ use picket_core::signal::{
 };
 use std::collections::BTreeMap;
 
-/// Space for the names of a signal's fields, and for its numbers outside lists.
+/// Bytes reserved for a signal's field names and scalar numbers.
 const SIGNAL_OVERHEAD_BYTES: usize = 330;
-/// Space for a number in a list.
+/// Bytes reserved for each number in a list.
 const NUMBER_BYTES: usize = 25;
 
-/// For each byte of a text, the bytes that JSON adds to escape it.
+/// For each byte value, the number of extra bytes that its JSON escape sequence needs.
 static ESCAPE_BYTES: [u8; 256] = {
     let mut added = [0; 256];
-    // `\u001f`
+    // Control characters have six-byte escapes such as `\u001f`.
     let mut control = 0;
     while control < b' ' as usize {
         added[control] = 5;
         control += 1;
     }
-    // `\n`
+    // These characters have two-byte escapes such as `\n`.
     let short = b"\"\\\n\r\t\x08\x0c";
     let mut at = 0;
     while at < short.len() {

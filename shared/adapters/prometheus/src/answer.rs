@@ -91,11 +91,11 @@ fn response_error(reply: &Reply) -> PortError {
             what: SERVER_NAME.to_owned(),
         },
         300..=399 => refused_error(format!(
-            "it answers with a redirect (status {status}), perhaps to a sign-in page; check \
-             prometheus_url"
+            "the server responded with a redirect (status {status}), perhaps to a sign-in page; \
+             check prometheus_url"
         )),
         401 | 403 => refused_error(format!(
-            "it does not accept the credentials (status {status}); check prometheus_token_file"
+            "the server rejected the credentials (status {status}); check prometheus_token_file"
         )),
         404 | 405 => refused_error(format!(
             "there is no query API at this address (status {status}); check prometheus_url"

@@ -1,4 +1,4 @@
-//! Runs a follower until the process exits.
+//! Polls a Prometheus server until the process exits.
 
 use super::follower::Follower;
 use super::server::{Prometheus, Transport};
@@ -14,9 +14,9 @@ const FIRST_RETRY_PAUSE_MS: u64 = 5_000;
 /// Maximum pause after repeated failures.
 const RETRY_PAUSE_MAX_MS: u64 = 300_000;
 
-/// Reads the Prometheus server of `cluster` through the transport from `connect`, and publishes its
-/// measures and the samples of the series in `samples` on `bus`. Never returns. After a failure, it
-/// tries again with increasing pauses, and logs only the first of consecutive failures.
+/// Polls the Prometheus server of `cluster` through the transport from `connect`. Publishes the
+/// metrics for detection, and the raw samples of the series in `samples`, on `bus`. Never returns.
+/// Retries with backoff after a failure, and logs only the first of consecutive failures.
 pub async fn follow<T, F, B>(
     cluster: Cluster,
     connect: impl Fn() -> F + Send,

@@ -25,7 +25,7 @@ const HISTORY_MAX_MS: i64 = 3_600_000;
 const INTERVALS_PER_QUERY_MAX: i64 = 20;
 /// The pause between past intervals, which leaves room on the bus for other publishers.
 const HISTORY_PUBLISH_PAUSE: Duration = Duration::from_millis(20);
-/// The follower backs off after this many queries have timed out.
+/// The poller backs off after this many queries have timed out.
 const QUERY_TIMEOUTS_MAX: u32 = 3;
 
 /// Publishes one cluster's metrics from a Prometheus server.
@@ -105,7 +105,7 @@ impl<T: Transport, B: Bus> Follower<T, B> {
             .await
     }
 
-    /// Returns the topic that stores the last published time. The follower resumes there after a
+    /// Returns the topic that stores the last published time. The poller resumes there after a
     /// restart.
     fn progress_topic(&self) -> String {
         format!("prometheus.{}", clean_token(self.cluster.as_str()))
@@ -121,7 +121,8 @@ impl<T: Transport, B: Bus> Follower<T, B> {
         Ok(entry.and_then(|text| text.parse().ok()).map(Timestamp))
     }
 
-    /// The shortest interval of all measures; the others are multiples of it, or nearly so.
+    /// Returns the polling interval: the shortest scrape interval among the server's metrics. The
+    /// other intervals are roughly multiples of it.
     fn interval_ms(&self) -> i64 {
         let present = self.survey.iter().flat_map(|survey| &survey.present);
         present
@@ -184,9 +185,9 @@ impl<T: Transport, B: Bus> Follower<T, B> {
         Ok(())
     }
 
-    /// Returns the points of all measures after `from` and up to `until`, grouped by time. A
-    /// measure whose query fails is skipped until the follower next surveys the server's measures,
-    /// so that it does not block the others.
+    /// Returns the points of all metrics after `from` and up to `until`, grouped by time. A metric
+    /// whose query fails is skipped until the next discovery of the server's metrics, so that it
+    /// does not block the others.
     async fn query_points(
         &mut self,
         from: Timestamp,
@@ -244,7 +245,7 @@ impl<T: Transport, B: Bus> Follower<T, B> {
             return Ok(points);
         };
         if answered == 0 || slow >= QUERY_TIMEOUTS_MAX {
-            // The server is failing, not an individual measure.
+            // No query succeeded, so the server itself is failing.
             if answered == 0 {
                 self.survey = None;
             }

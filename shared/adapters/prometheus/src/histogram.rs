@@ -25,7 +25,7 @@ pub(super) fn from_cumulative_buckets(mut buckets: Vec<(f64, f64)>) -> Option<Me
         .collect();
     buckets.pop();
     let bounds = buckets.into_iter().map(|(bound, _)| bound).collect();
-    // The start time is unknown. So is the sum, which no component reads.
+    // The start time and the sum are unknown. No component reads the sum.
     Some(MetricValue::Histogram {
         bounds,
         counts,

@@ -1,11 +1,11 @@
-//! Defines the queries that turn the metrics of exporters and proxies into the measures that
+//! Defines the queries that turn the metrics of exporters and proxies into the metrics that
 //! detection uses.
 //!
 //! Queries aggregate on the server, to one series per container or, for requests, per pod, status
 //! class, callee and bucket. This removes duplicates from Prometheus pairs, kubelets that are
 //! scraped twice, and replicated exporters. `signals` reads the remaining labels.
 
-/// How the series of a measure are read.
+/// How the result of a metric's query is interpreted.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub(super) enum MeasureKind {
     Gauge,
@@ -18,7 +18,7 @@ pub(super) enum MeasureKind {
 /// A metric for detection and the query that produces it.
 #[derive(Clone, Debug)]
 pub(super) struct Measure {
-    /// The series that the query requires. Its scrape interval is the interval of the measure.
+    /// The series that the query requires. Its scrape interval is the interval of the metric.
     pub source: &'static str,
     /// The metric name that detection uses.
     pub name: &'static str,
@@ -53,7 +53,7 @@ const CONTAINER_LABELS: &str =
 /// Excludes cAdvisor's series for whole pods and for the pause container.
 const APP_CONTAINER_SELECTOR: &str = r#"{container!="", container!="POD"}"#;
 
-/// Returns a measure for the raw samples of a series, deduplicated across Prometheus replicas.
+/// Returns a query for the raw samples of a series, deduplicated across Prometheus replicas.
 pub(super) fn raw_sample_measure(source: &'static str) -> Measure {
     Measure {
         source,
@@ -64,7 +64,7 @@ pub(super) fn raw_sample_measure(source: &'static str) -> Measure {
     }
 }
 
-/// Returns all measures. If several count the same requests of a pod, the first one wins, so
+/// Returns all queries. If several count the same requests of a pod, the first one wins, so
 /// application metrics come before proxy metrics.
 pub(super) fn all_measures() -> Vec<Measure> {
     let gauge = |source, name, unit, query| Measure {
@@ -261,7 +261,7 @@ fn with_status_class(query: String, statuses: &[&str]) -> String {
     })
 }
 
-/// Returns the measures for incoming requests, counted by the pods or their sidecar proxies.
+/// Returns the queries for incoming requests, counted by the pods or their sidecar proxies.
 fn incoming_request_measures() -> Vec<Measure> {
     let own = |family, source, unit, statuses, kept| RequestHistogram {
         family,
@@ -332,7 +332,7 @@ fn incoming_request_measures() -> Vec<Measure> {
         .collect()
 }
 
-/// Returns the measures for outgoing requests, counted by proxies and ingress controllers.
+/// Returns the queries for outgoing requests, counted by proxies and ingress controllers.
 fn outgoing_request_measures() -> Vec<Measure> {
     let all = [
         RequestHistogram {

@@ -8,16 +8,16 @@ const PODS_MAX: usize = 50_000;
 /// A pod may switch to another source after this long without a point from its current one.
 const STALE_AFTER_MS: i64 = 600_000;
 
-/// The requests of a pod behind a proxy appear in two series. The choice between them must be
-/// stable, because switching would look like a counter reset.
+/// Remembers which series supplies each pod's request metrics. A pod behind a proxy has two such
+/// series, and switching between them would look like a counter reset.
 #[derive(Debug, Default)]
 pub(super) struct RequestSources {
-    /// By namespace, pod and measure.
+    /// The selected series and the time of its last point, by namespace, pod and metric name.
     known: BTreeMap<(String, String, &'static str), (&'static str, Timestamp)>,
 }
 
 impl RequestSources {
-    /// Returns whether `source` is selected for this measure of the pod. The first source seen is
+    /// Returns whether `source` is selected for this metric of the pod. The first source seen is
     /// selected.
     pub fn select(
         &mut self,

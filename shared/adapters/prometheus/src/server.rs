@@ -33,7 +33,7 @@ pub trait Transport: Send + Sync {
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub struct Range {
     pub first: Timestamp,
-    /// Inclusive.
+    /// The last evaluation time, inclusive.
     pub last: Timestamp,
     pub step_ms: i64,
 }

@@ -26,7 +26,7 @@ pub(super) struct PointConverter<'a> {
 }
 
 impl PointConverter<'_> {
-    /// Returns the points of a measure. Skips values that are not finite.
+    /// Converts the result of a query to metric points. Skips values that are not finite.
     pub fn points(&mut self, measure: &Measure, series: Vec<Series>) -> Vec<MetricPoint> {
         match measure.kind {
             MeasureKind::Gauge => series

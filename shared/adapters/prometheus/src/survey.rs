@@ -1,4 +1,4 @@
-//! Discovers which measures a server provides, and their scrape intervals.
+//! Discovers which of the metrics for detection a server provides, and their scrape intervals.
 
 use super::measures::{Measure, all_measures, raw_sample_measure, with_matchers};
 use super::server::{Prometheus, SERVER_NAME, Transport};
@@ -6,7 +6,7 @@ use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
-/// How long the discovered measures are cached. The follower notices new exporters and changed
+/// How long the discovered metrics are cached. The poller notices new exporters and changed
 /// intervals after this time.
 const SURVEY_TTL_MS: i64 = 600_000;
 /// The shorter cache time that applies while some series are too new to determine their interval.
@@ -22,11 +22,11 @@ const CLUSTER_NAMES_MAX: usize = 5;
 pub(super) struct AvailableMeasure {
     pub measure: Measure,
     pub interval_ms: i64,
-    /// Whether the query has failed since the survey.
+    /// Whether the query has failed since the metrics were last discovered.
     pub has_failed: bool,
 }
 
-/// The measures that a server provides.
+/// The metrics for detection that a Prometheus server was found to provide.
 #[derive(Debug)]
 pub(super) struct MeasureSurvey {
     pub present: Vec<AvailableMeasure>,
@@ -34,7 +34,7 @@ pub(super) struct MeasureSurvey {
 }
 
 impl MeasureSurvey {
-    /// Sends one query for each source series of the measures and for each of `samples`.
+    /// Sends one query for each series that detection needs and for each of `samples`.
     pub async fn new<T: Transport>(
         server: &Prometheus<T>,
         matchers: &str,
@@ -140,8 +140,8 @@ async fn require_one_cluster<T: Transport>(
         .map(String::as_str);
     let named: Vec<_> = names.take(CLUSTER_NAMES_MAX).collect();
     let why = format!(
-        "it holds series of {} clusters ({}, …): set prometheus_matchers to choose one, such as \
-         cluster=\"{}\"",
+        "the server has series of {} clusters ({}, …): set prometheus_matchers to choose one, such \
+         as cluster=\"{}\"",
         answer.len(),
         named.join(", "),
         named.first().unwrap_or(&"NAME")

@@ -59,7 +59,7 @@ pub(super) fn parse_points(
         };
         let (Some(at), Some(value)) = (row.cells.get(columns.at), row.cells.get(columns.value))
         else {
-            return Err(malformed("it has fewer cells than the header".to_owned()));
+            return Err(malformed("the row is shorter than the header".to_owned()));
         };
         let at = parse_time(at.trim()).ok_or_else(|| {
             malformed(format!(
@@ -78,7 +78,8 @@ pub(super) fn parse_points(
             value,
         });
     }
-    // Removes points from before the first one. A few series step back because of clock changes.
+    // Drops points that are earlier than the first row. In a few series, a clock change makes time
+    // go backwards.
     points.retain(|point| point.offset_ms >= 0);
     Ok(points)
 }

@@ -37,7 +37,7 @@ pub struct Recording {
     pub requests: Vec<StoredRequest>,
 }
 
-/// A request that a sender would make at one moment.
+/// An OTLP request to replay, and the time at which to send it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Frame {
     /// Time since the start of the recording, in milliseconds.

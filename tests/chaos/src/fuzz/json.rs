@@ -105,7 +105,8 @@ fn deeply_nested_value(rng: &mut ChaCha8Rng) -> Value {
     })
 }
 
-/// Changes one node of `tree`. It may be replaced by a part of `other`.
+/// Mutates one random node of `tree`. One possible mutation replaces the node with a subtree of
+/// `other`.
 pub fn mutate_one_node(tree: &mut Value, other: &Value, rng: &mut ChaCha8Rng) {
     let place = nth_node(tree, rng.random_range(0..count_nodes(tree)));
     match rng.random_range(0..10) {

@@ -35,7 +35,7 @@ impl Mutator {
         bytes
     }
 
-    /// Changes the bytes of a message in a few places. It may end with a part of `other`.
+    /// Mutates `message` at a few random positions. The result may end with a part of `other`.
     pub fn bytes(&mut self, message: &[u8], other: &[u8]) -> Vec<u8> {
         let mut bytes = message.to_vec();
         for _ in 0..self.rng.random_range(1..4) {

@@ -52,8 +52,8 @@ pub fn record_and_send_claim(setup: &Setup, s: &mut State, actuator: usize, slot
     true
 }
 
-/// An action must have something to change. An undo requires the state that its parent left;
-/// otherwise a person must handle it.
+/// Returns true if the entry can run. An action must have something to change. An undo requires
+/// that the targets are still as the original action left them; otherwise a user must handle it.
 fn is_applicable(setup: &Setup, s: &State, slot: u8) -> bool {
     let mut writes = writes_of(setup, s, slot);
     if !is_undo(slot) {

@@ -17,8 +17,8 @@ const fn applied_verdict(seen: WriteEvidence) -> Verdict {
     }
 }
 
-/// Returns the verdict once a fence ensures that no further write can land. `landed` has a bit for
-/// each write that did.
+/// Returns the verdict once a raised fencing token rules out further writes. `landed` is a bitmask
+/// of the writes that took effect.
 const fn verdict_after_fence(landed: u8) -> Verdict {
     if landed == 0 {
         Verdict::Absent
@@ -96,7 +96,8 @@ fn fence_precondition(
     }
 }
 
-/// Delivers a fence to its target. The answer reaches the actuator if `answered` is true.
+/// Delivers a request to raise a target's fencing token. The response reaches the actuator if
+/// `answered` is true.
 pub fn deliver_fence(
     setup: &Setup,
     s: &mut State,

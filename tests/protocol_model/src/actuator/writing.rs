@@ -66,15 +66,15 @@ pub(super) fn send_write(
 /// A write in flight.
 #[derive(Copy, Clone, Debug)]
 pub struct InFlightWrite {
-    /// The entry that it belongs to.
+    /// The ledger entry that the write belongs to.
     pub id: Id,
     /// Its index among the entry's writes.
     pub write: u8,
     pub sink: u8,
     pub token: u8,
-    /// The version that it may replace.
+    /// The version that the target must have for the write to succeed.
     pub precondition: u8,
-    /// The content that it writes.
+    /// The target's new content.
     pub content: u8,
 }
 
@@ -169,7 +169,7 @@ fn scope_has_new_holder(setup: &Setup, s: &State, slot: u8) -> bool {
         })
 }
 
-/// Checks I1 in the ledger: no two actions that may still take effect share a scope.
+/// Checks invariant I1: no two actions that may still take effect share a scope.
 pub fn check_scopes(setup: &Setup, s: &mut State) {
     let live = |slot: usize| {
         s.coordinator.entries[slot]

@@ -18,8 +18,8 @@ pub const SEVERITY: Setup = Setup {
     ..Setup::BLANK
 };
 
-/// Workloads become protected while actions on them are pending, and the observer
-/// loses the rights to see that.
+/// Workloads become protected while actions on them are pending, and the observer loses the
+/// permissions to detect this.
 pub const GUARDS: Setup = Setup {
     name: "guards",
     acts: ACTIONS_ON_SAME_TARGET,
@@ -89,7 +89,7 @@ pub const BUDGET: Setup = Setup {
     ..Setup::BLANK
 };
 
-/// The same, with unknown outcomes that a person resolves.
+/// Like `BUDGET`, with unknown outcomes that a user resolves.
 pub const BUDGET_UNKNOWN: Setup = Setup {
     name: "budget, unknown ends",
     acts: CONCURRENT_ACTIONS,
@@ -130,8 +130,8 @@ pub const COOLDOWN: Setup = Setup {
     ..Setup::BLANK
 };
 
-/// The undo of a settled action waits for its scope, which other automation holds, while the budget
-/// goes to another action.
+/// The undo of a settled action waits for a scope that other automation holds. Meanwhile, another
+/// action uses the disruption budget.
 pub const LATE_BUDGET: Setup = Setup {
     name: "late undo, budget",
     acts: CONCURRENT_ACTIONS,

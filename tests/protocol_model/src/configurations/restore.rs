@@ -30,8 +30,8 @@ pub const RESTORE: Setup = Setup {
     ..Setup::BLANK
 };
 
-/// The same, with a lost journal that a person waives. The action may have been resolved before the
-/// restore, so its cooldown is running.
+/// Like `RESTORE`, but a user allows the restore to finish without a lost journal. The action may
+/// have been resolved before the restore, so its cooldown is running.
 pub const RESTORE_WAIVED: Setup = Setup {
     name: "restore, journals waived",
     acts: ACTIONS_ACROSS_RESTORE,

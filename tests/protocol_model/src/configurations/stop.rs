@@ -1,4 +1,4 @@
-//! Configurations in which a person presses STOP.
+//! Configurations in which a user presses STOP.
 
 use super::ZERO_BOUNDS;
 use crate::setup::{ActionSpec, Bounds, Phase, Setup};
@@ -24,7 +24,7 @@ pub const STOP: Setup = Setup {
     ..Setup::BLANK
 };
 
-/// An undo requested by a person, and a STOP.
+/// An undo requested by a user, and a STOP.
 pub const STOP_UNDO: Setup = Setup {
     name: "stop and undo",
     bounds: Bounds {
@@ -60,7 +60,7 @@ pub const STOP_KEEPING: Setup = Setup {
     ..Setup::BLANK
 };
 
-/// A STOP while writes are in flight and a person resolves unknown outcomes.
+/// A STOP while writes are in flight and a user resolves unknown outcomes.
 pub const STOP_LATE: Setup = Setup {
     name: "stop and late writes",
     bounds: Bounds {

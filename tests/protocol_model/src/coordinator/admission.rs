@@ -9,7 +9,7 @@ use crate::rules::Rule;
 use crate::setup::{ACTIONS_MAX, LEDGER_SLOTS, Phase, SCOPES, Setup, is_undo};
 use crate::state::State;
 
-/// Returns true if the entry needs a person's approval: because of the agent's phase,
+/// Returns true if the entry needs manual approval: because of the agent's phase,
 /// or because `always` is true.
 #[must_use]
 pub fn needs_approval(setup: &Setup, s: &State, slot: u8, always: bool) -> bool {
@@ -23,7 +23,7 @@ pub const fn is_severe(s: &State, slot: u8) -> bool {
     s.coordinator.severe & (1 << (slot as usize % ACTIONS_MAX)) != 0
 }
 
-/// Returns true if the workload currently needs a person's approval, or if that is unknown.
+/// Returns true if the workload currently needs manual approval, or if that is unknown.
 #[must_use]
 pub const fn is_guarded(setup: &Setup, s: &State, slot: u8) -> bool {
     let unknown = s.coordinator.blind && setup.rules.has(Rule::UnknownIsGuarded);
@@ -123,7 +123,7 @@ pub fn propose(setup: &Setup, s: &mut State, slot: u8) -> bool {
     true
 }
 
-/// A person's approval arrives.
+/// A user's approval arrives.
 pub fn approve(setup: &Setup, s: &mut State, id: Id, stop_epoch: u8) -> bool {
     let Some(entry) =
         super::entries::find(setup, s, id).filter(|e| e.state == EntryState::AwaitingApproval)
@@ -138,8 +138,7 @@ pub fn approve(setup: &Setup, s: &mut State, id: Id, stop_epoch: u8) -> bool {
         })
 }
 
-/// Continues with an approved entry whose evidence was refreshed, or with a
-/// queued entry whose turn it is.
+/// Advances an approved entry whose evidence was refreshed, or an entry at the front of the queue.
 pub fn advance_waiting_entry(setup: &Setup, s: &mut State, slot: u8) -> bool {
     let Some(mut entry) = s.coordinator.entries[slot as usize] else {
         return false;

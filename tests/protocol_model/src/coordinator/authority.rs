@@ -28,8 +28,7 @@ pub const fn register_observer(s: &mut State) -> u8 {
     s.coordinator.observer_epoch
 }
 
-/// A person's consent to the next phase arrives. It raises the phase by one step, and
-/// never while STOP is set.
+/// Handles a user's request to promote an agent to the next phase. Has no effect while STOP is set.
 pub fn promote(setup: &Setup, s: &mut State, agent: u8, to: Phase, stop_epoch: u8) -> bool {
     let phase = s.coordinator.phases[agent as usize];
     let one_step = matches!(
@@ -45,7 +44,7 @@ pub fn promote(setup: &Setup, s: &mut State, agent: u8, to: Phase, stop_epoch: u
     true
 }
 
-/// Facts arrive. They are dropped if newer facts are already known.
+/// Stores the cluster facts from an observer, unless newer facts are already known.
 pub fn receive_facts(setup: &Setup, s: &mut State, mut facts: Facts) -> bool {
     let order = (facts.epoch, facts.seq);
     if order > (s.truth.newest.0, s.truth.newest.1) {

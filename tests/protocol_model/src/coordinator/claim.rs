@@ -1,4 +1,5 @@
-//! Claims, where all conditions are checked for the last time.
+//! Handles claims. An actuator claims a permit right before it writes, and the coordinator checks
+//! all conditions once more.
 
 use super::admission::{is_approved, is_blocked_by_stop, is_guarded, is_severe, needs_approval};
 use super::entries::{find, transition_with};
@@ -15,7 +16,7 @@ use crate::setup::{Phase, SCOPES, SINKS, Setup, is_undo};
 use crate::sink::Reading;
 use crate::state::State;
 
-/// A claim arrives.
+/// Handles an actuator's request to execute a permitted entry.
 pub fn claim(
     setup: &Setup,
     s: &mut State,
@@ -50,7 +51,7 @@ fn holds_scopes(setup: &Setup, s: &State, slot: u8) -> bool {
         .all(|i| s.coordinator.leases[i] == Some(Holder::Entry(slot)))
 }
 
-/// Checks all conditions again.
+/// Returns true if the conditions for the entry's permit still hold.
 fn is_claim_allowed(setup: &Setup, s: &State, entry: &Entry) -> bool {
     let (slot, rules) = (entry.id.slot, setup.rules);
     let stop = !is_blocked_by_stop(setup, s, slot)

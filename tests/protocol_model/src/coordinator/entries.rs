@@ -9,11 +9,11 @@ use crate::rules::Rule;
 use crate::setup::{SCOPES, Setup, is_undo, parent_of};
 use crate::state::State;
 
-/// Granted tokens are even, and the fence of a claim is the odd number above. This leaves room for
-/// sixteen tokens per restore epoch.
+/// Each restore epoch has room for sixteen grants. A granted token is even, and the next odd number
+/// is used to fence off the writes of that claim.
 pub const TOKENS_PER_RESTORE: u8 = 32;
 
-/// Creates an entry without any decisions.
+/// Creates a ledger entry that has no approval, permit or claim yet.
 #[must_use]
 pub const fn new_entry(id: Id, state: EntryState) -> Entry {
     Entry {
@@ -81,7 +81,8 @@ pub fn reserves_budget(setup: &Setup, entry: &Entry) -> bool {
     entry.state.reserves() || is_waiting_for_fence(setup, entry)
 }
 
-/// Returns true if the scopes of `slot` are free or held by `heir_of`, which passes them on.
+/// Returns true if the scopes of `slot` are free, or held by the entry `heir_of`, from which `slot`
+/// inherits them.
 #[must_use]
 pub fn scopes_free(setup: &Setup, s: &State, slot: u8, heir_of: Option<u8>) -> bool {
     let wanted = setup.act(slot).scopes;
@@ -210,7 +211,7 @@ pub fn release_resources(setup: &Setup, s: &mut State, slot: u8, reserved: bool)
     }
 }
 
-/// The result of an undo decides the state of its parent.
+/// Updates the state of the original action with the result of its undo.
 fn update_parent(setup: &Setup, s: &mut State, parent: u8, child: EntryState) {
     let ended = matches!(
         child,

@@ -10,7 +10,8 @@ use crate::rules::Rule;
 use crate::setup::{Setup, is_undo};
 use crate::state::State;
 
-/// A grade arrives. A grade from a replaced observer is only recorded in the audit log.
+/// Handles an observer's grade of an action. A grade from a replaced observer is only recorded in
+/// the audit log.
 pub fn grade(setup: &Setup, s: &mut State, id: Id, epoch: u8, grade: Grade) -> bool {
     let is_current = epoch == s.coordinator.observer_epoch;
     let Some(entry) =
@@ -66,7 +67,7 @@ fn handle_late_regression(setup: &Setup, s: &mut State, entry: &Entry, is_curren
     !reversible || undo::begin_undo_of_settled(setup, s, slot)
 }
 
-/// No grade arrived before the end of the monitoring window.
+/// Ends an action's monitoring window when no grade has arrived in time.
 pub fn end_monitoring_window(setup: &Setup, s: &mut State, slot: u8) -> bool {
     s.coordinator.entries[slot as usize].is_some_and(|e| e.state == EntryState::Observing)
         && transition_with(setup, s, slot, Event::Inconclusive, |_| {})

@@ -1,4 +1,5 @@
-//! Budget, cooldown and ages: as the coordinator counts them, and according to the ground truth.
+//! Checks the disruption budget, cooldowns and the age of facts, both as the coordinator sees them
+//! and against the ground truth.
 
 use super::entries::reserves_budget;
 use crate::invariant::Invariant;
@@ -52,8 +53,8 @@ fn fits_budget(setup: &Setup, s: &State, slot: u8) -> bool {
             <= setup.budget
 }
 
-/// Returns true if an undo that waits for its scope may have its permit. The undo of a settled
-/// action has no reservation yet, and its parent has released its own.
+/// Returns true if the budget allows a permit for a queued undo. Only the undo of a settled action
+/// needs this check, because the original action has released its reservation.
 #[must_use]
 pub fn can_permit_undo(setup: &Setup, s: &State, undo: u8) -> bool {
     let late = s.coordinator.entries[parent_of(undo) as usize]
@@ -63,8 +64,8 @@ pub fn can_permit_undo(setup: &Setup, s: &State, undo: u8) -> bool {
         || (is_read_after_release(setup, s) && fits_budget(setup, s, undo))
 }
 
-/// Checks I4 with pods that are reserved or really taken down by Picket, pods of others from the
-/// newest reading, and the cost of this action.
+/// Checks invariant I4 (the disruption budget). Adds up the pods that Picket has reserved or taken
+/// down, the pods that others had taken down at the last reading, and the pods for this action.
 pub fn check_budget(setup: &Setup, s: &mut State, slot: u8) {
     let cost = setup.act(slot).cost;
     if cost > 0 && !is_undo(slot) {
@@ -77,7 +78,8 @@ pub fn check_budget(setup: &Setup, s: &mut State, slot: u8) {
     }
 }
 
-/// Checks I4 when pods go down, with all pods that are reserved or down.
+/// Checks invariant I4 (the disruption budget) when pods go down. Counts all pods that are reserved
+/// or down.
 pub fn check_disruption(setup: &Setup, s: &mut State) {
     let own = pods_taken_down(setup, reserved_action_bits(setup, s) | s.truth.down);
     s.broken.record_if(Invariant::I4, own > setup.budget);
@@ -107,7 +109,8 @@ pub fn is_read_after_release(setup: &Setup, s: &State) -> bool {
     setup.bounds.readings == 0 || !setup.rules.has(Rule::M10) || read_after
 }
 
-/// Returns true if no other action of its group is unresolved or was resolved recently.
+/// Returns true if no other action in the same cooldown group is unresolved or was resolved
+/// recently.
 #[must_use]
 pub fn cooldown_allows(setup: &Setup, s: &State, slot: u8) -> bool {
     if !setup.bounds.cooldowns || is_undo(slot) {
@@ -117,7 +120,7 @@ pub fn cooldown_allows(setup: &Setup, s: &State, slot: u8) -> bool {
     free && (!setup.rules.has(Rule::M11) || !has_unresolved_in_group(setup, s, slot))
 }
 
-/// Returns true if another action of its group was claimed and is not resolved.
+/// Returns true if another action in the same cooldown group was claimed and is not resolved.
 #[must_use]
 pub fn has_unresolved_in_group(setup: &Setup, s: &State, slot: u8) -> bool {
     let open =

@@ -1,4 +1,4 @@
-//! Results of claims: reports from actuators, expired deadlines, and resolutions by a person.
+//! Results of claims: reports from actuators, expired deadlines, and resolutions by a user.
 
 use super::entries::{find, release_resources, reserves_budget, transition_with};
 use super::undo;
@@ -11,8 +11,8 @@ use crate::setup::Setup;
 use crate::state::State;
 use crate::work::writes_of;
 
-/// A report arrives from the current actuator. It decides the entry if that is still `Claimed`;
-/// later reports can only confirm the fence.
+/// Handles a report from the current actuator. The report sets the outcome of an entry that is
+/// still `Claimed`. A later report can only confirm that no write is in flight.
 pub fn handle_report(setup: &Setup, s: &mut State, id: Id, epoch: u8, verdict: Verdict) -> bool {
     let Some(entry) = find(setup, s, id) else {
         return false;
@@ -71,8 +71,8 @@ pub fn handle_report(setup: &Setup, s: &mut State, id: Id, epoch: u8, verdict: V
     }
 }
 
-/// A late proof does not change the entry's state. It only confirms that nothing of the
-/// action is in flight any more.
+/// Records that none of the action's writes can still take effect. The entry's state does not
+/// change.
 fn confirm_fence(setup: &Setup, s: &mut State, id: Id) -> bool {
     let reserved =
         s.coordinator.entries[id.slot as usize].is_some_and(|e| reserves_budget(setup, &e));
@@ -84,13 +84,13 @@ fn confirm_fence(setup: &Setup, s: &mut State, id: Id) -> bool {
     true
 }
 
-/// `act_deadline` passes without a report.
+/// Handles a claim whose `act_deadline` has passed without a report.
 pub fn expire_claim(setup: &Setup, s: &mut State, slot: u8) -> bool {
     s.coordinator.entries[slot as usize].is_some_and(|e| e.state == EntryState::Claimed)
         && transition_with(setup, s, slot, Event::CannotTell, |_| {})
 }
 
-/// A person resolves an unknown outcome.
+/// A user resolves an unknown outcome.
 pub fn resolve(setup: &Setup, s: &mut State, slot: u8, settled: bool) -> bool {
     let event = if settled {
         Event::ResolveSettled

@@ -71,7 +71,7 @@ pub fn raise_fence(setup: &Setup, s: &mut State, sink: usize) -> bool {
 }
 
 /// An actuator uploads its journal. Claims made after the backup have an unknown
-/// outcome, so a person is paged.
+/// outcome, so a user is paged.
 pub fn upload_journal(setup: &Setup, s: &mut State, actuator: usize) -> bool {
     let Some(mut gates) = s.coordinator.gates.filter(|g| !g.uploaded[actuator]) else {
         return false;
@@ -106,8 +106,7 @@ pub fn upload_journal(setup: &Setup, s: &mut State, actuator: usize) -> bool {
     true
 }
 
-/// An actuator's disk was lost. A person waives its journal and takes
-/// responsibility for its contents.
+/// A user allows the restore to finish without the journal of an actuator whose disk was lost.
 pub fn waive_journal(setup: &Setup, s: &mut State, actuator: usize) -> bool {
     let Some(mut gates) = s
         .coordinator

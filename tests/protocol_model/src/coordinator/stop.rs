@@ -1,4 +1,4 @@
-//! STOP, which stays set until a person releases it.
+//! The emergency stop (STOP), which stays set until a user releases it.
 
 use super::entries::{is_waiting_for_fence, transition};
 use crate::invariant::Invariant;
@@ -33,7 +33,7 @@ pub fn stop(setup: &Setup, s: &mut State, keep_undos: bool) {
     s.coordinator.phases = [Phase::Observe; AGENTS];
 }
 
-/// A person's release arrives.
+/// Handles a user's request to release STOP.
 pub fn release(setup: &Setup, s: &mut State, stop_epoch: u8) -> bool {
     let meant = stop_epoch == s.coordinator.stop_epoch;
     let open = s.coordinator.gates.is_none_or(|g| g.are_met(setup.rules));
@@ -53,8 +53,8 @@ pub fn release(setup: &Setup, s: &mut State, stop_epoch: u8) -> bool {
     true
 }
 
-/// Checks I10 after a restore: the ledger must know every action that landed before it. Otherwise
-/// no one would follow up on it.
+/// Checks invariant I10 after a restore: the ledger must contain every action that took effect
+/// before the restore. Otherwise such an action would never be graded or undone.
 fn check_recovery(s: &mut State) {
     let restore_epoch = s.coordinator.restore_epoch as usize;
     for earlier in 0..restore_epoch.min(RESTORE_EPOCHS) {
@@ -66,7 +66,7 @@ fn check_recovery(s: &mut State) {
     }
 }
 
-/// Returns true if the page would show "stopped" instead of "stopping".
+/// Returns true if the dashboard would show "stopped" instead of "stopping".
 #[must_use]
 pub fn is_shown_stopped(setup: &Setup, s: &State) -> bool {
     s.coordinator.stopped

@@ -61,7 +61,7 @@ fn create_undo_entry(setup: &Setup, s: &mut State, slot: u8) -> bool {
     true
 }
 
-/// A person's request for an undo arrives.
+/// Handles a user's request to undo an action.
 pub fn begin_on_request(setup: &Setup, s: &mut State, id: Id, stop_epoch: u8) -> bool {
     let Some(entry) = find(setup, s, id) else {
         return false;

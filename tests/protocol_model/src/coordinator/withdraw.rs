@@ -8,8 +8,8 @@ use crate::rules::Rule;
 use crate::setup::{Setup, is_undo};
 use crate::state::State;
 
-/// A withdrawal arrives. `epoch` is that of the actuator, which can withdraw only a permit; `None`
-/// means that the agent withdraws its own action.
+/// Handles a request to withdraw an action. `epoch` identifies the requesting actuator, which can
+/// withdraw only a permitted action. `None` means that the agent withdraws its own action.
 pub fn withdraw(setup: &Setup, s: &mut State, id: Id, epoch: Option<u8>) -> bool {
     let Some(entry) = find(setup, s, id) else {
         return false;

@@ -12,7 +12,8 @@ use tokio::sync::Notify;
 /// How many keys are remembered for deduplication.
 const DEDUPE_KEYS_MAX: usize = 65_536;
 
-/// Clones share the bus. Publishing returns `Full` once it holds `batches_max` batches.
+/// An in-memory message bus. Clones share it. Publishing returns `Full` once the bus holds
+/// `batches_max` batches.
 #[derive(Clone, Debug)]
 pub struct InMemoryBus {
     state: Arc<Mutex<BusState>>,

@@ -1,4 +1,4 @@
-//! An outer lock in memory: for tests and virtual time.
+//! An in-memory implementation of `OuterLock` for tests and simulations.
 
 use crate::outer_lock::{ExpiryTracker, Stopwatch};
 use picket_core::ports::{OuterGrant, OuterLock, PortError, PortResult};
@@ -21,7 +21,7 @@ struct LockServerState {
     stopped: bool,
 }
 
-/// Clones share the server.
+/// A simulated lock server. Clones share its state.
 #[derive(Clone)]
 pub struct InMemoryLockServer {
     server: Arc<Mutex<LockServerState>>,

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::path::PathBuf;
 
-/// Settings that are `None` are not used.
+/// Credentials and TLS certificates for connecting to a lock server. Each is optional.
 #[derive(Clone, Default)]
 pub struct Access {
     /// The user name and password. An empty name selects the server's default user.

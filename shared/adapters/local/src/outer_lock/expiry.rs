@@ -73,7 +73,7 @@ impl ExpiryTracker {
         );
     }
 
-    /// Removes a lock that is lost or about to be released.
+    /// Stops tracking a lock that is lost or about to be released.
     pub fn end(&self, scope: &Scope, holder: &str) {
         self.lock().remove(&scope_and_holder(scope, holder));
     }

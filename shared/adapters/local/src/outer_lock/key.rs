@@ -4,7 +4,7 @@ use picket_core::scope::Scope;
 use sha2::{Digest as _, Sha256};
 use std::fmt::Write as _;
 
-/// Longer parts are hashed.
+/// A part of a key that is longer than this is replaced with its hash.
 const KEY_PART_BYTES_MAX: usize = 200;
 
 /// `PREFIX/ns/CLUSTER/NAMESPACE`, `PREFIX/cluster/CLUSTER` or `PREFIX/ext/SYSTEM/ID`. Every byte of

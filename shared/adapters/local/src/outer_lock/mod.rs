@@ -1,4 +1,5 @@
-//! Code that all outer locks share: key names, local expiry tracking and server credentials.
+//! Shared code for outer locks, the locks on etcd or Redis that Picket takes in addition to its own
+//! leases: key names, local expiry tracking and server credentials.
 
 mod access;
 #[cfg(any(test, feature = "test-support"))]

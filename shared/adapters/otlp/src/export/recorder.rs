@@ -18,11 +18,12 @@ const BUCKET_BOUNDS_S: [f64; 12] = [
 ];
 const CUMULATIVE_TEMPORALITY: i32 = AggregationTemporality::Cumulative as i32;
 
-/// Clones share their values.
+/// A `metrics` recorder whose values can be exported over OTLP. Clones share the values.
 #[derive(Clone)]
 pub struct OtlpRecorder {
     registry: Arc<Registry<Key, AtomicStorage>>,
-    /// The registry keeps the single values of a histogram only until they are added here.
+    /// Running totals of each histogram. The registry keeps individual observations only until they
+    /// are added to these totals.
     distributions: Arc<Mutex<BTreeMap<String, HistogramTotals>>>,
 }
 

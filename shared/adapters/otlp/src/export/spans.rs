@@ -1,4 +1,4 @@
-//! Spans that wait for their export.
+//! A bounded queue of spans to export.
 
 use super::{string_attribute, unix_nanos};
 use opentelemetry_proto::tonic::trace::v1::{Span, Status, span::SpanKind, status::StatusCode};
@@ -9,8 +9,8 @@ use std::time::SystemTime;
 /// A full queue fits into one request of the size that collectors accept by default.
 const QUEUED_SPANS_MAX: usize = 2048;
 
-/// The trace of a span. Processes that use the same key contribute to the same trace without
-/// passing a context to each other.
+/// The position of a span in its trace. Spans with the same key belong to the same trace, so
+/// processes need not pass a trace context to each other.
 #[derive(Clone, Debug)]
 pub enum TracePosition {
     Alone,

@@ -33,7 +33,7 @@ pub(crate) struct Label {
 /// `io.prometheus.write.v2.Request`, the message of version 2.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Request {
-    /// All texts of the request. Labels refer to them by their position.
+    /// The request's string table. Labels refer to its entries by index.
     #[prost(string, repeated, tag = "4")]
     pub symbols: Vec<String>,
     #[prost(message, repeated, tag = "5")]

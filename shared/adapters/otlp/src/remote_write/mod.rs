@@ -142,8 +142,8 @@ async fn ingest<I: TelemetryIngestor>(
         .iter()
         .filter_map(|(reason, what)| Some(format!("{} {what}", rejected.reasons.get(reason)?)))
         .collect();
-    // The gateway has accepted everything else. Prometheus does not repeat a request after this
-    // status.
+    // The valid samples are already published. Prometheus does not retry after the response that
+    // reports the invalid ones.
     Ok((written, (!wrong.is_empty()).then(|| wrong.join("; "))))
 }
 
@@ -245,7 +245,7 @@ impl SampleConverter {
     fn add_version_1(&mut self, request: &WriteRequest) -> Result<(), Refusal> {
         if !request.of_version_2.is_empty() {
             return Err(malformed_refusal(format!(
-                "this is version 2: send it with the content type \
+                "the body uses remote write version 2: send it with the content type \
                  `application/x-protobuf;proto={V2_MESSAGE_NAME}`"
             )));
         }

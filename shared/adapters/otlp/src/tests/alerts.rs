@@ -1,4 +1,5 @@
-//! Tests Alertmanager and Grafana messages, from their documentation and from reported cases.
+//! Tests Alertmanager and Grafana webhook messages taken from their documentation and from bug
+//! reports.
 
 use super::{CLOCK_START, FailingIngestor, published_signals, start_gateway, start_gateway_on_bus};
 use crate::{GatewayHandle, Reason};

@@ -315,7 +315,7 @@ async fn receives_node_disks_from_real_prometheus() {
     let mut disks = BTreeSet::new();
     let end = Instant::now() + Duration::from_secs(60);
     let mut beat = tokio::time::interval(Duration::from_millis(200));
-    // Waits for both measures, with more than one scrape each.
+    // Waits for both disk metrics, with more than one scrape each.
     while disks.len() < 4 {
         assert!(
             Instant::now() < end,

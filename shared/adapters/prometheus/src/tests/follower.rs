@@ -1,4 +1,4 @@
-//! Tests the queries and the output of a follower.
+//! Tests the queries and the output of the poller.
 
 use super::{EMPTY_RESPONSE, ScriptedTransport, matrix_response, parameter_value, reply};
 use crate::follower::Follower;
@@ -53,7 +53,7 @@ fn new_follower<T: Transport>(
     Follower::new(server, bus.clone(), "east".into(), "")
 }
 
-/// Steps until the follower has caught up, and returns its next pause.
+/// Steps until the poller has caught up, and returns its next pause.
 async fn catch_up<T: Transport>(
     follower: &mut Follower<T, InMemoryBus>,
     now: Timestamp,

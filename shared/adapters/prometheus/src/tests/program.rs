@@ -169,7 +169,7 @@ const SHOP_SERIES: [SeriesSpec; 33] = [
     ("kube_service_info service='web-front'", |_| Some(1.0)),
 ];
 
-/// Proxies, each with the histogram of one callee: (labels, metric).
+/// The request histograms of proxies, as (labels, metric name).
 const PROXY_HISTOGRAMS: [(&str, &str); 9] = [
     (
         "namespace='shop',pod='cart-1',reporter='destination',response_code='200'",

@@ -9,7 +9,7 @@ use picket_core::ids::ServiceId;
 use picket_core::signal::{MetricPoint, MetricValue};
 use picket_core::time::Timestamp;
 
-/// Converts a response with the first measure that has this name and source.
+/// Converts a response with the first metric query that has this name and source.
 fn convert_response(name: &str, source: &str, answer: &str) -> Vec<MetricPoint> {
     let measure = all_measures()
         .into_iter()
