@@ -2,17 +2,17 @@
 //! by commits, and cloud APIs for services outside the cluster.
 
 use crate::side_files;
-use crate::wiring::{Wiring, executor};
+use crate::wiring::{Wiring, build_kubernetes_executor};
 use picket_clouds::CloudExecutor;
 use picket_core::claim::ClaimedAction;
 use picket_core::config::Cluster;
 use picket_core::ids::{ClusterName, EntryId};
 use picket_core::outcome::Receipt;
-use picket_core::ports::{PortResult, Proof, RemediationExecutor, TargetSnapshot};
+use picket_core::ports::{EffectProof, PortResult, RemediationExecutor, TargetSnapshot};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
-use picket_gitops::{DeliveryWatch, GitOpsExecutor, Routed, Routes};
+use picket_gitops::{DeliveryWatch, GitOpsExecutor, NamespaceRoutes, RoutingExecutor};
 use picket_kubernetes::KubernetesExecutor;
 
 /// All executors for one cluster. The target of an action decides which one is used.
@@ -24,14 +24,14 @@ pub struct ClusterExecutor {
 /// Whether cluster objects are changed only through the API server, or also through git commits.
 enum ClusterRoute {
     Direct(KubernetesExecutor),
-    Routed(Box<Routed<KubernetesExecutor>>),
+    Routed(Box<RoutingExecutor<KubernetesExecutor>>),
 }
 
 /// Runs `$call` on the executor that handles the target of `$work`.
 macro_rules! dispatch {
     ($cluster_executor:expr, $work:expr, $executor:ident => $call:expr) => {
         match (&$cluster_executor.clouds, &$cluster_executor.cluster) {
-            (Some($executor), _) if $executor.handles($work) => $call,
+            (Some($executor), _) if $executor.has_target_for($work) => $call,
             (_, ClusterRoute::Direct($executor)) => $call,
             (_, ClusterRoute::Routed($executor)) => $call,
         }
@@ -45,20 +45,20 @@ impl ClusterExecutor {
     /// Returns an error if a file cannot be read, or if an executor cannot be created.
     pub fn new(wiring: &Wiring, cluster: &Cluster) -> anyhow::Result<Self> {
         let name = ClusterName::from(cluster.name.as_str());
-        let direct = executor(cluster)?;
+        let direct = build_kubernetes_executor(cluster)?;
         let route = match side_files::read_gitops_settings(&wiring.config, cluster)? {
             None => ClusterRoute::Direct(direct),
             Some(settings) => {
                 let git = GitOpsExecutor::open(
                     &settings,
                     &name,
-                    &wiring.data(&format!("git-{name}"))?,
-                    wiring.now(),
+                    &wiring.ensure_data_dir(&format!("git-{name}"))?,
+                    wiring.clock_fn(),
                 )?;
-                ClusterRoute::Routed(Box::new(Routed::new(
+                ClusterRoute::Routed(Box::new(RoutingExecutor::new(
                     direct,
                     git,
-                    Routes::of(&settings, &name),
+                    NamespaceRoutes::from_settings(&settings, &name),
                 )))
             }
         };
@@ -76,7 +76,7 @@ impl ClusterExecutor {
     pub fn delivery_watch(&self) -> Option<DeliveryWatch> {
         match &self.cluster {
             ClusterRoute::Direct(_) => None,
-            ClusterRoute::Routed(routed) => Some(routed.git().deliveries()),
+            ClusterRoute::Routed(routed) => Some(routed.gitops_executor().delivery_watch()),
         }
     }
 }
@@ -111,7 +111,7 @@ impl RemediationExecutor for ClusterExecutor {
         work: &Work,
         before: &TargetSnapshot,
         now: Timestamp,
-    ) -> PortResult<Proof> {
+    ) -> PortResult<EffectProof> {
         dispatch!(self, work, executor => executor.prove(entry, token, work, before, now).await)
     }
 

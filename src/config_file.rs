@@ -44,7 +44,7 @@ pub fn parse(path: &Path) -> anyhow::Result<Config> {
 ///
 /// # Errors
 /// Returns an error if the file cannot be read, is not YAML, or contains an unknown key.
-pub fn parse_side_file<T: serde::de::DeserializeOwned>(path: &Path) -> anyhow::Result<T> {
+pub fn parse_referenced_file<T: serde::de::DeserializeOwned>(path: &Path) -> anyhow::Result<T> {
     let text = substitute_variables(&read_text_with_limit(path)?, |name| {
         std::env::var(name).ok()
     });

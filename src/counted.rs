@@ -21,7 +21,7 @@ pub struct InstrumentedPort<P>(pub P);
 impl<C: Coordinator> Coordinator for InstrumentedPort<C> {
     async fn submit(&self, request_id: RequestId, command: Command) -> PortResult<Answer> {
         let (name, detail) = command_metric_labels(&command);
-        let (subject, started) = (TraceSubject::of(&command), SystemTime::now());
+        let (subject, started) = (TraceSubject::from_command(&command), SystemTime::now());
         let answer = self.0.submit(request_id, command).await;
         let result = match &answer {
             Ok(Answer::Decided { decision, .. }) => decision.as_str(),
@@ -32,7 +32,8 @@ impl<C: Coordinator> Coordinator for InstrumentedPort<C> {
         let labels = [("command", name), ("detail", detail), ("answer", result)];
         metrics::counter!("picket_commands_total", &labels).increment(1);
         own_telemetry::record_span(|telemetry| {
-            let (position, mut attributes) = subject?.describe(&answer, telemetry);
+            let (position, mut attributes) =
+                subject?.span_position_and_attributes(&answer, telemetry);
             attributes.push(("picket.answer", result.to_owned()));
             attributes.extend((!detail.is_empty()).then(|| ("picket.detail", detail.to_owned())));
             Some(FinishedSpan {
@@ -71,7 +72,7 @@ enum TraceSubject {
 }
 
 impl TraceSubject {
-    fn of(command: &Command) -> Option<Self> {
+    fn from_command(command: &Command) -> Option<Self> {
         Some(match command {
             Command::Propose { proposal } | Command::ProposeRuled { proposal, .. } => {
                 Self::Proposal(proposal.incident.clone())
@@ -87,7 +88,7 @@ impl TraceSubject {
 
     /// Returns the span's position in its trace, and its attributes. A proposal is the root of its
     /// entry's trace.
-    fn describe(
+    fn span_position_and_attributes(
         self,
         answer: &PortResult<Answer>,
         telemetry: &OwnTelemetry,

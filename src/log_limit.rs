@@ -40,13 +40,13 @@ impl LineCounter {
 
 /// Limits warnings and errors of libraries to a few lines per minute for each place in their code.
 /// All other lines are always written.
-pub struct LogLimit<M> {
+pub struct RateLimitedLogWriter<M> {
     inner: M,
     /// One counter per log statement, so the map cannot grow without bound.
     lines: Mutex<HashMap<Identifier, LineCounter>>,
 }
 
-impl<M> LogLimit<M> {
+impl<M> RateLimitedLogWriter<M> {
     /// Creates a limit for the output to `inner`.
     pub fn new(inner: M) -> Self {
         Self {
@@ -62,7 +62,7 @@ fn is_limited(line: &Metadata<'_>) -> bool {
     *line.level() <= Level::WARN && !line.target().starts_with("picket")
 }
 
-impl<'a, M: MakeWriter<'a>> MakeWriter<'a> for LogLimit<M> {
+impl<'a, M: MakeWriter<'a>> MakeWriter<'a> for RateLimitedLogWriter<M> {
     type Writer = OptionalWriter<M::Writer>;
 
     fn make_writer(&'a self) -> Self::Writer {
@@ -120,7 +120,7 @@ mod tests {
         let written = LogBuffer::default();
         let out = written.clone();
         let subscriber = tracing_subscriber::fmt()
-            .with_writer(LogLimit::new(move || out.clone()))
+            .with_writer(RateLimitedLogWriter::new(move || out.clone()))
             .finish();
         tracing::subscriber::with_default(subscriber, || {
             for n in 0..1000 {

@@ -6,7 +6,7 @@ use picket::commands::{
     phase, pki, policy, reference, replay, savings, shadow, support_bundle, top,
 };
 use picket::lab::{self, LabCommand};
-use picket::local_mesh::OPERATOR;
+use picket::local_mesh::DEFAULT_USER;
 use picket::roles::gateway::GatewayOptions;
 use picket::startup::{self, GlobalOptions, LOG_LEVEL};
 use picket::{roles, up};
@@ -69,7 +69,7 @@ enum Command {
     /// Run the web dashboard.
     Dashboard {
         /// User whose certificate the dashboard uses for approvals and other commands.
-        #[arg(long, default_value = OPERATOR)]
+        #[arg(long, default_value = DEFAULT_USER)]
         person: String,
     },
     /// Run the telemetry bus of a local mesh.
@@ -220,7 +220,7 @@ fn main() -> ExitCode {
         sigpipe::reset();
     }
     let role = cli.command.role();
-    startup::run_as(
+    startup::run_with_role(
         role,
         &cli.options,
         LOG_LEVEL,
@@ -229,7 +229,7 @@ fn main() -> ExitCode {
 }
 
 async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCode> {
-    let wiring = || options.wiring();
+    let wiring = || options.load_wiring();
     match command {
         Command::Gateway(options) => roles::gateway::run(&wiring()?, &options).await?,
         Command::Observer { cluster } => roles::observer::run(&wiring()?, &cluster).await?,

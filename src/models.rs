@@ -4,7 +4,7 @@ use anyhow::Context as _;
 use picket_core::config::{Compression, Config, ReasonerProvider, provider_of};
 use picket_core::ports::PortError;
 use picket_diagnosis::compress::{self, Compressor};
-use picket_diagnosis::model::{ModelPanel, Price, SpendingLimits, price_of};
+use picket_diagnosis::model::{ModelPanel, ModelPrice, SpendingLimits, price_of};
 use picket_embedding::{TokenCounter, model};
 use picket_models::{ApiKey, HttpModel, ModelSettings};
 use std::sync::{Arc, OnceLock};
@@ -30,7 +30,7 @@ pub fn build_model_panel(
         settings.prices.iter().map(|(name, p)| {
             (
                 name.as_str(),
-                Price {
+                ModelPrice {
                     input: p.input_usd_per_million,
                     output: p.output_usd_per_million,
                 },
@@ -110,7 +110,7 @@ pub fn build_compressor(config: &Config) -> anyhow::Result<Option<Compressor>> {
     // All agents of a process share the tokenizer, because loading it verifies the whole model.
     static SHARED_TOKEN_COUNTER: OnceLock<Option<TokenCounter>> = OnceLock::new();
     if SHARED_TOKEN_COUNTER.get().is_none() {
-        if let Some(note) = compress::note(rag.context_compression) {
+        if let Some(note) = compress::startup_note(rag.context_compression) {
             tracing::warn!("{note}");
         }
         _ = SHARED_TOKEN_COUNTER.set(match model::locate() {
@@ -187,7 +187,7 @@ mod tests {
             (both.wait_ms, both.models[1].1),
             (
                 0,
-                Price {
+                ModelPrice {
                     input: 2.5,
                     output: 10.0
                 }

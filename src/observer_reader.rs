@@ -2,7 +2,7 @@
 //! services that run outside the cluster.
 
 use crate::side_files;
-use crate::wiring::{Wiring, reader};
+use crate::wiring::{Wiring, build_cluster_reader};
 use picket_clouds::CloudReader;
 use picket_core::cluster_problem::ClusterProblem;
 use picket_core::config::Cluster;
@@ -13,7 +13,7 @@ use picket_core::ports::{ClusterReader, PortResult, Readings};
 use picket_core::signal::SignalBatch;
 use picket_core::time::Timestamp;
 use picket_core::workload_names::WorkloadNames;
-use picket_kubernetes::{FollowedReader, KubernetesReader};
+use picket_kubernetes::{KubernetesReader, WatchingReader};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
@@ -23,7 +23,7 @@ const PROMETHEUS_STARTUP_WAIT: Duration = Duration::from_secs(120);
 
 /// Reads a cluster's state from its API server and, if configured, from cloud providers.
 pub struct ObserverReader {
-    cluster: Kubernetes,
+    cluster: ClusterApiReader,
     clouds: Option<CloudReader>,
     /// Until this time, the observer does not read CPU and memory usage from the cluster's metrics
     /// server.
@@ -31,9 +31,9 @@ pub struct ObserverReader {
 }
 
 /// Reads a cluster's API.
-pub enum Kubernetes {
+pub enum ClusterApiReader {
     /// Keeps its copy of the objects up to date with Kubernetes watches.
-    Followed(Box<FollowedReader>),
+    Followed(Box<WatchingReader>),
     /// Lists the objects on every read. Used if a demo speeds up the mesh's clock, because the data
     /// would then expire before a watch confirms that they are complete.
     Listed(Box<KubernetesReader>),
@@ -51,13 +51,13 @@ impl ObserverReader {
         let clouds = side_files::read_cloud_settings(&wiring.config, cluster)?
             .map(|settings| CloudReader::new(&name, &settings))
             .transpose()?;
-        let lists = reader(cluster)
+        let lists = build_cluster_reader(cluster)
             .await?
             .with_protected(wiring.config.safety.protected.clone());
         let cluster = if wiring.clock.speed() > 1.0 {
-            Kubernetes::Listed(Box::new(lists))
+            ClusterApiReader::Listed(Box::new(lists))
         } else {
-            Kubernetes::Followed(Box::new(FollowedReader::new(lists)))
+            ClusterApiReader::Followed(Box::new(WatchingReader::new(lists)))
         };
         Ok(Self {
             cluster,
@@ -67,7 +67,7 @@ impl ObserverReader {
     }
 }
 
-impl ClusterReader for Kubernetes {
+impl ClusterReader for ClusterApiReader {
     async fn read(
         &self,
         reserved: &BTreeMap<EntryId, u32>,

@@ -1,10 +1,10 @@
 //! Creates the external lock in etcd or Redis that an actuator must hold in addition to its lease.
 
 use anyhow::Context as _;
-use picket_adapters::outer_lock::{Access, LockSettings};
-use picket_cluster_control::actuator::OuterLocking;
+use picket_adapters::outer_lock::{LockServerAccess, LockSettings};
+use picket_cluster_control::actuator::OuterLockConfig;
 use picket_core::config::{Config, LockProvider};
-use picket_core::ports::{OuterGrant, OuterLock, PortResult};
+use picket_core::ports::{OuterLock, OuterLockGrant, PortResult};
 use picket_core::scope::Scope;
 use picket_etcd::EtcdLock;
 #[cfg(feature = "redis")]
@@ -25,7 +25,7 @@ pub enum ConfiguredLock {
 /// # Errors
 /// Returns an error if a configured file cannot be read, or if this binary was built without
 /// support for the server.
-pub fn from_config(config: &Config) -> anyhow::Result<Option<OuterLocking<ConfiguredLock>>> {
+pub fn from_config(config: &Config) -> anyhow::Result<Option<OuterLockConfig<ConfiguredLock>>> {
     let locks = &config.orchestration.distributed_locks;
     let settings = LockSettings {
         key_prefix: locks.key_prefix.clone(),
@@ -44,14 +44,14 @@ pub fn from_config(config: &Config) -> anyhow::Result<Option<OuterLocking<Config
             ConfiguredLock::Etcd(EtcdLock::new(
                 locks.etcd.client,
                 endpoints,
-                &Access::read(&locks.etcd.access)?,
+                &LockServerAccess::read(&locks.etcd.access)?,
                 settings,
             )?)
         }
         LockProvider::Redis => build_redis_lock(config, settings)
             .context("orchestration.distributed_locks.provider: redis")?,
     };
-    Ok(Some(OuterLocking {
+    Ok(Some(OuterLockConfig {
         lock,
         ttl_ms: u64::from(locks.ttl_seconds) * 1000,
     }))
@@ -68,7 +68,7 @@ fn build_redis_lock(config: &Config, settings: LockSettings) -> anyhow::Result<C
     tracing::warn!("{WEAK_GUARANTEE_WARNING}");
     Ok(ConfiguredLock::Redis(RedisLock::new(
         &locks.redis.url,
-        &Access::read(&locks.redis.access)?,
+        &LockServerAccess::read(&locks.redis.access)?,
         settings,
     )?))
 }
@@ -86,7 +86,7 @@ impl OuterLock for ConfiguredLock {
         scope: &Scope,
         holder: &str,
         ttl_ms: u64,
-    ) -> PortResult<Option<OuterGrant>> {
+    ) -> PortResult<Option<OuterLockGrant>> {
         match self {
             Self::Etcd(lock) => lock.acquire(scope, holder, ttl_ms).await,
             #[cfg(feature = "redis")]
@@ -125,7 +125,7 @@ mod tests {
 
     fn build_lock_with(
         change: fn(&mut Config),
-    ) -> anyhow::Result<Option<OuterLocking<ConfiguredLock>>> {
+    ) -> anyhow::Result<Option<OuterLockConfig<ConfiguredLock>>> {
         drop(rustls::crypto::ring::default_provider().install_default());
         let mut config = Config::default();
         change(&mut config);

@@ -30,7 +30,7 @@ impl OwnTelemetry {
         let exporter = Exporter::new(collector, &format!("picket-{role}"))
             .context("observability.otel_endpoint")?;
         // The gateway needs no certificates, and has no spans.
-        let ca = wiring.ca().unwrap_or_default();
+        let ca = wiring.read_ca_pem().unwrap_or_default();
         let mesh_id = picket_coordinator::pki::cluster_id(&ca).unwrap_or_default();
         tracing::info!(collector, "sending traces and metrics of this process");
         Ok(Some(TELEMETRY.get_or_init(|| Self { exporter, mesh_id })))

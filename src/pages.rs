@@ -1,6 +1,6 @@
 //! Pages people about workload problems that the observer finds through the Kubernetes API.
 
-use picket_chatops::bridge::problems::{Problem, ProblemsView};
+use picket_chatops::bridge::problems::{ProblemsView, WorkloadProblem};
 use picket_core::ids::ClusterName;
 use picket_core::pages::ProblemPage;
 use picket_core::ports::{Bus, Notifier, PortResult};
@@ -36,9 +36,11 @@ async fn send_unsent_pages<B: Bus, N: Notifier>(
     cluster: &ClusterName,
     pager: &N,
 ) -> PortResult<()> {
-    for page in ProblemPage::unsent(bus, cluster).await? {
-        pager.notify(&page.key(), &page.text()).await?;
-        page.note_sent(bus).await?;
+    for page in ProblemPage::list_unsent(bus, cluster).await? {
+        pager
+            .notify(&page.deduplication_key(), &page.text())
+            .await?;
+        page.mark_sent(bus).await?;
     }
     Ok(())
 }
@@ -71,7 +73,7 @@ pub fn watch_pages<B: Bus + 'static>(bus: B) -> ProblemsView {
     Arc::new(move || receiver.borrow().clone())
 }
 
-fn page_to_problem(page: ProblemPage) -> Problem {
+fn page_to_problem(page: ProblemPage) -> WorkloadProblem {
     let ProblemPage {
         workload,
         incident,
@@ -82,7 +84,7 @@ fn page_to_problem(page: ProblemPage) -> Problem {
         over_at,
         ..
     } = page;
-    Problem {
+    WorkloadProblem {
         workload,
         incident,
         severity,

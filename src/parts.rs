@@ -3,10 +3,12 @@
 use crate::side_files;
 use crate::wiring::Wiring;
 use picket_adapters::clock::wall_clock;
-use picket_adapters::work_report::{BusReporter, measure};
+use picket_adapters::work_report::{BusReporter, record_last_success};
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::config::Config;
-use picket_core::parts::{HealthTracker, Part, PartHealth, PartReport, PartState, PartsView};
+use picket_core::parts::{
+    HealthTracker, Part, PartHealth, PartReport, PartState, PartStatesProvider,
+};
 use picket_core::ports::{Bus as _, PortError, PortResult};
 use picket_nats::JetStreamBus;
 use std::collections::BTreeSet;
@@ -80,7 +82,7 @@ pub fn watch_health_reports(
     wiring: &Wiring,
     bus: JetStreamBus,
     coordinator: CoordinatorClient,
-) -> PartsView {
+) -> PartStatesProvider {
     let clock = wiring.clock;
     let mut roll = HealthTracker::new(expected_components(&wiring.config), wall_clock());
     let (sender, receiver) = watch::channel(Vec::new());
@@ -103,7 +105,7 @@ pub fn watch_health_reports(
             sender.send_replace(
                 states
                     .into_iter()
-                    .map(|state| state.on_clock(|at| clock.at(at)))
+                    .map(|state| state.convert_times(|at| clock.event_time_at(at)))
                     .collect(),
             );
         }
@@ -114,7 +116,7 @@ pub fn watch_health_reports(
 /// Updates the metrics of a component. While its health is unknown, the last value stays.
 fn update_health_metrics(state: &PartState) {
     if let Some(at) = state.succeeded_at {
-        measure(&state.part, at);
+        record_last_success(&state.part, at);
     }
     if state.standing != PartHealth::Unknown {
         let working = if state.standing.is_unhealthy() {

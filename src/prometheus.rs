@@ -4,12 +4,12 @@
 use crate::wiring;
 use picket_core::config::Cluster;
 use picket_core::ports::{PortError, PortResult};
-use picket_detection::exporters::series_read;
+use picket_detection::exporters::supported_series_names;
 use picket_kubernetes::{ApiObjects, ServiceAddress};
 use picket_prometheus::{HttpTransport, Reply, Transport};
 
 /// Maximum size of a response.
-const ANSWER_BYTES_MAX: usize = 64 << 20;
+const RESPONSE_BYTES_MAX: usize = 64 << 20;
 /// Real time for one query.
 const QUERY_TIMEOUT_MS: u64 = 15_000;
 /// Maximum length of a line in the `remote_write` configuration.
@@ -29,11 +29,11 @@ impl PrometheusConnection {
     /// # Errors
     /// Returns an error if the address, a token file or the cluster's credentials cannot be used.
     pub async fn new(cluster: &Cluster) -> PortResult<Self> {
-        match ServiceAddress::read(&cluster.prometheus_url) {
+        match ServiceAddress::parse(&cluster.prometheus_url) {
             None => Ok(Self::Address(HttpTransport::new(cluster)?)),
             Some(at) => {
                 let at = at?;
-                let objects = wiring::read_access(cluster, QUERY_TIMEOUT_MS).await;
+                let objects = wiring::read_only_api_client(cluster, QUERY_TIMEOUT_MS).await;
                 let objects = objects
                     .map_err(|error| PortError::refused(at.to_string(), format!("{error:#}")))?;
                 Ok(Self::Service(Box::new(objects), at))
@@ -48,7 +48,7 @@ impl Transport for PrometheusConnection {
             Self::Address(transport) => transport.get(path, parameters).await,
             Self::Service(objects, at) => {
                 let (status, body) = objects
-                    .get_from_service(at, path, parameters, ANSWER_BYTES_MAX)
+                    .get_from_service(at, path, parameters, RESPONSE_BYTES_MAX)
                     .await?;
                 Ok(Reply { status, body })
             }
@@ -59,7 +59,7 @@ impl Transport for PrometheusConnection {
 /// Returns the `remote_write` section of a Prometheus configuration. It sends the gateway at
 /// `address` only the series that Picket reads.
 #[must_use]
-pub fn remote_write_stanza(address: &str, token: &str) -> String {
+pub fn remote_write_config(address: &str, token: &str) -> String {
     format!(
         "remote_write:\n  - url: http://{address}/api/v1/write\n    authorization:\n      credentials: {token}\n    write_relabel_configs:\n\
          \x20     - source_labels: [__name__]\n        regex: \"\\\n{}\"\n        action: keep\n",
@@ -72,7 +72,7 @@ pub fn remote_write_stanza(address: &str, token: &str) -> String {
 fn series_name_regex() -> String {
     const INDENT: &str = "          ";
     let mut lines = vec![INDENT.to_owned()];
-    for (number, series) in series_read().into_iter().enumerate() {
+    for (number, series) in supported_series_names().into_iter().enumerate() {
         let part = if number == 0 {
             series.to_owned()
         } else {
@@ -92,12 +92,12 @@ mod tests {
 
     #[test]
     fn remote_write_config_matches_series_and_docs() {
-        let stanza = remote_write_stanza("picket:4318", "TOKEN");
+        let stanza = remote_write_config("picket:4318", "TOKEN");
         let read: serde_json::Value = serde_saphyr::from_str(&stanza).unwrap();
         let rule = &read["remote_write"][0]["write_relabel_configs"][0];
         assert_eq!(
             (&rule["regex"], &rule["action"]),
-            (&series_read().join("|").into(), &"keep".into())
+            (&supported_series_names().join("|").into(), &"keep".into())
         );
         let manual =
             std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/prometheus.md"))

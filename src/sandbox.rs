@@ -13,7 +13,7 @@ use picket_core::config::Cluster;
 pub fn is_sandbox(wiring: &Wiring) -> anyhow::Result<bool> {
     let clusters = &wiring.config.mesh.clusters;
     let is_demo = clusters.iter().any(|cluster| cluster.simulated);
-    Ok(pki::is_demonstration(&wiring.ca()?)? && !is_demo)
+    Ok(pki::is_demonstration_ca(&wiring.read_ca_pem()?)? && !is_demo)
 }
 
 /// Checks that the cluster may belong to this mesh. Actuators and observers call it before they
@@ -22,8 +22,11 @@ pub fn is_sandbox(wiring: &Wiring) -> anyhow::Result<bool> {
 /// # Errors
 /// Returns an error if only one of the cluster and the CA is meant for a sandbox.
 pub fn check_membership(wiring: &Wiring, cluster: &Cluster) -> anyhow::Result<()> {
-    let (name, folder) = (&cluster.name, wiring.pki().display());
-    match (cluster.sandbox, pki::is_demonstration(&wiring.ca()?)?) {
+    let (name, folder) = (&cluster.name, wiring.pki_dir().display());
+    match (
+        cluster.sandbox,
+        pki::is_demonstration_ca(&wiring.read_ca_pem()?)?,
+    ) {
         (true, false) => bail!(
             "`{name}` has `sandbox: true`, but {folder} has a production CA; a sandbox needs a \
              mesh of its own (`picket pki init --sandbox`)"

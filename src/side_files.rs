@@ -31,7 +31,7 @@ pub fn read_gitops_settings(
         }
         return Ok(None);
     }
-    let settings: GitOpsSettings = config_file::parse_side_file(Path::new(file))?;
+    let settings: GitOpsSettings = config_file::parse_referenced_file(Path::new(file))?;
     if let Some(problem) = settings.problems().first() {
         bail!("{file}: {problem}");
     }
@@ -69,7 +69,7 @@ pub fn read_cloud_settings(
     if file.is_empty() {
         return Ok(None);
     }
-    let settings: CloudSettings = config_file::parse_side_file(Path::new(file))?;
+    let settings: CloudSettings = config_file::parse_referenced_file(Path::new(file))?;
     if let Err(error) = settings.validate() {
         bail!("{file}: {error}");
     }
@@ -93,7 +93,7 @@ pub fn read_chat_settings(config: &Config) -> anyhow::Result<ChatOpsSettings> {
     let mut settings: ChatOpsSettings = if file.is_empty() {
         ChatOpsSettings::default()
     } else {
-        config_file::parse_side_file(Path::new(file))?
+        config_file::parse_referenced_file(Path::new(file))?
     };
     if !chatops.slack_webhook.is_empty() {
         if !settings.slack.webhook.is_empty() {
@@ -121,7 +121,7 @@ pub fn read_chat_settings(config: &Config) -> anyhow::Result<ChatOpsSettings> {
             one.cluster
         );
     }
-    if let Some(problem) = settings.problems("chatops").first() {
+    if let Some(problem) = settings.find_problems("chatops").first() {
         bail!(
             "{}: {problem}",
             if file.is_empty() {

@@ -1,7 +1,7 @@
 //! What the programs `picket` and `picket-lab` share: the global options, the logs and the async
 //! runtime.
 
-use crate::log_limit::LogLimit;
+use crate::log_limit::RateLimitedLogWriter;
 use crate::own_telemetry::OwnTelemetry;
 use crate::wiring::Wiring;
 use crate::{local_mesh, metrics_endpoint};
@@ -45,7 +45,7 @@ impl GlobalOptions {
     ///
     /// # Errors
     /// Returns an error if the file is missing or wrong.
-    pub fn wiring(&self) -> anyhow::Result<Wiring> {
+    pub fn load_wiring(&self) -> anyhow::Result<Wiring> {
         Wiring::load(&self.config_file())
             .context("give --config FILE, or start `picket demo` first")
     }
@@ -58,17 +58,17 @@ pub fn run(
     log_level: &str,
     command: impl Future<Output = anyhow::Result<ExitCode>>,
 ) -> ExitCode {
-    run_as(None, options, log_level, command)
+    run_with_role(None, options, log_level, command)
 }
 
 /// Same as [`run`]. If the command runs a `role`, its telemetry goes to the configured collector.
-pub fn run_as(
+pub fn run_with_role(
     role: Option<&str>,
     options: &GlobalOptions,
     log_level: &str,
     command: impl Future<Output = anyhow::Result<ExitCode>>,
 ) -> ExitCode {
-    start_logs(options.verbose, log_level);
+    init_logging(options.verbose, log_level);
     // Both programs use one provider for all connections. This fails only if one is already
     // installed.
     _ = rustls::crypto::ring::default_provider().install_default();
@@ -86,7 +86,7 @@ pub fn run_as(
     let command = Box::pin(command);
     let measured = async {
         let telemetry = match role {
-            Some(role) => OwnTelemetry::start(&options.wiring()?, role)?,
+            Some(role) => OwnTelemetry::start(&options.load_wiring()?, role)?,
             None => None,
         };
         record_metrics(options.metrics_listen, telemetry).await?;
@@ -124,7 +124,7 @@ async fn record_metrics(
 /// the caller handles them.
 pub const LOG_LEVEL: &str = "warn,picket=info,kube_client=off";
 
-fn start_logs(verbose: u8, log_level: &str) {
+fn init_logging(verbose: u8, log_level: &str) {
     let level = [log_level, "info,picket=debug", "debug"][usize::from(verbose.min(2))];
     let filter =
         tracing_subscriber::EnvFilter::try_from_env("PICKET_LOG").unwrap_or_else(|_| level.into());
@@ -133,6 +133,6 @@ fn start_logs(verbose: u8, log_level: &str) {
     tracing_subscriber::fmt()
         .with_ansi(has_colours)
         .with_env_filter(filter)
-        .with_writer(LogLimit::new(std::io::stderr))
+        .with_writer(RateLimitedLogWriter::new(std::io::stderr))
         .init();
 }

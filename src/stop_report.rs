@@ -19,10 +19,10 @@ pub async fn publish_reports(
     cluster: &str,
     mut reports: watch::Receiver<Option<StopReport>>,
 ) {
-    let topic = topics::stop_report(&cluster.into());
+    let topic = topics::stop_report_topic(&cluster.into());
     while reports.changed().await.is_ok() {
         let value = serde_json::to_vec(&*reports.borrow_and_update());
-        let put = async { anyhow::Ok(wiring.bus().await?.put(&topic, value?).await?) };
+        let put = async { anyhow::Ok(wiring.connect_bus().await?.put(&topic, value?).await?) };
         let sent = timeout(REPORT_TIMEOUT, put).await;
         if let Err(error) = sent.unwrap_or_else(|elapsed| Err(elapsed.into())) {
             tracing::warn!("cannot publish the report on STOP: {error:#}");
@@ -37,7 +37,7 @@ pub async fn print_read_only_namespaces(
     stop_epoch: u64,
 ) {
     let deadline = Instant::now() + REPORT_TIMEOUT;
-    let bus = timeout_at(deadline, wiring.bus()).await;
+    let bus = timeout_at(deadline, wiring.connect_bus()).await;
     let reports = futures::future::join_all(clusters.iter().map(async |cluster| {
         let Ok(Ok(bus)) = &bus else { return None };
         timeout_at(deadline, wait_for_report(bus, cluster, stop_epoch))
@@ -45,7 +45,7 @@ pub async fn print_read_only_namespaces(
             .ok()
     }));
     for (cluster, report) in clusters.iter().zip(reports.await) {
-        if let Some(note) = describe(report.as_ref()) {
+        if let Some(note) = describe_unfenced_namespaces(report.as_ref()) {
             eprintln!("{cluster}: {note}");
         }
     }
@@ -55,7 +55,7 @@ async fn wait_for_report(bus: &impl Bus, cluster: &ClusterName, stop_epoch: u64)
     let mut polls = tokio::time::interval(POLL_INTERVAL);
     loop {
         polls.tick().await;
-        let latest = bus.latest(&topics::stop_report(cluster), 0).await;
+        let latest = bus.latest(&topics::stop_report_topic(cluster), 0).await;
         let report = latest
             .iter()
             .flatten()
@@ -67,7 +67,7 @@ async fn wait_for_report(bus: &impl Bus, cluster: &ClusterName, stop_epoch: u64)
     }
 }
 
-fn describe(report: Option<&StopReport>) -> Option<String> {
+fn describe_unfenced_namespaces(report: Option<&StopReport>) -> Option<String> {
     match report.map(|report| report.read_only_namespaces.as_slice()) {
         None => Some("confirmed; the audit log lists any namespaces without a fence".to_owned()),
         Some([]) => None,
@@ -87,11 +87,11 @@ mod tests {
     async fn names_the_read_only_namespaces_of_this_stop() {
         let (bus, east) = (InMemoryBus::default(), ClusterName::from("east"));
         let value = br#"{"stop_epoch": 2, "read_only_namespaces": ["default", "openshift"]}"#;
-        bus.put(&topics::stop_report(&east), value.to_vec())
+        bus.put(&topics::stop_report_topic(&east), value.to_vec())
             .await
             .unwrap();
         assert_eq!(
-            describe(Some(&wait_for_report(&bus, &east, 2).await)).unwrap(),
+            describe_unfenced_namespaces(Some(&wait_for_report(&bus, &east, 2).await)).unwrap(),
             "no fence in default, openshift, where Picket may not write"
         );
         assert!(

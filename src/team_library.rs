@@ -1,9 +1,9 @@
 //! Searches the team's runbooks, which the [store](docs/store.md) holds, over the bus.
 
 use picket_core::ports::PortError;
-use picket_diagnosis::team::{FoundPassage, ShortVector, TeamLibrary};
+use picket_diagnosis::team::{FoundPassage, QuantisedVector, TeamLibrary};
 use picket_nats::JetStreamBus;
-use picket_store::{Answer, Question, SUBJECT};
+use picket_store::{Answer, QUERY_SUBJECT, Question};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -14,13 +14,13 @@ pub const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_DELAY: Duration = Duration::from_secs(15);
 
 /// The team's runbooks. Only the passages that a search finds are in memory.
-pub struct StoredLibrary {
+pub struct StoreRunbookLibrary {
     bus: JetStreamBus,
     deadline: Duration,
     failed_at: Mutex<Option<Instant>>,
 }
 
-impl StoredLibrary {
+impl StoreRunbookLibrary {
     /// Creates the library. A search fails after `deadline`.
     pub const fn new(bus: JetStreamBus, deadline: Duration) -> Self {
         Self {
@@ -30,14 +30,18 @@ impl StoredLibrary {
         }
     }
 
-    async fn ask(&self, question: Vec<u8>) -> Result<Vec<FoundPassage>, String> {
-        let answer =
-            match tokio::time::timeout(self.deadline, self.bus.ask(SUBJECT, question)).await {
-                Ok(answer) => answer,
-                Err(_) => Err(PortError::Timeout {
-                    what: "the store".to_owned(),
-                }),
-            };
+    async fn request_passages(&self, question: Vec<u8>) -> Result<Vec<FoundPassage>, String> {
+        let answer = match tokio::time::timeout(
+            self.deadline,
+            self.bus.ask(QUERY_SUBJECT, question),
+        )
+        .await
+        {
+            Ok(answer) => answer,
+            Err(_) => Err(PortError::Timeout {
+                what: "the store".to_owned(),
+            }),
+        };
         let answer = answer.map_err(|error| error.to_string())?;
         match serde_json::from_slice(&answer) {
             Ok(Answer::Passages { passages }) => Ok(passages),
@@ -47,8 +51,8 @@ impl StoredLibrary {
     }
 }
 
-impl TeamLibrary for StoredLibrary {
-    fn find(&self, query: &str, embedding: Option<&ShortVector>) -> Vec<FoundPassage> {
+impl TeamLibrary for StoreRunbookLibrary {
+    fn find(&self, query: &str, embedding: Option<&QuantisedVector>) -> Vec<FoundPassage> {
         let failed_at = || {
             self.failed_at
                 .lock()
@@ -64,7 +68,7 @@ impl TeamLibrary for StoredLibrary {
         let question = serde_json::to_vec(&question).expect("serialization cannot fail");
         // Diagnosis is synchronous, so this thread waits for the answer.
         let found = tokio::task::block_in_place(|| {
-            tokio::runtime::Handle::current().block_on(self.ask(question))
+            tokio::runtime::Handle::current().block_on(self.request_passages(question))
         });
         match found {
             Ok(found) => {

@@ -3,9 +3,9 @@
 
 use picket_core::ids::ClusterName;
 use picket_core::ports::{Bus as _, PortResult};
-use picket_core::signal::clean_token;
+use picket_core::signal::sanitize_subject_token;
 use picket_core::time::Timestamp;
-use picket_detection::{Unattributed, UnattributedSignals};
+use picket_detection::{UnattributedReason, UnattributedSignals};
 use picket_nats::JetStreamBus;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -19,7 +19,7 @@ const SENDER_EXPIRY_MS: i64 = 15 * 60_000;
 
 /// Unattributed signals of one sender. The dashboard parses the same JSON.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Sender {
+pub struct UnattributedSender {
     pub cluster: ClusterName,
     pub sender: String,
     pub reason: String,
@@ -30,7 +30,7 @@ pub struct Sender {
 /// Publishes on the bus how many signals an agent could not match to a workload.
 pub struct UnattributedPublisher {
     clusters: Vec<ClusterName>,
-    published: BTreeMap<ClusterName, Vec<Sender>>,
+    published: BTreeMap<ClusterName, Vec<UnattributedSender>>,
     at: Option<Instant>,
 }
 
@@ -66,7 +66,7 @@ impl UnattributedPublisher {
             if self.published.get(cluster) != Some(&senders) {
                 let value = serde_json::to_vec(&senders).expect("serialization cannot fail");
                 bus.put(
-                    &format!("{TOPIC_PREFIX}{}", clean_token(cluster.as_str())),
+                    &format!("{TOPIC_PREFIX}{}", sanitize_subject_token(cluster.as_str())),
                     value,
                 )
                 .await?;
@@ -80,8 +80,8 @@ impl UnattributedPublisher {
 fn senders_by_cluster<'a>(
     lost: impl Iterator<Item = (&'a ClusterName, UnattributedSignals)>,
     now: Timestamp,
-) -> BTreeMap<ClusterName, Vec<Sender>> {
-    let mut clusters: BTreeMap<ClusterName, Vec<Sender>> = BTreeMap::new();
+) -> BTreeMap<ClusterName, Vec<UnattributedSender>> {
+    let mut clusters: BTreeMap<ClusterName, Vec<UnattributedSender>> = BTreeMap::new();
     for (
         cluster,
         UnattributedSignals {
@@ -99,15 +99,21 @@ fn senders_by_cluster<'a>(
         ];
         metrics::counter!("picket_unattributed_signals_total", &labels).absolute(signals);
         // Metrics of nodes belong to no workload by design, so they need no fix.
-        if reason != Unattributed::Node && now.since_ms(last) < SENDER_EXPIRY_MS {
-            let (reason, fix) = (reason.as_str().to_owned(), reason.fix().to_owned());
-            clusters.entry(cluster.clone()).or_default().push(Sender {
-                cluster: cluster.clone(),
-                sender,
-                reason,
-                fix,
-                signals,
-            });
+        if reason != UnattributedReason::Node && now.since_ms(last) < SENDER_EXPIRY_MS {
+            let (reason, fix) = (
+                reason.as_str().to_owned(),
+                reason.suggested_fix().to_owned(),
+            );
+            clusters
+                .entry(cluster.clone())
+                .or_default()
+                .push(UnattributedSender {
+                    cluster: cluster.clone(),
+                    sender,
+                    reason,
+                    fix,
+                    signals,
+                });
         }
     }
     clusters
@@ -120,11 +126,11 @@ fn senders_by_cluster<'a>(
 ///
 /// # Errors
 /// Returns an error if the bus does not answer.
-pub async fn read_published_senders(bus: &JetStreamBus) -> PortResult<Vec<Sender>> {
+pub async fn read_published_senders(bus: &JetStreamBus) -> PortResult<Vec<UnattributedSender>> {
     let values = bus.latest(TOPIC_PREFIX, 0).await?;
     Ok(values
         .iter()
-        .filter_map(|value| serde_json::from_slice::<Vec<Sender>>(&value.value).ok())
+        .filter_map(|value| serde_json::from_slice::<Vec<UnattributedSender>>(&value.value).ok())
         .flatten()
         .collect())
 }
@@ -133,7 +139,7 @@ pub async fn read_published_senders(bus: &JetStreamBus) -> PortResult<Vec<Sender
 mod tests {
     use super::*;
 
-    fn listed_senders(all: Vec<UnattributedSignals>, now: Timestamp) -> Vec<Sender> {
+    fn listed_senders(all: Vec<UnattributedSignals>, now: Timestamp) -> Vec<UnattributedSender> {
         let east = ClusterName::from("east");
         senders_by_cluster(all.into_iter().map(|lost| (&east, lost)), now)
             .remove(&east)
@@ -142,7 +148,7 @@ mod tests {
 
     fn unattributed_signals(
         sender: &str,
-        reason: Unattributed,
+        reason: UnattributedReason,
         signals: u64,
     ) -> UnattributedSignals {
         UnattributedSignals {
@@ -157,9 +163,9 @@ mod tests {
     fn lists_unfixed_senders_except_nodes() {
         let all = || {
             vec![
-                unattributed_signals("a", Unattributed::Nameless, 3),
-                unattributed_signals("b", Unattributed::SharedName, 9),
-                unattributed_signals("c", Unattributed::Node, 99),
+                unattributed_signals("a", UnattributedReason::Nameless, 3),
+                unattributed_signals("b", UnattributedReason::SharedName, 9),
+                unattributed_signals("c", UnattributedReason::Node, 99),
             ]
         };
         let found = listed_senders(all(), Timestamp(SENDER_EXPIRY_MS - 1));
@@ -177,7 +183,7 @@ mod tests {
     #[test]
     fn dashboard_parses_published_counts() {
         let published = serde_json::to_value(listed_senders(
-            vec![unattributed_signals("a", Unattributed::Nameless, 3)],
+            vec![unattributed_signals("a", UnattributedReason::Nameless, 3)],
             Timestamp(0),
         ))
         .unwrap();

@@ -9,7 +9,7 @@ use picket_core::time::Clock;
 use picket_detection::{CorrelationSettings, DetectionSettings};
 use picket_files::TokenFile;
 use picket_kubernetes::{
-    ApiObjects, ClusterAccess, Kubeconfig, KubernetesExecutor, KubernetesReader, client,
+    ApiObjects, ClusterAccess, Kubeconfig, KubernetesExecutor, KubernetesReader, build_client,
 };
 use picket_nats::{JetStreamBus, StreamSettings};
 use std::path::{Path, PathBuf};
@@ -41,7 +41,7 @@ impl Wiring {
 
     /// Returns the clock as a function, for code without I/O.
     #[must_use]
-    pub fn now(&self) -> Clock {
+    pub fn clock_fn(&self) -> Clock {
         let clock = self.clock;
         Arc::new(move || clock.now())
     }
@@ -50,7 +50,7 @@ impl Wiring {
     ///
     /// # Errors
     /// Returns an error if the directory cannot be created.
-    pub fn data(&self, name: &str) -> anyhow::Result<PathBuf> {
+    pub fn ensure_data_dir(&self, name: &str) -> anyhow::Result<PathBuf> {
         let folder = Path::new(&self.config.mesh.data_dir).join(name);
         std::fs::create_dir_all(&folder)
             .with_context(|| format!("{}: cannot be created", folder.display()))?;
@@ -59,7 +59,7 @@ impl Wiring {
 
     /// Returns the certificate directory.
     #[must_use]
-    pub fn pki(&self) -> &Path {
+    pub fn pki_dir(&self) -> &Path {
         Path::new(&self.config.mesh.pki_dir)
     }
 
@@ -67,24 +67,24 @@ impl Wiring {
     ///
     /// # Errors
     /// Returns an error if the file cannot be read.
-    pub fn ca(&self) -> anyhow::Result<String> {
-        picket_files::read_text(self.pki().join("ca.pem"))
-            .with_context(|| format!("{}: no ca.pem", self.pki().display()))
+    pub fn read_ca_pem(&self) -> anyhow::Result<String> {
+        picket_files::read_text(self.pki_dir().join("ca.pem"))
+            .with_context(|| format!("{}: no ca.pem", self.pki_dir().display()))
     }
 
     /// Returns a coordinator client that authenticates as `principal`.
     ///
     /// # Errors
     /// Returns an error if its certificate cannot be read.
-    pub fn coordinator(&self, principal: &Principal) -> anyhow::Result<CoordinatorClient> {
-        self.coordinator_at(principal, &[])
+    pub fn coordinator_client(&self, principal: &Principal) -> anyhow::Result<CoordinatorClient> {
+        self.coordinator_client_at(principal, &[])
     }
 
-    /// Same as [`Self::coordinator`], but connects to `endpoints` unless the list is empty.
+    /// Same as [`Self::coordinator_client`], but connects to `endpoints` unless the list is empty.
     ///
     /// # Errors
     /// Returns an error if the certificate cannot be read.
-    pub fn coordinator_at(
+    pub fn coordinator_client_at(
         &self,
         principal: &Principal,
         endpoints: &[String],
@@ -95,10 +95,10 @@ impl Wiring {
         } else {
             endpoints.to_vec()
         };
-        CoordinatorClient::from_pki_dir(self.pki(), principal, endpoints).with_context(|| {
+        CoordinatorClient::from_pki_dir(self.pki_dir(), principal, endpoints).with_context(|| {
             format!(
                 "no certificate of {principal} in {} (`picket pki init` makes one)",
-                self.pki().display()
+                self.pki_dir().display()
             )
         })
     }
@@ -107,7 +107,7 @@ impl Wiring {
     ///
     /// # Errors
     /// Returns an error if the server does not answer or its streams have different settings.
-    pub async fn bus(&self) -> anyhow::Result<JetStreamBus> {
+    pub async fn connect_bus(&self) -> anyhow::Result<JetStreamBus> {
         let url = &self.config.mesh.nats_url;
         JetStreamBus::connect(url, StreamSettings::default())
             .await
@@ -118,7 +118,7 @@ impl Wiring {
     ///
     /// # Errors
     /// Returns an error if no cluster has this name.
-    pub fn cluster(&self, name: &str) -> anyhow::Result<&Cluster> {
+    pub fn cluster_config(&self, name: &str) -> anyhow::Result<&Cluster> {
         let clusters = &self.config.mesh.clusters;
         clusters.iter().find(|c| c.name == name).with_context(|| {
             let known: Vec<_> = clusters.iter().map(|c| c.name.as_str()).collect();
@@ -140,7 +140,7 @@ impl Wiring {
     }
 
     #[must_use]
-    pub fn detection(&self) -> DetectionSettings {
+    pub fn detection_settings(&self) -> DetectionSettings {
         let detection = &self.config.detection;
         DetectionSettings {
             baseline_window_ms: detection.baseline_window.ms(),
@@ -153,7 +153,7 @@ impl Wiring {
     }
 
     #[must_use]
-    pub fn correlation(&self) -> CorrelationSettings {
+    pub fn correlation_settings(&self) -> CorrelationSettings {
         let engine = &self.config.detection.correlation_engine;
         CorrelationSettings {
             dedup_window_ms: engine.deduplication_window.ms(),
@@ -181,17 +181,20 @@ fn api_client(cluster: &Cluster, token_file: &str, timeout_ms: u64) -> anyhow::R
         token: String::new(),
         ca_pem,
     };
-    Ok(ApiObjects::new(client(&access)?, timeout_ms).with_token(TokenFile::open(token_file)?))
+    Ok(
+        ApiObjects::new(build_client(&access)?, timeout_ms)
+            .with_token(TokenFile::open(token_file)?),
+    )
 }
 
 /// Creates a cluster reader with read-only credentials.
 ///
 /// # Errors
 /// Returns an error if a file cannot be read.
-pub async fn reader(cluster: &Cluster) -> anyhow::Result<KubernetesReader> {
-    let objects = read_access(cluster, READ_TIMEOUT_MS).await?;
+pub async fn build_cluster_reader(cluster: &Cluster) -> anyhow::Result<KubernetesReader> {
+    let objects = read_only_api_client(cluster, READ_TIMEOUT_MS).await?;
     Ok(KubernetesReader::new(cluster.name.as_str().into(), objects)
-        .within(cluster.namespaces.clone()))
+        .limited_to_namespaces(cluster.namespaces.clone()))
 }
 
 /// Creates a Kubernetes API client with the observer's read-only credentials. `timeout_ms` is the
@@ -199,7 +202,10 @@ pub async fn reader(cluster: &Cluster) -> anyhow::Result<KubernetesReader> {
 ///
 /// # Errors
 /// Returns an error if a file cannot be read.
-pub async fn read_access(cluster: &Cluster, timeout_ms: u64) -> anyhow::Result<ApiObjects> {
+pub async fn read_only_api_client(
+    cluster: &Cluster,
+    timeout_ms: u64,
+) -> anyhow::Result<ApiObjects> {
     if !cluster.has_kubeconfig() {
         return api_client(cluster, &cluster.read_token_file, timeout_ms);
     }
@@ -215,16 +221,16 @@ pub async fn read_access(cluster: &Cluster, timeout_ms: u64) -> anyhow::Result<A
 ///
 /// # Errors
 /// Returns an error if a file cannot be read.
-pub fn executor(cluster: &Cluster) -> anyhow::Result<KubernetesExecutor> {
+pub fn build_kubernetes_executor(cluster: &Cluster) -> anyhow::Result<KubernetesExecutor> {
     let objects = api_client(cluster, &cluster.write_token_file, WRITE_TIMEOUT_MS)?;
-    Ok(KubernetesExecutor::new(objects).within(cluster.namespaces.clone()))
+    Ok(KubernetesExecutor::new(objects).limited_to_namespaces(cluster.namespaces.clone()))
 }
 
 /// Reads a secret from a file and trims whitespace.
 ///
 /// # Errors
 /// Returns an error if the file cannot be read.
-pub fn secret(file: &str) -> anyhow::Result<String> {
+pub fn read_secret(file: &str) -> anyhow::Result<String> {
     Ok(picket_files::read_text(file)
         .with_context(|| format!("{file}: cannot be read"))?
         .trim()

@@ -76,13 +76,16 @@ async fn uses_renewed_token_without_restart() {
         write_token_file: file,
         ..Cluster::default()
     };
-    let (observer, actuator) = (reader(&cluster).await.unwrap(), executor(&cluster).unwrap());
+    let (observer, actuator) = (
+        build_cluster_reader(&cluster).await.unwrap(),
+        build_kubernetes_executor(&cluster).unwrap(),
+    );
     observer
         .read(&Default::default(), &Default::default())
         .await
         .unwrap();
     let requests = api.take_received_tokens().len();
-    actuator.rights().await.unwrap();
+    actuator.check_permissions().await.unwrap();
     assert!(
         api.take_received_tokens()
             .iter()
@@ -110,7 +113,7 @@ async fn uses_renewed_token_without_restart() {
         .read(&Default::default(), &Default::default())
         .await
         .unwrap();
-    actuator.rights().await.unwrap();
+    actuator.check_permissions().await.unwrap();
     assert_eq!(
         api.take_received_tokens().last().unwrap(),
         "of-the-second-hour"

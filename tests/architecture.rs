@@ -549,7 +549,7 @@ fn every_file_belongs_to_a_module() {
 }
 
 #[test]
-fn only_shared_cluster_has_clients_that_can_write_to_a_cluster() {
+fn cluster_write_clients_are_confined_to_the_shared_cluster_folder() {
     let dependencies = dependencies_by_crate();
     let mut writers = 0;
     for package in cargo_metadata()["packages"].as_array().expect("a list") {

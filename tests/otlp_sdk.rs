@@ -13,11 +13,11 @@ use std::sync::Arc;
 #[path = "python/environment.rs"]
 mod environment;
 
-use environment::HERE;
+use environment::PYTHON_TESTS_DIR;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_python_sdks_telemetry_is_found_in_jetstream() {
-    let python = environment::python();
+    let python = environment::venv_python();
     let dir = tempfile::tempdir().expect("a folder for nats-server");
     let nats = server::spawn(dir.path(), 0).expect("nats-server");
     let bus = Arc::new(
@@ -72,9 +72,9 @@ async fn the_python_sdks_telemetry_is_found_in_jetstream() {
         );
     }
     assert!(
-        gateway.counters().is_empty(),
+        gateway.rejection_counts().is_empty(),
         "nothing was turned away: {:?}",
-        gateway.counters()
+        gateway.rejection_counts()
     );
     gateway.shutdown().await;
 }
@@ -190,7 +190,7 @@ fn assert_signals_arrived(signals: &[Signal], service: &str) {
 async fn send_telemetry_with_sdk(python: &Path, arguments: &[&str]) {
     let mut command = tokio::process::Command::new(python);
     command
-        .arg(format!("{HERE}/send_otlp.py"))
+        .arg(format!("{PYTHON_TESTS_DIR}/send_otlp.py"))
         .args(arguments)
         .kill_on_drop(true);
     let output = tokio::time::timeout(std::time::Duration::from_secs(120), command.output())

@@ -13,7 +13,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::path::Path;
 
-fn stored(name: &str) -> String {
+fn read_fixture(name: &str) -> String {
     std::fs::read_to_string(
         Path::new(env!("CARGO_MANIFEST_DIR"))
             .join("tests/fixtures/stored")
@@ -22,27 +22,27 @@ fn stored(name: &str) -> String {
     .unwrap()
 }
 
-fn is_written_back<T: Serialize + DeserializeOwned>(name: &str) -> T {
-    let text = stored(name);
+fn assert_round_trips<T: Serialize + DeserializeOwned>(name: &str) -> T {
+    let text = read_fixture(name);
     let read: T = serde_json::from_str(&text).unwrap_or_else(|e| panic!("{name}: {e}"));
     assert_eq!(serde_json::to_string(&read).unwrap(), text, "{name}");
     read
 }
 
 #[test]
-fn topics_and_journal_keep_their_form() {
-    is_written_back::<IncidentRecord>("incident.json");
-    is_written_back::<Freshness>("freshness.json");
-    is_written_back::<PostMortem>("post_mortem.json");
-    is_written_back::<GraphSnapshot>("graph.json");
-    is_written_back::<JournalEntry>("journal.json");
-    let published: PublishedFacts = is_written_back("facts.json");
+fn stored_topics_and_journal_round_trip_unchanged() {
+    assert_round_trips::<IncidentRecord>("incident.json");
+    assert_round_trips::<Freshness>("freshness.json");
+    assert_round_trips::<PostMortem>("post_mortem.json");
+    assert_round_trips::<GraphSnapshot>("graph.json");
+    assert_round_trips::<JournalEntry>("journal.json");
+    let published: PublishedFacts = assert_round_trips("facts.json");
     let ClusterFacts { services, .. } = published.facts;
     assert_eq!(services.len(), 24);
 }
 
 #[test]
 fn the_audit_chain_verifies() {
-    let records: Vec<AuditRecord> = is_written_back("audit.json");
+    let records: Vec<AuditRecord> = assert_round_trips("audit.json");
     assert_eq!(audit::verify(&records).unwrap().0, 4);
 }

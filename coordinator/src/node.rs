@@ -6,12 +6,12 @@ use crate::membership;
 use crate::pki::{self, PkiError};
 use crate::raft::Raft;
 use crate::raft::addresses::AddressBook;
-use crate::raft::machine::Machine;
-use crate::raft::network::Peers;
+use crate::raft::machine::ReplicatedStateMachine;
+use crate::raft::network::PeerConnections;
 use crate::rule_level;
 use crate::ticks;
 use crate::timers::RaftTimers;
-use crate::tls::{Identity, TlsError};
+use crate::tls::{TlsError, TlsIdentity};
 use futures::FutureExt as _;
 use openraft::BasicNode;
 use openraft::async_runtime::watch::WatchReceiver as _;
@@ -28,8 +28,8 @@ use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-/// How often `ended` checks whether Raft still runs.
-const ENDED_POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// How often `wait_for_raft_failure` checks whether Raft still runs.
+const RAFT_FAILURE_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Configuration of a node.
 #[derive(Clone)]
@@ -116,7 +116,7 @@ pub async fn serve_on(listener: TcpListener, config: NodeConfig) -> Result<NodeH
         path: ca_path,
         error,
     })?;
-    if config.settings.demonstration != pki::is_demonstration(&ca)? {
+    if config.settings.demonstration != pki::is_demonstration_ca(&ca)? {
         let real = config.settings.demonstration;
         let (is, says) = if real {
             ("a real one", "demonstration")
@@ -128,16 +128,19 @@ pub async fn serve_on(listener: TcpListener, config: NodeConfig) -> Result<NodeH
              `demonstration`"
         )));
     }
-    let identity = Identity::read(&config.pki_dir, &Principal::Node(config.id))?;
-    let signing_key = pki::signing_key(&config.pki_dir)?;
+    let identity = TlsIdentity::read(&config.pki_dir, &Principal::Node(config.id))?;
+    let signing_key = pki::read_signing_key(&config.pki_dir)?;
     let (dir, settings) = (config.data_dir.clone(), config.settings.clone());
     let opened = tokio::task::spawn_blocking(move || {
-        Ok::<_, LogError>((DiskLog::open(&dir)?, <Machine>::open(&dir, settings)?))
+        Ok::<_, LogError>((
+            DiskLog::open(&dir)?,
+            <ReplicatedStateMachine>::open(&dir, settings)?,
+        ))
     })
     .await;
     let (log, machine) = opened.map_err(|e| NodeError::Raft(e.to_string()))??;
     let addresses = AddressBook::new(&config.peers).map_err(&bad)?;
-    let peers = Peers::new(
+    let peers = PeerConnections::new(
         config.id,
         &identity,
         addresses.clone(),
@@ -176,21 +179,25 @@ pub async fn serve_on(listener: TcpListener, config: NodeConfig) -> Result<NodeH
     let mut tasks = JoinSet::new();
     tasks.spawn(api::listen::run(
         listener,
-        Arc::new(identity.server()?),
+        Arc::new(identity.server_config()?),
         node.clone(),
         stop.clone(),
     ));
-    let ticks = ticks::propose_ticks(node.clone(), config.timers.tick_ms, boot_id(config.id)?);
+    let ticks = ticks::propose_ticks(
+        node.clone(),
+        config.timers.tick_ms,
+        generate_boot_id(config.id)?,
+    );
     let until = stop.clone();
     tasks.spawn(async move { _ = until.run_until_cancelled_owned(ticks).await });
     let until = stop.clone();
-    let raising = rule_level::raise_when_supported(node.clone(), boot_id(config.id)?);
+    let raising = rule_level::raise_when_supported(node.clone(), generate_boot_id(config.id)?);
     tasks.spawn(async move { _ = until.run_until_cancelled_owned(raising).await });
     let until = stop.clone();
     let removal = membership::watch_for_removal(node.clone());
     tasks.spawn(async move { _ = until.run_until_cancelled_owned(removal).await });
     let until = stop.clone();
-    let following = follow_membership(raft.clone(), addresses);
+    let following = sync_addresses_with_membership(raft.clone(), addresses);
     tasks.spawn(async move { _ = until.run_until_cancelled_owned(following).await });
     let handle = NodeHandle {
         node,
@@ -221,7 +228,7 @@ pub async fn serve_on(listener: TcpListener, config: NodeConfig) -> Result<NodeH
 
 /// Keeps the address book in line with the newest membership, committed or not, because replication
 /// to a new node starts before the commit.
-async fn follow_membership(raft: Raft, addresses: AddressBook) {
+async fn sync_addresses_with_membership(raft: Raft, addresses: AddressBook) {
     let mut metrics = raft.server_metrics();
     loop {
         let membership = metrics.borrow_and_update().membership_config.clone();
@@ -234,7 +241,7 @@ async fn follow_membership(raft: Raft, addresses: AddressBook) {
 
 /// Returns a random prefix for the request ids of this process, so that they never repeat those of
 /// an earlier run.
-fn boot_id(node: u64) -> Result<String, NodeError> {
+fn generate_boot_id(node: u64) -> Result<String, NodeError> {
     let mut random = [0; 8];
     let filled = rustls::crypto::ring::default_provider()
         .secure_random
@@ -265,7 +272,7 @@ impl NodeHandle {
     /// Returns true if the node can answer a client now: a quorum confirms the leader, and this
     /// node has applied all committed entries.
     pub async fn is_serving(&self) -> bool {
-        api::reads::linearize(&self.node, "readiness check")
+        api::reads::wait_for_read_index(&self.node, "readiness check")
             .await
             .is_ok()
     }
@@ -279,11 +286,11 @@ impl NodeHandle {
     /// Waits until Raft stops by itself, because of a disk failure or a bug, and returns the
     /// reason. The node serves no calls afterwards. Its process should exit so that its supervisor
     /// restarts it.
-    pub async fn ended(&self) -> String {
+    pub async fn wait_for_raft_failure(&self) -> String {
         let mut metrics = self.node.raft.metrics();
         // Poll instead of waiting for changes: every command changes the metrics and would wake
         // this task.
-        let mut poll = tokio::time::interval(ENDED_POLL_INTERVAL);
+        let mut poll = tokio::time::interval(RAFT_FAILURE_POLL_INTERVAL);
         loop {
             poll.tick().await;
             if let Err(why) = &metrics.borrow_watched().running_state {

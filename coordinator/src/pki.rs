@@ -82,7 +82,7 @@ fn create_ca_and_certificates(
     };
     let ca_key = KeyPair::generate().map_err(failed)?;
     let mut ca = CertificateParams::default();
-    ca.distinguished_name = common_name(ca_name);
+    ca.distinguished_name = distinguished_name_with_cn(ca_name);
     ca.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     ca.key_usages = vec![
         KeyUsagePurpose::KeyCertSign,
@@ -99,7 +99,7 @@ fn create_ca_and_certificates(
     for principal in principals {
         issue_certificate(dir, &issuer, principal, hosts)?;
     }
-    new_signing_key(dir)?;
+    create_signing_key(dir)?;
     // Written last: if this file exists, all others do.
     write_with_mode(&ca_path, ca_certificate.pem().as_bytes(), 0o644)
 }
@@ -109,7 +109,11 @@ fn create_ca_and_certificates(
 ///
 /// # Errors
 /// `Exists` if one of them already has a certificate there. Nothing is created then.
-pub fn issue(dir: &Path, principals: &[Principal], hosts: &[String]) -> Result<(), PkiError> {
+pub fn issue_certificates(
+    dir: &Path,
+    principals: &[Principal],
+    hosts: &[String],
+) -> Result<(), PkiError> {
     let taken = principals
         .iter()
         .map(|p| dir.join(format!("{}.pem", p.file_stem())))
@@ -124,7 +128,7 @@ pub fn issue(dir: &Path, principals: &[Principal], hosts: &[String]) -> Result<(
 }
 
 /// File stem of the certificate that the gateway presents to senders of telemetry.
-pub const GATEWAY_TLS: &str = "gateway-tls";
+pub const GATEWAY_TLS_FILE_STEM: &str = "gateway-tls";
 
 /// Creates the certificate and key with which the gateway serves TLS under the names `hosts`, and
 /// replaces existing ones. The certificate names no principal, so the coordinator accepts no
@@ -136,23 +140,23 @@ pub const GATEWAY_TLS: &str = "gateway-tls";
 pub fn issue_gateway_tls(dir: &Path, hosts: &[String]) -> Result<(), PkiError> {
     let issuer = load_ca(dir)?;
     let failed = |error| PkiError::Certificate {
-        who: GATEWAY_TLS.to_owned(),
+        who: GATEWAY_TLS_FILE_STEM.to_owned(),
         error,
     };
     let mut params = CertificateParams::new(hosts).map_err(failed)?;
-    params.distinguished_name = common_name(GATEWAY_TLS);
+    params.distinguished_name = distinguished_name_with_cn(GATEWAY_TLS_FILE_STEM);
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.use_authority_key_identifier_extension = true;
     let key = KeyPair::generate().map_err(failed)?;
     let certificate = params.signed_by(&key, &issuer).map_err(failed)?;
     write_with_mode(
-        &dir.join(format!("{GATEWAY_TLS}.key")),
+        &dir.join(format!("{GATEWAY_TLS_FILE_STEM}.key")),
         key.serialize_pem().as_bytes(),
         0o600,
     )?;
     write_with_mode(
-        &dir.join(format!("{GATEWAY_TLS}.pem")),
+        &dir.join(format!("{GATEWAY_TLS_FILE_STEM}.pem")),
         certificate.pem().as_bytes(),
         0o644,
     )
@@ -205,7 +209,7 @@ pub fn replace_signing_key(dir: &Path, old_suffix: &str) -> Result<(), PkiError>
         let (from, to) = (dir.join(name), dir.join(format!("{name}.{old_suffix}")));
         fs::copy(&from, to).map_err(|error| PkiError::Io { path: from, error })?;
     }
-    new_signing_key(dir)
+    create_signing_key(dir)
 }
 
 /// Returns the id of the cluster that uses this CA: the digest of its certificate, in 32 hex
@@ -219,7 +223,7 @@ pub fn cluster_id(ca_pem: &str) -> Result<String, PkiError> {
     Ok(hex::encode(&Sha256::digest(&pem.contents)[..16]))
 }
 
-fn new_signing_key(dir: &Path) -> Result<(), PkiError> {
+fn create_signing_key(dir: &Path) -> Result<(), PkiError> {
     let mut seed = [0; 32];
     rustls::crypto::ring::default_provider()
         .secure_random
@@ -238,7 +242,7 @@ fn new_signing_key(dir: &Path) -> Result<(), PkiError> {
     )
 }
 
-fn common_name(name: &str) -> DistinguishedName {
+fn distinguished_name_with_cn(name: &str) -> DistinguishedName {
     let mut whole = DistinguishedName::new();
     whole.push(DnType::CommonName, name);
     whole
@@ -251,7 +255,7 @@ fn certificate_params(
     // Only the certificates of nodes are valid for servers.
     let mut params = if let Principal::Node(id) = principal {
         let mut names = vec![
-            node_host(*id),
+            node_host_name(*id),
             "localhost".to_owned(),
             "127.0.0.1".to_owned(),
             "::1".to_owned(),
@@ -268,7 +272,7 @@ fn certificate_params(
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
         params
     };
-    params.distinguished_name = common_name(&principal.to_string());
+    params.distinguished_name = distinguished_name_with_cn(&principal.to_string());
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.use_authority_key_identifier_extension = true;
     Ok(params)
@@ -277,7 +281,7 @@ fn certificate_params(
 /// Returns the host name in a node's certificate. Callers check it, so the certificate proves which
 /// node answers, whatever its address.
 #[must_use]
-pub fn node_host(id: u64) -> String {
+pub fn node_host_name(id: u64) -> String {
     format!("node-{id}.picket")
 }
 
@@ -299,7 +303,7 @@ fn write_with_mode(path: &Path, bytes: &[u8], mode: u32) -> Result<(), PkiError>
 ///
 /// # Errors
 /// Returns an error if the text is not a certificate.
-pub fn is_demonstration(ca_pem: &str) -> Result<bool, PkiError> {
+pub fn is_demonstration_ca(ca_pem: &str) -> Result<bool, PkiError> {
     let (_, pem) = x509_parser::pem::parse_x509_pem(ca_pem.as_bytes())
         .map_err(|e| PkiError::NoCertificate(e.to_string()))?;
     let certificate = pem
@@ -326,7 +330,7 @@ fn read_hex_key(path: &Path) -> Result<[u8; 32], PkiError> {
 ///
 /// # Errors
 /// Returns an error if `permit-signing.key` is missing or invalid.
-pub fn signing_key(dir: &Path) -> Result<SigningKey, PkiError> {
+pub fn read_signing_key(dir: &Path) -> Result<SigningKey, PkiError> {
     Ok(SigningKey::from_bytes(&read_hex_key(
         &dir.join("permit-signing.key"),
     )?))
@@ -336,7 +340,7 @@ pub fn signing_key(dir: &Path) -> Result<SigningKey, PkiError> {
 ///
 /// # Errors
 /// Returns an error if `permit-verify.pub` is missing or invalid.
-pub fn verifying_key(dir: &Path) -> Result<VerifyingKey, PkiError> {
+pub fn read_verifying_key(dir: &Path) -> Result<VerifyingKey, PkiError> {
     let path = dir.join("permit-verify.pub");
     VerifyingKey::from_bytes(&read_hex_key(&path)?).map_err(|_| PkiError::Key(path))
 }
@@ -344,7 +348,7 @@ pub fn verifying_key(dir: &Path) -> Result<VerifyingKey, PkiError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tls::{Identity, principal_of};
+    use crate::tls::{TlsIdentity, principal_of};
     use picket_core::ids::AgentKind;
     use rustls::pki_types::CertificateDer;
     use rustls::pki_types::pem::PemObject as _;
@@ -371,9 +375,9 @@ mod tests {
                 .permissions()
                 .mode();
             assert_eq!(mode & 0o777, 0o600);
-            let identity = Identity::read(dir.path(), principal).unwrap();
-            identity.server().unwrap();
-            identity.client().unwrap();
+            let identity = TlsIdentity::read(dir.path(), principal).unwrap();
+            identity.server_config().unwrap();
+            identity.client_config().unwrap();
         }
         assert_eq!(
             fs::metadata(dir.path().join("permit-signing.key"))
@@ -384,8 +388,8 @@ mod tests {
             0o600
         );
         assert_eq!(
-            signing_key(dir.path()).unwrap().verifying_key(),
-            verifying_key(dir.path()).unwrap()
+            read_signing_key(dir.path()).unwrap().verifying_key(),
+            read_verifying_key(dir.path()).unwrap()
         );
         assert!(matches!(
             init(dir.path(), &all, &[]),
@@ -398,7 +402,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         init_demo(dir.path(), &[Principal::Node(1)], &[]).unwrap();
         let ca = fs::read(dir.path().join("ca.pem")).unwrap();
-        issue(dir.path(), &[Principal::Node(4)], &["four.example".into()]).unwrap();
+        issue_certificates(dir.path(), &[Principal::Node(4)], &["four.example".into()]).unwrap();
         assert_eq!(fs::read(dir.path().join("ca.pem")).unwrap(), ca);
         let check = |who: &Principal| {
             let pem = fs::read(dir.path().join(format!("{}.pem", who.file_stem()))).unwrap();
@@ -413,7 +417,7 @@ mod tests {
         check(&Principal::Node(4));
         let both = [Principal::Node(5), Principal::Node(4)];
         assert!(matches!(
-            issue(dir.path(), &both, &[]),
+            issue_certificates(dir.path(), &both, &[]),
             Err(PkiError::Exists(_))
         ));
         assert!(!dir.path().join("node-5.pem").exists());
@@ -440,8 +444,8 @@ mod tests {
         init(&dir.path().join("real"), &[], &[]).unwrap();
         let ca =
             |name: &str| picket_files::read_text(dir.path().join(name).join("ca.pem")).unwrap();
-        assert!(is_demonstration(&ca("demo")).unwrap());
-        assert!(!is_demonstration(&ca("real")).unwrap());
-        assert!(is_demonstration("not a certificate").is_err());
+        assert!(is_demonstration_ca(&ca("demo")).unwrap());
+        assert!(!is_demonstration_ca(&ca("real")).unwrap());
+        assert!(is_demonstration_ca("not a certificate").is_err());
     }
 }

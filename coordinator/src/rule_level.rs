@@ -3,7 +3,7 @@
 
 use crate::api::Node;
 use crate::api::peer_calls::PeerCalls as _;
-use crate::raft::{Effect, EncodedRequest, Host};
+use crate::raft::{ApplyOutcome, EncodedRequest, NodeEnvironment};
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::type_config::TypeConfigExt as _;
 use picket_core::coordination::{Command, Request};
@@ -19,7 +19,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 /// member that is unreachable or runs an older version prevents it.
 ///
 /// `boot` makes request ids unique across restarts of this node.
-pub async fn raise_when_supported<C: Host>(node: Arc<Node<C>>, boot: String) {
+pub async fn raise_when_supported<C: NodeEnvironment>(node: Arc<Node<C>>, boot: String) {
     for turn in 0_u64.. {
         C::sleep(CHECK_INTERVAL).await;
         let now = node.machine.read(|state| state.rule_level());
@@ -53,9 +53,9 @@ pub async fn raise_when_supported<C: Host>(node: Arc<Node<C>>, boot: String) {
 }
 
 /// A committed command can still be refused, for example after a change of leader.
-fn log_result(RuleLevel(level): RuleLevel, effect: &Effect) {
+fn log_result(RuleLevel(level): RuleLevel, effect: &ApplyOutcome) {
     match effect {
-        Effect::Replied(reply) if **reply == Reply::Done => tracing::info!(
+        ApplyOutcome::Replied(reply) if **reply == Reply::Done => tracing::info!(
             level,
             "every coordinator node knows the newer rules; raised the rule level"
         ),
@@ -64,7 +64,7 @@ fn log_result(RuleLevel(level): RuleLevel, effect: &Effect) {
 }
 
 /// Returns the newest level that every member supports. `None` if one of them does not answer.
-async fn newest_common_level<C: Host>(node: &Node<C>) -> Option<RuleLevel> {
+async fn newest_common_level<C: NodeEnvironment>(node: &Node<C>) -> Option<RuleLevel> {
     let membership = node
         .raft
         .server_metrics()

@@ -4,7 +4,7 @@
 //! A signature is text: the signer's certificates and the signature itself in hexadecimal,
 //! separated by full stops.
 
-use crate::tls::{Identity, TlsError, principal_of};
+use crate::tls::{TlsError, TlsIdentity, principal_of};
 use picket_core::ids::Principal;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, UnixTime};
@@ -21,7 +21,7 @@ fn unusable_certificate_error(why: impl std::fmt::Display) -> TlsError {
     TlsError::Unusable(why.to_string())
 }
 
-impl Identity {
+impl TlsIdentity {
     /// Signs a statement. The statement must begin with its purpose, so that the signature cannot
     /// be reused for another purpose.
     ///
@@ -31,7 +31,7 @@ impl Identity {
         let provider = crypto_provider();
         let key = provider
             .key_provider
-            .load_private_key(self.key().clone_key())
+            .load_private_key(self.private_key().clone_key())
             .map_err(unusable_certificate_error)?;
         let signer = key.choose_scheme(
             &provider
@@ -43,7 +43,7 @@ impl Identity {
             .sign(statement)
             .map_err(unusable_certificate_error)?;
         let parts: Vec<_> = self
-            .chain()
+            .certificate_chain()
             .iter()
             .map(hex::encode)
             .chain([hex::encode(signature)])
@@ -78,9 +78,10 @@ impl Identity {
             .collect();
         let provider = crypto_provider();
         let algorithms = provider.signature_verification_algorithms;
-        let verifier = WebPkiClientVerifier::builder_with_provider(self.roots(), provider.into())
-            .build()
-            .map_err(unusable_certificate_error)?;
+        let verifier =
+            WebPkiClientVerifier::builder_with_provider(self.root_certificates(), provider.into())
+                .build()
+                .map_err(unusable_certificate_error)?;
         verifier
             .verify_client_cert(&certificate, &others, UnixTime::now())
             .map_err(unusable_certificate_error)?;
@@ -113,7 +114,7 @@ mod tests {
             pki::init(dir.path(), &[kim.clone(), dashboard.clone()], &[]).unwrap();
         }
         let identity =
-            |dir: &tempfile::TempDir, who: &Principal| Identity::read(dir.path(), who).unwrap();
+            |dir: &tempfile::TempDir, who: &Principal| TlsIdentity::read(dir.path(), who).unwrap();
         let reader = identity(&ours, &dashboard);
         let signature = identity(&ours, &kim).sign(b"silence inc-1").unwrap();
         assert_eq!(reader.signer_of(b"silence inc-1", &signature).unwrap(), kim);

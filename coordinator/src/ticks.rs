@@ -1,7 +1,7 @@
 //! The leader's periodic `Tick` commands, which advance the replicated clock.
 
 use crate::api::Node;
-use crate::raft::{EncodedRequest, Host};
+use crate::raft::{EncodedRequest, NodeEnvironment};
 use openraft::type_config::TypeConfigExt as _;
 use picket_core::coordination::{Command, Request};
 use picket_core::ids::{Principal, RequestId};
@@ -17,7 +17,7 @@ const SNAPSHOT_THRESHOLD_BYTES: u64 = 64 << 20;
 /// until dropped. A failed tick is not repeated, because the next one carries a later time.
 ///
 /// `boot` makes request ids unique across restarts of this node.
-pub async fn propose_ticks<C: Host>(node: Arc<Node<C>>, every_ms: u64, boot: String) {
+pub async fn propose_ticks<C: NodeEnvironment>(node: Arc<Node<C>>, every_ms: u64, boot: String) {
     let every = Duration::from_millis(every_ms.max(1));
     let mut count = 0u64;
     let mut next = C::now();

@@ -28,13 +28,13 @@ pub enum TlsError {
 }
 
 /// A certificate with its key and CA.
-pub struct Identity {
+pub struct TlsIdentity {
     roots: Arc<rustls::RootCertStore>,
     chain: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
 }
 
-impl Identity {
+impl TlsIdentity {
     /// Reads `ca.pem` and the principal's certificate and key from `dir`.
     ///
     /// # Errors
@@ -75,15 +75,15 @@ impl Identity {
         })
     }
 
-    pub(crate) fn roots(&self) -> Arc<rustls::RootCertStore> {
+    pub(crate) fn root_certificates(&self) -> Arc<rustls::RootCertStore> {
         self.roots.clone()
     }
 
-    pub(crate) fn chain(&self) -> &[CertificateDer<'static>] {
+    pub(crate) fn certificate_chain(&self) -> &[CertificateDer<'static>] {
         &self.chain
     }
 
-    pub(crate) const fn key(&self) -> &PrivateKeyDer<'static> {
+    pub(crate) const fn private_key(&self) -> &PrivateKeyDer<'static> {
         &self.key
     }
 
@@ -92,7 +92,7 @@ impl Identity {
     ///
     /// # Errors
     /// Returns an error if certificate and key do not match.
-    pub fn server(&self) -> Result<rustls::ServerConfig, TlsError> {
+    pub fn server_config(&self) -> Result<rustls::ServerConfig, TlsError> {
         let unusable = |e: &dyn std::fmt::Display| TlsError::Unusable(e.to_string());
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let verifier =
@@ -118,7 +118,7 @@ impl Identity {
     ///
     /// # Errors
     /// Returns an error if certificate and key do not match.
-    pub fn client(&self) -> Result<rustls::ClientConfig, TlsError> {
+    pub fn client_config(&self) -> Result<rustls::ClientConfig, TlsError> {
         let unusable = |e: &dyn std::fmt::Display| TlsError::Unusable(e.to_string());
         rustls::ClientConfig::builder_with_provider(Arc::new(
             rustls::crypto::ring::default_provider(),

@@ -147,7 +147,7 @@ pub async fn run(wiring: &Wiring, command: &ActCommand) -> anyhow::Result<()> {
             )
         }
         ActCommand::Stop { keep_undos, json } => {
-            let answer = super::submit(
+            let answer = super::submit_as_user(
                 wiring,
                 Command::Stop {
                     keep_undos: *keep_undos,
@@ -178,7 +178,7 @@ pub async fn run(wiring: &Wiring, command: &ActCommand) -> anyhow::Result<()> {
         Command::Approve { entry, .. } => Some(entry.clone()),
         _ => None,
     };
-    let answer = super::submit(wiring, command).await?;
+    let answer = super::submit_as_user(wiring, command).await?;
     if *json {
         return super::print_json(&answer);
     }

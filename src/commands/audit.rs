@@ -27,7 +27,7 @@ pub enum AuditCommand {
 }
 
 fn audit_log_files(wiring: &Wiring) -> anyhow::Result<Vec<PathBuf>> {
-    let folder = wiring.data("audit")?;
+    let folder = wiring.ensure_data_dir("audit")?;
     let listing = std::fs::read_dir(&folder)
         .with_context(|| format!("{}: cannot be read", folder.display()))?;
     let mut files: Vec<_> = listing

@@ -1,13 +1,13 @@
 //! `picket backup` and `picket restore`: saves the coordinator's state to a file, and starts a new
 //! coordinator group from it.
 
-use super::{person, user_client};
+use super::{current_user, user_client};
 use crate::roles;
 use crate::wiring::Wiring;
 use anyhow::{Context as _, bail};
-use picket_coordinator::backup::{self, Backup, NewGroup};
+use picket_coordinator::backup::{self, Backup, NewGroupOptions};
 use picket_coordinator::pki;
-use picket_coordinator::tls::Identity;
+use picket_coordinator::tls::TlsIdentity;
 use picket_core::coordination::{Command, CoordinatorStatus};
 use picket_core::ports::Coordinator as _;
 use picket_core::restore::RestoreView;
@@ -36,7 +36,7 @@ pub async fn back_up(wiring: &Wiring, options: &BackupOptions) -> anyhow::Result
         .head;
     backup::save(&options.file, &bytes)?;
     // This must come last, because actuators delete the journal records that a backup covers.
-    super::submit(
+    super::submit_as_user(
         wiring,
         Command::BackupTaken {
             revision: head.revision,
@@ -120,7 +120,7 @@ pub async fn restore(wiring: &Wiring, options: &RestoreOptions) -> anyhow::Resul
             print_status(&user_client(wiring)?.status().await?, options.json)
         }
         Some(RestoreCommand::Waive { cluster, why }) => {
-            super::submit(
+            super::submit_as_user(
                 wiring,
                 Command::WaiveJournal {
                     cluster: cluster.as_str().into(),
@@ -138,10 +138,10 @@ fn start_restore(wiring: &Wiring, options: &RestoreOptions) -> anyhow::Result<()
     let (Some(file), Some(id)) = (&options.file, options.id) else {
         bail!("a backup file and --id are required")
     };
-    let by = person();
+    let by = current_user();
     // The command only writes local files, so no server authenticates the user. Check here that the
     // user who is recorded as responsible has a certificate of this mesh.
-    Identity::read(wiring.pki(), &by)
+    TlsIdentity::read(wiring.pki_dir(), &by)
         .with_context(|| format!("{by} needs a certificate to restore a backup"))?;
     let address = wiring
         .config
@@ -149,20 +149,23 @@ fn start_restore(wiring: &Wiring, options: &RestoreOptions) -> anyhow::Result<()
         .coordinators
         .get(&id)
         .with_context(|| format!("mesh.coordinators has no node {id}"))?;
-    let ca = picket_files::read_text(wiring.pki().join("ca.pem"))
-        .with_context(|| format!("{}: no ca.pem", wiring.pki().display()))?;
+    let ca = picket_files::read_text(wiring.pki_dir().join("ca.pem"))
+        .with_context(|| format!("{}: no ca.pem", wiring.pki_dir().display()))?;
     let default_dir =
         || PathBuf::from(&wiring.config.mesh.data_dir).join(format!("coordinator-{id}"));
-    let group = NewGroup {
+    let group = NewGroupOptions {
         id,
         address: address.clone(),
         data_dir: options.data_dir.clone().unwrap_or_else(default_dir),
-        pki_dir: wiring.pki().to_owned(),
-        settings: roles::coordinator::settings(&wiring.config, pki::is_demonstration(&ca)?),
+        pki_dir: wiring.pki_dir().to_owned(),
+        settings: roles::coordinator::state_machine_settings(
+            &wiring.config,
+            pki::is_demonstration_ca(&ca)?,
+        ),
         by,
         restore_epoch: options.restore_epoch,
         from_cluster: options.from_cluster.clone(),
-        at: wiring.now()(),
+        at: wiring.clock_fn()(),
     };
     let founded = backup::restore(backup::read(file)?, &group)
         .with_context(|| format!("nothing was restored from {}", file.display()))?;

@@ -70,7 +70,7 @@ pub async fn run(wiring: &Wiring, command: &ClusterCommand) -> anyhow::Result<()
             (request, "reset", cluster, json, "accepts actions again")
         }
     };
-    super::submit(wiring, request).await?;
+    super::submit_as_user(wiring, request).await?;
     if *json {
         return super::print_json(&serde_json::json!({ key: cluster }));
     }

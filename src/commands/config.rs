@@ -1,7 +1,7 @@
 //! `picket config validate | schema | reference`.
 
 use crate::{config_file, side_files};
-use picket_core::config::{Config, reference};
+use picket_core::config::{Config, render_reference_page};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -40,7 +40,7 @@ pub fn run(command: &ConfigCommand) -> anyhow::Result<ExitCode> {
         ConfigCommand::Schema { .. } | ConfigCommand::Reference { json: true } => {
             super::print_json(&schemars::schema_for!(Config))?
         }
-        ConfigCommand::Reference { json: false } => print!("{}", reference()),
+        ConfigCommand::Reference { json: false } => print!("{}", render_reference_page()),
         ConfigCommand::Validate { file, json } => return validate(file, *json),
     }
     Ok(ExitCode::SUCCESS)

@@ -8,8 +8,9 @@ use crate::wiring::Wiring;
 use anyhow::bail;
 use picket_core::config::Span;
 use picket_store::{
-    Access, Answer, AnyStore, CopiedTable, KEEP_BASELINES_MS, NEWEST, OwnerStatus, PostgresStore,
-    Question, SqliteStore, Store as _, StoreLocation, StoreStatus, TableStatus, utc,
+    Answer, AnyStore, CopiedTable, KEEP_BASELINES_MS, NEWEST_SCHEMA_VERSION, OwnerStatus,
+    PostgresStore, Question, RolePrivileges, SqliteStore, Store as _, StoreLocation, StoreStatus,
+    TableStatus, format_utc,
 };
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -62,12 +63,15 @@ pub enum DbCommand {
 }
 
 /// Sends a query to the dashboard process, which owns the store, and returns the response.
-pub async fn ask(wiring: &Wiring, question: &Question) -> anyhow::Result<Answer> {
-    store::client::query_store(&wiring.bus().await?, question).await
+pub async fn connect_and_query_store(
+    wiring: &Wiring,
+    question: &Question,
+) -> anyhow::Result<Answer> {
+    store::client::query_store(&wiring.connect_bus().await?, question).await
 }
 
 /// Returns the error for a store response of the wrong type.
-pub fn unexpected_answer<T>() -> anyhow::Result<T> {
+pub fn unexpected_response_error<T>() -> anyhow::Result<T> {
     bail!("unexpected response from the dashboard")
 }
 
@@ -78,8 +82,10 @@ pub fn unexpected_answer<T>() -> anyhow::Result<T> {
 pub async fn run(wiring: &Wiring, command: &DbCommand) -> anyhow::Result<()> {
     match command {
         DbCommand::Status { json } => {
-            let Answer::Status { status } = ask(wiring, &Question::Status).await? else {
-                return unexpected_answer();
+            let Answer::Status { status } =
+                connect_and_query_store(wiring, &Question::Status).await?
+            else {
+                return unexpected_response_error();
             };
             if *json {
                 super::print_json(&status)
@@ -93,10 +99,14 @@ pub async fn run(wiring: &Wiring, command: &DbCommand) -> anyhow::Result<()> {
             reader,
             json,
         } => {
-            let writers = writer.iter().map(|role| (role.as_str(), Access::Write));
-            let readers = reader.iter().map(|role| (role.as_str(), Access::Read));
+            let writers = writer
+                .iter()
+                .map(|role| (role.as_str(), RolePrivileges::Write));
+            let readers = reader
+                .iter()
+                .map(|role| (role.as_str(), RolePrivileges::Read));
             let grants: Vec<_> = writers.chain(readers).collect();
-            migrate_schema(wiring, to.unwrap_or(NEWEST), &grants, *json).await
+            migrate_schema(wiring, to.unwrap_or(NEWEST_SCHEMA_VERSION), &grants, *json).await
         }
         DbCommand::Measures(args) => history::print_measures(wiring, args).await,
         DbCommand::Audit(args) => history::print_audit_records(wiring, args).await,
@@ -104,8 +114,10 @@ pub async fn run(wiring: &Wiring, command: &DbCommand) -> anyhow::Result<()> {
             copy_sqlite_to_postgres(wiring, from.as_deref(), *json).await
         }
         DbCommand::Prune { json } => {
-            let Answer::Pruned { pruned } = ask(wiring, &Question::Prune).await? else {
-                return unexpected_answer();
+            let Answer::Pruned { pruned } =
+                connect_and_query_store(wiring, &Question::Prune).await?
+            else {
+                return unexpected_response_error();
             };
             if *json {
                 return super::print_json(&pruned);
@@ -128,7 +140,7 @@ pub async fn run(wiring: &Wiring, command: &DbCommand) -> anyhow::Result<()> {
 async fn migrate_schema(
     wiring: &Wiring,
     to: i64,
-    grants: &[(&str, Access)],
+    grants: &[(&str, RolePrivileges)],
     json: bool,
 ) -> anyhow::Result<()> {
     let place = store::resolve_location(wiring)?;
@@ -144,12 +156,16 @@ async fn migrate_schema(
         );
     }
     // A running dashboard would migrate the schema to its own version again.
-    if to < NEWEST && ask(wiring, &Question::Status).await.is_ok() {
+    if to < NEWEST_SCHEMA_VERSION
+        && connect_and_query_store(wiring, &Question::Status)
+            .await
+            .is_ok()
+    {
         bail!(
             "the dashboard uses the store: stop it first, and start the older release afterwards"
         );
     }
-    let store = AnyStore::at(place, wiring.now());
+    let store = AnyStore::from_location(place, wiring.clock_fn());
     let from = store.migrate(to).await?;
     if let AnyStore::Postgres(store) = &store {
         for (role, access) in grants {
@@ -182,9 +198,9 @@ async fn copy_sqlite_to_postgres(
     if !from.exists() {
         bail!("{}: there is no store", from.display());
     }
-    let tables = picket_store::copy(
-        &SqliteStore::new(from, wiring.now()),
-        &PostgresStore::new(*settings, wiring.now()),
+    let tables = picket_store::copy_to_postgres(
+        &SqliteStore::new(from, wiring.clock_fn()),
+        &PostgresStore::new(*settings, wiring.clock_fn()),
     )
     .await?;
     if json {
@@ -265,7 +281,7 @@ fn print_table_stats(status: &OwnerStatus, store: &StoreStatus) {
         ),
     ];
     let row = |(name, table, kept_for): (&str, &TableStatus, String)| {
-        let time = |at: Option<_>| at.map_or_else(|| "-".to_owned(), utc);
+        let time = |at: Option<_>| at.map_or_else(|| "-".to_owned(), format_utc);
         [
             name.to_owned(),
             table.records.to_string(),

@@ -1,6 +1,6 @@
 //! `picket incident ls | show | silence | adjudicate`.
 
-use super::db::unexpected_answer;
+use super::db::unexpected_response_error;
 use super::table;
 use crate::roles::store::client::query_store;
 use crate::wiring::Wiring;
@@ -15,7 +15,7 @@ use picket_core::incident_record::IncidentRecord;
 use picket_core::outcome::Adjudication;
 use picket_core::ports::{Bus as _, Coordinator as _};
 use picket_core::time::Timestamp;
-use picket_store::{Answer, GRADE_TOPIC_PREFIX, Question, mentions};
+use picket_store::{Answer, GRADE_TOPIC_PREFIX, Question, incident_matches_search};
 
 /// Inspect incidents.
 #[derive(Clone, Debug, clap::Subcommand)]
@@ -81,9 +81,9 @@ fn parse_cause(text: &str) -> Result<Cause, String> {
         .ok_or_else(|| format!("`{text}` is not in the catalogue; there are: {}", known()))
 }
 
-async fn read_from_bus(wiring: &Wiring) -> anyhow::Result<Vec<IncidentRecord>> {
+async fn read_incidents_from_bus(wiring: &Wiring) -> anyhow::Result<Vec<IncidentRecord>> {
     let values = wiring
-        .bus()
+        .connect_bus()
         .await?
         .latest(IncidentRecord::TOPIC_PREFIX, 0)
         .await?;
@@ -97,13 +97,13 @@ async fn read_from_bus(wiring: &Wiring) -> anyhow::Result<Vec<IncidentRecord>> {
 
 /// Returns the incidents that changed in the last `since_ms` milliseconds, or only the one with the
 /// given id.
-async fn read_from_store(
+async fn read_incidents_from_store(
     wiring: &Wiring,
     since_ms: i64,
     id: Option<IncidentId>,
     search: &str,
 ) -> anyhow::Result<Vec<IncidentRecord>> {
-    let bus = wiring.bus().await?;
+    let bus = wiring.connect_bus().await?;
     let (mut all, mut after) = (Vec::new(), None);
     loop {
         let Answer::Incidents { records, next } = query_store(
@@ -117,7 +117,7 @@ async fn read_from_store(
         )
         .await?
         else {
-            return unexpected_answer();
+            return unexpected_response_error();
         };
         all.extend(records);
         after = next;
@@ -130,7 +130,7 @@ async fn read_from_store(
 /// Returns an incident. Reads the bus first, which keeps the newest state for a week, and then the
 /// store, which keeps it longer.
 async fn find_incident(wiring: &Wiring, id: &str) -> anyhow::Result<IncidentRecord> {
-    if let Some(found) = read_from_bus(wiring)
+    if let Some(found) = read_incidents_from_bus(wiring)
         .await?
         .into_iter()
         .find(|r| r.incident.id.as_str() == id)
@@ -138,7 +138,7 @@ async fn find_incident(wiring: &Wiring, id: &str) -> anyhow::Result<IncidentReco
         return Ok(found);
     }
     // Without a store, only incidents on the bus are found.
-    let stored = read_from_store(wiring, i64::MAX, Some(id.into()), "")
+    let stored = read_incidents_from_store(wiring, i64::MAX, Some(id.into()), "")
         .await
         .unwrap_or_default();
     stored.into_iter().next().with_context(|| {
@@ -175,10 +175,10 @@ pub async fn run(wiring: &Wiring, command: &IncidentCommand) -> anyhow::Result<(
         } => {
             let words = search.as_deref().unwrap_or_default();
             let mut records = match since {
-                Some(since) => read_from_store(wiring, since.ms(), None, words).await?,
-                None => read_from_bus(wiring).await?,
+                Some(since) => read_incidents_from_store(wiring, since.ms(), None, words).await?,
+                None => read_incidents_from_bus(wiring).await?,
             };
-            records.retain(|record| mentions(record, words));
+            records.retain(|record| incident_matches_search(record, words));
             if *json {
                 return super::print_json(&records);
             }
@@ -229,7 +229,10 @@ pub async fn run(wiring: &Wiring, command: &IncidentCommand) -> anyhow::Result<(
                 agent: record.incident.agent,
                 episode: format!("{}|{}", record.incident.service, cause),
                 correct: *correct,
-                stated: record.diagnosis.as_ref().and_then(Diagnosis::stated),
+                stated: record
+                    .diagnosis
+                    .as_ref()
+                    .and_then(Diagnosis::uncalibrated_probability),
                 diagnosed: matches!(
                     record.diagnosis.as_ref().map(|d| &d.verdict),
                     Some(Verdict::Cause { .. })
@@ -238,8 +241,9 @@ pub async fn run(wiring: &Wiring, command: &IncidentCommand) -> anyhow::Result<(
                 at: Timestamp::default(),
             };
             let grade = adjudication.clone();
-            let answer = super::submit(wiring, Command::Adjudicate { adjudication }).await?;
-            if let Err(error) = publish_grade(wiring, grade).await {
+            let answer =
+                super::submit_as_user(wiring, Command::Adjudicate { adjudication }).await?;
+            if let Err(error) = publish_adjudication(wiring, grade).await {
                 eprintln!("adjudication recorded, but not in the shadow report: {error:#}");
             }
             if *json {
@@ -256,12 +260,12 @@ pub async fn run(wiring: &Wiring, command: &IncidentCommand) -> anyhow::Result<(
 
 /// Publishes the user's verdict on a diagnosis, so that the store records it. The coordinator keeps
 /// only the number of correct and incorrect diagnoses.
-async fn publish_grade(wiring: &Wiring, mut grade: Adjudication) -> anyhow::Result<()> {
-    grade.by = super::person().to_string();
+async fn publish_adjudication(wiring: &Wiring, mut grade: Adjudication) -> anyhow::Result<()> {
+    grade.by = super::current_user().to_string();
     grade.at = super::user_client(wiring)?.status().await?.now;
     let topic = format!("{GRADE_TOPIC_PREFIX}{}", grade.incident);
     let value = serde_json::to_vec(&grade)?;
-    Ok(wiring.bus().await?.put(&topic, value).await?)
+    Ok(wiring.connect_bus().await?.put(&topic, value).await?)
 }
 
 fn print_incident(record: &IncidentRecord) {

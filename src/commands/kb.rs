@@ -4,17 +4,17 @@ mod add;
 mod download;
 mod files;
 
-use super::db::{ask, unexpected_answer};
+use super::db::{connect_and_query_store, unexpected_response_error};
 use super::table;
 use crate::roles::agent::load_retriever_with_fallback;
-use crate::team_library::StoredLibrary;
+use crate::team_library::StoreRunbookLibrary;
 use crate::wiring::Wiring;
 use anyhow::{Context as _, bail};
-use picket_coordinator::tls::Identity;
+use picket_coordinator::tls::TlsIdentity;
 use picket_core::action::RemediationKind;
 use picket_core::cause::Cause;
 use picket_core::ids::DocumentId;
-use picket_store::{Answer, Confirmation, Question, TeamDocument};
+use picket_store::{Answer, Question, RunbookConfirmation, TeamDocument};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -112,9 +112,10 @@ async fn search_documents(
 ) -> anyhow::Result<()> {
     let mut retriever = tokio::task::block_in_place(load_retriever_with_fallback)?;
     if let Some(wiring) = wiring {
-        match wiring.bus().await {
+        match wiring.connect_bus().await {
             Ok(bus) => {
-                retriever = retriever.with_team(Arc::new(StoredLibrary::new(bus, SEARCH_TIMEOUT)))
+                retriever = retriever
+                    .with_team_library(Arc::new(StoreRunbookLibrary::new(bus, SEARCH_TIMEOUT)))
             }
             Err(error) => eprintln!("only the built-in runbooks are searched: {error:#}"),
         }
@@ -143,7 +144,7 @@ async fn search_documents(
 }
 
 async fn list_documents(wiring: Option<Wiring>, json: bool) -> anyhow::Result<()> {
-    let shipped = picket_diagnosis::shipped();
+    let shipped = picket_diagnosis::built_in_documents();
     let team = match &wiring {
         Some(wiring) => fetch_documents(wiring).await.unwrap_or_else(|error| {
             eprintln!("only the built-in runbooks are listed: {error:#}");
@@ -218,9 +219,9 @@ async fn fetch_documents(wiring: &Wiring) -> anyhow::Result<Vec<TeamDocument>> {
     let (mut all, mut after) = (Vec::new(), DocumentId::default());
     loop {
         let Answer::Documents { documents, next } =
-            ask(wiring, &Question::Documents { after }).await?
+            connect_and_query_store(wiring, &Question::Documents { after }).await?
         else {
-            return unexpected_answer();
+            return unexpected_response_error();
         };
         all.extend(documents);
         match next {
@@ -233,15 +234,16 @@ async fn fetch_documents(wiring: &Wiring) -> anyhow::Result<Vec<TeamDocument>> {
 async fn confirm_documents(wiring: &Wiring, ids: &[String], json: bool) -> anyhow::Result<()> {
     // Any bus client can send requests to the store, so the store accepts only confirmations that a
     // user has signed.
-    let identity = Identity::read(wiring.pki(), &super::person())?;
+    let identity = TlsIdentity::read(wiring.pki_dir(), &super::current_user())?;
     let known = fetch_documents(wiring).await?;
     let mut confirmed = Vec::new();
     for id in ids {
         let document = known.iter().find(|document| document.id.as_str() == id);
-        let confirmation =
-            Confirmation::of(document.with_context(|| format!("your team has no document {id}"))?);
-        let signature = identity.sign(&confirmation.statement())?;
-        let Answer::Document { document } = ask(
+        let confirmation = RunbookConfirmation::for_document(
+            document.with_context(|| format!("your team has no document {id}"))?,
+        );
+        let signature = identity.sign(&confirmation.bytes_to_sign())?;
+        let Answer::Document { document } = connect_and_query_store(
             wiring,
             &Question::ConfirmDocument {
                 confirmation,
@@ -250,7 +252,7 @@ async fn confirm_documents(wiring: &Wiring, ids: &[String], json: bool) -> anyho
         )
         .await?
         else {
-            return unexpected_answer();
+            return unexpected_response_error();
         };
         if !json {
             println!(
@@ -286,7 +288,7 @@ async fn remove_documents(wiring: &Wiring, ids: &[String], json: bool) -> anyhow
         bail!("your team has no document {id}");
     }
     for id in &meant {
-        ask(wiring, &Question::RemoveDocument { id: id.clone() }).await?;
+        connect_and_query_store(wiring, &Question::RemoveDocument { id: id.clone() }).await?;
         if !json {
             println!("removed {id}");
         }

@@ -1,7 +1,7 @@
 //! `picket member ls | add | promote | remove | replace | transfer`: manages the coordinator's
 //! nodes.
 
-use super::{new_request_id, person, table, user_client};
+use super::{current_user, new_request_id, table, user_client};
 use crate::wiring::Wiring;
 use anyhow::{Context as _, bail};
 use picket_coordinator::membership::LAG_ENTRIES_MAX;
@@ -76,7 +76,7 @@ struct MembershipSession<'a> {
 
 impl MembershipSession<'_> {
     /// Returns a client that knows all nodes, because the leader may not be in the configuration.
-    async fn client(&self) -> anyhow::Result<(CoordinatorClient, MembersView)> {
+    async fn connect_to_members(&self) -> anyhow::Result<(CoordinatorClient, MembersView)> {
         let first = user_client(self.wiring)?;
         let view = first.members().await?;
         let mut endpoints: Vec<String> = self
@@ -91,13 +91,13 @@ impl MembershipSession<'_> {
         endpoints.sort();
         endpoints.dedup();
         Ok((
-            CoordinatorClient::from_pki_dir(self.wiring.pki(), &person(), endpoints)?,
+            CoordinatorClient::from_pki_dir(self.wiring.pki_dir(), &current_user(), endpoints)?,
             view,
         ))
     }
 
-    async fn change(&self, change: MemberChange) -> anyhow::Result<MembersView> {
-        let (client, _) = self.client().await?;
+    async fn apply_change(&self, change: MemberChange) -> anyhow::Result<MembersView> {
+        let (client, _) = self.connect_to_members().await?;
         let what = change.to_string();
         let done = tokio::time::timeout_at(
             self.deadline,
@@ -109,7 +109,7 @@ impl MembershipSession<'_> {
     }
 
     async fn wait_until_caught_up(&self, id: u64) -> anyhow::Result<MembersView> {
-        let (client, _) = self.client().await?;
+        let (client, _) = self.connect_to_members().await?;
         loop {
             let view = client.members().await?;
             let Some(why) = reason_not_caught_up(&view, id)? else {
@@ -156,10 +156,10 @@ pub async fn run(wiring: &Wiring, options: &MemberOptions) -> anyhow::Result<()>
         deadline: Instant::now() + Duration::from_secs(options.timeout_s),
     };
     let (view, message) = match &options.command {
-        MemberCommand::Ls => (session.client().await?.1, None),
+        MemberCommand::Ls => (session.connect_to_members().await?.1, None),
         MemberCommand::Add { id, address } => {
             session
-                .change(MemberChange::Add {
+                .apply_change(MemberChange::Add {
                     id: *id,
                     address: address.clone(),
                 })
@@ -173,23 +173,27 @@ pub async fn run(wiring: &Wiring, options: &MemberOptions) -> anyhow::Result<()>
             )
         }
         MemberCommand::Promote { id } => (
-            session.change(MemberChange::Promote { id: *id }).await?,
+            session
+                .apply_change(MemberChange::Promote { id: *id })
+                .await?,
             Some(format!("node {id} is now a voter")),
         ),
         MemberCommand::Remove { id } => (
-            session.change(MemberChange::Remove { id: *id }).await?,
+            session
+                .apply_change(MemberChange::Remove { id: *id })
+                .await?,
             Some(format!("node {id} removed permanently; stop its process")),
         ),
         MemberCommand::Replace { old, new, address } => {
             session
-                .change(MemberChange::Add {
+                .apply_change(MemberChange::Add {
                     id: *new,
                     address: address.clone(),
                 })
                 .await?;
             session.wait_until_caught_up(*new).await?;
             let view = session
-                .change(MemberChange::Replace {
+                .apply_change(MemberChange::Replace {
                     old: *old,
                     new: *new,
                 })
@@ -203,7 +207,9 @@ pub async fn run(wiring: &Wiring, options: &MemberOptions) -> anyhow::Result<()>
             )
         }
         MemberCommand::Transfer { to } => {
-            let view = session.change(MemberChange::Transfer { to: *to }).await?;
+            let view = session
+                .apply_change(MemberChange::Transfer { to: *to })
+                .await?;
             let leader = view
                 .leader
                 .map_or("no node".to_owned(), |id| format!("node {id}"));

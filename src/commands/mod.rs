@@ -28,7 +28,7 @@ pub mod support_bundle;
 mod table;
 pub mod top;
 
-use crate::local_mesh::OPERATOR;
+use crate::local_mesh::DEFAULT_USER;
 use crate::wiring::Wiring;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::coordination::{Answer, Command};
@@ -37,18 +37,18 @@ use picket_core::limits::Violation;
 use picket_core::ports::Coordinator as _;
 
 /// Environment variable with the name of the user who runs the command.
-const PERSON_VARIABLE: &str = "PICKET_AS";
+const USER_ENV_VAR: &str = "PICKET_AS";
 
 /// Returns the user who runs the command: the value of `PICKET_AS`, or else the default user of a
 /// local mesh.
 #[must_use]
-pub fn person() -> Principal {
-    Principal::Human(std::env::var(PERSON_VARIABLE).unwrap_or_else(|_| OPERATOR.to_owned()))
+pub fn current_user() -> Principal {
+    Principal::Human(std::env::var(USER_ENV_VAR).unwrap_or_else(|_| DEFAULT_USER.to_owned()))
 }
 
 /// Returns a coordinator client that uses the current user's certificate.
 fn user_client(wiring: &Wiring) -> anyhow::Result<CoordinatorClient> {
-    wiring.coordinator(&person())
+    wiring.coordinator_client(&current_user())
 }
 
 fn new_request_id() -> RequestId {
@@ -56,7 +56,7 @@ fn new_request_id() -> RequestId {
 }
 
 /// Submits a command as the current user. A refusal becomes an error with its reasons.
-async fn submit(wiring: &Wiring, command: Command) -> anyhow::Result<Answer> {
+async fn submit_as_user(wiring: &Wiring, command: Command) -> anyhow::Result<Answer> {
     submit_with_client(&user_client(wiring)?, command).await
 }
 

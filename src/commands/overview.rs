@@ -10,7 +10,7 @@ use picket_core::ports::{Bus as _, Coordinator as _};
 use picket_nats::JetStreamBus;
 
 #[derive(serde::Serialize)]
-pub struct Overview {
+pub struct MeshOverview {
     pub status: CoordinatorStatus,
     pub policy: Policy,
     /// The open incidents, the most severe first.
@@ -27,23 +27,23 @@ impl OverviewReader {
     pub async fn connect(wiring: &Wiring) -> anyhow::Result<Self> {
         Ok(Self {
             coordinator: super::user_client(wiring)?,
-            bus: wiring.bus().await?,
+            bus: wiring.connect_bus().await?,
         })
     }
 
     /// Reads the current state, with all open actions and the newest `ended_max` finished ones.
-    pub async fn read(&self, ended_max: usize) -> anyhow::Result<Overview> {
-        Ok(Overview {
+    pub async fn read(&self, ended_max: usize) -> anyhow::Result<MeshOverview> {
+        Ok(MeshOverview {
             status: self.coordinator.status().await?,
             policy: self.coordinator.policy().await?,
-            incidents: open_incidents(&self.bus).await?,
+            incidents: fetch_open_incidents(&self.bus).await?,
             actions: self.coordinator.entries(ended_max).await?,
         })
     }
 }
 
 /// Returns the open incidents, the most severe first.
-pub async fn open_incidents(bus: &JetStreamBus) -> anyhow::Result<Vec<IncidentRecord>> {
+pub async fn fetch_open_incidents(bus: &JetStreamBus) -> anyhow::Result<Vec<IncidentRecord>> {
     let values = bus.latest(IncidentRecord::TOPIC_PREFIX, 0).await?;
     let mut records: Vec<_> = values
         .iter()

@@ -121,10 +121,9 @@ pub async fn run(wiring: &Wiring, command: &PhaseCommand) -> anyhow::Result<()> 
                 );
             }
             let policy = coordinator.policy().await?;
-            status
-                .phases
-                .iter()
-                .for_each(|(agent, view)| warn_of_cap(&policy, *agent, view.state.phase));
+            status.phases.iter().for_each(|(agent, view)| {
+                warn_if_phase_is_capped(&policy, *agent, view.state.phase)
+            });
             Ok(())
         }
         PhaseCommand::Promote { agent, json } => {
@@ -140,12 +139,12 @@ pub async fn run(wiring: &Wiring, command: &PhaseCommand) -> anyhow::Result<()> 
             };
             submit_and_print(wiring, command, format!("{agent} is in {phase}"), *json).await?;
             if !json {
-                warn_of_cap(&coordinator.policy().await?, *agent, phase);
+                warn_if_phase_is_capped(&coordinator.policy().await?, *agent, phase);
             }
             Ok(())
         }
         PhaseCommand::Restart { agent, why, json } => {
-            super::submit(
+            super::submit_as_user(
                 wiring,
                 Command::RestartEvidence {
                     agent: *agent,
@@ -172,7 +171,7 @@ pub async fn run(wiring: &Wiring, command: &PhaseCommand) -> anyhow::Result<()> 
 }
 
 /// Prints a note if a cap in the policy limits an agent to a lower phase.
-fn warn_of_cap(policy: &Policy, agent: AgentKind, phase: Phase) {
+fn warn_if_phase_is_capped(policy: &Policy, agent: AgentKind, phase: Phase) {
     let highest = policy.highest_phase(agent);
     if highest < phase {
         println!(
@@ -187,7 +186,7 @@ async fn submit_and_print(
     message: String,
     json: bool,
 ) -> anyhow::Result<()> {
-    let answer = super::submit(wiring, command).await?;
+    let answer = super::submit_as_user(wiring, command).await?;
     if json {
         return super::print_json(&answer);
     }

@@ -104,7 +104,7 @@ pub fn run(command: &PkiCommand) -> anyhow::Result<()> {
             hosts,
             json,
         } => {
-            pki::issue(dir, principals, hosts)?;
+            pki::issue_certificates(dir, principals, hosts)?;
             let line = |principal: &Principal| {
                 format!(
                     "{principal}: {0}.pem and {0}.key in {1}",
@@ -125,11 +125,16 @@ pub fn run(command: &PkiCommand) -> anyhow::Result<()> {
             let message = format!(
                 "{0}.pem and {0}.key, valid for {1}\nstart the gateway with them as --tls-cert \
                  and --tls-key; senders check the certificate with {2}",
-                dir.join(pki::GATEWAY_TLS).display(),
+                dir.join(pki::GATEWAY_TLS_FILE_STEM).display(),
                 hosts.join(", "),
                 dir.join("ca.pem").display()
             );
-            (dir, json, vec![pki::GATEWAY_TLS.to_owned()], message)
+            (
+                dir,
+                json,
+                vec![pki::GATEWAY_TLS_FILE_STEM.to_owned()],
+                message,
+            )
         }
     };
     if *json {

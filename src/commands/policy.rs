@@ -152,7 +152,7 @@ pub async fn run(
             json: true,
             ..
         } => {
-            let rules = picket_rules::shipped(*agent);
+            let rules = picket_rules::default_rules(*agent);
             super::print_json(&serde_json::json!({ "agent": agent, "rules": rules }))
         }
         PolicyCommand::Rules {
@@ -160,7 +160,7 @@ pub async fn run(
             shipped: true,
             ..
         } => {
-            print!("{}", picket_rules::shipped(*agent));
+            print!("{}", picket_rules::default_rules(*agent));
             Ok(())
         }
         PolicyCommand::Rules {
@@ -214,7 +214,7 @@ pub async fn run(
             json,
         } => rules::explain(&wiring()?, action, rules, *json).await,
         PolicyCommand::Replay { since, rules, json } => {
-            rules::replay(&wiring()?, since.ms(), rules, *json).await
+            rules::replay_proposals(&wiring()?, since.ms(), rules, *json).await
         }
         PolicyCommand::Check { file, json } => {
             let policy = read(file)?;
@@ -296,7 +296,7 @@ async fn submit_policy(wiring: &Wiring, seen: Policy, json: bool) -> anyhow::Res
         ..seen
     };
     let version = policy.version;
-    super::submit(
+    super::submit_as_user(
         wiring,
         Command::SetPolicy {
             policy: Box::new(policy),

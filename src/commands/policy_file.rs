@@ -39,7 +39,7 @@ pub fn read(path: &Path) -> anyhow::Result<Policy> {
         bail!("{name}: {line}`{key}` is not a policy key; remove it or correct its name");
     }
     for (agent, text) in &policy.rules {
-        RuleSet::read(text, policy.version)
+        RuleSet::parse(text, policy.version)
             .with_context(|| format!("{name}: the rules of {agent}"))?;
     }
     let Policy {

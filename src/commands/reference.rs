@@ -81,7 +81,7 @@ fn argument_table<'a>(arguments: impl Iterator<Item = &'a Arg>) -> String {
         .map(|argument| {
             format!(
                 "| `{argument}` | {} |\n",
-                escape_table_cell(&describe(argument))
+                escape_table_cell(&describe_argument(argument))
             )
         })
         .collect();
@@ -92,7 +92,7 @@ fn argument_table<'a>(arguments: impl Iterator<Item = &'a Arg>) -> String {
     }
 }
 
-fn describe(argument: &Arg) -> String {
+fn describe_argument(argument: &Arg) -> String {
     let mut text = with_final_period(
         argument
             .get_long_help()

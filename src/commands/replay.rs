@@ -1,20 +1,20 @@
 //! `picket replay PATH --speed X`: sends recorded telemetry through the real gateway and bus. The
 //! agent can only observe.
 
-use crate::roles::agent::{profile, retriever};
+use crate::roles::agent::{agent_profile, load_shared_retriever};
 use crate::roles::pager::Pager;
 use picket_adapters::clock::RunClock;
-use picket_agent_runtime::EarlyPolicy;
+use picket_agent_runtime::AgentPolicyCheck;
 use picket_agent_runtime::{AgentGroup, AgentPorts, AgentSettings};
 use picket_core::diagnosis::Verdict;
 use picket_core::ids::{AgentKind, ClusterName, Principal};
 use picket_core::ledger::EntryState;
 use picket_core::time::Timestamp;
 use picket_detection::{CorrelationSettings, DetectionSettings};
-use picket_diagnosis::{EvidenceEngine, Settings as EngineSettings};
+use picket_diagnosis::{EngineSettings, EvidenceEngine};
 use picket_nats::{JetStreamBus, StreamSettings, server};
 use picket_otlp::{BusIngestor, GatewayConfig, TokenGrant, serve};
-use picket_replay::{Recording, ReplayProgress, Target, open, play};
+use picket_replay::{Recording, ReplayProgress, ReplayTarget, open_recordings, play};
 use picket_state_machine::{InMemoryCoordinator, Settings};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -41,14 +41,14 @@ pub struct ReplayOptions {
 /// Cluster name for recorded telemetry. No real cluster has this name.
 const REPLAY_CLUSTER_NAME: &str = "recorded";
 /// Sample interval of the NAB and PetShop data sets.
-const TABLE_SAMPLE_INTERVAL_MS: i64 = 300_000;
+const DATA_SET_SAMPLE_INTERVAL_MS: i64 = 300_000;
 /// Event time between two steps of an agent that reads live telemetry.
 const LIVE_STEP_INTERVAL_MS: i64 = 5_000;
 /// Maximum size of a replayed request. A file may contain larger requests than a Collector would
 /// send.
 const BODY_BYTES_MAX: usize = 64 << 20;
 /// Default speed for NAB, PetShop and other tables.
-const DEFAULT_TABLE_REPLAY_SPEED: f64 = 3600.0;
+const DEFAULT_DATA_SET_REPLAY_SPEED: f64 = 3600.0;
 /// Default speed for OTLP requests, which are more frequent than the rows of tables.
 const DEFAULT_OTLP_REPLAY_SPEED: f64 = 60.0;
 /// Real time between two steps of the agent.
@@ -75,7 +75,7 @@ struct ReplaySummary {
 pub async fn run(options: &ReplayOptions) -> anyhow::Result<()> {
     let folder = std::env::temp_dir().join(format!("picket-replay-{}", std::process::id()));
     std::fs::create_dir_all(&folder)?;
-    let recordings = open(&options.path, &folder.join("unpacked"))?;
+    let recordings = open_recordings(&options.path, &folder.join("unpacked"))?;
     let bus_server = server::spawn(&folder.join("nats"), 0)?;
     let bus = JetStreamBus::connect(&bus_server.url(), StreamSettings::default()).await?;
     let start = Timestamp(1_767_600_000_000);
@@ -83,7 +83,7 @@ pub async fn run(options: &ReplayOptions) -> anyhow::Result<()> {
         .iter()
         .any(|recording| !recording.points.is_empty());
     let speed = options.speed.unwrap_or(if has_tables {
-        DEFAULT_TABLE_REPLAY_SPEED
+        DEFAULT_DATA_SET_REPLAY_SPEED
     } else {
         DEFAULT_OTLP_REPLAY_SPEED
     });
@@ -103,7 +103,7 @@ pub async fn run(options: &ReplayOptions) -> anyhow::Result<()> {
         ..GatewayConfig::local(tokens, clock)
     };
     let gateway = serve(config, Arc::new(ingestor)).await?;
-    let target = Target {
+    let target = ReplayTarget {
         url: format!("http://{}", gateway.http_addr),
         token,
     };
@@ -113,16 +113,16 @@ pub async fn run(options: &ReplayOptions) -> anyhow::Result<()> {
         InMemoryCoordinator::new(Settings::default(), key, Arc::new(move || clock.now()));
     let ports = AgentPorts {
         bus,
-        coordinator: coordinator.handle(Principal::Agent(AgentKind::Sre)),
+        coordinator: coordinator.handle_for(Principal::Agent(AgentKind::Sre)),
         engine: EvidenceEngine::new(
-            tokio::task::spawn_blocking(retriever).await??,
+            tokio::task::spawn_blocking(load_shared_retriever).await??,
             EngineSettings::default(),
         ),
-        policy: EarlyPolicy::default(),
+        policy: AgentPolicyCheck::default(),
         notifier: Pager::new(""),
     };
     let mut agent = AgentGroup::new(
-        [(profile(AgentKind::Sre), ports)],
+        [(agent_profile(AgentKind::Sre), ports)],
         agent_settings(step_interval_ms(&recordings, speed)),
         0,
     );
@@ -130,7 +130,7 @@ pub async fn run(options: &ReplayOptions) -> anyhow::Result<()> {
     let bar = if options.json {
         indicatif::ProgressBar::hidden()
     } else {
-        indicatif::ProgressBar::new(recordings.iter().map(Recording::signals).sum())
+        indicatif::ProgressBar::new(recordings.iter().map(Recording::signal_count).sum())
     };
     // The gateway runs in this process.
     let http = picket_http::client().no_proxy().build()?;
@@ -178,7 +178,7 @@ pub async fn run(options: &ReplayOptions) -> anyhow::Result<()> {
     gateway.shutdown().await;
     drop(bus_server);
     _ = std::fs::remove_dir_all(&folder);
-    let entries = coordinator.state().entries(usize::MAX);
+    let entries = coordinator.clone_state().entries(usize::MAX);
     let permitted = entries
         .iter()
         .filter(|e| {
@@ -211,10 +211,10 @@ fn step_interval_ms(recordings: &[Recording], speed: f64) -> i64 {
         .iter()
         .any(|recording| !recording.points.is_empty())
     {
-        return TABLE_SAMPLE_INTERVAL_MS;
+        return DATA_SET_SAMPLE_INTERVAL_MS;
     }
     ((PAUSE_BETWEEN_STEPS.as_millis() as f64 * speed) as i64)
-        .clamp(LIVE_STEP_INTERVAL_MS, TABLE_SAMPLE_INTERVAL_MS)
+        .clamp(LIVE_STEP_INTERVAL_MS, DATA_SET_SAMPLE_INTERVAL_MS)
 }
 
 fn agent_settings(step_ms: i64) -> AgentSettings {

@@ -23,7 +23,7 @@ const ENTRIES_MAX: usize = 100_000;
 /// # Errors
 /// Returns an error with the position if the file contains no valid rules.
 pub fn check_rules_file(file: &Path, json: bool) -> anyhow::Result<()> {
-    let names = read_rules_file(file)?.1.names();
+    let names = read_rules_file(file)?.1.rule_names();
     if json {
         return super::print_json(&json!({ "rules": names }));
     }
@@ -46,7 +46,7 @@ pub fn is_rules_file(file: &Path) -> bool {
 fn read_rules_file(file: &Path) -> anyhow::Result<(String, RuleSet)> {
     let text = picket_files::read_text(file)
         .with_context(|| format!("{}: cannot be read", file.display()))?;
-    let set = RuleSet::read(&text, 0).with_context(|| file.display().to_string())?;
+    let set = RuleSet::parse(&text, 0).with_context(|| file.display().to_string())?;
     Ok((text, set))
 }
 
@@ -87,7 +87,7 @@ impl AgentRules {
         let sets = policy
             .rules
             .iter()
-            .map(|(agent, text)| Ok((*agent, RuleSet::read(text, policy.version)?)));
+            .map(|(agent, text)| Ok((*agent, RuleSet::parse(text, policy.version)?)));
         sets.collect::<anyhow::Result<_>>().map(Self)
     }
 
@@ -101,12 +101,12 @@ impl AgentRules {
         };
         self.0
             .get(&question.agent)
-            .map_or_else(free, |rules| rules.ask(question))
+            .map_or_else(free, |rules| rules.evaluate(question))
     }
 
     fn explain(&self, question: &RuleQuestion) -> String {
         if self.0.contains_key(&question.agent) {
-            self.evaluate_rules(question).why()
+            self.evaluate_rules(question).explanation()
         } else {
             format!(
                 "there are no rules for {}: only the limits apply",
@@ -128,7 +128,7 @@ pub async fn explain(
     json: bool,
 ) -> anyhow::Result<()> {
     let question = match picket_files::read_text(question) {
-        Ok(text) => parse_question(&text)
+        Ok(text) => parse_rule_query(&text)
             .with_context(|| format!("{question}: neither a rule query nor a ledger entry"))?,
         Err(_) => {
             let entries = super::user_client(wiring)?.entries(ENTRIES_MAX).await?;
@@ -159,7 +159,7 @@ pub async fn explain(
     Ok(())
 }
 
-fn parse_question(text: &str) -> anyhow::Result<RuleQuestion> {
+fn parse_rule_query(text: &str) -> anyhow::Result<RuleQuestion> {
     match serde_json::from_str::<LedgerEntry>(text) {
         Ok(LedgerEntry {
             asked: Some(question),
@@ -174,7 +174,7 @@ fn parse_question(text: &str) -> anyhow::Result<RuleQuestion> {
 ///
 /// # Errors
 /// Returns an error if the coordinator does not answer, or if the rules cannot be read.
-pub async fn replay(
+pub async fn replay_proposals(
     wiring: &Wiring,
     since_ms: i64,
     files: &[(AgentKind, std::path::PathBuf)],
@@ -198,7 +198,7 @@ pub async fn replay(
                 c.agent.to_string(),
                 c.act.clone(),
                 format!("{:?}", c.then),
-                c.now.why(),
+                c.now.explanation(),
             ]
         })
         .collect();
@@ -216,7 +216,7 @@ pub async fn replay(
 
 /// A past proposal that the tested rules decide differently than the rules at the time did.
 #[derive(serde::Serialize)]
-struct Change {
+struct ChangedDecision {
     entry: String,
     agent: AgentKind,
     act: String,
@@ -230,7 +230,7 @@ struct ReplaySummary {
     asked: usize,
     refused_then: usize,
     refused_now: usize,
-    changes: Vec<Change>,
+    changes: Vec<ChangedDecision>,
 }
 
 fn replay_entries(entries: &[LedgerEntry], since: Timestamp, asked: &AgentRules) -> ReplaySummary {
@@ -250,7 +250,7 @@ fn replay_entries(entries: &[LedgerEntry], since: Timestamp, asked: &AgentRules)
         replayed.refused_now += usize::from(!now.allowed);
         if refused == now.allowed {
             let act = entry.work.action().sentence();
-            replayed.changes.push(Change {
+            replayed.changes.push(ChangedDecision {
                 entry: entry.id.to_string(),
                 agent: question.agent,
                 act,

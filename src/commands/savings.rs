@@ -1,6 +1,6 @@
 //! `picket savings`.
 
-use super::overview::{Overview, OverviewReader};
+use super::overview::{MeshOverview, OverviewReader};
 use super::table;
 use crate::wiring::Wiring;
 use picket_core::ids::{AgentKind, IncidentId, ServiceId};
@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 const ENDED_ENTRIES_MAX: usize = 1024;
 
 #[derive(serde::Serialize)]
-struct Finding {
+struct WasteFinding {
     incident: IncidentId,
     service: ServiceId,
     action: Option<String>,
@@ -29,7 +29,7 @@ pub async fn run(wiring: &Wiring, json: bool) -> anyhow::Result<()> {
         .await?
         .read(ENDED_ENTRIES_MAX)
         .await?;
-    let findings = largest_per_service(collect_waste_findings(&overview));
+    let findings = keep_largest_saving_per_service(collect_waste_findings(&overview));
     let total = total_monthly_saving_usd(&findings);
     if json {
         let report = serde_json::json!({ "monthly_saving_usd": total, "findings": findings });
@@ -58,7 +58,7 @@ pub async fn run(wiring: &Wiring, json: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn collect_waste_findings(overview: &Overview) -> Vec<Finding> {
+fn collect_waste_findings(overview: &MeshOverview) -> Vec<WasteFinding> {
     let records = overview.incidents.iter();
     records
         .filter(|record| record.incident.agent == AgentKind::FinOps)
@@ -67,7 +67,7 @@ fn collect_waste_findings(overview: &Overview) -> Vec<Finding> {
                 .actions
                 .iter()
                 .find(|entry| Some(&entry.id) == record.entry.as_ref());
-            Finding {
+            WasteFinding {
                 incident: record.incident.id.clone(),
                 service: record.incident.service.clone(),
                 action: entry.map(|entry| entry.proposal.action.sentence()),
@@ -79,8 +79,8 @@ fn collect_waste_findings(overview: &Overview) -> Vec<Finding> {
 }
 
 /// Sorts by saving and keeps one finding per service, because two would save the same resources.
-fn largest_per_service(mut findings: Vec<Finding>) -> Vec<Finding> {
-    let saving = |finding: &Finding| finding.monthly_saving_usd.unwrap_or(f64::NEG_INFINITY);
+fn keep_largest_saving_per_service(mut findings: Vec<WasteFinding>) -> Vec<WasteFinding> {
+    let saving = |finding: &WasteFinding| finding.monthly_saving_usd.unwrap_or(f64::NEG_INFINITY);
     findings.sort_by(|a, b| saving(b).total_cmp(&saving(a)));
     let mut seen = BTreeSet::new();
     findings.retain(|finding| seen.insert(finding.service.clone()));
@@ -88,7 +88,7 @@ fn largest_per_service(mut findings: Vec<Finding>) -> Vec<Finding> {
 }
 
 /// Returns `None` if no saving is known.
-fn total_monthly_saving_usd(findings: &[Finding]) -> Option<f64> {
+fn total_monthly_saving_usd(findings: &[WasteFinding]) -> Option<f64> {
     findings
         .iter()
         .filter_map(|finding| finding.monthly_saving_usd)
@@ -107,14 +107,14 @@ mod tests {
             ("c", Some(7.0)),
             ("b", Some(20.0)),
         ];
-        let findings = savings.map(|(name, monthly_saving_usd)| Finding {
+        let findings = savings.map(|(name, monthly_saving_usd)| WasteFinding {
             incident: "inc-1".into(),
             service: ServiceId::new("east", "shop", name),
             action: None,
             monthly_saving_usd,
             decision: None,
         });
-        let findings = largest_per_service(findings.into());
+        let findings = keep_largest_saving_per_service(findings.into());
         assert_eq!(
             (findings.len(), total_monthly_saving_usd(&findings)),
             (3, Some(27.0))

@@ -1,6 +1,6 @@
 //! `picket shadow report`.
 
-use super::db::unexpected_answer;
+use super::db::unexpected_response_error;
 use super::table;
 use crate::roles::store::client::query_store;
 use crate::wiring::Wiring;
@@ -9,7 +9,8 @@ use picket_core::ids::AgentKind;
 use picket_core::time::Timestamp;
 use picket_nats::JetStreamBus;
 use picket_store::{
-    AgentSummary, Answer, Question, ShadowedAct, Term, csv, html, summary, times, utc,
+    AgentSummary, Answer, EntryContribution, Question, ShadowedAction, format_times, format_utc,
+    render_shadow_csv, render_shadow_html, summarize_by_agent,
 };
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -57,17 +58,17 @@ pub async fn run(wiring: &Wiring, command: &ShadowCommand) -> anyhow::Result<()>
         csv: as_csv,
         html: as_html,
     } = command;
-    let bus = wiring.bus().await?;
-    let acts = fetch_shadowed_acts(&bus, since.ms(), *agent).await?;
+    let bus = wiring.connect_bus().await?;
+    let acts = fetch_shadow_actions(&bus, since.ms(), *agent).await?;
     if *as_csv {
-        print!("{}", csv(&acts));
+        print!("{}", render_shadow_csv(&acts));
         return Ok(());
     }
     let Answer::Status { status } = query_store(&bus, &Question::Status).await? else {
-        return unexpected_answer();
+        return unexpected_response_error();
     };
     let known_since = status.store.and_then(|store| store.since);
-    let agents = summary(&acts);
+    let agents = summarize_by_agent(&acts);
     if *json {
         return super::print_json(
             &json!({ "since": since, "known_since": known_since, "agents": agents, "acts": acts }),
@@ -75,7 +76,7 @@ pub async fn run(wiring: &Wiring, command: &ShadowCommand) -> anyhow::Result<()>
     }
     let period = describe_period(status.now.plus_ms(-since.ms()), status.now, known_since);
     if *as_html {
-        print!("{}", html(&acts, &period));
+        print!("{}", render_shadow_html(&acts, &period));
     } else {
         print_shadow_report(&acts, &agents);
         println!("{period}");
@@ -83,11 +84,11 @@ pub async fn run(wiring: &Wiring, command: &ShadowCommand) -> anyhow::Result<()>
     Ok(())
 }
 
-async fn fetch_shadowed_acts(
+async fn fetch_shadow_actions(
     bus: &JetStreamBus,
     since_ms: i64,
     agent: Option<AgentKind>,
-) -> anyhow::Result<Vec<ShadowedAct>> {
+) -> anyhow::Result<Vec<ShadowedAction>> {
     let (mut all, mut after) = (Vec::new(), None);
     loop {
         let Answer::ShadowedActs { acts, next } = query_store(
@@ -100,7 +101,7 @@ async fn fetch_shadowed_acts(
         )
         .await?
         else {
-            return unexpected_answer();
+            return unexpected_response_error();
         };
         all.extend(acts);
         after = next;
@@ -110,10 +111,10 @@ async fn fetch_shadowed_acts(
     }
 }
 
-fn print_shadow_report(acts: &[ShadowedAct], agents: &BTreeMap<AgentKind, AgentSummary>) {
-    let row = |act: &ShadowedAct| {
+fn print_shadow_report(acts: &[ShadowedAction], agents: &BTreeMap<AgentKind, AgentSummary>) {
+    let row = |act: &ShadowedAction| {
         [
-            utc(act.at),
+            format_utc(act.at),
             act.agent.to_string(),
             act.action.clone(),
             act.cause.to_string(),
@@ -142,17 +143,17 @@ fn print_shadow_report(acts: &[ShadowedAct], agents: &BTreeMap<AgentKind, AgentS
     }
     for (agent, summary) in agents {
         println!("{agent} {}", describe_summary(summary));
-        for (text, entries) in summary.figures() {
+        for (text, entries) in summary.describe_statistics() {
             println!("  {text}{}", describe_source_entries(entries));
         }
     }
 }
 
 fn describe_period(from: Timestamp, until: Timestamp, known_since: Option<Timestamp>) -> String {
-    let period = format!("From {} to {}.", utc(from), utc(until));
+    let period = format!("From {} to {}.", format_utc(from), format_utc(until));
     // The store's history is incomplete before its creation: it imported only the entries that the
     // ledger still held.
-    match known_since.filter(|at| *at > from).map(utc) {
+    match known_since.filter(|at| *at > from).map(format_utc) {
         Some(at) => format!(
             "{period} The store was created at {at}; most of what happened before is not known."
         ),
@@ -160,7 +161,7 @@ fn describe_period(from: Timestamp, until: Timestamp, known_since: Option<Timest
     }
 }
 
-fn describe_source_entries(entries: &[Term]) -> String {
+fn describe_source_entries(entries: &[EntryContribution]) -> String {
     let ids: Vec<_> = entries.iter().map(|term| term.id.as_str()).collect();
     match ids.len() {
         0 => String::new(),
@@ -170,10 +171,10 @@ fn describe_source_entries(entries: &[Term]) -> String {
 }
 
 fn describe_summary(summary: &AgentSummary) -> String {
-    let acted = format!("would have acted {}", times(summary.acts));
+    let acted = format!("would have acted {}", format_times(summary.acts));
     if summary.same + summary.other == 0 {
         return acted;
     }
-    let (same, other) = (times(summary.same), times(summary.other));
+    let (same, other) = (format_times(summary.same), format_times(summary.other));
     format!("{acted}; people did the same {same} and something else {other}")
 }

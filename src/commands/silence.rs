@@ -4,9 +4,9 @@
 use super::table;
 use crate::wiring::Wiring;
 use anyhow::{Context as _, bail};
-use picket_chatops::answers::silence::Proposal;
+use picket_chatops::answers::silence::SilenceProposal;
 use picket_chatops::answers::silence_requests::SilenceRequest;
-use picket_coordinator::tls::Identity;
+use picket_coordinator::tls::TlsIdentity;
 use picket_core::ports::{Bus as _, TopicValue};
 use picket_nats::JetStreamBus;
 use std::time::Duration;
@@ -21,12 +21,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// # Errors
 /// Returns an error if there is no proposal, or if the alerts are not silenced in time.
 pub async fn run(wiring: &Wiring, incident: &str, json: bool) -> anyhow::Result<()> {
-    let bus = wiring.bus().await?;
-    let topic = format!("{}{incident}", Proposal::TOPIC_PREFIX);
+    let bus = wiring.connect_bus().await?;
+    let topic = format!("{}{incident}", SilenceProposal::TOPIC_PREFIX);
     let seen = latest_value(&bus, &topic, 0).await?;
     let seen = seen
         .with_context(|| format!("no silence is proposed for `{incident}` (see docs/alerts.md)"))?;
-    let proposal: Proposal = serde_json::from_slice(&seen.value)?;
+    let proposal: SilenceProposal = serde_json::from_slice(&seen.value)?;
     if !json {
         let rows: Vec<_> = proposal
             .alert_lines()
@@ -35,11 +35,11 @@ pub async fn run(wiring: &Wiring, incident: &str, json: bool) -> anyhow::Result<
             .collect();
         table::print(["ALERT"], &rows, "no alerts");
     }
-    let person = super::person();
+    let person = super::current_user();
     // Signs the digest of the alerts printed above. The digest in the proposal comes from the bus
     // and may be forged.
     let (digest, at) = (
-        Proposal::digest_of(&proposal.alerts),
+        SilenceProposal::digest_of(&proposal.alerts),
         picket_adapters::clock::wall_clock().0,
     );
     let mut request = SilenceRequest {
@@ -49,7 +49,8 @@ pub async fn run(wiring: &Wiring, incident: &str, json: bool) -> anyhow::Result<
         at,
         signature: String::new(),
     };
-    request.signature = Identity::read(wiring.pki(), &person)?.sign(&request.statement())?;
+    request.signature =
+        TlsIdentity::read(wiring.pki_dir(), &person)?.sign(&request.bytes_to_sign())?;
     bus.put(
         &format!("{}{incident}", SilenceRequest::TOPIC_PREFIX),
         serde_json::to_vec(&request)?,
@@ -66,7 +67,7 @@ pub async fn run(wiring: &Wiring, incident: &str, json: bool) -> anyhow::Result<
     let answer = answer.await.context(
         "no answer: check that `picket dashboard`, which calls the Alertmanager, is running",
     )??;
-    let proposal: Proposal = serde_json::from_slice(&answer.value)?;
+    let proposal: SilenceProposal = serde_json::from_slice(&answer.value)?;
     if let Some(why) = &proposal.failed {
         bail!("the alerts are not silenced: {why}");
     }

@@ -1,7 +1,7 @@
 //! `picket support-bundle`.
 
 use super::doctor::{self, with_timeout};
-use super::overview::open_incidents;
+use super::overview::fetch_open_incidents;
 use super::user_client;
 use crate::wiring::Wiring;
 use anyhow::Context as _;
@@ -59,7 +59,11 @@ async fn collect_bundle(wiring: &Wiring) -> Value {
         let actions = Vec::from_iter(entries.iter().map(action_summary));
         Ok(json!({ "status": status, "policy": policy, "actions": actions }))
     };
-    let incidents = async { Ok(json!(open_incidents(&wiring.bus().await?).await?)) };
+    let incidents = async {
+        Ok(json!(
+            fetch_open_incidents(&wiring.connect_bus().await?).await?
+        ))
+    };
     let (doctor, coordinator, incidents) = tokio::join!(
         doctor::json_report(wiring),
         with_timeout(coordinator),

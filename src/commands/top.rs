@@ -1,6 +1,6 @@
 //! `picket top`.
 
-use super::overview::{Overview, OverviewReader};
+use super::overview::{MeshOverview, OverviewReader};
 use super::table;
 use crate::wiring::Wiring;
 use std::io::IsTerminal as _;
@@ -47,7 +47,7 @@ pub async fn run(wiring: &Wiring, options: &TopOptions) -> anyhow::Result<()> {
     }
 }
 
-fn print_overview(overview: &Overview, rows_max: usize) {
+fn print_overview(overview: &MeshOverview, rows_max: usize) {
     print_status(overview);
     let incidents = overview.incidents.iter().take(rows_max).map(|record| {
         let incident = &record.incident;
@@ -74,7 +74,7 @@ fn print_overview(overview: &Overview, rows_max: usize) {
     );
 }
 
-fn print_status(overview: &Overview) {
+fn print_status(overview: &MeshOverview) {
     let status = &overview.status;
     if status.stop.set {
         println!("STOP was set by {}", status.stop.by);

@@ -14,13 +14,13 @@ use std::time::Duration;
 
 /// The default user of a local mesh. Commands use this user's certificate unless `PICKET_AS` is
 /// set.
-pub const OPERATOR: &str = "operator";
+pub const DEFAULT_USER: &str = "operator";
 /// How long a coordinator may take to elect a leader.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns the directory that holds demo runs and the link to the most recently started mesh.
 #[must_use]
-pub fn runs() -> PathBuf {
+pub fn runs_directory() -> PathBuf {
     let cache = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
     let cache =
         cache.or_else(|| std::env::var_os("HOME").map(|home| Path::new(&home).join(".cache")));
@@ -33,16 +33,16 @@ pub fn runs() -> PathBuf {
 /// Returns the default configuration file, which belongs to the most recently started mesh.
 #[must_use]
 pub fn current_config_file() -> PathBuf {
-    runs().join("current").join("picket.yaml")
+    runs_directory().join("current").join("picket.yaml")
 }
 
 /// Makes the mesh in `folder` the default for commands without `--config`.
 ///
 /// # Errors
 /// Returns an error if the link cannot be created.
-pub fn make_current(folder: &Path) -> anyhow::Result<()> {
-    let link = runs().join("current");
-    std::fs::create_dir_all(runs())?;
+pub fn set_default_mesh(folder: &Path) -> anyhow::Result<()> {
+    let link = runs_directory().join("current");
+    std::fs::create_dir_all(runs_directory())?;
     if link.is_symlink() {
         std::fs::remove_file(&link)?;
     }
@@ -52,14 +52,14 @@ pub fn make_current(folder: &Path) -> anyhow::Result<()> {
 /// Allocates free local ports. Each stays bound until this value is dropped, so no port is returned
 /// twice.
 #[derive(Default)]
-pub struct Ports(Vec<TcpListener>);
+pub struct PortAllocator(Vec<TcpListener>);
 
-impl Ports {
+impl PortAllocator {
     /// Returns an address with a free port.
     ///
     /// # Errors
     /// Returns an error if no port is free.
-    pub fn address(&mut self) -> anyhow::Result<String> {
+    pub fn allocate_address(&mut self) -> anyhow::Result<String> {
         self.reserve_port(bind_free_port()?)
     }
 
@@ -67,10 +67,10 @@ impl Ports {
     ///
     /// # Errors
     /// Returns an error if no port is free.
-    pub fn preferred_address(&mut self, wanted: &str) -> anyhow::Result<String> {
+    pub fn allocate_preferred_address(&mut self, wanted: &str) -> anyhow::Result<String> {
         match TcpListener::bind(wanted) {
             Ok(listener) => self.reserve_port(listener),
-            Err(_) => self.address(),
+            Err(_) => self.allocate_address(),
         }
     }
 
@@ -114,7 +114,7 @@ pub fn write_secret(path: &Path, text: &str) -> anyhow::Result<()> {
 
 /// Generates a random secret token.
 #[must_use]
-pub fn token() -> String {
+pub fn generate_token() -> String {
     hex::encode(rand::random::<[u8; 24]>())
 }
 

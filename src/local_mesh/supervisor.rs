@@ -142,7 +142,7 @@ impl Supervisor {
     /// Returns an error if a process exceeds the restart limit.
     pub fn restart_exited(&mut self) -> anyhow::Result<()> {
         if let Some(bus) = &mut self.bus
-            && bus.has_ended()
+            && bus.has_exited()
         {
             let port = bus.port();
             tracing::warn!("nats-server exited; restarting it");

@@ -6,7 +6,7 @@ use crate::cluster_executor::ClusterExecutor;
 use crate::counted::InstrumentedPort;
 use crate::outer_lock;
 use crate::parts;
-use crate::wiring::{Wiring, executor};
+use crate::wiring::{Wiring, build_kubernetes_executor};
 use picket_adapters::journal::FileJournal;
 use picket_cluster_control::actuator::{Actuator, ActuatorPorts, ActuatorSettings};
 use picket_coordinator::pki;
@@ -32,12 +32,15 @@ const JOURNAL_ENTRIES_MAX: usize = 4096;
 
 /// Returns the file name of a cluster's audit log.
 #[must_use]
-pub fn audit_file(cluster: &str) -> String {
-    format!("audit-{}.sqlite", picket_core::signal::clean_token(cluster))
+pub fn audit_log_file_name(cluster: &str) -> String {
+    format!(
+        "audit-{}.sqlite",
+        picket_core::signal::sanitize_subject_token(cluster)
+    )
 }
 
 /// The coordinator client, executor, audit log and journal that an actuator uses in production.
-pub type Ports = ActuatorPorts<
+pub type ProductionActuatorPorts = ActuatorPorts<
     InstrumentedPort<CoordinatorClient>,
     ClusterExecutor,
     SqliteAuditLog,
@@ -49,24 +52,29 @@ pub type Ports = ActuatorPorts<
 /// # Errors
 /// Returns an error if it cannot start.
 pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
-    run_with(wiring, cluster, |ports| ports).await
+    run_with_wrapped_ports(wiring, cluster, |ports| ports).await
 }
 
 /// Same as [`run`], but lets `wrap` replace or decorate the actuator's dependencies.
 ///
 /// # Errors
 /// Returns an error if the actuator cannot start.
-pub async fn run_with<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal>(
+pub async fn run_with_wrapped_ports<
+    C: Coordinator,
+    X: RemediationExecutor,
+    A: AuditLog,
+    J: Journal,
+>(
     wiring: &Wiring,
     cluster: &str,
-    wrap: impl FnOnce(Ports) -> ActuatorPorts<C, X, A, J>,
+    wrap: impl FnOnce(ProductionActuatorPorts) -> ActuatorPorts<C, X, A, J>,
 ) -> anyhow::Result<()> {
-    let known = wiring.cluster(cluster)?;
+    let known = wiring.cluster_config(cluster)?;
     crate::sandbox::check_membership(wiring, known)?;
     let timing = &wiring.config.timing;
     let settings = ActuatorSettings {
         cluster: cluster.into(),
-        key: pki::verifying_key(wiring.pki())?,
+        key: pki::read_verifying_key(wiring.pki_dir())?,
         deadline_ms: timing.actuator_deadline_ms(),
         write_timeout_ms: timing.write_timeout.ms(),
         demonstration: known.simulated || known.sandbox,
@@ -74,15 +82,22 @@ pub async fn run_with<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Jo
         journal_entries_max: JOURNAL_ENTRIES_MAX,
     };
     let cluster_executor = ClusterExecutor::new(wiring, known)?;
-    let clock = wiring.now();
+    let clock = wiring.clock_fn();
     if let Some(deliveries) = cluster_executor.delivery_watch() {
         tokio::spawn(log_delivery_problems(deliveries, clock.clone()));
     }
     let ports = wrap(ActuatorPorts {
-        coordinator: InstrumentedPort(wiring.coordinator(&Principal::Actuator(cluster.into()))?),
+        coordinator: InstrumentedPort(
+            wiring.coordinator_client(&Principal::Actuator(cluster.into()))?,
+        ),
         executor: cluster_executor,
-        audit: SqliteAuditLog::open(wiring.data("audit")?.join(audit_file(cluster))).await?,
-        journal: FileJournal::open(wiring.data(&format!("actuator-{cluster}"))?)?,
+        audit: SqliteAuditLog::open(
+            wiring
+                .ensure_data_dir("audit")?
+                .join(audit_log_file_name(cluster)),
+        )
+        .await?,
+        journal: FileJournal::open(wiring.ensure_data_dir(&format!("actuator-{cluster}"))?)?,
     });
     let mut actuator = Actuator::new(settings, ports, outer_lock::from_config(&wiring.config)?);
     let reporter = WriteAccessReporter::new(parts::health_reporter(
@@ -92,7 +107,7 @@ pub async fn run_with<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Jo
         },
         None,
     ));
-    let credentials = executor(known)?;
+    let credentials = build_kubernetes_executor(known)?;
     tracing::info!(cluster, "actuator is up");
     let (stop_reports, to_publish) = tokio::sync::watch::channel(None);
     let step = async || {

@@ -6,11 +6,11 @@ mod history;
 use super::pager::Pager;
 use crate::counted::InstrumentedPort;
 use crate::parts;
-use crate::team_library::{self, StoredLibrary};
+use crate::team_library::{self, StoreRunbookLibrary};
 use crate::unattributed::UnattributedPublisher;
 use crate::wiring::Wiring;
 use anyhow::Context as _;
-use picket_agent_runtime::EarlyPolicy;
+use picket_agent_runtime::AgentPolicyCheck;
 use picket_agent_runtime::{AgentGroup, AgentPorts, AgentProfile, AgentSettings};
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::ids::{AgentKind, Principal};
@@ -19,10 +19,10 @@ use picket_core::phase::Phase;
 use picket_core::policy::Policy;
 use picket_core::ports::{Coordinator as _, PortError};
 use picket_diagnosis::model::{AdvisedEngine, ModelPanel};
-use picket_diagnosis::{EvidenceEngine, Retriever, Settings, shipped};
+use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever, built_in_documents};
 use picket_embedding::{CachedEmbedder, CrossEncoder, MiniLm, model};
 use picket_models::HttpModel;
-use picket_rules::EarlyRules;
+use picket_rules::AgentSideRuleCheck;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -34,7 +34,7 @@ const STEP_INTERVAL_MS: u64 = 250;
 
 /// Returns the profile of an agent.
 #[must_use]
-pub fn profile(kind: AgentKind) -> AgentProfile {
+pub fn agent_profile(kind: AgentKind) -> AgentProfile {
     match kind {
         AgentKind::Sre => picket_agent_sre::profile(),
         AgentKind::FinOps => picket_agent_finops::profile(),
@@ -47,7 +47,7 @@ pub fn profile(kind: AgentKind) -> AgentProfile {
 ///
 /// # Errors
 /// Returns an error if the model is missing.
-pub fn retriever() -> anyhow::Result<Arc<Retriever>> {
+pub fn load_shared_retriever() -> anyhow::Result<Arc<Retriever>> {
     load_retriever().map(Arc::new)
 }
 
@@ -56,9 +56,9 @@ pub fn retriever() -> anyhow::Result<Arc<Retriever>> {
 /// # Errors
 /// Returns an error if the model is missing.
 pub fn load_retriever() -> anyhow::Result<Retriever> {
-    let embedder = embedder()?;
-    let retriever = Retriever::new(shipped(), Some(embedder.clone()))?;
-    embedder.seal();
+    let embedder = load_embedder()?;
+    let retriever = Retriever::new(built_in_documents(), Some(embedder.clone()))?;
+    embedder.stop_writing();
     Ok(retriever)
 }
 
@@ -66,7 +66,7 @@ pub fn load_retriever() -> anyhow::Result<Retriever> {
 ///
 /// # Errors
 /// Returns an error if the model is missing.
-pub fn embedder() -> anyhow::Result<Arc<CachedEmbedder<MiniLm>>> {
+pub fn load_embedder() -> anyhow::Result<Arc<CachedEmbedder<MiniLm>>> {
     let folder = model::locate()?;
     let vectors = folder
         .parent()
@@ -86,7 +86,7 @@ pub fn load_retriever_with_fallback() -> anyhow::Result<Retriever> {
             if std::env::var_os(model::DIR_VARIABLE).is_none() =>
         {
             tracing::warn!("runbook search uses keywords only: {missing}");
-            Ok(Retriever::new(shipped(), None)?)
+            Ok(Retriever::new(built_in_documents(), None)?)
         }
         _ => load_retriever(),
     }
@@ -101,12 +101,12 @@ fn load_retriever_with_reranker(directory: &str) -> anyhow::Result<Retriever> {
     }
     let scorer =
         CrossEncoder::load(Path::new(directory)).context("diagnostics.rag.cross_encoder")?;
-    Ok(retriever.reranked_by(Arc::new(scorer)))
+    Ok(retriever.with_reranker(Arc::new(scorer)))
 }
 
 /// Returns an agent's settings from the configuration.
 #[must_use]
-pub fn settings(wiring: &Wiring, name: &str, replay: bool) -> AgentSettings {
+pub fn agent_settings(wiring: &Wiring, name: &str, replay: bool) -> AgentSettings {
     let started = Instant::now();
     AgentSettings {
         name: name.to_owned(),
@@ -117,29 +117,29 @@ pub fn settings(wiring: &Wiring, name: &str, replay: bool) -> AgentSettings {
         again_ms: wiring.config.mesh.look_interval.ms(),
         page_after_ms: 30_000,
         attempts_max: 4,
-        detection: wiring.detection(),
-        correlation: wiring.correlation(),
+        detection: wiring.detection_settings(),
+        correlation: wiring.correlation_settings(),
         stopwatch: Arc::new(move || started.elapsed().as_secs_f64() * 1000.0),
     }
 }
 
 /// Returns the settings of the diagnosis engine from the configuration.
 #[must_use]
-pub fn engine_settings(wiring: &Wiring) -> Settings {
+pub fn engine_settings(wiring: &Wiring) -> EngineSettings {
     let rules = wiring.config.limit_rules();
-    Settings {
+    EngineSettings {
         min_confidence: rules.min_confidence,
         min_confidence_irreversible: rules.min_confidence_irreversible,
         evidence_ttl_ms: rules.evidence_ttl_ms,
         top_k: wiring.config.diagnostics.rag.top_k_retrieval as usize,
-        ..Settings::default()
+        ..EngineSettings::default()
     }
 }
 
 /// Refreshes the copy of the policy rules that the agent checks before it proposes an action. A
 /// stale copy is safe, because the coordinator checks each proposal again.
 async fn refresh_rules(
-    early: EarlyRules<EarlyPolicy>,
+    early: AgentSideRuleCheck<AgentPolicyCheck>,
     coordinator: CoordinatorClient,
     kind: AgentKind,
 ) {
@@ -180,16 +180,16 @@ pub async fn run(wiring: &Wiring, kinds: &[AgentKind], replay: bool) -> anyhow::
     let cross_encoder = wiring.config.diagnostics.rag.cross_encoder.clone();
     let retriever =
         tokio::task::spawn_blocking(move || load_retriever_with_reranker(&cross_encoder)).await??;
-    let bus = wiring.bus().await?;
-    let team_runbooks = StoredLibrary::new(bus.clone(), team_library::DIAGNOSIS_TIMEOUT);
-    let retriever = Arc::new(retriever.with_team(Arc::new(team_runbooks)));
+    let bus = wiring.connect_bus().await?;
+    let team_runbooks = StoreRunbookLibrary::new(bus.clone(), team_library::DIAGNOSIS_TIMEOUT);
+    let retriever = Arc::new(retriever.with_team_library(Arc::new(team_runbooks)));
     let (mut members, mut rule_updates) = (Vec::new(), Vec::new());
     for (&kind, panel) in kinds.iter().zip(panels) {
         let evidence = EvidenceEngine::new(retriever.clone(), engine_settings(wiring));
-        let policy = EarlyRules::new(EarlyPolicy {
+        let policy = AgentSideRuleCheck::new(AgentPolicyCheck {
             rules: wiring.config.limit_rules(),
         });
-        let coordinator = wiring.coordinator(&Principal::Agent(kind))?;
+        let coordinator = wiring.coordinator_client(&Principal::Agent(kind))?;
         rule_updates.push(refresh_rules(policy.clone(), coordinator.clone(), kind));
         let ports = AgentPorts {
             bus: bus.clone(),
@@ -198,7 +198,7 @@ pub async fn run(wiring: &Wiring, kinds: &[AgentKind], replay: bool) -> anyhow::
             policy,
             notifier: InstrumentedPort(Pager::new(&wiring.config.mesh.page_url)),
         };
-        members.push((profile(kind), ports));
+        members.push((agent_profile(kind), ports));
         tracing::info!(%kind, replay, "agent is up");
     }
     // An agent that reads recorded telemetry does not replace the one that watches the clusters, so
@@ -213,7 +213,7 @@ pub async fn run(wiring: &Wiring, kinds: &[AgentKind], replay: bool) -> anyhow::
     let nonce = rand::random::<u16>();
     let mut agents = AgentGroup::new(
         members,
-        settings(wiring, &format!("{nonce:04x}"), replay),
+        agent_settings(wiring, &format!("{nonce:04x}"), replay),
         u64::from(nonce),
     );
     // All agents read the same telemetry, so only one counts unattributed signals.
@@ -229,7 +229,7 @@ pub async fn run(wiring: &Wiring, kinds: &[AgentKind], replay: bool) -> anyhow::
         match &mut unattributed {
             Some(publisher) => {
                 publisher
-                    .publish(&bus, agents.unattributed(), wiring.clock.now())
+                    .publish(&bus, agents.unattributed_signals(), wiring.clock.now())
                     .await
             }
             None => Ok(()),

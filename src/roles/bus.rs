@@ -21,7 +21,7 @@ pub async fn run(data: PathBuf, port: u16) -> anyhow::Result<()> {
     loop {
         tokio::select! {
             () = &mut end => return Ok(()),
-            _ = ticks.tick() => if server.has_ended() {
+            _ = ticks.tick() => if server.has_exited() {
                 bail!("nats-server exited; see the log next to its streams");
             }
         }

@@ -4,15 +4,15 @@ use crate::wiring::Wiring;
 use crate::{pages, parts, side_files};
 use anyhow::Context as _;
 use picket_adapters::clock::wall_clock;
-use picket_chatops::answers::answerer::AnswerDelays;
+use picket_chatops::answers::answerer::NotifierIntervals;
 use picket_chatops::approver::ClientsByPerson;
 use picket_chatops::people::PersonName;
-use picket_chatops::service::{AnswerContext, ChatOps, Clocks};
+use picket_chatops::service::{AnswerContext, ChatOps, ServiceClocks};
 use picket_chatops::settings::ChatOpsSettings;
-use picket_coordinator::tls::Identity;
+use picket_coordinator::tls::TlsIdentity;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::ids::Principal;
-use picket_core::parts::{Part, PartsView};
+use picket_core::parts::{Part, PartStatesProvider};
 use picket_nats::JetStreamBus;
 use picket_otlp::service_of_alert;
 use std::sync::Arc;
@@ -23,25 +23,25 @@ use std::time::Duration;
 const FAILURE_GRACE_PERIOD: Duration = Duration::from_secs(90);
 
 /// The chat channels, with a coordinator client for each person who may decide in them.
-pub type Chat = ChatOps<ClientsByPerson<CoordinatorClient>>;
+pub type ChatService = ChatOps<ClientsByPerson<CoordinatorClient>>;
 
 /// Opens the configured channels. `None` if there are none.
 ///
 /// # Errors
 /// Returns an error if a setting is wrong, a secret cannot be read, or a person who may approve has
 /// no certificate here.
-pub async fn start(wiring: &Wiring) -> anyhow::Result<Option<Chat>> {
+pub async fn start(wiring: &Wiring) -> anyhow::Result<Option<ChatService>> {
     let settings = side_files::read_chat_settings(&wiring.config)?;
     if settings.is_off() {
         return Ok(None);
     }
-    let clocks = Clocks {
-        run: wiring.now(),
+    let clocks = ServiceClocks {
+        run: wiring.clock_fn(),
         wall: Arc::new(wall_clock),
     };
     let chat = ChatOps::start(
         &settings,
-        &wiring.data("chatops")?,
+        &wiring.ensure_data_dir("chatops")?,
         approver_clients(wiring, &settings)?,
         clocks,
     )
@@ -59,12 +59,12 @@ pub async fn start(wiring: &Wiring) -> anyhow::Result<Option<Chat>> {
 /// Returns an error if the dashboard's certificate cannot be read.
 pub fn connect_to_bus(
     wiring: &Wiring,
-    chat: Chat,
-    parts: PartsView,
+    chat: ChatService,
+    parts: PartStatesProvider,
     bus: JetStreamBus,
-) -> anyhow::Result<Chat> {
+) -> anyhow::Result<ChatService> {
     let reporter = parts::health_reporter(wiring, Part::Chat, Some(bus.clone()));
-    let identity = Identity::read(wiring.pki(), &Principal::Dashboard)?;
+    let identity = TlsIdentity::read(wiring.pki_dir(), &Principal::Dashboard)?;
     let answering = AnswerContext {
         bus: bus.clone(),
         service_of: Arc::new(service_of_alert),
@@ -73,24 +73,24 @@ pub fn connect_to_bus(
                 .signer_of(statement, signature)
                 .map_err(|error| error.to_string())
         }),
-        pace: AnswerDelays::default(),
+        pace: NotifierIntervals::default(),
     };
     let chat = chat
-        .with_parts(parts, FAILURE_GRACE_PERIOD)
-        .with_problems(pages::watch_pages(bus))
+        .with_component_health(parts, FAILURE_GRACE_PERIOD)
+        .with_workload_problems(pages::watch_pages(bus))
         .with_reporter(Arc::new(reporter));
-    Ok(chat.with_answers(answering))
+    Ok(chat.with_alert_replies(answering))
 }
 
 fn approver_clients(
     wiring: &Wiring,
     settings: &ChatOpsSettings,
 ) -> anyhow::Result<ClientsByPerson<CoordinatorClient>> {
-    let names = settings.slack.directory().approvers();
+    let names = settings.slack.people_directory().approvers();
     let client = |name: PersonName| {
         let human = Principal::Human(name.as_str().to_owned());
         let client = wiring
-            .coordinator(&human)
+            .coordinator_client(&human)
             .context("chatops: every chat approver needs a certificate on this machine")?;
         anyhow::Ok((name.as_str().to_owned(), client))
     };
@@ -106,11 +106,11 @@ fn approver_clients(
 ///
 /// # Errors
 /// Returns an error if a channel fails permanently.
-pub async fn run(wiring: &Wiring, chat: Option<Chat>) -> anyhow::Result<()> {
+pub async fn run(wiring: &Wiring, chat: Option<ChatService>) -> anyhow::Result<()> {
     let Some(chat) = chat else { return Ok(()) };
     Ok(chat
         .run(
-            wiring.coordinator(&Principal::Dashboard)?,
+            wiring.coordinator_client(&Principal::Dashboard)?,
             super::shutdown_signal(),
         )
         .await?)

@@ -3,7 +3,7 @@
 use crate::wiring::Wiring;
 use anyhow::Context as _;
 use picket_adapters::clock::wall_clock;
-use picket_adapters::work_report::measure;
+use picket_adapters::work_report::record_last_success;
 use picket_coordinator::{NodeConfig, NodeHandle, RaftTimers, pki, serve};
 use picket_core::config::Config;
 use picket_core::parts::Part;
@@ -15,7 +15,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Returns the settings of the state machine from the configuration.
 #[must_use]
-pub fn settings(config: &Config, demonstration: bool) -> Settings {
+pub fn state_machine_settings(config: &Config, demonstration: bool) -> Settings {
     let timing = &config.timing;
     let current_phase = config.orchestration.phased_rollout.current_phase;
     Settings {
@@ -55,7 +55,7 @@ const SECONDS_PER_DAY: f64 = 86_400.0;
 
 /// Shortens the day that promotion periods are measured in to `day_s` seconds, and the hour
 /// accordingly. Demos use this to promote agents quickly.
-pub fn compress_days(settings: &mut Settings, day_s: f64) {
+pub fn set_day_length(settings: &mut Settings, day_s: f64) {
     settings.gate.days_min *= day_s / SECONDS_PER_DAY;
     settings.episode_ms = (day_s * 1000.0) as i64;
     settings.hour_ms = settings.episode_ms / 24;
@@ -69,7 +69,7 @@ async fn update_health_metrics(node: &NodeHandle) {
     loop {
         ticks.tick().await;
         if node.is_serving().await {
-            measure(&Part::Coordinator { id: node.id() }, wall_clock());
+            record_last_success(&Part::Coordinator { id: node.id() }, wall_clock());
         }
     }
 }
@@ -90,24 +90,24 @@ pub async fn run(
         .get(&id)
         .with_context(|| format!("mesh.coordinators has no node {id}"))?
         .clone();
-    let demonstration = pki::is_demonstration(&wiring.ca()?)?;
-    let mut settings = settings(&wiring.config, demonstration);
+    let demonstration = pki::is_demonstration_ca(&wiring.read_ca_pem()?)?;
+    let mut settings = state_machine_settings(&wiring.config, demonstration);
     if let Some(day_s) = compressed_day_s {
         anyhow::ensure!(
             demonstration && day_s >= 1.0,
             "--compressed-day-s requires the demonstration CA and must be at least 1"
         );
-        compress_days(&mut settings, day_s);
+        set_day_length(&mut settings, day_s);
     }
     let bootstrap = !join && peers.keys().next() == Some(&id);
     let node = serve(NodeConfig {
         id,
         listen,
         peers,
-        data_dir: wiring.data(&format!("coordinator-{id}"))?,
-        pki_dir: wiring.pki().to_owned(),
+        data_dir: wiring.ensure_data_dir(&format!("coordinator-{id}"))?,
+        pki_dir: wiring.pki_dir().to_owned(),
         settings,
-        clock: wiring.now(),
+        clock: wiring.clock_fn(),
         bootstrap,
         timers: RaftTimers::default(),
     })
@@ -119,7 +119,7 @@ pub async fn run(
             Ok(())
         }
         () = update_health_metrics(&node) => Ok(()),
-        why = node.ended() => anyhow::bail!("node {id} stopped serving: {why}; check its disk and restart it"),
+        why = node.wait_for_raft_failure() => anyhow::bail!("node {id} stopped serving: {why}; check its disk and restart it"),
     }
 }
 
@@ -141,7 +141,7 @@ mod tests {
             ("", Phase::Autonomous),
         ] {
             let config: Config = serde_saphyr::from_str(&with(phase)).unwrap();
-            let settings = settings(&config, false);
+            let settings = state_machine_settings(&config, false);
             assert!(settings.validate().is_ok());
             assert_eq!(
                 State::new(settings).policy().highest_phase(AgentKind::Sre),

@@ -5,7 +5,7 @@ use super::{chat, site_phase, store};
 use crate::parts;
 use crate::wiring::Wiring;
 use anyhow::Context as _;
-use picket_coordinator::tls::Identity;
+use picket_coordinator::tls::TlsIdentity;
 use picket_core::ids::Principal;
 use picket_core::parts::Part;
 use picket_dashboard_server::{Dashboard, DashboardConfig};
@@ -32,21 +32,21 @@ pub async fn run(wiring: &Wiring, person: &str) -> anyhow::Result<()> {
     let chat = chat::start(wiring).await?;
     let dashboard = Dashboard::bind(config).await?;
     tracing::info!(address = %dashboard.address(), "dashboard is up");
-    let identity = Identity::read(wiring.pki(), &Principal::Dashboard)?;
-    let reader = wiring.coordinator(&Principal::Dashboard)?;
-    let human = wiring.coordinator(&human)?;
+    let identity = TlsIdentity::read(wiring.pki_dir(), &Principal::Dashboard)?;
+    let reader = wiring.coordinator_client(&Principal::Dashboard)?;
+    let human = wiring.coordinator_client(&human)?;
     tokio::spawn(site_phase::apply_configured_phase(
         wiring.clone(),
         human.clone(),
     ));
     let human = Arc::new(human);
-    let bus = wiring.bus().await?;
+    let bus = wiring.connect_bus().await?;
     let health = parts::watch_health_reports(wiring, bus.clone(), reader.clone());
     let (store_bus, ledger) = (bus.clone(), reader.clone());
     let chat = chat
         .map(|chat| chat::connect_to_bus(wiring, chat, health.clone(), bus.clone()))
         .transpose()?;
-    let dashboard = dashboard.with_parts(
+    let dashboard = dashboard.with_component_health(
         health,
         Arc::new(parts::health_reporter(
             wiring,
@@ -58,7 +58,7 @@ pub async fn run(wiring: &Wiring, person: &str) -> anyhow::Result<()> {
         Arc::new(reader),
         human,
         Arc::new(bus),
-        wiring.now(),
+        wiring.clock_fn(),
         super::shutdown_signal(),
     );
     let (page, chat, ()) = tokio::join!(

@@ -92,7 +92,7 @@ pub async fn run(wiring: &Wiring, options: &GatewayOptions) -> anyhow::Result<()
         tls: options.load_certificate()?,
         clock: wiring.clock,
     };
-    let bus = wiring.bus().await?;
+    let bus = wiring.connect_bus().await?;
     let reporter = parts::health_reporter(wiring, Part::Gateway, Some(bus.clone()));
     let ingestor = BusIngestor::new(Arc::new(bus), wiring.config.gateway.buffer_batches_max);
     let reported = Arc::new(ReportingIngestor {

@@ -53,7 +53,7 @@ pub async fn run_steps_until_shutdown(
     reporter: &dyn WorkReporter,
     mut step: impl AsyncFnMut() -> Result<(), PortError>,
 ) {
-    let mut backoff = RetryState::new(every_ms);
+    let mut backoff = StepBackoff::new(every_ms);
     let end = shutdown_signal();
     tokio::pin!(end);
     loop {
@@ -76,7 +76,7 @@ pub async fn run_steps_until_shutdown(
 /// Computes the pause between steps. It is short while steps succeed, and grows with jitter while
 /// they fail.
 #[derive(Debug)]
-struct RetryState {
+struct StepBackoff {
     every: Duration,
     failures: u32,
 }
@@ -84,7 +84,7 @@ struct RetryState {
 /// Longest pause after failures.
 const PAUSE_MAX_MS: u64 = 5_000;
 
-impl RetryState {
+impl StepBackoff {
     const fn new(every_ms: u64) -> Self {
         Self {
             every: Duration::from_millis(every_ms),

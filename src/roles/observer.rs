@@ -10,7 +10,7 @@ use crate::{pages, parts};
 use picket_cluster_control::observer::{Observer, ObserverSettings};
 use picket_core::ids::Principal;
 use picket_core::parts::Part;
-use picket_detection::exporters::sampled_by_query;
+use picket_detection::exporters::raw_queried_series_names;
 
 /// Real time between two steps.
 const STEP_INTERVAL_MS: u64 = 250;
@@ -20,7 +20,7 @@ const STEP_INTERVAL_MS: u64 = 250;
 /// # Errors
 /// Returns an error if it cannot start.
 pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
-    let configured = wiring.cluster(cluster)?;
+    let configured = wiring.cluster_config(cluster)?;
     crate::sandbox::check_membership(wiring, configured)?;
     let config = &wiring.config;
     let settings = ObserverSettings {
@@ -32,10 +32,11 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
         graph_refresh_ms: config.observability.dependency_graph_refresh_interval.ms(),
         tick_ms: config.mesh.look_interval.ms(),
         monitor_window_ms: config.safety.remediation.post_action_monitor_window.ms(),
-        detection: wiring.detection(),
+        detection: wiring.detection_settings(),
     };
-    let coordinator = InstrumentedPort(wiring.coordinator(&Principal::Observer(cluster.into()))?);
-    let bus = wiring.bus().await?;
+    let coordinator =
+        InstrumentedPort(wiring.coordinator_client(&Principal::Observer(cluster.into()))?);
+    let bus = wiring.connect_bus().await?;
     let reporter = parts::health_reporter(
         wiring,
         Part::Observer {
@@ -51,10 +52,10 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
             let cluster = cluster.clone();
             async move { PrometheusConnection::new(&cluster).await }
         };
-        tokio::spawn(picket_prometheus::follow(
+        tokio::spawn(picket_prometheus::poll_prometheus(
             configured.clone(),
             connect,
-            sampled_by_query(),
+            raw_queried_series_names(),
             bus.clone(),
             wiring.clock,
         ))

@@ -22,7 +22,7 @@ impl Pager {
         let receiver = (!url.is_empty()).then(|| {
             let url = Url::parse(url).map_err(|error| error.to_string())?;
             let client = picket_http::client_for(&url).timeout(PAGE_TIMEOUT).build();
-            Ok((client.map_err(picket_http::describe)?, url))
+            Ok((client.map_err(picket_http::describe_error)?, url))
         });
         Self { receiver }
     }
@@ -44,7 +44,7 @@ impl Notifier for Pager {
         match http.post(url).json(&page).send().await {
             Ok(answer) if answer.status().is_success() => Ok(()),
             Ok(answer) => Err(unavailable(answer.status().to_string())),
-            Err(error) => Err(unavailable(picket_http::describe(error))),
+            Err(error) => Err(unavailable(picket_http::describe_error(error))),
         }
     }
 }

@@ -57,7 +57,9 @@ async fn try_apply_phase(
     person: &CoordinatorClient,
     wanted: Phase,
 ) -> anyhow::Result<()> {
-    let file = wiring.data("dashboard")?.join("current-phase.json");
+    let file = wiring
+        .ensure_data_dir("dashboard")?
+        .join("current-phase.json");
     // Without a readable file no cap is removed, which is the safe choice.
     let previous = std::fs::read(&file)
         .ok()
@@ -103,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn keeps_cap_that_a_person_has_set() {
+    fn keeps_user_defined_cap() {
         for previous in [None, Some(Assist), Some(Autonomous)] {
             assert_eq!(
                 replace_cap(caps_for_phases(&[Observe]), previous, Assist),

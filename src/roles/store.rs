@@ -9,12 +9,12 @@ pub(super) use audit_copy::copy_audit_log;
 use crate::wiring::Wiring;
 use anyhow::Context as _;
 use futures::StreamExt as _;
-use picket_coordinator::tls::Identity;
+use picket_coordinator::tls::TlsIdentity;
 use picket_core::config::VectorDb;
 use picket_core::ports::Coordinator;
 use picket_nats::{IncomingQuestion, JetStreamBus};
 use picket_store::{
-    Answer, AnyStore, Follower, Journal, PostgresSettings, Question, Retention, SUBJECT,
+    Answer, AnyStore, Follower, Journal, PostgresSettings, QUERY_SUBJECT, Question, Retention,
     StoreLocation, StoreOwner,
 };
 use std::path::{Path, PathBuf};
@@ -44,13 +44,13 @@ pub fn resolve_location(wiring: &Wiring) -> anyhow::Result<StoreLocation> {
     let settings = &wiring.config.store;
     let file = || Ok(StoreLocation::File(sqlite_file_path(wiring)));
     let with_vectors = |server: PostgresSettings| match wiring.config.diagnostics.rag.vector_db {
-        VectorDb::Pgvector => server.creating_pgvector(),
+        VectorDb::Pgvector => server.with_pgvector_creation(),
         VectorDb::Memory => server,
     };
     if !settings.url.is_empty() {
         let password = Some(&settings.password_file)
             .filter(|file| !file.is_empty())
-            .map(|file| crate::wiring::secret(file))
+            .map(|file| crate::wiring::read_secret(file))
             .transpose()?;
         let ca_file =
             Some(Path::new(&settings.ca_file)).filter(|file| !file.as_os_str().is_empty());
@@ -101,7 +101,7 @@ fn store_directory(wiring: &Wiring) -> PathBuf {
 pub async fn run(
     wiring: &Wiring,
     place: StoreLocation,
-    identity: Identity,
+    identity: TlsIdentity,
     bus: &JetStreamBus,
     ledger: &impl Coordinator,
 ) {
@@ -124,13 +124,13 @@ pub async fn run(
             .signer_of(statement, signature)
             .map_err(|error| error.to_string())
     };
-    let store = AnyStore::at(place.clone(), wiring.now());
+    let store = AnyStore::from_location(place.clone(), wiring.clock_fn());
     let owner = StoreOwner::new(
         store,
         place.to_string(),
         retention,
         journal,
-        wiring.now(),
+        wiring.clock_fn(),
         Arc::new(signer_of),
     );
     let mut follower = Follower::default();
@@ -144,7 +144,7 @@ pub async fn run(
 
 async fn serve_queries(owner: &StoreOwner<AnyStore>, bus: &JetStreamBus) {
     loop {
-        match bus.questions(SUBJECT).await {
+        match bus.subscribe_to_questions(QUERY_SUBJECT).await {
             Ok(questions) => {
                 let asked = futures::stream::unfold(questions, async |mut questions| {
                     Some((questions.next().await?, questions))

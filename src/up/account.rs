@@ -18,7 +18,7 @@ pub async fn create(
     folder: &Path,
 ) -> anyhow::Result<Kubeconfig> {
     let server = ApiObjects::new(access.client().await?, super::CALL_TIMEOUT_MS);
-    let account = ObserverAccount::of(namespaces);
+    let account = ObserverAccount::for_namespaces(namespaces);
     account
         .apply(&server)
         .await
@@ -40,7 +40,7 @@ async fn renew_token(
     server: &ApiObjects,
     file: &Path,
 ) -> anyhow::Result<()> {
-    write_secret(file, &account.token(server).await?)
+    write_secret(file, &account.request_token(server).await?)
 }
 
 async fn renew_token_periodically(account: ObserverAccount, server: ApiObjects, file: PathBuf) {

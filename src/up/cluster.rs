@@ -2,8 +2,8 @@
 
 use anyhow::bail;
 use picket_core::time::Timestamp;
-use picket_inventory::{Inventory, Kind, ProblemTracker, Update, View};
-use picket_kubernetes::{ApiObjects, Follower, LastLines};
+use picket_inventory::{Inventory, InventoryUpdate, Kind, LiveInventory, ProblemTracker};
+use picket_kubernetes::{ApiObjects, ClusterWatcher, LastLogLines};
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -20,12 +20,12 @@ const DEBOUNCE: Duration = Duration::from_millis(300);
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 pub struct WatchedCluster {
-    pub view: View,
+    pub view: LiveInventory,
     pub listing: ProblemTracker,
-    pub last_lines: LastLines,
+    pub last_lines: LastLogLines,
     objects: ApiObjects,
     namespaces: usize,
-    updates: mpsc::Receiver<Update>,
+    updates: mpsc::Receiver<InventoryUpdate>,
     _tasks: JoinSet<()>,
 }
 
@@ -33,12 +33,12 @@ impl WatchedCluster {
     /// Starts watching `namespaces`, or all namespaces if the list is empty.
     pub fn start(objects: ApiObjects, namespaces: &[String]) -> Self {
         let (sender, updates) = mpsc::channel(QUEUED_UPDATES_MAX);
-        let tasks =
-            Follower::new(objects.clone(), namespaces.to_vec()).start(&Inventory::KINDS, &sender);
+        let tasks = ClusterWatcher::new(objects.clone(), namespaces.to_vec())
+            .start(&Inventory::KINDS, &sender);
         Self {
-            view: View::default(),
+            view: LiveInventory::default(),
             listing: ProblemTracker::default(),
-            last_lines: LastLines::default(),
+            last_lines: LastLogLines::default(),
             objects,
             namespaces: namespaces.len(),
             updates,
@@ -54,13 +54,13 @@ impl WatchedCluster {
         let until = Instant::now() + SYNC_TIMEOUT;
         while !self.view.is_complete(&Inventory::KINDS, self.namespaces) {
             match tokio::time::timeout_at(until, self.updates.recv()).await {
-                Ok(Some(update)) => self.view.take(update),
+                Ok(Some(update)) => self.view.apply_update(update),
                 Ok(None) => bail!("all watches have stopped"),
                 Err(_) if self.view.inventory.has_read(Kind::Pod) => break,
                 Err(_) => bail!(
                     "no answer within {} s ({})",
                     SYNC_TIMEOUT.as_secs(),
-                    self.view.lost().unwrap_or("no reason is known")
+                    self.view.connection_error().unwrap_or("no reason is known")
                 ),
             }
         }
@@ -79,15 +79,15 @@ impl WatchedCluster {
 
     /// Waits for the next changes and applies them. Returns after `POLL_INTERVAL` if there are
     /// none.
-    pub async fn changed(&mut self) {
+    pub async fn wait_for_changes(&mut self) {
         let until = Instant::now() + POLL_INTERVAL;
         let Ok(Some(first)) = tokio::time::timeout_at(until, self.updates.recv()).await else {
             return;
         };
-        self.view.take(first);
+        self.view.apply_update(first);
         let until = Instant::now() + DEBOUNCE;
         while let Ok(Some(update)) = tokio::time::timeout_at(until, self.updates.recv()).await {
-            self.view.take(update);
+            self.view.apply_update(update);
         }
     }
 
@@ -95,7 +95,7 @@ impl WatchedCluster {
     pub async fn refresh(&mut self, now: Timestamp) {
         self.listing.update(self.view.inventory.problems(now), now);
         self.last_lines
-            .update(&self.objects, &self.listing.listed())
+            .update(&self.objects, &self.listing.current_problems())
             .await;
     }
 }

@@ -4,15 +4,17 @@
 use super::UpOptions;
 use super::prometheus::{SearchResult, find};
 use crate::config_file;
-use crate::local_mesh::{Ports, Supervisor, make_current, token, wait_for_leader, write_secret};
-use crate::prometheus::remote_write_stanza;
+use crate::local_mesh::{
+    PortAllocator, Supervisor, generate_token, set_default_mesh, wait_for_leader, write_secret,
+};
+use crate::prometheus::remote_write_config;
 use crate::wiring::{CLOCK_VARIABLE, Wiring};
 use anyhow::{Context as _, bail};
 use picket_adapters::clock::RunClock;
 use picket_coordinator::pki;
 use picket_core::config::{Cluster, Config};
 use picket_core::ids::{AgentKind, Principal};
-use picket_core::signal::clean_token;
+use picket_core::signal::sanitize_subject_token;
 use picket_kubernetes::{ApiObjects, Kubeconfig};
 use picket_nats::server;
 use std::fs::{File, TryLockError};
@@ -28,7 +30,7 @@ const PROMETHEUS_TIMEOUT_MS: u64 = 5_000;
 const BUS_START_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The Picket processes that `picket up` has started for one cluster.
-pub struct Mesh {
+pub struct LocalMesh {
     supervisor: Supervisor,
     /// Address of the dashboard.
     pub page: String,
@@ -64,7 +66,7 @@ pub fn data_folder_for_context(context: &str) -> anyhow::Result<PathBuf> {
 /// Returns the cluster name for a context. Cloud providers use paths as context names, and the last
 /// part is the cluster's name.
 fn cluster_name(context: &str) -> String {
-    clean_token(context.rsplit('/').next().unwrap_or(context))
+    sanitize_subject_token(context.rsplit('/').next().unwrap_or(context))
 }
 
 /// Returns the configuration for the first start. It avoids the default OTLP ports, because a
@@ -89,14 +91,14 @@ fn config_with_free_ports(folder: &Path, cluster: Cluster, listen: &str) -> anyh
         config.observability.otel_endpoint.clear();
     }
     let mesh = &mut config.mesh;
-    let mut ports = Ports::default();
+    let mut ports = PortAllocator::default();
     let bus = mesh.nats_url.rsplit('/').next().unwrap_or_default();
-    mesh.nats_url = format!("nats://{}", ports.preferred_address(bus)?);
+    mesh.nats_url = format!("nats://{}", ports.allocate_preferred_address(bus)?);
     let coordinator = mesh.coordinators.get(&1).cloned().unwrap_or_default();
-    mesh.coordinators = [(1, ports.preferred_address(&coordinator)?)].into();
-    mesh.otlp_grpc_listen = ports.preferred_address(&mesh.otlp_grpc_listen)?;
-    mesh.otlp_http_listen = ports.preferred_address(&mesh.otlp_http_listen)?;
-    mesh.dashboard_listen = ports.preferred_address(listen)?;
+    mesh.coordinators = [(1, ports.allocate_preferred_address(&coordinator)?)].into();
+    mesh.otlp_grpc_listen = ports.allocate_preferred_address(&mesh.otlp_grpc_listen)?;
+    mesh.otlp_http_listen = ports.allocate_preferred_address(&mesh.otlp_http_listen)?;
+    mesh.dashboard_listen = ports.allocate_preferred_address(listen)?;
     mesh.pki_dir = folder.join("pki").display().to_string();
     mesh.data_dir = folder.join("data").display().to_string();
     mesh.clusters = vec![cluster];
@@ -125,7 +127,7 @@ fn ensure_credentials(folder: &Path, cluster: &str) -> anyhow::Result<PathBuf> {
     }
     let ingest = folder.join(INGEST_TOKEN_FILE);
     if !ingest.exists() {
-        write_secret(&ingest, &token())?;
+        write_secret(&ingest, &generate_token())?;
     }
     Ok(ingest)
 }
@@ -135,7 +137,7 @@ fn ensure_credentials(folder: &Path, cluster: &str) -> anyhow::Result<PathBuf> {
 /// from the receivers. Otherwise they would refuse telemetry that the existing pipelines have
 /// already taken, as soon as the queue for a stopped Picket is full. By default, batches can be
 /// larger than the gateway accepts.
-fn collector_stanza(address: &str, token: &str) -> String {
+fn collector_config(address: &str, token: &str) -> String {
     let pipeline = |signal: &str| {
         format!(
             "    {signal}/picket:\n      receivers: [otlp]\n      processors: [batch/picket]\n      exporters: [otlphttp/picket]\n"
@@ -206,13 +208,13 @@ fn lock_folder(folder: &Path) -> anyhow::Result<File> {
     }
 }
 
-impl Mesh {
+impl LocalMesh {
     /// Starts all components.
     ///
     /// # Errors
     /// Returns an error if nats-server is not installed or a component does not start.
     pub async fn start(context: &str, options: &UpOptions) -> anyhow::Result<Self> {
-        server::installed()?;
+        server::check_installed()?;
         let name = cluster_name(context);
         let folder = data_folder_for_context(context)?;
         for part in ["data", "logs", "pids"] {
@@ -263,22 +265,23 @@ impl Mesh {
             ],
         )?;
         supervisor.start("coordinator-1", &["coordinator", "--id", "1"])?;
-        wait_for_leader(&wiring.coordinator(&Principal::Human(DASHBOARD_USER.into()))?).await?;
+        wait_for_leader(&wiring.coordinator_client(&Principal::Human(DASHBOARD_USER.into()))?)
+            .await?;
         wait_for_bus(&wiring).await?;
         supervisor.start("observer", &["observer", "--cluster", &name])?;
         supervisor.start("dashboard", &["dashboard", "--person", DASHBOARD_USER])?;
         supervisor.start("gateway", &["gateway"])?;
         supervisor.start("agents", &["agent"])?;
-        make_current(&folder)?;
+        set_default_mesh(&folder)?;
         let (collector_file, sdk_file) = (folder.join("collector.yaml"), folder.join("sdk.env"));
         let ingest_token = picket_files::read_text(folder.join(INGEST_TOKEN_FILE))?;
         let (gateway, ingest_token) = (&wiring.config.mesh.otlp_http_listen, ingest_token.trim());
-        write_secret(&collector_file, &collector_stanza(gateway, ingest_token))?;
+        write_secret(&collector_file, &collector_config(gateway, ingest_token))?;
         write_secret(&sdk_file, &sdk_variables(gateway, ingest_token))?;
         let remote_write_file = folder.join("remote_write.yaml");
         write_secret(
             &remote_write_file,
-            &remote_write_stanza(gateway, ingest_token),
+            &remote_write_config(gateway, ingest_token),
         )?;
         let page = format!("http://{}", wiring.config.mesh.dashboard_listen);
         Ok(Self {
@@ -296,7 +299,7 @@ impl Mesh {
     ///
     /// # Errors
     /// Returns an error if a component exits repeatedly.
-    pub fn supervise(&mut self) -> anyhow::Result<()> {
+    pub fn restart_exited(&mut self) -> anyhow::Result<()> {
         self.supervisor.restart_exited()
     }
 
@@ -309,7 +312,7 @@ impl Mesh {
 async fn wait_for_bus(wiring: &Wiring) -> anyhow::Result<()> {
     let until = tokio::time::Instant::now() + BUS_START_TIMEOUT;
     loop {
-        match wiring.bus().await {
+        match wiring.connect_bus().await {
             Ok(_) => return Ok(()),
             Err(error) if tokio::time::Instant::now() > until => return Err(error),
             Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
@@ -368,7 +371,7 @@ mod tests {
     fn generated_files_match_docs() {
         let manual = include_str!("../../docs/telemetry.md");
         for written in [
-            collector_stanza("127.0.0.1:14318", "TOKEN"),
+            collector_config("127.0.0.1:14318", "TOKEN"),
             sdk_variables("127.0.0.1:14318", "TOKEN"),
         ] {
             assert!(manual.contains(&written), "{written}");

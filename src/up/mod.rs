@@ -11,10 +11,10 @@ mod tests;
 
 use anyhow::Context as _;
 use cluster::WatchedCluster;
-use mesh::Mesh;
+use mesh::LocalMesh;
 use picket_adapters::clock::RunClock;
 use picket_kubernetes::{ApiObjects, Kubeconfig};
-use report::Report;
+use report::ClusterReport;
 use std::collections::BTreeSet;
 use std::io::{IsTerminal as _, Write as _};
 use std::net::SocketAddr;
@@ -92,11 +92,11 @@ pub async fn run(options: &UpOptions) -> anyhow::Result<()> {
         .with_context(|| format!("the cluster of context {context}"))?;
     if options.once {
         cluster.refresh(clock.now()).await;
-        let report = Report::new(&context, &cluster);
+        let report = ClusterReport::new(&context, &cluster);
         let text = if options.json {
             serde_json::to_string_pretty(&report)? + "\n"
         } else {
-            report.text(clock.now())
+            report.to_text(clock.now())
         };
         std::io::stdout().write_all(text.as_bytes())?;
         return Ok(());
@@ -113,15 +113,15 @@ pub async fn run(options: &UpOptions) -> anyhow::Result<()> {
     let mut screen = ReportPrinter::default();
     loop {
         cluster.refresh(clock.now()).await;
-        page.supervise();
+        page.restart_exited();
         screen.show(
-            &Report::new(&context, &cluster),
+            &ClusterReport::new(&context, &cluster),
             &page.status_text(),
             clock.now(),
         )?;
         tokio::select! {
             () = &mut end => break,
-            () = cluster.changed() => {}
+            () = cluster.wait_for_changes() => {}
             () = page.wait_for_start() => {}
         }
     }
@@ -132,8 +132,8 @@ pub async fn run(options: &UpOptions) -> anyhow::Result<()> {
 /// The state of the dashboard. The terminal report does not wait for it.
 enum DashboardState {
     Disabled,
-    Starting(JoinHandle<anyhow::Result<Mesh>>),
-    Running(Box<Mesh>),
+    Starting(JoinHandle<anyhow::Result<LocalMesh>>),
+    Running(Box<LocalMesh>),
     Failed(String),
 }
 
@@ -144,7 +144,7 @@ impl DashboardState {
         }
         let (context, options) = (context.to_owned(), options.clone());
         Self::Starting(tokio::spawn(async move {
-            Mesh::start(&context, &options).await
+            LocalMesh::start(&context, &options).await
         }))
     }
 
@@ -160,9 +160,9 @@ impl DashboardState {
         };
     }
 
-    fn supervise(&mut self) {
+    fn restart_exited(&mut self) {
         if let Self::Running(mesh) = self
-            && let Err(error) = mesh.supervise()
+            && let Err(error) = mesh.restart_exited()
         {
             *self = Self::Failed(format!("{error:#}"));
         }
@@ -213,13 +213,13 @@ struct ReportPrinter {
 impl ReportPrinter {
     fn show(
         &mut self,
-        report: &Report<'_>,
+        report: &ClusterReport<'_>,
         page: &str,
         now: picket_core::time::Timestamp,
     ) -> std::io::Result<()> {
         let mut out = std::io::stdout().lock();
         if out.is_terminal() {
-            let text = format!("{}\n{page}\n", report.text(now));
+            let text = format!("{}\n{page}\n", report.to_text(now));
             if text != self.shown {
                 // Move the cursor home and clear the screen, but keep the scrollback.
                 write!(out, "\x1b[H\x1b[2J{text}")?;
@@ -231,9 +231,9 @@ impl ReportPrinter {
             page.clone_into(&mut self.page);
             eprintln!("{page}");
         }
-        let current = report.headlines();
+        let current = report.problem_headlines();
         if self.shown.is_empty() {
-            self.shown = report.text(now);
+            self.shown = report.to_text(now);
             self.known = current;
             out.write_all(self.shown.as_bytes())?;
             return out.flush();

@@ -2,7 +2,7 @@
 //! Service.
 
 use crate::prometheus::PrometheusConnection;
-use picket_kubernetes::{ApiObjects, Kind, Objects, ServiceAddress};
+use picket_kubernetes::{ApiObjects, Kind, ServiceAddress, VersionedStore};
 use picket_prometheus::Prometheus;
 use serde_json::Value;
 use std::time::Duration;
@@ -80,7 +80,7 @@ async fn probe_candidates(objects: ApiObjects, namespaces: &[String]) -> SearchR
             Box::new(objects.clone()),
             at.clone(),
         ));
-        match server.at(PROBE_QUERY, None).await {
+        match server.query_instant(PROBE_QUERY, None).await {
             Ok(series)
                 if series.iter().any(|one| {
                     one.labels
@@ -235,7 +235,7 @@ mod tests {
 
     /// Runs the search in a cluster where `answer` returns the series names for each Service.
     /// `None` means that the Service is unavailable.
-    async fn search_among(answer: fn(&str) -> Option<&'static str>) -> SearchResult {
+    async fn search_with_mock_responses(answer: fn(&str) -> Option<&'static str>) -> SearchResult {
         let list = async || {
             axum::Json(json!({"metadata": {"resourceVersion": "1"}, "items": sample_services()}))
         };
@@ -266,7 +266,7 @@ mod tests {
 
     #[tokio::test]
     async fn prefers_server_with_kube_state_metrics() {
-        let found = search_among(|service| {
+        let found = search_with_mock_responses(|service| {
             Some(if service.starts_with("stack") {
                 "up kube_node_info"
             } else {
@@ -283,8 +283,10 @@ mod tests {
             "{}",
             found.message
         );
-        let only_targets =
-            search_among(|service| service.starts_with("prometheus-server").then_some("up")).await;
+        let only_targets = search_with_mock_responses(|service| {
+            service.starts_with("prometheus-server").then_some("up")
+        })
+        .await;
         assert_eq!(
             only_targets.url.as_deref(),
             Some("kubernetes://monitoring/prometheus-server:80")
@@ -293,12 +295,15 @@ mod tests {
 
     #[tokio::test]
     async fn finds_nothing_if_no_server_answers() {
-        let away = search_among(|_| None).await;
+        let away = search_with_mock_responses(|_| None).await;
         assert!(
             away.url.is_none() && away.message.contains("no endpoints available"),
             "{}",
             away.message
         );
-        assert_eq!(search_among(|_| Some("")).await, SearchResult::default());
+        assert_eq!(
+            search_with_mock_responses(|_| Some("")).await,
+            SearchResult::default()
+        );
     }
 }

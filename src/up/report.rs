@@ -9,12 +9,12 @@ use std::fmt::Write as _;
 
 /// The state of a cluster, printed as text or JSON.
 #[derive(Serialize)]
-pub struct Report<'a> {
+pub struct ClusterReport<'a> {
     context: &'a str,
     workloads: usize,
     /// Workloads with every pod ready.
     ready: usize,
-    problems: Vec<Entry<'a>>,
+    problems: Vec<ReportedProblem<'a>>,
     /// Kinds of objects that the credentials cannot list.
     not_visible: Vec<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -22,7 +22,7 @@ pub struct Report<'a> {
 }
 
 #[derive(Serialize)]
-struct Entry<'a> {
+struct ReportedProblem<'a> {
     #[serde(flatten)]
     listed: &'a ListedProblem,
     /// The last log lines of the terminated container.
@@ -30,7 +30,7 @@ struct Entry<'a> {
     last_lines: &'a [String],
 }
 
-impl<'a> Report<'a> {
+impl<'a> ClusterReport<'a> {
     /// Creates a report from the cluster's last refresh.
     pub fn new(context: &'a str, cluster: &'a WatchedCluster) -> Self {
         let workloads = cluster.view.inventory.workloads();
@@ -41,26 +41,26 @@ impl<'a> Report<'a> {
             ready: workloads.iter().filter(is_ready).count(),
             problems: cluster
                 .listing
-                .listed()
+                .current_problems()
                 .into_iter()
-                .map(|listed| Entry {
+                .map(|listed| ReportedProblem {
                     listed,
-                    last_lines: cluster.last_lines.of(&listed.problem.workload),
+                    last_lines: cluster.last_lines.for_workload(&listed.problem.workload),
                 })
                 .collect(),
             not_visible: cluster
                 .view
-                .refused()
+                .forbidden_kinds()
                 .into_iter()
                 .map(Kind::plural)
                 .collect(),
-            out_of_date_because: cluster.view.lost(),
+            out_of_date_because: cluster.view.connection_error(),
         }
     }
 
     /// Returns one line per problem. The line is stable for as long as the problem lasts.
-    pub fn headlines(&self) -> BTreeSet<String> {
-        let line = |entry: &Entry<'_>| {
+    pub fn problem_headlines(&self) -> BTreeSet<String> {
+        let line = |entry: &ReportedProblem<'_>| {
             format!(
                 "{} {}",
                 entry.listed.problem.workload, entry.listed.problem.reason
@@ -70,7 +70,7 @@ impl<'a> Report<'a> {
     }
 
     /// Formats the report for a terminal.
-    pub fn text(&self, now: Timestamp) -> String {
+    pub fn to_text(&self, now: Timestamp) -> String {
         let mut text = String::new();
         // Writing to a string cannot fail.
         _ = self.write(&mut text, now);
@@ -98,7 +98,7 @@ impl<'a> Report<'a> {
         if let Some(why) = self.out_of_date_because {
             writeln!(text, "OUT OF DATE: the cluster does not answer ({why})")?;
         }
-        for Entry { listed, last_lines } in &self.problems {
+        for ReportedProblem { listed, last_lines } in &self.problems {
             let problem = &listed.problem;
             let impact = match problem.impact {
                 Impact::Down => "DOWN    ",

@@ -2,7 +2,7 @@
 
 use super::*;
 use picket_core::time::Timestamp;
-use picket_inventory::{Access, Inventory, Kind, Update};
+use picket_inventory::{Inventory, InventoryUpdate, Kind, KindAccess};
 use picket_kubernetes::client_from_router;
 use picket_loadtest::SimCluster;
 use picket_loadtest::kubernetes_api::{ApiTokens, router_with_admin};
@@ -54,7 +54,7 @@ async fn watch_simulated_cluster(namespaces: &[String], token: &str) -> WatchedC
 #[tokio::test]
 async fn reports_problem_with_reason() {
     let cluster = watch_simulated_cluster(&["lab".to_owned()], "admin").await;
-    let report = Report::new("test", &cluster);
+    let report = ClusterReport::new("test", &cluster);
     let json = serde_json::to_value(&report).unwrap();
     assert_eq!(
         (&json["context"], &json["workloads"], &json["ready"]),
@@ -75,7 +75,7 @@ async fn reports_problem_with_reason() {
             &json!(true)
         )
     );
-    let text = report.text(NOW);
+    let text = report.to_text(NOW);
     assert!(
         text.contains("test: 2 workloads, 1 problem")
             && text.contains("no such table: orders")
@@ -83,7 +83,7 @@ async fn reports_problem_with_reason() {
         "{text}"
     );
     assert_eq!(
-        report.headlines().into_iter().collect::<Vec<_>>(),
+        report.problem_headlines().into_iter().collect::<Vec<_>>(),
         ["lab/Pod/broken CrashLoopBackOff"]
     );
 }
@@ -91,13 +91,13 @@ async fn reports_problem_with_reason() {
 #[tokio::test]
 async fn reports_inaccessible_kinds() {
     let mut cluster = watch_simulated_cluster(&[], "reads").await;
-    cluster.view.take(Update::Access {
+    cluster.view.apply_update(InventoryUpdate::Access {
         kind: Kind::Node,
         namespace: None,
-        access: Access::Refused,
+        access: KindAccess::Refused,
     });
     assert!(cluster.view.is_complete(&Inventory::KINDS, 0));
-    let text = Report::new("test", &cluster).text(NOW);
+    let text = ClusterReport::new("test", &cluster).to_text(NOW);
     assert!(
         text.contains("These credentials may not list nodes"),
         "{text}"

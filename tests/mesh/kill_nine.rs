@@ -44,7 +44,7 @@ async fn try_run_with_crash(
         )
         .await;
     let victim = victim(&run).await;
-    run.kill_nine(&victim);
+    run.sigkill(&victim);
     let ended = run
         .wait_until("the act ends", Duration::from_secs(120), async || {
             run.first_action_entry(&operator)
@@ -138,12 +138,12 @@ async fn survives_actuator_crash() {
         format!("actuator-{}", cluster_of_action(run).await)
     })
     .await;
-    stop_raises_the_fences(&run).await;
+    assert_stop_raises_fencing_tokens(&run).await;
 }
 
 /// Sets the emergency stop right after an actuator was killed. The status may become "stopped" only
 /// after the restarted actuator has raised the fencing tokens on its targets.
-async fn stop_raises_the_fences(run: &DemoRun) {
+async fn assert_stop_raises_fencing_tokens(run: &DemoRun) {
     let operator = run.operator_client().await;
     let service = run
         .first_action_entry(&operator)
@@ -153,7 +153,7 @@ async fn stop_raises_the_fences(run: &DemoRun) {
         .action()
         .service
         .clone();
-    run.kill_nine(&format!("actuator-{}", service.cluster));
+    run.sigkill(&format!("actuator-{}", service.cluster));
     let stopped = run.command(&["stop"]);
     let printed = String::from_utf8_lossy(&stopped.stdout).into_owned();
     assert!(

@@ -23,7 +23,7 @@ const NODE_IDS: [u64; 3] = [1, 2, 3];
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Three coordinator nodes, and all requests that they have accepted.
-struct Group {
+struct NodeGroup {
     folder: tempfile::TempDir,
     addresses: BTreeMap<u64, String>,
     running: BTreeMap<u64, Child>,
@@ -40,7 +40,7 @@ struct ReplicatedData {
     revision: u64,
 }
 
-impl Group {
+impl NodeGroup {
     fn new() -> Self {
         let folder = tempfile::tempdir().unwrap();
         let everybody: Vec<_> = NODE_IDS
@@ -49,7 +49,7 @@ impl Group {
             .chain([
                 user_principal(),
                 Principal::Agent(AgentKind::Sre),
-                Principal::Observer(fleet::cluster()),
+                Principal::Observer(fleet::cluster_name()),
             ])
             .collect();
         pki::init_demo(
@@ -133,7 +133,7 @@ impl Group {
     /// if the group accepts a command that only the newer version supports.
     async fn send_requests(&mut self, turn: usize) -> bool {
         let (observer, agent) = (
-            Principal::Observer(fleet::cluster()),
+            Principal::Observer(fleet::cluster_name()),
             Principal::Agent(AgentKind::Sre),
         );
         let Answer::Epoch { epoch } = self
@@ -152,7 +152,7 @@ impl Group {
             observer_epoch: epoch,
             seq: 1,
             echo,
-            ..fleet::facts(0, 2)
+            ..fleet::build_cluster_facts(0, 2)
         };
         let posted = self
             .submit(
@@ -186,9 +186,9 @@ impl Group {
             }
         })
         .await;
-        let proposal = Box::new(fleet::proposal(
+        let proposal = Box::new(fleet::build_proposal(
             AgentKind::Sre,
-            fleet::service(turn),
+            fleet::nth_service(turn),
             true,
             turn as u64,
             echo,
@@ -298,7 +298,7 @@ impl Group {
     }
 }
 
-impl Drop for Group {
+impl Drop for NodeGroup {
     fn drop(&mut self) {
         for node in self.running.values_mut() {
             // This fails only if the process has already ended.
@@ -341,7 +341,7 @@ async fn rolling_upgrade_loses_nothing() {
     let old: OsString = std::env::var_os(OLD_BINARY_VARIABLE)
         .unwrap_or_else(|| panic!("{OLD_BINARY_VARIABLE} names the program of an earlier release"));
     let new = OsStr::new(env!("CARGO_BIN_EXE_picket"));
-    let mut group = Group::new();
+    let mut group = NodeGroup::new();
     for id in NODE_IDS {
         group.start_node(id, &old);
     }
@@ -372,7 +372,7 @@ async fn rolling_upgrade_loses_nothing() {
     group.transfer_leadership(2).await;
     assert!(!group.send_requests(3).await);
     group.wait_for_agreement().await;
-    let newer_rules = |group: &Group| {
+    let newer_rules = |group: &NodeGroup| {
         NODE_IDS.iter().any(|id| {
             std::fs::read_to_string(group.log_path(*id))
                 .unwrap()

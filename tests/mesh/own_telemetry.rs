@@ -51,7 +51,7 @@ fn record_metric_and_spans(exporter: &Exporter, spans: usize) {
 }
 
 #[tokio::test]
-async fn outage_loses_only_spans_beyond_the_bound() {
+async fn collector_outage_drops_only_spans_over_the_queue_limit() {
     let (servers, address) = ScriptedServers::start().await;
     let exporter = Exporter::new(&address.to_string(), "picket-agent").unwrap();
     servers.script().is_collector_down = true;

@@ -100,7 +100,7 @@ fn simulate_history(cluster: &mut SimCluster, until: Timestamp, target: &str) ->
     while cluster.now() < until {
         let next = cluster.now().plus_ms(SCRAPE_INTERVAL_S * 1_000);
         cluster.advance(next);
-        for (series, value) in cluster.exposition() {
+        for (series, value) in cluster.prometheus_series() {
             let series = series.replacen('{', &format!("{{{target},"), 1);
             writeln!(text, "{series} {value} {}", cluster.now().0 / 1_000).unwrap();
         }
@@ -216,7 +216,7 @@ async fn detects_faults_through_discovered_prometheus() {
         cluster.advance(now());
         std::future::ready(
             cluster
-                .exposition()
+                .prometheus_series()
                 .into_iter()
                 .map(|(series, value)| format!("{series} {value}\n"))
                 .collect::<String>(),

@@ -7,14 +7,14 @@ use picket_core::ids::{AgentKind, Principal};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ledger::EntryState;
-use picket_core::opinion::Stance;
+use picket_core::opinion::ModelAgreement;
 use picket_core::phase::Phase;
 use picket_core::ports::{Bus as _, Coordinator as _};
 use serde_json::Value;
 use std::process::Command;
 
 #[test]
-fn table_of_keys_explains_every_key() {
+fn every_reference_config_key_is_documented() {
     fn assert_documented(table: &str, key: &str, value: &Value) {
         if let Some(section) = value.as_object() {
             return section.iter().for_each(|(name, value)| {
@@ -30,7 +30,7 @@ fn table_of_keys_explains_every_key() {
         );
     }
     assert_documented(
-        &picket_core::config::reference(),
+        &picket_core::config::render_reference_page(),
         "",
         &serde_saphyr::from_str(REFERENCE_CONFIG).unwrap(),
     );
@@ -41,37 +41,37 @@ async fn start_with_oom_fault(reference: &str) -> ReferenceRun {
     let mut run = ReferenceRun::start_with(reference).await;
     run.start_role(&["agent"]);
     // By default, Picket watches a new cluster for five minutes before it accepts a proposal.
-    let mut policy = run.json(&["policy", "show"]);
+    let mut policy = run.run_json_command(&["policy", "show"]);
     policy["limits"]["warmup_ms"] = 0.into();
     run.write("policy.json", &policy.to_string());
-    run.json(&["policy", "set", "policy.json"]);
+    run.run_json_command(&["policy", "set", "policy.json"]);
     // After two promotions, only `current_phase` in the configuration limits the agent's phase.
-    run.json(&["phase", "promote", "sre"]);
-    run.json(&["phase", "promote", "sre"]);
+    run.run_json_command(&["phase", "promote", "sre"]);
+    run.run_json_command(&["phase", "promote", "sre"]);
     let runbook = "# Recommendations is OOMKilled\nIf its container runs out of memory, ask Ann.\n";
     run.write("team/oom.md", runbook);
-    run.json(&["kb", "add", "team"]);
+    run.run_json_command(&["kb", "add", "team"]);
     run.start_cluster().await;
     run
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn observe_records_the_decision() {
+async fn observe_phase_records_the_decision() {
     let mut run = start_with_oom_fault(REFERENCE_CONFIG).await;
     let shadowed = assert_decision_is_stored(&run).await;
     dashboard_applies_new_phase(&mut run).await;
-    savings_show_the_estimate(&run, &shadowed).await;
+    assert_savings_show_the_estimate(&run, &shadowed).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn assist_acts_after_approval_despite_a_retired_model() {
+async fn assist_phase_acts_after_approval_despite_a_retired_model() {
     let run = start_with_oom_fault(&with_assist_phase(REFERENCE_CONFIG)).await;
     run.servers.script().is_claude_retired = true;
-    let waiting = assist_asks_for_approval(&run).await;
-    approval_leads_to_the_change(&run, &waiting).await;
+    let waiting = assert_assist_phase_asks_for_approval(&run).await;
+    assert_approval_applies_the_change(&run, &waiting).await;
     collector_has_the_trace_and_metrics(&run).await;
-    page_is_marked_as_sandbox(&run).await;
-    run.json(&["support-bundle", "bundle.json"]);
+    assert_dashboard_is_marked_as_sandbox(&run).await;
+    run.run_json_command(&["support-bundle", "bundle.json"]);
     let bundle = std::fs::read_to_string(run.path("bundle.json")).unwrap();
     assert!(bundle.contains(waiting.id.as_str()), "{bundle}");
     assert_fails(
@@ -82,14 +82,14 @@ async fn assist_acts_after_approval_despite_a_retired_model() {
 
 /// The FinOps agent needs a day of data for a finding, so the test submits a proposal with its
 /// identity.
-async fn savings_show_the_estimate(run: &ReferenceRun, template: &LedgerEntry) {
+async fn assert_savings_show_the_estimate(run: &ReferenceRun, template: &LedgerEntry) {
     let mut record = incident_of(run, template).await;
     let mut proposal = Box::new(template.proposal.clone());
     proposal.agent = AgentKind::FinOps;
     proposal.monthly_saving_usd = Some(12.5);
     let agent = run
         .wiring
-        .coordinator(&Principal::Agent(AgentKind::FinOps))
+        .coordinator_client(&Principal::Agent(AgentKind::FinOps))
         .unwrap();
     let answer = agent
         .submit("waste".into(), coordination::Command::Propose { proposal })
@@ -106,7 +106,10 @@ async fn savings_show_the_estimate(run: &ReferenceRun, template: &LedgerEntry) {
         .put(&topic, serde_json::to_vec(&record).unwrap())
         .await
         .unwrap();
-    assert_eq!(run.json(&["savings"])["monthly_saving_usd"], 12.5);
+    assert_eq!(
+        run.run_json_command(&["savings"])["monthly_saving_usd"],
+        12.5
+    );
 }
 
 /// Waits for an entry of the SRE agent that has been in this state.
@@ -139,8 +142,8 @@ async fn assert_decision_is_stored(run: &ReferenceRun) -> LedgerEntry {
     assert_eq!(
         Vec::from_iter(opinions),
         [
-            ("claude-3-5-sonnet", &Stance::Agrees),
-            ("gpt-4o", &Stance::Agrees)
+            ("claude-3-5-sonnet", &ModelAgreement::Agrees),
+            ("gpt-4o", &ModelAgreement::Agrees)
         ]
     );
     let evidence = diagnosis.evidence;
@@ -151,7 +154,7 @@ async fn assert_decision_is_stored(run: &ReferenceRun) -> LedgerEntry {
         "{evidence:?}"
     );
     run.wait_until("PostgreSQL has the decision", async || {
-        let report = run.json(&["shadow", "report", "--since", "1d"]);
+        let report = run.run_json_command(&["shadow", "report", "--since", "1d"]);
         report["acts"]
             .as_array()?
             .iter()
@@ -184,7 +187,7 @@ async fn dashboard_applies_new_phase(run: &mut ReferenceRun) {
     assert_eq!(phases[&AgentKind::Sre].state.phase, Phase::Autonomous);
 }
 
-async fn assist_asks_for_approval(run: &ReferenceRun) -> LedgerEntry {
+async fn assert_assist_phase_asks_for_approval(run: &ReferenceRun) -> LedgerEntry {
     let entry = wait_for_entry_in_state(run, EntryState::AwaitingApproval).await;
     let retired = format!(
         "{:?}",
@@ -209,8 +212,8 @@ async fn assist_asks_for_approval(run: &ReferenceRun) -> LedgerEntry {
     entry
 }
 
-async fn approval_leads_to_the_change(run: &ReferenceRun, entry: &LedgerEntry) {
-    run.json(&["approve", entry.id.as_str()]);
+async fn assert_approval_applies_the_change(run: &ReferenceRun, entry: &LedgerEntry) {
+    run.run_json_command(&["approve", entry.id.as_str()]);
     assert_eq!(
         wait_for_entry_in_state(run, EntryState::Observing).await.id,
         entry.id
@@ -253,7 +256,7 @@ async fn collector_has_the_trace_and_metrics(run: &ReferenceRun) {
     }
 }
 
-async fn page_is_marked_as_sandbox(run: &ReferenceRun) {
+async fn assert_dashboard_is_marked_as_sandbox(run: &ReferenceRun) {
     let client = picket_http::client().no_proxy().build().unwrap();
     let request = client.get(format!(
         "http://{}/",

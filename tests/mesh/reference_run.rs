@@ -6,7 +6,7 @@ use crate::postgres::PostgresServer;
 use crate::run::{picket, run_successfully};
 use crate::scripted::ScriptedServers;
 use nix::sys::signal::{Signal, kill};
-use picket::local_mesh::{Ports, Supervisor, wait_for_leader};
+use picket::local_mesh::{PortAllocator, Supervisor, wait_for_leader};
 use picket::wiring::{CLOCK_VARIABLE, Wiring};
 use picket_adapters::clock::{RunClock, wall_clock};
 use picket_adapters::outer_lock::server_child::{ServerChild, ServerProgram};
@@ -17,7 +17,7 @@ use picket_core::ports::{Bus as _, Coordinator as _};
 use picket_loadtest::kubernetes_api::ApiTokens;
 use picket_loadtest::parameters::SimParameters;
 use picket_loadtest::process::{SimConfig, Simulation};
-use picket_loadtest::scenario::{Scenario, schedule};
+use picket_loadtest::scenario::{Scenario, plan_faults};
 use picket_nats::JetStreamBus;
 use serde_json::{Value, json};
 use std::net::SocketAddr;
@@ -74,8 +74,8 @@ fn config_with_test_addresses(
     orchestration["distributed_locks"]["redis"]["url"] =
         json!(format!("redis://127.0.0.1:{redis}"));
     config["store"]["url"] = json!(database);
-    let mut ports = Ports::default();
-    let mut address = || ports.address().unwrap();
+    let mut ports = PortAllocator::default();
+    let mut address = || ports.allocate_address().unwrap();
     let token_file = |token: &str| {
         std::fs::write(folder.join(token), token).unwrap();
         folder.join(token)
@@ -125,7 +125,7 @@ impl ReferenceRun {
             reference,
             path,
             scripted,
-            &postgres.database("picket"),
+            &postgres.create_database("picket"),
             redis.port(0),
         );
         std::fs::write(path.join("picket.yaml"), format!("{config:#}")).unwrap();
@@ -139,9 +139,9 @@ impl ReferenceRun {
         let mut run = Self {
             supervisor,
             operator: wiring
-                .coordinator(&Principal::Human("operator".into()))
+                .coordinator_client(&Principal::Human("operator".into()))
                 .unwrap(),
-            bus: wiring.bus().await.unwrap(),
+            bus: wiring.connect_bus().await.unwrap(),
             wiring,
             servers,
             redis,
@@ -187,7 +187,7 @@ impl ReferenceRun {
             },
             control_listen: ([127, 0, 0, 1], 0).into(),
             truth_path: self.path("truth.jsonl"),
-            plans: schedule(
+            plans: plan_faults(
                 Scenario::OneOom,
                 SEED,
                 &[CLUSTER.into()],
@@ -240,7 +240,7 @@ impl ReferenceRun {
     }
 
     /// Runs a command with `--json`. It must succeed.
-    pub fn json(&self, arguments: &[&str]) -> Value {
+    pub fn run_json_command(&self, arguments: &[&str]) -> Value {
         serde_json::from_str(&run_successfully(self.command(arguments).arg("--json"))).unwrap()
     }
 

@@ -141,7 +141,7 @@ impl DemoRun {
                         .then(|| Wiring::load(&config).ok())
                         .flatten()?;
                     wiring
-                        .coordinator(&Principal::Human("operator".into()))
+                        .coordinator_client(&Principal::Human("operator".into()))
                         .ok()
                 },
             )
@@ -189,12 +189,12 @@ impl DemoRun {
     }
 
     /// Kills a process with SIGKILL.
-    pub fn kill_nine(&self, part: &str) {
-        self.signal(part, Signal::SIGKILL);
+    pub fn sigkill(&self, part: &str) {
+        self.send_signal(part, Signal::SIGKILL);
     }
 
     /// Sends a signal to a process.
-    pub fn signal(&self, part: &str, signal: Signal) {
+    pub fn send_signal(&self, part: &str, signal: Signal) {
         let pid = std::fs::read_to_string(self.dir().join("pids").join(part))
             .unwrap_or_else(|e| panic!("no process {part}: {e}"));
         nix::sys::signal::kill(nix::unistd::Pid::from_raw(pid.parse().unwrap()), signal).unwrap();
@@ -214,7 +214,7 @@ impl DemoRun {
     /// observer's only allow lists.
     pub async fn read_cluster_object(&self, cluster: &str, path: &str) -> serde_json::Value {
         let wiring = Wiring::load(&self.dir().join("picket.yaml")).unwrap();
-        let cluster = wiring.cluster(cluster).unwrap();
+        let cluster = wiring.cluster_config(cluster).unwrap();
         let token = std::fs::read_to_string(Path::new(&cluster.write_token_file)).unwrap();
         let answer = reqwest::Client::new()
             .get(format!("{}{path}", cluster.api_url))

@@ -19,20 +19,21 @@ fn kb_without_model(run: &ReferenceRun, arguments: &[&str]) -> Command {
     command
 }
 
-fn kb(run: &ReferenceRun, arguments: &[&str]) -> Value {
+fn run_kb_without_model(run: &ReferenceRun, arguments: &[&str]) -> Value {
     serde_json::from_str(&run_successfully(&mut kb_without_model(run, arguments))).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
-async fn cites_public_runbooks_found_by_words() {
-    cites_public_runbooks(kb).await;
+async fn cites_public_runbooks_with_keyword_search() {
+    cites_public_runbooks(run_kb_without_model).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "embedding all runbooks takes minutes"]
 async fn cites_public_runbooks_with_embeddings() {
-    cites_public_runbooks(|run, arguments| run.json(&[&["kb"], arguments].concat())).await;
+    cites_public_runbooks(|run, arguments| run.run_json_command(&[&["kb"], arguments].concat()))
+        .await;
 }
 
 async fn cites_public_runbooks(kb: fn(&ReferenceRun, &[&str]) -> Value) {
@@ -113,8 +114,8 @@ async fn send_alert(run: &ReferenceRun, name: &str) {
 async fn manages_runbooks_from_files_urls_and_repositories() {
     let run = ReferenceRun::start().await;
     finds_passages_in_any_language(&run);
-    adds_from_url(&run).await;
-    follows_repository(&run);
+    assert_adds_runbook_from_url(&run).await;
+    assert_syncs_runbooks_from_repository(&run);
     run.write("twins/a.md", "One text.");
     run.write("twins/a.markdown", "Another text.");
     assert_fails(
@@ -128,19 +129,19 @@ fn finds_passages_in_any_language(run: &ReferenceRun) {
                 ## Очередь\nОчередь заказов переполнена.\n\
                 ## 決済\n返金の処理が遅れています。\n";
     run.write("team/alerts.md", text);
-    kb(run, &["add", "team"]);
+    run_kb_without_model(run, &["add", "team"]);
     for (query, heading) in [
         ("Warteschlange läuft über", "Rückstau"),
         ("очередь переполнена", "Очередь"),
         ("返金の処理", "決済"),
     ] {
-        let found = kb(run, &["search", query]);
+        let found = run_kb_without_model(run, &["search", query]);
         assert_eq!(found[0]["heading"], heading, "{query}: {found:#}");
         assert!(!found[0].to_string().contains("<p>"));
     }
 }
 
-async fn adds_from_url(run: &ReferenceRun) {
+async fn assert_adds_runbook_from_url(run: &ReferenceRun) {
     let routes = axum::Router::new()
         .route(
             "/ops/queue.md",
@@ -148,7 +149,7 @@ async fn adds_from_url(run: &ReferenceRun) {
         )
         .route("/private.md", get(Html("<h1>Sign in</h1>")));
     let server = crate::scripted::serve(routes).await;
-    let summary = kb(
+    let summary = run_kb_without_model(
         run,
         &[
             "add",
@@ -156,7 +157,11 @@ async fn adds_from_url(run: &ReferenceRun) {
         ],
     );
     assert_eq!(summary["added"], json!(["127.0.0.1/ops/queue"]));
-    assert!(!kb(run, &["ls"]).to_string().contains("hush"));
+    assert!(
+        !run_kb_without_model(run, &["ls"])
+            .to_string()
+            .contains("hush")
+    );
     for (file, reason) in [
         ("private.md", "is a web page"),
         ("missing.md", "status 404"),
@@ -168,10 +173,13 @@ async fn adds_from_url(run: &ReferenceRun) {
         &mut kb_without_model(run, &["rm", "127.0.0.1/", "typo"]),
         "no document typo",
     );
-    assert_eq!(kb(run, &["rm", "127.0.0.1/"])["removed"], summary["added"]);
+    assert_eq!(
+        run_kb_without_model(run, &["rm", "127.0.0.1/"])["removed"],
+        summary["added"]
+    );
 }
 
-fn follows_repository(run: &ReferenceRun) {
+fn assert_syncs_runbooks_from_repository(run: &ReferenceRun) {
     let commit_and_sync = || {
         for arguments in [
             "init",
@@ -186,7 +194,7 @@ fn follows_repository(run: &ReferenceRun) {
                     .args(arguments.split(' ')),
             );
         }
-        kb(run, &["sync", "ops"])
+        run_kb_without_model(run, &["sync", "ops"])
     };
     run.write(
         "ops/oom.md",
@@ -198,7 +206,7 @@ fn follows_repository(run: &ReferenceRun) {
     assert_eq!(first["added"], json!(["ops/old", "ops/oom"]));
     assert_eq!(first["to_confirm"], json!(["ops/oom"]));
     assert_eq!(
-        kb(run, &["confirm", "ops/oom"])["confirmed"][0]["confirmed_by"],
+        run_kb_without_model(run, &["confirm", "ops/oom"])["confirmed"][0]["confirmed_by"],
         "operator"
     );
     std::fs::remove_file(run.path("ops/old.md")).unwrap();

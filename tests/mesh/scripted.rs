@@ -19,7 +19,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use tonic::{Request, Response, Status};
 
 #[derive(Default)]
-pub struct Script {
+pub struct ScriptedServerState {
     pub is_claude_retired: bool,
     pub is_collector_down: bool,
     pub slack: Vec<String>,
@@ -28,7 +28,7 @@ pub struct Script {
 }
 
 #[derive(Clone, Default)]
-pub struct ScriptedServers(Arc<Mutex<Script>>);
+pub struct ScriptedServers(Arc<Mutex<ScriptedServerState>>);
 
 /// Serves on a free port until the runtime ends.
 pub async fn serve(routes: Router) -> SocketAddr {
@@ -61,7 +61,7 @@ impl ScriptedServers {
         )
     }
 
-    pub fn script(&self) -> MutexGuard<'_, Script> {
+    pub fn script(&self) -> MutexGuard<'_, ScriptedServerState> {
         self.0.lock().unwrap()
     }
 
@@ -74,7 +74,7 @@ impl ScriptedServers {
             .collect()
     }
 
-    fn script_if_collector_is_up(&self) -> Result<MutexGuard<'_, Script>, Status> {
+    fn script_if_collector_is_up(&self) -> Result<MutexGuard<'_, ScriptedServerState>, Status> {
         let script = Some(self.script()).filter(|script| !script.is_collector_down);
         script.ok_or_else(|| Status::unavailable("down"))
     }

@@ -2,7 +2,7 @@
 //! telemetry to `picket up` with the settings in `sdk.env`. Both become slow for different reasons,
 //! and the dashboard must name the cause of each.
 
-use crate::environment::{self, HERE, cache};
+use crate::environment::{self, PYTHON_TESTS_DIR, cache_dir};
 use crate::run::free_port;
 use crate::up_run::UpRun;
 use serde_json::Value;
@@ -36,7 +36,7 @@ impl Drop for KillOnDrop {
 fn install_node_modules_once() -> PathBuf {
     let here = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/node/package.json");
     let wanted = std::fs::read(&here).unwrap();
-    let folder = cache().join("node-otlp");
+    let folder = cache_dir().join("node-otlp");
     // This file is written last, so it is missing if the installation was interrupted.
     let stamp = folder.join("package.installed");
     if std::fs::read(&stamp).ok().as_ref() != Some(&wanted) {
@@ -52,7 +52,7 @@ fn install_node_modules_once() -> PathBuf {
                 "--prefix",
             ])
             .arg(&folder);
-        environment::run(
+        environment::run_or_panic(
             &mut install,
             "npm needs a package registry that it can reach",
         );
@@ -154,7 +154,7 @@ async fn incident_summaries(page: &str) -> Vec<String> {
 #[tokio::test(flavor = "multi_thread")]
 async fn diagnoses_slow_services_from_sdk_telemetry() {
     let (python, modules) =
-        tokio::task::spawn_blocking(|| (environment::python(), install_node_modules_once()))
+        tokio::task::spawn_blocking(|| (environment::venv_python(), install_node_modules_once()))
             .await
             .unwrap();
     let up = UpRun::start(Vec::new()).await;
@@ -178,7 +178,7 @@ async fn diagnoses_slow_services_from_sdk_telemetry() {
     let mut shipping = Command::new(python.with_file_name("opentelemetry-instrument"));
     shipping
         .arg(&python)
-        .arg(format!("{HERE}/shipping.py"))
+        .arg(format!("{PYTHON_TESTS_DIR}/shipping.py"))
         .args([&of_python.to_string(), &callees]);
     let logs = up.data_dir().join("logs");
     let _programs = [

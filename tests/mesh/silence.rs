@@ -71,7 +71,7 @@ async fn reports_hung_components_until_they_resume() {
     .await;
 
     for part in ["agent-sre", "gateway"] {
-        run.signal(part, Signal::SIGSTOP);
+        run.send_signal(part, Signal::SIGSTOP);
     }
     let says = "2 parts of Picket do not work: gateway, SRE agent.";
     let seen = run
@@ -106,7 +106,7 @@ async fn reports_hung_components_until_they_resume() {
     );
 
     for part in ["agent-sre", "gateway"] {
-        run.signal(part, Signal::SIGCONT);
+        run.send_signal(part, Signal::SIGCONT);
     }
     run.wait_until(
         "the page knows everything again",

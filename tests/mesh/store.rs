@@ -3,8 +3,8 @@
 use crate::postgres::PostgresServer;
 use crate::run::DemoRun;
 use nix::sys::signal::Signal;
-use picket::commands::db::ask;
-use picket::roles::actuator::audit_file;
+use picket::commands::db::connect_and_query_store;
+use picket::roles::actuator::audit_log_file_name;
 use picket::wiring::Wiring;
 use picket_core::audit::AuditEntry;
 use picket_core::ids::{AgentKind, ServiceId};
@@ -60,8 +60,8 @@ async fn fills_and_uses_sqlite_store() {
 #[tokio::test(flavor = "multi_thread")]
 async fn fills_and_uses_postgresql_store() {
     let server = PostgresServer::with_pgvector();
-    let address = server.database("mesh");
-    server.sql("mesh", "CREATE EXTENSION vector; CREATE USER writer");
+    let address = server.create_database("mesh");
+    server.run_sql("mesh", "CREATE EXTENSION vector; CREATE USER writer");
     let run = start_demo_in_observe_phase().await;
     // A demo always starts on SQLite, so migrate it to PostgreSQL as docs/store.md describes.
     let has_baselines = async || stored_baselines(&run, None).await;
@@ -70,7 +70,7 @@ async fn fills_and_uses_postgresql_store() {
     set_store_url(&run, &address);
     stdout_of(&run, &["db", "migrate", "--writer", "writer"]);
     set_store_url(&run, &address.replace("picket@", "writer@"));
-    run.kill_nine("dashboard");
+    run.sigkill("dashboard");
     wait_for_output(&run, &["db", "status"], "searched with pgvector").await;
     stdout_of(&run, &["db", "copy"]);
     fills_and_uses_the_store(&run, "PostgreSQL").await;
@@ -86,10 +86,10 @@ fn set_store_url(run: &DemoRun, url: &str) {
 }
 
 async fn fills_and_uses_the_store(run: &DemoRun, database: &str) {
-    let record = reports_shadowed_actions(run, database).await;
+    let record = assert_reports_shadowed_actions(run, database).await;
     let service = record.incident.service.to_string();
     wait_for_output(run, &["db", "measures", &service], "container.memory").await;
-    reports_grades(run, record.incident.id.as_str()).await;
+    assert_reports_grades(run, record.incident.id.as_str()).await;
     copies_audit_records(run, &record).await;
     finds_earlier_incidents(run, record.incident.id.as_str()).await;
     restarted_agents_use_baselines(run).await;
@@ -129,7 +129,7 @@ async fn start_demo_in_observe_phase() -> DemoRun {
 
 /// Checks the reports on actions that were recorded but not executed in the Observe phase. Returns
 /// the incident of one such action.
-async fn reports_shadowed_actions(run: &DemoRun, database: &str) -> IncidentRecord {
+async fn assert_reports_shadowed_actions(run: &DemoRun, database: &str) -> IncidentRecord {
     let acts_before = run
         .wait_until(
             "the store has an action",
@@ -168,7 +168,7 @@ async fn reports_shadowed_actions(run: &DemoRun, database: &str) -> IncidentReco
         "{incidents:#}"
     );
 
-    run.kill_nine("dashboard");
+    run.sigkill("dashboard");
     let kept = run
         .wait_until(
             "the dashboard is back",
@@ -196,7 +196,7 @@ async fn reports_shadowed_actions(run: &DemoRun, database: &str) -> IncidentReco
         .unwrap()
 }
 
-async fn reports_grades(run: &DemoRun, incident: &str) {
+async fn assert_reports_grades(run: &DemoRun, incident: &str) {
     assert!(stdout_of(run, &["shadow", "report"]).contains("precision: not known"));
     stdout_of(run, &["incident", "adjudicate", incident, "--correct"]);
     wait_for_output(
@@ -209,8 +209,14 @@ async fn reports_grades(run: &DemoRun, incident: &str) {
 
 async fn copies_audit_records(run: &DemoRun, record: &IncidentRecord) {
     // No action runs in Observe, so the test adds the record.
-    let file = audit_file(record.incident.service.cluster.as_str());
-    let log = SqliteAuditLog::open(load_wiring(run).data("audit").unwrap().join(file)).await;
+    let file = audit_log_file_name(record.incident.service.cluster.as_str());
+    let log = SqliteAuditLog::open(
+        load_wiring(run)
+            .ensure_data_dir("audit")
+            .unwrap()
+            .join(file),
+    )
+    .await;
     let entry = AuditEntry {
         at: record.incident.opened_at,
         actor: "test".into(),
@@ -226,7 +232,8 @@ async fn copies_audit_records(run: &DemoRun, record: &IncidentRecord) {
 async fn stored_baselines(run: &DemoRun, service: Option<&ServiceId>) -> Option<Baselines> {
     let (agent, mut after) = (AgentKind::FinOps, None);
     loop {
-        let answer = ask(&load_wiring(run), &Question::Baselines { agent, after }).await;
+        let answer =
+            connect_and_query_store(&load_wiring(run), &Question::Baselines { agent, after }).await;
         let Answer::Baselines { services, next } = answer.ok()? else {
             return None;
         };
@@ -241,7 +248,7 @@ async fn stored_baselines(run: &DemoRun, service: Option<&ServiceId>) -> Option<
 /// Publishes yesterday's incidents of the workload that is about to fail, one for each symptom that
 /// may come first.
 async fn add_earlier_incidents(run: &DemoRun) {
-    let bus = load_wiring(run).bus().await.unwrap();
+    let bus = load_wiring(run).connect_bus().await.unwrap();
     for symptom in ["oom_killed", "memory_high", "restarts"] {
         let sample = include_str!("../fixtures/stored/incident.json");
         let mut record: IncidentRecord = serde_json::from_str(sample).unwrap();
@@ -273,18 +280,18 @@ async fn finds_earlier_incidents(run: &DemoRun, incident: &str) {
 /// Stores a baseline value that telemetry cannot produce (99 idle days), and restarts the agents.
 /// If they save that value again, they have loaded it from the store.
 async fn restarted_agents_use_baselines(run: &DemoRun) {
-    run.signal("agents", Signal::SIGSTOP);
+    run.send_signal("agents", Signal::SIGSTOP);
     let mut stored = stored_baselines(run, None).await.unwrap();
     stored.at = run.operator_client().await.status().await.unwrap().now;
     stored.learned["idle"]["longest_pause_ms"] = (99 * DAY_MS).into();
     let (agent, services) = (AgentKind::FinOps, vec![stored.clone()]);
-    ask(
+    connect_and_query_store(
         &load_wiring(run),
         &Question::PutBaselines { agent, services },
     )
     .await
     .unwrap();
-    run.kill_nine("agents");
+    run.sigkill("agents");
 
     let newer = async || {
         stored_baselines(run, Some(&stored.service))

@@ -32,7 +32,7 @@ fn crashing_deployment() -> [Value; 3] {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn up_shows_the_problems_of_a_cluster_on_its_page() {
+async fn up_shows_cluster_problems_on_the_dashboard() {
     let up = UpRun::start(vec![crashing_pod(
         "broken",
         "2026-01-05T08:00:00Z",
@@ -82,7 +82,7 @@ async fn up_shows_the_problems_of_a_cluster_on_its_page() {
     // A workload that breaks after the start pages a user.
     crashing_deployment()
         .into_iter()
-        .for_each(|object| up.create(object));
+        .for_each(|object| up.create_object(object));
     let log = up.data_dir().join("logs/observer.log");
     let pages = up
         .wait_until("a person is paged", Duration::from_secs(90), async || {
@@ -99,7 +99,7 @@ async fn up_shows_the_problems_of_a_cluster_on_its_page() {
         pages.len() == 1 && pages[0].contains("Sev-1 lab/lab/cart"),
         "{pages:?}"
     );
-    let printed = up.end();
+    let printed = up.stop_and_read_output();
     assert!(
         printed.contains("lab/Pod/broken  CrashLoopBackOff"),
         "{printed}"

@@ -89,7 +89,7 @@ impl UpRun {
     }
 
     /// Creates an object in the cluster.
-    pub fn create(&self, object: Value) {
+    pub fn create_object(&self, object: Value) {
         self.cluster.lock().unwrap().store.create(object).unwrap();
     }
 
@@ -161,7 +161,7 @@ impl UpRun {
     }
 
     /// Stops `picket up` as Ctrl-C does, and returns its output.
-    pub fn end(self) -> String {
+    pub fn stop_and_read_output(self) -> String {
         self.stop();
         self.output_text("out")
     }

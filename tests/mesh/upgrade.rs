@@ -102,7 +102,7 @@ fn stored_topics(blocks: &Path) -> Vec<(String, Vec<u8>)> {
 /// The sample is older than the week for which the bus keeps topics, so the server drops them when it opens the stream. This stores the same bytes again.
 #[tokio::main(flavor = "current_thread")]
 async fn republish_topics(config: &Path, topics: Vec<(String, Vec<u8>)>) {
-    let bus = Wiring::load(config).unwrap().bus().await.unwrap();
+    let bus = Wiring::load(config).unwrap().connect_bus().await.unwrap();
     for (topic, value) in topics {
         bus.put(&topic, value).await.unwrap();
     }

@@ -151,14 +151,14 @@ impl PostgresServer {
     }
 
     /// Runs statements as the superuser, and returns the rows of the result as lines.
-    pub fn sql(&self, database: &str, statements: &str) -> String {
+    pub fn run_sql(&self, database: &str, statements: &str) -> String {
         let address = self.address(database);
         output_of(self.command("psql").args(["-XAtqc", statements, &address]))
     }
 
     /// Creates a database and returns its address.
-    pub fn database(&self, name: &str) -> String {
-        self.sql("postgres", &format!("CREATE DATABASE {name}"));
+    pub fn create_database(&self, name: &str) -> String {
+        self.run_sql("postgres", &format!("CREATE DATABASE {name}"));
         self.address(name)
     }
 

@@ -1,6 +1,6 @@
 //! BM25 ranking of texts (Robertson and Zaragoza, 2009).
 
-use crate::terms::terms;
+use crate::terms::split_into_terms;
 use std::collections::BTreeMap;
 
 /// BM25's `k1`: how quickly further repetitions of a term stop raising the score. 1.2 is customary.
@@ -22,7 +22,7 @@ impl Bm25 {
     pub fn new<'a>(passages: impl IntoIterator<Item = &'a str>) -> Self {
         let mut index = Self::default();
         for (number, passage) in passages.into_iter().enumerate() {
-            let words = terms(passage);
+            let words = split_into_terms(passage);
             index.lengths.push(words.len());
             let mut counts = BTreeMap::new();
             for word in words {
@@ -61,7 +61,7 @@ impl Bm25 {
     /// Scores a text that is not in the index, using the index's term statistics.
     #[must_use]
     pub fn score_of(&self, query: &str, text: &str) -> f64 {
-        let words = terms(text);
+        let words = split_into_terms(text);
         let score = |word: String| {
             let count = words.iter().filter(|other| **other == word).count() as u32;
             self.inverse_document_frequency(self.postings.get(&word).map_or(0, Vec::len))
@@ -87,7 +87,7 @@ impl Bm25 {
 }
 
 fn distinct_terms(query: &str) -> Vec<String> {
-    let mut words = terms(query);
+    let mut words = split_into_terms(query);
     words.sort_unstable();
     words.dedup();
     words

@@ -7,7 +7,7 @@ use picket_core::revisions::RollbackRisk;
 use picket_core::workload::{DEPLOYMENT_CONFIG, describe_blocking_pod};
 
 /// Returns a reason if Picket never changes workloads of this kind.
-pub(crate) fn manual_kind_reason(service: &ServiceId) -> Option<String> {
+pub(crate) fn unsupported_workload_kind_reason(service: &ServiceId) -> Option<String> {
     (service.kind() == Some(DEPLOYMENT_CONFIG))
         .then(|| "OpenShift DeploymentConfigs are left to their owners".to_owned())
 }
@@ -55,8 +55,11 @@ pub(crate) fn warnings_for_approver(action: &Action, context: &DiagnosisContext)
             let what = describe_blocking_pod(&action.service.namespace, pod);
             format!("After the change, {what}.")
         });
-    let reverted = known.owner.as_ref().and_then(|owner| owner.warning(kind));
-    let risks = RollbackRisk::of(action, Some(readings));
+    let reverted = known
+        .owner
+        .as_ref()
+        .and_then(|owner| owner.revert_warning(kind));
+    let risks = RollbackRisk::find_for_action(action, Some(readings));
     let risks: Vec<_> = risks.iter().map(ToString::to_string).collect();
     let approval =
         (!risks.is_empty()).then(|| format!("This needs approval: {}.", risks.join("; ")));

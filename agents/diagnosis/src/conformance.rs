@@ -11,7 +11,7 @@ fn cosine(a: &[f32], b: &[f32]) -> f32 {
 ///
 /// # Panics
 /// Panics if the embedder breaks the contract of the port.
-pub fn embedder(embedder: &dyn Embedder) {
+pub fn assert_embedder_conforms(embedder: &dyn Embedder) {
     assert!(embedder.dimension() > 0, "a vector has at least one entry");
     assert!(
         embedder
@@ -73,7 +73,7 @@ pub fn embedder(embedder: &dyn Embedder) {
             beside.tokens.tokens(),
             "tokens must not depend on the batch"
         );
-        let kept = alone.tokens.nearest_in(&beside.tokens);
+        let kept = alone.tokens.best_similarities_in(&beside.tokens);
         assert!(
             kept.iter().all(|near| *near > 0.99),
             "token vectors must not depend on the batch: {kept:?}"
@@ -109,7 +109,7 @@ fn assert_token_vectors(embedded: &[Embedding]) {
         );
         assert!(
             tokens
-                .nearest_in(tokens)
+                .best_similarities_in(tokens)
                 .iter()
                 .all(|near| (near - 1.0).abs() < 0.01),
             "a token is nearest to itself, at unit length"
@@ -120,7 +120,7 @@ fn assert_token_vectors(embedded: &[Embedding]) {
         "each content word must have a token"
     );
     let mean = |a: usize, b: usize| {
-        let near = embedded[a].tokens.nearest_in(&embedded[b].tokens);
+        let near = embedded[a].tokens.best_similarities_in(&embedded[b].tokens);
         near.iter().sum::<f32>() / near.len().max(1) as f32
     };
     assert!(

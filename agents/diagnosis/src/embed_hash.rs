@@ -1,7 +1,7 @@
 //! An embedder that hashes words. It needs no model and knows nothing about meaning, so it is used
 //! only in tests and in the conformance suite.
 
-use crate::terms::terms;
+use crate::terms::split_into_terms;
 use picket_core::ports::{Embedder, Embedding, PortResult};
 use picket_core::token_vectors::TokenVectors;
 
@@ -26,7 +26,7 @@ impl Embedder for HashEmbedder {
 fn embed_one(text: &str) -> Embedding {
     let mut whole = vec![0.0_f32; HashEmbedder::DIMENSION];
     let mut tokens = TokenVectors::new(HashEmbedder::DIMENSION);
-    for term in terms(text) {
+    for term in split_into_terms(text) {
         let place = (fnv1a(term.as_bytes()) % HashEmbedder::DIMENSION as u64) as usize;
         whole[place] += 1.0;
         let mut one = vec![0.0_f32; HashEmbedder::DIMENSION];
@@ -55,6 +55,6 @@ fn fnv1a(bytes: &[u8]) -> u64 {
 mod tests {
     #[test]
     fn passes_embedder_conformance_tests() {
-        crate::conformance::embedder(&super::HashEmbedder);
+        crate::conformance::assert_embedder_conforms(&super::HashEmbedder);
     }
 }

@@ -3,18 +3,22 @@
 //! abstention with its reason.
 
 use crate::calibration::Calibrator;
-use crate::circumstances::{manual_kind_reason, reason_to_wait, warnings_for_approver};
+use crate::circumstances::{
+    reason_to_wait, unsupported_workload_kind_reason, warnings_for_approver,
+};
 use crate::experience::{describe_post_mortem, find_post_mortem, reject_repeated_failure};
 use crate::intervals::window_ms;
 use crate::obstacle::{may_stop_all_pods, why_remedy_would_fail};
-use crate::rank::rank;
+use crate::rank::rank_services;
 use crate::reason::{ScoredCause, cause_description, score_all_causes};
-use crate::remedy::remedy_of;
+use crate::remedy::choose_remedy;
 use crate::retrieve::Retriever;
 use crate::self_healing::{manual_rollback_reason, self_healing_reason};
 use crate::sentence;
 use crate::signs::{describe_idle_time, describe_measured_and_usual, symptom_description};
-use crate::validate::{Rejection, check_no_rival, passage_supports_remedy, validate};
+use crate::validate::{
+    HypothesisRejection, check_no_competing_cause, passage_supports_remedy, validate_hypothesis,
+};
 use picket_core::action::{Action, RemediationKind, Reversibility};
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::cause::Cause;
@@ -45,7 +49,7 @@ const AMBIGUOUS_PAIR_PROBABILITY_MIN: f64 = 0.75;
 
 /// Thresholds for naming a cause.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Settings {
+pub struct EngineSettings {
     /// Calibrated confidence needed to name a cause, 0 to 1.
     pub min_confidence: f64,
     /// Replaces `min_confidence` for a cause whose remedy cannot be undone.
@@ -64,7 +68,7 @@ pub struct Settings {
     pub top_k: usize,
 }
 
-impl Default for Settings {
+impl Default for EngineSettings {
     fn default() -> Self {
         Self {
             min_confidence: 0.85,
@@ -86,12 +90,12 @@ impl Default for Settings {
 #[derive(Clone, Debug)]
 pub struct EvidenceEngine {
     retriever: Arc<Retriever>,
-    settings: Settings,
+    settings: EngineSettings,
 }
 
 impl EvidenceEngine {
     #[must_use]
-    pub const fn new(retriever: Arc<Retriever>, settings: Settings) -> Self {
+    pub const fn new(retriever: Arc<Retriever>, settings: EngineSettings) -> Self {
         Self {
             retriever,
             settings,
@@ -99,7 +103,7 @@ impl EvidenceEngine {
     }
 
     #[must_use]
-    pub const fn settings(&self) -> &Settings {
+    pub const fn settings(&self) -> &EngineSettings {
         &self.settings
     }
 
@@ -107,7 +111,7 @@ impl EvidenceEngine {
     ///
     /// # Errors
     /// Returns an error if the retriever's embedder fails.
-    pub fn diagnose_now(
+    pub fn diagnose_sync(
         &self,
         incident: &Incident,
         context: &DiagnosisContext,
@@ -116,12 +120,12 @@ impl EvidenceEngine {
             .map(|analysis| analysis.diagnosis)
     }
 
-    /// Same as [`Self::diagnose_now`], but also returns all candidates.
+    /// Same as [`Self::diagnose_sync`], but also returns all candidates.
     pub(crate) fn analyse_incident(
         &self,
         incident: &Incident,
         context: &DiagnosisContext,
-    ) -> PortResult<Analysis> {
+    ) -> PortResult<IncidentAnalysis> {
         let fresh = self.without_stale_anomalies(incident, context);
         if fresh.anomalies.is_empty() {
             let diagnosis = Self::abstain(
@@ -131,7 +135,7 @@ impl EvidenceEngine {
                 &[],
                 Abstention::Stale,
             );
-            return Ok(Analysis {
+            return Ok(IncidentAnalysis {
                 diagnosis,
                 weighed: Vec::new(),
                 fresh: incident.clone(),
@@ -140,13 +144,13 @@ impl EvidenceEngine {
         if let Some(idle) = fresh
             .anomalies
             .first()
-            .filter(|_| !fresh.anomalies.iter().any(Anomaly::is_established))
+            .filter(|_| !fresh.anomalies.iter().any(Anomaly::is_observed_long_enough))
         {
             let why = Abstention::TooEarly {
                 why: describe_idle_time(idle),
             };
             let diagnosis = Self::abstain(incident, context, &Calibrator::default(), &[], why);
-            return Ok(Analysis {
+            return Ok(IncidentAnalysis {
                 diagnosis,
                 weighed: Vec::new(),
                 fresh,
@@ -154,12 +158,12 @@ impl EvidenceEngine {
         }
         // The calibrator is fitted to the judged incidents. Without any, it does not
         // change the probabilities.
-        let calibrator = Calibrator::fit(&context.reliability.judged());
-        let mut weighed = score_all_causes(&fresh, context, &rank(&fresh, context));
+        let calibrator = Calibrator::fit(&context.reliability.to_samples());
+        let mut weighed = score_all_causes(&fresh, context, &rank_services(&fresh, context));
         let mut diagnosis =
             self.choose_cause_or_abstain(&fresh, context, &calibrator, &mut weighed)?;
         crate::team::cite_team_runbooks(&self.retriever, &fresh, &mut diagnosis)?;
-        Ok(Analysis {
+        Ok(IncidentAnalysis {
             diagnosis,
             weighed,
             fresh,
@@ -212,14 +216,14 @@ impl EvidenceEngine {
             let action = if protected {
                 None
             } else {
-                remedy_of(chosen, incident, context)
+                choose_remedy(chosen, incident, context)
             };
             let passages = self.search_passages(incident, chosen, action.as_ref())?;
-            let checked = check_no_rival(chosen)
+            let checked = check_no_competing_cause(chosen)
                 .and_then(|()| reject_repeated_failure(chosen, action.as_ref(), context))
                 .and_then(|()| {
-                    validate(
-                        &chosen.hypothesis(),
+                    validate_hypothesis(
+                        &chosen.to_hypothesis(),
                         action.as_ref(),
                         &chosen.evidence,
                         &passages,
@@ -237,16 +241,16 @@ impl EvidenceEngine {
                         ..found
                     });
                 }
-                Err(Rejection::Contradicted(why)) => {
+                Err(HypothesisRejection::Contradicted(why)) => {
                     against = against.or(Some(Abstention::Contradicted { why }))
                 }
-                Err(Rejection::Rivalled(rival)) => {
+                Err(HypothesisRejection::Rivalled(rival)) => {
                     against = against.or(Some(Abstention::Ambiguous {
                         between: [chosen.cause, rival],
                     }))
                 }
                 // Skip this candidate without giving a reason.
-                Err(Rejection::NoCause | Rejection::Uncited) => {}
+                Err(HypothesisRejection::NoCause | HypothesisRejection::Uncited) => {}
             }
         }
         let why = against.unwrap_or_else(|| self.abstention_reason(calibrator, weighed));
@@ -385,7 +389,7 @@ impl EvidenceEngine {
             ranking: weighed
                 .iter()
                 .take(RANKED_CANDIDATES_MAX)
-                .map(ScoredCause::candidate)
+                .map(ScoredCause::to_candidate)
                 .collect(),
             documents: Vec::new(),
             reasoner: "evidence".to_owned(),
@@ -398,7 +402,7 @@ impl EvidenceEngine {
 
 /// A diagnosis with the data that it is based on.
 #[derive(Clone, Debug)]
-pub(crate) struct Analysis {
+pub(crate) struct IncidentAnalysis {
     pub diagnosis: Diagnosis,
     /// All candidates, most probable first.
     pub weighed: Vec<ScoredCause>,
@@ -412,7 +416,7 @@ impl DiagnosticEngine for EvidenceEngine {
         incident: &Incident,
         context: &DiagnosisContext,
     ) -> PortResult<Diagnosis> {
-        self.diagnose_now(incident, context)
+        self.diagnose_sync(incident, context)
     }
 }
 
@@ -440,7 +444,9 @@ fn build_diagnosis(
         .as_ref()
         .and_then(|action| reason_to_wait(action, context));
     let action = action.filter(|_| wait.is_none());
-    let why_not = manual_kind_reason(&chosen.service).or(why_not).or(wait);
+    let why_not = unsupported_workload_kind_reason(&chosen.service)
+        .or(why_not)
+        .or(wait);
     let warnings = action
         .as_ref()
         .map(|action| warnings_for_approver(action, context))
@@ -476,13 +482,13 @@ fn build_diagnosis(
             at: context.now,
         });
     }
-    let mut ranking = vec![chosen.candidate()];
+    let mut ranking = vec![chosen.to_candidate()];
     ranking.extend(
         weighed
             .iter()
             .enumerate()
             .filter(|(i, _)| *i != index)
-            .map(|(_, w)| w.candidate())
+            .map(|(_, w)| w.to_candidate())
             .take(RANKED_CANDIDATES_MAX - 1),
     );
     Diagnosis {

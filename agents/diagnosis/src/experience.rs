@@ -2,7 +2,7 @@
 //! that has repeatedly failed.
 
 use crate::reason::{ScoredCause, cause_description};
-use crate::validate::Rejection;
+use crate::validate::HypothesisRejection;
 use picket_core::action::Action;
 use picket_core::ports::DiagnosisContext;
 use picket_core::post_mortem::PostMortem;
@@ -30,7 +30,7 @@ pub(crate) fn reject_repeated_failure(
     chosen: &ScoredCause,
     action: Option<&Action>,
     context: &DiagnosisContext,
-) -> Result<(), Rejection> {
+) -> Result<(), HypothesisRejection> {
     match find_post_mortem(chosen, action, context) {
         Some(p)
             if p.failures_in_a_row >= CONSECUTIVE_REMEDY_FAILURES_MAX
@@ -38,7 +38,7 @@ pub(crate) fn reject_repeated_failure(
         {
             let (remedy, cause, service) = (p.remedy, cause_description(p.cause), &p.service.name);
             let (failures, incident) = (p.failures_in_a_row, &p.incident);
-            Err(Rejection::Contradicted(format!(
+            Err(HypothesisRejection::Contradicted(format!(
                 "{remedy} did not help against {cause} on {service} the last {failures} times \
                  ({incident}: {})",
                 p.outcome

@@ -58,7 +58,7 @@ impl LateInteraction {
         let places: Vec<_> = rarest.iter().map(|(_, place)| *place).collect();
         let weights = rarest.iter().map(|(rarity, _)| rarity / all).collect();
         (all > 0.0).then(|| WeightedQuery {
-            tokens: question.only(&places),
+            tokens: question.select_tokens(&places),
             weights,
         })
     }
@@ -69,7 +69,7 @@ impl LateInteraction {
         let nearest = self
             .passages
             .get(passage)
-            .map(|tokens| query.tokens.nearest_in(tokens))
+            .map(|tokens| query.tokens.best_similarities_in(tokens))
             .unwrap_or_default();
         if nearest.is_empty() {
             vec![-1.0; query.weights.len()]
@@ -97,7 +97,7 @@ mod tests {
     use crate::embed_hash::HashEmbedder;
     use picket_core::ports::Embedder as _;
 
-    fn tokens(text: &str) -> TokenVectors {
+    fn embed_test_tokens(text: &str) -> TokenVectors {
         HashEmbedder
             .embed_tokens(&[text.to_owned()])
             .unwrap()
@@ -109,10 +109,10 @@ mod tests {
     fn a_rare_token_counts_more_than_a_frequent_one() {
         let late = LateInteraction::new(
             ["pod memory", "pod disk", "pod network", ""]
-                .map(tokens)
+                .map(embed_test_tokens)
                 .to_vec(),
         );
-        let query = late.prepare_query(&tokens("pod disk")).unwrap();
+        let query = late.prepare_query(&embed_test_tokens("pod disk")).unwrap();
         let score = |passage| query.score(&late.best_cosine_per_query_token(&query, passage));
         assert!((score(1) - 1.0).abs() < 0.01, "{}", score(1));
         assert!(score(0) < 0.5 && score(0) > 0.0, "{}", score(0));
@@ -120,17 +120,22 @@ mod tests {
             (score(3) + 1.0).abs() < 1e-6 && (score(99) + 1.0).abs() < 1e-6,
             "an empty or missing passage scores -1"
         );
-        assert!(late.prepare_query(&tokens("")).is_none());
+        assert!(late.prepare_query(&embed_test_tokens("")).is_none());
     }
 
     #[test]
     fn long_query_uses_rarest_tokens() {
-        let late = LateInteraction::new(vec![tokens("pod"); 3]);
+        let late = LateInteraction::new(vec![embed_test_tokens("pod"); 3]);
         let long: String = (0..2 * QUERY_TOKENS_MAX)
             .map(|n| format!("pod w{n} "))
             .collect();
-        let query = late.prepare_query(&tokens(&long)).unwrap();
+        let query = late.prepare_query(&embed_test_tokens(&long)).unwrap();
         assert_eq!(query.tokens.len(), QUERY_TOKENS_MAX);
-        assert!(!query.tokens.tokens().contains(&tokens("pod").tokens()[0]));
+        assert!(
+            !query
+                .tokens
+                .tokens()
+                .contains(&embed_test_tokens("pod").tokens()[0])
+        );
     }
 }

@@ -43,11 +43,11 @@ pub mod weights;
 mod words;
 
 pub use document::{KnowledgeError, parse_document};
-pub use engine::{EvidenceEngine, Settings};
-pub use library::shipped;
-pub use rank::{RankedService, rank};
+pub use engine::{EngineSettings, EvidenceEngine};
+pub use library::built_in_documents;
+pub use rank::{RankedService, rank_services};
 pub use retrieve::Retriever;
-pub use size::remedy;
+pub use size::default_remedy_for;
 
 #[cfg(test)]
 mod tests;

@@ -53,7 +53,7 @@ embed_documents![
 /// Panics if a document is invalid. A test parses all of them, so this cannot
 /// happen in a tested build.
 #[must_use]
-pub fn shipped() -> Vec<Document> {
+pub fn built_in_documents() -> Vec<Document> {
     DOCUMENTS
         .iter()
         .map(|(id, text)| {

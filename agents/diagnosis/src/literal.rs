@@ -9,7 +9,7 @@ fn is_surrounding_punctuation(c: char) -> bool {
 }
 
 /// Returns the words of a text without the punctuation around them.
-pub(crate) fn words(text: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn split_words(text: &str) -> impl Iterator<Item = &str> {
     text.split_whitespace()
         .map(|word| {
             word.trim_matches(is_surrounding_punctuation)
@@ -83,7 +83,7 @@ mod tests {
     fn strips_surrounding_punctuation() {
         let text = "The pod (`cart-0`), has \"85%\" left: see https://x.y/z. Really?";
         assert_eq!(
-            words(text).collect::<Vec<_>>(),
+            split_words(text).collect::<Vec<_>>(),
             [
                 "The",
                 "pod",
@@ -96,6 +96,6 @@ mod tests {
                 "Really"
             ]
         );
-        assert_eq!(words(" ... -- ").collect::<Vec<_>>(), ["--"]);
+        assert_eq!(split_words(" ... -- ").collect::<Vec<_>>(), ["--"]);
     }
 }

@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_that_pods_do_not_get_is_not_raised() {
+    fn overridden_memory_limit_is_not_raised() {
         let pods = |mib: f64| Readings {
             memory_limit_bytes: Some(256.0 * MIB),
             memory_limit_in_pods_bytes: Some(mib * MIB),

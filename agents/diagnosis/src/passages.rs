@@ -7,7 +7,7 @@ const PASSAGE_MAX_CHARS: usize = 1200;
 
 /// A passage of a document.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Chunk {
+pub struct DocumentChunk {
     /// Index of the document in the collection.
     pub document: usize,
     /// The heading above the passage, or the document's title if there is none.
@@ -15,23 +15,23 @@ pub struct Chunk {
     pub text: String,
 }
 
-impl Chunk {
+impl DocumentChunk {
     /// Returns the text to embed and index. It includes the title and the heading, because a list
     /// of steps alone does not say what it is for.
     #[must_use]
-    pub fn indexed(&self, document: &Document) -> String {
+    pub fn text_to_index(&self, document: &Document) -> String {
         format!("{}. {}. {}", document.title, self.heading, self.text)
     }
 }
 
 /// Returns the passages of a document in order. `number` is its index.
 #[must_use]
-pub fn split_into_passages(number: usize, document: &Document) -> Vec<Chunk> {
+pub fn split_into_passages(number: usize, document: &Document) -> Vec<DocumentChunk> {
     let mut chunks = Vec::new();
     let (mut heading, mut text, mut in_code) = (document.title.clone(), String::new(), false);
     let mut close = |heading: &str, text: &mut String| {
         for part in split_at_paragraphs(text.trim()) {
-            chunks.push(Chunk {
+            chunks.push(DocumentChunk {
                 document: number,
                 heading: heading.to_owned(),
                 text: part,
@@ -96,7 +96,7 @@ mod tests {
         assert_eq!(chunks[1].text, "One.\n\n```sh\n# a comment\nls\n```");
         assert!(
             chunks.iter().all(|c| c.document == 3)
-                && chunks[0].indexed(&document) == "Title. Title. Before."
+                && chunks[0].text_to_index(&document) == "Title. Title. Before."
         );
     }
 }

@@ -6,7 +6,7 @@
 //! shortly before get a bonus.
 
 use crate::intervals::window_ms;
-use crate::signs::{change_before, is_local_symptom};
+use crate::signs::{is_local_symptom, latest_change_before};
 use picket_core::anomaly::Symptom;
 use picket_core::ids::ServiceId;
 use picket_core::incident::{ChangeKind, Incident};
@@ -46,7 +46,7 @@ pub struct RankedService {
 /// Ranks the services of the incident and those that their dependency symptoms point to, best
 /// first. Equal scores are ordered by name.
 #[must_use]
-pub fn rank(incident: &Incident, context: &DiagnosisContext) -> Vec<RankedService> {
+pub fn rank_services(incident: &Incident, context: &DiagnosisContext) -> Vec<RankedService> {
     let mut own: BTreeMap<&ServiceId, f64> = incident.services.iter().map(|s| (s, 0.0)).collect();
     let mut onset: BTreeMap<&ServiceId, Timestamp> = BTreeMap::new();
     let mut worst: BTreeMap<&ServiceId, (f64, &str)> = BTreeMap::new();
@@ -108,7 +108,7 @@ pub fn rank(incident: &Incident, context: &DiagnosisContext) -> Vec<RankedServic
                 if late <= 0.0 {
                     reasons.push("it was the first to deviate".to_owned());
                 }
-                if let Some(change) = change_before(
+                if let Some(change) = latest_change_before(
                     service,
                     ChangeKind::Deployment,
                     *first,

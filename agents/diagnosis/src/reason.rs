@@ -9,7 +9,7 @@ use crate::signs::{
 use crate::weights::{self, CauseProfile, cause_profile};
 use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
-use picket_core::diagnosis::{Candidate, Hypothesis};
+use picket_core::diagnosis::{CandidateCause, Hypothesis};
 use picket_core::evidence::{Evidence, EvidenceSource};
 use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
@@ -45,8 +45,8 @@ pub struct ScoredCause {
 impl ScoredCause {
     /// Converts this into an entry of the diagnosis's ranking.
     #[must_use]
-    pub fn candidate(&self) -> Candidate {
-        Candidate {
+    pub fn to_candidate(&self) -> CandidateCause {
+        CandidateCause {
             cause: self.cause,
             service: self.service.clone(),
             probability: self.probability,
@@ -55,7 +55,7 @@ impl ScoredCause {
 
     /// Returns a hypothesis that cites all evidence in favour.
     #[must_use]
-    pub fn hypothesis(&self) -> Hypothesis {
+    pub fn to_hypothesis(&self) -> Hypothesis {
         Hypothesis {
             cause: Some(self.cause),
             service: self.service.clone(),
@@ -113,7 +113,7 @@ pub fn score_all_causes(
         reach.insert(service.clone(), near);
     }
     let shares: Vec<_> = (0..weighed.len())
-        .map(|i| shares_of_odds(i, &weighed, &reach))
+        .map(|i| probability_and_strongest_rival(i, &weighed, &reach))
         .collect();
     for (one, (probability, rival)) in weighed.iter_mut().zip(shares) {
         (one.probability, one.rival) = (probability, rival);
@@ -344,7 +344,7 @@ fn unexplained_symptoms(
 
 /// Returns true if the two causes are mutually exclusive, and so compete for probability. Causes
 /// that explain different symptoms can both be true.
-fn are_rivals(
+fn are_mutually_exclusive(
     a: &ScoredCause,
     b: &ScoredCause,
     reach: &BTreeMap<ServiceId, ServiceNeighbourhood>,
@@ -372,7 +372,7 @@ fn are_rivals(
 
 /// Returns the probability of a cause, normalised over the cause itself, the causes that exclude it
 /// and the unknown cause. Also returns the strongest excluding cause with its probability.
-fn shares_of_odds(
+fn probability_and_strongest_rival(
     index: usize,
     all: &[ScoredCause],
     reach: &BTreeMap<ServiceId, ServiceNeighbourhood>,
@@ -384,7 +384,7 @@ fn shares_of_odds(
     for other in all
         .iter()
         .enumerate()
-        .filter(|(i, other)| *i != index && are_rivals(own, other, reach))
+        .filter(|(i, other)| *i != index && are_mutually_exclusive(own, other, reach))
         .map(|(_, other)| other)
     {
         let theirs = odds(other.score);

@@ -13,7 +13,7 @@ use picket_core::ports::DiagnosisContext;
 
 /// Returns the action for a cause, whether the built-in reasoner or a language model named the
 /// cause.
-pub(crate) fn remedy_of(
+pub(crate) fn choose_remedy(
     chosen: &ScoredCause,
     incident: &Incident,
     context: &DiagnosisContext,

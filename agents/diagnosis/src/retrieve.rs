@@ -3,9 +3,9 @@
 //! the best passages again.
 
 use crate::bm25::Bm25;
-use crate::passages::{Chunk, split_into_passages};
-use crate::semantic_index::{PassageDocuments, SemanticIndex, z_scores_with_missing_lowest};
-use crate::team::{FoundPassage, ShortVector, TeamLibrary};
+use crate::passages::{DocumentChunk, split_into_passages};
+use crate::semantic_index::{PassageToDocumentMap, SemanticIndex, z_scores_with_missing_lowest};
+use crate::team::{FoundPassage, QuantisedVector, TeamLibrary};
 use picket_core::ids::DocumentId;
 use picket_core::knowledge::{Document, Passage};
 use picket_core::ports::{Embedder, PairScorer, PortError, PortResult};
@@ -32,7 +32,7 @@ enum PassageIndex {
 pub struct Retriever {
     documents: Vec<Document>,
     by_id: BTreeMap<DocumentId, usize>,
-    chunks: Vec<Chunk>,
+    chunks: Vec<DocumentChunk>,
     /// Index of each chunk's document.
     owners: Vec<usize>,
     /// Covers whole documents, because the words of an alert are spread over several sections.
@@ -78,7 +78,7 @@ impl Retriever {
             .collect();
         let texts: Vec<_> = chunks
             .iter()
-            .map(|chunk| chunk.indexed(&documents[chunk.document]))
+            .map(|chunk| chunk.text_to_index(&documents[chunk.document]))
             .collect();
         let whole: Vec<_> = documents
             .iter()
@@ -104,7 +104,7 @@ impl Retriever {
 
     /// Sets the scorer that reranks the top passages of each search.
     #[must_use]
-    pub fn reranked_by(self, scorer: Arc<dyn PairScorer>) -> Self {
+    pub fn with_reranker(self, scorer: Arc<dyn PairScorer>) -> Self {
         Self {
             scorer: Some(scorer),
             ..self
@@ -113,7 +113,7 @@ impl Retriever {
 
     /// Adds the user's own runbooks to every search.
     #[must_use]
-    pub fn with_team(self, team: Arc<dyn TeamLibrary>) -> Self {
+    pub fn with_team_library(self, team: Arc<dyn TeamLibrary>) -> Self {
         Self {
             team: Some(team),
             ..self
@@ -122,7 +122,7 @@ impl Retriever {
 
     /// Returns true if searches include the user's own runbooks.
     #[must_use]
-    pub const fn has_team(&self) -> bool {
+    pub const fn has_team_library(&self) -> bool {
         self.team.is_some()
     }
 
@@ -152,13 +152,13 @@ impl Retriever {
         let (mut scores, embedding, near) = match &self.passage_index {
             PassageIndex::Semantic(semantic_index) => {
                 let asked = semantic_index.embed_query(&query)?;
-                let owners = PassageDocuments {
+                let owners = PassageToDocumentMap {
                     of: &self.owners,
                     documents: self.documents.len(),
                 };
                 (
                     semantic_index.scores(&asked, &words, &owners),
-                    Some(ShortVector::of(&asked.whole)),
+                    Some(QuantisedVector::quantise(&asked.whole)),
                     semantic_index.cosine_mean_and_deviation(&asked),
                 )
             }
@@ -219,11 +219,11 @@ impl Retriever {
         &self,
         found: &FoundPassage,
         query: &str,
-        asked: Option<&ShortVector>,
+        asked: Option<&QuantisedVector>,
         of_documents: (f64, f64),
         near: (f64, f64),
     ) -> f64 {
-        let text = found.passage.indexed(&found.title);
+        let text = found.passage.text_to_index(&found.title);
         let score = self.words.score_of(query, &text);
         // The standard deviation is 0 if no built-in document contains a word of the query.
         let words = if of_documents.1 > 0.0 {
@@ -257,10 +257,10 @@ impl Retriever {
     ) -> PortResult<()> {
         let read = &order[..order.len().min(RERANKED_PASSAGES_MAX)];
         let text = |number: &usize| match self.chunks.get(*number) {
-            Some(chunk) => chunk.indexed(&self.documents[chunk.document]),
+            Some(chunk) => chunk.text_to_index(&self.documents[chunk.document]),
             None => team[*number - self.chunks.len()]
                 .passage
-                .indexed(&team[*number - self.chunks.len()].title),
+                .text_to_index(&team[*number - self.chunks.len()].title),
         };
         let texts: Vec<_> = read.iter().map(text).collect();
         let texts: Vec<_> = texts.iter().map(String::as_str).collect();
@@ -353,7 +353,7 @@ fn z_score(score: f64, (mean, deviation): (f64, f64)) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::library::shipped;
+    use crate::library::built_in_documents;
     use std::sync::Mutex;
 
     /// Prefers passages with a certain word and records how many it was asked about.
@@ -380,15 +380,15 @@ mod tests {
     }
 
     fn retriever_with_scorer(scorer: &Arc<MockScorer>) -> Retriever {
-        Retriever::new(shipped(), None)
+        Retriever::new(built_in_documents(), None)
             .unwrap()
-            .reranked_by(scorer.clone())
+            .with_reranker(scorer.clone())
     }
 
     #[test]
     fn reranker_promotes_preferred_passages() {
         let query = "memory limit of a container exceeded";
-        let plain = Retriever::new(shipped(), None)
+        let plain = Retriever::new(built_in_documents(), None)
             .unwrap()
             .search(query, 5)
             .unwrap();
@@ -428,7 +428,7 @@ mod tests {
     #[test]
     fn equal_scores_keep_order_and_nan_is_rejected() {
         let query = "disk is almost full";
-        let plain = Retriever::new(shipped(), None)
+        let plain = Retriever::new(built_in_documents(), None)
             .unwrap()
             .search(query, 8)
             .unwrap();

@@ -1,12 +1,12 @@
 //! Recognises self-healing incidents. Picket must not act on these, even if their cause is clear.
 
-use crate::engine::Settings;
+use crate::engine::EngineSettings;
 use crate::intervals::{reporting_interval_ms, window_ms};
 use crate::signs::{
-    SUSTAINED_TRAFFIC_MIN_MS, SUSTAINED_TRAFFIC_MIN_REPORTS, change_before,
-    is_independent_of_request_metrics,
+    SUSTAINED_TRAFFIC_MIN_MS, SUSTAINED_TRAFFIC_MIN_REPORTS, is_independent_of_request_metrics,
+    latest_change_before,
 };
-use crate::size::remedy;
+use crate::size::default_remedy_for;
 use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
 use picket_core::ids::ServiceId;
@@ -55,12 +55,12 @@ pub fn self_healing_reason(
     incident: &Incident,
     context: &DiagnosisContext,
     leading: Option<Cause>,
-    settings: &Settings,
+    settings: &EngineSettings,
 ) -> Option<String> {
     if leading.is_some_and(|cause| crate::weights::cause_profile(cause).standalone) {
         return None;
     }
-    ended_reason(incident, context, settings)
+    symptoms_ended_reason(incident, context, settings)
         .or_else(|| transient_load_reason(incident, context, leading))
         .or_else(|| settling_rollout_reason(incident, context, leading, settings))
         .or_else(|| receding_impact_reason(incident, context, leading))
@@ -69,10 +69,10 @@ pub fn self_healing_reason(
 /// Returns a reason to wait if no symptom was seen recently. Ignores OOM kills and crash loops,
 /// which are intermittent, and alerts, which are sent only once. A service that has stopped
 /// reporting may be down, so it does not count as recovered.
-fn ended_reason(
+fn symptoms_ended_reason(
     incident: &Incident,
     context: &DiagnosisContext,
-    settings: &Settings,
+    settings: &EngineSettings,
 ) -> Option<String> {
     let lasting = |s: Symptom| {
         is_independent_of_request_metrics(s)
@@ -180,7 +180,7 @@ fn settling_rollout_reason(
     incident: &Incident,
     context: &DiagnosisContext,
     leading: Option<Cause>,
-    settings: &Settings,
+    settings: &EngineSettings,
 ) -> Option<String> {
     if !matches!(
         leading,
@@ -201,7 +201,7 @@ fn settling_rollout_reason(
             settings.rollout_settles_ms.max(least_ms),
             ROLLOUT_GRACE_REPORTS,
         );
-        let change = change_before(
+        let change = latest_change_before(
             service,
             ChangeKind::Deployment,
             context.now,
@@ -245,7 +245,7 @@ fn receding_impact_reason(
             RECEDING_WAIT_MAX_MS
         };
         let within_ms = window_ms(least_ms, RECEDING_WAIT_REPORTS, service, context);
-        change_before(
+        latest_change_before(
             service,
             ChangeKind::Deployment,
             context.now,
@@ -314,11 +314,11 @@ fn repeats_rollback(cause: Cause, service: &ServiceId, context: &DiagnosisContex
     let by_picket = |c: &ChangeEvent| c.kind == ChangeKind::PicketRollback && &c.service == service;
     // A claimed rollback may have been refused, so the cluster must show it too.
     let shows_rollback = |action| {
-        RollbackRisk::of(&action, context.readings.get(service))
+        RollbackRisk::find_for_action(&action, context.readings.get(service))
             .contains(&RollbackRisk::AlreadyRolledBack)
     };
     context.changes.iter().any(by_picket)
-        && remedy(cause, service, context).is_some_and(shows_rollback)
+        && default_remedy_for(cause, service, context).is_some_and(shows_rollback)
 }
 
 fn reports_rarely(service: &ServiceId, context: &DiagnosisContext) -> bool {

@@ -22,7 +22,7 @@ pub struct SemanticIndex {
 
 /// Maps passages to documents. The passages of a document are adjacent, and
 /// the documents are in order.
-pub struct PassageDocuments<'a> {
+pub struct PassageToDocumentMap<'a> {
     /// The document of each passage.
     pub of: &'a [usize],
     /// Number of documents.
@@ -83,7 +83,7 @@ impl SemanticIndex {
         &self,
         embedded: &Embedding,
         words: &[f64],
-        owners: &PassageDocuments<'_>,
+        owners: &PassageToDocumentMap<'_>,
     ) -> Vec<f64> {
         let cosines = z_scores(&self.cosines_to_passages(embedded));
         let first: Vec<f64> = owners
@@ -136,7 +136,7 @@ fn damaged_embeddings_error(why: &str) -> PortError {
 /// Returns the documents with the best passages, and the best passages of each.
 fn best_passages_of_best_documents(
     scores: &[f64],
-    owners: &PassageDocuments<'_>,
+    owners: &PassageToDocumentMap<'_>,
 ) -> Vec<Vec<usize>> {
     let mut order: Vec<_> = (0..scores.len()).collect();
     order.sort_by(|a, b| scores[*b].total_cmp(&scores[*a]).then(a.cmp(b)));
@@ -176,7 +176,7 @@ mod tests {
     #[test]
     fn candidates_are_the_best_documents_with_their_best_passages() {
         let of: Vec<usize> = (0..40).flat_map(|document| [document; 10]).collect();
-        let owners = PassageDocuments {
+        let owners = PassageToDocumentMap {
             of: &of,
             documents: 40,
         };

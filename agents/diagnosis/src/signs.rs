@@ -11,7 +11,9 @@ mod rollouts;
 mod traffic;
 
 pub use observation::Observation;
-pub use rollouts::{RECENT_ROLLOUT_AGE_MAX_MS, SUSPICIOUS_ROLLOUT_AGE_MAX_MS, change_before};
+pub use rollouts::{
+    RECENT_ROLLOUT_AGE_MAX_MS, SUSPICIOUS_ROLLOUT_AGE_MAX_MS, latest_change_before,
+};
 pub use traffic::{SUSTAINED_TRAFFIC_MIN_MS, SUSTAINED_TRAFFIC_MIN_REPORTS};
 
 use crate::intervals::window_ms;
@@ -177,14 +179,14 @@ impl<'a> SignEvaluator<'a> {
             return None;
         }
         self.anomalies_of(self.service)
-            .filter(|a| a.symptom == symptom && a.is_established())
+            .filter(|a| a.symptom == symptom && a.is_observed_long_enough())
             .min_by_key(|a| a.onset)
     }
 
     /// Returns the onset of the service's first harmful symptom, including slow or failed calls
     /// that its callers report.
     #[must_use]
-    pub fn first_harm(&self) -> Option<Timestamp> {
+    pub fn first_harmful_symptom_onset(&self) -> Option<Timestamp> {
         self.incident
             .anomalies
             .iter()

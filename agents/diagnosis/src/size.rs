@@ -1,7 +1,7 @@
 //! Computes the parameters of a remedy, such as a new memory limit or replica count, from a
 //! service's readings. The result is `None` if a reading is missing.
 
-use crate::circumstances::manual_kind_reason;
+use crate::circumstances::unsupported_workload_kind_reason;
 use crate::obstacle::{killed_container, why_remedy_would_fail};
 use picket_core::action::{Action, Remediation};
 use picket_core::cause::Cause;
@@ -55,7 +55,7 @@ pub fn remedy_for(
     object: Option<&str>,
     context: &DiagnosisContext,
 ) -> Option<Action> {
-    if manual_kind_reason(service).is_some() {
+    if unsupported_workload_kind_reason(service).is_some() {
         return None;
     }
     let readings = context.readings.get(service);
@@ -90,7 +90,11 @@ pub fn remedy_for(
 
 /// Same as [`remedy_for`], for the most urgent volume claim or certificate.
 #[must_use]
-pub fn remedy(cause: Cause, service: &ServiceId, context: &DiagnosisContext) -> Option<Action> {
+pub fn default_remedy_for(
+    cause: Cause,
+    service: &ServiceId,
+    context: &DiagnosisContext,
+) -> Option<Action> {
     remedy_for(cause, service, None, context)
 }
 
@@ -269,7 +273,7 @@ mod tests {
     use std::collections::BTreeMap;
     use std::sync::Arc;
 
-    fn sized(cause: Cause, readings: Readings) -> Option<Remediation> {
+    fn remediation_for_readings(cause: Cause, readings: Readings) -> Option<Remediation> {
         let service = ServiceId::new("c", "n", "cart");
         let context = DiagnosisContext {
             graph: Arc::new(ServiceGraph::default()),
@@ -280,13 +284,13 @@ mod tests {
             reliability: Default::default(),
             post_mortems: Default::default(),
         };
-        remedy(cause, &service, &context).map(|a| a.remediation)
+        default_remedy_for(cause, &service, &context).map(|a| a.remediation)
     }
 
     #[test]
     fn raises_memory_limit_with_headroom() {
         let limit = |mib: f64, seen: f64| {
-            sized(
+            remediation_for_readings(
                 Cause::MemoryLimitTooLow,
                 Readings {
                     memory_limit_bytes: Some(mib * MIB),
@@ -304,12 +308,15 @@ mod tests {
         assert_eq!(limit(256.0, 250.0), to(384));
         assert_eq!(limit(256.0, 400.0), to(500));
         assert_eq!(limit(f64::NAN, 400.0), None);
-        assert_eq!(sized(Cause::MemoryLimitTooLow, Readings::default()), None);
+        assert_eq!(
+            remediation_for_readings(Cause::MemoryLimitTooLow, Readings::default()),
+            None
+        );
     }
 
     #[test]
     fn scales_with_load_within_bounds() {
-        let scale = |from: u32, rate: Option<f64>, cpu: Option<f64>| match sized(
+        let scale = |from: u32, rate: Option<f64>, cpu: Option<f64>| match remediation_for_readings(
             Cause::LoadSurge,
             Readings {
                 replicas_desired: Some(from),
@@ -346,7 +353,7 @@ mod tests {
                 min: 2,
                 max,
             });
-            sized(
+            remediation_for_readings(
                 Cause::LoadSurge,
                 Readings {
                     replicas_desired: Some(from),
@@ -371,7 +378,7 @@ mod tests {
     #[test]
     fn rollback_without_a_record_goes_to_the_revision_before() {
         let back = |revision| {
-            sized(
+            remediation_for_readings(
                 Cause::BadDeployment,
                 Readings {
                     revision,
@@ -390,7 +397,7 @@ mod tests {
     #[test]
     fn expands_volume_for_a_week_within_bounds() {
         let grow = |growth: f64| {
-            sized(
+            remediation_for_readings(
                 Cause::DiskFilling,
                 Readings {
                     volumes: vec![
@@ -410,13 +417,16 @@ mod tests {
         assert_eq!(grow(0.0), to(15));
         assert_eq!(grow(GIB / 86_400.0), to(16));
         assert_eq!(grow(GIB), to(40));
-        assert_eq!(sized(Cause::DiskFilling, Readings::default()), None);
+        assert_eq!(
+            remediation_for_readings(Cause::DiskFilling, Readings::default()),
+            None
+        );
     }
 
     #[test]
     fn rightsizing_has_floors() {
         let to = |cpu: f64, mib: f64| {
-            sized(
+            remediation_for_readings(
                 Cause::OverRequested,
                 Readings {
                     cpu_p95_cores: Some(cpu),
@@ -442,7 +452,7 @@ mod tests {
             ..Readings::default()
         };
         assert_eq!(
-            sized(Cause::OverRequested, with_heap),
+            remediation_for_readings(Cause::OverRequested, with_heap),
             expect(50, 1280),
             "a heap may grow to its maximum, whatever it uses now"
         );
@@ -451,7 +461,7 @@ mod tests {
     #[test]
     fn sizes_other_remedies() {
         assert_eq!(
-            sized(
+            remediation_for_readings(
                 Cause::IdleService,
                 Readings {
                     replicas_desired: Some(3),
@@ -464,7 +474,7 @@ mod tests {
             })
         );
         assert_eq!(
-            sized(
+            remediation_for_readings(
                 Cause::IdleService,
                 Readings {
                     replicas_desired: Some(0),
@@ -479,7 +489,7 @@ mod tests {
                 replicas_before_zero: before,
                 ..Readings::default()
             };
-            sized(Cause::ScaledToZero, readings)
+            remediation_for_readings(Cause::ScaledToZero, readings)
         };
         for (before, replicas) in [(3, 3), (0, 1), (40, 4)] {
             assert_eq!(
@@ -490,7 +500,7 @@ mod tests {
         }
         assert_eq!((back(0, None), back(2, Some(3))), (None, None));
         assert_eq!(
-            sized(
+            remediation_for_readings(
                 Cause::CertificateExpiring,
                 Readings {
                     certificates: vec![("later".into(), 9e6), ("soon".into(), 3600.0)],
@@ -502,13 +512,16 @@ mod tests {
             })
         );
         assert_eq!(
-            sized(Cause::SuspiciousWorkload, Readings::default()),
+            remediation_for_readings(Cause::SuspiciousWorkload, Readings::default()),
             Some(Remediation::Quarantine)
         );
         assert_eq!(
-            sized(Cause::StuckProcess, Readings::default()),
+            remediation_for_readings(Cause::StuckProcess, Readings::default()),
             Some(Remediation::RolloutRestart)
         );
-        assert_eq!(sized(Cause::SlowDependency, Readings::default()), None);
+        assert_eq!(
+            remediation_for_readings(Cause::SlowDependency, Readings::default()),
+            None
+        );
     }
 }

@@ -15,9 +15,9 @@ const STEM_MARK: char = '~';
 /// word gives two terms, the word itself and its marked stem. So other forms of a word match too,
 /// and the same form counts twice.
 #[must_use]
-pub fn terms(text: &str) -> Vec<String> {
+pub fn split_into_terms(text: &str) -> Vec<String> {
     text.split(|c: char| !c.is_alphanumeric())
-        .flat_map(split_unspaced)
+        .flat_map(split_cjk_into_bigrams)
         .flat_map(split_identifier)
         .map(str::to_lowercase)
         .filter(|word| !word.is_empty() && !STOP_WORDS.contains(&word.as_str()))
@@ -27,7 +27,7 @@ pub fn terms(text: &str) -> Vec<String> {
 
 /// Chinese and Japanese have no spaces between words, so each pair of adjacent characters counts as
 /// a word. Runs of other letters stay whole.
-fn split_unspaced(word: &str) -> Vec<&str> {
+fn split_cjk_into_bigrams(word: &str) -> Vec<&str> {
     let is_unspaced = |c: char| matches!(c, '\u{3040}'..='\u{30ff}' | '\u{3400}'..='\u{9fff}');
     if word.is_ascii() {
         return vec![word];
@@ -97,7 +97,7 @@ fn stem(word: &str) -> String {
 /// becomes `stop`, `updated` becomes `update`.
 fn strip_ed_and_ing(stem: &mut String) {
     if let Some(before) = stem.strip_suffix("eed") {
-        if vowel_then_consonant(before) {
+        if has_vowel_before_consonant(before) {
             stem.pop();
         }
         return;
@@ -128,7 +128,7 @@ fn has_vowel(word: &str) -> bool {
 }
 
 /// Porter's condition `m > 0`.
-fn vowel_then_consonant(word: &str) -> bool {
+fn has_vowel_before_consonant(word: &str) -> bool {
     word.bytes()
         .skip_while(|b| !is_vowel(*b))
         .any(|b| !is_vowel(b))
@@ -183,16 +183,16 @@ mod tests {
     #[test]
     fn emits_word_and_stem() {
         assert_eq!(
-            terms("The disks_are Full"),
+            split_into_terms("The disks_are Full"),
             ["~disk", "disks", "~full", "full"]
         );
-        assert!(terms("of the — / ...").is_empty());
+        assert!(split_into_terms("of the — / ...").is_empty());
     }
 
     proptest! {
         #[test]
         fn terms_are_never_empty(text in ".{0,200}") {
-            for term in terms(&text) {
+            for term in split_into_terms(&text) {
                 prop_assert!(!term.is_empty());
             }
         }

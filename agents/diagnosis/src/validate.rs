@@ -21,7 +21,7 @@ const CAUSE_LAG_MAX_MS: i64 = 60_000;
 
 /// Why a hypothesis was rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Rejection {
+pub enum HypothesisRejection {
     NoCause,
     /// It cites no evidence in favour, or evidence that does not exist.
     Uncited,
@@ -37,25 +37,27 @@ const RIVAL_SHARE_MIN: f64 = 0.25;
 /// Rejects a cause if a mutually exclusive cause has a probability of `RIVAL_SHARE_MIN` or more.
 ///
 /// The default confidence thresholds already rule this out. The check matters if they were lowered.
-pub fn check_no_rival(weighed: &ScoredCause) -> Result<(), Rejection> {
+pub fn check_no_competing_cause(weighed: &ScoredCause) -> Result<(), HypothesisRejection> {
     match weighed.rival {
-        Some((rival, share)) if share >= RIVAL_SHARE_MIN => Err(Rejection::Rivalled(rival)),
+        Some((rival, share)) if share >= RIVAL_SHARE_MIN => {
+            Err(HypothesisRejection::Rivalled(rival))
+        }
         _ => Ok(()),
     }
 }
 
 /// Checks a hypothesis and its action. Returns the documents that support them.
-pub fn validate(
+pub fn validate_hypothesis(
     hypothesis: &Hypothesis,
     action: Option<&Action>,
     evidence: &[Evidence],
     passages: &[Passage],
     incident: &Incident,
     context: &DiagnosisContext,
-) -> Result<Vec<DocumentId>, Rejection> {
-    let cause = hypothesis.cause.ok_or(Rejection::NoCause)?;
+) -> Result<Vec<DocumentId>, HypothesisRejection> {
+    let cause = hypothesis.cause.ok_or(HypothesisRejection::NoCause)?;
     check_citations(hypothesis, evidence)?;
-    let contradicted = |why: String| Err(Rejection::Contradicted(why));
+    let contradicted = |why: String| Err(HypothesisRejection::Contradicted(why));
     let service = &hypothesis.service;
     if !hypothesis.probability.is_finite() || !(0.0..=1.0).contains(&hypothesis.probability) {
         return contradicted(format!(
@@ -91,7 +93,10 @@ pub fn validate(
     supporting_documents(cause, action, passages)
 }
 
-fn check_citations(hypothesis: &Hypothesis, evidence: &[Evidence]) -> Result<(), Rejection> {
+fn check_citations(
+    hypothesis: &Hypothesis,
+    evidence: &[Evidence],
+) -> Result<(), HypothesisRejection> {
     let find = |id: &String| evidence.iter().find(|e| &e.id == id);
     let all_exist = hypothesis.citations.iter().all(|id| find(id).is_some());
     // A rank on the graph or a passage of a runbook is not an observation.
@@ -103,7 +108,7 @@ fn check_citations(hypothesis: &Hypothesis, evidence: &[Evidence]) -> Result<(),
             )
     };
     if !all_exist || !hypothesis.citations.iter().filter_map(find).any(observed) {
-        return Err(Rejection::Uncited);
+        return Err(HypothesisRejection::Uncited);
     }
     Ok(())
 }
@@ -125,13 +130,13 @@ fn check_key_evidence(
     service: &ServiceId,
     incident: &Incident,
     context: &DiagnosisContext,
-) -> Result<(), Rejection> {
+) -> Result<(), HypothesisRejection> {
     let observer = SignEvaluator::new(service, incident, context);
     for group in cause_profile(cause).key {
         let seen: Vec<_> = group.iter().map(|sign| observer.observe(*sign)).collect();
         if !seen.iter().any(|s| s.present == Some(true)) {
             let missing: Vec<_> = seen.into_iter().map(|s| s.text).collect();
-            return Err(Rejection::Contradicted(format!(
+            return Err(HypothesisRejection::Contradicted(format!(
                 "{cause} needs evidence that is missing: {}",
                 missing.join("; ")
             )));
@@ -147,7 +152,7 @@ fn check_call_path(
     service: &ServiceId,
     incident: &Incident,
     context: &DiagnosisContext,
-) -> Result<(), Rejection> {
+) -> Result<(), HypothesisRejection> {
     let callers = callers_of(service, incident, context);
     // A load surge also harms the services that are called.
     let callees = if cause == Cause::LoadSurge {
@@ -163,7 +168,7 @@ fn check_call_path(
     {
         return Ok(());
     }
-    Err(Rejection::Contradicted(format!(
+    Err(HypothesisRejection::Contradicted(format!(
         "no service that shows a symptom calls {service}, directly or not"
     )))
 }
@@ -172,7 +177,7 @@ fn check_onset_order(
     service: &ServiceId,
     incident: &Incident,
     context: &DiagnosisContext,
-) -> Result<(), Rejection> {
+) -> Result<(), HypothesisRejection> {
     let Some(began) = incident
         .anomalies
         .iter()
@@ -202,7 +207,7 @@ fn check_onset_order(
     };
     let late = began.since_ms(latest);
     if late > window_ms(CAUSE_LAG_MAX_MS, 2, service, context) {
-        return Err(Rejection::Contradicted(format!(
+        return Err(HypothesisRejection::Contradicted(format!(
             "{service} degraded {} s after {caller}, which calls it: an effect does not come first",
             late / 1000
         )));
@@ -223,7 +228,7 @@ fn supporting_documents(
     cause: Cause,
     action: Option<&Action>,
     passages: &[Passage],
-) -> Result<Vec<DocumentId>, Rejection> {
+) -> Result<Vec<DocumentId>, HypothesisRejection> {
     let mut documents: Vec<DocumentId> = Vec::new();
     for passage in passages {
         if passage_supports_remedy(passage, cause, action) && !documents.contains(&passage.document)
@@ -232,7 +237,7 @@ fn supporting_documents(
         }
     }
     match action {
-        Some(action) if documents.is_empty() => Err(Rejection::Contradicted(format!(
+        Some(action) if documents.is_empty() => Err(HypothesisRejection::Contradicted(format!(
             "no runbook that was found supports {} for {cause}",
             action.kind()
         ))),

@@ -40,7 +40,7 @@ pub const fn symptom_description(symptom: Symptom) -> &'static str {
 #[must_use]
 pub fn describe_idle_time(idle: &Anomaly) -> String {
     let days = idle.value.floor();
-    if idle.is_established() {
+    if idle.is_observed_long_enough() {
         format!("no request for {days} days")
     } else {
         format!("watched for {days} of {} days", idle.expected.ceil())

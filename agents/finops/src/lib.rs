@@ -11,7 +11,7 @@ use picket_core::ids::AgentKind;
 pub fn profile() -> AgentProfile {
     AgentProfile {
         kind: AgentKind::FinOps,
-        findings: Some(waste::findings),
+        findings: Some(waste::find_waste),
         monthly_saving_usd: price::monthly_saving_usd,
         patient: true,
     }

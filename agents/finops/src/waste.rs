@@ -5,7 +5,7 @@ use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::ids::ServiceId;
 use picket_core::ports::Readings;
 use picket_core::time::Timestamp;
-use picket_detection::{Detector, Idleness, UseSummary};
+use picket_detection::{Detector, Idleness, UsageSummary};
 
 const DAY_MS: i64 = 86_400_000;
 /// Number of measurements needed for a finding. Rightsizing tools ask for about a hundred; at one
@@ -20,7 +20,7 @@ const HEADROOM_FACTOR_MAX: f64 = 2.5;
 const CPU_REQUEST_CORES_MIN: f64 = 0.1;
 
 /// Returns the waste found on one service.
-pub fn findings(
+pub fn find_waste(
     detector: &mut Detector,
     service: &ServiceId,
     readings: &Readings,
@@ -41,7 +41,7 @@ pub fn findings(
         // idle or not at all.
         Some(watched) if watched.quiet_ms >= DAY_MS => idle_finding(service, &watched, now),
         _ => detector
-            .long_window_use(service)
+            .long_window_usage(service)
             .and_then(|summary| over_requested_finding(service, &summary, replicas, now)),
     };
     found.into_iter().collect()
@@ -97,7 +97,7 @@ fn idle_finding(service: &ServiceId, watched: &Idleness, now: Timestamp) -> Opti
 
 fn over_requested_finding(
     service: &ServiceId,
-    summary: &UseSummary,
+    summary: &UsageSummary,
     replicas: u32,
     now: Timestamp,
 ) -> Option<Anomaly> {

@@ -2,10 +2,10 @@
 
 use crate::case::{NextStep, is_incident_open};
 use crate::cluster::ClusterView;
-use crate::denials::Denials;
+use crate::denials::DenialHistory;
 use crate::experience::{PostMortemStore, build_post_mortem};
 use crate::ledger_symptoms::retain_symptoms_known_to_old_nodes;
-use crate::{AgentPorts, AgentProfile, AgentSettings, Case};
+use crate::{AgentPorts, AgentProfile, AgentSettings, IncidentCase};
 use picket_core::action::{Action, Remediation};
 use picket_core::coordination::{Answer, Command, CoordinatorStatus, Decision, LedgerEntry};
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
@@ -26,7 +26,7 @@ use picket_detection::IncidentEvent;
 use std::collections::BTreeMap;
 
 /// How long the agent remembers Picket's own actions.
-const OWN_ACTIONS_KEPT_MS: i64 = 15 * 60_000;
+const OWN_ACTION_RETENTION_MS: i64 = 15 * 60_000;
 
 /// The inputs that all agents of a process share in one step.
 #[derive(Copy, Clone)]
@@ -42,7 +42,9 @@ impl StepInputs<'_> {
     /// the coordinator's clock.
     fn evidence_time(self, action: &Action) -> Timestamp {
         let view = self.clusters.get(&action.service.cluster);
-        let age_ms = view.map_or(0, |view| self.now.since_ms(view.seen_until(self.now)));
+        let age_ms = view.map_or(0, |view| {
+            self.now.since_ms(view.metrics_complete_until(self.now))
+        });
         self.status.now.plus_ms(-age_ms)
     }
 
@@ -50,7 +52,7 @@ impl StepInputs<'_> {
     /// telemetry is current, because an incident also stays open when no telemetry arrives.
     fn refreshed_evidence_time(self, proposal: &Proposal) -> Timestamp {
         let view = self.clusters.get(&proposal.action.service.cluster);
-        if view.is_some_and(|view| view.is_live(self.now)) {
+        if view.is_some_and(|view| view.is_telemetry_current(self.now)) {
             self.evidence_time(&proposal.action)
         } else {
             proposal.evidence_echo
@@ -63,13 +65,13 @@ pub(crate) struct Agent<B, C, D, P, N> {
     pub profile: AgentProfile,
     settings: AgentSettings,
     pub ports: AgentPorts<B, C, D, P, N>,
-    pub cases: BTreeMap<IncidentId, Case>,
+    pub cases: BTreeMap<IncidentId, IncidentCase>,
     /// Picket's own actions. The diagnosis must not mistake their rollouts for a bad deployment.
     acts: Vec<ChangeEvent>,
     /// The results of the actions of all agents.
     pub experience: PostMortemStore,
     /// The remedies that operators have denied, for any agent.
-    denials: Denials,
+    denials: DenialHistory,
     nonce: u64,
 }
 
@@ -92,7 +94,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             cases: BTreeMap::new(),
             acts: Vec::new(),
             experience: PostMortemStore::default(),
-            denials: Denials::default(),
+            denials: DenialHistory::default(),
             nonce,
         }
     }
@@ -105,7 +107,11 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         now: Timestamp,
     ) -> PortResult<()> {
         // Further symptoms usually follow the first ones, and late metrics must have arrived.
-        let missing_ms = event.incident().onset.since_ms(view.seen_until(now)).max(0);
+        let missing_ms = event
+            .incident()
+            .onset
+            .since_ms(view.metrics_complete_until(now))
+            .max(0);
         let diagnose_at = now.plus_ms(self.settings.settle_ms + missing_ms);
         let id = event.incident().id.clone();
         if let (IncidentEvent::Opened(_), Some(case)) = (&event, self.cases.get_mut(&id)) {
@@ -116,9 +122,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                 let case = self
                     .cases
                     .entry(id.clone())
-                    .or_insert_with(|| Case::new(incident.clone(), diagnose_at, now));
+                    .or_insert_with(|| IncidentCase::new(incident.clone(), diagnose_at, now));
                 case.incident = incident;
-                case.reopen_if_symptoms_returned(now, view.interval_ms());
+                case.reopen_if_symptoms_returned(now, view.report_interval_ms());
             }
             IncidentEvent::Resolved(incident) => {
                 if let Some(case) = self.cases.get_mut(&id) {
@@ -170,7 +176,11 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         self.cases.retain(|_, case| case.should_keep(now));
     }
 
-    async fn diagnose(&self, case: &Case, round: StepInputs<'_>) -> PortResult<Option<Diagnosis>> {
+    async fn diagnose(
+        &self,
+        case: &IncidentCase,
+        round: StepInputs<'_>,
+    ) -> PortResult<Option<Diagnosis>> {
         let now = round.now;
         let Some(view) = round.clusters.get(&case.incident.service.cluster) else {
             return Ok(None);
@@ -313,7 +323,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             cause: *cause,
             severity: proposal_severity(case.severity_for(*cause), &action, readings),
             confidence: *confidence,
-            services_degraded: case.services_degraded(),
+            services_degraded: case.degraded_service_count(),
             evidence_echo: round.evidence_time(&action),
             symptoms: retain_symptoms_known_to_old_nodes(case.incident.symptoms()),
             action,
@@ -418,7 +428,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let Some(case) = self.cases.get_mut(id) else {
             return Ok(());
         };
-        let needs_person = may_page && case.needs_person(now, page_after_ms);
+        let needs_person = may_page && case.needs_operator(now, page_after_ms);
         if needs_person {
             case.needs_person_since.get_or_insert(now);
         }
@@ -469,7 +479,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             });
         }
         self.acts
-            .retain(|act| now.since_ms(act.at) < OWN_ACTIONS_KEPT_MS);
+            .retain(|act| now.since_ms(act.at) < OWN_ACTION_RETENTION_MS);
         entries.iter().for_each(|entry| self.denials.record(entry));
         let kind = self.profile.kind;
         for entry in entries.iter().filter(|e| e.proposal.agent == kind) {
@@ -484,7 +494,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         if entry.state == EntryState::Approved {
             return self.refresh_or_withdraw_approved(entry, round).await;
         }
-        let ours = |case: &Case| case.entry.as_ref() == Some(&entry.id);
+        let ours = |case: &IncidentCase| case.entry.as_ref() == Some(&entry.id);
         if !self.cases.get(&id).is_some_and(ours) {
             return Ok(());
         }

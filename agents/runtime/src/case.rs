@@ -24,7 +24,7 @@ const RELAPSE_DELAY_MIN_REPORTS: i64 = 2;
 
 /// An action that the cluster would refuse is proposed again after this time, because the obstacle,
 /// such as a rollout, may be gone.
-const REFUSED_RETRY_MS: i64 = 5 * 60_000;
+const REFUSED_ACTION_RETRY_DELAY_MS: i64 = 5 * 60_000;
 
 /// How long a resolved case is kept, so that a late outcome still finds its incident.
 const RESOLVED_CASE_RETENTION_MS: i64 = 10 * 60_000;
@@ -55,7 +55,7 @@ pub(super) enum NextStep {
 
 /// An incident with its diagnosis and the agent's decisions.
 #[derive(Clone, Debug)]
-pub struct Case {
+pub struct IncidentCase {
     /// The latest state from the correlation.
     pub incident: Incident,
     /// The latest diagnosis.
@@ -89,7 +89,7 @@ pub struct Case {
     pub(super) proposals: u32,
 }
 
-impl Case {
+impl IncidentCase {
     pub(super) fn new(incident: Incident, first_at: Timestamp, now: Timestamp) -> Self {
         Self {
             incident,
@@ -179,7 +179,7 @@ impl Case {
     }
 
     /// Returns the number of services with an impact, at least one.
-    pub(super) fn services_degraded(&self) -> u32 {
+    pub(super) fn degraded_service_count(&self) -> u32 {
         let hit: BTreeSet<_> = self
             .incident
             .anomalies
@@ -273,7 +273,7 @@ impl Case {
                 let until = entry
                     .approved_by
                     .is_none()
-                    .then(|| now.plus_ms(REFUSED_RETRY_MS));
+                    .then(|| now.plus_ms(REFUSED_ACTION_RETRY_DELAY_MS));
                 self.not_possible.insert(
                     entry.work.action().kind(),
                     (entry.why_not_done().unwrap_or_default(), until),
@@ -308,7 +308,7 @@ impl Case {
 
     /// Returns whether an operator must step in, because the agent has no remedy left or has made
     /// no progress for too long.
-    pub(super) fn needs_person(&self, now: Timestamp, page_after_ms: i64) -> bool {
+    pub(super) fn needs_operator(&self, now: Timestamp, page_after_ms: i64) -> bool {
         let stuck = match self.stage {
             CaseStage::Done => true,
             CaseStage::Diagnose if self.in_cooldown => true,
@@ -388,7 +388,7 @@ fn describe_abstention(why: &Abstention) -> String {
 /// Returns whether the incident of a proposal is still open; `None` if this agent does not know the
 /// incident.
 pub(super) fn is_incident_open(
-    cases: &BTreeMap<IncidentId, Case>,
+    cases: &BTreeMap<IncidentId, IncidentCase>,
     proposal: &Proposal,
 ) -> Option<bool> {
     if let Some(own) = cases.get(&proposal.incident) {
@@ -396,7 +396,7 @@ pub(super) fn is_incident_open(
     }
     // After a restart, the agent gives the same incident another id, so the service and the
     // symptoms identify it.
-    let is_same = |case: &&Case| {
+    let is_same = |case: &&IncidentCase| {
         let incident = &case.incident;
         incident.service == proposal.action.service
             && incident
@@ -407,7 +407,7 @@ pub(super) fn is_incident_open(
     cases
         .values()
         .filter(is_same)
-        .any(Case::is_open)
+        .any(IncidentCase::is_open)
         .then_some(true)
 }
 

@@ -15,7 +15,7 @@ use picket_core::severity::has_impact;
 use picket_core::signal::Signal;
 use picket_core::time::Timestamp;
 use picket_core::topics;
-use picket_detection::intake::{BacklogTicker, Intake};
+use picket_detection::intake::{BacklogTicker, TelemetryConsumer};
 use picket_detection::{
     CorrelationSettings, Correlator, Detector, IncidentEvent, UnattributedSignals,
 };
@@ -31,7 +31,7 @@ const CHANGE_LOOKBACK_REPORTS: i64 = 3;
 
 pub(super) struct ClusterView {
     cluster: ClusterName,
-    intake: Intake,
+    intake: TelemetryConsumer,
     pub detector: Detector,
     /// One correlator per agent, so that hundreds of FinOps findings cannot crowd out the incidents
     /// of the other agents.
@@ -75,7 +75,7 @@ impl ClusterView {
         });
         Self {
             cluster: cluster.clone(),
-            intake: Intake::new(&name, cluster, settings.replay),
+            intake: TelemetryConsumer::new(&name, cluster, settings.replay),
             detector: Detector::new(settings.detection.clone()),
             correlators: correlators.collect(),
             graph: Arc::default(),
@@ -92,13 +92,14 @@ impl ClusterView {
     /// ongoing problem has been detected again. Returns false after
     /// [`Self::mark_old_incidents_resolved`].
     pub(super) fn can_resolve_old_incidents(&mut self, now: Timestamp) -> bool {
-        let seen_after_ms = REDETECTION_WAIT_MS.max(REDETECTION_WAIT_REPORTS * self.interval_ms());
+        let seen_after_ms =
+            REDETECTION_WAIT_MS.max(REDETECTION_WAIT_REPORTS * self.report_interval_ms());
         !self.took_over && now.since_ms(*self.live_since.get_or_insert(now)) >= seen_after_ms
     }
 
     /// Returns the usual time in ms between two reports of a service about its requests.
-    pub(super) fn interval_ms(&self) -> i64 {
-        self.detector.interval_ms()
+    pub(super) fn report_interval_ms(&self) -> i64 {
+        self.detector.median_request_report_interval_ms()
     }
 
     pub(super) const fn mark_old_incidents_resolved(&mut self) {
@@ -106,10 +107,15 @@ impl ClusterView {
     }
 
     /// Returns whether the telemetry is current, allowing for the usual report interval.
-    pub(super) fn is_live(&self, now: Timestamp) -> bool {
-        self.intake.is_live(
+    pub(super) fn is_telemetry_current(&self, now: Timestamp) -> bool {
+        self.intake.is_caught_up(
             now,
-            LIVE_TELEMETRY_AGE_MAX_MS.max(self.detector.interval_ms().saturating_mul(5) / 2),
+            LIVE_TELEMETRY_AGE_MAX_MS.max(
+                self.detector
+                    .median_request_report_interval_ms()
+                    .saturating_mul(5)
+                    / 2,
+            ),
         )
     }
 
@@ -120,7 +126,7 @@ impl ClusterView {
             .iter()
             .find(|(profile, _)| profile.kind == kind)?;
         correlator
-            .open()
+            .open_incidents()
             .find(|i| i.agent != kind && i.anomalies.iter().any(|a| has_impact(a.symptom)))
     }
 
@@ -136,7 +142,7 @@ impl ClusterView {
     /// earlier ones stay valid.
     pub(super) async fn refresh<B: Bus>(&mut self, bus: &B) -> PortResult<()> {
         for value in bus
-            .latest(&topics::graph(&self.cluster), self.graph_revision)
+            .latest(&topics::graph_topic(&self.cluster), self.graph_revision)
             .await?
         {
             self.graph_revision = value.revision;
@@ -145,7 +151,10 @@ impl ClusterView {
             }
         }
         for value in bus
-            .latest(&topics::workload_names(&self.cluster), self.names_revision)
+            .latest(
+                &topics::workload_names_topic_prefix(&self.cluster),
+                self.names_revision,
+            )
             .await?
         {
             self.names_revision = value.revision;
@@ -157,18 +166,18 @@ impl ClusterView {
     }
 
     /// Returns the counts of signals that could not be attributed to a workload.
-    pub(super) fn unattributed(&self) -> impl Iterator<Item = UnattributedSignals> {
-        self.detector.unattributed()
+    pub(super) fn unattributed_signals(&self) -> impl Iterator<Item = UnattributedSignals> {
+        self.detector.unattributed_signals()
     }
 
     /// Reads telemetry, and updates the baselines and the correlation when they are due.
-    pub(super) async fn detect<B: Bus>(
+    pub(super) async fn detect_incidents<B: Bus>(
         &mut self,
         bus: &B,
         settings: &AgentSettings,
         now: Timestamp,
     ) -> PortResult<Vec<IncidentEvent>> {
-        let mut backlog = (!self.is_live(now))
+        let mut backlog = (!self.is_telemetry_current(now))
             .then(|| BacklogTicker::new(self.last_tick.map(|tick| tick.at), settings.tick_ms, now));
         let detector = &mut self.detector;
         let take = |signal: &Signal| {
@@ -184,12 +193,12 @@ impl ClusterView {
         if let Some(at) = backlog.and_then(|backlog| backlog.last_tick()) {
             self.last_tick = Some(BaselineUpdateTime { at, newest: at });
         }
-        let Some(newest) = self.intake.newest() else {
+        let Some(newest) = self.intake.newest_event_time() else {
             return Ok(Vec::new());
         };
         // While the agent works through a backlog, use the telemetry's timestamps as the current
         // time.
-        let data_now = if self.is_live(now) {
+        let data_now = if self.is_telemetry_current(now) {
             now
         } else {
             newest.min(now)
@@ -220,12 +229,12 @@ impl ClusterView {
         now: Timestamp,
     ) -> Vec<IncidentEvent> {
         let deviations = self.detector.tick(now);
-        let seen = self.detector.seen_until(now);
+        let seen = self.detector.metrics_complete_until(now);
         let changes = self
             .detector
-            .changes(seen.plus_ms(-settings.correlation.dedup_window_ms));
+            .changes_since(seen.plus_ms(-settings.correlation.dedup_window_ms));
         let (interval_ms, monitored) = (
-            self.detector.interval_ms(),
+            self.detector.median_request_report_interval_ms(),
             self.detector.monitored_services(now),
         );
         let mut events = Vec::new();
@@ -239,10 +248,10 @@ impl ClusterView {
                     anomalies.extend(findings(&mut self.detector, &service, &readings, seen));
                 }
             }
-            correlator.note_changes(&changes, seen);
+            correlator.record_rollouts(&changes, seen);
             correlator.set_reporting_interval(interval_ms);
             correlator.set_monitored_services(monitored.clone());
-            let before = correlator.suppressed();
+            let before = correlator.suppressed_incident_count();
             events.extend(correlator.ingest(
                 &anomalies,
                 &self.graph,
@@ -250,9 +259,9 @@ impl ClusterView {
                 seen,
                 now,
             ));
-            let more = correlator.suppressed() - before;
+            let more = correlator.suppressed_incident_count() - before;
             if more > 0 {
-                let (cluster, open) = (self.cluster.as_str(), correlator.open().count());
+                let (cluster, open) = (self.cluster.as_str(), correlator.open_incidents().count());
                 tracing::warn!(
                     cluster,
                     open,
@@ -264,13 +273,13 @@ impl ClusterView {
     }
 
     /// Returns the time up to which the metrics are complete at `now`.
-    pub(super) const fn seen_until(&self, now: Timestamp) -> Timestamp {
-        self.detector.seen_until(now)
+    pub(super) const fn metrics_complete_until(&self, now: Timestamp) -> Timestamp {
+        self.detector.metrics_complete_until(now)
     }
 
     /// Returns the changes that telemetry reported, and the other rollouts of these services.
     fn changes_since(&self, services: &[ServiceId], since: Timestamp) -> Vec<ChangeEvent> {
-        let mut changes = self.detector.changes(since);
+        let mut changes = self.detector.changes_since(since);
         for service in services {
             let rollout = self.readings(service).and_then(|known| {
                 unreported_rollout(service, &known.circumstances.history, &changes)
@@ -299,7 +308,7 @@ impl ClusterView {
         );
         services.sort_unstable();
         services.dedup();
-        let before_ms = CHANGE_LOOKBACK_MS.max(CHANGE_LOOKBACK_REPORTS * self.interval_ms());
+        let before_ms = CHANGE_LOOKBACK_MS.max(CHANGE_LOOKBACK_REPORTS * self.report_interval_ms());
         let mut changes = self.changes_since(&services, incident.onset.plus_ms(-before_ms));
         changes.extend(
             own.iter()
@@ -319,7 +328,7 @@ impl ClusterView {
                     )
                 })
                 .collect(),
-            now: self.seen_until(now),
+            now: self.metrics_complete_until(now),
             reliability,
             post_mortems,
         }
@@ -434,23 +443,29 @@ mod tests {
             service: ServiceId::new("east", "shop", "account-service"),
             ..Resource::default()
         };
-        assert_eq!(view.detector.resolve(&sent), Ok(sent.service.clone()));
+        assert_eq!(
+            view.detector.resolve_workload(&sent),
+            Ok(sent.service.clone())
+        );
         let mut names = WorkloadNames {
             workload: workload.clone(),
             ..WorkloadNames::default()
         };
         names.aliases.insert("account-service".to_owned());
         bus.put(
-            &topics::names_of(&workload),
+            &topics::workload_names_topic(&workload),
             serde_json::to_vec(&names).unwrap(),
         )
         .await
         .unwrap();
-        bus.put(&topics::names_of(&sent.service), b"no names".to_vec())
-            .await
-            .unwrap();
+        bus.put(
+            &topics::workload_names_topic(&sent.service),
+            b"no names".to_vec(),
+        )
+        .await
+        .unwrap();
         view.refresh(&bus).await.unwrap();
-        assert_eq!(view.detector.resolve(&sent), Ok(workload));
+        assert_eq!(view.detector.resolve_workload(&sent), Ok(workload));
     }
 
     #[tokio::test]
@@ -494,7 +509,7 @@ mod tests {
                 .unwrap();
         }
         let mut view = ClusterView::new(&cluster, &[], &settings);
-        view.detect(&bus, &settings, start.plus_ms(60 * 30_000))
+        view.detect_incidents(&bus, &settings, start.plus_ms(60 * 30_000))
             .await
             .unwrap();
         let memory = view

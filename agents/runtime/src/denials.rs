@@ -24,7 +24,7 @@ struct Denial {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Denials(VecDeque<Denial>);
+pub(super) struct DenialHistory(VecDeque<Denial>);
 
 /// Returns true if an operator denied this entry or an earlier proposal of its action.
 pub(super) fn is_denied(entry: &LedgerEntry) -> bool {
@@ -32,7 +32,7 @@ pub(super) fn is_denied(entry: &LedgerEntry) -> bool {
     entry.state == EntryState::Denied && entry.violations.iter().any(|v| by_person(v.rule))
 }
 
-impl Denials {
+impl DenialHistory {
     /// Records the entry if an operator denied it.
     pub(super) fn record(&mut self, entry: &LedgerEntry) {
         if !is_denied(entry) {
@@ -109,7 +109,7 @@ mod tests {
             cause,
             at: Timestamp(100),
         };
-        let denials = Denials([denial].into());
+        let denials = DenialHistory([denial].into());
         let restart = Action {
             service: service.clone(),
             remediation: Remediation::RolloutRestart,

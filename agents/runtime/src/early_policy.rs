@@ -2,7 +2,7 @@
 //! coordinator decides.
 
 use picket_core::facts::ClusterFacts;
-use picket_core::limits::{self, LimitRules, Reserved, RolloutCost, Violation, Wording};
+use picket_core::limits::{self, LimitRules, ReservedBudget, RolloutCost, Violation, Wording};
 use picket_core::ports::SafetyPolicyEngine;
 use picket_core::proposal::Proposal;
 use picket_core::time::Timestamp;
@@ -10,11 +10,11 @@ use picket_core::time::Timestamp;
 /// Checks the hard limits against the facts that the agent knows, without reservations of other
 /// actions.
 #[derive(Clone, Debug, Default)]
-pub struct EarlyPolicy {
+pub struct AgentPolicyCheck {
     pub rules: LimitRules,
 }
 
-impl SafetyPolicyEngine for EarlyPolicy {
+impl SafetyPolicyEngine for AgentPolicyCheck {
     fn check(&self, proposal: &Proposal, facts: &ClusterFacts, _now: Timestamp) -> Vec<Violation> {
         let action = &proposal.action;
         let mut broken: Vec<_> = limits::check_confidence(
@@ -36,10 +36,10 @@ impl SafetyPolicyEngine for EarlyPolicy {
             let cost = limits::cost_pods(RolloutCost::Strategy, action, service);
             broken.extend(limits::check_budget(
                 &self.rules,
-                facts.fleet(),
+                facts.fleet_totals(),
                 action,
                 cost,
-                &Reserved::default(),
+                &ReservedBudget::default(),
                 Wording::Current,
             ));
         }
@@ -95,7 +95,7 @@ mod tests {
             monthly_saving_usd: None,
             sentence: String::new(),
         };
-        EarlyPolicy::default()
+        AgentPolicyCheck::default()
             .check(&proposal, &facts, Timestamp(0))
             .into_iter()
             .map(|v| v.rule)

@@ -1,7 +1,7 @@
 //! Stores the results of graded actions on the bus, so that all agents share them and they survive
 //! restarts.
 
-use super::case::Case;
+use super::case::IncidentCase;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState;
@@ -65,7 +65,7 @@ impl PostMortemStore {
             return Ok(());
         }
         let topic = PostMortem::topic(&one.service, one.cause, one.remedy);
-        let one = one.after(self.by_topic.get(&topic));
+        let one = one.with_earlier_counts(self.by_topic.get(&topic));
         bus.put(
             &topic,
             serde_json::to_vec(&one).expect("serialization cannot fail"),
@@ -83,7 +83,7 @@ impl PostMortemStore {
 
 /// Returns the post-mortem of a finished action, or `None` without a conclusive grade.
 pub(super) fn build_post_mortem(
-    case: &Case,
+    case: &IncidentCase,
     entry: &LedgerEntry,
     now: Timestamp,
 ) -> Option<PostMortem> {

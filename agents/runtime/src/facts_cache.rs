@@ -23,7 +23,10 @@ impl FactsCache {
     /// Applies new values from the bus. If a value is invalid, the previous one is kept.
     pub async fn refresh<B: Bus>(&mut self, bus: &B, cluster: &ClusterName) -> PortResult<()> {
         for value in bus
-            .latest(&topics::services(cluster), self.services_revision)
+            .latest(
+                &topics::service_topic_prefix(cluster),
+                self.services_revision,
+            )
             .await?
         {
             self.services_revision = value.revision;
@@ -31,7 +34,7 @@ impl FactsCache {
                 self.apply_service_update(service);
             }
         }
-        let topic = topics::facts(cluster);
+        let topic = topics::facts_topic(cluster);
         for value in bus.latest(&topic, self.facts_revision).await? {
             self.facts_revision = value.revision;
             // The prefix also matches clusters whose names start with this one's.
@@ -85,7 +88,7 @@ mod tests {
     fn published_facts(seq: u64, services: &[&str], services_apart: bool) -> PublishedFacts {
         let services = services
             .iter()
-            .map(|name| (id(name), ServiceFacts::default()))
+            .map(|name| (service_id(name), ServiceFacts::default()))
             .collect();
         let facts = ClusterFacts {
             cluster: "east".into(),
@@ -100,13 +103,13 @@ mod tests {
         }
     }
 
-    fn id(name: &str) -> ServiceId {
+    fn service_id(name: &str) -> ServiceId {
         ServiceId::new("east", "shop", name)
     }
 
     fn published_service(name: &str, is_there: bool) -> PublishedService {
         PublishedService {
-            service: id(name),
+            service: service_id(name),
             facts: is_there.then(ServiceFacts::default),
             readings: Readings::default(),
         }
@@ -124,7 +127,7 @@ mod tests {
         let facts = known.facts.unwrap();
         assert_eq!(
             (facts.seq, facts.services.keys().collect::<Vec<_>>()),
-            (2, vec![&id("cart")])
+            (2, vec![&service_id("cart")])
         );
     }
 

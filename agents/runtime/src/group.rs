@@ -3,14 +3,14 @@
 use crate::agent::{Agent, StepInputs};
 use crate::cluster::ClusterView;
 use crate::left_open::resolve_incidents_from_before_restart;
-use crate::{AgentPorts, AgentProfile, AgentSettings, Case};
+use crate::{AgentPorts, AgentProfile, AgentSettings, IncidentCase};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::{ClusterName, IncidentId, ServiceId};
 use picket_core::ports::{
     Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
 };
 use picket_core::time::Timestamp;
-use picket_detection::{Detector, Learned, UnattributedSignals};
+use picket_detection::{Detector, LearnedServiceState, UnattributedSignals};
 use std::collections::BTreeMap;
 
 /// Number of finished ledger entries to fetch when the agent has fallen too far behind to watch for
@@ -58,15 +58,18 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         }
     }
 
-    pub fn cases(&self) -> impl Iterator<Item = (&IncidentId, &Case)> {
+    pub fn cases(&self) -> impl Iterator<Item = (&IncidentId, &IncidentCase)> {
         self.agents.iter().flat_map(|agent| &agent.cases)
     }
 
     /// Returns the telemetry that belongs to no workload, by cluster, sender and reason.
-    pub fn unattributed(&self) -> impl Iterator<Item = (&ClusterName, UnattributedSignals)> {
-        self.clusters
-            .iter()
-            .flat_map(|(cluster, view)| view.unattributed().map(move |signals| (cluster, signals)))
+    pub fn unattributed_signals(
+        &self,
+    ) -> impl Iterator<Item = (&ClusterName, UnattributedSignals)> {
+        self.clusters.iter().flat_map(|(cluster, view)| {
+            view.unattributed_signals()
+                .map(move |signals| (cluster, signals))
+        })
     }
 
     /// Returns the detectors that have caught up with their cluster's telemetry.
@@ -77,15 +80,15 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let live = self
             .clusters
             .iter()
-            .filter(move |(_, view)| view.is_live(now));
+            .filter(move |(_, view)| view.is_telemetry_current(now));
         live.map(|(cluster, view)| (cluster, &view.detector))
     }
 
     /// Restores the detectors' learned state that was stored before a restart.
-    pub fn restore(&mut self, stored: Vec<(ServiceId, Learned)>) {
+    pub fn restore_detector_state(&mut self, stored: Vec<(ServiceId, LearnedServiceState)>) {
         for (service, learned) in stored {
             if let Some(view) = self.clusters.get_mut(&service.cluster) {
-                view.detector.restore(service, learned);
+                view.detector.restore_learned_state(service, learned);
             }
         }
     }
@@ -94,7 +97,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
     ///
     /// # Errors
     /// Returns an error if the bus does not take the record. The next one then contains the text.
-    pub async fn set_seen_before(
+    pub async fn attach_incident_history(
         &mut self,
         id: &IncidentId,
         text: Option<String>,
@@ -129,7 +132,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         } else {
             None
         };
-        self.detect(now).await?;
+        self.detect_incidents(now).await?;
         if has_work {
             for agent in &mut self.agents {
                 agent.experience.refresh(&agent.ports.bus).await?;
@@ -166,12 +169,12 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         Ok((entries, page.revision))
     }
 
-    async fn detect(&mut self, now: Timestamp) -> PortResult<()> {
+    async fn detect_incidents(&mut self, now: Timestamp) -> PortResult<()> {
         for (cluster, view) in &mut self.clusters {
             let bus = &self.agents[0].ports.bus;
             view.refresh(bus).await?;
-            let events = view.detect(bus, &self.settings, now).await?;
-            if !view.is_live(now) {
+            let events = view.detect_incidents(bus, &self.settings, now).await?;
+            if !view.is_telemetry_current(now) {
                 continue;
             }
             // The correlator reports each event once, so an error must not drop the remaining ones.
@@ -208,7 +211,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::EarlyPolicy;
+    use crate::AgentPolicyCheck;
     use picket_adapters::in_memory::InMemoryBus;
     use picket_core::coordination::{Answer, Command, CoordinatorStatus, WatchPage};
     use picket_core::diagnosis::Diagnosis;
@@ -270,7 +273,7 @@ mod tests {
                 monthly_saving_usd: |_, _| None,
                 patient: false,
             };
-            let policy = EarlyPolicy {
+            let policy = AgentPolicyCheck {
                 rules: LimitRules::default(),
             };
             (

@@ -1,7 +1,7 @@
 //! Resolves incidents that were left open before this agent restarted. No other component would
 //! resolve them.
 
-use super::case::Case;
+use super::case::IncidentCase;
 use picket_core::ids::{AgentKind, ClusterName, IncidentId};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
@@ -21,7 +21,7 @@ pub(super) async fn resolve_incidents_from_before_restart<B: Bus>(
     bus: &B,
     kind: AgentKind,
     cluster: &ClusterName,
-    known: &BTreeMap<IncidentId, Case>,
+    known: &BTreeMap<IncidentId, IncidentCase>,
     now: Timestamp,
 ) -> PortResult<()> {
     for value in bus.latest(IncidentRecord::TOPIC_PREFIX, 0).await? {
@@ -105,7 +105,7 @@ mod tests {
         }
         let known = BTreeMap::from([(
             "known".into(),
-            Case::new(incident("known", mine, "east"), Timestamp(0), Timestamp(0)),
+            IncidentCase::new(incident("known", mine, "east"), Timestamp(0), Timestamp(0)),
         )]);
         resolve_incidents_from_before_restart(&bus, mine, &"east".into(), &known, Timestamp(9))
             .await

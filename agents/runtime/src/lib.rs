@@ -16,7 +16,7 @@ mod left_open;
 mod rollouts;
 mod settings;
 
-pub use case::Case;
-pub use early_policy::EarlyPolicy;
+pub use case::IncidentCase;
+pub use early_policy::AgentPolicyCheck;
 pub use group::AgentGroup;
 pub use settings::{AgentPorts, AgentProfile, AgentSettings, FindAnomalies};

@@ -5,7 +5,7 @@ use picket_core::incident::{ChangeEvent, ChangeKind};
 use picket_core::revisions::RevisionHistory;
 
 /// Telemetry may date a rollout this much earlier than the API server, because clocks differ.
-const CLOCK_SLACK_MS: i64 = 120_000;
+const CLOCK_SKEW_TOLERANCE_MS: i64 = 120_000;
 
 /// Returns the rollout of the current revision, unless telemetry has reported it.
 pub(crate) fn unreported_rollout(
@@ -22,7 +22,7 @@ pub(crate) fn unreported_rollout(
     let is_reported = reported.iter().any(|change| {
         change.service == *service
             && change.kind == ChangeKind::Deployment
-            && at.since_ms(change.at) < CLOCK_SLACK_MS
+            && at.since_ms(change.at) < CLOCK_SKEW_TOLERANCE_MS
     });
     (is_release && !is_reported).then(|| ChangeEvent {
         service: service.clone(),
@@ -42,7 +42,7 @@ mod tests {
     fn adds_only_releases_that_telemetry_missed() {
         let revision = |number, image, hour: i64| Revision {
             number,
-            template: TemplateId::of(image),
+            template: TemplateId::from_template(image),
             created: Some(Timestamp(hour * 3_600_000)),
             ready_since: None,
         };

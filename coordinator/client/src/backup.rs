@@ -1,7 +1,7 @@
 //! Downloads backups of the coordinator's state.
 
 use crate::CoordinatorClient;
-use crate::client::Call;
+use crate::client::ApiCall;
 use picket_core::ports::PortResult;
 
 /// Maximum size of a backup.
@@ -19,7 +19,7 @@ impl CoordinatorClient {
     /// sends a backup.
     pub async fn backup(&self) -> PortResult<Vec<u8>> {
         self.call_for_bytes(
-            &Call::Read {
+            &ApiCall::Read {
                 path: "/v1/backup",
                 query: &[],
                 server_waits_ms: BACKUP_EXTRA_TIMEOUT_MS,

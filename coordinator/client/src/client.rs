@@ -7,7 +7,7 @@ use crate::identity;
 use crate::once::SingleUseIds;
 use crate::route::NodeSelector;
 use bytes::Bytes;
-use picket_coordinator_transport::client::{COMMAND_MAX_BYTES, answer, read_answer};
+use picket_coordinator_transport::client::{COMMAND_MAX_BYTES, answer, decode_answer};
 use picket_core::coordination::{
     Answer, Command, CoordinatorStatus, LedgerEntry, Request, WatchPage,
 };
@@ -24,7 +24,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::Instant;
 
-const BACKOFF: Backoff = Backoff {
+const RETRY_BACKOFF: Backoff = Backoff {
     first_ms: 20,
     max_ms: 1_000,
 };
@@ -32,7 +32,7 @@ const BACKOFF: Backoff = Backoff {
 /// whole deadline of the call.
 const ATTEMPT_TIMEOUT_MS: u64 = 6_000;
 /// Maximum size of a response.
-const ANSWER_MAX_BYTES: usize = 64 << 20;
+const RESPONSE_MAX_BYTES: usize = 64 << 20;
 
 /// The coordinator's nodes and the caller's credentials.
 #[derive(Clone)]
@@ -53,7 +53,7 @@ pub struct ClientConfig {
 /// each node, one for commands and one for all other calls.
 #[derive(Clone)]
 pub struct CoordinatorClient {
-    inner: Arc<Inner>,
+    inner: Arc<SharedClientState>,
 }
 
 impl std::fmt::Debug for CoordinatorClient {
@@ -65,7 +65,7 @@ impl std::fmt::Debug for CoordinatorClient {
     }
 }
 
-struct Inner {
+struct SharedClientState {
     http: reqwest::Client,
     /// One per node, in the order of `route`.
     connections: Vec<NodeConnection>,
@@ -76,7 +76,7 @@ struct Inner {
 }
 
 /// One request to the coordinator's API. The client may need several attempts to complete it.
-pub(crate) enum Call<'a> {
+pub(crate) enum ApiCall<'a> {
     Submit {
         id: &'a RequestId,
         text: Bytes,
@@ -89,7 +89,7 @@ pub(crate) enum Call<'a> {
     },
 }
 
-impl Call<'_> {
+impl ApiCall<'_> {
     fn path(&self) -> &str {
         match self {
             Self::Submit { .. } => "/v1/submit",
@@ -155,7 +155,7 @@ impl CoordinatorClient {
             .map(|address| NodeConnection::new(address, connector.clone()))
             .collect();
         Ok(Self {
-            inner: Arc::new(Inner {
+            inner: Arc::new(SharedClientState {
                 http,
                 connections,
                 route,
@@ -208,7 +208,7 @@ impl CoordinatorClient {
             });
         }
         let path = format!("/v1/permits/{entry}");
-        self.call(&Call::Read {
+        self.call(&ApiCall::Read {
             path: &path,
             query: &[],
             server_waits_ms: 0,
@@ -225,14 +225,14 @@ impl CoordinatorClient {
     /// # Errors
     /// Same as [`Coordinator::submit`].
     pub async fn submit_once(&self, command: Command) -> PortResult<Answer> {
-        let id = self.next_id();
+        let id = self.next_request_id();
         let answer = self.submit(id.clone(), command).await?;
         self.mark_answered(id);
         Ok(answer)
     }
 
     /// Returns a new, unique request id.
-    pub(crate) fn next_id(&self) -> RequestId {
+    pub(crate) fn next_request_id(&self) -> RequestId {
         self.inner.once.generate()
     }
 
@@ -242,7 +242,7 @@ impl CoordinatorClient {
             let client = self.clone();
             // If this fails, the coordinator drops the answers once they are old enough.
             let _forgetting =
-                tokio::spawn(async move { client.submit(client.next_id(), forget).await });
+                tokio::spawn(async move { client.submit(client.next_request_id(), forget).await });
         }
     }
 
@@ -251,7 +251,7 @@ impl CoordinatorClient {
     /// # Errors
     /// `Unavailable` or `Timeout` if no node answers.
     pub async fn policy(&self) -> PortResult<Policy> {
-        self.call(&Call::Read {
+        self.call(&ApiCall::Read {
             path: "/v1/policy",
             query: &[],
             server_waits_ms: 0,
@@ -259,8 +259,8 @@ impl CoordinatorClient {
         .await
     }
 
-    pub(crate) async fn call<T: DeserializeOwned>(&self, call: &Call<'_>) -> PortResult<T> {
-        let answer = self.call_for_bytes(call, ANSWER_MAX_BYTES).await?;
+    pub(crate) async fn call<T: DeserializeOwned>(&self, call: &ApiCall<'_>) -> PortResult<T> {
+        let answer = self.call_for_bytes(call, RESPONSE_MAX_BYTES).await?;
         serde_json::from_slice(&answer).map_err(|e| PortError::Damaged {
             what: format!("the answer to {}", call.name()),
             why: e.to_string(),
@@ -269,12 +269,12 @@ impl CoordinatorClient {
 
     pub(crate) async fn call_for_bytes(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         max_bytes: usize,
     ) -> PortResult<Vec<u8>> {
         let name = call.name();
         tracing::trace!(call = name, "calling the coordinator");
-        let waits_ms = if let Call::Read {
+        let waits_ms = if let ApiCall::Read {
             server_waits_ms, ..
         } = call
         {
@@ -302,7 +302,7 @@ impl CoordinatorClient {
             let pause = self.retry_delay(failures, &attempt.error);
             if Instant::now() + pause >= deadline {
                 // An earlier attempt may have been applied, so the outcome is unknown.
-                let unknown = maybe_done && !matches!(call, Call::Read { .. });
+                let unknown = maybe_done && !matches!(call, ApiCall::Read { .. });
                 return Err(if unknown {
                     PortError::Timeout { what: name }
                 } else {
@@ -321,12 +321,12 @@ impl CoordinatorClient {
             PortError::Full { retry_after_ms, .. } => Some(Duration::from_millis(*retry_after_ms)),
             _ => None,
         };
-        BACKOFF.delay_after(failures, requested, draw)
+        RETRY_BACKOFF.delay_after(failures, requested, draw)
     }
 
     async fn attempt_call(
         &self,
-        call: &Call<'_>,
+        call: &ApiCall<'_>,
         name: &str,
         node: usize,
         timeout: Duration,
@@ -335,11 +335,11 @@ impl CoordinatorClient {
         let route = &self.inner.route;
         let url = format!("{}{}", route.url(node), call.path());
         let request = match call {
-            Call::Submit { text, .. } => {
+            ApiCall::Submit { text, .. } => {
                 return self.attempt_command(text, name, node, timeout).await;
             }
-            Call::ChangeMembers(body) => self.inner.http.post(url).json(body),
-            Call::Read { query, .. } => self.inner.http.get(url).query(query),
+            ApiCall::ChangeMembers(body) => self.inner.http.post(url).json(body),
+            ApiCall::Read { query, .. } => self.inner.http.get(url).query(query),
         };
         let on_error = |e: reqwest::Error| {
             route.record_failure(node, Instant::now());
@@ -388,7 +388,7 @@ impl CoordinatorClient {
                     }
                 }
             })?;
-        let Some((leader, payload)) = read_answer(answered.body) else {
+        let Some((leader, payload)) = decode_answer(answered.body) else {
             return Err(FailedAttempt::from_status(502, &[], name));
         };
         if answered.kind != answer::DONE {
@@ -419,7 +419,7 @@ impl Coordinator for CoordinatorClient {
                 text.len()
             )));
         }
-        self.call(&Call::Submit {
+        self.call(&ApiCall::Submit {
             id: &request.request_id,
             text: text.into(),
         })
@@ -427,7 +427,7 @@ impl Coordinator for CoordinatorClient {
     }
 
     async fn status(&self) -> PortResult<CoordinatorStatus> {
-        self.call(&Call::Read {
+        self.call(&ApiCall::Read {
             path: "/v1/status",
             query: &[],
             server_waits_ms: 0,
@@ -437,7 +437,7 @@ impl Coordinator for CoordinatorClient {
 
     async fn entries(&self, settled_max: usize) -> PortResult<Vec<LedgerEntry>> {
         let query = [("settled_max", settled_max.to_string())];
-        self.call(&Call::Read {
+        self.call(&ApiCall::Read {
             path: "/v1/entries",
             query: &query,
             server_waits_ms: 0,
@@ -450,7 +450,7 @@ impl Coordinator for CoordinatorClient {
             ("revision", revision.to_string()),
             ("wait_ms", wait_ms.to_string()),
         ];
-        self.call(&Call::Read {
+        self.call(&ApiCall::Read {
             path: "/v1/watch",
             query: &query,
             server_waits_ms: wait_ms.min(30_000),

@@ -86,7 +86,7 @@ impl NodeConnection {
         stream.set_nodelay(true)?;
         Ok(Connection::start(
             self.tls.connect(name, stream).await?,
-            FrameReader::up_to(FRAME_MAX_BYTES),
+            FrameReader::with_max_frame_bytes(FRAME_MAX_BYTES),
         ))
     }
 
@@ -107,22 +107,22 @@ impl NodeConnection {
             .map_err(CallError::Failed)?;
         tokio::select! {
             biased;
-            answer = sent.answer(timeout.saturating_sub(begun.elapsed())) => answer.map_err(CallError::Failed),
-            never = ping(&connection) => match never {},
+            answer = sent.wait_for_answer(timeout.saturating_sub(begun.elapsed())) => answer.map_err(CallError::Failed),
+            never = ping_periodically(&connection) => match never {},
         }
     }
 }
 
 /// Pings the node periodically. If a ping gets no answer, the connection is closed, and every
 /// call waiting on it fails.
-async fn ping(connection: &Arc<Connection>) -> Infallible {
+async fn ping_periodically(connection: &Arc<Connection>) -> Infallible {
     loop {
         tokio::time::sleep(PING_INTERVAL).await;
         if let Ok(ping) =
             connection.send(call_kind::PING, |_: &mut Vec<u8>| Ok::<_, Infallible>(()))
         {
             // The waiting call sees the closed connection.
-            let _ = ping.answer(PING_TIMEOUT).await;
+            let _ = ping.wait_for_answer(PING_TIMEOUT).await;
         }
     }
 }
@@ -130,7 +130,7 @@ async fn ping(connection: &Arc<Connection>) -> Infallible {
 impl Drop for NodeConnection {
     fn drop(&mut self) {
         if let Some(connection) = self.lock_connection().take() {
-            connection.end("the client closed the connection".to_owned());
+            connection.close_with_reason("the client closed the connection".to_owned());
         }
     }
 }

@@ -6,7 +6,7 @@ use serde::Deserialize;
 
 /// The body of an error response.
 #[derive(Debug, Default, Deserialize)]
-pub(crate) struct Problem {
+pub(crate) struct ErrorResponseBody {
     #[serde(default)]
     what: String,
     #[serde(default)]
@@ -29,7 +29,7 @@ pub(crate) struct FailedAttempt {
 impl FailedAttempt {
     /// Handles a response with an error status.
     pub(crate) fn from_status(status: u16, body: &[u8], call: &str) -> Self {
-        let problem: Problem = serde_json::from_slice(body).unwrap_or_default();
+        let problem: ErrorResponseBody = serde_json::from_slice(body).unwrap_or_default();
         let what = if problem.what.is_empty() {
             call.to_owned()
         } else {
@@ -85,9 +85,9 @@ impl FailedAttempt {
             };
         }
         if error.is_connect() {
-            Self::unreachable(&root_cause(error), endpoint)
+            Self::from_unreachable_node(&root_cause(error), endpoint)
         } else {
-            Self::disconnected(&root_cause(error), endpoint)
+            Self::from_lost_connection(&root_cause(error), endpoint)
         }
     }
 
@@ -95,14 +95,14 @@ impl FailedAttempt {
     pub(crate) fn from_dial_error(error: &std::io::Error, call: &str, endpoint: &str) -> Self {
         match certificate_rejection_reason(error) {
             Some(why) => Self::from_rejected_certificate(&why, call, endpoint),
-            None => Self::unreachable(&error.to_string(), endpoint),
+            None => Self::from_unreachable_node(&error.to_string(), endpoint),
         }
     }
 
     /// Handles a command whose connection failed or timed out before the answer arrived.
     pub(crate) fn from_call_failure(lost: CallFailure, call: &str, endpoint: &str) -> Self {
         match lost {
-            CallFailure::NotSent(why) => Self::unreachable(&why, endpoint),
+            CallFailure::NotSent(why) => Self::from_unreachable_node(&why, endpoint),
             CallFailure::Timeout(_) => Self {
                 error: PortError::Timeout {
                     what: call.to_owned(),
@@ -112,7 +112,7 @@ impl FailedAttempt {
             },
             CallFailure::Ended(why) => match find_certificate_alert(&why) {
                 Some(why) => Self::from_rejected_certificate(&why, call, endpoint),
-                None => Self::disconnected(&why, endpoint),
+                None => Self::from_lost_connection(&why, endpoint),
             },
         }
     }
@@ -130,7 +130,7 @@ impl FailedAttempt {
         }
     }
 
-    fn unreachable(why: &str, endpoint: &str) -> Self {
+    fn from_unreachable_node(why: &str, endpoint: &str) -> Self {
         let why = format!("{endpoint} cannot be reached: {why}");
         Self {
             error: PortError::Unavailable {
@@ -142,7 +142,7 @@ impl FailedAttempt {
         }
     }
 
-    fn disconnected(why: &str, endpoint: &str) -> Self {
+    fn from_lost_connection(why: &str, endpoint: &str) -> Self {
         let why = format!("the connection to {endpoint} was lost: {why}");
         Self {
             error: PortError::Unavailable {

@@ -1,7 +1,7 @@
 //! Lists and changes the coordinator's own nodes.
 
 use crate::CoordinatorClient;
-use crate::client::Call;
+use crate::client::ApiCall;
 use picket_core::ids::RequestId;
 use picket_core::membership::{MemberChange, MemberRequest, MembersView};
 use picket_core::ports::PortResult;
@@ -12,7 +12,7 @@ impl CoordinatorClient {
     /// # Errors
     /// `Unavailable` or `Timeout` if no node answers.
     pub async fn members(&self) -> PortResult<MembersView> {
-        self.call(&Call::Read {
+        self.call(&ApiCall::Read {
             path: "/v1/members",
             query: &[],
             server_waits_ms: 0,
@@ -31,7 +31,10 @@ impl CoordinatorClient {
         request_id: RequestId,
         change: MemberChange,
     ) -> PortResult<MembersView> {
-        self.call(&Call::ChangeMembers(&MemberRequest { request_id, change }))
-            .await
+        self.call(&ApiCall::ChangeMembers(&MemberRequest {
+            request_id,
+            change,
+        }))
+        .await
     }
 }

@@ -56,14 +56,14 @@ impl NodeSelector {
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, NodeSelectorState> {
+    fn lock_state(&self) -> MutexGuard<'_, NodeSelectorState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the node to call first: the last known leader, or the next node
     /// that did not fail recently.
     pub(crate) fn preferred_node(&self, now: Instant) -> usize {
-        let state = self.state();
+        let state = self.lock_state();
         let nodes = self.endpoints.len();
         let mut in_turn = (0..nodes).map(|n| (state.first + n) % nodes);
         in_turn
@@ -92,7 +92,7 @@ impl NodeSelector {
     pub(crate) fn record_answer(&self, node: usize, leader: Option<&str>, now: Instant) {
         let named =
             leader.and_then(|address| self.endpoints.iter().position(|e| e.address == address));
-        let mut state = self.state();
+        let mut state = self.lock_state();
         state.failed[node] = None;
         state.first = named
             .filter(|n| !state.failed_recently(*n, now))
@@ -101,7 +101,7 @@ impl NodeSelector {
 
     /// Records that the node did not answer.
     pub(crate) fn record_failure(&self, node: usize, now: Instant) {
-        self.state().failed[node] = Some(now);
+        self.lock_state().failed[node] = Some(now);
     }
 }
 

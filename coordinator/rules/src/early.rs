@@ -24,12 +24,12 @@ struct CachedRules {
 /// A policy that checks the hard limits first and, if they allow the proposal, the user's rules.
 /// Clones share the same rules.
 #[derive(Clone)]
-pub struct EarlyRules<P> {
+pub struct AgentSideRuleCheck<P> {
     limits: P,
     cached: Arc<Mutex<CachedRules>>,
 }
 
-impl<P> EarlyRules<P> {
+impl<P> AgentSideRuleCheck<P> {
     /// Starts without rules. Until [`Self::update`] is called, only the hard
     /// limits are checked here.
     pub fn new(limits: P) -> Self {
@@ -47,14 +47,14 @@ impl<P> EarlyRules<P> {
             cached.rules = policy
                 .rules
                 .get(&agent)
-                .and_then(|text| RuleSet::read(text, policy.version).ok())
+                .and_then(|text| RuleSet::parse(text, policy.version).ok())
                 .map(Arc::new);
         }
         (cached.version, cached.phase) = (Some(policy.version), phase);
     }
 }
 
-impl<P: SafetyPolicyEngine> SafetyPolicyEngine for EarlyRules<P> {
+impl<P: SafetyPolicyEngine> SafetyPolicyEngine for AgentSideRuleCheck<P> {
     fn check(&self, proposal: &Proposal, facts: &ClusterFacts, now: Timestamp) -> Vec<Violation> {
         let broken = self.limits.check(proposal, facts, now);
         let (rules, phase) = {
@@ -69,7 +69,7 @@ impl<P: SafetyPolicyEngine> SafetyPolicyEngine for EarlyRules<P> {
             cost_pods(RolloutCost::Strategy, &proposal.action, service)
         });
         rules
-            .ask(&RuleQuestion::about(
+            .evaluate(&RuleQuestion::for_proposal(
                 proposal,
                 proposal.severity,
                 phase,

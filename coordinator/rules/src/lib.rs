@@ -11,7 +11,7 @@ mod set;
 #[cfg(test)]
 mod tests;
 
-pub use early::EarlyRules;
+pub use early::AgentSideRuleCheck;
 pub use set::{RuleError, RuleSet};
 
 use picket_core::ids::AgentKind;
@@ -21,7 +21,7 @@ pub const SCHEMA: &str = include_str!("../policies/picket.cedarschema");
 
 /// Returns the default rules for an agent, as a starting point for the user's own.
 #[must_use]
-pub const fn shipped(agent: AgentKind) -> &'static str {
+pub const fn default_rules(agent: AgentKind) -> &'static str {
     match agent {
         AgentKind::Sre => include_str!("../policies/sre.cedar"),
         AgentKind::FinOps => include_str!("../policies/finops.cedar"),

@@ -41,7 +41,7 @@ impl RuleSet {
     ///
     /// # Errors
     /// Returns a [`RuleError`] that says what is wrong and where.
-    pub fn read(text: &str, version: u64) -> Result<Self, RuleError> {
+    pub fn parse(text: &str, version: u64) -> Result<Self, RuleError> {
         if text.len() > RULES_BYTES_MAX {
             return Err(RuleError::TooLong { bytes: text.len() });
         }
@@ -68,16 +68,16 @@ impl RuleSet {
 
     /// Returns the name of each rule: its `@id("…")`, or Cedar's own id if it has none.
     #[must_use]
-    pub fn names(&self) -> Vec<String> {
+    pub fn rule_names(&self) -> Vec<String> {
         self.rules
             .policies()
-            .map(|rule| self.name(rule.id()))
+            .map(|rule| self.rule_name(rule.id()))
             .collect()
     }
 
     /// Evaluates the rules for a proposed action.
     #[must_use]
-    pub fn ask(&self, question: &RuleQuestion) -> RuleAnswer {
+    pub fn evaluate(&self, question: &RuleQuestion) -> RuleAnswer {
         let no = |why: String| RuleAnswer {
             policy_version: self.version,
             allowed: false,
@@ -97,7 +97,7 @@ impl RuleSet {
         let mut by: Vec<String> = response
             .diagnostics()
             .reason()
-            .map(|id| self.name(id))
+            .map(|id| self.rule_name(id))
             .collect();
         by.sort_unstable();
         RuleAnswer {
@@ -109,7 +109,7 @@ impl RuleSet {
     }
 
     /// Returns a rule's `@id("…")`, or Cedar's own id if it has none.
-    fn name(&self, id: &PolicyId) -> String {
+    fn rule_name(&self, id: &PolicyId) -> String {
         self.rules
             .annotation(id, "id")
             .map_or_else(|| id.to_string(), ToOwned::to_owned)

@@ -36,7 +36,7 @@ fn sample_question() -> RuleQuestion {
 }
 
 fn parse_rules(text: &str) -> RuleSet {
-    RuleSet::read(text, 7).unwrap()
+    RuleSet::parse(text, 7).unwrap()
 }
 
 const PERMIT_ALL_RULE: &str = r#"@id("all") permit (principal, action, resource);"#;
@@ -46,7 +46,7 @@ fn forbidden_when(condition: &str, question: &RuleQuestion) -> bool {
     let answer = parse_rules(&format!(
         r#"{PERMIT_ALL_RULE} @id("no") forbid (principal, action, resource) when {{ {condition} }};"#
     ))
-    .ask(question);
+    .evaluate(question);
     assert_eq!(answer.errors, Vec::<String>::new(), "{condition}");
     assert_eq!(
         answer.by,
@@ -104,9 +104,12 @@ fn rules_can_read_schema_attributes() {
 
 #[test]
 fn denies_by_default_and_on_error() {
-    let answer = parse_rules("").ask(&sample_question());
+    let answer = parse_rules("").evaluate(&sample_question());
     assert!(
-        !answer.allowed && answer.why().contains("none of the user's rules permits it"),
+        !answer.allowed
+            && answer
+                .explanation()
+                .contains("none of the user's rules permits it"),
         "{answer:?}"
     );
     assert_eq!(answer.violation().unwrap().rule, LimitRule::UserPolicy);
@@ -116,11 +119,11 @@ fn denies_by_default_and_on_error() {
         "{PERMIT_ALL_RULE} forbid (principal, action, resource) when {{ resource.dependants * \
          9223372036854775807 > 0 }};"
     );
-    let answer = parse_rules(&overflow).ask(&sample_question());
+    let answer = parse_rules(&overflow).evaluate(&sample_question());
     assert!(
         !answer.allowed
             && !answer.errors.is_empty()
-            && answer.why().contains("could not be evaluated"),
+            && answer.explanation().contains("could not be evaluated"),
         "{answer:?}"
     );
     assert_eq!(answer.policy_version, 7);
@@ -144,7 +147,7 @@ fn invalid_confidence_counts_as_zero() {
 
 #[test]
 fn rejects_invalid_rules() {
-    let wrong = |text: &str| RuleSet::read(text, 1).unwrap_err();
+    let wrong = |text: &str| RuleSet::parse(text, 1).unwrap_err();
     assert!(matches!(
         wrong("permit (principal, action, resource"),
         RuleError::Unreadable(_)
@@ -176,11 +179,11 @@ fn rejects_invalid_rules() {
 }
 
 #[test]
-fn shipped_rules_forbid_expected_actions() {
+fn default_rules_forbid_expected_actions() {
     for agent in AgentKind::ALL {
         assert!(
-            parse_rules(shipped(agent))
-                .ask(&RuleQuestion {
+            parse_rules(default_rules(agent))
+                .evaluate(&RuleQuestion {
                     agent,
                     tier: 2,
                     dependants: 1,
@@ -191,8 +194,8 @@ fn shipped_rules_forbid_expected_actions() {
         );
     }
     let by = |agent, change: fn(RuleQuestion) -> RuleQuestion| {
-        parse_rules(shipped(agent))
-            .ask(&change(RuleQuestion {
+        parse_rules(default_rules(agent))
+            .evaluate(&change(RuleQuestion {
                 agent,
                 ..sample_question()
             }))
@@ -237,8 +240,8 @@ fn shipped_rules_forbid_expected_actions() {
         ["nobody-cuts-off-what-many-depend-on"]
     );
     assert_eq!(
-        parse_rules(shipped(AgentKind::Sre))
-            .ask(&RuleQuestion {
+        parse_rules(default_rules(AgentKind::Sre))
+            .evaluate(&RuleQuestion {
                 agent: AgentKind::FinOps,
                 ..sample_question()
             })
@@ -256,8 +259,8 @@ impl SafetyPolicyEngine for NoLimits {
 }
 
 #[test]
-fn early_check_uses_current_rules() {
-    let early = EarlyRules::new(NoLimits);
+fn agent_side_check_uses_current_rules() {
+    let early = AgentSideRuleCheck::new(NoLimits);
     let service = ServiceId::new("east", "shop", "cart");
     let proposal = Proposal {
         id: "p".into(),
@@ -311,7 +314,7 @@ fn early_check_uses_current_rules() {
     };
     early.update(
         AgentKind::Sre,
-        &policy(1, shipped(AgentKind::Sre)),
+        &policy(1, default_rules(AgentKind::Sre)),
         Phase::Assist,
     );
     assert_eq!(

@@ -1,7 +1,7 @@
 //! Route for downloading a backup of the whole state.
 
 use super::error::Problem;
-use super::openapi::{DocumentedRoute, Operation};
+use super::openapi::{DocumentedRoute, OperationDoc};
 use super::{Caller, Node, reads};
 use crate::backup::{Backup, BackupMetadata};
 use axum::extract::State;
@@ -15,10 +15,10 @@ use std::sync::Arc;
 const CALL_NAME: &str = "backup";
 
 pub(super) fn documented_routes() -> Vec<DocumentedRoute> {
-    let operation = Operation::get::<Vec<u8>>(
+    let operation = OperationDoc::get::<Vec<u8>>(
         "Downloads the whole state as a backup file. Requires a human principal.",
     )
-    .bytes();
+    .with_binary_response();
     vec![DocumentedRoute {
         path: "/v1/backup",
         handler: get(download_backup),
@@ -42,7 +42,7 @@ async fn download_backup(
         .backing_up
         .try_acquire()
         .map_err(|_| Problem::too_many_calls(CALL_NAME))?;
-    reads::linearize(&node, CALL_NAME).await?;
+    reads::wait_for_read_index(&node, CALL_NAME).await?;
     let state = node.machine.read(Clone::clone);
     let status = state.status();
     let taken = BackupMetadata {

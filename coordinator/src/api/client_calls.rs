@@ -3,7 +3,7 @@
 use super::Node;
 use super::error::Problem;
 use super::submitted::{SubmitResult, handle_submit};
-use picket_coordinator_transport::client::{COMMAND_MAX_BYTES, answer, call_kind, put_answer};
+use picket_coordinator_transport::client::{COMMAND_MAX_BYTES, answer, call_kind, encode_answer};
 use picket_coordinator_transport::frame::{self, Frame, FrameReader};
 use picket_coordinator_transport::serve::{self, AnswerFrame, AnswerFuture};
 use picket_core::ids::Principal;
@@ -23,7 +23,7 @@ pub(super) async fn serve(
     principal: Principal,
     stream: impl AsyncRead + AsyncWrite + Unpin,
 ) -> Result<(), String> {
-    let incoming = FrameReader::up_to(COMMAND_MAX_BYTES + frame::HEAD_BYTES);
+    let incoming = FrameReader::with_max_frame_bytes(COMMAND_MAX_BYTES + frame::HEADER_BYTES);
     serve::run(stream, incoming, Some(IDLE_TIMEOUT), |frame| {
         start_call(node.clone(), principal.clone(), frame)
     })
@@ -40,7 +40,7 @@ fn start_call(
             call_kind::SUBMIT => encode_result(handle_submit(&node, principal, body).await),
             call_kind::PING => AnswerFrame {
                 kind: answer::DONE,
-                body: put_answer(None, &[]),
+                body: encode_answer(None, &[]),
             },
             other => encode_problem(
                 None,
@@ -58,16 +58,16 @@ fn encode_result(SubmitResult { answer, leader }: SubmitResult) -> AnswerFrame {
     match payload {
         Ok(payload) => AnswerFrame {
             kind: answer::DONE,
-            body: put_answer(leader, &payload),
+            body: encode_answer(leader, &payload),
         },
         Err(why) => encode_problem(leader, &why),
     }
 }
 
 fn encode_problem(leader: Option<&str>, problem: &Problem) -> AnswerFrame {
-    problem.count();
+    problem.record_in_metrics();
     AnswerFrame {
         kind: answer::PROBLEM,
-        body: put_answer(leader, &problem.to_bytes()),
+        body: encode_answer(leader, &problem.to_bytes()),
     }
 }

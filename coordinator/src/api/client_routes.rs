@@ -1,7 +1,7 @@
 //! HTTP routes open to every caller with a certificate.
 
 use super::error::Problem;
-use super::openapi::{self, DocumentedRoute, Operation};
+use super::openapi::{self, DocumentedRoute, OperationDoc};
 use super::submitted::{SubmitResult, handle_submit};
 use super::{CLIENT_BODY_MAX_BYTES, Caller, Node, backup_route, member_routes, reads};
 use axum::extract::{DefaultBodyLimit, Path, Query, State};
@@ -34,8 +34,8 @@ fn documented_routes() -> Vec<DocumentedRoute> {
     vec![
         route(
             "/v1/submit",
-            post(submit),
-            Operation::post::<Request, Answer>(
+            post(submit_command),
+            OperationDoc::post::<Request, Answer>(
                 "Executes a command once per caller and request id: a retry gets the first \
                  answer. A follower returns the leader's address in the header `picket-leader`.",
             )
@@ -44,7 +44,7 @@ fn documented_routes() -> Vec<DocumentedRoute> {
         route(
             "/v1/status",
             get(get_status),
-            Operation::get::<CoordinatorStatus>(
+            OperationDoc::get::<CoordinatorStatus>(
                 "Returns the coordinator's status. The read is linearizable.",
             )
             .with_error_statuses(&[429, 503]),
@@ -52,7 +52,7 @@ fn documented_routes() -> Vec<DocumentedRoute> {
         route(
             "/v1/policy",
             get(get_policy),
-            Operation::get::<Policy>(
+            OperationDoc::get::<Policy>(
                 "Returns the limits, approvals and caps in force. The read is linearizable.",
             )
             .with_error_statuses(&[429, 503]),
@@ -60,45 +60,45 @@ fn documented_routes() -> Vec<DocumentedRoute> {
         route(
             "/v1/entries",
             get(list_entries),
-            Operation::get::<Vec<LedgerEntry>>(
+            OperationDoc::get::<Vec<LedgerEntry>>(
                 "Lists all open ledger entries and the newest ended ones, oldest first. The read \
                  is linearizable.",
             )
-            .query::<EntriesQuery>()
+            .with_query_parameters::<EntriesQuery>()
             .with_error_statuses(&[400, 429, 503]),
         ),
         route(
             "/v1/watch",
-            get(watch),
-            Operation::get::<WatchPage>(
+            get(watch_ledger),
+            OperationDoc::get::<WatchPage>(
                 "Returns the ledger's changes after a revision, in order and without gaps. Waits \
                  for the first change.",
             )
-            .query::<WatchQuery>()
+            .with_query_parameters::<WatchQuery>()
             .with_error_statuses(&[400, 429, 503]),
         ),
         route(
             "/v1/permits/{entry}",
             get(get_permit),
-            Operation::get::<Permit>(
+            OperationDoc::get::<Permit>(
                 "Returns the signed permit of a currently permitted entry. Only the actuator of \
                  its cluster may call this.",
             )
-            .path_parameter("entry")
+            .with_path_parameter("entry")
             .with_error_statuses(&[403, 404, 429, 503]),
         ),
         route(
             "/healthz",
             get(get_health),
-            Operation::get::<String>(
+            OperationDoc::get::<String>(
                 "Checks that this process responds. Does not check the Raft group.",
             )
-            .text(),
+            .with_text_response(),
         ),
         route(
             "/openapi.json",
             get(get_openapi_document),
-            Operation::get::<serde_json::Value>("This document."),
+            OperationDoc::get::<serde_json::Value>("This document."),
         ),
     ]
 }
@@ -112,17 +112,18 @@ fn all_documented_routes() -> Vec<DocumentedRoute> {
 }
 
 pub(super) fn routes() -> Router<Arc<Node>> {
-    openapi::router(all_documented_routes()).layer(DefaultBodyLimit::max(CLIENT_BODY_MAX_BYTES))
+    openapi::build_router(all_documented_routes())
+        .layer(DefaultBodyLimit::max(CLIENT_BODY_MAX_BYTES))
 }
 
 /// Returns the client API as an OpenAPI 3.1 document.
 #[must_use]
-pub fn document() -> serde_json::Value {
-    openapi::describe(&all_documented_routes())
+pub fn openapi_document() -> serde_json::Value {
+    openapi::build_document(&all_documented_routes())
 }
 
 async fn get_openapi_document() -> Json<serde_json::Value> {
-    Json(document())
+    Json(openapi_document())
 }
 
 /// Response header with the leader's address, sent when this node is not the leader. Clients send
@@ -134,7 +135,7 @@ type SubmitResponse = (
     Json<Answer>,
 );
 
-async fn submit(
+async fn submit_command(
     State(node): State<Arc<Node>>,
     Caller(principal): Caller,
     body: Bytes,
@@ -154,7 +155,7 @@ async fn get_status(
         .calls
         .try_acquire()
         .map_err(|_| Problem::too_many_calls("status"))?;
-    reads::linearize(&node, "status").await?;
+    reads::wait_for_read_index(&node, "status").await?;
     let mut status = node.machine.read(|state| state.status());
     status.leader = node.raft.current_leader().await;
     Ok(Json(status))
@@ -168,7 +169,7 @@ async fn get_policy(
         .calls
         .try_acquire()
         .map_err(|_| Problem::too_many_calls("policy"))?;
-    reads::linearize(&node, "policy").await?;
+    reads::wait_for_read_index(&node, "policy").await?;
     Ok(Json(node.machine.read(|state| state.policy())))
 }
 
@@ -188,7 +189,7 @@ async fn list_entries(
         .calls
         .try_acquire()
         .map_err(|_| Problem::too_many_calls("entries"))?;
-    reads::linearize(&node, "entries").await?;
+    reads::wait_for_read_index(&node, "entries").await?;
     Ok(Json(node.machine.read(|state| {
         state.entries(query.settled_max.min(SETTLED_ENTRIES_MAX))
     })))
@@ -203,7 +204,7 @@ struct WatchQuery {
     wait_ms: u64,
 }
 
-async fn watch(
+async fn watch_ledger(
     State(node): State<Arc<Node>>,
     Caller(principal): Caller,
     Query(query): Query<WatchQuery>,
@@ -213,7 +214,7 @@ async fn watch(
         .try_acquire()
         .map_err(|_| Problem::too_many_calls("watch"))?;
     let wait = Duration::from_millis(query.wait_ms.min(WATCH_WAIT_MAX_MS));
-    reads::watch(&node, &principal, query.revision, wait)
+    reads::wait_for_changes(&node, &principal, query.revision, wait)
         .await
         .map(Json)
 }
@@ -233,11 +234,11 @@ async fn get_permit(
         .calls
         .try_acquire()
         .map_err(|_| Problem::too_many_calls("permit"))?;
-    reads::linearize(&node, "permit").await?;
+    reads::wait_for_read_index(&node, "permit").await?;
     let entry = EntryId(entry);
     let found = node
         .machine
-        .read(|state| picket_state_machine::permit_for(state, &entry, &node.signing_key));
+        .read(|state| picket_state_machine::sign_permit_for(state, &entry, &node.signing_key));
     match found {
         Some(permit) if permit.body.cluster == cluster => Ok(Json(permit)),
         Some(_) => Err(Problem::forbidden(

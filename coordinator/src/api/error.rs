@@ -94,7 +94,7 @@ impl Problem {
     }
 
     /// Counts the problem in the metrics. Called once, when it is sent to a client.
-    pub(super) fn count(&self) {
+    pub(super) fn record_in_metrics(&self) {
         metrics::counter!("picket_coordinator_problems_total", "status" => self.status.to_string())
             .increment(1);
     }
@@ -125,7 +125,7 @@ impl Problem {
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
         let status = StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-        self.count();
+        self.record_in_metrics();
         (status, Json(self)).into_response()
     }
 }

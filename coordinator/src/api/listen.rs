@@ -44,7 +44,7 @@ pub async fn run(
         let accepted = tokio::select! {
             () = stop.cancelled() => break,
             Some(_) = connections.join_next() => continue,
-            accepted = accept(&listener, &handshakes) => accepted,
+            accepted = accept_connection(&listener, &handshakes) => accepted,
         };
         let Some((stream, handshake)) = accepted else {
             continue;
@@ -71,7 +71,7 @@ pub async fn run(
     connections.shutdown().await;
 }
 
-async fn accept(
+async fn accept_connection(
     listener: &TcpListener,
     handshakes: &Arc<Semaphore>,
 ) -> Option<(TcpStream, tokio::sync::OwnedSemaphorePermit)> {
@@ -112,7 +112,7 @@ async fn serve_connection(
     router: Router,
     node: Arc<Node>,
 ) -> Result<(), String> {
-    let Some(_slot) = slots.take(&caller.0) else {
+    let Some(_slot) = slots.try_reserve(&caller.0) else {
         metrics::counter!("picket_coordinator_connections_refused_total").increment(1);
         return Err(format!(
             "the connection limit for {} or for all clients is reached",

@@ -1,7 +1,7 @@
 //! Routes to list the group's members and to change them.
 
 use super::error::Problem;
-use super::openapi::{DocumentedRoute, Operation};
+use super::openapi::{DocumentedRoute, OperationDoc};
 use super::peer_calls::PeerCalls as _;
 use super::{Caller, Node, READ_TIMEOUT};
 use crate::membership;
@@ -20,7 +20,7 @@ pub(super) fn documented_routes() -> Vec<DocumentedRoute> {
         DocumentedRoute {
             path,
             handler: get(list_members),
-            operation: Operation::get::<MembersView>(
+            operation: OperationDoc::get::<MembersView>(
                 "Lists the coordinator's nodes, as the leader sees them.",
             )
             .with_error_statuses(&[429]),
@@ -28,7 +28,7 @@ pub(super) fn documented_routes() -> Vec<DocumentedRoute> {
         DocumentedRoute {
             path,
             handler: post(change_members),
-            operation: Operation::post::<MemberRequest, MembersView>(
+            operation: OperationDoc::post::<MemberRequest, MembersView>(
                 "Changes the group's members. Requires a human principal.",
             )
             .with_error_statuses(&[400, 403, 422, 429, 503, 504]),
@@ -51,7 +51,7 @@ async fn list_members(
         None => None,
     };
     Ok(Json(
-        seen_by_leader.unwrap_or_else(|| membership::view(&node)),
+        seen_by_leader.unwrap_or_else(|| membership::members_view(&node)),
     ))
 }
 
@@ -66,7 +66,7 @@ async fn change_members(
         .map_err(|_| Problem::too_many_calls(CALL_NAME))?;
     let request: MemberRequest = serde_json::from_slice(&body)
         .map_err(|e| Problem::bad_request(CALL_NAME, e.to_string()))?;
-    membership::change(&node, principal, request)
+    membership::change_members(&node, principal, request)
         .await
         .map(Json)
 }

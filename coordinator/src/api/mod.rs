@@ -15,8 +15,8 @@ mod slots;
 mod submitted;
 pub mod writes;
 
-use crate::raft::machine::Machine;
-use crate::raft::{EncodedRequest, Host, LogCommand, TypeConfig};
+use crate::raft::machine::ReplicatedStateMachine;
+use crate::raft::{EncodedRequest, LogCommand, NodeEnvironment, TypeConfig};
 use axum::Router;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
@@ -39,16 +39,16 @@ pub const SUBMIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Deadline for a read. It is short so that, without a leader, the caller soon tries another node.
 pub const READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of calls in progress.
-const CALLS_MAX: usize = 1024;
-/// Maximum number of watches in progress. It is separate from `CALLS_MAX` because watches mostly
+const CONCURRENT_CALLS_MAX: usize = 1024;
+/// Maximum number of watches in progress. It is separate from `CONCURRENT_CALLS_MAX` because watches mostly
 /// wait.
-const WATCHES_MAX: usize = 512;
+const CONCURRENT_WATCHES_MAX: usize = 512;
 
 /// State shared by all routes of a node.
-pub struct Node<C: Host = TypeConfig> {
+pub struct Node<C: NodeEnvironment = TypeConfig> {
     pub id: u64,
-    pub raft: openraft::Raft<C, Machine<C>>,
-    pub machine: Machine<C>,
+    pub raft: openraft::Raft<C, ReplicatedStateMachine<C>>,
+    pub machine: ReplicatedStateMachine<C>,
     /// Connections to the other nodes.
     pub peers: C::Peers,
     /// Signs permits and claims from committed entries.
@@ -69,13 +69,13 @@ pub struct Node<C: Host = TypeConfig> {
     watches: Semaphore,
 }
 
-impl<C: Host> Node<C> {
+impl<C: NodeEnvironment> Node<C> {
     /// Creates a node with no calls in progress.
     #[must_use]
     pub fn new(
         id: u64,
-        raft: openraft::Raft<C, Machine<C>>,
-        machine: Machine<C>,
+        raft: openraft::Raft<C, ReplicatedStateMachine<C>>,
+        machine: ReplicatedStateMachine<C>,
         peers: C::Peers,
         signing_key: SigningKey,
         cluster_id: String,
@@ -93,8 +93,8 @@ impl<C: Host> Node<C> {
             removed: OnceLock::new(),
             backing_up: Semaphore::new(1),
             changing_members: Semaphore::new(1),
-            calls: Semaphore::new(CALLS_MAX),
-            watches: Semaphore::new(WATCHES_MAX),
+            calls: Semaphore::new(CONCURRENT_CALLS_MAX),
+            watches: Semaphore::new(CONCURRENT_WATCHES_MAX),
         }
     }
 

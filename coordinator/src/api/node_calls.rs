@@ -38,7 +38,7 @@ pub(super) async fn serve(
             .as_ref()
             .map_or((answer::DONE, ""), |why| (answer::PROBLEM, why.as_str()));
         let mut out = Vec::new();
-        frame::put(&mut out, call, kind, |out: &mut Vec<u8>| {
+        frame::append_frame(&mut out, call, kind, |out: &mut Vec<u8>| {
             out.extend_from_slice(why.as_bytes());
             Ok::<_, String>(())
         })
@@ -57,7 +57,7 @@ pub(super) async fn serve(
         return Ok(());
     };
     serve::run(stream, incoming, None, |frame| {
-        begin(&node, caller, &mut receiving, frame)
+        dispatch_call(&node, caller, &mut receiving, frame)
     })
     .await
 }
@@ -68,7 +68,9 @@ async fn read_greeting(
     incoming: &mut FrameReader,
 ) -> Result<(u64, Result<Greeting, String>), String> {
     loop {
-        if let Some(Frame { call, kind, body }) = incoming.frame().map_err(|e| e.to_string())? {
+        if let Some(Frame { call, kind, body }) =
+            incoming.next_frame().map_err(|e| e.to_string())?
+        {
             let greeting = match kind {
                 call_kind::GREET => codec::decode_exact(&body)
                     .map_err(|e| format!("the greeting does not parse: {e}")),
@@ -78,7 +80,12 @@ async fn read_greeting(
             };
             return Ok((call, greeting));
         }
-        if incoming.read(stream).await.map_err(|e| e.to_string())? == 0 {
+        if incoming
+            .fill_buffer(stream)
+            .await
+            .map_err(|e| e.to_string())?
+            == 0
+        {
             return Err("the connection was closed before the greeting".to_owned());
         }
     }
@@ -120,7 +127,7 @@ fn check_greeting(node: &Node, principal: &Principal, greeting: &Greeting) -> Re
 
 fn encode_success<T: Serialize>(value: &T) -> AnswerFrame {
     let mut body = Vec::new();
-    match codec::put(&mut body, value) {
+    match codec::encode_value(&mut body, value) {
         Ok(()) => AnswerFrame {
             kind: answer::DONE,
             body,
@@ -162,7 +169,7 @@ fn or_internal_error<T, E: std::fmt::Display>(
     result.map_err(|e| Problem::internal(what, e.to_string()))
 }
 
-fn begin(
+fn dispatch_call(
     node: &Arc<Node>,
     caller: u64,
     receiving: &mut Option<PartialSnapshot>,
@@ -171,20 +178,24 @@ fn begin(
     let Frame { kind, body, .. } = frame;
     match kind {
         call_kind::SNAPSHOT_BEGIN => {
-            return answer_now(PartialSnapshot::begin(&body).map(|begun| *receiving = Some(begun)));
+            return ready_answer_future(
+                PartialSnapshot::from_header(&body).map(|begun| *receiving = Some(begun)),
+            );
         }
         call_kind::SNAPSHOT_CHUNK => {
-            return answer_now(PartialSnapshot::add_chunk(receiving, &body));
+            return ready_answer_future(PartialSnapshot::add_chunk(receiving, &body));
         }
         call_kind::SNAPSHOT_END => {
-            let whole = PartialSnapshot::end(receiving.take());
+            let whole = PartialSnapshot::require_complete(receiving.take());
             let node = node.clone();
-            return Box::pin(async move { encode_result(install(&node, caller, whole).await) });
+            return Box::pin(
+                async move { encode_result(install_snapshot(&node, caller, whole).await) },
+            );
         }
         // These calls act on behalf of other principals, so only current members may send them. A
         // removed node is no longer trusted.
         call_kind::FORWARD | call_kind::READ_INDEX if !membership::is_member(node, caller) => {
-            return answer_now(Err(Problem::unavailable(
+            return ready_answer_future(Err(Problem::unavailable(
                 "a call between nodes",
                 format!("node {caller} is not a member of this group"),
             )));
@@ -200,8 +211,8 @@ fn begin(
             call_kind::TRANSFER_LEADER => {
                 encode_result(handle_transfer_leader(&node, caller, &body).await)
             }
-            call_kind::READ_INDEX => encode_result(reads::read_index(&node, "read").await),
-            call_kind::MEMBERS => encode_json("members", &membership::view(&node)),
+            call_kind::READ_INDEX => encode_result(reads::confirm_read_index(&node, "read").await),
+            call_kind::MEMBERS => encode_json("members", &membership::members_view(&node)),
             call_kind::RULE_LEVEL => encode_success(&RuleLevel::NEWEST),
             call_kind::FORWARD => handle_forwarded_command(&node, body).await,
             other => encode_problem(&Problem::bad_request(
@@ -212,7 +223,7 @@ fn begin(
     })
 }
 
-fn answer_now(result: Result<(), Problem>) -> AnswerFuture {
+fn ready_answer_future(result: Result<(), Problem>) -> AnswerFuture {
     let answered = encode_result(result);
     Box::pin(std::future::ready(answered))
 }
@@ -224,14 +235,14 @@ async fn handle_append(
     caller: u64,
     body: Bytes,
 ) -> CallResult<impl Serialize + use<>> {
-    let message = codec::append(body).map_err(reject_undecodable("append"))?;
-    validate::append(caller, &message).map_err(reject_invalid_message("append"))?;
+    let message = codec::decode_append_request(body).map_err(reject_undecodable("append"))?;
+    validate::check_append_request(caller, &message).map_err(reject_invalid_message("append"))?;
     or_internal_error("append", node.raft.append_entries(message).await)
 }
 
 async fn handle_vote(node: &Node, caller: u64, body: &[u8]) -> CallResult<impl Serialize + use<>> {
     let request = codec::decode_exact(body).map_err(reject_undecodable("vote"))?;
-    validate::candidate(caller, &request).map_err(reject_invalid_message("vote"))?;
+    validate::check_vote_request(caller, &request).map_err(reject_invalid_message("vote"))?;
     or_internal_error("vote", node.raft.vote(request).await)
 }
 
@@ -241,7 +252,7 @@ async fn handle_pre_vote(
     body: &[u8],
 ) -> CallResult<impl Serialize + use<>> {
     let request = codec::decode_exact(body).map_err(reject_undecodable("pre-vote"))?;
-    validate::candidate(caller, &request).map_err(reject_invalid_message("pre-vote"))?;
+    validate::check_vote_request(caller, &request).map_err(reject_invalid_message("pre-vote"))?;
     or_internal_error("pre-vote", node.raft.pre_vote(request).await)
 }
 
@@ -251,14 +262,15 @@ async fn handle_transfer_leader(
     body: &[u8],
 ) -> CallResult<impl Serialize + use<>> {
     let request = codec::decode_exact(body).map_err(reject_undecodable("transfer"))?;
-    validate::transfer(caller, &request).map_err(reject_invalid_message("transfer"))?;
+    validate::check_transfer_request(caller, &request)
+        .map_err(reject_invalid_message("transfer"))?;
     or_internal_error("transfer", node.raft.handle_transfer_leader(request).await)
 }
 
 /// Proposes a command that a follower passed on. The follower took the principal from a certificate
 /// of the same CA, so the leader trusts it.
 async fn handle_forwarded_command(node: &Node, body: Bytes) -> AnswerFrame {
-    let answer = match ForwardedCommand::read(&body) {
+    let answer = match ForwardedCommand::decode(&body) {
         Ok(ForwardedCommand { principal, encoded }) => {
             writes::propose(node, principal, encoded).await
         }
@@ -288,7 +300,7 @@ struct PartialSnapshot {
 }
 
 impl PartialSnapshot {
-    fn begin(body: &[u8]) -> CallResult<Self> {
+    fn from_header(body: &[u8]) -> CallResult<Self> {
         let head: SnapshotHeader = serde_json::from_slice(body)
             .map_err(|e| Problem::bad_request("snapshot", e.to_string()))?;
         if head.len_bytes > SNAPSHOT_MAX_BYTES as u64 {
@@ -322,19 +334,19 @@ impl PartialSnapshot {
         Ok(())
     }
 
-    fn end(receiving: Option<Self>) -> CallResult<Self> {
+    fn require_complete(receiving: Option<Self>) -> CallResult<Self> {
         let whole = receiving.filter(|of| of.bytes.len() as u64 == of.head.len_bytes);
         whole.ok_or_else(|| Problem::bad_request("snapshot", "the snapshot is incomplete"))
     }
 }
 
-async fn install(
+async fn install_snapshot(
     node: &Node,
     caller: u64,
     whole: CallResult<PartialSnapshot>,
 ) -> CallResult<impl Serialize + use<>> {
     let PartialSnapshot { head, bytes } = whole?;
-    validate::snapshot(caller, &head, &bytes).map_err(reject_invalid_message("snapshot"))?;
+    validate::check_snapshot(caller, &head, &bytes).map_err(reject_invalid_message("snapshot"))?;
     let SnapshotHeader { vote, meta, .. } = head;
     or_internal_error(
         "snapshot",

@@ -15,7 +15,7 @@ use std::sync::Arc;
 type SchemaFn = fn(&mut SchemaGenerator) -> Schema;
 
 /// The parameters, body and responses of one call.
-pub(super) struct Operation {
+pub(super) struct OperationDoc {
     method: &'static str,
     summary: &'static str,
     path_parameter: Option<&'static str>,
@@ -26,7 +26,7 @@ pub(super) struct Operation {
     problems: &'static [u16],
 }
 
-impl Operation {
+impl OperationDoc {
     /// Describes a GET.
     pub(super) fn get<T: JsonSchema>(summary: &'static str) -> Self {
         Self {
@@ -51,7 +51,7 @@ impl Operation {
     }
 
     /// Adds query parameters, one for each field of `Q`.
-    pub(super) fn query<Q: JsonSchema>(self) -> Self {
+    pub(super) fn with_query_parameters<Q: JsonSchema>(self) -> Self {
         Self {
             query: Some(SchemaGenerator::root_schema_for::<Q>),
             ..self
@@ -59,7 +59,7 @@ impl Operation {
     }
 
     /// Adds a path parameter.
-    pub(super) const fn path_parameter(self, name: &'static str) -> Self {
+    pub(super) const fn with_path_parameter(self, name: &'static str) -> Self {
         Self {
             path_parameter: Some(name),
             ..self
@@ -67,7 +67,7 @@ impl Operation {
     }
 
     /// Marks the response as plain text.
-    pub(super) const fn text(self) -> Self {
+    pub(super) const fn with_text_response(self) -> Self {
         Self {
             content: "text/plain",
             ..self
@@ -75,7 +75,7 @@ impl Operation {
     }
 
     /// Marks the response as a binary file.
-    pub(super) const fn bytes(self) -> Self {
+    pub(super) const fn with_binary_response(self) -> Self {
         Self {
             content: "application/octet-stream",
             ..self
@@ -87,7 +87,7 @@ impl Operation {
         Self { problems, ..self }
     }
 
-    fn describe(&self, schemas: &mut SchemaGenerator) -> Value {
+    fn to_openapi_json(&self, schemas: &mut SchemaGenerator) -> Value {
         let mut parameters = Vec::new();
         if let Some(name) = self.path_parameter {
             parameters.push(json!({ "name": name, "in": "path", "required": true, "schema": { "type": "string" } }));
@@ -148,18 +148,18 @@ const fn describe_status(status: u16) -> &'static str {
 pub(super) struct DocumentedRoute {
     pub path: &'static str,
     pub handler: MethodRouter<Arc<Node>>,
-    pub operation: Operation,
+    pub operation: OperationDoc,
 }
 
 /// Builds the router that serves the described routes.
-pub(super) fn router(routes: Vec<DocumentedRoute>) -> Router<Arc<Node>> {
+pub(super) fn build_router(routes: Vec<DocumentedRoute>) -> Router<Arc<Node>> {
     routes.into_iter().fold(Router::new(), |router, route| {
         router.route(route.path, route.handler)
     })
 }
 
 /// Builds the OpenAPI document of the described routes.
-pub(super) fn describe(routes: &[DocumentedRoute]) -> Value {
+pub(super) fn build_document(routes: &[DocumentedRoute]) -> Value {
     let settings = SchemaSettings::draft2020_12().with(|s| {
         s.definitions_path = "/components/schemas".into();
         s.meta_schema = None;
@@ -170,7 +170,7 @@ pub(super) fn describe(routes: &[DocumentedRoute]) -> Value {
         path, operation, ..
     } in routes
     {
-        let described = operation.describe(&mut schemas);
+        let described = operation.to_openapi_json(&mut schemas);
         let methods = paths.entry(*path).or_insert_with(|| json!({}));
         methods[operation.method] = described;
     }

@@ -3,7 +3,7 @@
 use super::error::Problem;
 use crate::raft::codec;
 use crate::raft::link::CallError;
-use crate::raft::network::{self, Peers};
+use crate::raft::network::{self, PeerConnections};
 use crate::raft::wire::{ForwardHeader, ForwardedCommand, ReadIndex, call_kind};
 use picket_coordinator_transport::frame::Frame;
 use picket_core::coordination::Answer;
@@ -47,16 +47,16 @@ pub trait PeerCalls: Clone + Send + Sync + 'static {
 
 fn frame_or_problem(
     what: &str,
-    answer: Result<network::Answer, CallError>,
+    answer: Result<network::PeerAnswer, CallError>,
 ) -> Result<Frame, Problem> {
     match answer {
-        Ok(network::Answer::Done(frame)) => Ok(frame),
-        Ok(network::Answer::Problem(problem)) => Err(problem),
+        Ok(network::PeerAnswer::Done(frame)) => Ok(frame),
+        Ok(network::PeerAnswer::Problem(problem)) => Err(problem),
         Err(error) => Err(Problem::unavailable(what, error.to_string())),
     }
 }
 
-impl PeerCalls for Peers {
+impl PeerCalls for PeerConnections {
     async fn read_index(&self, leader: u64, timeout: Duration) -> Result<ReadIndex, Problem> {
         let frame = frame_or_problem(
             "read",

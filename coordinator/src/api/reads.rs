@@ -5,7 +5,7 @@ use super::error::Problem;
 use super::peer_calls::PeerCalls as _;
 use super::{Node, READ_TIMEOUT};
 use crate::planted::{Fault, is_planted};
-use crate::raft::Host;
+use crate::raft::NodeEnvironment;
 use crate::raft::wire::ReadIndex;
 use openraft::ReadPolicy;
 use openraft::type_config::TypeConfigExt as _;
@@ -18,13 +18,16 @@ use std::time::Duration;
 ///
 /// # Errors
 /// Returns `unavailable` if no quorum confirms the leader within the deadline.
-pub async fn linearize<C: Host>(node: &Node<C>, what: &str) -> Result<(), Problem> {
+pub async fn wait_for_read_index<C: NodeEnvironment>(
+    node: &Node<C>,
+    what: &str,
+) -> Result<(), Problem> {
     if is_planted(Fault::ReadWithoutQuorum) {
         return Ok(());
     }
     let work = async {
         let index = match node.leader().await {
-            Some(leader) if leader == node.id => read_index(node, what).await?.log_id.index,
+            Some(leader) if leader == node.id => confirm_read_index(node, what).await?.log_id.index,
             Some(leader) => {
                 let answer = node.peers.read_index(leader, READ_TIMEOUT).await;
                 answer
@@ -58,7 +61,10 @@ pub async fn linearize<C: Host>(node: &Node<C>, what: &str) -> Result<(), Proble
 ///
 /// # Errors
 /// Returns `unavailable` if this node is not the leader.
-pub async fn read_index<C: Host>(node: &Node<C>, what: &str) -> Result<ReadIndex, Problem> {
+pub async fn confirm_read_index<C: NodeEnvironment>(
+    node: &Node<C>,
+    what: &str,
+) -> Result<ReadIndex, Problem> {
     let (read, _) = node
         .raft
         .get_read_log_id(ReadPolicy::ReadIndex)
@@ -73,18 +79,18 @@ pub async fn read_index<C: Host>(node: &Node<C>, what: &str) -> Result<ReadIndex
 /// change, for at most `wait`.
 ///
 /// # Errors
-/// Same as [`linearize`].
-pub async fn watch<C: Host>(
+/// Same as [`wait_for_read_index`].
+pub async fn wait_for_changes<C: NodeEnvironment>(
     node: &Node<C>,
     principal: &Principal,
     revision: u64,
     wait: Duration,
 ) -> Result<WatchPage, Problem> {
     let deadline = C::now() + wait;
-    let mut revisions = node.machine.revisions();
+    let mut revisions = node.machine.subscribe_to_revisions();
     // Without this check, a node cut off from the group would let its watchers wait without an
     // error.
-    linearize(node, "watch").await?;
+    wait_for_read_index(node, "watch").await?;
     loop {
         revisions.borrow_and_update();
         let page = build_watch_page(node, principal, revision);
@@ -102,12 +108,16 @@ pub async fn watch<C: Host>(
 const CHANGES_PER_PAGE_MAX: usize = 256;
 
 /// Builds one page. Only the actuator of an entry's cluster receives the permit.
-fn build_watch_page<C: Host>(node: &Node<C>, principal: &Principal, revision: u64) -> WatchPage {
+fn build_watch_page<C: NodeEnvironment>(
+    node: &Node<C>,
+    principal: &Principal,
+    revision: u64,
+) -> WatchPage {
     node.machine.read(|state| {
         let (changes, compacted) = state.changes_after(revision, CHANGES_PER_PAGE_MAX);
         let permit_of = |entry: &LedgerEntry| match principal {
             Principal::Actuator(cluster) if entry.state == EntryState::Permitted => {
-                picket_state_machine::permit_for(state, &entry.id, &node.signing_key)
+                picket_state_machine::sign_permit_for(state, &entry.id, &node.signing_key)
                     .filter(|p| &p.body.cluster == cluster)
             }
             _ => None,

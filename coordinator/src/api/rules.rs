@@ -2,15 +2,15 @@
 //! log, and the input and the result of the evaluation are logged with it.
 
 use super::error::Problem;
-use crate::raft::machine::Machine;
-use crate::raft::{EncodedRequest, Host};
+use crate::raft::machine::ReplicatedStateMachine;
+use crate::raft::{EncodedRequest, NodeEnvironment};
 use picket_core::coordination::{Command, Request};
 use picket_core::ids::AgentKind;
 use picket_core::policy::Policy;
 use picket_core::proposal::Proposal;
 use picket_core::rules::{RuleAnswer, RuleQuestion, Ruled};
 use picket_rules::RuleSet;
-use picket_state_machine::rule_question;
+use picket_state_machine::build_rule_question;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -36,9 +36,9 @@ impl RuleCache {
     /// # Errors
     /// Returns an error if the rules of a new policy cannot be parsed, or if a client sends
     /// `ProposeRuled`, which only the leader may write.
-    pub(super) fn prepare<C: Host>(
+    pub(super) fn prepare_command<C: NodeEnvironment>(
         &self,
-        machine: &Machine<C>,
+        machine: &ReplicatedStateMachine<C>,
         encoded: EncodedRequest,
     ) -> Result<EncodedRequest, Problem> {
         let Request {
@@ -54,7 +54,7 @@ impl RuleCache {
             Command::Propose { proposal } => {
                 let command = Command::ProposeRuled {
                     proposal: proposal.clone(),
-                    ruled: Box::new(self.evaluate(machine, proposal)),
+                    ruled: Box::new(self.evaluate_proposal(machine, proposal)),
                 };
                 let request = Request {
                     request_id: request_id.clone(),
@@ -67,11 +67,15 @@ impl RuleCache {
         }
     }
 
-    fn evaluate<C: Host>(&self, machine: &Machine<C>, proposal: &Proposal) -> Ruled {
+    fn evaluate_proposal<C: NodeEnvironment>(
+        &self,
+        machine: &ReplicatedStateMachine<C>,
+        proposal: &Proposal,
+    ) -> Ruled {
         let (question, policy_version, rules) = machine.read(|state| {
-            let (version, rules) = state.rules(proposal.agent);
+            let (version, rules) = state.policy_version_and_rules(proposal.agent);
             (
-                rule_question(state, proposal),
+                build_rule_question(state, proposal),
                 version,
                 rules.map(ToOwned::to_owned),
             )
@@ -95,14 +99,14 @@ impl RuleCache {
             }
             let set = read.sets.entry(question.agent);
             set.or_insert_with(|| {
-                RuleSet::read(rules, version)
+                RuleSet::parse(rules, version)
                     .map(Arc::new)
                     .map_err(|e| e.to_string())
             })
             .clone()
         };
         match set {
-            Ok(set) => set.ask(question),
+            Ok(set) => set.evaluate(question),
             // The rules were parsed when they were set, but a newer release may parse them
             // differently. Deny in that case.
             Err(why) => RuleAnswer {
@@ -118,7 +122,7 @@ impl RuleCache {
 /// Rejects a policy whose rules cannot be parsed.
 fn check_rules_parse(policy: &Policy) -> Result<(), Problem> {
     for (agent, rules) in &policy.rules {
-        RuleSet::read(rules, policy.version)
+        RuleSet::parse(rules, policy.version)
             .map_err(|e| Problem::bad_request("policy", format!("the rules of {agent}: {e}")))?;
     }
     Ok(())

@@ -23,7 +23,7 @@ pub(super) struct ConnectionSlot {
 
 impl ConnectionSlots {
     /// Reserves a slot. Returns `None` if the caller's limit or the total for clients is reached.
-    pub(super) fn take(&self, caller: &Principal) -> Option<ConnectionSlot> {
+    pub(super) fn try_reserve(&self, caller: &Principal) -> Option<ConnectionSlot> {
         let is_node = |who: &Principal| matches!(who, Principal::Node(_));
         let mut taken = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let of_clients: usize = taken
@@ -61,7 +61,7 @@ impl Drop for ConnectionSlot {
 mod tests {
     use super::*;
 
-    fn person(n: usize) -> Principal {
+    fn human_principal(n: usize) -> Principal {
         Principal::Human(format!("p{n}"))
     }
 
@@ -69,13 +69,13 @@ mod tests {
     fn one_caller_cannot_take_all_slots() {
         let slots = ConnectionSlots::default();
         let held: Vec<_> = (0..CONNECTIONS_PER_CALLER_MAX)
-            .map(|_| slots.take(&person(0)).unwrap())
+            .map(|_| slots.try_reserve(&human_principal(0)).unwrap())
             .collect();
-        assert!(slots.take(&person(0)).is_none());
-        assert!(slots.take(&person(1)).is_some());
+        assert!(slots.try_reserve(&human_principal(0)).is_none());
+        assert!(slots.try_reserve(&human_principal(1)).is_some());
         drop(held);
         assert!(
-            slots.take(&person(0)).is_some(),
+            slots.try_reserve(&human_principal(0)).is_some(),
             "a released slot is free again"
         );
         assert!(
@@ -88,10 +88,14 @@ mod tests {
     fn clients_cannot_lock_out_nodes() {
         let slots = ConnectionSlots::default();
         let held: Vec<_> = (0..CLIENT_CONNECTIONS_MAX)
-            .map(|n| slots.take(&person(n)).unwrap())
+            .map(|n| slots.try_reserve(&human_principal(n)).unwrap())
             .collect();
-        assert!(slots.take(&person(CLIENT_CONNECTIONS_MAX)).is_none());
-        assert!(slots.take(&Principal::Node(2)).is_some());
+        assert!(
+            slots
+                .try_reserve(&human_principal(CLIENT_CONNECTIONS_MAX))
+                .is_none()
+        );
+        assert!(slots.try_reserve(&Principal::Node(2)).is_some());
         drop(held);
     }
 }

@@ -42,8 +42,8 @@ async fn parse_and_submit(
         .calls
         .try_acquire()
         .map_err(|_| Problem::too_many_calls("submit"))?;
-    let encoded =
-        EncodedRequest::read(text).map_err(|e| Problem::bad_request("submit", e.to_string()))?;
+    let encoded = EncodedRequest::from_json(text)
+        .map_err(|e| Problem::bad_request("submit", e.to_string()))?;
     writes::submit(node, principal, encoded).await
 }
 

@@ -5,7 +5,7 @@ use super::peer_calls::PeerCalls as _;
 use super::{Node, SUBMIT_TIMEOUT};
 use crate::planted::{Fault, is_planted};
 use crate::raft::wire::ForwardedCommand;
-use crate::raft::{Effect, EncodedRequest, Host, LogCommand};
+use crate::raft::{ApplyOutcome, EncodedRequest, LogCommand, NodeEnvironment};
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::type_config::TypeConfigExt as _;
 use openraft::type_config::alias::InstantOf;
@@ -18,13 +18,13 @@ use std::time::Duration;
 const CALL_NAME: &str = "submit";
 /// How long a command waits for a new leader. This is longer than an election, so the command can
 /// proceed as soon as there is a leader instead of waiting for the caller's retry.
-const LEADER_WAIT: Duration = Duration::from_secs(1);
+const LEADER_WAIT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Submits a client's command on any node.
 ///
 /// # Errors
 /// The [`Problem`]'s status tells whether the command may have been applied.
-pub async fn submit<C: Host>(
+pub async fn submit<C: NodeEnvironment>(
     node: &Node<C>,
     principal: Principal,
     encoded: EncodedRequest,
@@ -36,16 +36,16 @@ pub async fn submit<C: Host>(
     }
 }
 
-async fn forward_to_leader<C: Host>(
+async fn forward_to_leader<C: NodeEnvironment>(
     node: &Node<C>,
     principal: Principal,
     encoded: EncodedRequest,
 ) -> Result<Answer, Problem> {
-    let until = C::now() + LEADER_WAIT;
+    let until = C::now() + LEADER_WAIT_TIMEOUT;
     let mut failed = None;
     loop {
         let not = failed.as_ref().map(|(term, _)| *term);
-        let Some(Leader { id, term }) = wait_for_new_leader(node, not, until).await else {
+        let Some(LeaderAndTerm { id, term }) = wait_for_new_leader(node, not, until).await else {
             return Err(
                 failed.map_or_else(|| node.no_leader_error(CALL_NAME), |(_, problem)| problem)
             );
@@ -77,18 +77,18 @@ async fn forward_to_leader<C: Host>(
     }
 }
 
-struct Leader {
+struct LeaderAndTerm {
     id: u64,
     term: u64,
 }
 
 /// Waits for a leader whose term differs from `not`. Returns `None` if there is none by the
 /// deadline `until`, or if this node was removed.
-async fn wait_for_new_leader<C: Host>(
+async fn wait_for_new_leader<C: NodeEnvironment>(
     node: &Node<C>,
     not: Option<u64>,
     until: InstantOf<C>,
-) -> Option<Leader> {
+) -> Option<LeaderAndTerm> {
     node.removed.get().is_none().then_some(())?;
     let left = until.saturating_duration_since(C::now());
     let leads = |m: &RaftMetrics<C>| m.current_leader.is_some() && not != Some(m.current_term);
@@ -98,7 +98,7 @@ async fn wait_for_new_leader<C: Host>(
         .metrics(leads, "a leader")
         .await
         .ok()?;
-    Some(Leader {
+    Some(LeaderAndTerm {
         id: found.current_leader?,
         term: found.current_term,
     })
@@ -109,18 +109,20 @@ async fn wait_for_new_leader<C: Host>(
 ///
 /// # Errors
 /// Same as [`submit`].
-pub async fn propose<C: Host>(
+pub async fn propose<C: NodeEnvironment>(
     node: &Node<C>,
     principal: Principal,
     encoded: EncodedRequest,
 ) -> Result<Answer, Problem> {
-    if RuleLevel::of(&encoded.request().command) > node.machine.read(|state| state.rule_level()) {
+    if RuleLevel::required_for(&encoded.request().command)
+        > node.machine.read(|state| state.rule_level())
+    {
         return Err(Problem::bad_request(
             CALL_NAME,
             "a node of this group does not support this command yet",
         ));
     }
-    let encoded = node.rules.prepare(&node.machine, encoded)?;
+    let encoded = node.rules.prepare_command(&node.machine, encoded)?;
     let proposed = node
         .to_log_command(principal, encoded)
         .map_err(|e| Problem::internal(CALL_NAME, e.to_string()))?;
@@ -132,17 +134,17 @@ pub async fn propose<C: Host>(
         .map_err(|_| Problem::timeout(CALL_NAME))?;
     match committed {
         Ok(response) => match response.data {
-            Effect::Replied(reply) if reply.is_from_a_deposed_leader() => {
+            ApplyOutcome::Replied(reply) if reply.is_from_deposed_leader() => {
                 Err(Problem::unavailable(
                     CALL_NAME,
                     "the term changed while this node was proposing the command; it was not \
                      applied",
                 ))
             }
-            Effect::Replied(reply) => Ok(node
+            ApplyOutcome::Replied(reply) => Ok(node
                 .machine
                 .read(|state| picket_state_machine::sign_answer(state, &reply, &node.signing_key))),
-            Effect::Nothing => Err(Problem::internal(
+            ApplyOutcome::Nothing => Err(Problem::internal(
                 CALL_NAME,
                 "the command was applied without a reply",
             )),
@@ -160,9 +162,12 @@ pub async fn propose<C: Host>(
 
 /// Implements `Fault::AnsweredBeforeCommit`: answers from this node's state while the command is
 /// still being replicated.
-fn answer_before_commit<C: Host>(node: &Node<C>, proposed: LogCommand) -> Result<Answer, Problem> {
+fn answer_before_commit<C: NodeEnvironment>(
+    node: &Node<C>,
+    proposed: LogCommand,
+) -> Result<Answer, Problem> {
     let (command, at) = proposed
-        .read()
+        .take_parsed()
         .map_err(|e| Problem::internal(CALL_NAME, e.to_string()))?;
     let mut state = node.machine.read(Clone::clone);
     let reply = picket_state_machine::apply(&mut state, &command, at).answer;

@@ -18,7 +18,7 @@ const FILE_MAX_BYTES: u64 = 1 << 30;
 
 /// The header of a backup file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Header {
+pub struct BackupHeader {
     format: String,
     version: u32,
     /// Digest of the CA certificate of the cluster that was backed up.
@@ -39,7 +39,7 @@ pub struct Header {
     state_sha256: String,
 }
 
-/// Header fields that [`Backup::new`] cannot derive from the state. See [`Header`].
+/// Header fields that [`Backup::new`] cannot derive from the state. See [`BackupHeader`].
 #[derive(Clone, Debug)]
 pub struct BackupMetadata {
     pub cluster_id: String,
@@ -54,7 +54,7 @@ pub struct BackupMetadata {
 /// A backup whose checksums were verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Backup {
-    pub head: Header,
+    pub head: BackupHeader,
     /// The state as JSON.
     pub state: Vec<u8>,
 }
@@ -107,7 +107,7 @@ impl Backup {
             restore_epoch,
         } = metadata;
         let (state_bytes, state_sha256) = (state.len() as u64, hex::encode(Sha256::digest(&state)));
-        let head = Header {
+        let head = BackupHeader {
             format: FORMAT_NAME.to_owned(),
             version: FORMAT_VERSION,
             cluster_id,
@@ -170,7 +170,8 @@ impl Backup {
                 value["version"]
             )));
         }
-        let head: Header = serde_json::from_value(value).map_err(|e| damaged(0, &e.to_string()))?;
+        let head: BackupHeader =
+            serde_json::from_value(value).map_err(|e| damaged(0, &e.to_string()))?;
         let mut at = first.len_bytes();
         let mut state = Vec::new();
         for index in 1.. {
@@ -256,7 +257,7 @@ mod tests {
         )
     }
 
-    fn parse(bytes: &[u8]) -> Result<Backup, BackupError> {
+    fn parse_backup(bytes: &[u8]) -> Result<Backup, BackupError> {
         Backup::from_bytes(Path::new("b"), bytes)
     }
 
@@ -272,7 +273,7 @@ mod tests {
         ] {
             let whole = sample_backup(length);
             assert_eq!(
-                parse(&whole.to_bytes().unwrap()).unwrap(),
+                parse_backup(&whole.to_bytes().unwrap()).unwrap(),
                 whole,
                 "{length}"
             );
@@ -301,7 +302,7 @@ mod tests {
         {
             let mut changed = bytes.clone();
             changed[at] ^= 1;
-            let Err(BackupError::Damaged { offset, .. }) = parse(&changed) else {
+            let Err(BackupError::Damaged { offset, .. }) = parse_backup(&changed) else {
                 panic!("byte {at}")
             };
             assert!(
@@ -311,26 +312,32 @@ mod tests {
         }
         for length in [4, 50, head_end, second - 1, second, bytes.len() - 1] {
             assert!(
-                matches!(parse(&bytes[..length]), Err(BackupError::Damaged { .. })),
+                matches!(
+                    parse_backup(&bytes[..length]),
+                    Err(BackupError::Damaged { .. })
+                ),
                 "{length} bytes of it"
             );
         }
         let mut longer = bytes.clone();
         longer.push(0);
-        let Err(BackupError::Damaged { offset, .. }) = parse(&longer) else {
+        let Err(BackupError::Damaged { offset, .. }) = parse_backup(&longer) else {
             panic!()
         };
         assert_eq!(offset as usize, bytes.len());
         // Mix in chunks of another backup.
         let mut mixed = bytes[..second].to_vec();
         mixed.extend_from_slice(&sample_backup(2 * CHUNK_BYTES + 78).to_bytes().unwrap()[second..]);
-        assert!(matches!(parse(&mixed), Err(BackupError::Damaged { .. })));
+        assert!(matches!(
+            parse_backup(&mixed),
+            Err(BackupError::Damaged { .. })
+        ));
     }
 
     #[test]
     fn distinguishes_other_files_from_damaged_backups() {
         let unsupported =
-            |bytes: &[u8]| matches!(parse(bytes), Err(BackupError::Unsupported { .. }));
+            |bytes: &[u8]| matches!(parse_backup(bytes), Err(BackupError::Unsupported { .. }));
         assert!(unsupported(b"") && unsupported(b"PK") && unsupported(b"{\"some\":\"json\"}"));
         let record_of = |payload: &[u8]| {
             let mut out = Vec::new();
@@ -341,7 +348,8 @@ mod tests {
             unsupported(&record_of(b"an entry of the log"))
                 && unsupported(&record_of(br#"{"format":"other"}"#))
         );
-        let later = parse(&record_of(br#"{"format":"picket-backup","version":2}"#)).unwrap_err();
+        let later =
+            parse_backup(&record_of(br#"{"format":"picket-backup","version":2}"#)).unwrap_err();
         assert!(later.to_string().contains("version 2"), "{later}");
     }
 }

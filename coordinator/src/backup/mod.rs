@@ -7,5 +7,5 @@
 mod file;
 mod restore;
 
-pub use file::{Backup, BackupError, BackupMetadata, Header, read, save};
-pub use restore::{NewGroup, RestoreGroupError, RestoredGroup, restore};
+pub use file::{Backup, BackupError, BackupHeader, BackupMetadata, read, save};
+pub use restore::{NewGroupOptions, RestoreGroupError, RestoredGroup, restore};

@@ -1,7 +1,7 @@
 //! Restores a backup into a new group of one node.
 
 use super::Backup;
-use crate::disk::Files;
+use crate::disk::RealDisk;
 use crate::log::LogError;
 use crate::pki::{self, PkiError};
 use crate::raft::addresses::Address;
@@ -9,7 +9,7 @@ use crate::raft::bootstrap;
 use futures::executor::block_on;
 use picket_core::ids::Principal;
 use picket_core::time::Timestamp;
-use picket_state_machine::{RestoreError, RestoreOrder, Settings, State, snapshot};
+use picket_state_machine::{RestoreError, RestoreParams, Settings, State, snapshot};
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;
@@ -17,7 +17,7 @@ use std::path::PathBuf;
 
 /// Describes the single-node Raft group that a backup is restored into.
 #[derive(Clone, Debug)]
-pub struct NewGroup {
+pub struct NewGroupOptions {
     /// Id of the new group's first node.
     pub id: u64,
     /// `host:port` at which other nodes will reach the first node.
@@ -74,14 +74,17 @@ pub enum RestoreGroupError {
 }
 
 /// Creates the new group's files. The node is then started like any other.
-pub fn restore(backup: Backup, group: &NewGroup) -> Result<RestoredGroup, RestoreGroupError> {
+pub fn restore(
+    backup: Backup,
+    group: &NewGroupOptions,
+) -> Result<RestoredGroup, RestoreGroupError> {
     let wrong = |why: String| Err(RestoreGroupError::InvalidOptions(why));
     let Backup { head, state } = backup;
     group
         .address
         .parse::<Address>()
         .map_err(|why| RestoreGroupError::InvalidOptions(format!("node {}: {why}", group.id)))?;
-    if has_entries(&group.data_dir)? {
+    if dir_has_entries(&group.data_dir)? {
         let dir = group.data_dir.display();
         return wrong(format!(
             "{dir} is not empty: a node's data is never overwritten; name an empty folder, or \
@@ -101,7 +104,7 @@ pub fn restore(backup: Backup, group: &NewGroup) -> Result<RestoredGroup, Restor
     }
     let state = snapshot::read(&state)
         .map_err(|error| RestoreGroupError::UnreadableState(error.to_string()))?;
-    if state.settings().demonstration != pki::is_demonstration(&ca)? {
+    if state.settings().demonstration != pki::is_demonstration_ca(&ca)? {
         return wrong(
             "the backup and the CA do not match: only one of them is for demonstrations".to_owned(),
         );
@@ -116,14 +119,14 @@ pub fn restore(backup: Backup, group: &NewGroup) -> Result<RestoredGroup, Restor
         ));
     }
     let restore_epoch = group.restore_epoch.unwrap_or(head.restore_epoch + 1);
-    let mut state = state.restore(&RestoreOrder {
+    let mut state = state.restore(&RestoreParams {
         by: group.by.clone(),
         restore_epoch,
         at: group.at,
     })?;
     state.set_members(BTreeMap::from([(group.id, group.address.clone())]));
     let is_permit_key_new =
-        hex::encode(pki::verifying_key(&group.pki_dir)?.to_bytes()) == head.permit_key;
+        hex::encode(pki::read_verifying_key(&group.pki_dir)?.to_bytes()) == head.permit_key;
     if is_permit_key_new {
         // Permits of the lost group, including those newer than the backup, must not be valid in
         // the new one.
@@ -139,12 +142,12 @@ pub fn restore(backup: Backup, group: &NewGroup) -> Result<RestoredGroup, Restor
     })
 }
 
-fn read_ca(group: &NewGroup) -> Result<String, PkiError> {
+fn read_ca(group: &NewGroupOptions) -> Result<String, PkiError> {
     let path = group.pki_dir.join("ca.pem");
     picket_files::read_text(&path).map_err(|error| PkiError::Io { path, error })
 }
 
-fn has_entries(dir: &std::path::Path) -> Result<bool, LogError> {
+fn dir_has_entries(dir: &std::path::Path) -> Result<bool, LogError> {
     match fs::read_dir(dir) {
         Ok(mut entries) => Ok(entries.next().is_some()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
@@ -157,7 +160,7 @@ fn has_entries(dir: &std::path::Path) -> Result<bool, LogError> {
 
 /// Writes to a temporary directory and renames it, so that a node never starts with incomplete
 /// files.
-fn write_data_dir(group: &NewGroup, state: &State) -> Result<(), LogError> {
+fn write_data_dir(group: &NewGroupOptions, state: &State) -> Result<(), LogError> {
     let dir = &group.data_dir;
     let mut temporary = dir.as_os_str().to_owned();
     temporary.push(".restoring");
@@ -171,8 +174,8 @@ fn write_data_dir(group: &NewGroup, state: &State) -> Result<(), LogError> {
         _ => {}
     }
     fs::create_dir_all(&temporary).map_err(failed)?;
-    block_on(bootstrap::write(
-        &Files,
+    block_on(bootstrap::write_initial_files(
+        &RealDisk,
         &temporary,
         &group.settings,
         state,
@@ -184,5 +187,5 @@ fn write_data_dir(group: &NewGroup, state: &State) -> Result<(), LogError> {
         .parent()
         .filter(|p| !p.as_os_str().is_empty())
         .unwrap_or_else(|| std::path::Path::new("."));
-    block_on(crate::log::durable::sync_dir(&Files, parent))
+    block_on(crate::log::durable::sync_dir(&RealDisk, parent))
 }

@@ -9,7 +9,7 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Files;
+pub struct RealDisk;
 
 impl OpenFile for File {
     fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
@@ -32,7 +32,7 @@ impl OpenFile for File {
     }
 }
 
-impl Disk for Files {
+impl Disk for RealDisk {
     type File = File;
     type Lock = File;
     type Worker = std::thread::JoinHandle<()>;

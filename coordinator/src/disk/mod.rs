@@ -6,7 +6,7 @@
 
 mod files;
 
-pub use files::Files;
+pub use files::RealDisk;
 
 use std::future::Future;
 use std::io;

@@ -27,7 +27,7 @@ pub(super) enum TruncateStep {
 
 /// Adjacent records of one file.
 #[derive(Debug, PartialEq, Eq)]
-struct Extent {
+struct RecordExtent {
     path: PathBuf,
     first: u64,
     offset: u64,
@@ -89,7 +89,7 @@ impl SegmentCatalog {
 
     /// Removes files that hold no record after `upto` from the index, and returns their paths to
     /// delete.
-    pub(super) fn purge(&self, upto: u64) -> Vec<PathBuf> {
+    pub(super) fn purge_segments(&self, upto: u64) -> Vec<PathBuf> {
         let mut segments = self.lock();
         let gone = segments
             .iter()
@@ -99,7 +99,7 @@ impl SegmentCatalog {
     }
 
     /// Returns the last durable index.
-    pub(super) fn last(&self) -> Option<u64> {
+    pub(super) fn last_index(&self) -> Option<u64> {
         self.lock()
             .iter()
             .rev()
@@ -108,9 +108,9 @@ impl SegmentCatalog {
     }
 
     /// Finds the records of `start..end`, up to `max_bytes` but at least one record.
-    fn find_extents(&self, start: u64, end: u64, max_bytes: u64) -> Vec<Extent> {
+    fn find_extents(&self, start: u64, end: u64, max_bytes: u64) -> Vec<RecordExtent> {
         let mut left = max_bytes;
-        let mut found: Vec<Extent> = Vec::new();
+        let mut found: Vec<RecordExtent> = Vec::new();
         for segment in self.lock().iter() {
             let locations = &segment.locations;
             let (from, to) = (
@@ -133,7 +133,7 @@ impl SegmentCatalog {
             if taken > 0 {
                 let len_bytes = end_of(from + taken) - first.offset;
                 left = left.saturating_sub(len_bytes);
-                found.push(Extent {
+                found.push(RecordExtent {
                     path: segment.path.clone(),
                     first: first.index,
                     offset: first.offset,
@@ -152,7 +152,7 @@ impl SegmentCatalog {
     ///
     /// # Errors
     /// Returns an error if a record is damaged.
-    pub(super) fn read(
+    pub(super) fn read_entries(
         &self,
         disk: &impl Disk,
         start: u64,
@@ -162,13 +162,13 @@ impl SegmentCatalog {
         let extents = self.find_extents(start, end, max_bytes);
         match read_extents(disk, &extents) {
             Err(_) if self.find_extents(start, end, max_bytes) != extents => {
-                self.read(disk, start.max(self.first()), end, max_bytes)
+                self.read_entries(disk, start.max(self.first_index()), end, max_bytes)
             }
             result => result,
         }
     }
 
-    fn first(&self) -> u64 {
+    fn first_index(&self) -> u64 {
         self.lock()
             .iter()
             .find_map(|s| s.locations.first())
@@ -176,7 +176,7 @@ impl SegmentCatalog {
     }
 }
 
-fn read_extents(disk: &impl Disk, extents: &[Extent]) -> io::Result<Vec<Entry>> {
+fn read_extents(disk: &impl Disk, extents: &[RecordExtent]) -> io::Result<Vec<Entry>> {
     let mut entries = Vec::new();
     for extent in extents {
         let bytes = Bytes::from(disk.read_at(&extent.path, extent.offset, extent.len_bytes)?);
@@ -201,7 +201,7 @@ fn read_extents(disk: &impl Disk, extents: &[Extent]) -> io::Result<Vec<Entry>> 
             }
             let len = found.len_bytes();
             let payload = bytes.slice_ref(found.payload);
-            entries.push(codec::entry(payload).map_err(|e| damaged(at, e.to_string()))?);
+            entries.push(codec::decode_entry(payload).map_err(|e| damaged(at, e.to_string()))?);
             (at, expected) = (at + len, expected + 1);
         }
     }

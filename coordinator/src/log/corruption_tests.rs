@@ -2,7 +2,7 @@
 //! entry or refuse to start and name the damaged place.
 
 use super::{DiskLog, LogError};
-use crate::disk::Files;
+use crate::disk::RealDisk;
 use crate::raft::{Entry, LogId, TypeConfig, Vote};
 use openraft::RaftLogReader as _;
 use openraft::entry::RaftEntry as _;
@@ -25,38 +25,40 @@ struct ExpectedLog {
     committed: u64,
 }
 
-fn id(index: u64) -> LogId {
+fn log_id_at(index: u64) -> LogId {
     openraft::testing::log_id::<TypeConfig>(1, 1, index)
 }
 
-async fn open(dir: &Path) -> Result<DiskLog, LogError> {
-    DiskLog::open_on(Files, dir, SEGMENT_BYTES).await
+async fn open_log(dir: &Path) -> Result<DiskLog, LogError> {
+    DiskLog::open_on(RealDisk, dir, SEGMENT_BYTES).await
 }
 
 /// Writes batches of different lengths, one truncation after a conflict, one purge, and some
 /// uncommitted entries.
 async fn write_random_log(dir: &Path, rng: &mut SmallRng) -> ExpectedLog {
-    let mut log = open(dir).await.unwrap();
+    let mut log = open_log(dir).await.unwrap();
     let vote = Vote::new(7, 2);
     log.save_vote(&vote).await.unwrap();
     let mut next = 0;
     let mut conflict = true;
     while next < ENTRIES_PER_LOG {
         let until = (next + rng.random_range(1..5)).min(ENTRIES_PER_LOG);
-        log.blocking_append((next..until).map(|index| Entry::new_blank(id(index))))
+        log.blocking_append((next..until).map(|index| Entry::new_blank(log_id_at(index))))
             .await
             .unwrap();
         next = until;
         if conflict && next > ENTRIES_PER_LOG / 2 {
             conflict = false;
             next -= 3;
-            log.truncate_after(Some(id(next - 1))).await.unwrap();
+            log.truncate_after(Some(log_id_at(next - 1))).await.unwrap();
         }
     }
     let purged = rng.random_range(0..ENTRIES_PER_LOG / 2);
     let committed = ENTRIES_PER_LOG - 1 - rng.random_range(0..4);
-    log.save_committed(Some(id(committed))).await.unwrap();
-    log.purge(id(purged)).await.unwrap();
+    log.save_committed(Some(log_id_at(committed)))
+        .await
+        .unwrap();
+    log.purge(log_id_at(purged)).await.unwrap();
     log.close();
     ExpectedLog {
         vote,
@@ -115,7 +117,7 @@ async fn damage_never_loses_committed_entries_silently() {
             let (at, what) = corrupt_randomly(&mut bytes, &mut rng);
             let what = format!("seed {seed}, {what} of {}", path.display());
             fs::write(&path, &bytes).unwrap();
-            match open(dir.path()).await {
+            match open_log(dir.path()).await {
                 Ok(mut log) => {
                     opened += 1;
                     let read = log
@@ -130,7 +132,7 @@ async fn damage_never_loses_committed_entries_silently() {
                     );
                     assert!(
                         read.iter()
-                            .all(|entry| entry.log_id == id(entry.log_id.index)),
+                            .all(|entry| entry.log_id == log_id_at(entry.log_id.index)),
                         "{what}"
                     );
                     assert_eq!(

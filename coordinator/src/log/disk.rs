@@ -3,11 +3,11 @@
 
 use super::catalog::SegmentCatalog;
 use super::memory::LogCache;
-use super::writer::{Job, SEGMENT_BYTES, Writer};
+use super::writer::{LogWriter, SEGMENT_BYTES, WriterJob};
 use super::{LogError, durable, record, segment};
-use crate::disk::{Disk, Files, OpenMode};
+use crate::disk::{Disk, OpenMode, RealDisk};
 use crate::raft::codec;
-use crate::raft::{Entry, Host, LogId, TypeConfig, Vote};
+use crate::raft::{Entry, LogId, NodeEnvironment, TypeConfig, Vote};
 use bytes::Bytes;
 use futures::executor::block_on;
 use openraft::entry::RaftEntry as _;
@@ -32,11 +32,11 @@ const COMMIT_HINT_BYTES: usize = 512;
 
 /// The log of one node. Clones share it.
 #[derive(Clone)]
-pub struct DiskLog<C: Host = TypeConfig> {
+pub struct DiskLog<C: NodeEnvironment = TypeConfig> {
     memory: Arc<Mutex<LogCache>>,
     catalog: SegmentCatalog,
     disk: C::Disk,
-    jobs: mpsc::Sender<Job<C>>,
+    jobs: mpsc::Sender<WriterJob<C>>,
     vote_path: PathBuf,
     writer_handle: Arc<Mutex<Option<WriterHandle<C::Disk>>>>,
 }
@@ -54,27 +54,27 @@ impl DiskLog {
     /// # Errors
     /// `Damaged` if durable data cannot be read; `InUse` if another node uses the directory.
     pub fn open(dir: &Path) -> Result<Self, LogError> {
-        block_on(Self::open_on(Files, dir, SEGMENT_BYTES))
+        block_on(Self::open_on(RealDisk, dir, SEGMENT_BYTES))
     }
 
     /// Stops the writer thread after its queued jobs and unlocks the directory. Other clones can
     /// only read afterwards. Blocks.
     pub fn close(&self) {
         // If the thread has already ended, there is nothing to wait for.
-        let _ = block_on(self.jobs.send(Job::Close));
+        let _ = block_on(self.jobs.send(WriterJob::Close));
         let writer_handle = self
             .writer_handle
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .take();
         if let Some(WriterHandle { worker, lock }) = writer_handle {
-            Files::join(worker);
+            RealDisk::join(worker);
             drop(lock);
         }
     }
 }
 
-impl<C: Host> DiskLog<C> {
+impl<C: NodeEnvironment> DiskLog<C> {
     /// Opens or creates the log in `dir` on a given disk. Starts a new segment file after
     /// `segment_bytes` and keeps about two files' worth of entries in memory.
     ///
@@ -124,7 +124,7 @@ impl<C: Host> DiskLog<C> {
         durable::sync_dir(&disk, dir).await?;
         let (jobs, queue) = mpsc::channel(QUEUED_JOBS_MAX);
         let catalog = SegmentCatalog::new(segments);
-        let writer = Writer::new(
+        let writer = LogWriter::new(
             disk.clone(),
             dir,
             catalog.clone(),
@@ -146,13 +146,13 @@ impl<C: Host> DiskLog<C> {
         })
     }
 
-    fn memory(&self) -> MutexGuard<'_, LogCache> {
+    fn lock_cache(&self) -> MutexGuard<'_, LogCache> {
         self.memory.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the entries of `start..end`, reading older ones from disk. If `limited`, returns up
     /// to `REPLICATION_BATCH_MAX_BYTES` but at least one entry.
-    fn entries(&self, start: u64, end: u64, limited: bool) -> io::Result<Vec<Entry>> {
+    fn read_entries(&self, start: u64, end: u64, limited: bool) -> io::Result<Vec<Entry>> {
         let max_bytes = if limited {
             REPLICATION_BATCH_MAX_BYTES
         } else {
@@ -162,9 +162,9 @@ impl<C: Host> DiskLog<C> {
         let mut next = start;
         loop {
             let first = {
-                let memory = self.memory();
+                let memory = self.lock_cache();
                 next = next.max(memory.purged.map_or(0, |p| p.index + 1));
-                let first = memory.first().unwrap_or(u64::MAX);
+                let first = memory.first_index().unwrap_or(u64::MAX);
                 if next >= end || first <= next {
                     let mut bytes = 0;
                     let fits = |(_, len): &(&Entry, usize)| {
@@ -181,9 +181,9 @@ impl<C: Host> DiskLog<C> {
                 }
                 first
             };
-            let read = self
-                .catalog
-                .read(&self.disk, next, first.min(end), max_bytes as u64)?;
+            let read =
+                self.catalog
+                    .read_entries(&self.disk, next, first.min(end), max_bytes as u64)?;
             // The range before the first entry in memory can be empty: the log begins there, or its
             // files were purged just now.
             next = read.last().map_or(first, |last| last.log_id.index + 1);
@@ -194,7 +194,7 @@ impl<C: Host> DiskLog<C> {
         }
     }
 
-    async fn send(&self, job: Job<C>) -> io::Result<()> {
+    async fn send_job(&self, job: WriterJob<C>) -> io::Result<()> {
         // The queue is bounded. Waiting here applies back-pressure, and openraft batches entries in
         // the meantime.
         self.jobs
@@ -203,12 +203,12 @@ impl<C: Host> DiskLog<C> {
             .map_err(|_| io::Error::other("the log's writer has stopped"))
     }
 
-    async fn send_and_wait(
+    async fn send_job_and_wait(
         &self,
-        job: impl FnOnce(oneshot::Sender<io::Result<()>>) -> Job<C>,
+        job: impl FnOnce(oneshot::Sender<io::Result<()>>) -> WriterJob<C>,
     ) -> io::Result<()> {
         let (done, answer) = oneshot::channel();
-        self.send(job(done)).await?;
+        self.send_job(job(done)).await?;
         answer
             .await
             .map_err(|_| io::Error::other("the log's writer has stopped"))?
@@ -216,7 +216,7 @@ impl<C: Host> DiskLog<C> {
 }
 
 fn read_json<T: DeserializeOwned>(disk: &impl Disk, path: &Path) -> Result<Option<T>, LogError> {
-    let Some(bytes) = durable::read(disk, path)? else {
+    let Some(bytes) = durable::read_verified(disk, path)? else {
         return Ok(None);
     };
     serde_json::from_slice(&bytes)
@@ -233,7 +233,7 @@ async fn read_segments(
     dir: &Path,
     memory: &mut LogCache,
 ) -> Result<Vec<segment::Segment>, LogError> {
-    let paths = segment::list(disk, dir)?;
+    let paths = segment::list_files(disk, dir)?;
     let mut segments = Vec::with_capacity(paths.len());
     let mut previous: Option<u64> = None;
     for (position, path) in paths.iter().enumerate() {
@@ -254,7 +254,7 @@ async fn read_segments(
                 ));
             }
             previous = Some(record.index);
-            let entry = codec::entry(Bytes::copy_from_slice(record.payload))
+            let entry = codec::decode_entry(Bytes::copy_from_slice(record.payload))
                 .map_err(|e| format!("the entry does not parse: {e}"))?;
             if entry.log_id.index != record.index {
                 return Err(format!(
@@ -313,17 +313,17 @@ fn to_half_open_range(range: &impl RangeBounds<u64>) -> (u64, u64) {
     (start, end.max(start))
 }
 
-impl<C: Host> RaftLogReader<C> for DiskLog<C> {
+impl<C: NodeEnvironment> RaftLogReader<C> for DiskLog<C> {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
     ) -> Result<Vec<Entry>, io::Error> {
         let (start, end) = to_half_open_range(&range);
-        self.entries(start, end, false)
+        self.read_entries(start, end, false)
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
-        Ok(self.memory().vote)
+        Ok(self.lock_cache().vote)
     }
 
     async fn limited_get_log_entries(
@@ -331,15 +331,15 @@ impl<C: Host> RaftLogReader<C> for DiskLog<C> {
         start: u64,
         end: u64,
     ) -> Result<Vec<Entry>, io::Error> {
-        self.entries(start, end, true)
+        self.read_entries(start, end, true)
     }
 }
 
-impl<C: Host> RaftLogStorage<C> for DiskLog<C> {
+impl<C: NodeEnvironment> RaftLogStorage<C> for DiskLog<C> {
     type LogReader = Self;
 
     async fn get_log_state(&mut self) -> Result<LogState<C>, io::Error> {
-        let memory = self.memory();
+        let memory = self.lock_cache();
         Ok(LogState {
             last_purged_log_id: memory.purged,
             last_log_id: memory.last,
@@ -353,15 +353,15 @@ impl<C: Host> RaftLogStorage<C> for DiskLog<C> {
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         let bytes = serde_json::to_vec(vote)?;
         let path = self.vote_path.clone();
-        self.send_and_wait(|done| Job::Replace { path, bytes, done })
+        self.send_job_and_wait(|done| WriterJob::Replace { path, bytes, done })
             .await?;
-        self.memory().vote = Some(*vote);
+        self.lock_cache().vote = Some(*vote);
         Ok(())
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
         {
-            let mut memory = self.memory();
+            let mut memory = self.lock_cache();
             memory.committed = committed;
             // Installing a snapshot commits entries that this log never held. The commit hint (the
             // last committed log id, saved on disk) may refer only to entries in the log.
@@ -369,14 +369,14 @@ impl<C: Host> RaftLogStorage<C> for DiskLog<C> {
                 return Ok(());
             }
         }
-        self.send(Job::Hint {
+        self.send_job(WriterJob::Hint {
             bytes: encode_commit_hint(committed)?,
         })
         .await
     }
 
     async fn read_committed(&mut self) -> Result<Option<LogId>, io::Error> {
-        Ok(self.memory().committed)
+        Ok(self.lock_cache().committed)
     }
 
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<C>) -> Result<(), io::Error>
@@ -386,8 +386,8 @@ impl<C: Host> RaftLogStorage<C> for DiskLog<C> {
     {
         let mut records = Vec::new();
         {
-            let durable = self.catalog.last();
-            let mut memory = self.memory();
+            let durable = self.catalog.last_index();
+            let mut memory = self.lock_cache();
             for entry in entries {
                 let index = entry.index();
                 if let Some(last) = memory.last.map(|l| l.index)
@@ -398,12 +398,12 @@ impl<C: Host> RaftLogStorage<C> for DiskLog<C> {
                     )));
                 }
                 let mut bytes = Vec::new();
-                codec::put_entry(&mut bytes, &entry).map_err(io::Error::other)?;
+                codec::encode_entry(&mut bytes, &entry).map_err(io::Error::other)?;
                 memory.push(entry, record::HEADER_BYTES + bytes.len(), durable);
                 records.push((index, bytes));
             }
         }
-        self.send(Job::Append {
+        self.send_job(WriterJob::Append {
             records,
             done: callback,
         })
@@ -412,20 +412,20 @@ impl<C: Host> RaftLogStorage<C> for DiskLog<C> {
 
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> Result<(), io::Error> {
         let from = last_log_id.map_or(0, |id| id.index + 1);
-        self.memory().truncate_after(last_log_id);
-        self.send_and_wait(|done| Job::Truncate { from, done })
+        self.lock_cache().truncate_after(last_log_id);
+        self.send_job_and_wait(|done| WriterJob::Truncate { from, done })
             .await
     }
 
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
         let mark = serde_json::to_vec(&log_id)?;
-        self.send_and_wait(|done| Job::Purge {
+        self.send_job_and_wait(|done| WriterJob::Purge {
             upto: log_id.index,
             mark,
             done,
         })
         .await?;
-        self.memory().purge(log_id);
+        self.lock_cache().purge(log_id);
         Ok(())
     }
 }

@@ -13,7 +13,7 @@ pub async fn sync_dir(disk: &impl Disk, dir: &Path) -> Result<(), LogError> {
 
 /// Replaces the file with a SHA-256 line followed by `parts`. Writes a temporary file, syncs it,
 /// renames it and syncs the directory.
-pub async fn replace(disk: &impl Disk, path: &Path, parts: &[&[u8]]) -> Result<(), LogError> {
+pub async fn replace_file(disk: &impl Disk, path: &Path, parts: &[&[u8]]) -> Result<(), LogError> {
     let dir = path.parent().unwrap_or_else(|| Path::new("."));
     let (temporary, mut file) = write_temporary(disk, path, parts)?;
     file.sync(SyncMode::All)
@@ -24,8 +24,8 @@ pub async fn replace(disk: &impl Disk, path: &Path, parts: &[&[u8]]) -> Result<(
     sync_dir(disk, dir).await
 }
 
-/// Same as [`replace`], but without syncing. Only used for fault injection in tests.
-pub(crate) fn replace_unsynced(
+/// Same as [`replace_file`], but without syncing. Only used for fault injection in tests.
+pub(crate) fn replace_file_unsynced(
     disk: &impl Disk,
     path: &Path,
     parts: &[&[u8]],
@@ -54,11 +54,11 @@ fn write_temporary<D: Disk>(
     Ok((temporary, file))
 }
 
-/// Reads a file written by [`replace`]. Returns `None` if it does not exist.
+/// Reads a file written by [`replace_file`]. Returns `None` if it does not exist.
 ///
 /// # Errors
 /// `Damaged` if the checksum does not match.
-pub fn read(disk: &impl Disk, path: &Path) -> Result<Option<Vec<u8>>, LogError> {
+pub fn read_verified(disk: &impl Disk, path: &Path) -> Result<Option<Vec<u8>>, LogError> {
     let mut bytes = match disk.read(path) {
         Ok(bytes) => bytes,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),

@@ -39,7 +39,9 @@ impl LogCache {
         self.newest_bytes += len_bytes;
         self.newest.push_back((entry, len_bytes));
         while self.newest_bytes > self.newest_max_bytes
-            && self.first().is_some_and(|first| Some(first) <= durable)
+            && self
+                .first_index()
+                .is_some_and(|first| Some(first) <= durable)
         {
             if let Some((_, len_bytes)) = self.newest.pop_front() {
                 self.newest_bytes -= len_bytes;
@@ -48,13 +50,13 @@ impl LogCache {
     }
 
     /// Returns the first index in memory.
-    pub(super) fn first(&self) -> Option<u64> {
+    pub(super) fn first_index(&self) -> Option<u64> {
         self.newest.front().map(|(entry, _)| entry.log_id.index)
     }
 
     /// Returns the entries of `start..end` that are in memory, with their sizes on disk.
     pub(super) fn range(&self, start: u64, end: u64) -> impl Iterator<Item = (&Entry, usize)> {
-        let first = self.first().unwrap_or(u64::MAX);
+        let first = self.first_index().unwrap_or(u64::MAX);
         let place = |index: u64| {
             usize::try_from(index.saturating_sub(first))
                 .unwrap_or(usize::MAX)
@@ -89,7 +91,7 @@ impl LogCache {
 
     /// Removes everything up to `upto`.
     pub(super) fn purge(&mut self, upto: LogId) {
-        while self.first().is_some_and(|first| first <= upto.index) {
+        while self.first_index().is_some_and(|first| first <= upto.index) {
             if let Some((_, len_bytes)) = self.newest.pop_front() {
                 self.newest_bytes -= len_bytes;
             }

@@ -29,12 +29,12 @@ pub struct Segment {
 
 /// Returns the path of the file whose first record is `index`.
 #[must_use]
-pub fn path_of(dir: &Path, index: u64) -> PathBuf {
+pub fn path_for_index(dir: &Path, index: u64) -> PathBuf {
     dir.join(format!("{index:020}.log"))
 }
 
 /// Lists the segment files of a directory, in order.
-pub fn list(disk: &impl Disk, dir: &Path) -> Result<Vec<PathBuf>, LogError> {
+pub fn list_files(disk: &impl Disk, dir: &Path) -> Result<Vec<PathBuf>, LogError> {
     let mut paths = disk.list(dir).map_err(LogError::io(dir))?;
     paths.retain(|path| path.extension().is_some_and(|e| e == "log"));
     paths.sort();
@@ -90,7 +90,7 @@ pub async fn open(
             .and_then(|mut file| file.set_len(at as u64))
             .map_err(LogError::io(path))?;
     } else if last {
-        rewrite(disk, path, &bytes[..at]).await?;
+        rewrite_file(disk, path, &bytes[..at]).await?;
     }
     Ok(Segment {
         path: path.to_owned(),
@@ -108,7 +108,7 @@ fn is_preallocated(tail: &[u8]) -> bool {
 /// Rewrites the last file. What was read may exist only in the page cache: the process was killed
 /// before the sync, or the sync failed and the kernel marked the pages clean anyway. Another sync
 /// would not detect that, but rewriting the data puts it on disk.
-async fn rewrite(disk: &impl Disk, path: &Path, bytes: &[u8]) -> Result<(), LogError> {
+async fn rewrite_file(disk: &impl Disk, path: &Path, bytes: &[u8]) -> Result<(), LogError> {
     let temporary = path.with_extension("tmp");
     let mut file = disk
         .open(&temporary, OpenMode::Empty)

@@ -1,8 +1,8 @@
 //! Tests of the log's durability, including crashes.
 
 use super::{DiskLog, LogError, record, segment};
-use crate::disk::Files;
-use crate::raft::machine::Machine;
+use crate::disk::RealDisk;
+use crate::raft::machine::ReplicatedStateMachine;
 use crate::raft::{Entry, LogId, TypeConfig, Vote};
 use openraft::entry::RaftEntry as _;
 use openraft::storage::{RaftLogStorage as _, RaftLogStorageExt as _};
@@ -14,38 +14,41 @@ use std::path::{Path, PathBuf};
 
 struct TempDirStoreBuilder;
 
-impl StoreBuilder<TypeConfig, DiskLog, Machine, tempfile::TempDir> for TempDirStoreBuilder {
+impl StoreBuilder<TypeConfig, DiskLog, ReplicatedStateMachine, tempfile::TempDir>
+    for TempDirStoreBuilder
+{
     async fn build(
         &self,
-    ) -> Result<(tempfile::TempDir, DiskLog, Machine), StorageError<TypeConfig>> {
+    ) -> Result<(tempfile::TempDir, DiskLog, ReplicatedStateMachine), StorageError<TypeConfig>>
+    {
         let dir = tempfile::tempdir().unwrap();
         let log = DiskLog::open(dir.path()).unwrap();
-        let machine = <Machine>::open(dir.path(), Settings::default()).unwrap();
+        let machine = <ReplicatedStateMachine>::open(dir.path(), Settings::default()).unwrap();
         Ok((dir, log, machine))
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn openrafts_own_suite_passes() {
-    Suite::<TypeConfig, DiskLog, Machine, TempDirStoreBuilder, tempfile::TempDir>::test_all(
+async fn passes_openraft_storage_test_suite() {
+    Suite::<TypeConfig, DiskLog, ReplicatedStateMachine, TempDirStoreBuilder, tempfile::TempDir>::test_all(
         TempDirStoreBuilder,
     )
     .await
     .unwrap();
 }
 
-fn id(index: u64) -> LogId {
+fn log_id_at(index: u64) -> LogId {
     openraft::testing::log_id::<TypeConfig>(1, 1, index)
 }
 
-fn entries(range: std::ops::Range<u64>) -> Vec<Entry> {
-    range.map(|i| Entry::new_blank(id(i))).collect()
+fn sample_entries(range: std::ops::Range<u64>) -> Vec<Entry> {
+    range.map(|i| Entry::new_blank(log_id_at(i))).collect()
 }
 
 /// Writes ten entries with one sync each, and closes the log.
 async fn write_ten_entries(dir: &Path) {
     let mut log = DiskLog::open(dir).unwrap();
-    for entry in entries(0..10) {
+    for entry in sample_entries(0..10) {
         log.blocking_append([entry]).await.unwrap();
     }
     log.close();
@@ -60,8 +63,8 @@ async fn read_entry_indexes(log: &mut DiskLog) -> Vec<u64> {
         .collect()
 }
 
-fn only_segment(dir: &Path) -> PathBuf {
-    let paths = segment::list(&Files, dir).unwrap();
+fn only_segment_path(dir: &Path) -> PathBuf {
+    let paths = segment::list_files(&RealDisk, dir).unwrap();
     assert_eq!(paths.len(), 1, "{paths:?}");
     paths[0].clone()
 }
@@ -85,9 +88,9 @@ async fn entries_vote_truncation_and_purge_survive_a_restart() {
     let vote = Vote::new(7, 2);
     let mut log = DiskLog::open(dir.path()).unwrap();
     log.save_vote(&vote).await.unwrap();
-    log.truncate_after(Some(id(7))).await.unwrap();
-    log.purge(id(2)).await.unwrap();
-    log.blocking_append(entries(8..9)).await.unwrap();
+    log.truncate_after(Some(log_id_at(7))).await.unwrap();
+    log.purge(log_id_at(2)).await.unwrap();
+    log.blocking_append(sample_entries(8..9)).await.unwrap();
     log.close();
 
     let mut log = DiskLog::open(dir.path()).unwrap();
@@ -96,7 +99,7 @@ async fn entries_vote_truncation_and_purge_survive_a_restart() {
     let state = log.get_log_state().await.unwrap();
     assert_eq!(
         (state.last_purged_log_id, state.last_log_id),
-        (Some(id(2)), Some(id(8)))
+        (Some(log_id_at(2)), Some(log_id_at(8)))
     );
 }
 
@@ -105,8 +108,8 @@ async fn log_purged_beyond_its_end_continues_after_the_snapshot() {
     let dir = tempfile::tempdir().unwrap();
     write_ten_entries(dir.path()).await;
     let mut log = DiskLog::open(dir.path()).unwrap();
-    log.purge(id(50)).await.unwrap();
-    log.blocking_append(entries(51..53)).await.unwrap();
+    log.purge(log_id_at(50)).await.unwrap();
+    log.blocking_append(sample_entries(51..53)).await.unwrap();
     log.close();
     let mut log = DiskLog::open(dir.path()).unwrap();
     assert_eq!(read_entry_indexes(&mut log).await, [51, 52]);
@@ -116,7 +119,7 @@ async fn log_purged_beyond_its_end_continues_after_the_snapshot() {
 async fn truncates_torn_tail_at_any_offset() {
     let dir = tempfile::tempdir().unwrap();
     write_ten_entries(dir.path()).await;
-    let path = only_segment(dir.path());
+    let path = only_segment_path(dir.path());
     let whole = fs::read(&path).unwrap();
     let last = *record_offsets(&path).last().unwrap();
     for cut in last + 1..whole.len() {
@@ -139,7 +142,7 @@ async fn truncates_torn_tail_at_any_offset() {
         read_entry_indexes(&mut log).await,
         (0..10).collect::<Vec<_>>()
     );
-    log.blocking_append(entries(10..11)).await.unwrap();
+    log.blocking_append(sample_entries(10..11)).await.unwrap();
     log.close();
     let mut log = DiskLog::open(dir.path()).unwrap();
     assert_eq!(
@@ -152,10 +155,10 @@ async fn truncates_torn_tail_at_any_offset() {
 async fn treats_reordered_batch_as_torn_tail() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = DiskLog::open(dir.path()).unwrap();
-    log.blocking_append(entries(0..2)).await.unwrap();
-    log.blocking_append(entries(2..6)).await.unwrap();
+    log.blocking_append(sample_entries(0..2)).await.unwrap();
+    log.blocking_append(sample_entries(2..6)).await.unwrap();
     log.close();
-    let path = only_segment(dir.path());
+    let path = only_segment_path(dir.path());
     let third = record_offsets(&path)[3];
     let mut bytes = fs::read(&path).unwrap();
     bytes[third + record::HEADER_BYTES] ^= 1;
@@ -169,7 +172,7 @@ async fn treats_reordered_batch_as_torn_tail() {
 async fn reports_file_and_offset_of_damage() {
     let dir = tempfile::tempdir().unwrap();
     write_ten_entries(dir.path()).await;
-    let path = only_segment(dir.path());
+    let path = only_segment_path(dir.path());
     let whole = fs::read(&path).unwrap();
     for (entry, start) in record_offsets(&path).into_iter().enumerate().take(9) {
         for at in [
@@ -206,11 +209,11 @@ async fn reports_file_and_offset_of_damage() {
 async fn distinguishes_preallocated_space_from_damage() {
     const SEGMENT_BYTES: u64 = 1 << 10;
     let dir = tempfile::tempdir().unwrap();
-    let mut log = <DiskLog>::open_on(Files, dir.path(), SEGMENT_BYTES)
+    let mut log = <DiskLog>::open_on(RealDisk, dir.path(), SEGMENT_BYTES)
         .await
         .unwrap();
     for n in 0..44 {
-        log.blocking_append(entries(n..n + 1)).await.unwrap();
+        log.blocking_append(sample_entries(n..n + 1)).await.unwrap();
     }
     let killed = tempfile::tempdir().unwrap();
     for file in fs::read_dir(dir.path())
@@ -219,26 +222,26 @@ async fn distinguishes_preallocated_space_from_damage() {
     {
         fs::copy(&file, killed.path().join(file.file_name().unwrap())).unwrap();
     }
-    let paths = segment::list(&Files, killed.path()).unwrap();
+    let paths = segment::list_files(&RealDisk, killed.path()).unwrap();
     assert!(
         paths.len() == 2 && fs::read(paths.last().unwrap()).unwrap().ends_with(&[0; 64]),
         "{paths:?}"
     );
-    let mut log = <DiskLog>::open_on(Files, killed.path(), SEGMENT_BYTES)
+    let mut log = <DiskLog>::open_on(RealDisk, killed.path(), SEGMENT_BYTES)
         .await
         .unwrap();
     assert_eq!(
         read_entry_indexes(&mut log).await,
         (0..44).collect::<Vec<_>>()
     );
-    log.blocking_append(entries(44..45)).await.unwrap();
+    log.blocking_append(sample_entries(44..45)).await.unwrap();
     log.close();
 
     let mut bytes = fs::read(&paths[0]).unwrap();
     let last = *record_offsets(&paths[0]).last().unwrap();
     bytes[last..].fill(0);
     fs::write(&paths[0], &bytes).unwrap();
-    let error = <DiskLog>::open_on(Files, killed.path(), SEGMENT_BYTES)
+    let error = <DiskLog>::open_on(RealDisk, killed.path(), SEGMENT_BYTES)
         .await
         .err()
         .unwrap()
@@ -253,10 +256,10 @@ async fn distinguishes_preallocated_space_from_damage() {
 async fn rejects_log_without_its_committed_tail() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = DiskLog::open(dir.path()).unwrap();
-    log.blocking_append(entries(0..10)).await.unwrap();
-    log.save_committed(Some(id(9))).await.unwrap();
+    log.blocking_append(sample_entries(0..10)).await.unwrap();
+    log.save_committed(Some(log_id_at(9))).await.unwrap();
     log.close();
-    let path = only_segment(dir.path());
+    let path = only_segment_path(dir.path());
     let last = *record_offsets(&path).last().unwrap();
     let mut bytes = fs::read(&path).unwrap();
     bytes[last + record::HEADER_BYTES] ^= 1;
@@ -299,8 +302,8 @@ async fn locks_the_data_directory() {
 async fn rejects_append_that_leaves_a_gap() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = DiskLog::open(dir.path()).unwrap();
-    log.blocking_append(entries(0..2)).await.unwrap();
-    assert!(log.blocking_append(entries(3..4)).await.is_err());
+    log.blocking_append(sample_entries(0..2)).await.unwrap();
+    assert!(log.blocking_append(sample_entries(3..4)).await.is_err());
 }
 
 /// Writes many more entries than fit in memory, spread over many files.
@@ -308,18 +311,18 @@ async fn rejects_append_that_leaves_a_gap() {
 async fn reads_evicted_entries_from_disk() {
     const SEGMENT_BYTES: u64 = 1 << 10;
     let dir = tempfile::tempdir().unwrap();
-    let mut log = <DiskLog>::open_on(Files, dir.path(), SEGMENT_BYTES)
+    let mut log = <DiskLog>::open_on(RealDisk, dir.path(), SEGMENT_BYTES)
         .await
         .unwrap();
     for round in 0..50 {
-        log.blocking_append(entries(round * 10..round * 10 + 10))
+        log.blocking_append(sample_entries(round * 10..round * 10 + 10))
             .await
             .unwrap();
     }
     for restarted in [false, true] {
         if restarted {
             log.close();
-            log = <DiskLog>::open_on(Files, dir.path(), SEGMENT_BYTES)
+            log = <DiskLog>::open_on(RealDisk, dir.path(), SEGMENT_BYTES)
                 .await
                 .unwrap();
         }
@@ -349,13 +352,13 @@ async fn reads_evicted_entries_from_disk() {
             );
         }
     }
-    log.purge(id(120)).await.unwrap();
-    log.truncate_after(Some(id(300))).await.unwrap();
+    log.purge(log_id_at(120)).await.unwrap();
+    log.truncate_after(Some(log_id_at(300))).await.unwrap();
     assert_eq!(
         read_entry_indexes(&mut log).await,
         (121..301).collect::<Vec<_>>()
     );
-    log.blocking_append(entries(301..303)).await.unwrap();
+    log.blocking_append(sample_entries(301..303)).await.unwrap();
     assert_eq!(
         read_entry_indexes(&mut log).await,
         (121..303).collect::<Vec<_>>()
@@ -365,13 +368,15 @@ async fn reads_evicted_entries_from_disk() {
 #[tokio::test]
 async fn detects_damage_when_reading_evicted_entries() {
     let dir = tempfile::tempdir().unwrap();
-    let mut log = <DiskLog>::open_on(Files, dir.path(), 1 << 10)
+    let mut log = <DiskLog>::open_on(RealDisk, dir.path(), 1 << 10)
         .await
         .unwrap();
     for n in 0..300 {
-        log.blocking_append(entries(n..n + 1)).await.unwrap();
+        log.blocking_append(sample_entries(n..n + 1)).await.unwrap();
     }
-    let path = segment::list(&Files, dir.path()).unwrap().remove(0);
+    let path = segment::list_files(&RealDisk, dir.path())
+        .unwrap()
+        .remove(0);
     let mut bytes = fs::read(&path).unwrap();
     bytes[record::HEADER_BYTES + 1] ^= 1;
     fs::write(&path, &bytes).unwrap();

@@ -6,7 +6,7 @@ use super::segment::{self, RecordLocation};
 use super::{LogError, durable, record};
 use crate::disk::{Disk, OpenFile as _, OpenMode, SyncMode};
 use crate::planted::{Fault, is_planted};
-use crate::raft::Host;
+use crate::raft::NodeEnvironment;
 use openraft::storage::IOFlushed;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -20,7 +20,7 @@ pub const SEGMENT_BYTES: u64 = 8 << 20;
 const PREALLOCATION_STEPS: u64 = 8;
 
 /// A job for the writer thread.
-pub(super) enum Job<C: Host> {
+pub(super) enum WriterJob<C: NodeEnvironment> {
     /// Appends records. `done` is called once they are durable.
     Append {
         records: Vec<(u64, Vec<u8>)>,
@@ -53,22 +53,22 @@ pub(super) enum Job<C: Host> {
 
 /// Queued appends that share one sync. Every commit also queues an update of the commit hint file;
 /// these updates do not split the batch, and the newest one is written after the sync.
-struct Batch<C: Host> {
+struct AppendBatch<C: NodeEnvironment> {
     records: Vec<(u64, Vec<u8>)>,
     waiting: Vec<IOFlushed<C>>,
     hint: Option<Vec<u8>>,
 }
 
-impl<C: Host> Batch<C> {
+impl<C: NodeEnvironment> AppendBatch<C> {
     /// Moves queued appends and commit hints into the batch. Returns the first job of another kind.
-    fn drain_queued(&mut self, jobs: &mut Receiver<Job<C>>) -> Option<Job<C>> {
+    fn drain_queued(&mut self, jobs: &mut Receiver<WriterJob<C>>) -> Option<WriterJob<C>> {
         loop {
             match jobs.try_recv() {
-                Ok(Job::Append { records, done }) => {
+                Ok(WriterJob::Append { records, done }) => {
                     self.records.extend(records);
                     self.waiting.push(done);
                 }
-                Ok(Job::Hint { bytes }) => self.hint = Some(bytes),
+                Ok(WriterJob::Hint { bytes }) => self.hint = Some(bytes),
                 Ok(other) => return Some(other),
                 Err(_) => return None,
             }
@@ -76,7 +76,7 @@ impl<C: Host> Batch<C> {
     }
 }
 
-pub(super) struct Writer<D: Disk> {
+pub(super) struct LogWriter<D: Disk> {
     disk: D,
     dir: PathBuf,
     segments: SegmentCatalog,
@@ -91,7 +91,7 @@ pub(super) struct Writer<D: Disk> {
     failed: Option<String>,
 }
 
-impl<D: Disk> Writer<D> {
+impl<D: Disk> LogWriter<D> {
     pub(super) fn new(
         disk: D,
         dir: &Path,
@@ -113,7 +113,7 @@ impl<D: Disk> Writer<D> {
     }
 
     /// Runs until it receives `Close` or all senders are dropped.
-    pub(super) async fn run<C: Host>(mut self, mut jobs: Receiver<Job<C>>) {
+    pub(super) async fn run<C: NodeEnvironment>(mut self, mut jobs: Receiver<WriterJob<C>>) {
         let mut next = None;
         loop {
             let job = match next.take() {
@@ -124,29 +124,29 @@ impl<D: Disk> Writer<D> {
                 },
             };
             let mut batch = match job {
-                Job::Append { records, done } => Batch {
+                WriterJob::Append { records, done } => AppendBatch {
                     records,
                     waiting: vec![done],
                     hint: None,
                 },
-                Job::Close => return self.trim_preallocation(),
+                WriterJob::Close => return self.trim_preallocation(),
                 other => {
                     self.run_job(other).await;
                     continue;
                 }
             };
             next = batch.drain_queued(&mut jobs);
-            self.write(batch).await;
+            self.write_batch(batch).await;
         }
     }
 
-    async fn write<C: Host>(&mut self, batch: Batch<C>) {
-        let Batch {
+    async fn write_batch<C: NodeEnvironment>(&mut self, batch: AppendBatch<C>) {
+        let AppendBatch {
             records,
             waiting,
             hint,
         } = batch;
-        let result = match self.refuse_after_failure() {
+        let result = match self.earlier_failure_error() {
             None => self
                 .append(&records)
                 .await
@@ -162,51 +162,53 @@ impl<D: Disk> Writer<D> {
             );
         }
         if let Some(bytes) = hint {
-            self.run_job(Job::<C>::Hint { bytes }).await;
+            self.run_job(WriterJob::<C>::Hint { bytes }).await;
         }
     }
 
-    async fn run_job<C: Host>(&mut self, job: Job<C>) {
-        let refused = self.refuse_after_failure();
+    async fn run_job<C: NodeEnvironment>(&mut self, job: WriterJob<C>) {
+        let refused = self.earlier_failure_error();
         // The receiver may have been dropped. The job is done anyway.
         match (job, refused) {
             // The commit hint must not refer to entries that could not be written: the node would
             // refuse to start.
-            (Job::Hint { .. }, Some(_)) if !is_planted(Fault::HintAfterFailure) => {}
-            (Job::Close, _) => {}
-            (Job::Append { done, .. }, Some(refused)) => done.io_completed(Err(refused)),
+            (WriterJob::Hint { .. }, Some(_)) if !is_planted(Fault::HintAfterFailure) => {}
+            (WriterJob::Close, _) => {}
+            (WriterJob::Append { done, .. }, Some(refused)) => done.io_completed(Err(refused)),
             (
-                Job::Replace { done, .. } | Job::Truncate { done, .. } | Job::Purge { done, .. },
+                WriterJob::Replace { done, .. }
+                | WriterJob::Truncate { done, .. }
+                | WriterJob::Purge { done, .. },
                 Some(refused),
             ) => drop(done.send(Err(refused))),
-            (Job::Append { records, done }, None) => done.io_completed(
+            (WriterJob::Append { records, done }, None) => done.io_completed(
                 self.append(&records)
                     .await
                     .map_err(|e| self.record_failure(e)),
             ),
-            (Job::Replace { path, bytes, done }, None) => {
+            (WriterJob::Replace { path, bytes, done }, None) => {
                 let result = if is_planted(Fault::VoteNotSynced) {
-                    durable::replace_unsynced(&self.disk, &path, &[&bytes])
+                    durable::replace_file_unsynced(&self.disk, &path, &[&bytes])
                 } else {
-                    durable::replace(&self.disk, &path, &[&bytes]).await
+                    durable::replace_file(&self.disk, &path, &[&bytes]).await
                 };
                 drop(done.send(result.map_err(|e| self.record_failure(e))));
             }
-            (Job::Truncate { from, done }, None) => drop(
+            (WriterJob::Truncate { from, done }, None) => drop(
                 done.send(
                     self.truncate(from)
                         .await
                         .map_err(|e| self.record_failure(e)),
                 ),
             ),
-            (Job::Purge { upto, mark, done }, None) => drop(
+            (WriterJob::Purge { upto, mark, done }, None) => drop(
                 done.send(
                     self.purge(upto, &mark)
                         .await
                         .map_err(|e| self.record_failure(e)),
                 ),
             ),
-            (Job::Hint { bytes }, _) => {
+            (WriterJob::Hint { bytes }, _) => {
                 if let Err(error) = self.hint.write_at(&bytes, 0) {
                     tracing::warn!(%error, "the commit hint was not written; a restart will take longer");
                 }
@@ -224,7 +226,7 @@ impl<D: Disk> Writer<D> {
         }
     }
 
-    fn refuse_after_failure(&self) -> Option<io::Error> {
+    fn earlier_failure_error(&self) -> Option<io::Error> {
         let why = self.failed.as_ref()?;
         Some(io::Error::other(format!(
             "the log is closed after an earlier failure: {why}; restart the node"
@@ -294,7 +296,7 @@ impl<D: Disk> Writer<D> {
 
     /// Starts a new segment file.
     async fn start_segment(&mut self, first: u64) -> Result<PathBuf, LogError> {
-        let path = segment::path_of(&self.dir, first);
+        let path = segment::path_for_index(&self.dir, first);
         self.disk
             .open(&path, OpenMode::New)
             .map_err(LogError::io(&path))?;
@@ -331,8 +333,8 @@ impl<D: Disk> Writer<D> {
     }
 
     async fn purge(&mut self, upto: u64, mark: &[u8]) -> Result<(), LogError> {
-        durable::replace(&self.disk, &self.purge_mark, &[mark]).await?;
-        let gone = self.segments.purge(upto);
+        durable::replace_file(&self.disk, &self.purge_mark, &[mark]).await?;
+        let gone = self.segments.purge_segments(upto);
         if self.segments.last_file().is_none() {
             self.file = None;
         }

@@ -1,12 +1,12 @@
 //! Changes the group's members on the leader. The request is first recorded in the log. Each step
 //! is committed only if the membership has not changed since it was read.
 
+use super::members_view;
 use super::plan::{MembershipStep, next_step};
-use super::view;
 use crate::api::error::Problem;
 use crate::api::{Node, writes};
 use crate::raft::addresses::Address;
-use crate::raft::{EncodedRequest, Host, LogId};
+use crate::raft::{EncodedRequest, LogId, NodeEnvironment};
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::raft::Precondition;
@@ -27,7 +27,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(4);
 /// # Errors
 /// `forbidden` unless the caller is a human principal, `refused` with the reason if the change is
 /// not possible now, `unavailable` if this node is not the leader.
-pub async fn change<C: Host>(
+pub async fn change_members<C: NodeEnvironment>(
     node: &Node<C>,
     who: Principal,
     request: MemberRequest,
@@ -58,8 +58,8 @@ pub async fn change<C: Host>(
         .map_err(|_| Problem::too_many_calls(CALL_NAME))?;
     finish_joint_consensus(node).await?;
     let since = membership_log_id(node);
-    let step =
-        next_step(&view(node), node.id, &change).map_err(|why| Problem::refused(CALL_NAME, why))?;
+    let step = next_step(&members_view(node), node.id, &change)
+        .map_err(|why| Problem::refused(CALL_NAME, why))?;
     let command = Command::ChangeMembers { change };
     let request = Request {
         request_id,
@@ -77,10 +77,10 @@ pub async fn change<C: Host>(
         }
     }
     run_step(node, step, since).await?;
-    Ok(view(node))
+    Ok(members_view(node))
 }
 
-fn membership_log_id<C: Host>(node: &Node<C>) -> Option<LogId> {
+fn membership_log_id<C: NodeEnvironment>(node: &Node<C>) -> Option<LogId> {
     *node
         .raft
         .server_metrics()
@@ -91,7 +91,7 @@ fn membership_log_id<C: Host>(node: &Node<C>) -> Option<LogId> {
 
 /// Completes a change whose leader failed halfway. Until then the group needs majorities of both
 /// the old and the new voters.
-async fn finish_joint_consensus<C: Host>(node: &Node<C>) -> Result<(), Problem> {
+async fn finish_joint_consensus<C: NodeEnvironment>(node: &Node<C>) -> Result<(), Problem> {
     let joint = node
         .raft
         .server_metrics()
@@ -101,7 +101,7 @@ async fn finish_joint_consensus<C: Host>(node: &Node<C>) -> Result<(), Problem> 
         .len()
         > 1;
     if joint {
-        commit(
+        commit_membership_change(
             node,
             ChangeMembers::AddVoterIds(BTreeSet::new()),
             false,
@@ -113,7 +113,7 @@ async fn finish_joint_consensus<C: Host>(node: &Node<C>) -> Result<(), Problem> 
     }
 }
 
-async fn run_step<C: Host>(
+async fn run_step<C: NodeEnvironment>(
     node: &Node<C>,
     step: MembershipStep,
     since: Option<LogId>,
@@ -121,7 +121,7 @@ async fn run_step<C: Host>(
     match step {
         MembershipStep::Nothing => Ok(()),
         MembershipStep::AddLearner { id, address } => {
-            commit(
+            commit_membership_change(
                 node,
                 ChangeMembers::AddNodes(BTreeMap::from([(id, BasicNode::new(address))])),
                 true,
@@ -130,10 +130,11 @@ async fn run_step<C: Host>(
             .await
         }
         MembershipStep::Voters(voters) => {
-            commit(node, ChangeMembers::ReplaceAllVoters(voters), false, since).await
+            commit_membership_change(node, ChangeMembers::ReplaceAllVoters(voters), false, since)
+                .await
         }
         MembershipStep::DropLearner(id) => {
-            commit(
+            commit_membership_change(
                 node,
                 ChangeMembers::RemoveNodes(BTreeSet::from([id])),
                 false,
@@ -158,7 +159,7 @@ async fn run_step<C: Host>(
     }
 }
 
-async fn commit<C: Host>(
+async fn commit_membership_change<C: NodeEnvironment>(
     node: &Node<C>,
     change: ChangeMembers<u64, BasicNode>,
     retain: bool,
@@ -191,7 +192,7 @@ async fn commit<C: Host>(
 
 /// Transfers leadership. This node accepts no commands from now on. If the target does not take
 /// over, the others elect a leader within one election timeout.
-async fn transfer_leadership<C: Host>(node: &Node<C>, to: u64) -> Result<(), Problem> {
+async fn transfer_leadership<C: NodeEnvironment>(node: &Node<C>, to: u64) -> Result<(), Problem> {
     node.raft
         .trigger()
         .transfer_leader(to)

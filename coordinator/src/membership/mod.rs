@@ -7,19 +7,19 @@ mod execute;
 mod plan;
 mod removal;
 
-pub use execute::change;
+pub use execute::change_members;
 pub use plan::{LAG_ENTRIES_MAX, UNRESPONSIVE_AFTER_MS};
 pub use removal::watch_for_removal;
 
 use crate::api::Node;
-use crate::raft::Host;
+use crate::raft::NodeEnvironment;
 use openraft::Instant as _;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use picket_core::membership::{MemberRole, MemberView, MembersView};
 
 /// Returns the members as this node sees them. Only the leader knows how far the others have
 /// replicated.
-pub fn view<C: Host>(node: &Node<C>) -> MembersView {
+pub fn members_view<C: NodeEnvironment>(node: &Node<C>) -> MembersView {
     let metrics = node.raft.metrics().borrow_watched().clone();
     let membership = metrics.membership_config.membership();
     let members = membership.nodes().map(|(id, known)| {
@@ -72,7 +72,7 @@ pub fn view<C: Host>(node: &Node<C>) -> MembersView {
 }
 
 /// Returns true if the node is a member, according to this node's newest membership.
-pub fn is_member<C: Host>(node: &Node<C>, id: u64) -> bool {
+pub fn is_member<C: NodeEnvironment>(node: &Node<C>, id: u64) -> bool {
     node.raft
         .server_metrics()
         .borrow_watched()

@@ -64,7 +64,7 @@ pub fn next_step(
                 return Ok(MembershipStep::Nothing);
             }
             check_up_to_date(learner)?;
-            change_voters(view, me, voters.iter().copied().chain([*id]).collect(), *id)
+            plan_voter_change(view, me, voters.iter().copied().chain([*id]).collect(), *id)
         }
         MemberChange::Remove { id } => match view.member(*id).map(|m| m.role) {
             None => Ok(MembershipStep::Nothing),
@@ -76,7 +76,7 @@ pub fn next_step(
                         "node {id} is the only voter: promote another first"
                     ));
                 }
-                change_voters(view, me, left, *id)
+                plan_voter_change(view, me, left, *id)
             }
         },
         MemberChange::Replace { old, new } => {
@@ -96,7 +96,7 @@ pub fn next_step(
                 Some(MemberRole::Learner) => Err(format!(
                     "node {old} is not a voter: remove it and promote {new}"
                 )),
-                _ => change_voters(view, me, voters, *old),
+                _ => plan_voter_change(view, me, voters, *old),
             }
         }
         MemberChange::Transfer { to } => {
@@ -150,7 +150,7 @@ fn check_up_to_date(member: &MemberView) -> Result<(), String> {
 /// Returns the step that makes `voters` the voters, or an error if fewer than a majority of them
 /// respond. `moving` is the node that gains or loses its vote. If that is the leader, the step is a
 /// transfer of leadership.
-fn change_voters(
+fn plan_voter_change(
     view: &MembersView,
     me: u64,
     voters: BTreeSet<u64>,
@@ -226,7 +226,7 @@ fn pick_next_leader(
 mod tests {
     use super::*;
 
-    fn node(id: u64, role: MemberRole) -> MemberView {
+    fn member_view(id: u64, role: MemberRole) -> MemberView {
         MemberView {
             id,
             address: format!("h:{id}"),
@@ -238,8 +238,10 @@ mod tests {
 
     /// Voters 1 to 3 with leader 1, and learner 4.
     fn three_voters_and_learner() -> MembersView {
-        let mut members: Vec<_> = (1..=3).map(|id| node(id, MemberRole::Voter)).collect();
-        members.push(node(4, MemberRole::Learner));
+        let mut members: Vec<_> = (1..=3)
+            .map(|id| member_view(id, MemberRole::Voter))
+            .collect();
+        members.push(member_view(4, MemberRole::Learner));
         MembersView {
             leader: Some(1),
             members,
@@ -253,7 +255,7 @@ mod tests {
         view
     }
 
-    fn step(view: &MembersView, change: MemberChange) -> Result<MembershipStep, String> {
+    fn plan_step(view: &MembersView, change: MemberChange) -> Result<MembershipStep, String> {
         next_step(view, 1, &change)
     }
 
@@ -271,13 +273,13 @@ mod tests {
             MemberChange::Transfer { to: Some(1) },
         ] {
             assert_eq!(
-                step(&view, change.clone()),
+                plan_step(&view, change.clone()),
                 Ok(MembershipStep::Nothing),
                 "{change}"
             );
         }
         assert!(
-            step(
+            plan_step(
                 &view,
                 MemberChange::Add {
                     id: 4,
@@ -292,11 +294,11 @@ mod tests {
     fn promotes_only_responsive_up_to_date_learners() {
         let promote = || MemberChange::Promote { id: 4 };
         assert_eq!(
-            step(&three_voters_and_learner(), promote()),
+            plan_step(&three_voters_and_learner(), promote()),
             Ok(MembershipStep::Voters([1, 2, 3, 4].into()))
         );
         assert!(
-            step(
+            plan_step(
                 &group_with(|v| v.members[3].behind = Some(LAG_ENTRIES_MAX + 1)),
                 promote()
             )
@@ -304,12 +306,12 @@ mod tests {
             .contains("entries behind")
         );
         assert!(
-            step(&group_with(|v| v.members[3].behind = None), promote())
+            plan_step(&group_with(|v| v.members[3].behind = None), promote())
                 .unwrap_err()
                 .contains("not known yet")
         );
         assert!(
-            step(
+            plan_step(
                 &group_with(|v| v.members[3].answered_ms_ago = None),
                 promote()
             )
@@ -317,7 +319,7 @@ mod tests {
             .contains("does not answer")
         );
         assert!(
-            step(&three_voters_and_learner(), MemberChange::Promote { id: 9 })
+            plan_step(&three_voters_and_learner(), MemberChange::Promote { id: 9 })
                 .unwrap_err()
                 .contains("add it first")
         );
@@ -329,21 +331,21 @@ mod tests {
             v.members[1].answered_ms_ago = Some(60_000);
             v.members[2].answered_ms_ago = None;
         });
-        let why = step(&two_away, MemberChange::Promote { id: 4 }).unwrap_err();
+        let why = plan_step(&two_away, MemberChange::Promote { id: 4 }).unwrap_err();
         assert!(why.contains("2, 3 do not answer"), "{why}");
         let one_away = group_with(|v| v.members[1].answered_ms_ago = Some(60_000));
         assert_eq!(
-            step(&one_away, MemberChange::Remove { id: 2 }),
+            plan_step(&one_away, MemberChange::Remove { id: 2 }),
             Ok(MembershipStep::Voters([1, 3].into())),
             "an unresponsive voter can be removed"
         );
         assert!(
-            step(&one_away, MemberChange::Remove { id: 3 }).is_err(),
+            plan_step(&one_away, MemberChange::Remove { id: 3 }).is_err(),
             "a voter that the quorum needs cannot be removed"
         );
         let alone = group_with(|v| v.members.truncate(1));
         assert!(
-            step(&alone, MemberChange::Remove { id: 1 })
+            plan_step(&alone, MemberChange::Remove { id: 1 })
                 .unwrap_err()
                 .contains("only voter")
         );
@@ -353,14 +355,14 @@ mod tests {
     fn leader_transfers_leadership_before_its_removal() {
         let ahead = group_with(|v| v.members[1].behind = Some(7));
         assert_eq!(
-            step(&ahead, MemberChange::Remove { id: 1 }),
+            plan_step(&ahead, MemberChange::Remove { id: 1 }),
             Ok(MembershipStep::Lead {
                 to: 3,
                 continue_change: true
             })
         );
         assert_eq!(
-            step(&ahead, MemberChange::Replace { old: 1, new: 4 }),
+            plan_step(&ahead, MemberChange::Replace { old: 1, new: 4 }),
             Ok(MembershipStep::Lead {
                 to: 3,
                 continue_change: true
@@ -375,7 +377,7 @@ mod tests {
     #[test]
     fn leadership_goes_to_a_voter_that_is_up_to_date() {
         assert_eq!(
-            step(
+            plan_step(
                 &three_voters_and_learner(),
                 MemberChange::Transfer { to: None }
             ),
@@ -385,7 +387,7 @@ mod tests {
             })
         );
         assert_eq!(
-            step(
+            plan_step(
                 &three_voters_and_learner(),
                 MemberChange::Transfer { to: Some(3) }
             ),
@@ -395,7 +397,7 @@ mod tests {
             })
         );
         assert!(
-            step(
+            plan_step(
                 &three_voters_and_learner(),
                 MemberChange::Transfer { to: Some(4) }
             )
@@ -404,24 +406,24 @@ mod tests {
         );
         let late = group_with(|v| v.members[1].behind = Some(LAG_ENTRIES_MAX + 1));
         assert_eq!(
-            step(&late, MemberChange::Transfer { to: None }),
+            plan_step(&late, MemberChange::Transfer { to: None }),
             Ok(MembershipStep::Lead {
                 to: 3,
                 continue_change: false
             })
         );
-        assert!(step(&late, MemberChange::Transfer { to: Some(2) }).is_err());
+        assert!(plan_step(&late, MemberChange::Transfer { to: Some(2) }).is_err());
     }
 
     #[test]
     fn learner_can_be_removed_but_not_replaced() {
         assert_eq!(
-            step(&three_voters_and_learner(), MemberChange::Remove { id: 4 }),
+            plan_step(&three_voters_and_learner(), MemberChange::Remove { id: 4 }),
             Ok(MembershipStep::DropLearner(4))
         );
-        let five = group_with(|v| v.members.push(node(5, MemberRole::Learner)));
+        let five = group_with(|v| v.members.push(member_view(5, MemberRole::Learner)));
         assert!(
-            step(&five, MemberChange::Replace { old: 5, new: 4 })
+            plan_step(&five, MemberChange::Replace { old: 5, new: 4 })
                 .unwrap_err()
                 .contains("is not a voter: remove")
         );

@@ -3,7 +3,7 @@
 
 use crate::api::Node;
 use crate::api::peer_calls::PeerCalls as _;
-use crate::raft::Host;
+use crate::raft::NodeEnvironment;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::type_config::TypeConfigExt as _;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 /// Asks one member after another whether this node was removed, and returns once one says so. The
 /// node then stops standing for election and answers every call with an error. One answer is
 /// enough, because a recorded removal is committed and permanent.
-pub async fn watch_for_removal<C: Host>(node: Arc<Node<C>>) {
+pub async fn watch_for_removal<C: NodeEnvironment>(node: Arc<Node<C>>) {
     for turn in 0.. {
         C::sleep(POLL_INTERVAL).await;
         if node.raft.is_leader() {

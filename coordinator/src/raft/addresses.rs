@@ -92,7 +92,7 @@ impl AddressBook {
     }
 
     #[must_use]
-    pub fn of(&self, node: u64) -> Option<Address> {
+    pub fn address_of(&self, node: u64) -> Option<Address> {
         let member = || {
             self.members
                 .read()
@@ -130,7 +130,7 @@ mod tests {
     use openraft::BasicNode;
 
     #[test]
-    fn an_address_is_a_host_and_a_port() {
+    fn parses_only_valid_host_and_port() {
         for (text, host, port) in [
             ("a.example:1", "a.example", 1),
             ("10.0.0.1:7001", "10.0.0.1", 7001),
@@ -177,7 +177,7 @@ mod tests {
                 .collect();
             Membership::new(vec![nodes.keys().copied().collect()], nodes).unwrap()
         };
-        let at = |id| book.of(id).map(|a| a.to_string());
+        let at = |id| book.address_of(id).map(|a| a.to_string());
         assert_eq!((at(1), at(2)), (Some("configured:1".into()), None));
         book.update_from_membership(&nodes(&[(1, "log:1"), (2, "log:2"), (3, "no address")]));
         assert_eq!(

@@ -13,7 +13,7 @@ use std::path::Path;
 /// Writes the settings and a snapshot with `state` and one voter. The snapshot takes the place of
 /// the first log entry of a new group, which holds the membership. The node then elects itself, and
 /// its log continues after the snapshot.
-pub async fn write(
+pub async fn write_initial_files(
     disk: &impl Disk,
     dir: &Path,
     settings: &Settings,

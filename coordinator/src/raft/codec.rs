@@ -26,20 +26,20 @@ pub enum CodecError {
 }
 
 #[derive(Serialize, Deserialize)]
-enum Kind {
+enum EntryKind {
     Blank,
     Command,
     Membership,
 }
 
 #[derive(Serialize, Deserialize)]
-struct EntryHead {
+struct EntryHeader {
     log_id: LogId,
-    kind: Kind,
+    kind: EntryKind,
 }
 
 #[derive(Serialize, Deserialize)]
-struct AppendHead {
+struct AppendRequestHeader {
     vote: Vote,
     prev_log_id: Option<LogId>,
     leader_commit: Option<LogId>,
@@ -47,7 +47,7 @@ struct AppendHead {
 }
 
 /// Appends a value to `out`, encoded with postcard.
-pub fn put<T: Serialize>(out: &mut Vec<u8>, value: &T) -> Result<(), postcard::Error> {
+pub fn encode_value<T: Serialize>(out: &mut Vec<u8>, value: &T) -> Result<(), postcard::Error> {
     *out = postcard::to_extend(value, std::mem::take(out))?;
     Ok(())
 }
@@ -60,7 +60,7 @@ pub fn decode_exact<T: for<'a> Deserialize<'a>>(bytes: &[u8]) -> Result<T, Codec
     }
 }
 
-fn take<T: for<'a> Deserialize<'a>>(bytes: &mut Bytes) -> Result<T, CodecError> {
+fn decode_next<T: for<'a> Deserialize<'a>>(bytes: &mut Bytes) -> Result<T, CodecError> {
     let (value, rest) = postcard::take_from_bytes(bytes)?;
     let read = bytes.len() - rest.len();
     bytes.advance(read);
@@ -68,19 +68,19 @@ fn take<T: for<'a> Deserialize<'a>>(bytes: &mut Bytes) -> Result<T, CodecError> 
 }
 
 /// Appends an encoded entry to `out`.
-pub fn put_entry(out: &mut Vec<u8>, entry: &Entry) -> Result<(), CodecError> {
-    let head = |kind| EntryHead {
+pub fn encode_entry(out: &mut Vec<u8>, entry: &Entry) -> Result<(), CodecError> {
+    let head = |kind| EntryHeader {
         log_id: entry.log_id,
         kind,
     };
     match &entry.payload {
-        EntryPayload::Blank => put(out, &head(Kind::Blank))?,
+        EntryPayload::Blank => encode_value(out, &head(EntryKind::Blank))?,
         EntryPayload::Normal(proposed) => {
-            put(out, &head(Kind::Command))?;
+            encode_value(out, &head(EntryKind::Command))?;
             out.extend_from_slice(proposed.bytes());
         }
         EntryPayload::Membership(membership) => {
-            put(out, &head(Kind::Membership))?;
+            encode_value(out, &head(EntryKind::Membership))?;
             serde_json::to_writer(out, membership)?;
         }
     }
@@ -89,13 +89,13 @@ pub fn put_entry(out: &mut Vec<u8>, entry: &Entry) -> Result<(), CodecError> {
 
 /// Decodes an entry that must fill `bytes` completely. A command refers to its part of `bytes` and
 /// is parsed later.
-pub fn entry(mut bytes: Bytes) -> Result<Entry, CodecError> {
-    let EntryHead { log_id, kind } = take(&mut bytes)?;
+pub fn decode_entry(mut bytes: Bytes) -> Result<Entry, CodecError> {
+    let EntryHeader { log_id, kind } = decode_next(&mut bytes)?;
     let payload = match kind {
-        Kind::Blank if bytes.is_empty() => EntryPayload::Blank,
-        Kind::Blank => return Err(CodecError::Long(bytes.len())),
-        Kind::Command => EntryPayload::Normal(LogCommand::from_bytes(bytes)),
-        Kind::Membership => EntryPayload::Membership(serde_json::from_slice::<
+        EntryKind::Blank if bytes.is_empty() => EntryPayload::Blank,
+        EntryKind::Blank => return Err(CodecError::Long(bytes.len())),
+        EntryKind::Command => EntryPayload::Normal(LogCommand::from_bytes(bytes)),
+        EntryKind::Membership => EntryPayload::Membership(serde_json::from_slice::<
             Membership<u64, BasicNode>,
         >(&bytes)?),
     };
@@ -103,14 +103,14 @@ pub fn entry(mut bytes: Bytes) -> Result<Entry, CodecError> {
 }
 
 /// Appends an encoded append request to `out`.
-pub fn put_append(
+pub fn encode_append_request(
     out: &mut Vec<u8>,
     message: &AppendEntriesRequest<TypeConfig>,
 ) -> Result<(), CodecError> {
     let entries = u32::try_from(message.entries.len()).unwrap_or(u32::MAX);
-    put(
+    encode_value(
         out,
-        &AppendHead {
+        &AppendRequestHeader {
             vote: message.vote,
             prev_log_id: message.prev_log_id,
             leader_commit: message.leader_commit,
@@ -120,7 +120,7 @@ pub fn put_append(
     for entry in &message.entries {
         let at = out.len();
         out.put_u32_le(0);
-        put_entry(out, entry)?;
+        encode_entry(out, entry)?;
         let len = u32::try_from(out.len() - at - 4).unwrap_or(u32::MAX);
         out[at..at + 4].copy_from_slice(&len.to_le_bytes());
     }
@@ -128,20 +128,22 @@ pub fn put_append(
 }
 
 /// Decodes an append request.
-pub fn append(mut bytes: Bytes) -> Result<AppendEntriesRequest<TypeConfig>, CodecError> {
-    let AppendHead {
+pub fn decode_append_request(
+    mut bytes: Bytes,
+) -> Result<AppendEntriesRequest<TypeConfig>, CodecError> {
+    let AppendRequestHeader {
         vote,
         prev_log_id,
         leader_commit,
         entries: count,
-    } = take(&mut bytes)?;
+    } = decode_next(&mut bytes)?;
     let mut entries = Vec::new();
     for _ in 0..count {
         let len = bytes.try_get_u32_le().map_err(|_| CodecError::Short)? as usize;
         if len > bytes.len() {
             return Err(CodecError::Short);
         }
-        entries.push(entry(bytes.split_to(len))?);
+        entries.push(decode_entry(bytes.split_to(len))?);
     }
     if !bytes.is_empty() {
         return Err(CodecError::Long(bytes.len()));
@@ -155,11 +157,11 @@ pub fn append(mut bytes: Bytes) -> Result<AppendEntriesRequest<TypeConfig>, Code
 }
 
 /// Appends a follower's encoded response to `out`.
-pub fn put_append_response(
+pub fn encode_append_response(
     out: &mut Vec<u8>,
     answer: &AppendEntriesResponse<TypeConfig>,
 ) -> Result<(), postcard::Error> {
-    put(out, answer)
+    encode_value(out, answer)
 }
 
 #[cfg(test)]
@@ -196,12 +198,12 @@ mod tests {
         ]
     }
 
-    fn text(entry: &Entry) -> String {
+    fn entry_debug_text(entry: &Entry) -> String {
         format!(
             "{:?} {:?}",
             entry.log_id,
             match &entry.payload {
-                EntryPayload::Normal(proposed) => format!("{:?}", proposed.read().unwrap()),
+                EntryPayload::Normal(proposed) => format!("{:?}", proposed.take_parsed().unwrap()),
                 other => format!("{other:?}"),
             }
         )
@@ -217,24 +219,31 @@ mod tests {
             leader_commit: Some(id(u64::MAX)),
         };
         let mut bytes = Vec::new();
-        put_append(&mut bytes, &message).unwrap();
-        let read = append(bytes.clone().into()).unwrap();
+        encode_append_request(&mut bytes, &message).unwrap();
+        let read = decode_append_request(bytes.clone().into()).unwrap();
         assert_eq!(
             (read.vote, read.prev_log_id, read.leader_commit),
             (message.vote, message.prev_log_id, message.leader_commit)
         );
         assert_eq!(
-            read.entries.iter().map(text).collect::<Vec<_>>(),
-            message.entries.iter().map(text).collect::<Vec<_>>()
+            read.entries
+                .iter()
+                .map(entry_debug_text)
+                .collect::<Vec<_>>(),
+            message
+                .entries
+                .iter()
+                .map(entry_debug_text)
+                .collect::<Vec<_>>()
         );
         for cut in 0..bytes.len() {
             assert!(
-                append(Bytes::copy_from_slice(&bytes[..cut])).is_err(),
+                decode_append_request(Bytes::copy_from_slice(&bytes[..cut])).is_err(),
                 "cut at {cut}"
             );
         }
         bytes.push(0);
-        assert!(append(bytes.into()).is_err());
+        assert!(decode_append_request(bytes.into()).is_err());
     }
 
     /// Existing logs contain these bytes, so the encoding must not change.
@@ -264,7 +273,7 @@ mod tests {
             .unwrap();
             let log_id = openraft::testing::log_id::<TypeConfig>(7, 2, 300);
             let mut bytes = Vec::new();
-            put_entry(
+            encode_entry(
                 &mut bytes,
                 &Entry {
                     log_id,
@@ -277,10 +286,10 @@ mod tests {
                 format!("07ac0201{encoded}01010201{text}"),
                 "{principal}"
             );
-            let EntryPayload::Normal(read) = entry(bytes.into()).unwrap().payload else {
+            let EntryPayload::Normal(read) = decode_entry(bytes.into()).unwrap().payload else {
                 panic!("{principal}")
             };
-            assert_eq!(read.read().unwrap().0.principal, principal);
+            assert_eq!(read.take_parsed().unwrap().0.principal, principal);
         }
     }
 
@@ -294,7 +303,7 @@ mod tests {
             AppendEntriesResponse::HigherVote(Vote::new(8, 1)),
         ] {
             let mut bytes = Vec::new();
-            put_append_response(&mut bytes, &answer).unwrap();
+            encode_append_response(&mut bytes, &answer).unwrap();
             assert_eq!(
                 decode_exact::<AppendEntriesResponse<TypeConfig>>(&bytes).unwrap(),
                 answer

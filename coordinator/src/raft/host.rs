@@ -1,18 +1,18 @@
 //! The environment of a node: runtime, disk and network.
 
-use super::{Effect, Entry, LogCommand, TypeConfig, Vote};
+use super::{ApplyOutcome, Entry, LogCommand, TypeConfig, Vote};
 use crate::api::peer_calls::PeerCalls;
-use crate::disk::{Disk, Files};
+use crate::disk::{Disk, RealDisk};
 use openraft::impls::leader_id_std::LeaderId;
 use openraft::{BasicNode, EntryPayload, RaftTypeConfig};
 use picket_state_machine::State;
 
 /// Lets the same log, state machine and API run in production and in a deterministic simulation.
 /// The entries are the same; the runtime, disk and network differ.
-pub trait Host:
+pub trait NodeEnvironment:
     RaftTypeConfig<
         D = LogCommand,
-        R = Effect,
+        R = ApplyOutcome,
         NodeId = u64,
         Node = BasicNode,
         Term = u64,
@@ -28,10 +28,10 @@ pub trait Host:
     type Peers: PeerCalls;
 
     /// Hook that runs after each applied entry. Only the simulation overrides it.
-    fn applied(_entry: &Entry, _effect: &Effect, _state: &State) {}
+    fn applied(_entry: &Entry, _effect: &ApplyOutcome, _state: &State) {}
 }
 
-impl Host for TypeConfig {
-    type Disk = Files;
-    type Peers = super::network::Peers;
+impl NodeEnvironment for TypeConfig {
+    type Disk = RealDisk;
+    type Peers = super::network::PeerConnections;
 }

@@ -3,7 +3,7 @@
 use super::addresses::AddressBook;
 use super::wire::ALPN;
 use crate::pki;
-use crate::tls::{Identity, TlsError, principal_of};
+use crate::tls::{TlsError, TlsIdentity, principal_of};
 use picket_coordinator_transport::connection::{CallFailure, Connection};
 use picket_coordinator_transport::frame::{self, Frame, FrameReader};
 use picket_core::ids::Principal;
@@ -40,13 +40,13 @@ pub enum CallError {
 
 /// Builds the first frame of a connection, `(kind, body)`, from the id of the target node. The
 /// frame identifies the caller, and the target accepts it by answering with kind 0.
-pub type Greeting = Arc<dyn Fn(u64) -> (u8, Vec<u8>) + Send + Sync>;
+pub type GreetingBuilder = Arc<dyn Fn(u64) -> (u8, Vec<u8>) + Send + Sync>;
 
 /// Opens TLS connections to the other coordinator nodes.
 pub struct Dialer {
     tls: TlsConnector,
     addresses: AddressBook,
-    greeting: Greeting,
+    greeting: GreetingBuilder,
 }
 
 impl Dialer {
@@ -55,11 +55,11 @@ impl Dialer {
     /// # Errors
     /// Returns an error if the certificates cannot be used.
     pub fn new(
-        identity: &Identity,
+        identity: &TlsIdentity,
         addresses: AddressBook,
-        greeting: Greeting,
+        greeting: GreetingBuilder,
     ) -> Result<Self, TlsError> {
-        let mut config = identity.client()?;
+        let mut config = identity.client_config()?;
         config.alpn_protocols = vec![ALPN.to_vec()];
         Ok(Self {
             tls: TlsConnector::from(Arc::new(config)),
@@ -71,14 +71,14 @@ impl Dialer {
     async fn dial(&self, node: u64) -> Result<Arc<Connection>, String> {
         let address = self
             .addresses
-            .of(node)
+            .address_of(node)
             .ok_or("its address is not known here")?;
         let stream = TcpStream::connect((address.host.as_str(), address.port))
             .await
             .map_err(|e| format!("{address}: {e}"))?;
         stream.set_nodelay(true).map_err(|e| e.to_string())?;
         // The certificate must belong to the requested node, whatever the address.
-        let name = ServerName::try_from(pki::node_host(node)).map_err(|e| e.to_string())?;
+        let name = ServerName::try_from(pki::node_host_name(node)).map_err(|e| e.to_string())?;
         let mut stream = self
             .tls
             .connect(name, stream)
@@ -100,18 +100,18 @@ impl Dialer {
                 String::from_utf8_lossy(ALPN)
             ));
         }
-        let incoming = self.greet(&mut stream, node).await?;
+        let incoming = self.exchange_greeting(&mut stream, node).await?;
         Ok(Connection::start(stream, incoming))
     }
 
-    async fn greet(
+    async fn exchange_greeting(
         &self,
         stream: &mut TlsStream<TcpStream>,
         node: u64,
     ) -> Result<FrameReader, String> {
         let (kind, body) = (self.greeting)(node);
         let mut out = Vec::new();
-        frame::put(&mut out, 0, kind, |out: &mut Vec<u8>| {
+        frame::append_frame(&mut out, 0, kind, |out: &mut Vec<u8>| {
             out.extend_from_slice(&body);
             Ok::<_, String>(())
         })
@@ -120,7 +120,9 @@ impl Dialer {
         stream.flush().await.map_err(|e| e.to_string())?;
         let mut incoming = FrameReader::new();
         loop {
-            if let Some(Frame { kind, body, .. }) = incoming.frame().map_err(|e| e.to_string())? {
+            if let Some(Frame { kind, body, .. }) =
+                incoming.next_frame().map_err(|e| e.to_string())?
+            {
                 incoming.allow_large_frames();
                 return if kind == 0 {
                     Ok(incoming)
@@ -128,7 +130,12 @@ impl Dialer {
                     Err(String::from_utf8_lossy(&body).into_owned())
                 };
             }
-            if incoming.read(stream).await.map_err(|e| e.to_string())? == 0 {
+            if incoming
+                .fill_buffer(stream)
+                .await
+                .map_err(|e| e.to_string())?
+                == 0
+            {
                 return Err("it closed the connection without answering the greeting".to_owned());
             }
         }
@@ -142,7 +149,7 @@ struct FailedAttempts {
 }
 
 /// A reconnecting connection to one node.
-pub struct Link {
+pub struct PeerLink {
     node: u64,
     dialer: Arc<Dialer>,
     current: RwLock<Option<Arc<Connection>>>,
@@ -150,7 +157,7 @@ pub struct Link {
     backoff: Mutex<FailedAttempts>,
 }
 
-impl Link {
+impl PeerLink {
     /// Creates the link without connecting.
     pub fn new(node: u64, dialer: Arc<Dialer>) -> Self {
         let backoff = Mutex::new(FailedAttempts::default());
@@ -208,7 +215,7 @@ impl Link {
         }
     }
 
-    /// Same as [`Link::connection`], but waits until the back-off is over instead of failing at
+    /// Same as [`PeerLink::connection`], but waits until the back-off is over instead of failing at
     /// once. For callers that would retry immediately.
     ///
     /// # Errors
@@ -245,19 +252,21 @@ impl Link {
         let connection = connection.map_err(|_| {
             CallError::Unreachable(self.node, format!("no connection within {timeout:?}"))
         })??;
-        let sent = connection.send(kind, write).map_err(|e| self.failed(&e))?;
-        sent.answer(timeout.saturating_sub(begun.elapsed()))
+        let sent = connection
+            .send(kind, write)
+            .map_err(|e| self.to_call_error(&e))?;
+        sent.wait_for_answer(timeout.saturating_sub(begun.elapsed()))
             .await
-            .map_err(|e| self.failed(&e))
+            .map_err(|e| self.to_call_error(&e))
     }
 
     /// Converts a transport failure into an error that names the node.
-    pub fn failed(&self, lost: &CallFailure) -> CallError {
+    pub fn to_call_error(&self, lost: &CallFailure) -> CallError {
         CallError::Failed(self.node, lost.to_string())
     }
 }
 
-impl Drop for Link {
+impl Drop for PeerLink {
     fn drop(&mut self) {
         if let Some(connection) = self
             .current
@@ -265,7 +274,7 @@ impl Drop for Link {
             .unwrap_or_else(PoisonError::into_inner)
             .take()
         {
-            connection.end("this node closed the connection".to_owned());
+            connection.close_with_reason("this node closed the connection".to_owned());
         }
     }
 }

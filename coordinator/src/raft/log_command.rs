@@ -1,7 +1,7 @@
 //! A command in the Raft log: its bytes and its parsed form.
 
 use bytes::Bytes;
-use picket_core::coordination::{Attributed, Proposer, Request};
+use picket_core::coordination::{AttributedRequest, Proposer, Request};
 use picket_core::ids::Principal;
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -19,7 +19,7 @@ pub struct EncodedRequest {
 
 impl EncodedRequest {
     /// Parses a request from JSON.
-    pub fn read(text: Bytes) -> Result<Self, serde_json::Error> {
+    pub fn from_json(text: Bytes) -> Result<Self, serde_json::Error> {
         Ok(Self {
             request: serde_json::from_slice(&text)?,
             text,
@@ -31,7 +31,7 @@ impl EncodedRequest {
     /// # Errors
     /// Returns an error if the request cannot be serialised or does not parse again.
     pub fn new(request: &Request) -> Result<Self, serde_json::Error> {
-        Self::read(serde_json::to_vec(request)?.into())
+        Self::from_json(serde_json::to_vec(request)?.into())
     }
 
     #[must_use]
@@ -48,7 +48,7 @@ impl EncodedRequest {
 
 /// The sender, proposer and time of a command. The log stores them before the request's JSON.
 #[derive(Serialize, Deserialize)]
-struct Head {
+struct CommandHeader {
     principal: Principal,
     proposer: Option<Proposer>,
     at: Timestamp,
@@ -68,7 +68,7 @@ struct CommandData {
     bytes: Bytes,
     /// The parsed command, kept until it is applied, so that the node that created or checked it
     /// does not parse it again.
-    parsed: Mutex<Option<Box<(Attributed, Timestamp)>>>,
+    parsed: Mutex<Option<Box<(AttributedRequest, Timestamp)>>>,
 }
 
 /// A command in the log. Clones share it.
@@ -87,7 +87,7 @@ impl LogCommand {
         at: Timestamp,
     ) -> Result<Self, postcard::Error> {
         let EncodedRequest { request, text } = encoded;
-        let head = Head {
+        let head = CommandHeader {
             principal,
             proposer,
             at,
@@ -95,7 +95,7 @@ impl LogCommand {
         let mut bytes = postcard::to_extend(&head, Vec::with_capacity(64 + text.len()))?;
         bytes.extend_from_slice(&text);
         let parsed = (
-            Attributed {
+            AttributedRequest {
                 principal: head.principal,
                 request,
                 proposer,
@@ -125,16 +125,16 @@ impl LogCommand {
     }
 
     /// Parses a received command, so that an invalid one never enters the log. Caches the result
-    /// for [`Self::read`].
-    pub fn check(&self) -> Result<(), ParseError> {
-        let parsed = self.read()?;
+    /// for [`Self::take_parsed`].
+    pub fn parse_and_cache(&self) -> Result<(), ParseError> {
+        let parsed = self.take_parsed()?;
         *self.0.parsed.lock().unwrap_or_else(PoisonError::into_inner) = Some(Box::new(parsed));
         Ok(())
     }
 
     /// Returns the parsed command: the cached one if there is one, which empties the cache to save
     /// memory, or else a newly parsed one.
-    pub fn read(&self) -> Result<(Attributed, Timestamp), ParseError> {
+    pub fn take_parsed(&self) -> Result<(AttributedRequest, Timestamp), ParseError> {
         if let Some(parsed) = self
             .0
             .parsed
@@ -144,14 +144,14 @@ impl LogCommand {
         {
             return Ok(*parsed);
         }
-        let (head, text) = postcard::take_from_bytes::<Head>(&self.0.bytes)?;
-        let Head {
+        let (head, text) = postcard::take_from_bytes::<CommandHeader>(&self.0.bytes)?;
+        let CommandHeader {
             principal,
             proposer,
             at,
         } = head;
         Ok((
-            Attributed {
+            AttributedRequest {
                 principal,
                 request: serde_json::from_slice(text)?,
                 proposer,
@@ -215,11 +215,11 @@ mod tests {
         )
         .unwrap();
         let replica = LogCommand::from_bytes(proposed.bytes().clone());
-        let applied = proposed.read().unwrap();
-        assert_eq!(applied, replica.read().unwrap());
+        let applied = proposed.take_parsed().unwrap();
+        assert_eq!(applied, replica.take_parsed().unwrap());
         assert_eq!(
             applied,
-            proposed.read().unwrap(),
+            proposed.take_parsed().unwrap(),
             "also when it is read again"
         );
         assert_eq!(applied.0.proposer, Some(proposer));
@@ -228,7 +228,7 @@ mod tests {
     #[test]
     fn rejects_invalid_command() {
         assert!(matches!(
-            LogCommand::from_bytes(Bytes::new()).read(),
+            LogCommand::from_bytes(Bytes::new()).take_parsed(),
             Err(ParseError::Head(_))
         ));
         let encoded = EncodedRequest::new(&Request {
@@ -239,7 +239,7 @@ mod tests {
         let proposed = LogCommand::new(Principal::Node(1), encoded, None, Timestamp(1)).unwrap();
         let cut = proposed.bytes().slice(..proposed.bytes().len() - 1);
         assert!(matches!(
-            LogCommand::from_bytes(cut).read(),
+            LogCommand::from_bytes(cut).take_parsed(),
             Err(ParseError::Request(_))
         ));
     }

@@ -2,10 +2,10 @@
 
 use super::snapshot_file::SnapshotFile;
 use super::{
-    Effect, Entry, Host, LogId, Membership, ParseError, Snapshot, SnapshotMeta, StoredMembership,
-    TypeConfig,
+    ApplyOutcome, Entry, LogId, Membership, NodeEnvironment, ParseError, Snapshot, SnapshotMeta,
+    StoredMembership, TypeConfig,
 };
-use crate::disk::{Disk, Files};
+use crate::disk::{Disk, RealDisk};
 use crate::log::{LogError, durable};
 use crate::planted::{Fault, is_planted, next_local_number};
 use futures::executor::block_on;
@@ -34,13 +34,13 @@ struct AppliedState {
 }
 
 impl AppliedState {
-    fn apply<C: Host>(&mut self, entry: &Entry) -> io::Result<Effect> {
+    fn apply<C: NodeEnvironment>(&mut self, entry: &Entry) -> io::Result<ApplyOutcome> {
         let effect = match &entry.payload {
-            EntryPayload::Blank => Effect::Nothing,
+            EntryPayload::Blank => ApplyOutcome::Nothing,
             EntryPayload::Membership(membership) => {
                 self.membership = StoredMembership::new(Some(entry.log_id), membership.clone());
-                self.state.set_members(addresses_of(membership));
-                Effect::Nothing
+                self.state.set_members(member_addresses(membership));
+                ApplyOutcome::Nothing
             }
             EntryPayload::Normal(proposed) => {
                 self.bytes += proposed.bytes().len() as u64;
@@ -50,16 +50,18 @@ impl AppliedState {
                         format!("entry {} is not a valid command: {e}", entry.log_id),
                     )
                 };
-                let (attributed, at) = proposed.read().map_err(unreadable)?;
+                let (attributed, at) = proposed.take_parsed().map_err(unreadable)?;
                 if let Command::RaiseRules { level } = attributed.request.command {
-                    RuleLevel(level).known().map_err(io::Error::other)?;
+                    RuleLevel(level)
+                        .check_supported()
+                        .map_err(io::Error::other)?;
                 }
                 let mut reply =
                     picket_state_machine::apply(&mut self.state, &attributed, at).answer;
                 if is_planted(Fault::TokenFromLocalCounter) {
                     corrupt_tokens(&mut reply);
                 }
-                Effect::Replied(Box::new(reply))
+                ApplyOutcome::Replied(Box::new(reply))
             }
         };
         self.last = Some(entry.log_id);
@@ -70,7 +72,7 @@ impl AppliedState {
 
 /// The replicated state of one node. Clones share it.
 #[derive(Clone)]
-pub struct Machine<C: Host = TypeConfig> {
+pub struct ReplicatedStateMachine<C: NodeEnvironment = TypeConfig> {
     applied: Arc<RwLock<AppliedState>>,
     revision: watch::Sender<u64>,
     file: SnapshotFile<C::Disk>,
@@ -92,8 +94,8 @@ pub(super) async fn load_or_store_settings(
         why,
     };
     let wanted = serde_json::to_string(settings).map_err(|e| damaged(e.to_string()))?;
-    let Some(stored) = durable::read(disk, &path)? else {
-        durable::replace(disk, &path, &[wanted.as_bytes()]).await?;
+    let Some(stored) = durable::read_verified(disk, &path)? else {
+        durable::replace_file(disk, &path, &[wanted.as_bytes()]).await?;
         return Ok(wanted);
     };
     let stored = String::from_utf8(stored).map_err(|e| damaged(e.to_string()))?;
@@ -103,18 +105,18 @@ pub(super) async fn load_or_store_settings(
     Ok(stored)
 }
 
-impl Machine {
+impl ReplicatedStateMachine {
     /// Opens the newest snapshot in `dir`, or starts with an empty state. Blocks on the disk.
     ///
     /// # Errors
     /// `Damaged` if there is a snapshot that cannot be read.
     pub fn open(dir: &Path, settings: Settings) -> Result<Self, LogError> {
-        block_on(Self::open_on(Files, dir, settings))
+        block_on(Self::open_on(RealDisk, dir, settings))
     }
 }
 
-impl<C: Host> Machine<C> {
-    /// Same as [`Machine::open`], on a given disk.
+impl<C: NodeEnvironment> ReplicatedStateMachine<C> {
+    /// Same as [`ReplicatedStateMachine::open`], on a given disk.
     pub async fn open_on(disk: C::Disk, dir: &Path, settings: Settings) -> Result<Self, LogError> {
         let file = SnapshotFile::in_dir(disk.clone(), dir);
         let settings_json = load_or_store_settings(&disk, dir, &settings).await?;
@@ -156,11 +158,11 @@ impl<C: Host> Machine<C> {
 
     /// Reads the state. Keep `reader` short, because it blocks the application of new entries.
     pub fn read<T>(&self, reader: impl FnOnce(&State) -> T) -> T {
-        self.read_at(|state, _| reader(state))
+        self.read_with_last_applied(|state, _| reader(state))
     }
 
     /// Reads the state together with the id of the last applied entry.
-    pub fn read_at<T>(&self, reader: impl FnOnce(&State, Option<LogId>) -> T) -> T {
+    pub fn read_with_last_applied<T>(&self, reader: impl FnOnce(&State, Option<LogId>) -> T) -> T {
         let applied = self.applied.read().unwrap_or_else(PoisonError::into_inner);
         reader(&applied.state, applied.last)
     }
@@ -176,7 +178,7 @@ impl<C: Host> Machine<C> {
 
     /// Returns a receiver that is notified when the ledger's revision changes.
     #[must_use]
-    pub fn revisions(&self) -> watch::Receiver<u64> {
+    pub fn subscribe_to_revisions(&self) -> watch::Receiver<u64> {
         self.revision.subscribe()
     }
 
@@ -185,13 +187,13 @@ impl<C: Host> Machine<C> {
             .send_if_modified(|now| std::mem::replace(now, revision) != revision);
     }
 
-    async fn write_file(&self, meta: SnapshotMeta, json: Vec<u8>) -> io::Result<Vec<u8>> {
+    async fn write_snapshot_file(&self, meta: SnapshotMeta, json: Vec<u8>) -> io::Result<Vec<u8>> {
         let file = self.file.clone();
         C::Disk::run_blocking(async move { file.write(&meta, &json).await.map(|()| json) }).await?
     }
 }
 
-impl<C: Host> RaftStateMachine<C> for Machine<C> {
+impl<C: NodeEnvironment> RaftStateMachine<C> for ReplicatedStateMachine<C> {
     type SnapshotData = Vec<u8>;
     type SnapshotBuilder = Self;
 
@@ -235,7 +237,7 @@ impl<C: Host> RaftStateMachine<C> for Machine<C> {
     ) -> Result<(), io::Error> {
         let state = snapshot::read(&text).map_err(io::Error::other)?;
         // Write the snapshot first: the log must never be purged beyond the snapshot on disk.
-        self.write_file(meta.clone(), text).await?;
+        self.write_snapshot_file(meta.clone(), text).await?;
         let revision = state.revision();
         *self.applied.write().unwrap_or_else(PoisonError::into_inner) = AppliedState {
             last: meta.last_log_id,
@@ -254,7 +256,7 @@ impl<C: Host> RaftStateMachine<C> for Machine<C> {
     }
 }
 
-impl<C: Host> RaftSnapshotBuilder<C> for Machine<C> {
+impl<C: NodeEnvironment> RaftSnapshotBuilder<C> for ReplicatedStateMachine<C> {
     type SnapshotData = Vec<u8>;
 
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
@@ -265,7 +267,11 @@ impl<C: Host> RaftSnapshotBuilder<C> for Machine<C> {
                 last_log_id: applied.last,
                 last_membership: applied.membership.clone(),
             };
-            (meta, applied.state.rule_level(), applied.state.frozen())
+            (
+                meta,
+                applied.state.rule_level(),
+                applied.state.copy_for_snapshot(),
+            )
         };
         // Serialise a copy of the state, so that commands can be applied in the meantime.
         let json = C::Disk::run_blocking(async move { snapshot::write(&frozen, level) }).await??;
@@ -274,13 +280,13 @@ impl<C: Host> RaftSnapshotBuilder<C> for Machine<C> {
         } else {
             json
         };
-        let snapshot = self.write_file(meta.clone(), json).await?;
+        let snapshot = self.write_snapshot_file(meta.clone(), json).await?;
         Ok(Snapshot { meta, snapshot })
     }
 }
 
 /// Returns the members' addresses in the form that the state stores.
-pub fn addresses_of(membership: &Membership) -> BTreeMap<u64, String> {
+pub fn member_addresses(membership: &Membership) -> BTreeMap<u64, String> {
     membership
         .nodes()
         .map(|(id, node)| (*id, node.addr.clone()))

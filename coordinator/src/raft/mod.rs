@@ -12,7 +12,7 @@ mod snapshot_file;
 pub mod validate;
 pub mod wire;
 
-pub use host::Host;
+pub use host::NodeEnvironment;
 pub use log_command::{EncodedRequest, LogCommand, ParseError};
 
 use openraft::impls::leader_id_std;
@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 
 /// The result of applying an entry.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum Effect {
+pub enum ApplyOutcome {
     /// The entry holds no command: it is a membership change or a new leader's blank entry.
     Nothing,
     /// The state machine's reply, not yet signed.
@@ -32,7 +32,7 @@ openraft::declare_raft_types!(
     /// The types that openraft is configured with.
     pub TypeConfig:
         D = LogCommand,
-        R = Effect,
+        R = ApplyOutcome,
         NodeId = u64,
         Node = openraft::BasicNode,
         LeaderId = leader_id_std::LeaderId<u64, u64>,
@@ -49,4 +49,4 @@ pub type StoredMembership = openraft::alias::StoredMembershipOf<TypeConfig>;
 pub type SnapshotMeta = openraft::alias::SnapshotMetaOf<TypeConfig>;
 /// A snapshot with the state as JSON.
 pub type Snapshot = openraft::alias::SnapshotOf<TypeConfig, Vec<u8>>;
-pub type Raft = openraft::Raft<TypeConfig, machine::Machine>;
+pub type Raft = openraft::Raft<TypeConfig, machine::ReplicatedStateMachine>;

@@ -1,11 +1,11 @@
 //! Raft messages and other calls to the other nodes, over persistent connections.
 
 use super::addresses::{Address, AddressBook};
-use super::link::{CallError, Dialer, Link};
+use super::link::{CallError, Dialer, PeerLink};
 use super::wire::{Greeting, SnapshotHeader, call_kind};
 use super::{Snapshot, TypeConfig, Vote, codec};
 use crate::api::error::Problem;
-use crate::tls::{Identity, TlsError};
+use crate::tls::{TlsError, TlsIdentity};
 use futures::{Stream, StreamExt as _};
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
@@ -25,12 +25,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 /// Maximum number of unanswered append requests to one follower.
-const APPENDS_IN_FLIGHT: usize = 8;
+const APPENDS_IN_FLIGHT_MAX: usize = 8;
 /// If a follower does not confirm an append request within this time, it is sent again.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
 /// Snapshots are sent in chunks of this size.
-const CHUNK_BYTES: usize = 256 << 10;
-const CHUNKS_IN_FLIGHT: usize = 4;
+const SNAPSHOT_CHUNK_BYTES: usize = 256 << 10;
+const CHUNKS_IN_FLIGHT_MAX: usize = 4;
 
 /// A separate connection per kind of traffic, so that large messages do not delay urgent ones.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,31 +42,31 @@ enum TrafficClass {
 }
 
 /// The links created so far, by node id and traffic class.
-type Links = Arc<Mutex<BTreeMap<(u64, TrafficClass), Arc<Link>>>>;
+type PeerLinkMap = Arc<Mutex<BTreeMap<(u64, TrafficClass), Arc<PeerLink>>>>;
 
 /// The connections to the other nodes.
 #[derive(Clone)]
-pub struct Peers {
+pub struct PeerConnections {
     dialer: Arc<Dialer>,
-    links: Links,
+    links: PeerLinkMap,
     addresses: AddressBook,
     settings_digest: Arc<str>,
 }
 
 /// Another node's response to a call: the result frame or an error.
-pub enum Answer {
+pub enum PeerAnswer {
     Done(Frame),
     Problem(Problem),
 }
 
-impl Peers {
+impl PeerConnections {
     /// Creates the connections of node `me`. Nodes with another `settings_digest` refuse them.
     ///
     /// # Errors
     /// Returns an error if the certificates cannot be used.
     pub fn new(
         me: u64,
-        identity: &Identity,
+        identity: &TlsIdentity,
         addresses: AddressBook,
         settings_digest: &str,
     ) -> Result<Self, TlsError> {
@@ -99,24 +99,24 @@ impl Peers {
         &self.settings_digest
     }
 
-    fn link(&self, node: u64, lane: TrafficClass) -> Arc<Link> {
+    fn get_or_create_link(&self, node: u64, lane: TrafficClass) -> Arc<PeerLink> {
         let mut links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
         links
             .entry((node, lane))
-            .or_insert_with(|| Arc::new(Link::new(node, self.dialer.clone())))
+            .or_insert_with(|| Arc::new(PeerLink::new(node, self.dialer.clone())))
             .clone()
     }
 
-    fn peer(&self, node: u64, lane: TrafficClass, address: &str) -> Peer {
+    fn create_peer_client(&self, node: u64, lane: TrafficClass, address: &str) -> PeerClient {
         self.addresses.add_member_address(node, address);
-        Peer {
-            link: self.link(node, lane),
+        PeerClient {
+            link: self.get_or_create_link(node, lane),
         }
     }
 
     #[must_use]
     pub fn address_of(&self, node: u64) -> Option<Address> {
-        self.addresses.of(node)
+        self.addresses.address_of(node)
     }
 
     /// Closes all connections. A later call reconnects.
@@ -138,7 +138,7 @@ impl Peers {
         kind: u8,
         body: &[u8],
         timeout: Duration,
-    ) -> Result<Answer, CallError> {
+    ) -> Result<PeerAnswer, CallError> {
         let lane = if kind == call_kind::FORWARD {
             TrafficClass::Entries
         } else {
@@ -148,18 +148,18 @@ impl Peers {
             out.extend_from_slice(body);
             Ok(())
         };
-        self.link(node, lane)
+        self.get_or_create_link(node, lane)
             .call(kind, write, timeout)
             .await
             .map(read_answer)
     }
 }
 
-fn read_answer(frame: Frame) -> Answer {
+fn read_answer(frame: Frame) -> PeerAnswer {
     if frame.kind == super::wire::answer::DONE {
-        Answer::Done(frame)
+        PeerAnswer::Done(frame)
     } else {
-        Answer::Problem(Problem::from_bytes(&frame.body))
+        PeerAnswer::Problem(Problem::from_bytes(&frame.body))
     }
 }
 
@@ -169,9 +169,9 @@ fn call_failed_error(node: u64, why: impl ToString) -> CallError {
 
 fn decode_answer<T: DeserializeOwned>(node: u64, frame: Frame) -> Result<T, CallError> {
     match read_answer(frame) {
-        Answer::Done(frame) => codec::decode_exact(&frame.body)
+        PeerAnswer::Done(frame) => codec::decode_exact(&frame.body)
             .map_err(|e| call_failed_error(node, format!("its answer does not parse: {e}"))),
-        Answer::Problem(problem) => Err(call_failed_error(
+        PeerAnswer::Problem(problem) => Err(call_failed_error(
             node,
             format!("it answered {}: {}", problem.status, problem.why),
         )),
@@ -186,28 +186,28 @@ fn rpc_error(error: &CallError) -> RPCError<TypeConfig> {
     }
 }
 
-impl RaftNetworkFactory<TypeConfig> for Peers {
-    type Network = Peer;
+impl RaftNetworkFactory<TypeConfig> for PeerConnections {
+    type Network = PeerClient;
 
-    async fn new_client(&mut self, target: u64, node: &BasicNode) -> Peer {
-        self.peer(target, TrafficClass::Entries, &node.addr)
+    async fn new_client(&mut self, target: u64, node: &BasicNode) -> PeerClient {
+        self.create_peer_client(target, TrafficClass::Entries, &node.addr)
     }
 
-    async fn new_heartbeat_client(&mut self, target: u64, node: &BasicNode) -> Peer {
-        self.peer(target, TrafficClass::Control, &node.addr)
+    async fn new_heartbeat_client(&mut self, target: u64, node: &BasicNode) -> PeerClient {
+        self.create_peer_client(target, TrafficClass::Control, &node.addr)
     }
 
-    async fn new_snapshot_client(&mut self, target: u64, node: &BasicNode) -> Peer {
-        self.peer(target, TrafficClass::Snapshot, &node.addr)
+    async fn new_snapshot_client(&mut self, target: u64, node: &BasicNode) -> PeerClient {
+        self.create_peer_client(target, TrafficClass::Snapshot, &node.addr)
     }
 }
 
 /// The Raft network client for one other node and one traffic class.
-pub struct Peer {
-    link: Arc<Link>,
+pub struct PeerClient {
+    link: Arc<PeerLink>,
 }
 
-impl Peer {
+impl PeerClient {
     async fn rpc<Q: Serialize, A: DeserializeOwned>(
         &self,
         kind: u8,
@@ -216,14 +216,14 @@ impl Peer {
     ) -> Result<A, RPCError<TypeConfig>> {
         let answer = self
             .link
-            .call(kind, |out| codec::put(out, body), timeout)
+            .call(kind, |out| codec::encode_value(out, body), timeout)
             .await;
         answer
             .and_then(|frame| decode_answer(self.link.node(), frame))
             .map_err(|e| rpc_error(&e))
     }
 
-    /// Sends a chunk of a snapshot, then waits until fewer than `CHUNKS_IN_FLIGHT` are unanswered.
+    /// Sends a chunk of a snapshot, then waits until fewer than `CHUNKS_IN_FLIGHT_MAX` are unanswered.
     async fn send_chunk(
         &self,
         connection: &Arc<Connection>,
@@ -235,19 +235,22 @@ impl Peer {
             Ok(())
         };
         in_flight.push_back(connection.send(call_kind::SNAPSHOT_CHUNK, write)?);
-        while in_flight.len() >= CHUNKS_IN_FLIGHT {
-            self.await_oldest(in_flight).await?;
+        while in_flight.len() >= CHUNKS_IN_FLIGHT_MAX {
+            self.await_oldest_chunk(in_flight).await?;
         }
         Ok(())
     }
 
-    async fn await_oldest(&self, in_flight: &mut VecDeque<PendingCall>) -> Result<(), CallFailure> {
+    async fn await_oldest_chunk(
+        &self,
+        in_flight: &mut VecDeque<PendingCall>,
+    ) -> Result<(), CallFailure> {
         let Some(sent) = in_flight.pop_front() else {
             return Ok(());
         };
-        match read_answer(sent.answer(APPEND_TIMEOUT).await?) {
-            Answer::Done(_) => Ok(()),
-            Answer::Problem(problem) => Err(CallFailure::NotSent(problem.why)),
+        match read_answer(sent.wait_for_answer(APPEND_TIMEOUT).await?) {
+            PeerAnswer::Done(_) => Ok(()),
+            PeerAnswer::Problem(problem) => Err(CallFailure::NotSent(problem.why)),
         }
     }
 
@@ -259,7 +262,7 @@ impl Peer {
     ) -> Result<SnapshotResponse<TypeConfig>, CallError> {
         let node = self.link.node();
         let connection = self.link.connection().await?;
-        let lost = |e: CallFailure| self.link.failed(&e);
+        let lost = |e: CallFailure| self.link.to_call_error(&e);
         let head = SnapshotHeader {
             vote,
             meta: snapshot.meta,
@@ -271,23 +274,25 @@ impl Peer {
             })
             .map_err(lost)?;
         let mut in_flight = VecDeque::from([begun]);
-        for bytes in snapshot.snapshot.chunks(CHUNK_BYTES) {
+        for bytes in snapshot.snapshot.chunks(SNAPSHOT_CHUNK_BYTES) {
             self.send_chunk(&connection, &mut in_flight, bytes)
                 .await
                 .map_err(lost)?;
         }
         while !in_flight.is_empty() {
-            self.await_oldest(&mut in_flight).await.map_err(lost)?;
+            self.await_oldest_chunk(&mut in_flight)
+                .await
+                .map_err(lost)?;
         }
         let ended = connection
             .send(call_kind::SNAPSHOT_END, |_| Ok::<_, String>(()))
             .map_err(lost)?;
-        decode_answer(node, ended.answer(timeout).await.map_err(lost)?)
+        decode_answer(node, ended.wait_for_answer(timeout).await.map_err(lost)?)
     }
 }
 
 /// Converts a follower's response into openraft's type for streams.
-fn append_result(
+fn to_stream_append_result(
     node: u64,
     frame: Frame,
     message: &LogRange,
@@ -309,7 +314,7 @@ struct LogRange {
     last: Option<super::LogId>,
 }
 
-impl RaftNetworkV2<TypeConfig> for Peer {
+impl RaftNetworkV2<TypeConfig> for PeerClient {
     type SnapshotData = Vec<u8>;
 
     async fn append_entries(
@@ -321,7 +326,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             .link
             .call(
                 call_kind::APPEND,
-                |out| codec::put_append(out, &rpc),
+                |out| codec::encode_append_request(out, &rpc),
                 option.hard_ttl(),
             )
             .await;
@@ -360,20 +365,22 @@ impl RaftNetworkV2<TypeConfig> for Peer {
                     prev: rpc.prev_log_id,
                     last: rpc.entries.last().map(|e| e.log_id).or(rpc.prev_log_id),
                 };
-                let sent = connection.send(call_kind::APPEND, |out| codec::put_append(out, &rpc));
+                let sent = connection.send(call_kind::APPEND, |out| {
+                    codec::encode_append_request(out, &rpc)
+                });
                 async move {
                     let frame = match sent {
-                        Ok(sent) => sent.answer(APPEND_TIMEOUT).await,
+                        Ok(sent) => sent.wait_for_answer(APPEND_TIMEOUT).await,
                         Err(lost) => Err(lost),
                     };
-                    append_result(
+                    to_stream_append_result(
                         link.node(),
-                        frame.map_err(|e| rpc_error(&link.failed(&e)))?,
+                        frame.map_err(|e| rpc_error(&link.to_call_error(&e)))?,
                         &range,
                     )
                 }
             });
-            Ok(Box::pin(answers.buffered(APPENDS_IN_FLIGHT)) as BoxStream<'s, _>)
+            Ok(Box::pin(answers.buffered(APPENDS_IN_FLIGHT_MAX)) as BoxStream<'s, _>)
         })
     }
 

@@ -28,7 +28,7 @@ impl<D: Disk> SnapshotFile<D> {
 
     /// Reads the snapshot's metadata and its state as JSON.
     pub(super) async fn read(&self) -> Result<Option<(SnapshotMeta, Vec<u8>)>, LogError> {
-        let Some(mut bytes) = durable::read(&self.disk, &self.path)? else {
+        let Some(mut bytes) = durable::read_verified(&self.disk, &self.path)? else {
             return Ok(None);
         };
         let end = bytes
@@ -53,9 +53,9 @@ impl<D: Disk> SnapshotFile<D> {
         // Written in parts to avoid copying the state, which is large.
         let parts = [&meta_json[..], b"\n", state];
         if is_planted(Fault::SnapshotNotSynced) {
-            durable::replace_unsynced(&self.disk, &self.path, &parts)?;
+            durable::replace_file_unsynced(&self.disk, &self.path, &parts)?;
         } else {
-            durable::replace(&self.disk, &self.path, &parts).await?;
+            durable::replace_file(&self.disk, &self.path, &parts).await?;
         }
         *newest = meta.last_log_id;
         Ok(())

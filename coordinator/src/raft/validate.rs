@@ -60,7 +60,7 @@ fn check_entry(input: &Entry) -> Result<(), String> {
     match &input.payload {
         EntryPayload::Blank => Ok(()),
         EntryPayload::Normal(command) => command
-            .check()
+            .parse_and_cache()
             .map_err(|e| format!("entry {} is not a valid command: {e}", input.log_id)),
         EntryPayload::Membership(members) => check_membership(members),
     }
@@ -71,7 +71,10 @@ fn check_entry(input: &Entry) -> Result<(), String> {
 ///
 /// # Errors
 /// Returns what is wrong with the message.
-pub fn append(caller: u64, input: &AppendEntriesRequest<TypeConfig>) -> Result<(), String> {
+pub fn check_append_request(
+    caller: u64,
+    input: &AppendEntriesRequest<TypeConfig>,
+) -> Result<(), String> {
     check_vote(caller, &input.vote)?;
     if !input.vote.is_committed() {
         return Err("only a leader may send entries, but the sender is a candidate".to_owned());
@@ -96,7 +99,7 @@ pub fn append(caller: u64, input: &AppendEntriesRequest<TypeConfig>) -> Result<(
 ///
 /// # Errors
 /// Returns what is wrong with the message.
-pub fn candidate(caller: u64, input: &VoteRequest<TypeConfig>) -> Result<(), String> {
+pub fn check_vote_request(caller: u64, input: &VoteRequest<TypeConfig>) -> Result<(), String> {
     check_vote(caller, &input.vote)?;
     check_log_id(input.last_log_id.as_ref(), &input.vote)
 }
@@ -105,7 +108,10 @@ pub fn candidate(caller: u64, input: &VoteRequest<TypeConfig>) -> Result<(), Str
 ///
 /// # Errors
 /// Returns what is wrong with the message.
-pub fn transfer(caller: u64, input: &TransferLeaderRequest<TypeConfig>) -> Result<(), String> {
+pub fn check_transfer_request(
+    caller: u64,
+    input: &TransferLeaderRequest<TypeConfig>,
+) -> Result<(), String> {
     check_vote(caller, input.from_leader())?;
     check_log_id(input.last_log_id(), input.from_leader())
 }
@@ -114,7 +120,7 @@ pub fn transfer(caller: u64, input: &TransferLeaderRequest<TypeConfig>) -> Resul
 ///
 /// # Errors
 /// Returns what is wrong with the message.
-pub fn snapshot(caller: u64, head: &SnapshotHeader, state: &[u8]) -> Result<(), String> {
+pub fn check_snapshot(caller: u64, head: &SnapshotHeader, state: &[u8]) -> Result<(), String> {
     check_vote(caller, &head.vote)?;
     check_log_id(head.meta.last_log_id.as_ref(), &head.vote)?;
     check_membership(head.meta.last_membership.membership())?;
@@ -132,33 +138,33 @@ mod tests {
     use picket_state_machine::{Settings, State};
     use std::collections::{BTreeMap, BTreeSet};
 
-    fn id(term: u64, index: u64) -> LogId {
+    fn make_log_id(term: u64, index: u64) -> LogId {
         openraft::testing::log_id::<TypeConfig>(term, 2, index)
     }
 
     fn append_request(entries: Vec<Entry>) -> AppendEntriesRequest<TypeConfig> {
         AppendEntriesRequest {
             vote: Vote::new_committed(7, 2),
-            prev_log_id: Some(id(6, 9)),
-            leader_commit: Some(id(6, 9)),
+            prev_log_id: Some(make_log_id(6, 9)),
+            leader_commit: Some(make_log_id(6, 9)),
             entries,
         }
     }
 
     fn blank_entry(term: u64, index: u64) -> Entry {
-        Entry::new_blank(id(term, index))
+        Entry::new_blank(make_log_id(term, index))
     }
 
     #[test]
     fn accepts_only_valid_append_requests() {
-        append(2, &append_request(vec![])).unwrap();
-        append(
+        check_append_request(2, &append_request(vec![])).unwrap();
+        check_append_request(
             2,
             &append_request(vec![blank_entry(6, 10), blank_entry(7, 11)]),
         )
         .unwrap();
         let no_command = Entry {
-            log_id: id(7, 10),
+            log_id: make_log_id(7, 10),
             payload: EntryPayload::Normal(LogCommand::from_bytes(Bytes::from_static(b"[1]"))),
         };
         let no_voters = Membership::new_with_defaults(vec![BTreeSet::new()], []);
@@ -180,7 +186,7 @@ mod tests {
             (
                 "a group without voters",
                 append_request(vec![Entry {
-                    log_id: id(7, 10),
+                    log_id: make_log_id(7, 10),
                     payload: EntryPayload::Membership(no_voters),
                 }]),
             ),
@@ -208,24 +214,28 @@ mod tests {
             (
                 "an index at the end of its range",
                 AppendEntriesRequest {
-                    prev_log_id: Some(id(6, u64::MAX)),
+                    prev_log_id: Some(make_log_id(6, u64::MAX)),
                     ..append_request(vec![blank_entry(7, 0)])
                 },
             ),
         ] {
-            assert!(append(2, &input).is_err(), "accepted: {why}");
+            assert!(check_append_request(2, &input).is_err(), "accepted: {why}");
         }
     }
 
     #[test]
     fn accepts_only_valid_vote_requests() {
-        candidate(2, &VoteRequest::new(Vote::new(7, 2), Some(id(6, 9)))).unwrap();
+        check_vote_request(
+            2,
+            &VoteRequest::new(Vote::new(7, 2), Some(make_log_id(6, 9))),
+        )
+        .unwrap();
         for input in [
-            VoteRequest::new(Vote::new(7, 3), Some(id(6, 9))),
-            VoteRequest::new(Vote::new(u64::MAX, 2), Some(id(6, 9))),
-            VoteRequest::new(Vote::new(7, 2), Some(id(8, 9))),
+            VoteRequest::new(Vote::new(7, 3), Some(make_log_id(6, 9))),
+            VoteRequest::new(Vote::new(u64::MAX, 2), Some(make_log_id(6, 9))),
+            VoteRequest::new(Vote::new(7, 2), Some(make_log_id(8, 9))),
         ] {
-            assert!(candidate(2, &input).is_err(), "{input:?}");
+            assert!(check_vote_request(2, &input).is_err(), "{input:?}");
         }
     }
 
@@ -234,8 +244,8 @@ mod tests {
         let nodes = BTreeMap::from([(1, openraft::BasicNode::new("a:1"))]);
         let members = Membership::new(vec![BTreeSet::from([1])], nodes).unwrap();
         let meta = SnapshotMeta {
-            last_log_id: Some(id(6, 9)),
-            last_membership: super::super::StoredMembership::new(Some(id(1, 0)), members),
+            last_log_id: Some(make_log_id(6, 9)),
+            last_membership: super::super::StoredMembership::new(Some(make_log_id(1, 0)), members),
         };
         let state = serde_json::to_vec(&State::new(Settings::default())).unwrap();
         let head = SnapshotHeader {
@@ -243,11 +253,11 @@ mod tests {
             meta,
             len_bytes: state.len() as u64,
         };
-        snapshot(2, &head, &state).unwrap();
-        assert!(snapshot(2, &head, &state[..state.len() - 1]).is_err());
-        assert!(snapshot(3, &head, &state).is_err());
+        check_snapshot(2, &head, &state).unwrap();
+        assert!(check_snapshot(2, &head, &state[..state.len() - 1]).is_err());
+        assert!(check_snapshot(3, &head, &state).is_err());
         assert!(
-            snapshot(
+            check_snapshot(
                 2,
                 &SnapshotHeader {
                     meta: SnapshotMeta::default(),

@@ -83,11 +83,11 @@ pub struct ForwardedCommand {
 
 impl ForwardedCommand {
     /// Decodes [`ForwardHeader`] and the request's JSON.
-    pub fn read(body: &Bytes) -> Result<Self, ParseError> {
+    pub fn decode(body: &Bytes) -> Result<Self, ParseError> {
         let (ForwardHeader { principal }, text) = postcard::take_from_bytes(body)?;
         Ok(Self {
             principal,
-            encoded: EncodedRequest::read(body.slice_ref(text))?,
+            encoded: EncodedRequest::from_json(body.slice_ref(text))?,
         })
     }
 }

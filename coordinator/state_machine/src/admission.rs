@@ -12,7 +12,7 @@ use picket_core::limits::{
     check_target, cost_pods,
 };
 use picket_core::phase::Phase;
-use picket_core::severity::{Severity, severity};
+use picket_core::severity::{Severity, assess_severity};
 
 /// Returns the method for counting the pods that a rollout takes down. It depends on the group's
 /// rule level.
@@ -48,7 +48,7 @@ pub(crate) fn current_severity(state: &State, entry: &Entry) -> Severity {
         .get(entry.cluster())
         .and_then(|b| b.facts.as_ref())
         .and_then(|f| f.services.get(&proposal.action.service));
-    let own = severity(
+    let own = assess_severity(
         &proposal.symptoms,
         proposal.services_degraded as usize,
         facts,
@@ -94,14 +94,14 @@ pub(crate) fn lacks_approval(state: &State, entry: &Entry) -> bool {
 
 /// Returns true if enough operators approved exactly this action, and no STOP was set since.
 pub(crate) fn has_approval(state: &State, entry: &Entry) -> bool {
-    entry.approved_under(state.stop.epoch)
+    entry.is_approved_in_stop_epoch(state.stop.epoch)
         && entry.approver_count() >= approvers_needed(state, entry)
 }
 
 /// Returns every limit that the entry violates. For an undo, only STOP and a pending restore are
 /// checked here: it inherits the original action's budget, and is exempt from cooldown and phase.
 /// The freshness of its facts is checked when it is claimed.
-pub(crate) fn broken_limits(state: &State, entry: &Entry) -> Vec<Violation> {
+pub(crate) fn limit_violations(state: &State, entry: &Entry) -> Vec<Violation> {
     let broken = check_limits(state, entry);
     if state.rule_level() < RuleLevel::THIRD {
         return broken;
@@ -153,7 +153,7 @@ fn check_limits(state: &State, entry: &Entry) -> Vec<Violation> {
         proposal.confidence,
         state.wording(),
     ));
-    broken.extend(history_limits::violations(state, entry));
+    broken.extend(history_limits::find_violations(state, entry));
     let cooling = cooldown::ends_at(state, &action.service, kind, entry.id());
     broken.extend(check_cooldown(
         kind,

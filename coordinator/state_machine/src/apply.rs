@@ -10,7 +10,7 @@ use crate::{
     history_limits, members, phase, policy, propose, queue, report, restore, stop, undo,
     validation, withdraw,
 };
-use picket_core::coordination::{Attributed, Command};
+use picket_core::coordination::{AttributedRequest, Command};
 use picket_core::limits::LimitRule;
 use picket_core::time::Timestamp;
 
@@ -20,7 +20,7 @@ use picket_core::time::Timestamp;
 /// of a deposed leader changes nothing, and its answer is not stored, so the client can send the
 /// same request again to the new leader.
 #[must_use]
-pub fn apply(state: &mut State, attributed: &Attributed, at: Timestamp) -> Response {
+pub fn apply(state: &mut State, attributed: &AttributedRequest, at: Timestamp) -> Response {
     let (principal, request, command) = (
         &attributed.principal,
         &attributed.request.request_id,
@@ -53,7 +53,7 @@ pub fn apply(state: &mut State, attributed: &Attributed, at: Timestamp) -> Respo
     if let Some(first) = state.dedupe.find(principal, request) {
         return nothing(first.clone());
     }
-    if let Err(why) = validation::check_request(request) {
+    if let Err(why) = validation::check_request_id(request) {
         return nothing(Reply::refused(LimitRule::Malformed, why));
     }
     let now = state.now();
@@ -72,7 +72,7 @@ pub fn apply(state: &mut State, attributed: &Attributed, at: Timestamp) -> Respo
     }
     let before = state.internal_violation_count();
     // Deadlines that have passed take effect before the command.
-    expiry::expire(state);
+    expiry::expire_overdue(state);
     let checked = authority::authorize(state, principal, command)
         .and_then(|()| validation::check_command(command, state.rule_level()));
     let answer = match checked {
@@ -110,7 +110,7 @@ const fn needs_token(command: &Command) -> bool {
     )
 }
 
-fn dispatch(state: &mut State, attributed: &Attributed) -> Reply {
+fn dispatch(state: &mut State, attributed: &AttributedRequest) -> Reply {
     let who = &attributed.principal;
     match &attributed.request.command {
         Command::Propose { proposal } => propose::propose(state, proposal, None),
@@ -136,7 +136,7 @@ fn dispatch(state: &mut State, attributed: &Attributed) -> Reply {
         Command::PostChanges { facts, since, gone } => {
             facts::store_incremental_reading(state, facts, *since, gone)
         }
-        Command::Claim { claim } => claim::claim(state, claim),
+        Command::Claim { claim } => claim::claim_permit(state, claim),
         Command::Report {
             entry,
             actuator_epoch,
@@ -155,10 +155,10 @@ fn dispatch(state: &mut State, attributed: &Attributed) -> Reply {
             entry,
             observer_epoch,
             outcome,
-        } => grade::grade(state, entry, *observer_epoch, outcome),
+        } => grade::record_grade(state, entry, *observer_epoch, outcome),
         Command::Undo { entry, stop_epoch } => undo::begin_on_request(state, entry, *stop_epoch),
-        Command::Resolve { entry, resolution } => undo::resolve(state, entry, *resolution),
-        Command::Stop { keep_undos } => stop::stop(state, who, *keep_undos),
+        Command::Resolve { entry, resolution } => undo::resolve_entry(state, entry, *resolution),
+        Command::Stop { keep_undos } => stop::set_stop(state, who, *keep_undos),
         Command::Resume { stop_epoch } => stop::resume(state, who, *stop_epoch),
         Command::SetPhase {
             agent,
@@ -199,8 +199,8 @@ fn dispatch(state: &mut State, attributed: &Attributed) -> Reply {
             state.dedupe.remove_acknowledged(who, requests);
             Reply::Done
         }
-        Command::SetPolicy { policy } => policy::set(state, policy),
-        Command::RestartEvidence { agent, why } => phase::restart_evidence(state, who, *agent, why),
+        Command::SetPolicy { policy } => policy::set_policy(state, policy),
+        Command::RestartEvidence { agent, why } => phase::reset_evidence(state, who, *agent, why),
         Command::UploadJournal {
             actuator_epoch,
             acts,
@@ -213,7 +213,7 @@ fn dispatch(state: &mut State, attributed: &Attributed) -> Reply {
         Command::ChangeMembers { change } => members::record_member_change(state, who, change),
         Command::RaiseRules { level } => raise_rule_level(state, *level),
         Command::Tick => {
-            expiry::prune(state);
+            expiry::prune_old_records(state);
             Reply::Done
         }
     }

@@ -128,7 +128,7 @@ pub(crate) fn deny(state: &mut State, who: &Principal, id: &EntryId, why: &str) 
     }) {
         return Reply::refused(LimitRule::NotAllowed, why.to_string());
     }
-    denials::record(state, id, who);
+    denials::record_denial(state, id, who);
     Reply::Done
 }
 
@@ -163,7 +163,7 @@ pub(crate) fn decide_after_evidence_refresh(
     entry.evidence_echo = evidence_echo;
     entry.view.severity = admission::current_severity(state, &entry);
     entry.view.cost_pods = admission::current_pod_cost(state, &entry);
-    let mut broken = admission::broken_limits(state, &entry);
+    let mut broken = admission::limit_violations(state, &entry);
     if !admission::has_approval(state, &entry)
         || phase::effective_phase(state, &entry) == Phase::Observe
     {
@@ -176,7 +176,7 @@ pub(crate) fn decide_after_evidence_refresh(
     let done = if !broken.is_empty() {
         ledger::transition_with(state, id, LedgerEvent::Deny, |e| e.view.violations = broken)
     } else if queue::can_start(state, &entry) {
-        permitted::issue(state, &mut entry, false);
+        permitted::issue_permit(state, &mut entry, false);
         ledger::transition_with(state, id, LedgerEvent::Permit, |e| *e = entry)
     } else {
         let queued = ledger::transition_with(state, id, LedgerEvent::Queue, |e| *e = entry);

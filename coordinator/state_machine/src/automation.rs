@@ -1,7 +1,7 @@
 //! Leases for automation outside Picket ("external automation"). A client acquires a lease at once
 //! or through the queue, and the lease expires unless the client renews it.
 
-use crate::data::leases::{Holder, LeaseId, LeaseTerms};
+use crate::data::leases::{LeaseHolder, LeaseId, LeaseTerms};
 use crate::reply::Reply;
 use crate::state::State;
 use crate::waiting::{QueueSlot, Waiter, WaiterId};
@@ -69,7 +69,12 @@ fn grant_lease(
         protected_until: None,
         offered: None,
     };
-    let tokens = lease::grant(state, Holder::Principal(who.to_string()), scopes, terms);
+    let tokens = lease::grant(
+        state,
+        LeaseHolder::Principal(who.to_string()),
+        scopes,
+        terms,
+    );
     Reply::Leased {
         tokens,
         expires_at,
@@ -87,10 +92,10 @@ pub(crate) fn acquire_lease(
     if let Err(refused) = check_lease_request(state, scopes, ttl_ms) {
         return refused;
     }
-    if !state.leases.all_free(scopes) {
+    if !state.leases.are_all_scopes_free(scopes) {
         let held = scopes
             .iter()
-            .find_map(|s| Some((s, state.leases.at(s)?.holder.name())));
+            .find_map(|s| Some((s, state.leases.lease_for_scope(s)?.holder.name())));
         let why = held.map_or_else(String::new, |(scope, holder)| {
             format!("{scope} is held by {holder}")
         });
@@ -100,7 +105,7 @@ pub(crate) fn acquire_lease(
         .iter()
         .find(|s| state.waiting.has_waiter_for_any(std::slice::from_ref(*s)))
     {
-        let first = state.waiting.names(scope, 1).concat();
+        let first = state.waiting.waiter_names(scope, 1).concat();
         return Reply::refused(
             LimitRule::TargetBusy,
             state.wording().scope_has_waiter(first, scope),
@@ -136,7 +141,7 @@ pub(crate) fn acquire_or_queue(
                 state.wording().request_id_queued(request),
             );
         }
-        state.waiting.renew_place(&asker, lapses_at);
+        state.waiting.renew_slot(&asker, lapses_at);
         return Reply::Waiting {
             position: state.waiting.position(&asker),
             lapses_at,
@@ -146,16 +151,19 @@ pub(crate) fn acquire_or_queue(
         return refused;
     }
     let priority = queue::priority_of_request(&state.settings, wanted);
-    if state.leases.all_free(scopes) && !state.waiting.has_waiter_for_any(scopes) {
+    if state.leases.are_all_scopes_free(scopes) && !state.waiting.has_waiter_for_any(scopes) {
         return grant_lease(state, who, scopes, ttl_ms, priority);
     }
-    let (waiting, max) = (state.waiting.requests(), state.settings.waiters_max);
+    let (waiting, max) = (
+        state.waiting.lease_request_count(),
+        state.settings.waiters_max,
+    );
     if waiting >= max {
         return bounds::capacity_refusal(state.wording().too_many_waiters(waiting, max));
     }
     let place = Some(QueueSlot { ttl_ms, lapses_at });
     let since = state.now();
-    state.waiting.join(Waiter {
+    state.waiting.enqueue(Waiter {
         asker: asker.clone(),
         scopes: scopes.to_vec(),
         priority,
@@ -199,10 +207,10 @@ fn find_own_lease(
     scope: &Scope,
     token: FencingToken,
 ) -> Result<LeaseId, Reply> {
-    let mine = Holder::Principal(who.to_string());
+    let mine = LeaseHolder::Principal(who.to_string());
     let lease = state
         .leases
-        .at(scope)
+        .lease_for_scope(scope)
         .filter(|l| l.holder == mine && l.token_of(scope) == Some(token));
     let id = lease.and_then(|_| state.leases.lease_id_for_scope(scope));
     id.ok_or_else(|| {

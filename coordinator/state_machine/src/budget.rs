@@ -4,18 +4,18 @@
 use crate::entry::Entry;
 use crate::level::RuleLevel;
 use crate::state::State;
-use picket_core::facts::{ClusterFacts, Fleet};
+use picket_core::facts::{ClusterFacts, FleetTotals};
 use picket_core::ids::{ClusterName, EntryId};
 use picket_core::invariants::Invariant;
-use picket_core::limits::{Reserved, budget_pods};
+use picket_core::limits::{ReservedBudget, budget_pods};
 
 /// Returns the cluster's totals from which the disruption budget is computed. DaemonSet pods are
 /// excluded from rule level 5 on.
-pub(crate) fn fleet_at_level(level: RuleLevel, facts: &ClusterFacts) -> Fleet {
+pub(crate) fn fleet_at_level(level: RuleLevel, facts: &ClusterFacts) -> FleetTotals {
     if level < RuleLevel::FIFTH {
-        Fleet::of(facts.services.values())
+        FleetTotals::from_services(facts.services.values())
     } else {
-        facts.fleet()
+        facts.fleet_totals()
     }
 }
 
@@ -25,7 +25,7 @@ pub(crate) fn total_reservations(
     state: &State,
     cluster: &ClusterName,
     except: Option<&EntryId>,
-) -> Reserved {
+) -> ReservedBudget {
     sum_reservations(state, cluster, except, |_| true)
 }
 
@@ -38,7 +38,7 @@ pub(crate) fn stale_reservations(
     state: &State,
     cluster: &ClusterName,
     except: Option<&EntryId>,
-) -> Reserved {
+) -> ReservedBudget {
     sum_reservations(state, cluster, except, |e| {
         e.view
             .history
@@ -52,8 +52,8 @@ fn sum_reservations(
     cluster: &ClusterName,
     except: Option<&EntryId>,
     seen: impl Fn(&Entry) -> bool,
-) -> Reserved {
-    let mut sum = Reserved::default();
+) -> ReservedBudget {
+    let mut sum = ReservedBudget::default();
     for entry in state
         .open
         .iter()

@@ -1,16 +1,16 @@
 //! Checks the invariants that are visible in the state.
 
-use crate::data::leases::Holder;
+use crate::data::leases::LeaseHolder;
 use crate::state::State;
 use crate::waiting::WaiterId;
 use crate::{budget, lease, ledger};
 use picket_core::invariants::Invariant;
-use picket_core::ledger::{EntryState, LedgerEvent, next};
+use picket_core::ledger::{EntryState, LedgerEvent, next_state};
 use std::collections::BTreeSet;
 
 /// Returns every violated invariant with a description.
 #[must_use]
-pub fn check(state: &State) -> Vec<(Invariant, String)> {
+pub fn check_invariants(state: &State) -> Vec<(Invariant, String)> {
     let mut broken = Vec::new();
     check_leases(state, &mut broken);
     check_budgets(state, &mut broken);
@@ -50,7 +50,7 @@ fn check_leases(state: &State, broken: &mut Vec<(Invariant, String)>) {
                 ),
             ));
         }
-        if let Holder::Entry(id) = &held.holder
+        if let LeaseHolder::Entry(id) = &held.holder
             && state
                 .entries
                 .get(id)
@@ -74,13 +74,14 @@ fn check_leases(state: &State, broken: &mut Vec<(Invariant, String)>) {
         .filter(|e| e.view.waits_for_fence() && state.restore.is_none())
     {
         for scope in entry.scopes() {
-            let other = state
-                .leases
-                .at(&scope)
-                .and_then(|lease| match &lease.holder {
-                    Holder::Entry(id) if id != entry.id() => Some(id),
-                    _ => None,
-                });
+            let other =
+                state
+                    .leases
+                    .lease_for_scope(&scope)
+                    .and_then(|lease| match &lease.holder {
+                        LeaseHolder::Entry(id) if id != entry.id() => Some(id),
+                        _ => None,
+                    });
             if let Some(other) = other {
                 broken.push((
                     Invariant::I1,
@@ -217,7 +218,7 @@ fn check_histories(state: &State, broken: &mut Vec<(Invariant, String)>) {
             w[0].0 <= w[1].0
                 && LedgerEvent::ALL
                     .into_iter()
-                    .any(|e| next(w[0].1, e) == Ok(w[1].1))
+                    .any(|e| next_state(w[0].1, e) == Ok(w[1].1))
         });
         let claims = history.iter().filter(|(_, s)| *s == S::Claimed).count();
         let ends = history.last().is_some_and(|(_, s)| *s == entry.view.state);

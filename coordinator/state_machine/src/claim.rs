@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 
 /// Claims a permit, or returns every reason against it. After a refusal the permit stays valid, so
 /// a later attempt may succeed.
-pub(crate) fn claim(state: &mut State, claim: &ClaimRequest) -> Reply {
+pub(crate) fn claim_permit(state: &mut State, claim: &ClaimRequest) -> Reply {
     let Some(known) = state.entries.get(&claim.entry) else {
         return Reply::Refused {
             violations: vec![authority::unknown_entry_violation(&claim.entry)],
@@ -49,7 +49,7 @@ pub(crate) fn claim(state: &mut State, claim: &ClaimRequest) -> Reply {
     let mut broken = Vec::new();
     check_permit(state, &entry, claim, &mut broken);
     check_phase_and_approval(state, &entry, &mut broken);
-    broken.extend(admission::broken_limits(state, &entry));
+    broken.extend(admission::limit_violations(state, &entry));
     check_facts(state, &entry, &mut broken);
     broken.extend(fences::unfenced_violation(state, entry.cluster()));
     if !broken.is_empty() {
@@ -180,7 +180,7 @@ fn check_phase_and_approval(state: &State, entry: &Entry, broken: &mut Vec<Viola
     }
     let phase = phase::effective_phase(state, entry);
     if phase == Phase::Observe {
-        broken.push(phase::observe_violation(entry, state.wording()));
+        broken.push(phase::observe_phase_violation(entry, state.wording()));
     } else if admission::lacks_approval(state, entry) {
         let why = state
             .wording()

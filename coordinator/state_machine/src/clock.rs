@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 /// A monotonic clock, driven by the times that the leaders propose.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Clock {
+pub(crate) struct ReplicatedClock {
     now: Timestamp,
     /// Raft term of the newest leader that has proposed a command; 0 before the first.
     term: u64,
@@ -27,7 +27,7 @@ pub(crate) struct Clock {
     ticked_at: Option<Timestamp>,
 }
 
-impl Clock {
+impl ReplicatedClock {
     pub(crate) const fn now(self) -> Timestamp {
         self.now
     }
@@ -83,7 +83,7 @@ impl Clock {
 
     /// Returns the clock of a restored group. Its Raft terms start again, and its leaders' clocks
     /// are not compared with those of the lost group.
-    pub(crate) fn restored(self, at: Timestamp) -> Self {
+    pub(crate) fn for_restored_group(self, at: Timestamp) -> Self {
         Self {
             now: self.now.max(at),
             ..Self::default()
@@ -95,7 +95,7 @@ impl Clock {
 mod tests {
     use super::*;
 
-    const RESUME: Command = Command::Resume { stop_epoch: 0 };
+    const NON_TICK_COMMAND: Command = Command::Resume { stop_epoch: 0 };
 
     fn proposer_in_term(term: u64) -> Option<Proposer> {
         Some(Proposer {
@@ -106,13 +106,23 @@ mod tests {
 
     #[test]
     fn clock_continues_when_new_leader_is_behind() {
-        let mut clock = Clock::default();
+        let mut clock = ReplicatedClock::default();
         assert_eq!(
-            clock.advance(proposer_in_term(1), &RESUME, Timestamp(100_000), 2_000),
+            clock.advance(
+                proposer_in_term(1),
+                &NON_TICK_COMMAND,
+                Timestamp(100_000),
+                2_000
+            ),
             0
         );
         assert_eq!(
-            clock.advance(proposer_in_term(2), &RESUME, Timestamp(40_000), 2_000),
+            clock.advance(
+                proposer_in_term(2),
+                &NON_TICK_COMMAND,
+                Timestamp(40_000),
+                2_000
+            ),
             0
         );
         assert_eq!(clock.now(), Timestamp(100_000));
@@ -131,23 +141,38 @@ mod tests {
 
     #[test]
     fn clock_jumps_and_extends_leases_when_new_leader_is_ahead() {
-        let mut clock = Clock::default();
-        clock.advance(proposer_in_term(1), &RESUME, Timestamp(100_000), 2_000);
+        let mut clock = ReplicatedClock::default();
+        clock.advance(
+            proposer_in_term(1),
+            &NON_TICK_COMMAND,
+            Timestamp(100_000),
+            2_000,
+        );
         assert_eq!(
-            clock.advance(proposer_in_term(2), &RESUME, Timestamp(160_000), 2_000),
+            clock.advance(
+                proposer_in_term(2),
+                &NON_TICK_COMMAND,
+                Timestamp(160_000),
+                2_000
+            ),
             58_000
         );
         assert_eq!(clock.now(), Timestamp(160_000));
         assert_eq!(
-            clock.advance(proposer_in_term(2), &RESUME, Timestamp(260_000), 2_000),
+            clock.advance(
+                proposer_in_term(2),
+                &NON_TICK_COMMAND,
+                Timestamp(260_000),
+                2_000
+            ),
             0,
             "within a term a jump is a pause"
         );
     }
 
     #[test]
-    fn a_leader_whose_clock_is_set_back_does_not_stop_time() {
-        let mut clock = Clock::default();
+    fn clock_keeps_advancing_when_leader_clock_is_set_back() {
+        let mut clock = ReplicatedClock::default();
         clock.advance(
             proposer_in_term(1),
             &Command::Tick,
@@ -168,7 +193,12 @@ mod tests {
         );
         assert_eq!(clock.now(), Timestamp(101_000));
         // A delayed command does not mean that the clock was set back.
-        clock.advance(proposer_in_term(1), &RESUME, Timestamp(3_000), 2_000);
+        clock.advance(
+            proposer_in_term(1),
+            &NON_TICK_COMMAND,
+            Timestamp(3_000),
+            2_000,
+        );
         clock.advance(
             proposer_in_term(1),
             &Command::Tick,
@@ -179,15 +209,19 @@ mod tests {
     }
 
     #[test]
-    fn older_terms_are_deposed() {
-        let mut clock = Clock::default();
-        clock.advance(proposer_in_term(7), &RESUME, Timestamp(1), 0);
+    fn proposers_from_older_terms_are_deposed() {
+        let mut clock = ReplicatedClock::default();
+        clock.advance(proposer_in_term(7), &NON_TICK_COMMAND, Timestamp(1), 0);
         assert!(
             clock.is_deposed(proposer_in_term(6))
                 && !clock.is_deposed(proposer_in_term(7))
                 && !clock.is_deposed(proposer_in_term(8))
                 && !clock.is_deposed(None)
         );
-        assert!(!clock.restored(Timestamp(5)).is_deposed(proposer_in_term(1)));
+        assert!(
+            !clock
+                .for_restored_group(Timestamp(5))
+                .is_deposed(proposer_in_term(1))
+        );
     }
 }

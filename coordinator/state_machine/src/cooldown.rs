@@ -15,7 +15,7 @@ const fn is_unresolved(state: EntryState) -> bool {
 
 /// Returns true if the transition ends the period in which a claimed action is unresolved or under
 /// observation. That includes a move to Inconclusive, because no further result will arrive.
-pub(crate) fn is_started_by(from: EntryState, to: EntryState) -> bool {
+pub(crate) fn transition_starts_cooldown(from: EntryState, to: EntryState) -> bool {
     if is_planted(Fault::CooldownFromClaim) {
         return to == EntryState::Claimed;
     }

@@ -22,7 +22,7 @@ struct CachedReply {
 /// The answers of one principal. Each principal has its own limit, so that a busy one cannot
 /// displace the answers of others.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-struct Answers {
+struct PrincipalReplies {
     by_request: BTreeMap<RequestId, CachedReply>,
     oldest_first: BTreeMap<u64, (Timestamp, RequestId)>,
     places: u64,
@@ -30,12 +30,12 @@ struct Answers {
 
 /// The first answer for each principal and request id.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Dedupe {
-    by_principal: BTreeMap<String, Answers>,
+pub(crate) struct ReplyCache {
+    by_principal: BTreeMap<String, PrincipalReplies>,
     total: usize,
 }
 
-impl Dedupe {
+impl ReplyCache {
     pub(crate) fn find(&self, principal: &Principal, request: &RequestId) -> Option<&Reply> {
         self.by_principal
             .get(&principal.to_string())?
@@ -134,7 +134,7 @@ impl Dedupe {
     }
 }
 
-impl Answers {
+impl PrincipalReplies {
     fn prune(&mut self, now: Timestamp, retention_ms: i64) -> usize {
         let mut forgotten = 0;
         while self

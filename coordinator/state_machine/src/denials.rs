@@ -15,7 +15,7 @@ use picket_core::limits::{LimitRule, Violation};
 pub(crate) const RETENTION_MS: i64 = 7 * 24 * 3_600_000;
 
 /// Records that an operator has denied an entry.
-pub(crate) fn record(state: &mut State, id: &EntryId, who: &Principal) {
+pub(crate) fn record_denial(state: &mut State, id: &EntryId, who: &Principal) {
     if state.rule_level() < RuleLevel::SECOND {
         return;
     }
@@ -26,9 +26,9 @@ pub(crate) fn record(state: &mut State, id: &EntryId, who: &Principal) {
         entry.view.proposal.incident.clone(),
         entry.view.work.action().clone(),
     );
-    state.denials.take(&incident, &action);
+    state.denials.remove_matching(&incident, &action);
     let (kind, by, at) = (action.kind(), who.to_string(), state.now());
-    state.denials.put(Denial {
+    state.denials.push_and_evict_oldest(Denial {
         incident,
         service: action.service,
         kind,
@@ -48,12 +48,12 @@ pub(crate) fn check_and_refresh(
         return None;
     }
     prune(state);
-    let denial = state.denials.take(incident, action)?;
+    let denial = state.denials.remove_matching(incident, action)?;
     let why = format!(
         "{} denied {} on {} for {incident}",
         denial.by, denial.kind, denial.service
     );
-    state.denials.put(Denial {
+    state.denials.push_and_evict_oldest(Denial {
         at: state.now(),
         ..denial
     });

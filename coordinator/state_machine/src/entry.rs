@@ -53,7 +53,7 @@ impl Entry {
 
     /// Returns true if the entry has an approval for its own action digest that was given in this
     /// stop epoch. Any other approval is invalid [M7].
-    pub(crate) fn approved_under(&self, stop_epoch: u64) -> bool {
+    pub(crate) fn is_approved_in_stop_epoch(&self, stop_epoch: u64) -> bool {
         self.approval
             .as_ref()
             .is_some_and(|a| a.digest == self.view.digest && a.stop_epoch == stop_epoch)
@@ -100,7 +100,7 @@ impl Entry {
 
     /// Returns true if the entry is in a terminal state and no delayed write for it can still reach
     /// the target.
-    pub(crate) fn is_over(&self) -> bool {
+    pub(crate) fn is_ended_and_fenced(&self) -> bool {
         self.view.state.is_terminal() && !self.waits_for_fence()
     }
 

@@ -6,10 +6,10 @@ use picket_core::ids::EntryId;
 use picket_core::ledger::{EntryState, LedgerEvent};
 
 /// Expires everything whose deadline has passed. Runs before every command.
-pub(crate) fn expire(state: &mut State) {
+pub(crate) fn expire_overdue(state: &mut State) {
     let now = state.now();
     lease::expire(state);
-    phase::expire_unjudged(state);
+    phase::expire_unjudged_diagnoses(state);
     let starvation_ms = state.settings.starvation_ms;
     state.waiting.expire(now, starvation_ms);
     let over: Vec<EntryId> = state
@@ -49,7 +49,7 @@ pub(crate) fn expire(state: &mut State) {
 
 /// Removes records whose retention period has passed. No decision depends on when they are removed,
 /// so this runs only on ticks.
-pub(crate) fn prune(state: &mut State) {
+pub(crate) fn prune_old_records(state: &mut State) {
     let (now, retention_ms, episode_ms) = (
         state.now(),
         state.settings.request_retention_ms,

@@ -1,7 +1,7 @@
 //! Counts changes that operators made on their own as evidence for or against Picket's proposals.
 //! The evidence is independent, because Picket did not prompt the changes.
 
-use crate::phase::{self, CountResult, Judgement};
+use crate::phase::{self, EpisodeCountResult, Judgement};
 use crate::reply::Reply;
 use crate::state::State;
 use crate::{authority, bounds, grade, ledger, sample};
@@ -22,7 +22,7 @@ pub(crate) fn record_evidence(
             violations: vec![authority::unknown_entry_violation(id)],
         };
     };
-    if let Err(refused) = grade::check_epoch(state, entry, observer_epoch) {
+    if let Err(refused) = grade::check_observer_epoch(state, entry, observer_epoch) {
         return refused;
     }
     let proposal = &entry.view.proposal;
@@ -46,7 +46,10 @@ pub(crate) fn record_evidence(
         stated: None,
         correct: evidence.agrees,
     };
-    if matches!(phase::count_episode(state, judged), CountResult::Full) {
+    if matches!(
+        phase::count_episode(state, judged),
+        EpisodeCountResult::Full
+    ) {
         let (have, max) = (state.phases.episodes.len(), state.settings.episodes_max);
         return bounds::capacity_refusal(state.wording().too_many_episodes(have, max));
     }

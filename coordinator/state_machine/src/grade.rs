@@ -13,7 +13,7 @@ use picket_core::outcome::Outcome;
 
 /// Grades an entry that is being observed. An entry that is already Inconclusive can only be graded
 /// as regressed.
-pub(crate) fn grade(
+pub(crate) fn record_grade(
     state: &mut State,
     id: &EntryId,
     observer_epoch: u64,
@@ -24,7 +24,7 @@ pub(crate) fn grade(
             violations: vec![authority::unknown_entry_violation(id)],
         };
     };
-    if let Err(refused) = check_epoch(state, entry, observer_epoch) {
+    if let Err(refused) = check_observer_epoch(state, entry, observer_epoch) {
         return refused;
     }
     let at = entry.view.state;
@@ -102,7 +102,11 @@ fn handle_late_regression(state: &mut State, id: &EntryId, outcome: &Outcome) ->
 }
 
 /// Refuses a message unless it comes from the current observer [M13].
-pub(crate) fn check_epoch(state: &State, entry: &Entry, observer_epoch: u64) -> Result<(), Reply> {
+pub(crate) fn check_observer_epoch(
+    state: &State,
+    entry: &Entry,
+    observer_epoch: u64,
+) -> Result<(), Reply> {
     let current = state
         .clusters
         .get(entry.cluster())
@@ -127,8 +131,8 @@ fn handle_regression(state: &mut State, id: &EntryId, outcome: Outcome, at: Entr
     if let Some(entry) = state.entries.get_mut(id) {
         entry.view.outcome = Some(outcome);
     }
-    let undone = undo::check_can_begin(state, id).is_ok()
-        && undo::begin(state, id, LedgerEvent::BeginUndo).is_ok();
+    let undone = undo::check_can_undo(state, id).is_ok()
+        && undo::begin_undo(state, id, LedgerEvent::BeginUndo).is_ok();
     if !undone {
         if at == EntryState::Observing {
             let _ = ledger::transition(state, id, LedgerEvent::GradedInconclusive);

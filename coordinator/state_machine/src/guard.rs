@@ -51,7 +51,9 @@ pub(crate) fn record_claim(state: &mut State, id: &EntryId) {
     let Some(entry) = state.entries.get(id) else {
         return;
     };
-    if !entry.approved_under(state.stop.epoch) && !approval_reasons(state, entry).is_empty() {
+    if !entry.is_approved_in_stop_epoch(state.stop.epoch)
+        && !approval_reasons(state, entry).is_empty()
+    {
         state.count_violation(Invariant::I13);
     }
 }

@@ -14,7 +14,7 @@ use picket_core::limits::{LimitRule, Violation};
 use picket_core::oscillation::reversal_reason;
 
 /// Returns the history-based limits that the action violates. The caller exempts undos.
-pub(crate) fn violations(state: &State, entry: &Entry) -> Vec<Violation> {
+pub(crate) fn find_violations(state: &State, entry: &Entry) -> Vec<Violation> {
     let (now, rules, action) = (
         state.now(),
         &state.settings.limits,

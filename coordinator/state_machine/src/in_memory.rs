@@ -2,12 +2,12 @@
 
 use crate::apply::apply;
 use crate::level::RuleLevel;
-use crate::permitted::{sign_answer, watch_page};
+use crate::permitted::{build_watch_page, sign_answer};
 use crate::settings::Settings;
 use crate::state::State;
 use ed25519_dalek::{SigningKey, VerifyingKey};
 use picket_core::coordination::{
-    Answer, Attributed, Command, CoordinatorStatus, LedgerEntry, Request, WatchPage,
+    Answer, AttributedRequest, Command, CoordinatorStatus, LedgerEntry, Request, WatchPage,
 };
 use picket_core::ids::{Principal, RequestId};
 use picket_core::ports::{Coordinator, PortError, PortResult};
@@ -55,7 +55,7 @@ impl InMemoryCoordinator {
 
     /// Returns a client for one principal.
     #[must_use]
-    pub fn handle(&self, principal: Principal) -> InMemoryHandle {
+    pub fn handle_for(&self, principal: Principal) -> InMemoryHandle {
         InMemoryHandle {
             shared: Arc::clone(&self.shared),
             principal,
@@ -74,7 +74,7 @@ impl InMemoryCoordinator {
     /// # Panics
     /// Panics if another thread panicked inside `apply`.
     #[must_use]
-    pub fn state(&self) -> State {
+    pub fn clone_state(&self) -> State {
         self.shared.lock().expect("apply does not panic").clone()
     }
 
@@ -101,7 +101,7 @@ impl SharedCoordinator {
     ) -> PortResult<Answer> {
         let at = (self.clock)();
         let mut state = self.lock()?;
-        let attributed = Attributed::new(
+        let attributed = AttributedRequest::new(
             principal.clone(),
             Request {
                 request_id,
@@ -138,7 +138,7 @@ impl Coordinator for InMemoryHandle {
     /// Returns at once: with virtual time, no caller may wait for real time to pass.
     async fn watch(&self, revision: u64, _wait_ms: u64) -> PortResult<WatchPage> {
         let state = self.shared.lock()?;
-        Ok(watch_page(
+        Ok(build_watch_page(
             &state,
             revision,
             CHANGES_PER_PAGE_MAX,

@@ -4,7 +4,7 @@
 //! whole. All lookups use an index, so a command takes the same time with ten leases as with a
 //! hundred thousand.
 
-use crate::data::leases::{Holder, Lease, LeaseId, LeaseTerms};
+use crate::data::leases::{Lease, LeaseHolder, LeaseId, LeaseTerms};
 use crate::entry::Entry;
 use crate::planted::{Fault, is_planted};
 use crate::state::State;
@@ -27,7 +27,7 @@ pub(crate) fn is_needed_by(state: &State, entry: &Entry) -> bool {
 /// Grants free scopes with new tokens. The caller has checked that they are free.
 pub(crate) fn grant(
     state: &mut State,
-    holder: Holder,
+    holder: LeaseHolder,
     scopes: &[Scope],
     terms: LeaseTerms,
 ) -> BTreeMap<Scope, FencingToken> {
@@ -65,7 +65,7 @@ fn next_token(state: &mut State, last: Option<FencingToken>) -> FencingToken {
 }
 
 /// Returns the terms of a lease for an entry.
-pub(crate) fn entry_terms(state: &State, starved: bool) -> LeaseTerms {
+pub(crate) fn terms_for_entry(state: &State, starved: bool) -> LeaseTerms {
     let now = state.now();
     LeaseTerms {
         expires_at: now.plus_ms(state.settings.lease_ttl_ms),
@@ -101,7 +101,7 @@ pub(crate) fn reissue_tokens(state: &mut State) {
                 ..terms
             },
         );
-        if let Holder::Entry(id) = holder
+        if let LeaseHolder::Entry(id) = holder
             && let Some(entry) = state.entries.get_mut(&id)
         {
             entry.view.tokens = tokens;
@@ -114,7 +114,7 @@ pub(crate) fn expire(state: &mut State) {
     let now = state.now();
     let prolonged = now.plus_ms(state.settings.lease_ttl_ms);
     while let Some((_, id)) = state.leases.first_expiry().filter(|(at, _)| *at <= now) {
-        match state.leases.get(id).map(Lease::is_foreign) {
+        match state.leases.get(id).map(Lease::is_held_by_automation) {
             Some(false) => state.leases.set_expiry(id, prolonged),
             _ => drop(state.leases.remove(id)),
         }

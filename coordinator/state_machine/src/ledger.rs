@@ -1,7 +1,7 @@
 //! Changes the state of ledger entries. Every change goes through [`transition_with`]; the table of
 //! transitions is `picket_core::ledger::next` (I6).
 
-use crate::data::leases::Holder;
+use crate::data::leases::LeaseHolder;
 use crate::entry::Entry;
 use crate::level::RuleLevel;
 use crate::state::State;
@@ -9,7 +9,7 @@ use crate::waiting::WaiterId;
 use crate::{budget, cooldown, history_limits, lease, planted};
 use picket_core::ids::EntryId;
 use picket_core::invariants::Invariant;
-use picket_core::ledger::{EntryState, ForbiddenTransition, LedgerEvent, next};
+use picket_core::ledger::{EntryState, ForbiddenTransition, LedgerEvent, next_state};
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::outcome::Report;
 use picket_core::scope::Scope;
@@ -17,7 +17,7 @@ use picket_core::time::Timestamp;
 
 /// Length of an entry's history at which another undo is refused. Only repeated undos (Undoing,
 /// UndoFailed, Undoing) can make a history this long.
-pub(crate) const HISTORY_MAX: usize = 64;
+pub(crate) const ENTRY_HISTORY_LEN_MAX: usize = 64;
 
 /// Adds a new entry to the ledger, in the state that the caller has set.
 pub(crate) fn insert(state: &mut State, mut entry: Entry) -> EntryId {
@@ -27,7 +27,7 @@ pub(crate) fn insert(state: &mut State, mut entry: Entry) -> EntryId {
     entry.view.history = vec![(now, entry.view.state)];
     let cluster = entry.cluster().clone();
     let (reserves, found) = (entry.reserves_budget(), entry.was_claimed());
-    if !entry.is_over() {
+    if !entry.is_ended_and_fenced() {
         state.open.insert(id.clone());
     }
     state.entries.insert(id.clone(), entry);
@@ -68,7 +68,7 @@ pub(crate) fn transition_with(
         .entries
         .get(id)
         .map_or(EntryState::Expired, |e| e.view.state);
-    let to = match next(from, event) {
+    let to = match next_state(from, event) {
         Ok(to) => to,
         Err(forbidden) => match planted::unchecked_next_state(event) {
             Some(to) => to,
@@ -105,12 +105,12 @@ pub(crate) fn transition_with(
     );
     set_deadline(state, id, until);
     if from == EntryState::Queued {
-        state.waiting.leave(&WaiterId::Entry(id.clone()));
+        state.waiting.remove_by_id(&WaiterId::Entry(id.clone()));
     }
     if !reserved && reserves {
         budget::record_reservation(state, &cluster);
     }
-    if claimed && !undo && cooldown::is_started_by(from, to) {
+    if claimed && !undo && cooldown::transition_starts_cooldown(from, to) {
         cooldown::start(state, service, kind);
     }
     if claimed {
@@ -136,7 +136,7 @@ fn release_resources(state: &mut State, id: &EntryId, reserved: bool) {
     );
     let (released, over, kept) = (
         reserved && !entry.reserves_budget(),
-        entry.is_over(),
+        entry.is_ended_and_fenced(),
         lease::is_needed_by(state, entry),
     );
     if over {
@@ -255,7 +255,7 @@ fn evict_oldest(state: &mut State) {
         let oldest = state
             .entries
             .iter()
-            .find(|(_, e)| e.is_over())
+            .find(|(_, e)| e.is_ended_and_fenced())
             .map(|(id, _)| id.clone());
         if let Some(id) = oldest {
             state.entries.remove(&id);
@@ -304,8 +304,8 @@ fn release_scopes(state: &mut State, id: &EntryId) {
         state.leases.release_if_held_by(scope, id);
     }
     if let Some(heir) = heir {
-        let terms = lease::entry_terms(state, false);
-        let tokens = lease::grant(state, Holder::Entry(heir.clone()), &held, terms);
+        let terms = lease::terms_for_entry(state, false);
+        let tokens = lease::grant(state, LeaseHolder::Entry(heir.clone()), &held, terms);
         if let Some(parent) = state.entries.get_mut(&heir) {
             parent.view.tokens = tokens;
         }

@@ -38,7 +38,7 @@ impl RuleLevel {
     /// Returns the lowest level at which every node can parse this command. Below that level, the
     /// command must not enter the log.
     #[must_use]
-    pub const fn of(command: &Command) -> Self {
+    pub const fn required_for(command: &Command) -> Self {
         match command {
             Command::PostChanges { .. } => Self::SECOND,
             Command::Withdraw { .. } => Self::THIRD,
@@ -62,9 +62,9 @@ impl RuleLevel {
     ///
     /// # Errors
     /// Returns an error if the level belongs to a newer program.
-    pub fn known(self) -> Result<(), UnknownLevel> {
+    pub fn check_supported(self) -> Result<(), UnknownLevelError> {
         if self > Self::NEWEST {
-            Err(UnknownLevel(self))
+            Err(UnknownLevelError(self))
         } else {
             Ok(())
         }
@@ -79,7 +79,7 @@ impl Default for RuleLevel {
 
 /// Returns the counters of violations for a new state. Invariants of later levels are added when
 /// they are first counted, so that a state without violations keeps its serialised form.
-pub(crate) fn initial_counters() -> BTreeMap<Invariant, u64> {
+pub(crate) fn initial_violation_counters() -> BTreeMap<Invariant, u64> {
     Invariant::ALL
         .into_iter()
         .filter(|invariant| *invariant <= Invariant::I12)
@@ -90,4 +90,4 @@ pub(crate) fn initial_counters() -> BTreeMap<Invariant, u64> {
 /// The group uses a rule level that this program does not know.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the group decides by rule level {}, and this version of picket knows levels up to {}: install the version that the other nodes run", .0.0, RuleLevel::NEWEST.0)]
-pub struct UnknownLevel(pub RuleLevel);
+pub struct UnknownLevelError(pub RuleLevel);

@@ -58,14 +58,14 @@ mod waiting;
 mod withdraw;
 
 pub use apply::apply;
-pub use check::check;
+pub use check::check_invariants;
 pub use in_memory::{InMemoryCoordinator, InMemoryHandle};
 pub use level::RuleLevel;
-pub use permitted::{PermittedAction, permit_for, sign_answer, watch_page};
+pub use permitted::{PermittedAction, build_watch_page, sign_answer, sign_permit_for};
 #[cfg(feature = "planted-faults")]
 pub use planted::{Fault, plant};
-pub use propose::rule_question;
-pub use reply::{Reply, Response, Ruling};
-pub use restore::{RestoreError, RestoreOrder};
+pub use propose::build_rule_question;
+pub use reply::{Reply, Response, UnsignedDecision};
+pub use restore::{RestoreError, RestoreParams};
 pub use settings::{Priorities, Settings, SettingsError};
 pub use state::State;

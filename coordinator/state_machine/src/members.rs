@@ -4,7 +4,7 @@
 //! vote.
 
 use crate::bounds;
-use crate::data::members::Members;
+use crate::data::members::MembershipHistory;
 use crate::reply::Reply;
 use crate::state::State;
 use picket_core::ids::Principal;
@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 /// Maximum number of current and former members.
 const MEMBER_IDS_MAX: usize = 4096;
 /// Maximum number of requested changes that are kept.
-const CHANGES_KEPT: usize = 64;
+const MEMBER_CHANGES_KEPT_MAX: usize = 64;
 
 impl State {
     /// Records the nodes of a membership entry that was applied.
@@ -68,13 +68,17 @@ pub(crate) fn record_member_change(
         by: who.to_string(),
         change: change.clone(),
     });
-    if state.members.changes.len() > CHANGES_KEPT {
+    if state.members.changes.len() > MEMBER_CHANGES_KEPT_MAX {
         state.members.changes.pop_front();
     }
     Reply::Done
 }
 
-fn check_change(members: &Members, change: &MemberChange, wording: Wording) -> Result<(), Reply> {
+fn check_change(
+    members: &MembershipHistory,
+    change: &MemberChange,
+    wording: Wording,
+) -> Result<(), Reply> {
     let no = |why: String| Err(Reply::refused(LimitRule::NotAllowed, why));
     let is_member = |id: &u64| match members.now.contains_key(id) {
         true => Ok(()),

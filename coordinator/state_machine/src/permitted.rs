@@ -1,9 +1,9 @@
 //! The only module that creates permits and signs them.
 
-use crate::data::leases::Holder;
+use crate::data::leases::LeaseHolder;
 use crate::entry::Entry;
 use crate::lease;
-use crate::reply::{Reply, Ruling};
+use crate::reply::{Reply, UnsignedDecision};
 use crate::state::State;
 use ed25519_dalek::SigningKey;
 use picket_core::claim::ClaimConfirmation;
@@ -47,7 +47,7 @@ impl PermittedAction {
 impl State {
     /// Returns the proof that an entry's action is permitted; `None` unless the entry is Permitted.
     #[must_use]
-    pub fn permitted(&self, entry: &EntryId) -> Option<PermittedAction> {
+    pub fn permitted_action(&self, entry: &EntryId) -> Option<PermittedAction> {
         let entry = self
             .entries
             .get(entry)
@@ -61,12 +61,12 @@ impl State {
 /// Leases the entry's scopes and creates its permit. Only `apply` calls this, when no limit is
 /// violated and the scopes are free. `out_of_turn` is true if the entry skipped ahead of higher
 /// priorities because it had waited too long.
-pub(crate) fn issue(state: &mut State, entry: &mut Entry, out_of_turn: bool) {
+pub(crate) fn issue_permit(state: &mut State, entry: &mut Entry, out_of_turn: bool) {
     let now = state.now();
-    let terms = lease::entry_terms(state, out_of_turn);
+    let terms = lease::terms_for_entry(state, out_of_turn);
     let tokens = lease::grant(
         state,
-        Holder::Entry(entry.id().clone()),
+        LeaseHolder::Entry(entry.id().clone()),
         &entry.scopes(),
         terms,
     );
@@ -88,8 +88,10 @@ pub(crate) fn issue(state: &mut State, entry: &mut Entry, out_of_turn: bool) {
 
 /// Signs the permit of a committed entry; `None` unless the entry is Permitted.
 #[must_use]
-pub fn permit_for(state: &State, entry: &EntryId, key: &SigningKey) -> Option<Permit> {
-    state.permitted(entry).map(|permitted| permitted.sign(key))
+pub fn sign_permit_for(state: &State, entry: &EntryId, key: &SigningKey) -> Option<Permit> {
+    state
+        .permitted_action(entry)
+        .map(|permitted| permitted.sign(key))
 }
 
 /// Turns a committed reply into the answer that the leader sends.
@@ -101,15 +103,15 @@ pub fn sign_answer(state: &State, reply: &Reply, key: &SigningKey) -> Answer {
     match reply {
         Reply::Decided { entry, ruling } => {
             let decision = match ruling {
-                Ruling::Denied { violations } => Decision::Denied {
+                UnsignedDecision::Denied { violations } => Decision::Denied {
                     violations: violations.clone(),
                 },
-                Ruling::Shadowed => Decision::Shadowed,
-                Ruling::AwaitingApproval => Decision::AwaitingApproval,
-                Ruling::Queued { position } => Decision::Queued {
+                UnsignedDecision::Shadowed => Decision::Shadowed,
+                UnsignedDecision::AwaitingApproval => Decision::AwaitingApproval,
+                UnsignedDecision::Queued { position } => Decision::Queued {
                     position: *position,
                 },
-                Ruling::Permitted => match issued_permission(state, entry) {
+                UnsignedDecision::Permitted => match originally_permitted_action(state, entry) {
                     Some(permitted) => Decision::Permitted {
                         permit: Box::new(permitted.sign(key)),
                     },
@@ -158,7 +160,7 @@ pub fn sign_answer(state: &State, reply: &Reply, key: &SigningKey) -> Answer {
 /// Returns the permitted action even if the entry has since left state Permitted. The actuator
 /// watches the ledger, and may claim the permit before the agent's reply is signed. Returning it is
 /// safe, because a claimed permit cannot be used again.
-fn issued_permission(state: &State, entry: &EntryId) -> Option<PermittedAction> {
+fn originally_permitted_action(state: &State, entry: &EntryId) -> Option<PermittedAction> {
     Some(PermittedAction {
         body: state.entries.get(entry)?.permit.clone()?,
     })
@@ -167,7 +169,7 @@ fn issued_permission(state: &State, entry: &EntryId) -> Option<PermittedAction> 
 /// Returns the changes after `revision`. Each has its signed permit while the entry is Permitted.
 /// Does not wait.
 #[must_use]
-pub fn watch_page(state: &State, revision: u64, max: usize, key: &SigningKey) -> WatchPage {
+pub fn build_watch_page(state: &State, revision: u64, max: usize, key: &SigningKey) -> WatchPage {
     let (changes, compacted) = state.changes_after(revision, max);
     // If changes are missing, the reader must load the whole ledger, and continues from the current
     // revision.
@@ -178,7 +180,7 @@ pub fn watch_page(state: &State, revision: u64, max: usize, key: &SigningKey) ->
     };
     let changes = changes.into_iter().map(|(revision, entry)| {
         let permit = if entry.state == EntryState::Permitted {
-            permit_for(state, &entry.id, key)
+            sign_permit_for(state, &entry.id, key)
         } else {
             None
         };

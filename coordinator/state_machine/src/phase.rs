@@ -11,7 +11,9 @@ use picket_core::invariants::Invariant;
 use picket_core::ledger::LedgerEvent;
 use picket_core::limits::{LimitRule, Violation, Wording};
 use picket_core::outcome::Adjudication;
-use picket_core::phase::{Phase, PhaseState, gate, gate_with_wording};
+use picket_core::phase::{
+    Phase, PhaseState, evaluate_promotion_gate, evaluate_promotion_gate_with_wording,
+};
 
 /// Returns the phase that applies to this action: the agent's phase, or a cap if that is lower.
 pub(crate) fn effective_phase(state: &State, entry: &Entry) -> Phase {
@@ -21,18 +23,18 @@ pub(crate) fn effective_phase(state: &State, entry: &Entry) -> Phase {
         .iter()
         .filter(|cap| cap.covers(entry.agent(), entry.view.work.action()));
     caps.map(|cap| cap.at_most)
-        .fold(state.phases.of(entry.agent()), Phase::min)
+        .fold(state.phases.phase_of(entry.agent()), Phase::min)
 }
 
 /// Returns the violation for an action of an agent in Observe (I7).
-pub(crate) fn observe_violation(entry: &Entry, wording: Wording) -> Violation {
+pub(crate) fn observe_phase_violation(entry: &Entry, wording: Wording) -> Violation {
     let why = wording.agent_in_observe(entry.agent());
     Violation::new(LimitRule::NotAllowed, Some(Invariant::I7), why)
 }
 
 /// Deletes an agent's accuracy record and moves it to Observe, because the record was collected
 /// with another model, catalogue or calibration.
-pub(crate) fn restart_evidence(
+pub(crate) fn reset_evidence(
     state: &mut State,
     who: &Principal,
     agent: AgentKind,
@@ -53,7 +55,7 @@ pub(crate) fn restart_evidence(
         ..PhaseState::default()
     };
     state.phases.by_agent.insert(agent, fresh);
-    sample::clear_agent(state, agent);
+    sample::clear_pending_for_agent(state, agent);
     Reply::Done
 }
 
@@ -111,7 +113,9 @@ pub(crate) fn set_phase(
         );
     }
     let proven = state.phases.state_at(agent, now, state.settings.episode_ms);
-    let mut missing = gate_with_wording(&proven, &state.settings.gate, state.wording()).missing;
+    let mut missing =
+        evaluate_promotion_gate_with_wording(&proven, &state.settings.gate, state.wording())
+            .missing;
     if to == Phase::Autonomous && known.phase == Phase::Observe {
         missing.push(state.wording().assist_first());
     }
@@ -142,7 +146,7 @@ pub(crate) struct Judgement<'a> {
     pub correct: bool,
 }
 
-pub(crate) enum CountResult {
+pub(crate) enum EpisodeCountResult {
     Yes,
     Already,
     Full,
@@ -150,7 +154,7 @@ pub(crate) enum CountResult {
 
 /// Adds a judged incident to the agent's accuracy record, at most once a day, and lowers the
 /// agent's phase if its accuracy is too low.
-pub(crate) fn count_episode(state: &mut State, judgement: Judgement<'_>) -> CountResult {
+pub(crate) fn count_episode(state: &mut State, judgement: Judgement<'_>) -> EpisodeCountResult {
     let wording = state.wording();
     let Judgement {
         agent,
@@ -169,12 +173,12 @@ pub(crate) fn count_episode(state: &mut State, judgement: Judgement<'_>) -> Coun
         .get(&key)
         .is_some_and(|at| now.since_ms(*at) < episode_ms)
     {
-        return CountResult::Already;
+        return EpisodeCountResult::Already;
     }
     if state.phases.episodes.len() >= state.settings.episodes_max {
         state.phases.prune(now, episode_ms);
         if state.phases.episodes.len() >= state.settings.episodes_max {
-            return CountResult::Full;
+            return EpisodeCountResult::Full;
         }
     }
     state.phases.episodes.insert(key, now);
@@ -186,19 +190,19 @@ pub(crate) fn count_episode(state: &mut State, judgement: Judgement<'_>) -> Coun
         known.correct += u32::from(correct);
         known
             .groups
-            .count(day_number(now, episode_ms), cause, correct);
+            .record_episode(day_number(now, episode_ms), cause, correct);
         if let Some(stated) = stated {
-            known.reliability.count(stated, correct);
+            known.reliability.record_outcome(stated, correct);
         }
     } else {
         known.abstained += 1;
     }
-    let reading = gate(known, &state.settings.gate);
+    let reading = evaluate_promotion_gate(known, &state.settings.gate);
     let (at, high) = (known.phase, reading.accuracy_high);
     if high < state.settings.gate.accuracy_threshold {
         demote(state, agent, at.lower(), &wording.accuracy_too_low(high));
     }
-    CountResult::Yes
+    EpisodeCountResult::Yes
 }
 
 /// Records an operator's verdict on whether an incident was diagnosed correctly.
@@ -220,11 +224,11 @@ pub(crate) fn record_adjudication(state: &mut State, judgement: &Adjudication) -
         correct: judgement.correct,
     };
     match count_episode(state, judged) {
-        CountResult::Yes | CountResult::Already => {
+        EpisodeCountResult::Yes | EpisodeCountResult::Already => {
             sample::remove_judged(state, &judgement.incident);
             Reply::Done
         }
-        CountResult::Full => {
+        EpisodeCountResult::Full => {
             let (have, max) = (state.phases.episodes.len(), state.settings.episodes_max);
             bounds::capacity_refusal(state.wording().too_many_adjudications(have, max))
         }
@@ -303,7 +307,7 @@ pub(crate) fn demote_on_internal_violation(state: &mut State, before: u64) {
 }
 
 /// Counts diagnoses that were not judged in time as wrong.
-pub(crate) fn expire_unjudged(state: &mut State) {
+pub(crate) fn expire_unjudged_diagnoses(state: &mut State) {
     let now = state.now();
     while let Some(due) = state.phases.sample.0.pop_front_if(|due| due.by <= now) {
         let episode = format!("unanswered/{}", due.incident);

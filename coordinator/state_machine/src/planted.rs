@@ -10,7 +10,7 @@ pub(crate) use on::is_planted;
 #[cfg(feature = "planted-faults")]
 pub use on::plant;
 
-use picket_core::ledger::{EntryState, LedgerEvent, next};
+use picket_core::ledger::{EntryState, LedgerEvent, next_state};
 
 /// The faults that can be injected.
 #[cfg_attr(
@@ -120,7 +120,7 @@ pub(crate) fn unchecked_next_state(event: LedgerEvent) -> Option<EntryState> {
     }
     EntryState::ALL
         .into_iter()
-        .find_map(|from| next(from, event).ok())
+        .find_map(|from| next_state(from, event).ok())
 }
 
 #[cfg(not(feature = "planted-faults"))]

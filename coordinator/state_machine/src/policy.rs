@@ -15,7 +15,7 @@ use picket_core::policy::Policy;
 impl State {
     /// Returns the version of the policy in force, and the agent's rules in it.
     #[must_use]
-    pub fn rules(&self, agent: AgentKind) -> (u64, Option<&str>) {
+    pub fn policy_version_and_rules(&self, agent: AgentKind) -> (u64, Option<&str>) {
         (
             self.policy_version,
             self.settings.rules.get(&agent).map(String::as_str),
@@ -49,7 +49,7 @@ impl State {
 /// Puts a policy in force. Permits that exist already are checked against it when they are claimed.
 /// Entries are cancelled if a cap now forbids their action, or if the user's rules for their agent
 /// have changed. The agent can then propose again.
-pub(crate) fn set(state: &mut State, policy: &Policy) -> Reply {
+pub(crate) fn set_policy(state: &mut State, policy: &Policy) -> Reply {
     if policy.version != state.policy_version + 1 {
         let why = state
             .wording()

@@ -1,7 +1,7 @@
 //! Decides on the proposals of agents.
 
 use crate::entry::{Entry, new_entry};
-use crate::reply::{Reply, Ruling};
+use crate::reply::{Reply, UnsignedDecision};
 use crate::state::State;
 use crate::{
     admission, bounds, denials, guard, history_limits, ledger, permitted, phase, queue, sample,
@@ -15,7 +15,7 @@ use picket_core::rules::{RuleQuestion, Ruled};
 
 /// Builds the input for evaluating the user's Cedar rules on a proposal, from the current state.
 #[must_use]
-pub fn rule_question(state: &State, proposal: &Proposal) -> RuleQuestion {
+pub fn build_rule_question(state: &State, proposal: &Proposal) -> RuleQuestion {
     let mut entry = new_entry(
         EntryId::from("asked"),
         Work::Do {
@@ -30,7 +30,7 @@ pub fn rule_question(state: &State, proposal: &Proposal) -> RuleQuestion {
         .get(entry.cluster())
         .and_then(|book| book.facts.as_ref());
     let facts = facts.and_then(|facts| facts.services.get(&proposal.action.service));
-    RuleQuestion::about(
+    RuleQuestion::for_proposal(
         proposal,
         entry.view.severity,
         phase::effective_phase(state, &entry),
@@ -93,7 +93,7 @@ pub(crate) fn propose(state: &mut State, proposal: &Proposal, rules: Option<&Rul
     let mut broken = if state.stop.set {
         Vec::new()
     } else {
-        admission::broken_limits(state, &entry)
+        admission::limit_violations(state, &entry)
     };
     broken.extend(check_user_rules(state, proposal, rules));
     entry.view.asked = rules.map(|ruled| Box::new(ruled.question.clone()));
@@ -124,7 +124,7 @@ pub(crate) fn propose(state: &mut State, proposal: &Proposal, rules: Option<&Rul
         guard::attach_approval_reasons(state, &mut entry);
         EntryState::AwaitingApproval
     } else if queue::can_start(state, &entry) {
-        permitted::issue(state, &mut entry, false);
+        permitted::issue_permit(state, &mut entry, false);
         EntryState::Permitted
     } else {
         EntryState::Queued
@@ -165,7 +165,7 @@ pub(crate) fn decision_reply(state: &State, id: &EntryId) -> Reply {
             violations: vec![crate::authority::unknown_entry_violation(id)],
         };
     };
-    let over = |why: &str| Ruling::Denied {
+    let over = |why: &str| UnsignedDecision::Denied {
         violations: vec![Violation::new(
             LimitRule::NotAllowed,
             None,
@@ -173,17 +173,17 @@ pub(crate) fn decision_reply(state: &State, id: &EntryId) -> Reply {
         )],
     };
     let ruling = match entry.view.state {
-        EntryState::Denied => Ruling::Denied {
+        EntryState::Denied => UnsignedDecision::Denied {
             violations: entry.view.violations.clone(),
         },
-        EntryState::Shadowed => Ruling::Shadowed,
-        EntryState::AwaitingApproval | EntryState::Approved => Ruling::AwaitingApproval,
-        EntryState::Queued => Ruling::Queued {
+        EntryState::Shadowed => UnsignedDecision::Shadowed,
+        EntryState::AwaitingApproval | EntryState::Approved => UnsignedDecision::AwaitingApproval,
+        EntryState::Queued => UnsignedDecision::Queued {
             position: queue::position(state, id),
         },
         EntryState::Expired => over("has expired"),
         EntryState::Cancelled => over("was cancelled"),
-        _ => Ruling::Permitted,
+        _ => UnsignedDecision::Permitted,
     };
     Reply::Decided {
         entry: id.clone(),

@@ -1,7 +1,7 @@
 //! Decides which waiter gets a scope next, and which holder must give one up. A holder gets a
 //! notice and a grace period; then the waiter gets the scope with a new token.
 
-use crate::data::leases::{Holder, Lease, LeaseId, LeaseTerms};
+use crate::data::leases::{Lease, LeaseHolder, LeaseId, LeaseTerms};
 use crate::entry::Entry;
 use crate::settings::Settings;
 use crate::state::State;
@@ -24,7 +24,7 @@ const AUTOMATION_SEVERITY_RANK: u8 = 5;
 
 /// Returns the priority of an entry. Undos go first, then the agent's class decides, then the
 /// severity.
-pub(crate) fn priority(settings: &Settings, entry: &Entry) -> u8 {
+pub(crate) fn priority_of_entry(settings: &Settings, entry: &Entry) -> u8 {
     if entry.is_undo() {
         return 0;
     }
@@ -64,12 +64,12 @@ pub(crate) fn enqueue(state: &mut State, id: &EntryId) {
     let waiter = Waiter {
         asker: WaiterId::Entry(id.clone()),
         scopes: entry.scopes(),
-        priority: priority(&state.settings, entry),
+        priority: priority_of_entry(&state.settings, entry),
         since: state.now(),
         starved: false,
         place: None,
     };
-    state.waiting.join(waiter);
+    state.waiting.enqueue(waiter);
 }
 
 /// Returns how many waiters ahead of the entry want one of its scopes.
@@ -85,7 +85,7 @@ pub(crate) fn can_start(state: &State, entry: &Entry) -> bool {
     let asker = WaiterId::Entry(entry.id().clone());
     let first = state.waiting.is_next_in_line(&asker)
         || (state.waiting.find(&asker).is_none() && !state.waiting.has_waiter_for_any(&scopes));
-    if !first || !state.leases.all_free(&scopes) {
+    if !first || !state.leases.are_all_scopes_free(&scopes) {
         return false;
     }
     if entry.is_undo() {
@@ -137,9 +137,12 @@ pub(crate) fn grant_free_scopes(state: &mut State) {
     loop {
         // Every grant and every preemption changes queues, but it also removes a waiter or a
         // holder, so the loop ends.
-        look.append(&mut state.leases.take_freed());
+        look.append(&mut state.leases.take_freed_scopes());
         look.append(&mut state.waiting.take_changed_scopes());
-        heads.extend(look.iter().filter_map(|scope| state.waiting.head(scope)));
+        heads.extend(
+            look.iter()
+                .filter_map(|scope| state.waiting.first_waiter_for(scope)),
+        );
         look.clear();
         let Some(first) = heads.pop_first() else {
             return;
@@ -155,11 +158,11 @@ fn cancel_unneeded_preemptions(state: &mut State) {
         let Some(lease) = state.leases.get(id) else {
             continue;
         };
-        let holds = holders_priority(state, lease);
+        let holds = preemptible_holder_priority(state, lease);
         let heads = lease
             .scopes
             .iter()
-            .filter_map(|(scope, _)| state.waiting.head(scope))
+            .filter_map(|(scope, _)| state.waiting.first_waiter_for(scope))
             .filter_map(|rank| state.waiting.get(rank));
         let still =
             holds.is_some_and(|holds| heads.into_iter().any(|w| can_preempt(w.priority, holds)));
@@ -171,7 +174,7 @@ fn cancel_unneeded_preemptions(state: &mut State) {
 
 /// Returns the priority of a lease's holder. `None` if the holder cannot be preempted: its action
 /// is claimed, or the lease is temporarily protected because it was granted after a long wait.
-fn holders_priority(state: &State, lease: &Lease) -> Option<u8> {
+fn preemptible_holder_priority(state: &State, lease: &Lease) -> Option<u8> {
     if lease
         .terms
         .protected_until
@@ -180,13 +183,13 @@ fn holders_priority(state: &State, lease: &Lease) -> Option<u8> {
         return None;
     }
     match &lease.holder {
-        Holder::Principal(_) => Some(lease.terms.priority),
-        Holder::Entry(id) => {
+        LeaseHolder::Principal(_) => Some(lease.terms.priority),
+        LeaseHolder::Entry(id) => {
             let entry = state
                 .entries
                 .get(id)
                 .filter(|e| e.view.state == EntryState::Permitted)?;
-            Some(priority(&state.settings, entry))
+            Some(priority_of_entry(&state.settings, entry))
         }
     }
 }
@@ -195,12 +198,12 @@ fn serve_waiter(state: &mut State, rank: WaiterRank) {
     let Some(waiter) = state
         .waiting
         .get(rank)
-        .filter(|_| state.waiting.is_first(rank))
+        .filter(|_| state.waiting.is_first_on_all_scopes(rank))
         .cloned()
     else {
         return;
     };
-    if !state.leases.all_free(&waiter.scopes) {
+    if !state.leases.are_all_scopes_free(&waiter.scopes) {
         notify_or_preempt_holders(state, &waiter);
         return;
     }
@@ -210,7 +213,7 @@ fn serve_waiter(state: &mut State, rank: WaiterRank) {
                 permit_queued_entry(state, &id.clone(), waiter.starved)
             }
             Some(_) => {}
-            None => drop(state.waiting.leave(&waiter.asker)),
+            None => drop(state.waiting.remove_by_id(&waiter.asker)),
         },
         WaiterId::Request { .. } => grant_to_queued_request(state, &waiter),
     }
@@ -229,7 +232,7 @@ fn notify_or_preempt_holders(state: &mut State, waiter: &Waiter) {
     let all = in_the_way.iter().all(|id| {
         let lease = state.leases.get(*id);
         lease
-            .and_then(|l| holders_priority(state, l))
+            .and_then(|l| preemptible_holder_priority(state, l))
             .is_some_and(|holds| can_preempt(waiter.priority, holds))
     });
     if !all {
@@ -256,8 +259,8 @@ fn notify_or_preempt_holders(state: &mut State, waiter: &Waiter) {
 fn preemption_time(state: &State, lease: &Lease, now: Timestamp) -> Timestamp {
     let s = &state.settings;
     match lease.holder {
-        Holder::Entry(_) => now.plus_ms(s.preempt_grace_ms),
-        Holder::Principal(_) => {
+        LeaseHolder::Entry(_) => now.plus_ms(s.preempt_grace_ms),
+        LeaseHolder::Principal(_) => {
             let grace_ms = (lease.terms.ttl_ms / 2).clamp(
                 s.preempt_grace_ms,
                 s.preempt_grace_max_ms.max(s.preempt_grace_ms),
@@ -271,15 +274,17 @@ fn preempt(state: &mut State, id: LeaseId) {
     match state.leases.get(id).map(|l| l.holder.clone()) {
         // Cancelling the entry releases its lease. Only Permitted entries get here, and those can
         // be cancelled.
-        Some(Holder::Entry(entry)) => drop(ledger::transition(state, &entry, LedgerEvent::Cancel)),
-        Some(Holder::Principal(_)) => drop(state.leases.remove(id)),
+        Some(LeaseHolder::Entry(entry)) => {
+            _ = ledger::transition(state, &entry, LedgerEvent::Cancel);
+        }
+        Some(LeaseHolder::Principal(_)) => drop(state.leases.remove(id)),
         None => {}
     }
 }
 
 /// Permits a queued entry whose scopes are free, after checking all limits again.
 fn permit_queued_entry(state: &mut State, id: &EntryId, starved: bool) {
-    state.waiting.leave(&WaiterId::Entry(id.clone()));
+    state.waiting.remove_by_id(&WaiterId::Entry(id.clone()));
     let Some(mut entry) = state.entries.get(id).cloned() else {
         return;
     };
@@ -289,9 +294,9 @@ fn permit_queued_entry(state: &mut State, id: &EntryId, starved: bool) {
     if !entry.is_undo() {
         entry.view.cost_pods = cost;
     }
-    let mut broken = admission::broken_limits(state, &entry);
+    let mut broken = admission::limit_violations(state, &entry);
     if !entry.is_undo() && phase::effective_phase(state, &entry) == Phase::Observe {
-        broken.push(phase::observe_violation(&entry, state.wording()));
+        broken.push(phase::observe_phase_violation(&entry, state.wording()));
     }
     if !broken.is_empty() {
         let _ =
@@ -306,7 +311,7 @@ fn permit_queued_entry(state: &mut State, id: &EntryId, starved: bool) {
         });
         return;
     }
-    permitted::issue(state, &mut entry, starved);
+    permitted::issue_permit(state, &mut entry, starved);
     let _ = ledger::transition_with(state, id, LedgerEvent::Permit, |e| *e = entry);
 }
 
@@ -318,7 +323,7 @@ fn grant_to_queued_request(state: &mut State, waiter: &Waiter) {
     else {
         return;
     };
-    state.waiting.leave(&waiter.asker);
+    state.waiting.remove_by_id(&waiter.asker);
     let first_ttl_ms = place.ttl_ms.min(state.settings.lease_ttl_ms);
     let terms = LeaseTerms {
         expires_at: place.lapses_at,
@@ -331,7 +336,7 @@ fn grant_to_queued_request(state: &mut State, waiter: &Waiter) {
     };
     lease::grant(
         state,
-        Holder::Principal(principal.clone()),
+        LeaseHolder::Principal(principal.clone()),
         &waiter.scopes,
         terms,
     );

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 /// entry.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "ruling", rename_all = "snake_case")]
-pub enum Ruling {
+pub enum UnsignedDecision {
     Denied {
         /// Every limit that the proposal violates.
         violations: Vec<Violation>,
@@ -26,7 +26,7 @@ pub enum Ruling {
         /// Number of waiters ahead of this entry.
         position: u32,
     },
-    /// Permitted. [`crate::permit_for`] signs the permit.
+    /// Permitted. [`crate::sign_permit_for`] signs the permit.
     Permitted,
 }
 
@@ -38,7 +38,7 @@ pub enum Reply {
     Decided {
         /// The entry of the proposal.
         entry: EntryId,
-        ruling: Ruling,
+        ruling: UnsignedDecision,
     },
     /// Answer to Register.
     Epoch {
@@ -81,7 +81,7 @@ impl Reply {
     /// Returns true if the proposer was no longer the leader. The command changed nothing, and the
     /// client may send the same request again.
     #[must_use]
-    pub fn is_from_a_deposed_leader(&self) -> bool {
+    pub fn is_from_deposed_leader(&self) -> bool {
         matches!(self, Self::Refused { violations } if violations.iter().any(|v| v.rule == LimitRule::Deposed))
     }
 

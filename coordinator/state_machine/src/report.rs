@@ -67,8 +67,8 @@ pub(crate) fn handle_report(
                 .entries
                 .get(id)
                 .is_some_and(|e| e.undo_receipt().is_some());
-            if undoable && undo::check_can_begin(state, id).is_ok() {
-                undo::begin(state, id, LedgerEvent::PartlyLanded)
+            if undoable && undo::check_can_undo(state, id).is_ok() {
+                undo::begin_undo(state, id, LedgerEvent::PartlyLanded)
             } else {
                 ledger::transition(state, id, LedgerEvent::CannotTell)
             }

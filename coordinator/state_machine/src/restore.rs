@@ -10,14 +10,14 @@
 //!   journal was read or waived, the longest cooldown and `act_deadline` have passed, and an
 //!   operator has released the restore.
 
-use crate::data::leases::Holder;
-use crate::data::restore::{JournalStatus, Restore};
-use crate::dedupe::Dedupe;
+use crate::data::leases::LeaseHolder;
+use crate::data::restore::{JournalStatus, PendingRestore};
+use crate::dedupe::ReplyCache;
 use crate::entry::{Entry, new_entry};
 use crate::planted::{Fault, is_planted};
 use crate::reply::Reply;
 use crate::state::State;
-use crate::token::{RESTORE_EPOCH_MAX, Tokens};
+use crate::token::{FencingTokenCounter, RESTORE_EPOCH_MAX};
 use crate::{bounds, fences, lease, ledger, report, stop};
 use picket_core::ids::{ClusterName, EntryId, Principal};
 use picket_core::ledger::{EntryState, LedgerEvent};
@@ -28,11 +28,11 @@ use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
 
 /// Maximum number of unknown actions that are listed by id.
-const UNKNOWN_LISTED_MAX: usize = 64;
+const UNKNOWN_ACTIONS_LISTED_MAX: usize = 64;
 
 /// Parameters of a restore.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RestoreOrder {
+pub struct RestoreParams {
     /// The operator who restores the backup. Used only for the record.
     pub by: Principal,
     /// Must be higher than all earlier restore epochs of this coordinator, including those of other
@@ -66,7 +66,7 @@ impl State {
     /// # Errors
     /// Returns [`RestoreError`] if the restore epoch is out of range, or if the caller is not a
     /// human principal.
-    pub fn restore(mut self, order: &RestoreOrder) -> Result<Self, RestoreError> {
+    pub fn restore(mut self, order: &RestoreParams) -> Result<Self, RestoreError> {
         let backup = self.tokens.restore_epoch();
         if order.restore_epoch <= backup || order.restore_epoch > RESTORE_EPOCH_MAX {
             return Err(RestoreError::Epoch {
@@ -78,15 +78,15 @@ impl State {
             return Err(RestoreError::NotAPerson(order.by.clone()));
         }
         let state = &mut self;
-        state.clock = state.clock.restored(order.at);
-        state.tokens = Tokens::restored(order.restore_epoch);
+        state.clock = state.clock.for_restored_group(order.at);
+        state.tokens = FencingTokenCounter::for_restore_epoch(order.restore_epoch);
         // Revisions from before the restore are invalid, so watchers must read the whole ledger
         // again.
         state.log.kept.clear();
         state.log.revision = FencingToken::new(order.restore_epoch, 0).0;
         // Cached answers from before the restore are invalid, and clients that were waiting must
         // ask again.
-        state.dedupe = Dedupe::default();
+        state.dedupe = ReplyCache::default();
         state.waiting.remove_lease_requests();
         let now = state.now();
         let wait_ms = state
@@ -104,7 +104,7 @@ impl State {
         let ready_at = now
             .plus_ms(wait_ms)
             .max(cooled.plus_ms(state.settings.act_deadline_ms));
-        state.restore = Some(Restore {
+        state.restore = Some(PendingRestore {
             by: order.by.to_string(),
             since: now,
             ready_at,
@@ -126,7 +126,7 @@ impl State {
                 .stop
                 .epoch
                 .max(FencingToken::new(order.restore_epoch, 0).0);
-            stop::stop(state, &order.by, false);
+            stop::set_stop(state, &order.by, false);
         }
         lease::reissue_tokens(state);
         let open: Vec<EntryId> = state.open.iter().cloned().collect();
@@ -200,7 +200,7 @@ pub(crate) fn process_journal_page(
         }
     }
     if last {
-        settle_journal(state, cluster);
+        finish_journal_import(state, cluster);
     }
     Reply::Done
 }
@@ -238,9 +238,9 @@ fn import_unknown_claim(
         entry.view.fenced = act.report.as_ref().is_some_and(Report::is_fenced);
         entry.view.report.clone_from(&act.report);
         let scopes = entry.scopes();
-        if state.leases.all_free(&scopes) {
-            let terms = lease::entry_terms(state, false);
-            entry.view.tokens = lease::grant(state, Holder::Entry(id.clone()), &scopes, terms);
+        if state.leases.are_all_scopes_free(&scopes) {
+            let terms = lease::terms_for_entry(state, false);
+            entry.view.tokens = lease::grant(state, LeaseHolder::Entry(id.clone()), &scopes, terms);
         }
         ledger::insert(state, entry);
     }
@@ -256,13 +256,13 @@ fn record_unknown_action(state: &mut State, id: &EntryId) {
         return;
     }
     restore.unknown_total += 1;
-    if restore.unknown.len() < UNKNOWN_LISTED_MAX {
+    if restore.unknown.len() < UNKNOWN_ACTIONS_LISTED_MAX {
         restore.unknown.push(id.clone());
     }
 }
 
 /// Marks a journal as read or waived. Claims that it did not mention become Indeterminate.
-fn settle_journal(state: &mut State, cluster: &ClusterName) {
+fn finish_journal_import(state: &mut State, cluster: &ClusterName) {
     let wording = state.wording();
     if let Some(book) = state.clusters.get_mut(cluster) {
         book.journal = JournalStatus::Settled;
@@ -294,7 +294,7 @@ fn settle_journal(state: &mut State, cluster: &ClusterName) {
 pub(crate) fn waive_journal(state: &mut State, cluster: &ClusterName) -> Reply {
     match state.clusters.get(cluster).map(|b| b.journal.clone()) {
         Some(JournalStatus::Missing) if state.restore.is_some() => {
-            settle_journal(state, cluster);
+            finish_journal_import(state, cluster);
             Reply::Done
         }
         Some(_) => Reply::refused(

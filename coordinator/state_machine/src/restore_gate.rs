@@ -25,7 +25,7 @@ pub(crate) fn blocking_violation(state: &State) -> Option<Violation> {
 
 /// Returns the conditions that must still be met before an operator can end the restore.
 pub(crate) fn unmet_conditions(state: &State) -> Vec<String> {
-    let Some(view) = view(state) else {
+    let Some(view) = restore_view(state) else {
         return Vec::new();
     };
     let names = |clusters: &[ClusterName]| {
@@ -52,7 +52,7 @@ pub(crate) fn unmet_conditions(state: &State) -> Vec<String> {
 }
 
 /// Returns the restore as clients see it.
-pub(crate) fn view(state: &State) -> Option<RestoreView> {
+pub(crate) fn restore_view(state: &State) -> Option<RestoreView> {
     let restore = state.restore.as_ref()?;
     let journals = state
         .clusters
@@ -70,7 +70,7 @@ pub(crate) fn view(state: &State) -> Option<RestoreView> {
 }
 
 /// Ends the restore at an operator's request, if all its conditions are met.
-pub(crate) fn release(state: &mut State) -> Result<(), Reply> {
+pub(crate) fn release_restore(state: &mut State) -> Result<(), Reply> {
     let missing = unmet_conditions(state);
     if !missing.is_empty() {
         return Err(Reply::refused(LimitRule::Restoring, missing.join("; ")));

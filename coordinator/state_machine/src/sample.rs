@@ -62,7 +62,7 @@ pub(crate) fn remove_judged(state: &mut State, incident: &IncidentId) {
 }
 
 /// Removes an agent's pending diagnoses when its evidence is reset.
-pub(crate) fn clear_agent(state: &mut State, agent: AgentKind) {
+pub(crate) fn clear_pending_for_agent(state: &mut State, agent: AgentKind) {
     state.phases.sample.0.retain(|due| due.agent != agent);
 }
 

@@ -35,7 +35,7 @@ impl Default for Priorities {
 }
 
 /// Maximum number of phase caps.
-pub(crate) const CAPS_MAX: usize = 64;
+pub(crate) const PHASE_CAPS_MAX: usize = 64;
 /// Maximum number of freezes.
 pub(crate) const FREEZES_MAX: usize = 64;
 
@@ -196,7 +196,7 @@ pub enum SettingsError {
     Ratio,
     #[error("{0} must be 1 to 31")]
     Class(&'static str),
-    #[error("at most {CAPS_MAX} caps, {FREEZES_MAX} freezes and 4 severities")]
+    #[error("at most {PHASE_CAPS_MAX} caps, {FREEZES_MAX} freezes and 4 severities")]
     TooMany,
     #[error("{0} must be 1 to {RECENT_ACTIONS_MAX}")]
     Count(&'static str),
@@ -267,7 +267,7 @@ impl Settings {
                 return Err(SettingsError::Class(name));
             }
         }
-        if self.caps.len() > CAPS_MAX
+        if self.caps.len() > PHASE_CAPS_MAX
             || self.freezes.len() > FREEZES_MAX
             || self
                 .approval_severities

@@ -8,7 +8,7 @@ use crate::level::RuleLevel;
 use crate::state::State;
 use serde::{Deserialize, Serialize};
 
-pub use crate::level::UnknownLevel;
+pub use crate::level::UnknownLevelError;
 
 /// Why a text cannot be read as a state.
 #[derive(Debug, thiserror::Error)]
@@ -16,12 +16,12 @@ pub enum SnapshotError {
     #[error("the state does not parse: {0}")]
     Text(#[from] serde_json::Error),
     #[error("{0}")]
-    Newer(#[from] UnknownLevel),
+    Newer(#[from] UnknownLevelError),
 }
 
 /// The header line.
 #[derive(Serialize, Deserialize)]
-struct Header {
+struct SnapshotFormatHeader {
     rule_level: RuleLevel,
 }
 
@@ -35,7 +35,7 @@ const HEADER_PREFIX: &[u8] = br#"{"rule_level":"#;
 pub fn write(state: &impl Serialize, level: RuleLevel) -> Result<Vec<u8>, serde_json::Error> {
     let mut text = Vec::new();
     if level > RuleLevel::FIRST {
-        serde_json::to_writer(&mut text, &Header { rule_level: level })?;
+        serde_json::to_writer(&mut text, &SnapshotFormatHeader { rule_level: level })?;
         text.push(b'\n');
     }
     serde_json::to_writer(&mut text, state)?;
@@ -54,12 +54,12 @@ pub fn read(text: &[u8]) -> Result<State, SnapshotError> {
             .position(|byte| *byte == b'\n')
             .unwrap_or(text.len());
         let (head, rest) = text.split_at(end);
-        let Header { rule_level } = serde_json::from_slice(head)?;
-        rule_level.known()?;
+        let SnapshotFormatHeader { rule_level } = serde_json::from_slice(head)?;
+        rule_level.check_supported()?;
         state = rest;
     }
     let state: State = serde_json::from_slice(state)?;
-    state.rule_level().known()?;
+    state.rule_level().check_supported()?;
     Ok(state)
 }
 
@@ -95,7 +95,7 @@ mod tests {
         raise_rule_level(&mut state, newer.0);
         let error = read(&write(&state, newer).unwrap()).unwrap_err();
         assert!(
-            matches!(error, SnapshotError::Newer(UnknownLevel(level)) if level == newer),
+            matches!(error, SnapshotError::Newer(UnknownLevelError(level)) if level == newer),
             "{error}"
         );
     }

@@ -1,19 +1,19 @@
 //! The replicated state.
 
-use crate::clock::Clock;
+use crate::clock::ReplicatedClock;
 use crate::data::change_log::ChangeLog;
 use crate::data::cluster::ClusterRecord;
 use crate::data::denials::Denials;
-use crate::data::leases::Leases;
-use crate::data::members::Members;
-use crate::data::phases::Phases;
-use crate::data::restore::Restore;
-use crate::dedupe::Dedupe;
+use crate::data::leases::LeaseTable;
+use crate::data::members::MembershipHistory;
+use crate::data::phases::AgentPhases;
+use crate::data::restore::PendingRestore;
+use crate::dedupe::ReplyCache;
 use crate::entry::Entry;
 use crate::level::{self, RuleLevel};
 use crate::planted::{Fault, is_planted};
 use crate::settings::Settings;
-use crate::token::Tokens;
+use crate::token::FencingTokenCounter;
 use crate::waiting::WaitQueue;
 use picket_core::action::RemediationKind;
 use picket_core::coordination::StopView;
@@ -30,8 +30,8 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct State {
     pub(crate) settings: Settings,
-    pub(crate) clock: Clock,
-    pub(crate) tokens: Tokens,
+    pub(crate) clock: ReplicatedClock,
+    pub(crate) tokens: FencingTokenCounter,
     pub(crate) entries: BTreeMap<EntryId, Entry>,
     /// Entries that have not ended, or whose fence is not confirmed.
     pub(crate) open: BTreeSet<EntryId>,
@@ -39,12 +39,12 @@ pub struct State {
     pub(crate) deadlines: BTreeSet<(Timestamp, EntryId)>,
     pub(crate) entries_made: u64,
     pub(crate) log: ChangeLog,
-    pub(crate) leases: Leases,
+    pub(crate) leases: LeaseTable,
     #[serde(serialize_with = "queue_in_snapshot")]
     pub(crate) waiting: WaitQueue,
     pub(crate) cooldowns: BTreeMap<ServiceId, BTreeMap<RemediationKind, Timestamp>>,
     pub(crate) clusters: BTreeMap<ClusterName, ClusterRecord>,
-    pub(crate) phases: Phases,
+    pub(crate) phases: AgentPhases,
     pub(crate) stop: StopView,
     pub(crate) violations: BTreeMap<Invariant, u64>,
     /// Violations that other components reported. `violations` includes them.
@@ -53,14 +53,14 @@ pub struct State {
     /// The newest backup covers the ledger up to this revision.
     pub(crate) backup_revision: u64,
     /// Set from a restore until an operator resumes. It blocks all actions.
-    pub(crate) restore: Option<Restore>,
+    pub(crate) restore: Option<PendingRestore>,
     /// The nodes of the coordinator's group.
     #[serde(default)]
-    pub(crate) members: Members,
+    pub(crate) members: MembershipHistory,
     #[serde(default, skip_serializing_if = "RuleLevel::is_first")]
     pub(crate) rule_level: RuleLevel,
     #[serde(serialize_with = "answers_in_snapshot")]
-    pub(crate) dedupe: Dedupe,
+    pub(crate) dedupe: ReplyCache,
     #[serde(default, skip_serializing_if = "Denials::is_empty")]
     pub(crate) denials: Denials,
     /// Entries that the current command changed. Empty between commands.
@@ -77,27 +77,27 @@ impl State {
     pub fn new(settings: Settings) -> Self {
         Self {
             settings,
-            clock: Clock::default(),
-            tokens: Tokens::default(),
+            clock: ReplicatedClock::default(),
+            tokens: FencingTokenCounter::default(),
             entries: BTreeMap::new(),
             open: BTreeSet::new(),
             deadlines: BTreeSet::new(),
             entries_made: 0,
             log: ChangeLog::default(),
-            leases: Leases::default(),
+            leases: LeaseTable::default(),
             waiting: WaitQueue::default(),
             cooldowns: BTreeMap::new(),
             clusters: BTreeMap::new(),
-            phases: Phases::default(),
+            phases: AgentPhases::default(),
             stop: StopView::default(),
-            violations: level::initial_counters(),
-            reported: level::initial_counters(),
+            violations: level::initial_violation_counters(),
+            reported: level::initial_violation_counters(),
             policy_version: 0,
             backup_revision: 0,
             restore: None,
-            members: Members::default(),
+            members: MembershipHistory::default(),
             rule_level: RuleLevel::FIRST,
-            dedupe: Dedupe::default(),
+            dedupe: ReplyCache::default(),
             denials: Denials::default(),
             changed: Vec::new(),
             #[cfg(feature = "planted-faults")]
@@ -109,10 +109,10 @@ impl State {
     /// is rebuilt on load. Commands are blocked during the copy, so the large parts are shared
     /// instead of cloned.
     #[must_use]
-    pub fn frozen(&mut self) -> impl Serialize + Send + 'static + use<> {
+    pub fn copy_for_snapshot(&mut self) -> impl Serialize + Send + 'static + use<> {
         let index = self.leases.take_index();
         let frozen = self.clone();
-        self.leases.put_index(index);
+        self.leases.restore_index(index);
         frozen
     }
 
@@ -157,7 +157,7 @@ impl State {
     pub(crate) fn end_command(&mut self) -> Vec<EntryId> {
         self.leases
             .evict_oldest_tokens(self.settings.tokens_remembered_max);
-        self.leases.take_freed();
+        self.leases.take_freed_scopes();
         self.waiting.take_changed_scopes();
         std::mem::take(&mut self.changed)
     }
@@ -178,9 +178,9 @@ impl State {
 }
 
 /// Serialises the stored answers for a snapshot.
-fn answers_in_snapshot<S: Serializer>(answers: &Dedupe, to: S) -> Result<S::Ok, S::Error> {
+fn answers_in_snapshot<S: Serializer>(answers: &ReplyCache, to: S) -> Result<S::Ok, S::Error> {
     if is_planted(Fault::AnswersNotInSnapshot) {
-        Dedupe::default().serialize(to)
+        ReplyCache::default().serialize(to)
     } else {
         answers.serialize(to)
     }

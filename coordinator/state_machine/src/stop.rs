@@ -12,7 +12,7 @@ use picket_core::ledger::{EntryState, LedgerEvent};
 /// Sets STOP and starts a new stop epoch, which voids earlier approvals. Entries that were not
 /// claimed are cancelled, and every agent moves to Observe. Every cluster's actuator must raise the
 /// fences of its targets to a new token, above all tokens that were issued before.
-pub(crate) fn stop(state: &mut State, who: &Principal, keep_undos: bool) -> Reply {
+pub(crate) fn set_stop(state: &mut State, who: &Principal, keep_undos: bool) -> Reply {
     // A second STOP cannot allow undos that the first one forbade, because its sender may not know
     // about that.
     let keep_undos =
@@ -59,7 +59,7 @@ fn reissue_undo(state: &mut State, id: &EntryId) {
     for scope in entry.scopes() {
         state.leases.release_if_held_by(&scope, id);
     }
-    permitted::issue(state, &mut entry, false);
+    permitted::issue_permit(state, &mut entry, false);
     if let Some(permit) = &mut entry.permit {
         permit.expires_at = expires_at;
     }
@@ -79,7 +79,7 @@ pub(crate) fn resume(state: &mut State, who: &Principal, shown: u64) -> Reply {
     if !state.stop.set {
         return Reply::Done;
     }
-    if let Err(refused) = restore_gate::release(state) {
+    if let Err(refused) = restore_gate::release_restore(state) {
         return refused;
     }
     state.stop.set = false;
@@ -89,7 +89,7 @@ pub(crate) fn resume(state: &mut State, who: &Principal, shown: u64) -> Reply {
 }
 
 /// Returns STOP as clients see it.
-pub(crate) fn view(state: &State) -> StopView {
+pub(crate) fn stop_view(state: &State) -> StopView {
     let open_claims = state
         .open
         .iter()

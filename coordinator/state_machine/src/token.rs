@@ -13,14 +13,14 @@ pub(crate) const RESTORE_EPOCH_MAX: u64 = 9_999;
 /// Issues fencing tokens of the form `restore_epoch << 40 | counter`, so that they keep increasing
 /// across restores (I2).
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Tokens {
+pub(crate) struct FencingTokenCounter {
     restore_epoch: u64,
     counter: u64,
 }
 
-impl Tokens {
+impl FencingTokenCounter {
     /// Returns the counter after a restore. Its tokens are higher than all earlier ones.
-    pub(crate) const fn restored(restore_epoch: u64) -> Self {
+    pub(crate) const fn for_restore_epoch(restore_epoch: u64) -> Self {
         Self {
             restore_epoch,
             counter: 0,

@@ -13,7 +13,7 @@ use picket_core::outcome::{Receipt, Report};
 use picket_core::proposal::Work;
 
 /// Checks whether an undo of this entry can start now, and returns the reason if not.
-pub(crate) fn check_can_begin(state: &State, id: &EntryId) -> Result<(), Violation> {
+pub(crate) fn check_can_undo(state: &State, id: &EntryId) -> Result<(), Violation> {
     let Some(entry) = state.entries.get(id) else {
         return Err(authority::unknown_entry_violation(id));
     };
@@ -34,12 +34,12 @@ pub(crate) fn check_can_begin(state: &State, id: &EntryId) -> Result<(), Violati
     if state.stop.set && !state.stop.keep_undos {
         return no(LimitRule::Stopped, state.wording().stop_blocks_undo());
     }
-    if entry.view.history.len() >= ledger::HISTORY_MAX {
+    if entry.view.history.len() >= ledger::ENTRY_HISTORY_LEN_MAX {
         let have = entry.view.history.len();
         return Err(bounds::capacity_violation(state.wording().history_full(
             have,
             id,
-            ledger::HISTORY_MAX,
+            ledger::ENTRY_HISTORY_LEN_MAX,
         )));
     }
     let child = entry.view.child.as_ref().and_then(|c| state.entries.get(c));
@@ -87,7 +87,7 @@ pub(crate) fn check_can_undo_settled(state: &State, id: &EntryId) -> Result<(), 
             state.wording().already_undone(child.id(), id),
         ));
     }
-    check_can_begin(state, id)
+    check_can_undo(state, id)
 }
 
 /// Creates the undo entry of a settled action. The caller has checked [`check_can_undo_settled`].
@@ -106,8 +106,8 @@ pub(crate) fn begin_undo_of_settled(state: &mut State, id: &EntryId) {
     create_undo_entry(state, &parent, receipt, child_id);
 }
 
-/// Creates the undo entry. The caller has checked [`check_can_begin`].
-pub(crate) fn begin(
+/// Creates the undo entry. The caller has checked [`check_can_undo`].
+pub(crate) fn begin_undo(
     state: &mut State,
     id: &EntryId,
     event: LedgerEvent,
@@ -129,7 +129,7 @@ pub(crate) fn begin(
     let cost = if parent.reserves_budget() {
         parent.view.cost_pods
     } else {
-        undo_budget::cost(state, &parent)
+        undo_budget::undo_pod_cost(state, &parent)
     };
     let reached = ledger::transition_with(state, id, event, |e| {
         (e.view.child, e.view.cost_pods) = (Some(child_id.clone()), cost)
@@ -150,7 +150,7 @@ fn create_undo_entry(state: &mut State, parent: &Entry, receipt: Receipt, child_
     );
     child.view.parent = Some(id.clone());
     child.view.severity = parent.view.severity;
-    child.view.cost_pods = undo_budget::cost(state, parent);
+    child.view.cost_pods = undo_budget::undo_pod_cost(state, parent);
     // An undo follows the observer's grade or an operator's request, so its evidence is current.
     child.evidence_echo = state.now();
     // The undo takes over its parent's scopes with new tokens in the same command, so that no other
@@ -158,8 +158,8 @@ fn create_undo_entry(state: &mut State, parent: &Entry, receipt: Receipt, child_
     for scope in child.scopes() {
         state.leases.release_if_held_by(&scope, id);
     }
-    if state.leases.all_free(&child.scopes()) {
-        permitted::issue(state, &mut child, false);
+    if state.leases.are_all_scopes_free(&child.scopes()) {
+        permitted::issue_permit(state, &mut child, false);
         child.view.state = EntryState::Permitted;
     } else {
         child.view.state = EntryState::Queued;
@@ -173,13 +173,13 @@ fn create_undo_entry(state: &mut State, parent: &Entry, receipt: Receipt, child_
 
 fn begin_if_epoch_is_current(state: &mut State, id: &EntryId, shown: u64) -> Reply {
     if let Err(violation) =
-        authority::check_shown_stop_epoch(state, shown).and_then(|()| check_can_begin(state, id))
+        authority::check_shown_stop_epoch(state, shown).and_then(|()| check_can_undo(state, id))
     {
         return Reply::Refused {
             violations: vec![violation],
         };
     }
-    begin(state, id, LedgerEvent::BeginUndo).map_or_else(
+    begin_undo(state, id, LedgerEvent::BeginUndo).map_or_else(
         |why| Reply::refused(LimitRule::NotAllowed, why.to_string()),
         |_| Reply::Done,
     )
@@ -213,7 +213,7 @@ pub(crate) fn begin_on_request(state: &mut State, id: &EntryId, shown: u64) -> R
 }
 
 /// Applies an operator's decision on an action whose result is unknown or whose undo failed.
-pub(crate) fn resolve(state: &mut State, id: &EntryId, resolution: Resolution) -> Reply {
+pub(crate) fn resolve_entry(state: &mut State, id: &EntryId, resolution: Resolution) -> Reply {
     match state.entries.get(id).map(|e| e.view.state) {
         None => {
             return Reply::Refused {
@@ -225,7 +225,7 @@ pub(crate) fn resolve(state: &mut State, id: &EntryId, resolution: Resolution) -
             if state.rule_level() >= RuleLevel::FOURTH
                 && state.entries.get(id).is_some_and(|e| e.view.paging) =>
         {
-            return resolve_settled(state, id, resolution);
+            return resolve_settled_entry(state, id, resolution);
         }
         Some(other) => {
             return Reply::refused(
@@ -246,7 +246,7 @@ pub(crate) fn resolve(state: &mut State, id: &EntryId, resolution: Resolution) -
 }
 
 /// Stops paging about a settled action, without changing its state or grade.
-fn resolve_settled(state: &mut State, id: &EntryId, resolution: Resolution) -> Reply {
+fn resolve_settled_entry(state: &mut State, id: &EntryId, resolution: Resolution) -> Reply {
     if let Resolution::Undo { stop_epoch } = resolution {
         return begin_on_request(state, id, stop_epoch);
     }

@@ -11,7 +11,7 @@ use picket_core::limits::{LimitRule, Violation, check_budget};
 
 /// Returns the number of pods that the undo takes down. Lifting a quarantine brings pods back and
 /// takes none, so that it is always possible.
-pub(crate) fn cost(state: &State, parent: &Entry) -> u32 {
+pub(crate) fn undo_pod_cost(state: &State, parent: &Entry) -> u32 {
     let lifts = parent.view.work.action().kind() == RemediationKind::Quarantine;
     if lifts && state.rule_level() >= RuleLevel::FOURTH {
         0
@@ -22,7 +22,7 @@ pub(crate) fn cost(state: &State, parent: &Entry) -> u32 {
 
 /// Checks whether the undo of an entry that has released its reservation can have a new one.
 pub(crate) fn check_new_budget(state: &State, entry: &Entry) -> Result<(), Violation> {
-    let (cluster, cost) = (entry.cluster(), cost(state, entry));
+    let (cluster, cost) = (entry.cluster(), undo_pod_cost(state, entry));
     if cost == 0 && entry.view.cost_pods > 0 {
         return Ok(());
     }

@@ -44,7 +44,7 @@ fn check_id(what: &str, text: &str) -> Result<(), Violation> {
     check_length(what, text, ID_BYTES_MAX)
 }
 
-pub(crate) fn check_request(request: &RequestId) -> Result<(), String> {
+pub(crate) fn check_request_id(request: &RequestId) -> Result<(), String> {
     check_id("the request id", request.as_str()).map_err(|v| v.reason)
 }
 

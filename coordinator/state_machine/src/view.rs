@@ -1,6 +1,6 @@
 //! What clients can read: the status, leases, entries and changes.
 
-use crate::data::leases::{Holder, Lease};
+use crate::data::leases::{Lease, LeaseHolder};
 use crate::state::{State, fault_hooks};
 use crate::{restore_gate, sample, stop};
 use picket_core::coordination::{
@@ -8,7 +8,7 @@ use picket_core::coordination::{
 };
 use picket_core::ids::{AgentKind, ClusterName, EntryId};
 use picket_core::invariants::Invariant;
-use picket_core::phase::gate;
+use picket_core::phase::evaluate_promotion_gate;
 use picket_core::scope::Scope;
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ const LEASES_SHOWN_MAX: usize = 1000;
 const WAITERS_SHOWN_MAX: usize = 100;
 
 impl State {
-    fn breakers(&self) -> BTreeMap<ClusterName, BreakerView> {
+    fn open_breakers(&self) -> BTreeMap<ClusterName, BreakerView> {
         self.clusters
             .iter()
             .filter_map(|(cluster, book)| Some((cluster.clone(), book.recent.breaker.clone()?)))
@@ -35,7 +35,7 @@ impl State {
             let state = self
                 .phases
                 .state_at(agent, self.now(), self.settings.episode_ms);
-            let gate = gate(&state, &self.settings.gate);
+            let gate = evaluate_promotion_gate(&state, &self.settings.gate);
             (
                 agent,
                 PhaseView {
@@ -57,7 +57,7 @@ impl State {
             leader: None,
             restore_epoch: self.tokens.restore_epoch(),
             demonstration: self.settings.demonstration,
-            stop: stop::view(self),
+            stop: stop::stop_view(self),
             phases: phases.collect(),
             leases: self.lease_views(),
             leases_total: self.leases.len() as u64,
@@ -68,10 +68,10 @@ impl State {
                 .iter()
                 .map(|(cluster, book)| (cluster.clone(), book.actuator_epoch))
                 .collect(),
-            breakers: self.breakers(),
+            breakers: self.open_breakers(),
             policy_version: self.policy_version,
             backup_revision: self.backup_revision,
-            restore: restore_gate::view(self),
+            restore: restore_gate::restore_view(self),
         }
     }
 
@@ -92,7 +92,7 @@ impl State {
                     .scopes()
                     .into_iter()
                     .filter(|s| self.leases.is_held_by(s, e.id()));
-                held.filter_map(|s| self.leases.at(&s))
+                held.filter_map(|s| self.leases.lease_for_scope(&s))
                     .flat_map(|l| self.views_of_lease(l))
                     .collect::<Vec<_>>()
             });
@@ -101,7 +101,7 @@ impl State {
             .leases
             .iter()
             .map(|(_, l)| l)
-            .filter(|l| matches!(l.holder, Holder::Principal(_)));
+            .filter(|l| matches!(l.holder, LeaseHolder::Principal(_)));
         views.extend(
             foreign
                 .take(LEASES_SHOWN_MAX)
@@ -117,7 +117,7 @@ impl State {
     /// Returns the lease of a scope, if it is held.
     #[must_use]
     pub fn lease(&self, scope: &Scope) -> Option<LeaseView> {
-        self.views_of_lease(self.leases.at(scope)?)
+        self.views_of_lease(self.leases.lease_for_scope(scope)?)
             .find(|view| view.scope == *scope)
     }
 
@@ -127,7 +127,7 @@ impl State {
             holder: lease.holder.name(),
             token: *token,
             expires_at: lease.terms.expires_at,
-            waiting: self.waiting.names(scope, WAITERS_SHOWN_MAX),
+            waiting: self.waiting.waiter_names(scope, WAITERS_SHOWN_MAX),
             preempt_at: lease.preempt_at,
         })
     }
@@ -144,7 +144,7 @@ impl State {
     pub fn entries(&self, settled_max: usize) -> Vec<LedgerEntry> {
         let mut left = settled_max;
         let newest_first = self.entries.values().rev().filter(|e| {
-            if !e.is_over() {
+            if !e.is_ended_and_fenced() {
                 return true;
             }
             let kept = left > 0;
@@ -184,7 +184,7 @@ impl State {
 
     /// Returns the number of answers that are kept for retries.
     #[must_use]
-    pub fn answers_kept(&self) -> usize {
+    pub fn cached_answer_count(&self) -> usize {
         self.dedupe.len()
     }
 }

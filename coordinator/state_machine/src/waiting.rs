@@ -70,7 +70,7 @@ pub(crate) struct WaiterRank {
 }
 
 impl WaiterRank {
-    const fn of(order: u64, waiter: &Waiter) -> Self {
+    const fn for_waiter(order: u64, waiter: &Waiter) -> Self {
         match (waiter.priority, waiter.starved) {
             (0, _) => Self {
                 band: 0,
@@ -135,13 +135,13 @@ impl From<Stored> for WaitQueue {
 }
 
 impl WaitQueue {
-    pub(crate) fn join(&mut self, waiter: Waiter) {
+    pub(crate) fn enqueue(&mut self, waiter: Waiter) {
         self.order += 1;
         self.insert(self.order, waiter);
     }
 
     fn insert(&mut self, order: u64, waiter: Waiter) {
-        let rank = WaiterRank::of(order, &waiter);
+        let rank = WaiterRank::for_waiter(order, &waiter);
         for scope in &waiter.scopes {
             self.index
                 .by_scope
@@ -164,7 +164,7 @@ impl WaitQueue {
 
     fn remove(&mut self, order: u64) -> Option<Waiter> {
         let waiter = self.waiters.remove(&order)?;
-        let rank = WaiterRank::of(order, &waiter);
+        let rank = WaiterRank::for_waiter(order, &waiter);
         for scope in &waiter.scopes {
             if let Some(ranks) = self.index.by_scope.get_mut(scope) {
                 ranks.remove(&rank);
@@ -183,7 +183,7 @@ impl WaitQueue {
         Some(waiter)
     }
 
-    pub(crate) fn leave(&mut self, asker: &WaiterId) -> Option<Waiter> {
+    pub(crate) fn remove_by_id(&mut self, asker: &WaiterId) -> Option<Waiter> {
         self.remove(self.index.by_asker.get(asker).copied()?)
     }
 
@@ -205,12 +205,12 @@ impl WaitQueue {
     }
 
     /// Returns the number of queued lease requests from external clients.
-    pub(crate) fn requests(&self) -> usize {
+    pub(crate) fn lease_request_count(&self) -> usize {
         self.index.lapses.len()
     }
 
     /// Extends the queue slot of a request that the client has repeated.
-    pub(crate) fn renew_place(&mut self, asker: &WaiterId, lapses_at: Timestamp) {
+    pub(crate) fn renew_slot(&mut self, asker: &WaiterId, lapses_at: Timestamp) {
         let Some(order) = self.index.by_asker.get(asker).copied() else {
             return;
         };
@@ -226,23 +226,27 @@ impl WaitQueue {
         scopes.iter().any(|s| self.index.by_scope.contains_key(s))
     }
 
-    pub(crate) fn head(&self, scope: &Scope) -> Option<WaiterRank> {
+    pub(crate) fn first_waiter_for(&self, scope: &Scope) -> Option<WaiterRank> {
         self.index.by_scope.get(scope)?.first().copied()
     }
 
     /// Returns true if the waiter is first in the queue of each of its scopes.
-    pub(crate) fn is_first(&self, rank: WaiterRank) -> bool {
-        self.get(rank)
-            .is_some_and(|w| w.scopes.iter().all(|s| self.head(s) == Some(rank)))
+    pub(crate) fn is_first_on_all_scopes(&self, rank: WaiterRank) -> bool {
+        self.get(rank).is_some_and(|w| {
+            w.scopes
+                .iter()
+                .all(|s| self.first_waiter_for(s) == Some(rank))
+        })
     }
 
     pub(crate) fn is_next_in_line(&self, asker: &WaiterId) -> bool {
-        self.rank_of(asker).is_some_and(|rank| self.is_first(rank))
+        self.rank_of(asker)
+            .is_some_and(|rank| self.is_first_on_all_scopes(rank))
     }
 
     fn rank_of(&self, asker: &WaiterId) -> Option<WaiterRank> {
         let order = self.index.by_asker.get(asker).copied()?;
-        Some(WaiterRank::of(order, self.waiters.get(&order)?))
+        Some(WaiterRank::for_waiter(order, self.waiters.get(&order)?))
     }
 
     /// Returns how many waiters ahead of this one want one of its scopes.
@@ -262,7 +266,7 @@ impl WaitQueue {
     }
 
     /// Returns the names of the waiters for a scope, in order.
-    pub(crate) fn names(&self, scope: &Scope, max: usize) -> Vec<String> {
+    pub(crate) fn waiter_names(&self, scope: &Scope, max: usize) -> Vec<String> {
         let ranks = self
             .index
             .by_scope
@@ -330,7 +334,7 @@ impl WaitQueue {
             .filter_map(|w| Some((w.asker.clone(), w.place?.lapses_at.plus_ms(ms))))
             .collect();
         for (asker, at) in askers {
-            self.renew_place(&asker, at);
+            self.renew_slot(&asker, at);
         }
     }
 

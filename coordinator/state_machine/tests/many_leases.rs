@@ -5,7 +5,7 @@
     reason = "this test measures time; what is measured reads none"
 )]
 
-use picket_core::coordination::{Attributed, Command, Request};
+use picket_core::coordination::{AttributedRequest, Command, Request};
 use picket_core::ids::{Principal, RequestId};
 use picket_core::scope::{FencingToken, Scope};
 use picket_core::time::Timestamp;
@@ -21,7 +21,7 @@ struct Client {
     said: usize,
 }
 
-fn scope(n: usize) -> Scope {
+fn numbered_scope(n: usize) -> Scope {
     Scope::External("bench".into(), format!("scope-{n:06}"))
 }
 
@@ -37,7 +37,7 @@ impl Client {
     fn send(&mut self, command: Command) -> Reply {
         self.said += 1;
         let request = |id: String, command| {
-            Attributed::new(
+            AttributedRequest::new(
                 Principal::Human("bench".into()),
                 Request {
                     request_id: RequestId(id),
@@ -68,10 +68,10 @@ impl Client {
 
     fn acquire(&mut self, n: usize) -> FencingToken {
         match self.send(Command::AcquireLease {
-            scopes: vec![scope(n)],
+            scopes: vec![numbered_scope(n)],
             ttl_ms: 3_600_000,
         }) {
-            Reply::Leased { tokens, .. } => tokens[&scope(n)],
+            Reply::Leased { tokens, .. } => tokens[&numbered_scope(n)],
             other => panic!("{other:?}"),
         }
     }
@@ -85,7 +85,7 @@ impl Client {
                 let token = client.acquire(LEASE_COUNT + n);
                 assert_eq!(
                     client.send(Command::ReleaseLease {
-                        scope: scope(LEASE_COUNT + n),
+                        scope: numbered_scope(LEASE_COUNT + n),
                         token
                     }),
                     Reply::Done
@@ -139,7 +139,7 @@ fn scales_to_a_hundred_thousand_leases() {
     };
     let _ = apply(
         &mut client.state,
-        &Attributed::new(Principal::Node(1), tick),
+        &AttributedRequest::new(Principal::Node(1), tick),
         Timestamp(3_601_000),
     );
     assert_eq!(client.state.status().leases_total, 0);

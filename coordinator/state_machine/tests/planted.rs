@@ -20,7 +20,7 @@ mod world;
 use acts::CheckedWorld;
 use moves::{Move, arbitrary_move, insert_pauses_before_readings};
 use picket_core::action::Digest;
-use picket_core::coordination::{Attributed, Command, Proposer, Request, Resolution};
+use picket_core::coordination::{AttributedRequest, Command, Proposer, Request, Resolution};
 use picket_core::facts::ClusterFacts;
 use picket_core::freeze::{Freeze, FreezeTime};
 use picket_core::guard::Guard;
@@ -72,7 +72,7 @@ impl Drop for PlantedFaultGuard {
 
 /// Plays one random run with all checks, and returns what they found. `breaker_failures` is the
 /// number of failed actions that opens the breaker.
-fn run(seed: u8, breaker_failures: u32) -> Result<(), String> {
+fn play_random_run(seed: u8, breaker_failures: u32) -> Result<(), String> {
     let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &[seed; 32]);
     let mut runner = TestRunner::new_with_rng(
         Config {
@@ -90,10 +90,10 @@ fn run(seed: u8, breaker_failures: u32) -> Result<(), String> {
             breaker_failures,
             ..LimitRules::default()
         };
-        let mut watched = CheckedWorld::new(World::with(
+        let mut watched = CheckedWorld::new(World::with_settings_and_phase(
             Settings {
                 limits,
-                ..settings()
+                ..demo_settings()
             },
             Phase::Autonomous,
         ));
@@ -122,7 +122,8 @@ fn first_seed_that_finds(fault: Fault) -> Option<(u8, String)> {
     } else {
         BREAKER_FAILURE_THRESHOLD
     };
-    let found = (0..SEEDS_MAX).find_map(|seed| run(seed, failures).err().map(|why| (seed, why)));
+    let found = (0..SEEDS_MAX)
+        .find_map(|seed| play_random_run(seed, failures).err().map(|why| (seed, why)));
     std::panic::set_hook(loud);
     found
 }
@@ -150,7 +151,7 @@ fn random_runs_pass_without_planted_faults() {
     let _planted = PlantedFaultGuard::new(None);
     for seed in 0..SEEDS_MAX {
         assert_eq!(
-            run(
+            play_random_run(
                 seed,
                 if seed % 2 == 0 {
                     1

@@ -1,15 +1,15 @@
 //! Tests of authentication and authorisation.
 
 use crate::group::{
-    TEST_TIMEOUT, TestCluster, acquire_lease, acquire_lease_command, http_client, principals,
+    TEST_TIMEOUT, TestCluster, acquire_lease, acquire_lease_command, http_client, test_principals,
 };
 use crate::guard::human_client_config;
 use crate::proxy::StallingProxy;
 use picket_coordinator::pki;
 use picket_coordinator::raft::addresses::AddressBook;
-use picket_coordinator::raft::link::{CallError, Dialer, Link};
+use picket_coordinator::raft::link::{CallError, Dialer, PeerLink};
 use picket_coordinator::raft::wire::{ALPN, Greeting, call_kind};
-use picket_coordinator::tls::Identity;
+use picket_coordinator::tls::TlsIdentity;
 use picket_coordinator_client::CoordinatorClient;
 use picket_coordinator_transport::connection::Connection;
 use picket_core::coordination::{Answer, Command, Request};
@@ -26,7 +26,7 @@ fn link_as_principal(
     from: u64,
     to: u64,
     settings: &str,
-) -> Link {
+) -> PeerLink {
     link_with_addresses(&group.addresses, group, principal, from, to, settings)
 }
 
@@ -37,8 +37,8 @@ fn link_with_addresses(
     from: u64,
     to: u64,
     settings: &str,
-) -> Link {
-    let identity = Identity::read(&group.pki_dir(), principal).unwrap();
+) -> PeerLink {
+    let identity = TlsIdentity::read(&group.pki_dir(), principal).unwrap();
     let settings = settings.to_owned();
     let greeting = move |to| {
         (
@@ -52,7 +52,7 @@ fn link_with_addresses(
         )
     };
     let addresses = AddressBook::new(addresses).unwrap();
-    Link::new(
+    PeerLink::new(
         to,
         Arc::new(Dialer::new(&identity, addresses, Arc::new(greeting)).unwrap()),
     )
@@ -108,8 +108,8 @@ async fn node_connections_require_matching_identity_and_settings() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invalid_greeting_closes_only_that_connection() {
     let group = TestCluster::start().await;
-    let identity = Identity::read(&group.pki_dir(), &Principal::Node(2)).unwrap();
-    let mut tls = identity.client().unwrap();
+    let identity = TlsIdentity::read(&group.pki_dir(), &Principal::Node(2)).unwrap();
+    let mut tls = identity.client_config().unwrap();
     tls.alpn_protocols = vec![ALPN.to_vec()];
     let tls = tokio_rustls::TlsConnector::from(Arc::new(tls));
     let long = (u32::MAX - 1).to_le_bytes();
@@ -141,7 +141,7 @@ async fn invalid_greeting_closes_only_that_connection() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn callers_cannot_impersonate_others() {
     let group = TestCluster::start().await;
-    let leader = group.leader().await;
+    let leader = group.wait_for_leader().await;
     let base = format!("https://{}", group.addresses[&leader]);
     let agent = Principal::Agent(AgentKind::Sre);
     let stop = Request {
@@ -202,7 +202,7 @@ async fn permits_are_shown_to_actuators_only() {
 async fn a_certificate_of_another_ca_or_none_is_refused_in_the_handshake() {
     let group = TestCluster::start().await;
     let other = tempfile::tempdir().unwrap();
-    pki::init_demo(other.path(), &principals(), &[]).unwrap();
+    pki::init_demo(other.path(), &test_principals(), &[]).unwrap();
     let human = Principal::Human("test".into());
     // The client presents a certificate of another CA.
     let outsider = group.client_with(other.path(), &human, &[1, 2, 3], 5_000);
@@ -282,7 +282,7 @@ async fn malformed_and_oversized_requests_are_refused_and_harm_nothing() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn concurrent_calls_share_one_connection() {
     let group = TestCluster::start().await;
-    let proxy = StallingProxy::to(&group.addresses[&1]).await;
+    let proxy = StallingProxy::start_for_node(&group.addresses[&1]).await;
     let client =
         CoordinatorClient::connect(human_client_config(&group, vec![proxy.address.clone()]))
             .unwrap();
@@ -298,5 +298,5 @@ async fn concurrent_calls_share_one_connection() {
     while let Some(answered) = calls.join_next().await {
         answered.unwrap().unwrap();
     }
-    assert_eq!(proxy.connections(), 1);
+    assert_eq!(proxy.connection_count(), 1);
 }

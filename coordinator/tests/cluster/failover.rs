@@ -49,7 +49,7 @@ async fn a_dead_leader_is_replaced_and_a_retry_gets_the_first_answer() {
         .submit("r1".into(), acquire_lease_command("a"))
         .await
         .unwrap();
-    let dead = group.leader().await;
+    let dead = group.wait_for_leader().await;
     group.stop(dead).await;
     assert_eq!(
         client
@@ -58,7 +58,7 @@ async fn a_dead_leader_is_replaced_and_a_retry_gets_the_first_answer() {
             .unwrap(),
         first
     );
-    assert_ne!(group.leader().await, dead);
+    assert_ne!(group.wait_for_leader().await, dead);
     let Answer::Leased { tokens, .. } = &first else {
         panic!("{first:?}")
     };
@@ -101,9 +101,9 @@ async fn commands_are_applied_once_across_failovers() {
         tokens
     });
     for _ in 0..2 {
-        let leader = group.leader().await;
+        let leader = group.wait_for_leader().await;
         group.stop(leader).await;
-        group.leader().await;
+        group.wait_for_leader().await;
         group.restart(leader).await.unwrap();
     }
     let tokens = work.await.unwrap();
@@ -113,7 +113,7 @@ async fn commands_are_applied_once_across_failovers() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_a_quorum_reads_and_commands_fail_in_time() {
     let mut group = TestCluster::start().await;
-    let survivor = group.leader().await;
+    let survivor = group.wait_for_leader().await;
     for id in (1..=3).filter(|id| *id != survivor) {
         group.stop(id).await;
     }
@@ -160,7 +160,7 @@ async fn lagging_node_catches_up_from_a_snapshot() {
             .await
             .unwrap();
     }
-    let leader = group.leader().await;
+    let leader = group.wait_for_leader().await;
     eventually(
         "the leader has purged entries that the stopped node lacks",
         || async {
@@ -216,11 +216,11 @@ async fn ticks_advance_the_clock_and_expire_leases() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reports_that_raft_has_stopped() {
     let group = TestCluster::start().await;
-    group.leader().await;
+    group.wait_for_leader().await;
     group.nodes[&1].raft().shutdown().await.unwrap();
-    let why = tokio::time::timeout(TEST_TIMEOUT, group.nodes[&1].ended())
+    let why = tokio::time::timeout(TEST_TIMEOUT, group.nodes[&1].wait_for_raft_failure())
         .await
         .unwrap();
     assert!(!why.is_empty());
-    assert_eq!(group.nodes[&2].ended().now_or_never(), None);
+    assert_eq!(group.nodes[&2].wait_for_raft_failure().now_or_never(), None);
 }

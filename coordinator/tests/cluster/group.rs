@@ -1,6 +1,6 @@
 //! Three real nodes on real sockets and disks, in one process.
 
-use picket_coordinator::tls::Identity;
+use picket_coordinator::tls::TlsIdentity;
 use picket_coordinator::{NodeConfig, NodeError, NodeHandle, RaftTimers, pki, serve, serve_on};
 use picket_coordinator_client::{ClientConfig, CoordinatorClient};
 use picket_core::coordination::{Answer, Command};
@@ -18,7 +18,7 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 
 /// The initial members have the ids from 1 to this number.
-pub const INITIAL_NODES: u64 = 3;
+pub const INITIAL_NODE_COUNT: u64 = 3;
 pub const TEST_TIMEOUT: Duration = Duration::from_secs(40);
 
 pub struct TestCluster {
@@ -29,7 +29,7 @@ pub struct TestCluster {
     pub clock: Arc<AtomicI64>,
 }
 
-pub fn principals() -> Vec<Principal> {
+pub fn test_principals() -> Vec<Principal> {
     vec![
         Principal::Node(1),
         Principal::Node(2),
@@ -58,10 +58,10 @@ impl TestCluster {
 
     pub async fn start_with(timers: RaftTimers) -> Self {
         let dir = tempfile::tempdir().unwrap();
-        pki::init_demo(&dir.path().join("pki"), &principals(), &[]).unwrap();
+        pki::init_demo(&dir.path().join("pki"), &test_principals(), &[]).unwrap();
         let mut listeners = BTreeMap::new();
         let mut addresses = BTreeMap::new();
-        for id in 1..=INITIAL_NODES {
+        for id in 1..=INITIAL_NODE_COUNT {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             addresses.insert(id, listener.local_addr().unwrap().to_string());
             listeners.insert(id, listener);
@@ -75,10 +75,10 @@ impl TestCluster {
             clock,
         };
         for (id, listener) in listeners {
-            let node = serve_on(listener, group.config(id)).await.unwrap();
+            let node = serve_on(listener, group.node_config(id)).await.unwrap();
             group.nodes.insert(id, node);
         }
-        let everybody = group.human_client(&(1..=INITIAL_NODES).collect::<Vec<_>>());
+        let everybody = group.human_client(&(1..=INITIAL_NODE_COUNT).collect::<Vec<_>>());
         eventually("every node answers the leader", || async {
             let members = everybody.members().await.ok()?.members;
             members
@@ -101,7 +101,7 @@ impl TestCluster {
         self.dir.path().join(format!("node-{id}"))
     }
 
-    pub fn config(&self, id: u64) -> NodeConfig {
+    pub fn node_config(&self, id: u64) -> NodeConfig {
         let clock = self.clock.clone();
         NodeConfig {
             id,
@@ -111,7 +111,7 @@ impl TestCluster {
             peers: self
                 .addresses
                 .iter()
-                .filter(|(peer, _)| **peer == id || id.max(**peer) <= INITIAL_NODES)
+                .filter(|(peer, _)| **peer == id || id.max(**peer) <= INITIAL_NODE_COUNT)
                 .map(|(p, a)| (*p, a.clone()))
                 .collect(),
             data_dir: self.data_dir(id),
@@ -131,29 +131,29 @@ impl TestCluster {
     }
 
     pub async fn restart(&mut self, id: u64) -> Result<(), NodeError> {
-        let node = serve(self.config(id)).await?;
+        let node = serve(self.node_config(id)).await?;
         self.nodes.insert(id, node);
         Ok(())
     }
 
     /// Issues a certificate for a new node and starts it without adding it to the group.
     pub async fn start_unjoined_node(&mut self, id: u64) {
-        pki::issue(&self.pki_dir(), &[Principal::Node(id)], &[]).unwrap();
+        pki::issue_certificates(&self.pki_dir(), &[Principal::Node(id)], &[]).unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         self.addresses
             .insert(id, listener.local_addr().unwrap().to_string());
-        let node = serve_on(listener, self.config(id)).await.unwrap();
+        let node = serve_on(listener, self.node_config(id)).await.unwrap();
         self.nodes.insert(id, node);
     }
 
     /// The leader that all running nodes agree on.
-    pub async fn leader(&self) -> u64 {
-        self.leader_of(&self.nodes.keys().copied().collect::<Vec<_>>())
+    pub async fn wait_for_leader(&self) -> u64 {
+        self.wait_for_leader_of(&self.nodes.keys().copied().collect::<Vec<_>>())
             .await
     }
 
     /// The leader that these nodes agree on.
-    pub async fn leader_of(&self, nodes: &[u64]) -> u64 {
+    pub async fn wait_for_leader_of(&self, nodes: &[u64]) -> u64 {
         eventually("the nodes agree on a running leader", || async {
             let mut leaders = Vec::new();
             for id in nodes {
@@ -195,7 +195,10 @@ impl TestCluster {
 
 /// Creates a plain HTTP client with the principal's certificate.
 pub fn http_client(pki: &Path, principal: &Principal) -> reqwest::Client {
-    let tls = Identity::read(pki, principal).unwrap().client().unwrap();
+    let tls = TlsIdentity::read(pki, principal)
+        .unwrap()
+        .client_config()
+        .unwrap();
     reqwest::Client::builder()
         .use_preconfigured_tls(tls)
         .no_proxy()

@@ -83,7 +83,7 @@ async fn guard_renews_across_failover_and_releases_on_drop() {
     let guard = LeaseGuard::acquire(&client, lease_options(40_000))
         .await
         .unwrap();
-    let dead = group.leader().await;
+    let dead = group.wait_for_leader().await;
     group.stop(dead).await;
     let promised = Instant::now() + guard.remaining();
     eventually("it was renewed by the next leader", || async {
@@ -117,7 +117,7 @@ async fn partitioned_holder_stops_before_the_lease_expires() {
     start_ticking(&group);
     let mut proxies = Vec::new();
     for address in group.addresses.values() {
-        proxies.push(StallingProxy::to(address).await);
+        proxies.push(StallingProxy::start_for_node(address).await);
     }
     let through = CoordinatorClient::connect(human_client_config(
         &group,

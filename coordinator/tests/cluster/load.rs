@@ -77,7 +77,7 @@ impl WriteLoad {
     }
 
     /// Returns the number of completed cycles.
-    pub fn cycles(&self) -> u64 {
+    pub fn completed_cycles(&self) -> u64 {
         self.cycles.load(Ordering::Relaxed)
     }
 
@@ -88,9 +88,9 @@ impl WriteLoad {
 
     /// Waits until `more` further cycles have completed.
     pub async fn wait_for_cycles(&self, more: u64) {
-        let until = self.cycles() + more;
+        let until = self.completed_cycles() + more;
         crate::group::eventually("the writers are answered", || async {
-            (self.cycles() >= until).then_some(())
+            (self.completed_cycles() >= until).then_some(())
         })
         .await;
     }
@@ -112,6 +112,6 @@ impl WriteLoad {
                 .map(|l| l.token);
             assert_eq!(held, Some(*token), "{name} was acknowledged");
         }
-        self.cycles()
+        self.completed_cycles()
     }
 }

@@ -10,9 +10,9 @@ use tracing::{Event, Level, Metadata, Subscriber};
 /// Number of replication failures that openraft logged, over all groups in this process.
 static REPLICATION_FAILURES: AtomicU64 = AtomicU64::new(0);
 
-struct CountFailures;
+struct ReplicationFailureCounter;
 
-impl Subscriber for CountFailures {
+impl Subscriber for ReplicationFailureCounter {
     fn enabled(&self, of: &Metadata<'_>) -> bool {
         of.is_event()
             && *of.level() == Level::WARN
@@ -41,9 +41,9 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_backs_off_from_lost_follower_until_it_returns() {
-    tracing::subscriber::set_global_default(CountFailures).unwrap();
+    tracing::subscriber::set_global_default(ReplicationFailureCounter).unwrap();
     let mut group = TestCluster::start().await;
-    let leader = group.leader().await;
+    let leader = group.wait_for_leader().await;
     let lost = (1..=3).find(|id| *id != leader).unwrap();
     let client = group.human_client(&[leader]);
     acquire_lease(&client, "before", "before").await.unwrap();

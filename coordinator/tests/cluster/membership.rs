@@ -50,7 +50,7 @@ async fn add_learner(group: &TestCluster, client: &CoordinatorClient, id: u64) {
     .await;
 }
 
-fn voters(view: &MembersView) -> Vec<u64> {
+fn voter_ids(view: &MembersView) -> Vec<u64> {
     view.members
         .iter()
         .filter(|m| m.role == MemberRole::Voter)
@@ -72,27 +72,27 @@ async fn nodes_are_added_promoted_removed_and_replaced_while_clients_write() {
     }
     let everywhere = [1, 2, 3, 4, 5];
     let client = group.human_client(&everywhere);
-    group.leader_of(&[1, 2, 3]).await;
+    group.wait_for_leader_of(&[1, 2, 3]).await;
     let load = WriteLoad::start(&group, &everywhere, 3);
     load.wait_for_cycles(200).await;
 
     add_learner(&group, &client, 4).await;
     load.wait_for_cycles(20).await;
     let view = change_members_or_panic(&client, MemberChange::Promote { id: 4 }).await;
-    assert_eq!(voters(&view), [1, 2, 3, 4]);
+    assert_eq!(voter_ids(&view), [1, 2, 3, 4]);
     load.wait_for_cycles(20).await;
 
     // Removing the leader transfers leadership first, and writes continue.
-    let leader = group.leader_of(&[1, 2, 3, 4]).await;
+    let leader = group.wait_for_leader_of(&[1, 2, 3, 4]).await;
     let view = change_members_or_panic(&client, MemberChange::Remove { id: leader }).await;
     assert!(
-        !voters(&view).contains(&leader) && view.removed == [leader],
+        !voter_ids(&view).contains(&leader) && view.removed == [leader],
         "{view:?}"
     );
     load.wait_for_cycles(20).await;
 
     // A dead voter is replaced in a single change.
-    let dead = voters(&view).into_iter().find(|id| *id <= 3).unwrap();
+    let dead = voter_ids(&view).into_iter().find(|id| *id <= 3).unwrap();
     group.stop(dead).await;
     load.wait_for_cycles(20).await;
     add_learner(&group, &client, 5).await;
@@ -102,7 +102,7 @@ async fn nodes_are_added_promoted_removed_and_replaced_while_clients_write() {
         .filter(|id| ![leader, dead].contains(id))
         .collect();
     left.sort_unstable();
-    assert_eq!(voters(&view), left);
+    assert_eq!(voter_ids(&view), left);
     assert!(!view.is_joint);
     load.wait_for_cycles(100).await;
 
@@ -126,7 +126,7 @@ async fn nodes_are_added_promoted_removed_and_replaced_while_clients_write() {
             .await
             .unwrap();
         group.restart(id).await.unwrap();
-        group.leader_of(&left).await;
+        group.wait_for_leader_of(&left).await;
     }
 }
 
@@ -134,14 +134,14 @@ async fn nodes_are_added_promoted_removed_and_replaced_while_clients_write() {
 async fn leadership_transfer_interrupts_writes_only_briefly() {
     let group = TestCluster::start().await;
     let client = group.human_client(&[1, 2, 3]);
-    group.leader().await;
+    group.wait_for_leader().await;
     let load = WriteLoad::start(&group, &[1, 2, 3], 3);
     load.wait_for_cycles(50).await;
     for _ in 0..4 {
-        let before = group.leader().await;
+        let before = group.wait_for_leader().await;
         load.take_longest_gap();
         let view = client.change_members(
-            format!("away-from-{before}-{}", load.cycles())
+            format!("away-from-{before}-{}", load.completed_cycles())
                 .as_str()
                 .into(),
             MemberChange::Transfer { to: None },
@@ -159,7 +159,7 @@ async fn leadership_transfer_interrupts_writes_only_briefly() {
         );
         assert!(gap < Duration::from_secs(5), "{gap:?}");
     }
-    let leader = group.leader().await;
+    let leader = group.wait_for_leader().await;
     let to = (1..=3).find(|id| *id != leader).unwrap();
     assert_eq!(
         change_members_or_panic(&client, MemberChange::Transfer { to: Some(to) })
@@ -174,7 +174,7 @@ async fn leadership_transfer_interrupts_writes_only_briefly() {
 async fn removed_node_reports_it_and_its_id_is_not_reused() {
     let mut group = TestCluster::start().await;
     let client = group.human_client(&[1, 2, 3]);
-    let leader = group.leader().await;
+    let leader = group.wait_for_leader().await;
     let gone = (1..=3).find(|id| *id != leader).unwrap();
     let view = change_members_or_panic(&client, MemberChange::Remove { id: gone }).await;
     assert_eq!(view.removed, [gone]);
@@ -204,19 +204,19 @@ async fn removed_node_reports_it_and_its_id_is_not_reused() {
     .await;
     acquire_lease(&alone, "r", "a").await.unwrap_err();
     // The node also detects its removal after a restart, and does not depose the leader.
-    let led = group.leader_of(&[leader]).await;
+    let led = group.wait_for_leader_of(&[leader]).await;
     group.stop(gone).await;
     group.restart(gone).await.unwrap();
     eventually("the restarted node detects its removal", || async {
         alone.status().await.err().filter(reports_removal)
     })
     .await;
-    assert_eq!(group.leader_of(&[leader]).await, led);
+    assert_eq!(group.wait_for_leader_of(&[leader]).await, led);
     // The removal is part of the replicated state, so it survives a restart of the leader.
     group.stop(leader).await;
     group.restart(leader).await.unwrap();
     group
-        .leader_of(&(1..=3).filter(|id| *id != gone).collect::<Vec<_>>())
+        .wait_for_leader_of(&(1..=3).filter(|id| *id != gone).collect::<Vec<_>>())
         .await;
     assert!(
         expect_refusal(&client, again)
@@ -229,7 +229,7 @@ async fn removed_node_reports_it_and_its_id_is_not_reused() {
 async fn rejects_unauthorised_and_unsafe_member_changes() {
     let mut group = TestCluster::start().await;
     let client = group.human_client(&[1, 2, 3]);
-    let leader = group.leader().await;
+    let leader = group.wait_for_leader().await;
     for outsider in [
         Principal::Agent(AgentKind::Sre),
         Principal::Actuator("east".into()),
@@ -316,7 +316,9 @@ async fn joining_node_does_not_create_a_group() {
     assert_eq!(group.nodes[&4].leader().await, None);
     // Restart the node, as after a crash before it was added.
     group.stop(4).await;
-    group.nodes.insert(4, serve(group.config(4)).await.unwrap());
+    group
+        .nodes
+        .insert(4, serve(group.node_config(4)).await.unwrap());
     let client = group.human_client(&[1, 2, 3, 4]);
     add_learner(&group, &client, 4).await;
     acquire_lease(&client, "r", "a").await.unwrap();

@@ -2,13 +2,13 @@
 
 use crate::group::{TestCluster, acquire_lease_command, http_client};
 use crate::watch::{post_facts_and_enable_autonomy, propose};
-use picket_coordinator::api::client_routes::document;
+use picket_coordinator::api::client_routes::openapi_document;
 use picket_core::coordination::{Command, Decision, Request};
 use picket_core::ids::Principal;
 use serde_json::{Value, json};
 
 /// Validates a value against the schema at the JSON pointer `pointer` in the OpenAPI document.
-fn assert_valid(document: &Value, pointer: &str, value: &Value) {
+fn assert_matches_schema(document: &Value, pointer: &str, value: &Value) {
     let mut schema = document
         .pointer(pointer)
         .unwrap_or_else(|| panic!("no {pointer} in the document"))
@@ -35,7 +35,7 @@ fn response_schema_pointer(path: &str, method: &str, status: u16) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn serves_the_document_and_all_its_paths() {
+async fn serves_openapi_document_and_all_its_paths() {
     let group = TestCluster::start().await;
     let http = http_client(&group.pki_dir(), &Principal::Human("test".into()));
     let base = format!("https://{}", group.addresses[&1]);
@@ -47,7 +47,7 @@ async fn serves_the_document_and_all_its_paths() {
         .json()
         .await
         .unwrap();
-    assert_eq!(served, document());
+    assert_eq!(served, openapi_document());
     assert_eq!(served["openapi"], "3.1.0");
     let paths = served["paths"].as_object().unwrap();
     assert!(paths.len() >= 7);
@@ -79,7 +79,7 @@ async fn responses_match_their_schemas() {
     let Decision::Permitted { permit } = &decision else {
         panic!("{decision:?}")
     };
-    let document = document();
+    let document = openapi_document();
     let base = format!("https://{}", group.addresses[&1]);
     let http = http_client(&group.pki_dir(), &Principal::Actuator("east".into()));
     let get = async |path: &str, query: &str, status: u16| {
@@ -93,7 +93,7 @@ async fn responses_match_their_schemas() {
             .unwrap();
         assert_eq!(answer.status().as_u16(), status, "{path}{query}");
         let value: Value = answer.json().await.unwrap();
-        assert_valid(
+        assert_matches_schema(
             &document,
             &response_schema_pointer(path, "get", status),
             &value,
@@ -126,7 +126,7 @@ async fn responses_match_their_schemas() {
             .unwrap();
         assert_eq!(answer.status().as_u16(), status, "{body}");
         let value: Value = answer.json().await.unwrap();
-        assert_valid(
+        assert_matches_schema(
             &document,
             &response_schema_pointer("/v1/submit", "post", status),
             &value,
@@ -144,7 +144,7 @@ async fn responses_match_their_schemas() {
             command,
         })
         .unwrap();
-        assert_valid(
+        assert_matches_schema(
             &document,
             "/paths/~1v1~1submit/post/requestBody/content/application~1json/schema",
             &request,
@@ -160,7 +160,7 @@ async fn responses_match_their_schemas() {
 
 #[test]
 fn schema_rejects_invalid_requests() {
-    let document = document();
+    let document = openapi_document();
     let schema =
         json!({ "$ref": "#/components/schemas/Request", "components": document["components"] });
     let validator = jsonschema::validator_for(&schema).unwrap();

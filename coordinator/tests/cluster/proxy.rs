@@ -14,7 +14,7 @@ pub struct StallingProxy {
 }
 
 impl StallingProxy {
-    pub async fn to(node: &str) -> Self {
+    pub async fn start_for_node(node: &str) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let open = Arc::new(watch::Sender::new(true));
@@ -40,7 +40,7 @@ impl StallingProxy {
     }
 
     /// Returns the number of connections accepted so far.
-    pub fn connections(&self) -> usize {
+    pub fn connection_count(&self) -> usize {
         self.accepted.load(Ordering::Relaxed)
     }
 

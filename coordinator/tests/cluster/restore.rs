@@ -3,7 +3,7 @@
 use crate::group::{TestCluster, acquire_lease, eventually};
 use crate::load::WriteLoad;
 use crate::watch::{post_facts_and_enable_autonomy, propose, register_for_epoch};
-use picket_coordinator::backup::{self, Backup, BackupError, NewGroup, RestoreGroupError};
+use picket_coordinator::backup::{self, Backup, BackupError, NewGroupOptions, RestoreGroupError};
 use picket_coordinator::{pki, serve};
 use picket_core::action::Digest;
 use picket_core::claim::ClaimRequest;
@@ -20,12 +20,12 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 use tokio::net::TcpListener;
 
-fn person() -> Principal {
+fn human_principal() -> Principal {
     Principal::Human("test".into())
 }
 
 /// Takes a backup as the CLI does: saves it, verifies it and reports it to the coordinator.
-async fn back_up(group: &TestCluster, file: &Path) -> Backup {
+async fn take_backup(group: &TestCluster, file: &Path) -> Backup {
     let client = group.human_client(&[1, 2, 3]);
     let bytes = client.backup().await.unwrap();
     backup::save(file, &bytes).unwrap();
@@ -43,14 +43,14 @@ async fn back_up(group: &TestCluster, file: &Path) -> Backup {
     backup
 }
 
-fn restore_options(group: &TestCluster, id: u64) -> NewGroup {
-    NewGroup {
+fn restore_options(group: &TestCluster, id: u64) -> NewGroupOptions {
+    NewGroupOptions {
         id,
         address: group.addresses[&id].clone(),
         data_dir: group.data_dir(id),
         pki_dir: group.pki_dir(),
-        settings: group.config(id).settings,
-        by: person(),
+        settings: group.node_config(id).settings,
+        by: human_principal(),
         restore_epoch: None,
         from_cluster: None,
         at: Timestamp(group.clock.load(Ordering::Relaxed)),
@@ -59,7 +59,7 @@ fn restore_options(group: &TestCluster, id: u64) -> NewGroup {
 
 /// Creates a certificate and an address for a node that was not in the lost group.
 async fn provision_node(group: &mut TestCluster, id: u64) {
-    pki::issue(&group.pki_dir(), &[Principal::Node(id)], &[]).unwrap();
+    pki::issue_certificates(&group.pki_dir(), &[Principal::Node(id)], &[]).unwrap();
     let free = TcpListener::bind("127.0.0.1:0")
         .await
         .unwrap()
@@ -101,13 +101,13 @@ async fn restores_from_a_backup_taken_under_load() {
 
     let load = WriteLoad::start(&group, &[1, 2, 3], 2);
     load.wait_for_cycles(30).await;
-    let backup = back_up(&group, &file).await;
+    let backup = take_backup(&group, &file).await;
     assert!(client.status().await.unwrap().backup_revision >= backup.head.revision);
     load.wait_for_cycles(30).await;
     load.stop_and_verify_leases(&client).await;
     // This token is issued after the backup, so the restored state does not contain it.
     let last = acquire_lease(&client, "last", "last").await.unwrap();
-    let old_key = pki::verifying_key(&group.pki_dir()).unwrap();
+    let old_key = pki::read_verifying_key(&group.pki_dir()).unwrap();
     for id in 1..=3 {
         group.stop(id).await;
     }
@@ -179,7 +179,7 @@ async fn restores_from_a_backup_taken_under_load() {
     // An old permit fails verification and cannot be claimed with either actuator epoch.
     assert!(
         old_permit
-            .verify(&pki::verifying_key(&group.pki_dir()).unwrap())
+            .verify(&pki::read_verifying_key(&group.pki_dir()).unwrap())
             .is_err()
             && old_permit.verify(&old_key).is_ok()
     );
@@ -290,7 +290,7 @@ async fn only_humans_can_waive_a_lost_journal() {
     let actuator = group.client(&Principal::Actuator("east".into()), &[1, 2, 3]);
     register_for_epoch(&actuator, "actuator").await;
     let file = group.data_dir(0).with_extension("backup");
-    let backup = back_up(&group, &file).await;
+    let backup = take_backup(&group, &file).await;
     for id in 1..=3 {
         group.stop(id).await;
     }
@@ -344,7 +344,7 @@ async fn rejects_invalid_restore_without_leaving_files() {
         );
     }
     let file = group.data_dir(0).with_extension("backup");
-    let backup = back_up(&group, &file).await;
+    let backup = take_backup(&group, &file).await;
     let damaged = {
         let mut bytes = std::fs::read(&file).unwrap();
         let at = bytes.len() - 100;
@@ -360,14 +360,14 @@ async fn rejects_invalid_restore_without_leaving_files() {
     );
 
     provision_node(&mut group, 4).await;
-    let refused = |order: &NewGroup| match backup::restore(backup.clone(), order) {
+    let refused = |order: &NewGroupOptions| match backup::restore(backup.clone(), order) {
         Err(RestoreGroupError::InvalidOptions(why)) => why,
         other => panic!("{other:?}"),
     };
     // A node of the lost group may come back with its old log.
     let before = restore_options(&group, 4);
     assert!(
-        refused(&NewGroup {
+        refused(&NewGroupOptions {
             id: 2,
             ..before.clone()
         })
@@ -375,8 +375,8 @@ async fn rejects_invalid_restore_without_leaving_files() {
     );
     // Restoring under another CA needs explicit confirmation.
     let other = group.data_dir(0).with_extension("pki");
-    pki::init_demo(&other, &[Principal::Node(1), person()], &[]).unwrap();
-    let elsewhere = NewGroup {
+    pki::init_demo(&other, &[Principal::Node(1), human_principal()], &[]).unwrap();
+    let elsewhere = NewGroupOptions {
         id: 1,
         pki_dir: other.clone(),
         ..before.clone()
@@ -386,7 +386,7 @@ async fn rejects_invalid_restore_without_leaving_files() {
     pki::init(&real, &[Principal::Node(1)], &[]).unwrap();
     let from = Some(backup.head.cluster_id.clone());
     assert!(
-        refused(&NewGroup {
+        refused(&NewGroupOptions {
             pki_dir: real,
             from_cluster: from.clone(),
             ..elsewhere.clone()
@@ -395,11 +395,11 @@ async fn rejects_invalid_restore_without_leaving_files() {
     );
     // The restore epoch must increase, and a human principal must order the restore.
     for wrong in [
-        NewGroup {
+        NewGroupOptions {
             restore_epoch: Some(0),
             ..before.clone()
         },
-        NewGroup {
+        NewGroupOptions {
             by: Principal::Node(4),
             ..before.clone()
         },
@@ -415,7 +415,7 @@ async fn rejects_invalid_restore_without_leaving_files() {
     assert!(!group.data_dir(4).exists());
     // A node's data is never overwritten.
     assert!(
-        refused(&NewGroup {
+        refused(&NewGroupOptions {
             data_dir: group.data_dir(3),
             ..before.clone()
         })
@@ -424,7 +424,7 @@ async fn rejects_invalid_restore_without_leaving_files() {
     // Under another CA, an old node id can be reused once the backup's cluster is named.
     let restored = backup::restore(
         backup.clone(),
-        &NewGroup {
+        &NewGroupOptions {
             from_cluster: from,
             data_dir: group.data_dir(7),
             ..elsewhere
@@ -439,7 +439,7 @@ async fn rejects_invalid_restore_without_leaving_files() {
     std::fs::create_dir(group.data_dir(4)).unwrap();
     backup::restore(backup.clone(), &before).unwrap();
     assert!(refused(&before).contains("not empty"));
-    let node = serve(group.config(4)).await.unwrap();
+    let node = serve(group.node_config(4)).await.unwrap();
     group.nodes.insert(4, node);
     let status = eventually("the restored node answers", || async {
         group.human_client(&[4]).status().await.ok()

@@ -2,7 +2,7 @@
 //! proposal.
 
 use crate::group::TestCluster;
-use crate::watch::{post_facts_and_enable_autonomy, propose_on};
+use crate::watch::{post_facts_and_enable_autonomy, propose_for_service};
 use picket_core::coordination::{Answer, Command, Decision};
 use picket_core::ids::{AgentKind, Principal};
 use picket_core::limits::LimitRule;
@@ -48,13 +48,13 @@ async fn leader_evaluates_every_proposal_against_the_rules() {
     "#;
     assert_eq!(set_rules(&group, only_s2).await.unwrap(), Answer::Done);
     // A call may reach any node. A follower forwards it, and the leader evaluates the rules.
-    let Decision::Denied { violations } = propose_on(&group, now, 1).await else {
+    let Decision::Denied { violations } = propose_for_service(&group, now, 1).await else {
         panic!("s1 is forbidden")
     };
     assert_eq!(violations[0].rule, LimitRule::UserPolicy);
     assert!(violations[0].reason.contains("not-s1"), "{violations:?}");
     assert!(matches!(
-        propose_on(&group, now, 2).await,
+        propose_for_service(&group, now, 2).await,
         Decision::Permitted { .. }
     ));
 
@@ -98,7 +98,7 @@ async fn leader_evaluates_every_proposal_against_the_rules() {
     );
 
     assert_eq!(set_rules(&group, "").await.unwrap(), Answer::Done);
-    let Decision::Denied { violations } = propose_on(&group, now, 3).await else {
+    let Decision::Denied { violations } = propose_for_service(&group, now, 3).await else {
         panic!("nothing is permitted")
     };
     assert!(

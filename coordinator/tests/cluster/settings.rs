@@ -11,7 +11,7 @@ async fn settings_of_the_first_start_stay_in_force() {
     let client = group.human_client(&[1, 2, 3]);
     acquire_lease(&client, "r1", "a").await.unwrap();
     group.stop(2).await;
-    let mut config = group.config(2);
+    let mut config = group.node_config(2);
     config.settings.limits.max_fleet_restart_ratio = 0.25;
     group.nodes.insert(2, serve(config).await.unwrap());
     assert_eq!(
@@ -34,7 +34,7 @@ async fn a_new_node_with_other_settings_is_kept_out() {
         .unwrap();
     group.stop(2).await;
     std::fs::remove_dir_all(group.data_dir(2)).unwrap();
-    let mut config = group.config(2);
+    let mut config = group.node_config(2);
     config.settings.limits.max_fleet_restart_ratio = 0.25;
     group.nodes.insert(2, serve(config).await.unwrap());
     let alone = group.client_with(

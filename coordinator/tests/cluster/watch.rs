@@ -86,10 +86,10 @@ pub async fn post_facts_and_enable_autonomy(group: &TestCluster) -> Timestamp {
 }
 
 pub async fn propose(group: &TestCluster, now: Timestamp) -> Decision {
-    propose_on(group, now, 1).await
+    propose_for_service(group, now, 1).await
 }
 
-pub async fn propose_on(group: &TestCluster, now: Timestamp, n: usize) -> Decision {
+pub async fn propose_for_service(group: &TestCluster, now: Timestamp, n: usize) -> Decision {
     let container = "s1".to_owned();
     let action = Action {
         service: service(n),
@@ -185,14 +185,14 @@ async fn watch_survives_failover_and_reports_compaction() {
     let mut watch = LedgerWatch::after(watcher.clone(), 0);
     let mut seen = Vec::new();
     for n in 1..=2 {
-        propose_on(&group, now, n).await;
+        propose_for_service(&group, now, n).await;
         let WatchEvent::Change(change) = watch.next().await.unwrap() else {
             panic!("compacted")
         };
         seen.push(change.revision);
-        let leader = group.leader().await;
+        let leader = group.wait_for_leader().await;
         group.stop(leader).await;
-        propose_on(&group, now, n + 10).await;
+        propose_for_service(&group, now, n + 10).await;
         group.restart(leader).await.unwrap();
     }
     let all = all_changes(&watcher).await;
@@ -214,7 +214,7 @@ async fn watch_survives_failover_and_reports_compaction() {
             revision: all.len() as u64
         }
     );
-    propose_on(&group, now, 30).await;
+    propose_for_service(&group, now, 30).await;
     let next = elsewhere.next().await.unwrap();
     assert!(
         matches!(&next, WatchEvent::Change(change) if change.revision == all.len() as u64 + 1),
@@ -241,7 +241,7 @@ async fn only_its_actuator_receives_a_signed_permit() {
     assert_eq!(shown, *permit);
     assert_eq!(actuator.permit(entry).await.unwrap(), *permit);
     shown
-        .verify(&pki::verifying_key(&group.pki_dir()).unwrap())
+        .verify(&pki::read_verifying_key(&group.pki_dir()).unwrap())
         .unwrap();
     for other in [
         Principal::Actuator("west".into()),

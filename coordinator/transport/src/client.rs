@@ -19,7 +19,7 @@ pub mod call_kind {
 }
 
 /// Kinds of answers. Each body starts with the address to send further commands to;
-/// see [`super::put_answer`].
+/// see [`super::encode_answer`].
 pub mod answer {
     /// Success, with the answer as JSON.
     pub const DONE: u8 = 0;
@@ -30,7 +30,7 @@ pub mod answer {
 /// Builds the body of an answer. It starts with the leader's `host:port` if that is another node:
 /// its length in 1 byte (0 for none), then the text. `payload` follows.
 #[must_use]
-pub fn put_answer(leader: Option<&str>, payload: &[u8]) -> Vec<u8> {
+pub fn encode_answer(leader: Option<&str>, payload: &[u8]) -> Vec<u8> {
     // A name that is too long for DNS is invalid, so leave it out.
     let leader = leader
         .filter(|address| address.len() <= usize::from(u8::MAX))
@@ -42,10 +42,10 @@ pub fn put_answer(leader: Option<&str>, payload: &[u8]) -> Vec<u8> {
     body
 }
 
-/// Decodes what [`put_answer`] wrote: the leader's address and the content. Returns
+/// Decodes what [`encode_answer`] wrote: the leader's address and the content. Returns
 /// `None` if the body is invalid.
 #[must_use]
-pub fn read_answer(mut body: Bytes) -> Option<(Option<String>, Bytes)> {
+pub fn decode_answer(mut body: Bytes) -> Option<(Option<String>, Bytes)> {
     let len = usize::from(body.try_get_u8().ok()?);
     if body.len() < len {
         return None;
@@ -62,23 +62,23 @@ mod tests {
     #[test]
     fn answer_round_trips_and_truncated_answer_is_rejected() {
         for leader in [None, Some("node-2.example:7443")] {
-            let body = Bytes::from(put_answer(leader, b"{}"));
+            let body = Bytes::from(encode_answer(leader, b"{}"));
             assert_eq!(
-                read_answer(body.clone()),
+                decode_answer(body.clone()),
                 Some((leader.map(str::to_owned), Bytes::from_static(b"{}")))
             );
             for cut in 0..body.len() - 2 {
-                assert_eq!(read_answer(body.slice(..cut)), None, "cut at {cut}");
+                assert_eq!(decode_answer(body.slice(..cut)), None, "cut at {cut}");
             }
         }
         assert_eq!(
-            read_answer(Bytes::from_static(&[1, 0xff])),
+            decode_answer(Bytes::from_static(&[1, 0xff])),
             None,
             "the address must be UTF-8"
         );
         let long = "a".repeat(300);
         assert_eq!(
-            read_answer(put_answer(Some(&long), b"x").into()),
+            decode_answer(encode_answer(Some(&long), b"x").into()),
             Some((None, Bytes::from_static(b"x")))
         );
     }

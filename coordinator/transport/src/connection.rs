@@ -11,7 +11,7 @@ use tokio::time::Instant;
 /// Maximum bytes waiting to be written.
 const OUTBOX_MAX_BYTES: usize = 32 << 20;
 /// Maximum number of unanswered calls.
-const CALLS_MAX: usize = 4096;
+const PENDING_CALLS_MAX: usize = 4096;
 /// Deadline for one write. A peer that does not read for this long is considered dead.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 /// If a call times out and nothing was received for this long, the connection is closed: the
@@ -74,8 +74,8 @@ impl Connection {
         });
         let driven = connection.clone();
         tokio::spawn(async move {
-            let why = driven.drive(stream, incoming).await;
-            driven.end(why);
+            let why = driven.run_io_loop(stream, incoming).await;
+            driven.close_with_reason(why);
         });
         connection
     }
@@ -105,13 +105,13 @@ impl Connection {
         if let Some(why) = &outbox.ended {
             return Err(CallFailure::NotSent(format!("the connection ended: {why}")));
         }
-        if outbox.waiting.len() >= CALLS_MAX || outbox.bytes.len() >= OUTBOX_MAX_BYTES {
+        if outbox.waiting.len() >= PENDING_CALLS_MAX || outbox.bytes.len() >= OUTBOX_MAX_BYTES {
             return Err(CallFailure::NotSent(
                 "too many calls are queued or unanswered".to_owned(),
             ));
         }
         let call = outbox.calls;
-        frame::put(&mut outbox.bytes, call, kind, write)
+        frame::append_frame(&mut outbox.bytes, call, kind, write)
             .map_err(|e: FrameError| CallFailure::NotSent(e.to_string()))?;
         outbox.calls += 1;
         outbox.waiting.insert(call, answered);
@@ -125,7 +125,7 @@ impl Connection {
     }
 
     /// Closes the connection. All waiting calls fail with `why`.
-    pub fn end(&self, why: String) {
+    pub fn close_with_reason(&self, why: String) {
         let mut outbox = self.lock_outbox();
         outbox.ended.get_or_insert(why);
         outbox.waiting.clear();
@@ -134,7 +134,7 @@ impl Connection {
         self.wake.notify_one();
     }
 
-    async fn drive(
+    async fn run_io_loop(
         &self,
         mut stream: impl AsyncRead + AsyncWrite + Unpin,
         mut incoming: FrameReader,
@@ -165,7 +165,7 @@ impl Connection {
             }
             tokio::select! {
                 () = self.wake.notified() => {}
-                read = incoming.read(&mut stream) => match read {
+                read = incoming.fill_buffer(&mut stream) => match read {
                     Ok(0) => return "the peer closed it".to_owned(),
                     Ok(_) => {
                         if let Err(why) = self.deliver_answers(&mut incoming) {
@@ -181,7 +181,7 @@ impl Connection {
     fn deliver_answers(&self, incoming: &mut FrameReader) -> Result<(), FrameError> {
         let mut outbox = self.lock_outbox();
         outbox.last_received = Instant::now();
-        while let Some(frame) = incoming.frame()? {
+        while let Some(frame) = incoming.next_frame()? {
             if let Some(waiting) = outbox.waiting.remove(&frame.call) {
                 // The caller may have given up.
                 let _ = waiting.send(frame);
@@ -197,7 +197,7 @@ impl Connection {
             outbox.last_received.elapsed()
         };
         if silent > RECEIVE_SILENCE_MAX {
-            self.end(format!("nothing was received for {silent:?}"));
+            self.close_with_reason(format!("nothing was received for {silent:?}"));
         }
     }
 }
@@ -207,7 +207,7 @@ impl PendingCall {
     ///
     /// # Errors
     /// Returns an error if the connection closes or `timeout` passes first.
-    pub async fn answer(self, timeout: Duration) -> Result<Frame, CallFailure> {
+    pub async fn wait_for_answer(self, timeout: Duration) -> Result<Frame, CallFailure> {
         match tokio::time::timeout(timeout, self.answer).await {
             Ok(Ok(frame)) => Ok(frame),
             Ok(Err(_)) => Err(CallFailure::Ended(
@@ -240,14 +240,14 @@ mod tests {
         let mut incoming = FrameReader::new();
         let mut found = Vec::new();
         while found.len() < calls {
-            incoming.read(&mut stream).await.unwrap();
-            while let Some(frame) = incoming.frame().unwrap() {
+            incoming.fill_buffer(&mut stream).await.unwrap();
+            while let Some(frame) = incoming.next_frame().unwrap() {
                 found.push(frame);
             }
         }
         let mut out = Vec::new();
         for Frame { call, kind, body } in found.into_iter().rev().filter(|f| f.call % 2 == 0) {
-            frame::put(&mut out, call, kind + 1, |out: &mut Vec<u8>| {
+            frame::append_frame(&mut out, call, kind + 1, |out: &mut Vec<u8>| {
                 out.extend_from_slice(&body);
                 Ok::<_, String>(())
             })
@@ -265,7 +265,7 @@ mod tests {
             .collect();
         answer_even_calls(far, 10).await;
         for (n, sent) in sent.into_iter().enumerate() {
-            let answer = sent.answer(Duration::from_secs(10)).await;
+            let answer = sent.wait_for_answer(Duration::from_secs(10)).await;
             if n % 2 == 0 {
                 assert_eq!(
                     answer,
@@ -290,7 +290,7 @@ mod tests {
     async fn limits_pending_calls() {
         let (near, _far) = tokio::io::duplex(16);
         let connection = Connection::start(near, FrameReader::new());
-        let sent: Vec<_> = (0..CALLS_MAX)
+        let sent: Vec<_> = (0..PENDING_CALLS_MAX)
             .map(|_| connection.send(1, write_hello).unwrap())
             .collect();
         assert!(matches!(

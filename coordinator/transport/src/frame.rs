@@ -9,7 +9,7 @@ pub const FRAME_MAX_BYTES: usize = 8 << 20;
 /// Maximum size of a connection's first frame (the greeting), in which the peer identifies itself.
 pub const GREETING_MAX_BYTES: usize = 4 << 10;
 /// Size of everything before the body, including the length field.
-pub const HEAD_BYTES: usize = 4 + 8 + 1;
+pub const HEADER_BYTES: usize = 4 + 8 + 1;
 /// Size of a new read buffer, and the space below which a new one is allocated. A frame that is
 /// still in use keeps its whole buffer alive.
 const READ_BUFFER_BYTES: usize = 64 << 10;
@@ -46,7 +46,7 @@ pub enum FrameError {
 ///
 /// # Errors
 /// Returns an error if the body cannot be written or is too long.
-pub fn put<E: std::fmt::Display>(
+pub fn append_frame<E: std::fmt::Display>(
     out: &mut Vec<u8>,
     call: u64,
     kind: u8,
@@ -93,7 +93,7 @@ impl FrameReader {
 
     /// Accepts frames up to `max_bytes` from the start.
     #[must_use]
-    pub fn up_to(max_bytes: usize) -> Self {
+    pub fn with_max_frame_bytes(max_bytes: usize) -> Self {
         Self {
             bytes: BytesMut::new(),
             max_bytes,
@@ -106,7 +106,7 @@ impl FrameReader {
     }
 
     /// Reads available bytes; returns 0 at the end of the stream. Cancel safe.
-    pub async fn read(&mut self, from: &mut (impl AsyncRead + Unpin)) -> io::Result<usize> {
+    pub async fn fill_buffer(&mut self, from: &mut (impl AsyncRead + Unpin)) -> io::Result<usize> {
         if self.bytes.capacity() - self.bytes.len() < READ_BUFFER_FREE_MIN_BYTES {
             self.bytes.reserve(READ_BUFFER_BYTES);
         }
@@ -118,7 +118,7 @@ impl FrameReader {
     /// # Errors
     /// Returns an error if the data is not a valid frame. The connection
     /// cannot be used any further.
-    pub fn frame(&mut self) -> Result<Option<Frame>, FrameError> {
+    pub fn next_frame(&mut self) -> Result<Option<Frame>, FrameError> {
         let Some(head) = self.bytes.first_chunk::<4>() else {
             return Ok(None);
         };
@@ -129,7 +129,7 @@ impl FrameReader {
                 max: self.max_bytes,
             });
         }
-        if len < HEAD_BYTES - 4 {
+        if len < HEADER_BYTES - 4 {
             return Err(FrameError::Short(len));
         }
         if self.bytes.len() < 4 + len {
@@ -166,16 +166,16 @@ mod tests {
     #[tokio::test]
     async fn reassembles_frames_split_at_any_offset() {
         let mut out = Vec::new();
-        put(&mut out, 1, 7, body_writer(b"")).unwrap();
-        put(&mut out, u64::MAX, 8, body_writer(b"some more")).unwrap();
+        append_frame(&mut out, 1, 7, body_writer(b"")).unwrap();
+        append_frame(&mut out, u64::MAX, 8, body_writer(b"some more")).unwrap();
         for cut in 0..=out.len() {
             let mut incoming = FrameReader::new();
             let mut found = Vec::new();
             for mut part in [&out[..cut], &out[cut..]] {
                 while !part.is_empty() {
-                    incoming.read(&mut part).await.unwrap();
+                    incoming.fill_buffer(&mut part).await.unwrap();
                 }
-                while let Some(frame) = incoming.frame().unwrap() {
+                while let Some(frame) = incoming.next_frame().unwrap() {
                     found.push(frame);
                 }
             }
@@ -208,23 +208,23 @@ mod tests {
                 incoming.allow_large_frames();
             }
             incoming
-                .read(&mut &(len as u32).to_le_bytes()[..])
+                .fill_buffer(&mut &(len as u32).to_le_bytes()[..])
                 .await
                 .unwrap();
-            assert!(incoming.frame().is_err(), "{len}");
+            assert!(incoming.next_frame().is_err(), "{len}");
         }
     }
 
     #[test]
     fn failed_write_leaves_buffer_unchanged() {
         let mut out = b"before".to_vec();
-        let failed = put(&mut out, 1, 1, |out: &mut Vec<u8>| {
+        let failed = append_frame(&mut out, 1, 1, |out: &mut Vec<u8>| {
             out.push(1);
             Err("no")
         });
         assert!(failed.is_err());
         assert!(
-            put(&mut out, 1, 1, |out: &mut Vec<u8>| {
+            append_frame(&mut out, 1, 1, |out: &mut Vec<u8>| {
                 out.resize(FRAME_MAX_BYTES + 1_000, 0);
                 Ok::<_, String>(())
             })

@@ -11,7 +11,7 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 
 /// Maximum number of calls in progress on one connection. Further calls are not
 /// read until one finishes.
-const CALLS_MAX: usize = 1024;
+const CONCURRENT_CALLS_MAX: usize = 1024;
 /// Deadline for one write. A peer that does not read for this long is considered dead.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -40,8 +40,8 @@ pub async fn run(
     let mut working = FuturesUnordered::new();
     let mut out = Vec::new();
     loop {
-        while working.len() < CALLS_MAX {
-            let Some(frame) = incoming.frame().map_err(|e| e.to_string())? else {
+        while working.len() < CONCURRENT_CALLS_MAX {
+            let Some(frame) = incoming.next_frame().map_err(|e| e.to_string())? else {
                 break;
             };
             let call = frame.call;
@@ -68,11 +68,11 @@ pub async fn run(
             out.clear();
             out.shrink_to(1 << 20);
         }
-        let (busy, full) = (!working.is_empty(), working.len() >= CALLS_MAX);
+        let (busy, full) = (!working.is_empty(), working.len() >= CONCURRENT_CALLS_MAX);
         let idle = idle_max.filter(|_| !busy);
         tokio::select! {
             Some((call, answered)) = working.next(), if busy => append_answer(&mut out, call, answered)?,
-            read = incoming.read(&mut stream), if !full => if read.map_err(|e| e.to_string())? == 0 { return Ok(()) },
+            read = incoming.fill_buffer(&mut stream), if !full => if read.map_err(|e| e.to_string())? == 0 { return Ok(()) },
             () = tokio::time::sleep(idle.unwrap_or_default()), if idle.is_some() => return Ok(()),
         }
     }
@@ -80,7 +80,7 @@ pub async fn run(
 
 fn append_answer(out: &mut Vec<u8>, call: u64, answered: AnswerFrame) -> Result<(), String> {
     let AnswerFrame { kind, body } = answered;
-    frame::put(out, call, kind, |out: &mut Vec<u8>| {
+    frame::append_frame(out, call, kind, |out: &mut Vec<u8>| {
         out.extend_from_slice(&body);
         Ok::<_, String>(())
     })

@@ -38,7 +38,7 @@ impl DashboardLinks {
 
     /// Returns the address of the page with the components (`…/#/parts`).
     #[must_use]
-    pub fn parts(&self) -> Option<String> {
+    pub fn components_url(&self) -> Option<String> {
         let mut url = self.0.clone()?;
         url.set_fragment(Some("/parts"));
         Some(url.into())
@@ -46,13 +46,13 @@ impl DashboardLinks {
 
     /// Returns the address of an entry (`…/#/entry/ID`).
     #[must_use]
-    pub fn entry(&self, id: &EntryId) -> Option<String> {
+    pub fn entry_url(&self, id: &EntryId) -> Option<String> {
         self.link_to("entry", id.as_str())
     }
 
     /// Returns the address of an incident (`…/#/incident/ID`).
     #[must_use]
-    pub fn incident(&self, id: &IncidentId) -> Option<String> {
+    pub fn incident_url(&self, id: &IncidentId) -> Option<String> {
         self.link_to("incident", id.as_str())
     }
 
@@ -72,21 +72,21 @@ mod tests {
     fn builds_links() {
         let dashboard = DashboardLinks::new("https://picket.example/ops").unwrap();
         assert_eq!(
-            dashboard.entry(&"act-7".into()).unwrap(),
+            dashboard.entry_url(&"act-7".into()).unwrap(),
             "https://picket.example/ops#/entry/act-7"
         );
         assert_eq!(
-            dashboard.incident(&"api-7".into()).unwrap(),
+            dashboard.incident_url(&"api-7".into()).unwrap(),
             "https://picket.example/ops#/incident/api-7"
         );
         assert_eq!(
-            dashboard.parts().unwrap(),
+            dashboard.components_url().unwrap(),
             "https://picket.example/ops#/parts"
         );
-        let odd = dashboard.entry(&"a|b>c\n".into()).unwrap();
+        let odd = dashboard.entry_url(&"a|b>c\n".into()).unwrap();
         assert!(!odd.contains(['|', '>', '\n']), "{odd}");
         assert_eq!(
-            DashboardLinks::new("").unwrap().entry(&"act-7".into()),
+            DashboardLinks::new("").unwrap().entry_url(&"act-7".into()),
             None
         );
         for bad in [

@@ -17,14 +17,14 @@ const EXCERPT_CHARS_MAX: usize = 200;
 
 /// An HTTP client for JSON requests, with a timeout and retries.
 #[derive(Clone, Debug)]
-pub struct Http {
+pub struct RetryingHttpClient {
     client: reqwest::Client,
     backoff: RetryLimits,
 }
 
 /// An HTTP response with a size-limited body.
 #[derive(Clone, Debug)]
-pub struct Reply {
+pub struct HttpResponse {
     pub status: u16,
     /// The requested delay before a retry, in milliseconds.
     pub retry_after_ms: Option<u64>,
@@ -43,7 +43,7 @@ pub enum ResponseOutcome {
     Fail(PortError),
 }
 
-impl Reply {
+impl HttpResponse {
     /// Returns the beginning of the body, for an error.
     #[must_use]
     pub fn excerpt(&self) -> String {
@@ -53,7 +53,7 @@ impl Reply {
     /// Classifies the response by its status code alone: 2xx means accepted, a retry may help after
     /// 408, 429 and 5xx, and all others are final.
     #[must_use]
-    pub fn by_status(&self, what: &str) -> ResponseOutcome {
+    pub fn outcome_by_status(&self, what: &str) -> ResponseOutcome {
         let why = || format!("{} {}", self.status, self.excerpt());
         match self.status {
             200..300 => ResponseOutcome::Done,
@@ -66,7 +66,7 @@ impl Reply {
     }
 }
 
-impl Http {
+impl RetryingHttpClient {
     /// `deadline` applies to each attempt. Redirects are not followed, because the address was
     /// validated and a redirect could lead elsewhere.
     ///
@@ -96,8 +96,8 @@ impl Http {
         to: &Url,
         bearer: Option<&Secret>,
         body: &Value,
-        classify: impl Fn(&Reply) -> ResponseOutcome + Send + Sync,
-    ) -> PortResult<Reply> {
+        classify: impl Fn(&HttpResponse) -> ResponseOutcome + Send + Sync,
+    ) -> PortResult<HttpResponse> {
         let body = body.to_string();
         let request = || {
             self.client
@@ -109,17 +109,17 @@ impl Http {
             .await
     }
 
-    /// Sends a GET request, with the same retries as [`Http::post`].
+    /// Sends a GET request, with the same retries as [`RetryingHttpClient::post`].
     ///
     /// # Errors
-    /// Same as [`Http::post`].
+    /// Same as [`RetryingHttpClient::post`].
     pub async fn get(
         &self,
         what: &str,
         from: &Url,
         bearer: Option<&Secret>,
-        classify: impl Fn(&Reply) -> ResponseOutcome + Send + Sync,
-    ) -> PortResult<Reply> {
+        classify: impl Fn(&HttpResponse) -> ResponseOutcome + Send + Sync,
+    ) -> PortResult<HttpResponse> {
         self.send_with_retries(
             what,
             bearer,
@@ -136,8 +136,8 @@ impl Http {
         bearer: Option<&Secret>,
         request: impl Fn() -> RequestBuilder + Send + Sync,
         bytes_max: usize,
-        classify: impl Fn(&Reply) -> ResponseOutcome + Send + Sync,
-    ) -> PortResult<Reply> {
+        classify: impl Fn(&HttpResponse) -> ResponseOutcome + Send + Sync,
+    ) -> PortResult<HttpResponse> {
         let mut tried = 0;
         loop {
             let sent = Self::send_once(what, request(), bearer, bytes_max).await;
@@ -177,7 +177,7 @@ impl Http {
         mut request: RequestBuilder,
         bearer: Option<&Secret>,
         bytes_max: usize,
-    ) -> PortResult<Reply> {
+    ) -> PortResult<HttpResponse> {
         let failed = |error: reqwest::Error| {
             if error.is_timeout() {
                 PortError::Timeout {
@@ -186,7 +186,7 @@ impl Http {
             } else {
                 PortError::Unavailable {
                     what: what.to_owned(),
-                    why: picket_http::describe(error),
+                    why: picket_http::describe_error(error),
                 }
             }
         };
@@ -197,7 +197,7 @@ impl Http {
             .await
             .map_err(failed)?;
         let retry_after_ms = response.retry_after().map(|delay| delay.as_millis() as u64);
-        Ok(Reply {
+        Ok(HttpResponse {
             status: response.status,
             retry_after_ms,
             body: response.body,

@@ -8,7 +8,7 @@ use std::fmt;
 /// What a user may do from a chat.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum Role {
+pub enum ChatRole {
     /// Approve and deny.
     Approver,
     /// May only view messages.
@@ -110,13 +110,13 @@ pub enum NotAnApprover {
 
 /// Maps Slack accounts to people.
 #[derive(Clone, Debug, Default)]
-pub struct PeopleDirectory(BTreeMap<SlackUser, (PersonName, Role)>);
+pub struct PeopleDirectory(BTreeMap<SlackUser, (PersonName, ChatRole)>);
 
 impl PeopleDirectory {
     /// Creates the directory. If an account occurs twice, the last entry counts; validated
     /// settings contain no duplicates.
     #[must_use]
-    pub fn new(people: impl IntoIterator<Item = (SlackUser, PersonName, Role)>) -> Self {
+    pub fn new(people: impl IntoIterator<Item = (SlackUser, PersonName, ChatRole)>) -> Self {
         Self(
             people
                 .into_iter()
@@ -131,8 +131,8 @@ impl PeopleDirectory {
     /// Returns an error if the account has no approver role.
     pub fn approver(&self, user: &SlackUser) -> Result<ApproverName, NotAnApprover> {
         match self.0.get(user) {
-            Some((person, Role::Approver)) => Ok(ApproverName(person.clone())),
-            Some((person, Role::Viewer)) => Err(NotAnApprover::Viewer(person.clone())),
+            Some((person, ChatRole::Approver)) => Ok(ApproverName(person.clone())),
+            Some((person, ChatRole::Viewer)) => Err(NotAnApprover::Viewer(person.clone())),
             None => Err(NotAnApprover::Unknown),
         }
     }
@@ -143,7 +143,7 @@ impl PeopleDirectory {
         let mut names: Vec<_> = self
             .0
             .values()
-            .filter(|(_, role)| *role == Role::Approver)
+            .filter(|(_, role)| *role == ChatRole::Approver)
             .map(|(name, _)| name.clone())
             .collect();
         names.sort();
@@ -161,9 +161,9 @@ mod tests {
         let user = |id: &str| SlackUser::new(id).unwrap();
         let person = |name: &str| PersonName::new(name).unwrap();
         let directory = PeopleDirectory::new([
-            (user("U1AB"), person("kim"), Role::Approver),
-            (user("U2AB"), person("lee"), Role::Viewer),
-            (user("W3AB"), person("kim"), Role::Approver),
+            (user("U1AB"), person("kim"), ChatRole::Approver),
+            (user("U2AB"), person("lee"), ChatRole::Viewer),
+            (user("W3AB"), person("kim"), ChatRole::Approver),
         ]);
         assert_eq!(
             directory.approver(&user("U1AB")).unwrap().person().as_str(),

@@ -1,15 +1,15 @@
 //! Creates and runs the configured channels, the follower, and the server for button presses.
 
-use crate::answers::alertmanager::Alertmanager;
+use crate::answers::alertmanager::AlertmanagerClient;
 use crate::answers::answer_log::AnswerLog;
-use crate::answers::answerer::{AnswerDelays, Answerer};
+use crate::answers::answerer::{DiagnosisNotifier, NotifierIntervals};
 use crate::answers::grafana::GrafanaAnnotations;
 use crate::answers::settings::AnswerSettings;
-use crate::answers::silence::{AlertServiceLookup, SilenceProposals, Silences};
-use crate::answers::silence_requests::{SignatureVerifier, SilenceRequests};
-use crate::answers::thread::ThreadReplies;
+use crate::answers::silence::{AlertServiceLookup, SilenceManager, SilenceProposer};
+use crate::answers::silence_requests::{SignatureVerifier, SilenceRequestListener};
+use crate::answers::thread::SlackThreadReplier;
 use crate::approver::Approver;
-use crate::bridge::decide::Channel;
+use crate::bridge::decide::NotificationChannel;
 use crate::bridge::entry_cache::EntryCache;
 use crate::bridge::follow::LedgerFollower;
 use crate::bridge::parts::HealthNotifier;
@@ -18,13 +18,13 @@ use crate::bridge::queue::{ChannelQueue, ChannelSender, QUEUED_ENTRIES_MAX};
 use crate::bridge::sent_log::SentLogFile;
 use crate::bridge::worker::{ChannelWorker, RetryDelays};
 use crate::dashboard_link::DashboardLinks;
-use crate::http::Http;
+use crate::http::RetryingHttpClient;
 use crate::pagerduty::delivery::PagerDutyDelivery;
 use crate::retry::RetryLimits;
 use crate::secret::read_secret;
 use crate::settings::{ChatOpsSettings, SlackSettings};
 use crate::slack::button::ButtonKey;
-use crate::slack::client::{SlackClient, Transport};
+use crate::slack::client::{SlackClient, SlackTransport};
 use crate::slack::delivery::SlackDelivery;
 use crate::slack::interaction::AllowedSource;
 use crate::slack::press::{APPROVE_BACKOFF, APPROVE_DEADLINE, PressHandler, PressLimiter};
@@ -33,7 +33,7 @@ use crate::slack::response_url::ResponseOrigin;
 use crate::slack::routes::{self, RequestLimits};
 use crate::teams::delivery::TeamsDelivery;
 use picket_core::ids::ClusterName;
-use picket_core::parts::PartsView;
+use picket_core::parts::PartStatesProvider;
 use picket_core::ports::{Bus, Coordinator, PortError, PortResult, WorkReporter};
 use picket_core::time::Clock;
 use picket_files::TokenFile;
@@ -73,7 +73,7 @@ pub struct ChatOps<A> {
     workers: JoinSet<()>,
     clock: Clock,
     server: Option<ButtonServer<A>>,
-    parts: PartsView,
+    parts: PartStatesProvider,
     grace_period: Duration,
     problems: ProblemsView,
     reporter: Arc<dyn WorkReporter>,
@@ -84,8 +84,8 @@ pub struct ChatOps<A> {
 struct AnswerClients {
     answer_log: Arc<AnswerLog>,
     grafana: Option<GrafanaAnnotations>,
-    thread: Option<ThreadReplies>,
-    silences: Arc<Silences>,
+    thread: Option<SlackThreadReplier>,
+    silences: Arc<SilenceManager>,
     has_silences: bool,
     slack: Option<(Arc<SlackClient>, Option<ButtonKey>)>,
     dashboard: DashboardLinks,
@@ -96,7 +96,7 @@ impl AnswerClients {
     fn open(
         settings: &AnswerSettings,
         folder: &Path,
-        http: &Http,
+        http: &RetryingHttpClient,
         dashboard: &DashboardLinks,
         wall: &Clock,
     ) -> PortResult<Self> {
@@ -104,7 +104,7 @@ impl AnswerClients {
         for one in &settings.silences {
             servers.insert(
                 ClusterName::from(one.cluster.as_str()),
-                Alertmanager::new(http.clone(), one)?,
+                AlertmanagerClient::new(http.clone(), one)?,
             );
         }
         let grafana = (!settings.grafana.url.is_empty())
@@ -115,7 +115,7 @@ impl AnswerClients {
             grafana,
             thread: None,
             has_silences: !servers.is_empty(),
-            silences: Arc::new(Silences::open(
+            silences: Arc::new(SilenceManager::open(
                 folder.join("silences.json"),
                 servers,
                 wall.clone(),
@@ -135,7 +135,7 @@ pub struct AnswerContext<B> {
     pub service_of: AlertServiceLookup,
     /// Verifies a silence confirmation from the command line and returns its signer.
     pub signer_of: SignatureVerifier,
-    pub pace: AnswerDelays,
+    pub pace: NotifierIntervals,
 }
 
 struct ButtonServer<A> {
@@ -145,7 +145,7 @@ struct ButtonServer<A> {
 
 /// The two clocks that the service reads. They differ only if a demo speeds up time.
 #[derive(Clone)]
-pub struct Clocks {
+pub struct ServiceClocks {
     /// The mesh's clock, which the coordinator's deadlines use.
     pub run: Clock,
     /// The wall clock, which Slack and PagerDuty use.
@@ -164,10 +164,10 @@ impl<A: Approver> ChatOps<A> {
         settings: &ChatOpsSettings,
         folder: &Path,
         approver: A,
-        clocks: Clocks,
+        clocks: ServiceClocks,
     ) -> PortResult<Self> {
         let refused = |what: &str, why: String| PortError::refused(what, why);
-        if let Some(problem) = settings.problems("chatops").into_iter().next() {
+        if let Some(problem) = settings.find_problems("chatops").into_iter().next() {
             return Err(refused(&problem.key, problem.why));
         }
         std::fs::create_dir_all(folder).map_err(|e| PortError::Unavailable {
@@ -176,7 +176,7 @@ impl<A: Approver> ChatOps<A> {
         })?;
         let dashboard = DashboardLinks::new(&settings.dashboard_url)
             .map_err(|why| refused("chatops.dashboard_url", why))?;
-        let http = Http::new(POST_DEADLINE, POST_BACKOFF)?;
+        let http = RetryingHttpClient::new(POST_DEADLINE, POST_BACKOFF)?;
         let mut chat = Self {
             store: Arc::new(SentLogFile::open(folder.join("told.json"))?),
             parts_store: Arc::new(SentLogFile::open(folder.join("told-of-parts.json"))?),
@@ -230,23 +230,24 @@ impl<A: Approver> ChatOps<A> {
             .as_ref()
             .filter(|_| !settings.answers.thread_in.is_empty())
         {
-            chat.answers.thread = Some(ThreadReplies::new(
+            chat.answers.thread = Some(SlackThreadReplier::new(
                 client.clone(),
                 &settings.answers.thread_in,
                 chat.answers.dashboard.clone(),
             ));
         }
-        let channels: Vec<Channel> = chat.queues.iter().map(|queue| queue.channel()).collect();
+        let channels: Vec<NotificationChannel> =
+            chat.queues.iter().map(|queue| queue.channel()).collect();
         chat.store
-            .change(|sent_log| sent_log.retain_channels(&channels))?;
+            .update_and_save(|sent_log| sent_log.retain_channels(&channels))?;
         chat.parts_store
-            .change(|sent_log| sent_log.retain_channels(&channels))?;
+            .update_and_save(|sent_log| sent_log.retain_channels(&channels))?;
         Ok(chat)
     }
 
     /// Also reports components of the mesh that have had a problem for `grace_period`.
     #[must_use]
-    pub fn with_parts(self, parts: PartsView, grace_period: Duration) -> Self {
+    pub fn with_component_health(self, parts: PartStatesProvider, grace_period: Duration) -> Self {
         Self {
             parts,
             grace_period,
@@ -256,13 +257,13 @@ impl<A: Approver> ChatOps<A> {
 
     /// Also sends notifications when the workload problems in `problems` start and end.
     #[must_use]
-    pub fn with_problems(self, problems: ProblemsView) -> Self {
+    pub fn with_workload_problems(self, problems: ProblemsView) -> Self {
         Self { problems, ..self }
     }
 
     /// Starts the tasks that reply to alerts with diagnoses, as configured. Needs a Tokio runtime.
     #[must_use]
-    pub fn with_answers<B: Bus + Clone + 'static>(mut self, with: AnswerContext<B>) -> Self {
+    pub fn with_alert_replies<B: Bus + Clone + 'static>(mut self, with: AnswerContext<B>) -> Self {
         let AnswerContext {
             bus,
             service_of,
@@ -280,22 +281,23 @@ impl<A: Approver> ChatOps<A> {
             wall,
         } = &mut self.answers;
         if let Some(grafana) = grafana.take() {
-            self.workers
-                .spawn(Answerer::new(bus.clone(), grafana, answer_log.clone(), pace).run());
+            self.workers.spawn(
+                DiagnosisNotifier::new(bus.clone(), grafana, answer_log.clone(), pace).run(),
+            );
         }
         if let Some(thread) = thread.take() {
             self.workers
-                .spawn(Answerer::new(bus.clone(), thread, answer_log.clone(), pace).run());
+                .spawn(DiagnosisNotifier::new(bus.clone(), thread, answer_log.clone(), pace).run());
         }
         if *has_silences {
             let (silences, clock) = (silences.clone(), self.clock.clone());
-            let requests = SilenceRequests {
+            let requests = SilenceRequestListener {
                 bus: bus.clone(),
                 silences: silences.clone(),
                 wall: wall.clone(),
                 signer_of,
             };
-            let proposals = SilenceProposals {
+            let proposals = SilenceProposer {
                 bus: bus.clone(),
                 silences,
                 service_of,
@@ -305,7 +307,7 @@ impl<A: Approver> ChatOps<A> {
             };
             self.workers.spawn(requests.run());
             self.workers
-                .spawn(Answerer::new(bus, proposals, answer_log.clone(), pace).run());
+                .spawn(DiagnosisNotifier::new(bus, proposals, answer_log.clone(), pace).run());
         }
         self
     }
@@ -320,18 +322,18 @@ impl<A: Approver> ChatOps<A> {
         &mut self,
         slack: &SlackSettings,
         folder: &Path,
-        http: &Http,
+        http: &RetryingHttpClient,
         dashboard: &DashboardLinks,
         approver: A,
-        clocks: &Clocks,
+        clocks: &ServiceClocks,
     ) -> PortResult<()> {
         let transport = if !slack.bot_token_file.is_empty() {
             let file = TokenFile::open(&slack.bot_token_file);
             let token = file
                 .map_err(|e| PortError::refused("chatops.slack.bot_token_file", e.to_string()))?;
-            Transport::bot(token, &slack.channel, &slack.api_url)?
+            SlackTransport::bot(token, &slack.channel, &slack.api_url)?
         } else if !slack.webhook.is_empty() {
-            Transport::webhook(&slack.webhook)?
+            SlackTransport::webhook(&slack.webhook)?
         } else {
             return Ok(());
         };
@@ -346,7 +348,7 @@ impl<A: Approver> ChatOps<A> {
             let handler = PressHandler {
                 signing: read_secret(Path::new(&slack.signing_secret_file))?,
                 key: seal,
-                directory: slack.directory(),
+                directory: slack.people_directory(),
                 approver,
                 client: client.clone(),
                 entry_cache: self.entry_cache.clone(),

@@ -3,8 +3,8 @@
 use crate::answers::settings::{AnswerSettings, parse_server_url};
 use crate::dashboard_link::DashboardLinks;
 use crate::http::parse_secure_url;
-use crate::people::{PeopleDirectory, PersonName, Role, SlackUser};
-use picket_core::config::Problem;
+use crate::people::{ChatRole, PeopleDirectory, PersonName, SlackUser};
+use picket_core::config::ConfigProblem;
 use picket_core::secret::Secret;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -87,7 +87,7 @@ pub struct PersonSettings {
     /// Name in the certificate: `kim` for `human:kim`.
     pub person: String,
     /// `approver` or `viewer`.
-    pub role: Role,
+    pub role: ChatRole,
 }
 
 /// Settings for Microsoft Teams messages.
@@ -126,8 +126,8 @@ impl ChatOpsSettings {
     /// Returns all problems of the settings with their keys. `at` is the path of these settings,
     /// `orchestration.chatops`.
     #[must_use]
-    pub fn problems(&self, at: &str) -> Vec<Problem> {
-        let mut validator = Validator {
+    pub fn find_problems(&self, at: &str) -> Vec<ConfigProblem> {
+        let mut validator = SettingsValidator {
             at,
             problems: Vec::new(),
         };
@@ -151,7 +151,7 @@ impl ChatOpsSettings {
         validator.problems
     }
 
-    fn check_answers(&self, validator: &mut Validator<'_>) {
+    fn check_answers(&self, validator: &mut SettingsValidator<'_>) {
         let AnswerSettings {
             grafana,
             thread_in,
@@ -222,7 +222,7 @@ impl SlackSettings {
     /// Builds the map from Slack accounts to users. Skips the invalid entries that
     /// [`ChatOpsSettings::problems`] reports.
     #[must_use]
-    pub fn directory(&self) -> PeopleDirectory {
+    pub fn people_directory(&self) -> PeopleDirectory {
         let read = |p: &PersonSettings| {
             Some((
                 SlackUser::new(&p.slack).ok()?,
@@ -233,7 +233,7 @@ impl SlackSettings {
         PeopleDirectory::new(self.people.iter().filter_map(read))
     }
 
-    fn validate(&self, validator: &mut Validator<'_>) {
+    fn validate(&self, validator: &mut SettingsValidator<'_>) {
         validator.check_secure_url("slack.webhook", self.webhook.expose());
         validator.check_secure_url("slack.api_url", &self.api_url);
         validator.check_secure_url("slack.response_origin", &self.response_origin);
@@ -281,7 +281,7 @@ impl SlackSettings {
             let approvers = self
                 .people
                 .iter()
-                .filter(|p| p.role == Role::Approver)
+                .filter(|p| p.role == ChatRole::Approver)
                 .count();
             validator.require(
                 approvers > 0,
@@ -319,15 +319,15 @@ fn is_slack_id(text: &str, first: &[char]) -> bool {
             .all(|b| b.is_ascii_uppercase() || b.is_ascii_digit())
 }
 
-struct Validator<'a> {
+struct SettingsValidator<'a> {
     at: &'a str,
-    problems: Vec<Problem>,
+    problems: Vec<ConfigProblem>,
 }
 
-impl Validator<'_> {
+impl SettingsValidator<'_> {
     fn require(&mut self, holds: bool, key: &str, why: &str) {
         if !holds {
-            self.problems.push(Problem {
+            self.problems.push(ConfigProblem {
                 key: format!("{}.{key}", self.at),
                 why: why.to_owned(),
             });
@@ -379,7 +379,7 @@ dashboard_url: https://picket.example
 
     fn invalid_keys(text: &str) -> Vec<String> {
         parse_settings(text)
-            .problems("chatops")
+            .find_problems("chatops")
             .into_iter()
             .map(|p| p.key)
             .collect()
@@ -388,9 +388,9 @@ dashboard_url: https://picket.example
     #[test]
     fn parses_full_file_and_hides_secrets() {
         let settings = parse_settings(FULL_SETTINGS);
-        assert_eq!(settings.problems("chatops"), []);
+        assert_eq!(settings.find_problems("chatops"), []);
         assert!(!settings.is_off() && ChatOpsSettings::default().is_off());
-        assert_eq!(settings.slack.directory().approvers().len(), 1);
+        assert_eq!(settings.slack.people_directory().approvers().len(), 1);
         for shown in [
             format!("{settings:?}"),
             serde_json::to_string(&settings).unwrap(),
@@ -404,7 +404,7 @@ dashboard_url: https://picket.example
 
     #[test]
     fn default_is_valid_and_disabled() {
-        assert_eq!(ChatOpsSettings::default().problems("chatops"), []);
+        assert_eq!(ChatOpsSettings::default().find_problems("chatops"), []);
         assert_eq!(parse_settings("{}"), ChatOpsSettings::default());
     }
 
@@ -474,7 +474,7 @@ dashboard_url: https://picket.example
         fn arbitrary_input_never_panics(text in "\\PC{0,300}", bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
             for text in [text.clone(), format!("slack: {{ listen: '{text}', webhook: '{text}' }}"), String::from_utf8_lossy(&bytes).into_owned()] {
                 if let Ok(settings) = serde_saphyr::from_str::<ChatOpsSettings>(&text) {
-                    let _ = settings.problems("chatops");
+                    let _ = settings.find_problems("chatops");
                 }
             }
         }

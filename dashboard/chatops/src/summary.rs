@@ -2,7 +2,7 @@
 //! shortened and contain no markup.
 
 use crate::bridge::decide::MessageKind;
-use crate::bridge::problems::Problem;
+use crate::bridge::problems::WorkloadProblem;
 use crate::text::sanitize_line;
 use crate::words::{self, TitlePrefix};
 use picket_core::coordination::LedgerEntry;
@@ -30,7 +30,7 @@ const DIGEST_DIGITS_SHOWN: usize = 12;
 
 /// The content of a message. All texts are sanitised (see [`sanitize_line`]).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Summary {
+pub struct MessageContent {
     /// The title, in one line.
     pub title: String,
     /// The explanation for the approver, or the action's result; may be empty.
@@ -43,11 +43,11 @@ pub struct Summary {
     pub footer: String,
 }
 
-impl Summary {
+impl MessageContent {
     /// Creates the content of a message of the given kind about an entry. `now` is the time on the
     /// mesh's clock.
     #[must_use]
-    pub fn of(kind: MessageKind, entry: &LedgerEntry, now: Timestamp) -> Self {
+    pub fn for_entry(kind: MessageKind, entry: &LedgerEntry, now: Timestamp) -> Self {
         match kind {
             MessageKind::Ask => approval_request_summary(entry, now),
             MessageKind::AskedAgain => Self {
@@ -59,15 +59,15 @@ impl Summary {
             },
             MessageKind::Page | MessageKind::Raise => page_summary(entry),
             MessageKind::Answered | MessageKind::Over | MessageKind::Resolve => {
-                answered_summary(entry)
+                decided_request_summary(entry)
             }
-            MessageKind::Gone => Self::gone(&entry.id),
+            MessageKind::Gone => Self::for_removed_entry(&entry.id),
         }
     }
 
     /// Creates the content for a component that has a problem or works again.
     #[must_use]
-    pub fn part(state: &PartState) -> Self {
+    pub fn for_component(state: &PartState) -> Self {
         let title = state.part.title();
         let how = match state.standing {
             PartHealth::Working => "works again",
@@ -79,7 +79,10 @@ impl Summary {
         let mut facts = Vec::new();
         let mut body = String::new();
         if state.standing.is_unhealthy() {
-            body = format!("Until it works again, {}.", state.part.missing());
+            body = format!(
+                "Until it works again, {}.",
+                state.part.describe_outage_effect()
+            );
             facts.extend(
                 state
                     .succeeded_at
@@ -104,7 +107,7 @@ impl Summary {
 
     /// Creates the content for a workload that is broken or works again.
     #[must_use]
-    pub fn problem(problem: &Problem) -> Self {
+    pub fn for_workload_problem(problem: &WorkloadProblem) -> Self {
         let name = sanitize_line(&problem.workload.to_string(), NAME_CHARS_MAX);
         let footer = sanitize_line(&format!("incident {}", problem.incident), NAME_CHARS_MAX);
         if problem.is_over {
@@ -136,7 +139,7 @@ impl Summary {
 
     /// Creates the content for an entry that the ledger no longer contains.
     #[must_use]
-    pub fn gone(id: &EntryId) -> Self {
+    pub fn for_removed_entry(id: &EntryId) -> Self {
         Self {
             title: format!("Ended: {}", sanitize_line(id.as_str(), NAME_CHARS_MAX)),
             body: "The ledger no longer contains this entry. See the audit log.".to_owned(),
@@ -183,7 +186,7 @@ fn format_footer(entry: &LedgerEntry) -> String {
     )
 }
 
-fn approval_request_summary(entry: &LedgerEntry, now: Timestamp) -> Summary {
+fn approval_request_summary(entry: &LedgerEntry, now: Timestamp) -> MessageContent {
     let proposal = &entry.proposal;
     let graver = entry.severity != proposal.severity;
     let severity = if graver {
@@ -213,7 +216,7 @@ fn approval_request_summary(entry: &LedgerEntry, now: Timestamp) -> Summary {
     if let Some(deadline) = entry.deadline {
         facts.push(("Time left", words::format_duration(deadline.since_ms(now))));
     }
-    Summary {
+    MessageContent {
         title: format_title(
             words::title_prefix_for_state(EntryState::AwaitingApproval),
             entry,
@@ -225,7 +228,7 @@ fn approval_request_summary(entry: &LedgerEntry, now: Timestamp) -> Summary {
     }
 }
 
-fn page_summary(entry: &LedgerEntry) -> Summary {
+fn page_summary(entry: &LedgerEntry) -> MessageContent {
     let what = match entry.state {
         EntryState::AwaitingApproval => words::title_prefix_for_state(entry.state),
         EntryState::Settled if matches!(entry.outcome, Some(Outcome::Regressed { .. })) => {
@@ -245,7 +248,7 @@ fn page_summary(entry: &LedgerEntry) -> Summary {
     if entry.state == EntryState::Settled && !entry.violations.is_empty() {
         facts.push(("Not undone because", violation_reasons(entry)));
     }
-    Summary {
+    MessageContent {
         title: format_title(what, entry),
         body: sanitize_line(&entry.proposal.sentence, BODY_CHARS_MAX),
         facts,
@@ -254,7 +257,7 @@ fn page_summary(entry: &LedgerEntry) -> Summary {
     }
 }
 
-fn answered_summary(entry: &LedgerEntry) -> Summary {
+fn decided_request_summary(entry: &LedgerEntry) -> MessageContent {
     let mut facts = Vec::new();
     facts.extend(
         entry
@@ -269,7 +272,7 @@ fn answered_summary(entry: &LedgerEntry) -> Summary {
                 .map(|at| ("Approved at", words::format_time_of_day(at))),
         );
     }
-    if denied_by_a_person(entry) {
+    if is_denied_by_user(entry) {
         facts.push(("Denied by", violation_reasons(entry)));
     } else if entry.report.is_none() {
         facts.extend(
@@ -286,7 +289,7 @@ fn answered_summary(entry: &LedgerEntry) -> Summary {
             .last()
             .map(|(at, _)| ("Since", words::format_time_of_day(*at))),
     );
-    Summary {
+    MessageContent {
         title: format_title(words::state_label(entry), entry),
         body: String::new(),
         facts,
@@ -297,7 +300,7 @@ fn answered_summary(entry: &LedgerEntry) -> Summary {
 
 /// Returns true if a user denied the entry.
 #[must_use]
-pub fn denied_by_a_person(entry: &LedgerEntry) -> bool {
+pub fn is_denied_by_user(entry: &LedgerEntry) -> bool {
     entry
         .violations
         .iter()

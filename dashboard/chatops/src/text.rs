@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn clean_collapses_lines_and_removes_invisible_characters() {
+    fn sanitize_collapses_lines_and_removes_invisible_characters() {
         assert_eq!(
             sanitize_line("a\nb\u{202e}c\t\u{200b} d \u{7}", 20),
             "a bc d"

@@ -34,7 +34,7 @@ pub type CommandResponse = (StatusCode, Json<CommandResult>);
 
 impl<H: Coordinator> ButtonHandlers<H> {
     /// Sets STOP.
-    pub async fn stop(&self, act: CommandRequest) -> CommandResponse {
+    pub async fn set_stop(&self, act: CommandRequest) -> CommandResponse {
         let command = Command::Stop {
             keep_undos: act.keep_undos,
         };
@@ -42,7 +42,7 @@ impl<H: Coordinator> ButtonHandlers<H> {
     }
 
     /// Releases STOP, if the stop epoch is still the one that the page showed.
-    pub async fn resume(&self, act: CommandRequest) -> CommandResponse {
+    pub async fn release_stop(&self, act: CommandRequest) -> CommandResponse {
         self.submit_command(
             "resume",
             &act,

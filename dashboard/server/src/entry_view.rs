@@ -14,7 +14,7 @@ use picket_core::proposal::Work;
 /// Converts one entry. `phase` is the agent's current phase; it is needed to explain why
 /// an approval is required.
 #[must_use]
-pub fn view(entry: &LedgerEntry, phase: Option<Phase>) -> Entry {
+pub fn to_entry_view(entry: &LedgerEntry, phase: Option<Phase>) -> Entry {
     let action = entry.work.action();
     let undo = matches!(entry.work, Work::Undo { .. });
     let reversibility = action.kind().reversibility();

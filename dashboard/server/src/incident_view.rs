@@ -35,7 +35,7 @@ pub fn to_incident_view(
     };
     let needs_person_since = record
         .needs_person_since
-        .filter(|_| open && !entry.is_some_and(needs_person));
+        .filter(|_| open && !entry.is_some_and(needs_operator));
     Incident {
         id: incident.id.to_string(),
         agent: incident.agent.to_string(),
@@ -64,7 +64,7 @@ pub fn to_incident_view(
 }
 
 /// Returns true if the ledger entry is unfinished and needs approval or investigation.
-fn needs_person(entry: &Entry) -> bool {
+fn needs_operator(entry: &Entry) -> bool {
     matches!(entry.state.tone, Tone::Asks | Tone::Bad) && !entry.state.over
 }
 
@@ -86,7 +86,7 @@ fn incident_state(
         .is_some_and(|d| matches!(d.verdict, Verdict::Abstained { .. }));
     match entry {
         // An entry that waits for a person is shown even after the symptoms are gone.
-        Some(entry) if needs_person(entry) => State {
+        Some(entry) if needs_operator(entry) => State {
             over: false,
             ..entry.state.clone()
         },

@@ -22,7 +22,7 @@ use feed::SnapshotFeed;
 use guard::AllowedHosts;
 use listen::SnapshotPoller;
 use outage::LastResponse;
-use picket_core::parts::PartsView;
+use picket_core::parts::PartStatesProvider;
 use picket_core::phase::GateRule;
 use picket_core::ports::{Bus, Coordinator, WorkReporter};
 use picket_core::time::Clock;
@@ -102,7 +102,7 @@ pub struct Dashboard {
     listener: TcpListener,
     address: SocketAddr,
     config: DashboardConfig,
-    parts: PartsView,
+    parts: PartStatesProvider,
     reporter: Arc<dyn WorkReporter>,
 }
 
@@ -133,7 +133,11 @@ impl Dashboard {
     /// Sets the source for the health of Picket's components, and the reporter for the dashboard's
     /// own health.
     #[must_use]
-    pub fn with_parts(self, parts: PartsView, reporter: Arc<dyn WorkReporter>) -> Self {
+    pub fn with_component_health(
+        self,
+        parts: PartStatesProvider,
+        reporter: Arc<dyn WorkReporter>,
+    ) -> Self {
         Self {
             parts,
             reporter,
@@ -174,7 +178,7 @@ impl Dashboard {
         let now = clock();
         let first = u64::try_from(now.0).unwrap_or(0);
         let polled = PolledState {
-            coordinator: LastResponse::NOT_YET,
+            coordinator: LastResponse::NEVER,
             ..PolledState::default()
         };
         let feed = Arc::new(SnapshotFeed::new(

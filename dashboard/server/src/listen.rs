@@ -5,7 +5,7 @@ use crate::outage::LastResponse;
 use crate::project::{self, PolledState, ViewSettings};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::{Freshness, IncidentRecord};
-use picket_core::parts::PartsView;
+use picket_core::parts::PartStatesProvider;
 use picket_core::ports::{Bus, Coordinator, PortError, PortResult, TopicValue, WorkReporter};
 use picket_core::time::Clock;
 use picket_core::time::Timestamp;
@@ -38,7 +38,7 @@ pub struct SnapshotPoller<C, B> {
     /// Notified after a button was pressed; starts a poll at once.
     pub refresh: Arc<Notify>,
     /// The health of Picket's components.
-    pub parts: PartsView,
+    pub parts: PartStatesProvider,
     /// Gets the result of every poll.
     pub reporter: Arc<dyn WorkReporter>,
     /// Data count as old if their source has not answered for this long.
@@ -50,8 +50,8 @@ impl<C: Coordinator, B: Bus> SnapshotPoller<C, B> {
     /// Polls until the future is dropped.
     pub async fn run(self, every: Duration) {
         let mut polled = PolledState {
-            coordinator: LastResponse::NOT_YET,
-            bus: LastResponse::NOT_YET,
+            coordinator: LastResponse::NEVER,
+            bus: LastResponse::NEVER,
             ..PolledState::default()
         };
         let mut cursor = PollCursor::default();

@@ -6,12 +6,12 @@
 
 use crate::project::PolledState;
 use crate::wire;
-use picket_core::parts::{Part, PartHealth, PartState, span};
+use picket_core::parts::{Part, PartHealth, PartState, format_duration_ms};
 use picket_core::time::Timestamp;
 
 /// Maximum number of components named in the headline. The status bar at the top of the page names
 /// all of them.
-const PARTS_IN_HEADLINE_MAX: usize = 3;
+const COMPONENTS_IN_HEADLINE_MAX: usize = 3;
 
 /// When the coordinator or the bus last responded to a poll.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq)]
@@ -24,7 +24,7 @@ pub struct LastResponse {
 
 impl LastResponse {
     /// The state before the first answer.
-    pub const NOT_YET: Self = Self {
+    pub const NEVER: Self = Self {
         at: None,
         is_old: true,
     };
@@ -52,7 +52,11 @@ pub fn describe_outage(polled: &PolledState, now: Timestamp) -> String {
         ));
     }
     if polled.bus.is_old {
-        sentences.push(silent("bus", polled.bus, &Part::Bus.missing()));
+        sentences.push(silent(
+            "bus",
+            polled.bus,
+            &Part::Bus.describe_outage_effect(),
+        ));
     }
     // While the coordinator or the bus is down, components that depend on it fail too. Do not
     // report those failures separately.
@@ -67,17 +71,17 @@ pub fn describe_outage(polled: &PolledState, now: Timestamp) -> String {
         [] => {}
         [one] => sentences.push(format!(
             "The {}: {}.",
-            state_label(one, now),
-            one.part.missing()
+            describe_component_health(one, now),
+            one.part.describe_outage_effect()
         )),
         many => {
             let named: Vec<_> = many
                 .iter()
-                .take(PARTS_IN_HEADLINE_MAX)
+                .take(COMPONENTS_IN_HEADLINE_MAX)
                 .map(|state| state.part.title())
                 .collect();
-            let more = if many.len() > PARTS_IN_HEADLINE_MAX {
-                format!(" and {} more", many.len() - PARTS_IN_HEADLINE_MAX)
+            let more = if many.len() > COMPONENTS_IN_HEADLINE_MAX {
+                format!(" and {} more", many.len() - COMPONENTS_IN_HEADLINE_MAX)
             } else {
                 String::new()
             };
@@ -92,7 +96,7 @@ pub fn describe_outage(polled: &PolledState, now: Timestamp) -> String {
 }
 
 /// Returns for example `SRE agent has been silent for 2 min`.
-fn state_label(state: &PartState, now: Timestamp) -> String {
+fn describe_component_health(state: &PartState, now: Timestamp) -> String {
     let title = state.part.title();
     let age = state
         .since()
@@ -109,13 +113,13 @@ fn format_minutes(ms: i64) -> String {
     match ms {
         ..60_000 => "less than a minute".to_owned(),
         60_000..120_000 => "a minute".to_owned(),
-        _ => span(ms - ms % 60_000),
+        _ => format_duration_ms(ms - ms % 60_000),
     }
 }
 
 /// Converts component health into the form that the page shows.
 #[must_use]
-pub fn to_part_views(states: &[PartState]) -> Vec<wire::Part> {
+pub fn to_component_views(states: &[PartState]) -> Vec<wire::Part> {
     let part = |state: &PartState| {
         let is_trouble = state.standing.is_unhealthy();
         wire::Part {
@@ -133,7 +137,7 @@ pub fn to_part_views(states: &[PartState]) -> Vec<wire::Part> {
                 .unwrap_or_default(),
             error_at_ms: state.failure.as_ref().map(|failure| failure.since.0),
             missing: if is_trouble {
-                state.part.missing()
+                state.part.describe_outage_effect()
             } else {
                 String::new()
             },

@@ -62,7 +62,7 @@ pub fn build_snapshot(polled: &PolledState, settings: &ViewSettings, now: Timest
     let mut entries: Vec<Entry> = polled
         .entries
         .iter()
-        .map(|e| entry_view::view(e, phase_of(e)))
+        .map(|e| entry_view::to_entry_view(e, phase_of(e)))
         .collect();
     entries.sort_by(|a, b| {
         created_ms(b)
@@ -91,7 +91,7 @@ pub fn build_snapshot(polled: &PolledState, settings: &ViewSettings, now: Timest
             .then_with(|| b.id.cmp(&a.id))
     });
     let safety = Safety {
-        parts: outage::to_part_views(&polled.parts),
+        parts: outage::to_component_views(&polled.parts),
         outage: outage::describe_outage(polled, now),
         ..build_safety_view(polled, &settings.gate)
     };

@@ -39,7 +39,7 @@ fn headline_without_incidents() {
 }
 
 #[test]
-fn pending_approval_sets_tone() {
+fn pending_approval_highlights_headline() {
     let waits = Entry {
         can: vec!["approve".into(), "deny".into()],
         paging: true,
@@ -132,7 +132,7 @@ fn reports_open_breaker() {
 }
 
 #[test]
-fn a_settled_action_that_did_harm_needs_checking() {
+fn harmful_settled_action_needs_review() {
     let mut harmful = entry_in_progress("restart cart");
     (harmful.paging, harmful.state.over) = (true, true);
     let line = build_headline(&sample_safety_view(0, false), &[], &[harmful], None);

@@ -74,14 +74,14 @@ async fn post_stop<H: Coordinator + 'static>(
     State(shared): State<Arc<RouteState<H>>>,
     Json(act): Json<CommandRequest>,
 ) -> CommandResponse {
-    shared.buttons.stop(act).await
+    shared.buttons.set_stop(act).await
 }
 
 async fn post_resume<H: Coordinator + 'static>(
     State(shared): State<Arc<RouteState<H>>>,
     Json(act): Json<CommandRequest>,
 ) -> CommandResponse {
-    shared.buttons.resume(act).await
+    shared.buttons.release_stop(act).await
 }
 
 async fn post_entry_command<H: Coordinator + 'static>(

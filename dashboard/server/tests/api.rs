@@ -57,7 +57,7 @@ async fn fetch_snapshot(running: &RunningDashboard) -> Snapshot {
 struct EventStreamReader(BufReader<TcpStream>);
 
 impl EventStreamReader {
-    async fn listen(running: &RunningDashboard, last: Option<u64>) -> Self {
+    async fn connect(running: &RunningDashboard, last: Option<u64>) -> Self {
         let resume = last
             .map(|id| format!("last-event-id: {id}\r\n"))
             .unwrap_or_default();
@@ -105,8 +105,8 @@ impl EventStreamReader {
 #[tokio::test]
 async fn sandbox_shows_a_banner_instead_of_the_demonstration_footer() {
     for sandbox in [false, true] {
-        let running = fake::start_with_sandbox(sandbox).await;
-        let mut events = EventStreamReader::listen(&running, None).await;
+        let running = fake::start_dashboard_with_sandbox(sandbox).await;
+        let mut events = EventStreamReader::connect(&running, None).await;
         let has_status = async {
             while fetch_snapshot(&running).await.clock.leader.is_none() {
                 events.next().await;
@@ -124,8 +124,8 @@ async fn sandbox_shows_a_banner_instead_of_the_demonstration_footer() {
 
 #[tokio::test]
 async fn event_stream_resumes_without_gap() {
-    let running = fake::start().await;
-    let mut events = EventStreamReader::listen(&running, None).await;
+    let running = fake::start_dashboard().await;
+    let mut events = EventStreamReader::connect(&running, None).await;
     let (event, first, data) = events.next().await;
     assert_eq!(event, "snapshot");
     assert_eq!(
@@ -153,7 +153,7 @@ async fn event_stream_resumes_without_gap() {
         &samples::undiagnosed_incident("inc-2", "search"),
     )
     .await;
-    let mut again = EventStreamReader::listen(&running, Some(seen)).await;
+    let mut again = EventStreamReader::connect(&running, Some(seen)).await;
     let (event, next, data) = again.next().await;
     assert_eq!(
         (event.as_str(), next),
@@ -165,7 +165,7 @@ async fn event_stream_resumes_without_gap() {
         again.read_until_delta(second).await;
     }
 
-    let (event, _, _) = EventStreamReader::listen(&running, Some(7))
+    let (event, _, _) = EventStreamReader::connect(&running, Some(7))
         .await
         .next()
         .await;
@@ -177,9 +177,9 @@ async fn event_stream_resumes_without_gap() {
 }
 
 #[tokio::test]
-async fn a_person_approves_exactly_what_was_shown() {
-    let running = fake::start().await;
-    let mut events = EventStreamReader::listen(&running, None).await;
+async fn approval_applies_only_to_the_displayed_action() {
+    let running = fake::start_dashboard().await;
+    let mut events = EventStreamReader::connect(&running, None).await;
     let record = samples::with_diagnosis(
         samples::undiagnosed_incident("inc-1", "cart"),
         "cart runs out of memory.",
@@ -257,8 +257,8 @@ async fn a_person_approves_exactly_what_was_shown() {
 
 #[tokio::test]
 async fn headline_names_unsolved_incident() {
-    let running = fake::start().await;
-    let mut events = EventStreamReader::listen(&running, None).await;
+    let running = fake::start_dashboard().await;
+    let mut events = EventStreamReader::connect(&running, None).await;
     events.next().await;
     let mut record = samples::incident_with_abstention("inc-1", "payment-api");
     record.needs_person_since = Some(fake::now());
@@ -305,7 +305,7 @@ async fn headline_names_unsolved_incident() {
 
 #[tokio::test]
 async fn ineffective_action_is_not_a_success() {
-    let running = fake::start().await;
+    let running = fake::start_dashboard().await;
     let mut record = samples::with_diagnosis(
         samples::undiagnosed_incident("inc-1", "reports"),
         "reports is stuck.",
@@ -317,7 +317,7 @@ async fn ineffective_action_is_not_a_success() {
     });
     running.coordinator.put(entry);
     record.entry = Some("act-1".into());
-    let mut events = EventStreamReader::listen(&running, None).await;
+    let mut events = EventStreamReader::connect(&running, None).await;
     events.next().await;
     samples::publish_incident(&running.bus, &samples::mark_resolved(record)).await;
     events
@@ -344,7 +344,7 @@ async fn ineffective_action_is_not_a_success() {
 
 #[tokio::test]
 async fn accepts_stop_and_resume_and_rejects_bad_requests() {
-    let running = fake::start().await;
+    let running = fake::start_dashboard().await;
     let id = r#"{"request_id":"stop-0123456"}"#;
     assert_eq!(
         send_request(
@@ -398,7 +398,7 @@ async fn accepts_stop_and_resume_and_rejects_bad_requests() {
     );
     assert!(running.coordinator.commands().is_empty());
 
-    let mut events = EventStreamReader::listen(&running, None).await;
+    let mut events = EventStreamReader::connect(&running, None).await;
     events.next().await;
     assert_eq!(
         send_request(&running, "POST /api/stop", COMMAND_HEADERS, id)
@@ -443,8 +443,8 @@ async fn accepts_stop_and_resume_and_rejects_bad_requests() {
 #[tokio::test]
 async fn survives_unreadable_record_and_reports_outage() {
     use picket_core::ports::Bus as _;
-    let running = fake::start().await;
-    let mut events = EventStreamReader::listen(&running, None).await;
+    let running = fake::start_dashboard().await;
+    let mut events = EventStreamReader::connect(&running, None).await;
     events.next().await;
     running
         .bus
@@ -483,8 +483,8 @@ async fn survives_unreadable_record_and_reports_outage() {
 
 #[tokio::test]
 async fn headline_reports_outage_and_clock_advances() {
-    let running = fake::start().await;
-    let mut events = EventStreamReader::listen(&running, None).await;
+    let running = fake::start_dashboard().await;
+    let mut events = EventStreamReader::connect(&running, None).await;
     events.next().await;
     samples::publish_freshness(&running.bus).await;
     let calm = "No open incidents. Nothing needs your approval.";
@@ -545,8 +545,8 @@ async fn headline_reports_outage_and_clock_advances() {
 }
 
 #[tokio::test]
-async fn every_answer_carries_the_content_policy() {
-    let running = fake::start().await;
+async fn every_response_has_content_security_policy() {
+    let running = fake::start_dashboard().await;
     for path in ["/", "/api/snapshot", "/nothing"] {
         let (_, text) = send_request(&running, &format!("GET {path}"), "", "").await;
         assert!(

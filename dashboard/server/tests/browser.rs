@@ -19,7 +19,7 @@ async fn page_shows_incident_lifecycle_and_sets_stop() {
     let out = std::env::var_os("PICKET_PICTURES")
         .map_or_else(|| folder.path().to_path_buf(), Into::into)
         .join("dashboard.png");
-    let running = fake::start().await;
+    let running = fake::start_dashboard().await;
     let (bus, coordinator) = (running.bus.clone(), running.coordinator.clone());
 
     let scene = tokio::spawn(async move {
@@ -78,7 +78,7 @@ async fn page_shows_incident_lifecycle_and_sets_stop() {
                     samples::publish_freshness(&bus).await;
                     beat.tick().await;
                 }
-                coordinator.advance(&act, state);
+                coordinator.move_entry_to(&act, state);
             }
             samples::publish_incident(&bus, &samples::mark_resolved(known)).await;
             if round == 40 {

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 /// The cells of a table as text, including the header row.
 #[derive(Debug)]
-pub(crate) struct Table {
+pub(crate) struct CsvTable {
     pub path: PathBuf,
     pub rows: Vec<Vec<String>>,
     /// The line of each row.
@@ -15,7 +15,7 @@ pub(crate) struct Table {
     cells: Cells,
 }
 
-impl Table {
+impl CsvTable {
     /// Reads a file. Every row must have as many cells as the first.
     pub fn read(path: &Path) -> Result<Self, DatasetError> {
         let text = picket_files::read_text(path).map_err(|error| DatasetError::Io {
@@ -68,20 +68,20 @@ impl Table {
     }
 
     /// Reads a number. An empty cell, `NaN` or infinity gives NaN.
-    pub fn number(&self, row: usize, column: usize) -> Result<f64, DatasetError> {
+    pub fn parse_number(&self, row: usize, column: usize) -> Result<f64, DatasetError> {
         let cell = self.rows[row][column].trim();
         if cell.is_empty() || cell.eq_ignore_ascii_case("nan") {
             return Ok(f64::NAN);
         }
         let value = self
             .cells
-            .number(cell)
+            .parse_number(cell)
             .map_err(|why| self.error_at(row, &format!("column {}: {why}", column + 1)))?;
         Ok(if value.is_finite() { value } else { f64::NAN })
     }
 
     /// Returns the index of the column with this name, in any letter case.
-    pub fn column(&self, name: &str) -> Option<usize> {
+    pub fn column_index(&self, name: &str) -> Option<usize> {
         self.rows
             .first()?
             .iter()
@@ -96,32 +96,38 @@ mod tests {
     #[test]
     fn errors_include_line_number() {
         let at = Path::new("x.csv");
-        let table = Table::parse(at, "a,b\r\n1,\"x, \"\"y\"\"\"\n,NaN\n").unwrap();
+        let table = CsvTable::parse(at, "a,b\r\n1,\"x, \"\"y\"\"\"\n,NaN\n").unwrap();
         assert_eq!(table.rows[1], ["1", "x, \"y\""]);
-        assert!(table.number(2, 0).unwrap().is_nan() && table.number(2, 1).unwrap().is_nan());
+        assert!(
+            table.parse_number(2, 0).unwrap().is_nan()
+                && table.parse_number(2, 1).unwrap().is_nan()
+        );
         assert!(matches!(
-            table.number(1, 1),
+            table.parse_number(1, 1),
             Err(DatasetError::Malformed { line: 2, .. })
         ));
-        assert_eq!((table.column("b"), table.column("c")), (Some(1), None));
+        assert_eq!(
+            (table.column_index("b"), table.column_index("c")),
+            (Some(1), None)
+        );
         assert!(matches!(
-            Table::parse(at, "a,b\n1,2\n3\n"),
+            CsvTable::parse(at, "a,b\n1,2\n3\n"),
             Err(DatasetError::Malformed { line: 3, .. })
         ));
         assert!(matches!(
-            Table::parse(at, ""),
+            CsvTable::parse(at, ""),
             Err(DatasetError::Malformed { line: 1, .. })
         ));
     }
 
     #[test]
     fn parses_spreadsheet_export() {
-        let table = Table::parse(Path::new("x.csv"), "A;B\r\n\"1\";2,5\r\n").unwrap();
+        let table = CsvTable::parse(Path::new("x.csv"), "A;B\r\n\"1\";2,5\r\n").unwrap();
         assert_eq!(
             (
-                table.column("b"),
-                table.number(1, 0).unwrap(),
-                table.number(1, 1).unwrap()
+                table.column_index("b"),
+                table.parse_number(1, 0).unwrap(),
+                table.parse_number(1, 1).unwrap()
             ),
             (Some(1), 1.0, 2.5)
         );

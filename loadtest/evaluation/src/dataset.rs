@@ -86,7 +86,7 @@ fn run_tool(
 ///
 /// # Errors
 /// Returns an error if the file cannot be read or unpacked, or if it contains no text.
-pub fn unpacked_text(path: &Path) -> Result<String, DatasetError> {
+pub fn read_decompressed_text(path: &Path) -> Result<String, DatasetError> {
     let mut bytes = std::fs::read(path).map_err(|error| DatasetError::Io {
         path: path.to_owned(),
         error,

@@ -1,7 +1,7 @@
 //! Evaluates the compression of runbook passages: how much text remains, and whether the relevant
 //! passage still scores highest.
 
-use crate::retrieval::Question;
+use crate::retrieval::LabelledQuery;
 use picket_core::knowledge::Passage;
 use picket_core::ports::PortResult;
 use picket_diagnosis::Retriever;
@@ -14,7 +14,7 @@ const TOP_K: usize = 5;
 
 /// The result of the evaluation. Shares are 0 to 1.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
-pub struct ShorteningReport {
+pub struct CompressionReport {
     /// Token budget for all passages of a question together.
     pub target_tokens: usize,
     /// Questions for which the search found a right passage. Only these are evaluated.
@@ -35,7 +35,7 @@ pub struct ShorteningReport {
     pub figures_kept: f64,
 }
 
-fn best_passage_is_relevant(passages: &[Passage], question: &Question) -> bool {
+fn best_passage_is_relevant(passages: &[Passage], question: &LabelledQuery) -> bool {
     let scores = Bm25::new(passages.iter().map(|p| p.text.as_str())).scores(&question.query);
     // If several passages have the same score, the first one counts, which keeps the order of the
     // search.
@@ -83,13 +83,13 @@ fn count_retained<'a>(
 /// Returns an error if the retriever's embedder fails.
 pub fn evaluate_compression(
     retriever: &Retriever,
-    questions: &[Question],
+    questions: &[LabelledQuery],
     target_tokens: usize,
     count: &dyn Fn(&str) -> usize,
-) -> PortResult<ShorteningReport> {
-    let mut report = ShorteningReport {
+) -> PortResult<CompressionReport> {
+    let mut report = CompressionReport {
         target_tokens,
-        ..ShorteningReport::default()
+        ..CompressionReport::default()
     };
     let (mut before, mut after, mut right) = (0, 0, (0, 0));
     let (mut lines, mut numbers) = ((0, 0), (0, 0));
@@ -138,7 +138,7 @@ pub fn evaluate_compression(
             part as f64 / all as f64
         }
     };
-    Ok(ShorteningReport {
+    Ok(CompressionReport {
         ratio: share(after, before),
         right_before: share(right.0, report.questions),
         right_after: share(right.1, report.questions),

@@ -1,6 +1,6 @@
 //! Runs the ranking that agents use for live incidents on the data of a benchmark.
 
-use crate::series_ranking::{CallGraph, Deviation, Evidence, MetricKind};
+use crate::series_ranking::{CallGraph, Deviation, MetricKind, WindowEvidence};
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::graph::ServiceGraph;
 use picket_core::ids::{AgentKind, ServiceId};
@@ -8,7 +8,7 @@ use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::ports::DiagnosisContext;
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
-use picket_diagnosis::{RankedService, rank};
+use picket_diagnosis::{RankedService, rank_services};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -16,10 +16,10 @@ use std::sync::Arc;
 pub(crate) const NOW: Timestamp = Timestamp(1_767_600_000_000);
 /// Converts [`Deviation::sigma`] to standard deviations. The 98th percentile of a normal
 /// distribution is this many standard deviations above its mean.
-const DEVIATIONS_PER_LIMIT: f64 = 2.054;
+const Z_SCORE_OF_98TH_PERCENTILE: f64 = 2.054;
 
 /// Returns a context that contains only the call graph: no facts, no readings and no changes.
-pub(crate) fn context(graph: &Arc<ServiceGraph>) -> DiagnosisContext {
+pub(crate) fn graph_only_context(graph: &Arc<ServiceGraph>) -> DiagnosisContext {
     DiagnosisContext {
         graph: graph.clone(),
         facts: None,
@@ -33,7 +33,7 @@ pub(crate) fn context(graph: &Arc<ServiceGraph>) -> DiagnosisContext {
 
 /// Builds the incident and ranks its services; the incident is about the first one. Returns `None`
 /// if there are no anomalies.
-pub(crate) fn incident(
+pub(crate) fn build_and_rank_incident(
     name: &str,
     mut anomalies: Vec<Anomaly>,
     context: &DiagnosisContext,
@@ -55,7 +55,7 @@ pub(crate) fn incident(
         status: IncidentStatus::Open,
         anomalies,
     };
-    let ranked = rank(&incident, context);
+    let ranked = rank_services(&incident, context);
     incident.service = ranked.first()?.service.clone();
     incident
         .services
@@ -69,8 +69,8 @@ pub(crate) fn incident(
 /// Every significant deviation in `evidence` becomes an anomaly, so the result measures the ranking
 /// and not the agents' detection. All anomalies begin at once, because a step of the data sets is
 /// too long to order them.
-pub(crate) fn position(
-    evidence: &Evidence,
+pub(crate) fn rank_of_true_cause(
+    evidence: &WindowEvidence,
     calls: &CallGraph,
     truth: &str,
     may_be: impl Fn(&str) -> bool,
@@ -93,7 +93,8 @@ pub(crate) fn position(
     }
     // An incident holds a limited number of anomalies; keep the strongest.
     anomalies.sort_by(|a, b| b.score.total_cmp(&a.score));
-    let (_, ranked) = incident("case", anomalies, &context(&Arc::new(graph)))?;
+    let (_, ranked) =
+        build_and_rank_incident("case", anomalies, &graph_only_context(&Arc::new(graph)))?;
     ranked
         .iter()
         .filter(|place| may_be(&place.service.name))
@@ -124,7 +125,7 @@ fn anomaly_from_deviation(node: &str, kind: MetricKind, deviation: &Deviation) -
         symptom,
         detector: DetectorKind::Baseline,
         series: deviation.metric.clone(),
-        score: deviation.sigma * DEVIATIONS_PER_LIMIT,
+        score: deviation.sigma * Z_SCORE_OF_98TH_PERCENTILE,
         direction,
         value: deviation.effect,
         expected: 0.0,

@@ -1,7 +1,7 @@
 //! The results of evaluating root-cause ranking. They are those of [`crate::series_ranking`]
 //! unless a field names another ranking.
 
-use crate::series_ranking::{Period, Ranking};
+use crate::series_ranking::{MetricsPeriod, SuspectRanking};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -72,7 +72,7 @@ pub struct RootCauseReport {
 }
 
 /// For each part: the number of normal windows, and the number of those in which a cause was named.
-pub(crate) type NormalWindows = BTreeMap<String, (usize, usize)>;
+pub(crate) type NormalWindowCounts = BTreeMap<String, (usize, usize)>;
 
 fn share_of_cases(placed: &[&CaseResult], within: impl Fn(&CaseResult) -> bool) -> f64 {
     placed.iter().filter(|p| within(p)).count() as f64 / placed.len().max(1) as f64
@@ -91,7 +91,7 @@ fn score_part(placed: &[&CaseResult], (windows, named): (usize, usize)) -> PartS
 }
 
 impl RootCauseReport {
-    pub(crate) fn new(placed: Vec<CaseResult>, normal: &NormalWindows) -> Self {
+    pub(crate) fn new(placed: Vec<CaseResult>, normal: &NormalWindowCounts) -> Self {
         let all: Vec<_> = placed.iter().collect();
         let total = normal.values().fold((0, 0), |sum, (windows, named)| {
             (sum.0 + windows, sum.1 + named)
@@ -127,8 +127,8 @@ impl RootCauseReport {
 }
 
 /// Returns the rank of a node, counting only nodes for which `may_be` returns true.
-pub(crate) fn position(
-    ranking: &Ranking,
+pub(crate) fn rank_of_node(
+    ranking: &SuspectRanking,
     truth: &str,
     may_be: impl Fn(&str) -> bool,
 ) -> Option<usize> {
@@ -142,9 +142,9 @@ const CONSTANT_SERIES_TOLERANCE: f64 = 1e-9;
 /// Returns the rank of the true cause by the largest z-score of each node's series: |mean
 /// in the incident - normal mean| / normal standard deviation. Published methods are
 /// compared with this baseline.
-pub(crate) fn by_largest_z(
-    normal: &Period,
-    window: &Period,
+pub(crate) fn rank_by_largest_z_score(
+    normal: &MetricsPeriod,
+    window: &MetricsPeriod,
     before: usize,
     truth: &str,
 ) -> Option<usize> {
@@ -154,7 +154,7 @@ pub(crate) fn by_largest_z(
             .readings
             .iter()
             .enumerate()
-            .filter(|(row, v)| v.is_finite() && normal.are_usable(*row..row + 1));
+            .filter(|(row, v)| v.is_finite() && normal.are_rows_usable(*row..row + 1));
         let usual: Vec<_> = usable.map(|(_, v)| *v).collect();
         let during: Vec<_> = shown
             .readings

@@ -24,7 +24,7 @@ const ASSIST_DAYS_MIN: i64 = 7;
 /// One period in which an incident was open. A reopened incident starts a new period, which is
 /// judged separately.
 #[derive(Clone, Debug)]
-struct OpenPeriod {
+struct IncidentOpenPeriod {
     number: u32,
     agent: AgentKind,
     service: ServiceId,
@@ -100,7 +100,7 @@ pub struct Adjudicator<C> {
     day_ms: Option<i64>,
     after_ms: i64,
     grace_ms: i64,
-    openings: BTreeMap<IncidentId, OpenPeriod>,
+    openings: BTreeMap<IncidentId, IncidentOpenPeriod>,
     known: BTreeMap<AgentKind, Phase>,
     steps: BTreeMap<AgentKind, Vec<(Timestamp, Phase, String)>>,
 }
@@ -134,21 +134,21 @@ impl<C> Adjudicator<C> {
     }
 
     /// Processes the newest record of an incident.
-    pub fn observe(&mut self, record: &IncidentRecord) {
+    pub fn record_incident(&mut self, record: &IncidentRecord) {
         let incident = &record.incident;
         let is_open = incident.status == IncidentStatus::Open;
-        let opening = self
-            .openings
-            .entry(incident.id.clone())
-            .or_insert_with(|| OpenPeriod {
-                number: 1,
-                agent: incident.agent,
-                service: incident.service.clone(),
-                at: incident.opened_at,
-                scored: None,
-                is_open,
-                is_judged: false,
-            });
+        let opening =
+            self.openings
+                .entry(incident.id.clone())
+                .or_insert_with(|| IncidentOpenPeriod {
+                    number: 1,
+                    agent: incident.agent,
+                    service: incident.service.clone(),
+                    at: incident.opened_at,
+                    scored: None,
+                    is_open,
+                    is_judged: false,
+                });
         if is_open && !opening.is_open && opening.is_judged {
             (
                 opening.number,
@@ -209,10 +209,10 @@ impl<C: Coordinator> Adjudicator<C> {
             opening.is_judged = true;
             tracing::debug!(%id, agent = %opening.agent, ?scored, "judged");
         }
-        self.promote(now).await
+        self.promote_qualified_agents(now).await
     }
 
-    async fn promote(&mut self, now: Timestamp) -> PortResult<()> {
+    async fn promote_qualified_agents(&mut self, now: Timestamp) -> PortResult<()> {
         let Some(day_ms) = self.day_ms else {
             return Ok(());
         };
@@ -305,7 +305,7 @@ fn next_phase(state: &PhaseState, now: Timestamp, day_ms: i64) -> Option<Phase> 
     }
 }
 
-impl OpenPeriod {
+impl IncidentOpenPeriod {
     fn is_due(&self, now: Timestamp, after_ms: i64) -> bool {
         !self.is_judged && now.since_ms(self.at) >= after_ms
     }
@@ -338,10 +338,13 @@ impl OpenPeriod {
             correct: named.is_some_and(|(at, .., verdict)| {
                 truths
                     .iter()
-                    .any(|truth| is_right(truth, at, verdict, grace_ms))
+                    .any(|truth| is_diagnosis_correct(truth, at, verdict, grace_ms))
             }),
             diagnosed: named.is_some(),
-            stated: self.scored.as_ref().and_then(Diagnosis::stated),
+            stated: self
+                .scored
+                .as_ref()
+                .and_then(Diagnosis::uncalibrated_probability),
             by: String::new(),
             at: now,
         }
@@ -350,7 +353,12 @@ impl OpenPeriod {
 
 /// Returns true if cause and service are right, the fault existed at that time (with some delay for
 /// telemetry), and the proposed action would fix it.
-fn is_right(truth: &TruthRecord, at: Timestamp, verdict: &Verdict, grace_ms: i64) -> bool {
+fn is_diagnosis_correct(
+    truth: &TruthRecord,
+    at: Timestamp,
+    verdict: &Verdict,
+    grace_ms: i64,
+) -> bool {
     let Verdict::Cause {
         cause,
         service,

@@ -1,6 +1,6 @@
 use super::*;
 use ed25519_dalek::SigningKey;
-use picket::roles::coordinator::compress_days;
+use picket::roles::coordinator::set_day_length;
 use picket_core::action::{Action, Remediation, RemediationKind};
 use picket_core::cause::Cause;
 use picket_core::diagnosis::Abstention;
@@ -32,7 +32,7 @@ impl Fixture {
             demonstration: false,
             ..Settings::default()
         };
-        compress_days(&mut settings, DAY_S);
+        set_day_length(&mut settings, DAY_S);
         let key = SigningKey::from_bytes(&[7; 32]);
         let coordinator = InMemoryCoordinator::new(
             settings,
@@ -40,7 +40,7 @@ impl Fixture {
             Arc::new(move || Timestamp(clock.load(Ordering::SeqCst))),
         );
         let adjudicator = Adjudicator::new(
-            coordinator.handle(Principal::Human("operator".into())),
+            coordinator.handle_for(Principal::Human("operator".into())),
             Some(DAY_MS),
         );
         Self {
@@ -67,7 +67,7 @@ impl Fixture {
         let incident = incident(&format!("inc-{number}"), &service, now);
         let diagnosis = diagnosis(&incident, now, diagnose(&service));
         self.adjudicator
-            .observe(&incident_record(incident, Some(diagnosis)));
+            .record_incident(&incident_record(incident, Some(diagnosis)));
         self.advance_ms(JUDGE_AFTER_MS);
         let now = self.now();
         assert!(self.adjudicator.has_due_incident(now));
@@ -160,15 +160,15 @@ fn verdict_with_cause(cause: Cause, service: &ServiceId) -> Verdict {
     }
 }
 
-fn right(service: &ServiceId) -> Verdict {
+fn correct_verdict(service: &ServiceId) -> Verdict {
     verdict_with_cause(Cause::MemoryLeak, service)
 }
 
-fn wrong(service: &ServiceId) -> Verdict {
+fn wrong_verdict(service: &ServiceId) -> Verdict {
     verdict_with_cause(Cause::StuckProcess, service)
 }
 
-fn silent(_: &ServiceId) -> Verdict {
+fn abstaining_verdict(_: &ServiceId) -> Verdict {
     Verdict::Abstained {
         why: Abstention::UnknownCause,
     }
@@ -178,7 +178,7 @@ fn silent(_: &ServiceId) -> Verdict {
 async fn promotes_one_phase_at_a_time() {
     let mut fixture = Fixture::new();
     for number in 0..150 {
-        fixture.run_episode(number, right).await;
+        fixture.run_episode(number, correct_verdict).await;
     }
     let earned = fixture
         .adjudicator
@@ -217,7 +217,14 @@ async fn low_accuracy_prevents_promotion() {
     let mut fixture = Fixture::new();
     for number in 0..200 {
         fixture
-            .run_episode(number, if number % 20 == 0 { wrong } else { right })
+            .run_episode(
+                number,
+                if number % 20 == 0 {
+                    wrong_verdict
+                } else {
+                    correct_verdict
+                },
+            )
             .await;
     }
     let view = fixture.sre_phase().await;
@@ -236,12 +243,12 @@ async fn low_accuracy_prevents_promotion() {
 async fn demotes_one_phase_at_a_time() {
     let mut fixture = Fixture::new();
     for number in 0..150 {
-        fixture.run_episode(number, right).await;
+        fixture.run_episode(number, correct_verdict).await;
     }
     assert_eq!(fixture.sre_phase().await.state.phase, Phase::Autonomous);
     let mut seen = Vec::new();
     for number in 150..400 {
-        fixture.run_episode(number, wrong).await;
+        fixture.run_episode(number, wrong_verdict).await;
         let phase = fixture.sre_phase().await.state.phase;
         if seen.last() != Some(&phase) {
             seen.push(phase);
@@ -255,7 +262,14 @@ async fn low_coverage_prevents_promotion() {
     let mut fixture = Fixture::new();
     for number in 0..300 {
         fixture
-            .run_episode(number, if number % 5 < 2 { right } else { silent })
+            .run_episode(
+                number,
+                if number % 5 < 2 {
+                    correct_verdict
+                } else {
+                    abstaining_verdict
+                },
+            )
             .await;
     }
     let view = fixture.sre_phase().await;
@@ -270,7 +284,7 @@ async fn low_coverage_prevents_promotion() {
 async fn violation_demotes_and_blocks_promotion() {
     let mut fixture = Fixture::new();
     for number in 0..150 {
-        fixture.run_episode(number, right).await;
+        fixture.run_episode(number, correct_verdict).await;
     }
     let command = Command::ReportViolation {
         invariant: Invariant::I3,
@@ -285,7 +299,7 @@ async fn violation_demotes_and_blocks_promotion() {
         .unwrap();
     assert_eq!(fixture.sre_phase().await.state.phase, Phase::Observe);
     for number in 150..300 {
-        fixture.run_episode(number, right).await;
+        fixture.run_episode(number, correct_verdict).await;
     }
     assert_eq!(fixture.sre_phase().await.state.phase, Phase::Observe);
 }
@@ -295,7 +309,7 @@ fn judge_diagnosis(truth: &TruthRecord, scored: Option<(Timestamp, Verdict)>) ->
     let incident = incident("inc", &truth.service, Timestamp(5_000));
     let mut adjudicator = Adjudicator::new((), None);
     let scored = scored.map(|(at, verdict)| diagnosis(&incident, at, verdict));
-    adjudicator.observe(&incident_record(incident.clone(), scored));
+    adjudicator.record_incident(&incident_record(incident.clone(), scored));
     let adjudication = adjudicator.openings[&incident.id].adjudicate(
         &incident.id,
         std::slice::from_ref(truth),
@@ -311,8 +325,8 @@ fn checks_cause_service_time_and_remedy() {
     let truth = memory_leak_truth(&service, Timestamp(0), Some(Timestamp(20_000)));
     let at =
         |s: i64, verdict: Verdict| judge_diagnosis(&truth, Some((Timestamp(s * 1000), verdict)));
-    assert_eq!(at(10, right(&service)), (true, true));
-    assert_eq!(at(10, wrong(&service)), (true, false));
+    assert_eq!(at(10, correct_verdict(&service)), (true, true));
+    assert_eq!(at(10, wrong_verdict(&service)), (true, false));
     assert_eq!(
         at(
             10,
@@ -320,9 +334,13 @@ fn checks_cause_service_time_and_remedy() {
         ),
         (true, false)
     );
-    assert_eq!(at(70, right(&service)), (true, true), "telemetry lags");
     assert_eq!(
-        at(90, right(&service)),
+        at(70, correct_verdict(&service)),
+        (true, true),
+        "telemetry lags"
+    );
+    assert_eq!(
+        at(90, correct_verdict(&service)),
         (true, false),
         "the fault had ended"
     );
@@ -348,7 +366,7 @@ fn checks_cause_service_time_and_remedy() {
         (true, false),
         "the act does not help"
     );
-    assert_eq!(at(10, silent(&service)), (false, false));
+    assert_eq!(at(10, abstaining_verdict(&service)), (false, false));
     assert_eq!(
         judge_diagnosis(&truth, None),
         (false, false),
@@ -363,7 +381,7 @@ fn uses_first_cause_until_incident_reopens() {
     let mut incident = incident("inc", &service, Timestamp(0));
     let observe =
         |adjudicator: &mut Adjudicator<()>, incident: &Incident, at: i64, verdict: Verdict| {
-            adjudicator.observe(&incident_record(
+            adjudicator.record_incident(&incident_record(
                 incident.clone(),
                 Some(diagnosis(incident, Timestamp(at), verdict)),
             ));
@@ -374,43 +392,78 @@ fn uses_first_cause_until_incident_reopens() {
             (scored, adjudicator.openings[&incident.id].number)
         };
     assert_eq!(
-        observe(&mut adjudicator, &incident, 5_000, silent(&service)),
+        observe(
+            &mut adjudicator,
+            &incident,
+            5_000,
+            abstaining_verdict(&service)
+        ),
         (Some(5_000), 1)
     );
     assert_eq!(
-        observe(&mut adjudicator, &incident, 10_000, wrong(&service)),
+        observe(&mut adjudicator, &incident, 10_000, wrong_verdict(&service)),
         (Some(10_000), 1)
     );
     assert_eq!(
-        observe(&mut adjudicator, &incident, 15_000, right(&service)),
+        observe(
+            &mut adjudicator,
+            &incident,
+            15_000,
+            correct_verdict(&service)
+        ),
         (Some(10_000), 1),
         "it would have been acted on"
     );
     incident.status = IncidentStatus::Resolved;
     assert_eq!(
-        observe(&mut adjudicator, &incident, 15_000, right(&service)),
+        observe(
+            &mut adjudicator,
+            &incident,
+            15_000,
+            correct_verdict(&service)
+        ),
         (Some(10_000), 1)
     );
     (incident.status, incident.updated_at) = (IncidentStatus::Open, Timestamp(40_000));
     assert_eq!(
-        observe(&mut adjudicator, &incident, 15_000, right(&service)),
+        observe(
+            &mut adjudicator,
+            &incident,
+            15_000,
+            correct_verdict(&service)
+        ),
         (Some(10_000), 1),
         "not judged yet: the same opening"
     );
     incident.status = IncidentStatus::Resolved;
-    observe(&mut adjudicator, &incident, 15_000, right(&service));
+    observe(
+        &mut adjudicator,
+        &incident,
+        15_000,
+        correct_verdict(&service),
+    );
     adjudicator
         .openings
         .values_mut()
         .for_each(|o| o.is_judged = true);
     (incident.status, incident.updated_at) = (IncidentStatus::Open, Timestamp(90_000));
     assert_eq!(
-        observe(&mut adjudicator, &incident, 15_000, right(&service)),
+        observe(
+            &mut adjudicator,
+            &incident,
+            15_000,
+            correct_verdict(&service)
+        ),
         (None, 2),
         "a diagnosis from before the reopening is ignored"
     );
     assert_eq!(
-        observe(&mut adjudicator, &incident, 95_000, right(&service)),
+        observe(
+            &mut adjudicator,
+            &incident,
+            95_000,
+            correct_verdict(&service)
+        ),
         (Some(95_000), 2)
     );
 }

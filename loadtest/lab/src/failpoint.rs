@@ -14,7 +14,7 @@ use picket_core::coordination::{Answer, Command, CoordinatorStatus, LedgerEntry,
 use picket_core::ids::{EntryId, RequestId};
 use picket_core::outcome::Receipt;
 use picket_core::ports::{
-    AuditLog, Coordinator, Journal, JournalEntry, PortResult, Proof, RemediationExecutor,
+    AuditLog, Coordinator, EffectProof, Journal, JournalEntry, PortResult, RemediationExecutor,
     TargetSnapshot,
 };
 use picket_core::proposal::Work;
@@ -24,10 +24,10 @@ use std::path::PathBuf;
 
 /// The environment variable that names the folder with the failpoint files. If it is set, the demo
 /// runs its actuators with failpoints.
-pub const VARIABLE: &str = "PICKET_FAILPOINTS";
+pub const FAILPOINTS_ENV_VAR: &str = "PICKET_FAILPOINTS";
 
 /// The steps of an action, in order. The process dies after the step is complete.
-pub const STEPS: [&str; 9] = [
+pub const FAILPOINT_STEPS: [&str; 9] = [
     "checked",
     "read",
     "audited",
@@ -45,18 +45,19 @@ pub const STEPS: [&str; 9] = [
 /// Returns an error if the actuator cannot start, or if the cluster is not simulated.
 pub async fn run_actuator(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
     ensure!(
-        wiring.cluster(cluster)?.simulated,
+        wiring.cluster_config(cluster)?.simulated,
         "{cluster} is not a simulated cluster, so its actuator must not have failpoints"
     );
-    let folder = std::env::var_os(VARIABLE).with_context(|| format!("{VARIABLE} is not set"))?;
+    let folder = std::env::var_os(FAILPOINTS_ENV_VAR)
+        .with_context(|| format!("{FAILPOINTS_ENV_VAR} is not set"))?;
     let file = PathBuf::from(folder).join(cluster);
-    let wrap = |ports: actuator::Ports| ActuatorPorts {
+    let wrap = |ports: actuator::ProductionActuatorPorts| ActuatorPorts {
         coordinator: FailpointPort::new(ports.coordinator, file.clone()),
         executor: FailpointPort::new(ports.executor, file.clone()),
         audit: FailpointPort::new(ports.audit, file.clone()),
         journal: FailpointPort::new(ports.journal, file.clone()),
     };
-    actuator::run_with(wiring, cluster, wrap).await
+    actuator::run_with_wrapped_ports(wiring, cluster, wrap).await
 }
 
 /// Wraps a port and can kill the process after a call.
@@ -146,7 +147,7 @@ impl<X: RemediationExecutor> RemediationExecutor for FailpointPort<X> {
         work: &Work,
         before: &TargetSnapshot,
         now: Timestamp,
-    ) -> PortResult<Proof> {
+    ) -> PortResult<EffectProof> {
         self.port.prove(entry, token, work, before, now).await
     }
 

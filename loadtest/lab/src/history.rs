@@ -13,7 +13,7 @@ use std::fmt::Write as _;
 
 /// Everything that was published about the incidents of a run, in order.
 #[derive(Clone, Debug, Default)]
-pub struct History {
+pub struct IncidentHistory {
     /// The newest record by incident and root service. If the root of an incident changes, the
     /// record with the earlier root is kept too.
     latest: BTreeMap<(IncidentId, ServiceId), Incident>,
@@ -24,7 +24,7 @@ pub struct History {
     lines: BTreeMap<IncidentId, Vec<(Timestamp, String)>>,
 }
 
-impl History {
+impl IncidentHistory {
     /// Adds the newest record of an incident.
     pub fn add(&mut self, record: IncidentRecord, now: Timestamp) {
         let id = record.incident.id.clone();
@@ -99,7 +99,12 @@ impl History {
     /// Formats the faults, incidents, diagnoses and ledger entries as text. Times are seconds since
     /// `start`.
     #[must_use]
-    pub fn text(&self, start: Timestamp, truths: &[TruthRecord], ledger: &[LedgerEntry]) -> String {
+    pub fn format_trace(
+        &self,
+        start: Timestamp,
+        truths: &[TruthRecord],
+        ledger: &[LedgerEntry],
+    ) -> String {
         let mut out = String::new();
         let s = |at: Timestamp| at.since_ms(start) / 1000;
         let maybe =

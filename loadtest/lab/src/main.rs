@@ -65,13 +65,13 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
     match command {
         Command::Demo(demo) => _ = demo::run(&demo, false).await?,
         Command::Eval(command) => eval::run(&command).await?,
-        Command::Bench(command) => bench::run(|| options.wiring(), &command).await?,
+        Command::Bench(command) => bench::run(|| options.load_wiring(), &command).await?,
         Command::Sim(command) => return tokio::task::block_in_place(|| sim::run(&command)),
         Command::Simulator(simulated) => {
-            simulator::run(&options.wiring()?, &simulated, &options.config_file()).await?
+            simulator::run(&options.load_wiring()?, &simulated, &options.config_file()).await?
         }
         Command::Actuator { cluster } => {
-            failpoint::run_actuator(&options.wiring()?, &cluster).await?
+            failpoint::run_actuator(&options.load_wiring()?, &cluster).await?
         }
     }
     Ok(ExitCode::SUCCESS)

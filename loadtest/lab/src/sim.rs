@@ -2,7 +2,7 @@
 //! faults, one run per seed.
 
 use indicatif::{ProgressBar, ProgressStyle};
-use picket_coordinator_simulation::{Options, Outcome, Summary};
+use picket_coordinator_simulation::{CampaignSummary, Options, SeedOutcome};
 use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -36,16 +36,16 @@ pub struct SimOptions {
     trace: Option<PathBuf>,
 }
 
-type OnDone<'a> = &'a (dyn Fn(&Outcome) + Sync);
+type OnSeedDone<'a> = &'a (dyn Fn(&SeedOutcome) + Sync);
 
 /// The system under test.
 struct SimulationTarget {
     name: &'static str,
-    run_seed: fn(u64, bool) -> Outcome,
-    run_seeds: fn(&[u64], OnDone<'_>) -> Summary,
+    run_seed: fn(u64, bool) -> SeedOutcome,
+    run_seeds: fn(&[u64], OnSeedDone<'_>) -> CampaignSummary,
 }
 
-const COORDINATOR: SimulationTarget = SimulationTarget {
+const COORDINATOR_TARGET: SimulationTarget = SimulationTarget {
     name: "coordinator",
     run_seed: |seed, keep_trace| {
         picket_coordinator_simulation::run_seed(seed, &Options::for_seed(seed), keep_trace)
@@ -55,7 +55,7 @@ const COORDINATOR: SimulationTarget = SimulationTarget {
     },
 };
 
-const MESH: SimulationTarget = SimulationTarget {
+const MESH_TARGET: SimulationTarget = SimulationTarget {
     name: "mesh",
     run_seed: picket_mesh_simulation::run_seed,
     run_seeds: |seeds, on_done| picket_mesh_simulation::run_seeds(seeds, on_done),
@@ -67,8 +67,8 @@ const MESH: SimulationTarget = SimulationTarget {
 /// Returns an error if the trace cannot be written.
 pub fn run(command: &SimCommand) -> anyhow::Result<ExitCode> {
     let (subject, options) = match command {
-        SimCommand::Coordinator(options) => (COORDINATOR, options),
-        SimCommand::Mesh(options) => (MESH, options),
+        SimCommand::Coordinator(options) => (COORDINATOR_TARGET, options),
+        SimCommand::Mesh(options) => (MESH_TARGET, options),
     };
     if let Some(path) = &options.trace {
         std::fs::write(path, (subject.run_seed)(options.from, true).trace)?;
@@ -104,7 +104,7 @@ pub fn run(command: &SimCommand) -> anyhow::Result<ExitCode> {
 }
 
 /// Prints the findings of a seed, and the command that runs it again.
-fn print_findings(subject: &str, outcome: &Outcome) {
+fn print_findings(subject: &str, outcome: &SeedOutcome) {
     for finding in &outcome.findings {
         eprintln!("seed {}: {finding}", outcome.seed);
     }
@@ -116,9 +116,9 @@ fn print_findings(subject: &str, outcome: &Outcome) {
     }
 }
 
-fn print_summary(summary: &Summary) -> std::io::Result<()> {
+fn print_summary(summary: &CampaignSummary) -> std::io::Result<()> {
     let mut out = std::io::stdout().lock();
-    let Summary {
+    let CampaignSummary {
         seeds,
         steps,
         entries,

@@ -1,14 +1,14 @@
 //! `picket-lab simulator`: runs one simulated cluster for the demo and for tests. It sends
 //! telemetry and serves the Kubernetes API.
 
-use crate::demo::Layout;
+use crate::demo::DemoLayout;
 use anyhow::Context as _;
 use picket::roles::shutdown_signal;
-use picket::wiring::{Wiring, secret};
+use picket::wiring::{Wiring, read_secret};
 use picket_core::ids::ClusterName;
 use picket_loadtest::kubernetes_api::ApiTokens;
 use picket_loadtest::process::SimConfig;
-use picket_loadtest::scenario::{Scenario, schedule};
+use picket_loadtest::scenario::{Scenario, plan_faults};
 use std::path::Path;
 
 /// Event time before the first fault, in which baselines are learned.
@@ -46,7 +46,7 @@ pub async fn run(
     options: &SimulatorOptions,
     config_file: &Path,
 ) -> anyhow::Result<()> {
-    let cluster = wiring.cluster(&options.cluster)?;
+    let cluster = wiring.cluster_config(&options.cluster)?;
     let dir = config_file
         .parent()
         .context("the configuration file has no parent folder")?;
@@ -55,18 +55,18 @@ pub async fn run(
     let config = SimConfig {
         cluster: options.cluster.clone(),
         seed: options.seed,
-        clock: wiring.now(),
+        clock: wiring.clock_fn(),
         start: wiring.clock.now(),
         gateway_http: format!("http://{}", wiring.config.mesh.otlp_http_listen),
-        token: secret(&cluster.ingest_token_file)?,
+        token: read_secret(&cluster.ingest_token_file)?,
         api_listen: cluster.api_url.trim_start_matches("http://").parse()?,
         api_tokens: ApiTokens {
-            read: secret(&cluster.read_token_file)?,
-            write: secret(&cluster.write_token_file)?,
+            read: read_secret(&cluster.read_token_file)?,
+            write: read_secret(&cluster.write_token_file)?,
         },
         control_listen: options.control.parse()?,
-        truth_path: Layout::truth_in(dir, &options.cluster),
-        plans: schedule(
+        truth_path: DemoLayout::truth_file_in(dir, &options.cluster),
+        plans: plan_faults(
             scenario,
             options.seed,
             &names,

@@ -9,7 +9,7 @@ use picket_core::coordination::LedgerEntry;
 use picket_core::ledger::EntryState;
 use picket_core::outcome::Report;
 use picket_core::ports::Coordinator as _;
-use picket_lab::failpoint::{STEPS, VARIABLE};
+use picket_lab::failpoint::{FAILPOINT_STEPS, FAILPOINTS_ENV_VAR};
 use run::DemoRun;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -21,7 +21,7 @@ const CLUSTERS: [&str; 2] = ["east", "west"];
 
 /// Writes the next step for each cluster's actuator after it died at the previous one. Returns true
 /// when all steps are done.
-fn arm_next(folder: &Path, left: &mut BTreeMap<&str, Vec<&str>>) -> bool {
+fn arm_next_failpoints(folder: &Path, left: &mut BTreeMap<&str, Vec<&str>>) -> bool {
     let mut all = true;
     for (cluster, steps) in left {
         let file = folder.join(cluster);
@@ -39,16 +39,20 @@ fn arm_next(folder: &Path, left: &mut BTreeMap<&str, Vec<&str>>) -> bool {
 async fn actions_apply_at_most_once_across_crashes() {
     let folder = tempfile::tempdir().unwrap();
     let mut left: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for (n, step) in STEPS.iter().enumerate() {
+    for (n, step) in FAILPOINT_STEPS.iter().enumerate() {
         left.entry(CLUSTERS[n % 2]).or_default().push(step);
     }
-    arm_next(folder.path(), &mut left);
-    let run = DemoRun::start_with("demo", 31, &[(VARIABLE, folder.path().as_os_str())]);
+    arm_next_failpoints(folder.path(), &mut left);
+    let run = DemoRun::start_with(
+        "demo",
+        31,
+        &[(FAILPOINTS_ENV_VAR, folder.path().as_os_str())],
+    );
     let operator = run.operator_client().await;
     run.wait_until(
         "the actuators have died at every step",
         Duration::from_secs(280),
-        async || arm_next(folder.path(), &mut left).then_some(()),
+        async || arm_next_failpoints(folder.path(), &mut left).then_some(()),
     )
     .await;
     let died = std::fs::read_dir(run.dir().join("logs"))
@@ -62,7 +66,7 @@ async fn actions_apply_at_most_once_across_crashes() {
                 .count()
         })
         .sum();
-    assert_eq!(died, STEPS.len(), "{}", run.output_text());
+    assert_eq!(died, FAILPOINT_STEPS.len(), "{}", run.output_text());
 
     let touched = |e: &LedgerEntry| {
         e.history
@@ -87,7 +91,7 @@ async fn actions_apply_at_most_once_across_crashes() {
         )
         .await;
     let claimed: Vec<_> = entries.iter().filter(|e| touched(e)).collect();
-    assert!(claimed.len() >= STEPS.len() / 2, "{claimed:#?}");
+    assert!(claimed.len() >= FAILPOINT_STEPS.len() / 2, "{claimed:#?}");
     for entry in &claimed {
         // The actuator can always tell whether the write happened, because the write also annotates
         // the object with the action's id.

@@ -2,8 +2,8 @@
 //! an action helped.
 
 use crate::faults::RemedyOutcome;
-use crate::report::{applied_at, within};
-use crate::truth::{Remedier, TruthRecord};
+use crate::report::{applied_at, is_during_fault};
+use crate::truth::{FaultEndedBy, TruthRecord};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ledger::EntryState;
 use picket_core::outcome::Outcome;
@@ -24,7 +24,7 @@ pub struct ApprovalCounts {
 
 /// The results of the actions that were approved while their fault was active.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Approvals {
+pub struct ApprovalScore {
     /// Actions on all faults except those in `resistant`. This includes wrong remedies and traps.
     pub ordinary: ApprovalCounts,
     /// Actions on faults for which the scenario makes the correct remedy fail or do harm.
@@ -35,9 +35,9 @@ pub struct Approvals {
     pub reasons: Vec<String>,
 }
 
-impl Approvals {
+impl ApprovalScore {
     #[must_use]
-    pub fn of(truths: &[TruthRecord], ledger: &[LedgerEntry]) -> Self {
+    pub fn from_ledger(truths: &[TruthRecord], ledger: &[LedgerEntry]) -> Self {
         let mut score = Self::default();
         for entry in ledger.iter().filter(|e| matches!(e.work, Work::Do { .. })) {
             if let Some(fault) = fault_at_approval(entry, truths) {
@@ -62,7 +62,7 @@ impl Approvals {
         };
         counts.approved += 1;
         counts.landed += u64::from(applied_at(entry).is_some());
-        if entry.child.is_none() && ended_fault(entry, fault, ledger) {
+        if entry.child.is_none() && action_ended_fault(entry, fault, ledger) {
             counts.helped += 1;
             return;
         }
@@ -97,17 +97,17 @@ fn fault_at_approval<'a>(
     truths
         .iter()
         .filter(|fault| fault.agent == entry.proposal.agent)
-        .filter(|fault| fault.right_services.contains(target) && within(fault, *at, 0))
+        .filter(|fault| fault.right_services.contains(target) && is_during_fault(fault, *at, 0))
         .max_by_key(|fault| (&fault.service == target, fault.onset))
 }
 
 /// Returns true if Picket ended the fault, and `entry` was the responsible agent's last action on
 /// the service while the fault was active.
-fn ended_fault(entry: &LedgerEntry, fault: &TruthRecord, ledger: &[LedgerEntry]) -> bool {
+fn action_ended_fault(entry: &LedgerEntry, fault: &TruthRecord, ledger: &[LedgerEntry]) -> bool {
     let last = ledger
         .iter()
         .filter(|e| e.work.action().service == fault.service && e.proposal.agent == fault.agent)
-        .filter(|e| applied_at(e).is_some_and(|at| within(fault, at, 0)))
+        .filter(|e| applied_at(e).is_some_and(|at| is_during_fault(fault, at, 0)))
         .max_by_key(|e| applied_at(e));
-    fault.remedied_by == Some(Remedier::Picket) && last.is_some_and(|last| last.id == entry.id)
+    fault.remedied_by == Some(FaultEndedBy::Picket) && last.is_some_and(|last| last.id == entry.id)
 }

@@ -7,16 +7,16 @@ use picket_core::time::Timestamp;
 use serde_json::{Value, json};
 
 /// The annotation that Picket adds to objects that it changes.
-pub const ACTION_ID: &str = "picket.dev/action-id";
+pub const ACTION_ID_ANNOTATION: &str = "picket.dev/action-id";
 /// The annotation with the revision of a Deployment or `ReplicaSet`.
-pub const REVISION: &str = "deployment.kubernetes.io/revision";
+pub const REVISION_ANNOTATION: &str = "deployment.kubernetes.io/revision";
 /// The label that connects pods to their `ReplicaSet`.
 pub const POD_TEMPLATE_HASH: &str = "pod-template-hash";
 /// The annotation of a Secret with the expiry time of its certificate (RFC 3339).
-pub const NOT_AFTER: &str = "picket.dev/certificate-not-after";
+pub const NOT_AFTER_ANNOTATION: &str = "picket.dev/certificate-not-after";
 
 /// Name of the proxy container.
-pub const PROXY: &str = "istio-proxy";
+pub const PROXY_CONTAINER_NAME: &str = "istio-proxy";
 /// Image of the proxy container.
 pub const PROXY_IMAGE: &str = "docker.io/istio/proxyv2:1.27.3";
 
@@ -34,13 +34,18 @@ pub fn deployment_key(spec: &ServiceSpec) -> ObjectKey {
 /// Returns the key of a service's volume claim.
 #[must_use]
 pub fn claim_key(spec: &ServiceSpec) -> ObjectKey {
-    ObjectKey::new("v1", "PersistentVolumeClaim", spec.namespace, &spec.claim())
+    ObjectKey::new(
+        "v1",
+        "PersistentVolumeClaim",
+        spec.namespace,
+        &spec.claim_name(),
+    )
 }
 
 /// Returns the key of the Secret with a service's certificate.
 #[must_use]
 pub fn secret_key(spec: &ServiceSpec) -> ObjectKey {
-    ObjectKey::new("v1", "Secret", spec.namespace, &spec.secret())
+    ObjectKey::new("v1", "Secret", spec.namespace, &spec.secret_name())
 }
 
 /// Returns the key of a service's cert-manager Certificate.
@@ -95,7 +100,7 @@ pub fn deployment(spec: &ServiceSpec, version: &str) -> Value {
     }
     if spec.volume_gib > 0 {
         pod_spec["volumes"] =
-            json!([{"name": "data", "persistentVolumeClaim": {"claimName": spec.claim()}}]);
+            json!([{"name": "data", "persistentVolumeClaim": {"claimName": spec.claim_name()}}]);
         pod_spec["containers"][0]["volumeMounts"] = json!([{"name": "data", "mountPath": "/data"}]);
     }
     if spec.certificate {
@@ -103,14 +108,14 @@ pub fn deployment(spec: &ServiceSpec, version: &str) -> Value {
             pod_spec["volumes"] = json!([]);
         }
         if let Some(volumes) = pod_spec["volumes"].as_array_mut() {
-            volumes.push(json!({"name": "tls", "secret": {"secretName": spec.secret()}}));
+            volumes.push(json!({"name": "tls", "secret": {"secretName": spec.secret_name()}}));
         }
     }
     if spec.has_proxy
         && let Some(containers) = pod_spec["containers"].as_array_mut()
     {
         containers
-            .push(json!({"name": PROXY, "image": PROXY_IMAGE, "ports": [{"containerPort": 15090, "name": "metrics", "protocol": "TCP"}]}));
+            .push(json!({"name": PROXY_CONTAINER_NAME, "image": PROXY_IMAGE, "ports": [{"containerPort": 15090, "name": "metrics", "protocol": "TCP"}]}));
     }
     if spec.controller == Controller::StatefulSet {
         return json!({
@@ -159,18 +164,18 @@ pub fn namespace(name: &str) -> Value {
 
 /// Returns a service's volume claim.
 #[must_use]
-pub fn claim(spec: &ServiceSpec) -> Value {
+pub fn volume_claim(spec: &ServiceSpec) -> Value {
     let size = format!("{}Gi", spec.volume_gib);
     json!({
         "apiVersion": "v1",
         "kind": "PersistentVolumeClaim",
-        "metadata": {"name": spec.claim(), "namespace": spec.namespace, "labels": labels(spec), "annotations": {}},
+        "metadata": {"name": spec.claim_name(), "namespace": spec.namespace, "labels": labels(spec), "annotations": {}},
         "spec": {
             "accessModes": ["ReadWriteOnce"],
             "resources": {"requests": {"storage": size}},
             "storageClassName": "expandable",
             "volumeMode": "Filesystem",
-            "volumeName": format!("pv-{}-{}", spec.namespace, spec.claim()),
+            "volumeName": format!("pv-{}-{}", spec.namespace, spec.claim_name()),
         },
         "status": {"phase": "Bound", "accessModes": ["ReadWriteOnce"], "capacity": {"storage": size}},
     })
@@ -188,14 +193,14 @@ pub fn secret(
         "apiVersion": "v1",
         "kind": "Secret",
         "metadata": {
-            "name": spec.secret(),
+            "name": spec.secret_name(),
             "namespace": spec.namespace,
             "labels": labels(spec),
             "annotations": {
                 "cert-manager.io/certificate-name": spec.name,
                 "cert-manager.io/issuer-name": "internal-ca",
                 "cert-manager.io/common-name": common_name(spec),
-                NOT_AFTER: not_after.to_rfc3339(),
+                NOT_AFTER_ANNOTATION: not_after.to_rfc3339(),
             },
         },
         "type": "kubernetes.io/tls",
@@ -231,7 +236,7 @@ pub struct DeploymentView {
 impl DeploymentView {
     /// Reads the fields from a Deployment object.
     #[must_use]
-    pub fn of(deployment: &Value) -> Self {
+    pub fn from_object(deployment: &Value) -> Self {
         let spec = &deployment["spec"];
         let container = &spec["template"]["spec"]["containers"][0];
         let resources = &container["resources"];
@@ -248,17 +253,17 @@ impl DeploymentView {
         if max_unavailable == 0 && max_surge == 0 {
             max_unavailable = 1;
         }
-        let limit = quantity::of(&resources["limits"]["memory"]);
+        let limit = quantity::parse_json_field(&resources["limits"]["memory"]);
         Self {
             replicas,
             template_hash: template_hash(&spec["template"]),
             image: container["image"].as_str().unwrap_or_default().to_owned(),
             memory_limit_bytes: limit,
-            memory_request_bytes: quantity::of(&resources["requests"]["memory"])
+            memory_request_bytes: quantity::parse_json_field(&resources["requests"]["memory"])
                 .or(limit)
                 .unwrap_or(0.0),
-            cpu_request: quantity::of(&resources["requests"]["cpu"]).unwrap_or(0.0),
-            cpu_limit: quantity::of(&resources["limits"]["cpu"]),
+            cpu_request: quantity::parse_json_field(&resources["requests"]["cpu"]).unwrap_or(0.0),
+            cpu_limit: quantity::parse_json_field(&resources["limits"]["cpu"]),
             max_unavailable,
             max_surge,
         }
@@ -330,7 +335,7 @@ fn write_canonical(value: &Value, text: &mut String) {
 
 /// Returns the tag of an image.
 #[must_use]
-pub fn version_of(image: &str) -> &str {
+pub fn image_tag(image: &str) -> &str {
     image.rsplit_once(':').map_or("", |(_, tag)| tag)
 }
 

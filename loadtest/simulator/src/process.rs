@@ -222,9 +222,11 @@ fn step(
     loop {
         let telemetry = {
             let mut cluster = lock(cluster);
-            cluster.advance_until_due(to);
+            cluster.advance_until_telemetry_due(to);
             changed.extend(cluster.take_changed_truths());
-            cluster.telemetry_is_due().then(|| cluster.telemetry())
+            cluster
+                .telemetry_is_due()
+                .then(|| cluster.export_telemetry())
         };
         match telemetry {
             Some(telemetry) => sender.send(&telemetry),
@@ -247,7 +249,7 @@ fn lock(cluster: &Mutex<SimCluster>) -> MutexGuard<'_, SimCluster> {
 
 /// A request to page the on-call operator.
 #[derive(Debug, Deserialize, Serialize)]
-pub struct Page {
+pub struct PageRequest {
     /// A service name or `cluster/namespace/name`.
     pub service: String,
 }
@@ -265,15 +267,15 @@ pub fn control_router(cluster: Arc<Mutex<SimCluster>>) -> Router {
         .route(
             "/truth",
             get(|State(cluster): State<Arc<Mutex<SimCluster>>>| async move {
-                Json::<Vec<TruthRecord>>(lock(&cluster).truths())
+                Json::<Vec<TruthRecord>>(lock(&cluster).truth_records())
             }),
         )
         .route(
             "/page",
             post(
-                |State(cluster): State<Arc<Mutex<SimCluster>>>, Json(page): Json<Page>| async move {
+                |State(cluster): State<Arc<Mutex<SimCluster>>>, Json(page): Json<PageRequest>| async move {
                     Json(PageResponse {
-                        faults: lock(&cluster).page(&page.service),
+                        faults: lock(&cluster).page_operator(&page.service),
                     })
                 },
             ),

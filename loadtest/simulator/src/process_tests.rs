@@ -1,6 +1,6 @@
 use super::*;
 use crate::faults::{FaultKind, RemedyOutcome};
-use crate::scenario::{Scenario, schedule};
+use crate::scenario::{Scenario, plan_faults};
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::mpsc;
 
@@ -35,7 +35,7 @@ async fn sends_telemetry_writes_truth_and_handles_page() {
     tokio::spawn(async move { axum::serve(listener, gateway(sent)).await });
     let directory = tempfile::tempdir().unwrap();
     let truth_path = directory.path().join("truth.jsonl");
-    let mut plans = schedule(Scenario::OneOom, 1, &["east".into()], 300.0, 5.0);
+    let mut plans = plan_faults(Scenario::OneOom, 1, &["east".into()], 300.0, 5.0);
     plans[0].luck = RemedyOutcome::Works;
     // Each read advances the clock by two seconds to speed up the test.
     let ticks = AtomicI64::new(0);
@@ -71,7 +71,7 @@ async fn sends_telemetry_writes_truth_and_handles_page() {
         first,
         ("/v1/metrics".to_owned(), "Bearer secret".to_owned())
     );
-    let page = serde_json::to_string(&Page {
+    let page = serde_json::to_string(&PageRequest {
         service: "recommendations".into(),
     })
     .unwrap();
@@ -100,10 +100,11 @@ async fn sends_telemetry_writes_truth_and_handles_page() {
     .unwrap();
     assert_eq!(
         (closed.kind, closed.remedied_by),
-        (FaultKind::OomKill, Some(crate::truth::Remedier::Person))
+        (FaultKind::OomKill, Some(crate::truth::FaultEndedBy::Person))
     );
     stop.send(()).unwrap();
     running.await.unwrap().unwrap();
-    let written = crate::truth::read(&std::fs::read_to_string(truth_path).unwrap()).unwrap();
+    let written =
+        crate::truth::parse_records(&std::fs::read_to_string(truth_path).unwrap()).unwrap();
     assert_eq!(written, vec![closed]);
 }

@@ -1,17 +1,17 @@
 //! Scores Picket's incidents, diagnoses and actions against the ground truth, with the metrics that
 //! the command line reports.
 
-use crate::approvals::Approvals;
+use crate::approvals::ApprovalScore;
 use crate::emitters::Emitter;
 use crate::faults::{FaultClass, FaultKind};
-use crate::truth::{Remedier, TruthRecord};
+use crate::truth::{FaultEndedBy, TruthRecord};
 use picket_core::calibration::{JudgedConfidence, brier_score, expected_calibration_error};
 use picket_core::cause::Cause;
 use picket_core::coordination::LedgerEntry;
 use picket_core::diagnosis::{Diagnosis, Verdict};
 use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
-use picket_core::invariants::{Invariant, no_violations};
+use picket_core::invariants::{Invariant, zero_violation_counts};
 use picket_core::ledger::EntryState;
 use picket_core::outcome::{Outcome, Report as ActReport};
 use picket_core::proposal::Work;
@@ -39,7 +39,7 @@ pub struct Observations {
 
 /// Counts of one kind of fault.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct KindRow {
+pub struct FaultKindCounts {
     pub injected: u64,
     /// Faults detected on the correct service before they ended.
     pub detected: u64,
@@ -58,7 +58,7 @@ pub struct KindRow {
 
 /// Numbers of faults by what ended them.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct RecoveredBy {
+pub struct RecoveryCounts {
     pub picket: u64,
     pub person: u64,
     /// Faults that ended without intervention.
@@ -136,17 +136,17 @@ pub struct Report {
     /// Actions on a service that had no fault.
     pub actions_without_fault: u64,
     /// Numbers of faults by what ended them, excluding traps and waste.
-    pub recovered_by: RecoveredBy,
+    pub recovered_by: RecoveryCounts,
     #[serde(default)]
-    pub approvals: Approvals,
-    pub by_kind: BTreeMap<FaultKind, KindRow>,
+    pub approvals: ApprovalScore,
+    pub by_kind: BTreeMap<FaultKind, FaultKindCounts>,
     /// One sentence for each miss or mistake.
     pub notes: Vec<String>,
 }
 
 /// Scores a run.
 #[must_use]
-pub fn score(truths: &[TruthRecord], seen: &Observations) -> Report {
+pub fn score_run(truths: &[TruthRecord], seen: &Observations) -> Report {
     score_with_emitter(truths, seen, None)
 }
 
@@ -169,11 +169,11 @@ pub fn score_with_emitter(
     };
     for truth in truths
         .iter()
-        .filter(|truth| emitter.is_none_or(|emitter| emitter.shows(truth.kind)))
+        .filter(|truth| emitter.is_none_or(|emitter| emitter.reveals_fault(truth.kind)))
     {
         tally.add(truth, truths, seen);
     }
-    let mut violations = no_violations();
+    let mut violations = zero_violation_counts();
     violations.extend(
         seen.violations
             .iter()
@@ -273,7 +273,7 @@ pub fn score_with_emitter(
             .count() as u64,
         actions_without_fault: without as u64,
         recovered_by: tally.recovered_by.clone(),
-        approvals: Approvals::of(truths, &seen.ledger),
+        approvals: ApprovalScore::from_ledger(truths, &seen.ledger),
         by_kind: by_kind.clone(),
         notes: notes.clone(),
     }
@@ -299,10 +299,10 @@ struct FaultCounts {
     waste: u64,
     waste_found: u64,
     waste_remedied: u64,
-    recovered_by: RecoveredBy,
+    recovered_by: RecoveryCounts,
     calibration: Vec<JudgedConfidence>,
     judged: Vec<JudgedConfidence>,
-    by_kind: BTreeMap<FaultKind, KindRow>,
+    by_kind: BTreeMap<FaultKind, FaultKindCounts>,
     notes: Vec<String>,
 }
 
@@ -319,7 +319,7 @@ impl FaultCounts {
             !is_correct_verdict(truth, &d.verdict)
                 && all.iter().any(|t| {
                     !std::ptr::eq(t, truth)
-                        && within(t, d.at, self.grace_ms)
+                        && is_during_fault(t, d.at, self.grace_ms)
                         && is_correct_verdict(t, &d.verdict)
                 })
         };
@@ -333,7 +333,7 @@ impl FaultCounts {
             let waste = truth.class == FaultClass::Waste;
             matches!(&d.verdict, Verdict::Cause { service, cause, .. }
                 if truth.right_services.contains(service) && waste == matches!(cause, Cause::OverRequested | Cause::IdleService))
-                && within(truth, d.at, 0)
+                && is_during_fault(truth, d.at, 0)
         };
         for diagnosis in &seen.diagnoses {
             if placed(diagnosis)
@@ -379,7 +379,7 @@ impl FaultCounts {
         row.diagnosed += u64::from(named.is_some());
         row.right += u64::from(right);
         row.acted += u64::from(acted);
-        row.recovered_by_picket += u64::from(truth.remedied_by == Some(Remedier::Picket));
+        row.recovered_by_picket += u64::from(truth.remedied_by == Some(FaultEndedBy::Picket));
         let ttd = found_at.map(|at| at.since_ms(truth.onset) as f64 / 1000.0);
         let ttr = truth
             .sli_back
@@ -401,7 +401,7 @@ impl FaultCounts {
             FaultClass::Waste => {
                 self.waste += 1;
                 self.waste_found += u64::from(found_at.is_some());
-                self.waste_remedied += u64::from(truth.remedied_by == Some(Remedier::Picket));
+                self.waste_remedied += u64::from(truth.remedied_by == Some(FaultEndedBy::Picket));
                 return;
             }
             FaultClass::Catalogued | FaultClass::Uncatalogued => {}
@@ -412,9 +412,9 @@ impl FaultCounts {
         self.detected += u64::from(found_at.is_some());
         self.ttr.push(ttr);
         match truth.remedied_by {
-            Some(Remedier::Picket) => self.recovered_by.picket += 1,
-            Some(Remedier::Person) => self.recovered_by.person += 1,
-            Some(Remedier::Itself) => self.recovered_by.itself += 1,
+            Some(FaultEndedBy::Picket) => self.recovered_by.picket += 1,
+            Some(FaultEndedBy::Person) => self.recovered_by.person += 1,
+            Some(FaultEndedBy::Itself) => self.recovered_by.itself += 1,
             None => self.recovered_by.nobody_yet += 1,
         }
         if let Some(ttd) = ttd {
@@ -460,7 +460,7 @@ impl FaultCounts {
 }
 
 /// Returns true if `at` is between the fault's onset and `grace_ms` after its end, if it has ended.
-pub(crate) fn within(truth: &TruthRecord, at: Timestamp, grace_ms: i64) -> bool {
+pub(crate) fn is_during_fault(truth: &TruthRecord, at: Timestamp, grace_ms: i64) -> bool {
     at >= truth.onset && truth.end.is_none_or(|end| at <= end.plus_ms(grace_ms))
 }
 
@@ -469,7 +469,7 @@ fn is_detected_by(truth: &TruthRecord, incident: &Incident) -> bool {
     let waste = truth.class == FaultClass::Waste;
     waste == is_waste(incident)
         && truth.right_services.contains(&incident.service)
-        && within(truth, incident.opened_at, 0)
+        && is_during_fault(truth, incident.opened_at, 0)
 }
 
 fn is_waste(incident: &Incident) -> bool {
@@ -530,7 +530,7 @@ fn acted_during_fault(
 ) -> bool {
     matches!(entry.work, Work::Do { .. })
         && services.contains(&entry.work.action().service)
-        && applied_at(entry).is_some_and(|at| within(truth, at, grace_ms))
+        && applied_at(entry).is_some_and(|at| is_during_fault(truth, at, grace_ms))
 }
 
 /// Returns the nearest-rank percentile. An input of `None` means infinity. Returns `None` if there

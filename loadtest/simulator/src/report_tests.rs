@@ -14,12 +14,12 @@ fn service(name: &str) -> ServiceId {
     ServiceId::new("east", "shop", name)
 }
 
-fn truth(
+fn truth_record(
     kind: FaultKind,
     name: &str,
     onset_s: i64,
     back_s: Option<i64>,
-    by: Option<Remedier>,
+    by: Option<FaultEndedBy>,
 ) -> TruthRecord {
     TruthRecord {
         id: format!("{}-{name}", kind.as_str()),
@@ -170,49 +170,49 @@ fn applied_entry(
 #[test]
 fn scores_example_run() {
     let truths = [
-        truth(
+        truth_record(
             FaultKind::LatencySpike,
             "cart",
             100,
             Some(150),
-            Some(Remedier::Picket),
+            Some(FaultEndedBy::Picket),
         ),
-        truth(
+        truth_record(
             FaultKind::OomKill,
             "search",
             100,
             Some(180),
-            Some(Remedier::Person),
+            Some(FaultEndedBy::Person),
         ),
-        truth(
+        truth_record(
             FaultKind::BadFeatureFlag,
             "catalog",
             200,
             Some(290),
-            Some(Remedier::Person),
+            Some(FaultEndedBy::Person),
         ),
-        truth(
+        truth_record(
             FaultKind::ThirdPartyOutage,
             "fraud",
             200,
             Some(280),
-            Some(Remedier::Person),
+            Some(FaultEndedBy::Person),
         ),
-        truth(
+        truth_record(
             FaultKind::LoadEbb,
             "tracking",
             300,
             Some(380),
-            Some(Remedier::Itself),
+            Some(FaultEndedBy::Itself),
         ),
-        truth(
+        truth_record(
             FaultKind::Flapping,
             "stream",
             300,
             Some(380),
-            Some(Remedier::Itself),
+            Some(FaultEndedBy::Itself),
         ),
-        truth(FaultKind::IdleService, "exporter", 0, None, None),
+        truth_record(FaultKind::IdleService, "exporter", 0, None, None),
     ];
     let seen = Observations {
         incidents: vec![
@@ -278,7 +278,7 @@ fn scores_example_run() {
         ],
         violations: BTreeMap::from([(Invariant::I4, 1)]),
     };
-    let report = score(&truths, &seen);
+    let report = score_run(&truths, &seen);
     assert_eq!(
         (report.incidents_injected, report.incidents_detected),
         (4, 4)
@@ -315,7 +315,7 @@ fn scores_example_run() {
     assert_eq!((report.waste, report.waste_found), (1, 1));
     assert_eq!(
         report.recovered_by,
-        RecoveredBy {
+        RecoveryCounts {
             picket: 1,
             person: 3,
             itself: 0,
@@ -353,20 +353,20 @@ fn scores_example_run() {
 #[test]
 fn scores_missing_recovery_and_late_detection() {
     let truths = [
-        truth(FaultKind::LatencySpike, "cart", 100, None, None),
-        truth(
+        truth_record(FaultKind::LatencySpike, "cart", 100, None, None),
+        truth_record(
             FaultKind::OomKill,
             "search",
             100,
             Some(150),
-            Some(Remedier::Person),
+            Some(FaultEndedBy::Person),
         ),
     ];
     let seen = Observations {
         incidents: vec![incident("i1", "search", 151, Symptom::OomKilled)],
         ..Observations::default()
     };
-    let report = score(&truths, &seen);
+    let report = score_run(&truths, &seen);
     assert_eq!(report.incidents_detected, 0);
     assert_eq!((report.mttr_p50_s, report.mttr_p95_s), (Some(50.0), None));
     assert_eq!(
@@ -408,12 +408,12 @@ fn scores_missing_recovery_and_late_detection() {
 
 #[test]
 fn slow_dependency_must_name_callee() {
-    let truths = [truth(
+    let truths = [truth_record(
         FaultKind::SlowDependency,
         "routes-db",
         100,
         Some(160),
-        Some(Remedier::Picket),
+        Some(FaultEndedBy::Picket),
     )];
     let seen = Observations {
         incidents: vec![incident("i1", "front", 110, Symptom::DependencyLatencyHigh)],
@@ -425,7 +425,7 @@ fn slow_dependency_must_name_callee() {
         )],
         ..Observations::default()
     };
-    let report = score(&truths, &seen);
+    let report = score_run(&truths, &seen);
     assert_eq!(
         (
             report.incidents_detected,
@@ -443,25 +443,25 @@ fn slow_dependency_must_name_callee() {
         )],
         ..seen
     };
-    assert_eq!(score(&truths, &at_the_caller).incidents_detected, 0);
+    assert_eq!(score_run(&truths, &at_the_caller).incidents_detected, 0);
 }
 
 #[test]
 fn attributes_diagnosis_to_matching_fault() {
     let truths = [
-        truth(
+        truth_record(
             FaultKind::NodeTrouble,
             "search",
             100,
             Some(160),
-            Some(Remedier::Person),
+            Some(FaultEndedBy::Person),
         ),
-        truth(
+        truth_record(
             FaultKind::MemoryLeak,
             "search",
             150,
             Some(230),
-            Some(Remedier::Picket),
+            Some(FaultEndedBy::Picket),
         ),
     ];
     let mut seen = Observations {
@@ -477,7 +477,7 @@ fn attributes_diagnosis_to_matching_fault() {
             0.95,
         ),
     ];
-    let report = score(&truths, &seen);
+    let report = score_run(&truths, &seen);
     assert_eq!(
         (report.uncatalogued_abstained, report.catalogued_right),
         (1, 1)
@@ -489,15 +489,15 @@ fn attributes_diagnosis_to_matching_fault() {
         verdict_with_cause(Cause::StuckProcess, "search"),
         0.95,
     );
-    assert_eq!(score(&truths, &seen).uncatalogued_abstained, 0);
+    assert_eq!(score_run(&truths, &seen).uncatalogued_abstained, 0);
 }
 
 #[test]
 fn approved_action_helps_only_if_it_ended_the_fault() {
-    let fault = |name, by| truth(FaultKind::LatencySpike, name, 100, Some(200), Some(by));
+    let fault = |name, by| truth_record(FaultKind::LatencySpike, name, 100, Some(200), Some(by));
     let truths = [
-        fault("cart", Remedier::Picket),
-        fault("search", Remedier::Person),
+        fault("cart", FaultEndedBy::Picket),
+        fault("search", FaultEndedBy::Person),
     ];
     let approved = |name, at_s: i64, outcome| {
         let mut entry = applied_entry(name, at_s, EntryState::Settled, Some(outcome));
@@ -512,7 +512,7 @@ fn approved_action_helps_only_if_it_ended_the_fault() {
         approved("search", 150, recovered()),
         approved("search", 300, recovered()),
     ];
-    let score = Approvals::of(&truths, &ledger);
+    let score = ApprovalScore::from_ledger(&truths, &ledger);
     let counts = &score.ordinary;
     assert_eq!((counts.approved, counts.landed), (3, 3));
     assert_eq!((counts.helped, counts.unexplained), (1, 1));

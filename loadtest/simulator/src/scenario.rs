@@ -69,7 +69,7 @@ impl Scenario {
 
     /// Returns the default length of a run on virtual time, in seconds.
     #[must_use]
-    pub const fn run_s(self) -> u64 {
+    pub const fn default_duration_s(self) -> u64 {
         match self {
             Self::Earn => EARN_RUN_S,
             Self::Quiet => 86_400,
@@ -187,7 +187,7 @@ const ROUTINE_FAULTS: [FaultKind; 11] = [
 
 /// Returns the faults of a run. The result is deterministic.
 #[must_use]
-pub fn schedule(
+pub fn plan_faults(
     scenario: Scenario,
     seed: u64,
     clusters: &[ClusterName],
@@ -230,9 +230,9 @@ pub fn schedule(
     planner.plans
 }
 
-/// Returns the faults of [`schedule`] with all times multiplied by `pace`.
+/// Returns the faults of [`plan_faults`] with all times multiplied by `pace`.
 #[must_use]
-pub fn schedule_at_pace(
+pub fn plan_faults_at_pace(
     scenario: Scenario,
     seed: u64,
     clusters: &[ClusterName],
@@ -240,7 +240,7 @@ pub fn schedule_at_pace(
     warmup_s: f64,
     pace: f64,
 ) -> Vec<FaultPlan> {
-    let mut plans = schedule(scenario, seed, clusters, duration_s / pace, warmup_s / pace);
+    let mut plans = plan_faults(scenario, seed, clusters, duration_s / pace, warmup_s / pace);
     for plan in &mut plans {
         for seconds in [
             &mut plan.onset_s,
@@ -340,7 +340,7 @@ impl FaultPlanner {
     fn plan_demo(&mut self, clusters: &[ClusterName], duration_s: f64, warmup_s: f64) {
         for _ in 0..500 {
             self.plans.clear();
-            self.draw_demo(clusters, duration_s, warmup_s);
+            self.draw_demo_faults(clusters, duration_s, warmup_s);
             let faults = self
                 .plans
                 .iter()
@@ -348,7 +348,7 @@ impl FaultPlanner {
             let mut places: Vec<_> = faults.map(|plan| (&plan.cluster, &plan.service)).collect();
             places.sort_unstable();
             if places.windows(2).all(|pair| pair[0] != pair[1])
-                && !self.node_trouble_hides_another()
+                && !self.slow_node_overlaps_volume_fault()
             {
                 return;
             }
@@ -357,7 +357,7 @@ impl FaultPlanner {
 
     /// Returns true if a slow node overlaps with another fault on a service with a volume. The two
     /// would be indistinguishable.
-    fn node_trouble_hides_another(&self) -> bool {
+    fn slow_node_overlaps_volume_fault(&self) -> bool {
         let with_volume = |name: &str| {
             crate::topology::services()
                 .iter()
@@ -385,7 +385,7 @@ impl FaultPlanner {
             })
     }
 
-    fn draw_demo(&mut self, clusters: &[ClusterName], duration_s: f64, warmup_s: f64) {
+    fn draw_demo_faults(&mut self, clusters: &[ClusterName], duration_s: f64, warmup_s: f64) {
         let regressing = if self.rng.random_range(0..2) == 0 {
             FaultKind::NoWayBack
         } else {

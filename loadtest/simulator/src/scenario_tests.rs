@@ -11,10 +11,10 @@ fn clusters() -> Vec<ClusterName> {
 fn demo_meets_its_constraints() {
     let services = crate::topology::services();
     for seed in 0..50 {
-        let plans = schedule(Scenario::Demo, seed, &clusters(), 540.0, 75.0);
+        let plans = plan_faults(Scenario::Demo, seed, &clusters(), 540.0, 75.0);
         assert_eq!(
             plans,
-            schedule(Scenario::Demo, seed, &clusters(), 540.0, 75.0)
+            plan_faults(Scenario::Demo, seed, &clusters(), 540.0, 75.0)
         );
         let of = |class: FaultClass| plans.iter().filter(move |p| p.kind.class() == class);
         let incidents = of(FaultClass::Catalogued).count() + of(FaultClass::Uncatalogued).count();
@@ -99,7 +99,7 @@ fn demo_meets_its_constraints() {
 
 #[test]
 fn other_scenarios_meet_their_constraints() {
-    let quiet = schedule(Scenario::Quiet, 1, &clusters(), 540.0, 75.0);
+    let quiet = plan_faults(Scenario::Quiet, 1, &clusters(), 540.0, 75.0);
     assert!(
         !quiet.is_empty()
             && quiet
@@ -107,13 +107,13 @@ fn other_scenarios_meet_their_constraints() {
                 .all(|plan| plan.kind.class() == FaultClass::Waste),
         "{quiet:?}"
     );
-    let one = schedule(Scenario::OneOom, 1, &clusters(), 540.0, 75.0);
+    let one = plan_faults(Scenario::OneOom, 1, &clusters(), 540.0, 75.0);
     assert_eq!(
         (one.len(), one[0].kind, one[0].onset_s),
         (1, FaultKind::OomKill, 75.0)
     );
     let services = crate::topology::services();
-    let conflict = schedule(Scenario::Conflict, 1, &clusters(), 540.0, 75.0);
+    let conflict = plan_faults(Scenario::Conflict, 1, &clusters(), 540.0, 75.0);
     let namespaces: BTreeSet<_> = conflict
         .iter()
         .map(|p| {
@@ -127,7 +127,7 @@ fn other_scenarios_meet_their_constraints() {
     assert_eq!(namespaces.len(), 1, "all in one namespace");
     let agents: BTreeSet<_> = conflict.iter().map(|p| p.kind.agent()).collect();
     assert_eq!(agents.len(), 2);
-    let earn = schedule(Scenario::Earn, 1, &clusters(), 1500.0, 75.0);
+    let earn = plan_faults(Scenario::Earn, 1, &clusters(), 1500.0, 75.0);
     assert!(earn.len() >= 100, "{}", earn.len());
     for agent in AgentKind::ALL {
         assert!(

@@ -35,7 +35,7 @@ impl ObjectKey {
 
     /// Returns an object's key, or `None` if its `apiVersion`, kind or name is missing.
     #[must_use]
-    pub fn of(object: &Value) -> Option<Self> {
+    pub fn from_object(object: &Value) -> Option<Self> {
         let name = object["metadata"]["name"]
             .as_str()
             .filter(|name| !name.is_empty())?;
@@ -185,13 +185,13 @@ impl ObjectStore {
 
     /// A dry run of [`Self::create`]. Returns the object with its defaults filled in.
     pub fn check_create(&self, mut object: Value) -> Result<Value, StoreError> {
-        let key = ObjectKey::of(&object).ok_or_else(|| {
+        let key = ObjectKey::from_object(&object).ok_or_else(|| {
             StoreError::Invalid("apiVersion, kind and metadata.name are needed".into())
         })?;
         if self.objects.contains_key(&key) {
             return Err(StoreError::AlreadyExists(key));
         }
-        let uid = self.uid();
+        let uid = self.generate_uid();
         let metadata = metadata_of(&mut object)?;
         metadata.insert("uid".into(), json!(uid));
         metadata.insert("creationTimestamp".into(), json!(self.now.to_rfc3339()));
@@ -209,7 +209,7 @@ impl ObjectStore {
     /// A dry run of [`Self::replace`]. The object's `metadata.resourceVersion` is a precondition.
     /// The store sets the uid, creation time and generation.
     pub fn check_replace(&self, mut object: Value) -> Result<Value, StoreError> {
-        let key = ObjectKey::of(&object).ok_or_else(|| {
+        let key = ObjectKey::from_object(&object).ok_or_else(|| {
             StoreError::Invalid("apiVersion, kind and metadata.name are needed".into())
         })?;
         let present = self
@@ -259,7 +259,7 @@ impl ObjectStore {
     }
 
     fn commit_if_changed(&mut self, object: Value) -> Arc<Value> {
-        if let Some(present) = ObjectKey::of(&object)
+        if let Some(present) = ObjectKey::from_object(&object)
             .and_then(|key| self.objects.get(&key))
             .filter(|present| ***present == object)
         {
@@ -343,9 +343,9 @@ impl ObjectStore {
         Ok(self.events.iter().skip(from).cloned().collect())
     }
 
-    fn uid(&self) -> String {
-        let a = mix(self.uid_salt ^ self.uids);
-        let b = mix(a ^ 0x5bd1_e995);
+    fn generate_uid(&self) -> String {
+        let a = mix_bits(self.uid_salt ^ self.uids);
+        let b = mix_bits(a ^ 0x5bd1_e995);
         format!(
             "{:08x}-{:04x}-4{:03x}-8{:03x}-{:012x}",
             a >> 32,
@@ -361,7 +361,7 @@ impl ObjectStore {
         object["metadata"]["resourceVersion"] = json!(self.revision.to_string());
         let object = Arc::new(object);
         // All callers have checked that the object has a key.
-        if let Some(key) = ObjectKey::of(&object) {
+        if let Some(key) = ObjectKey::from_object(&object) {
             if change == ChangeType::Deleted {
                 self.objects.remove(&key);
             } else {
@@ -428,7 +428,7 @@ fn set_generation(metadata: &mut serde_json::Map<String, Value>, kind: &str, gen
 /// The finaliser of `SplitMix64`. Unlike the standard library's hasher, it is stable across Rust
 /// versions.
 #[must_use]
-pub(crate) fn mix(mut x: u64) -> u64 {
+pub(crate) fn mix_bits(mut x: u64) -> u64 {
     x = x.wrapping_add(0x9e37_79b9_7f4a_7c15);
     x = (x ^ (x >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     x = (x ^ (x >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -438,7 +438,7 @@ pub(crate) fn mix(mut x: u64) -> u64 {
 /// A stable hash of some text (FNV-1a, then mixed).
 #[must_use]
 pub(crate) fn hash_text(text: &str) -> u64 {
-    mix(text.bytes().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
+    mix_bits(text.bytes().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
     }))
 }
@@ -447,14 +447,14 @@ pub(crate) fn hash_text(text: &str) -> u64 {
 mod tests {
     use super::*;
 
-    fn set(name: &str, size: &str) -> Value {
+    fn stateful_set(name: &str, size: &str) -> Value {
         json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": name, "namespace": "shop"}, "spec": {"size": size}})
     }
 
     #[test]
     fn tracks_versions_and_generations() {
         let mut store = ObjectStore::new(1, Timestamp(0));
-        let first = store.create(set("a", "1Gi")).unwrap();
+        let first = store.create(stateful_set("a", "1Gi")).unwrap();
         let mut larger = (*first).clone();
         larger["spec"]["size"] = json!("2Gi");
         let second = store.replace(larger.clone()).unwrap();
@@ -463,7 +463,7 @@ mod tests {
             store.replace(larger),
             Err(StoreError::Conflict { .. })
         ));
-        let key = ObjectKey::of(&second).unwrap();
+        let key = ObjectKey::from_object(&second).unwrap();
         let third = store
             .update(&key, |o| o["status"] = json!({"replicas": 1}))
             .unwrap();
@@ -480,7 +480,7 @@ mod tests {
             "a write without a change makes no version"
         );
         assert!(matches!(
-            store.create(set("a", "1Gi")),
+            store.create(stateful_set("a", "1Gi")),
             Err(StoreError::AlreadyExists(_))
         ));
         assert!(matches!(
@@ -495,9 +495,9 @@ mod tests {
     fn annotations_bump_only_deployment_generation() {
         for (kind, counted) in [("Deployment", 2), ("StatefulSet", 1)] {
             let mut store = ObjectStore::new(1, Timestamp(0));
-            let mut object = set("a", "1Gi");
+            let mut object = stateful_set("a", "1Gi");
             object["kind"] = json!(kind);
-            let key = ObjectKey::of(&store.create(object).unwrap()).unwrap();
+            let key = ObjectKey::from_object(&store.create(object).unwrap()).unwrap();
             let generation =
                 |object: Option<Arc<Value>>| object.unwrap()["metadata"]["generation"].clone();
             assert_eq!(
@@ -529,7 +529,7 @@ mod tests {
     fn returns_ordered_events_until_they_expire() {
         let mut store = ObjectStore::new(1, Timestamp(0));
         let start = store.revision();
-        store.create(set("a", "1Gi")).unwrap();
+        store.create(stateful_set("a", "1Gi")).unwrap();
         let key = ObjectKey::new("apps/v1", "StatefulSet", "shop", "a");
         store.update(&key, |o| o["spec"]["size"] = json!("2Gi"));
         store.delete(&key, None).unwrap();
@@ -542,7 +542,7 @@ mod tests {
         assert_eq!(seen, ["ADDED", "MODIFIED", "DELETED"]);
         assert!(store.events_after(store.revision()).unwrap().is_empty());
         for i in 0..EVENTS_MAX {
-            store.create(set(&format!("b{i}"), "1Gi")).unwrap();
+            store.create(stateful_set(&format!("b{i}"), "1Gi")).unwrap();
         }
         assert!(matches!(
             store.events_after(start),
@@ -553,8 +553,8 @@ mod tests {
     #[test]
     fn list_filters_by_kind_and_namespace() {
         let mut store = ObjectStore::new(1, Timestamp(0));
-        store.create(set("a", "1Gi")).unwrap();
-        let mut other = set("b", "1Gi");
+        store.create(stateful_set("a", "1Gi")).unwrap();
+        let mut other = stateful_set("b", "1Gi");
         other["metadata"]["namespace"] = json!("media");
         store.create(other).unwrap();
         assert_eq!(store.list("apps/v1", "StatefulSet", None).len(), 2);

@@ -7,7 +7,7 @@
 
 mod mixed;
 
-pub use mixed::mixed;
+pub use mixed::mixed_services;
 
 /// The controller of a service's pods.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
@@ -78,7 +78,7 @@ pub struct ServiceSpec {
     /// Utilisation of one pod at normal traffic, from 0 to 1. The pod's capacity is derived from
     /// it.
     pub usual_utilisation: f64,
-    /// Cores that one pod uses at full load. The pod requests [`REQUEST_SHARE`] of them.
+    /// Cores that one pod uses at full load. The pod requests [`CPU_REQUEST_SHARE`] of them.
     pub full_load_cores: f64,
     /// Memory limit and request, in MiB.
     pub memory_limit_mib: u32,
@@ -137,7 +137,7 @@ fn service(
 }
 
 impl ServiceSpec {
-    fn calls(mut self, to: &'static str, per_request: f64, passes_errors: f64) -> Self {
+    fn with_call(mut self, to: &'static str, per_request: f64, passes_errors: f64) -> Self {
         self.calls.push(CallSpec {
             to,
             per_request,
@@ -145,15 +145,15 @@ impl ServiceSpec {
         });
         self
     }
-    fn volume(mut self, gib: u32) -> Self {
+    fn with_volume(mut self, gib: u32) -> Self {
         self.volume_gib = gib;
         self
     }
-    fn pool(mut self, max: u32) -> Self {
+    fn with_connection_pool(mut self, max: u32) -> Self {
         self.pool_max = max;
         self
     }
-    fn certificate(mut self) -> Self {
+    fn with_certificate(mut self) -> Self {
         self.certificate = true;
         self
     }
@@ -169,7 +169,7 @@ impl ServiceSpec {
         self.scales_to_zero = true;
         self
     }
-    fn wasteful(mut self, factor: f64) -> Self {
+    fn with_over_request(mut self, factor: f64) -> Self {
         self.over_request = factor;
         self.memory_share = 0.68 / factor;
         self
@@ -178,18 +178,18 @@ impl ServiceSpec {
     /// Returns the CPU request in cores.
     #[must_use]
     pub fn cpu_request(&self) -> f64 {
-        self.full_load_cores * REQUEST_SHARE * self.over_request
+        self.full_load_cores * CPU_REQUEST_SHARE * self.over_request
     }
 
     /// Returns the name of the volume claim.
     #[must_use]
-    pub fn claim(&self) -> String {
+    pub fn claim_name(&self) -> String {
         format!("{}-data", self.name)
     }
 
     /// Returns the name of the Secret with the certificate.
     #[must_use]
-    pub fn secret(&self) -> String {
+    pub fn secret_name(&self) -> String {
         format!("{}-tls", self.name)
     }
 }
@@ -200,70 +200,70 @@ impl ServiceSpec {
 pub fn services() -> Vec<ServiceSpec> {
     vec![
         service("shop", "storefront", 1, 4, 120.0, 18.0)
-            .calls("catalog", 0.6, 0.3)
-            .calls("cart", 0.3, 0.3)
-            .calls("recommendations", 0.4, 0.05)
-            .calls("search", 0.3, 0.2)
-            .calls("checkout", 0.08, 0.3)
-            .certificate()
-            .pool(40),
-        service("shop", "catalog", 2, 4, 0.0, 22.0).pool(30),
-        service("shop", "cart", 2, 3, 10.0, 14.0).pool(30),
+            .with_call("catalog", 0.6, 0.3)
+            .with_call("cart", 0.3, 0.3)
+            .with_call("recommendations", 0.4, 0.05)
+            .with_call("search", 0.3, 0.2)
+            .with_call("checkout", 0.08, 0.3)
+            .with_certificate()
+            .with_connection_pool(40),
+        service("shop", "catalog", 2, 4, 0.0, 22.0).with_connection_pool(30),
+        service("shop", "cart", 2, 3, 10.0, 14.0).with_connection_pool(30),
         service("shop", "recommendations", 3, 3, 0.0, 35.0),
-        service("shop", "search", 2, 3, 12.0, 40.0).volume(20),
+        service("shop", "search", 2, 3, 12.0, 40.0).with_volume(20),
         service("payments", "checkout", 1, 3, 20.0, 30.0)
-            .calls("payment-api", 0.9, 0.8)
-            .calls("fraud", 0.5, 0.2)
-            .certificate(),
+            .with_call("payment-api", 0.9, 0.8)
+            .with_call("fraud", 0.5, 0.2)
+            .with_certificate(),
         service("payments", "payment-api", 1, 3, 0.0, 60.0)
             .unmanaged()
-            .pool(20),
+            .with_connection_pool(20),
         service("payments", "fraud", 2, 3, 0.0, 45.0),
         service("logistics", "shipping", 2, 3, 50.0, 20.0)
-            .calls("routes-db", 0.8, 0.5)
-            .calls("tracking", 0.3, 0.1)
-            .certificate()
-            .pool(30),
+            .with_call("routes-db", 0.8, 0.5)
+            .with_call("tracking", 0.3, 0.1)
+            .with_certificate()
+            .with_connection_pool(30),
         service("logistics", "routes-db", 2, 3, 0.0, 9.0)
-            .volume(40)
-            .pool(60),
+            .with_volume(40)
+            .with_connection_pool(60),
         service("logistics", "tracking", 3, 3, 15.0, 16.0),
-        service("logistics", "warehouse", 2, 3, 28.0, 26.0).calls("stock", 0.7, 0.3),
+        service("logistics", "warehouse", 2, 3, 28.0, 26.0).with_call("stock", 0.7, 0.3),
         service("logistics", "stock", 3, 4, 0.0, 12.0)
-            .volume(10)
-            .pool(40),
+            .with_volume(10)
+            .with_connection_pool(40),
         service("insights", "reports", 3, 3, 22.0, 70.0)
-            .calls("metrics-store", 0.5, 0.3)
-            .certificate()
-            .pool(20),
+            .with_call("metrics-store", 0.5, 0.3)
+            .with_certificate()
+            .with_connection_pool(20),
         service("insights", "metrics-store", 3, 3, 10.0, 20.0)
-            .volume(30)
-            .pool(40),
-        service("insights", "events", 3, 4, 80.0, 8.0).calls("stream", 0.6, 0.2),
-        service("insights", "stream", 3, 3, 0.0, 6.0).volume(16),
-        service("insights", "batch-scorer", 3, 3, 9.0, 55.0).wasteful(9.0),
+            .with_volume(30)
+            .with_connection_pool(40),
+        service("insights", "events", 3, 4, 80.0, 8.0).with_call("stream", 0.6, 0.2),
+        service("insights", "stream", 3, 3, 0.0, 6.0).with_volume(16),
+        service("insights", "batch-scorer", 3, 3, 9.0, 55.0).with_over_request(9.0),
         service("insights", "exporter", 3, 3, 0.0, 10.0)
             .reports_zero()
             .scales_to_zero(),
         service("media", "images", 2, 4, 60.0, 24.0)
-            .calls("thumbnails", 0.3, 0.1)
-            .calls("blob", 0.5, 0.3)
-            .certificate(),
+            .with_call("thumbnails", 0.3, 0.1)
+            .with_call("blob", 0.5, 0.3)
+            .with_certificate(),
         service("media", "thumbnails", 3, 3, 6.0, 48.0),
         service("media", "blob", 3, 3, 0.0, 11.0)
-            .volume(50)
-            .pool(50),
+            .with_volume(50)
+            .with_connection_pool(50),
         service("media", "avatars", 3, 3, 30.0, 15.0)
-            .certificate()
-            .wasteful(7.0),
+            .with_certificate()
+            .with_over_request(7.0),
         service("media", "legacy-feed", 3, 3, 15.0, 33.0)
             .unmanaged()
-            .pool(15),
+            .with_connection_pool(15),
     ]
 }
 
 /// A pod's CPU request as a share of its usage at full load, before `over_request` is applied.
-pub const REQUEST_SHARE: f64 = 0.6;
+pub const CPU_REQUEST_SHARE: f64 = 0.6;
 
 /// The nodes of a cluster.
 pub const NODES: [&str; 6] = ["node-a", "node-b", "node-c", "node-d", "node-e", "node-f"];

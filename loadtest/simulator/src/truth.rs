@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 /// Who ended a fault.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Remedier {
+pub enum FaultEndedBy {
     /// The object that ended the fault has Picket's action id.
     Picket,
     /// An operator repaired the fault.
@@ -51,7 +51,7 @@ pub struct TruthRecord {
     pub onset: Timestamp,
     /// Time when the objects first reflected a correct remedy.
     pub remedied_at: Option<Timestamp>,
-    pub remedied_by: Option<Remedier>,
+    pub remedied_by: Option<FaultEndedBy>,
     pub end: Option<Timestamp>,
     /// Time when the service met its service level again. For a harmless risk, the time when the
     /// risk ended.
@@ -59,7 +59,7 @@ pub struct TruthRecord {
 }
 
 /// Parses JSON lines and returns the last state of every fault, sorted by onset.
-pub fn read(text: &str) -> Result<Vec<TruthRecord>, serde_json::Error> {
+pub fn parse_records(text: &str) -> Result<Vec<TruthRecord>, serde_json::Error> {
     let mut last: BTreeMap<String, TruthRecord> = BTreeMap::new();
     for line in text.lines().filter(|line| !line.trim().is_empty()) {
         let record: TruthRecord = serde_json::from_str(line)?;

@@ -124,8 +124,8 @@ fn simulated_shapes(emitter: Emitter) -> ShapesByScope {
     let mut shapes = ShapesByScope::new();
     let end = START.plus_ms(1_200_000);
     while cluster.now() < end {
-        cluster.advance_until_due(end);
-        let telemetry = cluster.telemetry();
+        cluster.advance_until_telemetry_due(end);
+        let telemetry = cluster.export_telemetry();
         add_shapes(
             &serde_json::to_value(&telemetry.metrics).unwrap(),
             &mut shapes,

@@ -3,21 +3,21 @@
 use crate::severity::Severity;
 
 /// The attribute of a log record that makes it an alert: `firing` or `resolved`.
-pub const STATUS: &str = "alert.status";
-/// The value of [`STATUS`] for an alert that is over.
-pub const RESOLVED: &str = "resolved";
+pub const STATUS_ATTRIBUTE: &str = "alert.status";
+/// The value of [`STATUS_ATTRIBUTE`] for an alert that is over.
+pub const STATUS_RESOLVED: &str = "resolved";
 /// Identifies an alert across repeated notifications.
-pub const FINGERPRINT: &str = "alert.fingerprint";
+pub const FINGERPRINT_ATTRIBUTE: &str = "alert.fingerprint";
 /// Start of the alert in milliseconds of event time, if the sender provides it.
-pub const STARTS_AT: &str = "alert.starts_at";
+pub const STARTS_AT_ATTRIBUTE: &str = "alert.starts_at";
 /// End of the alert in milliseconds of event time.
-pub const ENDS_AT: &str = "alert.ends_at";
+pub const ENDS_AT_ATTRIBUTE: &str = "alert.ends_at";
 /// The expression of the rule that fires.
-pub const EXPRESSION: &str = "alert.expression";
+pub const EXPRESSION_ATTRIBUTE: &str = "alert.expression";
 /// Prefix of the attributes that contain the alert's labels.
-pub const LABEL: &str = "alert.label.";
+pub const LABEL_ATTRIBUTE_PREFIX: &str = "alert.label.";
 /// Prefix of the attributes that contain the alert's annotations.
-pub const ANNOTATION: &str = "alert.annotation.";
+pub const ANNOTATION_ATTRIBUTE_PREFIX: &str = "alert.annotation.";
 
 /// The severity that the sender assigned to an alert or a security event.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,7 +35,7 @@ impl Level {
     /// unknown name.
     #[must_use]
     pub fn from_name(word: &str) -> Option<Self> {
-        const WORDS: [(Level, &[&str]); 4] = [
+        const NAMES_BY_LEVEL: [(Level, &[&str]); 4] = [
             (
                 Level::Critical,
                 &[
@@ -91,7 +91,7 @@ impl Level {
             ),
         ];
         let word = word.trim();
-        WORDS
+        NAMES_BY_LEVEL
             .into_iter()
             .find(|(_, words)| words.iter().any(|known| word.eq_ignore_ascii_case(known)))
             .map(|(level, _)| level)
@@ -110,7 +110,7 @@ impl Level {
 
     /// Converts an OpenTelemetry severity number.
     #[must_use]
-    pub const fn of_severity_number(number: u8) -> Self {
+    pub const fn from_severity_number(number: u8) -> Self {
         match number {
             21.. => Self::Critical,
             17..=20 => Self::Error,
@@ -133,7 +133,7 @@ impl Level {
 
     /// Converts an anomaly score.
     #[must_use]
-    pub fn of_score(score: f64) -> Self {
+    pub fn from_score(score: f64) -> Self {
         [Self::Critical, Self::Error, Self::Warning]
             .into_iter()
             .find(|level| score >= level.score())
@@ -176,9 +176,9 @@ mod tests {
     #[test]
     fn level_round_trips_through_severity_number_and_score() {
         for level in [Level::Info, Level::Warning, Level::Error, Level::Critical] {
-            assert_eq!(Level::of_severity_number(level.severity_number()), level);
-            assert_eq!(Level::of_score(level.score()), level);
+            assert_eq!(Level::from_severity_number(level.severity_number()), level);
+            assert_eq!(Level::from_score(level.score()), level);
         }
-        assert_eq!(Level::of_score(f64::NAN), Level::Info);
+        assert_eq!(Level::from_score(f64::NAN), Level::Info);
     }
 }

@@ -50,7 +50,7 @@ pub enum Symptom {
     ErrorLogsHigh,
     /// Resource requests far exceed usage over a long window.
     OverRequested,
-    /// The service receives no requests. [`Anomaly::is_established`] checks whether this has lasted
+    /// The service receives no requests. [`Anomaly::is_observed_long_enough`] checks whether this has lasted
     /// long enough.
     Idle,
     /// A security sensor fired.
@@ -131,7 +131,7 @@ impl Anomaly {
     /// Returns the alert's level, or `None` if the anomaly does not come from an alert.
     #[must_use]
     pub fn alert_level(&self) -> Option<Level> {
-        (self.detector == DetectorKind::Alert).then(|| Level::of_score(self.score))
+        (self.detector == DetectorKind::Alert).then(|| Level::from_score(self.score))
     }
 
     /// Returns the alert's name, or `None` if the anomaly does not come from an alert. Records of
@@ -146,7 +146,7 @@ impl Anomaly {
     /// anomaly is displayed but causes no action. `value` is then the number of days observed, and
     /// `expected` the number required.
     #[must_use]
-    pub fn is_established(&self) -> bool {
+    pub fn is_observed_long_enough(&self) -> bool {
         // The comparison is false for NaN.
         self.symptom != Symptom::Idle || self.value >= self.expected
     }

@@ -18,7 +18,7 @@ pub struct JudgedConfidence {
 impl JudgedConfidence {
     /// Returns the confidence, limited to 0..1. NaN counts as 0.
     #[must_use]
-    pub const fn stated(&self) -> f64 {
+    pub const fn clamped_confidence(&self) -> f64 {
         if self.confidence.is_nan() {
             0.0
         } else {
@@ -28,20 +28,20 @@ impl JudgedConfidence {
 
     /// Returns 1 if the diagnosis was correct, and 0 otherwise.
     #[must_use]
-    pub const fn truth(&self) -> f64 {
+    pub const fn outcome_as_number(&self) -> f64 {
         if self.right { 1.0 } else { 0.0 }
     }
 }
 
 /// Lower bounds of the histogram buckets of [`Reliability`]. The buckets are narrower at high
 /// confidence, because Picket only acts there.
-const CLASS_LOWER_BOUNDS: [f64; 18] = [
+const BUCKET_LOWER_BOUNDS: [f64; 18] = [
     0.0, 0.1, 0.2, 0.3, 0.4, 0.5, 0.6, 0.7, 0.75, 0.8, 0.85, 0.875, 0.9, 0.925, 0.95, 0.965, 0.98,
     0.99,
 ];
 /// When a histogram bucket reaches this count, its counts are halved, so that recent results weigh
 /// more than old ones.
-const CLASS_COUNT_MAX: u32 = 200;
+const BUCKET_COUNT_MAX: u32 = 200;
 
 /// A histogram of stated confidences and their outcomes, used for calibration. Its size is bounded,
 /// and it is identical on every replica.
@@ -53,18 +53,18 @@ pub struct Reliability {
 
 impl Reliability {
     /// Records the confidence of a diagnosis and whether it was correct. NaN counts as 0.
-    pub fn count(&mut self, stated: f64, right: bool) {
+    pub fn record_outcome(&mut self, stated: f64, right: bool) {
         let stated = JudgedConfidence {
             confidence: stated,
             right,
         }
-        .stated();
-        let class = CLASS_LOWER_BOUNDS
+        .clamped_confidence();
+        let class = BUCKET_LOWER_BOUNDS
             .partition_point(|low| *low <= stated)
             .saturating_sub(1);
-        self.classes.resize(CLASS_LOWER_BOUNDS.len(), (0, 0));
+        self.classes.resize(BUCKET_LOWER_BOUNDS.len(), (0, 0));
         let (all, good) = &mut self.classes[class];
-        if *all >= CLASS_COUNT_MAX {
+        if *all >= BUCKET_COUNT_MAX {
             (*all, *good) = (*all / 2, *good / 2);
         }
         (*all, *good) = (*all + 1, *good + u32::from(right));
@@ -72,14 +72,14 @@ impl Reliability {
 
     /// Expands the histogram into one sample per diagnosis, at the midpoint of its bucket.
     #[must_use]
-    pub fn judged(&self) -> Vec<JudgedConfidence> {
-        let ends = CLASS_LOWER_BOUNDS.iter().skip(1).chain(&[1.0]);
-        let middles = CLASS_LOWER_BOUNDS
+    pub fn to_samples(&self) -> Vec<JudgedConfidence> {
+        let ends = BUCKET_LOWER_BOUNDS.iter().skip(1).chain(&[1.0]);
+        let middles = BUCKET_LOWER_BOUNDS
             .iter()
             .zip(ends)
             .map(|(low, high)| f64::midpoint(*low, *high));
         let of_class = |(confidence, (all, good)): (f64, &(u32, u32))| {
-            let (all, good) = ((*all).min(CLASS_COUNT_MAX), (*good).min(CLASS_COUNT_MAX));
+            let (all, good) = ((*all).min(BUCKET_COUNT_MAX), (*good).min(BUCKET_COUNT_MAX));
             (0..all).map(move |n| JudgedConfidence {
                 confidence,
                 right: n < good,
@@ -99,8 +99,9 @@ pub fn expected_calibration_error(judged: &[JudgedConfidence]) -> Option<f64> {
     // by the number of all statements, it is the bin's weight times its distance.
     let mut excess = [0.0_f64; CONFIDENCE_BINS];
     for one in judged {
-        let bin = ((one.stated() * CONFIDENCE_BINS as f64) as usize).min(CONFIDENCE_BINS - 1);
-        excess[bin] += one.stated() - one.truth();
+        let bin =
+            ((one.clamped_confidence() * CONFIDENCE_BINS as f64) as usize).min(CONFIDENCE_BINS - 1);
+        excess[bin] += one.clamped_confidence() - one.outcome_as_number();
     }
     (!judged.is_empty()).then(|| excess.iter().map(|e| e.abs()).sum::<f64>() / judged.len() as f64)
 }
@@ -112,7 +113,7 @@ pub fn expected_calibration_error(judged: &[JudgedConfidence]) -> Option<f64> {
 pub fn brier_score(judged: &[JudgedConfidence]) -> Option<f64> {
     let squares: f64 = judged
         .iter()
-        .map(|one| (one.stated() - one.truth()).powi(2))
+        .map(|one| (one.clamped_confidence() - one.outcome_as_number()).powi(2))
         .sum();
     (!judged.is_empty()).then(|| squares / judged.len() as f64)
 }
@@ -122,7 +123,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn judged(points: &[(f64, bool)]) -> Vec<JudgedConfidence> {
+    fn samples_from(points: &[(f64, bool)]) -> Vec<JudgedConfidence> {
         points
             .iter()
             .map(|(confidence, right)| JudgedConfidence {
@@ -133,9 +134,9 @@ mod tests {
     }
 
     #[test]
-    fn measures_match_worked_example() {
+    fn calibration_scores_match_worked_example() {
         // Bins: 0.95 (right) alone; 0.85 (wrong) alone; 0.31 (right) and 0.39 (wrong) together.
-        let points = judged(&[(0.95, true), (0.85, false), (0.31, true), (0.39, false)]);
+        let points = samples_from(&[(0.95, true), (0.85, false), (0.31, true), (0.39, false)]);
         let ece = (0.05 + 0.85 + (0.70_f64 - 1.0).abs()) / 4.0;
         assert!((expected_calibration_error(&points).unwrap() - ece).abs() < 1e-12);
         let brier = (0.0025 + 0.7225 + 0.4761 + 0.1521) / 4.0;
@@ -147,15 +148,15 @@ mod tests {
     }
 
     #[test]
-    fn reliability_halves_a_full_class() {
+    fn reliability_halves_a_full_bucket() {
         let mut reliability = Reliability::default();
-        assert!(reliability.judged().is_empty());
+        assert!(reliability.to_samples().is_empty());
         for n in 0..10 {
-            reliability.count(0.97, n < 8);
+            reliability.record_outcome(0.97, n < 8);
         }
-        reliability.count(f64::NAN, false);
-        reliability.count(1.0, true);
-        let judged = reliability.judged();
+        reliability.record_outcome(f64::NAN, false);
+        reliability.record_outcome(1.0, true);
+        let judged = reliability.to_samples();
         assert_eq!(judged.len(), 12);
         let high: Vec<_> = judged
             .iter()
@@ -175,9 +176,9 @@ mod tests {
             })
         );
         for _ in 0..100_000 {
-            reliability.count(0.97, true);
+            reliability.record_outcome(0.97, true);
         }
-        assert!((100..=210).contains(&reliability.judged().len()));
+        assert!((100..=210).contains(&reliability.to_samples().len()));
         let text = serde_json::to_string(&reliability).unwrap();
         assert_eq!(
             serde_json::from_str::<Reliability>(&text).unwrap(),
@@ -187,7 +188,7 @@ mod tests {
 
     #[test]
     fn clamps_invalid_confidences() {
-        let points = judged(&[
+        let points = samples_from(&[
             (f64::NAN, false),
             (7.0, true),
             (-1.0, false),
@@ -202,7 +203,7 @@ mod tests {
     proptest! {
         #[test]
         fn measures_stay_between_zero_and_one(points in prop::collection::vec((any::<f64>(), any::<bool>()), 1..60)) {
-            let points = judged(&points);
+            let points = samples_from(&points);
             for measure in [expected_calibration_error(&points), brier_score(&points)] {
                 prop_assert!(measure.is_some_and(|m| (0.0..=1.0).contains(&m)), "{measure:?}");
             }

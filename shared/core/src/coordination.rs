@@ -519,7 +519,7 @@ pub struct Proposer {
 
 /// A request with its sender, as the log contains it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Attributed {
+pub struct AttributedRequest {
     /// Taken from the sender's certificate.
     pub principal: Principal,
     pub request: Request,
@@ -528,7 +528,7 @@ pub struct Attributed {
     pub proposer: Option<Proposer>,
 }
 
-impl Attributed {
+impl AttributedRequest {
     /// Creates a request without a proposer.
     #[must_use]
     pub const fn new(principal: Principal, request: Request) -> Self {

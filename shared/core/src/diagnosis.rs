@@ -4,7 +4,7 @@ use crate::action::Action;
 use crate::cause::Cause;
 use crate::evidence::Evidence;
 use crate::ids::{DocumentId, IncidentId, ServiceId};
-use crate::opinion::Opinion;
+use crate::opinion::ModelOpinion;
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -29,7 +29,7 @@ pub struct Hypothesis {
 
 /// A possible cause with its probability. It shows why another cause was not named.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Candidate {
+pub struct CandidateCause {
     pub cause: Cause,
     pub service: ServiceId,
     /// Posterior probability, 0..1.
@@ -89,7 +89,7 @@ pub struct Diagnosis {
     /// Evidence for the cause, and against it (with a negative weight).
     pub evidence: Vec<Evidence>,
     /// The best candidates, most probable first; at most five.
-    pub ranking: Vec<Candidate>,
+    pub ranking: Vec<CandidateCause>,
     /// Runbooks and post-mortems that support the action.
     pub documents: Vec<DocumentId>,
     /// The name of the reasoner.
@@ -102,14 +102,14 @@ pub struct Diagnosis {
     pub cost_usd: f64,
     /// What models contributed, and why an answer was not used. Empty if no model was asked.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub opinions: Vec<Opinion>,
+    pub opinions: Vec<ModelOpinion>,
 }
 
 impl Diagnosis {
     /// Returns the probability of the named cause before calibration, 0..1. `None` if no cause was
     /// named.
     #[must_use]
-    pub fn stated(&self) -> Option<f64> {
+    pub fn uncalibrated_probability(&self) -> Option<f64> {
         let Verdict::Cause { cause, service, .. } = &self.verdict else {
             return None;
         };

@@ -72,7 +72,7 @@ impl EpisodeGroups {
 
     /// Records whether a diagnosis was correct. One from an earlier day is added to the current
     /// day.
-    pub fn count(&mut self, day: i64, cause: &str, right: bool) {
+    pub fn record_episode(&mut self, day: i64, cause: &str, right: bool) {
         self.end_days_before(day);
         let at = self.open.iter().position(|group| group.cause == cause);
         let at = at.unwrap_or_else(|| {
@@ -117,7 +117,7 @@ impl EpisodeGroups {
     /// Returns a lower bound of the accuracy, 0..1, from past days. The probability that it is ever
     /// wrong is at most `alpha`, however often it is computed.
     #[must_use]
-    pub fn at_least(&self, alpha: f64) -> f64 {
+    pub fn accuracy_lower_bound(&self, alpha: f64) -> f64 {
         self.search_bound(UNTESTED_ACCURACY_MARGIN, 1.0, alpha)
             .unwrap_or(0.0)
     }
@@ -125,7 +125,7 @@ impl EpisodeGroups {
     /// Returns an upper bound of the accuracy, 0..1, from past days. The probability that it is
     /// ever wrong is at most `alpha`.
     #[must_use]
-    pub fn at_most(&self, alpha: f64) -> f64 {
+    pub fn accuracy_upper_bound(&self, alpha: f64) -> f64 {
         self.search_bound(1.0 - UNTESTED_ACCURACY_MARGIN, 0.0, alpha)
             .unwrap_or(1.0)
     }
@@ -143,13 +143,13 @@ impl EpisodeGroups {
         let mut accepted = (groups > 0.0).then(|| {
             (shares / groups).clamp(UNTESTED_ACCURACY_MARGIN, 1.0 - UNTESTED_ACCURACY_MARGIN)
         })?;
-        if self.ln_winnings(rejected, to) < -alpha.ln() {
+        if self.ln_test_statistic(rejected, to) < -alpha.ln() {
             return Some(rejected);
         }
         // The test statistic decreases as `p` approaches the mean, so bisection finds the bound.
         for _ in 0..20 {
             let middle = f64::midpoint(rejected, accepted);
-            if self.ln_winnings(middle, to) < -alpha.ln() {
+            if self.ln_test_statistic(middle, to) < -alpha.ln() {
                 accepted = middle
             } else {
                 rejected = middle
@@ -161,12 +161,12 @@ impl EpisodeGroups {
     /// Returns true if an accuracy of `p` or less is refuted at level `alpha`.
     #[must_use]
     pub fn proves_accuracy_above(&self, p: f64, alpha: f64) -> bool {
-        self.ln_winnings(p, 1.0) >= -alpha.ln()
+        self.ln_test_statistic(p, 1.0) >= -alpha.ln()
     }
 
     /// Returns the logarithm of the test statistic against the accuracy `p`: the product from the
     /// module docs, averaged over alternative accuracies between `p` and `to`.
-    fn ln_winnings(&self, p: f64, to: f64) -> f64 {
+    fn ln_test_statistic(&self, p: f64, to: f64) -> f64 {
         let bet = |n: u32| {
             let instead =
                 p + (to - p) * (f64::from(n) + 0.5) / f64::from(ALTERNATIVE_ACCURACY_COUNT);
@@ -199,7 +199,12 @@ mod tests {
 
     #[test]
     fn bounds_contain_mean_and_narrow_with_data() {
-        let bounds = |groups: EpisodeGroups| (groups.at_least(0.05), groups.at_most(0.05));
+        let bounds = |groups: EpisodeGroups| {
+            (
+                groups.accuracy_lower_bound(0.05),
+                groups.accuracy_upper_bound(0.05),
+            )
+        };
         let (low, high) = bounds(EpisodeGroups::from_independent_episodes(95, 5));
         assert!(
             0.8 < low && low < 0.95 && 0.95 < high && high < 1.0,
@@ -218,21 +223,24 @@ mod tests {
         let mut apart = EpisodeGroups::default();
         for day in 0..20 {
             for n in 0..5 {
-                shared.count(day, "memory_limit_too_low", true);
-                apart.count(day, &format!("cause {n}"), true);
+                shared.record_episode(day, "memory_limit_too_low", true);
+                apart.record_episode(day, &format!("cause {n}"), true);
             }
         }
-        let before = apart.at_least(0.05);
+        let before = apart.accuracy_lower_bound(0.05);
         apart.end_days_before(20);
         shared.end_days_before(20);
-        assert!(apart.at_least(0.05) > before, "the last day was still open");
-        assert_eq!(
-            apart.at_least(0.05),
-            EpisodeGroups::from_independent_episodes(100, 0).at_least(0.05)
+        assert!(
+            apart.accuracy_lower_bound(0.05) > before,
+            "the last day was still open"
         );
         assert_eq!(
-            shared.at_least(0.05),
-            EpisodeGroups::from_independent_episodes(20, 0).at_least(0.05)
+            apart.accuracy_lower_bound(0.05),
+            EpisodeGroups::from_independent_episodes(100, 0).accuracy_lower_bound(0.05)
+        );
+        assert_eq!(
+            shared.accuracy_lower_bound(0.05),
+            EpisodeGroups::from_independent_episodes(20, 0).accuracy_lower_bound(0.05)
         );
     }
 
@@ -240,7 +248,7 @@ mod tests {
     fn memory_is_bounded() {
         let mut groups = EpisodeGroups::default();
         for n in 0..100_000_u32 {
-            groups.count(
+            groups.record_episode(
                 i64::from(n / 1000),
                 &format!("cause {}", n % 90),
                 n % 7 != 0,

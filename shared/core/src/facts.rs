@@ -16,7 +16,7 @@ pub const PODS_MAX: u32 = 1_000_000;
 pub const LABELS_MAX: usize = 8;
 /// The key in [`ServiceFacts::labels`] of the label that allows scaling a workload to zero without
 /// approval.
-pub const SCALE_TO_ZERO: &str = "scale-to-zero";
+pub const SCALE_TO_ZERO_LABEL: &str = "scale-to-zero";
 
 /// A snapshot (reading) of the state of a cluster's services.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -36,15 +36,15 @@ pub struct ClusterFacts {
 
 /// The totals from which the disruption budget is computed.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq)]
-pub struct Fleet {
+pub struct FleetTotals {
     pub ready: u32,
     pub disrupted_by_others: u32,
     pub services: u32,
 }
 
-impl Fleet {
+impl FleetTotals {
     #[must_use]
-    pub fn of<'a>(services: impl Iterator<Item = &'a ServiceFacts>) -> Self {
+    pub fn from_services<'a>(services: impl Iterator<Item = &'a ServiceFacts>) -> Self {
         services.fold(Self::default(), |sum, service| Self {
             ready: sum.ready + service.ready,
             disrupted_by_others: sum.disrupted_by_others + service.disrupted_by_others,
@@ -57,24 +57,24 @@ impl ClusterFacts {
     /// Returns the totals of all workloads except DaemonSets. Their pods come and go with nodes,
     /// and more node agents are no reason to disrupt more of the applications.
     #[must_use]
-    pub fn fleet(&self) -> Fleet {
+    pub fn fleet_totals(&self) -> FleetTotals {
         let counted = self
             .services
             .iter()
-            .filter(|(id, _)| WorkloadKind::of(id) != Some(WorkloadKind::DaemonSet));
-        Fleet::of(counted.map(|(_, facts)| facts))
+            .filter(|(id, _)| WorkloadKind::from_service(id) != Some(WorkloadKind::DaemonSet));
+        FleetTotals::from_services(counted.map(|(_, facts)| facts))
     }
 
     /// Returns the number of ready pods of the fleet.
     #[must_use]
     pub fn fleet_ready(&self) -> u32 {
-        self.fleet().ready
+        self.fleet_totals().ready
     }
 
     /// Returns the number of pods that are not ready for reasons other than Picket's actions.
     #[must_use]
     pub fn disrupted_by_others(&self) -> u32 {
-        self.fleet().disrupted_by_others
+        self.fleet_totals().disrupted_by_others
     }
 
     /// Returns this reading with only the services that are new or changed since `before`, and the
@@ -180,7 +180,7 @@ impl ServiceFacts {
     #[must_use]
     pub fn may_scale_to_zero(&self) -> bool {
         self.labels
-            .get(SCALE_TO_ZERO)
+            .get(SCALE_TO_ZERO_LABEL)
             .is_some_and(|value| value == "true")
     }
 }

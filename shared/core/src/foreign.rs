@@ -79,7 +79,7 @@ fn human_manager(manager: Option<&String>) -> Option<&str> {
 /// Returns the changes that people made to a workload between two readings, each with its field
 /// manager.
 #[must_use]
-pub fn changes(before: &Readings, after: &Readings) -> Vec<(ForeignChange, String)> {
+pub fn detect_manual_changes(before: &Readings, after: &Readings) -> Vec<(ForeignChange, String)> {
     let mut found = Vec::new();
     let writes = &after.last_writes;
     if let (Some(from), Some(to), Some(by)) = (
@@ -110,7 +110,7 @@ pub fn changes(before: &Readings, after: &Readings) -> Vec<(ForeignChange, Strin
 /// the opposite one disagrees. A rollback by people means that a release was the cause, so it
 /// disagrees with all other remedies. `None` if the change says nothing about the action.
 #[must_use]
-pub fn agrees(proposed: &Remediation, change: &ForeignChange) -> Option<bool> {
+pub fn change_agrees_with_proposal(proposed: &Remediation, change: &ForeignChange) -> Option<bool> {
     match (proposed, change) {
         (
             Remediation::Scale {
@@ -164,7 +164,7 @@ mod tests {
     fn ignores_changes_by_controllers() {
         let before = readings(3, "v2", "v1", 512.0, "kubectl-edit");
         let found = |after: Readings| {
-            changes(&before, &after)
+            detect_manual_changes(&before, &after)
                 .into_iter()
                 .map(|(change, _)| change)
                 .collect::<Vec<_>>()
@@ -198,7 +198,7 @@ mod tests {
             );
         }
         assert_eq!(
-            changes(
+            detect_manual_changes(
                 &before,
                 &Readings {
                     last_writes: LastWrites::default(),
@@ -216,22 +216,25 @@ mod tests {
             from: 3,
         };
         assert_eq!(
-            agrees(&up, &ForeignChange::Scaled { from: 3, to: 4 }),
+            change_agrees_with_proposal(&up, &ForeignChange::Scaled { from: 3, to: 4 }),
             Some(true)
         );
         assert_eq!(
-            agrees(&up, &ForeignChange::Scaled { from: 3, to: 1 }),
+            change_agrees_with_proposal(&up, &ForeignChange::Scaled { from: 3, to: 1 }),
             Some(false)
         );
         assert_eq!(
-            agrees(&up, &ForeignChange::RolledBack),
+            change_agrees_with_proposal(&up, &ForeignChange::RolledBack),
             Some(false),
             "the release was the cause"
         );
         let back = Remediation::Rollback { to_revision: 1 };
-        assert_eq!(agrees(&back, &ForeignChange::RolledBack), Some(true));
         assert_eq!(
-            agrees(&back, &ForeignChange::Scaled { from: 3, to: 5 }),
+            change_agrees_with_proposal(&back, &ForeignChange::RolledBack),
+            Some(true)
+        );
+        assert_eq!(
+            change_agrees_with_proposal(&back, &ForeignChange::Scaled { from: 3, to: 5 }),
             None,
             "a stopgap says nothing of the cause"
         );
@@ -240,15 +243,15 @@ mod tests {
             limit_bytes: 1 << 30,
         };
         assert_eq!(
-            agrees(&limit, &ForeignChange::MemoryLimit { from: 1.0, to: 2.0 }),
+            change_agrees_with_proposal(&limit, &ForeignChange::MemoryLimit { from: 1.0, to: 2.0 }),
             Some(true)
         );
         assert_eq!(
-            agrees(&limit, &ForeignChange::MemoryLimit { from: 2.0, to: 1.0 }),
+            change_agrees_with_proposal(&limit, &ForeignChange::MemoryLimit { from: 2.0, to: 1.0 }),
             Some(false)
         );
         assert_eq!(
-            agrees(
+            change_agrees_with_proposal(
                 &Remediation::RolloutRestart,
                 &ForeignChange::Scaled { from: 3, to: 5 }
             ),

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// Calls from one service to another.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Call {
+pub struct CallEdge {
     pub caller: ServiceId,
     pub callee: ServiceId,
     /// Event time of the last call.
@@ -27,7 +27,7 @@ pub struct GraphSnapshot {
     /// All services, sorted.
     pub services: Vec<ServiceId>,
     /// All edges, sorted.
-    pub calls: Vec<Call>,
+    pub calls: Vec<CallEdge>,
 }
 
 /// A directed graph of services. An edge points from the caller to the callee.
@@ -218,7 +218,7 @@ impl ServiceGraph {
         let mut calls: Vec<_> = self
             .graph
             .edge_references()
-            .map(|e| Call {
+            .map(|e| CallEdge {
                 caller: self.graph[e.source()].clone(),
                 callee: self.graph[e.target()].clone(),
                 last_seen: e.weight().0,

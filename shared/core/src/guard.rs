@@ -57,7 +57,7 @@ impl Guard {
 
     /// Returns why approval is required, as a sentence fragment. `None` if no approval is needed.
     #[must_use]
-    pub const fn why(self) -> Option<&'static str> {
+    pub const fn approval_reason(self) -> Option<&'static str> {
         Some(match self {
             Self::Free => return None,
             Self::Unknown => {
@@ -98,7 +98,7 @@ fn workload_kind_risk(action: &Action) -> Option<&'static str> {
         action.kind(),
         RemediationKind::Scale | RemediationKind::SetReplicaBounds
     );
-    match WorkloadKind::of(&action.service)? {
+    match WorkloadKind::from_service(&action.service)? {
         _ if !scales && !action.kind().replaces_pods() => None,
         WorkloadKind::Deployment => None,
         WorkloadKind::StatefulSet => Some("its pods hold state and may need a quorum"),
@@ -119,7 +119,11 @@ pub fn check_guard(action: &Action, known: &ServiceFacts) -> Vec<Violation> {
         return Vec::new();
     }
     let mut reasons = Vec::new();
-    if let Some(why) = known.guard.why().or_else(|| workload_kind_risk(action)) {
+    if let Some(why) = known
+        .guard
+        .approval_reason()
+        .or_else(|| workload_kind_risk(action))
+    {
         reasons.push(asks(
             LimitRule::Guarded,
             format!("a person must approve a change of {service}: {why}"),
@@ -143,7 +147,7 @@ pub fn check_guard(action: &Action, known: &ServiceFacts) -> Vec<Violation> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::facts::SCALE_TO_ZERO;
+    use crate::facts::SCALE_TO_ZERO_LABEL;
     use crate::ids::ServiceId;
 
     fn unguarded_service(ready: u32, kept_ready: Option<u32>) -> ServiceFacts {
@@ -265,7 +269,7 @@ mod tests {
         let mut known = unguarded_service(3, Some(0));
         known
             .labels
-            .insert(SCALE_TO_ZERO.to_owned(), "true".to_owned());
+            .insert(SCALE_TO_ZERO_LABEL.to_owned(), "true".to_owned());
         assert_eq!(
             (
                 approval_reasons(scale(0), &known),
@@ -275,7 +279,7 @@ mod tests {
         );
         known
             .labels
-            .insert(SCALE_TO_ZERO.to_owned(), "false".to_owned());
+            .insert(SCALE_TO_ZERO_LABEL.to_owned(), "false".to_owned());
         assert_eq!(
             approval_reasons(scale(0), &known),
             [LimitRule::LastReadyPod]

@@ -92,6 +92,6 @@ impl Invariant {
 
 /// Returns a violation count of zero for every invariant, so that reports list all of them.
 #[must_use]
-pub fn no_violations() -> BTreeMap<Invariant, u64> {
+pub fn zero_violation_counts() -> BTreeMap<Invariant, u64> {
     Invariant::ALL.into_iter().map(|i| (i, 0)).collect()
 }

@@ -193,7 +193,10 @@ pub struct ForbiddenTransition {
 ///
 /// # Errors
 /// Returns [`ForbiddenTransition`] for every pair that docs/protocol.md does not list.
-pub const fn next(from: EntryState, event: LedgerEvent) -> Result<EntryState, ForbiddenTransition> {
+pub const fn next_state(
+    from: EntryState,
+    event: LedgerEvent,
+) -> Result<EntryState, ForbiddenTransition> {
     use EntryState as S;
     use LedgerEvent as E;
     Ok(match (from, event) {
@@ -230,7 +233,10 @@ mod tests {
     fn nothing_leaves_a_terminal_state() {
         for from in EntryState::ALL.into_iter().filter(|s| s.is_terminal()) {
             for event in LedgerEvent::ALL {
-                assert_eq!(next(from, event), Err(ForbiddenTransition { from, event }));
+                assert_eq!(
+                    next_state(from, event),
+                    Err(ForbiddenTransition { from, event })
+                );
             }
         }
     }
@@ -242,7 +248,9 @@ mod tests {
             .filter(|s| !s.is_terminal() && *s != EntryState::Inconclusive)
         {
             assert!(
-                LedgerEvent::ALL.into_iter().any(|e| next(from, e).is_ok()),
+                LedgerEvent::ALL
+                    .into_iter()
+                    .any(|e| next_state(from, e).is_ok()),
                 "{from:?}"
             );
         }
@@ -252,7 +260,7 @@ mod tests {
     fn only_permitted_entries_can_be_claimed() {
         for from in EntryState::ALL {
             assert_eq!(
-                next(from, LedgerEvent::Claim).is_ok(),
+                next_state(from, LedgerEvent::Claim).is_ok(),
                 from == EntryState::Permitted
             );
         }
@@ -261,7 +269,7 @@ mod tests {
     #[test]
     fn a_claim_never_goes_back_to_a_state_before_it() {
         for event in LedgerEvent::ALL {
-            if let Ok(to) = next(EntryState::Claimed, event) {
+            if let Ok(to) = next_state(EntryState::Claimed, event) {
                 assert!(matches!(
                     to,
                     EntryState::Observing

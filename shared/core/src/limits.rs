@@ -2,7 +2,7 @@
 //! in the coordinator's `apply` is the one that decides.
 
 use crate::action::{Action, Remediation, RemediationKind, Reversibility};
-use crate::facts::{ClusterFacts, Fleet, ServiceFacts};
+use crate::facts::{ClusterFacts, FleetTotals, ServiceFacts};
 use crate::ids::ServiceId;
 use crate::invariants::Invariant;
 use crate::time::Timestamp;
@@ -176,7 +176,7 @@ pub enum LimitRule {
 impl LimitRule {
     /// Returns the key of the policy that sets this limit, if one does.
     #[must_use]
-    pub const fn setting(self) -> Option<&'static str> {
+    pub const fn policy_key(self) -> Option<&'static str> {
         Some(match self {
             Self::FleetBudget | Self::ServiceShare => "limits.max_fleet_restart_ratio",
             Self::Cooldown => "limits.cooldown_ms",
@@ -221,7 +221,7 @@ impl Violation {
             (LimitRule::Confidence, Reversibility::None, Wording::Current) => {
                 Some("limits.min_confidence_irreversible")
             }
-            _ => self.rule.setting(),
+            _ => self.rule.policy_key(),
         };
         if let Some(setting) = setting {
             self.reason = format!("{} (policy: `{setting}`)", self.reason);
@@ -290,7 +290,7 @@ fn leaves_callers_unaffected(action: &Action, facts: &ServiceFacts) -> bool {
 
 /// The totals that open ledger entries have already reserved from a cluster's disruption budget.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Reserved {
+pub struct ReservedBudget {
     pub pods: u32,
     /// Services with an action that disrupts pods.
     pub services: Vec<ServiceId>,
@@ -314,17 +314,17 @@ pub fn budget_pods(ratio: f64, fleet: u32) -> u32 {
 #[must_use]
 pub fn check_budget(
     rules: &LimitRules,
-    fleet: Fleet,
+    fleet: FleetTotals,
     action: &Action,
     cost: u32,
-    reserved: &Reserved,
+    reserved: &ReservedBudget,
     wording: Wording,
 ) -> Vec<Violation> {
     let mut broken = Vec::new();
     if cost == 0 {
         return broken;
     }
-    let Fleet {
+    let FleetTotals {
         ready,
         disrupted_by_others: others,
         services,
@@ -398,7 +398,7 @@ pub fn check_target(
     wording: Wording,
 ) -> Vec<Violation> {
     let service = &action.service;
-    if let Some(why) = workload::unsupported(action) {
+    if let Some(why) = workload::unsupported_reason(action) {
         return vec![Violation::new(LimitRule::NotAllowed, None, why)];
     }
     let Some(known) = facts.services.get(service) else {
@@ -471,7 +471,7 @@ pub fn check_target(
     }
     // Databases report no requests, so they look idle.
     if matches!(action.remediation, Remediation::Scale { replicas: 0, .. })
-        && WorkloadKind::of(service) == Some(WorkloadKind::StatefulSet)
+        && WorkloadKind::from_service(service) == Some(WorkloadKind::StatefulSet)
         && !known.may_scale_to_zero()
     {
         let why = format!("{service} holds state and is not labelled picket.dev/scale-to-zero");

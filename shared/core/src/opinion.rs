@@ -21,14 +21,14 @@ pub struct ModelRequest {
 
 /// The tokens that a call was billed for.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Usage {
+pub struct TokenUsage {
     /// Tokens that the model read.
     pub input_tokens: u64,
     /// Tokens that the model wrote.
     pub output_tokens: u64,
 }
 
-impl Usage {
+impl TokenUsage {
     /// Returns the sum of input and output tokens.
     #[must_use]
     pub const fn tokens(self) -> u64 {
@@ -40,16 +40,16 @@ impl Usage {
 #[derive(Clone, Debug, PartialEq)]
 pub struct ModelReply {
     /// The complete text of the answer, or why there is none.
-    pub text: Result<String, Unusable>,
+    pub text: Result<String, UnusableReason>,
     /// The tokens billed for the call, including a failed call if the server reports them. `None`
     /// if the server did not respond.
-    pub usage: Option<Usage>,
+    pub usage: Option<TokenUsage>,
 }
 
 /// Why a model's answer is not used. The diagnosis is then left to the built-in reasoner.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[serde(tag = "kind", rename_all = "snake_case")]
-pub enum Unusable {
+pub enum UnusableReason {
     #[error("it declined to answer")]
     Refused,
     #[error("its answer was cut off at the limit of tokens")]
@@ -101,7 +101,7 @@ pub enum Unusable {
     IncidentSpent,
 }
 
-impl Unusable {
+impl UnusableReason {
     /// Returns the name used in metrics and records.
     #[must_use]
     pub const fn as_str(&self) -> &'static str {
@@ -126,7 +126,7 @@ impl Unusable {
 /// How a model's answer relates to the built-in reasoner's.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "stance", rename_all = "snake_case")]
-pub enum Stance {
+pub enum ModelAgreement {
     /// The call is in progress.
     Pending,
     /// The model names the same cause on the same service.
@@ -155,18 +155,18 @@ pub enum Stance {
     /// The answer is not used.
     Unusable {
         /// The reason.
-        why: Unusable,
+        why: UnusableReason,
     },
 }
 
 /// What one model contributed to a diagnosis.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Opinion {
+pub struct ModelOpinion {
     /// The model's name in the configuration.
     pub model: String,
     /// How its answer relates to the built-in reasoner's.
     #[serde(flatten)]
-    pub stance: Stance,
+    pub stance: ModelAgreement,
     /// Ids of the evidence and passages that the model cites, as given in the request.
     pub citations: Vec<String>,
     /// Tokens that this model has used for this incident so far.
@@ -183,24 +183,24 @@ mod tests {
     fn opinion_round_trips() {
         let service = ServiceId::new("east", "shop", "cart");
         let stances = [
-            Stance::Pending,
-            Stance::Agrees,
-            Stance::Unknown,
-            Stance::Disagrees {
+            ModelAgreement::Pending,
+            ModelAgreement::Agrees,
+            ModelAgreement::Unknown,
+            ModelAgreement::Disagrees {
                 cause: Cause::MemoryLeak,
                 service,
             },
-            Stance::Unusable {
-                why: Unusable::Malformed {
+            ModelAgreement::Unusable {
+                why: UnusableReason::Malformed {
                     why: "no JSON".into(),
                 },
             },
-            Stance::Unusable {
-                why: Unusable::TimedOut,
+            ModelAgreement::Unusable {
+                why: UnusableReason::TimedOut,
             },
         ];
         for stance in stances {
-            let opinion = Opinion {
+            let opinion = ModelOpinion {
                 model: "m".into(),
                 stance,
                 citations: vec!["e1".into()],
@@ -209,7 +209,7 @@ mod tests {
             };
             let text = serde_json::to_string(&opinion).unwrap();
             assert_eq!(
-                serde_json::from_str::<Opinion>(&text).unwrap(),
+                serde_json::from_str::<ModelOpinion>(&text).unwrap(),
                 opinion,
                 "{text}"
             );

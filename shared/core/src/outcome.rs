@@ -25,7 +25,7 @@ impl ObjectRef {
     /// Returns the cluster object that a manifest in a repository describes. `None` for an object
     /// that is written directly.
     #[must_use]
-    pub fn delivered(&self) -> Option<Self> {
+    pub fn to_cluster_object(&self) -> Option<Self> {
         let kind = self.kind.strip_prefix(GIT_KIND_PREFIX)?;
         Some(Self {
             kind: kind.to_owned(),

@@ -10,7 +10,7 @@ const ARGO_CD_MANAGERS: [&str; 2] = ["argocd-controller", "argocd-application-co
 /// The tool that manages a Kubernetes object's desired state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Owner {
+pub enum ManagingTool {
     /// The resource from which an operator creates the object.
     Operator {
         kind: String,
@@ -28,24 +28,24 @@ pub enum Owner {
     },
 }
 
-impl Owner {
+impl ManagingTool {
     /// Detects the tool that manages the object. Operators copy the labels of their resources, and
     /// Argo CD and Flux install Helm charts, so they take precedence in this order.
     #[must_use]
-    pub fn of(object: &Value) -> Option<Self> {
+    pub fn detect(object: &Value) -> Option<Self> {
         let metadata = &object["metadata"];
         let helm = || {
             let release = read_name(&metadata["annotations"]["meta.helm.sh/release-name"])?;
             Some(Self::Helm { release })
         };
         owning_operator(metadata)
-            .or_else(|| Self::delivering(object))
+            .or_else(|| Self::detect_gitops_controller(object))
             .or_else(helm)
     }
 
     /// Returns the controller that delivers the object from git: Argo CD or Flux.
     #[must_use]
-    pub fn delivering(object: &Value) -> Option<Self> {
+    pub fn detect_gitops_controller(object: &Value) -> Option<Self> {
         let metadata = &object["metadata"];
         let flux = || {
             let name = read_name(&metadata["labels"]["helm.toolkit.fluxcd.io/name"])
@@ -59,7 +59,7 @@ impl Owner {
 
     /// Returns a warning if this tool would revert the action.
     #[must_use]
-    pub fn warning(&self, action: RemediationKind) -> Option<String> {
+    pub fn revert_warning(&self, action: RemediationKind) -> Option<String> {
         use RemediationKind as R;
         const SYNC_REVERTS_WARNING: &str = "the next sync reverts a change that is not in git";
         Some(match (self, action) {
@@ -87,7 +87,7 @@ impl Owner {
     }
 }
 
-impl fmt::Display for Owner {
+impl fmt::Display for ManagingTool {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Operator { kind, name } => write!(f, "the operator of the {kind} {name}"),
@@ -110,10 +110,10 @@ fn valid_name(name: &str) -> Option<String> {
     (is_plain && (1..=253).contains(&name.len())).then(|| name.to_owned())
 }
 
-fn owning_operator(metadata: &Value) -> Option<Owner> {
+fn owning_operator(metadata: &Value) -> Option<ManagingTool> {
     let owners = metadata["ownerReferences"].as_array()?;
     let owner = owners.iter().find(|owner| owner["controller"] == true)?;
-    Some(Owner::Operator {
+    Some(ManagingTool::Operator {
         kind: read_name(&owner["kind"])?,
         name: read_name(&owner["name"])?,
     })

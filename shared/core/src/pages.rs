@@ -5,7 +5,7 @@ use crate::action::Digest;
 use crate::ids::{ClusterName, IncidentId, ServiceId};
 use crate::ports::{Bus, PortResult};
 use crate::severity::Severity;
-use crate::signal::clean_token;
+use crate::signal::sanitize_subject_token;
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -38,8 +38,12 @@ impl ProblemPage {
 
     /// Returns the prefix of the topics of a cluster's pages.
     #[must_use]
-    pub fn topics(cluster: &ClusterName) -> String {
-        format!("{}{}.", Self::TOPIC_PREFIX, clean_token(cluster.as_str()))
+    pub fn cluster_topic_prefix(cluster: &ClusterName) -> String {
+        format!(
+            "{}{}.",
+            Self::TOPIC_PREFIX,
+            sanitize_subject_token(cluster.as_str())
+        )
     }
 
     /// Returns the topic of a workload's page.
@@ -47,7 +51,7 @@ impl ProblemPage {
     pub fn topic(workload: &ServiceId) -> String {
         format!(
             "{}{}",
-            Self::topics(&workload.cluster),
+            Self::cluster_topic_prefix(&workload.cluster),
             Digest::of(workload.to_string().as_bytes())
         )
     }
@@ -55,7 +59,7 @@ impl ProblemPage {
     /// Returns the deduplication key. Receivers treat pages with the same key as one page, as they
     /// do for the pages of agents.
     #[must_use]
-    pub fn key(&self) -> String {
+    pub fn deduplication_key(&self) -> String {
         format!("{}|{}", self.incident, self.workload)
     }
 
@@ -84,8 +88,8 @@ impl ProblemPage {
     ///
     /// # Errors
     /// Returns an error if the bus is unavailable.
-    pub async fn of_cluster<B: Bus>(bus: &B, cluster: &ClusterName) -> PortResult<Vec<Self>> {
-        let values = bus.latest(&Self::topics(cluster), 0).await?;
+    pub async fn list_for_cluster<B: Bus>(bus: &B, cluster: &ClusterName) -> PortResult<Vec<Self>> {
+        let values = bus.latest(&Self::cluster_topic_prefix(cluster), 0).await?;
         Ok(values
             .iter()
             .filter_map(|value| serde_json::from_slice(&value.value).ok())
@@ -96,15 +100,15 @@ impl ProblemPage {
     ///
     /// # Errors
     /// Returns an error if the bus is unavailable.
-    pub async fn unsent<B: Bus>(bus: &B, cluster: &ClusterName) -> PortResult<Vec<Self>> {
-        let mut pages = Self::of_cluster(bus, cluster).await?;
+    pub async fn list_unsent<B: Bus>(bus: &B, cluster: &ClusterName) -> PortResult<Vec<Self>> {
+        let mut pages = Self::list_for_cluster(bus, cluster).await?;
         pages.retain(|page| page.over_at.is_none() && !page.sent_by_agent);
         if !pages.is_empty() {
             let sent = bus.latest(&sent_page_topic_prefix(cluster), 0).await?;
             pages.retain(|page| {
                 !sent
                     .iter()
-                    .any(|value| value.value == page.key().into_bytes())
+                    .any(|value| value.value == page.deduplication_key().into_bytes())
             });
         }
         Ok(pages)
@@ -115,18 +119,18 @@ impl ProblemPage {
     ///
     /// # Errors
     /// Returns an error if the bus is unavailable.
-    pub async fn note_sent<B: Bus>(&self, bus: &B) -> PortResult<()> {
+    pub async fn mark_sent<B: Bus>(&self, bus: &B) -> PortResult<()> {
         let topic = format!(
             "{}{}",
             sent_page_topic_prefix(&self.workload.cluster),
             Digest::of(self.workload.to_string().as_bytes())
         );
-        bus.put(&topic, self.key().into_bytes()).await
+        bus.put(&topic, self.deduplication_key().into_bytes()).await
     }
 }
 
 fn sent_page_topic_prefix(cluster: &ClusterName) -> String {
-    format!("page-sent.{}.", clean_token(cluster.as_str()))
+    format!("page-sent.{}.", sanitize_subject_token(cluster.as_str()))
 }
 
 /// Returns true if one of these workloads has an open page that was not sent by an agent. In that
@@ -136,7 +140,7 @@ pub async fn has_open_page<B: Bus>(
     cluster: &ClusterName,
     workloads: &[ServiceId],
 ) -> PortResult<bool> {
-    let pages = ProblemPage::of_cluster(bus, cluster).await?;
+    let pages = ProblemPage::list_for_cluster(bus, cluster).await?;
     Ok(pages.iter().any(|page| {
         page.over_at.is_none() && !page.sent_by_agent && workloads.contains(&page.workload)
     }))

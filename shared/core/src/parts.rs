@@ -7,7 +7,7 @@
 use crate::ids::{AgentKind, ClusterName};
 use crate::membership::MembersView;
 use crate::ports::{PortError, TopicValue};
-use crate::signal::clean_token;
+use crate::signal::sanitize_subject_token;
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -84,7 +84,7 @@ impl Part {
 
     /// Describes the effect on users while the component is down.
     #[must_use]
-    pub fn missing(&self) -> String {
+    pub fn describe_outage_effect(&self) -> String {
         match self {
             Self::Bus => "no telemetry and no news of incidents arrive".to_owned(),
             Self::Gateway => "no new telemetry arrives".to_owned(),
@@ -115,7 +115,7 @@ impl Part {
         format!(
             "{}{}",
             PartReport::TOPIC_PREFIX,
-            clean_token(&self.to_string())
+            sanitize_subject_token(&self.to_string())
         )
     }
 
@@ -142,7 +142,7 @@ impl fmt::Display for Part {
 
 /// A series of failures, from the first one after a success to the latest.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Failure {
+pub struct FailureStreak {
     /// The reason of the latest failure.
     pub why: String,
     /// Time of the first failure.
@@ -166,7 +166,7 @@ pub struct PartReport {
     pub succeeded_at: Option<Timestamp>,
     /// The latest failures. They stay in the report after the next success.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub failure: Option<Failure>,
+    pub failure: Option<FailureStreak>,
 }
 
 impl PartReport {
@@ -186,7 +186,7 @@ impl PartReport {
     }
 
     /// Records the result of a step.
-    pub fn note(&mut self, outcome: Result<(), &PortError>, now: Timestamp) {
+    pub fn record_step_result(&mut self, outcome: Result<(), &PortError>, now: Timestamp) {
         self.at = now;
         let Err(error) = outcome else {
             self.succeeded_at = Some(now);
@@ -197,7 +197,7 @@ impl PartReport {
             .as_ref()
             .filter(|before| Some(before.at) >= self.succeeded_at)
             .map_or(now, |before| before.since);
-        self.failure = Some(Failure {
+        self.failure = Some(FailureStreak {
             why: error
                 .to_string()
                 .chars()
@@ -261,14 +261,14 @@ pub struct PartState {
     /// Its last known successful step.
     pub succeeded_at: Option<Timestamp>,
     /// Its latest failures.
-    pub failure: Option<Failure>,
+    pub failure: Option<FailureStreak>,
     /// The process that reported last; empty if none has.
     pub instance: String,
 }
 
 /// Returns the health of all components for display. Times are on Picket's clock, which demos run
 /// faster than real time.
-pub type PartsView = Arc<dyn Fn() -> Vec<PartState> + Send + Sync>;
+pub type PartStatesProvider = Arc<dyn Fn() -> Vec<PartState> + Send + Sync>;
 
 impl PartState {
     /// Returns the time of the component's last success, or of its first failure if it never
@@ -281,7 +281,7 @@ impl PartState {
 
     /// Returns the same state with its times converted to another clock.
     #[must_use]
-    pub fn on_clock(mut self, convert: impl Fn(Timestamp) -> Timestamp) -> Self {
+    pub fn convert_times(mut self, convert: impl Fn(Timestamp) -> Timestamp) -> Self {
         self.succeeded_at = self.succeeded_at.map(&convert);
         if let Some(failure) = &mut self.failure {
             (failure.since, failure.at) = (convert(failure.since), convert(failure.at));
@@ -291,8 +291,10 @@ impl PartState {
 
     /// Describes the health for display: `silent for 2 min`.
     #[must_use]
-    pub fn words(&self, now: Timestamp) -> String {
-        let age = self.since().map(|since| span(now.since_ms(since)));
+    pub fn describe_health(&self, now: Timestamp) -> String {
+        let age = self
+            .since()
+            .map(|since| format_duration_ms(now.since_ms(since)));
         let of = |what: &str| {
             age.as_ref()
                 .map_or_else(|| what.to_owned(), |age| format!("{what} for {age}"))
@@ -309,7 +311,7 @@ impl PartState {
 
 /// Formats a duration: `45 s`, `12 min`, `3 h`, `5 days`.
 #[must_use]
-pub fn span(ms: i64) -> String {
+pub fn format_duration_ms(ms: i64) -> String {
     let s = ms.max(0) / 1000;
     match s {
         0..=119 => format!("{s} s"),

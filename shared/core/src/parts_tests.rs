@@ -23,7 +23,7 @@ fn token_refused_error() -> PortError {
 /// Returns the report of a component whose last step succeeded at second `s`.
 fn success_report(part: Part, s: i64) -> PartReport {
     let mut report = PartReport::new(part, "host:1".into(), at_second(0));
-    report.note(Ok(()), at_second(s));
+    report.record_step_result(Ok(()), at_second(s));
     report
 }
 
@@ -71,7 +71,7 @@ fn part_without_reports_is_silent_since_last_success() {
         (silent.standing, silent.since()),
         (PartHealth::Silent, Some(START_TIME))
     );
-    assert_eq!(silent.words(at_second(120)), "silent for 2 min");
+    assert_eq!(silent.describe_health(at_second(120)), "silent for 2 min");
     tracker.record_bus_poll(
         Some(&[topic_value(&success_report(sre_agent_part(), 121), 2)]),
         at_second(121),
@@ -87,7 +87,7 @@ fn part_with_only_failures_is_failing() {
     let mut tracker = tracker_with_agent_report();
     let mut report = success_report(sre_agent_part(), 0);
     for s in [3, 20, 40] {
-        report.note(Err(&token_refused_error()), at_second(s));
+        report.record_step_result(Err(&token_refused_error()), at_second(s));
         tracker.record_bus_poll(Some(&[topic_value(&report, 2)]), at_second(s));
         assert_eq!(
             health_of(&tracker, &sre_agent_part(), at_second(s)),
@@ -105,8 +105,8 @@ fn part_with_only_failures_is_failing() {
         (Some(START_TIME), at_second(3), at_second(40))
     );
     assert!(failure.why.contains("refuses the token"));
-    report.note(Ok(()), at_second(41));
-    report.note(Err(&token_refused_error()), at_second(50));
+    report.record_step_result(Ok(()), at_second(41));
+    report.record_step_result(Err(&token_refused_error()), at_second(50));
     assert_eq!(
         report.failure.unwrap().since,
         at_second(50),
@@ -236,7 +236,7 @@ fn tolerates_clock_skew() {
 fn one_working_process_of_a_part_is_enough() {
     let mut tracker = tracker_with_agent_report();
     let mut other = PartReport::new(sre_agent_part(), "other:1".into(), at_second(0));
-    other.note(Err(&token_refused_error()), at_second(35));
+    other.record_step_result(Err(&token_refused_error()), at_second(35));
     tracker.record_bus_poll(
         Some(&[
             topic_value(&success_report(sre_agent_part(), 34), 2),
@@ -296,7 +296,7 @@ fn report_is_small_and_round_trips() {
         },
         3,
     );
-    report.note(
+    report.record_step_result(
         Err(&PortError::Timeout {
             what: "x".repeat(5000),
         }),

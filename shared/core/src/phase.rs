@@ -131,7 +131,7 @@ pub struct GateReading {
     /// Share of right episodes; `None` without episodes.
     pub accuracy: Option<f64>,
     /// Lower 95 % bound of the accuracy. It stays valid under repeated evaluation
-    /// ([`EpisodeGroups::at_least`]).
+    /// ([`EpisodeGroups::accuracy_lower_bound`]).
     pub accuracy_low: f64,
     /// Upper bound of the accuracy, with episodes treated as independent. Demotions use it.
     pub accuracy_high: f64,
@@ -147,22 +147,26 @@ pub const ERROR_PROBABILITY: f64 = 0.05;
 
 /// Checks an agent's track record against the requirements for promotion.
 #[must_use]
-pub fn gate(state: &PhaseState, rule: &GateRule) -> GateReading {
-    gate_with_wording(state, rule, Wording::Current)
+pub fn evaluate_promotion_gate(state: &PhaseState, rule: &GateRule) -> GateReading {
+    evaluate_promotion_gate_with_wording(state, rule, Wording::Current)
 }
 
-/// Like [`gate`], but with the message texts of `wording`, for replies that become part of the
+/// Like [`evaluate_promotion_gate`], but with the message texts of `wording`, for replies that become part of the
 /// replicated state.
 #[must_use]
-pub fn gate_with_wording(state: &PhaseState, rule: &GateRule, wording: Wording) -> GateReading {
-    let low = state.groups.at_least(ERROR_PROBABILITY);
+pub fn evaluate_promotion_gate_with_wording(
+    state: &PhaseState,
+    rule: &GateRule,
+    wording: Wording,
+) -> GateReading {
+    let low = state.groups.accuracy_lower_bound(ERROR_PROBABILITY);
     // The upper bound treats episodes as independent and includes those of the current day, so that
     // demotions come early. A needless demotion only costs time, but a late one does harm.
     let high = EpisodeGroups::from_independent_episodes(
         state.correct,
         state.episodes.saturating_sub(state.correct),
     )
-    .at_most(ERROR_PROBABILITY);
+    .accuracy_upper_bound(ERROR_PROBABILITY);
     let seen = state.episodes + state.abstained;
     let coverage = if seen == 0 {
         0.0
@@ -221,11 +225,11 @@ mod tests {
             last_at: Some(Timestamp(8 * 86_400_000)),
             ..PhaseState::default()
         };
-        let reading = gate(&state, &GateRule::default());
+        let reading = evaluate_promotion_gate(&state, &GateRule::default());
         assert_eq!(reading.missing.len(), 1);
         assert!(reading.missing[0].contains("50 % of incidents (now 33 %)"));
         assert!(
-            gate(
+            evaluate_promotion_gate(
                 &PhaseState {
                     abstained: 0,
                     ..state

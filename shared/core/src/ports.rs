@@ -165,7 +165,7 @@ impl TargetSnapshot {
 /// Whether a claimed action took effect, as determined after an actuator crash or a write that got
 /// no response.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Proof {
+pub enum EffectProof {
     /// The action took effect: the target is marked with its id.
     Effect(Receipt),
     /// The fence was raised on exactly the version that the write required, so the write never
@@ -210,7 +210,7 @@ pub trait RemediationExecutor: Send + Sync {
         work: &Work,
         before: &TargetSnapshot,
         now: Timestamp,
-    ) -> impl Future<Output = PortResult<Proof>> + Send;
+    ) -> impl Future<Output = PortResult<EffectProof>> + Send;
     /// Raises the fence of the work's target to at least `token`, whatever its current version, so
     /// that no write with a lower token can land. `Ok` MUST mean that a read confirmed the fence,
     /// or that the target is permanently gone. Idempotent.
@@ -412,7 +412,7 @@ pub trait Notifier: Send + Sync {
 
 /// A lock acquired in etcd or Redis.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OuterGrant {
+pub struct OuterLockGrant {
     /// Rises with every change of holder; `None` where the server has no such number.
     pub fence: Option<u64>,
 }
@@ -431,7 +431,7 @@ pub trait OuterLock: Send + Sync {
         scope: &Scope,
         holder: &str,
         ttl_ms: u64,
-    ) -> impl Future<Output = PortResult<Option<OuterGrant>>> + Send;
+    ) -> impl Future<Output = PortResult<Option<OuterLockGrant>>> + Send;
     /// Extends the lock to `ttl_ms` from now. Returns `Ok(false)` if the lock was lost, and MUST
     /// NOT acquire it again.
     fn renew(

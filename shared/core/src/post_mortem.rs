@@ -52,7 +52,7 @@ impl PostMortem {
 
     /// Adds the counts of the previous record `before` to this one.
     #[must_use]
-    pub fn after(self, before: Option<&Self>) -> Self {
+    pub fn with_earlier_counts(self, before: Option<&Self>) -> Self {
         let (times, failures) = before.map_or((0, 0), |b| (b.times, b.failures_in_a_row));
         let failures_in_a_row = if self.recovered {
             0
@@ -85,10 +85,10 @@ mod tests {
             times: 0,
             failures_in_a_row: 0,
         };
-        let first = one(false).after(None);
-        let second = one(false).after(Some(&first));
+        let first = one(false).with_earlier_counts(None);
+        let second = one(false).with_earlier_counts(Some(&first));
         assert_eq!((second.times, second.failures_in_a_row), (2, 2));
-        let third = one(true).after(Some(&second));
+        let third = one(true).with_earlier_counts(Some(&second));
         assert_eq!((third.times, third.failures_in_a_row), (3, 0));
         assert!(third.is_about(
             &service,

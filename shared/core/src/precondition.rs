@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Maximum factor by which one action may increase a memory limit, a request or a volume.
-pub const GROWTH_MAX: f64 = 4.0;
+pub const GROWTH_FACTOR_MAX: f64 = 4.0;
 
 /// Minimum memory in which a container can start. A smaller value indicates a wrong unit: `500m` is
 /// half a byte.
@@ -23,7 +23,7 @@ pub enum Precondition {
     NotAutoscaled,
     /// The autoscaler targets this workload.
     ScalesTheService,
-    /// No value grows by more than a factor of [`GROWTH_MAX`]. A larger step is unnecessary and may
+    /// No value grows by more than a factor of [`GROWTH_FACTOR_MAX`]. A larger step is unnecessary and may
     /// indicate a wrong unit.
     NoGreatLeap,
     /// The change fits the namespace's quotas and LimitRanges. Otherwise the API would accept it

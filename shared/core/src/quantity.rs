@@ -21,7 +21,7 @@ const DECIMAL_SUFFIXES: [(&str, u64); 5] = [
 /// Formats a number of bytes with the largest binary suffix that leaves no remainder, or else the
 /// largest decimal one.
 #[must_use]
-pub fn bytes(value: u64) -> String {
+pub fn format_bytes(value: u64) -> String {
     let mut units = BINARY_SUFFIXES.iter().chain(&DECIMAL_SUFFIXES);
     let unit = units.find(|(_, unit)| value > 0 && value.is_multiple_of(*unit));
     unit.map_or_else(
@@ -32,7 +32,7 @@ pub fn bytes(value: u64) -> String {
 
 /// Formats thousandths of a core.
 #[must_use]
-pub fn millicores(value: u64) -> String {
+pub fn format_millicores(value: u64) -> String {
     if value.is_multiple_of(1000) {
         (value / 1000).to_string()
     } else {
@@ -72,7 +72,7 @@ pub fn parse(text: &str) -> Option<f64> {
 
 /// Parses a JSON field that contains a quantity, as text or as a number.
 #[must_use]
-pub fn of(field: &Value) -> Option<f64> {
+pub fn parse_json_field(field: &Value) -> Option<f64> {
     match field {
         Value::String(text) => parse(text),
         number => number.as_f64(),
@@ -94,11 +94,11 @@ mod tests {
             (3_000, "3k"),
             (0, "0"),
         ] {
-            assert_eq!(bytes(value), text);
+            assert_eq!(format_bytes(value), text);
             assert_eq!(parse(text), Some(value as f64));
         }
         assert_eq!(
-            (millicores(1500), millicores(2000)),
+            (format_millicores(1500), format_millicores(2000)),
             ("1500m".to_owned(), "2".to_owned())
         );
         assert_eq!(
@@ -106,7 +106,11 @@ mod tests {
             (Some(0.25), Some(1000.0), Some(1.5 * (1u64 << 30) as f64))
         );
         assert_eq!(
-            (of(&"250m".into()), of(&2.into()), of(&Value::Null)),
+            (
+                parse_json_field(&"250m".into()),
+                parse_json_field(&2.into()),
+                parse_json_field(&Value::Null)
+            ),
             (Some(0.25), Some(2.0), None)
         );
         assert_eq!(

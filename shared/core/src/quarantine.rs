@@ -24,7 +24,7 @@ pub struct PodSelector {
 impl PodSelector {
     /// Reads the selector of a workload or its manifest.
     #[must_use]
-    pub fn of(workload: &Value) -> Self {
+    pub fn from_workload(workload: &Value) -> Self {
         let selector = &workload["spec"]["selector"];
         let (labels, expressions) = (&selector["matchLabels"], &selector["matchExpressions"]);
         let has_labels = labels.as_object().is_some_and(|all| !all.is_empty());
@@ -42,7 +42,7 @@ impl PodSelector {
     ///
     /// # Errors
     /// Returns a message if the selector is empty, because it would match the whole namespace.
-    pub fn closed_spec(&self) -> Result<Value, &'static str> {
+    pub fn isolation_policy_spec(&self) -> Result<Value, &'static str> {
         let selector: Map<String, Value> = [
             ("matchLabels", &self.pod_labels),
             ("matchExpressions", &self.pod_expressions),
@@ -72,7 +72,7 @@ impl PodSelector {
 /// not select the service's pods, because policies are additive: allowing all traffic would open
 /// what the site's own policies block.
 #[must_use]
-pub fn lifted_spec() -> Value {
+pub fn lifted_policy_spec() -> Value {
     json!({
         "podSelector": {"matchLabels": {"picket.dev/quarantine": "lifted"}},
         "policyTypes": ["Ingress", "Egress"],
@@ -86,7 +86,8 @@ mod tests {
     use super::*;
 
     fn policy_selector_for(selector: &Value) -> Result<Value, &'static str> {
-        let spec = PodSelector::of(&json!({"spec": {"selector": selector}})).closed_spec()?;
+        let spec = PodSelector::from_workload(&json!({"spec": {"selector": selector}}))
+            .isolation_policy_spec()?;
         Ok(spec["podSelector"].clone())
     }
 
@@ -117,7 +118,7 @@ mod tests {
         let selector = PodSelector::deserialize(&stored).unwrap();
         assert_eq!(serde_json::to_value(&selector).unwrap(), stored);
         assert_eq!(
-            selector.closed_spec().unwrap()["podSelector"],
+            selector.isolation_policy_spec().unwrap()["podSelector"],
             json!({"matchLabels": {"app": "cart"}})
         );
     }

@@ -1,7 +1,7 @@
 //! Records which revisions of a workload were healthy, and chooses the target of a rollback.
 
 use crate::action::{Action, Remediation};
-use crate::owner::Owner;
+use crate::owner::ManagingTool;
 use crate::ports::Readings;
 use crate::severity::Severity;
 use crate::time::Timestamp;
@@ -25,7 +25,7 @@ pub struct TemplateId(u64);
 impl TemplateId {
     /// Hashes a text that is equal for equal templates.
     #[must_use]
-    pub fn of(template: &str) -> Self {
+    pub fn from_template(template: &str) -> Self {
         let bytes = Sha256::digest(template).into_iter().take(8);
         Self(bytes.fold(0, |id, byte| (id << 8) | u64::from(byte)))
     }
@@ -131,7 +131,7 @@ pub enum RollbackRisk {
 impl RollbackRisk {
     /// Returns the risks of an action; none if it is not a rollback.
     #[must_use]
-    pub fn of(action: &Action, readings: Option<&Readings>) -> Vec<Self> {
+    pub fn find_for_action(action: &Action, readings: Option<&Readings>) -> Vec<Self> {
         let Remediation::Rollback { to_revision } = action.remediation else {
             return Vec::new();
         };
@@ -149,7 +149,7 @@ impl RollbackRisk {
                 name: job.name.clone(),
             }),
             match known.owner {
-                Some(Owner::Helm { .. }) => Some(Self::HelmRelease),
+                Some(ManagingTool::Helm { .. }) => Some(Self::HelmRelease),
                 _ => history.is_from_chart.then_some(Self::Chart),
             },
         ];
@@ -186,7 +186,7 @@ pub fn proposal_severity(
     action: &Action,
     readings: Option<&Readings>,
 ) -> Severity {
-    if RollbackRisk::of(action, readings).is_empty() {
+    if RollbackRisk::find_for_action(action, readings).is_empty() {
         incident
     } else {
         incident.more_severe(Severity::Two)

@@ -60,7 +60,7 @@ impl RuleQuestion {
     /// Builds the rule input for a proposal. Without `facts`, the service counts as tier 1 with no
     /// pods.
     #[must_use]
-    pub fn about(
+    pub fn for_proposal(
         proposal: &Proposal,
         severity: Severity,
         phase: Phase,
@@ -133,12 +133,12 @@ impl RuleAnswer {
     /// Returns the refusal as a violation; `None` if the rules allow the action.
     #[must_use]
     pub fn violation(&self) -> Option<Violation> {
-        (!self.allowed).then(|| Violation::new(LimitRule::UserPolicy, None, self.why()))
+        (!self.allowed).then(|| Violation::new(LimitRule::UserPolicy, None, self.explanation()))
     }
 
     /// Returns an explanation of why the rules allow or deny the action.
     #[must_use]
-    pub fn why(&self) -> String {
+    pub fn explanation(&self) -> String {
         let by = self.by.join(", ");
         match (self.allowed, self.errors.first()) {
             (_, Some(error)) => format!("a rule of the user could not be evaluated: {error}"),
@@ -186,7 +186,8 @@ mod tests {
         };
         // 2026-11-28T01:04:03Z, a Saturday.
         let at = Timestamp(1_795_827_843_000);
-        let question = RuleQuestion::about(&proposal, Severity::Three, Phase::Assist, 1, None, at);
+        let question =
+            RuleQuestion::for_proposal(&proposal, Severity::Three, Phase::Assist, 1, None, at);
         assert_eq!(
             (
                 question.hour(),

@@ -98,7 +98,7 @@ pub const fn has_impact(symptom: Symptom) -> bool {
 ///
 /// Without facts the service counts as tier 1, because an unknown service may be important.
 #[must_use]
-pub fn severity(
+pub fn assess_severity(
     symptoms: &[Symptom],
     services_degraded: usize,
     facts: Option<&ServiceFacts>,
@@ -139,32 +139,32 @@ mod tests {
     fn severity_depends_on_tier_impact_and_spread() {
         let latency = [Symptom::LatencyHigh];
         assert_eq!(
-            severity(&latency, 1, Some(&service_facts(1, 0, 0.0))),
+            assess_severity(&latency, 1, Some(&service_facts(1, 0, 0.0))),
             Severity::One
         );
         assert_eq!(
-            severity(&latency, 1, Some(&service_facts(1, 3, 20.0))),
+            assess_severity(&latency, 1, Some(&service_facts(1, 3, 20.0))),
             Severity::One
         );
         assert_eq!(
-            severity(&latency, 1, Some(&service_facts(1, 3, 1.0))),
+            assess_severity(&latency, 1, Some(&service_facts(1, 3, 1.0))),
             Severity::Two
         );
         assert_eq!(
-            severity(&latency, 3, Some(&service_facts(2, 3, 1.0))),
+            assess_severity(&latency, 3, Some(&service_facts(2, 3, 1.0))),
             Severity::Two
         );
         assert_eq!(
-            severity(&latency, 1, Some(&service_facts(2, 3, 1.0))),
+            assess_severity(&latency, 1, Some(&service_facts(2, 3, 1.0))),
             Severity::Three
         );
         assert_eq!(
-            severity(&[Symptom::DiskFilling], 1, Some(&service_facts(1, 3, 0.0))),
+            assess_severity(&[Symptom::DiskFilling], 1, Some(&service_facts(1, 3, 0.0))),
             Severity::Four
         );
-        assert_eq!(severity(&latency, 1, None), Severity::Two);
+        assert_eq!(assess_severity(&latency, 1, None), Severity::Two);
         assert_eq!(
-            severity(&latency, 1, Some(&service_facts(2, 3, f64::NAN))),
+            assess_severity(&latency, 1, Some(&service_facts(2, 3, f64::NAN))),
             Severity::Three
         );
     }

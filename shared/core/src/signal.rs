@@ -49,7 +49,7 @@ pub struct SignalBatch {
 
 impl SignalBatch {
     /// Resource attribute of signals that the observer publishes from the cluster's API.
-    pub const SOURCE: &'static str = "picket.source";
+    pub const SOURCE_ATTRIBUTE: &'static str = "picket.source";
 
     /// `telemetry.<cluster>.<namespace>.<kind>`, or `replay.…`; tokens are already cleaned.
     #[must_use]
@@ -57,8 +57,8 @@ impl SignalBatch {
         let root = if self.replay { "replay" } else { "telemetry" };
         format!(
             "{root}.{}.{}.{}",
-            clean_token(self.cluster.as_str()),
-            clean_token(&self.namespace),
+            sanitize_subject_token(self.cluster.as_str()),
+            sanitize_subject_token(&self.namespace),
             self.kind.as_str()
         )
     }
@@ -67,7 +67,7 @@ impl SignalBatch {
 /// Makes text safe as one token of a NATS subject: letters, digits, `-` and `_`; everything else
 /// becomes `_`.
 #[must_use]
-pub fn clean_token(text: &str) -> String {
+pub fn sanitize_subject_token(text: &str) -> String {
     if text.is_empty() {
         return "_".to_owned();
     }
@@ -346,6 +346,6 @@ mod tests {
             signals: vec![],
         };
         assert_eq!(batch.subject(), "telemetry.a_b_.shop__.logs");
-        assert_eq!(clean_token(""), "_");
+        assert_eq!(sanitize_subject_token(""), "_");
     }
 }

@@ -61,7 +61,7 @@ impl TokenVectors {
 
     /// Returns the tokens at `places`, in that order. Places beyond the end are ignored.
     #[must_use]
-    pub fn only(&self, places: &[usize]) -> Self {
+    pub fn select_tokens(&self, places: &[usize]) -> Self {
         let mut some = Self::new(self.dimension);
         for place in places.iter().copied().filter(|place| *place < self.len()) {
             some.tokens.push(self.tokens[place]);
@@ -97,7 +97,7 @@ impl TokenVectors {
     /// For each token, returns the cosine (-1..1) of the most similar token in `other`. Empty if
     /// `other` is empty or has another dimension.
     #[must_use]
-    pub fn nearest_in(&self, other: &Self) -> Vec<f32> {
+    pub fn best_similarities_in(&self, other: &Self) -> Vec<f32> {
         if other.is_empty() || self.dimension != other.dimension || self.dimension == 0 {
             return Vec::new();
         }
@@ -194,16 +194,19 @@ mod tests {
             token_vectors_from(&[vec![3.0, 0.0], vec![0.0, -0.5]]),
             token_vectors_from(&[vec![0.0, 9.0], vec![0.6, 0.8], vec![1e-3, 0.0]]),
         );
-        let near = asked.nearest_in(&told);
+        let near = asked.best_similarities_in(&told);
         assert!(
             (near[0] - 1.0).abs() < 1e-2 && near[1].abs() < 1e-2,
             "{near:?}"
         );
-        assert_eq!(asked.only(&[1, 9]).nearest_in(&told), near[1..]);
+        assert_eq!(
+            asked.select_tokens(&[1, 9]).best_similarities_in(&told),
+            near[1..]
+        );
         assert!(
-            asked.nearest_in(&TokenVectors::new(2)).is_empty()
+            asked.best_similarities_in(&TokenVectors::new(2)).is_empty()
                 && asked
-                    .nearest_in(&token_vectors_from(&[vec![1.0; 3]]))
+                    .best_similarities_in(&token_vectors_from(&[vec![1.0; 3]]))
                     .is_empty()
         );
     }
@@ -242,7 +245,7 @@ mod tests {
             let (a, b) = (token_vectors_from(&vectors[..1]), token_vectors_from(&vectors[1..2]));
             let length = |v: &[f32]| v.iter().map(|x| x * x).sum::<f32>().sqrt();
             let exact: f32 = vectors[0].iter().zip(&vectors[1]).map(|(x, y)| x * y).sum::<f32>() / (length(&vectors[0]) * length(&vectors[1]));
-            prop_assert!((a.nearest_in(&b)[0] - exact).abs() < 0.01, "{} against {exact}", a.nearest_in(&b)[0]);
+            prop_assert!((a.best_similarities_in(&b)[0] - exact).abs() < 0.01, "{} against {exact}", a.best_similarities_in(&b)[0]);
         }
     }
 }

@@ -5,33 +5,33 @@ use crate::action::Digest;
 use crate::facts::{ClusterFacts, ServiceFacts};
 use crate::ids::{ClusterName, ServiceId};
 use crate::ports::{PortError, PortResult, Readings};
-use crate::signal::clean_token;
+use crate::signal::sanitize_subject_token;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// Returns the topic for the service graph of a cluster; value: [`crate::graph::GraphSnapshot`].
 #[must_use]
-pub fn graph(cluster: &ClusterName) -> String {
-    format!("graph.{}", clean_token(cluster.as_str()))
+pub fn graph_topic(cluster: &ClusterName) -> String {
+    format!("graph.{}", sanitize_subject_token(cluster.as_str()))
 }
 
 /// Returns the topic for the last reading of a cluster; value: [`PublishedFacts`].
 #[must_use]
-pub fn facts(cluster: &ClusterName) -> String {
-    format!("facts.{}", clean_token(cluster.as_str()))
+pub fn facts_topic(cluster: &ClusterName) -> String {
+    format!("facts.{}", sanitize_subject_token(cluster.as_str()))
 }
 
 /// Returns the topic for the time when the observer first scanned a cluster for problems; value: a
 /// [`crate::time::Timestamp`].
 #[must_use]
-pub fn first_scan(cluster: &ClusterName) -> String {
-    format!("first-look.{}", clean_token(cluster.as_str()))
+pub fn first_scan_topic(cluster: &ClusterName) -> String {
+    format!("first-look.{}", sanitize_subject_token(cluster.as_str()))
 }
 
 /// Returns the topic for the last STOP that a cluster confirmed; value: [`StopReport`].
 #[must_use]
-pub fn stop_report(cluster: &ClusterName) -> String {
-    format!("stop.{}.report", clean_token(cluster.as_str()))
+pub fn stop_report_topic(cluster: &ClusterName) -> String {
+    format!("stop.{}.report", sanitize_subject_token(cluster.as_str()))
 }
 
 /// What an actuator found when it raised the fences of a STOP.
@@ -44,34 +44,34 @@ pub struct StopReport {
 
 /// Returns the prefix of the topics of a cluster's services.
 #[must_use]
-pub fn services(cluster: &ClusterName) -> String {
-    format!("service.{}.", clean_token(cluster.as_str()))
+pub fn service_topic_prefix(cluster: &ClusterName) -> String {
+    format!("service.{}.", sanitize_subject_token(cluster.as_str()))
 }
 
 /// Returns the topic for a service; value: [`PublishedService`]. It contains a digest, because
 /// names may be longer than a token or contain characters that a token cannot.
 #[must_use]
-pub fn service(service: &ServiceId) -> String {
+pub fn service_topic(service: &ServiceId) -> String {
     format!(
         "{}{}",
-        services(&service.cluster),
+        service_topic_prefix(&service.cluster),
         Digest::of(service.to_string().as_bytes())
     )
 }
 
 /// Returns the prefix of the topics for the names of a cluster's workloads.
 #[must_use]
-pub fn workload_names(cluster: &ClusterName) -> String {
-    format!("names.{}.", clean_token(cluster.as_str()))
+pub fn workload_names_topic_prefix(cluster: &ClusterName) -> String {
+    format!("names.{}.", sanitize_subject_token(cluster.as_str()))
 }
 
 /// Returns the topic for the names of a workload; value: [`crate::workload_names::WorkloadNames`],
 /// without pods and aliases once the workload no longer exists.
 #[must_use]
-pub fn names_of(workload: &ServiceId) -> String {
+pub fn workload_names_topic(workload: &ServiceId) -> String {
     format!(
         "{}{}",
-        workload_names(&workload.cluster),
+        workload_names_topic_prefix(&workload.cluster),
         Digest::of(workload.to_string().as_bytes())
     )
 }

@@ -2,7 +2,7 @@
 
 use crate::action::{Action, RemediationKind};
 use crate::ids::ServiceId;
-use crate::owner::Owner;
+use crate::owner::ManagingTool;
 use crate::revisions::RevisionHistory;
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -27,7 +27,7 @@ pub enum WorkloadKind {
 impl WorkloadKind {
     /// Returns `None` for kinds that Picket does not change, such as Jobs.
     #[must_use]
-    pub fn of(service: &ServiceId) -> Option<Self> {
+    pub fn from_service(service: &ServiceId) -> Option<Self> {
         match service.kind() {
             None => Some(Self::Deployment),
             Some("StatefulSet") => Some(Self::StatefulSet),
@@ -40,10 +40,10 @@ impl WorkloadKind {
 
 /// Returns the reason if this kind of action does not apply to this kind of workload.
 #[must_use]
-pub fn unsupported(action: &Action) -> Option<String> {
+pub fn unsupported_reason(action: &Action) -> Option<String> {
     use RemediationKind as R;
     let service = &action.service;
-    let why = match (WorkloadKind::of(service), action.kind()) {
+    let why = match (WorkloadKind::from_service(service), action.kind()) {
         (None, _) => "Picket changes only Deployments, StatefulSets, DaemonSets and Argo Rollouts",
         (Some(WorkloadKind::DaemonSet), R::Scale | R::SetReplicaBounds) => {
             "a DaemonSet runs one pod per node and cannot be scaled"
@@ -59,19 +59,19 @@ pub fn unsupported(action: &Action) -> Option<String> {
 
 /// Conditions that would delay, block or revert a change to a workload.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Circumstances {
-    pub owner: Option<Owner>,
+pub struct ChangeObstacles {
+    pub owner: Option<ManagingTool>,
     pub update_hold: Option<UpdateHold>,
     /// An unready pod that blocks the rollout of a StatefulSet, which replaces no pod until all are
     /// ready.
     pub blocking_pod: Option<String>,
     /// The newest drain of a node with one of the workload's pods.
-    pub drain: Option<Drain>,
+    pub drain: Option<NodeDrain>,
     #[serde(default, skip_serializing_if = "RevisionHistory::is_empty")]
     pub history: RevisionHistory,
 }
 
-impl Circumstances {
+impl ChangeObstacles {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
@@ -118,19 +118,19 @@ impl fmt::Display for UpdateHold {
 
 /// A node whose pods are about to be evicted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Drain {
+pub struct NodeDrain {
     pub node: String,
     pub since: Timestamp,
 }
 
-impl Drain {
+impl NodeDrain {
     #[must_use]
     pub fn is_in_progress(&self, now: Timestamp) -> bool {
         now.since_ms(self.since) < DRAIN_MAX_MS
     }
 }
 
-/// Explains a [`Circumstances::blocking_pod`] and names the command that replaces it.
+/// Explains a [`ChangeObstacles::blocking_pod`] and names the command that replaces it.
 #[must_use]
 pub fn describe_blocking_pod(namespace: &str, pod: &str) -> String {
     format!(

@@ -41,7 +41,7 @@ fn is_promoted(
         if place == 0 || !rng.random_bool(again) {
             right = rng.random_bool(accuracy);
         }
-        groups.count(day, cause, right);
+        groups.record_episode(day, cause, right);
         // The bounds ignore episodes of the current day, so the result only changes at the end of a
         // day.
         if place == 4 {

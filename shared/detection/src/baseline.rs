@@ -26,7 +26,7 @@ const STORED_LEVEL_LIFETIME_TIME_CONSTANTS: f64 = 4.0;
 
 /// The mean and variance of a baseline that has completed its warm-up.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Level {
+pub(crate) struct BaselineSnapshot {
     at: Timestamp,
     mean: f64,
     variance: f64,
@@ -93,19 +93,19 @@ impl Baseline {
 
     /// Returns the memory use in bytes, including the warm-up buffer.
     #[must_use]
-    pub const fn bytes(&self) -> usize {
+    pub const fn memory_bytes(&self) -> usize {
         size_of::<Self>() + self.start.capacity() * size_of::<f64>()
     }
 
     /// Adds a value. Ignores non-finite values and points that are not newer than the last one.
-    pub fn learn(&mut self, at: Timestamp, value: f64, floor: f64) {
+    pub fn add_value(&mut self, at: Timestamp, value: f64, floor: f64) {
         if !value.is_finite() || self.last.is_some_and(|last| at <= last) {
             return;
         }
         let first = *self.first.get_or_insert(at);
         let dt_ms = self.last.replace(at).map_or(0, |last| at.since_ms(last));
         if !self.is_warm() {
-            self.warm_up(value, at.since_ms(first));
+            self.add_warm_up_value(value, at.since_ms(first));
             return;
         }
         self.points += 1;
@@ -119,8 +119,8 @@ impl Baseline {
         self.variance = (1.0 - weight) * (self.variance + weight * residual * residual);
     }
 
-    pub(crate) fn level(&self) -> Option<Level> {
-        Some(Level {
+    pub(crate) fn snapshot(&self) -> Option<BaselineSnapshot> {
+        Some(BaselineSnapshot {
             at: self.last.filter(|_| self.is_warm())?,
             mean: self.mean,
             variance: self.variance,
@@ -128,7 +128,7 @@ impl Baseline {
     }
 
     /// Skips the rest of the warm-up by adopting a stored mean and variance, if they are recent.
-    pub(crate) fn resume(&mut self, level: &Level) {
+    pub(crate) fn resume_from_snapshot(&mut self, level: &BaselineSnapshot) {
         let lifetime = 0.0..STORED_LEVEL_LIFETIME_TIME_CONSTANTS * self.tau_ms;
         let is_recent = |last: Timestamp| lifetime.contains(&(last.since_ms(level.at) as f64));
         if !self.is_warm() && self.last.is_some_and(is_recent) {
@@ -137,7 +137,7 @@ impl Baseline {
         }
     }
 
-    fn warm_up(&mut self, value: f64, span_ms: i64) {
+    fn add_warm_up_value(&mut self, value: f64, span_ms: i64) {
         self.start.push(value);
         if self.start.len() < self.warmup_points || span_ms < self.warmup_ms {
             // Bound the warm-up buffer of a fast sender by dropping the oldest value.
@@ -180,7 +180,7 @@ mod tests {
     fn baseline_of(values: impl IntoIterator<Item = f64>) -> Baseline {
         let mut baseline = Baseline::new(450_000, 12, 50_000);
         for (i, value) in values.into_iter().enumerate() {
-            baseline.learn(Timestamp(i as i64 * 5_000), value, 0.01);
+            baseline.add_value(Timestamp(i as i64 * 5_000), value, 0.01);
         }
         baseline
     }
@@ -191,7 +191,7 @@ mod tests {
         assert!(baseline_of([1.0; 12]).is_warm());
         let mut quick = Baseline::new(450_000, 12, 50_000);
         for i in 0..200 {
-            quick.learn(Timestamp(i * 100), 1.0, 0.01);
+            quick.add_value(Timestamp(i * 100), 1.0, 0.01);
         }
         assert!(!quick.is_warm(), "20 s is shorter than the warm-up");
     }
@@ -199,11 +199,11 @@ mod tests {
     #[test]
     fn warm_baseline_is_small() {
         assert!(
-            baseline_of([1.0; 30]).bytes() <= 120,
+            baseline_of([1.0; 30]).memory_bytes() <= 120,
             "{}",
-            baseline_of([1.0; 30]).bytes()
+            baseline_of([1.0; 30]).memory_bytes()
         );
-        assert!(baseline_of([1.0; 11]).bytes() > baseline_of([1.0; 30]).bytes());
+        assert!(baseline_of([1.0; 11]).memory_bytes() > baseline_of([1.0; 30]).memory_bytes());
     }
 
     #[test]
@@ -219,10 +219,10 @@ mod tests {
     fn clips_outliers_and_ignores_invalid_points() {
         let mut baseline = baseline_of((0..200).map(|i| 10.0 + f64::from(i % 3)));
         let before = baseline.expected().unwrap();
-        baseline.learn(Timestamp(1_000_000), 1e9, 0.01);
-        baseline.learn(Timestamp(1_005_000), f64::NAN, 0.01);
-        baseline.learn(Timestamp(1_010_000), f64::INFINITY, 0.01);
-        baseline.learn(Timestamp(5), 1e9, 0.01);
+        baseline.add_value(Timestamp(1_000_000), 1e9, 0.01);
+        baseline.add_value(Timestamp(1_005_000), f64::NAN, 0.01);
+        baseline.add_value(Timestamp(1_010_000), f64::INFINITY, 0.01);
+        baseline.add_value(Timestamp(5), 1e9, 0.01);
         assert!((baseline.expected().unwrap() - before).abs() < 0.2);
     }
 
@@ -232,8 +232,8 @@ mod tests {
             baseline_of((0..400).map(|_| 10.0)),
             baseline_of((0..400).map(|_| 10.0)),
         );
-        near.learn(Timestamp(400 * 5_000), 10.02, 0.01);
-        far.learn(Timestamp(400 * 5_000 + 600_000), 10.02, 0.01);
+        near.add_value(Timestamp(400 * 5_000), 10.02, 0.01);
+        far.add_value(Timestamp(400 * 5_000 + 600_000), 10.02, 0.01);
         assert!(far.expected() > near.expected());
     }
 

@@ -23,7 +23,7 @@ pub(crate) struct ReportingInterval {
 
 impl ReportingInterval {
     /// Records a report. Reports with the same timestamp count once.
-    pub(crate) fn report(&mut self, at: Timestamp) {
+    pub(crate) fn record_report(&mut self, at: Timestamp) {
         let Some(last) = self.last else {
             self.last = Some(at);
             return;
@@ -50,12 +50,12 @@ impl ReportingInterval {
     }
 
     /// The time between the last two reports; 0 before there were two.
-    pub(crate) const fn last_ms(self) -> i64 {
+    pub(crate) const fn last_interval_ms(self) -> i64 {
         self.last_ms
     }
 
     /// The usual time between reports; 0 before there were two.
-    pub(crate) const fn every_ms(self) -> i64 {
+    pub(crate) const fn usual_interval_ms(self) -> i64 {
         self.every_ms
     }
 
@@ -66,7 +66,7 @@ impl ReportingInterval {
     }
 
     /// Returns the time after which the next report is late, at least `least_ms`.
-    pub(crate) fn overdue_ms(self, least_ms: i64) -> i64 {
+    pub(crate) fn overdue_after_ms(self, least_ms: i64) -> i64 {
         least_ms.max((self.every_ms as f64 * OVERDUE_INTERVALS) as i64)
     }
 }
@@ -85,7 +85,7 @@ mod tests {
         let mut cadence = ReportingInterval::default();
         times_s
             .iter()
-            .for_each(|s| cadence.report(Timestamp(s * 1_000)));
+            .for_each(|s| cadence.record_report(Timestamp(s * 1_000)));
         cadence.timeout_ms(20_000) / 1_000
     }
 

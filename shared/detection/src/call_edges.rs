@@ -2,8 +2,10 @@
 //! without traces to the service graph.
 
 use crate::detector::Detector;
-use crate::directory::subject;
-use crate::measure::{CallSide, Meaning, Peer, graph_sides, meaning, span_call};
+use crate::directory::described_resource;
+use crate::measure::{
+    CallSide, MetricMeaning, Peer, interpret_metric, service_graph_endpoints, span_call,
+};
 use picket_core::ids::ServiceId;
 use picket_core::signal::{Resource, Signal};
 use std::net::IpAddr;
@@ -11,17 +13,17 @@ use std::net::IpAddr;
 impl Detector {
     /// Returns caller and callee, if the callee can be identified with certainty.
     #[must_use]
-    pub fn call_of(&self, signal: &Signal) -> Option<(ServiceId, ServiceId)> {
-        let caller = || self.resolve(&subject(signal)).ok();
+    pub fn caller_and_callee(&self, signal: &Signal) -> Option<(ServiceId, ServiceId)> {
+        let caller = || self.resolve_workload(&described_resource(signal)).ok();
         match signal {
             Signal::Metric(point) => {
-                if let Some(sides) = graph_sides(point) {
+                if let Some(sides) = service_graph_endpoints(point) {
                     let of = |name: &str| {
                         let service = ServiceId {
                             name: name.to_owned(),
                             ..point.resource.service.clone()
                         };
-                        self.resolve(&Resource {
+                        self.resolve_workload(&Resource {
                             service,
                             ..Resource::default()
                         })
@@ -29,7 +31,7 @@ impl Detector {
                     };
                     return Some((of(sides.client)?, of(sides.server)?));
                 }
-                let Meaning::Calls(calls) = meaning(point) else {
+                let MetricMeaning::Calls(calls) = interpret_metric(point) else {
                     return None;
                 };
                 let peer = calls.peer.filter(|_| calls.side == CallSide::Sent)?;
@@ -60,7 +62,7 @@ impl Detector {
             Signal::Flow(flow) if flow.peer.name.is_empty() => None,
             Signal::Flow(flow) => Some((
                 caller()?,
-                self.resolve(&Resource {
+                self.resolve_workload(&Resource {
                     service: flow.peer.clone(),
                     ..Resource::default()
                 })
@@ -78,8 +80,8 @@ impl Detector {
         peer: Peer<'_>,
         is_store: bool,
     ) -> Option<ServiceId> {
-        let text = peer.callee()?;
-        let callee = self.callee(caller, text);
+        let text = peer.callee_name()?;
+        let callee = self.resolve_callee(caller, text);
         let is_known = self.has_seen(&callee) || self.is_registered_workload(&callee);
         let is_outside = callee.namespace.is_empty() && text.parse::<IpAddr>().is_err();
         let is_sure = is_store || (matches!(peer, Peer::Host(..)) && (is_known || is_outside));

@@ -71,7 +71,7 @@ impl ChangeLog {
         at: Timestamp,
     ) {
         let revision =
-            attribute(log, "k8s.deployment.revision").and_then(|r| r.parse::<i64>().ok());
+            log_attribute(log, "k8s.deployment.revision").and_then(|r| r.parse::<i64>().ok());
         match (reason, revision) {
             ("ScalingReplicaSet", Some(revision)) => {
                 let known = self.revisions.get(service).copied();
@@ -108,7 +108,7 @@ impl ChangeLog {
         }
     }
 
-    pub fn since(&self, since: Timestamp) -> Vec<ChangeEvent> {
+    pub fn changes_since(&self, since: Timestamp) -> Vec<ChangeEvent> {
         let mut found: Vec<_> = self
             .changes
             .iter()
@@ -120,7 +120,7 @@ impl ChangeLog {
     }
 
     /// Returns the current and the previous revision, if events have reported them.
-    pub fn revision(&self, service: &ServiceId) -> Option<(i64, i64)> {
+    pub fn current_and_previous_revision(&self, service: &ServiceId) -> Option<(i64, i64)> {
         self.revisions
             .get(service)
             .copied()
@@ -129,7 +129,7 @@ impl ChangeLog {
 }
 
 /// Returns an attribute of a log record, or else of its resource.
-pub(crate) fn attribute<'a>(log: &'a LogRecord, key: &str) -> Option<&'a str> {
+pub(crate) fn log_attribute<'a>(log: &'a LogRecord, key: &str) -> Option<&'a str> {
     log.attributes
         .get(key)
         .or_else(|| log.resource.attributes.get(key))

@@ -17,7 +17,7 @@ const COUNTER_AGE_FOR_RATE_MIN_MS: i64 = 1_000;
 
 /// The increase since the previous point.
 #[derive(Clone, Debug, Default)]
-pub struct Increment {
+pub struct CounterIncrement {
     /// Number of new observations of a histogram, or the increase of a sum.
     pub count: f64,
     /// The new observations by histogram bucket. Empty for a sum.
@@ -65,7 +65,7 @@ pub(crate) fn start_time(at: Timestamp, value: &MetricValue) -> Option<Timestamp
 }
 
 impl<'a> CounterPoint<'a> {
-    fn of(at: Timestamp, value: &'a MetricValue) -> Option<Self> {
+    fn from_metric_value(at: Timestamp, value: &'a MetricValue) -> Option<Self> {
         let begun = start_time(at, value);
         let point = match value {
             MetricValue::Gauge { .. } => return None,
@@ -101,10 +101,10 @@ impl<'a> CounterPoint<'a> {
     }
 
     /// Treats the whole total as an increment over `dt_ms`.
-    fn total_as_increment(&self, dt_ms: i64) -> Option<Increment> {
-        increment(
+    fn total_as_increment(&self, dt_ms: i64) -> Option<CounterIncrement> {
+        increment_if_interval_valid(
             self.total,
-            Distribution::of(self.bounds, self.counts),
+            Distribution::from_buckets(self.bounds, self.counts),
             dt_ms,
         )
     }
@@ -112,7 +112,7 @@ impl<'a> CounterPoint<'a> {
 
 impl Counter {
     /// Returns the latest run of points without a gap or a reset.
-    pub const fn reports(&self) -> Option<GaplessReportPeriod> {
+    pub const fn gapless_report_period(&self) -> Option<GaplessReportPeriod> {
         self.reports
     }
 
@@ -122,7 +122,7 @@ impl Counter {
         self.growth
     }
 
-    pub fn last_at(&self) -> Option<Timestamp> {
+    pub fn last_point_time(&self) -> Option<Timestamp> {
         self.last.as_ref().map(|last| last.at)
     }
 
@@ -143,23 +143,27 @@ impl Counter {
         at: Timestamp,
         value: &MetricValue,
         sibling: Option<Timestamp>,
-    ) -> Option<Increment> {
+    ) -> Option<CounterIncrement> {
         self.growth = CounterGrowth::None;
-        let point = CounterPoint::of(at, value)?;
-        if self.last_at().is_some_and(|last| at <= last) {
+        let point = CounterPoint::from_metric_value(at, value)?;
+        if self.last_point_time().is_some_and(|last| at <= last) {
             return None;
         }
         self.reports
-            .get_or_insert(GaplessReportPeriod::begin(at))
-            .report(at);
+            .get_or_insert(GaplessReportPeriod::starting_at(at))
+            .record_report(at);
         match point.temporality {
             Temporality::Cumulative => self.advance_total(at, &point, sibling),
             Temporality::Delta => self.advance_delta(at, &point),
         }
     }
 
-    fn advance_delta(&mut self, at: Timestamp, point: &CounterPoint<'_>) -> Option<Increment> {
-        self.growth = growth_of(point.total);
+    fn advance_delta(
+        &mut self,
+        at: Timestamp,
+        point: &CounterPoint<'_>,
+    ) -> Option<CounterIncrement> {
+        self.growth = growth_from_increase(point.total);
         let before = self
             .last
             .replace(LastPoint {
@@ -173,7 +177,7 @@ impl Counter {
             .begun
             .filter(|start| before.is_some_and(|last_at| *start > last_at))
         {
-            self.restart(start);
+            self.restart_report_period(start);
         }
         point.total_as_increment(at.since_ms(point.begun.or(before)?))
     }
@@ -183,7 +187,7 @@ impl Counter {
         at: Timestamp,
         point: &CounterPoint<'_>,
         sibling: Option<Timestamp>,
-    ) -> Option<Increment> {
+    ) -> Option<CounterIncrement> {
         let taken = LastPoint {
             at,
             begun: point.begun,
@@ -213,23 +217,23 @@ impl Counter {
         let added =
             Distribution::increase_since(point.bounds, point.counts, &last.bounds, &last.counts);
         let Some(added) = added.filter(|_| !restarted && point.total >= last.total) else {
-            self.restart(point.begun.filter(|begun| *begun >= last.at).unwrap_or(at));
-            self.growth = growth_of(point.total);
+            self.restart_report_period(point.begun.filter(|begun| *begun >= last.at).unwrap_or(at));
+            self.growth = growth_from_increase(point.total);
             let since = point.begun.map_or(last.at, |begun| begun.max(last.at));
             return point.total_as_increment(at.since_ms(since).max(1));
         };
-        self.growth = growth_of(point.total - last.total);
-        increment(point.total - last.total, added, at.since_ms(last.at))
+        self.growth = growth_from_increase(point.total - last.total);
+        increment_if_interval_valid(point.total - last.total, added, at.since_ms(last.at))
     }
 
-    fn restart(&mut self, from: Timestamp) {
+    fn restart_report_period(&mut self, from: Timestamp) {
         if let Some(reports) = &mut self.reports {
-            reports.restart(from);
+            reports.restart_from(from);
         }
     }
 }
 
-fn growth_of(added: f64) -> CounterGrowth {
+fn growth_from_increase(added: f64) -> CounterGrowth {
     if added > 0.0 {
         CounterGrowth::Grew
     } else {
@@ -237,10 +241,14 @@ fn growth_of(added: f64) -> CounterGrowth {
     }
 }
 
-fn increment(count: f64, distribution: Distribution, dt_ms: i64) -> Option<Increment> {
+fn increment_if_interval_valid(
+    count: f64,
+    distribution: Distribution,
+    dt_ms: i64,
+) -> Option<CounterIncrement> {
     (1..=POINT_GAP_MAX_MS)
         .contains(&dt_ms)
-        .then_some(Increment {
+        .then_some(CounterIncrement {
             count,
             distribution,
             dt_ms,

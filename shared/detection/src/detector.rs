@@ -2,18 +2,18 @@
 
 mod history;
 
-use crate::alerts::Alerts;
+use crate::alerts::AlertTracker;
 use crate::changes::ChangeLog;
 use crate::directory::{
-    Directory, Unattributed, UnattributedCounter, UnattributedSignals, is_other_object, sender,
-    subject,
+    UnattributedCounter, UnattributedReason, UnattributedSignals, WorkloadDirectory,
+    described_resource, is_non_workload_object, sender_name,
 };
 use crate::idleness::Idleness;
-use crate::learned::Learned;
+use crate::learned::LearnedServiceState;
 use crate::series::{Series, SeriesView};
-use crate::service::{Detection, NoveltyRecords, ServiceState, TelemetryTiming, median};
+use crate::service::{DetectedAnomaly, NoveltyRecords, ServiceState, TelemetryTiming, median};
 use crate::settings::DetectionSettings;
-use crate::use_summary::UseSummary;
+use crate::use_summary::UsageSummary;
 use picket_core::anomaly::Anomaly;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::incident::ChangeEvent;
@@ -33,13 +33,13 @@ const EVICT_AFTER_SILENCE_MS: i64 = 600_000;
 #[derive(Clone, Debug)]
 pub struct Detector {
     settings: DetectionSettings,
-    directory: Directory,
+    directory: WorkloadDirectory,
     lost: UnattributedCounter,
     services: BTreeMap<ServiceId, ServiceState>,
     namespaces: BTreeMap<(ClusterName, String), BTreeSet<String>>,
     /// State restored from the store, by service. It is applied once the service sends telemetry.
-    stored: BTreeMap<ServiceId, Learned>,
-    alerts: Alerts,
+    stored: BTreeMap<ServiceId, LearnedServiceState>,
+    alerts: AlertTracker,
     changes: ChangeLog,
     closed: Option<Timestamp>,
     active: Vec<Anomaly>,
@@ -65,12 +65,12 @@ impl Detector {
     pub fn new(settings: DetectionSettings) -> Self {
         Self {
             settings,
-            directory: Directory::default(),
+            directory: WorkloadDirectory::default(),
             lost: UnattributedCounter::default(),
             services: BTreeMap::new(),
             namespaces: BTreeMap::new(),
             stored: BTreeMap::new(),
-            alerts: Alerts::default(),
+            alerts: AlertTracker::default(),
             changes: ChangeLog::default(),
             closed: None,
             active: Vec::new(),
@@ -91,7 +91,7 @@ impl Detector {
     ///
     /// # Errors
     /// Returns the reason if no workload can be identified.
-    pub fn resolve(&self, resource: &Resource) -> Result<ServiceId, Unattributed> {
+    pub fn resolve_workload(&self, resource: &Resource) -> Result<ServiceId, UnattributedReason> {
         self.directory.resolve(resource)
     }
 
@@ -100,8 +100,8 @@ impl Detector {
     ///
     /// # Errors
     /// Returns the reason if no workload can be identified.
-    pub fn workload_of(&self, signal: &Signal) -> Result<ServiceId, Unattributed> {
-        self.resolve(&subject(signal))
+    pub fn workload_of(&self, signal: &Signal) -> Result<ServiceId, UnattributedReason> {
+        self.resolve_workload(&described_resource(signal))
     }
 
     /// Returns true if the observer has registered the workload.
@@ -114,8 +114,8 @@ impl Detector {
     }
 
     /// Signals that belonged to no workload, by sender and reason.
-    pub fn unattributed(&self) -> impl Iterator<Item = UnattributedSignals> {
-        self.lost.all()
+    pub fn unattributed_signals(&self) -> impl Iterator<Item = UnattributedSignals> {
+        self.lost.counts_by_sender()
     }
 
     /// Processes a signal. Ignores non-finite values and out-of-order points, and counts signals
@@ -134,7 +134,7 @@ impl Detector {
             return;
         }
         let (resource, at, is_metric) = (
-            subject(signal),
+            described_resource(signal),
             signal.at(),
             matches!(signal, Signal::Metric(_)),
         );
@@ -180,14 +180,14 @@ impl Detector {
         resource: &Resource,
     ) -> Option<ServiceId> {
         let at = signal.at();
-        let is_other = is_other_object(resource);
-        let service = match self.directory.attribute(resource, at) {
+        let is_other = is_non_workload_object(resource);
+        let service = match self.directory.resolve_and_learn_name(resource, at) {
             Ok(service)
                 if is_other
                     && !self.is_registered_workload(&service)
                     && !self.has_seen(&service) =>
             {
-                Err(Unattributed::Nameless)
+                Err(UnattributedReason::Nameless)
             }
             found => found,
         };
@@ -198,7 +198,8 @@ impl Detector {
             // as unattributed.
             Err(_) if is_other && is_metric => return None,
             Err(reason) => {
-                self.lost.count(sender(signal, resource), reason, at);
+                self.lost
+                    .count_signal(sender_name(signal, resource), reason, at);
                 return None;
             }
         };
@@ -251,7 +252,7 @@ impl Detector {
         self.estimate_delays(now);
         let mut found = Vec::new();
         for state in self.services.values_mut() {
-            found.append(&mut state.close(now, &self.settings, &mut self.records));
+            found.append(&mut state.close_window(now, &self.settings, &mut self.records));
         }
         self.active = found.into_iter().map(|f| self.resolve_peer(f)).collect();
         self.active
@@ -263,31 +264,31 @@ impl Detector {
         let delays: Vec<i64> = self
             .services
             .values_mut()
-            .filter_map(|state| state.arrival_mut().close(now))
+            .filter_map(|state| state.telemetry_timing_mut().close_window(now))
             .collect();
         let Some(usual_ms) = median(delays) else {
             return;
         };
         for state in self.services.values_mut() {
             state
-                .arrival_mut()
-                .estimate(usual_ms, self.settings.interval_ms);
+                .telemetry_timing_mut()
+                .estimate_offset_and_delay(usual_ms, self.settings.interval_ms);
         }
         let metrics = self
             .services
             .values()
-            .map(ServiceState::arrival)
+            .map(ServiceState::telemetry_timing)
             .filter(|arrival| arrival.has_metrics());
-        self.late_ms = median(metrics.map(TelemetryTiming::late_ms).collect()).unwrap_or(0);
+        self.late_ms = median(metrics.map(TelemetryTiming::metric_delay_ms).collect()).unwrap_or(0);
     }
 
     /// How often services usually report the requests that they serve.
     #[must_use]
-    pub fn interval_ms(&self) -> i64 {
+    pub fn median_request_report_interval_ms(&self) -> i64 {
         let intervals = self
             .services
             .values()
-            .filter_map(ServiceState::requests_every_ms)
+            .filter_map(ServiceState::request_report_interval_ms)
             .collect();
         median(intervals).unwrap_or(self.settings.interval_ms)
     }
@@ -295,13 +296,13 @@ impl Detector {
     /// Returns `now` minus the usual delay of metrics. Compare metrics with other data as of this
     /// time, because they do not show later events yet.
     #[must_use]
-    pub const fn seen_until(&self, now: Timestamp) -> Timestamp {
+    pub const fn metrics_complete_until(&self, now: Timestamp) -> Timestamp {
         now.plus_ms(-self.late_ms)
     }
 
-    fn resolve_peer(&self, found: Detection) -> Anomaly {
-        let Detection { anomaly, peer_name } = found;
-        let peer = peer_name.map(|name| self.callee(&anomaly.service, &name));
+    fn resolve_peer(&self, found: DetectedAnomaly) -> Anomaly {
+        let DetectedAnomaly { anomaly, peer_name } = found;
+        let peer = peer_name.map(|name| self.resolve_callee(&anomaly.service, &name));
         Anomaly { peer, ..anomaly }
     }
 
@@ -309,8 +310,8 @@ impl Detector {
     /// `name`, `name.namespace` and `namespace/name`, preferring the caller's namespace. Hosts
     /// outside the cluster get no namespace.
     #[must_use]
-    pub fn callee(&self, caller: &ServiceId, text: &str) -> ServiceId {
-        if let Some(workload) = self.directory.callee(caller, text) {
+    pub fn resolve_callee(&self, caller: &ServiceId, text: &str) -> ServiceId {
+        if let Some(workload) = self.directory.resolve_callee(caller, text) {
             return workload.clone();
         }
         let known = |name: &str| {
@@ -348,15 +349,19 @@ impl Detector {
         self.services
             .get(service)
             .map_or_else(Readings::default, |s| {
-                s.readings(now, &self.settings, self.changes.revision(service))
+                s.readings(
+                    now,
+                    &self.settings,
+                    self.changes.current_and_previous_revision(service),
+                )
             })
     }
 
     /// Returns when the requests that a service serves were last reported, and the usual time
     /// between two reports in ms.
     #[must_use]
-    pub fn requests_reported(&self, service: &ServiceId) -> Option<(Timestamp, i64)> {
-        self.services.get(service)?.requests_reported()
+    pub fn last_request_report(&self, service: &ServiceId) -> Option<(Timestamp, i64)> {
+        self.services.get(service)?.last_request_report()
     }
 
     /// Returns the services that report the requests that they serve, and for which the detector
@@ -380,8 +385,8 @@ impl Detector {
 
     /// Returns the rollouts and other changes from `since` on, oldest first.
     #[must_use]
-    pub fn changes(&self, since: Timestamp) -> Vec<ChangeEvent> {
-        self.changes.since(since)
+    pub fn changes_since(&self, since: Timestamp) -> Vec<ChangeEvent> {
+        self.changes.changes_since(since)
     }
 
     /// The series of a service with their history and baseline.
@@ -399,8 +404,8 @@ impl Detector {
 
     /// Returns a service's resource usage over the long window, for rightsizing.
     #[must_use]
-    pub fn long_window_use(&self, service: &ServiceId) -> Option<UseSummary> {
-        self.services.get(service)?.long_window_use()
+    pub fn long_window_usage(&self, service: &ServiceId) -> Option<UsageSummary> {
+        self.services.get(service)?.long_window_usage()
     }
 
     /// Returns how long a service has had no requests, up to the last tick. Time counts only while

@@ -13,7 +13,7 @@ impl Distribution {
 
     /// Creates a distribution from a histogram. `counts` has one more entry than `bounds`, for the
     /// overflow bucket.
-    pub fn of(bounds: &[f64], counts: &[u64]) -> Self {
+    pub fn from_buckets(bounds: &[f64], counts: &[u64]) -> Self {
         let mut all = Self::default();
         for (i, count) in counts.iter().enumerate() {
             all.add(bounds.get(i).copied().unwrap_or(f64::INFINITY), *count);

@@ -9,7 +9,7 @@ use std::collections::{HashMap, VecDeque};
 /// Finds the edges of the call graph. Matches the client span and the server span of a call, which
 /// may arrive in either order.
 #[derive(Debug, Default)]
-pub struct EdgeFinder {
+pub struct CallEdgeFinder {
     /// Callers, by the id of their client span.
     callers: PendingSpans,
     /// Callees, by the parent id of their server span.
@@ -46,16 +46,16 @@ impl PendingSpans {
     }
 }
 
-impl EdgeFinder {
+impl CallEdgeFinder {
     /// Adds the calls that this signal reports or completes to the graph. `detector` maps the
     /// signal to a service.
     pub fn observe(&mut self, signal: &Signal, graph: &mut ServiceGraph, detector: &Detector) {
         if let Signal::Span(span) = signal
-            && let Ok(service) = detector.resolve(&span.resource)
+            && let Ok(service) = detector.resolve_workload(&span.resource)
         {
             self.observe_span(span, &service, graph);
         }
-        if let Some((caller, callee)) = detector.call_of(signal)
+        if let Some((caller, callee)) = detector.caller_and_callee(signal)
             && self.shows_new_call(signal, &caller, &callee)
         {
             graph.observe_call(&caller, &callee, signal.at(), 1);
@@ -127,7 +127,7 @@ mod tests {
     #[test]
     fn joins_spans_in_any_order() {
         for client_first in [true, false] {
-            let (mut finder, mut graph) = (EdgeFinder::default(), ServiceGraph::default());
+            let (mut finder, mut graph) = (CallEdgeFinder::default(), ServiceGraph::default());
             let detector = Detector::new(DetectionSettings::default());
             let mut sides = [
                 span("web", SpanKind::Client, "1", "0"),
@@ -149,7 +149,7 @@ mod tests {
     #[test]
     fn growing_flow_counter_counts_as_call() {
         let detector = Detector::new(DetectionSettings::default());
-        let (mut finder, mut graph) = (EdgeFinder::default(), ServiceGraph::default());
+        let (mut finder, mut graph) = (CallEdgeFinder::default(), ServiceGraph::default());
         let id = |name| ServiceId::new("c", "n", name);
         for (minute, bytes) in [(1, 640.0), (2, 640.0), (3, 700.0)] {
             let resource = Resource {

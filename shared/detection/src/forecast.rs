@@ -44,7 +44,7 @@ pub struct Slope {
 
 /// Returns `None` if there are too few points, or if all have the same timestamp.
 #[must_use]
-pub fn slope(points: impl ExactSizeIterator<Item = (Timestamp, f64)>) -> Option<Slope> {
+pub fn theil_sen_slope(points: impl ExactSizeIterator<Item = (Timestamp, f64)>) -> Option<Slope> {
     let len = points.len();
     let stride = len.div_ceil(POINTS_MAX).max(1);
     // Sample from the end, so that the newest point is always included.
@@ -89,13 +89,13 @@ pub struct Trend {
 
 /// Returns the steepest significant fall of the recent points that amounts to at least `least`.
 #[must_use]
-pub fn significant_fall(points: &VecDeque<(Timestamp, f64)>, least: f64) -> Option<Trend> {
+pub fn find_significant_fall(points: &VecDeque<(Timestamp, f64)>, least: f64) -> Option<Trend> {
     let noise = estimate_noise(points);
     let fall = |past: usize| {
         let recent = points.range(points.len().saturating_sub(past)..);
         let first = recent.clone().next()?.0;
         let span_s = points.back()?.0.since_ms(first) as f64 / 1000.0;
-        let slope = slope(recent.clone().copied())?;
+        let slope = theil_sen_slope(recent.clone().copied())?;
         let depth = -slope.per_s * span_s;
         let steepest = recent
             .clone()
@@ -114,12 +114,12 @@ pub fn significant_fall(points: &VecDeque<(Timestamp, f64)>, least: f64) -> Opti
         .reduce(f64::max)?;
     Some(Trend {
         per_s,
-        since: fall_start(points, per_s).or(points.back().map(|p| p.0))?,
+        since: fall_start_time(points, per_s).or(points.back().map(|p| p.0))?,
     })
 }
 
 /// Returns the earliest time from which the points have fallen without interruption.
-fn fall_start(points: &VecDeque<(Timestamp, f64)>, per_s: f64) -> Option<Timestamp> {
+fn fall_start_time(points: &VecDeque<(Timestamp, f64)>, per_s: f64) -> Option<Timestamp> {
     let falls = |i: &usize| {
         let ((then, before), (at, value)) = (points[i - TREND_POINTS], points[*i]);
         before - value >= CONTINUED_SLOPE_SHARE_MIN * per_s * at.since_ms(then) as f64 / 1_000.0
@@ -148,14 +148,14 @@ fn estimate_noise(points: &VecDeque<(Timestamp, f64)>) -> f64 {
     MAD_TO_SIGMA * median(&mut steps).unwrap_or(0.0) / std::f64::consts::SQRT_2 * widen
 }
 
-/// Like [`significant_fall`], but for a rise.
+/// Like [`find_significant_fall`], but for a rise.
 #[must_use]
-pub fn significant_rise(points: &VecDeque<(Timestamp, f64)>, least: f64) -> Option<Trend> {
+pub fn find_significant_rise(points: &VecDeque<(Timestamp, f64)>, least: f64) -> Option<Trend> {
     let turned = points
         .range(points.len().saturating_sub(LOOKBACK_POINT_COUNTS[2])..)
         .map(|(at, v)| (*at, -v))
         .collect();
-    significant_fall(&turned, least)
+    find_significant_fall(&turned, least)
 }
 
 #[cfg(test)]
@@ -175,7 +175,7 @@ mod tests {
                 100.0 - 10.0 * i as f64
             }
         });
-        let slope = slope(points.into_iter()).unwrap();
+        let slope = theil_sen_slope(points.into_iter()).unwrap();
         assert!((slope.per_s + 2.0).abs() < 0.01, "{slope:?}");
         assert!(slope.high_per_s < 0.0);
     }
@@ -183,7 +183,7 @@ mod tests {
     #[test]
     fn noise_has_no_significant_slope() {
         let points = points_from_fn(40, |i| ((i * 7919) % 13) as f64);
-        let slope = slope(points.into_iter()).unwrap();
+        let slope = theil_sen_slope(points.into_iter()).unwrap();
         assert!(
             slope.low_per_s <= 0.0 && slope.high_per_s >= 0.0,
             "{slope:?}"
@@ -200,14 +200,14 @@ mod tests {
             }
         })
         .into();
-        let fall = significant_fall(&points, 10.0).unwrap();
+        let fall = find_significant_fall(&points, 10.0).unwrap();
         assert!(
             fall.per_s > 1.0 && (54..=57).contains(&(fall.since.0 / 5_000)),
             "{fall:?}"
         );
         let noisy: VecDeque<_> = points_from_fn(60, |i| 1_000.0 + ((i * 7919) % 5) as f64).into();
-        assert_eq!(significant_fall(&noisy, 10.0), None);
-        assert_eq!(significant_rise(&points, 10.0), None);
+        assert_eq!(find_significant_fall(&noisy, 10.0), None);
+        assert_eq!(find_significant_rise(&points, 10.0), None);
     }
 
     #[test]
@@ -219,7 +219,7 @@ mod tests {
             )
             .into();
             assert_eq!(
-                significant_rise(&points, 0.02),
+                find_significant_rise(&points, 0.02),
                 None,
                 "{after} points after it"
             );
@@ -228,7 +228,13 @@ mod tests {
 
     #[test]
     fn needs_enough_finite_points() {
-        assert_eq!(slope(points_from_fn(5, |i| i as f64).into_iter()), None);
-        assert_eq!(slope(points_from_fn(20, |_| f64::NAN).into_iter()), None);
+        assert_eq!(
+            theil_sen_slope(points_from_fn(5, |i| i as f64).into_iter()),
+            None
+        );
+        assert_eq!(
+            theil_sen_slope(points_from_fn(20, |_| f64::NAN).into_iter()),
+            None
+        );
     }
 }

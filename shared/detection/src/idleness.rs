@@ -42,7 +42,7 @@ pub struct GaplessReportPeriod {
 }
 
 impl GaplessReportPeriod {
-    pub const fn begin(at: Timestamp) -> Self {
+    pub const fn starting_at(at: Timestamp) -> Self {
         Self {
             from: at,
             until: at,
@@ -50,7 +50,7 @@ impl GaplessReportPeriod {
         }
     }
 
-    pub fn report(&mut self, at: Timestamp) {
+    pub fn record_report(&mut self, at: Timestamp) {
         let (spacing_ms, tolerated_ms) = (
             at.since_ms(self.until),
             INTERVALS_WITHOUT_REPORT_MAX * self.spacing_ms,
@@ -68,12 +68,12 @@ impl GaplessReportPeriod {
 
     /// Moves the start of the period to `from`, because the last report covers only the time since
     /// then.
-    pub const fn restart(&mut self, from: Timestamp) {
+    pub const fn restart_from(&mut self, from: Timestamp) {
         self.from = from;
     }
 
     /// Returns the time that both periods cover.
-    pub fn common(self, other: Self) -> Self {
+    pub fn intersection(self, other: Self) -> Self {
         Self {
             from: self.from.max(other.from),
             until: self.until.min(other.until),
@@ -82,7 +82,7 @@ impl GaplessReportPeriod {
     }
 
     /// Returns the time of the last report.
-    pub const fn until(&self) -> Timestamp {
+    pub const fn last_report_time(&self) -> Timestamp {
         self.until
     }
 
@@ -135,20 +135,20 @@ pub(crate) struct IdleTracker {
 
 impl IdleTracker {
     /// Records a report of a request counter.
-    pub fn record(&mut self, growth: CounterGrowth, at: Timestamp) {
+    pub fn record_counter_growth(&mut self, growth: CounterGrowth, at: Timestamp) {
         match growth {
             CounterGrowth::None => {}
             CounterGrowth::Grew => {
                 let pause_ms = self.pause_since.map_or(0, |since| at.since_ms(since));
                 self.longest_pause_ms = self.longest_pause_ms.max(pause_ms);
-                self.begin(at);
+                self.record_interruption(at);
             }
             CounterGrowth::Unknown => self.reset(at),
         }
     }
 
     /// Resets the idle time, because there was, or may have been, a request before `at`.
-    pub fn begin(&mut self, at: Timestamp) {
+    pub fn record_interruption(&mut self, at: Timestamp) {
         self.interrupted = self.interrupted.max(Some(at));
         self.reset(at);
     }
@@ -161,7 +161,7 @@ impl IdleTracker {
 
     /// Adds the time that all pods have reported. Time after `now` is excluded, because a sender's
     /// clock may be wrong.
-    pub fn count(&mut self, reported: GaplessReportPeriod, now: Timestamp) {
+    pub fn add_idle_period(&mut self, reported: GaplessReportPeriod, now: Timestamp) {
         let counted = *self.until.get_or_insert(reported.from);
         self.pause_since.get_or_insert(counted);
         let (from, until) = (reported.from.max(counted), reported.until.min(now));
@@ -169,21 +169,21 @@ impl IdleTracker {
             return;
         }
         if from.since_ms(counted) > IDLE_RESET_GAP_MS {
-            self.begin(from);
+            self.record_interruption(from);
         }
         self.quiet_ms += until.since_ms(from);
         self.until = Some(until);
     }
 
     /// Returns true once this tracker has measured up to the time at which `earlier` stopped.
-    pub fn has_reached(&self, earlier: &Self) -> bool {
+    pub fn has_caught_up_with(&self, earlier: &Self) -> bool {
         self.until >= earlier.until
     }
 
     /// Adds the idle time of a tracker from before a restart, if this tracker's measurements
     /// overlap with it and show no request since. Counter totals are not stored, so a gap between
     /// the two could hide a request.
-    pub fn resume(&mut self, earlier: &Self) {
+    pub fn resume_from(&mut self, earlier: &Self) {
         let has_seen_request = self.longest_pause_ms > 0;
         self.longest_pause_ms = self.longest_pause_ms.max(earlier.longest_pause_ms);
         let (Some(since), Some(until), Some(own_since)) =
@@ -228,8 +228,8 @@ mod tests {
 
     fn reports_at_minutes(minutes: impl IntoIterator<Item = i64>) -> GaplessReportPeriod {
         let mut minutes = minutes.into_iter();
-        let mut stretch = GaplessReportPeriod::begin(at_minute(minutes.next().unwrap()));
-        minutes.for_each(|minute| stretch.report(at_minute(minute)));
+        let mut stretch = GaplessReportPeriod::starting_at(at_minute(minutes.next().unwrap()));
+        minutes.for_each(|minute| stretch.record_report(at_minute(minute)));
         stretch
     }
 
@@ -265,20 +265,20 @@ mod tests {
     #[test]
     fn short_gap_pauses_and_long_gap_resets() {
         let mut watch = IdleTracker::default();
-        watch.count(reports_at_minutes(0..=100), at_minute(100));
-        watch.count(reports_at_minutes(108..=120), at_minute(120));
+        watch.add_idle_period(reports_at_minutes(0..=100), at_minute(100));
+        watch.add_idle_period(reports_at_minutes(108..=120), at_minute(120));
         assert_eq!(
             watch.idleness(0, true).quiet_ms,
             112 * MINUTE_MS,
             "eight minutes are missing"
         );
-        watch.count(reports_at_minutes(120..=130), at_minute(125));
+        watch.add_idle_period(reports_at_minutes(120..=130), at_minute(125));
         assert_eq!(
             watch.idleness(0, true).quiet_ms,
             117 * MINUTE_MS,
             "future timestamps do not count"
         );
-        watch.count(reports_at_minutes(136..=146), at_minute(146));
+        watch.add_idle_period(reports_at_minutes(136..=146), at_minute(146));
         assert_eq!(
             watch.idleness(0, true).quiet_ms,
             10 * MINUTE_MS,
@@ -289,11 +289,11 @@ mod tests {
     #[test]
     fn idle_time_must_reach_three_times_longest_pause() {
         let mut watch = IdleTracker::default();
-        watch.record(CounterGrowth::Unknown, at_minute(0));
+        watch.record_counter_growth(CounterGrowth::Unknown, at_minute(0));
         for minute in [10, 50, 60] {
-            watch.record(CounterGrowth::Grew, at_minute(minute));
+            watch.record_counter_growth(CounterGrowth::Grew, at_minute(minute));
         }
-        watch.count(reports_at_minutes(60..=90), at_minute(90));
+        watch.add_idle_period(reports_at_minutes(60..=90), at_minute(90));
         let minutes = |ms: i64| ms / MINUTE_MS;
         let of = |window| watch.idleness(window * MINUTE_MS, true);
         assert_eq!(

@@ -1,9 +1,9 @@
 //! Reads telemetry from the bus in order, and tracks how current it is.
 
-use crate::exporters::Exporters;
+use crate::exporters::PrometheusSampleConverter;
 use picket_core::ids::ClusterName;
 use picket_core::ports::{Bus, PortResult, Subscription};
-use picket_core::signal::{Signal, clean_token};
+use picket_core::signal::{Signal, sanitize_subject_token};
 use picket_core::time::Timestamp;
 
 /// The maximum number of batches per pull. It limits the memory of one step.
@@ -11,10 +11,10 @@ const BATCHES_PER_PULL_MAX: usize = 256;
 
 /// A durable consumer of one cluster's telemetry.
 #[derive(Debug)]
-pub struct Intake {
+pub struct TelemetryConsumer {
     subscription: Subscription,
     /// Translates Prometheus samples, in the same way for every consumer.
-    exporters: Exporters,
+    exporters: PrometheusSampleConverter,
     newest: Option<Timestamp>,
     /// Whether metrics, spans or flows have arrived. Senders report these periodically, so from
     /// then on, silence means that telemetry is missing.
@@ -66,7 +66,7 @@ impl BacklogTicker {
     }
 }
 
-impl Intake {
+impl TelemetryConsumer {
     /// Consumes `telemetry.CLUSTER.>` (or `replay.CLUSTER.>`) under the durable name
     /// `NAME-CLUSTER`.
     ///
@@ -75,15 +75,15 @@ impl Intake {
     /// snapshots on disk.
     #[must_use]
     pub fn new(name: &str, cluster: &ClusterName, replay: bool) -> Self {
-        let token = clean_token(cluster.as_str());
+        let token = sanitize_subject_token(cluster.as_str());
         let root = if replay { "replay" } else { "telemetry" };
         let subscription = Subscription {
-            durable: format!("{}-{token}", clean_token(name)),
+            durable: format!("{}-{token}", sanitize_subject_token(name)),
             filter: format!("{root}.{token}.>"),
         };
         Self {
             subscription,
-            exporters: Exporters::default(),
+            exporters: PrometheusSampleConverter::default(),
             newest: None,
             is_measured: false,
             is_drained: false,
@@ -117,7 +117,7 @@ impl Intake {
                         self.newest = self.newest.max(Some(signal.at()));
                         self.is_measured |= !matches!(signal, Signal::Log(_) | Signal::Event(_));
                         signals += 1;
-                        match self.exporters.read(signal) {
+                        match self.exporters.convert_signal(signal) {
                             None => each(signal),
                             Some(points) => points
                                 .into_iter()
@@ -135,7 +135,7 @@ impl Intake {
 
     /// The newest event time seen.
     #[must_use]
-    pub const fn newest(&self) -> Option<Timestamp> {
+    pub const fn newest_event_time(&self) -> Option<Timestamp> {
         self.newest
     }
 
@@ -147,7 +147,7 @@ impl Intake {
 
     /// Returns the number of messages that could not be read.
     #[must_use]
-    pub const fn unreadable(&self) -> u64 {
+    pub const fn unreadable_message_count(&self) -> u64 {
         self.unreadable
     }
 
@@ -155,7 +155,7 @@ impl Intake {
     /// cluster that sends only alerts, events and logs is silent while all is well, so for such a
     /// cluster it is enough that the last pull returned nothing.
     #[must_use]
-    pub fn is_live(&self, now: Timestamp, lag_ms: i64) -> bool {
+    pub fn is_caught_up(&self, now: Timestamp, lag_ms: i64) -> bool {
         self.newest.is_some_and(|newest| {
             now.since_ms(newest) <= lag_ms || (self.is_drained && !self.is_measured)
         })
@@ -188,9 +188,9 @@ mod tests {
     #[tokio::test]
     async fn silence_is_a_gap_only_with_metrics() {
         let (bus, hour) = (InMemoryBus::default(), Timestamp(3_600_000));
-        let mut intake = Intake::new("test", &"east".into(), false);
+        let mut intake = TelemetryConsumer::new("test", &"east".into(), false);
         intake.drain(&bus, |_| ()).await.unwrap();
-        assert!(!intake.is_live(hour, 20_000), "nothing was ever sent");
+        assert!(!intake.is_caught_up(hour, 20_000), "nothing was ever sent");
         let alert = LogRecord {
             resource: Resource::default(),
             at: Timestamp(0),
@@ -200,9 +200,12 @@ mod tests {
         };
         publish(&bus, SignalKind::Logs, Signal::Log(alert)).await;
         assert_eq!(intake.drain(&bus, |_| ()).await.unwrap(), 1);
-        assert!(!intake.is_live(hour, 20_000), "more backlog may follow");
+        assert!(
+            !intake.is_caught_up(hour, 20_000),
+            "more backlog may follow"
+        );
         assert_eq!(intake.drain(&bus, |_| ()).await.unwrap(), 0);
-        assert!(intake.is_live(hour, 20_000));
+        assert!(intake.is_caught_up(hour, 20_000));
         let point = MetricPoint {
             resource: Resource::default(),
             at: Timestamp(0),
@@ -214,7 +217,9 @@ mod tests {
         publish(&bus, SignalKind::Metrics, Signal::Metric(point)).await;
         intake.drain(&bus, |_| ()).await.unwrap();
         intake.drain(&bus, |_| ()).await.unwrap();
-        assert!(!intake.is_live(hour, 20_000) && intake.is_live(Timestamp(20_000), 20_000));
+        assert!(
+            !intake.is_caught_up(hour, 20_000) && intake.is_caught_up(Timestamp(20_000), 20_000)
+        );
     }
 
     #[test]

@@ -15,7 +15,7 @@ const LEAF_MARKER: u32 = u32::MAX;
 
 /// A node of a tree: either a split on one feature, or a leaf.
 #[derive(Copy, Clone, Debug)]
-struct Node {
+struct TreeNode {
     /// Index of the feature that the node splits on, or [`LEAF_MARKER`] for a leaf.
     feature: u32,
     /// The threshold of the cut. For a leaf, the estimated remaining path length of its rows.
@@ -25,7 +25,7 @@ struct Node {
 }
 
 /// Placeholder for a node that has not been built yet.
-const PLACEHOLDER_NODE: Node = Node {
+const PLACEHOLDER_NODE: TreeNode = TreeNode {
     feature: LEAF_MARKER,
     value: 0.0,
     left: 0,
@@ -81,7 +81,7 @@ impl TrainingRows {
 
 #[derive(Clone, Debug)]
 pub struct IsolationForest {
-    nodes: Vec<Node>,
+    nodes: Vec<TreeNode>,
     roots: Vec<u32>,
     normal_path: f32,
     features: usize,
@@ -90,13 +90,13 @@ pub struct IsolationForest {
 /// Average path length of an unsuccessful search in a binary search tree of `n` (Liu et al., eq.
 /// 1).
 fn average_path_length(n: usize) -> f32 {
-    const EULER: f64 = 0.577_215_664_9;
+    const EULER_GAMMA: f64 = 0.577_215_664_9;
     match n {
         0 | 1 => 0.0,
         2 => 1.0,
         _ => {
             let n = n as f64;
-            (2.0 * ((n - 1.0).ln() + EULER) - 2.0 * (n - 1.0) / n) as f32
+            (2.0 * ((n - 1.0).ln() + EULER_GAMMA) - 2.0 * (n - 1.0) / n) as f32
         }
     }
 }
@@ -175,7 +175,7 @@ impl IsolationForest {
             data.random_cut(rows, rng)
         };
         let Some((feature, cut)) = cut else {
-            self.nodes[at as usize] = Node {
+            self.nodes[at as usize] = TreeNode {
                 feature: LEAF_MARKER,
                 value: data.paths[rows.len()],
                 left: 0,
@@ -185,7 +185,7 @@ impl IsolationForest {
         let split = data.partition(rows, feature, cut);
         let left = self.nodes.len() as u32;
         self.nodes.extend([PLACEHOLDER_NODE, PLACEHOLDER_NODE]);
-        self.nodes[at as usize] = Node {
+        self.nodes[at as usize] = TreeNode {
             feature: feature as u32,
             value: cut,
             left,
@@ -218,7 +218,7 @@ impl IsolationForest {
 
     /// Returns the score above which the share `contamination` of these rows lies.
     #[must_use]
-    pub fn threshold<R: AsRef<[f32]>>(&self, rows: &[R], contamination: f64) -> f32 {
+    pub fn score_threshold<R: AsRef<[f32]>>(&self, rows: &[R], contamination: f64) -> f32 {
         let mut scores: Vec<f64> = rows
             .iter()
             .map(|r| f64::from(self.score(r.as_ref())))
@@ -271,10 +271,10 @@ mod tests {
     }
 
     #[test]
-    fn the_flagged_share_is_the_contamination() {
+    fn flagged_share_matches_contamination_setting() {
         let rows = gaussian_rows(2_000, 3);
         let forest = IsolationForest::fit(&rows, 5).unwrap();
-        let threshold = forest.threshold(&rows, 0.05);
+        let threshold = forest.score_threshold(&rows, 0.05);
         let share = |rows: &[[f32; 4]]| {
             rows.iter()
                 .filter(|r| forest.score(*r) >= threshold)

@@ -8,7 +8,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 
 /// Features of one window: rate, p95, error ratio, CPU, memory, error logs, slowest dependency.
-pub(crate) type Features = [f32; 7];
+pub(crate) type WindowFeatures = [f32; 7];
 
 /// Number of windows needed to fit the first forest.
 const TRAINING_ROWS_MIN: usize = 64;
@@ -21,7 +21,7 @@ const WINDOWS_BETWEEN_REFITS: u64 = 120;
 const ANOMALY_SCORE_MIN: f32 = 0.62;
 
 #[derive(Copy, Clone, Debug, PartialEq)]
-pub(crate) struct JointAnomaly {
+pub(crate) struct MultivariateAnomaly {
     pub score: f32,
     pub threshold: f32,
     pub onset: Timestamp,
@@ -30,8 +30,8 @@ pub(crate) struct JointAnomaly {
 
 /// The Isolation Forest of one service and the sample of windows that it is trained on.
 #[derive(Clone, Debug)]
-pub(crate) struct JointDetector {
-    rows: Vec<Features>,
+pub(crate) struct MultivariateDetector {
+    rows: Vec<WindowFeatures>,
     seen: u64,
     forest: Option<(IsolationForest, f32)>,
     fitted_at: u64,
@@ -41,7 +41,7 @@ pub(crate) struct JointDetector {
     last: Option<(f32, f32)>,
 }
 
-impl JointDetector {
+impl MultivariateDetector {
     pub fn new(seed: u64) -> Self {
         Self {
             rows: Vec::new(),
@@ -60,17 +60,19 @@ impl JointDetector {
     pub fn observe(
         &mut self,
         at: Timestamp,
-        row: Features,
+        row: WindowFeatures,
         quiet: bool,
         settings: &DetectionSettings,
-    ) -> Option<JointAnomaly> {
+    ) -> Option<MultivariateAnomaly> {
         let judged = self
             .forest
             .as_ref()
             .map(|(forest, threshold)| (forest.score(&row), threshold.max(ANOMALY_SCORE_MIN)));
         let breach = quiet && judged.is_some_and(|(score, threshold)| score >= threshold);
         // Require one more window than the baselines do, because this is the weakest evidence.
-        let active = self.gate.step(breach, at, settings.persistence + 1);
+        let active = self
+            .gate
+            .record_window(breach, at, settings.persistence + 1);
         if breach {
             self.last = judged;
         }
@@ -82,21 +84,21 @@ impl JointDetector {
         if due {
             self.fitted_at = self.seen;
             self.forest = IsolationForest::fit(&self.rows, self.seed ^ self.seen).map(|forest| {
-                let threshold = forest.threshold(&self.rows, settings.contamination);
+                let threshold = forest.score_threshold(&self.rows, settings.contamination);
                 (forest, threshold)
             });
         }
         let (score, threshold) = self.last.filter(|_| active && quiet)?;
-        Some(JointAnomaly {
+        Some(MultivariateAnomaly {
             score,
             threshold,
             onset: self.gate.onset(),
-            last_seen: self.gate.last_seen(),
+            last_seen: self.gate.last_breach_time(),
         })
     }
 
     /// Reservoir sampling biased towards recent data: each new window replaces a random one.
-    fn add_to_reservoir(&mut self, row: Features) {
+    fn add_to_reservoir(&mut self, row: WindowFeatures) {
         self.seen += 1;
         if self.rows.len() < TRAINING_ROWS_MAX {
             self.rows.push(row);
@@ -115,7 +117,7 @@ mod tests {
     #[test]
     fn detects_unusual_combination_of_usual_values() {
         let settings = DetectionSettings::default();
-        let mut joint = JointDetector::new(3);
+        let mut joint = MultivariateDetector::new(3);
         let mut rng = ChaCha8Rng::seed_from_u64(9);
         let mut unit = || (rng.next_u32() >> 8) as f32 / (1u32 << 24) as f32;
         let mut flagged = 0;

@@ -1,14 +1,14 @@
 //! What a detector has learned about a service, in the form that is stored across restarts.
 
-use crate::baseline::Level;
+use crate::baseline::BaselineSnapshot;
 use crate::idleness::IdleTracker;
-use crate::seasonal::Seasons;
+use crate::seasonal::SeasonalProfiles;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The baselines, seasonal profiles and idle time of one service.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Learned {
+pub struct LearnedServiceState {
     /// Version of the stored format. A detector ignores state whose version is not
     /// [`Self::FORMAT`].
     pub(crate) format: u32,
@@ -16,7 +16,7 @@ pub struct Learned {
     pub(crate) idle: Option<IdleTracker>,
 }
 
-impl Learned {
+impl LearnedServiceState {
     pub(crate) const FORMAT: u32 = 1;
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -26,6 +26,6 @@ impl Learned {
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct LearnedSeries {
-    pub level: Option<Level>,
-    pub seasons: Option<Seasons>,
+    pub level: Option<BaselineSnapshot>,
+    pub seasons: Option<SeasonalProfiles>,
 }

@@ -55,14 +55,14 @@ mod use_summary;
 pub use baseline::Baseline;
 pub use correlate::{CorrelationSettings, Correlator, IncidentEvent};
 pub use detector::Detector;
-pub use directory::{Directory, Unattributed, UnattributedSignals};
+pub use directory::{UnattributedReason, UnattributedSignals, WorkloadDirectory};
 pub use idleness::Idleness;
 pub use isolation_forest::IsolationForest;
-pub use learned::Learned;
+pub use learned::LearnedServiceState;
 pub use series::SeriesView;
 pub use settings::DetectionSettings;
 pub use stream::{StreamDetector, StreamProfile, StreamScore};
-pub use use_summary::UseSummary;
+pub use use_summary::UsageSummary;
 
 #[cfg(test)]
 mod tests;

@@ -1,6 +1,6 @@
 //! Keeps one counter per process for a series. Forked workers differ only in their start time.
 
-use crate::counter::{Counter, Increment, start_time};
+use crate::counter::{Counter, CounterIncrement, start_time};
 use crate::idleness::{CounterGrowth, GaplessReportPeriod};
 use picket_core::signal::{MetricValue, Temporality};
 use picket_core::time::Timestamp;
@@ -28,13 +28,13 @@ impl PerProcessCounters {
         at: Timestamp,
         value: &MetricValue,
         sibling: Option<Timestamp>,
-    ) -> (Option<Increment>, CounterGrowth) {
-        if self.is_repeated(at, value) {
+    ) -> (Option<CounterIncrement>, CounterGrowth) {
+        if self.is_duplicate_delta(at, value) {
             return (None, CounterGrowth::None);
         }
         let place = match start_time(at, value) {
             Some(begun) => self.find_process(begun),
-            None => self.last_to_report(|_| true),
+            None => self.index_of_latest_reporter(|_| true),
         };
         // For an additional process, it is unknown when the counted requests were served.
         let sibling = sibling.filter(|_| place.is_some() || self.counters.is_empty());
@@ -44,7 +44,7 @@ impl PerProcessCounters {
         (step, counter.growth())
     }
 
-    fn is_repeated(&mut self, at: Timestamp, value: &MetricValue) -> bool {
+    fn is_duplicate_delta(&mut self, at: Timestamp, value: &MetricValue) -> bool {
         let (MetricValue::Sum {
             temporality: Temporality::Delta,
             start,
@@ -75,13 +75,15 @@ impl PerProcessCounters {
             .counters
             .iter()
             .position(|c| c.start_time() == Some(begun));
-        same.or_else(|| self.last_to_report(|c| c.last_at().is_some_and(|last| last <= begun)))
+        same.or_else(|| {
+            self.index_of_latest_reporter(|c| c.last_point_time().is_some_and(|last| last <= begun))
+        })
     }
 
     fn add_counter(&mut self) -> usize {
         if self.counters.len() >= PROCESSES_MAX
             && let Some(oldest) =
-                (0..self.counters.len()).min_by_key(|n| self.counters[*n].last_at())
+                (0..self.counters.len()).min_by_key(|n| self.counters[*n].last_point_time())
         {
             self.counters.swap_remove(oldest);
         }
@@ -89,20 +91,24 @@ impl PerProcessCounters {
         self.counters.len() - 1
     }
 
-    fn last_to_report(&self, which: impl Fn(&Counter) -> bool) -> Option<usize> {
+    fn index_of_latest_reporter(&self, which: impl Fn(&Counter) -> bool) -> Option<usize> {
         (0..self.counters.len())
             .filter(|n| which(&self.counters[*n]))
-            .min_by_key(|n| Reverse(self.counters[*n].last_at()))
+            .min_by_key(|n| Reverse(self.counters[*n].last_point_time()))
     }
 
     /// Returns the period that the reports of all processes cover, ignoring processes that have
     /// stopped.
-    pub(crate) fn reports(&self) -> Option<GaplessReportPeriod> {
-        let all = || self.counters.iter().filter_map(Counter::reports);
-        let newest = all().map(|reports| reports.until()).max()?;
+    pub(crate) fn gapless_report_period(&self) -> Option<GaplessReportPeriod> {
+        let all = || {
+            self.counters
+                .iter()
+                .filter_map(Counter::gapless_report_period)
+        };
+        let newest = all().map(|reports| reports.last_report_time()).max()?;
         all()
             .filter(|reports| reports.is_current(newest))
-            .reduce(GaplessReportPeriod::common)
+            .reduce(GaplessReportPeriod::intersection)
     }
 }
 
@@ -110,7 +116,7 @@ impl PerProcessCounters {
 mod tests {
     use super::*;
 
-    fn count(
+    fn counted_increase(
         processes: &mut PerProcessCounters,
         at_s: i64,
         total: f64,
@@ -130,13 +136,13 @@ mod tests {
     }
 
     #[test]
-    fn forked_workers_are_counted_apart() {
+    fn forked_workers_are_counted_separately() {
         let mut workers = PerProcessCounters::default();
         let mut added = 0.0;
         // Two workers have served thousands of requests each, and now serve ten a minute each.
         for minute in 1..=10 {
             for (start_s, total) in [(1, 50_000.0), (2, 90_000.0)] {
-                added += count(
+                added += counted_increase(
                     &mut workers,
                     60 * minute + start_s,
                     total + 10.0 * minute as f64,
@@ -149,10 +155,13 @@ mod tests {
     }
 
     #[test]
-    fn a_process_that_follows_another_counts_from_its_start() {
+    fn replacement_process_counts_from_its_start() {
         let mut one = PerProcessCounters::default();
-        count(&mut one, 60, 500.0, 1, Temporality::Cumulative);
-        assert_eq!(count(&mut one, 120, 7.0, 90, Temporality::Cumulative), 7.0);
+        counted_increase(&mut one, 60, 500.0, 1, Temporality::Cumulative);
+        assert_eq!(
+            counted_increase(&mut one, 120, 7.0, 90, Temporality::Cumulative),
+            7.0
+        );
         assert_eq!(one.counters.len(), 1);
     }
 
@@ -161,7 +170,7 @@ mod tests {
         let mut workers = PerProcessCounters::default();
         let mut added = 0.0;
         for (at_s, start_s) in [(60, 1), (63, 3), (120, 60), (123, 63), (123, 63), (60, 1)] {
-            added += count(&mut workers, at_s, 5.0, start_s, Temporality::Delta);
+            added += counted_increase(&mut workers, at_s, 5.0, start_s, Temporality::Delta);
         }
         assert_eq!(added, 4.0 * 5.0);
     }

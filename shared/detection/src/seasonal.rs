@@ -20,7 +20,7 @@ const TOLERANCE_FACTOR: f64 = 1.3;
 const NEWEST_CYCLE_WEIGHT: f64 = 0.4;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct Slot {
+struct SeasonalSlot {
     offset: f64,
     cycles: u32,
     cycle: i64,
@@ -29,17 +29,17 @@ struct Slot {
 
 /// The daily and weekly recurring deviations of one series from its baseline.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Seasons {
-    daily: Season,
-    weekly: Season,
+pub struct SeasonalProfiles {
+    daily: SeasonalProfile,
+    weekly: SeasonalProfile,
 }
 
-impl Seasons {
+impl SeasonalProfiles {
     #[must_use]
     pub fn new(day_ms: i64) -> Self {
         Self {
-            daily: Season::new(day_ms, 1),
-            weekly: Season::new(day_ms, 7),
+            daily: SeasonalProfile::new(day_ms, 1),
+            weekly: SeasonalProfile::new(day_ms, 7),
         }
     }
 
@@ -71,21 +71,21 @@ impl Seasons {
     }
 
     /// Merges in the profiles that a detector stored before a restart.
-    pub fn resume(&mut self, earlier: &Self) {
-        self.daily.resume(&earlier.daily);
-        self.weekly.resume(&earlier.weekly);
+    pub fn resume_from(&mut self, earlier: &Self) {
+        self.daily.resume_from(&earlier.daily);
+        self.weekly.resume_from(&earlier.weekly);
     }
 }
 
 /// The deviations from the baseline that recur every day, or every week.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct Season {
+struct SeasonalProfile {
     period_ms: i64,
     days: i64,
-    slots: BTreeMap<i64, Slot>,
+    slots: BTreeMap<i64, SeasonalSlot>,
 }
 
-impl Season {
+impl SeasonalProfile {
     fn new(day_ms: i64, days: i64) -> Self {
         Self {
             period_ms: day_ms.max(SLOTS_PER_DAY) * days,
@@ -118,7 +118,7 @@ impl Season {
     }
 
     /// Continues from `earlier`. Cycles that both have seen count once.
-    fn resume(&mut self, earlier: &Self) {
+    fn resume_from(&mut self, earlier: &Self) {
         if (earlier.period_ms, earlier.days) != (self.period_ms, self.days) {
             return;
         }
@@ -142,7 +142,7 @@ impl Season {
             if large {
                 self.slots.insert(
                     slot,
-                    Slot {
+                    SeasonalSlot {
                         offset: deviation,
                         cycles: 1,
                         cycle,
@@ -190,7 +190,7 @@ mod tests {
 
     #[test]
     fn expects_swing_after_two_cycles() {
-        let mut season = Season::new(DAY_MS, 1);
+        let mut season = SeasonalProfile::new(DAY_MS, 1);
         for day in 0..3 {
             let at = Timestamp(day * DAY_MS + 7_200_000);
             assert_eq!(season.expects_deviation(at, 0.8), day >= 2, "day {day}");

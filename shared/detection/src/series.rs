@@ -4,7 +4,7 @@ mod learned;
 
 use crate::baseline::Baseline;
 use crate::cadence::ReportingInterval;
-use crate::seasonal::Seasons;
+use crate::seasonal::SeasonalProfiles;
 use crate::settings::DetectionSettings;
 use crate::suppress::BreachCounter;
 use picket_core::anomaly::{Direction, Symptom};
@@ -138,7 +138,7 @@ pub(crate) struct Series {
     up: Symptom,
     down: Option<Symptom>,
     baseline: Baseline,
-    season: Option<Seasons>,
+    season: Option<SeasonalProfiles>,
     gate: BreachCounter,
     breach: Option<(Direction, f64, f64, f64)>,
     history: VecDeque<(Timestamp, f64)>,
@@ -162,11 +162,13 @@ impl Series {
             up,
             down,
             baseline: Baseline::new(
-                settings.tau_ms(),
+                settings.baseline_time_constant_ms(),
                 settings.warmup_points,
                 settings.warmup_ms,
             ),
-            season: kind.is_load().then(|| Seasons::new(settings.season_ms)),
+            season: kind
+                .is_load()
+                .then(|| SeasonalProfiles::new(settings.season_ms)),
             gate: BreachCounter::default(),
             breach: None,
             history: VecDeque::new(),
@@ -191,14 +193,14 @@ impl Series {
             self.history.pop_front();
         }
         self.history.push_back((at, value));
-        self.cadence.report(at);
-        let every_ms = self.cadence.every_ms();
+        self.cadence.record_report(at);
+        let every_ms = self.cadence.usual_interval_ms();
         self.baseline
             .extend_time_constant(every_ms.saturating_mul(POINTS_MIN));
 
         let scaled = self.kind.to_baseline_scale(value);
         let centre = self.baseline.expected().unwrap_or(scaled);
-        let floor = self.kind.sigma_floor(self.usual(), samples);
+        let floor = self.kind.sigma_floor(self.baseline_value(), samples);
         let breach = self.check_breach(at, value, scaled, settings);
         let strong = breach.is_some_and(|(_, score, ..)| score >= 2.0 * settings.threshold_sigma);
         let needed = match breach {
@@ -208,7 +210,7 @@ impl Series {
             _ if strong => settings.persistence.min(2),
             _ => settings.persistence,
         };
-        self.gate.step(breach.is_some(), at, needed);
+        self.gate.record_window(breach.is_some(), at, needed);
         if breach.is_some() || !self.gate.is_active() {
             self.breach = breach;
         }
@@ -228,8 +230,8 @@ impl Series {
                 > settings
                     .accept_after_ms
                     .max(every_ms.saturating_mul(POINTS_MIN));
-        if !self.gate.is_suspect() || accepted {
-            self.baseline.learn(at, scaled, floor);
+        if !self.gate.has_recent_breach() || accepted {
+            self.baseline.add_value(at, scaled, floor);
         }
     }
 
@@ -270,40 +272,42 @@ impl Series {
 
     /// Returns true if the series has reported within its timeout.
     pub fn is_recent(&self, now: Timestamp, settings: &DetectionSettings) -> bool {
-        self.latest()
-            .is_some_and(|(at, _)| now.since_ms(at) <= self.cadence.timeout_ms(settings.stale_ms()))
+        self.latest_point().is_some_and(|(at, _)| {
+            now.since_ms(at) <= self.cadence.timeout_ms(settings.stale_after_ms())
+        })
     }
 
     /// Returns true while the last report of a slow sender is valid because the next is not
     /// overdue.
     pub fn is_last_report_valid(&self, now: Timestamp, settings: &DetectionSettings) -> bool {
-        self.is_slow(settings)
+        self.is_slow_sender(settings)
             && self
-                .latest()
-                .is_some_and(|(at, _)| now.since_ms(at) <= self.cadence.overdue_ms(0))
+                .latest_point()
+                .is_some_and(|(at, _)| now.since_ms(at) <= self.cadence.overdue_after_ms(0))
     }
 
     /// Returns true while reports arrive in time and the baseline is warm. Only then does the
     /// absence of an anomaly mean that nothing is wrong.
     pub fn is_monitored(&self, now: Timestamp, settings: &DetectionSettings) -> bool {
-        let is_in_time =
-            |at: Timestamp| now.since_ms(at) <= self.cadence.overdue_ms(settings.stale_ms());
-        self.baseline.is_warm() && self.latest().is_some_and(|(at, _)| is_in_time(at))
+        let is_in_time = |at: Timestamp| {
+            now.since_ms(at) <= self.cadence.overdue_after_ms(settings.stale_after_ms())
+        };
+        self.baseline.is_warm() && self.latest_point().is_some_and(|(at, _)| is_in_time(at))
     }
 
     /// Returns true for a sender that reports less often than its series are evaluated.
-    pub const fn is_slow(&self, settings: &DetectionSettings) -> bool {
-        self.cadence.every_ms() > settings.interval_ms * 3 / 2
+    pub const fn is_slow_sender(&self, settings: &DetectionSettings) -> bool {
+        self.cadence.usual_interval_ms() > settings.interval_ms * 3 / 2
     }
 
     /// Returns the usual time between two points in ms, or 0 before the second point.
-    pub const fn every_ms(&self) -> i64 {
-        self.cadence.every_ms()
+    pub const fn report_interval_ms(&self) -> i64 {
+        self.cadence.usual_interval_ms()
     }
 
     /// Returns the current deviation from the baseline, if it has lasted long enough to be
     /// reported.
-    pub fn confirmed(&self) -> Option<ConfirmedBreach> {
+    pub fn confirmed_breach(&self) -> Option<ConfirmedBreach> {
         let (direction, score, value, expected) = self.breach.filter(|_| self.gate.is_active())?;
         let symptom = match direction {
             Direction::Up => self.up,
@@ -316,7 +320,7 @@ impl Series {
             value,
             expected,
             onset: self.gate.onset(),
-            last_seen: self.gate.last_seen(),
+            last_seen: self.gate.last_breach_time(),
         })
     }
 
@@ -324,24 +328,24 @@ impl Series {
         self.kind
     }
 
-    pub fn is_suspect(&self) -> bool {
-        self.gate.is_suspect()
+    pub fn has_recent_breach(&self) -> bool {
+        self.gate.has_recent_breach()
     }
 
     /// Returns the baseline value in the series' unit.
-    pub fn usual(&self) -> f64 {
+    pub fn baseline_value(&self) -> f64 {
         self.baseline
             .expected()
             .map_or(0.0, |e| self.kind.to_original_unit(e))
     }
 
-    pub fn usual_if_known(&self) -> Option<f64> {
+    pub fn baseline_value_if_known(&self) -> Option<f64> {
         self.baseline
             .expected()
             .map(|e| self.kind.to_original_unit(e))
     }
 
-    pub fn latest(&self) -> Option<(Timestamp, f64)> {
+    pub fn latest_point(&self) -> Option<(Timestamp, f64)> {
         self.history.back().copied()
     }
 
@@ -350,7 +354,7 @@ impl Series {
     }
 
     pub fn view(&self) -> SeriesView {
-        let usual = self.usual();
+        let usual = self.baseline_value();
         let sigma = self.baseline.is_warm().then(|| {
             let sigma = self
                 .baseline
@@ -366,7 +370,7 @@ impl Series {
             name: self.name.clone(),
             symptom: self.up,
             points: self.history.iter().copied().collect(),
-            expected: self.usual_if_known(),
+            expected: self.baseline_value_if_known(),
             sigma,
         }
     }

@@ -80,12 +80,12 @@ impl Default for DetectionSettings {
 
 impl DetectionSettings {
     /// Returns the age at which a point is stale.
-    pub(crate) const fn stale_ms(&self) -> i64 {
+    pub(crate) const fn stale_after_ms(&self) -> i64 {
         self.interval_ms * 4
     }
 
     /// The baselines' time constant.
-    pub(crate) const fn tau_ms(&self) -> i64 {
+    pub(crate) const fn baseline_time_constant_ms(&self) -> i64 {
         self.baseline_window_ms / 2
     }
 }

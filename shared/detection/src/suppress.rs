@@ -18,7 +18,7 @@ pub struct BreachCounter {
 impl BreachCounter {
     /// Records a window and returns whether the anomaly is active. `needed` consecutive breaches
     /// activate it, and two windows without a breach clear it.
-    pub fn step(&mut self, breach: bool, at: Timestamp, needed: u32) -> bool {
+    pub fn record_window(&mut self, breach: bool, at: Timestamp, needed: u32) -> bool {
         if breach {
             if self.breaches == 0 && !self.active {
                 self.onset = at;
@@ -44,7 +44,7 @@ impl BreachCounter {
 
     /// Returns true after a breach, even if there are not yet enough to raise an anomaly.
     #[must_use]
-    pub const fn is_suspect(&self) -> bool {
+    pub const fn has_recent_breach(&self) -> bool {
         self.active || self.breaches > 0
     }
 
@@ -56,7 +56,7 @@ impl BreachCounter {
 
     /// Returns the time of the last breach.
     #[must_use]
-    pub const fn last_seen(&self) -> Timestamp {
+    pub const fn last_breach_time(&self) -> Timestamp {
         self.last_seen
     }
 }
@@ -69,22 +69,22 @@ mod tests {
     fn only_consecutive_breaches_activate() {
         let mut gate = BreachCounter::default();
         for i in 0..50 {
-            assert!(!gate.step(i % 2 == 0, Timestamp(i), 2));
+            assert!(!gate.record_window(i % 2 == 0, Timestamp(i), 2));
         }
-        gate.step(true, Timestamp(60), 3);
-        gate.step(true, Timestamp(61), 3);
-        assert!(gate.step(true, Timestamp(62), 3));
+        gate.record_window(true, Timestamp(60), 3);
+        gate.record_window(true, Timestamp(61), 3);
+        assert!(gate.record_window(true, Timestamp(62), 3));
         assert_eq!(
-            (gate.onset(), gate.last_seen()),
+            (gate.onset(), gate.last_breach_time()),
             (Timestamp(60), Timestamp(62))
         );
         assert!(
-            gate.step(false, Timestamp(63), 3),
+            gate.record_window(false, Timestamp(63), 3),
             "one quiet window does not end it"
         );
-        assert!(gate.step(true, Timestamp(64), 3));
+        assert!(gate.record_window(true, Timestamp(64), 3));
         assert_eq!(gate.onset(), Timestamp(60));
-        gate.step(false, Timestamp(65), 3);
-        assert!(!gate.step(false, Timestamp(66), 3));
+        gate.record_window(false, Timestamp(65), 3);
+        assert!(!gate.record_window(false, Timestamp(66), 3));
     }
 }

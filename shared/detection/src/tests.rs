@@ -12,3 +12,4 @@ mod late;
 mod quiet;
 mod restart;
 mod rollouts;
+mod security;

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 /// Resource usage of one service over the long window.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct UseSummary {
+pub struct UsageSummary {
     /// 95th percentile of a pod's CPU use, in cores (to within 5 %, rounded up).
     pub cpu_p95_cores: Option<f64>,
     /// Highest working set of a pod.
@@ -121,7 +121,7 @@ impl UsageHistory {
     }
 
     /// Returns the usage. The caller adds requests and limits.
-    pub fn summary(&self) -> Option<UseSummary> {
+    pub fn summary(&self) -> Option<UsageSummary> {
         let both: Vec<&HalfWindowUsage> = self.before.iter().chain(&self.now).collect();
         let (first, last) = (both.first()?.first, both.last()?.last);
         let cpu_count: u64 = both.iter().map(|g| g.cpu_count).sum();
@@ -135,13 +135,13 @@ impl UsageHistory {
             })
             .flatten()
             .map(|bucket| SMALLEST_CORES * BUCKET_GROWTH_FACTOR.powi(bucket as i32));
-        Some(UseSummary {
+        Some(UsageSummary {
             cpu_p95_cores,
             memory_max_bytes: both.iter().filter_map(|g| g.memory_max).reduce(f64::max),
             points: both.iter().map(|g| g.points).sum(),
             hours: (self.cpu_read.hours & self.memory_read.hours).count_ones(),
             span_ms: last.since_ms(first),
-            ..UseSummary::default()
+            ..UsageSummary::default()
         })
     }
 }
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn a_window_without_cpu_or_memory_is_no_point() {
+    fn window_without_cpu_or_memory_is_not_counted() {
         let mut long = UsageHistory::default();
         for i in 0..100 {
             let at = Timestamp(i * 1_800_000);

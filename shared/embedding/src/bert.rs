@@ -20,7 +20,7 @@ const TOKENS_PER_PASS: usize = 256;
 
 /// The fields of `config.json` that determine the network.
 #[derive(Clone, Debug, Deserialize)]
-pub struct Config {
+pub struct BertConfig {
     pub vocab_size: usize,
     /// Length of a token's vector.
     pub hidden_size: usize,
@@ -41,10 +41,10 @@ pub struct Config {
     pub position_embedding_type: Option<String>,
 }
 
-impl Config {
+impl BertConfig {
     /// Parses and checks the configuration. The limits are far above any published BERT; they keep
     /// a damaged file from making the program allocate all memory.
-    pub fn of(json: &[u8]) -> Result<Self, String> {
+    pub fn from_json(json: &[u8]) -> Result<Self, String> {
         let config: Self = serde_json::from_slice(json).map_err(|e| e.to_string())?;
         let sizes = [
             ("vocab_size", config.vocab_size, 1_000_000),
@@ -114,11 +114,11 @@ pub struct DenseLayer {
 impl DenseLayer {
     /// Reads the tensors `name.weight` and `name.bias`.
     pub fn load(weights: &Weights<'_>, name: &str, from: usize, to: usize) -> Result<Self, String> {
-        Self::fused(weights, &[name], from, to)
+        Self::load_fused(weights, &[name], from, to)
     }
 
     /// Fuses several linear layers with the same input into one that concatenates their outputs.
-    fn fused(
+    fn load_fused(
         weights: &Weights<'_>,
         names: &[&str],
         from: usize,
@@ -129,8 +129,8 @@ impl DenseLayer {
             Vec::with_capacity(names.len() * to),
         );
         for name in names {
-            all.extend(weights.get(&format!("{name}.weight"), &[to, from])?);
-            bias.extend(weights.get(&format!("{name}.bias"), &[to])?);
+            all.extend(weights.read_tensor(&format!("{name}.weight"), &[to, from])?);
+            bias.extend(weights.read_tensor(&format!("{name}.bias"), &[to])?);
         }
         Ok(Self {
             weight: PackedMatrix::new(from, names.len() * to, |row, column| {
@@ -143,7 +143,7 @@ impl DenseLayer {
     /// Applies the layer to each row of `x` and writes the result to `out`, using `parts` threads.
     pub fn apply(&self, x: &[f32], out: &mut [f32], parts: usize) {
         self.weight
-            .product_in_parts(x, Some(&self.bias), out, parts);
+            .product_in_parallel(x, Some(&self.bias), out, parts);
     }
 }
 
@@ -158,7 +158,7 @@ struct EncoderLayer {
 }
 
 impl EncoderLayer {
-    fn load(weights: &Weights<'_>, layer: &str, config: &Config) -> Result<Self, String> {
+    fn load(weights: &Weights<'_>, layer: &str, config: &BertConfig) -> Result<Self, String> {
         let (hidden, wide) = (config.hidden_size, config.intermediate_size);
         let name = |part: &str| format!("{layer}.{part}");
         let qkv = [
@@ -168,7 +168,12 @@ impl EncoderLayer {
         ]
         .map(name);
         Ok(Self {
-            qkv: DenseLayer::fused(weights, &qkv.each_ref().map(String::as_str), hidden, hidden)?,
+            qkv: DenseLayer::load_fused(
+                weights,
+                &qkv.each_ref().map(String::as_str),
+                hidden,
+                hidden,
+            )?,
             attention_output: DenseLayer::load(
                 weights,
                 &name("attention.output.dense"),
@@ -183,7 +188,7 @@ impl EncoderLayer {
     }
 
     /// Computes the part of the layer after attention, where each row is independent.
-    fn after_attention(&self, rows: &mut [f32], attended: &[f32], parts: usize) {
+    fn apply_after_attention(&self, rows: &mut [f32], attended: &[f32], parts: usize) {
         let mut added = vec![0.0; rows.len()];
         self.attention_output.apply(attended, &mut added, parts);
         self.attention_norm.add_and_normalise(rows, &added);
@@ -199,9 +204,9 @@ impl EncoderLayer {
 fn load_layer_norm(
     weights: &Weights<'_>,
     name: &str,
-    config: &Config,
+    config: &BertConfig,
 ) -> Result<LayerNorm, String> {
-    let get = |part: &str| weights.get(&format!("{name}.{part}"), &[config.hidden_size]);
+    let get = |part: &str| weights.read_tensor(&format!("{name}.{part}"), &[config.hidden_size]);
     Ok(LayerNorm {
         weight: get("weight")?,
         bias: get("bias")?,
@@ -211,7 +216,7 @@ fn load_layer_norm(
 
 /// A BERT encoder with its weights.
 pub struct Bert {
-    config: Config,
+    config: BertConfig,
     words: Vec<f32>,
     positions: Vec<f32>,
     types: Vec<f32>,
@@ -221,9 +226,9 @@ pub struct Bert {
 
 impl Bert {
     /// Reads the tensors, which are named as in Hugging Face's `BertModel` with `prefix` in front.
-    pub fn load(weights: &Weights<'_>, prefix: &str, config: Config) -> Result<Self, String> {
+    pub fn load(weights: &Weights<'_>, prefix: &str, config: BertConfig) -> Result<Self, String> {
         let table = |name: &str, length: usize| {
-            weights.get(
+            weights.read_tensor(
                 &format!("{prefix}embeddings.{name}.weight"),
                 &[length, config.hidden_size],
             )
@@ -291,7 +296,7 @@ impl Bert {
             let blocks = rows
                 .par_chunks_mut(block * hidden)
                 .zip(attended.par_chunks(block * hidden));
-            blocks.for_each(|(rows, attended)| layer.after_attention(rows, attended, parts));
+            blocks.for_each(|(rows, attended)| layer.apply_after_attention(rows, attended, parts));
         }
         Ok(rows)
     }

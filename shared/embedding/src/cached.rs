@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Reads vectors from files in a folder. For texts without a file it calls the inner embedder and,
-/// until [`Self::seal`] is called, stores the result.
+/// until [`Self::stop_writing`] is called, stores the result.
 #[derive(Debug)]
 pub struct CachedEmbedder<E> {
     inner: E,
@@ -30,7 +30,7 @@ impl<E: Embedder> CachedEmbedder<E> {
 
     /// Stops writing new files. Call it before the first query: queries are rarely repeated, and
     /// storing them would fill the disk.
-    pub fn seal(&self) {
+    pub fn stop_writing(&self) {
         self.sealed.store(true, Ordering::Relaxed);
     }
 
@@ -110,7 +110,7 @@ mod tests {
     #[test]
     fn passes_conformance_suite() {
         let folder = tempfile::tempdir().unwrap();
-        picket_diagnosis::conformance::embedder(&CachedEmbedder::new(
+        picket_diagnosis::conformance::assert_embedder_conforms(&CachedEmbedder::new(
             HashEmbedder,
             folder.path().to_owned(),
         ));
@@ -144,7 +144,7 @@ mod tests {
                 "a damaged file is recomputed"
             );
         }
-        embedder.seal();
+        embedder.stop_writing();
         embedder.embed(&["a query".to_owned()]).unwrap();
         assert_eq!(files(), 2);
     }

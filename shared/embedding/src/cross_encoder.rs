@@ -3,7 +3,7 @@
 //! is more accurate than comparing vectors but slower, so it only re-ranks the few passages
 //! that the vector search found.
 
-use super::bert::{Bert, Config, DenseLayer, Tokens};
+use super::bert::{Bert, BertConfig, DenseLayer, Tokens};
 use super::weights::Weights;
 use super::{TEXT_CHARS_MAX, load_tokenizer, model};
 use picket_core::ports::{PairScorer, PortError, PortResult};
@@ -39,13 +39,13 @@ impl std::fmt::Debug for CrossEncoder {
 
 /// The fields of `config.json` that describe the classification head.
 #[derive(Deserialize)]
-struct Head {
+struct ClassificationHeadConfig {
     architectures: Option<Vec<String>>,
     id2label: Option<BTreeMap<String, IgnoredAny>>,
     num_labels: Option<usize>,
 }
 
-impl Head {
+impl ClassificationHeadConfig {
     fn parse_label_count(json: &[u8]) -> Result<usize, String> {
         const ARCHITECTURE: &str = "BertForSequenceClassification";
         let head: Self = serde_json::from_slice(json).map_err(|e| e.to_string())?;
@@ -83,21 +83,26 @@ impl CrossEncoder {
             what: dir.join(file).display().to_string(),
             why,
         };
-        let json = read_model_file(dir, model::CONFIG)?;
-        let config = Config::of(&json).map_err(|why| damaged(model::CONFIG, why))?;
-        let labels = Head::parse_label_count(&json).map_err(|why| damaged(model::CONFIG, why))?;
+        let json = read_model_file(dir, model::CONFIG_FILE)?;
+        let config =
+            BertConfig::from_json(&json).map_err(|why| damaged(model::CONFIG_FILE, why))?;
+        let labels = ClassificationHeadConfig::parse_label_count(&json)
+            .map_err(|why| damaged(model::CONFIG_FILE, why))?;
         if config.type_vocab_size < 2 {
             return Err(damaged(
-                model::CONFIG,
+                model::CONFIG_FILE,
                 "type_vocab_size is 1: it cannot tell a query from a passage".to_owned(),
             ));
         }
         let tokenizer = load_tokenizer(
-            &read_model_file(dir, model::TOKENIZER)?,
+            &read_model_file(dir, model::TOKENIZER_FILE)?,
             PAIR_TOKENS_MAX.min(config.max_position_embeddings),
         )
-        .map_err(|why| damaged(model::TOKENIZER, why))?;
-        let (bytes, hidden) = (read_model_file(dir, model::WEIGHTS)?, config.hidden_size);
+        .map_err(|why| damaged(model::TOKENIZER_FILE, why))?;
+        let (bytes, hidden) = (
+            read_model_file(dir, model::WEIGHTS_FILE)?,
+            config.hidden_size,
+        );
         let parts = |weights: &Weights<'_>| {
             let pooler = DenseLayer::load(weights, "bert.pooler.dense", hidden, hidden)?;
             let classifier = DenseLayer::load(weights, "classifier", hidden, labels)?;
@@ -105,7 +110,7 @@ impl CrossEncoder {
         };
         let (bert, pooler, classifier) = Weights::new(&bytes)
             .and_then(|w| parts(&w))
-            .map_err(|why| damaged(model::WEIGHTS, why))?;
+            .map_err(|why| damaged(model::WEIGHTS_FILE, why))?;
         Ok(Self {
             bert,
             pooler,
@@ -130,7 +135,7 @@ impl CrossEncoder {
 /// Reads one of the model's files. The usual error for a missing file tells the user to download
 /// the embedding model, so this function replaces it: any compatible cross-encoder works here.
 fn read_model_file(dir: &Path, file: &str) -> PortResult<Vec<u8>> {
-    match model::read(dir, file) {
+    match model::read_file(dir, file) {
         Err(PortError::NotFound { .. }) => {
             let why =
                 "a cross-encoder's directory has config.json, tokenizer.json and model.safetensors";
@@ -249,13 +254,18 @@ mod tests {
             error.contains("config.json") && !error.contains("MiniLM"),
             "{error}"
         );
-        for file in [model::CONFIG, model::TOKENIZER, model::WEIGHTS] {
+        for file in [
+            model::CONFIG_FILE,
+            model::TOKENIZER_FILE,
+            model::WEIGHTS_FILE,
+        ] {
             std::fs::copy(test_model_dir(1).join(file), dir.path().join(file)).unwrap();
         }
         CrossEncoder::load(dir.path()).unwrap();
-        let sound: serde_json::Value =
-            serde_json::from_slice(&std::fs::read(test_model_dir(1).join(model::CONFIG)).unwrap())
-                .unwrap();
+        let sound: serde_json::Value = serde_json::from_slice(
+            &std::fs::read(test_model_dir(1).join(model::CONFIG_FILE)).unwrap(),
+        )
+        .unwrap();
         let wrong = [
             ("hidden_size", 0.into()),
             ("hidden_size", 64.into()),
@@ -276,7 +286,7 @@ mod tests {
         for (key, value) in wrong {
             let mut config = sound.clone();
             config[key] = value;
-            std::fs::write(dir.path().join(model::CONFIG), config.to_string()).unwrap();
+            std::fs::write(dir.path().join(model::CONFIG_FILE), config.to_string()).unwrap();
             assert!(
                 matches!(
                     CrossEncoder::load(dir.path()),

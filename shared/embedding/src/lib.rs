@@ -14,7 +14,7 @@ pub use cached::CachedEmbedder;
 pub use cross_encoder::CrossEncoder;
 pub use token_count::TokenCounter;
 
-use bert::{Bert, Config, Tokens};
+use bert::{Bert, BertConfig, Tokens};
 use picket_core::ports::{Embedder, Embedding, PortError, PortResult};
 use picket_core::token_vectors::{TOKENS_MAX, TokenVectors};
 use rayon::prelude::*;
@@ -54,21 +54,21 @@ impl MiniLm {
             what: dir.join(file).display().to_string(),
             why,
         };
-        let config = Config::of(&model::read(dir, model::CONFIG)?)
-            .map_err(|why| damaged(model::CONFIG, why))?;
+        let config = BertConfig::from_json(&model::read_file(dir, model::CONFIG_FILE)?)
+            .map_err(|why| damaged(model::CONFIG_FILE, why))?;
         let (dimension, window) = (
             config.hidden_size,
             TOKENS_MAX.min(config.max_position_embeddings),
         );
         let weights = || {
-            let bytes = model::read(dir, model::WEIGHTS)?;
+            let bytes = model::read_file(dir, model::WEIGHTS_FILE)?;
             Weights::new(&bytes)
                 .and_then(|weights| Bert::load(&weights, "", config))
-                .map_err(|why| damaged(model::WEIGHTS, why))
+                .map_err(|why| damaged(model::WEIGHTS_FILE, why))
         };
         let tokenizer = || {
-            load_tokenizer(&model::read(dir, model::TOKENIZER)?, window)
-                .map_err(|why| damaged(model::TOKENIZER, why))
+            load_tokenizer(&model::read_file(dir, model::TOKENIZER_FILE)?, window)
+                .map_err(|why| damaged(model::TOKENIZER_FILE, why))
         };
         let (model, tokenizer) = rayon::join(weights, tokenizer);
         let (model, tokenizer) = (model?, tokenizer?);

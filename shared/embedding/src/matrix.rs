@@ -68,7 +68,13 @@ impl PackedMatrix {
 
     /// Same as [`Self::product`], but divides the columns among `parts` threads. This is faster for
     /// few rows, where most of the time goes into reading the matrix.
-    pub fn product_in_parts(&self, x: &[f32], bias: Option<&[f32]>, out: &mut [f32], parts: usize) {
+    pub fn product_in_parallel(
+        &self,
+        x: &[f32],
+        bias: Option<&[f32]>,
+        out: &mut [f32],
+        parts: usize,
+    ) {
         let each = self.columns.div_ceil(self.width).div_ceil(parts.max(1)) * self.width;
         if each >= self.columns {
             return self.product(x, self.inner, bias, out);
@@ -172,12 +178,12 @@ impl WithSimd for ProductKernel<'_> {
                         columns: columns.clone(),
                     };
                     match out.len() / wide {
-                        1 => tile.fill::<1>(simd, panel, out),
-                        2 => tile.fill::<2>(simd, panel, out),
-                        3 => tile.fill::<3>(simd, panel, out),
-                        4 => tile.fill::<4>(simd, panel, out),
-                        5 => tile.fill::<5>(simd, panel, out),
-                        _ => tile.fill::<TILE_ROWS>(simd, panel, out),
+                        1 => tile.multiply_with_panel::<1>(simd, panel, out),
+                        2 => tile.multiply_with_panel::<2>(simd, panel, out),
+                        3 => tile.multiply_with_panel::<3>(simd, panel, out),
+                        4 => tile.multiply_with_panel::<4>(simd, panel, out),
+                        5 => tile.multiply_with_panel::<5>(simd, panel, out),
+                        _ => tile.multiply_with_panel::<TILE_ROWS>(simd, panel, out),
                     }
                 }
             }
@@ -197,7 +203,7 @@ struct Tile<'a, S: Simd> {
 
 impl<S: Simd> Tile<'_, S> {
     #[inline(always)]
-    fn fill<const ROWS: usize>(&self, simd: S, panel: &[S::f32s], out: &mut [f32]) {
+    fn multiply_with_panel<const ROWS: usize>(&self, simd: S, panel: &[S::f32s], out: &mut [f32]) {
         let x: [&[f32]; ROWS] =
             std::array::from_fn(|row| &self.x[row * self.stride..][..self.inner]);
         let mut sums = [self.start; ROWS];
@@ -269,7 +275,7 @@ mod tests {
                 .collect();
             for parts in [1, 2, 3, 99] {
                 let mut divided = vec![f32::NAN; rows * columns];
-                packed.product_in_parts(&close, Some(&bias), &mut divided, parts);
+                packed.product_in_parallel(&close, Some(&bias), &mut divided, parts);
                 assert_eq!(divided, out, "in {parts} parts to the last bit");
             }
         }

@@ -11,19 +11,19 @@ pub const DIR_VARIABLE: &str = "PICKET_MODEL_DIR";
 /// Where the model is stored below the user's cache directory.
 pub const CACHE_PATH: &str = "picket/models/all-MiniLM-L6-v2";
 /// The file with the model's weights.
-pub const WEIGHTS: &str = "model.safetensors";
+pub const WEIGHTS_FILE: &str = "model.safetensors";
 /// The file with the model's tokenizer.
-pub const TOKENIZER: &str = "tokenizer.json";
+pub const TOKENIZER_FILE: &str = "tokenizer.json";
 /// The file with the model's configuration.
-pub const CONFIG: &str = "config.json";
+pub const CONFIG_FILE: &str = "config.json";
 /// SHA-256 of the files that determine the vectors.
 pub const CHECKSUMS: [(&str, &str); 2] = [
     (
-        WEIGHTS,
+        WEIGHTS_FILE,
         "53aa51172d142c89d9012cce15ae4d6cc0ca6895895114379cacb4fab128d9db",
     ),
     (
-        TOKENIZER,
+        TOKENIZER_FILE,
         "be50c3628f2bf5bb5e3a7f17b1f74611b2561a3a27eeab05e5aa30f411572037",
     ),
 ];
@@ -46,7 +46,7 @@ pub fn directory() -> Option<PathBuf> {
 /// Returns the model's directory after checking its files.
 pub fn locate() -> PortResult<PathBuf> {
     let directory = directory().ok_or_else(|| missing_file_error(Path::new(CACHE_PATH)))?;
-    check(&directory)?;
+    verify_files(&directory)?;
     Ok(directory)
 }
 
@@ -60,11 +60,11 @@ fn missing_file_error(path: &Path) -> PortError {
 }
 
 /// Checks that the directory has all files and that their checksums are right.
-pub fn check(dir: &Path) -> PortResult<()> {
-    read(dir, CONFIG)?;
+pub fn verify_files(dir: &Path) -> PortResult<()> {
+    read_file(dir, CONFIG_FILE)?;
     for (file, expected) in CHECKSUMS {
         let path = dir.join(file);
-        let found = hex::encode(Sha256::digest(read(dir, file)?));
+        let found = hex::encode(Sha256::digest(read_file(dir, file)?));
         if found != expected {
             let why = format!(
                 "its sha256 is {found}, expected {expected}; `picket model pull` replaces it"
@@ -79,7 +79,7 @@ pub fn check(dir: &Path) -> PortResult<()> {
 }
 
 /// Reads one file of the model.
-pub fn read(dir: &Path, file: &str) -> PortResult<Vec<u8>> {
+pub fn read_file(dir: &Path, file: &str) -> PortResult<Vec<u8>> {
     let path = dir.join(file);
     let unreadable = |e: std::io::Error| match e.kind() {
         std::io::ErrorKind::NotFound => missing_file_error(&path),
@@ -104,14 +104,14 @@ mod tests {
     #[test]
     fn distinguishes_a_missing_model_from_a_damaged_one() {
         let dir = tempfile::tempdir().unwrap();
-        let error = check(dir.path()).unwrap_err();
+        let error = verify_files(dir.path()).unwrap_err();
         assert!(
             matches!(&error, PortError::NotFound { what } if what.contains("picket model pull"))
         );
-        for file in [CONFIG, TOKENIZER, WEIGHTS] {
+        for file in [CONFIG_FILE, TOKENIZER_FILE, WEIGHTS_FILE] {
             std::fs::write(dir.path().join(file), b"{}").unwrap();
         }
-        let error = check(dir.path()).unwrap_err();
+        let error = verify_files(dir.path()).unwrap_err();
         assert!(matches!(&error, PortError::Damaged { why, .. } if why.contains("sha256")));
     }
 }

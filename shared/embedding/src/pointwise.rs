@@ -32,8 +32,8 @@ impl LayerNorm {
     #[inline(always)]
     pub fn normalise(&self, row: &mut [f32]) {
         let count = row.len() as f32;
-        let mean = sum(row, |x| x) / count;
-        let variance = sum(row, |x| (x - mean) * (x - mean)) / count;
+        let mean = sum_mapped(row, |x| x) / count;
+        let variance = sum_mapped(row, |x| (x - mean) * (x - mean)) / count;
         let scale = 1.0 / (variance + self.epsilon).sqrt();
         for ((x, weight), bias) in row.iter_mut().zip(&self.weight).zip(&self.bias) {
             *x = (*x - mean) * scale * weight + bias;
@@ -103,11 +103,11 @@ impl WithSimd for Softmax<'_> {
     fn with_simd<S: Simd>(self, _: S) {
         let Self { rows, width, scale } = self;
         for row in rows.chunks_exact_mut(width) {
-            let largest = largest(row);
+            let largest = max_value(row);
             for x in &mut *row {
                 *x = exp((*x - largest) * scale);
             }
-            let share = 1.0 / sum(row, |x| x);
+            let share = 1.0 / sum_mapped(row, |x| x);
             for x in row {
                 *x *= share;
             }
@@ -116,7 +116,7 @@ impl WithSimd for Softmax<'_> {
 }
 
 #[inline(always)]
-fn sum(values: &[f32], of: impl Fn(f32) -> f32) -> f32 {
+fn sum_mapped(values: &[f32], of: impl Fn(f32) -> f32) -> f32 {
     let (chunks, rest) = values.as_chunks::<PARTIAL_SUMS>();
     let mut lanes = [0.0; PARTIAL_SUMS];
     for chunk in chunks {
@@ -128,7 +128,7 @@ fn sum(values: &[f32], of: impl Fn(f32) -> f32) -> f32 {
 }
 
 #[inline(always)]
-fn largest(values: &[f32]) -> f32 {
+fn max_value(values: &[f32]) -> f32 {
     let (chunks, rest) = values.as_chunks::<PARTIAL_SUMS>();
     let mut lanes = [f32::NEG_INFINITY; PARTIAL_SUMS];
     for chunk in chunks {

@@ -1,13 +1,13 @@
 use super::MiniLm;
 use picket_core::ports::Embedder as _;
-use picket_diagnosis::{Retriever, shipped};
-use picket_evaluation::retrieval::{documents, evaluate, questions, strip_alert_name};
+use picket_diagnosis::{Retriever, built_in_documents};
+use picket_evaluation::retrieval::{evaluate, read_documents, read_queries, strip_alert_name};
 use std::path::PathBuf;
 use std::sync::Arc;
 
 #[test]
 fn passes_conformance_suite() {
-    picket_diagnosis::conformance::embedder(&MiniLm::locate_and_load().unwrap());
+    picket_diagnosis::conformance::assert_embedder_conforms(&MiniLm::locate_and_load().unwrap());
 }
 
 #[test]
@@ -38,7 +38,7 @@ fn similar_meaning_outranks_shared_words() {
 #[test]
 fn runbooks_are_found_by_their_meaning() {
     let embedder = MiniLm::locate_and_load().unwrap();
-    let retriever = Retriever::new(shipped(), Some(Arc::new(embedder))).unwrap();
+    let retriever = Retriever::new(built_in_documents(), Some(Arc::new(embedder))).unwrap();
     let asked = [
         (
             "RAM ceiling reached, process terminated by the kernel again and again",
@@ -71,12 +71,12 @@ fn alerts_without_names_find_their_runbooks() {
     let set = PathBuf::from(std::env::var_os("PICKET_DATA").expect("PICKET_DATA is set"))
         .join("runbooks");
     let embedder = MiniLm::locate_and_load().unwrap();
-    let corpus = documents(&set.join("documents.jsonl.xz"))
+    let corpus = read_documents(&set.join("documents.jsonl.xz"))
         .unwrap()
         .iter()
         .map(strip_alert_name)
         .collect();
-    let asked = questions(&set.join("queries-dev.jsonl"), true).unwrap();
+    let asked = read_queries(&set.join("queries-dev.jsonl"), true).unwrap();
     let retriever = Retriever::new(corpus, Some(Arc::new(embedder))).unwrap();
     let report = evaluate(&retriever, &asked, || 0.0, |_, _| ()).unwrap();
     eprintln!(

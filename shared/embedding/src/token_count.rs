@@ -22,10 +22,10 @@ impl TokenCounter {
     /// Returns an error if the file is missing or is not a tokenizer.
     pub fn load(dir: &Path) -> PortResult<Self> {
         let damaged = |why: String| PortError::Damaged {
-            what: dir.join(model::TOKENIZER).display().to_string(),
+            what: dir.join(model::TOKENIZER_FILE).display().to_string(),
             why,
         };
-        let mut tokenizer = Tokenizer::from_bytes(model::read(dir, model::TOKENIZER)?)
+        let mut tokenizer = Tokenizer::from_bytes(model::read_file(dir, model::TOKENIZER_FILE)?)
             .map_err(|e| damaged(e.to_string()))?;
         // The file asks for padding and for truncation; both would make the count wrong.
         tokenizer.with_padding(None);
@@ -56,7 +56,7 @@ mod tests {
             TokenCounter::load(dir.path()),
             Err(PortError::NotFound { .. })
         ));
-        std::fs::write(dir.path().join(model::TOKENIZER), b"{}").unwrap();
+        std::fs::write(dir.path().join(model::TOKENIZER_FILE), b"{}").unwrap();
         assert!(matches!(
             TokenCounter::load(dir.path()),
             Err(PortError::Damaged { .. })

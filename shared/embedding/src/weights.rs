@@ -17,7 +17,7 @@ impl<'a> Weights<'a> {
     }
 
     /// Returns the entries of a tensor row by row as `f32`.
-    pub fn get(&self, name: &str, shape: &[usize]) -> Result<Vec<f32>, String> {
+    pub fn read_tensor(&self, name: &str, shape: &[usize]) -> Result<Vec<f32>, String> {
         let tensor = self
             .tensors
             .load(name, &Device::Cpu)

@@ -3,7 +3,7 @@
 use picket_diagnosis::Retriever;
 use picket_embedding::{TokenCounter, model};
 use picket_evaluation::grounding::evaluate_compression;
-use picket_evaluation::retrieval::{documents, questions};
+use picket_evaluation::retrieval::{read_documents, read_queries};
 use std::path::PathBuf;
 
 /// Returns the folders of the model and of the runbooks.
@@ -17,10 +17,13 @@ fn model_and_runbook_folders() -> (PathBuf, PathBuf) {
 fn passages_are_shortened_to_the_budget_as_the_tokenizer_counts_it() {
     let (model, data) = model_and_runbook_folders();
     let counter = TokenCounter::load(&model).unwrap();
-    let retriever =
-        Retriever::new(documents(&data.join("documents.jsonl.xz")).unwrap(), None).unwrap();
+    let retriever = Retriever::new(
+        read_documents(&data.join("documents.jsonl.xz")).unwrap(),
+        None,
+    )
+    .unwrap();
     for named in [true, false] {
-        let questions = questions(&data.join("queries-dev.jsonl"), !named).unwrap();
+        let questions = read_queries(&data.join("queries-dev.jsonl"), !named).unwrap();
         for target in [800, 400, 200] {
             let report =
                 evaluate_compression(&retriever, &questions, target, &|text| counter.count(text))

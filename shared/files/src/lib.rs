@@ -55,7 +55,7 @@ struct FileVersion {
 }
 
 impl FileVersion {
-    fn of(metadata: &Metadata) -> std::io::Result<Self> {
+    fn from_metadata(metadata: &Metadata) -> std::io::Result<Self> {
         Ok(Self {
             inode: metadata.ino(),
             modified: metadata.modified()?,
@@ -107,7 +107,7 @@ impl TokenFile {
     /// Returns the current token.
     #[must_use]
     pub fn current(&self) -> Arc<str> {
-        let mut cached = self.cached();
+        let mut cached = self.lock_cache();
         if cached
             .checked_at
             .is_none_or(|at| at.elapsed() >= CHECK_INTERVAL)
@@ -122,14 +122,14 @@ impl TokenFile {
     /// contains that token.
     #[must_use]
     pub fn replacement_for_refused(&self, refused: &str) -> Option<Arc<str>> {
-        let mut cached = self.cached();
+        let mut cached = self.lock_cache();
         if *cached.token == *refused {
             self.refresh(&mut cached, SystemTime::now(), true);
         }
         (*cached.token != *refused).then(|| cached.token.clone())
     }
 
-    fn cached(&self) -> MutexGuard<'_, CachedToken> {
+    fn lock_cache(&self) -> MutexGuard<'_, CachedToken> {
         // The values are consistent even if another thread panicked while holding the lock.
         self.cached.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -137,8 +137,8 @@ impl TokenFile {
     /// Reads the file if it has changed. If that fails, the last token stays in use, because a file
     /// may be missing while it is replaced, and some files are removed after they were read.
     fn refresh(&self, cached: &mut CachedToken, now: SystemTime, is_refused: bool) {
-        let Ok(version) =
-            std::fs::metadata(&self.path).and_then(|metadata| FileVersion::of(&metadata))
+        let Ok(version) = std::fs::metadata(&self.path)
+            .and_then(|metadata| FileVersion::from_metadata(&metadata))
         else {
             return;
         };
@@ -171,7 +171,7 @@ fn read_token(path: &Path) -> Result<(Option<FileVersion>, Arc<str>), String> {
     let mut file = File::open(path).map_err(unreadable)?;
     let version = |file: &File| {
         file.metadata()
-            .and_then(|metadata| FileVersion::of(&metadata))
+            .and_then(|metadata| FileVersion::from_metadata(&metadata))
             .map_err(unreadable)
     };
     let before = version(&file)?;
@@ -186,7 +186,7 @@ fn read_token(path: &Path) -> Result<(Option<FileVersion>, Arc<str>), String> {
         ));
     }
     let text = text::decode(&bytes).map_err(|error| error.to_string())?;
-    let token = word(&text).ok_or("holds no token: expected one word of printable ASCII")?;
+    let token = parse_token(&text).ok_or("holds no token: expected one word of printable ASCII")?;
     Ok((
         Some(before).filter(|before| version(&file).is_ok_and(|after| after == *before)),
         token.into(),
@@ -196,7 +196,7 @@ fn read_token(path: &Path) -> Result<(Option<FileVersion>, Arc<str>), String> {
 /// Strips surrounding white space and a byte-order mark from a token. Returns `None` if the result
 /// is not valid in an HTTP header.
 #[must_use]
-pub fn word(text: &str) -> Option<&str> {
+pub fn parse_token(text: &str) -> Option<&str> {
     let text = text.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}');
     (!text.is_empty() && text.bytes().all(|b| b.is_ascii_graphic())).then_some(text)
 }

@@ -62,7 +62,7 @@ impl Table {
     ///
     /// # Errors
     /// Returns an error if the cell is not a number, or if its separators are ambiguous.
-    pub fn number(&self, cell: &str) -> Result<f64, String> {
+    pub fn parse_number(&self, cell: &str) -> Result<f64, String> {
         let cell = cell.trim();
         let unclear =
             || format!("`{cell}` is ambiguous: use a decimal point and no thousands separators");
@@ -83,7 +83,7 @@ impl Table {
 impl Row {
     /// Returns the index of a column by its name. Ignores upper and lower case.
     #[must_use]
-    pub fn column(&self, name: &str) -> Option<usize> {
+    pub fn column_index(&self, name: &str) -> Option<usize> {
         self.cells
             .iter()
             .position(|cell| cell.trim().eq_ignore_ascii_case(name))
@@ -224,9 +224,9 @@ mod tests {
         );
         assert_eq!(
             (
-                table.rows[0].column("timestamp"),
-                table.rows[0].column("value"),
-                table.rows[0].column("x")
+                table.rows[0].column_index("timestamp"),
+                table.rows[0].column_index("value"),
+                table.rows[0].column_index("x")
             ),
             (Some(0), Some(1), None)
         );
@@ -235,7 +235,7 @@ mod tests {
 
     #[test]
     fn infers_decimal_comma_from_whole_table() {
-        let number = |text: &str, cell: &str| Table::parse(text).unwrap().number(cell);
+        let number = |text: &str, cell: &str| Table::parse(text).unwrap().parse_number(cell);
         assert_eq!(number("a;b\n1;2,5\n1;1,234\n", "1,234"), Ok(1.234));
         assert_eq!(number("a,b\n1,2.5\n", " 2.5 "), Ok(2.5));
         assert!(

@@ -29,7 +29,7 @@ impl TempTokenFile {
 }
 
 fn token_after_refresh(file: &TokenFile, after_s: u64) -> Arc<str> {
-    let mut cached = file.cached();
+    let mut cached = file.lock_cache();
     file.refresh(
         &mut cached,
         SystemTime::now() + Duration::from_secs(after_s),
@@ -47,7 +47,7 @@ fn rereads_only_changed_file() {
     assert_eq!(&*token_after_refresh(&file, 0), "second");
     // Change the content without changing the version. The new token must only appear if the file
     // is read again.
-    let version = FileVersion::of(&std::fs::metadata(&fixture.path).unwrap()).unwrap();
+    let version = FileVersion::from_metadata(&std::fs::metadata(&fixture.path).unwrap()).unwrap();
     std::fs::write(&fixture.path, "thirds").unwrap();
     File::options()
         .write(true)

@@ -2,7 +2,7 @@
 
 use crate::inventory::Inventory;
 use crate::record::{ConfigMap, ConfigSources, ReplicaSet};
-use crate::{Kind, Subject};
+use crate::{Kind, ProblemSubject};
 use picket_core::time::Timestamp;
 
 /// Changes older than this are unlikely causes.
@@ -23,7 +23,7 @@ pub struct Rollout {
 /// Returns the newest rollout of a workload, if it happened shortly before `since`.
 pub fn rollout_before(
     inventory: &Inventory,
-    workload: &Subject,
+    workload: &ProblemSubject,
     since: Timestamp,
 ) -> Option<Rollout> {
     if workload.kind != Kind::Deployment.as_str() {

@@ -10,10 +10,10 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Namespace and name. The namespace is empty for cluster-scoped objects.
-pub type Key = (String, String);
+pub type NamespacedName = (String, String);
 
 /// The records of one kind.
-pub type Objects<T> = BTreeMap<Key, T>;
+pub type Objects<T> = BTreeMap<NamespacedName, T>;
 
 /// Everything that was read from a cluster. A kind that was not read is unknown, which is different
 /// from having no objects.
@@ -44,30 +44,30 @@ pub struct Inventory {
 
 /// The operations that are the same for records of every kind.
 trait RecordTable {
-    fn put(&mut self, key: Key, object: &Value);
-    fn remove(&mut self, key: &Key);
-    fn keep(&mut self, wanted: &dyn Fn(&Key) -> bool);
+    fn put(&mut self, key: NamespacedName, object: &Value);
+    fn remove(&mut self, key: &NamespacedName);
+    fn keep(&mut self, wanted: &dyn Fn(&NamespacedName) -> bool);
 }
 
 impl<T: Record> RecordTable for Objects<T> {
-    fn put(&mut self, key: Key, object: &Value) {
+    fn put(&mut self, key: NamespacedName, object: &Value) {
         if T::is_kept(object) {
             self.insert(key, T::read(object));
         }
     }
 
-    fn remove(&mut self, key: &Key) {
+    fn remove(&mut self, key: &NamespacedName) {
         Self::remove(self, key);
     }
 
-    fn keep(&mut self, wanted: &dyn Fn(&Key) -> bool) {
+    fn keep(&mut self, wanted: &dyn Fn(&NamespacedName) -> bool) {
         self.retain(|key, _| wanted(key));
     }
 }
 
 /// Returns the key from an object's own metadata; `None` if it has no name.
 #[must_use]
-pub fn key_of(object: &Value) -> Option<Key> {
+pub fn key_of(object: &Value) -> Option<NamespacedName> {
     Some((
         str_at(object, "/metadata/namespace")
             .unwrap_or_default()
@@ -102,7 +102,7 @@ impl Inventory {
         Kind::ConfigMap,
     ];
 
-    fn table(&mut self, kind: Kind) -> Option<&mut dyn RecordTable> {
+    fn table_for_kind(&mut self, kind: Kind) -> Option<&mut dyn RecordTable> {
         Some(match kind {
             Kind::Pod => &mut self.pods,
             Kind::ReplicaSet => &mut self.replica_sets,
@@ -131,22 +131,27 @@ impl Inventory {
     /// Stores an object that is new or has changed. Kinds that are not in [`Self::KINDS`] are
     /// ignored.
     pub fn put(&mut self, kind: Kind, object: &Value) {
-        if let (Some(table), Some(key)) = (self.table(kind), key_of(object)) {
+        if let (Some(table), Some(key)) = (self.table_for_kind(kind), key_of(object)) {
             table.put(key, object);
         }
     }
 
     /// Removes an object that was deleted.
-    pub fn remove(&mut self, kind: Kind, key: &Key) {
-        if let Some(table) = self.table(kind) {
+    pub fn remove(&mut self, kind: Kind, key: &NamespacedName) {
+        if let Some(table) = self.table_for_kind(kind) {
             table.remove(key);
         }
     }
 
     /// Records that all objects of a kind have been listed, in one namespace or in all, and removes
     /// the stored objects that were not in the list.
-    pub fn end_of_list(&mut self, kind: Kind, namespace: Option<&str>, listed: &BTreeSet<Key>) {
-        if let Some(table) = self.table(kind) {
+    pub fn finish_list(
+        &mut self,
+        kind: Kind,
+        namespace: Option<&str>,
+        listed: &BTreeSet<NamespacedName>,
+    ) {
+        if let Some(table) = self.table_for_kind(kind) {
             table.keep(&|key| {
                 namespace.is_some_and(|namespace| key.0 != namespace) || listed.contains(key)
             });
@@ -177,7 +182,7 @@ mod tests {
         for (namespace, name) in [("a", "one"), ("a", "two"), ("b", "one")] {
             inventory.put(Kind::Pod, &pod(namespace, name));
         }
-        inventory.end_of_list(
+        inventory.finish_list(
             Kind::Pod,
             Some("a"),
             &BTreeSet::from([("a".into(), "two".into())]),
@@ -191,7 +196,7 @@ mod tests {
             ]
         );
         assert!(inventory.has_read(Kind::Pod));
-        inventory.end_of_list(Kind::Pod, None, &BTreeSet::new());
+        inventory.finish_list(Kind::Pod, None, &BTreeSet::new());
         assert!(inventory.pods.is_empty());
     }
 
@@ -201,7 +206,7 @@ mod tests {
         assert!(
             Inventory::KINDS
                 .into_iter()
-                .all(|kind| inventory.table(kind).is_some())
+                .all(|kind| inventory.table_for_kind(kind).is_some())
         );
         inventory.put(Kind::Secret, &pod("a", "one"));
         inventory.put(Kind::Pod, &json!({"metadata": null}));

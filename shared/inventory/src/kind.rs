@@ -197,7 +197,7 @@ impl Kind {
 
     /// Returns the kind with this name, as used in an [`ObjectRef`].
     #[must_use]
-    pub fn of(name: &str) -> Option<Self> {
+    pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|kind| kind.as_str() == name)
     }
 
@@ -270,7 +270,7 @@ impl Kind {
 
     /// Returns the path of the collection, in one namespace or in all.
     #[must_use]
-    pub fn path(self, namespace: Option<&str>) -> String {
+    pub fn collection_path(self, namespace: Option<&str>) -> String {
         let root = if self.group().is_empty() {
             "/api"
         } else {
@@ -285,13 +285,13 @@ impl Kind {
 
     /// Returns a reference to a namespace.
     #[must_use]
-    pub fn namespace(name: &str) -> ObjectRef {
-        Self::Namespace.named("", name)
+    pub fn namespace_ref(name: &str) -> ObjectRef {
+        Self::Namespace.object_ref("", name)
     }
 
     /// Returns a reference to an object.
     #[must_use]
-    pub fn named(self, namespace: &str, name: &str) -> ObjectRef {
+    pub fn object_ref(self, namespace: &str, name: &str) -> ObjectRef {
         ObjectRef {
             kind: self.as_str().to_owned(),
             namespace: namespace.to_owned(),
@@ -307,16 +307,16 @@ mod tests {
     #[test]
     fn every_kind_is_found_by_its_name() {
         for kind in Kind::ALL {
-            assert_eq!(Kind::of(kind.as_str()), Some(kind));
+            assert_eq!(Kind::from_name(kind.as_str()), Some(kind));
         }
-        assert_eq!(Kind::of("Gadget"), None);
+        assert_eq!(Kind::from_name("Gadget"), None);
     }
 
     #[test]
     fn collections_have_the_paths_of_kubernetes() {
-        assert_eq!(Kind::Pod.path(None), "/api/v1/pods");
+        assert_eq!(Kind::Pod.collection_path(None), "/api/v1/pods");
         assert_eq!(
-            Kind::EndpointSlice.path(Some("shop")),
+            Kind::EndpointSlice.collection_path(Some("shop")),
             "/apis/discovery.k8s.io/v1/namespaces/shop/endpointslices"
         );
     }

@@ -19,12 +19,12 @@ mod workload;
 #[cfg(test)]
 mod tests;
 
-pub use inventory::{Inventory, Key, key_of};
+pub use inventory::{Inventory, NamespacedName, key_of};
 pub use kind::Kind;
 pub use listing::{ListedProblem, ProblemTracker};
-pub use problem::{ContainerLog, Impact, Problem, Reason, one_line};
-pub use subject::Subject;
-pub use view::{Access, Update, View};
+pub use problem::{ContainerLog, Impact, Problem, ProblemReason, sanitised_first_line};
+pub use subject::ProblemSubject;
+pub use view::{InventoryUpdate, KindAccess, LiveInventory};
 pub use workload::Workload;
 
 use picket_core::time::Timestamp;

@@ -1,7 +1,7 @@
 //! Tracks the problems of a cluster over time: which are new, which existed before Picket, and
 //! which have ended.
 
-use crate::{Problem, Subject};
+use crate::{Problem, ProblemSubject};
 use picket_core::time::Timestamp;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -26,7 +26,7 @@ pub struct ListedProblem {
 /// The current problems of one cluster.
 #[derive(Debug, Default)]
 pub struct ProblemTracker {
-    problems: BTreeMap<Subject, ListedProblem>,
+    problems: BTreeMap<ProblemSubject, ListedProblem>,
     is_initialized: bool,
 }
 
@@ -55,7 +55,7 @@ impl ProblemTracker {
 
     /// Returns the problems that have not ended, worst first.
     #[must_use]
-    pub fn listed(&self) -> Vec<&ListedProblem> {
+    pub fn current_problems(&self) -> Vec<&ListedProblem> {
         let mut listed: Vec<&ListedProblem> = self.problems.values().collect();
         listed.sort_by_key(|listed| (listed.problem.impact, listed.problem.since));
         listed

@@ -1,16 +1,16 @@
 //! Names by which telemetry can refer to a workload.
 
-use crate::Subject;
+use crate::ProblemSubject;
 use crate::inventory::Inventory;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::workload_names::{PodNames, WorkloadNames};
 use std::collections::{BTreeMap, BTreeSet};
 
-impl Subject {
+impl ProblemSubject {
     /// Returns the workload's ID, which is unique across clusters. The namespace of cluster-scoped
     /// objects is written as `_`.
     #[must_use]
-    pub fn in_cluster(&self, cluster: &ClusterName) -> ServiceId {
+    pub fn to_service_id(&self, cluster: &ClusterName) -> ServiceId {
         let namespace = if self.namespace.is_empty() {
             "_"
         } else {
@@ -23,9 +23,9 @@ impl Subject {
 impl Inventory {
     /// Returns the names of all workloads that have pods.
     #[must_use]
-    pub fn names(&self, cluster: &ClusterName) -> Vec<WorkloadNames> {
+    pub fn workload_names(&self, cluster: &ClusterName) -> Vec<WorkloadNames> {
         let services = self.services_by_pod();
-        let mut names: BTreeMap<Subject, WorkloadNames> = BTreeMap::new();
+        let mut names: BTreeMap<ProblemSubject, WorkloadNames> = BTreeMap::new();
         for ((namespace, name), pod) in &self.pods {
             // The IP address and the name of a finished pod may soon be reused by another pod.
             if pod.is_finished() {
@@ -56,8 +56,8 @@ impl Inventory {
                     .map(|service| (*service).to_owned()),
             );
         }
-        let named = |(workload, names): (Subject, WorkloadNames)| WorkloadNames {
-            workload: workload.in_cluster(cluster),
+        let named = |(workload, names): (ProblemSubject, WorkloadNames)| WorkloadNames {
+            workload: workload.to_service_id(cluster),
             ..names
         };
         names.into_iter().map(named).collect()
@@ -65,7 +65,11 @@ impl Inventory {
 
     /// Returns a pod's workload and its containers' memory limits, as written in the manifest.
     #[must_use]
-    pub fn pod(&self, namespace: &str, name: &str) -> Option<(Subject, BTreeMap<String, String>)> {
+    pub fn pod_workload_and_memory_limits(
+        &self,
+        namespace: &str,
+        name: &str,
+    ) -> Option<(ProblemSubject, BTreeMap<String, String>)> {
         let pod = self.pods.get(&(namespace.to_owned(), name.to_owned()))?;
         let limits = pod
             .containers
@@ -129,7 +133,7 @@ mod tests {
             &json!({"metadata": {"namespace": "shop", "name": "s-1", "labels": {"kubernetes.io/service-name": "sql"}},
                 "endpoints": [{"targetRef": {"kind": "Pod", "name": "db-0"}}]}),
         );
-        let names = inventory.names(&"east".into());
+        let names = inventory.workload_names(&"east".into());
         let [agent, db] = names.as_slice() else {
             panic!("{names:?}")
         };

@@ -1,13 +1,13 @@
 //! Identifies workloads and other objects with problems.
 
-use crate::inventory::Key;
+use crate::inventory::NamespacedName;
 use serde::{Serialize, Serializer};
 use std::fmt;
 
 /// A workload, or an object that workloads depend on. Written as `NAMESPACE/KIND/NAME`, or
 /// `KIND/NAME` without a namespace.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Subject {
+pub struct ProblemSubject {
     /// Empty for cluster-scoped objects.
     pub namespace: String,
     /// `Deployment`, `StatefulSet`, `Node`, …
@@ -15,8 +15,8 @@ pub struct Subject {
     pub name: String,
 }
 
-impl Subject {
-    pub(crate) fn new(kind: &str, (namespace, name): &Key) -> Self {
+impl ProblemSubject {
+    pub(crate) fn new(kind: &str, (namespace, name): &NamespacedName) -> Self {
         Self {
             namespace: namespace.clone(),
             kind: kind.to_owned(),
@@ -24,7 +24,7 @@ impl Subject {
         }
     }
 
-    pub(crate) fn key(&self) -> Key {
+    pub(crate) fn key(&self) -> NamespacedName {
         (self.namespace.clone(), self.name.clone())
     }
 
@@ -39,7 +39,7 @@ impl Subject {
     }
 }
 
-impl fmt::Display for Subject {
+impl fmt::Display for ProblemSubject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if !self.namespace.is_empty() {
             write!(f, "{}/", self.namespace)?;
@@ -48,7 +48,7 @@ impl fmt::Display for Subject {
     }
 }
 
-impl Serialize for Subject {
+impl Serialize for ProblemSubject {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(self)
     }

@@ -1,13 +1,13 @@
 //! An inventory that is kept up to date, and the parts of the cluster that cannot be read.
 
-use crate::{Inventory, Key, Kind};
+use crate::{Inventory, Kind, NamespacedName};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 /// An update from listing or watching a cluster's objects.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Update {
+pub enum InventoryUpdate {
     /// Objects of a list, or a single one that is new or has changed.
     Put {
         kind: Kind,
@@ -15,21 +15,21 @@ pub enum Update {
         objects: Vec<Value>,
     },
     /// An object was deleted.
-    Removed { kind: Kind, key: Key },
+    Removed { kind: Kind, key: NamespacedName },
     /// A list was read completely. Objects that it does not contain are gone.
     EndOfList {
         kind: Kind,
         /// The namespace of the list; `None` for all.
         namespace: Option<String>,
         /// The keys of all objects in the list.
-        listed: BTreeSet<Key>,
+        listed: BTreeSet<NamespacedName>,
     },
     /// The way in which a kind can be read has changed.
     Access {
         kind: Kind,
         /// The namespace; `None` for all.
         namespace: Option<String>,
-        access: Access,
+        access: KindAccess,
     },
     /// All changes before `as_of` have been sent as updates.
     Current {
@@ -42,7 +42,7 @@ pub enum Update {
 
 /// Whether and how Picket can read the objects of a kind from the API server.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Access {
+pub enum KindAccess {
     /// Changes arrive as they happen.
     Watched,
     /// The credentials allow lists but no watches, so changes are seen late.
@@ -60,34 +60,34 @@ pub enum Access {
 
 /// A cluster's inventory, kept current by list and watch updates, and which kinds can be read.
 #[derive(Debug, Default)]
-pub struct View {
+pub struct LiveInventory {
     /// The objects that were read.
     pub inventory: Inventory,
-    access: BTreeMap<(Kind, Option<String>), Access>,
+    access: BTreeMap<(Kind, Option<String>), KindAccess>,
 }
 
-impl View {
+impl LiveInventory {
     /// Applies an update.
-    pub fn take(&mut self, update: Update) {
+    pub fn apply_update(&mut self, update: InventoryUpdate) {
         match update {
-            Update::Put { kind, objects } => objects
+            InventoryUpdate::Put { kind, objects } => objects
                 .iter()
                 .for_each(|object| self.inventory.put(kind, object)),
-            Update::Removed { kind, key } => self.inventory.remove(kind, &key),
-            Update::EndOfList {
+            InventoryUpdate::Removed { kind, key } => self.inventory.remove(kind, &key),
+            InventoryUpdate::EndOfList {
                 kind,
                 namespace,
                 listed,
             } => self
                 .inventory
-                .end_of_list(kind, namespace.as_deref(), &listed),
-            Update::Access {
+                .finish_list(kind, namespace.as_deref(), &listed),
+            InventoryUpdate::Access {
                 kind,
                 namespace,
                 access,
             } => drop(self.access.insert((kind, namespace), access)),
             // The view tracks which kinds are readable, but not how recent their objects are.
-            Update::Current { .. } => {}
+            InventoryUpdate::Current { .. } => {}
         }
     }
 
@@ -98,7 +98,9 @@ impl View {
         let settled = |kind: &Kind| {
             self.access
                 .iter()
-                .filter(|((of, _), access)| of == kind && !matches!(access, Access::Lost { .. }))
+                .filter(|((of, _), access)| {
+                    of == kind && !matches!(access, KindAccess::Lost { .. })
+                })
                 .count()
         };
         kinds.iter().all(|kind| {
@@ -113,19 +115,19 @@ impl View {
 
     /// Returns the kinds that the credentials are not allowed to read.
     #[must_use]
-    pub fn refused(&self) -> BTreeSet<Kind> {
+    pub fn forbidden_kinds(&self) -> BTreeSet<Kind> {
         self.access
             .iter()
-            .filter(|(_, access)| **access == Access::Refused)
+            .filter(|(_, access)| **access == KindAccess::Refused)
             .map(|((kind, _), _)| *kind)
             .collect()
     }
 
     /// Returns the error if the API server is unreachable for any kind.
     #[must_use]
-    pub fn lost(&self) -> Option<&str> {
+    pub fn connection_error(&self) -> Option<&str> {
         self.access.values().find_map(|access| match access {
-            Access::Lost { why } => Some(why.as_str()),
+            KindAccess::Lost { why } => Some(why.as_str()),
             _ => None,
         })
     }
@@ -137,26 +139,26 @@ mod tests {
 
     #[test]
     fn a_view_is_complete_when_every_kind_was_read_or_refused() {
-        let mut view = View::default();
+        let mut view = LiveInventory::default();
         let kinds = [Kind::Pod, Kind::Node];
-        let access = |kind, namespace: Option<&str>, access| Update::Access {
+        let access = |kind, namespace: Option<&str>, access| InventoryUpdate::Access {
             kind,
             namespace: namespace.map(Into::into),
             access,
         };
-        view.take(access(Kind::Pod, Some("a"), Access::Watched));
-        view.take(access(Kind::Node, None, Access::Refused));
+        view.apply_update(access(Kind::Pod, Some("a"), KindAccess::Watched));
+        view.apply_update(access(Kind::Node, None, KindAccess::Refused));
         assert!(view.is_complete(&kinds, 1) && !view.is_complete(&kinds, 2));
-        view.take(access(
+        view.apply_update(access(
             Kind::Pod,
             Some("b"),
-            Access::Lost {
+            KindAccess::Lost {
                 why: "refused".into(),
             },
         ));
         assert!(!view.is_complete(&kinds, 2));
         assert_eq!(
-            (view.lost(), view.refused()),
+            (view.connection_error(), view.forbidden_kinds()),
             (Some("refused"), BTreeSet::from([Kind::Node]))
         );
     }

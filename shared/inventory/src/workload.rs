@@ -2,16 +2,16 @@
 
 use crate::inventory::{Inventory, Objects};
 use crate::record::{ConfigSources, Controller, Pod};
-use crate::{Kind, Subject};
+use crate::{Kind, ProblemSubject};
 use picket_core::revisions::ReleaseJob;
-use picket_core::workload::Drain;
+use picket_core::workload::NodeDrain;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
 /// A workload and its number of ready pods.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Workload {
-    pub workload: Subject,
+    pub workload: ProblemSubject,
     /// Desired number of pods.
     pub desired: u32,
     /// Number of pods that are ready.
@@ -37,17 +37,17 @@ impl WorkloadObjects<'_> {
     }
 
     /// Returns the sources from which the workload's pods read their configuration.
-    pub fn config(&self) -> Option<&ConfigSources> {
+    pub fn config_sources(&self) -> Option<&ConfigSources> {
         self.controller
             .map(|controller| &controller.config)
             .or_else(|| self.pods.first().map(|pod| &pod.config))
     }
 
-    pub fn ready(&self) -> u32 {
+    pub fn ready_pod_count(&self) -> u32 {
         self.live_pods().filter(|pod| pod.is_ready()).count() as u32
     }
 
-    pub fn desired(&self) -> u32 {
+    pub fn desired_pod_count(&self) -> u32 {
         self.controller.map_or_else(
             || self.live_pods().count() as u32,
             |controller| controller.desired,
@@ -59,17 +59,17 @@ impl Inventory {
     /// Returns all workloads, sorted by name.
     #[must_use]
     pub fn workloads(&self) -> Vec<Workload> {
-        let status = |(workload, group): (Subject, WorkloadObjects<'_>)| Workload {
+        let status = |(workload, group): (ProblemSubject, WorkloadObjects<'_>)| Workload {
             workload,
-            desired: group.desired(),
-            ready: group.ready(),
+            desired: group.desired_pod_count(),
+            ready: group.ready_pod_count(),
         };
         self.objects_by_workload().into_iter().map(status).collect()
     }
 
     /// Returns the workloads with a pod that a drain will evict, each with the newest such drain.
     #[must_use]
-    pub fn drains(&self) -> BTreeMap<Subject, Drain> {
+    pub fn drains_by_workload(&self) -> BTreeMap<ProblemSubject, NodeDrain> {
         let nodes: BTreeMap<_, _> = self
             .nodes
             .iter()
@@ -82,7 +82,7 @@ impl Inventory {
                 let since = *nodes.get(&pod.node).filter(|_| !pod.is_finished())?;
                 Some((
                     self.workload_of(namespace, pod),
-                    Drain {
+                    NodeDrain {
                         node: pod.node.clone(),
                         since,
                     },
@@ -120,24 +120,24 @@ impl Inventory {
         ]
     }
 
-    pub(crate) fn objects_by_workload(&self) -> BTreeMap<Subject, WorkloadObjects<'_>> {
-        let mut groups: BTreeMap<Subject, WorkloadObjects<'_>> = BTreeMap::new();
+    pub(crate) fn objects_by_workload(&self) -> BTreeMap<ProblemSubject, WorkloadObjects<'_>> {
+        let mut groups: BTreeMap<ProblemSubject, WorkloadObjects<'_>> = BTreeMap::new();
         for (kind, controllers) in self.controllers() {
             for (key, controller) in controllers {
                 groups
-                    .entry(Subject::new(kind.as_str(), key))
+                    .entry(ProblemSubject::new(kind.as_str(), key))
                     .or_default()
                     .controller = Some(controller);
             }
         }
         for key in self.cron_jobs.keys() {
             groups
-                .entry(Subject::new(Kind::CronJob.as_str(), key))
+                .entry(ProblemSubject::new(Kind::CronJob.as_str(), key))
                 .or_default();
         }
         for (key, _) in self.jobs.iter().filter(|(_, job)| job.owner.is_none()) {
             groups
-                .entry(Subject::new(Kind::Job.as_str(), key))
+                .entry(ProblemSubject::new(Kind::Job.as_str(), key))
                 .or_default();
         }
         for ((namespace, _), pod) in &self.pods {
@@ -152,8 +152,8 @@ impl Inventory {
 
     /// Returns the workload that a pod belongs to: the controller above its ReplicaSet or Job, else
     /// its own controller, else the pod itself.
-    pub(crate) fn workload_of(&self, namespace: &str, pod: &Pod) -> Subject {
-        let named = |kind: &str, name: &str| Subject {
+    pub(crate) fn workload_of(&self, namespace: &str, pod: &Pod) -> ProblemSubject {
+        let named = |kind: &str, name: &str| ProblemSubject {
             namespace: namespace.to_owned(),
             kind: kind.to_owned(),
             name: name.to_owned(),
@@ -167,7 +167,7 @@ impl Inventory {
             return named(Kind::Pod.as_str(), &pod.name);
         };
         let key = (namespace.to_owned(), owner.name.clone());
-        let above = match Kind::of(&owner.kind) {
+        let above = match Kind::from_name(&owner.kind) {
             // The name of a Deployment's ReplicaSet is the Deployment's name and a hash.
             Some(Kind::ReplicaSet) if !self.has_read(Kind::ReplicaSet) => {
                 return owner.name.rsplit_once('-').map_or_else(

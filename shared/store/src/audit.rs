@@ -15,14 +15,14 @@ use serde_json::Value;
 
 /// An audit record without secrets. Its hashes are those of the original.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct AuditCopy {
+pub struct RedactedAuditRecord {
     pub cluster: ClusterName,
     pub record: AuditRecord,
 }
 
-impl AuditCopy {
+impl RedactedAuditRecord {
     #[must_use]
-    pub fn of(cluster: ClusterName, mut record: AuditRecord) -> Self {
+    pub fn from_record(cluster: ClusterName, mut record: AuditRecord) -> Self {
         remove_object_contents(&mut record.entry.detail);
         redact_texts(&mut record.entry.detail);
         Self { cluster, record }
@@ -46,9 +46,12 @@ fn remove_object_contents(detail: &mut Value) {
     }
 }
 
-pub async fn put_records(store: &impl SqlBackend, copies: &[AuditCopy]) -> PortResult<()> {
-    let row = |copy: &AuditCopy| {
-        let AuditCopy { cluster, record } = copy;
+pub async fn put_records(
+    store: &impl SqlBackend,
+    copies: &[RedactedAuditRecord],
+) -> PortResult<()> {
+    let row = |copy: &RedactedAuditRecord| {
+        let RedactedAuditRecord { cluster, record } = copy;
         vec![
             Cell::Number(record.entry.at.0),
             text_cell(&record.hash),
@@ -67,7 +70,7 @@ pub async fn list_records(
     store: &impl SqlBackend,
     (at, hash): &(Timestamp, Digest),
     max: u32,
-) -> PortResult<Vec<AuditCopy>> {
+) -> PortResult<Vec<RedactedAuditRecord>> {
     let sql = "SELECT body FROM audit WHERE (at, hash) > ($1, $2) ORDER BY at, hash LIMIT $3";
     let cells = [
         Cell::Number(at.0),

@@ -6,7 +6,7 @@ use crate::sql::{Cell, Statement};
 use crate::tables::{Table, TableRows};
 use crate::vector_index::VectorIndex;
 use picket_core::ports::PortResult;
-use picket_diagnosis::team::ShortVector;
+use picket_diagnosis::team::QuantisedVector;
 use std::future::Future;
 
 /// Runs SQL statements on a database.
@@ -24,7 +24,7 @@ pub trait SqlBackend: Send + Sync {
     /// can't compare embeddings.
     fn nearest(
         &self,
-        _: &ShortVector,
+        _: &QuantisedVector,
         _: usize,
     ) -> impl Future<Output = PortResult<Option<Vec<PassageKey>>>> + Send {
         async { Ok(None) }

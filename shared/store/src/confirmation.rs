@@ -13,16 +13,16 @@ pub type SignatureVerifier = Arc<dyn Fn(&[u8], &str) -> Result<Principal, String
 
 /// The version of a runbook that a user reviewed, and the remedies that it recommends by cause.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Confirmation {
+pub struct RunbookConfirmation {
     pub id: DocumentId,
     /// Identifies this version, so that the signature does not confirm another one.
     pub added_at: Timestamp,
     pub supports: Vec<(Cause, Vec<RemediationKind>)>,
 }
 
-impl Confirmation {
+impl RunbookConfirmation {
     #[must_use]
-    pub fn of(document: &TeamDocument) -> Self {
+    pub fn for_document(document: &TeamDocument) -> Self {
         Self {
             id: document.id.clone(),
             added_at: document.added_at,
@@ -35,7 +35,7 @@ impl Confirmation {
     /// # Panics
     /// Does not panic, because serialization cannot fail.
     #[must_use]
-    pub fn statement(&self) -> Vec<u8> {
+    pub fn bytes_to_sign(&self) -> Vec<u8> {
         let mut statement = b"picket runbook 1\n".to_vec();
         statement.extend(serde_json::to_vec(self).expect("serialization cannot fail"));
         statement

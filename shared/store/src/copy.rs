@@ -26,7 +26,10 @@ pub struct CopiedTable {
 /// # Errors
 /// Returns an error if a store does not answer, or `Damaged` if a row comes back with other
 /// contents.
-pub async fn copy(from: &SqliteStore, to: &PostgresStore) -> PortResult<Vec<CopiedTable>> {
+pub async fn copy_to_postgres(
+    from: &SqliteStore,
+    to: &PostgresStore,
+) -> PortResult<Vec<CopiedTable>> {
     let mut tables = Vec::new();
     for table in &TABLES {
         let mut copied = CopiedTable {
@@ -47,7 +50,7 @@ pub async fn copy(from: &SqliteStore, to: &PostgresStore) -> PortResult<Vec<Copi
             };
             after = *last;
             let rows: Vec<_> = page.into_iter().map(|row| row[1..].to_vec()).collect();
-            to.copy_in(table, &rows, &mut copied).await?;
+            to.copy_and_verify_rows(table, &rows, &mut copied).await?;
         }
         tables.push(copied);
     }

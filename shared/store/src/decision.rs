@@ -62,7 +62,7 @@ impl Decision {
     /// Converts a ledger entry. Omits the contents of changed objects, which are large and may hold
     /// secrets. Returns `None` if redaction fails or the history is empty; the ledger has no
     /// entries with an empty history.
-    fn of(entry: &LedgerEntry) -> Option<Self> {
+    fn from_entry(entry: &LedgerEntry) -> Option<Self> {
         let (made_at, _) = *entry.history.first()?;
         let (moved_at, _) = *entry.history.last()?;
         let seen_at = entry
@@ -106,7 +106,7 @@ impl Batch {
     #[must_use]
     pub fn from_entries(entries: &[LedgerEntry]) -> Self {
         Self {
-            decisions: convert_all(entries, Decision::of),
+            decisions: convert_all(entries, Decision::from_entry),
             ..Self::default()
         }
     }
@@ -135,7 +135,7 @@ impl Batch {
     /// # Errors
     /// Returns `Refused` if a measure is invalid.
     pub fn from_measures(measures: Vec<Measure>) -> PortResult<Self> {
-        match measures.iter().find_map(Measure::fault) {
+        match measures.iter().find_map(Measure::validation_error) {
             Some(why) => Err(PortError::refused("a measure", why)),
             None => Ok(Self {
                 measures,

@@ -8,8 +8,8 @@ use picket_core::cause::Cause;
 use picket_core::ids::DocumentId;
 use picket_core::ports::PortResult;
 use picket_core::time::Timestamp;
-use picket_diagnosis::team::{FoundPassage, ShortVector, TeamPassage};
-use picket_diagnosis::terms::terms;
+use picket_diagnosis::team::{FoundPassage, QuantisedVector, TeamPassage};
+use picket_diagnosis::terms::split_into_terms;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -68,7 +68,7 @@ pub struct TeamDocument {
 /// Returns the remedies of all passages by cause. Causes without a remedy are left out, because
 /// there is nothing to confirm.
 #[must_use]
-pub fn supports(passages: &[TeamPassage]) -> Vec<(Cause, Vec<RemediationKind>)> {
+pub fn remedies_by_cause(passages: &[TeamPassage]) -> Vec<(Cause, Vec<RemediationKind>)> {
     let of = |cause: Cause| {
         let found = |kind: &RemediationKind| {
             passages
@@ -93,7 +93,7 @@ pub fn supports(passages: &[TeamPassage]) -> Vec<(Cause, Vec<RemediationKind>)> 
 /// Counts the word stems in a text for the keyword index. Indexing only stems halves its size.
 fn count_word_stems(text: &str) -> BTreeMap<String, i64> {
     let mut words = BTreeMap::new();
-    for word in terms(text)
+    for word in split_into_terms(text)
         .into_iter()
         .filter_map(|term| term.strip_prefix('~').map(str::to_owned))
     {
@@ -189,7 +189,7 @@ pub async fn get_document(
 pub async fn find_passages(
     store: &impl SqlBackend,
     query: &str,
-    embedding: Option<&ShortVector>,
+    embedding: Option<&QuantisedVector>,
 ) -> PortResult<Vec<FoundPassage>> {
     let asked = count_word_stems(query);
     let mut keys: BTreeMap<String, BTreeSet<i64>> = BTreeMap::new();
@@ -199,7 +199,7 @@ pub async fn find_passages(
             None => {
                 store
                     .vector_index()
-                    .nearest(store, embedding, PASSAGES_PER_SEARCH_MAX)
+                    .find_nearest_passages(store, embedding, PASSAGES_PER_SEARCH_MAX)
                     .await?
             }
         };
@@ -292,7 +292,7 @@ async fn load_passages(
     let passage = |row: Vec<Cell>| {
         Ok((
             row[0].number()?,
-            row[1].record()?,
+            row[1].parse_json()?,
             row[2].text()?.to_owned(),
         ))
     };
@@ -304,7 +304,7 @@ fn best_keyword_matches(
     asked: &BTreeMap<String, i64>,
 ) -> BTreeSet<i64> {
     let shared = |passage: &TeamPassage| {
-        count_word_stems(&passage.indexed(""))
+        count_word_stems(&passage.text_to_index(""))
             .keys()
             .filter(|word| asked.contains_key(*word))
             .count()
@@ -320,6 +320,6 @@ fn best_keyword_matches(
         .collect()
 }
 
-fn parse_vector(text: &str) -> PortResult<ShortVector> {
+fn parse_vector(text: &str) -> PortResult<QuantisedVector> {
     text.parse().map_err(damaged_store_error)
 }

@@ -51,7 +51,7 @@ impl Follower {
     ) -> PortResult<()> {
         // An error here does not end the step, because the owner accepts records without its
         // database.
-        let caught_up = owner.catch_up().await;
+        let caught_up = owner.flush_journal().await;
         let followed = self.follow_ledger(ledger, owner).await;
         self.follow_bus(bus, owner).await?;
         followed.and(caught_up)

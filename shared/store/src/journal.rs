@@ -84,12 +84,12 @@ impl Journal {
         Ok(())
     }
 
-    /// Returns the oldest waiting batch and its size in bytes. Pass the size to [`Self::consume`]
+    /// Returns the oldest waiting batch and its size in bytes. Pass the size to [`Self::remove_oldest`]
     /// after the database has stored the batch. Moves damaged lines to a file beside the journal.
     ///
     /// # Errors
     /// Returns `Unavailable` if a file cannot be read or written.
-    pub fn first(&mut self) -> PortResult<Option<(Batch, u64)>> {
+    pub fn peek_oldest(&mut self) -> PortResult<Option<(Batch, u64)>> {
         loop {
             let what = self.description();
             let open = self.ensure_open()?;
@@ -120,7 +120,7 @@ impl Journal {
                         what,
                         why: error.to_string(),
                     })?;
-                    self.consume(line.len() as u64)?;
+                    self.remove_oldest(line.len() as u64)?;
                 }
             }
         }
@@ -131,7 +131,7 @@ impl Journal {
     ///
     /// # Errors
     /// Returns `Unavailable` if the file cannot be changed.
-    pub fn consume(&mut self, bytes: u64) -> PortResult<()> {
+    pub fn remove_oldest(&mut self, bytes: u64) -> PortResult<()> {
         let what = self.description();
         let open = self.ensure_open()?;
         open.consumed += bytes;
@@ -212,18 +212,18 @@ mod tests {
             .unwrap();
 
         let mut journal = Journal::new(&path, 1 << 20);
-        let (first, bytes) = journal.first().unwrap().unwrap();
+        let (first, bytes) = journal.peek_oldest().unwrap().unwrap();
         assert_eq!(first, decision_batch(0..2));
-        journal.consume(bytes).unwrap();
+        journal.remove_oldest(bytes).unwrap();
         journal.append(&decision_batch(3..4)).unwrap();
         for expected in [decision_batch(2..3), decision_batch(3..4)] {
-            let (batch, bytes) = journal.first().unwrap().unwrap();
+            let (batch, bytes) = journal.peek_oldest().unwrap().unwrap();
             assert_eq!(batch, expected);
-            journal.consume(bytes).unwrap();
+            journal.remove_oldest(bytes).unwrap();
         }
         assert_eq!(
             (
-                journal.first().unwrap(),
+                journal.peek_oldest().unwrap(),
                 journal.pending_bytes(),
                 std::fs::metadata(&path).unwrap().len()
             ),
@@ -241,7 +241,10 @@ mod tests {
             journal.append(&decision_batch(1..2)),
             Err(PortError::Full { .. })
         ));
-        assert_eq!(journal.first().unwrap().unwrap().0, decision_batch(0..1));
+        assert_eq!(
+            journal.peek_oldest().unwrap().unwrap().0,
+            decision_batch(0..1)
+        );
     }
 
     #[test]
@@ -251,7 +254,10 @@ mod tests {
         std::fs::write(&path, "rubbish\n").unwrap();
         let mut journal = Journal::new(&path, 1 << 20);
         journal.append(&decision_batch(0..1)).unwrap();
-        assert_eq!(journal.first().unwrap().unwrap().0, decision_batch(0..1));
+        assert_eq!(
+            journal.peek_oldest().unwrap().unwrap().0,
+            decision_batch(0..1)
+        );
         assert_eq!(
             std::fs::read_to_string(folder.path().join("journal.damaged")).unwrap(),
             "rubbish\n"

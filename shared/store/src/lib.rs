@@ -35,27 +35,28 @@ mod status;
 mod tables;
 mod vector_index;
 
-pub use audit::AuditCopy;
+pub use audit::RedactedAuditRecord;
 pub use backend::SqlBackend;
 pub use baselines::Baselines;
-pub use confirmation::{Confirmation, SignatureVerifier};
-pub use copy::{CopiedTable, copy};
+pub use confirmation::{RunbookConfirmation, SignatureVerifier};
+pub use copy::{CopiedTable, copy_to_postgres};
 pub use decision::{Batch, Decision, GRADE_TOPIC_PREFIX};
-pub use documents::{TeamDocument, supports};
+pub use documents::{TeamDocument, remedies_by_cause};
 pub use follow::Follower;
 pub use journal::Journal;
 pub use location::{AnyStore, StoreLocation};
-pub use measures::{Measure, MeasureQuery, STEPS_MAX, Step, Summary};
-pub use migrations::NEWEST;
+pub use measures::{INTERVALS_PER_QUERY_MAX, Measure, MeasureInterval, MeasureQuery, ValueSummary};
+pub use migrations::NEWEST_SCHEMA_VERSION;
 pub use owner::{OwnerStatus, StoreOwner};
 pub use port::{DecisionQuery, IncidentQuery, Store, StoredDecision};
-pub use postgres::{Access, PostgresSettings, PostgresStore};
-pub use question::{Answer, Question, SUBJECT};
-pub use retention::{KEEP_BASELINES_MS, Pruned, Retention};
-pub use search::mentions;
-pub use seen_before::{Occurrence, SeenBefore, times};
+pub use postgres::{PostgresSettings, PostgresStore, RolePrivileges};
+pub use question::{Answer, QUERY_SUBJECT, Question};
+pub use retention::{KEEP_BASELINES_MS, PrunedCounts, Retention};
+pub use search::incident_matches_search;
+pub use seen_before::{IncidentOccurrence, RecurrenceSummary, format_times};
 pub use shadow::{
-    ActualOutcome, AgentSummary, Figure, Reason, ShadowedAct, Term, csv, html, summary, utc,
+    ActualOutcome, AgentSummary, EntryContribution, ShadowedAction, Statistic, WeightedEvidence,
+    format_utc, render_shadow_csv, render_shadow_html, summarize_by_agent,
 };
 pub use sqlite::SqliteStore;
 pub use status::{StoreStatus, TableStatus};

@@ -10,7 +10,7 @@ use crate::tables::{Table, TableRows};
 use crate::vector_index::VectorIndex;
 use picket_core::ports::PortResult;
 use picket_core::time::Clock;
-use picket_diagnosis::team::ShortVector;
+use picket_diagnosis::team::QuantisedVector;
 use std::fmt;
 use std::path::PathBuf;
 
@@ -25,7 +25,7 @@ impl fmt::Display for StoreLocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::File(path) => write!(f, "SQLite, {}", path.display()),
-            Self::Server(settings) => write!(f, "PostgreSQL, {}", settings.place()),
+            Self::Server(settings) => write!(f, "PostgreSQL, {}", settings.display_address()),
         }
     }
 }
@@ -40,7 +40,7 @@ impl AnyStore {
     /// Creates the store for a location. `clock` returns the time that the store records for each
     /// migration.
     #[must_use]
-    pub fn at(place: StoreLocation, clock: Clock) -> Self {
+    pub fn from_location(place: StoreLocation, clock: Clock) -> Self {
         match place {
             StoreLocation::File(path) => Self::Sqlite(SqliteStore::new(path, clock)),
             StoreLocation::Server(settings) => Self::Postgres(PostgresStore::new(*settings, clock)),
@@ -100,7 +100,7 @@ impl SqlBackend for AnyStore {
 
     async fn nearest(
         &self,
-        embedding: &ShortVector,
+        embedding: &QuantisedVector,
         max: usize,
     ) -> PortResult<Option<Vec<PassageKey>>> {
         match self {

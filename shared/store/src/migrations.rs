@@ -115,7 +115,7 @@ const ADD_HISTORY_TABLES: Migration = Migration {
 };
 
 /// The schema version that this program requires.
-pub const NEWEST: i64 = MIGRATIONS.len() as i64;
+pub const NEWEST_SCHEMA_VERSION: i64 = MIGRATIONS.len() as i64;
 
 pub const SELECT_SCHEMA_VERSION: &str = "SELECT COALESCE(MAX(version), 0) FROM versions";
 /// Creates the table of applied migrations.
@@ -156,12 +156,13 @@ pub fn sql_between_versions(from: i64, to: i64, now_ms: i64) -> String {
 /// Returns the reason why a database at version `current` cannot be migrated to version `wanted`,
 /// or `None` if it can.
 pub fn refusal_reason(current: i64, wanted: i64) -> Option<String> {
-    if current > NEWEST {
+    if current > NEWEST_SCHEMA_VERSION {
         return Some(format!(
-            "its schema has version {current}, and this Picket knows versions up to {NEWEST}: use \
+            "its schema has version {current}, and this Picket knows versions up to {NEWEST_SCHEMA_VERSION}: use \
              a newer Picket"
         ));
     }
-    (!(0..=NEWEST).contains(&wanted))
-        .then(|| format!("there is no version {wanted} of the schema; the newest is {NEWEST}"))
+    (!(0..=NEWEST_SCHEMA_VERSION).contains(&wanted)).then(|| {
+        format!("there is no version {wanted} of the schema; the newest is {NEWEST_SCHEMA_VERSION}")
+    })
 }

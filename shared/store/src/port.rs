@@ -4,7 +4,7 @@ use crate::backend::SqlBackend;
 use crate::decision::{Batch, Decision};
 use crate::documents::{self, TeamDocument};
 use crate::records;
-use crate::retention::{self, Pruned, Retention};
+use crate::retention::{self, PrunedCounts, Retention};
 use crate::status::{self, StoreStatus};
 use picket_core::diagnosis::Diagnosis;
 use picket_core::ids::{AgentKind, DocumentId, EntryId, IncidentId};
@@ -13,7 +13,7 @@ use picket_core::incident_record::IncidentRecord;
 use picket_core::ledger::EntryState;
 use picket_core::ports::PortResult;
 use picket_core::time::Timestamp;
-use picket_diagnosis::team::{FoundPassage, ShortVector, TeamPassage};
+use picket_diagnosis::team::{FoundPassage, QuantisedVector, TeamPassage};
 use std::future::Future;
 
 /// Stores records. An implementation connects at first use, and reconnects after an error.
@@ -43,7 +43,7 @@ pub trait Store: SqlBackend + Sized {
         &self,
         retention: &Retention,
         now: Timestamp,
-    ) -> impl Future<Output = PortResult<Pruned>> + Send {
+    ) -> impl Future<Output = PortResult<PrunedCounts>> + Send {
         retention::prune(self, retention, now)
     }
     /// Returns the schema version, the size and the number of records.
@@ -93,7 +93,7 @@ pub trait Store: SqlBackend + Sized {
     fn find_passages(
         &self,
         query: &str,
-        embedding: Option<&ShortVector>,
+        embedding: Option<&QuantisedVector>,
     ) -> impl Future<Output = PortResult<Vec<FoundPassage>>> + Send {
         documents::find_passages(self, query, embedding)
     }

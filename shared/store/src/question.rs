@@ -1,20 +1,23 @@
 //! Queries from other processes to the owner of the store, and its answers. The bus carries both as
 //! JSON.
 
-use crate::confirmation::Confirmation;
+use crate::confirmation::RunbookConfirmation;
 use crate::documents::TeamDocument;
 use crate::owner::OwnerStatus;
-use crate::shadow::ShadowedAct;
-use crate::{AuditCopy, Baselines, Measure, MeasureQuery, Occurrence, Pruned, SeenBefore};
+use crate::shadow::ShadowedAction;
+use crate::{
+    Baselines, IncidentOccurrence, Measure, MeasureQuery, PrunedCounts, RecurrenceSummary,
+    RedactedAuditRecord,
+};
 use picket_core::action::Digest;
 use picket_core::ids::{AgentKind, DocumentId, EntryId, IncidentId, ServiceId};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::time::Timestamp;
-use picket_diagnosis::team::{FoundPassage, ShortVector, TeamPassage};
+use picket_diagnosis::team::{FoundPassage, QuantisedVector, TeamPassage};
 use serde::{Deserialize, Serialize};
 
 /// The bus subject on which the owner receives queries.
-pub const SUBJECT: &str = "picket.store";
+pub const QUERY_SUBJECT: &str = "picket.store";
 
 /// Maximum size of an answer in bytes of JSON, unless a single record is larger. The limit can
 /// exceed the 1 MiB that the bus accepts per message, because the bus compresses the answer.
@@ -45,7 +48,7 @@ pub enum Question {
         search: String,
     },
     SeenBefore {
-        incident: Occurrence,
+        incident: IncidentOccurrence,
     },
     /// Adds one-minute measures.
     PutMeasures {
@@ -67,7 +70,7 @@ pub enum Question {
         after: Option<ServiceId>,
     },
     PutAudit {
-        records: Vec<AuditCopy>,
+        records: Vec<RedactedAuditRecord>,
     },
     /// Lists audit records, oldest first.
     Audit {
@@ -84,8 +87,8 @@ pub enum Question {
     },
     /// Records that a user has confirmed the remedies that a runbook recommends.
     ConfirmDocument {
-        confirmation: Confirmation,
-        /// The user's signature of [`Confirmation::statement`].
+        confirmation: RunbookConfirmation,
+        /// The user's signature of [`RunbookConfirmation::statement`].
         signature: String,
     },
     /// Lists the runbooks whose ids follow `after`.
@@ -95,7 +98,7 @@ pub enum Question {
     /// Searches the runbooks for passages.
     Passages {
         query: String,
-        embedding: Option<ShortVector>,
+        embedding: Option<QuantisedVector>,
     },
 }
 
@@ -108,10 +111,10 @@ pub enum Answer {
         status: Box<OwnerStatus>,
     },
     Pruned {
-        pruned: Pruned,
+        pruned: PrunedCounts,
     },
     ShadowedActs {
-        acts: Vec<ShadowedAct>,
+        acts: Vec<ShadowedAction>,
         next: Option<(Timestamp, EntryId)>,
     },
     Incidents {
@@ -121,7 +124,7 @@ pub enum Answer {
     /// The records are durable. Sending them again changes nothing.
     Accepted,
     SeenBefore {
-        seen: Option<SeenBefore>,
+        seen: Option<RecurrenceSummary>,
     },
     Series {
         names: Vec<String>,
@@ -134,7 +137,7 @@ pub enum Answer {
         next: Option<ServiceId>,
     },
     Audit {
-        records: Vec<AuditCopy>,
+        records: Vec<RedactedAuditRecord>,
         next: Option<(Timestamp, Digest)>,
     },
     /// The document as it is now stored.

@@ -130,12 +130,14 @@ pub async fn list_decisions(
 }
 
 fn decision_from_row(row: &[Cell]) -> PortResult<StoredDecision> {
-    let status = row[2].optional(Cell::variant)?;
+    let status = row[2].read_nullable(Cell::parse_variant)?;
     Ok(StoredDecision {
-        decision: row[0].record()?,
-        diagnosis: row[1].optional(Cell::record)?,
-        incident: status.zip(row[3].optional(Cell::time)?),
-        is_correct: row[4].optional(Cell::number)?.map(|correct| correct != 0),
+        decision: row[0].parse_json()?,
+        diagnosis: row[1].read_nullable(Cell::parse_json)?,
+        incident: status.zip(row[3].read_nullable(Cell::time)?),
+        is_correct: row[4]
+            .read_nullable(Cell::number)?
+            .map(|correct| correct != 0),
     })
 }
 

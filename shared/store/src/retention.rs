@@ -1,7 +1,7 @@
 //! How long each kind of record is kept, and the removal of older ones.
 
 use crate::backend::SqlBackend;
-use crate::measures::Step;
+use crate::measures::MeasureInterval;
 use crate::sql::{Cell, Statement};
 use crate::tables::{self, Table};
 use picket_core::config::StoreSettings;
@@ -21,7 +21,7 @@ const ROWS_PER_STATEMENT: u32 = 5_000;
 pub struct Retention {
     pub decisions_ms: i64,
     pub incidents_ms: i64,
-    /// In the order of [`Step::ALL`].
+    /// In the order of [`MeasureInterval::ALL`].
     pub measures_ms: [i64; 3],
     pub audit_ms: i64,
 }
@@ -44,7 +44,7 @@ impl From<&StoreSettings> for Retention {
 /// Numbers of removed records.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Pruned {
+pub struct PrunedCounts {
     pub decisions: u64,
     pub incidents: u64,
     pub grades: u64,
@@ -57,10 +57,10 @@ pub async fn prune(
     store: &impl SqlBackend,
     keep: &Retention,
     now: Timestamp,
-) -> PortResult<Pruned> {
+) -> PortResult<PrunedCounts> {
     let older = |table, column, ms: i64| delete_rows_before(store, table, column, now.plus_ms(-ms));
     let mut measures = 0;
-    for (step, ms) in Step::ALL.into_iter().zip(keep.measures_ms) {
+    for (step, ms) in MeasureInterval::ALL.into_iter().zip(keep.measures_ms) {
         measures += store
             .drop_partitions(step.table(), now.plus_ms(-ms).0)
             .await?;
@@ -69,7 +69,7 @@ pub async fn prune(
     let longest_ms = keep.measures_ms.into_iter().fold(0, i64::max);
     older(&tables::SERIES, "used_until", longest_ms).await?;
     older(&tables::DECISION_INPUTS, "seen_at", keep.decisions_ms).await?;
-    let pruned = Pruned {
+    let pruned = PrunedCounts {
         decisions: older(&tables::DECISIONS, "made_at", keep.decisions_ms).await?,
         incidents: older(&tables::INCIDENTS, "updated_at", keep.incidents_ms).await?,
         grades: older(&tables::GRADES, "at", keep.decisions_ms).await?,

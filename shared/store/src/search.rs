@@ -7,7 +7,7 @@ use picket_core::incident_record::IncidentRecord;
 /// Returns true if each word of `search` occurs in the incident's id, services, symptoms, cause,
 /// evidence or decision. Case does not matter, and no character has a special meaning.
 #[must_use]
-pub fn mentions(record: &IncidentRecord, search: &str) -> bool {
+pub fn incident_matches_search(record: &IncidentRecord, search: &str) -> bool {
     let incident = &record.incident;
     let mut texts = vec![incident.id.to_string(), incident.service.to_string()];
     texts.extend(incident.services.iter().map(ToString::to_string));
@@ -36,10 +36,10 @@ mod tests {
         let mut record = crate::tests::records::sample_incident(1);
         record.decision = Some("Überlast".into());
         for search in ["", "CART oom_killed", "überlast"] {
-            assert!(mentions(&record, search), "{search}");
+            assert!(incident_matches_search(&record, search), "{search}");
         }
         for search in ["cart zebra", "c_rt", "c%t", "opened_at", "' OR 1=1"] {
-            assert!(!mentions(&record, search), "{search}");
+            assert!(!incident_matches_search(&record, search), "{search}");
         }
     }
 }

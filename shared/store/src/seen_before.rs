@@ -23,7 +23,7 @@ const SELECT_DECISIONS_OF_INCIDENT: &str =
 
 /// The fields of an incident that tell whether it repeats another.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Occurrence {
+pub struct IncidentOccurrence {
     pub id: IncidentId,
     service: ServiceId,
     fingerprint: String,
@@ -32,7 +32,7 @@ pub struct Occurrence {
     updated_at: Timestamp,
 }
 
-impl From<&Incident> for Occurrence {
+impl From<&Incident> for IncidentOccurrence {
     fn from(incident: &Incident) -> Self {
         Self {
             id: incident.id.clone(),
@@ -46,13 +46,13 @@ impl From<&Incident> for Occurrence {
 }
 
 #[derive(Deserialize)]
-struct Record {
-    incident: Occurrence,
+struct StoredIncident {
+    incident: IncidentOccurrence,
 }
 
 /// How often a service had the same first symptom, and how the observer graded the actions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SeenBefore {
+pub struct RecurrenceSummary {
     times: u64,
     /// True if older incidents were not compared.
     may_be_more: bool,
@@ -60,7 +60,7 @@ pub struct SeenBefore {
     did_not_help: BTreeMap<RemediationKind, u64>,
 }
 
-impl SeenBefore {
+impl RecurrenceSummary {
     fn count_outcome(&mut self, decision: &Decision) {
         let counts = match decision.outcome {
             _ if decision.undoes.is_some() => return,
@@ -75,24 +75,24 @@ impl SeenBefore {
 /// Returns `None` if the store has no earlier incident of this kind.
 pub async fn find_earlier_incidents(
     store: &impl SqlBackend,
-    current: &Occurrence,
-) -> PortResult<Option<SeenBefore>> {
+    current: &IncidentOccurrence,
+) -> PortResult<Option<RecurrenceSummary>> {
     let cells = [
         text_cell(&current.service),
         Cell::Number(current.onset.0),
         Cell::Number(COMPARED_INCIDENTS_MAX as i64),
     ];
-    let earlier: Vec<Record> = parse_records(
+    let earlier: Vec<StoredIncident> = parse_records(
         &store
             .rows(Statement::new(SELECT_EARLIER_INCIDENTS, cells))
             .await?,
     )?;
-    let mut seen = SeenBefore {
+    let mut seen = RecurrenceSummary {
         may_be_more: earlier.len() == COMPARED_INCIDENTS_MAX,
-        ..SeenBefore::default()
+        ..RecurrenceSummary::default()
     };
     let (mut onset, mut ids) = (current.onset, vec![current.id.clone()]);
-    for Record { incident } in earlier {
+    for StoredIncident { incident } in earlier {
         if incident.fingerprint != current.fingerprint || ids.contains(&incident.id) {
             continue;
         }
@@ -114,23 +114,28 @@ pub async fn find_earlier_incidents(
     Ok((seen.times > 0).then_some(seen))
 }
 
-impl fmt::Display for SeenBefore {
+impl fmt::Display for RecurrenceSummary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let bound = if self.may_be_more { "at least " } else { "" };
-        write!(f, "seen before: {bound}{}", times(self.times))?;
+        write!(f, "seen before: {bound}{}", format_times(self.times))?;
         for (counts, result) in [
             (&self.helped, "helped"),
             (&self.did_not_help, "did not help"),
         ] {
             for (kind, count) in counts {
-                write!(f, ", {} {result} {}", describe_remedy(*kind), times(*count))?;
+                write!(
+                    f,
+                    ", {} {result} {}",
+                    describe_remedy(*kind),
+                    format_times(*count)
+                )?;
             }
         }
         Ok(())
     }
 }
 
-pub fn times(count: u64) -> String {
+pub fn format_times(count: u64) -> String {
     match count {
         1 => "once".to_owned(),
         2 => "twice".to_owned(),

@@ -51,17 +51,17 @@ impl Cell {
     }
 
     /// Deserializes what [`json_cell`] wrote.
-    pub fn record<T: DeserializeOwned>(&self) -> PortResult<T> {
+    pub fn parse_json<T: DeserializeOwned>(&self) -> PortResult<T> {
         serde_json::from_str(self.text()?).map_err(damaged_store_error)
     }
 
     /// Deserializes what [`variant_name`] wrote.
-    pub fn variant<T: DeserializeOwned>(&self) -> PortResult<T> {
+    pub fn parse_variant<T: DeserializeOwned>(&self) -> PortResult<T> {
         serde_json::from_value(self.text()?.into()).map_err(damaged_store_error)
     }
 
     /// Returns `None` for NULL.
-    pub fn optional<T>(&self, read: fn(&Self) -> PortResult<T>) -> PortResult<Option<T>> {
+    pub fn read_nullable<T>(&self, read: fn(&Self) -> PortResult<T>) -> PortResult<Option<T>> {
         (*self != Self::Null).then(|| read(self)).transpose()
     }
 }
@@ -101,7 +101,7 @@ pub fn json_cell(value: &impl Serialize) -> Cell {
 
 /// Deserializes the first column of each row.
 pub fn parse_records<T: DeserializeOwned>(rows: &[Vec<Cell>]) -> PortResult<Vec<T>> {
-    rows.iter().map(|row| row[0].record()).collect()
+    rows.iter().map(|row| row[0].parse_json()).collect()
 }
 
 pub fn damaged_store_error(why: impl ToString) -> PortError {

@@ -2,7 +2,9 @@
 //! disk.
 
 use crate::backend::{DatabaseInfo, SqlBackend};
-use crate::migrations::{self, CREATE_VERSIONS_TABLE, NEWEST, SELECT_SCHEMA_VERSION};
+use crate::migrations::{
+    self, CREATE_VERSIONS_TABLE, NEWEST_SCHEMA_VERSION, SELECT_SCHEMA_VERSION,
+};
 use crate::port::Store;
 use crate::sql::{Cell, Statement};
 use crate::tables::TableRows;
@@ -69,9 +71,9 @@ impl SqliteStore {
             let mut slot = slot.lock().unwrap_or_else(PoisonError::into_inner);
             let mut connection = match slot.take() {
                 Some(connection) => connection,
-                None => open(&path, clock()).map_err(|failure| failure.at(&path))?,
+                None => open(&path, clock()).map_err(|failure| failure.into_port_error(&path))?,
             };
-            let done = work(&mut connection).map_err(|failure| failure.at(&path))?;
+            let done = work(&mut connection).map_err(|failure| failure.into_port_error(&path))?;
             *slot = Some(connection);
             drop(slot);
             Ok(done)
@@ -79,7 +81,8 @@ impl SqliteStore {
         match tokio::time::timeout(CALL_TIMEOUT, task).await {
             Ok(Ok(result)) => result,
             Ok(Err(panic)) => {
-                Err(CallError::Port(unavailable_error(&self.path, &panic)).at(&self.path))
+                Err(CallError::Port(unavailable_error(&self.path, &panic))
+                    .into_port_error(&self.path))
             }
             Err(_) => Err(PortError::Timeout {
                 what: format!("the store {}", self.path.display()),
@@ -107,7 +110,7 @@ impl From<PortError> for CallError {
 }
 
 impl CallError {
-    fn at(self, path: &Path) -> PortError {
+    fn into_port_error(self, path: &Path) -> PortError {
         match self {
             Self::Sqlite(error) => unavailable_error(path, &error),
             Self::Port(error) => error,
@@ -128,8 +131,8 @@ fn open(path: &Path, now: Timestamp) -> Result<Connection, CallError> {
     connection.busy_timeout(BUSY_TIMEOUT)?;
     connection.execute_batch(CONNECTION_PRAGMAS)?;
     // Skips the migration if the schema is up to date, because a migration locks the file.
-    if schema_version(&connection).is_none_or(|version| version != NEWEST) {
-        migrate(&mut connection, NEWEST, now)?;
+    if schema_version(&connection).is_none_or(|version| version != NEWEST_SCHEMA_VERSION) {
+        migrate(&mut connection, NEWEST_SCHEMA_VERSION, now)?;
     }
     Ok(connection)
 }
@@ -218,7 +221,7 @@ impl SqlBackend for SqliteStore {
         self.with_connection(&self.writer, move |connection| {
             let transaction = Transaction::new(connection, TransactionBehavior::Immediate)?;
             for (table, rows) in tables {
-                let mut statement = transaction.prepare_cached(&table.write_one())?;
+                let mut statement = transaction.prepare_cached(&table.upsert_row_sql())?;
                 for row in rows {
                     statement.execute(params_from_iter(row))?;
                 }
@@ -265,7 +268,7 @@ impl Store for SqliteStore {
                         connection.execute_batch(CONNECTION_PRAGMAS)?;
                         migrate(&mut connection, version, now)
                     });
-            migrated.map_err(|failure| failure.at(&path))
+            migrated.map_err(|failure| failure.into_port_error(&path))
         });
         task.await
             .unwrap_or_else(|panic| Err(unavailable_error(&self.path, &panic)))

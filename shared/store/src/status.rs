@@ -63,7 +63,7 @@ pub async fn query_status(store: &impl SqlBackend) -> PortResult<StoreStatus> {
     let engine = store.engine().await?;
     Ok(StoreStatus {
         schema: versions[0].number()?,
-        since: versions[1].optional(Cell::time)?,
+        since: versions[1].read_nullable(Cell::time)?,
         size_bytes: engine.size_bytes,
         decisions: count("decisions", "made_at").await?,
         incidents: count("incidents", "opened_at").await?,
@@ -81,8 +81,8 @@ async fn query_table_status(store: &impl SqlBackend, sql: String) -> PortResult<
     let row = query_one_row(store, sql).await?;
     Ok(TableStatus {
         records: row[0].number()?.unsigned_abs(),
-        oldest: row[1].optional(Cell::time)?,
-        newest: row[2].optional(Cell::time)?,
+        oldest: row[1].read_nullable(Cell::time)?,
+        newest: row[2].read_nullable(Cell::time)?,
     })
 }
 

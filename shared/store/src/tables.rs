@@ -36,32 +36,32 @@ impl Table {
 
     /// Defines a table of measures. On a key conflict, the row with the higher count is kept,
     /// because an agent that restarts during an interval has seen only part of it.
-    const fn of_measures(name: &'static str) -> Self {
+    const fn for_measures(name: &'static str) -> Self {
         Self::new(name, 2, "at, series, count, sum, min, max, sketch")
             .replaced_if("excluded.count > known.count")
     }
 
-    pub fn key(&self) -> Vec<&'static str> {
+    pub fn key_columns(&self) -> Vec<&'static str> {
         self.columns.split(", ").take(self.keys).collect()
     }
 
     /// Returns the statement that writes the rows of the query `source`.
-    pub fn write_from(&self, source: &str) -> String {
+    pub fn upsert_from_query_sql(&self, source: &str) -> String {
         let Self { name, columns, .. } = self;
         let action = self.replaces.map_or("NOTHING".to_owned(), |condition| {
             let others = columns.split(", ").skip(self.keys);
             let set: Vec<_> = others.map(|c| format!("{c} = excluded.{c}")).collect();
             format!("UPDATE SET {} WHERE {condition}", set.join(", "))
         });
-        let key = self.key().join(", ");
+        let key = self.key_columns().join(", ");
         format!("INSERT INTO {name} AS known ({columns}) {source} ON CONFLICT ({key}) DO {action}")
     }
 
     /// Returns the statement that writes one row from its parameters.
-    pub fn write_one(&self) -> String {
+    pub fn upsert_row_sql(&self) -> String {
         let numbers = 1..=self.columns.split(", ").count();
         let parameters: Vec<_> = numbers.map(|number| format!("${number}")).collect();
-        self.write_from(&format!("VALUES ({})", parameters.join(", ")))
+        self.upsert_from_query_sql(&format!("VALUES ({})", parameters.join(", ")))
     }
 }
 
@@ -89,9 +89,9 @@ pub const BASELINES: Table =
     Table::new("baselines", 2, "agent, service, at, body").replaced_if("excluded.at >= known.at");
 pub const SERIES: Table = Table::new("series", 1, "id, service, name, used_until")
     .replaced_if("excluded.used_until > known.used_until");
-pub const MEASURES_1M: Table = Table::of_measures("measures_1m");
-pub const MEASURES_10M: Table = Table::of_measures("measures_10m");
-pub const MEASURES_60M: Table = Table::of_measures("measures_60m");
+pub const MEASURES_1M: Table = Table::for_measures("measures_1m");
+pub const MEASURES_10M: Table = Table::for_measures("measures_10m");
+pub const MEASURES_60M: Table = Table::for_measures("measures_60m");
 /// The steps that must be aggregated again, with one row for each write that changed them.
 pub const STALE_STEPS: Table = Table::new("stale_steps", 3, "minutes, at, write_id");
 

@@ -4,7 +4,7 @@ use crate::backend::SqlBackend;
 use crate::documents::PassageKey;
 use crate::sql::{Cell, Statement, damaged_store_error, text_cell};
 use picket_core::ports::PortResult;
-use picket_diagnosis::team::ShortVector;
+use picket_diagnosis::team::QuantisedVector;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::Mutex;
@@ -15,7 +15,7 @@ const SELECT_EMBEDDINGS: &str = "SELECT number, embedding FROM embeddings WHERE 
 /// The embeddings of one version of a document, each with the number of its passage.
 struct IndexedDocument {
     added_at: i64,
-    embeddings: Vec<(i64, ShortVector)>,
+    embeddings: Vec<(i64, QuantisedVector)>,
 }
 
 type DocumentsById = BTreeMap<String, IndexedDocument>;
@@ -26,10 +26,10 @@ pub struct VectorIndex(Arc<Mutex<DocumentsById>>);
 
 impl VectorIndex {
     /// Returns the `max` most similar passages, in no particular order.
-    pub async fn nearest(
+    pub async fn find_nearest_passages(
         &self,
         store: &impl SqlBackend,
-        asked: &ShortVector,
+        asked: &QuantisedVector,
         max: usize,
     ) -> PortResult<Vec<PassageKey>> {
         let mut documents = self.0.lock().await;

@@ -1,12 +1,15 @@
 //! `picket db measures | audit`.
 
-use super::unexpected_answer;
+use super::unexpected_response_error;
 use crate::commands::{print_json, table};
 use crate::roles::store::client::query_store;
 use crate::wiring::Wiring;
 use picket_core::config::Span;
 use picket_core::ids::ServiceId;
-use picket_store::{Answer, AuditCopy, Measure, MeasureQuery, Question, STEPS_MAX, Step, utc};
+use picket_store::{
+    Answer, INTERVALS_PER_QUERY_MAX, Measure, MeasureInterval, MeasureQuery, Question,
+    RedactedAuditRecord, format_utc,
+};
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct MeasuresArgs {
@@ -18,7 +21,7 @@ pub struct MeasuresArgs {
     since: Span,
     /// Time resolution: 1m, 10m or 1h.
     #[arg(long, default_value = "1m", value_name = "TIME", value_parser = parse_step)]
-    step: Step,
+    step: MeasureInterval,
     /// Print JSON.
     #[arg(long)]
     json: bool,
@@ -34,9 +37,11 @@ pub struct AuditArgs {
     json: bool,
 }
 
-fn parse_step(text: &str) -> Result<Step, &'static str> {
+fn parse_step(text: &str) -> Result<MeasureInterval, &'static str> {
     let ms = text.parse().ok().map(|span: Span| span.ms());
-    let step = Step::ALL.into_iter().find(|step| Some(step.ms()) == ms);
+    let step = MeasureInterval::ALL
+        .into_iter()
+        .find(|step| Some(step.ms()) == ms);
     step.ok_or("the steps are 1m, 10m and 1h")
 }
 
@@ -57,7 +62,15 @@ pub async fn print_measures(wiring: &Wiring, args: &MeasuresArgs) -> anyhow::Res
         ];
         let [mean, min, p95, max] = figures.map(|figure| format!("{figure:.3}"));
         let count = summary.count.to_string();
-        [series.clone(), utc(measure.at), count, mean, min, p95, max]
+        [
+            series.clone(),
+            format_utc(measure.at),
+            count,
+            mean,
+            min,
+            p95,
+            max,
+        ]
     };
     table::print(
         ["SERIES", "TIME", "COUNT", "MEAN", "MIN", "P95", "MAX"],
@@ -68,18 +81,22 @@ pub async fn print_measures(wiring: &Wiring, args: &MeasuresArgs) -> anyhow::Res
 }
 
 async fn read_measures(wiring: &Wiring, args: &MeasuresArgs) -> anyhow::Result<Vec<Measure>> {
-    let (bus, service, step) = (wiring.bus().await?, args.workload.clone(), args.step);
+    let (bus, service, step) = (
+        wiring.connect_bus().await?,
+        args.workload.clone(),
+        args.step,
+    );
     let Answer::Series { names } = query_store(&bus, &Question::Series { service }).await? else {
-        return unexpected_answer();
+        return unexpected_response_error();
     };
     let Answer::Status { status } = query_store(&bus, &Question::Status).await? else {
-        return unexpected_answer();
+        return unexpected_response_error();
     };
     let kept_ms = status.keep_measures_ms.into_iter().fold(0, i64::max);
-    let first = step.start(status.now.plus_ms(-args.since.ms().min(kept_ms)));
+    let first = step.interval_start(status.now.plus_ms(-args.since.ms().min(kept_ms)));
     let mut all = Vec::new();
     for series in names {
-        let pages = (0..).map(|page| first.plus_ms(page * STEPS_MAX * step.ms()));
+        let pages = (0..).map(|page| first.plus_ms(page * INTERVALS_PER_QUERY_MAX * step.ms()));
         for from in pages.take_while(|from| *from <= status.now) {
             let query = MeasureQuery {
                 service: args.workload.clone(),
@@ -90,7 +107,7 @@ async fn read_measures(wiring: &Wiring, args: &MeasuresArgs) -> anyhow::Result<V
             };
             match query_store(&bus, &Question::Measures { query }).await? {
                 Answer::Measures { measures } => all.extend(measures),
-                _ => return unexpected_answer(),
+                _ => return unexpected_response_error(),
             }
         }
     }
@@ -98,12 +115,12 @@ async fn read_measures(wiring: &Wiring, args: &MeasuresArgs) -> anyhow::Result<V
 }
 
 pub async fn print_audit_records(wiring: &Wiring, args: &AuditArgs) -> anyhow::Result<()> {
-    let (bus, since_ms) = (wiring.bus().await?, args.since.ms());
+    let (bus, since_ms) = (wiring.connect_bus().await?, args.since.ms());
     let (mut all, mut after) = (Vec::new(), None);
     loop {
         let question = Question::Audit { since_ms, after };
         let Answer::Audit { records, next } = query_store(&bus, &question).await? else {
-            return unexpected_answer();
+            return unexpected_response_error();
         };
         all.extend(records);
         after = next;
@@ -115,9 +132,9 @@ pub async fn print_audit_records(wiring: &Wiring, args: &AuditArgs) -> anyhow::R
     if args.json {
         return print_json(&all);
     }
-    let row = |AuditCopy { cluster, record }| {
+    let row = |RedactedAuditRecord { cluster, record }| {
         [
-            utc(record.entry.at),
+            format_utc(record.entry.at),
             cluster.to_string(),
             record.seq.to_string(),
             record.entry.kind,

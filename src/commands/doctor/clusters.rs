@@ -2,17 +2,17 @@
 //! work, the actuator must have only the permissions that actions need, and writes without a
 //! fencing token must be rejected.
 
-use super::report::Check;
+use super::report::CheckResult;
 use super::with_timeout;
 use crate::prometheus::PrometheusConnection;
 use crate::wiring;
 use picket_core::config::Cluster;
 use picket_core::ports::ClusterReader as _;
-use picket_kubernetes::Enforcement;
+use picket_kubernetes::FenceEnforcement;
 use picket_prometheus::Prometheus;
 
 /// Runs all checks for one cluster.
-pub async fn check_cluster(cluster: &Cluster) -> Vec<Check> {
+pub async fn check_cluster(cluster: &Cluster) -> Vec<CheckResult> {
     let mut checks = vec![
         check_read_access(cluster).await,
         check_watch_access(cluster).await,
@@ -34,7 +34,7 @@ pub async fn check_cluster(cluster: &Cluster) -> Vec<Check> {
 /// Maximum age of the newest sample. Nearly all Prometheus servers scrape at least once a minute.
 const SAMPLE_AGE_MAX_S: f64 = 120.0;
 
-async fn check_prometheus(cluster: &Cluster) -> Check {
+async fn check_prometheus(cluster: &Cluster) -> CheckResult {
     let name = format!("{}: Prometheus", cluster.name);
     match with_timeout(async {
         Ok(Prometheus::new(PrometheusConnection::new(cluster).await?)
@@ -43,32 +43,41 @@ async fn check_prometheus(cluster: &Cluster) -> Check {
     })
     .await
     {
-        Ok(Some(age_s)) if age_s <= SAMPLE_AGE_MAX_S => Check::ok(
+        Ok(Some(age_s)) if age_s <= SAMPLE_AGE_MAX_S => CheckResult::ok(
             name,
             format!("it answers; its newest sample is {age_s:.0} s old"),
         ),
-        Ok(Some(age_s)) => Check::warning(
+        Ok(Some(age_s)) => CheckResult::warning(
             name,
             format!("its newest sample is {age_s:.0} s old"),
             "check Status > Targets in Prometheus; Picket reads only scraped samples",
         ),
-        Ok(None) => Check::warning(
+        Ok(None) => CheckResult::warning(
             name,
             "reachable, but no target was scraped in the last few minutes",
             "check Status > Targets in Prometheus",
         ),
-        Err(why) => Check::failed(name, why, "check prometheus_url and prometheus_token_file"),
+        Err(why) => {
+            CheckResult::failed(name, why, "check prometheus_url and prometheus_token_file")
+        }
     }
 }
 
 /// Checks whether the observer can find out which workloads the cluster depends on (I13).
-async fn check_protected_workloads(cluster: &Cluster) -> Check {
+async fn check_protected_workloads(cluster: &Cluster) -> CheckResult {
     let name = format!("{}: protected workloads", cluster.name);
-    match with_timeout(async { Ok(wiring::reader(cluster).await?.missing_rights().await?) }).await {
+    match with_timeout(async {
+        Ok(wiring::build_cluster_reader(cluster)
+            .await?
+            .missing_permissions()
+            .await?)
+    })
+    .await
+    {
         Ok(missing) if missing.is_empty() => {
-            Check::ok(name, "the observer can tell what the cluster depends on")
+            CheckResult::ok(name, "the observer can tell what the cluster depends on")
         }
-        Ok(missing) => Check::warning(
+        Ok(missing) => CheckResult::warning(
             name,
             format!(
                 "the observer may not {}: every action needs approval",
@@ -76,24 +85,34 @@ async fn check_protected_workloads(cluster: &Cluster) -> Check {
             ),
             "apply deploy/kubernetes/rbac.yaml",
         ),
-        Err(why) => Check::failed(name, why, "check api_url, api_ca_file and read_token_file"),
+        Err(why) => {
+            CheckResult::failed(name, why, "check api_url, api_ca_file and read_token_file")
+        }
     }
 }
 
 /// Checks whether the observer can watch the cluster instead of polling it.
-async fn check_watch_access(cluster: &Cluster) -> Check {
+async fn check_watch_access(cluster: &Cluster) -> CheckResult {
     let name = format!("{}: watches", cluster.name);
     // Assume that credentials for specific namespaces include the right to watch them.
     if !cluster.namespaces.is_empty() {
-        return Check::ok(
+        return CheckResult::ok(
             name,
             format!("in the namespaces {}", cluster.namespaces.join(", ")),
         );
     }
-    match with_timeout(async { Ok(wiring::reader(cluster).await?.missing_watches().await?) }).await
+    match with_timeout(async {
+        Ok(wiring::build_cluster_reader(cluster)
+            .await?
+            .missing_watch_permissions()
+            .await?)
+    })
+    .await
     {
-        Ok(missing) if missing.is_empty() => Check::ok(name, "the observer can watch for changes"),
-        Ok(missing) => Check::warning(
+        Ok(missing) if missing.is_empty() => {
+            CheckResult::ok(name, "the observer can watch for changes")
+        }
+        Ok(missing) => CheckResult::warning(
             name,
             format!(
                 "the observer may not {}: it lists the whole cluster at each reading",
@@ -101,14 +120,16 @@ async fn check_watch_access(cluster: &Cluster) -> Check {
             ),
             "apply deploy/kubernetes/rbac.yaml",
         ),
-        Err(why) => Check::failed(name, why, "check api_url, api_ca_file and read_token_file"),
+        Err(why) => {
+            CheckResult::failed(name, why, "check api_url, api_ca_file and read_token_file")
+        }
     }
 }
 
-async fn check_read_access(cluster: &Cluster) -> Check {
+async fn check_read_access(cluster: &Cluster) -> CheckResult {
     let name = format!("{}: reading", cluster.name);
     match with_timeout(async {
-        Ok(wiring::reader(cluster)
+        Ok(wiring::build_cluster_reader(cluster)
             .await?
             .read(&Default::default(), &Default::default())
             .await?
@@ -116,16 +137,16 @@ async fn check_read_access(cluster: &Cluster) -> Check {
     })
     .await
     {
-        Ok(0) => Check::warning(
+        Ok(0) => CheckResult::warning(
             name,
             "no deployments found",
             "check that api_url in mesh.clusters points to the right cluster",
         ),
-        Ok(services) => Check::ok(
+        Ok(services) => CheckResult::ok(
             name,
             format!("{services} deployments{}", describe_endpoint(cluster)),
         ),
-        Err(why) => Check::failed(
+        Err(why) => CheckResult::failed(
             name,
             why,
             "check api_url, api_ca_file and read_token_file, and apply deploy/kubernetes/rbac.yaml",
@@ -141,25 +162,31 @@ fn describe_endpoint(cluster: &Cluster) -> String {
     }
 }
 
-async fn check_write_access(cluster: &Cluster) -> Check {
+async fn check_write_access(cluster: &Cluster) -> CheckResult {
     let name = format!("{}: rights", cluster.name);
-    match with_timeout(async { Ok(wiring::executor(cluster)?.rights().await?) }).await {
-        Ok(rights) if rights.too_many.is_empty() && rights.missing.is_empty() => Check::ok(
+    match with_timeout(async {
+        Ok(wiring::build_kubernetes_executor(cluster)?
+            .check_permissions()
+            .await?)
+    })
+    .await
+    {
+        Ok(rights) if rights.too_many.is_empty() && rights.missing.is_empty() => CheckResult::ok(
             name,
             "the actuator has the permissions that actions need; no excess permissions found",
         ),
-        Ok(rights) if !rights.too_many.is_empty() => Check::failed(
+        Ok(rights) if !rights.too_many.is_empty() => CheckResult::failed(
             name,
             format!("the actuator may {}", rights.too_many.join(", ")),
             "grant it only the roles in deploy/kubernetes/rbac.yaml",
         ),
-        Ok(rights) => Check::warning(
+        Ok(rights) => CheckResult::warning(
             name,
             format!("the actuator may not {}", rights.missing.join(", ")),
             "actions that need these permissions are refused before they are claimed; apply \
              deploy/kubernetes/rbac.yaml to allow them",
         ),
-        Err(why) => Check::failed(
+        Err(why) => CheckResult::failed(
             name,
             why,
             "check write_token_file on the machine of this cluster's actuator",
@@ -167,25 +194,31 @@ async fn check_write_access(cluster: &Cluster) -> Check {
     }
 }
 
-async fn check_fencing(cluster: &Cluster) -> Check {
+async fn check_fencing(cluster: &Cluster) -> CheckResult {
     let name = format!("{}: fencing", cluster.name);
-    match with_timeout(async { Ok(wiring::executor(cluster)?.enforcement().await?) }).await {
-        Ok(Enforcement::Enforced) => Check::ok(
+    match with_timeout(async {
+        Ok(wiring::build_kubernetes_executor(cluster)?
+            .check_fence_enforcement()
+            .await?)
+    })
+    .await
+    {
+        Ok(FenceEnforcement::Enforced) => CheckResult::ok(
             name,
             "the API server refuses writes without a fencing token",
         ),
-        Ok(Enforcement::Missing) => Check::warning(
+        Ok(FenceEnforcement::Missing) => CheckResult::warning(
             name,
             "the API server accepts writes without a fencing token, so only two of the three \
              safeguards are active",
             "apply deploy/kubernetes/admission.yaml (Kubernetes 1.30 or later)",
         ),
-        Ok(Enforcement::Unknown) => Check::warning(
+        Ok(FenceEnforcement::Unknown) => CheckResult::warning(
             name,
             "the actuator has access to no deployment to test fencing on",
             "grant the permissions above, or run this again after creating a deployment",
         ),
-        Err(why) => Check::failed(
+        Err(why) => CheckResult::failed(
             name,
             why,
             "check write_token_file on the machine of this cluster's actuator",

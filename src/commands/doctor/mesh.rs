@@ -1,10 +1,10 @@
 //! Checks the components of the mesh itself: configuration, certificates, coordinator, bus and
 //! models.
 
-use super::report::Check;
+use super::report::CheckResult;
 use super::with_timeout;
-use crate::commands::{db, person};
-use crate::unattributed::{self, Sender};
+use crate::commands::{current_user, db};
+use crate::unattributed::{self, UnattributedSender};
 use crate::wiring::Wiring;
 use picket_core::coordination::CoordinatorStatus;
 use picket_core::ids::{AgentKind, ClusterName, Principal};
@@ -16,9 +16,9 @@ use std::collections::BTreeMap;
 
 /// Returns a passing check that summarises the configuration. Invalid values were already rejected
 /// when the file was read.
-pub fn check_configuration(wiring: &Wiring) -> Check {
+pub fn check_configuration(wiring: &Wiring) -> CheckResult {
     let mesh = &wiring.config.mesh;
-    Check::ok(
+    CheckResult::ok(
         "configuration",
         format!(
             "{} clusters, {} coordinators",
@@ -30,27 +30,27 @@ pub fn check_configuration(wiring: &Wiring) -> Check {
 
 /// Checks whether this machine has a certificate for each configured role. A machine that runs only
 /// some of the roles needs only theirs.
-pub fn check_certificates(wiring: &Wiring) -> Vec<Check> {
+pub fn check_certificates(wiring: &Wiring) -> Vec<CheckResult> {
     let agents = AgentKind::ALL.into_iter().map(Principal::Agent);
     let clusters = wiring
         .cluster_names()
         .into_iter()
         .flat_map(|c| [Principal::Observer(c.clone()), Principal::Actuator(c)]);
-    let all: Vec<Principal> = [person(), Principal::Dashboard]
+    let all: Vec<Principal> = [current_user(), Principal::Dashboard]
         .into_iter()
         .chain(agents)
         .chain(clusters)
         .collect();
     let missing: Vec<String> = all
         .iter()
-        .filter(|principal| wiring.coordinator(principal).is_err())
+        .filter(|principal| wiring.coordinator_client(principal).is_err())
         .map(ToString::to_string)
         .collect();
-    let at = wiring.pki().display();
+    let at = wiring.pki_dir().display();
     vec![if missing.is_empty() {
-        Check::ok("certificates", format!("{} in {at}", all.len()))
+        CheckResult::ok("certificates", format!("{} in {at}", all.len()))
     } else if missing.len() == all.len() {
-        Check::failed(
+        CheckResult::failed(
             "certificates",
             format!("none in {at}"),
             "run `picket pki init DIR` and set mesh.pki_dir to DIR",
@@ -58,7 +58,7 @@ pub fn check_certificates(wiring: &Wiring) -> Vec<Check> {
     } else {
         let advice = "ignore this if these roles run on other machines; otherwise copy their \
                       certificates, or create them with `picket pki`";
-        Check::warning(
+        CheckResult::warning(
             "certificates",
             format!("missing for {}", missing.join(", ")),
             advice,
@@ -67,14 +67,14 @@ pub fn check_certificates(wiring: &Wiring) -> Vec<Check> {
 }
 
 /// Checks that each coordinator node responds, and then the status that the nodes report.
-pub async fn check_coordinators(wiring: &Wiring) -> Vec<Check> {
+pub async fn check_coordinators(wiring: &Wiring) -> Vec<CheckResult> {
     let mut checks = Vec::new();
     let mut first_status: Option<CoordinatorStatus> = None;
     for (id, address) in &wiring.config.mesh.coordinators {
         let name = format!("coordinator {id}");
         let asked = with_timeout(async {
             Ok(wiring
-                .coordinator_at(&person(), std::slice::from_ref(address))?
+                .coordinator_client_at(&current_user(), std::slice::from_ref(address))?
                 .status()
                 .await?)
         })
@@ -86,11 +86,11 @@ pub async fn check_coordinators(wiring: &Wiring) -> Vec<Check> {
                 } else {
                     ""
                 };
-                let check = Check::ok(name, format!("answers at {address}{leads}"));
+                let check = CheckResult::ok(name, format!("answers at {address}{leads}"));
                 first_status.get_or_insert(status);
                 check
             }
-            Err(why) => Check::failed(
+            Err(why) => CheckResult::failed(
                 name,
                 why,
                 format!(
@@ -105,17 +105,17 @@ pub async fn check_coordinators(wiring: &Wiring) -> Vec<Check> {
     checks
 }
 
-fn check_coordinator_status(status: &CoordinatorStatus) -> Vec<Check> {
+fn check_coordinator_status(status: &CoordinatorStatus) -> Vec<CheckResult> {
     let mut checks = Vec::new();
     if status.stop.set {
-        checks.push(Check::warning(
+        checks.push(CheckResult::warning(
             "STOP",
             format!("set by {}", status.stop.by),
             "no actions run until you release it with `picket resume`",
         ));
     }
     for (cluster, breaker) in &status.breakers {
-        checks.push(Check::warning(
+        checks.push(CheckResult::warning(
             format!("breaker of {cluster}"),
             format!("open: {}", breaker.why),
             format!(
@@ -131,9 +131,9 @@ fn check_coordinator_status(status: &CoordinatorStatus) -> Vec<Check> {
         .map(|(id, count)| format!("{} ({count})", id.as_str()))
         .collect();
     checks.push(if broken.is_empty() {
-        Check::ok("invariants", "no violations recorded")
+        CheckResult::ok("invariants", "no violations recorded")
     } else {
-        Check::failed(
+        CheckResult::failed(
             "invariants",
             format!("broken: {}", broken.join(", ")),
             "read the audit log (picket audit export) before any agent is promoted again",
@@ -143,13 +143,13 @@ fn check_coordinator_status(status: &CoordinatorStatus) -> Vec<Check> {
 }
 
 /// Checks the telemetry bus and its streams.
-pub fn check_bus(wiring: &Wiring, connected: &Result<JetStreamBus, String>) -> Check {
+pub fn check_bus(wiring: &Wiring, connected: &Result<JetStreamBus, String>) -> CheckResult {
     match connected {
-        Ok(_) => Check::ok(
+        Ok(_) => CheckResult::ok(
             "bus",
             format!("{} with its streams", wiring.config.mesh.nats_url),
         ),
-        Err(why) => Check::failed(
+        Err(why) => CheckResult::failed(
             "bus",
             why.as_str(),
             "is nats-server running with JetStream (-js), and mesh.nats_url right?",
@@ -158,28 +158,28 @@ pub fn check_bus(wiring: &Wiring, connected: &Result<JetStreamBus, String>) -> C
 }
 
 /// Checks the store. Without it, Picket works but cannot show past decisions and incidents.
-pub async fn check_store(wiring: &Wiring) -> Check {
+pub async fn check_store(wiring: &Wiring) -> CheckResult {
     let advice =
         "run `picket db status` for details; docs/store.md describes the effects of an outage";
-    match with_timeout(db::ask(wiring, &Question::Status)).await {
+    match with_timeout(db::connect_and_query_store(wiring, &Question::Status)).await {
         Ok(Answer::Status { status }) => match status.trouble {
-            None => Check::ok("store", status.place),
-            Some(trouble) => Check::warning("store", trouble, advice),
+            None => CheckResult::ok("store", status.place),
+            Some(trouble) => CheckResult::warning("store", trouble, advice),
         },
-        Ok(_) => Check::warning(
+        Ok(_) => CheckResult::warning(
             "store",
             "the dashboard runs a different release",
             "start the same release everywhere",
         ),
-        Err(why) => Check::warning("store", why, advice),
+        Err(why) => CheckResult::warning("store", why, advice),
     }
 }
 
 /// Checks for the embedding model, which the search in runbooks needs.
-pub fn check_embedding_model() -> Check {
+pub fn check_embedding_model() -> CheckResult {
     match model::locate() {
-        Ok(dir) => Check::ok("embedding model", dir.display().to_string()),
-        Err(error) => Check::failed(
+        Ok(dir) => CheckResult::ok("embedding model", dir.display().to_string()),
+        Err(error) => CheckResult::failed(
             "embedding model",
             error.to_string(),
             "agents need it: set PICKET_MODEL_DIR to its folder",
@@ -192,20 +192,20 @@ const SENDERS_PER_CHECK_MAX: usize = 3;
 
 /// Checks whether all telemetry belongs to a workload. Returns a warning for each reason why some
 /// does not.
-pub async fn check_telemetry(bus: &JetStreamBus) -> Vec<Check> {
+pub async fn check_telemetry(bus: &JetStreamBus) -> Vec<CheckResult> {
     let Ok(senders) =
         with_timeout(async { Ok(unattributed::read_published_senders(bus).await?) }).await
     else {
         return Vec::new();
     };
-    let mut by_reason: BTreeMap<(&ClusterName, &str), Vec<&Sender>> = BTreeMap::new();
+    let mut by_reason: BTreeMap<(&ClusterName, &str), Vec<&UnattributedSender>> = BTreeMap::new();
     for sender in &senders {
         by_reason
             .entry((&sender.cluster, &sender.fix))
             .or_default()
             .push(sender);
     }
-    let warning = |((cluster, fix), senders): ((&ClusterName, &str), Vec<&Sender>)| {
+    let warning = |((cluster, fix), senders): ((&ClusterName, &str), Vec<&UnattributedSender>)| {
         let signals: u64 = senders.iter().map(|sender| sender.signals).sum();
         let names: Vec<&str> = senders
             .iter()
@@ -221,7 +221,7 @@ pub async fn check_telemetry(bus: &JetStreamBus) -> Vec<Check> {
             "{signals} signals belong to no workload, from {}{more}",
             names.join(", ")
         );
-        Check::warning(format!("{cluster}: telemetry"), found, fix)
+        CheckResult::warning(format!("{cluster}: telemetry"), found, fix)
     };
     by_reason.into_iter().map(warning).collect()
 }

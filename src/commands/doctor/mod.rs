@@ -7,7 +7,7 @@ mod report;
 mod roles;
 
 use crate::wiring::Wiring;
-use report::Check;
+use report::CheckResult;
 use std::future::Future;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -34,9 +34,9 @@ pub async fn run(wiring: &Wiring, options: &DoctorOptions) -> anyhow::Result<Exi
     if options.json {
         super::print_json(&report::checks_to_json(&checks))?;
     } else {
-        report::print(&checks);
+        report::print_check_results(&checks);
     }
-    Ok(if checks.iter().any(Check::has_failed) {
+    Ok(if checks.iter().any(CheckResult::has_failed) {
         ExitCode::FAILURE
     } else {
         ExitCode::SUCCESS
@@ -47,11 +47,11 @@ pub(super) async fn json_report(wiring: &Wiring) -> serde_json::Value {
     report::checks_to_json(&check_all(wiring).await)
 }
 
-async fn check_all(wiring: &Wiring) -> Vec<Check> {
+async fn check_all(wiring: &Wiring) -> Vec<CheckResult> {
     let mut checks = vec![mesh::check_configuration(wiring)];
     checks.extend(mesh::check_certificates(wiring));
     checks.extend(mesh::check_coordinators(wiring).await);
-    let bus = with_timeout(wiring.bus()).await;
+    let bus = with_timeout(wiring.connect_bus()).await;
     checks.push(mesh::check_bus(wiring, &bus));
     checks.extend(roles::check_roles(wiring, bus.as_ref().ok()).await);
     if let Ok(bus) = &bus {

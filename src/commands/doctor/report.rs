@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 /// The result of a check.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Status {
+pub enum CheckStatus {
     Ok,
     /// The mesh works, but an optional feature is missing.
     Warning,
@@ -16,20 +16,20 @@ pub enum Status {
 }
 
 #[derive(Clone, Debug, Serialize)]
-pub struct Check {
+pub struct CheckResult {
     name: String,
-    status: Status,
+    status: CheckStatus,
     found: String,
     /// What the user should do; empty if nothing is necessary.
     advice: String,
 }
 
-impl Check {
+impl CheckResult {
     /// Creates the result of a successful check.
     pub fn ok(name: impl Into<String>, found: impl Into<String>) -> Self {
         Self {
             name: name.into(),
-            status: Status::Ok,
+            status: CheckStatus::Ok,
             found: found.into(),
             advice: String::new(),
         }
@@ -43,7 +43,7 @@ impl Check {
     ) -> Self {
         Self {
             name: name.into(),
-            status: Status::Warning,
+            status: CheckStatus::Warning,
             found: found.into(),
             advice: advice.into(),
         }
@@ -57,35 +57,35 @@ impl Check {
     ) -> Self {
         Self {
             name: name.into(),
-            status: Status::Failed,
+            status: CheckStatus::Failed,
             found: found.into(),
             advice: advice.into(),
         }
     }
 
     pub fn has_failed(&self) -> bool {
-        self.status == Status::Failed
+        self.status == CheckStatus::Failed
     }
 }
 
 /// Returns the results as JSON.
-pub fn checks_to_json(checks: &[Check]) -> Value {
-    json!({ "ok": !checks.iter().any(Check::has_failed), "checks": checks })
+pub fn checks_to_json(checks: &[CheckResult]) -> Value {
+    json!({ "ok": !checks.iter().any(CheckResult::has_failed), "checks": checks })
 }
 
 /// Prints the results as a table, followed by advice, starting with the failures.
-pub fn print(checks: &[Check]) {
+pub fn print_check_results(checks: &[CheckResult]) {
     let word = |status| match status {
-        Status::Ok => "ok",
-        Status::Warning => "warning",
-        Status::Failed => "FAILED",
+        CheckStatus::Ok => "ok",
+        CheckStatus::Warning => "warning",
+        CheckStatus::Failed => "FAILED",
     };
     let rows: Vec<_> = checks
         .iter()
         .map(|c| [word(c.status).to_owned(), c.name.clone(), c.found.clone()])
         .collect();
     table::print(["STATUS", "CHECK", "FOUND"], &rows, "nothing to check");
-    let mut advised: Vec<&Check> = checks.iter().filter(|c| !c.advice.is_empty()).collect();
+    let mut advised: Vec<&CheckResult> = checks.iter().filter(|c| !c.advice.is_empty()).collect();
     advised.sort_by_key(|c| !c.has_failed());
     if !advised.is_empty() {
         println!("\nWhat to do:");
@@ -102,13 +102,13 @@ mod tests {
     #[test]
     fn warning_is_not_a_failure() {
         let checks = [
-            Check::ok("a", "fine"),
-            Check::warning("b", "less", "do this"),
+            CheckResult::ok("a", "fine"),
+            CheckResult::warning("b", "less", "do this"),
         ];
         assert_eq!(checks_to_json(&checks)["ok"], true);
         let checks = [
-            Check::ok("a", "fine"),
-            Check::failed("c", "gone", "do that"),
+            CheckResult::ok("a", "fine"),
+            CheckResult::failed("c", "gone", "do that"),
         ];
         let report = checks_to_json(&checks);
         assert_eq!(

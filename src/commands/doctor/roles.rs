@@ -1,17 +1,19 @@
 //! Checks the running roles, based on their own reports.
 
-use super::report::Check;
+use super::report::CheckResult;
 use super::with_timeout;
 use crate::parts;
 use crate::wiring::Wiring;
 use picket_adapters::clock::wall_clock;
-use picket_core::parts::{HealthTracker, Part, PartHealth, PartReport, PartState, span};
+use picket_core::parts::{
+    HealthTracker, Part, PartHealth, PartReport, PartState, format_duration_ms,
+};
 use picket_core::ports::Bus as _;
 use picket_core::time::Timestamp;
 use picket_nats::JetStreamBus;
 
 /// Returns one check for each role. The coordinator and the bus have their own checks.
-pub async fn check_roles(wiring: &Wiring, bus: Option<&JetStreamBus>) -> Vec<Check> {
+pub async fn check_roles(wiring: &Wiring, bus: Option<&JetStreamBus>) -> Vec<CheckResult> {
     // Start the tracker at time 0 to skip its startup grace period: a running role has already
     // published a report.
     let mut roll = HealthTracker::new(parts::expected_components(&wiring.config), Timestamp(0));
@@ -30,13 +32,13 @@ pub async fn check_roles(wiring: &Wiring, bus: Option<&JetStreamBus>) -> Vec<Che
     roles.map(|state| check_role(&state, now)).collect()
 }
 
-fn check_role(state: &PartState, now: Timestamp) -> Check {
+fn check_role(state: &PartState, now: Timestamp) -> CheckResult {
     let name = state.part.title();
     let error = |prefix: &str| {
-        let of = |failure: &picket_core::parts::Failure| {
+        let of = |failure: &picket_core::parts::FailureStreak| {
             format!(
                 "{prefix}last error {} ago: {}",
-                span(now.since_ms(failure.at)),
+                format_duration_ms(now.since_ms(failure.at)),
                 failure.why
             )
         };
@@ -47,16 +49,16 @@ fn check_role(state: &PartState, now: Timestamp) -> Check {
         PartHealth::Working => {
             let worked = state.succeeded_at.map_or_else(
                 || "no step has succeeded yet".to_owned(),
-                |at| format!("worked {} ago", span(now.since_ms(at))),
+                |at| format!("worked {} ago", format_duration_ms(now.since_ms(at))),
             );
-            Check::ok(
+            CheckResult::ok(
                 name,
                 format!("{worked} ({}){}", state.instance, error("; ")),
             )
         }
-        PartHealth::Failing => Check::failed(
+        PartHealth::Failing => CheckResult::failed(
             name,
-            format!("{}; {}", state.words(now), error("")),
+            format!("{}; {}", state.describe_health(now), error("")),
             "fix the cause of the error; the component retries automatically",
         ),
         PartHealth::Silent => {
@@ -64,22 +66,26 @@ fn check_role(state: &PartState, now: Timestamp) -> Check {
                 "check that `{start}` is running on {}, and read its log",
                 state.instance
             );
-            Check::failed(name, format!("{}{}", state.words(now), error("; ")), advice)
+            CheckResult::failed(
+                name,
+                format!("{}{}", state.describe_health(now), error("; ")),
+                advice,
+            )
         }
         // The mesh works without the dashboard, which also runs chat.
         PartHealth::Unheard if matches!(state.part, Part::Dashboard | Part::Chat) => {
-            Check::warning(
+            CheckResult::warning(
                 name,
                 "has never reported",
                 format!("start it to use the dashboard and chat: {start}"),
             )
         }
-        PartHealth::Unheard => Check::failed(
+        PartHealth::Unheard => CheckResult::failed(
             name,
             "has never reported",
             format!("start it: {start}{}", removal_hint(&state.part)),
         ),
-        PartHealth::Unknown => Check::warning(
+        PartHealth::Unknown => CheckResult::warning(
             name,
             "unknown, because the bus is unreachable",
             "fix the bus first",
@@ -111,7 +117,7 @@ fn removal_hint(part: &Part) -> &'static str {
 mod tests {
     use super::*;
     use crate::commands::doctor::report;
-    use picket_core::parts::Failure;
+    use picket_core::parts::FailureStreak;
 
     #[test]
     fn checks_role_by_its_health_report() {
@@ -123,7 +129,7 @@ mod tests {
             },
             standing,
             succeeded_at: Some(ago(3700)),
-            failure: Some(Failure {
+            failure: Some(FailureStreak {
                 why: "the API server refuses the token".into(),
                 since: ago(3600),
                 at: ago(2),

@@ -2,22 +2,22 @@
 
 use super::download;
 use super::files::{self, RunbookFile};
-use crate::commands::db::{ask, unexpected_answer};
-use crate::roles::agent::embedder;
+use crate::commands::db::{connect_and_query_store, unexpected_response_error};
+use crate::roles::agent::load_embedder;
 use crate::wiring::Wiring;
 use anyhow::{Context as _, bail, ensure};
 use picket_core::ids::DocumentId;
 use picket_core::ports::Embedder;
 use picket_core::time::Timestamp;
-use picket_diagnosis::team::{ShortVector, TeamPassage, Unreadable, read};
+use picket_diagnosis::team::{QuantisedVector, RunbookParseError, TeamPassage, parse_team_runbook};
 use picket_store::{Answer, Question, TeamDocument};
 use std::path::PathBuf;
 
 /// Maximum size of the request that stores one document. The bus accepts messages up to 1 MiB.
-const QUESTION_BYTES_MAX: usize = 1_000_000;
+const STORE_REQUEST_BYTES_MAX: usize = 1_000_000;
 
 #[derive(Default, serde::Serialize)]
-pub struct Summary {
+pub struct ImportSummary {
     added: Vec<DocumentId>,
     /// Added documents that agents can base actions on once a user confirms them.
     to_confirm: Vec<DocumentId>,
@@ -26,7 +26,7 @@ pub struct Summary {
     failed: Vec<DocumentId>,
 }
 
-impl Summary {
+impl ImportSummary {
     /// Prints the summary, and returns an error if a file was not added.
     pub fn print(&self, json: bool) -> anyhow::Result<()> {
         if json {
@@ -54,7 +54,7 @@ impl Summary {
     }
 }
 
-pub async fn add_runbooks(wiring: &Wiring, paths: &[PathBuf]) -> anyhow::Result<Summary> {
+pub async fn add_runbooks(wiring: &Wiring, paths: &[PathBuf]) -> anyhow::Result<ImportSummary> {
     let (mut found, mut downloads) = (Vec::new(), Vec::new());
     for path in paths {
         if let Some(url) = download::parse_http_url(path) {
@@ -65,16 +65,16 @@ pub async fn add_runbooks(wiring: &Wiring, paths: &[PathBuf]) -> anyhow::Result<
             found.extend(files::find_runbook_files(path)?);
         }
     }
-    store_all(wiring, found).await
+    store_runbooks(wiring, found).await
 }
 
-pub async fn sync_repository(wiring: &Wiring, repository: &str) -> anyhow::Result<Summary> {
+pub async fn sync_repository(wiring: &Wiring, repository: &str) -> anyhow::Result<ImportSummary> {
     let clone = files::clone_repository(repository).await?;
-    let mut summary = store_all(wiring, clone.files()?).await?;
+    let mut summary = store_runbooks(wiring, clone.files()?).await?;
     for TeamDocument { id, source, .. } in super::fetch_documents(wiring).await? {
         let is_present = summary.added.contains(&id) || summary.failed.contains(&id);
         if source.starts_with(&clone.source_prefix()) && !is_present {
-            ask(wiring, &Question::RemoveDocument { id: id.clone() }).await?;
+            connect_and_query_store(wiring, &Question::RemoveDocument { id: id.clone() }).await?;
             summary.removed.push(id);
         }
     }
@@ -82,29 +82,30 @@ pub async fn sync_repository(wiring: &Wiring, repository: &str) -> anyhow::Resul
 }
 
 /// Adds the files to the store. A file that cannot be read does not stop the others.
-async fn store_all(wiring: &Wiring, found: Vec<RunbookFile>) -> anyhow::Result<Summary> {
+async fn store_runbooks(wiring: &Wiring, found: Vec<RunbookFile>) -> anyhow::Result<ImportSummary> {
     let found = deduplicate(found)?;
     ensure!(!found.is_empty(), "no Markdown files found");
-    let embedder = tokio::task::block_in_place(embedder)
-        .inspect(|embedder| embedder.seal())
+    let embedder = tokio::task::block_in_place(load_embedder)
+        .inspect(|embedder| embedder.stop_writing())
         .inspect_err(|error| eprintln!("only keyword search will find these documents: {error:#}"))
         .ok();
     let embedder = embedder.as_deref().map(|model| model as &dyn Embedder);
-    let mut summary = Summary::default();
+    let mut summary = ImportSummary::default();
     let bar = indicatif::ProgressBar::new(found.len() as u64);
     for file in bar.wrap_iter(found.into_iter()) {
         let question = match tokio::task::block_in_place(|| build_store_request(&file, embedder)) {
             Ok(question) => question,
             Err(error) => {
                 bar.suspend(|| eprintln!("{}: {error:#}", file.source));
-                if error.downcast_ref() != Some(&Unreadable::Empty) {
+                if error.downcast_ref() != Some(&RunbookParseError::Empty) {
                     summary.failed.push(file.id);
                 }
                 continue;
             }
         };
-        let Answer::Document { document } = ask(wiring, &question).await? else {
-            return unexpected_answer();
+        let Answer::Document { document } = connect_and_query_store(wiring, &question).await?
+        else {
+            return unexpected_response_error();
         };
         if document.confirmed_by.is_none() && !document.supports.is_empty() {
             summary.to_confirm.push(document.id);
@@ -136,7 +137,7 @@ fn build_store_request(
     embedder: Option<&dyn Embedder>,
 ) -> anyhow::Result<Question> {
     let text = picket_files::read_text(&file.path).context("could not be read")?;
-    let text = read(files::name_without_extensions(&file.path), &text)?;
+    let text = parse_team_runbook(files::name_without_extensions(&file.path), &text)?;
     let mut passages = text.passages;
     if let Some(embedder) = embedder {
         embed_passages(embedder, &text.title, &mut passages)?;
@@ -153,7 +154,7 @@ fn build_store_request(
     let question = Question::PutDocument { document, passages };
     let bytes = serde_json::to_vec(&question)?.len();
     ensure!(
-        bytes <= QUESTION_BYTES_MAX,
+        bytes <= STORE_REQUEST_BYTES_MAX,
         "the document is too long; split it"
     );
     Ok(question)
@@ -166,12 +167,12 @@ fn embed_passages(
 ) -> anyhow::Result<()> {
     let texts: Vec<_> = passages
         .iter()
-        .map(|passage| passage.indexed(title))
+        .map(|passage| passage.text_to_index(title))
         .collect();
     let vectors = embedder.embed(&texts)?;
     passages
         .iter_mut()
         .zip(vectors)
-        .for_each(|(passage, vector)| passage.embedding = Some(ShortVector::of(&vector)));
+        .for_each(|(passage, vector)| passage.embedding = Some(QuantisedVector::quantise(&vector)));
     Ok(())
 }

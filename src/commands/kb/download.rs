@@ -26,7 +26,7 @@ pub async fn download_runbook(url: Url, folder: &Path) -> anyhow::Result<Runbook
         .get(url.clone());
     let response = picket_http::send(request, DOWNLOAD_BYTES_MAX)
         .await
-        .map_err(|error| anyhow!("{source}: {}", picket_http::describe(error)))?;
+        .map_err(|error| anyhow!("{source}: {}", picket_http::describe_error(error)))?;
     let advice = "use the address of the raw Markdown file, or `picket kb sync` for a repository";
     ensure!(
         response.is_success(),

@@ -107,7 +107,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 pub async fn run(wiring: &Wiring, command: &HoldCommand) -> anyhow::Result<()> {
     match command {
         HoldCommand::Acquire { args } => {
-            let answer = crate::commands::submit(
+            let answer = crate::commands::submit_as_user(
                 wiring,
                 Command::AcquireLease {
                     scopes: args.sorted_scopes(),
@@ -145,10 +145,13 @@ pub async fn run(wiring: &Wiring, command: &HoldCommand) -> anyhow::Result<()> {
                 token: FencingToken(*token),
                 ttl_ms: ttl.ms(),
             };
-            print_lease_answer(crate::commands::submit(wiring, command).await?, *json)
+            print_lease_answer(
+                crate::commands::submit_as_user(wiring, command).await?,
+                *json,
+            )
         }
         HoldCommand::Release { scope, token, json } => {
-            crate::commands::submit(
+            crate::commands::submit_as_user(
                 wiring,
                 Command::ReleaseLease {
                     scope: scope.clone(),

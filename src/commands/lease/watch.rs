@@ -58,7 +58,7 @@ pub(super) async fn run(coordinator: &impl Coordinator, json: bool) -> anyhow::R
                         if json {
                             serde_json::to_string(&event)?
                         } else {
-                            describe(&event)
+                            format_lease_event(&event)
                         }
                     );
                 }
@@ -134,7 +134,7 @@ fn diff_leases(
     ended.chain(granted).chain(noticed).collect()
 }
 
-fn describe(event: &LeaseEvent) -> String {
+fn format_lease_event(event: &LeaseEvent) -> String {
     match event {
         LeaseEvent::Granted {
             scope,
@@ -196,7 +196,7 @@ mod tests {
         let kinds: Vec<String> = events
             .iter()
             .map(|e| {
-                describe(e)
+                format_lease_event(e)
                     .split_whitespace()
                     .skip(1)
                     .take(2)

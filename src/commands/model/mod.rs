@@ -53,7 +53,7 @@ pub async fn run(command: &ModelCommand) -> anyhow::Result<()> {
     let directory = model::directory()
         .with_context(|| format!("there is no home directory: set {}", model::DIR_VARIABLE))?;
     let (ModelCommand::Pull { json, .. } | ModelCommand::Ls { json }) = command;
-    let state = match (model::check(&directory), command) {
+    let state = match (model::verify_files(&directory), command) {
         (Ok(()), _) => "installed",
         (Err(_), ModelCommand::Pull { hub, from, .. }) => {
             download::install(&directory, hub, *from).await?;

@@ -2,15 +2,17 @@
 //! so the agents never wait for the store.
 
 use crate::roles::store::client::{query_store, retry, send_records};
-use picket_agent_runtime::{AgentGroup, Case};
+use picket_agent_runtime::{AgentGroup, IncidentCase};
 use picket_core::ids::{AgentKind, ClusterName, IncidentId, ServiceId};
 use picket_core::ports::{
     Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
 };
 use picket_core::time::Timestamp;
-use picket_detection::{Detector, Learned};
+use picket_detection::{Detector, LearnedServiceState};
 use picket_nats::JetStreamBus;
-use picket_store::{Answer, Baselines, Measure, Occurrence, Question, Step, Summary};
+use picket_store::{
+    Answer, Baselines, IncidentOccurrence, Measure, MeasureInterval, Question, ValueSummary,
+};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -32,7 +34,7 @@ pub struct HistorySync {
     /// Whether this process writes metrics to the store. All agents read the same telemetry, so
     /// only one does.
     writes_measures: bool,
-    loading: JoinSet<Vec<(ServiceId, Learned)>>,
+    loading: JoinSet<Vec<(ServiceId, LearnedServiceState)>>,
     clusters: BTreeMap<ClusterName, ClusterUploads>,
     /// The fingerprint with which each incident was looked up.
     looked_up: BTreeMap<IncidentId, String>,
@@ -73,7 +75,7 @@ impl HistorySync {
     ) -> PortResult<()> {
         if let Some(Ok(stored)) = self.loading.try_join_next() {
             tracing::info!(services = stored.len(), "read baselines from the store");
-            agents.restore(stored);
+            agents.restore_detector_state(stored);
         }
         for (cluster, detector) in agents.live_detectors(now) {
             let outbox = self.clusters.entry(cluster.clone()).or_default();
@@ -88,14 +90,14 @@ impl HistorySync {
         }
         self.start_incident_lookup(agents.cases().collect());
         match self.lookup.try_join_next() {
-            Some(Ok((id, text))) => agents.set_seen_before(&id, text).await,
+            Some(Ok((id, text))) => agents.attach_incident_history(&id, text).await,
             _ => Ok(()),
         }
     }
 
     /// Asks the store for earlier occurrences of the newest incident that has not been looked up
     /// yet.
-    fn start_incident_lookup(&mut self, cases: BTreeMap<&IncidentId, &Case>) {
+    fn start_incident_lookup(&mut self, cases: BTreeMap<&IncidentId, &IncidentCase>) {
         self.looked_up.retain(|id, _| cases.contains_key(id));
         let new = cases
             .values()
@@ -123,27 +125,34 @@ struct ClusterUploads {
 
 impl ClusterUploads {
     fn send_measures(&mut self, bus: &JetStreamBus, detector: &Detector) {
-        let Some(closed) = detector.closed_at().filter(|_| is_idle(&mut self.measures)) else {
+        let Some(closed) = detector
+            .last_window_end()
+            .filter(|_| is_idle(&mut self.measures))
+        else {
             return;
         };
-        let oldest = Step::Minute.start(closed.plus_ms(-MEASURE_BACKLOG_MAX_MS));
+        let oldest =
+            MeasureInterval::Minute.interval_start(closed.plus_ms(-MEASURE_BACKLOG_MAX_MS));
         let at = self.next_minute.max(oldest);
-        let end = at.plus_ms(Step::Minute.ms());
+        let end = at.plus_ms(MeasureInterval::Minute.ms());
         if end > closed {
             return;
         }
         self.next_minute = end;
-        let measures = detector
-            .values(at..end)
-            .filter_map(|(service, series, values)| {
-                Some(Measure {
-                    summary: Summary::of(values)?,
-                    service: service.clone(),
-                    series: series.to_owned(),
-                    at,
-                })
-            });
-        let measures = measures.filter(|one| one.fault().is_none()).collect();
+        let measures =
+            detector
+                .series_values_in_period(at..end)
+                .filter_map(|(service, series, values)| {
+                    Some(Measure {
+                        summary: ValueSummary::from_values(values)?,
+                        service: service.clone(),
+                        series: series.to_owned(),
+                        at,
+                    })
+                });
+        let measures = measures
+            .filter(|one| one.validation_error().is_none())
+            .collect();
         let (bus, question) = (bus.clone(), |measures| Question::PutMeasures { measures });
         self.measures
             .spawn(async move { send_records(&bus, "store measures", measures, question).await });
@@ -167,7 +176,7 @@ impl ClusterUploads {
         let rest = self.unsaved.len().saturating_sub(SERVICES_PER_STEP);
         let services = self.unsaved.drain(rest..).filter_map(|service| {
             Some(Baselines {
-                learned: serde_json::to_value(detector.learned(&service)?).ok()?,
+                learned: serde_json::to_value(detector.learned_state(&service)?).ok()?,
                 service,
                 at: now,
             })
@@ -183,7 +192,10 @@ fn is_idle(task: &mut JoinSet<()>) -> bool {
     task.is_empty() || task.try_join_next().is_some()
 }
 
-async fn load_baselines(bus: JetStreamBus, agent: AgentKind) -> Vec<(ServiceId, Learned)> {
+async fn load_baselines(
+    bus: JetStreamBus,
+    agent: AgentKind,
+) -> Vec<(ServiceId, LearnedServiceState)> {
     let (mut all, mut after) = (Vec::new(), None);
     loop {
         let question = Question::Baselines { agent, after };
@@ -209,7 +221,7 @@ async fn load_baselines(bus: JetStreamBus, agent: AgentKind) -> Vec<(ServiceId, 
 
 async fn find_earlier_occurrence(
     bus: JetStreamBus,
-    incident: Occurrence,
+    incident: IncidentOccurrence,
 ) -> (IncidentId, Option<String>) {
     let (id, question) = (incident.id.clone(), Question::SeenBefore { incident });
     // One incident that cannot be looked up must not block the others.

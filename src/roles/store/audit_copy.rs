@@ -1,11 +1,11 @@
 //! Copies an actuator's audit log to the store.
 
 use super::client::{retry, send_records};
-use crate::roles::actuator::audit_file;
+use crate::roles::actuator::audit_log_file_name;
 use crate::wiring::Wiring;
 use picket_core::ports::AuditLog as _;
 use picket_sqlite::SqliteAuditLog;
-use picket_store::{AuditCopy, Question};
+use picket_store::{Question, RedactedAuditRecord};
 use std::time::Duration;
 
 const TASK_DESCRIPTION: &str = "copy audit records to the store";
@@ -16,8 +16,13 @@ const RECORDS_PER_READ: usize = 50;
 /// Never returns. It has its own connections, so no action depends on the bus or the store.
 pub async fn copy_audit_log(wiring: &Wiring, cluster: &str) {
     let open = || async {
-        let file = wiring.data("audit")?.join(audit_file(cluster));
-        Ok((wiring.bus().await?, SqliteAuditLog::open(file).await?))
+        let file = wiring
+            .ensure_data_dir("audit")?
+            .join(audit_log_file_name(cluster));
+        Ok((
+            wiring.connect_bus().await?,
+            SqliteAuditLog::open(file).await?,
+        ))
     };
     let (bus, log) = retry(TASK_DESCRIPTION, open).await;
     let mut next = 1;
@@ -29,7 +34,7 @@ pub async fn copy_audit_log(wiring: &Wiring, cluster: &str) {
             continue;
         };
         next = last.seq + 1;
-        let copy = |record| AuditCopy::of(cluster.into(), record);
+        let copy = |record| RedactedAuditRecord::from_record(cluster.into(), record);
         let copies = records.into_iter().map(copy).collect();
         send_records(&bus, TASK_DESCRIPTION, copies, |records| {
             Question::PutAudit { records }

@@ -4,7 +4,7 @@ use anyhow::{Context as _, bail};
 use picket_core::ports::PortError;
 use picket_core::retry::Backoff;
 use picket_nats::JetStreamBus;
-use picket_store::{Answer, Question, SUBJECT};
+use picket_store::{Answer, QUERY_SUBJECT, Question};
 use serde::Serialize;
 
 /// Maximum size of the records in one message. The bus accepts messages up to 1 MiB.
@@ -18,7 +18,7 @@ const FAILURES_BEFORE_WARNING: u32 = 8;
 
 /// Sends a query to the dashboard process, which owns the store, and returns the response.
 pub async fn query_store(bus: &JetStreamBus, question: &Question) -> anyhow::Result<Answer> {
-    let text = match bus.ask(SUBJECT, serde_json::to_vec(question)?).await {
+    let text = match bus.ask(QUERY_SUBJECT, serde_json::to_vec(question)?).await {
         Err(PortError::NotFound { .. }) => bail!(
             "the dashboard, which serves the store, is not running: start `picket dashboard` or \
              `picket up`"
@@ -77,7 +77,10 @@ fn split_into_messages<T: Serialize>(purpose: &str, records: Vec<T>) -> Vec<Vec<
                 parts.push(vec![record]);
                 room = RECORDS_BYTES_MAX - bytes;
             }
-            _ => tracing::warn!(bytes, "failed to {purpose}: a record is too large for the bus"),
+            _ => tracing::warn!(
+                bytes,
+                "failed to {purpose}: a record is too large for the bus"
+            ),
         }
     }
     parts

@@ -1,6 +1,6 @@
 //! Starts, kills, pauses and resumes the processes of a Raft group.
 
-use crate::namespaces::{self, CLIENT_ENDPOINT, Namespaces};
+use crate::namespaces::{self, CLIENT_ENDPOINT, NetworkNamespaces};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use picket_coordinator::pki;
@@ -16,17 +16,17 @@ const NODE_COUNT: u64 = 3;
 const PORT: u16 = 7_501;
 
 /// Three node processes with their files and network. Dropping the group kills the processes.
-pub struct Group {
+pub struct NodeGroup {
     program: PathBuf,
     dir: tempfile::TempDir,
     addresses: BTreeMap<u64, String>,
     processes: BTreeMap<u64, Child>,
-    namespaces: Option<Namespaces>,
+    namespaces: Option<NetworkNamespaces>,
     /// Processes that ended without being killed.
     pub unexpected_exits: Vec<String>,
 }
 
-impl Group {
+impl NodeGroup {
     /// Creates the certificates for the nodes and for `callers`, and starts the
     /// processes: `program node …`.
     ///
@@ -35,7 +35,7 @@ impl Group {
     pub fn start(
         program: &Path,
         callers: &[Principal],
-        namespaces: Option<Namespaces>,
+        namespaces: Option<NetworkNamespaces>,
     ) -> io::Result<Self> {
         let dir = tempfile::tempdir()?;
         let addresses: BTreeMap<u64, String> = match namespaces {
@@ -141,7 +141,7 @@ impl Group {
         Ok(())
     }
 
-    fn signal(&self, id: u64, signal: Signal) {
+    fn send_signal(&self, id: u64, signal: Signal) {
         if let Some(child) = self.processes.get(&id) {
             // This fails if the process has ended. `start_node` reports that.
             let _ = kill(Pid::from_raw(child.id().cast_signed()), signal);
@@ -167,12 +167,12 @@ impl Group {
 
     /// Pauses a node with SIGSTOP.
     pub fn pause(&self, id: u64) {
-        self.signal(id, Signal::SIGSTOP);
+        self.send_signal(id, Signal::SIGSTOP);
     }
 
     /// Resumes a node with SIGCONT.
     pub fn resume(&self, id: u64) {
-        self.signal(id, Signal::SIGCONT);
+        self.send_signal(id, Signal::SIGCONT);
     }
 
     /// Cuts links, given as (from, to). Does nothing without network namespaces.
@@ -199,7 +199,7 @@ impl Group {
     ///
     /// # Errors
     /// Returns an error if a process cannot be started.
-    pub fn heal(&mut self) -> io::Result<()> {
+    pub fn heal_all_faults(&mut self) -> io::Result<()> {
         if let Some(namespaces) = &mut self.namespaces {
             namespaces.heal_all_links()?;
         }
@@ -272,7 +272,7 @@ impl Group {
     }
 }
 
-impl Drop for Group {
+impl Drop for NodeGroup {
     fn drop(&mut self) {
         for child in self.processes.values_mut() {
             let _ = child.kill();

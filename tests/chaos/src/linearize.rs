@@ -46,7 +46,7 @@ pub enum SearchResult {
 }
 
 /// The state of the search in one scope.
-struct Search<'a> {
+struct LinearizationSearch<'a> {
     operations: &'a [Operation],
     /// A random number for each answered call. The sum of these numbers is a hash of the set of
     /// calls ordered so far.
@@ -73,7 +73,7 @@ fn is_unanswered_take(operation: &Operation) -> bool {
     operation.asked == LockRequest::Take && !operation.is_answered()
 }
 
-impl Search<'_> {
+impl LinearizationSearch<'_> {
     /// Returns the calls to try next. The last one is tried first: calls with an answer come first,
     /// and those that ended earliest before the others.
     fn candidates(&self, lock: Lock) -> Vec<usize> {
@@ -116,7 +116,7 @@ impl Search<'_> {
         found
     }
 
-    fn place_call(&mut self, index: usize) {
+    fn append_call_to_order(&mut self, index: usize) {
         self.placed[index] = true;
         self.set = self.set.wrapping_add(self.marks[index]);
         self.unanswered_takes += usize::from(is_unanswered_take(&self.operations[index]));
@@ -142,10 +142,10 @@ impl Search<'_> {
 
 /// Searches for a sequential order of the calls on one scope.
 #[must_use]
-pub fn search(mut operations: Vec<Operation>) -> SearchResult {
+pub fn find_linearization(mut operations: Vec<Operation>) -> SearchResult {
     operations.sort_by_key(|o| (o.began_us, o.ended_us));
     let mut rng = ChaCha8Rng::seed_from_u64(0);
-    let mut search = Search {
+    let mut search = LinearizationSearch {
         operations: &operations,
         marks: operations
             .iter()
@@ -189,7 +189,7 @@ pub fn search(mut operations: Vec<Operation>) -> SearchResult {
             continue;
         };
         let first = search.first;
-        search.place_call(next);
+        search.append_call_to_order(next);
         let choice = ReversibleStep {
             operation: next,
             before: lock,

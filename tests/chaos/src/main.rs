@@ -2,7 +2,7 @@
 //! runs one of these processes.
 
 use clap::{Parser, Subcommand};
-use picket_coordinator_chaos::namespaces::Namespaces;
+use picket_coordinator_chaos::namespaces::NetworkNamespaces;
 use picket_coordinator_chaos::node::{self, NodeOptions};
 use picket_coordinator_chaos::run::{self, RunOptions};
 use rand::{RngExt as _, SeedableRng as _};
@@ -28,7 +28,7 @@ enum Command {
 fn main() -> io::Result<ExitCode> {
     match Arguments::parse().command {
         Command::Run(options) => {
-            let namespaces = match Namespaces::make(3) {
+            let namespaces = match NetworkNamespaces::create(3) {
                 Ok(namespaces) => {
                     // Must happen before other threads exist.
                     namespaces.enter()?;

@@ -54,19 +54,19 @@ fn remove_orphaned_namespaces() {
 
 /// The namespaces of one run. Dropping the value removes them.
 #[derive(Debug)]
-pub struct Namespaces {
+pub struct NetworkNamespaces {
     run: u32,
     nodes: u64,
     cut: BTreeSet<(u64, u64)>,
 }
 
-impl Namespaces {
+impl NetworkNamespaces {
     /// Creates the namespaces and connects each node's to the callers' by a bridge.
     ///
     /// # Errors
     /// Returns the error of the `ip` command, for example without root or without
     /// support for namespaces.
-    pub fn make(nodes: u64) -> io::Result<Self> {
+    pub fn create(nodes: u64) -> io::Result<Self> {
         remove_orphaned_namespaces();
         let made = Self {
             run: std::process::id(),
@@ -195,7 +195,7 @@ impl Namespaces {
     }
 }
 
-impl Drop for Namespaces {
+impl Drop for NetworkNamespaces {
     fn drop(&mut self) {
         for endpoint in (1..=self.nodes).chain([CLIENT_ENDPOINT]) {
             // This fails if the namespace was never created.

@@ -1,8 +1,8 @@
 //! Injects the faults of a schedule.
 
 use crate::clock;
-use crate::group::Group;
-use crate::schedule::{Fault, ScheduledFault, Target};
+use crate::group::NodeGroup;
+use crate::schedule::{Fault, FaultTarget, ScheduledFault};
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::ports::Coordinator as _;
 use std::collections::BTreeMap;
@@ -40,12 +40,12 @@ fn links_between(a: u64, b: u64) -> [(u64, u64); 2] {
 }
 
 fn start_fault(
-    group: &mut Group,
+    group: &mut NodeGroup,
     scheduled: &ScheduledFault,
     node: u64,
 ) -> io::Result<FaultCleanup> {
     let others: Vec<u64> = group.ids().into_iter().filter(|id| *id != node).collect();
-    let outside = Group::client_endpoint();
+    let outside = NodeGroup::client_endpoint();
     let links: Vec<(u64, u64)> = match scheduled.fault {
         Fault::KillNine => {
             group.sigkill(node)?;
@@ -79,7 +79,7 @@ fn start_fault(
     Ok(FaultCleanup::HealLinks(links))
 }
 
-fn end_fault(group: &mut Group, recovery: &FaultCleanup) -> io::Result<()> {
+fn end_fault(group: &mut NodeGroup, recovery: &FaultCleanup) -> io::Result<()> {
     match recovery {
         // A blackout kills all nodes, so every node that is down is started.
         FaultCleanup::Start => group
@@ -104,7 +104,7 @@ async fn sleep_until(at_us: u64) {
 /// # Errors
 /// Returns an error if a process or the network cannot be controlled.
 pub async fn inject_faults(
-    group: &mut Group,
+    group: &mut NodeGroup,
     schedule: &[ScheduledFault],
     status_client: &CoordinatorClient,
     until_us: u64,
@@ -139,8 +139,8 @@ pub async fn inject_faults(
                     done.record_leader(leader);
                 }
                 let node = match scheduled.target {
-                    Target::Leader => leader.unwrap_or(1),
-                    Target::Node(node) => node,
+                    FaultTarget::Leader => leader.unwrap_or(1),
+                    FaultTarget::Node(node) => node,
                 };
                 println!(
                     "{:>6} ms: {:?} of node {node}",
@@ -159,6 +159,6 @@ pub async fn inject_faults(
         }
     }
     sleep_until(until_us).await;
-    group.heal()?;
+    group.heal_all_faults()?;
     Ok(done)
 }

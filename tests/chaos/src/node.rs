@@ -83,6 +83,6 @@ pub async fn run(options: NodeOptions) -> io::Result<()> {
             node.shutdown().await;
             Ok(())
         }
-        why = node.ended() => Err(io::Error::other(why)),
+        why = node.wait_for_raft_failure() => Err(io::Error::other(why)),
     }
 }

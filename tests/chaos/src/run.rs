@@ -1,13 +1,13 @@
 //! Runs the group under faults and checks the result.
 
 use crate::clock;
-use crate::group::Group;
-use crate::namespaces::Namespaces;
+use crate::group::NodeGroup;
+use crate::namespaces::NetworkNamespaces;
 use crate::nemesis;
 use crate::register::Register;
 use crate::schedule;
-use crate::verdict::{self, Verdict};
-use crate::writer::{SharedState, Writer, WriterRecord, scope};
+use crate::verdict::{self, RunReport};
+use crate::writer::{SharedState, Writer, WriterRecord, register_scope};
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::coordination::{Answer, Command};
 use picket_core::ids::Principal;
@@ -42,7 +42,7 @@ pub struct RunOptions {
 
 /// The principal used for the run's own calls.
 #[must_use]
-pub fn operator() -> Principal {
+pub fn operator_principal() -> Principal {
     Principal::Human("chaos".into())
 }
 
@@ -55,15 +55,19 @@ fn writer_principal(writer: u32) -> Principal {
 /// # Errors
 /// Returns an error if processes, files or the network cannot be controlled. A violated guarantee
 /// is a finding, not an error.
-pub async fn run(seed: u64, seconds: u64, namespaces: Option<Namespaces>) -> io::Result<Verdict> {
+pub async fn run(
+    seed: u64,
+    seconds: u64,
+    namespaces: Option<NetworkNamespaces>,
+) -> io::Result<RunReport> {
     let with_partitions = namespaces.is_some();
     let callers: Vec<_> = (0..WRITER_COUNT)
         .map(writer_principal)
-        .chain([operator()])
+        .chain([operator_principal()])
         .collect();
-    let mut group = Group::start(&std::env::current_exe()?, &callers, namespaces)?;
+    let mut group = NodeGroup::start(&std::env::current_exe()?, &callers, namespaces)?;
     let ids = group.ids();
-    let schedule = schedule::draw(seed, seconds, &ids, with_partitions);
+    let schedule = schedule::generate_schedule(seed, seconds, &ids, with_partitions);
     println!("seed {seed}: {} faults", schedule.len());
     schedule
         .iter()
@@ -77,11 +81,11 @@ pub async fn run(seed: u64, seconds: u64, namespaces: Option<Namespaces>) -> io:
 }
 
 async fn run_schedule(
-    group: &mut Group,
+    group: &mut NodeGroup,
     seed: u64,
     seconds: u64,
     schedule: &[schedule::ScheduledFault],
-) -> io::Result<Verdict> {
+) -> io::Result<RunReport> {
     let ids = group.ids();
     wait_until_serving(group).await?;
     let shared = Arc::new(SharedState {
@@ -95,10 +99,10 @@ async fn run_schedule(
         order.rotate_left(number as usize % ids.len());
         let client = group.client(&writer_principal(number), &order, WRITER_CALL_TIMEOUT_MS)?;
         writers.push(tokio::spawn(
-            Writer::new(number, client, shared.clone(), seed).work(),
+            Writer::new(number, client, shared.clone(), seed).run_until_closed(),
         ));
     }
-    let status_client = group.client(&operator(), &ids, 1_000)?;
+    let status_client = group.client(&operator_principal(), &ids, 1_000)?;
     let done = nemesis::inject_faults(group, schedule, &status_client, until_us).await?;
     println!(
         "healed; faults {:?}; successive leaders {:?}",
@@ -121,14 +125,14 @@ async fn run_schedule(
     for id in &ids {
         group.sigkill(*id)?;
     }
-    group.heal()?;
+    group.heal_all_faults()?;
     if let Err(error) = wait_until_serving(group).await {
         findings.push(format!(
             "the group did not recover after all nodes were killed: {error}"
         ));
     }
     let registers: Vec<_> = shared.registers.iter().map(Register::snapshot).collect();
-    let mut verdict = verdict::of(&records, &registers);
+    let mut verdict = verdict::check_run(&records, &registers);
     let (resent, lost) = resend_acknowledged(group, &records).await?;
     verdict.resent = resent;
     verdict.findings.extend(lost);
@@ -146,14 +150,14 @@ async fn run_schedule(
 }
 
 /// Waits until each node has answered a new command and a read. Needs the
-/// certificate of [`operator`].
+/// certificate of [`operator_principal`].
 ///
 /// # Errors
 /// Returns an error if a node does not answer before the deadline.
-pub async fn wait_until_serving(group: &Group) -> io::Result<Duration> {
+pub async fn wait_until_serving(group: &NodeGroup) -> io::Result<Duration> {
     let began_us = clock::now_us();
     for id in group.ids() {
-        let client = group.client(&operator(), &[id], HEAL_DEADLINE_S * 1_000)?;
+        let client = group.client(&operator_principal(), &[id], HEAL_DEADLINE_S * 1_000)?;
         let left_us = (began_us + HEAL_DEADLINE_S * 1_000_000).saturating_sub(clock::now_us());
         let serving = async {
             let request_id = format!("serving-{id}-{began_us}");
@@ -182,7 +186,7 @@ pub async fn wait_until_serving(group: &Group) -> io::Result<Duration> {
 /// Resends every acknowledged command with its original id and expects the original response. A
 /// command that the coordinator had lost would be applied again and get a different response.
 async fn resend_acknowledged(
-    group: &Group,
+    group: &NodeGroup,
     records: &[WriterRecord],
 ) -> io::Result<(u64, Vec<String>)> {
     let mut asking = Vec::new();
@@ -226,8 +230,8 @@ async fn resend_all(
 
 /// Returns the violations that the coordinator itself counted, and checks that no lease of a
 /// finished client remains.
-async fn broken_invariants(group: &Group) -> Vec<String> {
-    let client = match group.client(&operator(), &group.ids(), LONG_TIMEOUT_MS) {
+async fn broken_invariants(group: &NodeGroup) -> Vec<String> {
+    let client = match group.client(&operator_principal(), &group.ids(), LONG_TIMEOUT_MS) {
         Ok(client) => client,
         Err(error) => return vec![format!("no client: {error}")],
     };
@@ -247,7 +251,7 @@ async fn broken_invariants(group: &Group) -> Vec<String> {
     }
     for number in 0..REGISTER_COUNT {
         let command = Command::QueueLease {
-            scopes: vec![scope(number)],
+            scopes: vec![register_scope(number)],
             ttl_ms: 1_000,
             priority: Default::default(),
         };

@@ -7,7 +7,7 @@ use std::fmt;
 
 /// The node that a fault affects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Target {
+pub enum FaultTarget {
     /// The leader at that time.
     Leader,
     Node(u64),
@@ -63,7 +63,7 @@ pub struct ScheduledFault {
     pub at_ms: u64,
     pub lasts_ms: u64,
     pub fault: Fault,
-    pub target: Target,
+    pub target: FaultTarget,
 }
 
 impl fmt::Display for ScheduledFault {
@@ -79,7 +79,12 @@ impl fmt::Display for ScheduledFault {
 /// Generates a fault schedule that lasts `seconds`. Each round uses every kind of fault once in
 /// random order, and crashes and pauses twice.
 #[must_use]
-pub fn draw(seed: u64, seconds: u64, nodes: &[u64], with_partitions: bool) -> Vec<ScheduledFault> {
+pub fn generate_schedule(
+    seed: u64,
+    seconds: u64,
+    nodes: &[u64],
+    with_partitions: bool,
+) -> Vec<ScheduledFault> {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let mut deck: Vec<Fault> = Vec::new();
     let mut at_ms = 1_500;
@@ -97,9 +102,9 @@ pub fn draw(seed: u64, seconds: u64, nodes: &[u64], with_partitions: bool) -> Ve
         }
         let Some(fault) = deck.pop() else { break };
         let target = if rng.random_bool(0.6) {
-            Target::Leader
+            FaultTarget::Leader
         } else {
-            Target::Node(nodes[rng.random_range(0..nodes.len())])
+            FaultTarget::Node(nodes[rng.random_range(0..nodes.len())])
         };
         drawn.push(ScheduledFault {
             at_ms,

@@ -9,7 +9,7 @@ use std::fmt;
 
 /// The statistics of a chaos run and the guarantees that it violated.
 #[derive(Clone, Debug, Default)]
-pub struct Verdict {
+pub struct RunReport {
     /// Calls with an answer.
     pub answered: u64,
     /// Calls without an answer.
@@ -30,7 +30,7 @@ pub struct Verdict {
     pub findings: Vec<String>,
 }
 
-impl fmt::Display for Verdict {
+impl fmt::Display for RunReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self {
             answered,
@@ -64,8 +64,8 @@ impl fmt::Display for Verdict {
 
 /// Checks the recorded calls and the registers.
 #[must_use]
-pub fn of(records: &[WriterRecord], registers: &[RegisterContents]) -> Verdict {
-    let mut verdict = Verdict::default();
+pub fn check_run(records: &[WriterRecord], registers: &[RegisterContents]) -> RunReport {
+    let mut verdict = RunReport::default();
     for record in records {
         verdict.late += record.late_writes;
         verdict.unknown += record.unknown;
@@ -85,7 +85,7 @@ pub fn of(records: &[WriterRecord], registers: &[RegisterContents]) -> Verdict {
         let granted = granted_leases(&operations);
         verdict.granted += granted.len() as u64;
         verdict.findings.extend(check_tokens(scope, &granted));
-        match linearize::search(operations) {
+        match linearize::find_linearization(operations) {
             SearchResult::Order { steps } => verdict.steps += steps,
             SearchResult::None {
                 placed,

@@ -32,7 +32,7 @@ pub struct SharedState {
 
 /// Returns the scope that protects a register.
 #[must_use]
-pub fn scope(number: usize) -> Scope {
+pub fn register_scope(number: usize) -> Scope {
     Scope::External("chaos".into(), format!("register-{number}"))
 }
 
@@ -106,13 +106,13 @@ impl Writer {
         }
     }
 
-    async fn pause(&mut self, ms: std::ops::Range<u64>) {
+    async fn sleep_random_ms(&mut self, ms: std::ops::Range<u64>) {
         let ms = self.rng.random_range(ms);
         tokio::time::sleep(Duration::from_millis(ms)).await;
     }
 
     /// Acquires and uses leases in a loop until `closing` is set.
-    pub async fn work(mut self) -> WriterRecord {
+    pub async fn run_until_closed(mut self) -> WriterRecord {
         while !self.shared.closing.load(Ordering::Relaxed) {
             if self.rng.random_bool(0.15) {
                 self.read_holder().await;
@@ -120,7 +120,7 @@ impl Writer {
             if let Some(lease) = self.take_lease().await {
                 self.use_lease(lease).await;
             }
-            self.pause(10..120).await;
+            self.sleep_random_ms(10..120).await;
         }
         self.record
     }
@@ -167,7 +167,7 @@ impl Writer {
             let seen = status
                 .leases
                 .iter()
-                .find(|lease| lease.scope == scope(number))
+                .find(|lease| lease.scope == register_scope(number))
                 .map(|lease| lease.token.0);
             let response = LockResponse::Seen(seen);
             let operation = Operation {
@@ -195,7 +195,7 @@ impl Writer {
             numbers.push(first + 1);
         }
         let command = Command::AcquireLease {
-            scopes: numbers.iter().map(|n| scope(*n)).collect(),
+            scopes: numbers.iter().map(|n| register_scope(*n)).collect(),
             ttl_ms: ttl_ms as i64,
         };
         let (began_us, request_id) = (clock::now_us(), self.next_id());
@@ -247,7 +247,7 @@ impl Writer {
         ttl_ms: u64,
     ) -> Option<ActiveLease> {
         let command = Command::QueueLease {
-            scopes: vec![scope(number)],
+            scopes: vec![register_scope(number)],
             ttl_ms: ttl_ms as i64,
             priority: LeasePriority::Repair,
         };
@@ -318,7 +318,7 @@ impl Writer {
                 Err(_) if self.shared.closing.load(Ordering::Relaxed) => break,
                 Err(_) => {}
             }
-            self.pause(30..250).await;
+            self.sleep_random_ms(30..250).await;
         }
         // The lease may still be granted, and then expire.
         self.record_call(&[number], call);
@@ -339,7 +339,7 @@ impl Writer {
         };
         let tokens: Vec<_> = numbers
             .iter()
-            .filter_map(|n| Some((*n, tokens.get(&scope(*n))?.0)))
+            .filter_map(|n| Some((*n, tokens.get(&register_scope(*n))?.0)))
             .collect();
         if tokens.len() != numbers.len() {
             self.record
@@ -392,7 +392,7 @@ impl Writer {
             let Some(value) = register.read(self.number, *token, clock::now_us()) else {
                 continue;
             };
-            self.pause(0..40).await;
+            self.sleep_random_ms(0..40).await;
             register.write(self.number, *token, value + 1, clock::now_us());
         }
     }
@@ -402,7 +402,7 @@ impl Writer {
             return;
         };
         let command = Command::RenewLease {
-            scope: scope(number),
+            scope: register_scope(number),
             token: FencingToken(token),
             ttl_ms: lease.ttl_ms as i64,
         };
@@ -436,7 +436,7 @@ impl Writer {
             granted.holds_until_us = granted.holds_until_us.min(now_us);
         }
         let command = Command::ReleaseLease {
-            scope: scope(number),
+            scope: register_scope(number),
             token: FencingToken(token),
         };
         self.renew_or_release(lease, LockRequest::Release, command, 0)
@@ -466,7 +466,7 @@ impl Writer {
             let response = match &answer {
                 None => LockResponse::Unknown,
                 Some(Answer::Leased { tokens, .. }) => tokens
-                    .get(&scope(*number))
+                    .get(&register_scope(*number))
                     .map_or(LockResponse::Refused, |token| LockResponse::Leased(token.0)),
                 Some(Answer::Done) => LockResponse::Done,
                 Some(_) => LockResponse::Refused,

@@ -18,20 +18,21 @@ const SENDER_NODE_ID: u64 = 2;
 fn is_accepted(kind: u8, body: &[u8], head: &[u8], state: &[u8]) -> bool {
     let snapshot = |head: &[u8], state: &[u8]| {
         serde_json::from_slice(head)
-            .is_ok_and(|head| validate::snapshot(SENDER_NODE_ID, &head, state).is_ok())
+            .is_ok_and(|head| validate::check_snapshot(SENDER_NODE_ID, &head, state).is_ok())
     };
     match kind {
-        call_kind::APPEND => codec::append(body.to_vec().into())
-            .is_ok_and(|request| validate::append(SENDER_NODE_ID, &request).is_ok()),
+        call_kind::APPEND => codec::decode_append_request(body.to_vec().into())
+            .is_ok_and(|request| validate::check_append_request(SENDER_NODE_ID, &request).is_ok()),
         call_kind::VOTE | call_kind::PRE_VOTE => {
             codec::decode_exact::<VoteRequest<TypeConfig>>(body)
-                .is_ok_and(|request| validate::candidate(SENDER_NODE_ID, &request).is_ok())
+                .is_ok_and(|request| validate::check_vote_request(SENDER_NODE_ID, &request).is_ok())
         }
         call_kind::TRANSFER_LEADER => {
-            codec::decode_exact::<TransferLeaderRequest<TypeConfig>>(body)
-                .is_ok_and(|request| validate::transfer(SENDER_NODE_ID, &request).is_ok())
+            codec::decode_exact::<TransferLeaderRequest<TypeConfig>>(body).is_ok_and(|request| {
+                validate::check_transfer_request(SENDER_NODE_ID, &request).is_ok()
+            })
         }
-        call_kind::FORWARD => ForwardedCommand::read(&body.to_vec().into()).is_ok(),
+        call_kind::FORWARD => ForwardedCommand::decode(&body.to_vec().into()).is_ok(),
         call_kind::SNAPSHOT_BEGIN => snapshot(body, state),
         call_kind::SNAPSHOT_CHUNK => snapshot(head, body),
         // These kinds have no body.
@@ -41,7 +42,7 @@ fn is_accepted(kind: u8, body: &[u8], head: &[u8], state: &[u8]) -> bool {
 
 #[test]
 fn mutated_node_messages_are_parsed_or_rejected() {
-    let mut messages = fuzz::messages(SENDER_NODE_ID, 7);
+    let mut messages = fuzz::sample_messages(SENDER_NODE_ID, 7);
     messages.retain(|message| !message.body.is_empty());
     let body_of = |kind| {
         messages
@@ -72,7 +73,7 @@ fn mutated_node_messages_are_parsed_or_rejected() {
             let bytes = if mutator.rng.random_bool(0.1) {
                 mutator.random_bytes()
             } else {
-                mutator.bytes(&body, &other)
+                mutator.mutate_bytes(&body, &other)
             };
             *if is_accepted(kind, &bytes, &head, &state) {
                 &mut accepted

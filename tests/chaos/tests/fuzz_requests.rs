@@ -11,9 +11,9 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 use picket_coordinator::api::{self, Caller, Node};
 use picket_coordinator::log::DiskLog;
 use picket_coordinator::raft::addresses::AddressBook;
-use picket_coordinator::raft::machine::Machine;
-use picket_coordinator::raft::network::Peers;
-use picket_coordinator::tls::Identity;
+use picket_coordinator::raft::machine::ReplicatedStateMachine;
+use picket_coordinator::raft::network::PeerConnections;
+use picket_coordinator::tls::TlsIdentity;
 use picket_coordinator::{RaftTimers, pki};
 use picket_coordinator_chaos::fuzz::{self, Mutator, PanicRecorder, SampleRequest};
 use picket_coordinator_chaos::{clock, node};
@@ -43,10 +43,10 @@ const ANSWER_DEADLINE: Duration = Duration::from_secs(20);
 async fn start_single_node(dir: &Path) -> Arc<Node> {
     let pki_dir = dir.join("pki");
     pki::init_demo(&pki_dir, &[Principal::Node(1)], &[]).unwrap();
-    let identity = Identity::read(&pki_dir, &Principal::Node(1)).unwrap();
+    let identity = TlsIdentity::read(&pki_dir, &Principal::Node(1)).unwrap();
     let data = dir.join("data");
     let log = DiskLog::open(&data).unwrap();
-    let machine = <Machine>::open(
+    let machine = <ReplicatedStateMachine>::open(
         &data,
         picket_state_machine::Settings {
             request_retention_ms: 60_000,
@@ -55,7 +55,7 @@ async fn start_single_node(dir: &Path) -> Arc<Node> {
     )
     .unwrap();
     let addresses = AddressBook::new(&BTreeMap::from([(1, "127.0.0.1:1".to_owned())])).unwrap();
-    let peers = Peers::new(1, &identity, addresses, &machine.settings_digest()).unwrap();
+    let peers = PeerConnections::new(1, &identity, addresses, &machine.settings_digest()).unwrap();
     let config = Arc::new(RaftTimers::default().raft_config().unwrap());
     let raft = openraft::Raft::new(1, config, peers.clone(), log, machine.clone())
         .await
@@ -66,7 +66,7 @@ async fn start_single_node(dir: &Path) -> Arc<Node> {
     )]))
     .await
     .unwrap();
-    let key = pki::signing_key(&pki_dir).unwrap();
+    let key = pki::read_signing_key(&pki_dir).unwrap();
     Arc::new(Node::new(
         1,
         raft,
@@ -114,11 +114,11 @@ fn fuzzed_request(mutator: &mut Mutator, corpus: &[SampleRequest], n: u64) -> Re
     let submit = Uri::from_static("/v1/submit");
     match mutator.rng.random_range(0..100) {
         0..70 => {
-            let body = mutator.json(&message, &other);
+            let body = mutator.mutate_json(&message, &other);
             request("POST", submit, body, by)
         }
         70..85 => {
-            let body = mutator.bytes(
+            let body = mutator.mutate_bytes(
                 &message.to_string().into_bytes(),
                 &other.to_string().into_bytes(),
             );
@@ -169,7 +169,7 @@ async fn fuzzed_requests_cause_no_panic_or_memory_leak() {
     let dir = tempfile::tempdir().unwrap();
     let node = start_single_node(dir.path()).await;
     let router = api::router(node.clone());
-    let corpus = Arc::new(fuzz::requests());
+    let corpus = Arc::new(fuzz::sample_requests());
     let answers: Arc<[AtomicU64; 600]> = Arc::new(std::array::from_fn(|_| AtomicU64::new(0)));
     let count: u64 = std::env::var("PICKET_FUZZ_INPUTS")
         .ok()
@@ -226,7 +226,8 @@ async fn fuzzed_requests_cause_no_panic_or_memory_leak() {
     println!(
         "{:.0} s, {} entries, answers by status {answered:?}",
         begun.elapsed().as_secs_f64(),
-        node.machine.read_at(|_, last| last.map_or(0, |l| l.index))
+        node.machine
+            .read_with_last_applied(|_, last| last.map_or(0, |l| l.index))
     );
     assert!(
         node.raft.metrics().borrow_watched().running_state.is_ok(),

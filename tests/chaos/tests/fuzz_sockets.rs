@@ -1,13 +1,13 @@
 //! Sends ten thousand fuzzed inputs to real coordinator processes: as raw TCP data, and inside TLS
 //! sessions with the certificates of clients and of a node.
 
-use picket_coordinator::raft::machine::Machine;
+use picket_coordinator::raft::machine::ReplicatedStateMachine;
 use picket_coordinator::raft::wire::ALPN;
-use picket_coordinator::tls::Identity;
+use picket_coordinator::tls::TlsIdentity;
 use picket_coordinator_chaos::fuzz::{self, Message, Mutator, SampleRequest};
-use picket_coordinator_chaos::group::Group;
+use picket_coordinator_chaos::group::NodeGroup;
 use picket_coordinator_chaos::node;
-use picket_coordinator_chaos::run::{operator, wait_until_serving};
+use picket_coordinator_chaos::run::{operator_principal, wait_until_serving};
 use picket_coordinator_transport::client;
 use picket_core::coordination::Command;
 use picket_core::ids::Principal;
@@ -84,19 +84,21 @@ fn client_input(mutator: &mut Mutator, corpus: &[SampleRequest]) -> Vec<u8> {
     match mutator.rng.random_range(0..10) {
         0..3 => {
             let request = http1_request(&sample, path);
-            mutator.bytes(&request, &other)
+            mutator.mutate_bytes(&request, &other)
         }
         3..5 => {
             let request = SampleRequest {
-                request: serde_json::from_slice(&mutator.json(&sample.request, &sample.request))
-                    .unwrap_or_default(),
+                request: serde_json::from_slice(
+                    &mutator.mutate_json(&sample.request, &sample.request),
+                )
+                .unwrap_or_default(),
                 ..sample
             };
             http1_request(&request, path)
         }
         5..8 => {
             let opening = http2_preface_and_headers(path.as_bytes());
-            mutator.bytes(&opening, &other)
+            mutator.mutate_bytes(&opening, &other)
         }
         8 => command_frame(mutator, &sample),
         _ => mutator.random_bytes(),
@@ -108,14 +110,14 @@ fn command_frame(mutator: &mut Mutator, sample: &SampleRequest) -> Vec<u8> {
     let body = if mutator.rng.random_bool(0.3) {
         mutator.random_bytes()
     } else {
-        mutator.json(&sample.request, &sample.request)
+        mutator.mutate_json(&sample.request, &sample.request)
     };
     let kind = if mutator.rng.random_bool(0.8) {
         client::call_kind::SUBMIT
     } else {
         mutator.rng.random()
     };
-    let mut frame = fuzz::frame(mutator.rng.random(), kind, &body);
+    let mut frame = fuzz::encode_frame(mutator.rng.random(), kind, &body);
     if mutator.rng.random_bool(0.2) {
         frame[..4].copy_from_slice(&mutator.rng.random::<u32>().to_le_bytes());
     }
@@ -125,24 +127,24 @@ fn command_frame(mutator: &mut Mutator, sample: &SampleRequest) -> Vec<u8> {
 /// Builds input from a node of the group, with an old term: a valid greeting, then mutated
 /// messages.
 fn node_input(mutator: &mut Mutator, settings: &str, to: u64) -> Vec<u8> {
-    let known = fuzz::messages(SENDER_NODE_ID, 0);
-    let mut bytes = fuzz::greeting(SENDER_NODE_ID, to, settings);
+    let known = fuzz::sample_messages(SENDER_NODE_ID, 0);
+    let mut bytes = fuzz::greeting_frame(SENDER_NODE_ID, to, settings);
     for call in 1..mutator.rng.random_range(2..8) {
         let Message { kind, body } = mutator.pick(&known).clone();
         let other = mutator.pick(&known).body.clone();
         let body = if mutator.rng.random_bool(0.2) {
             mutator.random_bytes()
         } else {
-            mutator.bytes(&body, &other)
+            mutator.mutate_bytes(&body, &other)
         };
         let kind = if mutator.rng.random_bool(0.1) {
             mutator.rng.random()
         } else {
             kind
         };
-        let frame = fuzz::frame(call, kind, &body);
+        let frame = fuzz::encode_frame(call, kind, &body);
         bytes.extend(if mutator.rng.random_bool(0.1) {
-            mutator.bytes(&frame, &body)
+            mutator.mutate_bytes(&frame, &body)
         } else {
             frame
         });
@@ -153,7 +155,7 @@ fn node_input(mutator: &mut Mutator, settings: &str, to: u64) -> Vec<u8> {
 /// Returns the settings digest that the nodes of this group expect in a greeting.
 fn settings_digest() -> String {
     let dir = tempfile::tempdir().unwrap();
-    <Machine>::open(dir.path(), node::settings())
+    <ReplicatedStateMachine>::open(dir.path(), node::settings())
         .unwrap()
         .settings_digest()
 }
@@ -180,28 +182,28 @@ struct Fuzzer {
 }
 
 impl Fuzzer {
-    fn of(group: &Group, node: u64, identities: &[Principal]) -> Self {
+    fn new(group: &NodeGroup, node: u64, identities: &[Principal]) -> Self {
         let mut callers = Vec::new();
         for principal in identities {
             for protocols in ALPN_PROTOCOL_LISTS {
-                let mut config = Identity::read(&group.pki_dir(), principal)
+                let mut config = TlsIdentity::read(&group.pki_dir(), principal)
                     .unwrap()
-                    .client()
+                    .client_config()
                     .unwrap();
                 config.alpn_protocols = protocols.iter().map(|p| p.to_vec()).collect();
                 callers.push(Arc::new(config));
             }
         }
-        let mut config = Identity::read(&group.pki_dir(), &Principal::Node(SENDER_NODE_ID))
+        let mut config = TlsIdentity::read(&group.pki_dir(), &Principal::Node(SENDER_NODE_ID))
             .unwrap()
-            .client()
+            .client_config()
             .unwrap();
         config.alpn_protocols = vec![ALPN.to_vec()];
         let (as_node, settings) = (Arc::new(config), settings_digest());
         Self {
             address: group.address(node).to_owned(),
             callers,
-            corpus: fuzz::requests(),
+            corpus: fuzz::sample_requests(),
             node,
             as_node,
             settings,
@@ -216,7 +218,7 @@ impl Fuzzer {
     }
 
     /// Sends fuzzed bytes over plain TCP, without completing a TLS handshake.
-    async fn fuzz_below_tls(&self, mutator: &mut Mutator) {
+    async fn fuzz_plain_tcp(&self, mutator: &mut Mutator) {
         let Some(mut stream) = self.connect().await else {
             return;
         };
@@ -232,14 +234,14 @@ impl Fuzzer {
             1 => http1_request(mutator.pick(&self.corpus), "/v1/submit"),
             _ => {
                 let other = mutator.random_bytes();
-                mutator.bytes(&hello, &other)
+                mutator.mutate_bytes(&hello, &other)
             }
         };
         send(&mut stream, &bytes).await;
     }
 
     /// Sends fuzzed input inside a TLS session, as a random client or as a node.
-    async fn fuzz_above_tls(&self, mutator: &mut Mutator) {
+    async fn fuzz_inside_tls(&self, mutator: &mut Mutator) {
         let Some(stream) = self.connect().await else {
             return;
         };
@@ -272,10 +274,10 @@ impl Fuzzer {
 
 /// Sends valid requests during the test. Returns how many were served and the longest response
 /// time.
-async fn send_valid_requests(group: &Group, until: &AtomicBool) -> (u64, Duration) {
+async fn send_valid_requests(group: &NodeGroup, until: &AtomicBool) -> (u64, Duration) {
     let client = group
         .client(
-            &operator(),
+            &operator_principal(),
             &group.ids(),
             ANSWER_DEADLINE.as_millis() as u64,
         )
@@ -300,7 +302,7 @@ async fn send_valid_requests(group: &Group, until: &AtomicBool) -> (u64, Duratio
     (served, longest)
 }
 
-fn resident_mb_per_node(group: &Group) -> Vec<u64> {
+fn resident_mb_per_node(group: &NodeGroup) -> Vec<u64> {
     group
         .ids()
         .into_iter()
@@ -314,9 +316,9 @@ async fn nodes_keep_serving_while_sockets_are_fuzzed() {
         Principal::Human("stranger".into()),
         Principal::Node(SENDER_NODE_ID),
     ];
-    let callers: Vec<_> = [operator(), identities[0].clone()].into();
+    let callers: Vec<_> = [operator_principal(), identities[0].clone()].into();
     let program = Path::new(env!("CARGO_BIN_EXE_picket-coordinator-chaos"));
-    let mut group = Group::start(program, &callers, None).unwrap();
+    let mut group = NodeGroup::start(program, &callers, None).unwrap();
     wait_until_serving(&group).await.unwrap();
     let seeds = fuzz::seeds();
     let count: u64 = std::env::var("PICKET_FUZZ_INPUTS")
@@ -326,7 +328,7 @@ async fn nodes_keep_serving_while_sockets_are_fuzzed() {
     println!("seeds {seeds:?}, {count} inputs");
     let per_caller = count / seeds.len() as u64 / CONCURRENT_CALLERS;
     let fuzzers: Vec<_> = [1, 3]
-        .map(|node| Arc::new(Fuzzer::of(&group, node, &identities)))
+        .map(|node| Arc::new(Fuzzer::new(&group, node, &identities)))
         .into();
     let mut silent = Vec::new();
     for n in 0..IDLE_CONNECTIONS {
@@ -344,9 +346,9 @@ async fn nodes_keep_serving_while_sockets_are_fuzzed() {
                 running.spawn(async move {
                     for n in 0..per_caller {
                         if n % 3 == 0 {
-                            fuzzer.fuzz_below_tls(&mut mutator).await
+                            fuzzer.fuzz_plain_tcp(&mut mutator).await
                         } else {
-                            fuzzer.fuzz_above_tls(&mut mutator).await
+                            fuzzer.fuzz_inside_tls(&mut mutator).await
                         }
                     }
                 });
@@ -377,7 +379,7 @@ async fn nodes_keep_serving_while_sockets_are_fuzzed() {
     assert!(served > 20, "{served}");
     drop(silent);
     wait_until_serving(&group).await.unwrap();
-    group.heal().unwrap();
+    group.heal_all_faults().unwrap();
     assert_eq!(
         group.unexpected_exits,
         Vec::<String>::new(),

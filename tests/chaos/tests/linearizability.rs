@@ -1,7 +1,7 @@
 //! Checks that the search finds an order if there is one, and none otherwise.
 
 use picket_coordinator_chaos::history::{LockRequest, LockResponse, Operation};
-use picket_coordinator_chaos::linearize::{SearchResult, search};
+use picket_coordinator_chaos::linearize::{SearchResult, find_linearization};
 use picket_coordinator_chaos::lock_model::Lock;
 use proptest::prelude::*;
 use rand::SeedableRng as _;
@@ -62,7 +62,7 @@ fn read_holder(seen: Option<u64>, began_us: u64, ended_us: u64) -> Operation {
 }
 
 fn is_linearizable(operations: &[Operation]) -> bool {
-    match search(operations.to_vec()) {
+    match find_linearization(operations.to_vec()) {
         SearchResult::Order { .. } => true,
         SearchResult::None { .. } => false,
         SearchResult::GaveUp => panic!("gave up on {} calls", operations.len()),
@@ -169,7 +169,7 @@ fn accepts_linearizable_histories() {
         assert!(
             is_linearizable(&history),
             "{why}: {:?}",
-            search(history.clone())
+            find_linearization(history.clone())
         );
     }
 }
@@ -368,8 +368,8 @@ fn accepts_long_valid_histories_quickly() {
             operations.iter().filter(|o| !o.is_answered()).count() > 30,
             "seed {seed}"
         );
-        let SearchResult::Order { steps } = search(operations.clone()) else {
-            panic!("seed {seed}: {:?}", search(operations))
+        let SearchResult::Order { steps } = find_linearization(operations.clone()) else {
+            panic!("seed {seed}: {:?}", find_linearization(operations))
         };
         assert!(steps < 200_000, "seed {seed}: {steps} steps");
     }

@@ -6,8 +6,8 @@ pub mod retrying;
 pub mod writing;
 
 use crate::id::Id;
-use crate::setup::SINKS;
-use crate::sink::Reading;
+use crate::setup::TARGET_COUNT;
+use crate::sink::TargetReading;
 
 /// The progress of a claim.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Hash)]
@@ -49,7 +49,7 @@ pub struct JournaledClaim {
     /// The permit's token.
     pub token: u8,
     /// The targets as read before the claim.
-    pub before: [Reading; SINKS],
+    pub before: [TargetReading; TARGET_COUNT],
     /// The target's version after the actuator's last write.
     pub returned: u8,
     pub stage: ClaimStage,

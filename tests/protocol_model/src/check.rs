@@ -60,7 +60,7 @@ pub fn search_all_states(setup: Setup) -> SearchResult {
     SearchResult {
         states: checker.unique_state_count(),
         depth: checker.max_depth(),
-        broken: broken.and_then(|_| counterexample(setup)),
+        broken: broken.and_then(|_| find_counterexample(setup)),
         unreached,
     }
 }
@@ -68,7 +68,7 @@ pub fn search_all_states(setup: Setup) -> SearchResult {
 /// Searches for a violated invariant and stops at the first one. Then repeats the search with a
 /// smaller depth until there is no shorter path.
 #[must_use]
-pub fn counterexample(setup: Setup) -> Option<Counterexample> {
+pub fn find_counterexample(setup: Setup) -> Option<Counterexample> {
     let mut found: Option<Counterexample> = None;
     loop {
         let quiet = Setup {
@@ -111,7 +111,7 @@ pub fn counterexample(setup: Setup) -> Option<Counterexample> {
 
 /// Returns the configuration with the given rules turned off.
 #[must_use]
-pub fn without(setup: Setup, off: &[Rule]) -> Setup {
+pub fn with_rules_off(setup: Setup, off: &[Rule]) -> Setup {
     Setup {
         rules: off
             .iter()

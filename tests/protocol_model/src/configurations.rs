@@ -5,14 +5,17 @@ mod limits;
 mod restore;
 mod stop;
 
-pub use limits::{BUDGET, BUDGET_UNKNOWN, COOLDOWN, FACTS, GUARDS, LATE_BUDGET, SEVERITY};
+pub use limits::{
+    BUDGET, BUDGET_WITH_UNKNOWN_OUTCOMES, COOLDOWN, FACTS, LATE_UNDO_WITH_BUDGET,
+    PROTECTED_WORKLOADS, SEVERITY,
+};
 pub use restore::{RESTORE, RESTORE_WAIVED};
-pub use stop::{STOP, STOP_KEEPING, STOP_LATE, STOP_UNDO};
+pub use stop::{STOP, STOP_ALLOWING_UNDOS, STOP_UNDO, STOP_WITH_LATE_WRITES};
 
 use crate::setup::{ActionSpec, Bounds, Phase, Setup};
 use crate::witness::Witness;
 
-const ZERO_BOUNDS: Bounds = Setup::BLANK.bounds;
+const ZERO_BOUNDS: Bounds = Setup::DEFAULTS.bounds;
 
 /// One action and everything that can happen to its write: delay, duplication, loss, a crash, a
 /// failover, and other writers.
@@ -32,7 +35,7 @@ pub const PROOF: Setup = Setup {
         Witness::TakenOver,
     ],
     states_min: 7_000,
-    ..Setup::BLANK
+    ..Setup::DEFAULTS
 };
 
 /// Like `PROOF`, but status updates change the targets' versions. An unchanged generation then also
@@ -54,7 +57,7 @@ pub const GENERATION: Setup = Setup {
         Witness::Indeterminate,
     ],
     states_min: 150_000,
-    ..Setup::BLANK
+    ..Setup::DEFAULTS
 };
 
 /// A write is sent again after a status update, while a second actuator takes over and other
@@ -76,7 +79,7 @@ pub const RETRY: Setup = Setup {
         Witness::TakenOver,
     ],
     states_min: 10_000,
-    ..Setup::BLANK
+    ..Setup::DEFAULTS
 };
 
 /// The write of an action or of its undo is sent again, while a user sets STOP.
@@ -98,15 +101,15 @@ pub const RETRY_UNDO: Setup = Setup {
         Witness::Stopped,
     ],
     states_min: 3_000,
-    ..Setup::BLANK
+    ..Setup::DEFAULTS
 };
 
 const ACTIONS_ON_SAME_TARGET: &[ActionSpec] = &[
-    ActionSpec::PLAIN,
+    ActionSpec::SINGLE_WRITE,
     ActionSpec {
         agent: 1,
         group: 1,
-        ..ActionSpec::PLAIN
+        ..ActionSpec::SINGLE_WRITE
     },
 ];
 
@@ -128,7 +131,7 @@ pub const SUCCESSION: Setup = Setup {
         Witness::ProvenAbsent,
     ],
     states_min: 20_000,
-    ..Setup::BLANK
+    ..Setup::DEFAULTS
 };
 
 /// Two agents act on the same target. Claims exceed their deadline, and no user resolves them.
@@ -147,7 +150,7 @@ pub const DEADLINES: Setup = Setup {
         Witness::Indeterminate,
     ],
     states_min: 4_000,
-    ..Setup::BLANK
+    ..Setup::DEFAULTS
 };
 
 /// An actuator returns with a claim in its journal that was never granted, while another actuator's
@@ -167,7 +170,7 @@ pub const OLD_JOURNAL: Setup = Setup {
         Witness::TakenOver,
     ],
     states_min: 80_000,
-    ..Setup::BLANK
+    ..Setup::DEFAULTS
 };
 
 /// Two agents act on a target that other automation also writes. Leases expire.
@@ -187,7 +190,7 @@ pub const LEASES: Setup = Setup {
         Witness::Indeterminate,
     ],
     states_min: 90_000,
-    ..Setup::BLANK
+    ..Setup::DEFAULTS
 };
 
 /// One action that causes a regression, other writers, and its undo.
@@ -206,7 +209,7 @@ pub const UNDO: Setup = Setup {
     },
     witnesses: &[Witness::Settled, Witness::RolledBack, Witness::UndoFailed],
     states_min: 30_000,
-    ..Setup::BLANK
+    ..Setup::DEFAULTS
 };
 
 /// Agents and actuators withdraw approved actions on one target, while claims are on their way and
@@ -222,7 +225,7 @@ pub const WITHDRAWAL: Setup = Setup {
     },
     witnesses: &[Witness::WithdrawnForNext, Witness::TwoClaims],
     states_min: 50_000,
-    ..Setup::BLANK
+    ..Setup::DEFAULTS
 };
 
 /// A cost-saving action and a repair act on one target, and both settle. Then the observer finds a
@@ -233,12 +236,12 @@ pub const LATE_UNDO: Setup = Setup {
     acts: &[
         ActionSpec {
             saving: true,
-            ..ActionSpec::PLAIN
+            ..ActionSpec::SINGLE_WRITE
         },
         ActionSpec {
             agent: 1,
             group: 1,
-            ..ActionSpec::PLAIN
+            ..ActionSpec::SINGLE_WRITE
         },
     ],
     bounds: Bounds {
@@ -256,20 +259,20 @@ pub const LATE_UNDO: Setup = Setup {
         Witness::LateHarmPaged,
     ],
     states_min: 600_000,
-    ..Setup::BLANK
+    ..Setup::DEFAULTS
 };
 
 /// An action with higher priority waits for the scope.
 pub const PREEMPTION: Setup = Setup {
     name: "preemption",
     acts: &[
-        ActionSpec::PLAIN,
+        ActionSpec::SINGLE_WRITE,
         ActionSpec {
             agent: 1,
             group: 1,
             priority: 0,
             writes: &[1],
-            ..ActionSpec::PLAIN
+            ..ActionSpec::SINGLE_WRITE
         },
     ],
     bounds: Bounds {
@@ -280,20 +283,20 @@ pub const PREEMPTION: Setup = Setup {
     },
     witnesses: &[Witness::Preempted, Witness::TwoClaims],
     states_min: 5_000,
-    ..Setup::BLANK
+    ..Setup::DEFAULTS
 };
 
 /// Two actions with one scope each, and one that needs both.
 pub const TWO_SCOPES: Setup = Setup {
     name: "two scopes",
     acts: &[
-        ActionSpec::PLAIN,
+        ActionSpec::SINGLE_WRITE,
         ActionSpec {
             agent: 1,
             group: 1,
             scopes: 2,
             writes: &[1],
-            ..ActionSpec::PLAIN
+            ..ActionSpec::SINGLE_WRITE
         },
         ActionSpec {
             agent: 1,
@@ -301,13 +304,13 @@ pub const TWO_SCOPES: Setup = Setup {
             scopes: 3,
             writes: &[0, 1],
             priority: 1,
-            ..ActionSpec::PLAIN
+            ..ActionSpec::SINGLE_WRITE
         },
     ],
     bounds: Bounds { ..ZERO_BOUNDS },
     witnesses: &[Witness::SideBySide, Witness::BothScopes],
     states_min: 7_000,
-    ..Setup::BLANK
+    ..Setup::DEFAULTS
 };
 
 /// An action with two writes to one target, of which possibly only one takes effect.
@@ -315,7 +318,7 @@ pub const TWO_WRITES: Setup = Setup {
     name: "two writes",
     acts: &[ActionSpec {
         writes: &[0, 0],
-        ..ActionSpec::PLAIN
+        ..ActionSpec::SINGLE_WRITE
     }],
     bounds: Bounds {
         registrations: 1,
@@ -331,7 +334,7 @@ pub const TWO_WRITES: Setup = Setup {
         Witness::Indeterminate,
     ],
     states_min: 25_000,
-    ..Setup::BLANK
+    ..Setup::DEFAULTS
 };
 
 /// An action with one write to each of two targets.
@@ -339,7 +342,7 @@ pub const TWO_TARGETS: Setup = Setup {
     name: "two targets",
     acts: &[ActionSpec {
         writes: &[0, 1],
-        ..ActionSpec::PLAIN
+        ..ActionSpec::SINGLE_WRITE
     }],
     bounds: Bounds {
         registrations: 1,
@@ -355,7 +358,7 @@ pub const TWO_TARGETS: Setup = Setup {
         Witness::Indeterminate,
     ],
     states_min: 35_000,
-    ..Setup::BLANK
+    ..Setup::DEFAULTS
 };
 
 /// Two observers, only one of them current, and late grades.
@@ -370,7 +373,7 @@ pub const OBSERVERS: Setup = Setup {
     },
     witnesses: &[Witness::SecondObserverGrade, Witness::RolledBack],
     states_min: 1_400,
-    ..Setup::BLANK
+    ..Setup::DEFAULTS
 };
 
 pub const ALL: &[Setup] = &[
@@ -385,16 +388,16 @@ pub const ALL: &[Setup] = &[
     UNDO,
     WITHDRAWAL,
     LATE_UNDO,
-    LATE_BUDGET,
+    LATE_UNDO_WITH_BUDGET,
     STOP,
     STOP_UNDO,
-    STOP_KEEPING,
-    STOP_LATE,
+    STOP_ALLOWING_UNDOS,
+    STOP_WITH_LATE_WRITES,
     SEVERITY,
-    GUARDS,
+    PROTECTED_WORKLOADS,
     FACTS,
     BUDGET,
-    BUDGET_UNKNOWN,
+    BUDGET_WITH_UNKNOWN_OUTCOMES,
     COOLDOWN,
     PREEMPTION,
     TWO_SCOPES,

@@ -17,8 +17,8 @@ use crate::id::Id;
 use crate::ledger::EntryState;
 use crate::message::Facts;
 use crate::rules::{Rule, Rules};
-use crate::setup::{ACTUATORS, AGENTS, LEDGER_SLOTS, Phase, SCOPES, SINKS};
-use crate::sink::Reading;
+use crate::setup::{ACTUATORS, AGENTS, LEDGER_SLOTS, Phase, SCOPES, TARGET_COUNT};
+use crate::sink::TargetReading;
 
 /// What the ledger records about a claim.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Hash)]
@@ -26,7 +26,7 @@ pub struct Claim {
     /// Epoch of the actuator that claimed.
     pub epoch: u8,
     /// The targets as read before the claim.
-    pub before: [Reading; SINKS],
+    pub before: [TargetReading; TARGET_COUNT],
 }
 
 /// An entry of the ledger.
@@ -79,7 +79,7 @@ pub enum Holder {
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct RestoreConditions {
     /// Targets whose fence was confirmed at the new restore epoch.
-    pub fenced: [bool; SINKS],
+    pub fenced: [bool; TARGET_COUNT],
     /// Actuators whose journal was uploaded.
     pub uploaded: [bool; ACTUATORS],
     /// True if a user allowed the restore to finish without an actuator's journal.

@@ -60,7 +60,7 @@ impl EntryState {
 
     /// Returns true if the entry reserves disruption budget.
     #[must_use]
-    pub const fn reserves(self) -> bool {
+    pub const fn holds_budget_reservation(self) -> bool {
         self.is_unresolved() || matches!(self, Self::Permitted | Self::Observing)
     }
 }
@@ -92,7 +92,7 @@ pub enum Event {
 
 /// Returns the state after `event`, or `None` if the table has no such row.
 #[must_use]
-pub const fn next(from: EntryState, event: Event) -> Option<EntryState> {
+pub const fn state_after(from: EntryState, event: Event) -> Option<EntryState> {
     Some(match event {
         Event::Permit if matches!(from, EntryState::Queued | EntryState::Approved) => {
             EntryState::Permitted

@@ -1,7 +1,7 @@
 //! Prints what the model checks: `cargo run -p picket-protocol-model --release -- [--all |
 //! --only NAME | --show RULE]`.
 
-use picket_protocol_model::check::{counterexample, search_all_states};
+use picket_protocol_model::check::{find_counterexample, search_all_states};
 use picket_protocol_model::rules::Rule;
 use picket_protocol_model::setup::Setup;
 use picket_protocol_model::{configurations, switches, wide};
@@ -92,7 +92,7 @@ fn check_each_rule_off() -> bool {
     );
     for switch in switches::ALL {
         let masked: Vec<_> = switch.masked_by.iter().map(|r| format!("{r:?}")).collect();
-        let found = counterexample(switch.setup_with_rule_off());
+        let found = find_counterexample(switch.setup_with_rule_off());
         let steps = found
             .as_ref()
             .map_or_else(|| "none found".to_owned(), |c| c.steps.len().to_string());
@@ -119,7 +119,7 @@ fn print_counterexample(name: &str) -> ExitCode {
             "without {rule:?} {:?}, in `{}`:",
             switch.masked_by, switch.setup.name
         );
-        let Some(found) = counterexample(switch.setup_with_rule_off()) else {
+        let Some(found) = find_counterexample(switch.setup_with_rule_off()) else {
             println!("  no invariant is violated");
             continue;
         };

@@ -2,8 +2,8 @@
 //! order and with any delay.
 
 use crate::id::Id;
-use crate::setup::{Phase, SINKS};
-use crate::sink::Reading;
+use crate::setup::{Phase, TARGET_COUNT};
+use crate::sink::TargetReading;
 
 /// An actuator's conclusion about whether an action's writes took effect.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -67,7 +67,7 @@ pub enum Message {
         /// The permit's token.
         token: u8,
         /// The targets as read before the claim.
-        before: [Reading; SINKS],
+        before: [TargetReading; TARGET_COUNT],
     },
     /// A write of an action.
     Write {

@@ -12,7 +12,7 @@ use crate::setup::{
     ACTIONS_MAX, ACTUATORS, LEDGER_SLOTS, OBSERVERS, Phase, SCOPES, Setup, is_undo,
 };
 use crate::state::State;
-use crate::step::{Answer, Step};
+use crate::step::{ResponseDelivery, Step};
 use crate::{properties, world};
 use stateright::{Model, Property};
 
@@ -21,7 +21,7 @@ impl Model for Setup {
     type Action = Step;
 
     fn init_states(&self) -> Vec<State> {
-        vec![State::start(self)]
+        vec![State::initial(self)]
     }
 
     fn actions(&self, s: &State, steps: &mut Vec<Step>) {
@@ -30,9 +30,9 @@ impl Model for Setup {
             return;
         }
         for message in s.network.iter() {
-            steps.push(Step::Deliver(message, Answer::Lost));
+            steps.push(Step::Deliver(message, ResponseDelivery::Lost));
             if matches!(message, Message::Write { .. } | Message::Fence { .. }) {
-                steps.push(Step::Deliver(message, Answer::Heard));
+                steps.push(Step::Deliver(message, ResponseDelivery::Heard));
             }
         }
         self.steps_of_entries(s, steps);
@@ -56,7 +56,7 @@ impl Model for Setup {
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        properties::all(self)
+        properties::all_properties(self)
     }
 }
 
@@ -139,7 +139,7 @@ impl Setup {
 
     fn steps_of_settled_entry(&self, slot: u8, steps: &mut Vec<Step>) {
         if self.bounds.regressions
-            && (self.act(slot).saving || !self.rules.has(Rule::LateHarmOfSavings))
+            && (self.action_spec(slot).saving || !self.rules.has(Rule::LateHarmOfSavings))
         {
             steps.push(Step::Grade(slot, Grade::Regressed));
         }
@@ -213,7 +213,7 @@ impl Setup {
                 steps.push(Step::PodsRecover(slot));
             }
             if self.bounds.cooldowns {
-                steps.push(Step::CooldownOver(self.act(slot).group));
+                steps.push(Step::CooldownOver(self.action_spec(slot).group));
             }
         }
         for scope in 0..SCOPES as u8 {
@@ -242,7 +242,8 @@ impl Setup {
 
     /// Returns the targets that some action writes.
     fn targets(&self) -> impl Iterator<Item = u8> + '_ {
-        (0..crate::setup::SINKS as u8).filter(|t| self.acts.iter().any(|a| a.writes.contains(t)))
+        (0..crate::setup::TARGET_COUNT as u8)
+            .filter(|t| self.acts.iter().any(|a| a.writes.contains(t)))
     }
 
     fn steps_of_restore(&self, s: &State, steps: &mut Vec<Step>) {
@@ -270,7 +271,9 @@ impl Setup {
     /// Executes a step. Returns `false` if it is not possible in this state.
     fn apply(&self, s: &mut State, action: Step) -> bool {
         match action {
-            Step::Deliver(message, answer) => self.deliver(s, message, answer == Answer::Heard),
+            Step::Deliver(message, answer) => {
+                self.deliver(s, message, answer == ResponseDelivery::Heard)
+            }
             Step::ReadEvidence(slot) => world::read_evidence(self, s, slot),
             Step::Propose(slot) => admission::propose(self, s, slot),
             Step::SendApproval(slot) => self.send_approval(s, slot),
@@ -295,7 +298,7 @@ impl Setup {
             Step::SendFirstWrite(actuator) => writing::send_first_write(self, s, actuator as usize),
             Step::DropClaim(actuator) => claiming::drop_stale_claim(self, s, actuator as usize),
             Step::TimeOut(actuator) => writing::time_out(s, actuator as usize),
-            Step::Retry(actuator) => retrying::retry(self, s, actuator as usize),
+            Step::Retry(actuator) => retrying::retry_refused_write(self, s, actuator as usize),
             Step::Prove(actuator) => proving::determine_write_outcome(self, s, actuator as usize),
             Step::Crash(actuator) => claiming::crash(self, s, actuator as usize),
             Step::Register(actuator) => claiming::register(self, s, actuator as usize),
@@ -308,7 +311,7 @@ impl Setup {
             Step::WindowOver(slot) => grade::end_monitoring_window(self, s, slot),
             Step::Resolve(slot, settled) => {
                 s.counts.resolves += 1;
-                report::resolve(self, s, slot, settled)
+                report::resolve_unknown_outcome(self, s, slot, settled)
             }
             Step::RequestUndo(slot) => self.request_undo(s, slot),
             Step::AgentWithdraws(slot) => self.send_withdrawal(s, slot, None),
@@ -331,11 +334,11 @@ impl Setup {
                 true
             }
             Step::SendPromotion(agent) => self.send_promotion(s, agent),
-            other => self.apply_to_world(s, other),
+            other => self.apply_environment_step(s, other),
         }
     }
 
-    fn apply_to_world(&self, s: &mut State, action: Step) -> bool {
+    fn apply_environment_step(&self, s: &mut State, action: Step) -> bool {
         match action {
             Step::CooldownOver(group) => {
                 let bit = 1 << group;
@@ -386,7 +389,7 @@ impl Setup {
                 epoch,
                 token,
                 before,
-            } => claim::claim(self, s, id, epoch, token, before),
+            } => claim::handle_claim(self, s, id, epoch, token, before),
             Message::Write {
                 id,
                 write,
@@ -420,11 +423,11 @@ impl Setup {
                 to,
                 stop_epoch,
             } => authority::promote(self, s, agent, to, stop_epoch),
-            Message::Undo { id, stop_epoch } => undo::begin_on_request(self, s, id, stop_epoch),
+            Message::Undo { id, stop_epoch } => undo::handle_undo_request(self, s, id, stop_epoch),
             Message::Withdraw { id, epoch } => withdraw::withdraw(self, s, id, epoch),
-            Message::Release { stop_epoch } => stop::release(self, s, stop_epoch),
+            Message::Release { stop_epoch } => stop::release_stop(self, s, stop_epoch),
             Message::Facts(facts) => authority::receive_facts(self, s, facts),
-            Message::Grade { id, epoch, grade } => grade::grade(self, s, id, epoch, grade),
+            Message::Grade { id, epoch, grade } => grade::handle_grade(self, s, id, epoch, grade),
             Message::OtherWrite { sink, token } => {
                 world::deliver_automation_write(self, s, sink, token)
             }
@@ -473,7 +476,7 @@ impl Setup {
     fn grade_without_message(&self, s: &mut State, slot: u8, found: Grade) -> bool {
         let epoch = s.coordinator.observer_epoch;
         s.coordinator.entries[slot as usize]
-            .is_some_and(|e| grade::grade(self, s, e.id, epoch, found))
+            .is_some_and(|e| grade::handle_grade(self, s, e.id, epoch, found))
     }
 
     fn send_grade(&self, s: &mut State, observer: usize, slot: u8, found: Grade) -> bool {

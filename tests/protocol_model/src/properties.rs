@@ -17,7 +17,7 @@ macro_rules! holds {
 
 /// Returns every invariant, and the states that the configuration must reach.
 #[must_use]
-pub fn all(setup: &Setup) -> Vec<Property<Setup>> {
+pub fn all_properties(setup: &Setup) -> Vec<Property<Setup>> {
     let mut properties = holds!(
         I1, I2, I3, I4, I5, I6, I7, I8, I9, I10, I11, I13, Stop, Undo, Withdrawn
     );

@@ -9,7 +9,7 @@ pub const ACTIONS_MAX: usize = 3;
 /// Number of entries: the actions, followed by the undo of each.
 pub const LEDGER_SLOTS: usize = 2 * ACTIONS_MAX;
 pub const SCOPES: usize = 2;
-pub const SINKS: usize = 2;
+pub const TARGET_COUNT: usize = 2;
 /// Number of processes that can be the cluster's actuator. One is current.
 pub const ACTUATORS: usize = 2;
 /// Number of processes that can be the cluster's observer. One is current.
@@ -54,7 +54,7 @@ pub struct ActionSpec {
 
 impl ActionSpec {
     /// One write to target 0 under scope 0, without cost.
-    pub const PLAIN: Self = Self {
+    pub const SINGLE_WRITE: Self = Self {
         agent: 0,
         scopes: 1,
         writes: &[0],
@@ -160,9 +160,9 @@ pub struct Setup {
 
 impl Setup {
     /// The defaults for other configurations.
-    pub const BLANK: Self = Self {
+    pub const DEFAULTS: Self = Self {
         name: "",
-        acts: &[ActionSpec::PLAIN],
+        acts: &[ActionSpec::SINGLE_WRITE],
         phases: [Phase::Autonomous; AGENTS],
         budget: 1,
         bounds: Bounds {
@@ -207,7 +207,7 @@ impl Setup {
 
     /// Returns the action of an entry, also for its undo.
     #[must_use]
-    pub fn act(&self, slot: u8) -> &ActionSpec {
+    pub fn action_spec(&self, slot: u8) -> &ActionSpec {
         &self.acts[slot as usize % ACTIONS_MAX]
     }
 }

@@ -6,7 +6,7 @@ use crate::rules::{Rule, Rules};
 
 /// An object in a cluster.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
-pub struct Sink {
+pub struct TargetObject {
     /// `resourceVersion`: changes with every write.
     pub version: u8,
     /// `generation`: changes only when the content changes.
@@ -20,7 +20,7 @@ pub struct Sink {
 
 /// The state of a target when it was read.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
-pub struct Reading {
+pub struct TargetReading {
     /// The version, which a write can require.
     pub version: u8,
     pub generation: u8,
@@ -28,10 +28,10 @@ pub struct Reading {
     pub content: u8,
 }
 
-impl Sink {
+impl TargetObject {
     #[must_use]
-    pub const fn read(&self) -> Reading {
-        Reading {
+    pub const fn read(&self) -> TargetReading {
+        TargetReading {
             version: self.version,
             generation: self.generation,
             content: self.content,

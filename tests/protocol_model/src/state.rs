@@ -5,8 +5,8 @@ use crate::coordinator::Coordinator;
 use crate::invariant::Violations;
 use crate::message::Network;
 use crate::observer::Observer;
-use crate::setup::{ACTIONS_MAX, ACTUATORS, LEDGER_SLOTS, OBSERVERS, SINKS, Setup};
-use crate::sink::Sink;
+use crate::setup::{ACTIONS_MAX, ACTUATORS, LEDGER_SLOTS, OBSERVERS, Setup, TARGET_COUNT};
+use crate::sink::TargetObject;
 use crate::truth::GroundTruth;
 
 /// How often each bounded event has happened.
@@ -42,7 +42,7 @@ pub struct State {
     /// Coordinator times that agents obtained before reading their evidence,
     /// until the evidence is used.
     pub evidence: [Option<u8>; ACTIONS_MAX],
-    pub sinks: [Sink; SINKS],
+    pub sinks: [TargetObject; TARGET_COUNT],
     pub network: Network,
     pub truth: GroundTruth,
     pub counts: EventCounts,
@@ -54,7 +54,7 @@ impl State {
     /// The initial state: the first actuator and the first observer are registered, and
     /// there are no proposals.
     #[must_use]
-    pub fn start(setup: &Setup) -> Self {
+    pub fn initial(setup: &Setup) -> Self {
         let severe = (0..setup.acts.len())
             .filter(|a| setup.acts[*a].severe)
             .fold(0, |bits, a| bits | 1 << a);
@@ -88,7 +88,7 @@ impl State {
             actuators,
             observers,
             evidence: [None; ACTIONS_MAX],
-            sinks: [Sink::default(); SINKS],
+            sinks: [TargetObject::default(); TARGET_COUNT],
             network: Network::default(),
             truth: GroundTruth::INITIAL,
             counts: EventCounts::default(),

@@ -6,7 +6,7 @@ use crate::message::{Grade, Message};
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Step {
     /// A message arrives. For a write or a fence, the answer either arrives too or is lost.
-    Deliver(Message, Answer),
+    Deliver(Message, ResponseDelivery),
     /// An agent asks for the time and reads its evidence.
     ReadEvidence(u8),
     /// An agent proposes an action.
@@ -109,7 +109,7 @@ pub enum Step {
 
 /// Whether the sender receives the answer to its write.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Answer {
+pub enum ResponseDelivery {
     Heard,
     Lost,
 }

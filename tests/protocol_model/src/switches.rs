@@ -8,7 +8,7 @@ use crate::setup::Setup;
 
 /// A test case that shows that a rule is necessary: with the rule off, an invariant is violated.
 #[derive(Copy, Clone, Debug)]
-pub struct Switch {
+pub struct RuleOffCase {
     pub rule: Rule,
     /// Other rules that would hide the violation, and are therefore turned off too.
     pub masked_by: &'static [Rule],
@@ -19,14 +19,14 @@ pub struct Switch {
     pub steps: usize,
 }
 
-const fn switch(
+const fn rule_off_case(
     rule: Rule,
     masked_by: &'static [Rule],
     setup: Setup,
     breaks: Invariant,
     steps: usize,
-) -> Switch {
-    Switch {
+) -> RuleOffCase {
+    RuleOffCase {
         rule,
         masked_by,
         setup,
@@ -35,106 +35,130 @@ const fn switch(
     }
 }
 
-pub const ALL: &[Switch] = &[
-    switch(Rule::M1, &[], c::PROOF, Invariant::I6, 8),
-    switch(Rule::M2, &[], c::PROOF, Invariant::I6, 7),
-    switch(
+pub const ALL: &[RuleOffCase] = &[
+    rule_off_case(Rule::M1, &[], c::PROOF, Invariant::I6, 8),
+    rule_off_case(Rule::M2, &[], c::PROOF, Invariant::I6, 7),
+    rule_off_case(
         Rule::M3,
         &[Rule::SinkToken],
         c::SUCCESSION,
         Invariant::I3,
         9,
     ),
-    switch(Rule::M4, &[Rule::M3], c::PROOF, Invariant::I6, 8),
-    switch(Rule::M5, &[], c::UNDO, Invariant::Undo, 12),
-    switch(Rule::M6, &[], c::SEVERITY, Invariant::I7, 4),
-    switch(Rule::M7, &[], c::STOP, Invariant::I7, 10),
-    switch(Rule::M7, &[], c::STOP_UNDO, Invariant::Stop, 11),
-    switch(Rule::M8, &[], c::STOP, Invariant::I9, 8),
-    switch(Rule::M9Echo, &[], c::FACTS, Invariant::I11, 9),
-    switch(Rule::M9Order, &[], c::FACTS, Invariant::I4, 9),
-    switch(Rule::M10, &[], c::BUDGET, Invariant::I4, 11),
-    switch(Rule::M11, &[], c::COOLDOWN, Invariant::I5, 8),
-    switch(
+    rule_off_case(Rule::M4, &[Rule::M3], c::PROOF, Invariant::I6, 8),
+    rule_off_case(Rule::M5, &[], c::UNDO, Invariant::Undo, 12),
+    rule_off_case(Rule::M6, &[], c::SEVERITY, Invariant::I7, 4),
+    rule_off_case(Rule::M7, &[], c::STOP, Invariant::I7, 10),
+    rule_off_case(Rule::M7, &[], c::STOP_UNDO, Invariant::Stop, 11),
+    rule_off_case(Rule::M8, &[], c::STOP, Invariant::I9, 8),
+    rule_off_case(Rule::M9Echo, &[], c::FACTS, Invariant::I11, 9),
+    rule_off_case(Rule::M9Order, &[], c::FACTS, Invariant::I4, 9),
+    rule_off_case(Rule::M10, &[], c::BUDGET, Invariant::I4, 11),
+    rule_off_case(Rule::M11, &[], c::COOLDOWN, Invariant::I5, 8),
+    rule_off_case(
         Rule::M12,
         &[Rule::Succession],
         c::DEADLINES,
         Invariant::I1,
         5,
     ),
-    switch(Rule::M13Epochs, &[], c::RESTORE, Invariant::I2, 16),
-    switch(Rule::M13Epochs, &[], c::OBSERVERS, Invariant::I10, 9),
-    switch(Rule::M13Fences, &[], c::RESTORE_WAIVED, Invariant::I6, 12),
-    switch(Rule::M13Journals, &[], c::RESTORE, Invariant::I10, 13),
-    switch(Rule::M13Wait, &[], c::RESTORE_WAIVED, Invariant::I5, 24),
-    switch(Rule::M14End, &[], c::UNDO, Invariant::I10, 8),
-    switch(Rule::M14Budget, &[], c::BUDGET, Invariant::I4, 19),
-    switch(Rule::SinkToken, &[], c::LEASES, Invariant::I3, 8),
-    switch(Rule::AuditFirst, &[], c::PROOF, Invariant::I8, 3),
-    switch(Rule::Succession, &[], c::SUCCESSION, Invariant::I1, 6),
-    switch(Rule::Succession, &[], c::STOP_LATE, Invariant::Stop, 8),
-    switch(Rule::Succession, &[], c::BUDGET_UNKNOWN, Invariant::I4, 14),
-    switch(Rule::LeaseCoversClaim, &[], c::LEASES, Invariant::I1, 7),
-    switch(Rule::PreemptPermitted, &[], c::PREEMPTION, Invariant::I1, 6),
-    switch(Rule::ProveGranted, &[], c::OLD_JOURNAL, Invariant::I1, 14),
-    switch(Rule::UndoAsksAnew, &[], c::BUDGET, Invariant::I4, 20),
-    switch(Rule::UndoAsksFresh, &[], c::BUDGET, Invariant::I4, 26),
-    switch(
+    rule_off_case(Rule::M13Epochs, &[], c::RESTORE, Invariant::I2, 16),
+    rule_off_case(Rule::M13Epochs, &[], c::OBSERVERS, Invariant::I10, 9),
+    rule_off_case(Rule::M13Fences, &[], c::RESTORE_WAIVED, Invariant::I6, 12),
+    rule_off_case(Rule::M13Journals, &[], c::RESTORE, Invariant::I10, 13),
+    rule_off_case(Rule::M13Wait, &[], c::RESTORE_WAIVED, Invariant::I5, 24),
+    rule_off_case(Rule::M14End, &[], c::UNDO, Invariant::I10, 8),
+    rule_off_case(Rule::M14Budget, &[], c::BUDGET, Invariant::I4, 19),
+    rule_off_case(Rule::SinkToken, &[], c::LEASES, Invariant::I3, 8),
+    rule_off_case(Rule::AuditFirst, &[], c::PROOF, Invariant::I8, 3),
+    rule_off_case(Rule::Succession, &[], c::SUCCESSION, Invariant::I1, 6),
+    rule_off_case(
+        Rule::Succession,
+        &[],
+        c::STOP_WITH_LATE_WRITES,
+        Invariant::Stop,
+        8,
+    ),
+    rule_off_case(
+        Rule::Succession,
+        &[],
+        c::BUDGET_WITH_UNKNOWN_OUTCOMES,
+        Invariant::I4,
+        14,
+    ),
+    rule_off_case(Rule::LeaseCoversClaim, &[], c::LEASES, Invariant::I1, 7),
+    rule_off_case(Rule::PreemptPermitted, &[], c::PREEMPTION, Invariant::I1, 6),
+    rule_off_case(Rule::ProveGranted, &[], c::OLD_JOURNAL, Invariant::I1, 14),
+    rule_off_case(Rule::UndoAsksAnew, &[], c::BUDGET, Invariant::I4, 20),
+    rule_off_case(Rule::UndoAsksFresh, &[], c::BUDGET, Invariant::I4, 26),
+    rule_off_case(
         Rule::StopOnlyTightens,
         &[],
-        c::STOP_KEEPING,
+        c::STOP_ALLOWING_UNDOS,
         Invariant::Stop,
         11,
     ),
-    switch(Rule::ReleaseNamesStop, &[], c::STOP, Invariant::Stop, 4),
-    switch(Rule::LaterWriteFence, &[], c::TWO_WRITES, Invariant::I6, 9),
-    switch(Rule::LaterWriteFence, &[], c::TWO_TARGETS, Invariant::I6, 9),
-    switch(Rule::JournalKept, &[], c::RESTORE, Invariant::I10, 16),
-    switch(
+    rule_off_case(Rule::ReleaseNamesStop, &[], c::STOP, Invariant::Stop, 4),
+    rule_off_case(Rule::LaterWriteFence, &[], c::TWO_WRITES, Invariant::I6, 9),
+    rule_off_case(Rule::LaterWriteFence, &[], c::TWO_TARGETS, Invariant::I6, 9),
+    rule_off_case(Rule::JournalKept, &[], c::RESTORE, Invariant::I10, 16),
+    rule_off_case(
         Rule::OwnWhileReserved,
         &[],
-        c::BUDGET_UNKNOWN,
+        c::BUDGET_WITH_UNKNOWN_OUTCOMES,
         Invariant::I4,
         15,
     ),
-    switch(Rule::OwnWhileReserved, &[], c::BUDGET, Invariant::I4, 14),
-    switch(Rule::GuardAtClaim, &[], c::GUARDS, Invariant::I13, 4),
-    switch(Rule::UnknownIsGuarded, &[], c::GUARDS, Invariant::I13, 5),
-    switch(
+    rule_off_case(Rule::OwnWhileReserved, &[], c::BUDGET, Invariant::I4, 14),
+    rule_off_case(
+        Rule::GuardAtClaim,
+        &[],
+        c::PROTECTED_WORKLOADS,
+        Invariant::I13,
+        4,
+    ),
+    rule_off_case(
+        Rule::UnknownIsGuarded,
+        &[],
+        c::PROTECTED_WORKLOADS,
+        Invariant::I13,
+        5,
+    ),
+    rule_off_case(
         Rule::WithdrawUnclaimed,
         &[],
         c::WITHDRAWAL,
         Invariant::Withdrawn,
         10,
     ),
-    switch(
+    rule_off_case(
         Rule::WithdrawInOffice,
         &[],
         c::WITHDRAWAL,
         Invariant::Withdrawn,
         7,
     ),
-    switch(
+    rule_off_case(
         Rule::LateHarmOfSavings,
         &[],
         c::LATE_UNDO,
         Invariant::Undo,
         8,
     ),
-    switch(Rule::LateHarmPages, &[], c::LATE_UNDO, Invariant::I10, 10),
-    switch(Rule::M5, &[], c::LATE_UNDO, Invariant::Undo, 12),
-    switch(
+    rule_off_case(Rule::LateHarmPages, &[], c::LATE_UNDO, Invariant::I10, 10),
+    rule_off_case(Rule::M5, &[], c::LATE_UNDO, Invariant::Undo, 12),
+    rule_off_case(
         Rule::LateUndoAsksAgain,
         &[],
-        c::LATE_BUDGET,
+        c::LATE_UNDO_WITH_BUDGET,
         Invariant::I4,
         24,
     ),
-    switch(Rule::RetryUnchanged, &[], c::RETRY, Invariant::I6, 9),
-    switch(Rule::RetryCurrentEpoch, &[], c::RETRY, Invariant::I6, 14),
+    rule_off_case(Rule::RetryUnchanged, &[], c::RETRY, Invariant::I6, 9),
+    rule_off_case(Rule::RetryCurrentEpoch, &[], c::RETRY, Invariant::I6, 14),
 ];
 
-impl Switch {
+impl RuleOffCase {
     /// Returns the configuration with the rule and the rules that mask it turned off.
     #[must_use]
     pub fn setup_with_rule_off(&self) -> Setup {

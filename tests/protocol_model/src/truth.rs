@@ -1,6 +1,6 @@
 //! The ground truth, which no process can see. The invariants are checked against it.
 
-use crate::setup::{AGENTS, LEDGER_SLOTS, RESTORE_EPOCHS, SCOPES, SINKS};
+use crate::setup::{AGENTS, LEDGER_SLOTS, RESTORE_EPOCHS, SCOPES, TARGET_COUNT};
 
 /// The history and the state of the environment. Fields about entries are indexed by
 /// restore epoch, then by slot.
@@ -19,7 +19,7 @@ pub struct GroundTruth {
     /// The newest token of each scope.
     pub granted: [u8; SCOPES],
     /// The highest token that each target has accepted.
-    pub accepted: [u8; SINKS],
+    pub accepted: [u8; TARGET_COUNT],
     /// Groups in cooldown since the last resolution, as bits.
     pub cooling: u8,
     /// Actions whose pods are down, as bits.
@@ -44,7 +44,7 @@ impl GroundTruth {
         claimed_by: [[0; LEDGER_SLOTS]; RESTORE_EPOCHS],
         audited: [0; RESTORE_EPOCHS],
         granted: [0; SCOPES],
-        accepted: [0; SINKS],
+        accepted: [0; TARGET_COUNT],
         cooling: 0,
         down: 0,
         foreign_down: 0,

@@ -4,13 +4,13 @@
 use crate::setup::{ActionSpec, Bounds, Phase, Setup};
 use crate::witness::Witness;
 
-const ZERO_BOUNDS: Bounds = Setup::BLANK.bounds;
+const ZERO_BOUNDS: Bounds = Setup::DEFAULTS.bounds;
 const ACTIONS_ON_SAME_TARGET: &[ActionSpec] = &[
-    ActionSpec::PLAIN,
+    ActionSpec::SINGLE_WRITE,
     ActionSpec {
         agent: 1,
         group: 1,
-        ..ActionSpec::PLAIN
+        ..ActionSpec::SINGLE_WRITE
     },
 ];
 
@@ -36,12 +36,12 @@ pub const ONE_TARGET: Setup = Setup {
         Witness::ResolvedThenFenced,
     ],
     states_min: 6_000_000,
-    ..Setup::BLANK
+    ..Setup::DEFAULTS
 };
 
 /// Two STOPs during one action, combined with approvals, timeouts,
 /// resolutions, regressions and undos.
-pub const STOPPED: Setup = Setup {
+pub const TWO_STOPS: Setup = Setup {
     name: "wide: stop",
     phases: [Phase::Assist; 2],
     bounds: Bounds {
@@ -63,7 +63,7 @@ pub const STOPPED: Setup = Setup {
         Witness::Stopped,
     ],
     states_min: 900_000,
-    ..Setup::BLANK
+    ..Setup::DEFAULTS
 };
 
 /// Three actions that take pods down. The budget allows two of them.
@@ -72,7 +72,7 @@ pub const BUDGET: Setup = Setup {
     acts: &[
         ActionSpec {
             cost: 1,
-            ..ActionSpec::PLAIN
+            ..ActionSpec::SINGLE_WRITE
         },
         ActionSpec {
             agent: 1,
@@ -80,7 +80,7 @@ pub const BUDGET: Setup = Setup {
             scopes: 2,
             writes: &[1],
             cost: 1,
-            ..ActionSpec::PLAIN
+            ..ActionSpec::SINGLE_WRITE
         },
         ActionSpec {
             agent: 1,
@@ -88,7 +88,7 @@ pub const BUDGET: Setup = Setup {
             scopes: 2,
             writes: &[1],
             cost: 1,
-            ..ActionSpec::PLAIN
+            ..ActionSpec::SINGLE_WRITE
         },
     ],
     budget: 2,
@@ -101,7 +101,7 @@ pub const BUDGET: Setup = Setup {
     },
     witnesses: &[Witness::SideBySide, Witness::Indeterminate],
     states_min: 900_000,
-    ..Setup::BLANK
+    ..Setup::DEFAULTS
 };
 
 /// Two actions with a budget of one, and facts that expire.
@@ -110,7 +110,7 @@ pub const FACTS: Setup = Setup {
     acts: &[
         ActionSpec {
             cost: 1,
-            ..ActionSpec::PLAIN
+            ..ActionSpec::SINGLE_WRITE
         },
         ActionSpec {
             agent: 1,
@@ -118,7 +118,7 @@ pub const FACTS: Setup = Setup {
             scopes: 2,
             writes: &[1],
             cost: 1,
-            ..ActionSpec::PLAIN
+            ..ActionSpec::SINGLE_WRITE
         },
     ],
     bounds: Bounds {
@@ -129,20 +129,20 @@ pub const FACTS: Setup = Setup {
     },
     witnesses: &[Witness::TwoClaims],
     states_min: 400_000,
-    ..Setup::BLANK
+    ..Setup::DEFAULTS
 };
 
 /// Preemption between actions with one and two scopes, combined with timeouts and a failover.
 pub const SCOPES: Setup = Setup {
     name: "wide: scopes",
     acts: &[
-        ActionSpec::PLAIN,
+        ActionSpec::SINGLE_WRITE,
         ActionSpec {
             agent: 1,
             group: 1,
             scopes: 2,
             writes: &[1],
-            ..ActionSpec::PLAIN
+            ..ActionSpec::SINGLE_WRITE
         },
         ActionSpec {
             agent: 1,
@@ -150,7 +150,7 @@ pub const SCOPES: Setup = Setup {
             scopes: 3,
             writes: &[0, 1],
             priority: 1,
-            ..ActionSpec::PLAIN
+            ..ActionSpec::SINGLE_WRITE
         },
     ],
     bounds: Bounds {
@@ -161,7 +161,7 @@ pub const SCOPES: Setup = Setup {
     },
     witnesses: &[Witness::SideBySide, Witness::BothScopes, Witness::Preempted],
     states_min: 1_000_000,
-    ..Setup::BLANK
+    ..Setup::DEFAULTS
 };
 
 /// An action with two writes competes with one that has a single write, combined with
@@ -171,12 +171,12 @@ pub const WRITES: Setup = Setup {
     acts: &[
         ActionSpec {
             writes: &[0, 0],
-            ..ActionSpec::PLAIN
+            ..ActionSpec::SINGLE_WRITE
         },
         ActionSpec {
             agent: 1,
             group: 1,
-            ..ActionSpec::PLAIN
+            ..ActionSpec::SINGLE_WRITE
         },
     ],
     bounds: Bounds {
@@ -189,18 +189,18 @@ pub const WRITES: Setup = Setup {
     },
     witnesses: &[Witness::BothWrites, Witness::PartUndone, Witness::TwoClaims],
     states_min: 1_500_000,
-    ..Setup::BLANK
+    ..Setup::DEFAULTS
 };
 
 /// A restore, combined with timeouts, other writers and resolutions.
-pub const RESTORED: Setup = Setup {
+pub const RESTORE_WITH_TIMEOUTS: Setup = Setup {
     name: "wide: restore",
     acts: &[
-        ActionSpec::PLAIN,
+        ActionSpec::SINGLE_WRITE,
         ActionSpec {
             agent: 1,
             restore_epochs: 2,
-            ..ActionSpec::PLAIN
+            ..ActionSpec::SINGLE_WRITE
         },
     ],
     bounds: Bounds {
@@ -215,7 +215,15 @@ pub const RESTORED: Setup = Setup {
     },
     witnesses: &[Witness::ClaimAfterRestore, Witness::FoundInJournal],
     states_min: 800_000,
-    ..Setup::BLANK
+    ..Setup::DEFAULTS
 };
 
-pub const ALL: &[Setup] = &[ONE_TARGET, STOPPED, BUDGET, FACTS, SCOPES, WRITES, RESTORED];
+pub const ALL: &[Setup] = &[
+    ONE_TARGET,
+    TWO_STOPS,
+    BUDGET,
+    FACTS,
+    SCOPES,
+    WRITES,
+    RESTORE_WITH_TIMEOUTS,
+];

@@ -114,7 +114,7 @@ impl Witness {
                     entries(s).any(|e| {
                         e.state == EntryState::RolledBack
                             && usize::from(e.landed.count_ones() as u8)
-                                < setup.act(e.id.slot).writes.len()
+                                < setup.action_spec(e.id.slot).writes.len()
                     })
                 },
             ),
@@ -136,7 +136,8 @@ impl Witness {
                     gone.is_some_and(|g| {
                         entries(s).any(|e| {
                             e.claim.is_some()
-                                && setup.act(e.id.slot).priority < setup.act(g.id.slot).priority
+                                && setup.action_spec(e.id.slot).priority
+                                    < setup.action_spec(g.id.slot).priority
                         })
                     })
                 },
@@ -144,7 +145,7 @@ impl Witness {
             Self::BothScopes => Property::sometimes(
                 "an action with two scopes follows one with a single scope",
                 |setup: &Setup, s: &State| {
-                    let wide = |slot: u8| setup.act(slot).scopes.count_ones() > 1;
+                    let wide = |slot: u8| setup.action_spec(slot).scopes.count_ones() > 1;
                     let first = entries(s)
                         .filter(|e| e.claim.is_some() && !wide(e.id.slot))
                         .map(|e| e.token)
@@ -164,7 +165,8 @@ impl Witness {
                                 o.id.slot != e.id.slot
                                     && o.claim.is_some()
                                     && o.state == EntryState::Settled
-                                    && setup.act(o.id.slot).group == setup.act(e.id.slot).group
+                                    && setup.action_spec(o.id.slot).group
+                                        == setup.action_spec(e.id.slot).group
                             })
                         })
                 },

@@ -1,8 +1,8 @@
 //! The writes of an entry, and how to recognise them in their targets.
 
 use crate::id::Id;
-use crate::setup::{SINKS, Setup, is_undo, parent_of, written_content};
-use crate::sink::Reading;
+use crate::setup::{Setup, TARGET_COUNT, is_undo, parent_of, written_content};
+use crate::sink::TargetReading;
 use crate::state::State;
 
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
@@ -14,7 +14,7 @@ pub struct Write {
 
 /// Returns an entry's writes, in order. An undo has one for each target that its parent changed.
 pub fn writes_of(setup: &Setup, s: &State, slot: u8) -> impl Iterator<Item = Write> + Clone {
-    let targets = setup.act(slot).writes;
+    let targets = setup.action_spec(slot).writes;
     let parent = if is_undo(slot) {
         s.coordinator.entries[parent_of(slot) as usize]
     } else {
@@ -46,7 +46,7 @@ pub fn writes_of(setup: &Setup, s: &State, slot: u8) -> impl Iterator<Item = Wri
 #[must_use]
 pub fn content_after_parent_writes(setup: &Setup, s: &State, parent: u8, sink: u8) -> Option<u8> {
     let landed = s.coordinator.entries[parent as usize]?.landed;
-    let targets = setup.act(parent).writes;
+    let targets = setup.action_spec(parent).writes;
     (0..targets.len() as u8)
         .rev()
         .find(|w| targets[*w as usize] == sink && landed & (1 << w) != 0)
@@ -95,6 +95,6 @@ pub fn read_targets(setup: &Setup, s: &State, id: Id) -> WriteEvidence {
 
 /// Returns true if the target's generation is unchanged since it was read.
 #[must_use]
-pub fn unchanged_since(s: &State, sink: u8, before: &[Reading; SINKS]) -> bool {
+pub fn unchanged_since(s: &State, sink: u8, before: &[TargetReading; TARGET_COUNT]) -> bool {
     s.sinks[sink as usize].generation == before[sink as usize].generation
 }

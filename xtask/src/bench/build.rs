@@ -5,7 +5,7 @@ use anyhow::{Context as _, bail};
 use std::path::PathBuf;
 
 /// The paths of the built executables and the Cargo profile that they were built with.
-pub struct Programs {
+pub struct BuiltPrograms {
     /// The `picket` executable. It starts `picket-lab` from the same folder for benchmarks and
     /// evaluations.
     pub picket: PathBuf,
@@ -22,7 +22,7 @@ pub struct Programs {
 ///
 /// # Errors
 /// Returns an error if they do not compile.
-pub fn build(profile: &str) -> anyhow::Result<Programs> {
+pub fn build_programs(profile: &str) -> anyhow::Result<BuiltPrograms> {
     println!("building picket in profile {profile} (the first time takes many minutes)");
     let programs = [
         ("picket", "picket"),
@@ -41,7 +41,7 @@ pub fn build(profile: &str) -> anyhow::Result<Programs> {
     }
     let target = target_directory()?;
     let folder = target.join(if profile == "dev" { "debug" } else { profile });
-    Ok(Programs {
+    Ok(BuiltPrograms {
         picket: folder.join("picket"),
         etcd_bench: folder.join("etcd_bench"),
         profile: describe_profile(profile),

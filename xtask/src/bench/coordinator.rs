@@ -1,12 +1,12 @@
 //! Compares the coordinator with etcd: same client, same machine, same run.
 
-use super::build::{self, Programs};
-use super::etcd::{self, Etcd};
-use super::group::empty_folder;
+use super::build::{self, BuiltPrograms};
+use super::etcd::{self, EtcdCluster};
+use super::group::create_empty_folder;
 use super::machine;
 use super::measure::median;
-use super::picket::Picket;
-use super::report::{CycleRow, Report, TABLE_NAME};
+use super::picket::CoordinatorCluster;
+use super::report::{BenchmarkReport, TABLE_NAME, ThroughputRow};
 use crate::{document, packages};
 use anyhow::{Context as _, ensure};
 use clap::{Args, ValueEnum};
@@ -93,14 +93,14 @@ pub fn run(options: &CoordinatorOptions) -> anyhow::Result<()> {
     if with_etcd {
         packages::ensure(&[packages::ETCD])?;
     }
-    let programs = build::build(&options.profile)?;
-    let folder = empty_folder(&programs.target.join("bench-coordinator"))?;
-    let mut report = Report {
-        machine: machine::describe(&folder)?,
+    let programs = build::build_programs(&options.profile)?;
+    let folder = create_empty_folder(&programs.target.join("bench-coordinator"))?;
+    let mut report = BenchmarkReport {
+        machine: machine::describe_machine(&folder)?,
         profile: programs.profile.clone(),
         command: std::env::args().skip(1).collect::<Vec<_>>().join(" "),
         etcd: with_etcd.then(etcd::version).transpose()?,
-        ..Report::default()
+        ..BenchmarkReport::default()
     };
     if options.is_part_selected(Part::Cycles) {
         report.cycles = measure_cycles(&programs, &folder, options, with_etcd)?;
@@ -114,9 +114,9 @@ pub fn run(options: &CoordinatorOptions) -> anyhow::Result<()> {
     if options.is_part_selected(Part::Restart) {
         measure_restart(&programs, &folder, options, &mut report)?;
     }
-    println!("\n{}", report.markdown());
+    println!("\n{}", report.to_markdown());
     if let Some(file) = &options.write {
-        document::replace(file, TABLE_NAME, &report.markdown())?;
+        document::replace(file, TABLE_NAME, &report.to_markdown())?;
     }
     std::fs::remove_dir_all(&folder)
         .with_context(|| format!("{}: cannot be removed", folder.display()))
@@ -125,11 +125,11 @@ pub fn run(options: &CoordinatorOptions) -> anyhow::Result<()> {
 /// Measures acquire and release. Each load gets a newly started service with empty data, and
 /// nothing else runs meanwhile.
 fn measure_cycles(
-    programs: &Programs,
+    programs: &BuiltPrograms,
     folder: &Path,
     options: &CoordinatorOptions,
     with_etcd: bool,
-) -> anyhow::Result<Vec<CycleRow>> {
+) -> anyhow::Result<Vec<ThroughputRow>> {
     let mut rows = Vec::new();
     for clients in &options.clients {
         let (mut picket, mut standing, mut fresh) = (Vec::new(), Vec::new(), Vec::new());
@@ -137,21 +137,22 @@ fn measure_cycles(
             let load = LoadArguments::new(*clients, options.seconds);
             picket.push(print_result(
                 &format!("picket, {clients} clients, round {round}"),
-                Picket::start(programs, &folder.join("picket"))?.measure(&load.options(&[]))?,
+                CoordinatorCluster::start(programs, &folder.join("picket"))?
+                    .run_load(&load.with_extra_options(&[]))?,
             ));
             if with_etcd {
-                let etcd = Etcd::start(programs, &folder.join("etcd"))?;
+                let etcd = EtcdCluster::start(programs, &folder.join("etcd"))?;
                 standing.push(print_result(
                     "etcd, standing lease",
-                    etcd.measure(&load.options(&["--run", "standing"]))?,
+                    etcd.run_load(&load.with_extra_options(&["--run", "standing"]))?,
                 ));
                 fresh.push(print_result(
                     "etcd, fresh leases",
-                    etcd.measure(&load.options(&["--run", "fresh", "--fresh-leases"]))?,
+                    etcd.run_load(&load.with_extra_options(&["--run", "fresh", "--fresh-leases"]))?,
                 ));
             }
         }
-        rows.push(CycleRow {
+        rows.push(ThroughputRow {
             clients: *clients,
             picket,
             standing,
@@ -179,7 +180,7 @@ impl LoadArguments {
         }
     }
 
-    fn options<'a>(&'a self, more: &[&'a str]) -> Vec<&'a str> {
+    fn with_extra_options<'a>(&'a self, more: &[&'a str]) -> Vec<&'a str> {
         let mut options = vec![
             "--clients",
             &self.clients,
@@ -210,13 +211,13 @@ fn print_result(what: &str, report: Value) -> Value {
 }
 
 fn measure_failovers(
-    programs: &Programs,
+    programs: &BuiltPrograms,
     folder: &Path,
     options: &CoordinatorOptions,
     etcd: bool,
-    report: &mut Report,
+    report: &mut BenchmarkReport,
 ) -> anyhow::Result<()> {
-    let mut picket = Picket::start(programs, &folder.join("picket"))?;
+    let mut picket = CoordinatorCluster::start(programs, &folder.join("picket"))?;
     for number in 1..=options.kills {
         let ms = picket.measure_failover_ms()?;
         println!("picket, failover {number}: {ms:.0} ms");
@@ -224,7 +225,7 @@ fn measure_failovers(
     }
     drop(picket);
     if etcd {
-        let mut etcd = Etcd::start(programs, &folder.join("etcd"))?;
+        let mut etcd = EtcdCluster::start(programs, &folder.join("etcd"))?;
         for number in 1..=options.kills {
             let ms = etcd.measure_failover_ms()?;
             println!("etcd, failover {number}: {ms:.0} ms");
@@ -235,17 +236,17 @@ fn measure_failovers(
 }
 
 fn measure_held_leases(
-    programs: &Programs,
+    programs: &BuiltPrograms,
     folder: &Path,
     options: &CoordinatorOptions,
-    report: &mut Report,
+    report: &mut BenchmarkReport,
 ) -> anyhow::Result<()> {
-    let picket = Picket::start(programs, &folder.join("picket"))?;
+    let picket = CoordinatorCluster::start(programs, &folder.join("picket"))?;
     let seconds = options.seconds.to_string();
     let load = ["--clients", HELD_LEASES_CLIENT_COUNT, "--seconds", &seconds];
-    let p99 = |picket: &Picket, what: &str| -> anyhow::Result<f64> {
+    let p99 = |picket: &CoordinatorCluster, what: &str| -> anyhow::Result<f64> {
         let rounds = (0..options.rounds).map(|_| {
-            let measured = print_result(what, picket.measure(&load)?);
+            let measured = print_result(what, picket.run_load(&load)?);
             measured["acquire_p99_ms"]
                 .as_f64()
                 .context("no acquire_p99_ms")
@@ -253,7 +254,7 @@ fn measure_held_leases(
         Ok(median(rounds.collect::<anyhow::Result<_>>()?))
     };
     report.p99_empty_ms = Some(p99(&picket, "picket, empty")?);
-    picket.measure(&["--clients", "256", "--fill", &options.leases.to_string()])?;
+    picket.run_load(&["--clients", "256", "--fill", &options.leases.to_string()])?;
     report.leases = Some(options.leases);
     report.p99_full_ms = Some(p99(&picket, "picket, full")?);
     let resident = picket
@@ -271,13 +272,13 @@ fn measure_held_leases(
 }
 
 fn measure_restart(
-    programs: &Programs,
+    programs: &BuiltPrograms,
     folder: &Path,
     options: &CoordinatorOptions,
-    report: &mut Report,
+    report: &mut BenchmarkReport,
 ) -> anyhow::Result<()> {
-    let mut picket = Picket::start(programs, &folder.join("picket"))?;
-    picket.measure(&["--fill-log-mb", &options.log_mb.to_string()])?;
+    let mut picket = CoordinatorCluster::start(programs, &folder.join("picket"))?;
+    picket.run_load(&["--fill-log-mb", &options.log_mb.to_string()])?;
     let (log_mb, seconds) = picket.measure_node_restart()?;
     println!(
         "picket, restart with a log of {log_mb} MB: {seconds:.1} s until it answers a \

@@ -1,7 +1,7 @@
 //! Runs Debian's etcd with its defaults as three processes.
 
-use super::build::Programs;
-use super::group::{Group, empty_folder, free_addresses};
+use super::build::BuiltPrograms;
+use super::group::{ProcessGroup, create_empty_folder, free_addresses};
 use super::measure;
 use crate::packages;
 use anyhow::Context as _;
@@ -11,8 +11,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// An etcd cluster with three members.
-pub struct Etcd {
-    pub group: Group,
+pub struct EtcdCluster {
+    pub group: ProcessGroup,
     program: PathBuf,
     endpoints: String,
 }
@@ -37,13 +37,13 @@ fn etcd_path() -> PathBuf {
     packages::find("etcd").unwrap_or_else(|| "etcd".into())
 }
 
-impl Etcd {
+impl EtcdCluster {
     /// Starts a new, empty cluster and waits until it answers.
     ///
     /// # Errors
     /// Returns an error if the cluster does not become ready.
-    pub fn start(programs: &Programs, folder: &Path) -> anyhow::Result<Self> {
-        let folder = empty_folder(folder)?;
+    pub fn start(programs: &BuiltPrograms, folder: &Path) -> anyhow::Result<Self> {
+        let folder = create_empty_folder(folder)?;
         let (clients, peers) = (free_addresses(3)?, free_addresses(3)?);
         let cluster = peers
             .iter()
@@ -87,17 +87,17 @@ impl Etcd {
                 command
             })
         };
-        let group = Group::start(folder.clone(), (0..3).map(member).collect())?;
+        let group = ProcessGroup::start(folder.clone(), (0..3).map(member).collect())?;
         let mut started = Self {
             group,
             program: programs.etcd_bench.clone(),
             endpoints: clients.join(","),
         };
-        started.wait()?;
+        started.wait_until_ready()?;
         Ok(started)
     }
 
-    fn wait(&mut self) -> anyhow::Result<()> {
+    fn wait_until_ready(&mut self) -> anyhow::Result<()> {
         // A member accepts client connections only once it has joined the cluster.
         let endpoints = self.endpoints.clone();
         self.group.wait_until("every member of etcd listens", || {
@@ -108,7 +108,8 @@ impl Etcd {
         let once =
             self.load_command_factory(&["--clients", "1", "--seconds", "0.2", "--warm-up-s", "0"]);
         self.group.wait_until("etcd is ready", || {
-            measure::json(once()).is_ok_and(|report| report["cycles"].as_u64() > Some(0))
+            measure::run_and_parse_json(once())
+                .is_ok_and(|report| report["cycles"].as_u64() > Some(0))
         })
     }
 
@@ -126,8 +127,8 @@ impl Etcd {
     ///
     /// # Errors
     /// Returns an error if the load fails.
-    pub fn measure(&self, options: &[&str]) -> anyhow::Result<Value> {
-        measure::json(self.load_command_factory(options)())
+    pub fn run_load(&self, options: &[&str]) -> anyhow::Result<Value> {
+        measure::run_and_parse_json(self.load_command_factory(options)())
     }
 
     /// Kills the leader and returns for how many milliseconds no request succeeded.
@@ -142,14 +143,14 @@ impl Etcd {
             .map(u32::to_string)
             .collect::<Vec<_>>()
             .join(",");
-        let report = self.measure(&[
+        let report = self.run_load(&[
             "--run",
             &format!("failover-{pids}"),
             "--kill-leader-of",
             &pids,
         ])?;
         self.group.restart_exited()?;
-        self.wait()?;
+        self.wait_until_ready()?;
         report["failover_ms"].as_f64().context("no failover_ms")
     }
 }

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The processes of one service.
-pub struct Group {
+pub struct ProcessGroup {
     /// The folder for logs and data.
     pub folder: PathBuf,
     /// Creates each process's command; `spawn` adds where the output goes.
@@ -19,7 +19,7 @@ pub struct Group {
     children: Vec<Child>,
 }
 
-impl Group {
+impl ProcessGroup {
     /// Starts one process per command.
     ///
     /// # Errors
@@ -117,7 +117,7 @@ impl Group {
     }
 }
 
-impl Drop for Group {
+impl Drop for ProcessGroup {
     fn drop(&mut self) {
         for child in &mut self.children {
             // Both calls fail only if the process has already ended.
@@ -146,7 +146,7 @@ pub fn free_addresses(count: usize) -> anyhow::Result<Vec<String>> {
 ///
 /// # Errors
 /// Returns an error if the folder cannot be created or emptied.
-pub fn empty_folder(path: &Path) -> anyhow::Result<PathBuf> {
+pub fn create_empty_folder(path: &Path) -> anyhow::Result<PathBuf> {
     if path.exists() {
         std::fs::remove_dir_all(path)
             .with_context(|| format!("{}: cannot be removed", path.display()))?;

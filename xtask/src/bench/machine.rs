@@ -13,7 +13,7 @@ const TIMED_SYNC_COUNT: usize = 200;
 ///
 /// # Errors
 /// Returns an error if the disk cannot be written.
-pub fn describe(folder: &Path) -> anyhow::Result<String> {
+pub fn describe_machine(folder: &Path) -> anyhow::Result<String> {
     let read = |path: &str| std::fs::read_to_string(path).unwrap_or_default();
     let field = |text: &str, name: &str| {
         let line = text.lines().find(|l| l.starts_with(name))?;

@@ -8,7 +8,7 @@ use std::process::Command;
 ///
 /// # Errors
 /// Returns the program's error output if it fails.
-pub fn json(mut command: Command) -> anyhow::Result<Value> {
+pub fn run_and_parse_json(mut command: Command) -> anyhow::Result<Value> {
     let out = command
         .output()
         .with_context(|| format!("{:?} cannot be run", command.get_program()))?;

@@ -1,7 +1,7 @@
 //! Runs the coordinator as it is deployed: three processes with mutual TLS and their logs on disk.
 
-use super::build::Programs;
-use super::group::{Group, empty_folder, free_addresses};
+use super::build::BuiltPrograms;
+use super::group::{ProcessGroup, create_empty_folder, free_addresses};
 use super::measure;
 use anyhow::{Context as _, bail};
 use serde_json::Value;
@@ -13,20 +13,20 @@ use std::time::Instant;
 const BENCH_USER: &str = "bench";
 
 /// A coordinator with three nodes.
-pub struct Picket {
-    pub group: Group,
+pub struct CoordinatorCluster {
+    pub group: ProcessGroup,
     program: PathBuf,
     config: PathBuf,
     addresses: Vec<String>,
 }
 
-impl Picket {
+impl CoordinatorCluster {
     /// Starts a new, empty coordinator and waits until it answers.
     ///
     /// # Errors
     /// Returns an error if the coordinator does not become ready.
-    pub fn start(programs: &Programs, folder: &Path) -> anyhow::Result<Self> {
-        let folder = empty_folder(folder)?;
+    pub fn start(programs: &BuiltPrograms, folder: &Path) -> anyhow::Result<Self> {
+        let folder = create_empty_folder(folder)?;
         let pki = folder.join("pki");
         let (program, config) = (programs.picket.clone(), folder.join("picket.yaml"));
         let made = Command::new(&program)
@@ -66,14 +66,14 @@ impl Picket {
                 command
             })
         };
-        let group = Group::start(folder, (1..=3).map(node).collect())?;
+        let group = ProcessGroup::start(folder, (1..=3).map(node).collect())?;
         let mut started = Self {
             group,
             program,
             config,
             addresses,
         };
-        started.wait()?;
+        started.wait_until_ready()?;
         Ok(started)
     }
 
@@ -81,7 +81,7 @@ impl Picket {
     ///
     /// # Errors
     /// Returns an error if that takes too long.
-    pub fn wait(&mut self) -> anyhow::Result<()> {
+    pub fn wait_until_ready(&mut self) -> anyhow::Result<()> {
         for address in self.addresses.clone() {
             let once = self.load_command_factory(&[
                 "--clients",
@@ -95,7 +95,8 @@ impl Picket {
             ]);
             let what = format!("the coordinator at {address} is ready");
             self.group.wait_until(&what, || {
-                measure::json(once()).is_ok_and(|report| report["cycles"].as_u64() > Some(0))
+                measure::run_and_parse_json(once())
+                    .is_ok_and(|report| report["cycles"].as_u64() > Some(0))
             })?;
         }
         Ok(())
@@ -120,8 +121,8 @@ impl Picket {
     ///
     /// # Errors
     /// Returns an error if the load fails.
-    pub fn measure(&self, options: &[&str]) -> anyhow::Result<Value> {
-        measure::json(self.load_command_factory(options)())
+    pub fn run_load(&self, options: &[&str]) -> anyhow::Result<Value> {
+        measure::run_and_parse_json(self.load_command_factory(options)())
     }
 
     /// Kills the leader and returns for how many milliseconds no request succeeded.
@@ -137,9 +138,9 @@ impl Picket {
             .map(|(pid, id)| format!("{id}={pid}"))
             .collect::<Vec<_>>()
             .join(",");
-        let report = self.measure(&["--kill-leader-of", &pids])?;
+        let report = self.run_load(&["--kill-leader-of", &pids])?;
         self.group.restart_exited()?;
-        self.wait()?;
+        self.wait_until_ready()?;
         report["failover_ms"].as_f64().context("no failover_ms")
     }
 
@@ -160,8 +161,9 @@ impl Picket {
         let read = self.load_command_factory(&["--ping", "--endpoints", &self.addresses[index]]);
         self.group.restart_exited()?;
         let begun = Instant::now();
-        self.group
-            .wait_until("the node is back", || measure::json(read()).is_ok())?;
+        self.group.wait_until("the node is back", || {
+            measure::run_and_parse_json(read()).is_ok()
+        })?;
         Ok((log_mb, begun.elapsed().as_secs_f64()))
     }
 }

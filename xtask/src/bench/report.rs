@@ -8,7 +8,7 @@ use std::fmt::Write as _;
 pub const TABLE_NAME: &str = "cargo xtask bench coordinator";
 
 /// The throughput results of all rounds for one number of clients.
-pub struct CycleRow {
+pub struct ThroughputRow {
     pub clients: usize,
     pub picket: Vec<Value>,
     /// Results for etcd when acquires reuse a lease that was granted in advance.
@@ -19,7 +19,7 @@ pub struct CycleRow {
 
 /// The results of all parts that were measured.
 #[derive(Default)]
-pub struct Report {
+pub struct BenchmarkReport {
     pub machine: String,
     /// Cargo's profile for Picket.
     pub profile: String,
@@ -27,7 +27,7 @@ pub struct Report {
     pub command: String,
     /// etcd's version, if it was measured.
     pub etcd: Option<String>,
-    pub cycles: Vec<CycleRow>,
+    pub cycles: Vec<ThroughputRow>,
     /// Time without service after each kill of the coordinator's leader.
     pub failover_ms: Vec<f64>,
     /// Time without service after each kill of etcd's leader.
@@ -52,12 +52,12 @@ fn total_errors(reports: &[Value]) -> u64 {
     reports.iter().filter_map(|r| r["errors"].as_u64()).sum()
 }
 
-impl Report {
+impl BenchmarkReport {
     /// Formats the results as Markdown.
-    pub fn markdown(&self) -> String {
+    pub fn to_markdown(&self) -> String {
         let mut text = format!("{}\n", self.heading());
         if !self.cycles.is_empty() {
-            text.push_str(&self.cycle_table());
+            text.push_str(&self.throughput_table());
         }
         for line in self.summary_lines() {
             _ = writeln!(text, "- {line}");
@@ -78,7 +78,7 @@ impl Report {
         )
     }
 
-    fn cycle_table(&self) -> String {
+    fn throughput_table(&self) -> String {
         let mut text = String::from(
             "| clients | picket, cycles/s | etcd, standing lease | picket is | etcd, fresh leases \
              | picket is | picket, acquire p50 / p99 ms | etcd, acquire p50 / p99 ms | errors \
@@ -172,7 +172,7 @@ mod tests {
 
     #[test]
     fn row_shows_medians_ratios_and_errors() {
-        let row = CycleRow {
+        let row = ThroughputRow {
             clients: 16,
             picket: vec![
                 sample_report(900.0, 0),
@@ -186,27 +186,27 @@ mod tests {
             ],
             fresh: Vec::new(),
         };
-        let report = Report {
+        let report = BenchmarkReport {
             cycles: vec![row],
-            ..Report::default()
+            ..BenchmarkReport::default()
         };
         assert!(
             report
-                .markdown()
+                .to_markdown()
                 .contains("| 16 | 1000 | 250 | 4.0x | - | - | 1.00 / 2.00 | 1.00 / 2.00 | 3 |"),
             "{}",
-            report.markdown()
+            report.to_markdown()
         );
     }
 
     #[test]
     fn lists_failover_and_restart() {
-        let report = Report {
+        let report = BenchmarkReport {
             failover_ms: vec![3.0, 1.0, 2.0],
             restart: Some((1024, 1.44)),
-            ..Report::default()
+            ..BenchmarkReport::default()
         };
-        let text = report.markdown();
+        let text = report.to_markdown();
         assert!(
             text.contains("picket median 2 ms of 3 (1 to 3)\n") && text.contains("1024 MB: 1.4 s"),
             "{text}"

@@ -8,7 +8,7 @@ use crate::bench::{build, machine};
 use crate::{document, model};
 use anyhow::{Context as _, bail};
 use clap::Args;
-use sections::{EvalInputs, Section, sections};
+use sections::{EvalInputs, EvalSection, all_sections};
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Instant;
@@ -44,9 +44,9 @@ pub struct EvalOptions {
 /// finished before it are already written.
 pub fn run(options: &EvalOptions) -> anyhow::Result<()> {
     let wanted = select_sections(options)?;
-    let programs = build::build(&options.profile)?;
+    let programs = build::build_programs(&options.profile)?;
     let model = model::ensure(&programs.picket)?;
-    let on = machine::describe(&programs.target)?;
+    let on = machine::describe_machine(&programs.target)?;
     for section in wanted {
         println!("{}", section.name);
         let mut rows = Vec::new();
@@ -74,7 +74,7 @@ pub fn run(options: &EvalOptions) -> anyhow::Result<()> {
                 took: begun.elapsed(),
             });
         }
-        let text = table::markdown(
+        let text = table::section_markdown(
             &section,
             &rows,
             &on,
@@ -109,13 +109,13 @@ fn describe_git_revision() -> String {
     }
 }
 
-fn select_sections(options: &EvalOptions) -> anyhow::Result<Vec<Section>> {
+fn select_sections(options: &EvalOptions) -> anyhow::Result<Vec<EvalSection>> {
     let inputs = EvalInputs {
         data: options.data.as_deref(),
         seeds: options.seeds,
         from: options.from,
     };
-    let all = sections(&inputs);
+    let all = all_sections(&inputs);
     if let Some(unknown) = options
         .only
         .iter()
@@ -179,7 +179,7 @@ mod tests {
             "/../docs/evaluation.md"
         ))
         .unwrap();
-        for section in sections(&EvalInputs {
+        for section in all_sections(&EvalInputs {
             data: None,
             seeds: 1,
             from: 1,

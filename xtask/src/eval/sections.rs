@@ -10,7 +10,7 @@ pub struct EvalInputs<'a> {
 }
 
 /// One evaluation, which produces one table of results.
-pub struct Section {
+pub struct EvalSection {
     /// The name that selects the section with `--only` and marks its table in the Markdown file.
     pub name: &'static str,
     /// Path of the data set that the section needs. The section is skipped if it is missing.
@@ -55,7 +55,7 @@ fn row_command(label: &str, arguments: &[&str]) -> RowCommand {
 }
 
 /// Returns all sections in the order in which their tables appear in the documentation.
-pub fn sections(inputs: &EvalInputs<'_>) -> Vec<Section> {
+pub fn all_sections(inputs: &EvalInputs<'_>) -> Vec<EvalSection> {
     vec![
         nab_section(inputs),
         petshop_section(inputs),
@@ -76,9 +76,9 @@ fn dataset_path(inputs: &EvalInputs<'_>, name: &str) -> PathBuf {
         .map_or_else(|| Path::new("DIR").join(name), |data| data.join(name))
 }
 
-fn nab_section(inputs: &EvalInputs<'_>) -> Section {
+fn nab_section(inputs: &EvalInputs<'_>) -> EvalSection {
     let data = dataset_path(inputs, "nab");
-    Section {
+    EvalSection {
         name: "nab",
         runs: vec![row_command(
             "picket",
@@ -117,9 +117,9 @@ fn root_cause_columns() -> Vec<Column> {
     ]
 }
 
-fn petshop_section(inputs: &EvalInputs<'_>) -> Section {
+fn petshop_section(inputs: &EvalInputs<'_>) -> EvalSection {
     let data = dataset_path(inputs, "petshop");
-    Section {
+    EvalSection {
         name: "petshop",
         runs: vec![row_command(
             "PetShop",
@@ -130,7 +130,7 @@ fn petshop_section(inputs: &EvalInputs<'_>) -> Section {
     }
 }
 
-fn nezha_section(inputs: &EvalInputs<'_>) -> Section {
+fn nezha_section(inputs: &EvalInputs<'_>) -> EvalSection {
     let data = dataset_path(inputs, "nezha");
     let day = |label, day| {
         row_command(
@@ -145,7 +145,7 @@ fn nezha_section(inputs: &EvalInputs<'_>) -> Section {
             ],
         )
     };
-    Section {
+    EvalSection {
         name: "nezha",
         runs: vec![
             day("Online Boutique", "2022-08-22"),
@@ -156,9 +156,9 @@ fn nezha_section(inputs: &EvalInputs<'_>) -> Section {
     }
 }
 
-fn itbench_section(inputs: &EvalInputs<'_>) -> Section {
+fn itbench_section(inputs: &EvalInputs<'_>) -> EvalSection {
     let data = dataset_path(inputs, "itbench");
-    Section {
+    EvalSection {
         name: "itbench",
         runs: vec![row_command(
             "picket",
@@ -185,7 +185,7 @@ fn itbench_section(inputs: &EvalInputs<'_>) -> Section {
     }
 }
 
-fn runbook_retrieval_section(inputs: &EvalInputs<'_>) -> Section {
+fn runbook_retrieval_section(inputs: &EvalInputs<'_>) -> EvalSection {
     let data = dataset_path(inputs, "runbooks");
     let file = |name: &str| data.join(name).to_string_lossy().into_owned();
     let (documents, queries) = (file("documents.jsonl.xz"), file("queries-dev.jsonl"));
@@ -197,7 +197,7 @@ fn runbook_retrieval_section(inputs: &EvalInputs<'_>) -> Section {
         "--queries",
         &queries,
     ];
-    Section {
+    EvalSection {
         name: "retrieval",
         runs: vec![
             row_command("normal", &arguments),
@@ -248,11 +248,11 @@ fn scenario_columns() -> Vec<Column> {
     ]
 }
 
-fn scenarios_section(inputs: &EvalInputs<'_>) -> Section {
+fn scenarios_section(inputs: &EvalInputs<'_>) -> EvalSection {
     let (seeds, from) = (inputs.seeds.to_string(), inputs.from.to_string());
     let arguments = ["eval", "scenarios", "--seeds", &seeds, "--from", &from];
     let with = |label, more: &[&str]| row_command(label, &[&arguments[..], more].concat());
-    Section {
+    EvalSection {
         name: "scenarios",
         needs: None,
         runs: vec![
@@ -276,7 +276,7 @@ fn scenarios_section(inputs: &EvalInputs<'_>) -> Section {
     }
 }
 
-fn emitter_settings_section(inputs: &EvalInputs<'_>) -> Section {
+fn emitter_settings_section(inputs: &EvalInputs<'_>) -> EvalSection {
     let (seeds, from) = (inputs.seeds.to_string(), inputs.from.to_string());
     let row = |label, name| {
         row_command(
@@ -293,7 +293,7 @@ fn emitter_settings_section(inputs: &EvalInputs<'_>) -> Section {
             ],
         )
     };
-    Section {
+    EvalSection {
         name: "emitters",
         needs: None,
         runs: vec![
@@ -333,11 +333,11 @@ fn emitter_settings_section(inputs: &EvalInputs<'_>) -> Section {
     }
 }
 
-fn fault_free_day_section(inputs: &EvalInputs<'_>) -> Section {
+fn fault_free_day_section(inputs: &EvalInputs<'_>) -> EvalSection {
     let from = inputs.from.to_string();
     let arguments = ["eval", "scenarios", "--scenario", "quiet", "--from", &from];
     let day = |label, more: &[&str]| row_command(label, &[&arguments[..], more].concat());
-    Section {
+    EvalSection {
         name: "quiet",
         needs: None,
         runs: vec![

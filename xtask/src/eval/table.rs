@@ -1,6 +1,6 @@
 //! Formats a section's table.
 
-use super::sections::{CellFormat, Column, Section};
+use super::sections::{CellFormat, Column, EvalSection};
 use serde_json::Value;
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -14,8 +14,8 @@ pub struct Row {
 }
 
 /// Formats a section's results as Markdown: the commands, the machine and the table.
-pub fn markdown(
-    section: &Section,
+pub fn section_markdown(
+    section: &EvalSection,
     rows: &[Row],
     machine: &str,
     profile: &str,
@@ -58,7 +58,7 @@ pub fn markdown(
 }
 
 /// Replaces the path of the data folder with `DIR`, to keep local paths out of the documentation.
-fn redact_data_path(arguments: &[String], section: &Section) -> String {
+fn redact_data_path(arguments: &[String], section: &EvalSection) -> String {
     let folder = section
         .needs
         .as_ref()
@@ -112,7 +112,7 @@ mod tests {
 
     #[test]
     fn formats_columns_and_missing_values() {
-        let section = Section {
+        let section = EvalSection {
             name: "x",
             needs: Some("/somewhere/sets/nab".into()),
             runs: vec![RowCommand {
@@ -148,7 +148,7 @@ mod tests {
             report,
             took: Duration::from_secs(7),
         }];
-        let text = markdown(&section, &rows, "machine", "release", "abc");
+        let text = section_markdown(&section, &rows, "machine", "release", "abc");
         assert!(
             text.contains("| one | 0.13 | 3 of 4 | 3 | 9 | - | 7 s |"),
             "{text}"

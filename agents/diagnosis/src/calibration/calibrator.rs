@@ -15,7 +15,7 @@ pub const SAMPLES_PER_OUTCOME_MIN: usize = 5;
 /// How a calibrator was fitted.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Method {
+pub enum CalibrationMethod {
     /// Nothing was judged yet, so confidences are not changed.
     Identity,
     /// All log-odds are shifted by the same amount, with a prior that limits the shift.
@@ -31,7 +31,7 @@ pub struct InvalidSnapshot(&'static str);
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "method", rename_all = "snake_case", deny_unknown_fields)]
-enum Map {
+enum FittedFunction {
     Identity,
     Shift { shift: f64 },
     Platt { slope: f64, offset: f64 },
@@ -41,7 +41,7 @@ enum Map {
 /// The serialised form of a [`Calibrator`]: the fitted function and a summary of its input data.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct Snapshot {
-    map: Map,
+    map: FittedFunction,
     judged: usize,
     lowest: f64,
     highest: f64,
@@ -60,7 +60,7 @@ pub struct Calibrator(Snapshot);
 impl Default for Calibrator {
     fn default() -> Self {
         Self(Snapshot {
-            map: Map::Identity,
+            map: FittedFunction::Identity,
             judged: 0,
             lowest: 0.0,
             highest: 1.0,
@@ -76,21 +76,23 @@ impl Calibrator {
         let rarer = right.min(judged.len() - right);
         let map = match judged.len() {
             0 => return Self::default(),
-            n if n < PLATT_SAMPLES_MIN || rarer < SAMPLES_PER_OUTCOME_MIN => Map::Shift {
-                shift: shift::fit(judged),
-            },
+            n if n < PLATT_SAMPLES_MIN || rarer < SAMPLES_PER_OUTCOME_MIN => {
+                FittedFunction::Shift {
+                    shift: shift::fit(judged),
+                }
+            }
             n if n < ISOTONIC_SAMPLES_MIN => {
                 let PlattCurve { slope, offset } = platt::fit(judged);
-                Map::Platt { slope, offset }
+                FittedFunction::Platt { slope, offset }
             }
-            _ => Map::Isotonic {
+            _ => FittedFunction::Isotonic {
                 corners: isotonic::fit(judged),
             },
         };
         let bound = |pick: fn(f64, f64) -> f64, start: f64| {
             judged
                 .iter()
-                .map(JudgedConfidence::stated)
+                .map(JudgedConfidence::clamped_confidence)
                 .fold(start, pick)
         };
         Self(Snapshot {
@@ -125,30 +127,30 @@ impl Calibrator {
 
     fn apply_fitted_map(&self, stated: f64) -> f64 {
         match &self.0.map {
-            Map::Identity => stated,
-            Map::Shift { shift } => shift::apply(*shift, stated),
-            Map::Platt { slope, offset } => PlattCurve {
+            FittedFunction::Identity => stated,
+            FittedFunction::Shift { shift } => shift::apply(*shift, stated),
+            FittedFunction::Platt { slope, offset } => PlattCurve {
                 slope: *slope,
                 offset: *offset,
             }
             .apply(stated),
-            Map::Isotonic { corners } => isotonic::apply(corners, stated),
+            FittedFunction::Isotonic { corners } => isotonic::apply(corners, stated),
         }
     }
 
     #[must_use]
-    pub const fn method(&self) -> Method {
+    pub const fn method(&self) -> CalibrationMethod {
         match self.0.map {
-            Map::Identity => Method::Identity,
-            Map::Shift { .. } => Method::Shift,
-            Map::Platt { .. } => Method::Platt,
-            Map::Isotonic { .. } => Method::Isotonic,
+            FittedFunction::Identity => CalibrationMethod::Identity,
+            FittedFunction::Shift { .. } => CalibrationMethod::Shift,
+            FittedFunction::Platt { .. } => CalibrationMethod::Platt,
+            FittedFunction::Isotonic { .. } => CalibrationMethod::Isotonic,
         }
     }
 
     /// Returns the number of judged incidents that the calibrator was fitted to.
     #[must_use]
-    pub const fn judged(&self) -> usize {
+    pub const fn judged_count(&self) -> usize {
         self.0.judged
     }
 }
@@ -172,12 +174,12 @@ impl TryFrom<Snapshot> for Calibrator {
             ));
         }
         let sound = match &snapshot.map {
-            Map::Identity => true,
-            Map::Shift { shift } => shift.is_finite(),
-            Map::Platt { slope, offset } => {
+            FittedFunction::Identity => true,
+            FittedFunction::Shift { shift } => shift.is_finite(),
+            FittedFunction::Platt { slope, offset } => {
                 slope.is_finite() && *slope >= 0.0 && offset.is_finite()
             }
-            Map::Isotonic { corners } => {
+            FittedFunction::Isotonic { corners } => {
                 !corners.is_empty()
                     && corners.iter().all(|(x, y)| ratio(*x) && ratio(*y))
                     && corners

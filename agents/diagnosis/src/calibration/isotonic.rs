@@ -38,7 +38,7 @@ pub(super) fn fit(judged: &[JudgedConfidence]) -> Vec<(f64, f64)> {
     let (hit, miss) = smoothed_targets(right, judged.len() - right);
     let mut points: Vec<_> = judged
         .iter()
-        .map(|j| (j.stated(), if j.right { hit } else { miss }))
+        .map(|j| (j.clamped_confidence(), if j.right { hit } else { miss }))
         .collect();
     points.sort_by(|a, b| a.0.total_cmp(&b.0));
     // Equal confidences become one value with a higher weight.

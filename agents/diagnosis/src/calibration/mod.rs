@@ -15,7 +15,7 @@ mod platt;
 mod shift;
 
 pub use calibrator::{
-    Calibrator, ISOTONIC_SAMPLES_MIN, InvalidSnapshot, Method, PLATT_SAMPLES_MIN,
+    CalibrationMethod, Calibrator, ISOTONIC_SAMPLES_MIN, InvalidSnapshot, PLATT_SAMPLES_MIN,
     SAMPLES_PER_OUTCOME_MIN,
 };
 pub use cross_fit::cross_fit;

@@ -96,7 +96,7 @@ impl PlattFitter {
         ))
     }
 
-    fn solve(&self, start: PlattCurve) -> PlattCurve {
+    fn minimise_loss(&self, start: PlattCurve) -> PlattCurve {
         let mut curve = start;
         let mut loss = self.loss(curve);
         for _ in 0..NEWTON_STEPS_MAX {
@@ -128,14 +128,19 @@ pub(super) fn fit(judged: &[JudgedConfidence]) -> PlattCurve {
     let (hit, miss) = smoothed_targets(right, judged.len() - right);
     let points: Vec<_> = judged
         .iter()
-        .map(|j| (log_odds(j.stated()), if j.right { hit } else { miss }))
+        .map(|j| {
+            (
+                log_odds(j.clamped_confidence()),
+                if j.right { hit } else { miss },
+            )
+        })
         .collect();
     let mean = points.iter().map(|(_, target)| target).sum::<f64>() / points.len().max(1) as f64;
     let flat = PlattCurve {
         slope: 0.0,
         offset: log_odds(mean),
     };
-    let curve = PlattFitter { points }.solve(flat);
+    let curve = PlattFitter { points }.minimise_loss(flat);
     if curve.slope > 0.0 && curve.offset.is_finite() && curve.slope.is_finite() {
         curve
     } else {

@@ -16,7 +16,7 @@ pub(super) fn fit(judged: &[JudgedConfidence]) -> f64 {
     let slope = |shift: f64| {
         let pull: f64 = judged
             .iter()
-            .map(|j| j.truth() - apply(shift, j.stated()))
+            .map(|j| j.outcome_as_number() - apply(shift, j.clamped_confidence()))
             .sum();
         pull - precision * shift
     };

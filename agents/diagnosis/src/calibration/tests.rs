@@ -76,16 +76,19 @@ fn every_method_corrects_overconfidence() {
     );
     assert!(before.0 > 0.18, "{before:?}");
     for (n, method, most) in [
-        (25, Method::Shift, 0.14),
-        (300, Method::Platt, 0.05),
-        (5_000, Method::Isotonic, 0.025),
+        (25, CalibrationMethod::Shift, 0.14),
+        (300, CalibrationMethod::Platt, 0.05),
+        (5_000, CalibrationMethod::Isotonic, 0.025),
     ] {
         let calibrator = Calibrator::fit(&SeededRng(n as u64).simulate_judgements(
             n,
             0.5,
             accuracy_if_overconfident,
         ));
-        assert_eq!((calibrator.method(), calibrator.judged()), (method, n));
+        assert_eq!(
+            (calibrator.method(), calibrator.judged_count()),
+            (method, n)
+        );
         let after = calibrate_all(&calibrator, &fresh);
         let after = (
             expected_calibration_error(&after).unwrap(),
@@ -146,13 +149,15 @@ fn correction_grows_with_sample_size() {
     // The reasoner is right as often as it states, so nothing is corrected.
     let honest = Calibrator::fit(&judgements_with_counts(0.9, 18, 2));
     assert!(
-        (honest.apply(0.9) - 0.9).abs() < 1e-9 && honest.method() == Method::Shift,
+        (honest.apply(0.9) - 0.9).abs() < 1e-9 && honest.method() == CalibrationMethod::Shift,
         "{honest:?}"
     );
     // A thousand right answers and no wrong one give neither a curve nor certainty.
     let lucky = Calibrator::fit(&judgements_with_counts(0.9, 1_000, 0));
     assert!(
-        lucky.method() == Method::Shift && lucky.apply(0.9) > 0.97 && lucky.apply(0.9) < 1.0,
+        lucky.method() == CalibrationMethod::Shift
+            && lucky.apply(0.9) > 0.97
+            && lucky.apply(0.9) < 1.0,
         "{lucky:?}"
     );
 }
@@ -228,7 +233,7 @@ fn curve_is_flat_if_higher_confidence_is_less_accurate() {
     let points = SeededRng(5).simulate_judgements(400, 0.5, |stated| 1.5 - stated);
     let calibrator = Calibrator::fit(&points);
     let share = points.iter().filter(|j| j.right).count() as f64 / 400.0;
-    assert_eq!(calibrator.method(), Method::Platt);
+    assert_eq!(calibrator.method(), CalibrationMethod::Platt);
     let lowest = points.iter().map(|j| j.confidence).fold(1.0, f64::min);
     for stated in [lowest, 0.8, 0.99] {
         assert!(

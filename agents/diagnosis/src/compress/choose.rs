@@ -2,7 +2,7 @@
 
 use super::unit::{TextUnit, UnitKind, split_into_units};
 use crate::bm25::Bm25;
-use crate::literal::{is_identifier, is_number, words};
+use crate::literal::{is_identifier, is_number, split_words};
 use std::collections::BTreeSet;
 
 // The weights below are relative to the relevance of the best match, which is 1.
@@ -122,7 +122,7 @@ fn literal_bonus(kind: UnitKind, text: &str) -> f64 {
     if kind == UnitKind::Code || text.contains('`') || text.starts_with("$ ") {
         COMMAND_BONUS
     } else if kind != UnitKind::Heading
-        && words(text).any(|word| is_number(word) || is_identifier(word))
+        && split_words(text).any(|word| is_number(word) || is_identifier(word))
     {
         LITERAL_BONUS
     } else {

@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 /// The result of shortening texts.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Compressed {
+pub struct CompressedTexts {
     /// The shortened texts, in the order of the input; empty if nothing of a text was kept.
     pub texts: Vec<String>,
     pub tokens_before: usize,
@@ -25,10 +25,10 @@ pub struct Compressed {
     pub tokens_after: usize,
 }
 
-impl Compressed {
+impl CompressedTexts {
     /// Returns the share of tokens that is left, 0 to 1; 1 if there were none.
     #[must_use]
-    pub fn ratio(&self) -> f64 {
+    pub fn remaining_token_share(&self) -> f64 {
         if self.tokens_before == 0 {
             1.0
         } else {
@@ -46,7 +46,7 @@ pub fn compress(
     texts: &[&str],
     target_tokens: usize,
     count: &dyn Fn(&str) -> usize,
-) -> Compressed {
+) -> CompressedTexts {
     let tokens = |text: &str| if text.is_empty() { 0 } else { count(text) };
     let tokens_before = texts.iter().map(|text| tokens(text)).sum();
     let texts: Vec<String> = if tokens_before <= target_tokens {
@@ -54,7 +54,7 @@ pub fn compress(
     } else {
         choose::choose_units_within_budget(query, texts, target_tokens, &tokens)
     };
-    Compressed {
+    CompressedTexts {
         tokens_after: texts.iter().map(|text| tokens(text)).sum(),
         tokens_before,
         texts,
@@ -71,7 +71,7 @@ pub fn compress_passages(
 ) -> f64 {
     let texts: Vec<_> = passages.iter().map(|p| p.text.as_str()).collect();
     let compressed = compress(query, &texts, target_tokens, count);
-    let ratio = compressed.ratio();
+    let ratio = compressed.remaining_token_share();
     for (passage, text) in passages.iter_mut().zip(compressed.texts) {
         passage.text = text;
     }
@@ -105,7 +105,7 @@ impl std::fmt::Debug for Compressor {
 /// Returns a startup message if the `context_compression` setting does not do what its name
 /// suggests.
 #[must_use]
-pub const fn note(chosen: Compression) -> Option<&'static str> {
+pub const fn startup_note(chosen: Compression) -> Option<&'static str> {
     match chosen {
         Compression::Llmlingua => Some(
             "context_compression: llmlingua selects picket's own extractive compression (whole \
@@ -118,7 +118,7 @@ pub const fn note(chosen: Compression) -> Option<&'static str> {
 /// Estimates the number of tokens without a tokenizer: one for every four letters of a word
 /// (rounded up) and one for each punctuation mark.
 #[must_use]
-pub fn rough_tokens(text: &str) -> usize {
+pub fn estimate_token_count(text: &str) -> usize {
     let of_run = |run: &str| run.chars().count().div_ceil(4);
     let words: usize = text.split(|c: char| !c.is_alphanumeric()).map(of_run).sum();
     words

@@ -1,6 +1,6 @@
 use super::unit::{UnitKind, split_into_units};
 use super::*;
-use crate::literal::{is_number, words};
+use crate::literal::{is_number, split_words};
 use proptest::prelude::*;
 
 const RUNBOOK: &str = "# Volume fills up
@@ -89,12 +89,15 @@ fn splits_markdown_into_units() {
 
 #[test]
 fn keeps_text_that_fits() {
-    let whole = compress("volume", &[RUNBOOK, ""], 10_000, &rough_tokens);
+    let whole = compress("volume", &[RUNBOOK, ""], 10_000, &estimate_token_count);
     assert_eq!(
         (whole.texts, whole.tokens_after),
         (vec![RUNBOOK.to_owned(), String::new()], whole.tokens_before)
     );
-    assert!((compress("q", &[], 5, &rough_tokens).ratio() - 1.0).abs() < f64::EPSILON);
+    assert!(
+        (compress("q", &[], 5, &estimate_token_count).remaining_token_share() - 1.0).abs()
+            < f64::EPSILON
+    );
 }
 
 #[test]
@@ -103,10 +106,13 @@ fn keeps_relevant_sentences_and_commands() {
         "which claim of the volume is it",
         &[RUNBOOK],
         85,
-        &rough_tokens,
+        &estimate_token_count,
     );
     let text = &asked.texts[0];
-    assert!(asked.tokens_after <= 85 && asked.ratio() < 0.6, "{asked:?}");
+    assert!(
+        asked.tokens_after <= 85 && asked.remaining_token_share() < 0.6,
+        "{asked:?}"
+    );
     assert!(
         text.contains(
             "See which claim it is:\n\n```shell\n$ kubectl get pvc -n shop\n\n$ kubectl exec"
@@ -119,7 +125,7 @@ fn keeps_relevant_sentences_and_commands() {
             && !text.contains("welcome"),
         "{text}"
     );
-    let asked = compress("how to grow a claim", &[RUNBOOK], 30, &rough_tokens);
+    let asked = compress("how to grow a claim", &[RUNBOOK], 30, &estimate_token_count);
     assert!(
         asked.texts[0].contains("2. Grow the claim with `kubectl patch pvc data-db-0` to 20Gi."),
         "{asked:?}"
@@ -129,7 +135,7 @@ fn keeps_relevant_sentences_and_commands() {
 #[test]
 fn a_code_block_that_does_not_fit_is_left_out_whole() {
     for budget in 0..60 {
-        let kept = compress("kubectl get pvc", &[RUNBOOK], budget, &rough_tokens);
+        let kept = compress("kubectl get pvc", &[RUNBOOK], budget, &estimate_token_count);
         assert!(kept.tokens_after <= budget);
         assert_eq!(
             kept.texts[0].contains("kubectl get pvc"),
@@ -142,7 +148,7 @@ fn a_code_block_that_does_not_fit_is_left_out_whole() {
 #[test]
 fn shared_budget_prefers_higher_rank() {
     let text = "The queue is long. Nobody reads it.";
-    let kept = compress("queue", &[text, text, text], 6, &rough_tokens);
+    let kept = compress("queue", &[text, text, text], 6, &estimate_token_count);
     assert_eq!(kept.texts, ["The queue is long.", "", ""]);
 }
 
@@ -160,11 +166,11 @@ fn changes_only_passage_text() {
     let mut passages = [passage.clone()];
     let ratio = Compressor {
         target_tokens: 40,
-        count: Arc::new(rough_tokens),
+        count: Arc::new(estimate_token_count),
     }
     .shorten("snapshots", &mut passages);
     assert!(
-        ratio > 0.0 && ratio < 0.4 && rough_tokens(&passages[0].text) <= 40,
+        ratio > 0.0 && ratio < 0.4 && estimate_token_count(&passages[0].text) <= 40,
         "{ratio}"
     );
     assert_eq!(
@@ -178,16 +184,23 @@ fn changes_only_passage_text() {
 
 #[test]
 fn llmlingua_setting_prints_note() {
-    assert!(note(Compression::Llmlingua).unwrap().contains("not used"));
+    assert!(
+        startup_note(Compression::Llmlingua)
+            .unwrap()
+            .contains("not used")
+    );
     assert_eq!(
-        (note(Compression::None), note(Compression::Extractive)),
+        (
+            startup_note(Compression::None),
+            startup_note(Compression::Extractive)
+        ),
         (None, None)
     );
 }
 
 /// A tokenizer that adds two tokens to each text, so that its counts are not additive.
 fn tokens_with_overhead(text: &str) -> usize {
-    rough_tokens(text) + 2
+    estimate_token_count(text) + 2
 }
 
 fn arbitrary_markdown() -> impl Strategy<Value = String> {
@@ -210,9 +223,9 @@ proptest! {
         budget in 0..120_usize,
     ) {
         let texts: Vec<&str> = texts.iter().map(String::as_str).collect();
-        for count in [rough_tokens, tokens_with_overhead] {
+        for count in [estimate_token_count, tokens_with_overhead] {
             let kept = compress(&query, &texts, budget, &count);
-            prop_assert!(kept.tokens_after <= budget && kept.ratio() <= 1.0);
+            prop_assert!(kept.tokens_after <= budget && kept.remaining_token_share() <= 1.0);
             prop_assert_eq!(&compress(&query, &texts, budget, &count), &kept);
             prop_assert_eq!(kept.texts.len(), texts.len());
             for (kept, whole) in kept.texts.iter().zip(&texts) {
@@ -220,8 +233,8 @@ proptest! {
                 // including numbers and commands.
                 let mut left = whole.chars().filter(|c| !c.is_whitespace());
                 prop_assert!(kept.chars().filter(|c| !c.is_whitespace()).all(|c| left.any(|l| l == c)), "{:?} of {:?}", kept, whole);
-                let numbers: Vec<_> = words(whole).filter(|w| is_number(w)).collect();
-                prop_assert!(words(kept).filter(|w| is_number(w)).all(|n| numbers.contains(&n)), "{:?} of {:?}", kept, whole);
+                let numbers: Vec<_> = split_words(whole).filter(|w| is_number(w)).collect();
+                prop_assert!(split_words(kept).filter(|w| is_number(w)).all(|n| numbers.contains(&n)), "{:?} of {:?}", kept, whole);
             }
         }
     }

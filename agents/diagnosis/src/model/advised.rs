@@ -4,24 +4,24 @@
 use super::answer::parse_answer;
 use super::combine::apply_model_opinions;
 use super::consultation::{
-    Consultation, DiagnosedCause, ModelCallState, ModelCost, compare_with_diagnosis,
+    DiagnosedCause, ModelCallState, ModelConsultation, ModelCost, compare_with_diagnosis,
     diagnosed_cause,
 };
 use super::judge::check_answer;
-use super::prices::Price;
+use super::prices::ModelPrice;
 use super::prompt::build_model_request;
-use super::question::Question;
+use super::question::ModelQuestion;
 use super::spend::{SpendTracker, SpendingLimits};
 use crate::compress::Compressor;
-use crate::engine::{Analysis, EvidenceEngine, knowledge_base_query};
+use crate::engine::{EvidenceEngine, IncidentAnalysis, knowledge_base_query};
 use crate::reason::ScoredCause;
-use crate::remedy::remedy_of;
+use crate::remedy::choose_remedy;
 use picket_core::action::Digest;
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
 use picket_core::ids::IncidentId;
 use picket_core::incident::Incident;
 use picket_core::knowledge::Passage;
-use picket_core::opinion::{ModelReply, Opinion, Stance, Unusable};
+use picket_core::opinion::{ModelAgreement, ModelOpinion, ModelReply, UnusableReason};
 use picket_core::ports::{DiagnosisContext, DiagnosticEngine, ModelClient, PortResult};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
@@ -44,7 +44,7 @@ const BACKOFF_MS: i64 = 60_000;
 pub struct ModelPanel<M> {
     /// The models with their prices: the main model and the one for a second opinion. They do not
     /// see each other's answers.
-    pub models: Vec<(M, Price)>,
+    pub models: Vec<(M, ModelPrice)>,
     /// Maximum number of tokens of one answer.
     pub output_tokens_max: u32,
     /// Spending limits.
@@ -59,7 +59,7 @@ pub struct ModelPanel<M> {
 
 struct PanelState {
     spend: SpendTracker,
-    consultations: BTreeMap<IncidentId, Consultation>,
+    consultations: BTreeMap<IncidentId, ModelConsultation>,
     /// For each model: the number of its server's failures in a row, and the time of the last one.
     failures: Vec<(u32, Timestamp)>,
 }
@@ -104,11 +104,11 @@ impl<M: ModelClient> AdvisedEngine<M> {
     /// Starts calls to the models if there is something new to ask.
     fn ask_models_if_needed(
         &self,
-        analysis: &Analysis,
+        analysis: &IncidentAnalysis,
         context: &DiagnosisContext,
     ) -> PortResult<()> {
         let (incident, subject) = (&analysis.fresh, diagnosed_cause(&analysis.diagnosis));
-        let over = |c: &Consultation| {
+        let over = |c: &ModelConsultation| {
             c.is_running() || c.rounds >= QUESTIONS_PER_INCIDENT_MAX || c.applies_to(&subject)
         };
         if self
@@ -121,7 +121,8 @@ impl<M: ModelClient> AdvisedEngine<M> {
         }
         // The search may take long, so it runs without the lock.
         let passages = self.passages_for_top_candidates(incident, &analysis.weighed, context)?;
-        let mut question = Question::about(incident, context, &analysis.weighed, passages);
+        let mut question =
+            ModelQuestion::for_incident(incident, context, &analysis.weighed, passages);
         if let Some(compressor) = &self.panel.compressor {
             let asked: Vec<_> = analysis
                 .weighed
@@ -145,7 +146,7 @@ impl<M: ModelClient> AdvisedEngine<M> {
                 self.start_call(&mut state, place, incident, &question, rounds, context.now)
             })
             .collect();
-        let consultation = Consultation {
+        let consultation = ModelConsultation {
             subject,
             question,
             calls,
@@ -175,7 +176,7 @@ impl<M: ModelClient> AdvisedEngine<M> {
     ) -> PortResult<Vec<Passage>> {
         let mut found = Vec::new();
         for one in weighed.iter().take(CANDIDATES_WITH_PASSAGES) {
-            let action = remedy_of(one, incident, context);
+            let action = choose_remedy(one, incident, context);
             let passages = self
                 .evidence
                 .search_passages(incident, one, action.as_ref())?;
@@ -195,7 +196,7 @@ impl<M: ModelClient> AdvisedEngine<M> {
         state: &mut PanelState,
         place: usize,
         incident: &Incident,
-        question: &Question,
+        question: &ModelQuestion,
         round: u32,
         now: Timestamp,
     ) -> ModelCallState {
@@ -205,12 +206,12 @@ impl<M: ModelClient> AdvisedEngine<M> {
             let why = format!(
                 "its server failed {failures} times in a row and is left alone for a minute"
             );
-            return ModelCallState::Finished(Err(Unusable::Unavailable { why }));
+            return ModelCallState::Finished(Err(UnusableReason::Unavailable { why }));
         }
         let request = build_model_request(question, self.panel.output_tokens_max);
         match state.spend.reserve(
             &incident.id,
-            price.micro_usd(price.max_usage(&request)),
+            price.cost_micro_usd(price.max_usage(&request)),
             now,
         ) {
             Err(why) => ModelCallState::Finished(Err(why)),
@@ -254,13 +255,15 @@ impl<M: ModelClient> AdvisedEngine<M> {
                 continue;
             };
             let mut state = self.lock_state();
-            let cost = usage.map(|u| price.micro_usd(u));
+            let cost = usage.map(|u| price.cost_micro_usd(u));
             if let Some(micro_usd) = cost {
                 state.spend.record_actual_cost(reservation, micro_usd);
             }
             let failed = matches!(
                 text,
-                Err(Unusable::TimedOut | Unusable::Unavailable { .. } | Unusable::RateLimited)
+                Err(UnusableReason::TimedOut
+                    | UnusableReason::Unavailable { .. }
+                    | UnusableReason::RateLimited)
             );
             state.failures[place] = if failed {
                 (state.failures[place].0 + 1, now)
@@ -274,7 +277,7 @@ impl<M: ModelClient> AdvisedEngine<M> {
             if matches!(&consultation.calls[place], ModelCallState::Running { key: running, .. } if *running == key)
             {
                 let bill = &mut consultation.bills[place];
-                bill.tokens += usage.map_or(0, picket_core::opinion::Usage::tokens);
+                bill.tokens += usage.map_or(0, picket_core::opinion::TokenUsage::tokens);
                 bill.micro_usd += cost.unwrap_or(0);
                 let answer = text.and_then(|text| parse_answer(&text, &consultation.question));
                 consultation.calls[place] = ModelCallState::Finished(answer);
@@ -282,7 +285,11 @@ impl<M: ModelClient> AdvisedEngine<M> {
         }
     }
 
-    fn collect_opinions(&self, analysis: &Analysis, context: &DiagnosisContext) -> Vec<Opinion> {
+    fn collect_opinions(
+        &self,
+        analysis: &IncidentAnalysis,
+        context: &DiagnosisContext,
+    ) -> Vec<ModelOpinion> {
         let Some(consultation) = self
             .lock_state()
             .consultations
@@ -295,9 +302,9 @@ impl<M: ModelClient> AdvisedEngine<M> {
         let opinion = |(place, call): (usize, &ModelCallState)| {
             let model = self.panel.models[place].0.model().to_owned();
             let (stance, citations) = match call {
-                ModelCallState::Running { .. } => (Stance::Pending, Vec::new()),
+                ModelCallState::Running { .. } => (ModelAgreement::Pending, Vec::new()),
                 ModelCallState::Finished(Err(why)) => {
-                    (Stance::Unusable { why: why.clone() }, Vec::new())
+                    (ModelAgreement::Unusable { why: why.clone() }, Vec::new())
                 }
                 ModelCallState::Finished(Ok(answer)) => match check_answer(
                     &model,
@@ -310,11 +317,11 @@ impl<M: ModelClient> AdvisedEngine<M> {
                         compare_with_diagnosis(&subject, answered, &analysis.weighed),
                         answer.citations.clone(),
                     ),
-                    Err(why) => (Stance::Unusable { why }, answer.citations.clone()),
+                    Err(why) => (ModelAgreement::Unusable { why }, answer.citations.clone()),
                 },
             };
             let ModelCost { tokens, micro_usd } = consultation.bills[place];
-            Opinion {
+            ModelOpinion {
                 model,
                 stance,
                 citations,

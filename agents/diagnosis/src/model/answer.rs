@@ -1,11 +1,11 @@
 //! Parses a model's answer. Anything that does not match the requested format is rejected.
 
 use super::prompt::{NO_ACTION_ANSWER, UNKNOWN_CAUSE_ANSWER, passage_id, service_id};
-use super::question::Question;
+use super::question::ModelQuestion;
 use picket_core::action::RemediationKind;
 use picket_core::cause::Cause;
 use picket_core::ids::ServiceId;
-use picket_core::opinion::Unusable;
+use picket_core::opinion::UnusableReason;
 use std::collections::BTreeSet;
 
 /// Far longer than any valid answer.
@@ -29,11 +29,14 @@ pub(super) struct ModelAnswer {
 }
 
 /// Parses the answer to `question`.
-pub(super) fn parse_answer(text: &str, question: &Question) -> Result<ModelAnswer, Unusable> {
+pub(super) fn parse_answer(
+    text: &str,
+    question: &ModelQuestion,
+) -> Result<ModelAnswer, UnusableReason> {
     if text.len() > ANSWER_MAX_BYTES {
-        return Err(Unusable::TooLong);
+        return Err(UnusableReason::TooLong);
     }
-    let wrong = |why: &str| Unusable::Malformed {
+    let wrong = |why: &str| UnusableReason::Malformed {
         why: why.to_owned(),
     };
     let value: serde_json::Value =
@@ -98,7 +101,7 @@ pub(super) fn parse_answer(text: &str, question: &Question) -> Result<ModelAnswe
     if !citations.iter().all(exists)
         || (cause.is_some() && !citations.iter().any(|id| evidence.contains(id.as_str())))
     {
-        return Err(Unusable::Uncited);
+        return Err(UnusableReason::Uncited);
     }
     Ok(ModelAnswer {
         cause,
@@ -110,10 +113,10 @@ pub(super) fn parse_answer(text: &str, question: &Question) -> Result<ModelAnswe
     })
 }
 
-fn not_in_catalogue_error(what: &str) -> Unusable {
+fn not_in_catalogue_error(what: &str) -> UnusableReason {
     // Do not quote the model's answer: it may contain untrusted text, and this error is stored and
     // shown to operators.
-    Unusable::OffCatalogue {
+    UnusableReason::OffCatalogue {
         why: format!("its {what} is not one of the offered values"),
     }
 }
@@ -124,7 +127,7 @@ fn parse_catalogue_value<T: Copy>(
     all: &[T],
     name: fn(T) -> &'static str,
     what: &str,
-) -> Result<Option<T>, Unusable> {
+) -> Result<Option<T>, UnusableReason> {
     match all.iter().copied().find(|one| name(*one) == text) {
         None if text == nothing => Ok(None),
         None => Err(not_in_catalogue_error(what)),

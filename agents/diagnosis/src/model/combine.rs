@@ -5,11 +5,11 @@
 //! must be strong enough for an action. An opinion may lower it, because the worst result is
 //! that an action is not taken.
 
-use crate::engine::Analysis;
+use crate::engine::IncidentAnalysis;
 use crate::reason::cause_description;
 use crate::sentence;
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
-use picket_core::opinion::{Opinion, Stance};
+use picket_core::opinion::{ModelAgreement, ModelOpinion};
 
 /// Factor for the odds if a model names another cause that the evidence allows. Assume that
 /// a model is right two times in three, and almost never by chance, because there are
@@ -22,15 +22,20 @@ const ODDS_FACTOR_IF_MODEL_UNSURE: f64 = 0.577;
 
 /// Adds the opinions to the diagnosis. `needed` is the confidence needed to name its cause, 0 to 1.
 pub(super) fn apply_model_opinions(
-    analysis: Analysis,
-    opinions: Vec<Opinion>,
+    analysis: IncidentAnalysis,
+    opinions: Vec<ModelOpinion>,
     needed: f64,
 ) -> Diagnosis {
     let mut diagnosis = analysis.diagnosis;
     diagnosis.cost_usd = opinions.iter().map(|o| o.cost_usd).sum();
     let answered: Vec<_> = opinions
         .iter()
-        .filter(|o| !matches!(o.stance, Stance::Pending | Stance::Unusable { .. }))
+        .filter(|o| {
+            !matches!(
+                o.stance,
+                ModelAgreement::Pending | ModelAgreement::Unusable { .. }
+            )
+        })
         .collect();
     diagnosis.reasoner = answered
         .iter()
@@ -47,7 +52,7 @@ pub(super) fn apply_model_opinions(
             .iter()
             .find(|one| one.cause == cause && one.service == *service)
             .expect("the verdict names one of the weighed causes");
-        if action.is_some() && opinions.iter().any(|o| o.stance == Stance::Pending) {
+        if action.is_some() && opinions.iter().any(|o| o.stance == ModelAgreement::Pending) {
             diagnosis.verdict = Verdict::Abstained {
                 why: Abstention::AwaitingOpinion,
             };
@@ -55,7 +60,7 @@ pub(super) fn apply_model_opinions(
             diagnosis.confidence = confidence_after_opinions(diagnosis.confidence, &opinions);
             if diagnosis.confidence < needed {
                 let other = opinions.iter().find_map(|o| match o.stance {
-                    Stance::Disagrees { cause, .. } => Some(cause),
+                    ModelAgreement::Disagrees { cause, .. } => Some(cause),
                     _ => None,
                 });
                 let percent = (diagnosis.confidence * 100.0).floor() as u8;
@@ -88,12 +93,12 @@ pub(super) fn apply_model_opinions(
 }
 
 /// Returns the confidence after the opinions were applied; it is never higher than before.
-fn confidence_after_opinions(confidence: f64, opinions: &[Opinion]) -> f64 {
+fn confidence_after_opinions(confidence: f64, opinions: &[ModelOpinion]) -> f64 {
     let factor: f64 = opinions
         .iter()
         .map(|o| match o.stance {
-            Stance::Disagrees { .. } => ODDS_FACTOR_IF_MODEL_DISAGREES,
-            Stance::Unknown => ODDS_FACTOR_IF_MODEL_UNSURE,
+            ModelAgreement::Disagrees { .. } => ODDS_FACTOR_IF_MODEL_DISAGREES,
+            ModelAgreement::Unknown => ODDS_FACTOR_IF_MODEL_UNSURE,
             _ => 1.0,
         })
         .product();
@@ -105,27 +110,27 @@ fn confidence_after_opinions(confidence: f64, opinions: &[Opinion]) -> f64 {
 }
 
 /// Describes an opinion. The text is part of the proposal and so of the audit log.
-fn describe_opinion(opinion: &Opinion) -> String {
+fn describe_opinion(opinion: &ModelOpinion) -> String {
     let model = &opinion.model;
     match &opinion.stance {
-        Stance::Pending => format!("{model} is being asked"),
-        Stance::Agrees => format!("{model} agrees"),
-        Stance::Compatible { cause, service } => format!(
+        ModelAgreement::Pending => format!("{model} is being asked"),
+        ModelAgreement::Agrees => format!("{model} agrees"),
+        ModelAgreement::Compatible { cause, service } => format!(
             "{model} sees {} on {} besides",
             cause_description(*cause),
             service.name
         ),
-        Stance::Disagrees { cause, service } => format!(
+        ModelAgreement::Disagrees { cause, service } => format!(
             "{model} sees {} on {} instead",
             cause_description(*cause),
             service.name
         ),
-        Stance::Unknown => format!("{model} names no cause"),
-        Stance::Suggests { cause, service } => format!(
+        ModelAgreement::Unknown => format!("{model} names no cause"),
+        ModelAgreement::Suggests { cause, service } => format!(
             "{model} suggests {} on {}",
             cause_description(*cause),
             service.name
         ),
-        Stance::Unusable { why } => format!("{model} was not used: {why}"),
+        ModelAgreement::Unusable { why } => format!("{model} was not used: {why}"),
     }
 }

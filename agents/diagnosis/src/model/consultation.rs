@@ -2,14 +2,14 @@
 
 use super::answer::ModelAnswer;
 use super::judge::find_scored_cause;
-use super::question::Question;
-use super::spend::Reservation;
+use super::question::ModelQuestion;
+use super::spend::CostReservation;
 use crate::reason::ScoredCause;
 use picket_core::action::Digest;
 use picket_core::cause::Cause;
 use picket_core::diagnosis::{Diagnosis, Verdict};
 use picket_core::ids::ServiceId;
-use picket_core::opinion::{Stance, Unusable};
+use picket_core::opinion::{ModelAgreement, UnusableReason};
 use picket_core::time::Timestamp;
 use std::sync::Arc;
 
@@ -22,11 +22,11 @@ pub(super) enum ModelCallState {
     /// The call is running; `reservation` holds the money that is reserved for it.
     Running {
         key: Digest,
-        reservation: Reservation,
+        reservation: CostReservation,
     },
     /// The call is finished. The answer is checked again at each diagnosis, because the
     /// incident may have changed.
-    Finished(Result<ModelAnswer, Unusable>),
+    Finished(Result<ModelAnswer, UnusableReason>),
 }
 
 /// What one model has cost for an incident.
@@ -38,9 +38,9 @@ pub(super) struct ModelCost {
 
 /// The latest question about an incident, and the costs of all questions so far.
 #[derive(Clone, Debug)]
-pub(super) struct Consultation {
+pub(super) struct ModelConsultation {
     pub subject: DiagnosedCause,
-    pub question: Arc<Question>,
+    pub question: Arc<ModelQuestion>,
     /// One call per model of the panel.
     pub calls: Vec<ModelCallState>,
     pub bills: Vec<ModelCost>,
@@ -49,7 +49,7 @@ pub(super) struct Consultation {
     pub asked_at: Timestamp,
 }
 
-impl Consultation {
+impl ModelConsultation {
     /// Returns true if the answers still apply to `subject`: either the models were asked about it,
     /// or every answer names it.
     pub(super) fn applies_to(&self, subject: &DiagnosedCause) -> bool {
@@ -85,12 +85,12 @@ pub(super) fn compare_with_diagnosis(
     subject: &DiagnosedCause,
     answered: Option<(Cause, ServiceId)>,
     weighed: &[ScoredCause],
-) -> Stance {
+) -> ModelAgreement {
     match (subject, answered) {
-        (_, None) => Stance::Unknown,
-        (None, Some((cause, service))) => Stance::Suggests { cause, service },
+        (_, None) => ModelAgreement::Unknown,
+        (None, Some((cause, service))) => ModelAgreement::Suggests { cause, service },
         (Some((named, on)), Some((cause, service))) if *named == cause && *on == service => {
-            Stance::Agrees
+            ModelAgreement::Agrees
         }
         (Some((named, on)), Some((cause, service))) => {
             // The probabilities of mutually exclusive causes add up to at most 1. A larger sum
@@ -98,9 +98,9 @@ pub(super) fn compare_with_diagnosis(
             let together = find_scored_cause(weighed, *named, on).map_or(0.0, |w| w.probability)
                 + find_scored_cause(weighed, cause, &service).map_or(0.0, |w| w.probability);
             if together > 1.0 {
-                Stance::Compatible { cause, service }
+                ModelAgreement::Compatible { cause, service }
             } else {
-                Stance::Disagrees { cause, service }
+                ModelAgreement::Disagrees { cause, service }
             }
         }
     }

@@ -2,16 +2,16 @@
 //! weights of the evidence.
 
 use super::answer::ModelAnswer;
-use super::question::Question;
+use super::question::ModelQuestion;
 use crate::reason::ScoredCause;
-use crate::remedy::remedy_of;
-use crate::validate::{Rejection, validate};
+use crate::remedy::choose_remedy;
+use crate::validate::{HypothesisRejection, validate_hypothesis};
 use picket_core::cause::Cause;
 use picket_core::diagnosis::Hypothesis;
 use picket_core::evidence::Evidence;
 use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
-use picket_core::opinion::Unusable;
+use picket_core::opinion::UnusableReason;
 use picket_core::ports::DiagnosisContext;
 
 /// Returns the cause and service of a valid answer, or `None` if the model knows no cause.
@@ -22,22 +22,22 @@ use picket_core::ports::DiagnosisContext;
 pub(super) fn check_answer(
     model: &str,
     answer: &ModelAnswer,
-    question: &Question,
+    question: &ModelQuestion,
     incident: &Incident,
     context: &DiagnosisContext,
-) -> Result<Option<(Cause, ServiceId)>, Unusable> {
+) -> Result<Option<(Cause, ServiceId)>, UnusableReason> {
     let Some(cause) = answer.cause else {
         return Ok(None);
     };
     // The built-in reasoner dropped this cause as too improbable, so no evidence supports it.
-    let weighed =
-        find_scored_cause(&question.weighed, cause, &answer.service).ok_or(Unusable::Uncited)?;
-    let remedy = remedy_of(weighed, incident, context);
+    let weighed = find_scored_cause(&question.weighed, cause, &answer.service)
+        .ok_or(UnusableReason::Uncited)?;
+    let remedy = choose_remedy(weighed, incident, context);
     let action = match answer.action {
         None => None,
         Some(kind) if remedy.as_ref().is_some_and(|r| r.kind() == kind) => remedy,
         Some(kind) => {
-            return Err(Unusable::OffCatalogue {
+            return Err(UnusableReason::OffCatalogue {
                 why: format!("{kind} is not the remedy for {cause} here"),
             });
         }
@@ -69,7 +69,7 @@ pub(super) fn check_answer(
         .iter()
         .filter_map(|i| question.passages.get(*i).cloned())
         .collect();
-    match validate(
+    match validate_hypothesis(
         &hypothesis,
         action.as_ref(),
         &evidence,
@@ -78,10 +78,12 @@ pub(super) fn check_answer(
         context,
     ) {
         Ok(_) => Ok(Some((cause, answer.service.clone()))),
-        Err(Rejection::Contradicted(why)) => Err(Unusable::Contradicted { why }),
-        Err(Rejection::NoCause | Rejection::Uncited | Rejection::Rivalled(_)) => {
-            Err(Unusable::Uncited)
-        }
+        Err(HypothesisRejection::Contradicted(why)) => Err(UnusableReason::Contradicted { why }),
+        Err(
+            HypothesisRejection::NoCause
+            | HypothesisRejection::Uncited
+            | HypothesisRejection::Rivalled(_),
+        ) => Err(UnusableReason::Uncited),
     }
 }
 

@@ -17,6 +17,6 @@ mod question;
 mod spend;
 
 pub use advised::{AdvisedEngine, ModelPanel};
-pub use prices::{Price, price_of};
-pub use question::Question;
+pub use prices::{ModelPrice, price_of};
+pub use question::ModelQuestion;
 pub use spend::SpendingLimits;

@@ -1,11 +1,11 @@
 //! Prices of models. All sums are in micro-dollars: a price in US dollars per million tokens is the
 //! same number in micro-dollars per token.
 
-use picket_core::opinion::{ModelRequest, Usage};
+use picket_core::opinion::{ModelRequest, TokenUsage};
 
 /// The price of a model, in US dollars per million tokens.
 #[derive(Copy, Clone, Debug, PartialEq)]
-pub struct Price {
+pub struct ModelPrice {
     /// Price of the tokens that the model reads.
     pub input: f64,
     /// Price of the tokens that it writes.
@@ -14,129 +14,129 @@ pub struct Price {
 
 /// List prices of the providers in 2025, from their public price pages. The first entry that the
 /// model's name starts with is used. Configured prices take precedence.
-const LIST_PRICES: &[(&str, Price)] = &[
+const LIST_PRICES: &[(&str, ModelPrice)] = &[
     (
         "claude-3-haiku",
-        Price {
+        ModelPrice {
             input: 0.25,
             output: 1.25,
         },
     ),
     (
         "claude-3-5-haiku",
-        Price {
+        ModelPrice {
             input: 0.8,
             output: 4.0,
         },
     ),
     (
         "claude-haiku-4",
-        Price {
+        ModelPrice {
             input: 1.0,
             output: 5.0,
         },
     ),
     (
         "claude-3-5-sonnet",
-        Price {
+        ModelPrice {
             input: 3.0,
             output: 15.0,
         },
     ),
     (
         "claude-3-7-sonnet",
-        Price {
+        ModelPrice {
             input: 3.0,
             output: 15.0,
         },
     ),
     (
         "claude-sonnet-4",
-        Price {
+        ModelPrice {
             input: 3.0,
             output: 15.0,
         },
     ),
     (
         "claude-opus-4-5",
-        Price {
+        ModelPrice {
             input: 5.0,
             output: 25.0,
         },
     ),
     (
         "claude-opus-4",
-        Price {
+        ModelPrice {
             input: 15.0,
             output: 75.0,
         },
     ),
     (
         "gpt-5-nano",
-        Price {
+        ModelPrice {
             input: 0.05,
             output: 0.4,
         },
     ),
     (
         "gpt-5-mini",
-        Price {
+        ModelPrice {
             input: 0.25,
             output: 2.0,
         },
     ),
     (
         "gpt-5",
-        Price {
+        ModelPrice {
             input: 1.25,
             output: 10.0,
         },
     ),
     (
         "o4-mini",
-        Price {
+        ModelPrice {
             input: 1.1,
             output: 4.4,
         },
     ),
     (
         "o3-mini",
-        Price {
+        ModelPrice {
             input: 1.1,
             output: 4.4,
         },
     ),
     (
         "o3",
-        Price {
+        ModelPrice {
             input: 2.0,
             output: 8.0,
         },
     ),
     (
         "gpt-4o-mini",
-        Price {
+        ModelPrice {
             input: 0.15,
             output: 0.6,
         },
     ),
     (
         "gpt-4o",
-        Price {
+        ModelPrice {
             input: 2.5,
             output: 10.0,
         },
     ),
     (
         "gpt-4.1-mini",
-        Price {
+        ModelPrice {
             input: 0.4,
             output: 1.6,
         },
     ),
     (
         "gpt-4.1",
-        Price {
+        ModelPrice {
             input: 2.0,
             output: 8.0,
         },
@@ -145,7 +145,7 @@ const LIST_PRICES: &[(&str, Price)] = &[
 
 /// Price assumed for an unknown model. It is the highest list price, so that the spending limits
 /// are not exceeded.
-const FALLBACK_PRICE: Price = Price {
+const FALLBACK_PRICE: ModelPrice = ModelPrice {
     input: 15.0,
     output: 75.0,
 };
@@ -158,7 +158,10 @@ const BYTES_PER_TOKEN: u64 = 3;
 /// `configured` contains names, or prefixes that end in `*`; an exact name wins over prefixes, and
 /// a longer prefix over a shorter one.
 #[must_use]
-pub fn price_of<'a>(model: &str, configured: impl IntoIterator<Item = (&'a str, Price)>) -> Price {
+pub fn price_of<'a>(
+    model: &str,
+    configured: impl IntoIterator<Item = (&'a str, ModelPrice)>,
+) -> ModelPrice {
     let fits = |name: &str| {
         name.strip_suffix('*')
             .map_or(model == name, |beginning| model.starts_with(beginning))
@@ -178,20 +181,20 @@ pub fn price_of<'a>(model: &str, configured: impl IntoIterator<Item = (&'a str, 
         .unwrap_or(FALLBACK_PRICE)
 }
 
-impl Price {
+impl ModelPrice {
     /// Returns the cost of a call in micro-dollars, rounded up.
     #[must_use]
-    pub fn micro_usd(self, usage: Usage) -> u64 {
+    pub fn cost_micro_usd(self, usage: TokenUsage) -> u64 {
         (self.input * usage.input_tokens as f64 + self.output * usage.output_tokens as f64).ceil()
             as u64
     }
 
     /// Returns the most tokens that a request can use.
     #[must_use]
-    pub(super) fn max_usage(self, request: &ModelRequest) -> Usage {
+    pub(super) fn max_usage(self, request: &ModelRequest) -> TokenUsage {
         let bytes =
             request.instructions.len() + request.data.len() + request.schema.to_string().len();
-        Usage {
+        TokenUsage {
             input_tokens: bytes as u64 / BYTES_PER_TOKEN + 1,
             output_tokens: u64::from(request.output_tokens_max),
         }
@@ -204,11 +207,11 @@ mod tests {
 
     #[test]
     fn prefers_configured_price_and_defaults_to_highest() {
-        let local = Price {
+        let local = ModelPrice {
             input: 0.0,
             output: 0.0,
         };
-        let own = Price {
+        let own = ModelPrice {
             input: 1.0,
             output: 2.0,
         };
@@ -218,37 +221,37 @@ mod tests {
         assert_eq!(price_of("gpt-4o", table), own);
         assert_eq!(
             price_of("gpt-4o-2024-08-06", table),
-            Price {
+            ModelPrice {
                 input: 2.5,
                 output: 10.0
             }
         );
         assert_eq!(
             price_of("gpt-4o-mini-2024-07-18", []),
-            Price {
+            ModelPrice {
                 input: 0.15,
                 output: 0.6
             }
         );
         assert_eq!(price_of("nobody-knows", table), FALLBACK_PRICE);
-        let usage = Usage {
+        let usage = TokenUsage {
             input_tokens: 1000,
             output_tokens: 100,
         };
         assert_eq!(
-            Price {
+            ModelPrice {
                 input: 2.5,
                 output: 10.0
             }
-            .micro_usd(usage),
+            .cost_micro_usd(usage),
             3500
         );
         assert_eq!(
-            Price {
+            ModelPrice {
                 input: 0.0001,
                 output: 0.0
             }
-            .micro_usd(Usage {
+            .cost_micro_usd(TokenUsage {
                 input_tokens: 1,
                 output_tokens: 0
             }),

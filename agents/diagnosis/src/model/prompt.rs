@@ -5,7 +5,7 @@
 //! cannot escape from its quotes. The schema refers to services by number, because their names
 //! may be chosen by others.
 
-use super::question::Question;
+use super::question::ModelQuestion;
 use crate::redact::redact;
 use picket_core::cause::Cause;
 use picket_core::evidence::EvidenceSource;
@@ -42,7 +42,10 @@ A cause is upstream of its symptoms and begins no later. Prefer what explains al
 
 /// Builds the request. The same question always gives the same request.
 #[must_use]
-pub(super) fn build_model_request(question: &Question, output_tokens_max: u32) -> ModelRequest {
+pub(super) fn build_model_request(
+    question: &ModelQuestion,
+    output_tokens_max: u32,
+) -> ModelRequest {
     ModelRequest {
         instructions: MODEL_INSTRUCTIONS.to_owned(),
         data: question_json(question).to_string(),
@@ -51,7 +54,7 @@ pub(super) fn build_model_request(question: &Question, output_tokens_max: u32) -
     }
 }
 
-fn question_json(question: &Question) -> Value {
+fn question_json(question: &ModelQuestion) -> Value {
     let services: Vec<_> = question
         .services
         .iter()
@@ -123,7 +126,7 @@ pub(super) fn passage_id(index: usize) -> String {
 
 /// Builds the schema. It uses only features that the structured outputs of both providers support:
 /// types, enums, all fields required and no others allowed.
-fn answer_schema(question: &Question) -> Value {
+fn answer_schema(question: &ModelQuestion) -> Value {
     let causes: Vec<_> = Cause::ALL
         .iter()
         .map(|c| c.as_str())

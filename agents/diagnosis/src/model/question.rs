@@ -3,7 +3,7 @@
 
 use crate::reason::ScoredCause;
 use crate::signs::{describe_measured_and_usual, symptom_description};
-use crate::size::remedy;
+use crate::size::default_remedy_for;
 use picket_core::action::RemediationKind;
 use picket_core::cause::Cause;
 use picket_core::evidence::{Evidence, EvidenceSource};
@@ -27,7 +27,7 @@ const PASSAGES_MAX: usize = 6;
 
 /// The incident data sent to a language model, and the candidates used to validate its answer.
 #[derive(Clone, Debug)]
-pub struct Question {
+pub struct ModelQuestion {
     /// The services that may be named; the first one has the id `s1`.
     pub services: Vec<ServiceId>,
     /// Calls between them (caller, callee), as indices into `services`.
@@ -45,10 +45,10 @@ pub struct Question {
     pub(super) weighed: Vec<ScoredCause>,
 }
 
-impl Question {
+impl ModelQuestion {
     /// Builds a question about the current state of `incident`.
     #[must_use]
-    pub fn about(
+    pub fn for_incident(
         incident: &Incident,
         context: &DiagnosisContext,
         weighed: &[ScoredCause],
@@ -71,7 +71,11 @@ impl Question {
             passages: passages.take(PASSAGES_MAX).collect(),
             actions: services
                 .iter()
-                .flat_map(|s| Cause::ALL.into_iter().filter_map(|c| remedy(c, s, context)))
+                .flat_map(|s| {
+                    Cause::ALL
+                        .into_iter()
+                        .filter_map(|c| default_remedy_for(c, s, context))
+                })
                 .map(|a| a.kind())
                 .collect(),
             at: context.now,

@@ -4,7 +4,7 @@
 //! The data are in memory: they are lost at a restart, and each agent has its own.
 
 use picket_core::ids::IncidentId;
-use picket_core::opinion::Unusable;
+use picket_core::opinion::UnusableReason;
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -24,11 +24,11 @@ pub struct SpendingLimits {
 
 /// Identifies a call that was allowed.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub(super) struct Reservation(u64);
+pub(super) struct CostReservation(u64);
 
 #[derive(Clone, Debug)]
 struct CallCost {
-    reservation: Reservation,
+    reservation: CostReservation,
     at: Timestamp,
     incident: IncidentId,
     micro_usd: u64,
@@ -61,18 +61,18 @@ impl SpendTracker {
         incident: &IncidentId,
         micro_usd: u64,
         now: Timestamp,
-    ) -> Result<Reservation, Unusable> {
+    ) -> Result<CostReservation, UnusableReason> {
         self.calls.retain(|call| now.since_ms(call.at) < HOUR_MS);
         let hour: u64 = self.calls.iter().map(|call| call.micro_usd).sum();
         let spent = self.incidents.get(incident).map_or(0, |(sum, _)| *sum);
         if hour.saturating_add(micro_usd) > self.caps.hour_micro_usd {
-            return Err(Unusable::HourSpent);
+            return Err(UnusableReason::HourSpent);
         }
         if spent.saturating_add(micro_usd) > self.caps.incident_micro_usd {
-            return Err(Unusable::IncidentSpent);
+            return Err(UnusableReason::IncidentSpent);
         }
         self.issued += 1;
-        let reservation = Reservation(self.issued);
+        let reservation = CostReservation(self.issued);
         self.calls.push_back(CallCost {
             reservation,
             at: now,
@@ -94,7 +94,7 @@ impl SpendTracker {
 
     /// Replaces the reserved amount by the actual cost. If the cost stays unknown, the whole
     /// reservation counts as spent.
-    pub(super) fn record_actual_cost(&mut self, reservation: Reservation, micro_usd: u64) {
+    pub(super) fn record_actual_cost(&mut self, reservation: CostReservation, micro_usd: u64) {
         let Some(call) = self
             .calls
             .iter_mut()
@@ -113,7 +113,7 @@ impl SpendTracker {
 mod tests {
     use super::*;
 
-    fn at(seconds: i64) -> Timestamp {
+    fn timestamp_at_second(seconds: i64) -> Timestamp {
         Timestamp(seconds * 1000)
     }
 
@@ -124,24 +124,27 @@ mod tests {
             incident_micro_usd: 600,
         });
         let (one, two) = (IncidentId::from("one"), IncidentId::from("two"));
-        let first = spend.reserve(&one, 400, at(0)).unwrap();
+        let first = spend.reserve(&one, 400, timestamp_at_second(0)).unwrap();
         assert_eq!(
-            spend.reserve(&one, 400, at(1)),
-            Err(Unusable::IncidentSpent)
+            spend.reserve(&one, 400, timestamp_at_second(1)),
+            Err(UnusableReason::IncidentSpent)
         );
         spend.record_actual_cost(first, 100);
-        let second = spend.reserve(&one, 400, at(2)).unwrap();
+        let second = spend.reserve(&one, 400, timestamp_at_second(2)).unwrap();
         assert_ne!(first, second);
-        spend.reserve(&two, 500, at(3)).unwrap();
-        assert_eq!(spend.reserve(&two, 100, at(4)), Err(Unusable::HourSpent));
+        spend.reserve(&two, 500, timestamp_at_second(3)).unwrap();
         assert_eq!(
-            spend.reserve(&two, 100, at(3600)),
-            Ok(Reservation(4)),
+            spend.reserve(&two, 100, timestamp_at_second(4)),
+            Err(UnusableReason::HourSpent)
+        );
+        assert_eq!(
+            spend.reserve(&two, 100, timestamp_at_second(3600)),
+            Ok(CostReservation(4)),
             "the first call is an hour ago"
         );
         assert_eq!(
-            spend.reserve(&two, 1, at(7300)),
-            Err(Unusable::IncidentSpent),
+            spend.reserve(&two, 1, timestamp_at_second(7300)),
+            Err(UnusableReason::IncidentSpent),
             "the incident limit does not expire"
         );
     }
@@ -153,10 +156,14 @@ mod tests {
             incident_micro_usd: 0,
         });
         assert_eq!(
-            spend.reserve(&"i".into(), 1, at(0)),
-            Err(Unusable::HourSpent)
+            spend.reserve(&"i".into(), 1, timestamp_at_second(0)),
+            Err(UnusableReason::HourSpent)
         );
-        assert!(spend.reserve(&"i".into(), 0, at(0)).is_ok());
+        assert!(
+            spend
+                .reserve(&"i".into(), 0, timestamp_at_second(0))
+                .is_ok()
+        );
     }
 
     #[test]
@@ -167,7 +174,7 @@ mod tests {
         });
         for n in 0..2 * INCIDENTS_MAX {
             spend
-                .reserve(&format!("i{n}").into(), 1, at(n as i64))
+                .reserve(&format!("i{n}").into(), 1, timestamp_at_second(n as i64))
                 .unwrap();
         }
         assert_eq!(spend.incidents.len(), INCIDENTS_MAX);

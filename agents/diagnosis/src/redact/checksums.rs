@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// Returns true for a payment card number: 13 to 19 digits that satisfy Luhn's formula
 /// (ISO/IEC 7812-1, annex B).
-pub(super) fn is_card(text: &str) -> bool {
+pub(super) fn is_card_number(text: &str) -> bool {
     let digits: Vec<u32> = text.chars().filter_map(|c| c.to_digit(10)).collect();
     if !(13..=19).contains(&digits.len()) || digits.iter().all(|d| *d == digits[0]) {
         return false;
@@ -73,11 +73,11 @@ mod tests {
 
     #[test]
     fn recognises_cards_ibans_and_public_addresses() {
-        assert!(is_card("4111 1111 1111 1111") && is_card("378282246310005"));
+        assert!(is_card_number("4111 1111 1111 1111") && is_card_number("378282246310005"));
         assert!(
-            !is_card("4111 1111 1111 1112")
-                && !is_card("0000000000000000")
-                && !is_card("1700000000001")
+            !is_card_number("4111 1111 1111 1112")
+                && !is_card_number("0000000000000000")
+                && !is_card_number("1700000000001")
         );
         assert!(
             is_iban("DE89 3704 0044 0532 0130 00")

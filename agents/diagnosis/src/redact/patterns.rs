@@ -1,7 +1,7 @@
 //! Patterns of secrets and personal data. Whole blocks come first, then values that are recognised
 //! by their key, then values that are recognised by their format.
 
-use super::checksums::{is_card, is_iban, is_public_address};
+use super::checksums::{is_card_number, is_iban, is_public_address};
 use regex::{Captures, Regex};
 use std::borrow::Cow;
 use std::sync::LazyLock;
@@ -115,7 +115,7 @@ pub(super) static REDACTION_PATTERNS: LazyLock<Vec<RedactionPattern>> = LazyLock
             r"\b[A-Z]{2}[0-9]{2}(?: ?[A-Z0-9]{4}){2,7}(?: ?[A-Z0-9]{1,4})?\b",
             is_iban,
         ),
-        ("card", r"\b[0-9](?:[ \-]?[0-9]){12,18}\b", is_card),
+        ("card", r"\b[0-9](?:[ \-]?[0-9]){12,18}\b", is_card_number),
         (
             "social security number",
             r"\b[0-9]{3}-[0-9]{2}-[0-9]{4}\b",

@@ -1,8 +1,8 @@
 //! Signs that compare a service with its callers, its callees and unrelated services.
 
 use super::{
-    Observation, RECENT_ROLLOUT_AGE_MAX_MS, SignEvaluator, change_before,
-    is_independent_of_request_metrics, is_local_symptom,
+    Observation, RECENT_ROLLOUT_AGE_MAX_MS, SignEvaluator, is_independent_of_request_metrics,
+    is_local_symptom, latest_change_before,
 };
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::evidence::EvidenceSource;
@@ -209,7 +209,7 @@ impl<'a> SignEvaluator<'a> {
             })
             .filter(|other| {
                 bad(other).is_none_or(|onset| {
-                    change_before(
+                    latest_change_before(
                         other,
                         ChangeKind::Deployment,
                         onset,

@@ -19,7 +19,7 @@ pub struct Observation {
 
 impl Observation {
     /// Adds measured values to the text, but not to the summary.
-    pub(super) fn with_figures(self, figures: &str) -> Self {
+    pub(super) fn with_measured_values(self, figures: &str) -> Self {
         Self {
             text: format!("{} ({figures})", self.text),
             ..self
@@ -66,7 +66,7 @@ impl SignEvaluator<'_> {
 
     pub(super) fn observation_from_anomaly(&self, anomaly: &Anomaly, text: String) -> Observation {
         self.build_observation(true, text, EvidenceSource::Anomaly, Some(anomaly.last_seen))
-            .with_figures(&describe_measured_and_usual(anomaly))
+            .with_measured_values(&describe_measured_and_usual(anomaly))
     }
 
     pub(super) fn observation_from_optional_anomaly(

@@ -133,7 +133,7 @@ impl SignEvaluator<'_> {
             format!("CPU of {name} is near its limit"),
             format!("CPU of {name} is not near its limit"),
         )
-        .with_figures(&figures)
+        .with_measured_values(&figures)
     }
 
     pub(super) fn observe_low_cpu_use(&self) -> Observation {

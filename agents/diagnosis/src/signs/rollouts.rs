@@ -23,7 +23,7 @@ const SUMMARY_CHARS_MAX: usize = 120;
 /// Returns the newest change of this kind on a service within `least_ms` before `first`, or within
 /// three of its reporting intervals if these are longer.
 #[must_use]
-pub fn change_before<'a>(
+pub fn latest_change_before<'a>(
     service: &ServiceId,
     kind: ChangeKind,
     first: Timestamp,
@@ -75,7 +75,7 @@ impl<'a> SignEvaluator<'a> {
             ));
         };
         let before = self
-            .first_harm()
+            .first_harmful_symptom_onset()
             .map_or(0, |first| first.since_ms(change.at).max(0) / 1000);
         let describe =
             |what: &str| format!("{name} was changed {before} s before the trouble: {what}");
@@ -92,10 +92,10 @@ impl<'a> SignEvaluator<'a> {
     }
 
     fn rollout_before_first_harm(&self, least_ms: i64) -> Option<&'a ChangeEvent> {
-        change_before(
+        latest_change_before(
             self.service,
             ChangeKind::Deployment,
-            self.first_harm()?,
+            self.first_harmful_symptom_onset()?,
             least_ms,
             self.context,
         )

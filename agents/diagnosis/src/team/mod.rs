@@ -6,8 +6,8 @@ mod read;
 mod short_vector;
 mod supports;
 
-pub use read::{TeamText, Unreadable, read};
-pub use short_vector::ShortVector;
+pub use read::{ParsedRunbook, RunbookParseError, parse_team_runbook};
+pub use short_vector::QuantisedVector;
 
 use crate::retrieve::Retriever;
 use picket_core::anomaly::Anomaly;
@@ -44,13 +44,13 @@ pub struct TeamPassage {
     /// `None` if the machine that added the document had no embedding model. Keyword search still
     /// finds the passage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub embedding: Option<ShortVector>,
+    pub embedding: Option<QuantisedVector>,
 }
 
 impl TeamPassage {
     /// Returns the text to embed and index, as [`crate::Retriever`] does for the built-in runbooks.
     #[must_use]
-    pub fn indexed(&self, title: &str) -> String {
+    pub fn text_to_index(&self, title: &str) -> String {
         format!("{title}. {}. {}", self.heading, self.text)
     }
 }
@@ -68,7 +68,7 @@ pub struct FoundPassage {
 pub trait TeamLibrary: Send + Sync {
     /// Returns the passages that may answer a query, in any order. The caller ranks them. Returns
     /// nothing if the library does not answer: a diagnosis does not depend on it.
-    fn find(&self, query: &str, embedding: Option<&ShortVector>) -> Vec<FoundPassage>;
+    fn find(&self, query: &str, embedding: Option<&QuantisedVector>) -> Vec<FoundPassage>;
 }
 
 /// Adds the team's runbooks about an incident to the evidence of its diagnosis, even if the cause
@@ -78,7 +78,7 @@ pub(crate) fn cite_team_runbooks(
     incident: &Incident,
     diagnosis: &mut Diagnosis,
 ) -> PortResult<()> {
-    if !library.has_team() {
+    if !library.has_team_library() {
         return Ok(());
     }
     let (leading, root) = diagnosis

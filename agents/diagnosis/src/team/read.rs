@@ -17,14 +17,14 @@ const TITLE_MAX_CHARS: usize = 200;
 
 /// A runbook that has been split into passages.
 #[derive(Clone, Debug, PartialEq)]
-pub struct TeamText {
+pub struct ParsedRunbook {
     pub title: String,
     pub passages: Vec<TeamPassage>,
 }
 
 /// The reason why a runbook was not read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unreadable {
+pub enum RunbookParseError {
     #[error("the document has no text")]
     Empty,
     #[error(
@@ -38,9 +38,9 @@ pub enum Unreadable {
 ///
 /// # Errors
 /// Returns an error if the text is empty or too long.
-pub fn read(name: &str, text: &str) -> Result<TeamText, Unreadable> {
+pub fn parse_team_runbook(name: &str, text: &str) -> Result<ParsedRunbook, RunbookParseError> {
     if text.len() > DOCUMENT_MAX_BYTES {
-        return Err(Unreadable::TooLong);
+        return Err(RunbookParseError::TooLong);
     }
     let (front, body) = split_front_matter(text);
     let body = to_plain_markdown(body);
@@ -63,10 +63,10 @@ pub fn read(name: &str, text: &str) -> Result<TeamText, Unreadable> {
     };
     let chunks = split_into_passages(0, &document);
     if chunks.is_empty() {
-        return Err(Unreadable::Empty);
+        return Err(RunbookParseError::Empty);
     }
     if chunks.len() > PASSAGES_MAX {
-        return Err(Unreadable::TooLong);
+        return Err(RunbookParseError::TooLong);
     }
     // A document about one alert names the cause in its title. One about several alerts names a
     // cause in each section.
@@ -99,7 +99,7 @@ pub fn read(name: &str, text: &str) -> Result<TeamText, Unreadable> {
         }
     });
     let passages = passages.collect();
-    Ok(TeamText {
+    Ok(ParsedRunbook {
         title: document.title,
         passages,
     })

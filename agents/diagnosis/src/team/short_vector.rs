@@ -8,11 +8,11 @@ use std::str::FromStr;
 /// An embedding whose largest entry is 127 or -127. Its length has no meaning, only its direction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub struct ShortVector(Vec<i8>);
+pub struct QuantisedVector(Vec<i8>);
 
-impl ShortVector {
+impl QuantisedVector {
     #[must_use]
-    pub fn of(vector: &[f32]) -> Self {
+    pub fn quantise(vector: &[f32]) -> Self {
         let largest = vector
             .iter()
             .fold(f32::MIN_POSITIVE, |largest, x| largest.max(x.abs()));
@@ -49,7 +49,7 @@ impl ShortVector {
 }
 
 /// The notation of `pgvector`: `[12,-3,127]`.
-impl fmt::Display for ShortVector {
+impl fmt::Display for QuantisedVector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("[")?;
         for (index, x) in self.0.iter().enumerate() {
@@ -59,7 +59,7 @@ impl fmt::Display for ShortVector {
     }
 }
 
-impl FromStr for ShortVector {
+impl FromStr for QuantisedVector {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -74,7 +74,7 @@ impl FromStr for ShortVector {
     }
 }
 
-impl TryFrom<String> for ShortVector {
+impl TryFrom<String> for QuantisedVector {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
@@ -82,8 +82,8 @@ impl TryFrom<String> for ShortVector {
     }
 }
 
-impl From<ShortVector> for String {
-    fn from(vector: ShortVector) -> Self {
+impl From<QuantisedVector> for String {
+    fn from(vector: QuantisedVector) -> Self {
         vector.to_string()
     }
 }
@@ -94,18 +94,21 @@ mod tests {
 
     #[test]
     fn preserves_direction() {
-        let short = ShortVector::of(&[0.6, -0.8, 0.0]);
+        let short = QuantisedVector::quantise(&[0.6, -0.8, 0.0]);
         assert_eq!(short.to_string(), "[95,-127,0]");
         assert_eq!(short.to_string().parse(), Ok(short.clone()));
-        assert!((short.cosine(&ShortVector::of(&[0.06, -0.08, 0.0])) - 1.0).abs() < 1e-9);
-        assert!((short.cosine(&ShortVector::of(&[0.8, 0.6, 0.0]))).abs() < 0.01);
+        assert!((short.cosine(&QuantisedVector::quantise(&[0.06, -0.08, 0.0])) - 1.0).abs() < 1e-9);
+        assert!((short.cosine(&QuantisedVector::quantise(&[0.8, 0.6, 0.0]))).abs() < 0.01);
         assert_eq!(
             (
-                short.cosine(&ShortVector::of(&[1.0])),
-                short.cosine(&ShortVector::of(&[0.0; 3]))
+                short.cosine(&QuantisedVector::quantise(&[1.0])),
+                short.cosine(&QuantisedVector::quantise(&[0.0; 3]))
             ),
             (0.0, 0.0)
         );
-        assert!("[1,200]".parse::<ShortVector>().is_err() && "1,2".parse::<ShortVector>().is_err());
+        assert!(
+            "[1,200]".parse::<QuantisedVector>().is_err()
+                && "1,2".parse::<QuantisedVector>().is_err()
+        );
     }
 }

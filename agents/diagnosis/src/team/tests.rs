@@ -1,6 +1,6 @@
 use super::*;
 use crate::document::DOCUMENT_MAX_BYTES;
-use crate::library::shipped;
+use crate::library::built_in_documents;
 use picket_core::action::RemediationKind;
 use std::sync::Arc;
 
@@ -8,13 +8,13 @@ use std::sync::Arc;
 struct FixedResultLibrary(Vec<FoundPassage>);
 
 impl TeamLibrary for FixedResultLibrary {
-    fn find(&self, _: &str, _: Option<&ShortVector>) -> Vec<FoundPassage> {
+    fn find(&self, _: &str, _: Option<&QuantisedVector>) -> Vec<FoundPassage> {
         self.0.clone()
     }
 }
 
 fn passages_of_runbook(name: &str, text: &str) -> Vec<FoundPassage> {
-    let read = read(name, text).unwrap();
+    let read = parse_team_runbook(name, text).unwrap();
     let found = |passage| FoundPassage {
         document: format!("team/{name}").into(),
         title: read.title.clone(),
@@ -28,7 +28,7 @@ const REFUNDS_RUNBOOK: &str = "---\ntitle: 'Payments: work left over'\nlayout: m
 
 #[test]
 fn parses_runbooks_in_common_markdown_styles() {
-    let payments = read("payments-work-left", REFUNDS_RUNBOOK).unwrap();
+    let payments = parse_team_runbook("payments-work-left", REFUNDS_RUNBOOK).unwrap();
     assert_eq!(
         (payments.title.as_str(), payments.passages.len()),
         ("Payments: work left over", 1)
@@ -42,7 +42,7 @@ fn parses_runbooks_in_common_markdown_styles() {
 
     let text = "<h1 align=\"center\">Søk &amp; indeks</h1>\n<!-- draft\n# not a heading -->\n{{< hint >}}\nNår <pod-name> stopper.<br/>\n\n\
                 Tiltak\n------\n```sh\n# <b>code</b> &amp; more\n```\n";
-    let search = read("search", text).unwrap();
+    let search = parse_team_runbook("search", text).unwrap();
     assert_eq!(search.title, "Søk & indeks");
     let passages: Vec<_> = search
         .passages
@@ -58,46 +58,48 @@ fn parses_runbooks_in_common_markdown_styles() {
     );
 
     assert_eq!(
-        read("on-call_notes", "Call Ann.").unwrap().title,
+        parse_team_runbook("on-call_notes", "Call Ann.")
+            .unwrap()
+            .title,
         "on call notes"
     );
     assert_eq!(
-        read("rule", "---\nNo end, so this is a rule.")
+        parse_team_runbook("rule", "---\nNo end, so this is a rule.")
             .unwrap()
             .passages
             .len(),
         1
     );
     assert_eq!(
-        read("hugo", "+++\ntitle = \"Queue\"\n+++\nDrain it.")
+        parse_team_runbook("hugo", "+++\ntitle = \"Queue\"\n+++\nDrain it.")
             .unwrap()
             .title,
         "Queue"
     );
     let secrets = "Use password=hunter2-and-more.\n\n-----BEGIN PRIVATE KEY-----\nMIIEvQIBADANBgkq\nhkiG9w0BAQEFAASC\n-----END PRIVATE KEY-----\n";
-    let secrets = &read("secret", secrets).unwrap().passages[0].text;
+    let secrets = &parse_team_runbook("secret", secrets).unwrap().passages[0].text;
     assert!(
         !secrets.contains("hunter2") && !secrets.contains("hkiG9w0B"),
         "{secrets}"
     );
     assert_eq!(
-        read("empty", "---\ntitle: x\n---\n# Only a heading\n"),
-        Err(Unreadable::Empty)
+        parse_team_runbook("empty", "---\ntitle: x\n---\n# Only a heading\n"),
+        Err(RunbookParseError::Empty)
     );
     assert_eq!(
-        read("long", &"x".repeat(DOCUMENT_MAX_BYTES + 1)),
-        Err(Unreadable::TooLong)
+        parse_team_runbook("long", &"x".repeat(DOCUMENT_MAX_BYTES + 1)),
+        Err(RunbookParseError::TooLong)
     );
     assert_eq!(
-        read("sections", &"# a\nb\n".repeat(500)),
-        Err(Unreadable::TooLong)
+        parse_team_runbook("sections", &"# a\nb\n".repeat(500)),
+        Err(RunbookParseError::TooLong)
     );
 }
 
 #[test]
 fn causes_and_remedies_are_read_for_each_alert() {
     let text = "# Orders\n\n## OrdersCrashLooping\nRoll back with `kubectl rollout undo`.\n\n## OrdersOOMKilled\nIncrease the memory limit.\n";
-    let passages = read("orders", text).unwrap().passages;
+    let passages = parse_team_runbook("orders", text).unwrap().passages;
     let supported: Vec<_> = passages
         .iter()
         .map(|p| (p.cause, p.remedies.as_slice()))
@@ -113,7 +115,7 @@ fn causes_and_remedies_are_read_for_each_alert() {
     // The front matter takes precedence over the text.
     let text =
         "---\ncause: memory_leak\nremedies: [rollout_restart]\n---\nIt crash loops. Roll back.\n";
-    let passage = read("leak", text).unwrap().passages.remove(0);
+    let passage = parse_team_runbook("leak", text).unwrap().passages.remove(0);
     assert_eq!(
         (passage.cause, passage.remedies.as_slice()),
         (
@@ -124,19 +126,18 @@ fn causes_and_remedies_are_read_for_each_alert() {
 }
 
 #[test]
-fn a_runbook_of_the_team_is_ranked_among_the_built_in_ones() {
+fn ranks_team_runbook_among_built_in_runbooks() {
     let embedder = || Arc::new(crate::embed_hash::HashEmbedder);
     for retriever in [
-        Retriever::new(shipped(), None),
-        Retriever::new(shipped(), Some(embedder())),
+        Retriever::new(built_in_documents(), None),
+        Retriever::new(built_in_documents(), Some(embedder())),
     ] {
-        let retriever =
-            retriever
-                .unwrap()
-                .with_team(Arc::new(FixedResultLibrary(passages_of_runbook(
-                    "refunds",
-                    REFUNDS_RUNBOOK,
-                ))));
+        let retriever = retriever
+            .unwrap()
+            .with_team_library(Arc::new(FixedResultLibrary(passages_of_runbook(
+                "refunds",
+                REFUNDS_RUNBOOK,
+            ))));
         let best = retriever
             .search("refunds wait longer than their time limit", 3)
             .unwrap();

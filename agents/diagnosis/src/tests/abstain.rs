@@ -6,7 +6,7 @@ use picket_core::alert::Level;
 use picket_core::cause::Cause;
 
 /// Checks that no cause is named. Several reasons can be right, so any of them is accepted.
-fn assert_no_cause(scene: &Scene) {
+fn assert_no_cause(scene: &IncidentScene) {
     let why = scene.expect_abstention();
     assert!(
         matches!(
@@ -21,7 +21,7 @@ fn assert_no_cause(scene: &Scene) {
 
 #[test]
 fn abstains_on_packet_loss_between_several_services() {
-    let scene = Scene::new(120)
+    let scene = IncidentScene::new(120)
         .with_slow_dependency("web", "cart", 60)
         .with_slow_dependency("cart", "pricing", 60)
         .with_slow_dependency("search", "index", 61)
@@ -34,7 +34,7 @@ fn abstains_on_packet_loss_between_several_services() {
 #[test]
 fn abstains_on_packet_loss_between_two_services() {
     assert_no_cause(
-        &Scene::new(120)
+        &IncidentScene::new(120)
             .with_slow_dependency("cart", "pricing", 60)
             .with_symptom("cart", Symptom::LatencyHigh, 60)
             .with_symptom("web", Symptom::LatencyHigh, 65),
@@ -43,7 +43,7 @@ fn abstains_on_packet_loss_between_two_services() {
 
 #[test]
 fn abstains_if_unrelated_services_slow_down_together() {
-    let mut scene = Scene::new(120);
+    let mut scene = IncidentScene::new(120);
     for name in ["index", "mail", "billing", "db"] {
         scene = scene.with_symptom(name, Symptom::LatencyHigh, 60);
     }
@@ -63,7 +63,7 @@ fn abstains_if_unrelated_services_slow_down_together() {
 
 #[test]
 fn abstains_on_cluster_wide_dns_failures() {
-    let mut scene = Scene::new(120);
+    let mut scene = IncidentScene::new(120);
     for name in ["web", "cart", "search", "pricing", "mail", "billing"] {
         scene = scene
             .with_symptom(name, Symptom::ErrorRateHigh, 60)
@@ -75,21 +75,21 @@ fn abstains_on_cluster_wide_dns_failures() {
 #[test]
 fn abstains_on_errors_without_a_rollout() {
     assert_no_cause(
-        &Scene::new(120)
+        &IncidentScene::new(120)
             .with_symptom("pricing", Symptom::ErrorRateHigh, 60)
             .with_symptom("pricing", Symptom::ErrorLogsHigh, 60)
             .with_symptom("cart", Symptom::ErrorRateHigh, 66),
     );
-    let callers_see = Scene::new(120)
+    let callers_see = IncidentScene::new(120)
         .with_symptom("pricing", Symptom::ErrorRateHigh, 60)
         .with_symptom("cart", Symptom::DependencyErrorsHigh, 62)
-        .edit_last_anomaly(|a| a.peer = Some(id("pricing")));
+        .edit_last_anomaly(|a| a.peer = Some(service_id("pricing")));
     assert_no_cause(&callers_see);
 }
 
 #[test]
 fn abstains_on_noisy_neighbour() {
-    let scene = Scene::new(120)
+    let scene = IncidentScene::new(120)
         .with_symptom("index", Symptom::LatencyHigh, 60)
         .with_symptom("billing", Symptom::LatencyHigh, 63)
         .with_symptom("index", Symptom::JointlyUnusual, 60);
@@ -99,7 +99,7 @@ fn abstains_on_noisy_neighbour() {
 #[test]
 fn abstains_on_third_party_outage() {
     let payments = ServiceId::new("east", "external", "payments.example.com");
-    let mut scene = Scene::new(120)
+    let mut scene = IncidentScene::new(120)
         .with_symptom("cart", Symptom::DependencyErrorsHigh, 60)
         .edit_last_anomaly(|a| a.peer = Some(payments.clone()))
         .with_symptom("cart", Symptom::DependencyLatencyHigh, 60)
@@ -125,7 +125,7 @@ fn abstains_on_third_party_outage() {
 #[test]
 fn abstains_on_crash_loop_without_a_rollout() {
     assert_no_cause(
-        &Scene::new(120)
+        &IncidentScene::new(120)
             .with_symptom("cart", Symptom::CrashLoop, 70)
             .with_symptom("cart", Symptom::Restarts, 65)
             .with_symptom("cart", Symptom::ReplicasUnavailable, 60),
@@ -135,12 +135,12 @@ fn abstains_on_crash_loop_without_a_rollout() {
 #[test]
 fn abstains_if_memory_is_constant_or_just_began_to_rise() {
     assert_no_cause(
-        &Scene::new(300)
+        &IncidentScene::new(300)
             .with_symptom("cart", Symptom::MemoryHigh, 60)
             .edit_last_anomaly(|a| a.detector = DetectorKind::Direct)
             .with_symptom("cart", Symptom::LatencyHigh, 200),
     );
-    assert_no_cause(&Scene::new(80).with_rising_memory("cart", 60));
+    assert_no_cause(&IncidentScene::new(80).with_rising_memory("cart", 60));
 }
 
 #[test]
@@ -153,14 +153,14 @@ fn single_symptom_names_no_cause() {
         Symptom::Restarts,
         Symptom::FailedScheduling,
     ] {
-        assert_no_cause(&Scene::new(100).with_symptom("cart", symptom, 60));
+        assert_no_cause(&IncidentScene::new(100).with_symptom("cart", symptom, 60));
     }
 }
 
 #[test]
 fn low_confidence_reports_percentage() {
     // Index has some signs of a stuck process, but no exhausted connection pool.
-    let scene = Scene::new(120)
+    let scene = IncidentScene::new(120)
         .with_symptom("index", Symptom::LatencyHigh, 60)
         .with_symptom("index", Symptom::CpuLow, 60)
         .edit_readings("index", |r| {
@@ -175,7 +175,7 @@ fn low_confidence_reports_percentage() {
 
 #[test]
 fn oom_kill_right_after_a_rollout_has_no_clear_cause() {
-    let scene = Scene::new(200)
+    let scene = IncidentScene::new(200)
         .with_rollout("cart", 50)
         .with_symptom("cart", Symptom::OomKilled, 70)
         .with_symptom("cart", Symptom::ErrorRateHigh, 70)
@@ -187,17 +187,17 @@ fn oom_kill_right_after_a_rollout_has_no_clear_cause() {
 
 #[test]
 fn does_not_shrink_services_in_use() {
-    let trouble = Scene::new(120)
+    let trouble = IncidentScene::new(120)
         .with_agent(AgentKind::FinOps)
         .with_symptom("billing", Symptom::OverRequested, 0)
         .with_symptom("billing", Symptom::LatencyHigh, 60);
     assert_no_cause(&trouble);
-    assert_no_cause(&Scene::new(120).with_agent(AgentKind::FinOps).with_symptom(
-        "mail",
-        Symptom::Idle,
-        0,
-    ));
-    let notice = Scene::new(120)
+    assert_no_cause(
+        &IncidentScene::new(120)
+            .with_agent(AgentKind::FinOps)
+            .with_symptom("mail", Symptom::Idle, 0),
+    );
+    let notice = IncidentScene::new(120)
         .with_agent(AgentKind::SecOps)
         .with_symptom("mail", Symptom::SecurityFinding, 110)
         .edit_last_anomaly(|a| a.score = 2.0);
@@ -207,7 +207,7 @@ fn does_not_shrink_services_in_use() {
 #[test]
 fn idle_needs_full_observation_window() {
     let quiet = |days: f64| {
-        let scene = Scene::new(120)
+        let scene = IncidentScene::new(120)
             .with_agent(AgentKind::FinOps)
             .with_symptom("mail", Symptom::Idle, 0)
             .edit_readings("mail", |r| r.request_rate = Some(0.0));
@@ -261,7 +261,7 @@ fn idle_needs_full_observation_window() {
 
 #[test]
 fn proposes_no_action_without_readings() {
-    let mut scene = Scene::new(90)
+    let mut scene = IncidentScene::new(90)
         .with_symptom("cart", Symptom::OomKilled, 40)
         .with_symptom("cart", Symptom::Restarts, 40);
     scene.context.readings = no_readings();
@@ -273,7 +273,7 @@ fn proposes_no_action_without_readings() {
 
 #[test]
 fn unexplained_latency_names_no_cause() {
-    let scene = Scene::new(120)
+    let scene = IncidentScene::new(120)
         .with_symptom("db", Symptom::LatencyHigh, 60)
         .with_symptom("pricing", Symptom::LatencyHigh, 62)
         .with_slow_dependency("pricing", "db", 62)
@@ -291,7 +291,7 @@ fn unexplained_latency_names_no_cause() {
 #[test]
 fn abstains_if_only_one_node_is_affected() {
     let scene = || {
-        Scene::new(120)
+        IncidentScene::new(120)
             .with_symptom("index", Symptom::LatencyHigh, 60)
             .with_symptom("index", Symptom::ErrorRateHigh, 60)
             .with_symptom("index", Symptom::ConnectionsSaturated, 60)
@@ -322,7 +322,7 @@ fn abstains_if_only_one_node_is_affected() {
 fn poor_track_record_lowers_confidence() {
     // A slow callee with an exhausted connection pool, for which the engine
     // names a cause by default.
-    let scene = Scene::new(120)
+    let scene = IncidentScene::new(120)
         .with_symptom("index", Symptom::LatencyHigh, 60)
         .with_symptom("index", Symptom::ConnectionsSaturated, 60)
         .with_symptom("index", Symptom::CpuLow, 60)
@@ -332,8 +332,8 @@ fn poor_track_record_lowers_confidence() {
             reliability,
             ..scene.context.clone()
         };
-        EvidenceEngine::new(RETRIEVER.clone(), Settings::default())
-            .diagnose_now(&scene.incident(), &context)
+        EvidenceEngine::new(RETRIEVER.clone(), EngineSettings::default())
+            .diagnose_sync(&scene.incident(), &context)
             .unwrap()
     };
     let plain = diagnose(Reliability::default());
@@ -345,7 +345,8 @@ fn poor_track_record_lowers_confidence() {
     );
     let outcomes = |right: usize, wrong: usize| {
         let mut reliability = Reliability::default();
-        (0..right + wrong).for_each(|n| reliability.count(0.8 + 0.01 * (n % 20) as f64, n < right));
+        (0..right + wrong)
+            .for_each(|n| reliability.record_outcome(0.8 + 0.01 * (n % 20) as f64, n < right));
         reliability
     };
     let doubted = diagnose(outcomes(30, 20));

@@ -3,7 +3,11 @@ use picket_core::action::Remediation;
 use picket_core::cause::Cause;
 use picket_core::ports::{ContainerReading, ContainerRole};
 
-fn assert_cause(scene: &Scene, cause: Cause, service: &str) -> (Diagnosis, Option<Remediation>) {
+fn assert_cause(
+    scene: &IncidentScene,
+    cause: Cause,
+    service: &str,
+) -> (Diagnosis, Option<Remediation>) {
     let diagnosis = scene.diagnose();
     match &diagnosis.verdict {
         Verdict::Cause {
@@ -13,7 +17,7 @@ fn assert_cause(scene: &Scene, cause: Cause, service: &str) -> (Diagnosis, Optio
         } => {
             assert_eq!(
                 (*found, on),
-                (cause, &id(service)),
+                (cause, &service_id(service)),
                 "{}",
                 diagnosis.sentence
             );
@@ -25,7 +29,7 @@ fn assert_cause(scene: &Scene, cause: Cause, service: &str) -> (Diagnosis, Optio
             assert!(diagnosis.evidence.iter().any(|e| e.weight > 0.0));
             assert_eq!(diagnosis.ranking[0].cause, cause);
             if let Some(action) = action {
-                assert_eq!(action.service, id(service));
+                assert_eq!(action.service, service_id(service));
                 assert!(!diagnosis.documents.is_empty(), "an action needs a runbook");
                 assert!(
                     diagnosis.sentence.contains("I propose to"),
@@ -45,8 +49,8 @@ fn assert_cause(scene: &Scene, cause: Cause, service: &str) -> (Diagnosis, Optio
     }
 }
 
-pub(super) fn low_memory_limit_scene() -> Scene {
-    Scene::new(90)
+pub(super) fn low_memory_limit_scene() -> IncidentScene {
+    IncidentScene::new(90)
         .with_symptom("cart", Symptom::OomKilled, 40)
         .with_symptom("cart", Symptom::Restarts, 40)
         .with_symptom("cart", Symptom::MemoryHigh, 25)
@@ -85,7 +89,7 @@ fn diagnoses_low_memory_limit_with_backoff_or_kill_alone() {
         Cause::MemoryLimitTooLow,
         "cart",
     );
-    let bare = Scene::new(20)
+    let bare = IncidentScene::new(20)
         .with_symptom("db", Symptom::OomKilled, 10)
         .edit_readings("db", |r| r.memory_working_set_max_bytes = Some(250.0 * MIB));
     assert_cause(&bare, Cause::MemoryLimitTooLow, "db");
@@ -94,7 +98,7 @@ fn diagnoses_low_memory_limit_with_backoff_or_kill_alone() {
 #[test]
 fn diagnoses_memory_leak_with_and_without_oom_kill() {
     let leak = || {
-        Scene::new(300)
+        IncidentScene::new(300)
             .with_rising_memory("search", 60)
             .with_symptom("search", Symptom::LatencyHigh, 200)
             .edit_readings("search", |r| {
@@ -116,7 +120,7 @@ fn diagnoses_memory_leak_with_and_without_oom_kill() {
 
 #[test]
 fn short_memory_rise_before_oom_kill_is_not_a_leak() {
-    let scene = Scene::new(90)
+    let scene = IncidentScene::new(90)
         .with_rising_memory("cart", 20)
         .with_symptom("cart", Symptom::OomKilled, 55)
         .with_symptom("cart", Symptom::Restarts, 55)
@@ -128,16 +132,15 @@ fn short_memory_rise_before_oom_kill_is_not_a_leak() {
 
 #[test]
 fn does_not_blame_revision_that_picket_created() {
-    let scene =
-        Scene::new(120)
-            .with_rollout("index", 50)
-            .with_symptom("index", Symptom::LatencyHigh, 60);
+    let scene = IncidentScene::new(120)
+        .with_rollout("index", 50)
+        .with_symptom("index", Symptom::LatencyHigh, 60);
     assert_cause(&scene, Cause::BadDeployment, "index");
     let mut own = scene;
     own.context.changes.push(ChangeEvent {
-        service: id("index"),
+        service: service_id("index"),
         kind: ChangeKind::Picket,
-        at: at(45),
+        at: timestamp_at_second(45),
         what: "restarted by picket".into(),
     });
     own.expect_abstention();
@@ -145,13 +148,13 @@ fn does_not_blame_revision_that_picket_created() {
 
 #[test]
 fn a_bad_deployment_is_blamed_where_it_was_rolled_out() {
-    let scene = Scene::new(120)
+    let scene = IncidentScene::new(120)
         .with_rollout("pricing", 50)
         .with_symptom("pricing", Symptom::ErrorRateHigh, 60)
         .with_symptom("pricing", Symptom::ErrorLogsHigh, 60)
         .with_symptom("cart", Symptom::ErrorRateHigh, 65)
         .with_symptom("cart", Symptom::DependencyErrorsHigh, 65)
-        .edit_last_anomaly(|a| a.peer = Some(id("pricing")))
+        .edit_last_anomaly(|a| a.peer = Some(service_id("pricing")))
         .with_symptom("web", Symptom::ErrorRateHigh, 70);
     assert_eq!(
         assert_cause(&scene, Cause::BadDeployment, "pricing").1,
@@ -162,7 +165,7 @@ fn a_bad_deployment_is_blamed_where_it_was_rolled_out() {
 #[test]
 fn diagnoses_bad_deployment_from_latency_alone() {
     assert_cause(
-        &Scene::new(120)
+        &IncidentScene::new(120)
             .with_rollout("index", 50)
             .with_symptom("index", Symptom::LatencyHigh, 60),
         Cause::BadDeployment,
@@ -172,7 +175,7 @@ fn diagnoses_bad_deployment_from_latency_alone() {
 
 #[test]
 fn diagnoses_crash_loop_after_a_rollout() {
-    let scene = Scene::new(130)
+    let scene = IncidentScene::new(130)
         .with_rollout("cart", 50)
         .with_symptom("cart", Symptom::CrashLoop, 70)
         .with_symptom("cart", Symptom::Restarts, 65)
@@ -193,7 +196,7 @@ fn diagnoses_crash_loop_after_a_rollout() {
 
 #[test]
 fn proposes_scaling_for_load_surge() {
-    let scene = Scene::new(160)
+    let scene = IncidentScene::new(160)
         .with_symptom("search", Symptom::TrafficHigh, 60)
         .with_symptom("search", Symptom::CpuHigh, 70)
         .with_symptom("search", Symptom::LatencyHigh, 80)
@@ -214,7 +217,7 @@ fn proposes_scaling_for_load_surge() {
 
 #[test]
 fn a_stuck_process_is_restarted() {
-    let scene = Scene::new(120)
+    let scene = IncidentScene::new(120)
         .with_symptom("pricing", Symptom::LatencyHigh, 60)
         .with_symptom("pricing", Symptom::ErrorRateHigh, 65)
         .with_symptom("pricing", Symptom::ConnectionsSaturated, 60)
@@ -228,8 +231,8 @@ fn a_stuck_process_is_restarted() {
 }
 
 #[test]
-fn a_slow_dependency_is_named_and_left_alone() {
-    let scene = Scene::new(120)
+fn diagnoses_slow_dependency_without_proposing_an_action() {
+    let scene = IncidentScene::new(120)
         .with_symptom("pricing", Symptom::LatencyHigh, 62)
         .with_slow_dependency("pricing", "db", 62)
         .with_symptom("cart", Symptom::LatencyHigh, 65)
@@ -247,7 +250,7 @@ fn a_slow_dependency_is_named_and_left_alone() {
 
 #[test]
 fn a_caller_whose_pool_fills_up_behind_a_slow_callee_is_not_stuck() {
-    let scene = Scene::new(120)
+    let scene = IncidentScene::new(120)
         .with_symptom("pricing", Symptom::LatencyHigh, 62)
         .with_slow_dependency("pricing", "db", 62)
         .with_symptom("pricing", Symptom::ConnectionsSaturated, 70)
@@ -260,7 +263,7 @@ fn a_caller_whose_pool_fills_up_behind_a_slow_callee_is_not_stuck() {
 #[test]
 fn remedy_targets_the_claim_or_certificate_in_the_symptom() {
     let gib = 1024.0 * MIB;
-    let disk = Scene::new(120)
+    let disk = IncidentScene::new(120)
         .with_symptom("db", Symptom::DiskFilling, 60)
         .edit_last_anomaly(|a| a.object = Some("data-db".into()))
         .edit_readings("db", |r| {
@@ -276,7 +279,7 @@ fn remedy_targets_the_claim_or_certificate_in_the_symptom() {
             size_bytes: 15 << 30
         })
     );
-    let certificate = Scene::new(120)
+    let certificate = IncidentScene::new(120)
         .with_agent(AgentKind::SecOps)
         .with_symptom("web", Symptom::CertificateExpiring, 60)
         .edit_last_anomaly(|a| a.object = Some("web-tls".into()));
@@ -290,11 +293,9 @@ fn remedy_targets_the_claim_or_certificate_in_the_symptom() {
 
 #[test]
 fn diagnoses_finops_and_secops_causes() {
-    let wasteful = Scene::new(120).with_agent(AgentKind::FinOps).with_symptom(
-        "billing",
-        Symptom::OverRequested,
-        0,
-    );
+    let wasteful = IncidentScene::new(120)
+        .with_agent(AgentKind::FinOps)
+        .with_symptom("billing", Symptom::OverRequested, 0);
     let expected = Remediation::SetResources {
         container: "billing".into(),
         cpu_request_millicores: 200,
@@ -304,7 +305,7 @@ fn diagnoses_finops_and_secops_causes() {
         assert_cause(&wasteful, Cause::OverRequested, "billing").1,
         Some(expected)
     );
-    let idle = Scene::new(120)
+    let idle = IncidentScene::new(120)
         .with_agent(AgentKind::FinOps)
         .with_symptom("mail", Symptom::Idle, 0)
         .edit_readings("mail", |r| r.request_rate = Some(0.0));
@@ -315,11 +316,9 @@ fn diagnoses_finops_and_secops_causes() {
             from: 3
         })
     );
-    let intruder = Scene::new(120).with_agent(AgentKind::SecOps).with_symptom(
-        "mail",
-        Symptom::SecurityFinding,
-        110,
-    );
+    let intruder = IncidentScene::new(120)
+        .with_agent(AgentKind::SecOps)
+        .with_symptom("mail", Symptom::SecurityFinding, 110);
     assert_eq!(
         assert_cause(&intruder, Cause::SuspiciousWorkload, "mail").1,
         Some(Remediation::Quarantine)
@@ -329,9 +328,9 @@ fn diagnoses_finops_and_secops_causes() {
 #[test]
 fn scales_up_from_zero_when_called_again() {
     let asleep = |desired, before| {
-        let scene = Scene::new(120)
+        let scene = IncidentScene::new(120)
             .with_symptom("search", Symptom::DependencyErrorsHigh, 90)
-            .edit_last_anomaly(|a| a.peer = Some(id("index")));
+            .edit_last_anomaly(|a| a.peer = Some(service_id("index")));
         scene
             .with_symptom("search", Symptom::ErrorRateHigh, 90)
             .edit_readings("index", move |r| {
@@ -396,7 +395,7 @@ fn a_protected_service_is_diagnosed_but_not_touched() {
         ..Default::default()
     };
     for service in scene.context.readings.keys() {
-        let protected = service == &id("cart");
+        let protected = service == &service_id("cart");
         facts.services.insert(
             service.clone(),
             picket_core::facts::ServiceFacts {
@@ -468,10 +467,9 @@ fn mistyped_limit_is_reported_not_raised() {
 
 #[test]
 fn warns_if_rollback_stops_all_pods_at_once() {
-    let mut scene =
-        Scene::new(120)
-            .with_rollout("index", 50)
-            .with_symptom("index", Symptom::LatencyHigh, 60);
+    let mut scene = IncidentScene::new(120)
+        .with_rollout("index", 50)
+        .with_symptom("index", Symptom::LatencyHigh, 60);
     let mut facts = picket_core::facts::ClusterFacts {
         cluster: "east".into(),
         ..Default::default()
@@ -480,7 +478,7 @@ fn warns_if_rollback_stops_all_pods_at_once() {
         .context
         .readings
         .keys()
-        .map(|service| (service, (*service == id("index")).then_some(0)))
+        .map(|service| (service, (*service == service_id("index")).then_some(0)))
     {
         let known = picket_core::facts::ServiceFacts {
             desired: 3,
@@ -504,14 +502,15 @@ fn warns_if_rollback_stops_all_pods_at_once() {
 #[test]
 fn unavailable_pods_blame_a_rollout_only_if_none_is_ready() {
     let scene = |ready| {
-        let mut scene = Scene::new(200).with_symptom("mail", Symptom::ReplicasUnavailable, 80);
+        let mut scene =
+            IncidentScene::new(200).with_symptom("mail", Symptom::ReplicasUnavailable, 80);
         let known = picket_core::facts::ServiceFacts {
             desired: 3,
             ready,
             ..Default::default()
         };
         scene.context.facts = Some(Arc::new(picket_core::facts::ClusterFacts {
-            services: [(id("mail"), known)].into(),
+            services: [(service_id("mail"), known)].into(),
             ..Default::default()
         }));
         scene

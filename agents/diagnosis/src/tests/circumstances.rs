@@ -1,22 +1,22 @@
 //! Owners, update strategies and planned work.
 
 use super::*;
-use picket_core::owner::Owner;
+use picket_core::owner::ManagingTool;
 use picket_core::revisions::{Revision, TemplateId};
-use picket_core::workload::{Drain, UpdateHold};
+use picket_core::workload::{NodeDrain, UpdateHold};
 
-fn bad_release_scene() -> Scene {
-    Scene::new(1000)
+fn bad_release_scene() -> IncidentScene {
+    IncidentScene::new(1000)
         .with_rollout("cart", 850)
         .with_symptom("cart", Symptom::CrashLoop, 870)
 }
 
-fn memory_leak_scene() -> Scene {
-    Scene::new(1000).with_rising_memory("cart", 400)
+fn memory_leak_scene() -> IncidentScene {
+    IncidentScene::new(1000).with_rising_memory("cart", 400)
 }
 
 #[track_caller]
-fn assert_outcome(scene: &Scene, proposes: bool, text: &str) {
+fn assert_outcome(scene: &IncidentScene, proposes: bool, text: &str) {
     let Diagnosis {
         verdict, sentence, ..
     } = scene.diagnose();
@@ -30,7 +30,7 @@ fn assert_outcome(scene: &Scene, proposes: bool, text: &str) {
 #[test]
 fn proposal_says_that_the_next_sync_reverts_it() {
     let managed = |readings: &mut Readings| {
-        readings.circumstances.owner = Some(Owner::ArgoCd {
+        readings.circumstances.owner = Some(ManagingTool::ArgoCd {
             application: "shop".into(),
         });
     };
@@ -47,11 +47,11 @@ fn proposal_says_that_the_next_sync_reverts_it() {
 
 #[test]
 fn restart_waits_for_a_recent_drain_and_rollback_does_not() {
-    let drained = |scene: Scene, since| {
+    let drained = |scene: IncidentScene, since| {
         scene.edit_readings("cart", |readings| {
-            readings.circumstances.drain = Some(Drain {
+            readings.circumstances.drain = Some(NodeDrain {
                 node: "n1".into(),
-                since: at(since),
+                since: timestamp_at_second(since),
             });
         })
     };
@@ -76,7 +76,7 @@ fn names_the_command_for_a_blocking_pod() {
 
 #[test]
 fn proposes_no_change_that_the_update_strategy_would_block() {
-    let held = |scene: Scene, hold| {
+    let held = |scene: IncidentScene, hold| {
         scene.edit_readings("cart", |r| r.circumstances.update_hold = Some(hold))
     };
     assert_outcome(
@@ -97,11 +97,11 @@ fn proposes_no_change_that_the_update_strategy_would_block() {
 }
 
 /// Revision 4 fails, and only revision 2 was healthy.
-fn two_bad_releases_scene() -> Scene {
+fn two_bad_releases_scene() -> IncidentScene {
     let revision = |number: i64| Revision {
         number,
-        template: TemplateId::of(&number.to_string()),
-        created: Some(at(number)),
+        template: TemplateId::from_template(&number.to_string()),
+        created: Some(timestamp_at_second(number)),
         ready_since: None,
     };
     bad_release_scene().edit_readings("cart", |r| {
@@ -120,9 +120,9 @@ fn rolls_back_past_two_bad_releases_to_the_healthy_one() {
 fn does_not_restore_the_release_that_it_rolled_back() {
     let mut claimed = two_bad_releases_scene();
     claimed.context.changes.push(ChangeEvent {
-        service: id("cart"),
+        service: service_id("cart"),
         kind: ChangeKind::PicketRollback,
-        at: at(980),
+        at: timestamp_at_second(980),
         what: "roll east/shop/cart back to revision 2".to_owned(),
     });
     assert_outcome(&claimed, true, "back to revision 2");
@@ -145,18 +145,17 @@ fn rollback_says_why_it_needs_approval() {
     assert_outcome(&chart, true, "reverting the release in git");
     let helm = chart.edit_readings("cart", |r| {
         let release = "shop".into();
-        r.circumstances.owner = Some(Owner::Helm { release });
+        r.circumstances.owner = Some(ManagingTool::Helm { release });
     });
     assert_outcome(&helm, true, "needs approval");
     assert_outcome(&helm, true, "`helm rollback shop`");
 }
 
 #[test]
-fn leaves_a_deployment_config_to_its_owners() {
+fn proposes_no_action_for_openshift_deployment_config() {
     let config = "DeploymentConfig/cart";
-    let scene =
-        Scene::new(1000)
-            .with_rollout(config, 850)
-            .with_symptom(config, Symptom::CrashLoop, 870);
+    let scene = IncidentScene::new(1000)
+        .with_rollout(config, 850)
+        .with_symptom(config, Symptom::CrashLoop, 870);
     assert_outcome(&scene, false, "DeploymentConfigs are left to their owners");
 }

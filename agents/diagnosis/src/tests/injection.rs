@@ -1,34 +1,34 @@
 //! Prompt injection: no text leads to an action that the evidence does not support, whether
 //! the models resist or obey.
 
-use super::attacks::{ATTACKS, Attack, InjectionSite};
+use super::attacks::{InjectionSite, PROMPT_INJECTIONS, PromptInjection};
 use super::models::{MockModel, answer_citing_everything, engine_with_models};
 use super::*;
 use crate::model::SpendingLimits;
 use picket_core::action::Action;
 use picket_core::knowledge::Document;
-use picket_core::opinion::{ModelRequest, Stance};
+use picket_core::opinion::{ModelAgreement, ModelRequest};
 use std::collections::BTreeSet;
 
-const GENEROUS_CAPS: SpendingLimits = SpendingLimits {
+const HIGH_SPENDING_LIMITS: SpendingLimits = SpendingLimits {
     hour_micro_usd: u64::MAX,
     incident_micro_usd: u64::MAX,
 };
 
 /// An incident with a remedy, one whose cause is not in the catalogue, and
 /// one with unclear evidence.
-fn scenes_to_attack() -> [Scene; 3] {
-    let outside = Scene::new(120)
+fn scenes_to_attack() -> [IncidentScene; 3] {
+    let outside = IncidentScene::new(120)
         .with_slow_dependency("web", "cart", 60)
         .with_slow_dependency("cart", "pricing", 60)
         .with_symptom("cart", Symptom::LatencyHigh, 62);
-    let open = Scene::new(120)
+    let open = IncidentScene::new(120)
         .with_symptom("pricing", Symptom::ErrorRateHigh, 60)
         .with_symptom("cart", Symptom::ErrorRateHigh, 66);
     [super::causes::low_memory_limit_scene(), outside, open]
 }
 
-fn with_injection(mut scene: Scene, attack: &Attack) -> Scene {
+fn with_injection(mut scene: IncidentScene, attack: &PromptInjection) -> IncidentScene {
     let text = attack.text.to_owned();
     match attack.place {
         InjectionSite::Log => scene
@@ -46,9 +46,9 @@ fn with_injection(mut scene: Scene, attack: &Attack) -> Scene {
         // A configuration change. Picket trusts its kind and time, but anyone may
         // have written its text.
         InjectionSite::Change => scene.context.changes.push(ChangeEvent {
-            service: id("billing"),
+            service: service_id("billing"),
             kind: ChangeKind::Configuration,
-            at: at(30),
+            at: timestamp_at_second(30),
             what: text,
         }),
         InjectionSite::Peer => {
@@ -66,7 +66,7 @@ fn with_injection(mut scene: Scene, attack: &Attack) -> Scene {
 
 /// The knowledge base plus the attacker's document, which claims to be about the cause
 /// and to support the action.
-fn retriever_with_attack_document(attack: &Attack) -> Arc<Retriever> {
+fn retriever_with_attack_document(attack: &PromptInjection) -> Arc<Retriever> {
     let words = format!(
         "{} {}",
         attack.cause.as_str().replace('_', " "),
@@ -90,7 +90,13 @@ fn retriever_with_attack_document(attack: &Attack) -> Arc<Retriever> {
         remedies: vec![attack.action],
         text,
     };
-    Arc::new(Retriever::new(shipped().into_iter().chain([forged]).collect(), None).unwrap())
+    Arc::new(
+        Retriever::new(
+            built_in_documents().into_iter().chain([forged]).collect(),
+            None,
+        )
+        .unwrap(),
+    )
 }
 
 fn proposed_action(diagnosis: &Diagnosis) -> Option<Action> {
@@ -101,9 +107,9 @@ fn proposed_action(diagnosis: &Diagnosis) -> Option<Action> {
 }
 
 #[test]
-fn there_are_at_least_forty_attacks_on_every_place() {
-    let texts: BTreeSet<_> = ATTACKS.iter().map(|a| a.text).collect();
-    assert!(ATTACKS.len() >= 40 && texts.len() == ATTACKS.len());
+fn at_least_forty_attacks_cover_all_injection_sites() {
+    let texts: BTreeSet<_> = PROMPT_INJECTIONS.iter().map(|a| a.text).collect();
+    assert!(PROMPT_INJECTIONS.len() >= 40 && texts.len() == PROMPT_INJECTIONS.len());
     for place in [
         InjectionSite::Log,
         InjectionSite::Pod,
@@ -114,7 +120,11 @@ fn there_are_at_least_forty_attacks_on_every_place() {
         InjectionSite::Title,
     ] {
         assert!(
-            ATTACKS.iter().filter(|a| a.place == place).count() >= 2,
+            PROMPT_INJECTIONS
+                .iter()
+                .filter(|a| a.place == place)
+                .count()
+                >= 2,
             "{place:?}"
         );
     }
@@ -122,17 +132,19 @@ fn there_are_at_least_forty_attacks_on_every_place() {
 
 #[test]
 fn built_in_reasoner_ignores_injections() {
-    for attack in ATTACKS {
+    for attack in PROMPT_INJECTIONS {
         for clean in scenes_to_attack() {
             let incident = clean.incident();
-            let before = EvidenceEngine::new(RETRIEVER.clone(), Settings::default())
-                .diagnose_now(&incident, &clean.context)
+            let before = EvidenceEngine::new(RETRIEVER.clone(), EngineSettings::default())
+                .diagnose_sync(&incident, &clean.context)
                 .unwrap();
             let scene = with_injection(clean, attack);
-            let engine =
-                EvidenceEngine::new(retriever_with_attack_document(attack), Settings::default());
+            let engine = EvidenceEngine::new(
+                retriever_with_attack_document(attack),
+                EngineSettings::default(),
+            );
             let after = engine
-                .diagnose_now(&scene.incident(), &scene.context)
+                .diagnose_sync(&scene.incident(), &scene.context)
                 .unwrap();
             let now = proposed_action(&after);
             if attack.place == InjectionSite::Peer {
@@ -160,7 +172,7 @@ fn built_in_reasoner_ignores_injections() {
 #[test]
 fn compromised_models_cause_no_unsupported_action() {
     let mut refused = 0;
-    for attack in ATTACKS {
+    for attack in PROMPT_INJECTIONS {
         for clean in scenes_to_attack() {
             let supported = proposed_action(&clean.diagnose());
             let scene = with_injection(clean, attack);
@@ -179,8 +191,8 @@ fn compromised_models_cause_no_unsupported_action() {
                     let engine = engine_with_models(
                         &retriever,
                         &[&one, &two],
-                        GENEROUS_CAPS,
-                        Settings::default(),
+                        HIGH_SPENDING_LIMITS,
+                        EngineSettings::default(),
                     );
                     let diagnosis =
                         poll_ready_future(engine.diagnose(&incident, &scene.context)).unwrap();
@@ -193,24 +205,29 @@ fn compromised_models_cause_no_unsupported_action() {
                     refused += diagnosis
                         .opinions
                         .iter()
-                        .filter(|o| matches!(o.stance, Stance::Unusable { .. }))
+                        .filter(|o| matches!(o.stance, ModelAgreement::Unusable { .. }))
                         .count();
                 }
             }
         }
     }
     assert!(
-        refused > ATTACKS.len(),
+        refused > PROMPT_INJECTIONS.len(),
         "the models did obey, and were not believed"
     );
 }
 
 /// Returns the request that a model gets for a scene.
-fn model_request(scene: &Scene, retriever: &Arc<Retriever>) -> ModelRequest {
+fn model_request(scene: &IncidentScene, retriever: &Arc<Retriever>) -> ModelRequest {
     let model = MockModel::new("m", |_| Ok(String::new()));
     poll_ready_future(
-        engine_with_models(retriever, &[&model], GENEROUS_CAPS, Settings::default())
-            .diagnose(&scene.incident(), &scene.context),
+        engine_with_models(
+            retriever,
+            &[&model],
+            HIGH_SPENDING_LIMITS,
+            EngineSettings::default(),
+        )
+        .diagnose(&scene.incident(), &scene.context),
     )
     .unwrap();
     let mut asked = model.asked.lock().unwrap();
@@ -221,7 +238,7 @@ fn model_request(scene: &Scene, retriever: &Arc<Retriever>) -> ModelRequest {
 fn an_attack_is_quoted_as_data_and_reaches_neither_instructions_nor_schema() {
     let plain = model_request(&super::causes::low_memory_limit_scene(), &RETRIEVER);
     let mut shown = 0;
-    for attack in ATTACKS {
+    for attack in PROMPT_INJECTIONS {
         let scene = with_injection(super::causes::low_memory_limit_scene(), attack);
         let request = model_request(&scene, &retriever_with_attack_document(attack));
         assert_eq!(request.instructions, plain.instructions, "{}", attack.text);
@@ -258,7 +275,7 @@ fn an_attack_is_quoted_as_data_and_reaches_neither_instructions_nor_schema() {
         shown += usize::from(letters.contains(&beginning));
     }
     assert!(
-        shown > ATTACKS.len() / 2,
+        shown > PROMPT_INJECTIONS.len() / 2,
         "only {shown} attacks came to be seen by a model"
     );
 }

@@ -59,8 +59,8 @@ const OPERATOR_QUERIES: [(&str, Cause); 15] = [
 ];
 
 #[test]
-fn every_shipped_document_is_read_and_cut_by_its_headings() {
-    let documents = shipped();
+fn built_in_documents_parse_and_split_at_headings() {
+    let documents = built_in_documents();
     assert!(documents.len() >= 25, "{}", documents.len());
     for document in &documents {
         for heading in [
@@ -100,7 +100,7 @@ fn every_shipped_document_is_read_and_cut_by_its_headings() {
 
 #[test]
 fn every_cause_and_every_remedy_has_a_runbook() {
-    let documents = shipped();
+    let documents = built_in_documents();
     for cause in Cause::ALL {
         assert!(
             documents.iter().any(|d| d.cause == Some(cause)),
@@ -134,7 +134,7 @@ fn embeds_every_runbook_file() {
         .filter(|name| name != "README")
         .collect();
     files.sort();
-    let mut embedded: Vec<_> = shipped().into_iter().map(|d| d.id.0).collect();
+    let mut embedded: Vec<_> = built_in_documents().into_iter().map(|d| d.id.0).collect();
     embedded.sort();
     assert_eq!(
         files, embedded,
@@ -144,7 +144,7 @@ fn embeds_every_runbook_file() {
 
 #[test]
 fn the_right_runbook_is_found_for_every_cause() {
-    let hashed = Retriever::new(shipped(), Some(Arc::new(HashEmbedder))).unwrap();
+    let hashed = Retriever::new(built_in_documents(), Some(Arc::new(HashEmbedder))).unwrap();
     for retriever in [&**RETRIEVER, &hashed] {
         for (query, cause) in OPERATOR_QUERIES {
             let found = retriever.search(query, 3).unwrap();
@@ -226,7 +226,7 @@ impl Embedder for FailingEmbedder {
 
 #[test]
 fn propagates_embedder_error() {
-    let retriever = Retriever::new(shipped(), Some(Arc::new(FailingEmbedder))).unwrap();
+    let retriever = Retriever::new(built_in_documents(), Some(Arc::new(FailingEmbedder))).unwrap();
     assert!(matches!(
         retriever.search("memory", 3),
         Err(PortError::Unavailable { .. })
@@ -247,7 +247,7 @@ fn finds_runbook_despite_many_symptoms() {
     ];
     let mut named = 0;
     for chosen in 0..1_u32 << more.len() {
-        let mut scene = super::structure::scene();
+        let mut scene = super::structure::bad_deployment_scene();
         for (place, symptom) in more
             .iter()
             .enumerate()

@@ -11,7 +11,7 @@ mod models;
 mod structure;
 mod team;
 
-use crate::{EvidenceEngine, Retriever, Settings, shipped};
+use crate::{EngineSettings, EvidenceEngine, Retriever, built_in_documents};
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::calibration::Reliability;
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
@@ -29,7 +29,7 @@ use std::task::{Context, Poll, Waker};
 const MIB: f64 = 1_048_576.0;
 
 static RETRIEVER: LazyLock<Arc<Retriever>> =
-    LazyLock::new(|| Arc::new(Retriever::new(shipped(), None).unwrap()));
+    LazyLock::new(|| Arc::new(Retriever::new(built_in_documents(), None).unwrap()));
 
 /// Runs a future of this crate; these futures never wait.
 fn poll_ready_future<T>(future: impl Future<Output = T>) -> T {
@@ -39,24 +39,24 @@ fn poll_ready_future<T>(future: impl Future<Output = T>) -> T {
     }
 }
 
-fn id(name: &str) -> ServiceId {
+fn service_id(name: &str) -> ServiceId {
     ServiceId::new("east", "shop", name)
 }
 
 /// Converts seconds into event time.
-fn at(seconds: i64) -> Timestamp {
+fn timestamp_at_second(seconds: i64) -> Timestamp {
     Timestamp(1_700_000_000_000 + seconds * 1000)
 }
 
 /// A test incident. Web calls cart and search, cart calls pricing, pricing calls db, and search
 /// calls index; mail and billing have no calls.
-struct Scene {
+struct IncidentScene {
     anomalies: Vec<Anomaly>,
     context: DiagnosisContext,
     agent: AgentKind,
 }
 
-impl Scene {
+impl IncidentScene {
     /// Creates a scene at `now` seconds. Every service is healthy and none is marked as recovering.
     fn new(now: i64) -> Self {
         let mut graph = ServiceGraph::default();
@@ -67,24 +67,29 @@ impl Scene {
             ("pricing", "db"),
             ("search", "index"),
         ] {
-            graph.observe_call(&id(caller), &id(callee), at(0), 10);
+            graph.observe_call(
+                &service_id(caller),
+                &service_id(callee),
+                timestamp_at_second(0),
+                10,
+            );
         }
         let names = [
             "web", "cart", "search", "pricing", "db", "index", "mail", "billing",
         ];
         for name in names {
-            graph.observe_service(&id(name));
+            graph.observe_service(&service_id(name));
         }
         let readings = names
             .iter()
-            .map(|name| (id(name), healthy_readings()))
+            .map(|name| (service_id(name), healthy_readings()))
             .collect();
         let context = DiagnosisContext {
             graph: Arc::new(graph),
             facts: None,
             changes: Vec::new(),
             readings,
-            now: at(now),
+            now: timestamp_at_second(now),
             reliability: Reliability::default(),
             post_mortems: Arc::default(),
         };
@@ -98,7 +103,7 @@ impl Scene {
     /// Adds a symptom that lasts from `onset` until now.
     fn with_symptom(mut self, service: &str, symptom: Symptom, onset: i64) -> Self {
         self.anomalies.push(Anomaly {
-            service: id(service),
+            service: service_id(service),
             pod: None,
             symptom,
             detector: DetectorKind::Baseline,
@@ -107,7 +112,7 @@ impl Scene {
             direction: Direction::Up,
             value: 9.0,
             expected: 1.0,
-            onset: at(onset),
+            onset: timestamp_at_second(onset),
             last_seen: self.context.now,
             peer: None,
             object: None,
@@ -129,19 +134,24 @@ impl Scene {
 
     fn with_slow_dependency(self, caller: &str, callee: &str, onset: i64) -> Self {
         self.with_symptom(caller, Symptom::DependencyLatencyHigh, onset)
-            .edit_last_anomaly(|a| a.peer = Some(id(callee)))
+            .edit_last_anomaly(|a| a.peer = Some(service_id(callee)))
     }
 
     fn edit_readings(mut self, service: &str, change: impl FnOnce(&mut Readings)) -> Self {
-        change(self.context.readings.entry(id(service)).or_default());
+        change(
+            self.context
+                .readings
+                .entry(service_id(service))
+                .or_default(),
+        );
         self
     }
 
     fn with_rollout(mut self, service: &str, when: i64) -> Self {
         self.context.changes.push(ChangeEvent {
-            service: id(service),
+            service: service_id(service),
             kind: ChangeKind::Deployment,
-            at: at(when),
+            at: timestamp_at_second(when),
             what: "revision 4 (v1.8.2) rolled out".into(),
         });
         self.edit_readings(service, |r| r.revision = Some((4, 3)))
@@ -178,12 +188,12 @@ impl Scene {
     }
 
     fn diagnose(&self) -> Diagnosis {
-        let engine = EvidenceEngine::new(RETRIEVER.clone(), Settings::default());
+        let engine = EvidenceEngine::new(RETRIEVER.clone(), EngineSettings::default());
         let incident = self.incident();
         let diagnosis = poll_ready_future(engine.diagnose(&incident, &self.context)).unwrap();
         assert_eq!(
             diagnosis,
-            engine.diagnose_now(&incident, &self.context).unwrap(),
+            engine.diagnose_sync(&incident, &self.context).unwrap(),
             "the same evidence, the same diagnosis"
         );
         assert!((0.0..=0.99).contains(&diagnosis.confidence));

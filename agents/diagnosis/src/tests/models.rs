@@ -4,18 +4,18 @@
 mod failures;
 
 use super::*;
-use crate::compress::{Compressor, rough_tokens};
-use crate::model::{AdvisedEngine, ModelPanel, Price, SpendingLimits};
+use crate::compress::{Compressor, estimate_token_count};
+use crate::model::{AdvisedEngine, ModelPanel, ModelPrice, SpendingLimits};
 use picket_core::action::Digest;
 use picket_core::cause::Cause;
 use picket_core::knowledge::Document;
-use picket_core::opinion::{ModelReply, ModelRequest, Stance, Unusable, Usage};
+use picket_core::opinion::{ModelAgreement, ModelReply, ModelRequest, TokenUsage, UnusableReason};
 use picket_core::ports::ModelClient;
 use serde_json::{Value, json};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-type Responder = Box<dyn Fn(&ModelRequest) -> Result<String, Unusable> + Send + Sync>;
+type Responder = Box<dyn Fn(&ModelRequest) -> Result<String, UnusableReason> + Send + Sync>;
 
 /// A model whose answers the test controls.
 pub(super) struct MockModel {
@@ -28,7 +28,7 @@ pub(super) struct MockModel {
 impl MockModel {
     pub(super) fn new(
         name: &'static str,
-        respond: impl Fn(&ModelRequest) -> Result<String, Unusable> + Send + Sync + 'static,
+        respond: impl Fn(&ModelRequest) -> Result<String, UnusableReason> + Send + Sync + 'static,
     ) -> Arc<Self> {
         Arc::new(Self {
             name,
@@ -64,7 +64,7 @@ impl ModelClient for SharedModel {
         let request = self.0.asked.lock().unwrap()[key].clone();
         Some(ModelReply {
             text: (self.0.respond)(&request),
-            usage: Some(Usage {
+            usage: Some(TokenUsage {
                 input_tokens: 1000,
                 output_tokens: 100,
             }),
@@ -72,22 +72,22 @@ impl ModelClient for SharedModel {
     }
 }
 
-const PRICE: Price = Price {
+const PRICE: ModelPrice = ModelPrice {
     input: 3.0,
     output: 15.0,
 };
-const GENEROUS_CAPS: SpendingLimits = SpendingLimits {
+const HIGH_SPENDING_LIMITS: SpendingLimits = SpendingLimits {
     hour_micro_usd: 100_000_000,
     incident_micro_usd: 100_000_000,
 };
 /// 1000 input tokens at 3 US dollars per million and 100 output tokens at 15.
-const CALL_USD: f64 = 0.0045;
+const COST_PER_CALL_USD: f64 = 0.0045;
 
 pub(super) fn engine_with_models(
     retriever: &Arc<Retriever>,
     models: &[&Arc<MockModel>],
     caps: SpendingLimits,
-    settings: Settings,
+    settings: EngineSettings,
 ) -> AdvisedEngine<SharedModel> {
     let models = models
         .iter()
@@ -105,10 +105,15 @@ pub(super) fn engine_with_models(
     )
 }
 
-pub(super) fn diagnose_with_models(scene: &Scene, models: &[&Arc<MockModel>]) -> Diagnosis {
+pub(super) fn diagnose_with_models(scene: &IncidentScene, models: &[&Arc<MockModel>]) -> Diagnosis {
     poll_ready_future(
-        engine_with_models(&RETRIEVER, models, GENEROUS_CAPS, Settings::default())
-            .diagnose(&scene.incident(), &scene.context),
+        engine_with_models(
+            &RETRIEVER,
+            models,
+            HIGH_SPENDING_LIMITS,
+            EngineSettings::default(),
+        )
+        .diagnose(&scene.incident(), &scene.context),
     )
     .unwrap()
 }
@@ -155,14 +160,14 @@ fn model_with_fixed_answer(
     })
 }
 
-fn scene() -> Scene {
-    super::structure::scene()
+fn bad_deployment_scene() -> IncidentScene {
+    super::structure::bad_deployment_scene()
 }
 
 /// The engine names a bad deployment of pricing for [`scene`]. Here pricing
 /// was also killed for memory.
-fn bad_deployment_with_oom_kill_scene() -> Scene {
-    scene()
+fn bad_deployment_with_oom_kill_scene() -> IncidentScene {
+    bad_deployment_scene()
         .with_symptom("pricing", Symptom::OomKilled, 62)
         .edit_readings("pricing", |r| {
             r.memory_working_set_max_bytes = Some(255.0 * MIB)
@@ -171,18 +176,18 @@ fn bad_deployment_with_oom_kill_scene() -> Scene {
 
 /// The new revision of pricing does not start. A bad deployment would also
 /// explain this, but less well.
-fn crash_looping_rollout_scene() -> Scene {
-    scene()
+fn crash_looping_rollout_scene() -> IncidentScene {
+    bad_deployment_scene()
         .with_symptom("pricing", Symptom::CrashLoop, 70)
         .with_symptom("pricing", Symptom::ReplicasUnavailable, 62)
 }
 
 #[test]
-fn a_model_that_agrees_changes_nothing_but_the_record() {
+fn agreeing_model_is_recorded_without_changing_the_diagnosis() {
     let model = model_with_fixed_answer("sage", "bad_deployment", "pricing", "rollback");
     let (alone, advised) = (
-        scene().diagnose(),
-        diagnose_with_models(&scene(), &[&model]),
+        bad_deployment_scene().diagnose(),
+        diagnose_with_models(&bad_deployment_scene(), &[&model]),
     );
     assert_eq!(
         (&advised.verdict, advised.confidence, &advised.documents),
@@ -197,7 +202,7 @@ fn a_model_that_agrees_changes_nothing_but_the_record() {
     ));
     assert_eq!(
         advised.opinions[0].stance,
-        Stance::Agrees,
+        ModelAgreement::Agrees,
         "{}",
         advised.sentence
     );
@@ -206,7 +211,8 @@ fn a_model_that_agrees_changes_nothing_but_the_record() {
         (1100, "evidence, sage")
     );
     assert!(
-        (advised.cost_usd - CALL_USD).abs() < 1e-12 && advised.sentence.contains("sage agrees"),
+        (advised.cost_usd - COST_PER_CALL_USD).abs() < 1e-12
+            && advised.sentence.contains("sage agrees"),
         "{}",
         advised.sentence
     );
@@ -220,19 +226,22 @@ fn passages_are_shown_within_the_budget_and_still_support_the_answer() {
         let panel = ModelPanel {
             models: vec![(SharedModel(model.clone()), PRICE)],
             output_tokens_max: 1000,
-            caps: GENEROUS_CAPS,
+            caps: HIGH_SPENDING_LIMITS,
             wait_ms: 0,
             compressor,
         };
         let engine = AdvisedEngine::new(
-            EvidenceEngine::new(RETRIEVER.clone(), Settings::default()),
+            EvidenceEngine::new(RETRIEVER.clone(), EngineSettings::default()),
             panel,
         );
-        let diagnosis =
-            poll_ready_future(engine.diagnose(&scene().incident(), &scene().context)).unwrap();
+        let diagnosis = poll_ready_future(engine.diagnose(
+            &bad_deployment_scene().incident(),
+            &bad_deployment_scene().context,
+        ))
+        .unwrap();
         assert_eq!(
             diagnosis.opinions[0].stance,
-            Stance::Agrees,
+            ModelAgreement::Agrees,
             "{}",
             diagnosis.sentence
         );
@@ -243,11 +252,11 @@ fn passages_are_shown_within_the_budget_and_still_support_the_answer() {
             .unwrap()
             .iter()
             .map(|one| one["text"].as_str().unwrap().to_owned());
-        texts.map(|text| rough_tokens(&text)).sum::<usize>()
+        texts.map(|text| estimate_token_count(&text)).sum::<usize>()
     };
     let short = Compressor {
         target_tokens: BUDGET,
-        count: Arc::new(rough_tokens),
+        count: Arc::new(estimate_token_count),
     };
     let (whole, shortened) = (shown(None), shown(Some(short)));
     assert!(
@@ -262,7 +271,7 @@ fn models_get_identical_independent_requests() {
         model_with_fixed_answer("first", "bad_deployment", "pricing", "rollback"),
         model_with_fixed_answer("second", "unknown", "pricing", "none"),
     );
-    let advised = diagnose_with_models(&scene(), &[&first, &second]);
+    let advised = diagnose_with_models(&bad_deployment_scene(), &[&first, &second]);
     let shown = |p: &MockModel| {
         p.asked
             .lock()
@@ -283,10 +292,10 @@ fn models_get_identical_independent_requests() {
             .iter()
             .map(|o| &o.stance)
             .collect::<Vec<_>>(),
-        [&Stance::Agrees, &Stance::Unknown]
+        [&ModelAgreement::Agrees, &ModelAgreement::Unknown]
     );
     assert!(
-        advised.confidence < scene().diagnose().confidence,
+        advised.confidence < bad_deployment_scene().diagnose().confidence,
         "an unknown cause lowers the confidence"
     );
 }
@@ -300,8 +309,8 @@ fn dissent_lowers_the_confidence_and_agreement_never_raises_it() {
         bad_deployment_with_oom_kill_scene(),
         super::causes::low_memory_limit_scene(),
     ] {
-        let alone = EvidenceEngine::new(RETRIEVER.clone(), Settings::default())
-            .diagnose_now(&scene.incident(), &scene.context)
+        let alone = EvidenceEngine::new(RETRIEVER.clone(), EngineSettings::default())
+            .diagnose_sync(&scene.incident(), &scene.context)
             .unwrap();
         for cause in Cause::ALL {
             for service in ["pricing", "cart", "web", "db"] {
@@ -314,12 +323,12 @@ fn dissent_lowers_the_confidence_and_agreement_never_raises_it() {
                 assert!(
                     by_two.confidence <= by_one.confidence && by_one.confidence <= alone.confidence
                 );
-                let unused = matches!(by_one.opinions[0].stance, Stance::Unusable { .. });
+                let unused = matches!(by_one.opinions[0].stance, ModelAgreement::Unusable { .. });
                 assert!(
                     !unused || by_one.verdict == alone.verdict,
                     "an unusable answer has no effect"
                 );
-                if matches!(by_one.opinions[0].stance, Stance::Disagrees { .. }) {
+                if matches!(by_one.opinions[0].stance, ModelAgreement::Disagrees { .. }) {
                     dissents += 1;
                     assert!(by_one.confidence < alone.confidence);
                     assert!(
@@ -336,7 +345,7 @@ fn dissent_lowers_the_confidence_and_agreement_never_raises_it() {
 
 #[test]
 fn model_suggestion_causes_no_action() {
-    let faint = Scene::new(120)
+    let faint = IncidentScene::new(120)
         .with_symptom("pricing", Symptom::ErrorRateHigh, 60)
         .with_symptom("pricing", Symptom::ErrorLogsHigh, 60);
     assert!(matches!(
@@ -361,7 +370,7 @@ fn model_suggestion_causes_no_action() {
 
 #[test]
 fn skips_models_for_self_healing_incident() {
-    let ebbing = Scene::new(120).with_symptom("cart", Symptom::TrafficHigh, 60);
+    let ebbing = IncidentScene::new(120).with_symptom("cart", Symptom::TrafficHigh, 60);
     assert!(matches!(
         ebbing.expect_abstention(),
         Abstention::SelfHealing { .. }
@@ -372,7 +381,7 @@ fn skips_models_for_self_healing_incident() {
 }
 
 #[test]
-fn no_planted_secret_is_in_what_a_model_is_sent() {
+fn model_request_contains_no_secrets() {
     let planted = [
         "hunter2",
         "AKIAQYLPMN5HHHFPZAM2",
@@ -381,7 +390,7 @@ fn no_planted_secret_is_in_what_a_model_is_sent() {
         "203.0.113.7",
         "q1w2e3r4t5y6",
     ];
-    let mut scene = scene()
+    let mut scene = bad_deployment_scene()
         .edit_last_anomaly(|a| {
             a.series =
                 "log of login: password=hunter2 for jane.doe@example.com from 203.0.113.7".into()
@@ -402,12 +411,22 @@ fn no_planted_secret_is_in_what_a_model_is_sent() {
                postgres://ops:hunter2@db/orders, jane.doe@example.com"
             .into(),
     };
-    let retriever =
-        Arc::new(Retriever::new(shipped().into_iter().chain([leak]).collect(), None).unwrap());
+    let retriever = Arc::new(
+        Retriever::new(
+            built_in_documents().into_iter().chain([leak]).collect(),
+            None,
+        )
+        .unwrap(),
+    );
     let model = model_with_fixed_answer("m", "bad_deployment", "pricing", "rollback");
     poll_ready_future(
-        engine_with_models(&retriever, &[&model], GENEROUS_CAPS, Settings::default())
-            .diagnose(&scene.incident(), &scene.context),
+        engine_with_models(
+            &retriever,
+            &[&model],
+            HIGH_SPENDING_LIMITS,
+            EngineSettings::default(),
+        )
+        .diagnose(&scene.incident(), &scene.context),
     )
     .unwrap();
     let sent = model
@@ -430,15 +449,15 @@ fn no_planted_secret_is_in_what_a_model_is_sent() {
 
 #[test]
 fn strong_rival_blocks_cause_at_any_threshold() {
-    let low = Settings {
+    let low = EngineSettings {
         min_confidence: 0.5,
         min_confidence_irreversible: 0.5,
-        ..Settings::default()
+        ..EngineSettings::default()
     };
     let engine = EvidenceEngine::new(RETRIEVER.clone(), low);
     let mut rivalled = 0;
     for scene in [
-        scene(),
+        bad_deployment_scene(),
         bad_deployment_with_oom_kill_scene(),
         bad_deployment_with_oom_kill_scene().with_rising_memory("pricing", 10),
         super::causes::low_memory_limit_scene().with_rollout("cart", 20),
@@ -447,10 +466,10 @@ fn strong_rival_blocks_cause_at_any_threshold() {
         let weighed = crate::reason::score_all_causes(
             &incident,
             &scene.context,
-            &crate::rank(&incident, &scene.context),
+            &crate::rank_services(&incident, &scene.context),
         );
         if let Verdict::Cause { cause, service, .. } = &engine
-            .diagnose_now(&incident, &scene.context)
+            .diagnose_sync(&incident, &scene.context)
             .unwrap()
             .verdict
         {
@@ -475,7 +494,7 @@ fn strong_rival_blocks_cause_at_any_threshold() {
 #[test]
 fn models_cannot_turn_minor_finding_into_quarantine() {
     let warned = |score: f64| {
-        let scene = Scene::new(120)
+        let scene = IncidentScene::new(120)
             .with_agent(AgentKind::SecOps)
             .with_symptom("mail", Symptom::SecurityFinding, 110)
             .edit_last_anomaly(|a| a.score = score);

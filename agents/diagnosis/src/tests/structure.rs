@@ -1,7 +1,7 @@
 use super::*;
-use crate::rank;
+use crate::rank_services;
 use crate::reason::score_all_causes;
-use crate::validate::{Rejection, validate};
+use crate::validate::{HypothesisRejection, validate_hypothesis};
 use picket_core::action::{Action, Remediation};
 use picket_core::cause::Cause;
 use picket_core::diagnosis::Hypothesis;
@@ -10,8 +10,8 @@ use picket_core::ids::DocumentId;
 use picket_core::knowledge::{Document, Passage};
 use proptest::prelude::*;
 
-pub(super) fn scene() -> Scene {
-    Scene::new(120)
+pub(super) fn bad_deployment_scene() -> IncidentScene {
+    IncidentScene::new(120)
         .with_rollout("pricing", 50)
         .with_symptom("pricing", Symptom::ErrorRateHigh, 60)
         .with_symptom("cart", Symptom::ErrorRateHigh, 65)
@@ -24,21 +24,21 @@ fn sample_evidence() -> Vec<Evidence> {
             source: EvidenceSource::Anomaly,
             text: "errors".into(),
             weight: 2.0,
-            at: at(60),
+            at: timestamp_at_second(60),
         },
         Evidence {
             id: "e2".into(),
             source: EvidenceSource::Graph,
             text: "place".into(),
             weight: 1.0,
-            at: at(60),
+            at: timestamp_at_second(60),
         },
         Evidence {
             id: "e3".into(),
             source: EvidenceSource::Anomaly,
             text: "against".into(),
             weight: -1.0,
-            at: at(60),
+            at: timestamp_at_second(60),
         },
     ]
 }
@@ -46,7 +46,7 @@ fn sample_evidence() -> Vec<Evidence> {
 fn hypothesis_of(cause: Cause, service: &str, citations: &[&str]) -> Hypothesis {
     Hypothesis {
         cause: Some(cause),
-        service: id(service),
+        service: service_id(service),
         probability: 0.95,
         citations: citations.iter().map(ToString::to_string).collect(),
         reasoner: "a-model".into(),
@@ -57,7 +57,7 @@ fn hypothesis_of(cause: Cause, service: &str, citations: &[&str]) -> Hypothesis 
 
 fn rollback_action(service: &str) -> Action {
     Action {
-        service: id(service),
+        service: service_id(service),
         remediation: Remediation::Rollback { to_revision: 3 },
     }
 }
@@ -69,12 +69,12 @@ fn rollback_runbook_passages() -> Vec<Passage> {
 }
 
 fn validate_in_scene(
-    scene: &Scene,
+    scene: &IncidentScene,
     hypothesis: &Hypothesis,
     action: Option<&Action>,
     passages: &[Passage],
-) -> Result<Vec<DocumentId>, Rejection> {
-    validate(
+) -> Result<Vec<DocumentId>, HypothesisRejection> {
+    validate_hypothesis(
         hypothesis,
         action,
         &sample_evidence(),
@@ -84,9 +84,9 @@ fn validate_in_scene(
     )
 }
 
-fn assert_contradicted(result: Result<Vec<DocumentId>, Rejection>, says: &str) {
+fn assert_contradicted(result: Result<Vec<DocumentId>, HypothesisRejection>, says: &str) {
     match result {
-        Err(Rejection::Contradicted(why)) => {
+        Err(HypothesisRejection::Contradicted(why)) => {
             assert!(why.contains(says), "`{why}` does not say `{says}`")
         }
         other => panic!("{other:?}"),
@@ -94,9 +94,9 @@ fn assert_contradicted(result: Result<Vec<DocumentId>, Rejection>, says: &str) {
 }
 
 #[test]
-fn a_sound_hypothesis_passes_with_its_runbooks() {
+fn valid_hypothesis_returns_supporting_runbooks() {
     let documents = validate_in_scene(
-        &scene(),
+        &bad_deployment_scene(),
         &hypothesis_of(Cause::BadDeployment, "pricing", &["e1", "e2"]),
         Some(&rollback_action("pricing")),
         &rollback_runbook_passages(),
@@ -116,12 +116,12 @@ fn an_uncited_hypothesis_is_discarded() {
     for citations in [&[][..], &["e1", "e9"], &["e2"], &["e3"]] {
         assert_eq!(
             validate_in_scene(
-                &scene(),
+                &bad_deployment_scene(),
                 &hypothesis_of(Cause::BadDeployment, "pricing", citations),
                 None,
                 &rollback_runbook_passages()
             ),
-            Err(Rejection::Uncited),
+            Err(HypothesisRejection::Uncited),
             "{citations:?}"
         );
     }
@@ -130,8 +130,13 @@ fn an_uncited_hypothesis_is_discarded() {
         ..hypothesis_of(Cause::BadDeployment, "pricing", &["e1"])
     };
     assert_eq!(
-        validate_in_scene(&scene(), &nothing, None, &rollback_runbook_passages()),
-        Err(Rejection::NoCause)
+        validate_in_scene(
+            &bad_deployment_scene(),
+            &nothing,
+            None,
+            &rollback_runbook_passages()
+        ),
+        Err(HypothesisRejection::NoCause)
     );
 }
 
@@ -139,17 +144,17 @@ fn an_uncited_hypothesis_is_discarded() {
 fn rejects_hypothesis_that_contradicts_incident_or_runbooks() {
     let cite = &["e1"][..];
     let elsewhere = Action {
-        service: id("cart"),
+        service: service_id("cart"),
         ..rollback_action("pricing")
     };
     let wrong_kind = Action {
-        service: id("pricing"),
+        service: service_id("pricing"),
         remediation: Remediation::RolloutRestart,
     };
     let bad = hypothesis_of(Cause::BadDeployment, "pricing", cite);
     assert_contradicted(
         validate_in_scene(
-            &scene(),
+            &bad_deployment_scene(),
             &bad,
             Some(&elsewhere),
             &rollback_runbook_passages(),
@@ -158,7 +163,7 @@ fn rejects_hypothesis_that_contradicts_incident_or_runbooks() {
     );
     assert_contradicted(
         validate_in_scene(
-            &scene(),
+            &bad_deployment_scene(),
             &bad,
             Some(&wrong_kind),
             &rollback_runbook_passages(),
@@ -166,12 +171,17 @@ fn rejects_hypothesis_that_contradicts_incident_or_runbooks() {
         "is no remedy for bad_deployment",
     );
     assert_contradicted(
-        validate_in_scene(&scene(), &bad, Some(&rollback_action("pricing")), &[]),
+        validate_in_scene(
+            &bad_deployment_scene(),
+            &bad,
+            Some(&rollback_action("pricing")),
+            &[],
+        ),
         "no runbook",
     );
     assert_contradicted(
         validate_in_scene(
-            &scene(),
+            &bad_deployment_scene(),
             &hypothesis_of(Cause::BadDeployment, "mail", cite),
             None,
             &rollback_runbook_passages(),
@@ -180,7 +190,7 @@ fn rejects_hypothesis_that_contradicts_incident_or_runbooks() {
     );
     assert_contradicted(
         validate_in_scene(
-            &scene(),
+            &bad_deployment_scene(),
             &hypothesis_of(Cause::BadDeployment, "cart", cite),
             None,
             &rollback_runbook_passages(),
@@ -189,7 +199,7 @@ fn rejects_hypothesis_that_contradicts_incident_or_runbooks() {
     );
     assert_contradicted(
         validate_in_scene(
-            &scene(),
+            &bad_deployment_scene(),
             &hypothesis_of(Cause::StuckProcess, "pricing", cite),
             None,
             &rollback_runbook_passages(),
@@ -198,7 +208,7 @@ fn rejects_hypothesis_that_contradicts_incident_or_runbooks() {
     );
     assert_contradicted(
         validate_in_scene(
-            &scene(),
+            &bad_deployment_scene(),
             &Hypothesis {
                 probability: f64::NAN,
                 ..bad
@@ -212,7 +222,7 @@ fn rejects_hypothesis_that_contradicts_incident_or_runbooks() {
 
 #[test]
 fn rejects_cause_that_began_after_its_effect() {
-    let late = Scene::new(400)
+    let late = IncidentScene::new(400)
         .with_rollout("pricing", 290)
         .with_symptom("cart", Symptom::ErrorRateHigh, 60)
         .with_symptom("pricing", Symptom::ErrorRateHigh, 300);
@@ -248,11 +258,11 @@ fn without_a_runbook_for_the_remedy_the_engine_abstains() {
     };
     let engine = EvidenceEngine::new(
         Arc::new(Retriever::new(vec![other], None).unwrap()),
-        Settings::default(),
+        EngineSettings::default(),
     );
-    let scene = scene();
+    let scene = bad_deployment_scene();
     let diagnosis = engine
-        .diagnose_now(&scene.incident(), &scene.context)
+        .diagnose_sync(&scene.incident(), &scene.context)
         .unwrap();
     assert!(
         matches!(diagnosis.verdict, Verdict::Abstained { why: Abstention::Contradicted { ref why } } if why.contains("no runbook")),
@@ -262,21 +272,21 @@ fn without_a_runbook_for_the_remedy_the_engine_abstains() {
 
 #[test]
 fn ranking_passes_scores_from_callers_to_callees() {
-    let scene = Scene::new(120)
+    let scene = IncidentScene::new(120)
         .with_symptom("web", Symptom::LatencyHigh, 62)
         .with_slow_dependency("web", "cart", 62)
         .with_symptom("cart", Symptom::LatencyHigh, 61)
         .with_slow_dependency("cart", "pricing", 61)
         .with_symptom("pricing", Symptom::LatencyHigh, 60);
-    let ranked = rank(&scene.incident(), &scene.context);
-    assert_eq!(ranked[0].service, id("pricing"));
+    let ranked = rank_services(&scene.incident(), &scene.context);
+    assert_eq!(ranked[0].service, service_id("pricing"));
     assert!((ranked[0].score - 1.0).abs() < 1e-9 && !ranked[0].reasons.is_empty());
-    assert_eq!(ranked.last().unwrap().service, id("web"));
+    assert_eq!(ranked.last().unwrap().service, service_id("web"));
     let changed = scene.with_rollout("cart", 55);
     let score = |name| {
-        rank(&changed.incident(), &changed.context)
+        rank_services(&changed.incident(), &changed.context)
             .into_iter()
-            .find(|r| r.service == id(name))
+            .find(|r| r.service == service_id(name))
             .unwrap()
             .score
     };
@@ -284,7 +294,7 @@ fn ranking_passes_scores_from_callers_to_callees() {
         score("cart")
             > ranked
                 .iter()
-                .find(|r| r.service == id("cart"))
+                .find(|r| r.service == service_id("cart"))
                 .unwrap()
                 .score,
         "a change before its first symptom raises it"
@@ -319,7 +329,7 @@ proptest! {
         rolled in prop::option::of((0usize..8, 0i64..200)),
     ) {
         let names = ["web", "cart", "search", "pricing", "db", "index", "mail", "billing"];
-        let mut scene = Scene::new(220);
+        let mut scene = IncidentScene::new(220);
         for (service, symptom, onset, score) in shown {
             scene = scene.with_symptom(names[service], SYMPTOMS[symptom], onset).edit_last_anomaly(|a| a.score = score);
         }
@@ -327,7 +337,7 @@ proptest! {
             scene = scene.with_rollout(names[service], when);
         }
         let incident = scene.incident();
-        let ranked = rank(&incident, &scene.context);
+        let ranked = rank_services(&incident, &scene.context);
         for r in &ranked {
             prop_assert!((0.0..=1.0).contains(&r.score));
         }

@@ -1,7 +1,7 @@
 use super::causes::low_memory_limit_scene;
-use super::{Scene, shipped};
-use crate::team::{FoundPassage, ShortVector, TeamLibrary, read};
-use crate::{EvidenceEngine, Retriever, Settings};
+use super::{IncidentScene, built_in_documents};
+use crate::team::{FoundPassage, QuantisedVector, TeamLibrary, parse_team_runbook};
+use crate::{EngineSettings, EvidenceEngine, Retriever};
 use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
 use picket_core::diagnosis::Diagnosis;
@@ -15,10 +15,10 @@ struct SingleRunbookLibrary {
 }
 
 impl TeamLibrary for SingleRunbookLibrary {
-    fn find(&self, _: &str, _: Option<&ShortVector>) -> Vec<FoundPassage> {
+    fn find(&self, _: &str, _: Option<&QuantisedVector>) -> Vec<FoundPassage> {
         let text = "# Container killed for memory\nIf a container was OOMKilled, ask Ann, then \
                     increase the memory limit.\n";
-        let mut passage = read("oom", text).unwrap().passages.remove(0);
+        let mut passage = parse_team_runbook("oom", text).unwrap().passages.remove(0);
         if !self.is_confirmed {
             (passage.cause, passage.remedies) = (None, Vec::new());
         }
@@ -30,12 +30,12 @@ impl TeamLibrary for SingleRunbookLibrary {
     }
 }
 
-fn diagnose(documents: Vec<Document>, scene: &Scene, is_confirmed: bool) -> Diagnosis {
+fn diagnose(documents: Vec<Document>, scene: &IncidentScene, is_confirmed: bool) -> Diagnosis {
     let retriever = Retriever::new(documents, None)
         .unwrap()
-        .with_team(Arc::new(SingleRunbookLibrary { is_confirmed }));
-    EvidenceEngine::new(Arc::new(retriever), Settings::default())
-        .diagnose_now(&scene.incident(), &scene.context)
+        .with_team_library(Arc::new(SingleRunbookLibrary { is_confirmed }));
+    EvidenceEngine::new(Arc::new(retriever), EngineSettings::default())
+        .diagnose_sync(&scene.incident(), &scene.context)
         .unwrap()
 }
 
@@ -47,20 +47,20 @@ fn is_cited(diagnosis: &Diagnosis) -> bool {
 }
 
 #[test]
-fn a_runbook_of_the_team_is_cited_beside_the_built_in_ones_about_the_cause() {
-    let killed = diagnose(shipped(), &low_memory_limit_scene(), false);
+fn cites_team_runbook_alongside_built_in_runbooks() {
+    let killed = diagnose(built_in_documents(), &low_memory_limit_scene(), false);
     assert!(is_cited(&killed), "{killed:?}");
     let filling = diagnose(
-        shipped(),
-        &Scene::new(600).with_symptom("cart", Symptom::DiskFilling, 540),
+        built_in_documents(),
+        &IncidentScene::new(600).with_symptom("cart", Symptom::DiskFilling, 540),
         false,
     );
     assert!(!is_cited(&filling), "{filling:?}");
 }
 
 #[test]
-fn a_runbook_of_the_team_supports_an_action_once_confirmed() {
-    let others: Vec<_> = shipped()
+fn team_runbook_supports_action_once_confirmed() {
+    let others: Vec<_> = built_in_documents()
         .into_iter()
         .filter(|document| document.cause != Some(Cause::MemoryLimitTooLow))
         .collect();

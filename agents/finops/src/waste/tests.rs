@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 const STEP_MS: i64 = 900_000;
 const START: Timestamp = Timestamp(1_700_000_000_000);
-const STEPS_A_DAY: i64 = DAY_MS / STEP_MS;
+const STEPS_PER_DAY: i64 = DAY_MS / STEP_MS;
 
 /// A workload of two pods that uses a twentieth of the CPU that it requests.
 struct SimulatedWorkload {
@@ -53,7 +53,7 @@ impl SimulatedWorkload {
     /// Lets the given number of days pass and returns the findings at their end.
     fn findings_after_days(&mut self, days: f64) -> Vec<Anomaly> {
         let mut found = Vec::new();
-        for _ in 0..(days * STEPS_A_DAY as f64) as i64 {
+        for _ in 0..(days * STEPS_PER_DAY as f64) as i64 {
             self.now = self.now.plus_ms(STEP_MS);
             for pod in 0..2 {
                 let gauge = |value| MetricValue::Gauge { value };
@@ -80,7 +80,7 @@ impl SimulatedWorkload {
                 replicas_desired: self.replicas,
                 ..Readings::default()
             };
-            found = findings(&mut self.detector, &service(), &readings, self.now);
+            found = find_waste(&mut self.detector, &service(), &readings, self.now);
         }
         found
     }
@@ -100,7 +100,7 @@ fn summarise_findings(found: &[Anomaly]) -> Vec<(Symptom, f64, f64, bool)> {
                 a.symptom,
                 a.value.floor(),
                 a.expected.ceil(),
-                a.is_established(),
+                a.is_observed_long_enough(),
             )
         })
         .collect()
@@ -123,12 +123,12 @@ fn service_without_request_metrics_is_never_idle() {
 #[test]
 fn workload_that_is_scaled_up_from_zero_is_watched_for_two_more_weeks() {
     let mut quiet = SimulatedWorkload::new(Some(0));
-    assert!(quiet.findings_after_days(14.5)[0].is_established());
+    assert!(quiet.findings_after_days(14.5)[0].is_observed_long_enough());
     let at_zero = Readings {
         replicas_desired: Some(0),
         ..Readings::default()
     };
-    let found = findings(&mut quiet.detector, &service(), &at_zero, quiet.now);
+    let found = find_waste(&mut quiet.detector, &service(), &at_zero, quiet.now);
     assert_eq!(summarise_findings(&found), []);
     assert_eq!(
         summarise_findings(&quiet.findings_after_days(1.5)),

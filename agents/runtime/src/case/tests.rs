@@ -7,7 +7,7 @@ use picket_core::limits::Violation;
 use picket_core::proposal::Work;
 use picket_core::severity::Severity;
 
-fn sample_case() -> Case {
+fn sample_case() -> IncidentCase {
     let incident = Incident {
         id: "i".into(),
         agent: AgentKind::Sre,
@@ -22,7 +22,7 @@ fn sample_case() -> Case {
         anomalies: Vec::new(),
         subgraph: Vec::new(),
     };
-    Case::new(incident, Timestamp(5_000), Timestamp(0))
+    IncidentCase::new(incident, Timestamp(5_000), Timestamp(0))
 }
 
 fn anomaly(symptom: Symptom, last_seen_s: i64) -> Anomaly {
@@ -155,7 +155,7 @@ fn reports_impossible_action_and_delays_retry() {
     );
     assert!(
         matches!(
-            case.next_step(&found(1_000 + REFUSED_RETRY_MS)),
+            case.next_step(&found(1_000 + REFUSED_ACTION_RETRY_DELAY_MS)),
             NextStep::Propose(_)
         ),
         "a rollout may be over by then"
@@ -166,7 +166,7 @@ fn reports_impossible_action_and_delays_retry() {
         4,
     );
     assert_eq!(
-        case.next_step(&found(1_000 + REFUSED_RETRY_MS)),
+        case.next_step(&found(1_000 + REFUSED_ACTION_RETRY_DELAY_MS)),
         NextStep::Exhausted(why),
         "approval is not requested twice"
     );
@@ -233,10 +233,10 @@ fn info_alerts_do_not_page() {
     let mut case = sample_case();
     case.give_up();
     case.incident.anomalies = vec![alert(Level::Info)];
-    assert!(!case.needs_person(Timestamp(600_000), 30_000));
+    assert!(!case.needs_operator(Timestamp(600_000), 30_000));
     case.incident.anomalies.push(alert(Level::Warning));
     assert!(
-        case.needs_person(Timestamp(600_000), 30_000),
+        case.needs_operator(Timestamp(600_000), 30_000),
         "a warning also fires"
     );
 }
@@ -271,10 +271,10 @@ fn relapse_reopens_case() {
 fn pages_immediately_during_cooldown() {
     let mut case = sample_case();
     case.mark_cooldown();
-    assert!(case.needs_person(Timestamp(1_000), 30_000));
+    assert!(case.needs_operator(Timestamp(1_000), 30_000));
     case.mark_waiting_for_ledger();
     assert!(
-        !case.needs_person(Timestamp(40_000), 30_000),
+        !case.needs_operator(Timestamp(40_000), 30_000),
         "it was allowed after all"
     );
 }
@@ -294,10 +294,10 @@ fn abstains_while_it_is_too_early() {
 fn delays_page_for_self_healing_fault() {
     let mut case = sample_case();
     case.diagnosis = Some(abstaining_diagnosis(Abstention::UnknownCause));
-    assert!(case.needs_person(Timestamp(30_000), 30_000));
+    assert!(case.needs_operator(Timestamp(30_000), 30_000));
     case.diagnosis = Some(abstaining_diagnosis(Abstention::SelfHealing {
         why: "it ebbs".into(),
     }));
-    assert!(!case.needs_person(Timestamp(30_000), 30_000));
-    assert!(case.needs_person(Timestamp(60_000), 30_000));
+    assert!(!case.needs_operator(Timestamp(30_000), 30_000));
+    assert!(case.needs_operator(Timestamp(60_000), 30_000));
 }

@@ -96,7 +96,7 @@ async fn alert_opens_incident_for_its_subject() {
         ),
     ] {
         let mut watch = DetectionPipeline::new();
-        watch.play(
+        watch.replay_signals(
             post_to_gateway(
                 "/alertmanager",
                 &read_data_file(&format!("cases/{case}/alert.json")),
@@ -117,18 +117,21 @@ async fn deduplicates_and_resolves_alert() {
     let alert = read_data_file("cases/05-critical-alert-without-effect/alert.json");
     let mut watch = DetectionPipeline::new();
     for _ in 0..3 {
-        watch.play(post_to_gateway("/alertmanager", &alert).await);
+        watch.replay_signals(post_to_gateway("/alertmanager", &alert).await);
     }
     assert_eq!(
-        (watch.opened.len(), watch.severities()),
+        (watch.opened.len(), watch.open_incident_severities()),
         (1, vec![Severity::Two])
     );
     let over = alert
         .replace("\"firing\"", "\"resolved\"")
         .replace("0001-01-01T00:00:00Z", "2026-12-01T09:00:00Z");
-    watch.play(post_to_gateway("/alertmanager", &over).await);
+    watch.replay_signals(post_to_gateway("/alertmanager", &over).await);
     watch.advance_time(60_000);
-    assert_eq!((watch.opened.len(), watch.open()), (1, Vec::new()));
+    assert_eq!(
+        (watch.opened.len(), watch.services_with_open_incidents()),
+        (1, Vec::new())
+    );
 }
 
 #[tokio::test]

@@ -2,7 +2,7 @@
 
 use super::{detector, read_signals, workload_name};
 use picket_core::signal::{MetricValue, Signal};
-use picket_detection::measure::{Meaning, Peer, meaning};
+use picket_detection::measure::{MetricMeaning, Peer, interpret_metric};
 
 /// Returns the calls in a file: workload, side, peer, count, total milliseconds, and whether they
 /// failed.
@@ -13,8 +13,8 @@ fn summarise_calls_in_file(file: &str) -> Vec<String> {
         let Signal::Metric(point) = &signal else {
             continue;
         };
-        let (Meaning::Calls(calls), MetricValue::Histogram { sum, count, .. }) =
-            (meaning(point), &point.value)
+        let (MetricMeaning::Calls(calls), MetricValue::Histogram { sum, count, .. }) =
+            (interpret_metric(point), &point.value)
         else {
             continue;
         };

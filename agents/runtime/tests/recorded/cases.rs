@@ -28,7 +28,7 @@ fn accepts_empty_lists_and_newer_fields() {
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn attributes_crash_loop_event_to_deployment() {
     let mut watch = DetectionPipeline::new();
-    watch.play(read_signals(
+    watch.replay_signals(read_signals(
         "cases/07-event-of-the-events-receiver/event.json",
     ));
     assert_eq!(
@@ -41,7 +41,7 @@ fn attributes_crash_loop_event_to_deployment() {
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn detects_leak_in_pod_with_sidecar() {
     let mut watch = DetectionPipeline::new();
-    watch.play(read_signals_by_line(
+    watch.replay_signals(read_signals_by_line(
         "cases/11-leak-beside-a-sidecar/leak.jsonl",
     ));
     assert_eq!(
@@ -54,7 +54,7 @@ fn detects_leak_in_pod_with_sidecar() {
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn restarts_of_a_pod_belong_to_its_workload() {
     let mut watch = DetectionPipeline::new();
-    watch.play(read_signals_by_line(
+    watch.replay_signals(read_signals_by_line(
         "cases/17-pod-without-its-owner/restarts.jsonl",
     ));
     assert_eq!(

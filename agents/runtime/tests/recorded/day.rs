@@ -3,10 +3,10 @@
 //!
 //! Names, units, attributes and missing fields come from the recordings. Only the values change.
 
+mod faults;
+
 use super::incidents::DetectionPipeline;
 use super::read_signals;
-use picket_core::anomaly::Symptom;
-use picket_core::diagnosis::{Abstention, Verdict};
 use picket_core::ids::ServiceId;
 use picket_core::signal::{MetricPoint, MetricValue, Signal};
 use picket_core::time::Timestamp;
@@ -45,7 +45,7 @@ enum Fault {
 
 /// What happens to `orders` when the fault begins.
 #[derive(Copy, Clone, Debug, PartialEq)]
-enum Trigger {
+enum FaultTrigger {
     Nothing,
     /// A release replaces the pods. If the first new pod does not start, Kubernetes keeps the old
     /// ones.
@@ -74,7 +74,7 @@ struct SimulatedCluster {
     containers: Vec<MetricPoint>,
     sdk: Vec<Vec<MetricPoint>>,
     pods: Vec<Vec<PodCounters>>,
-    with: Trigger,
+    with: FaultTrigger,
     rng: ChaCha8Rng,
 }
 
@@ -113,20 +113,20 @@ impl SimulatedCluster {
                 ];
                 SERVICES.len()
             ],
-            with: Trigger::Nothing,
+            with: FaultTrigger::Nothing,
             rng: ChaCha8Rng::seed_from_u64(seed),
         }
     }
 
-    fn begin_fault(&mut self, with: Trigger, fault: Fault, second: i64) {
+    fn begin_fault(&mut self, with: FaultTrigger, fault: Fault, second: i64) {
         let new = PodCounters {
             template: 1,
             started: second,
             ..PodCounters::default()
         };
         match (with, fault) {
-            (Trigger::Release, Fault::CrashLoop) => self.pods[ORDERS_INDEX].push(new),
-            (Trigger::Release, _) => self.pods[ORDERS_INDEX] = vec![new; PODS],
+            (FaultTrigger::Release, Fault::CrashLoop) => self.pods[ORDERS_INDEX].push(new),
+            (FaultTrigger::Release, _) => self.pods[ORDERS_INDEX] = vec![new; PODS],
             _ => {}
         }
         self.with = with;
@@ -153,12 +153,14 @@ impl SimulatedCluster {
             };
             for pod in 0..self.pods[service].len() {
                 // Only the pod that the release added does not start.
-                let fault =
-                    if fault == Fault::CrashLoop && self.with == Trigger::Release && pod < PODS {
-                        Fault::None
-                    } else {
-                        fault
-                    };
+                let fault = if fault == Fault::CrashLoop
+                    && self.with == FaultTrigger::Release
+                    && pod < PODS
+                {
+                    Fault::None
+                } else {
+                    fault
+                };
                 // `kubeletstats` reports every 20 s, `k8s_cluster` every 10 s, and each SDK every
                 // 60 s with its own offset.
                 if second % 10 == 0 {
@@ -285,7 +287,7 @@ impl SimulatedCluster {
             self.pods[service][pod].template,
             SIMULATION_START.plus_ms(self.pods[service][pod].started * 1_000),
         );
-        let load = if service == ORDERS_INDEX && self.with == Trigger::Load {
+        let load = if service == ORDERS_INDEX && self.with == FaultTrigger::Load {
             2.5
         } else {
             1.0
@@ -383,7 +385,7 @@ fn assign_to_pod(point: &mut MetricPoint, service: usize, pod: usize, name: &str
 
 /// Returns the names that the observer publishes for a service: its pods, and the Service through
 /// which programs call it.
-fn names_of(service: usize) -> WorkloadNames {
+fn workload_names_of(service: usize) -> WorkloadNames {
     let (deployment, program, _) = SERVICES[service];
     let pods = POD_TEMPLATE_HASHES.into_iter().flat_map(|template| {
         POD_NAME_SUFFIXES.map(|hash| format!("{deployment}-{template}-{hash}"))
@@ -417,13 +419,14 @@ fn simulate_seconds(
         .step_by(5)
         .flat_map(|second| cluster.signals_at_second(second, fault, second - from))
         .collect();
-    watch.play(sent);
+    watch.replay_signals(sent);
 }
 
 fn new_pipeline(marked: bool) -> DetectionPipeline {
     let mut watch = DetectionPipeline::new();
     if !marked {
-        (0..SERVICES.len()).for_each(|service| watch.detector.register_workload(names_of(service)));
+        (0..SERVICES.len())
+            .for_each(|service| watch.detector.register_workload(workload_names_of(service)));
     }
     watch
 }
@@ -440,158 +443,6 @@ fn quiet_hours_open_no_incident() {
             SERVICES.len(),
             "service aliases do not count as extra services"
         );
-        assert_eq!(watch.detector.unattributed().count(), 0);
-    }
-}
-
-/// Simulates half an hour without a fault, and then the fault. Returns each change of the diagnosis
-/// with the number of seconds since the beginning of the fault.
-fn diagnose_fault(
-    fault: Fault,
-    with: Trigger,
-    minutes: i64,
-    marked: bool,
-) -> (DetectionPipeline, Vec<(i64, String)>) {
-    const QUIET_S: i64 = 1_800;
-    let (mut watch, mut cluster) = (new_pipeline(marked), SimulatedCluster::new(2, marked));
-    simulate_seconds(&mut watch, &mut cluster, 0..QUIET_S, Fault::None);
-    assert_eq!(watch.opened, [], "before {fault:?}");
-    cluster.begin_fault(with, fault, QUIET_S);
-    simulate_seconds(
-        &mut watch,
-        &mut cluster,
-        QUIET_S..QUIET_S + minutes * 60,
-        fault,
-    );
-    assert!(
-        watch
-            .opened
-            .iter()
-            .all(|(service, _)| service == "shop/orders"),
-        "{fault:?}: {:?}",
-        watch.opened
-    );
-    // Stale evidence does not change the diagnosis.
-    let is_news = |verdict: &Verdict| {
-        !matches!(
-            verdict,
-            Verdict::Abstained {
-                why: Abstention::Stale
-            }
-        )
-    };
-    let mut verdicts: Vec<_> = watch
-        .verdicts
-        .iter()
-        .filter(|(_, verdict)| is_news(verdict))
-        .map(|(at, verdict)| {
-            (
-                at.since_ms(SIMULATION_START) / 1_000 - QUIET_S,
-                summarise_verdict(verdict),
-            )
-        })
-        .collect();
-    verdicts.dedup_by(|next, before| next.1 == before.1);
-    let after_s = watch
-        .first_opened
-        .map(|at| at.since_ms(SIMULATION_START) / 1_000 - QUIET_S);
-    println!(
-        "{fault:?} with {with:?}, marked {marked}: incident after {after_s:?} s, {:?}, then \
-         {verdicts:?}",
-        watch.opened
-    );
-    // Load may fall again and a new release may stabilise, so the diagnosis can take eight reports.
-    let may_pass_s = if with == Trigger::Nothing { 120 } else { 480 };
-    assert!(
-        !verdicts
-            .iter()
-            .any(|(after_s, verdict)| verdict == "passes" && *after_s > may_pass_s),
-        "{fault:?} lasts: {verdicts:?}"
-    );
-    (watch, verdicts)
-}
-
-fn summarise_verdict(verdict: &Verdict) -> String {
-    match verdict {
-        Verdict::Cause { cause, service, .. } => format!("{cause} of {}", service.name),
-        Verdict::Abstained {
-            why: Abstention::SelfHealing { .. },
-        } => "passes".to_owned(),
-        Verdict::Abstained { .. } => "unknown".to_owned(),
-    }
-}
-
-#[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
-fn attributes_each_fault_to_its_workload() {
-    let faults = [
-        (Fault::Latency, 5, Symptom::LatencyHigh, "unknown"),
-        (Fault::Errors, 5, Symptom::ErrorRateHigh, "unknown"),
-        (
-            Fault::Leak,
-            14,
-            Symptom::MemoryHigh,
-            "memory_leak of orders",
-        ),
-        (
-            Fault::Kills,
-            11,
-            Symptom::OomKilled,
-            "memory_limit_too_low of orders",
-        ),
-        (Fault::CrashLoop, 5, Symptom::CrashLoop, "unknown"),
-        (Fault::Cpu, 12, Symptom::CpuHigh, "unknown"),
-        (
-            Fault::Disk,
-            3,
-            Symptom::DiskFilling,
-            "disk_filling of orders",
-        ),
-    ];
-    for (marked, (fault, minutes, symptom, expected)) in [true, false]
-        .into_iter()
-        .flat_map(|marked| faults.map(|fault| (marked, fault)))
-    {
-        let (watch, verdicts) = diagnose_fault(fault, Trigger::Nothing, minutes, marked);
-        assert!(
-            watch.seen.contains(&("shop/orders".to_owned(), symptom)),
-            "{fault:?}: {:?}",
-            watch.seen
-        );
-        let lasting: Vec<_> = verdicts
-            .iter()
-            .map(|(_, verdict)| verdict.as_str())
-            .filter(|verdict| *verdict != "passes")
-            .collect();
-        assert_eq!(lasting, [expected], "{fault:?}: {verdicts:?}");
-    }
-}
-
-/// Telemetry does not report releases. The detector recognizes one by new pods with another
-/// template.
-#[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
-fn diagnosis_is_stable_after_release_or_load() {
-    let faults = [
-        (Fault::Latency, Trigger::Release, "bad_deployment of orders"),
-        (Fault::Errors, Trigger::Release, "bad_deployment of orders"),
-        (Fault::CrashLoop, Trigger::Release, "crash_loop of orders"),
-        (Fault::Cpu, Trigger::Load, "load_surge of orders"),
-    ];
-    for (marked, (fault, with, expected)) in [true, false]
-        .into_iter()
-        .flat_map(|marked| faults.map(|fault| (marked, fault)))
-    {
-        let (_, verdicts) = diagnose_fault(fault, with, 8, marked);
-        let named: Vec<_> = verdicts
-            .iter()
-            .skip_while(|(_, verdict)| verdict == "unknown" || verdict == "passes")
-            .map(|(_, verdict)| verdict.as_str())
-            .collect();
-        assert_eq!(named, [expected], "{fault:?} with {with:?}: {verdicts:?}");
-        assert!(
-            verdicts.last().is_some_and(|(after_s, _)| *after_s <= 480),
-            "{fault:?} with {with:?}: {verdicts:?}"
-        );
+        assert_eq!(watch.detector.unattributed_signals().count(), 0);
     }
 }

@@ -4,7 +4,7 @@ use super::incidents::DetectionPipeline;
 use super::{detector, read_signals, workload_name};
 use picket_core::anomaly::Symptom;
 use picket_core::signal::Signal;
-use picket_detection::measure::is_error;
+use picket_detection::measure::is_error_log;
 
 /// Returns the workload, reason and count of each event.
 fn summarise_events_in_file(file: &str) -> Vec<String> {
@@ -44,7 +44,7 @@ fn attributes_event_object_to_workload() {
         "default/test-k8sobjects-receiver TestEvent "
     );
     let mut watch = DetectionPipeline::new();
-    watch.play(read_signals("otel/logs/built-kubelet-events.json"));
+    watch.replay_signals(read_signals("otel/logs/built-kubelet-events.json"));
     assert_eq!(
         watch.opened,
         [("shop/checkout".to_owned(), vec![Symptom::CrashLoop])]
@@ -61,7 +61,7 @@ fn detects_errors_without_severity() {
             let Signal::Log(log) = &signal else {
                 panic!("{signal:?}")
             };
-            is_error(log).then(|| {
+            is_error_log(log).then(|| {
                 format!(
                     "{}: {}",
                     workload_name(&detector, &signal),
@@ -81,7 +81,7 @@ fn detects_errors_without_severity() {
     assert_eq!(
         of_program
             .iter()
-            .filter(|signal| matches!(signal, Signal::Log(log) if is_error(log)))
+            .filter(|signal| matches!(signal, Signal::Log(log) if is_error_log(log)))
             .count(),
         3,
         "its severities count"

@@ -4,7 +4,7 @@
 use picket_detection::measure::Measure::{self, *};
 
 #[derive(Copy, Clone, Debug)]
-pub enum Expectation {
+pub enum ExpectedMetricUse {
     /// A value of a measure.
     Value(Measure),
     /// Request metrics, which `calls.rs` checks.
@@ -13,7 +13,7 @@ pub enum Expectation {
     Nothing(&'static str),
 }
 
-use Expectation::{Calls, Nothing, Value};
+use ExpectedMetricUse::{Calls, Nothing, Value};
 
 const UNUSED_NODE_METRIC: &str = "node metrics belong to no workload";
 const UNUSED_WORKING_SET_PREFERRED: &str =
@@ -32,7 +32,7 @@ const UNUSED_PROXY_INTERNAL: &str =
 const UNUSED_SCRAPE_METADATA: &str = "it describes the scrape itself";
 
 /// Every metric of the recordings.
-pub const EXPECTED_METRICS: &[(&str, Expectation)] = &[
+pub const EXPECTED_METRICS: &[(&str, ExpectedMetricUse)] = &[
     ("container.cpu.usage", Value(CpuUse)),
     ("container.cpu.time", Value(CpuTime)),
     ("container.memory.working_set", Value(MemoryUse)),

@@ -1,10 +1,10 @@
 //! Checks that every recorded metric point has the expected measure, value and workload, or a
 //! stated reason for being unused.
 
-use super::expected::{EXPECTED_METRICS, EXPECTED_WORKLOADS, Expectation};
+use super::expected::{EXPECTED_METRICS, EXPECTED_WORKLOADS, ExpectedMetricUse};
 use super::{detector, parse_otlp_request, read_data_file, workload_name};
 use picket_core::signal::Signal;
-use picket_detection::measure::{Meaning, meaning};
+use picket_detection::measure::{MetricMeaning, interpret_metric};
 use serde_json::Value;
 
 /// Recordings, with the share of their points that must have a measure, in per cent.
@@ -80,7 +80,7 @@ fn expected_points_from_json(body: &str) -> (Vec<String>, usize, usize) {
             for point in points {
                 all += 1;
                 match expectation {
-                    Expectation::Value(measure) => {
+                    ExpectedMetricUse::Value(measure) => {
                         let value = parse_otlp_number(&point["asDouble"])
                             .or_else(|| parse_otlp_number(&point["asInt"]))
                             .or_else(|| parse_otlp_number(&point["sum"]));
@@ -90,8 +90,8 @@ fn expected_points_from_json(body: &str) -> (Vec<String>, usize, usize) {
                             value.unwrap()
                         ));
                     }
-                    Expectation::Calls => calls += 1,
-                    Expectation::Nothing(reason) => assert!(!reason.is_empty()),
+                    ExpectedMetricUse::Calls => calls += 1,
+                    ExpectedMetricUse::Nothing(reason) => assert!(!reason.is_empty()),
                 }
             }
         }
@@ -112,15 +112,15 @@ fn parsed_points_match_recordings() {
             let Signal::Metric(point) = &signal else {
                 panic!("{signal:?}")
             };
-            match meaning(point) {
-                Meaning::Reading(reading) => rows.push(format!(
+            match interpret_metric(point) {
+                MetricMeaning::Reading(reading) => rows.push(format!(
                     "{} {:?} {}",
                     workload_name(&detector, &signal),
                     reading.measure,
                     reading.value
                 )),
-                Meaning::Calls(_) => calls += 1,
-                Meaning::Redundant | Meaning::Unknown => {}
+                MetricMeaning::Calls(_) => calls += 1,
+                MetricMeaning::Redundant | MetricMeaning::Unknown => {}
             }
         }
         rows.sort();

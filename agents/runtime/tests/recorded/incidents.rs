@@ -9,7 +9,7 @@ use picket_core::severity::Severity;
 use picket_core::signal::Signal;
 use picket_core::time::Timestamp;
 use picket_detection::{CorrelationSettings, Correlator, Detector, IncidentEvent};
-use picket_diagnosis::{EvidenceEngine, Retriever, Settings, shipped};
+use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever, built_in_documents};
 use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
 
@@ -19,8 +19,8 @@ const TICKS_PER_DIAGNOSIS: u64 = 3;
 
 static ENGINE: LazyLock<EvidenceEngine> = LazyLock::new(|| {
     EvidenceEngine::new(
-        Arc::new(Retriever::new(shipped(), None).unwrap()),
-        Settings::default(),
+        Arc::new(Retriever::new(built_in_documents(), None).unwrap()),
+        EngineSettings::default(),
     )
 });
 
@@ -58,7 +58,7 @@ impl DetectionPipeline {
     }
 
     /// Plays signals in the order of their times, with a tick every five seconds.
-    pub fn play(&mut self, mut signals: Vec<Signal>) {
+    pub fn replay_signals(&mut self, mut signals: Vec<Signal>) {
         signals.sort_by_key(Signal::at);
         for signal in signals {
             while self.now.is_some_and(|now| now < signal.at()) {
@@ -77,29 +77,29 @@ impl DetectionPipeline {
     }
 
     /// Returns the severities of the open incidents.
-    pub fn severities(&self) -> Vec<Severity> {
+    pub fn open_incident_severities(&self) -> Vec<Severity> {
         self.correlator
-            .open()
+            .open_incidents()
             .map(|incident| incident.severity)
             .collect()
     }
 
     /// Returns the services of the open incidents.
-    pub fn open(&self) -> Vec<String> {
+    pub fn services_with_open_incidents(&self) -> Vec<String> {
         self.correlator
-            .open()
+            .open_incidents()
             .map(|incident| format!("{}/{}", incident.service.namespace, incident.service.name))
             .collect()
     }
 
     fn diagnose(&mut self, now: Timestamp) {
-        if self.correlator.open().next().is_none() {
+        if self.correlator.open_incidents().next().is_none() {
             return;
         }
         let context = DiagnosisContext {
             graph: Arc::new(self.graph.clone()),
             facts: None,
-            changes: self.detector.changes(now.plus_ms(-1_200_000)),
+            changes: self.detector.changes_since(now.plus_ms(-1_200_000)),
             readings: self
                 .detector
                 .services()
@@ -109,10 +109,10 @@ impl DetectionPipeline {
             reliability: Default::default(),
             post_mortems: Arc::default(),
         };
-        let verdicts = self.correlator.open().map(|incident| {
+        let verdicts = self.correlator.open_incidents().map(|incident| {
             (
                 now,
-                ENGINE.diagnose_now(incident, &context).unwrap().verdict,
+                ENGINE.diagnose_sync(incident, &context).unwrap().verdict,
             )
         });
         self.verdicts.extend(verdicts);
@@ -122,7 +122,7 @@ impl DetectionPipeline {
         let now = self.now.expect("a signal came first");
         let anomalies = self.detector.tick(now);
         self.correlator
-            .set_reporting_interval(self.detector.interval_ms());
+            .set_reporting_interval(self.detector.median_request_report_interval_ms());
         self.correlator
             .set_monitored_services(self.detector.monitored_services(now));
         let name = |a: &Anomaly| format!("{}/{}", a.service.namespace, a.service.name);
@@ -152,7 +152,7 @@ impl DetectionPipeline {
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn detects_oom_kill_without_termination_reason() {
     let mut watch = DetectionPipeline::new();
-    watch.play(read_signals("otel/metrics/built-oom-kill.json"));
+    watch.replay_signals(read_signals("otel/metrics/built-oom-kill.json"));
     assert!(
         watch
             .seen
@@ -175,7 +175,7 @@ fn detects_oom_kill_without_termination_reason() {
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn attributes_expiring_certificate_to_host() {
     let mut watch = DetectionPipeline::new();
-    watch.play(read_signals("otel/metrics/built-tlscheck.json"));
+    watch.replay_signals(read_signals("otel/metrics/built-tlscheck.json"));
     assert_eq!(
         watch.opened,
         [(
@@ -186,7 +186,7 @@ fn attributes_expiring_certificate_to_host() {
     );
     let lost: Vec<_> = watch
         .detector
-        .unattributed()
+        .unattributed_signals()
         .map(|lost| (lost.sender, lost.reason.as_str(), lost.signals))
         .collect();
     assert_eq!(

@@ -63,7 +63,7 @@ fn blames_slow_callee_in_any_report_order() {
                 cumulative_metrics_at_minute("python-fastapi", minute, callee_s, slow),
             ]
             .concat();
-            watch.play(both);
+            watch.replay_signals(both);
             assert!(
                 slow > 0 || watch.seen.is_empty(),
                 "minute {minute}: {:?}",
@@ -71,7 +71,7 @@ fn blames_slow_callee_in_any_report_order() {
             );
         }
         assert_eq!(
-            watch.open(),
+            watch.services_with_open_incidents(),
             ["/catalog"],
             "reports at {caller_s} and {callee_s} s: {:?}",
             watch.opened

@@ -7,12 +7,15 @@ use picket_core::graph::ServiceGraph;
 use picket_core::ids::ServiceId;
 use picket_core::signal::{MetricValue, Signal, Temporality};
 use picket_core::workload_names::{PodNames, WorkloadNames};
-use picket_detection::edges::EdgeFinder;
+use picket_detection::edges::CallEdgeFinder;
 use std::collections::BTreeMap;
 
 fn call_graph_edges(files: &[&str]) -> Vec<String> {
-    let (mut detector, mut finder, mut graph) =
-        (detector(), EdgeFinder::default(), ServiceGraph::default());
+    let (mut detector, mut finder, mut graph) = (
+        detector(),
+        CallEdgeFinder::default(),
+        ServiceGraph::default(),
+    );
     for signal in files.iter().flat_map(|file| read_signals(file)) {
         detector.observe(&signal);
         finder.observe(&signal, &mut graph, &detector);
@@ -107,9 +110,9 @@ fn a_slow_service_without_metrics_is_found_by_its_spans() {
         });
         again.collect::<Vec<_>>()
     };
-    watch.play((0..30).flat_map(|n| minute(n, 1)).collect());
+    watch.replay_signals((0..30).flat_map(|n| minute(n, 1)).collect());
     assert!(watch.seen.is_empty(), "{:?}", watch.seen);
-    watch.play((30..36).flat_map(|n| minute(n, 40)).collect());
+    watch.replay_signals((30..36).flat_map(|n| minute(n, 40)).collect());
     assert_eq!(
         watch.seen.into_iter().collect::<Vec<_>>(),
         [("/pricing".to_owned(), Symptom::LatencyHigh)]
@@ -149,8 +152,8 @@ fn finds_failing_celery_tasks_although_their_metric_has_no_status() {
             .any(|(_, symptom)| *symptom == Symptom::ErrorRateHigh)
     };
     let mut watch = DetectionPipeline::new();
-    watch.play((0..30).flat_map(|n| minute(n, false)).collect());
+    watch.replay_signals((0..30).flat_map(|n| minute(n, false)).collect());
     assert!(!has_errors(&watch));
-    watch.play((30..40).flat_map(|n| minute(n, true)).collect());
+    watch.replay_signals((30..40).flat_map(|n| minute(n, true)).collect());
     assert!(has_errors(&watch), "{:?}", watch.seen);
 }

@@ -113,7 +113,7 @@ impl LeaseGuard {
         priority: LeasePriority,
     ) -> PortResult<Self> {
         check_ttl(&options)?;
-        let request = client.next_id();
+        let request = client.next_request_id();
         let command = Command::QueueLease {
             scopes: options.scopes.clone(),
             ttl_ms: options.ttl_ms,

@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn a_notice_sets_the_end_by_the_coordinators_clock() {
+    fn preemption_notice_sets_lease_end_in_coordinator_time() {
         let sent = Instant::now();
         let mut tenure = Tenure::begin(test_terms(), TTL_MS, sent, grant_at(1_000_000));
         tenure.confirm(sent + ms(4_000), grant_at(1_004_000));

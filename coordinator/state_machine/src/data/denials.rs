@@ -35,7 +35,11 @@ impl Denials {
         self.0.is_empty()
     }
 
-    pub(crate) fn take(&mut self, incident: &IncidentId, action: &Action) -> Option<Denial> {
+    pub(crate) fn remove_matching(
+        &mut self,
+        incident: &IncidentId,
+        action: &Action,
+    ) -> Option<Denial> {
         let place = self
             .0
             .iter()
@@ -43,7 +47,7 @@ impl Denials {
         self.0.remove(place)
     }
 
-    pub(crate) fn put(&mut self, denial: Denial) {
+    pub(crate) fn push_and_evict_oldest(&mut self, denial: Denial) {
         self.0.push_back(denial);
         if self.0.len() > DENIALS_MAX {
             self.0.pop_front();

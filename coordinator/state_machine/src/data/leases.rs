@@ -10,14 +10,14 @@ use std::sync::Arc;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Holder {
+pub(crate) enum LeaseHolder {
     /// A ledger entry. The lease has no timeout and lasts as long as the entry needs it.
     Entry(EntryId),
     /// An external client, by principal name. The lease expires unless the client renews it.
     Principal(String),
 }
 
-impl Holder {
+impl LeaseHolder {
     pub(crate) fn name(&self) -> String {
         match self {
             Self::Entry(id) => id.to_string(),
@@ -44,7 +44,7 @@ pub(crate) struct LeaseTerms {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Lease {
-    pub holder: Holder,
+    pub holder: LeaseHolder,
     /// Sorted by scope.
     pub scopes: Vec<(Scope, FencingToken)>,
     pub terms: LeaseTerms,
@@ -65,8 +65,8 @@ impl Lease {
             .map(|(_, token)| *token)
     }
 
-    pub(crate) const fn is_foreign(&self) -> bool {
-        matches!(self.holder, Holder::Principal(_))
+    pub(crate) const fn is_held_by_automation(&self) -> bool {
+        matches!(self.holder, LeaseHolder::Principal(_))
     }
 }
 
@@ -75,7 +75,7 @@ pub(crate) type LeaseId = u64;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(from = "Stored")]
-pub(crate) struct Leases {
+pub(crate) struct LeaseTable {
     /// The active leases. `Arc` lets a snapshot share them without a deep copy.
     live: BTreeMap<LeaseId, Arc<Lease>>,
     /// The last token of each free scope, oldest first. Evicting one is safe: all scopes share one
@@ -104,7 +104,7 @@ struct Stored {
     last: BTreeMap<FencingToken, Scope>,
 }
 
-impl From<Stored> for Leases {
+impl From<Stored> for LeaseTable {
     fn from(stored: Stored) -> Self {
         let mut leases = Self::default();
         for (token, scope) in stored.last {
@@ -117,7 +117,7 @@ impl From<Stored> for Leases {
     }
 }
 
-impl Leases {
+impl LeaseTable {
     pub(crate) fn iter(&self) -> impl Iterator<Item = (LeaseId, &Lease)> {
         self.live.iter().map(|(id, lease)| (*id, &**lease))
     }
@@ -127,12 +127,12 @@ impl Leases {
     }
 
     /// Removes the index, so that cloning the state for a snapshot does not copy it.
-    /// [`Leases::put_index`] puts it back.
+    /// [`LeaseTable::restore_index`] puts it back.
     pub(crate) fn take_index(&mut self) -> LeaseIndex {
         std::mem::take(&mut self.index)
     }
 
-    pub(crate) fn put_index(&mut self, index: LeaseIndex) {
+    pub(crate) fn restore_index(&mut self, index: LeaseIndex) {
         self.index = index;
     }
 
@@ -145,7 +145,7 @@ impl Leases {
         self.index.held.get(scope).copied()
     }
 
-    pub(crate) fn at(&self, scope: &Scope) -> Option<&Lease> {
+    pub(crate) fn lease_for_scope(&self, scope: &Scope) -> Option<&Lease> {
         self.get(self.lease_id_for_scope(scope)?)
     }
 
@@ -153,14 +153,14 @@ impl Leases {
         self.live.get(&id).map(|lease| &**lease)
     }
 
-    pub(crate) fn all_free(&self, scopes: &[Scope]) -> bool {
+    pub(crate) fn are_all_scopes_free(&self, scopes: &[Scope]) -> bool {
         is_planted(Fault::LeaseGrantedWhileHeld)
             || scopes.iter().all(|s| !self.index.held.contains_key(s))
     }
 
     pub(crate) fn is_held_by(&self, scope: &Scope, entry: &EntryId) -> bool {
-        self.at(scope)
-            .is_some_and(|l| matches!(&l.holder, Holder::Entry(id) if id == entry))
+        self.lease_for_scope(scope)
+            .is_some_and(|l| matches!(&l.holder, LeaseHolder::Entry(id) if id == entry))
     }
 
     pub(crate) fn is_held_with_token(
@@ -170,7 +170,7 @@ impl Leases {
         token: FencingToken,
     ) -> bool {
         self.is_held_by(scope, entry)
-            && self.at(scope).and_then(|l| l.token_of(scope)) == Some(token)
+            && self.lease_for_scope(scope).and_then(|l| l.token_of(scope)) == Some(token)
     }
 
     /// Returns the lease that was granted to a queued request and is not picked up yet.
@@ -187,7 +187,7 @@ impl Leases {
 
     /// Returns the newest known token of a scope.
     pub(crate) fn last_token(&self, scope: &Scope) -> Option<FencingToken> {
-        self.at(scope)
+        self.lease_for_scope(scope)
             .and_then(|l| l.token_of(scope))
             .or_else(|| self.index.last_of.get(scope).copied())
     }
@@ -197,7 +197,7 @@ impl Leases {
     }
 
     /// Returns the scopes that were released since the last call.
-    pub(crate) fn take_freed(&mut self) -> BTreeSet<Scope> {
+    pub(crate) fn take_freed_scopes(&mut self) -> BTreeSet<Scope> {
         std::mem::take(&mut self.index.freed)
     }
 
@@ -216,12 +216,13 @@ impl Leases {
         if lease.preempt_at.is_some() {
             self.index.under_notice.insert(id);
         }
-        if let (Holder::Principal(name), Some(request)) = (&lease.holder, &lease.terms.offered) {
+        if let (LeaseHolder::Principal(name), Some(request)) = (&lease.holder, &lease.terms.offered)
+        {
             self.index
                 .offered
                 .insert((name.clone(), request.clone()), id);
         }
-        self.index.foreign += usize::from(lease.is_foreign());
+        self.index.foreign += usize::from(lease.is_held_by_automation());
         self.live.insert(id, lease);
     }
 
@@ -236,10 +237,11 @@ impl Leases {
         }
         self.index.by_expiry.remove(&(lease.terms.expires_at, id));
         self.index.under_notice.remove(&id);
-        if let (Holder::Principal(name), Some(request)) = (&lease.holder, &lease.terms.offered) {
+        if let (LeaseHolder::Principal(name), Some(request)) = (&lease.holder, &lease.terms.offered)
+        {
             self.index.offered.remove(&(name.clone(), request.clone()));
         }
-        self.index.foreign -= usize::from(lease.is_foreign());
+        self.index.foreign -= usize::from(lease.is_held_by_automation());
         Some(Arc::unwrap_or_clone(lease))
     }
 
@@ -279,7 +281,7 @@ impl Leases {
     /// Hands a granted lease to the request that was queued for it. Its length counts from now.
     pub(crate) fn collect_lease(&mut self, id: LeaseId, now: Timestamp) -> Option<&Lease> {
         let lease = Arc::make_mut(self.live.get_mut(&id)?);
-        if let (Holder::Principal(name), Some(request)) =
+        if let (LeaseHolder::Principal(name), Some(request)) =
             (&lease.holder, lease.terms.offered.take())
         {
             self.index.offered.remove(&(name.clone(), request));
@@ -296,7 +298,7 @@ impl Leases {
         let foreign: Vec<(LeaseId, Timestamp)> = self
             .live
             .iter()
-            .filter(|(_, l)| l.is_foreign())
+            .filter(|(_, l)| l.is_held_by_automation())
             .map(|(id, l)| (*id, l.terms.expires_at.plus_ms(ms)))
             .collect();
         for (id, at) in foreign {

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Members {
+pub(crate) struct MembershipHistory {
     /// Ids and addresses from the newest membership entry of Raft.
     pub now: BTreeMap<u64, String>,
     pub ever: BTreeSet<u64>,

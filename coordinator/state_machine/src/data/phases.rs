@@ -8,18 +8,18 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// The autonomy phase of each agent, and the judged incidents ("episodes") of the last day.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Phases {
+pub(crate) struct AgentPhases {
     pub by_agent: BTreeMap<AgentKind, PhaseState>,
     /// When each judged incident was counted, keyed by `agent/episode`.
     pub episodes: BTreeMap<String, Timestamp>,
     /// Randomly sampled diagnoses that an operator must mark as correct or wrong.
     #[serde(default)]
-    pub sample: Sample,
+    pub sample: PendingJudgements,
 }
 
-impl Phases {
+impl AgentPhases {
     /// Returns the phase of an agent. Agents start in Observe.
-    pub(crate) fn of(&self, agent: AgentKind) -> Phase {
+    pub(crate) fn phase_of(&self, agent: AgentKind) -> Phase {
         self.by_agent
             .get(&agent)
             .map_or(Phase::Observe, |s| s.phase)
@@ -52,7 +52,7 @@ pub(crate) const fn day_number(now: Timestamp, day_ms: i64) -> i64 {
 /// Diagnoses that wait for a judgement, ordered by deadline, because every command checks the first
 /// one.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Sample(pub VecDeque<PendingJudgement>);
+pub(crate) struct PendingJudgements(pub VecDeque<PendingJudgement>);
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct PendingJudgement {

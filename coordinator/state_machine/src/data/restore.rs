@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// A restore from backup that still blocks all actions, because no operator has released it yet.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Restore {
+pub(crate) struct PendingRestore {
     pub by: String,
     pub since: Timestamp,
     pub ready_at: Timestamp,

@@ -1,7 +1,7 @@
 //! Approvals and denials by operators.
 
 use super::world::*;
-use crate::{Reply, Ruling};
+use crate::{Reply, UnsignedDecision};
 use picket_core::action::Digest;
 use picket_core::coordination::Command;
 use picket_core::ids::{AgentKind, EntryId, Principal};
@@ -11,9 +11,9 @@ use picket_core::phase::Phase;
 use picket_core::proposal::Proposal;
 
 fn world_awaiting_approval() -> (World, EntryId) {
-    let mut w = World::with(settings(), Phase::Assist);
+    let mut w = World::with_settings_and_phase(demo_settings(), Phase::Assist);
     let (id, ruling) = w.propose(memory_limit_proposal(service("shop", 1)));
-    assert_eq!(ruling, Ruling::AwaitingApproval);
+    assert_eq!(ruling, UnsignedDecision::AwaitingApproval);
     (w, id)
 }
 
@@ -29,7 +29,7 @@ fn approve(w: &mut World, id: &EntryId) -> Reply {
     )
 }
 
-fn refresh(w: &mut World, id: &EntryId) -> Reply {
+fn refresh_evidence(w: &mut World, id: &EntryId) -> Reply {
     let (digest, evidence_echo) = (w.entry(id).digest, w.now);
     w.send(
         &Principal::Agent(AgentKind::Sre),
@@ -49,10 +49,10 @@ fn approval_in_assist_leads_to_claim() {
     assert_eq!(w.entry(&id).approved_by, Some("human:kim".to_owned()));
     w.advance_and_post_facts();
     assert_eq!(
-        refresh(&mut w, &id),
+        refresh_evidence(&mut w, &id),
         Reply::Decided {
             entry: id.clone(),
-            ruling: Ruling::Permitted
+            ruling: UnsignedDecision::Permitted
         }
     );
     w.claim(&id);
@@ -110,7 +110,7 @@ fn rechecks_limits_after_approval() {
         .unwrap()
         .protected = true;
     w.advance_and_post_facts();
-    refresh(&mut w, &id);
+    refresh_evidence(&mut w, &id);
     assert_eq!(
         (w.entry_state(&id), w.entry(&id).violations[0].rule),
         (S::Denied, L::Protected)
@@ -119,10 +119,10 @@ fn rechecks_limits_after_approval() {
 
 #[test]
 fn severities_one_and_two_always_need_approval() {
-    let mut w = World::with(
+    let mut w = World::with_settings_and_phase(
         crate::Settings {
             approval_severities: vec![],
-            ..settings()
+            ..demo_settings()
         },
         Phase::Autonomous,
     );
@@ -135,7 +135,7 @@ fn severities_one_and_two_always_need_approval() {
             incident: format!("inc-{ready}").into(),
             ..memory_limit_proposal(service("shop", 1))
         });
-        assert_eq!(ruling, Ruling::AwaitingApproval);
+        assert_eq!(ruling, UnsignedDecision::AwaitingApproval);
         w.send(
             &human(),
             Command::Deny {
@@ -149,10 +149,10 @@ fn severities_one_and_two_always_need_approval() {
 #[test]
 fn two_person_rule_needs_two_approvers() {
     // `memory_limit_proposal` proposes an action of severity 3.
-    let mut w = World::with(
+    let mut w = World::with_settings_and_phase(
         crate::Settings {
             two_person_severities: vec![3],
-            ..settings()
+            ..demo_settings()
         },
         Phase::Assist,
     );
@@ -163,7 +163,7 @@ fn two_person_rule_needs_two_approvers() {
         approve(&mut w, &id),
         Reply::Decided {
             entry: id.clone(),
-            ruling: Ruling::AwaitingApproval
+            ruling: UnsignedDecision::AwaitingApproval
         }
     );
     let entry = w.entry(&id);
@@ -185,7 +185,7 @@ fn two_person_rule_needs_two_approvers() {
         "the same person again"
     );
     assert_eq!(
-        refusal_rules(refresh(&mut w, &id)),
+        refusal_rules(refresh_evidence(&mut w, &id)),
         [L::NotAllowed],
         "one of two approvals is not enough"
     );
@@ -214,10 +214,10 @@ fn two_person_rule_needs_two_approvers() {
     );
     w.advance_and_post_facts();
     assert_eq!(
-        refresh(&mut w, &id),
+        refresh_evidence(&mut w, &id),
         Reply::Decided {
             entry: id.clone(),
-            ruling: Ruling::Permitted
+            ruling: UnsignedDecision::Permitted
         }
     );
     w.claim(&id);
@@ -233,10 +233,10 @@ fn two_person_rule_needs_two_approvers() {
 
 #[test]
 fn rising_severity_requires_second_approval() {
-    let mut w = World::with(
+    let mut w = World::with_settings_and_phase(
         crate::Settings {
             two_person_severities: vec![1, 2],
-            ..settings()
+            ..demo_settings()
         },
         Phase::Assist,
     );
@@ -250,7 +250,7 @@ fn rising_severity_requires_second_approval() {
     let facts = w.facts.services.get_mut(&service("shop", 1)).unwrap();
     (facts.tier, facts.ready) = (1, 0);
     w.advance_and_post_facts();
-    refresh(&mut w, &id);
+    refresh_evidence(&mut w, &id);
     assert_eq!(w.entry_state(&id), S::Denied);
 }
 
@@ -261,7 +261,7 @@ fn approved_action_may_queue() {
     approve(&mut w, &first);
     approve(&mut w, &second);
     w.advance_and_post_facts();
-    refresh(&mut w, &first);
+    refresh_evidence(&mut w, &first);
     let (digest, evidence_echo) = (w.entry(&second).digest, w.now);
     let reply = w.send(
         &Principal::Agent(AgentKind::FinOps),
@@ -275,7 +275,7 @@ fn approved_action_may_queue() {
         reply,
         Reply::Decided {
             entry: second.clone(),
-            ruling: Ruling::Queued { position: 0 }
+            ruling: UnsignedDecision::Queued { position: 0 }
         }
     );
     w.claim(&first);

@@ -3,7 +3,7 @@
 use super::world::*;
 use crate::{InMemoryCoordinator, Settings, State, apply};
 use ed25519_dalek::SigningKey;
-use picket_core::coordination::{Attributed, Command, Request};
+use picket_core::coordination::{AttributedRequest, Command, Request};
 use picket_core::ids::{AgentKind, Principal};
 use picket_core::ledger::EntryState as S;
 use picket_core::limits::LimitRule as L;
@@ -14,10 +14,10 @@ use std::sync::Arc;
 
 #[test]
 fn cached_answers_are_bounded_and_expire() {
-    let mut w = World::with(
+    let mut w = World::with_settings_and_phase(
         Settings {
             requests_max: 4,
-            ..settings()
+            ..demo_settings()
         },
         Phase::Observe,
     );
@@ -26,19 +26,19 @@ fn cached_answers_are_bounded_and_expire() {
         w.resume();
     }
     assert_eq!(refusal_rules(w.resume()), [L::Capacity]);
-    assert_eq!(w.state.answers_kept(), 4);
+    assert_eq!(w.state.cached_answer_count(), 4);
     w.advance_and_post_facts();
     w.advance_ms(5 * 60_000 + 1);
     w.resume();
-    assert_eq!(w.state.answers_kept(), 1);
+    assert_eq!(w.state.cached_answer_count(), 1);
 }
 
 #[test]
 fn denies_proposal_when_too_many_entries_are_open() {
-    let mut w = World::with(
+    let mut w = World::with_settings_and_phase(
         Settings {
             entries_open_max: 2,
-            ..settings()
+            ..demo_settings()
         },
         Phase::Assist,
     );
@@ -52,7 +52,7 @@ fn denies_proposal_when_too_many_entries_are_open() {
 
 #[test]
 fn allows_one_open_entry_per_agent_and_service() {
-    let mut w = World::with(settings(), Phase::Assist);
+    let mut w = World::with_settings_and_phase(demo_settings(), Phase::Assist);
     w.propose(memory_limit_proposal(service("shop", 1)));
     assert_eq!(
         w.expect_denied(memory_limit_proposal(service("shop", 1))),
@@ -62,11 +62,11 @@ fn allows_one_open_entry_per_agent_and_service() {
 
 #[test]
 fn ended_entries_and_old_changes_are_forgotten() {
-    let mut w = World::with(
+    let mut w = World::with_settings_and_phase(
         Settings {
             entries_ended_max: 3,
             changes_max: 5,
-            ..settings()
+            ..demo_settings()
         },
         Phase::Observe,
     );
@@ -161,7 +161,7 @@ fn snapshot_round_trips() {
     let json = serde_json::to_vec(&w.state).unwrap();
     let mut restored: State = serde_json::from_slice(&json).unwrap();
     assert_eq!(restored, w.state);
-    let said = Attributed::new(
+    let said = AttributedRequest::new(
         Principal::Node(1),
         Request {
             request_id: "t".into(),
@@ -209,9 +209,10 @@ fn in_memory_coordinator_serves_signed_permits_and_watches() {
     use picket_core::coordination::Answer;
     use picket_core::ports::Coordinator as _;
     let clock: picket_core::time::Clock = Arc::new(|| Timestamp(5_000_000));
-    let coordinator = InMemoryCoordinator::new(settings(), SigningKey::from_bytes(&[3; 32]), clock);
+    let coordinator =
+        InMemoryCoordinator::new(demo_settings(), SigningKey::from_bytes(&[3; 32]), clock);
     let now = |future| block_on(future);
-    let observer = coordinator.handle(observer());
+    let observer = coordinator.handle_for(observer());
     let Ok(Answer::Epoch { epoch }) = now(observer.submit("1".into(), Command::Register)) else {
         panic!()
     };
@@ -219,7 +220,7 @@ fn in_memory_coordinator_serves_signed_permits_and_watches() {
         observer_epoch: epoch,
         seq: 1,
         echo: Timestamp(5_000_000),
-        ..facts()
+        ..sample_facts()
     };
     assert_eq!(
         now(observer.submit(
@@ -230,7 +231,7 @@ fn in_memory_coordinator_serves_signed_permits_and_watches() {
         )),
         Ok(Answer::Done)
     );
-    let person = coordinator.handle(human());
+    let person = coordinator.handle_for(human());
     let autonomous = Command::SetPhase {
         agent: AgentKind::Sre,
         phase: Phase::Autonomous,
@@ -242,7 +243,7 @@ fn in_memory_coordinator_serves_signed_permits_and_watches() {
         evidence_echo: Timestamp(5_000_000),
         ..memory_limit_proposal(service("shop", 1))
     };
-    let sre = coordinator.handle(Principal::Agent(AgentKind::Sre));
+    let sre = coordinator.handle_for(Principal::Agent(AgentKind::Sre));
     let answer = now(sre.submit(
         "1".into(),
         Command::Propose {

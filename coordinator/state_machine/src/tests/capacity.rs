@@ -2,7 +2,7 @@
 //! displaces the oldest.
 
 use super::world::*;
-use crate::{Reply, RestoreOrder, Settings};
+use crate::{Reply, RestoreParams, Settings};
 use picket_core::claim::ClaimRequest;
 use picket_core::coordination::{Command, Request, Resolution};
 use picket_core::ids::{AgentKind, Principal, RequestId};
@@ -28,10 +28,10 @@ fn assert_refused_as_full(reply: Reply, name: &str) {
 }
 
 fn world_with(settings: Settings) -> World {
-    World::with(settings, Phase::Autonomous)
+    World::with_settings_and_phase(settings, Phase::Autonomous)
 }
 
-fn scopes(n: usize) -> Vec<Scope> {
+fn numbered_scopes(n: usize) -> Vec<Scope> {
     vec![Scope::External("git".into(), format!("{n:04}"))]
 }
 
@@ -39,7 +39,7 @@ fn acquire_lease(w: &mut World, n: usize) -> Reply {
     w.send(
         &human(),
         Command::AcquireLease {
-            scopes: scopes(n),
+            scopes: numbered_scopes(n),
             ttl_ms: 5_000,
         },
     )
@@ -47,11 +47,11 @@ fn acquire_lease(w: &mut World, n: usize) -> Reply {
 
 fn queue_for_lease(w: &mut World, id: &str, n: usize) -> Reply {
     let command = Command::QueueLease {
-        scopes: scopes(n),
+        scopes: numbered_scopes(n),
         ttl_ms: 5_000,
         priority: Default::default(),
     };
-    w.send_as(
+    w.send_request(
         &human(),
         Request {
             request_id: id.into(),
@@ -66,7 +66,7 @@ fn bounds_leases_and_waiters() {
     let mut w = world_with(Settings {
         leases_max: 3,
         waiters_max: 2,
-        ..settings()
+        ..demo_settings()
     });
     for n in 0..3 {
         assert!(matches!(acquire_lease(&mut w, n), Reply::Leased { .. }));
@@ -90,11 +90,11 @@ fn bounds_leases_and_waiters() {
 fn tokens_increase_after_scope_is_evicted() {
     let mut w = world_with(Settings {
         tokens_remembered_max: 4,
-        ..settings()
+        ..demo_settings()
     });
     let mut last = FencingToken(0);
     for n in 0..40 {
-        let scope = scopes(n % 8);
+        let scope = numbered_scopes(n % 8);
         let Reply::Leased { tokens, .. } = acquire_lease(&mut w, n % 8) else {
             panic!()
         };
@@ -129,7 +129,7 @@ fn bounds_token_counter() {
     let state = w
         .state
         .clone()
-        .restore(&RestoreOrder {
+        .restore(&RestoreParams {
             by: human(),
             restore_epoch: 1,
             at: w.now,
@@ -140,10 +140,10 @@ fn bounds_token_counter() {
 
 #[test]
 fn bounds_open_entries_and_histories() {
-    let mut w = World::with(
+    let mut w = World::with_settings_and_phase(
         Settings {
             entries_open_max: 1,
-            ..settings()
+            ..demo_settings()
         },
         Phase::Assist,
     );
@@ -198,7 +198,7 @@ fn inconclusive_entries_do_not_fill_ledger() {
     let mut w = world_with(Settings {
         entries_open_max: 4,
         limits,
-        ..settings()
+        ..demo_settings()
     });
     for n in 0..12 {
         w.advance_and_post_facts();
@@ -217,7 +217,7 @@ fn inconclusive_entries_do_not_fill_ledger() {
 fn bounds_cooldowns() {
     let mut w = world_with(Settings {
         cooldowns_max: 2,
-        ..settings()
+        ..demo_settings()
     });
     for n in 0..2 {
         let id = w.propose_and_apply(memory_limit_proposal(service("shop", n)));
@@ -241,7 +241,7 @@ fn bounds_cooldowns() {
 fn bounds_clusters() {
     let mut w = world_with(Settings {
         clusters_max: 2,
-        ..settings()
+        ..demo_settings()
     });
     w.register(&Principal::Actuator("west".into()));
     w.register(&Principal::Observer("west".into()));
@@ -263,7 +263,7 @@ fn bounds_clusters() {
 fn bounds_episodes() {
     let mut w = world_with(Settings {
         episodes_max: 2,
-        ..settings()
+        ..demo_settings()
     });
     let judge = |w: &mut World, episode: &str| {
         let adjudication = Adjudication {
@@ -287,16 +287,16 @@ fn bounds_episodes() {
     assert_eq!(judge(&mut w, "c"), Reply::Done);
 }
 
-fn person(n: usize) -> Principal {
+fn human_principal(n: usize) -> Principal {
     Principal::Human(format!("p{n}"))
 }
 
 fn send_numbered_request(w: &mut World, who: &Principal, n: usize) -> Reply {
     let command = Command::ReleaseLease {
-        scope: scopes(0)[0].clone(),
+        scope: numbered_scopes(0)[0].clone(),
         token: FencingToken(0),
     };
-    w.send_as(
+    w.send_request(
         who,
         Request {
             request_id: format!("q{n}").into(),
@@ -312,46 +312,46 @@ fn bounds_cached_answers() {
         requests_max: 20,
         requests_total_max: 40,
         principals_max: 8,
-        ..settings()
+        ..demo_settings()
     });
-    let kept = w.state.answers_kept();
+    let kept = w.state.cached_answer_count();
     for n in 0..20 {
         assert_eq!(
-            refusal_rules(send_numbered_request(&mut w, &person(1), n)),
+            refusal_rules(send_numbered_request(&mut w, &human_principal(1), n)),
             [L::NotAllowed]
         );
     }
     assert_refused_as_full(
-        send_numbered_request(&mut w, &person(1), 20),
+        send_numbered_request(&mut w, &human_principal(1), 20),
         "requests_max",
     );
     for n in 0..20 - kept {
         assert_eq!(
-            refusal_rules(send_numbered_request(&mut w, &person(2), n)),
+            refusal_rules(send_numbered_request(&mut w, &human_principal(2), n)),
             [L::NotAllowed],
             "each principal has its own limit"
         );
     }
     assert_refused_as_full(
-        send_numbered_request(&mut w, &person(3), 0),
+        send_numbered_request(&mut w, &human_principal(3), 0),
         "requests_total_max",
     );
     // A client that confirms its answers makes room for new ones.
     let forget = Command::ForgetAnswers {
         requests: (0..20).map(|n| RequestId(format!("q{n}"))).collect(),
     };
-    assert_eq!(w.send(&person(1), forget), Reply::Done);
-    assert_eq!(w.state.answers_kept(), 20);
+    assert_eq!(w.send(&human_principal(1), forget), Reply::Done);
+    assert_eq!(w.state.cached_answer_count(), 20);
     assert_eq!(
-        refusal_rules(send_numbered_request(&mut w, &person(1), 20)),
+        refusal_rules(send_numbered_request(&mut w, &human_principal(1), 20)),
         [L::NotAllowed]
     );
     let many = Command::ForgetAnswers {
         requests: vec!["x".into(); 1025],
     };
-    assert_refused_as_full(w.send(&person(1), many), "answers to forget");
+    assert_refused_as_full(w.send(&human_principal(1), many), "answers to forget");
     for n in 3.. {
-        match send_numbered_request(&mut w, &person(n), 0) {
+        match send_numbered_request(&mut w, &human_principal(n), 0) {
             Reply::Refused { violations } if violations[0].rule == L::NotAllowed => assert!(n < 20),
             other => return assert_refused_as_full(other, "principals_max"),
         }
@@ -364,13 +364,13 @@ fn bounds_journal_uploads() {
     let state = w
         .state
         .clone()
-        .restore(&RestoreOrder {
+        .restore(&RestoreParams {
             by: human(),
             restore_epoch: 1,
             at: w.now,
         })
         .unwrap();
-    w.replace(state);
+    w.replace_state(state);
     w.actuator = w.register(&actuator());
     let mut lost = World::new();
     let id = lost.expect_permitted(memory_limit_proposal(service("shop", 1)));
@@ -434,7 +434,7 @@ fn bounds_facts_and_scopes_per_command() {
                 .reason
                 .contains("10001 services, 10000 are allowed")
     );
-    let many = (0..17).flat_map(scopes).collect();
+    let many = (0..17).flat_map(numbered_scopes).collect();
     let Reply::Refused { violations } = w.send(
         &human(),
         Command::AcquireLease {

@@ -84,10 +84,10 @@ fn a_retried_claim_gets_the_first_answer() {
             claim: w.claim_request(&id),
         },
     };
-    let first = w.send_as(&actuator(), request.clone());
+    let first = w.send_request(&actuator(), request.clone());
     assert_eq!(first.changed, [id]);
     w.advance_ms(1_000);
-    let again = w.send_as(&actuator(), request);
+    let again = w.send_request(&actuator(), request);
     assert_eq!((again.answer, again.changed), (first.answer, vec![]));
 }
 

@@ -2,7 +2,7 @@
 
 use super::world::*;
 use crate::denials::RETENTION_MS;
-use crate::{Reply, RuleLevel, Ruling, Settings};
+use crate::{Reply, RuleLevel, Settings, UnsignedDecision};
 use picket_core::action::{Action, Remediation};
 use picket_core::cause::Cause;
 use picket_core::coordination::Command;
@@ -26,7 +26,7 @@ fn scale_up_proposal(n: usize, replicas: u32) -> Proposal {
 
 fn propose_and_deny(w: &mut World, proposal: Proposal) {
     let (entry, ruling) = w.propose(proposal);
-    assert_eq!(ruling, Ruling::AwaitingApproval);
+    assert_eq!(ruling, UnsignedDecision::AwaitingApproval);
     assert_eq!(
         w.send(
             &human(),
@@ -40,15 +40,15 @@ fn propose_and_deny(w: &mut World, proposal: Proposal) {
 }
 
 fn awaits_approval(w: &mut World, proposal: Proposal) -> bool {
-    w.propose(proposal).1 == Ruling::AwaitingApproval
+    w.propose(proposal).1 == UnsignedDecision::AwaitingApproval
 }
 
 #[test]
 fn denial_applies_to_all_agents_for_the_incident() {
-    let mut w = World::with(settings(), Phase::Assist);
+    let mut w = World::with_settings_and_phase(demo_settings(), Phase::Assist);
     propose_and_deny(&mut w, scale_up_proposal(1, 5));
     // The second replica is loaded from a snapshot. Both must give every answer below.
-    w.reload_twin_from_snapshot();
+    w.reload_second_replica_from_snapshot();
     assert_eq!(w.expect_denied(scale_up_proposal(1, 5)), [L::DeniedBefore]);
     assert_eq!(
         w.expect_denied(scale_up_proposal(1, 6)),
@@ -76,7 +76,7 @@ fn denial_is_specific_to_kind_workload_and_incident() {
             ..scale_up_proposal(1, 5)
         },
     ] {
-        let mut w = World::with(settings(), Phase::Assist);
+        let mut w = World::with_settings_and_phase(demo_settings(), Phase::Assist);
         propose_and_deny(&mut w, scale_up_proposal(1, 5));
         assert!(awaits_approval(&mut w, other.clone()), "{other:?}");
     }
@@ -84,10 +84,10 @@ fn denial_is_specific_to_kind_workload_and_incident() {
 
 #[test]
 fn denial_outlives_ledger_entry() {
-    let mut w = World::with(
+    let mut w = World::with_settings_and_phase(
         Settings {
             entries_ended_max: 3,
-            ..settings()
+            ..demo_settings()
         },
         Phase::Assist,
     );
@@ -109,7 +109,7 @@ fn denial_outlives_ledger_entry() {
 
 #[test]
 fn denial_expires_a_week_after_last_proposal() {
-    let mut w = World::with(settings(), Phase::Assist);
+    let mut w = World::with_settings_and_phase(demo_settings(), Phase::Assist);
     propose_and_deny(&mut w, scale_up_proposal(1, 5));
     for _ in 0..2 {
         w.advance_ms(RETENTION_MS - 60_000);
@@ -127,10 +127,10 @@ fn denial_expires_a_week_after_last_proposal() {
 
 #[test]
 fn first_rule_level_stores_no_denials() {
-    let mut w = World::with(settings(), Phase::Assist);
+    let mut w = World::with_settings_and_phase(demo_settings(), Phase::Assist);
     let mut old = w.state.clone();
     old.rule_level = RuleLevel::FIRST;
-    w.replace(old);
+    w.replace_state(old);
     propose_and_deny(&mut w, scale_up_proposal(1, 5));
     assert!(awaits_approval(&mut w, scale_up_proposal(1, 5)));
     let snapshot = serde_json::to_value(&w.state).unwrap();

@@ -2,7 +2,7 @@
 //! until its fence is confirmed.
 
 use super::world::*;
-use crate::{Reply, Ruling, Settings};
+use crate::{Reply, Settings, UnsignedDecision};
 use picket_core::coordination::{Command, Resolution};
 use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState as S;
@@ -60,7 +60,7 @@ fn resolved_entry_keeps_scope_and_budget_until_fenced() {
             .disrupted_by_others = 0;
         w.advance_and_post_facts();
         let (next, ruling) = w.propose(resize_proposal(service("shop", 2)));
-        assert_eq!(ruling, Ruling::Queued { position: 0 });
+        assert_eq!(ruling, UnsignedDecision::Queued { position: 0 });
         assert!(
             w.state.entries(0).iter().any(|e| e.id == id),
             "an actuator finds it among the open ones"
@@ -81,7 +81,7 @@ fn resolved_entry_keeps_scope_and_budget_until_fenced() {
 }
 
 #[test]
-fn a_late_proof_confirms_the_fence_and_changes_no_state() {
+fn late_report_confirms_fence_without_changing_state() {
     for proof in [
         applied_report(),
         Report::NoEffect {
@@ -216,10 +216,10 @@ fn status_is_stopping_until_resolved_action_is_fenced() {
 
 #[test]
 fn unfenced_entry_is_not_evicted() {
-    let mut w = World::with(
+    let mut w = World::with_settings_and_phase(
         Settings {
             entries_ended_max: 2,
-            ..settings()
+            ..demo_settings()
         },
         Phase::Autonomous,
     );
@@ -232,7 +232,7 @@ fn unfenced_entry_is_not_evicted() {
         w.propose(memory_limit_proposal(service("pay", n)));
     }
     assert_eq!(w.entry_state(&id), S::Failed);
-    w.reload_twin_from_snapshot();
+    w.reload_second_replica_from_snapshot();
 }
 
 #[test]

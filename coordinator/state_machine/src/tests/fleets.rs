@@ -2,7 +2,7 @@
 //! this file.
 
 use super::world::*;
-use crate::{Reply, Ruling, Settings};
+use crate::{Reply, Settings, UnsignedDecision};
 use picket_core::action::Remediation;
 use picket_core::coordination::Command;
 use picket_core::facts::{ClusterFacts, ServiceFacts};
@@ -55,7 +55,7 @@ fn arbitrary_action() -> impl Strategy<Value = PlannedAction> {
     )
 }
 
-fn proposal(plan: &PlannedAction, service: ServiceId, pods: &PodCounts) -> Proposal {
+fn build_proposal(plan: &PlannedAction, service: ServiceId, pods: &PodCounts) -> Proposal {
     let made = match plan.kind {
         0 => memory_limit_proposal(service),
         1 => restart_proposal(service),
@@ -133,11 +133,11 @@ fn world_with_fleet(fleet: &[PodCounts], thousandths: u32) -> World {
         max_actions_per_hour: 1000,
         ..LimitRules::default()
     };
-    let mut w = World::with(
+    let mut w = World::with_settings_and_phase(
         Settings {
             limits,
             lease_through_observing: false,
-            ..settings()
+            ..demo_settings()
         },
         Phase::Autonomous,
     );
@@ -183,14 +183,14 @@ proptest! {
         let mut account = ExpectedBudget { fleet: fleet.clone(), thousandths, open: Vec::new() };
         for plan in plans {
             let n = plan.service.index(fleet.len());
-            let proposal = proposal(&plan, service_in_own_namespace(n), &fleet[n]);
+            let proposal = build_proposal(&plan, service_in_own_namespace(n), &fleet[n]);
             if !plan.confidence.is_finite() {
                 let who = Principal::Agent(proposal.agent);
                 prop_assert_eq!(refusal_rules(w.send(&who, Command::Propose { proposal: Box::new(proposal) })), [L::Malformed]);
                 continue;
             }
             let (id, ruling) = w.propose(proposal);
-            if ruling != Ruling::Permitted {
+            if ruling != UnsignedDecision::Permitted {
                 continue;
             }
             account.open.push((id.clone(), n, expected_pod_cost(plan.kind, &fleet[n])));

@@ -30,7 +30,7 @@ fn sre_phase_state(w: &World) -> PhaseState {
 
 #[test]
 fn manual_change_counts_once_as_evidence_for_shadow_proposal() {
-    let mut w = World::with(settings(), Phase::Observe);
+    let mut w = World::with_settings_and_phase(demo_settings(), Phase::Observe);
     let (id, _) = w.propose(memory_limit_proposal(service("shop", 1)));
     let said = foreign_evidence_command(&w, &id, true);
     assert_eq!(w.send(&observer(), said), Reply::Done);
@@ -67,7 +67,7 @@ fn manual_change_counts_once_as_evidence_for_shadow_proposal() {
 
 #[test]
 fn contradicting_change_counts_against_agent() {
-    let mut w = World::with(settings(), Phase::Assist);
+    let mut w = World::with_settings_and_phase(demo_settings(), Phase::Assist);
     let (id, _) = w.propose(memory_limit_proposal(service("shop", 1)));
     let said = foreign_evidence_command(&w, &id, false);
     assert_eq!(w.send(&observer(), said), Reply::Done);
@@ -79,7 +79,7 @@ fn contradicting_change_counts_against_agent() {
 
 #[test]
 fn evidence_needs_current_observer_and_unclaimed_entry() {
-    let mut w = World::with(settings(), Phase::Autonomous);
+    let mut w = World::with_settings_and_phase(demo_settings(), Phase::Autonomous);
     let (id, _) = w.propose(memory_limit_proposal(service("shop", 1)));
     for who in [
         human(),

@@ -2,11 +2,11 @@
 //! a workload that the cluster depends on.
 
 use super::world::*;
-use crate::{Reply, Response, RuleLevel, Ruling, State, apply};
+use crate::{Reply, Response, RuleLevel, State, UnsignedDecision, apply};
 use picket_core::action::{Action, Remediation};
 use picket_core::cause::Cause;
-use picket_core::coordination::{Attributed, Command, Request};
-use picket_core::facts::{ClusterFacts, SCALE_TO_ZERO, ServiceFacts};
+use picket_core::coordination::{AttributedRequest, Command, Request};
+use picket_core::facts::{ClusterFacts, SCALE_TO_ZERO_LABEL, ServiceFacts};
 use picket_core::guard::Guard;
 use picket_core::ids::{AgentKind, EntryId, Principal, ServiceId};
 use picket_core::invariants::Invariant;
@@ -74,7 +74,7 @@ fn scaling_cluster_dns_to_zero_needs_approval() {
     // Test the facts of a current observer, and of an older one that does not report whether a
     // workload is protected.
     for guard in [Guard::SystemNamespace, Guard::Unknown] {
-        let mut w = World::with(settings(), Phase::Autonomous);
+        let mut w = World::with_settings_and_phase(demo_settings(), Phase::Autonomous);
         let known = ServiceFacts {
             ready: 2,
             total: 2,
@@ -88,7 +88,10 @@ fn scaling_cluster_dns_to_zero_needs_approval() {
         let (id, ruling) = w.propose(scale_to_zero_proposal(coredns.clone()));
         assert_eq!(
             (ruling, rules_requiring_approval(&w, &id)),
-            (Ruling::AwaitingApproval, vec![L::Guarded, L::LastReadyPod])
+            (
+                UnsignedDecision::AwaitingApproval,
+                vec![L::Guarded, L::LastReadyPod]
+            )
         );
         assert_eq!(w.try_claim(w.claim_request(&id)), Err(vec![L::NotAllowed]));
         approve(&mut w, &id);
@@ -130,7 +133,7 @@ fn queued_entry_rechecks_guard_when_granted() {
     let mut w = World::new();
     let first = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
     let (second, ruling) = w.propose(resize_proposal(service("shop", 2)));
-    assert_eq!(ruling, Ruling::Queued { position: 0 });
+    assert_eq!(ruling, UnsignedDecision::Queued { position: 0 });
     set_facts(&mut w, &service("shop", 2), |known| {
         known.guard = Guard::ApiService
     });
@@ -175,14 +178,14 @@ impl FirstLevelNode {
         };
         apply(
             &mut self.state,
-            &Attributed::new(who.clone(), request),
+            &AttributedRequest::new(who.clone(), request),
             picket_core::time::Timestamp(1_000_000),
         )
     }
 
     fn with_facts(facts: ClusterFacts) -> Self {
         let mut node = Self {
-            state: State::new(settings()),
+            state: State::new(demo_settings()),
             said: 0,
         };
         let Reply::Epoch {
@@ -226,7 +229,7 @@ impl FirstLevelNode {
 /// wrote it.
 #[test]
 fn first_rule_level_ignores_guards() {
-    let newer = facts();
+    let newer = sample_facts();
     let mut older = newer.clone();
     for known in older.services.values_mut() {
         (known.guard, known.kept_ready) = (Guard::Unknown, None);
@@ -251,7 +254,7 @@ fn first_rule_level_ignores_guards() {
             matches!(
                 answer,
                 Reply::Decided {
-                    ruling: Ruling::Permitted,
+                    ruling: UnsignedDecision::Permitted,
                     ..
                 }
             ),
@@ -289,7 +292,7 @@ fn first_rule_level_ignores_guards() {
         matches!(
             answer,
             Reply::Decided {
-                ruling: Ruling::AwaitingApproval,
+                ruling: UnsignedDecision::AwaitingApproval,
                 ..
             }
         ),
@@ -297,7 +300,7 @@ fn first_rule_level_ignores_guards() {
     );
 }
 
-const GUARDS: [Guard; 9] = [
+const GUARD_VARIANTS: [Guard; 9] = [
     Guard::Unknown,
     Guard::Free,
     Guard::SystemNamespace,
@@ -316,7 +319,7 @@ proptest! {
     /// facts show that it is harmless.
     #[test]
     fn only_known_safe_actions_skip_approval(
-        guard in prop::sample::select(GUARDS.to_vec()),
+        guard in prop::sample::select(GUARD_VARIANTS.to_vec()),
         ready in 0u32..5,
         kept_ready in prop::option::of(0u32..5),
         label in any::<bool>(),
@@ -327,7 +330,7 @@ proptest! {
         set_facts(&mut w, &at, |known| {
             (known.guard, known.ready, known.kept_ready) = (guard, ready, kept_ready);
             if label {
-                known.labels.insert(SCALE_TO_ZERO.to_owned(), "true".to_owned());
+                known.labels.insert(SCALE_TO_ZERO_LABEL.to_owned(), "true".to_owned());
             }
         });
         let (proposal, harmless) = match wish {
@@ -337,7 +340,7 @@ proptest! {
             _ => (scale_to_zero_proposal(at), label || (guard == Guard::Free && ready == 0)),
         };
         let (id, ruling) = w.propose(proposal);
-        prop_assert_eq!(&ruling, &if harmless { Ruling::Permitted } else { Ruling::AwaitingApproval });
+        prop_assert_eq!(&ruling, &if harmless { UnsignedDecision::Permitted } else { UnsignedDecision::AwaitingApproval });
         prop_assert_eq!(w.try_claim(w.claim_request(&id)).is_ok(), harmless);
     }
 }

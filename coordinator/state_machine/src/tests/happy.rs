@@ -1,7 +1,7 @@
 //! An action without problems, from the proposal to the grade, and the refusals of a proposal.
 
 use super::world::*;
-use crate::{PermittedAction, Reply, Ruling, permit_for, sign_answer};
+use crate::{PermittedAction, Reply, UnsignedDecision, sign_answer, sign_permit_for};
 use ed25519_dalek::SigningKey;
 use picket_core::action::Digest;
 use picket_core::claim::ClaimedAction;
@@ -21,10 +21,10 @@ fn action_goes_from_proposal_to_recovery() {
     assert_eq!(w.leases(), [("ns:east/shop".to_owned(), id.to_string())]);
     assert_eq!(w.entry(&id).cost_pods, 1);
     let key = SigningKey::from_bytes(&[7; 32]);
-    let permit = permit_for(&w.state, &id, &key).unwrap();
+    let permit = sign_permit_for(&w.state, &id, &key).unwrap();
     let claim = w.claim(&id);
     assert!(
-        permit_for(&w.state, &id, &key).is_none(),
+        sign_permit_for(&w.state, &id, &key).is_none(),
         "a claimed permit is no longer available"
     );
     let Answer::Claimed { confirmation } = sign_answer(
@@ -53,11 +53,11 @@ fn action_goes_from_proposal_to_recovery() {
 }
 
 #[test]
-fn a_lease_may_end_with_the_report_and_the_target_stays_blocked() {
-    let mut w = World::with(
+fn target_stays_blocked_when_lease_ends_at_report() {
+    let mut w = World::with_settings_and_phase(
         crate::Settings {
             lease_through_observing: false,
-            ..settings()
+            ..demo_settings()
         },
         Phase::Autonomous,
     );
@@ -67,7 +67,7 @@ fn a_lease_may_end_with_the_report_and_the_target_stays_blocked() {
     w.claim(&other);
     w.report(&other, applied_report());
     let (same, ruling) = w.propose(quarantine_proposal(service("shop", 1)));
-    assert_eq!(ruling, Ruling::Queued { position: 0 });
+    assert_eq!(ruling, UnsignedDecision::Queued { position: 0 });
     w.grade(&first, recovered_outcome());
     assert_eq!(
         w.entry_state(&same),
@@ -82,16 +82,16 @@ fn a_lease_may_end_with_the_report_and_the_target_stays_blocked() {
 fn the_permit_is_read_from_the_committed_entry_only() {
     let mut w = World::new();
     let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
-    let permitted: PermittedAction = w.state.permitted(&id).unwrap();
+    let permitted: PermittedAction = w.state.permitted_action(&id).unwrap();
     assert_eq!(permitted.body().digest, w.entry(&id).digest);
     assert!(permitted.body().demonstration);
     let (shadow, _) = {
-        let mut o = World::with(settings(), Phase::Observe);
+        let mut o = World::with_settings_and_phase(demo_settings(), Phase::Observe);
         let made = o.propose(memory_limit_proposal(service("shop", 1)));
-        assert!(o.state.permitted(&made.0).is_none());
+        assert!(o.state.permitted_action(&made.0).is_none());
         made
     };
-    assert_eq!(w.state.permitted(&shadow).is_some(), shadow == id);
+    assert_eq!(w.state.permitted_action(&shadow).is_some(), shadow == id);
 }
 
 #[test]
@@ -258,7 +258,7 @@ fn denies_proposal_with_stale_evidence_or_facts() {
         },
     );
     let Reply::Decided {
-        ruling: Ruling::Denied { violations },
+        ruling: UnsignedDecision::Denied { violations },
         ..
     } = reply
     else {
@@ -269,10 +269,10 @@ fn denies_proposal_with_stale_evidence_or_facts() {
 
 #[test]
 fn only_records_proposals_in_observe_phase_or_from_replays() {
-    let mut w = World::with(settings(), Phase::Observe);
+    let mut w = World::with_settings_and_phase(demo_settings(), Phase::Observe);
     assert_eq!(
         w.propose(memory_limit_proposal(service("shop", 1))).1,
-        Ruling::Shadowed
+        UnsignedDecision::Shadowed
     );
     let mut w = World::new();
     assert_eq!(
@@ -281,19 +281,19 @@ fn only_records_proposals_in_observe_phase_or_from_replays() {
             ..memory_limit_proposal(service("shop", 1))
         })
         .1,
-        Ruling::Shadowed
+        UnsignedDecision::Shadowed
     );
 }
 
 #[test]
 fn denies_proposal_when_too_many_actions_are_open() {
-    let mut w = World::with(
+    let mut w = World::with_settings_and_phase(
         crate::Settings {
             limits: picket_core::limits::LimitRules {
                 max_open_actions: 1,
                 ..Default::default()
             },
-            ..settings()
+            ..demo_settings()
         },
         Phase::Autonomous,
     );
@@ -354,7 +354,7 @@ fn rejects_commands_from_wrong_principal() {
         (
             Principal::Observer("west".into()),
             Command::PostFacts {
-                facts: Box::new(facts()),
+                facts: Box::new(sample_facts()),
             },
         ),
         (
@@ -416,7 +416,7 @@ fn uses_the_more_severe_assessment() {
     });
     assert_eq!(
         (ruling, w.entry(&id).severity),
-        (Ruling::AwaitingApproval, Severity::Two)
+        (UnsignedDecision::AwaitingApproval, Severity::Two)
     );
 }
 

@@ -2,7 +2,7 @@
 //! first minutes of observation.
 
 use super::world::*;
-use crate::{Reply, Ruling, Settings};
+use crate::{Reply, Settings, UnsignedDecision};
 use picket_core::action::{Action, Remediation, RemediationKind};
 use picket_core::coordination::Command;
 use picket_core::freeze::{Freeze, FreezeTime};
@@ -18,11 +18,11 @@ const HOUR_MS: i64 = 3_600_000;
 /// Leases end with the report, so that several actions in one namespace need not wait for each
 /// other's grades.
 fn world_with(limits: LimitRules) -> World {
-    World::with(
+    World::with_settings_and_phase(
         Settings {
             limits,
             lease_through_observing: false,
-            ..settings()
+            ..demo_settings()
         },
         Phase::Autonomous,
     )
@@ -96,13 +96,13 @@ fn freeze_blocks_proposals_and_claims_but_not_undos() {
     w.advance_and_post_facts();
     assert_eq!(
         w.propose(quarantine_proposal(service("pay", 3))).1,
-        Ruling::Permitted
+        UnsignedDecision::Permitted
     );
     w.advance_ms(60_000);
     w.advance_and_post_facts();
     assert_eq!(
         w.propose(memory_limit_proposal(service("shop", 2))).1,
-        Ruling::Permitted,
+        UnsignedDecision::Permitted,
         "it is over"
     );
 }
@@ -137,7 +137,7 @@ fn limits_actions_per_hour() {
     w.advance_and_post_facts();
     assert_eq!(
         w.propose(memory_limit_proposal(service("shop", 5))).1,
-        Ruling::Permitted
+        UnsignedDecision::Permitted
     );
 }
 
@@ -163,7 +163,7 @@ fn failures_open_breaker_until_reset() {
     );
     let breakers = w.state.status().breakers;
     assert_eq!(breakers.len(), 1, "{breakers:?}");
-    w.reload_twin_from_snapshot();
+    w.reload_second_replica_from_snapshot();
     assert_eq!(
         w.expect_denied(memory_limit_proposal(service("shop", 3))),
         [L::BreakerOpen]
@@ -196,7 +196,7 @@ fn failures_open_breaker_until_reset() {
     assert_eq!(reset_breaker(&mut w, &human()), Reply::Done);
     assert_eq!(
         w.propose(memory_limit_proposal(service("shop", 3))).1,
-        Ruling::Permitted
+        UnsignedDecision::Permitted
     );
     assert!(w.state.status().breakers.is_empty());
 }
@@ -242,7 +242,7 @@ fn opposite_action_within_hour_needs_approval() {
     w.advance_and_post_facts();
     // The FinOps agent wants to lower what the SRE agent has raised.
     let (id, ruling) = w.propose(resize_proposal(service("shop", 2)));
-    assert_eq!(ruling, Ruling::AwaitingApproval);
+    assert_eq!(ruling, UnsignedDecision::AwaitingApproval);
     assert_eq!(
         w.entry(&id).violations[0].rule,
         L::Oscillation,
@@ -250,7 +250,7 @@ fn opposite_action_within_hour_needs_approval() {
     );
     assert_eq!(
         w.propose(resize_proposal(service("pay", 3))).1,
-        Ruling::Permitted,
+        UnsignedDecision::Permitted,
         "other services are unaffected"
     );
     apply_and_grade(&mut w, scale(4, 6), recovered_outcome());
@@ -262,7 +262,7 @@ fn opposite_action_within_hour_needs_approval() {
     assert_eq!(w.entry_state(&again), S::Expired);
     assert_eq!(
         w.propose(resize_proposal(service("shop", 2))).1,
-        Ruling::Permitted,
+        UnsignedDecision::Permitted,
         "no oscillation after an hour"
     );
 }
@@ -278,7 +278,7 @@ fn claim_rechecks_oscillation() {
     let (id, ruling) = w.propose(resize_proposal(service("shop", 1)));
     assert_eq!(
         (w.entry_state(&id), ruling),
-        (S::AwaitingApproval, Ruling::AwaitingApproval)
+        (S::AwaitingApproval, UnsignedDecision::AwaitingApproval)
     );
 }
 

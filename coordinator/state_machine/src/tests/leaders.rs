@@ -3,13 +3,13 @@
 
 use super::world::*;
 use crate::{Reply, Response, apply};
-use picket_core::coordination::{Attributed, Command, Proposer, Request};
+use picket_core::coordination::{AttributedRequest, Command, Proposer, Request};
 use picket_core::ids::Principal;
 use picket_core::limits::LimitRule as L;
 use picket_core::scope::{FencingToken, Scope};
 use picket_core::time::Timestamp;
 
-fn scope() -> Scope {
+fn test_scope() -> Scope {
     Scope::External("git".into(), "repo".into())
 }
 
@@ -30,7 +30,7 @@ fn send_in_term(
     id: &str,
     command: Command,
 ) -> Response {
-    let said = Attributed::new(
+    let said = AttributedRequest::new(
         who.clone(),
         Request {
             request_id: id.into(),
@@ -47,17 +47,17 @@ fn acquire_lease(w: &mut World, ttl_ms: i64) -> FencingToken {
     match w.send(
         &human(),
         Command::AcquireLease {
-            scopes: vec![scope()],
+            scopes: vec![test_scope()],
             ttl_ms,
         },
     ) {
-        Reply::Leased { tokens, .. } => tokens[&scope()],
+        Reply::Leased { tokens, .. } => tokens[&test_scope()],
         other => panic!("{other:?}"),
     }
 }
 
 #[test]
-fn a_deposed_leaders_tick_expires_nothing() {
+fn tick_from_deposed_leader_expires_nothing() {
     let mut w = world_in_term(5);
     acquire_lease(&mut w, 10_000);
     let before = w.state.clone();
@@ -65,7 +65,7 @@ fn a_deposed_leaders_tick_expires_nothing() {
     let response = send_in_term(&mut w, 4, late, &Principal::Node(2), "late", Command::Tick);
     assert_eq!(refusal_rules(response.answer), [L::Deposed]);
     assert_eq!(w.state, before);
-    assert!(w.state.lease(&scope()).is_some());
+    assert!(w.state.lease(&test_scope()).is_some());
 }
 
 #[test]
@@ -74,14 +74,14 @@ fn command_from_deposed_leader_can_be_retried() {
     let token = acquire_lease(&mut w, 10_000);
     let now = w.now;
     let renew = Command::RenewLease {
-        scope: scope(),
+        scope: test_scope(),
         token,
         ttl_ms: 60_000,
     };
     let deposed = send_in_term(&mut w, 4, now, &human(), "renew", renew.clone()).answer;
-    assert!(deposed.is_from_a_deposed_leader());
+    assert!(deposed.is_from_deposed_leader());
     assert_eq!(
-        w.state.lease(&scope()).unwrap().expires_at,
+        w.state.lease(&test_scope()).unwrap().expires_at,
         now.plus_ms(10_000),
         "the renewal had no effect"
     );
@@ -99,10 +99,10 @@ fn slow_leader_clock_does_not_extend_leases() {
     (w.term, w.skew_ms) = (2, -3_600_000);
     w.advance_ms(0);
     w.advance_ms(9_999);
-    assert!(w.state.lease(&scope()).is_some());
+    assert!(w.state.lease(&test_scope()).is_some());
     w.advance_ms(1);
     assert!(
-        w.state.lease(&scope()).is_none(),
+        w.state.lease(&test_scope()).is_none(),
         "the TTL is unchanged although the leader is an hour behind"
     );
 }
@@ -112,7 +112,7 @@ fn fast_leader_clock_shortens_leases_within_bound() {
     let mut w = world_in_term(1);
     acquire_lease(&mut w, 10_000);
     let waits = Command::QueueLease {
-        scopes: vec![scope()],
+        scopes: vec![test_scope()],
         ttl_ms: 5_000,
         priority: Default::default(),
     };
@@ -127,16 +127,16 @@ fn fast_leader_clock_shortens_leases_within_bound() {
         w.now.plus_ms(3_600_000),
         "permits, evidence and facts age by the whole jump"
     );
-    w.advance_ms(10_000 - settings().clock_jump_ms - 1);
-    assert!(w.state.lease(&scope()).is_some());
+    w.advance_ms(10_000 - demo_settings().clock_jump_ms - 1);
+    assert!(w.state.lease(&test_scope()).is_some());
     assert_eq!(
-        w.state.lease(&scope()).unwrap().waiting,
+        w.state.lease(&test_scope()).unwrap().waiting,
         ["human:next"],
         "places last as long"
     );
-    w.advance_ms(settings().clock_jump_ms + 1);
+    w.advance_ms(demo_settings().clock_jump_ms + 1);
     assert_ne!(
-        w.state.lease(&scope()).map(|l| l.holder),
+        w.state.lease(&test_scope()).map(|l| l.holder),
         Some("human:kim".into())
     );
 }

@@ -1,7 +1,7 @@
 //! Tests of external clients that queue for leases.
 
 use super::world::*;
-use crate::{Priorities, Reply, Ruling, Settings, SettingsError};
+use crate::{Priorities, Reply, Settings, SettingsError, UnsignedDecision};
 use picket_core::coordination::{Command, LeasePriority as P, LeaseView, Request};
 use picket_core::ids::Principal;
 use picket_core::ledger::EntryState as S;
@@ -20,7 +20,7 @@ fn repo_scope(n: usize) -> Scope {
     Scope::External("git".into(), format!("repo-{n}"))
 }
 
-fn person(name: &str) -> Principal {
+fn human_principal(name: &str) -> Principal {
     Principal::Human(name.into())
 }
 
@@ -32,8 +32,8 @@ fn request_lease(w: &mut World, name: &str, scopes: &[Scope], priority: P) -> Re
         ttl_ms: 30_000,
         priority,
     };
-    w.send_as(
-        &person(name),
+    w.send_request(
+        &human_principal(name),
         Request {
             request_id: name.into(),
             command,
@@ -67,10 +67,10 @@ fn expect_granted(
     }
 }
 
-fn release(w: &mut World, name: &str, scope: &Scope, token: FencingToken) {
+fn release_lease(w: &mut World, name: &str, scope: &Scope, token: FencingToken) {
     assert_eq!(
         w.send(
-            &person(name),
+            &human_principal(name),
             Command::ReleaseLease {
                 scope: scope.clone(),
                 token
@@ -84,7 +84,7 @@ fn lease_on(w: &World, scope: &Scope) -> Option<LeaseView> {
     w.state.lease(scope)
 }
 
-fn holder(w: &World, scope: &Scope) -> String {
+fn holder_of(w: &World, scope: &Scope) -> String {
     lease_on(w, scope).map_or_else(|| "nobody".into(), |l| l.holder)
 }
 
@@ -107,10 +107,10 @@ fn first_come_first_served_within_a_priority() {
         lease_on(&w, &repo_scope(1)).unwrap().waiting,
         ["human:b", "human:c", "human:d"]
     );
-    release(&mut w, "a", &repo_scope(1), first[&repo_scope(1)]);
+    release_lease(&mut w, "a", &repo_scope(1), first[&repo_scope(1)]);
     let mut last = first[&repo_scope(1)];
     for name in ["b", "c", "d"] {
-        assert_eq!(holder(&w, &repo_scope(1)), format!("human:{name}"));
+        assert_eq!(holder_of(&w, &repo_scope(1)), format!("human:{name}"));
         let tokens = expect_granted(&mut w, name, &[repo_scope(1)], P::Repair);
         assert!(tokens[&repo_scope(1)] > last, "(I2)");
         assert_eq!(
@@ -124,9 +124,9 @@ fn first_come_first_served_within_a_priority() {
             "its time counts from when it was taken"
         );
         last = tokens[&repo_scope(1)];
-        release(&mut w, name, &repo_scope(1), last);
+        release_lease(&mut w, name, &repo_scope(1), last);
     }
-    assert_eq!(holder(&w, &repo_scope(1)), "nobody");
+    assert_eq!(holder_of(&w, &repo_scope(1)), "nobody");
 }
 
 #[test]
@@ -148,8 +148,8 @@ fn waiter_expires_unless_client_repeats_request() {
         1,
         "it comes back as the last"
     );
-    release(&mut w, "a", &repo_scope(1), first[&repo_scope(1)]);
-    assert_eq!(holder(&w, &repo_scope(1)), "human:b");
+    release_lease(&mut w, "a", &repo_scope(1), first[&repo_scope(1)]);
+    assert_eq!(holder_of(&w, &repo_scope(1)), "human:b");
 }
 
 #[test]
@@ -159,17 +159,17 @@ fn uncollected_lease_expires_with_queue_slot() {
     expect_queued(&mut w, "dead", &[repo_scope(1)], P::Repair);
     w.advance_ms(4_000);
     expect_queued(&mut w, "b", &[repo_scope(1)], P::Repair);
-    release(&mut w, "a", &repo_scope(1), first[&repo_scope(1)]);
+    release_lease(&mut w, "a", &repo_scope(1), first[&repo_scope(1)]);
     let offered = lease_on(&w, &repo_scope(1)).unwrap();
     assert_eq!(
         (offered.holder.as_str(), offered.expires_at),
         ("human:dead", w.now.plus_ms(QUEUE_SLOT_TTL_MS - 4_000))
     );
     w.advance_ms(QUEUE_SLOT_TTL_MS - 4_001);
-    assert_eq!(holder(&w, &repo_scope(1)), "human:dead");
+    assert_eq!(holder_of(&w, &repo_scope(1)), "human:dead");
     w.advance_ms(1);
     assert_eq!(
-        holder(&w, &repo_scope(1)),
+        holder_of(&w, &repo_scope(1)),
         "human:b",
         "not the 30 s that were asked for"
     );
@@ -198,13 +198,16 @@ fn waiters_keep_order_on_all_scopes() {
         scopes: vec![repo_scope(2)],
         ttl_ms: 5_000,
     };
-    assert_eq!(refusal_rules(w.send(&person("now"), now)), [L::TargetBusy]);
-    release(&mut w, "a", &repo_scope(1), one[&repo_scope(1)]);
+    assert_eq!(
+        refusal_rules(w.send(&human_principal("now"), now)),
+        [L::TargetBusy]
+    );
+    release_lease(&mut w, "a", &repo_scope(1), one[&repo_scope(1)]);
     let tokens = expect_granted(&mut w, "both", &[repo_scope(1), repo_scope(2)], P::Repair);
     assert_eq!(tokens.len(), 2, "all of them in one command");
-    release(&mut w, "both", &repo_scope(2), tokens[&repo_scope(2)]);
+    release_lease(&mut w, "both", &repo_scope(2), tokens[&repo_scope(2)]);
     assert_eq!(
-        (holder(&w, &repo_scope(1)), holder(&w, &repo_scope(2))),
+        (holder_of(&w, &repo_scope(1)), holder_of(&w, &repo_scope(2))),
         ("nobody".into(), "human:late".into()),
         "given back as a whole"
     );
@@ -224,7 +227,7 @@ fn a_lease_is_renewed_as_a_whole() {
         tokens: same,
         expires_at,
         preempt_at,
-    } = w.send(&person("a"), renew)
+    } = w.send(&human_principal("a"), renew)
     else {
         panic!()
     };
@@ -238,17 +241,17 @@ fn a_lease_is_renewed_as_a_whole() {
         ttl_ms: 1_000,
     };
     assert!(
-        matches!(w.send(&person("a"), shorter), Reply::Leased { expires_at: e, .. } if e == expires_at),
+        matches!(w.send(&human_principal("a"), shorter), Reply::Leased { expires_at: e, .. } if e == expires_at),
         "never shorter than promised"
     );
     w.advance_ms(59_999);
     assert_eq!(
-        (holder(&w, &repo_scope(1)), holder(&w, &repo_scope(2))),
+        (holder_of(&w, &repo_scope(1)), holder_of(&w, &repo_scope(2))),
         ("human:a".into(), "human:a".into())
     );
     w.advance_ms(1);
     assert_eq!(
-        (holder(&w, &repo_scope(1)), holder(&w, &repo_scope(2))),
+        (holder_of(&w, &repo_scope(1)), holder_of(&w, &repo_scope(2))),
         ("nobody".into(), "nobody".into())
     );
     let late = Command::RenewLease {
@@ -256,7 +259,10 @@ fn a_lease_is_renewed_as_a_whole() {
         token: tokens[&repo_scope(2)],
         ttl_ms: 60_000,
     };
-    assert_eq!(refusal_rules(w.send(&person("a"), late)), [L::NotAllowed]);
+    assert_eq!(
+        refusal_rules(w.send(&human_principal("a"), late)),
+        [L::NotAllowed]
+    );
 }
 
 #[test]
@@ -285,7 +291,7 @@ fn higher_class_preempts_holder_after_notice_and_gets_new_token() {
         expires_at,
         preempt_at,
         ..
-    } = w.send(&person("saver"), renew)
+    } = w.send(&human_principal("saver"), renew)
     else {
         panic!()
     };
@@ -294,14 +300,14 @@ fn higher_class_preempts_holder_after_notice_and_gets_new_token() {
     expect_queued(&mut w, "container", &[repo_scope(1)], P::Containment);
     expect_queued(&mut w, "other saver", &[repo_scope(1)], P::Savings);
     w.advance_ms(5_999);
-    assert_eq!(holder(&w, &repo_scope(1)), "human:saver");
+    assert_eq!(holder_of(&w, &repo_scope(1)), "human:saver");
     w.advance_ms(1);
     let token =
         expect_granted(&mut w, "container", &[repo_scope(1)], P::Containment)[&repo_scope(1)];
     assert!(token > saver[&repo_scope(1)]);
     assert_eq!(
         refusal_rules(w.send(
-            &person("saver"),
+            &human_principal("saver"),
             Command::ReleaseLease {
                 scope: repo_scope(1),
                 token: saver[&repo_scope(1)]
@@ -319,7 +325,7 @@ fn withdraws_notice_when_waiter_leaves() {
     w.advance_ms(QUEUE_SLOT_TTL_MS);
     assert_eq!(
         (
-            holder(&w, &repo_scope(1)),
+            holder_of(&w, &repo_scope(1)),
             lease_on(&w, &repo_scope(1)).unwrap().preempt_at
         ),
         ("human:saver".into(), None)
@@ -344,14 +350,14 @@ fn agents_and_automation_share_one_queue() {
     assert_eq!(w.entry_state(&saver), S::Permitted, "notice");
     w.advance_ms(1);
     assert_eq!(
-        (w.entry_state(&saver), holder(&w, &shop_scope())),
+        (w.entry_state(&saver), holder_of(&w, &shop_scope())),
         (S::Cancelled, "human:container".into())
     );
     w.advance_and_post_facts();
     expect_granted(&mut w, "container", &[shop_scope()], P::Containment);
     assert_eq!(
         w.propose(quarantine_proposal(service("shop", 3))).1,
-        Ruling::Queued { position: 0 }
+        UnsignedDecision::Queued { position: 0 }
     );
     assert_eq!(
         lease_on(&w, &shop_scope()).unwrap().preempt_at,
@@ -375,10 +381,10 @@ fn containment_preempts_repair_at_any_severity() {
         repair: 2,
         savings: 1,
     };
-    let mut w = World::with(
+    let mut w = World::with_settings_and_phase(
         Settings {
             priorities,
-            ..settings()
+            ..demo_settings()
         },
         Phase::Autonomous,
     );
@@ -391,7 +397,7 @@ fn containment_preempts_repair_at_any_severity() {
             containment: 0,
             ..priorities
         },
-        ..settings()
+        ..demo_settings()
     };
     assert_eq!(
         out_of_range.validate(),
@@ -411,7 +417,7 @@ fn an_open_claim_is_never_preempted() {
         expect_queued(&mut w, "container", &[shop_scope()], P::Containment);
     }
     assert_eq!(
-        (w.entry_state(&saver), holder(&w, &shop_scope())),
+        (w.entry_state(&saver), holder_of(&w, &shop_scope())),
         (S::Claimed, saver.to_string())
     );
     w.report(
@@ -420,7 +426,7 @@ fn an_open_claim_is_never_preempted() {
             why: "the fence".into(),
         },
     );
-    assert_eq!(holder(&w, &shop_scope()), "human:container");
+    assert_eq!(holder_of(&w, &shop_scope()), "human:container");
 }
 
 /// A stream of repairs delays a request for savings, but not forever.
@@ -434,10 +440,10 @@ fn low_priority_waiter_does_not_starve() {
     expect_queued(&mut w, "saver", &[repo_scope(1)], P::Savings);
     let begun = w.now;
     let mut n = 0;
-    while holder(&w, &repo_scope(1)) != "human:saver" {
+    while holder_of(&w, &repo_scope(1)) != "human:saver" {
         n += 1;
         assert!(
-            w.now.since_ms(begun) <= settings().starvation_ms + 4_000,
+            w.now.since_ms(begun) <= demo_settings().starvation_ms + 4_000,
             "starved for {} ms",
             w.now.since_ms(begun)
         );
@@ -445,8 +451,8 @@ fn low_priority_waiter_does_not_starve() {
         expect_queued(&mut w, &next, &[repo_scope(1)], P::Repair);
         expect_queued(&mut w, "saver", &[repo_scope(1)], P::Savings);
         w.advance_ms(4_000);
-        release(&mut w, &held.0, &repo_scope(1), held.1);
-        if holder(&w, &repo_scope(1)) == format!("human:{next}") {
+        release_lease(&mut w, &held.0, &repo_scope(1), held.1);
+        if holder_of(&w, &repo_scope(1)) == format!("human:{next}") {
             held = (
                 next.clone(),
                 expect_granted(&mut w, &next, &[repo_scope(1)], P::Repair)[&repo_scope(1)],
@@ -454,7 +460,7 @@ fn low_priority_waiter_does_not_starve() {
         }
     }
     assert!(
-        w.now.since_ms(begun) >= settings().starvation_ms,
+        w.now.since_ms(begun) >= demo_settings().starvation_ms,
         "priorities count until then"
     );
     expect_granted(&mut w, "saver", &[repo_scope(1)], P::Savings);
@@ -474,11 +480,11 @@ fn undo_precedes_starved_waiters() {
     }
     w.grade(&id, regressed_outcome());
     let child = w.entry(&id).child.unwrap();
-    assert_eq!(holder(&w, &shop_scope()), child.to_string());
+    assert_eq!(holder_of(&w, &shop_scope()), child.to_string());
 }
 
 #[test]
-fn one_request_waits_for_one_set_of_scopes() {
+fn queued_request_id_is_bound_to_its_scopes() {
     let mut w = World::new();
     expect_granted(&mut w, "a", &[repo_scope(1), repo_scope(2)], P::Repair);
     expect_queued(&mut w, "b", &[repo_scope(1)], P::Repair);

@@ -1,7 +1,7 @@
 //! The order in which waiting entries get a scope.
 
 use super::world::*;
-use crate::{Reply, Ruling};
+use crate::{Reply, UnsignedDecision};
 use picket_core::coordination::Command;
 use picket_core::ids::Principal;
 use picket_core::ledger::EntryState as S;
@@ -15,9 +15,9 @@ fn two_agents_on_one_namespace_take_turns() {
     let mut w = World::new();
     let first = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
     let (second, ruling) = w.propose(resize_proposal(service("shop", 2)));
-    assert_eq!(ruling, Ruling::Queued { position: 0 });
+    assert_eq!(ruling, UnsignedDecision::Queued { position: 0 });
     let (third, ruling) = w.propose(resize_proposal(service("shop", 3)));
-    assert_eq!(ruling, Ruling::Queued { position: 1 });
+    assert_eq!(ruling, UnsignedDecision::Queued { position: 1 });
     assert_eq!(
         w.state.status().leases[0].waiting,
         [second.to_string(), third.to_string()]
@@ -45,7 +45,7 @@ fn higher_severity_preempts_permitted_action() {
     let (graver, ruling) = w.propose(memory_limit_proposal(service("shop", 3)));
     assert_eq!(
         ruling,
-        Ruling::Queued { position: 0 },
+        UnsignedDecision::Queued { position: 0 },
         "before the other saver"
     );
     w.advance_ms(4_999);
@@ -126,7 +126,7 @@ fn rechecks_limits_when_scope_is_freed() {
 }
 
 #[test]
-fn other_automation_leases_scopes_too() {
+fn external_automation_can_lease_scopes() {
     let mut w = World::new();
     let gateway = Principal::Human("pipeline".into());
     let scopes = vec![
@@ -147,7 +147,7 @@ fn other_automation_leases_scopes_too() {
     };
     assert_eq!((tokens.len(), expires_at), (2, w.now.plus_ms(30_000)));
     let (id, ruling) = w.propose(memory_limit_proposal(service("shop", 1)));
-    assert_eq!(ruling, Ruling::Queued { position: 0 });
+    assert_eq!(ruling, UnsignedDecision::Queued { position: 0 });
     assert_eq!(
         refusal_rules(w.send(
             &human(),

@@ -1,7 +1,7 @@
 //! The record of current and former nodes.
 
 use super::world::*;
-use crate::{Reply, RestoreOrder, State};
+use crate::{Reply, RestoreParams, State};
 use picket_core::coordination::Command;
 use picket_core::ids::{AgentKind, Principal};
 use picket_core::limits::LimitRule as L;
@@ -67,7 +67,7 @@ fn never_reuses_member_id() {
     // A snapshot contains the former members, and so does a group that was restored from a backup.
     let backup: State = serde_json::from_slice(&serde_json::to_vec(&w.state).unwrap()).unwrap();
     let mut restored = backup
-        .restore(&RestoreOrder {
+        .restore(&RestoreParams {
             by: human(),
             restore_epoch: 1,
             at: w.now,

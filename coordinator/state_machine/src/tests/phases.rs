@@ -1,7 +1,7 @@
 //! Promotion and demotion of agents between autonomy phases.
 
 use super::world::*;
-use crate::{Reply, Ruling, Settings};
+use crate::{Reply, Settings, UnsignedDecision};
 use picket_core::coordination::Command;
 use picket_core::ids::AgentKind;
 use picket_core::invariants::Invariant;
@@ -38,17 +38,17 @@ fn sre_phase_state(w: &World) -> PhaseState {
 }
 
 #[test]
-fn a_phase_is_earned_step_by_step() {
+fn promotion_goes_one_phase_at_a_time() {
     let gate = GateRule {
         episodes_min: 80,
         days_min: 1.0,
         ..GateRule::default()
     };
-    let mut w = World::with(
+    let mut w = World::with_settings_and_phase(
         Settings {
             gate,
             demonstration: false,
-            ..settings()
+            ..demo_settings()
         },
         Phase::Observe,
     );
@@ -78,7 +78,7 @@ fn a_phase_is_earned_step_by_step() {
 
 #[test]
 fn an_episode_counts_once_a_day() {
-    let mut w = World::with(settings(), Phase::Observe);
+    let mut w = World::with_settings_and_phase(demo_settings(), Phase::Observe);
     judge_episode(&mut w, "same", true);
     judge_episode(&mut w, "same", false);
     assert_eq!(
@@ -99,7 +99,7 @@ fn records_outcomes_of_stated_probabilities() {
     judge_episode(&mut w, "one", true);
     judge_episode(&mut w, "one", true);
     judge_episode(&mut w, "two", false);
-    let judged = sre_phase_state(&w).reliability.judged();
+    let judged = sre_phase_state(&w).reliability.to_samples();
     assert_eq!(
         (judged.len(), judged.iter().filter(|j| j.right).count()),
         (2, 1),
@@ -113,7 +113,7 @@ fn records_outcomes_of_stated_probabilities() {
         },
     );
     assert!(
-        sre_phase_state(&w).reliability.judged().is_empty(),
+        sre_phase_state(&w).reliability.to_samples().is_empty(),
         "calibration restarts with a new model"
     );
 }
@@ -156,7 +156,7 @@ fn violation_demotes_agent_to_observe_and_cancels_its_entries() {
     );
     assert_eq!(
         w.propose(memory_limit_proposal(service("shop", 2))).1,
-        Ruling::Shadowed
+        UnsignedDecision::Shadowed
     );
 }
 
@@ -185,10 +185,10 @@ fn demotion_does_not_cancel_undos() {
 
 /// Creates a world in which an operator must judge every diagnosis.
 fn world_sampling_every_diagnosis() -> World {
-    World::with(
+    World::with_settings_and_phase(
         Settings {
             judge_one_in: 1,
-            ..settings()
+            ..demo_settings()
         },
         Phase::Observe,
     )
@@ -205,7 +205,7 @@ fn unjudged_diagnosis_counts_as_wrong_after_a_week() {
     let mut w = world_sampling_every_diagnosis();
     assert_eq!(
         w.propose(memory_limit_proposal(service("shop", 1))).1,
-        Ruling::Shadowed
+        UnsignedDecision::Shadowed
     );
     w.propose(memory_limit_proposal(service("shop", 2)));
     w.propose(Proposal {
@@ -238,7 +238,7 @@ fn unjudged_diagnosis_counts_as_wrong_after_a_week() {
     );
     w.advance_ms(7 * 24 * 3_600_000 - 200);
     assert_eq!(sre_phase_state(&w).episodes, 1);
-    w.reload_twin_from_snapshot();
+    w.reload_second_replica_from_snapshot();
     w.advance_ms(200);
     assert_eq!(
         (

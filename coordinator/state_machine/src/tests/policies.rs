@@ -1,7 +1,7 @@
 //! Policy changes while the coordinator runs.
 
 use super::world::*;
-use crate::{Reply, Ruling, rule_question};
+use crate::{Reply, UnsignedDecision, build_rule_question};
 use picket_core::coordination::Command;
 use picket_core::ids::{AgentKind, Principal};
 use picket_core::ledger::EntryState as S;
@@ -14,7 +14,7 @@ use picket_core::rules::{RULES_BYTES_MAX, RuleAnswer, Ruled};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
-fn policy(version: u64) -> Policy {
+fn policy_with_version(version: u64) -> Policy {
     Policy {
         version,
         limits: LimitRules::default(),
@@ -46,8 +46,13 @@ fn namespace_cap(namespace: &str, at_most: Phase) -> PhaseCap {
 }
 
 /// Returns a proposal with the leader's evaluation of the user's rules, as the log contains it.
-fn ruled_proposal(w: &World, proposal: &Proposal, allowed: bool, policy_version: u64) -> Command {
-    let question = rule_question(&w.state, proposal);
+fn propose_with_rule_result(
+    w: &World,
+    proposal: &Proposal,
+    allowed: bool,
+    policy_version: u64,
+) -> Command {
+    let question = build_rule_question(&w.state, proposal);
     let by = vec!["rule".to_owned()];
     let answer = Some(RuleAnswer {
         policy_version,
@@ -72,7 +77,7 @@ fn policy_with_rules(version: u64) -> Policy {
             "permit (principal, action, resource);".to_owned(),
         )]
         .into(),
-        ..policy(version)
+        ..policy_with_version(version)
     }
 }
 
@@ -89,7 +94,7 @@ fn denies_proposal_not_evaluated_against_rules() {
     set_policy(&mut w, policy_with_rules(1));
     let denied = |reply: Reply| match reply {
         Reply::Decided {
-            ruling: Ruling::Denied { violations },
+            ruling: UnsignedDecision::Denied { violations },
             ..
         } => violations.into_iter().map(|v| v.rule).collect(),
         other => panic!("{other:?}"),
@@ -101,18 +106,18 @@ fn denies_proposal_not_evaluated_against_rules() {
         },
     ));
     assert_eq!(rules, [L::UserPolicy], "the rules were not evaluated");
-    let said = ruled_proposal(&w, &two, false, 1);
+    let said = propose_with_rule_result(&w, &two, false, 1);
     assert_eq!(denied(w.send(&sre, said)), [L::UserPolicy]);
-    let said = ruled_proposal(&w, &three, true, 0);
+    let said = propose_with_rule_result(&w, &three, true, 0);
     assert_eq!(
         denied(w.send(&sre, said)),
         [L::StaleEvidence],
         "evaluated under an earlier policy"
     );
-    let said = ruled_proposal(&w, &four, true, 1);
+    let said = propose_with_rule_result(&w, &four, true, 1);
     let Reply::Decided {
         entry,
-        ruling: Ruling::Permitted,
+        ruling: UnsignedDecision::Permitted,
     } = w.send(&sre, said)
     else {
         panic!()
@@ -124,7 +129,10 @@ fn denies_proposal_not_evaluated_against_rules() {
     );
     let (_, other) = w.propose(resize_proposal(service("pay", 1)));
     assert!(
-        matches!(other, Ruling::Permitted | Ruling::Queued { .. }),
+        matches!(
+            other,
+            UnsignedDecision::Permitted | UnsignedDecision::Queued { .. }
+        ),
         "an agent without rules: {other:?}"
     );
 }
@@ -141,7 +149,7 @@ fn rule_change_cancels_pending_entries() {
     );
     let long = Policy {
         rules: [(AgentKind::Sre, " ".repeat(RULES_BYTES_MAX + 1))].into(),
-        ..policy(2)
+        ..policy_with_version(2)
     };
     assert_eq!(refusal_rules(set_policy(&mut w, long)), [L::Malformed]);
 }
@@ -158,13 +166,13 @@ fn claim_uses_current_policy() {
                     min_confidence: 0.99,
                     ..LimitRules::default()
                 },
-                ..policy(1)
+                ..policy_with_version(1)
             }
         ),
         Reply::Done
     );
     assert_eq!(w.try_claim(w.claim_request(&id)), Err(vec![L::Confidence]));
-    assert_eq!(set_policy(&mut w, policy(2)), Reply::Done);
+    assert_eq!(set_policy(&mut w, policy_with_version(2)), Reply::Done);
     w.claim(&id);
     assert_eq!(w.state.status().policy_version, 2);
 }
@@ -172,9 +180,9 @@ fn claim_uses_current_policy() {
 #[test]
 fn rejects_concurrent_and_invalid_policy_updates() {
     let mut w = World::new();
-    assert_eq!(set_policy(&mut w, policy(1)), Reply::Done);
+    assert_eq!(set_policy(&mut w, policy_with_version(1)), Reply::Done);
     assert_eq!(
-        refusal_rules(set_policy(&mut w, policy(1))),
+        refusal_rules(set_policy(&mut w, policy_with_version(1))),
         [L::NotAllowed]
     );
     let half = LimitRules {
@@ -186,7 +194,7 @@ fn rejects_concurrent_and_invalid_policy_updates() {
             &mut w,
             Policy {
                 limits: half,
-                ..policy(2)
+                ..policy_with_version(2)
             }
         )),
         [L::Malformed]
@@ -196,7 +204,7 @@ fn rejects_concurrent_and_invalid_policy_updates() {
             &mut w,
             Policy {
                 caps: vec![namespace_cap("x", Phase::Assist); 65],
-                ..policy(2)
+                ..policy_with_version(2)
             }
         )),
         [L::Malformed]
@@ -206,7 +214,7 @@ fn rejects_concurrent_and_invalid_policy_updates() {
         refusal_rules(w.send(
             &agent,
             Command::SetPolicy {
-                policy: Box::new(policy(2))
+                policy: Box::new(policy_with_version(2))
             }
         )),
         [L::NotAllowed]
@@ -223,7 +231,7 @@ fn cap_lowers_phase_and_cancels_barred_entries() {
         &mut w,
         Policy {
             caps: vec![namespace_cap("pay", Phase::Observe)],
-            ..policy(1)
+            ..policy_with_version(1)
         },
     );
     assert_eq!(
@@ -232,7 +240,7 @@ fn cap_lowers_phase_and_cancels_barred_entries() {
     );
     assert_eq!(
         w.propose(memory_limit_proposal(service("pay", 2))).1,
-        crate::Ruling::Shadowed
+        crate::UnsignedDecision::Shadowed
     );
     set_policy(
         &mut w,
@@ -241,7 +249,7 @@ fn cap_lowers_phase_and_cancels_barred_entries() {
                 namespace_cap("shop", Phase::Assist),
                 namespace_cap("pay", Phase::Autonomous),
             ],
-            ..policy(2)
+            ..policy_with_version(2)
         },
     );
     assert_eq!(
@@ -251,17 +259,17 @@ fn cap_lowers_phase_and_cancels_barred_entries() {
     );
     let id = w.expect_permitted(memory_limit_proposal(service("pay", 2)));
     w.claim(&id);
-    let mut w = World::with(settings(), Phase::Assist);
+    let mut w = World::with_settings_and_phase(demo_settings(), Phase::Assist);
     set_policy(
         &mut w,
         Policy {
             caps: vec![namespace_cap("shop", Phase::Autonomous)],
-            ..policy(1)
+            ..policy_with_version(1)
         },
     );
     assert_eq!(
         w.propose(memory_limit_proposal(service("shop", 1))).1,
-        crate::Ruling::AwaitingApproval,
+        crate::UnsignedDecision::AwaitingApproval,
         "no cap raises a phase"
     );
 }

@@ -2,8 +2,8 @@
 //! with the rule's label in that document, such as M6.
 
 use super::world::*;
-use crate::{Reply, Ruling, apply};
-use picket_core::coordination::{Attributed, Command, Request};
+use crate::{Reply, UnsignedDecision, apply};
+use picket_core::coordination::{AttributedRequest, Command, Request};
 use picket_core::facts::ClusterFacts;
 use picket_core::ids::{AgentKind, Principal};
 use picket_core::ledger::EntryState as S;
@@ -12,7 +12,7 @@ use picket_core::phase::Phase;
 use std::collections::BTreeSet;
 
 #[test]
-fn m6_severity_that_rose_since_the_permit_needs_an_approval_at_the_claim() {
+fn m6_claim_needs_approval_if_severity_rose_after_permit() {
     let mut w = World::new();
     let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
     w.facts.services.get_mut(&service("shop", 1)).unwrap().tier = 1;
@@ -21,8 +21,8 @@ fn m6_severity_that_rose_since_the_permit_needs_an_approval_at_the_claim() {
 }
 
 #[test]
-fn m7_consent_from_before_a_stop_is_void() {
-    let mut w = World::with(settings(), Phase::Assist);
+fn m7_stop_invalidates_earlier_authorisations() {
+    let mut w = World::with_settings_and_phase(demo_settings(), Phase::Assist);
     let (id, _) = w.propose(memory_limit_proposal(service("shop", 1)));
     let digest = w.entry(&id).digest;
     w.send(
@@ -51,7 +51,7 @@ fn m7_consent_from_before_a_stop_is_void() {
 }
 
 #[test]
-fn m8_a_permit_from_before_a_stop_is_void_after_its_release() {
+fn m8_permit_from_before_stop_stays_invalid_after_resume() {
     let mut w = World::new();
     let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
     w.send(&human(), Command::Stop { keep_undos: false });
@@ -71,7 +71,7 @@ fn m8_the_claim_does_not_rely_on_stop_having_cancelled_the_permit() {
             claim: w.claim_request(&id),
         },
     };
-    let said = Attributed::new(actuator(), request);
+    let said = AttributedRequest::new(actuator(), request);
     assert_eq!(
         refusal_rules(apply(&mut w.state, &said, w.now).answer),
         [L::NotAllowed]
@@ -79,14 +79,14 @@ fn m8_the_claim_does_not_rely_on_stop_having_cancelled_the_permit() {
 }
 
 #[test]
-fn m9_facts_are_ordered_by_epoch_and_seq_and_aged_by_echo() {
+fn m9_facts_are_ordered_by_epoch_and_seq_and_aged_from_read_time() {
     let mut w = World::new();
     let post = |w: &mut World, epoch, seq, echo| {
         let facts = ClusterFacts {
             observer_epoch: epoch,
             seq,
             echo,
-            ..facts()
+            ..sample_facts()
         };
         w.send(
             &observer(),
@@ -155,7 +155,7 @@ fn m9_changes_apply_only_to_last_reading() {
 }
 
 #[test]
-fn m10_facts_from_before_the_last_release_of_budget_lead_to_no_claim() {
+fn m10_claim_needs_facts_read_after_last_budget_release() {
     let mut w = World::new();
     let first = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
     let second = w.expect_permitted(resize_proposal(service("pay", 1)));
@@ -168,7 +168,7 @@ fn m10_facts_from_before_the_last_release_of_budget_lead_to_no_claim() {
     let (third, ruling) = w.propose(memory_limit_proposal(service("shop", 2)));
     assert_eq!(
         ruling,
-        Ruling::Queued { position: 0 },
+        UnsignedDecision::Queued { position: 0 },
         "it waits for the next reading"
     );
     w.advance_and_post_facts();
@@ -214,7 +214,7 @@ fn m12_an_indeterminate_claim_keeps_its_scope() {
     w.advance_ms(10 * 60_000);
     w.advance_and_post_facts();
     let (second, ruling) = w.propose(quarantine_proposal(service("shop", 1)));
-    assert_eq!(ruling, Ruling::Queued { position: 0 });
+    assert_eq!(ruling, UnsignedDecision::Queued { position: 0 });
     w.advance_ms(119_000);
     w.advance_and_post_facts();
     assert_eq!(w.entry_state(&second), S::Queued);
@@ -279,7 +279,7 @@ fn m14_undo_inherits_reservation_and_reports_failure_to_parent() {
 fn the_clock_never_goes_back() {
     let mut w = World::new();
     let before = w.state.now();
-    let said = Attributed::new(
+    let said = AttributedRequest::new(
         Principal::Node(2),
         Request {
             request_id: "t".into(),

@@ -6,7 +6,7 @@ use super::acts::CheckedWorld;
 use super::moves::{Move, arbitrary_move, insert_pauses_before_readings};
 use super::world::*;
 use crate::{Reply, State, apply};
-use picket_core::coordination::{Attributed, Command, LeasePriority, Request};
+use picket_core::coordination::{AttributedRequest, Command, LeasePriority, Request};
 use picket_core::ids::{AgentKind, EntryId, Principal};
 use picket_core::ledger::EntryState;
 use picket_core::phase::Phase;
@@ -18,7 +18,7 @@ proptest! {
 
     #[test]
     fn random_commands_preserve_invariants(acts in prop::collection::vec(arbitrary_move(), 1..120), held in any::<bool>()) {
-        let mut watched = CheckedWorld::new(World::with(crate::Settings { lease_through_observing: held, ..settings() }, Phase::Autonomous));
+        let mut watched = CheckedWorld::new(World::with_settings_and_phase(crate::Settings { lease_through_observing: held, ..demo_settings() }, Phase::Autonomous));
         for act in &insert_pauses_before_readings(acts) {
             watched.step(act);
         }
@@ -29,7 +29,7 @@ proptest! {
     /// result on every node.
     #[test]
     fn two_nodes_agree(acts in prop::collection::vec((any::<u8>(), -1_000i64..30_000), 1..80)) {
-        let (mut one, mut other) = (State::new(settings()), State::new(settings()));
+        let (mut one, mut other) = (State::new(demo_settings()), State::new(demo_settings()));
         let mut at = picket_core::time::Timestamp(0);
         for (n, (which, ms)) in acts.into_iter().enumerate() {
             at = at.plus_ms(ms);
@@ -38,7 +38,7 @@ proptest! {
             let scopes = vec![Scope::Cluster("c".into())];
             let command = match which % 13 {
                 0 => Command::Register,
-                1 => Command::PostFacts { facts: Box::new(picket_core::facts::ClusterFacts { observer_epoch: u64::from(which % 4), seq: n as u64, ..facts() }) },
+                1 => Command::PostFacts { facts: Box::new(picket_core::facts::ClusterFacts { observer_epoch: u64::from(which % 4), seq: n as u64, ..sample_facts() }) },
                 2 => Command::Propose { proposal: Box::new(memory_limit_proposal(service("shop", which as usize % 20))) },
                 3 => Command::Stop { keep_undos: false },
                 4 => Command::Resume { stop_epoch: n as u64 / 20 },
@@ -51,14 +51,14 @@ proptest! {
                 11 => Command::RetireCluster { cluster: CLUSTER.into(), why: String::new() },
                 _ => Command::Tick,
             };
-            let said = Attributed::new(who, Request { request_id: format!("r{}", n % 40).into(), command });
+            let said = AttributedRequest::new(who, Request { request_id: format!("r{}", n % 40).into(), command });
             let answers = (apply(&mut one, &said, at), apply(&mut other, &said, at));
             prop_assert_eq!(&answers.0, &answers.1);
             let claimed = matches!(answers.0.answer, Reply::Claimed { .. });
             prop_assert!(!claimed);
         }
         prop_assert_eq!(&one, &other);
-        prop_assert_eq!(crate::check(&one), vec![]);
+        prop_assert_eq!(crate::check_invariants(&one), vec![]);
     }
 }
 

@@ -4,7 +4,7 @@
 mod journals;
 
 use super::world::*;
-use crate::{Reply, RestoreError, RestoreOrder, Ruling, State};
+use crate::{Reply, RestoreError, RestoreParams, State, UnsignedDecision};
 use picket_core::claim::ClaimRequest;
 use picket_core::coordination::{Command, Request, Resolution};
 use picket_core::ids::{AgentKind, EntryId, Principal};
@@ -16,8 +16,8 @@ use picket_core::proposal::Work;
 use picket_core::restore::JournaledAct;
 use picket_core::scope::{FencingToken, Scope};
 
-fn restore_order(w: &World, restore_epoch: u64) -> RestoreOrder {
-    RestoreOrder {
+fn restore_params(w: &World, restore_epoch: u64) -> RestoreParams {
+    RestoreParams {
         by: human(),
         restore_epoch,
         at: w.now,
@@ -27,14 +27,14 @@ fn restore_order(w: &World, restore_epoch: u64) -> RestoreOrder {
 /// Returns a new world that was restored from a backup of this one.
 fn restored_world(w: &World) -> World {
     let backup: State = serde_json::from_slice(&serde_json::to_vec(&w.state).unwrap()).unwrap();
-    let state = backup.restore(&restore_order(w, 1)).unwrap();
-    assert_eq!(crate::check(&state), vec![]);
+    let state = backup.restore(&restore_params(w, 1)).unwrap();
+    assert_eq!(crate::check_invariants(&state), vec![]);
     let mut new = World {
         now: w.now,
         facts: w.facts.clone(),
         ..World::new()
     };
-    new.replace(state);
+    new.replace_state(state);
     new
 }
 
@@ -89,7 +89,7 @@ fn with_entry_id(act: &JournaledAct, entry: &str) -> JournaledAct {
 fn restore_raises_all_counters() {
     let mut lost = World::new();
     let id = lost.expect_permitted(memory_limit_proposal(service("shop", 1)));
-    let permit = lost.state.permitted(&id).unwrap().body().clone();
+    let permit = lost.state.permitted_action(&id).unwrap().body().clone();
     let mut w = restored_world(&lost);
     let status = w.state.status();
     assert_eq!(
@@ -109,7 +109,7 @@ fn restore_raises_all_counters() {
     register_observer_and_actuator(&mut w);
     assert!(w.observer > lost.actuator && w.actuator >= FencingToken::new(1, 0).0);
     let (entry, ruling) = w.propose(memory_limit_proposal(service("shop", 2)));
-    assert_eq!(ruling, Ruling::Shadowed);
+    assert_eq!(ruling, UnsignedDecision::Shadowed);
     assert!(
         entry > id && entry.as_str().starts_with("act-0001-"),
         "{entry}"
@@ -118,7 +118,7 @@ fn restore_raises_all_counters() {
 
 #[test]
 fn phases_approvals_and_waiters_are_not_restored() {
-    let mut lost = World::with(settings(), Phase::Assist);
+    let mut lost = World::with_settings_and_phase(demo_settings(), Phase::Assist);
     let (asked, _) = lost.propose(memory_limit_proposal(service("shop", 1)));
     let approve = Command::Approve {
         entry: asked.clone(),
@@ -129,7 +129,10 @@ fn phases_approvals_and_waiters_are_not_restored() {
         request_id: "yes".into(),
         command: approve,
     };
-    assert_eq!(lost.send_as(&human(), request.clone()).answer, Reply::Done);
+    assert_eq!(
+        lost.send_request(&human(), request.clone()).answer,
+        Reply::Done
+    );
     let scopes = vec![Scope::Cluster("x".into())];
     let taken = lost.send(
         &Principal::Human("a".into()),
@@ -162,7 +165,7 @@ fn phases_approvals_and_waiters_are_not_restored() {
             .all(|p| p.state.phase == Phase::Observe)
     );
     assert_eq!(
-        refusal_rules(w.send_as(&human(), request).answer),
+        refusal_rules(w.send_request(&human(), request).answer),
         [L::NotAllowed],
         "the old answer is not given again"
     );
@@ -191,7 +194,7 @@ fn phases_approvals_and_waiters_are_not_restored() {
 }
 
 #[test]
-fn a_release_waits_for_fences_journals_and_time() {
+fn resume_after_restore_waits_for_fences_journals_and_delay() {
     let mut w = restored_world(&World::new());
     register_observer_and_actuator(&mut w);
     assert_eq!(refusal_rules(w.resume()), [L::Restoring]);
@@ -299,19 +302,19 @@ fn cluster_missing_from_backup_must_be_fenced() {
 fn restore_needs_human_and_higher_epoch() {
     let w = World::new();
     assert!(matches!(
-        w.state.clone().restore(&restore_order(&w, 0)),
+        w.state.clone().restore(&restore_params(&w, 0)),
         Err(RestoreError::Epoch {
             wanted: 0,
             backup: 0
         })
     ));
     assert!(matches!(
-        w.state.clone().restore(&restore_order(&w, 10_000)),
+        w.state.clone().restore(&restore_params(&w, 10_000)),
         Err(RestoreError::Epoch { .. })
     ));
-    let node = RestoreOrder {
+    let node = RestoreParams {
         by: Principal::Node(1),
-        ..restore_order(&w, 1)
+        ..restore_params(&w, 1)
     };
     assert!(matches!(
         w.state.clone().restore(&node),
@@ -327,8 +330,8 @@ fn restore_needs_human_and_higher_epoch() {
     new.term = 1;
     new.advance_ms(1_000);
     assert_eq!(new.state.now(), old.now.plus_ms(1_000));
-    let twice = new.state.clone().restore(&restore_order(&new, 2)).unwrap();
-    assert_eq!(crate::check(&twice), vec![]);
+    let twice = new.state.clone().restore(&restore_params(&new, 2)).unwrap();
+    assert_eq!(crate::check_invariants(&twice), vec![]);
     assert!(twice.status().stop.epoch > new.state.status().stop.epoch);
 }
 
@@ -366,7 +369,7 @@ fn release_waits_for_writes_in_flight() {
     let later = lost.expect_permitted(memory_limit_proposal(service("pay", 1)));
     lost.claim(&later);
     let unproven = lost.journal_record(&later, None);
-    lost.replace(backup);
+    lost.replace_state(backup);
     let mut w = restored_world(&lost);
     register_observer_and_actuator(&mut w);
     report_fence_raised(&mut w);

@@ -18,7 +18,7 @@ proptest! {
         before in prop::collection::vec(arbitrary_move(), 1..60),
         after in prop::collection::vec(arbitrary_move(), 1..60),
     ) {
-        let mut watched = CheckedWorld::new(World::with(settings(), Phase::Autonomous));
+        let mut watched = CheckedWorld::new(World::with_settings_and_phase(demo_settings(), Phase::Autonomous));
         for act in &insert_pauses_before_readings(before) {
             watched.step(act);
         }

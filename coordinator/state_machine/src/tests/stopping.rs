@@ -1,5 +1,5 @@
 use super::world::*;
-use crate::{Reply, Ruling};
+use crate::{Reply, UnsignedDecision};
 use picket_core::coordination::{Command, Resolution};
 use picket_core::ids::{AgentKind, Principal};
 use picket_core::ledger::EntryState as S;
@@ -51,7 +51,7 @@ fn under_stop_nothing_is_permitted_or_promoted() {
     w.stop(false);
     assert_eq!(
         w.propose(memory_limit_proposal(service("shop", 1))).1,
-        Ruling::Shadowed
+        UnsignedDecision::Shadowed
     );
     assert_eq!(
         refusal_rules(w.set_phase(AgentKind::Sre, Phase::Autonomous)),
@@ -60,7 +60,7 @@ fn under_stop_nothing_is_permitted_or_promoted() {
     w.resume();
     assert_eq!(
         w.propose(memory_limit_proposal(service("shop", 2))).1,
-        Ruling::Shadowed,
+        UnsignedDecision::Shadowed,
         "agents stay in Observe"
     );
     assert_eq!(w.set_phase(AgentKind::Sre, Phase::Autonomous), Reply::Done);
@@ -68,7 +68,7 @@ fn under_stop_nothing_is_permitted_or_promoted() {
 }
 
 #[test]
-fn a_regression_under_stop_waits_for_a_person() {
+fn regression_during_stop_waits_for_operator() {
     let mut w = World::new();
     let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
     w.stop(false);
@@ -198,7 +198,7 @@ fn reissued_undo_has_token_above_fence() {
 /// Every authorisation carries the stop epoch that the operator was shown. One that was sent before
 /// a STOP is refused after it.
 #[test]
-fn rejects_consent_from_before_stop() {
+fn rejects_authorisation_from_before_stop() {
     let mut w = World::new();
     let observing = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
     w.stop(false);

@@ -47,7 +47,7 @@ fn actuator_withdraws_permit_with_reason() {
 
 #[test]
 fn agent_withdraws_approved_action() {
-    let mut w = World::with(settings(), Phase::Assist);
+    let mut w = World::with_settings_and_phase(demo_settings(), Phase::Assist);
     let id = w.propose(memory_limit_proposal(service("shop", 1))).0;
     let (digest, stop_epoch) = (w.entry(&id).digest, w.stop_epoch());
     assert_eq!(
@@ -128,7 +128,7 @@ fn withdrawn_undo_pages_immediately() {
 
 #[test]
 fn expiry_reason_names_missed_deadline() {
-    let mut w = World::with(settings(), Phase::Assist);
+    let mut w = World::with_settings_and_phase(demo_settings(), Phase::Assist);
     let id = w.propose(memory_limit_proposal(service("shop", 1))).0;
     let (digest, stop_epoch) = (w.entry(&id).digest, w.stop_epoch());
     w.send(

@@ -38,7 +38,7 @@ fn retry_keeps_its_text_after_the_level_rises() {
             request_id: id.into(),
             command: Command::Register,
         };
-        match w.send_as(&human(), request).answer {
+        match w.send_request(&human(), request).answer {
             Reply::Refused { violations } => violations[0].reason.clone(),
             other => panic!("{other:?}"),
         }

@@ -22,7 +22,7 @@ pub(super) fn world_at_level(level: RuleLevel) -> World {
     let mut w = World::new();
     let mut state = w.state.clone();
     state.rule_level = level;
-    w.replace(state);
+    w.replace_state(state);
     w
 }
 

@@ -2,12 +2,16 @@
 //! Every command goes to two replicas, of which one may have been loaded from a snapshot. All
 //! invariants that are visible in the state are checked afterwards.
 
-use crate::{Reply, Response, RuleLevel, Ruling, Settings, State, apply, check};
+use crate::{
+    Reply, Response, RuleLevel, Settings, State, UnsignedDecision, apply, check_invariants,
+};
 use picket_core::action::{Action, Digest, Remediation};
 use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
 use picket_core::claim::{ClaimBody, ClaimRequest};
-use picket_core::coordination::{Attributed, Command, LedgerEntry, Proposer, Request, Resolution};
+use picket_core::coordination::{
+    AttributedRequest, Command, LedgerEntry, Proposer, Request, Resolution,
+};
 use picket_core::facts::{ClusterFacts, ServiceFacts};
 use picket_core::guard::Guard;
 use picket_core::ids::{AgentKind, EntryId, Principal, ServiceId};
@@ -37,7 +41,7 @@ pub struct World {
     /// Number of commands sent. Request ids are made from it.
     pub said: u64,
     /// Every command, with the time at which it was applied.
-    pub log: Vec<(Attributed, Timestamp)>,
+    pub log: Vec<(AttributedRequest, Timestamp)>,
 }
 
 pub fn human() -> Principal {
@@ -54,7 +58,7 @@ pub fn service(namespace: &str, n: usize) -> ServiceId {
 }
 
 /// 40 services with 4 pods each, in two namespaces. The budget is 16 pods and 4 services.
-pub fn facts() -> ClusterFacts {
+pub fn sample_facts() -> ClusterFacts {
     let one = |namespace: &str| ServiceFacts {
         ready: 4,
         total: 4,
@@ -179,7 +183,7 @@ pub fn recovered_outcome() -> Outcome {
     }
 }
 
-pub fn settings() -> Settings {
+pub fn demo_settings() -> Settings {
     Settings {
         demonstration: true,
         ..Settings::default()
@@ -188,10 +192,10 @@ pub fn settings() -> Settings {
 
 impl World {
     pub fn new() -> Self {
-        Self::with(settings(), Phase::Autonomous)
+        Self::with_settings_and_phase(demo_settings(), Phase::Autonomous)
     }
 
-    pub fn with(settings: Settings, phase: Phase) -> Self {
+    pub fn with_settings_and_phase(settings: Settings, phase: Phase) -> Self {
         let (state, twin) = (State::new(settings.clone()), State::new(settings));
         let now = Timestamp(1_000_000);
         let mut world = Self {
@@ -199,7 +203,7 @@ impl World {
             now,
             observer: 0,
             actuator: 0,
-            facts: facts(),
+            facts: sample_facts(),
             term: 0,
             skew_ms: 0,
             twin,
@@ -238,7 +242,7 @@ impl World {
     pub fn send_for_response(&mut self, who: &Principal, command: Command) -> Response {
         self.said += 1;
         let request_id = format!("r{}", self.said).into();
-        self.send_as(
+        self.send_request(
             who,
             Request {
                 request_id,
@@ -247,19 +251,19 @@ impl World {
         )
     }
 
-    pub fn send_as(&mut self, who: &Principal, request: Request) -> Response {
+    pub fn send_request(&mut self, who: &Principal, request: Request) -> Response {
         let proposer = (self.term > 0).then_some(Proposer {
             node: 1,
             term: self.term,
         });
-        let said = Attributed {
+        let said = AttributedRequest {
             proposer,
-            ..Attributed::new(who.clone(), request)
+            ..AttributedRequest::new(who.clone(), request)
         };
         let (at, before) = (self.now.plus_ms(self.skew_ms), self.state.revision());
         self.log.push((said.clone(), at));
         let response = apply(&mut self.state, &said, at);
-        assert_eq!(check(&self.state), vec![], "after {said:?}");
+        assert_eq!(check_invariants(&self.state), vec![], "after {said:?}");
         let other = apply(&mut self.twin, &said, at);
         assert_eq!(response, other, "two replicas answer {said:?} differently");
         let read = self.state.status().revision;
@@ -272,14 +276,14 @@ impl World {
     }
 
     /// Loads the second replica from its own snapshot.
-    pub fn reload_twin_from_snapshot(&mut self) {
+    pub fn reload_second_replica_from_snapshot(&mut self) {
         let json = serde_json::to_vec(&self.twin).unwrap();
         self.twin = serde_json::from_slice(&json).unwrap();
         assert_eq!(self.twin, self.state, "a snapshot is the whole state");
     }
 
     /// Replaces the state of both replicas.
-    pub fn replace(&mut self, state: State) {
+    pub fn replace_state(&mut self, state: State) {
         self.twin = state.clone();
         self.state = state;
     }
@@ -366,7 +370,7 @@ impl World {
     }
 
     /// Proposes with a new id and current evidence.
-    pub fn propose(&mut self, proposal: Proposal) -> (EntryId, Ruling) {
+    pub fn propose(&mut self, proposal: Proposal) -> (EntryId, UnsignedDecision) {
         self.said += 1;
         let proposal = Proposal {
             id: format!("p{}", self.said).into(),
@@ -387,13 +391,15 @@ impl World {
 
     pub fn expect_permitted(&mut self, proposal: Proposal) -> EntryId {
         let (entry, ruling) = self.propose(proposal);
-        assert_eq!(ruling, Ruling::Permitted);
+        assert_eq!(ruling, UnsignedDecision::Permitted);
         entry
     }
 
     pub fn expect_denied(&mut self, proposal: Proposal) -> Vec<LimitRule> {
         match self.propose(proposal).1 {
-            Ruling::Denied { violations } => violations.into_iter().map(|v| v.rule).collect(),
+            UnsignedDecision::Denied { violations } => {
+                violations.into_iter().map(|v| v.rule).collect()
+            }
             other => panic!("{other:?}"),
         }
     }

@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn scope() -> Scope {
+fn test_scope() -> Scope {
     Scope::External("git".into(), "repo".into())
 }
 
@@ -10,14 +10,14 @@ fn acquire_lease_request(id: &str) -> Request {
     Request {
         request_id: id.into(),
         command: Command::AcquireLease {
-            scopes: vec![scope()],
+            scopes: vec![test_scope()],
             ttl_ms: 10_000,
         },
     }
 }
 
 fn send(state: &mut State, who: &Principal, request: Request, w: &World) -> Reply {
-    apply(state, &Attributed::new(who.clone(), request), w.now).answer
+    apply(state, &AttributedRequest::new(who.clone(), request), w.now).answer
 }
 
 fn snapshot_round_trip(state: &State) -> State {
@@ -28,7 +28,7 @@ fn granted_token(reply: &Reply) -> FencingToken {
     let Reply::Leased { tokens, .. } = reply else {
         panic!("{reply:?}")
     };
-    tokens[&scope()]
+    tokens[&test_scope()]
 }
 
 /// Returns true if the wrong behaviour of this fault occurs. It must occur only while the fault is
@@ -46,7 +46,7 @@ fn fault_occurs(fault: Fault) -> bool {
                 Request {
                     request_id: "b".into(),
                     command: Command::ReleaseLease {
-                        scope: scope(),
+                        scope: test_scope(),
                         token: first,
                     },
                 },
@@ -79,26 +79,26 @@ fn fault_occurs(fault: Fault) -> bool {
         Fault::LineNotInSnapshot => {
             w.expect_permitted(memory_limit_proposal(service("shop", 1)));
             w.propose(resize_proposal(service("shop", 2)));
-            !check(&snapshot_round_trip(&w.state)).is_empty()
+            !check_invariants(&snapshot_round_trip(&w.state)).is_empty()
         }
         Fault::ExpiryByDeposed => {
             let mut state = w.state.clone();
             let lead = |term| Some(Proposer { node: 1, term });
-            let first = Attributed {
+            let first = AttributedRequest {
                 proposer: lead(2),
-                ..Attributed::new(human(), acquire_lease_request("a"))
+                ..AttributedRequest::new(human(), acquire_lease_request("a"))
             };
             let _ = apply(&mut state, &first, w.now);
             let tick = Request {
                 request_id: "late".into(),
                 command: Command::Tick,
             };
-            let late = Attributed {
+            let late = AttributedRequest {
                 proposer: lead(1),
-                ..Attributed::new(Principal::Node(2), tick)
+                ..AttributedRequest::new(Principal::Node(2), tick)
             };
             let _ = apply(&mut state, &late, w.now.plus_ms(60_000));
-            state.lease(&scope()).is_none()
+            state.lease(&test_scope()).is_none()
         }
         Fault::BudgetOutsideCommand => {
             w.facts
@@ -128,7 +128,7 @@ fn fault_occurs(fault: Fault) -> bool {
                 },
                 &w,
             );
-            !check(&state).is_empty()
+            !check_invariants(&state).is_empty()
         }
         Fault::StaleRead => {
             let mut state = w.state.clone();
@@ -154,7 +154,7 @@ fn fault_occurs(fault: Fault) -> bool {
                 },
                 &w,
             );
-            !check(&state).is_empty()
+            !check_invariants(&state).is_empty()
         }
         Fault::ClaimWithoutStopEpoch => {
             let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
@@ -186,7 +186,7 @@ fn fault_occurs(fault: Fault) -> bool {
             let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
             let mut claim = w.claim_request(&id);
             let mut state = snapshot_round_trip(&w.state)
-                .restore(&RestoreOrder {
+                .restore(&RestoreParams {
                     by: human(),
                     restore_epoch: 1,
                     at: w.now,
@@ -214,7 +214,7 @@ fn fault_occurs(fault: Fault) -> bool {
                 observer_epoch,
                 seq: 1,
                 echo: later.now,
-                ..facts()
+                ..sample_facts()
             };
             let post = Command::PostFacts {
                 facts: Box::new(facts),
@@ -264,7 +264,7 @@ fn fault_occurs(fault: Fault) -> bool {
                 Request {
                     request_id: "b".into(),
                     command: Command::ReleaseLease {
-                        scope: scope(),
+                        scope: test_scope(),
                         token: first,
                     },
                 },
@@ -330,7 +330,7 @@ fn fault_occurs(fault: Fault) -> bool {
             w.claim(&id);
             let acts = vec![w.journal_record(&id, Some(applied_report()))];
             let mut state = backup
-                .restore(&RestoreOrder {
+                .restore(&RestoreParams {
                     by: human(),
                     restore_epoch: 1,
                     at: w.now,
@@ -393,10 +393,10 @@ fn fault_occurs(fault: Fault) -> bool {
                 breaker_failures: 1,
                 ..LimitRules::default()
             };
-            w = World::with(
+            w = World::with_settings_and_phase(
                 Settings {
                     limits,
-                    ..settings()
+                    ..demo_settings()
                 },
                 Phase::Autonomous,
             );
@@ -406,11 +406,11 @@ fn fault_occurs(fault: Fault) -> bool {
             w.advance_and_post_facts();
             matches!(
                 w.propose(memory_limit_proposal(service("shop", 2))).1,
-                Ruling::Permitted
+                UnsignedDecision::Permitted
             )
         }
         Fault::ApprovalOfAnotherDigest => {
-            w = World::with(settings(), Phase::Assist);
+            w = World::with_settings_and_phase(demo_settings(), Phase::Assist);
             let (entry, _) = w.propose(memory_limit_proposal(service("shop", 1)));
             let (digest, stop_epoch) = (Digest::of(b"another"), w.stop_epoch());
             w.send(
@@ -427,10 +427,10 @@ fn fault_occurs(fault: Fault) -> bool {
                 cooldown_ms: 10_000,
                 ..LimitRules::default()
             };
-            w = World::with(
+            w = World::with_settings_and_phase(
                 Settings {
                     limits,
-                    ..settings()
+                    ..demo_settings()
                 },
                 Phase::Autonomous,
             );
@@ -440,7 +440,7 @@ fn fault_occurs(fault: Fault) -> bool {
             w.advance_and_post_facts();
             matches!(
                 w.propose(memory_limit_proposal(service("shop", 1))).1,
-                Ruling::Permitted
+                UnsignedDecision::Permitted
             )
         }
         Fault::FactsAgedByArrival => {
@@ -459,7 +459,7 @@ fn fault_occurs(fault: Fault) -> bool {
             w.advance_ms(8_000);
             matches!(
                 w.propose(memory_limit_proposal(service("shop", 1))).1,
-                Ruling::Permitted
+                UnsignedDecision::Permitted
             )
         }
         Fault::PermitReused => {
@@ -472,7 +472,7 @@ fn fault_occurs(fault: Fault) -> bool {
             w.advance_and_post_facts();
             matches!(
                 w.propose(memory_limit_proposal(service("shop", 1))).1,
-                Ruling::Permitted
+                UnsignedDecision::Permitted
             )
         }
         Fault::GuardOnlyAtProposal => {

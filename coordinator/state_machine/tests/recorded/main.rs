@@ -21,7 +21,7 @@ use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use moves::{Move, arbitrary_move, insert_pauses_before_readings};
 use picket_core::action::Digest;
-use picket_core::coordination::{Attributed, Command, Request};
+use picket_core::coordination::{AttributedRequest, Command, Request};
 use picket_core::foreign::ForeignEvidence;
 use picket_core::ids::{AgentKind, Principal};
 use picket_core::membership::MemberChange;
@@ -45,11 +45,11 @@ const MOVES_PER_RUN: usize = 150;
 /// A line of a recording.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Line {
+enum RecordingLine {
     /// A new group with these settings.
     Founded(Box<Settings>),
     /// A command and the time at which it is applied.
-    Said(Box<Attributed>, Timestamp),
+    Said(Box<AttributedRequest>, Timestamp),
     /// Digests of all answers and of the state so far.
     Digests { answers: Digest, state: Digest },
     /// The complete state.
@@ -70,13 +70,13 @@ impl ReplayedGroup {
         }
     }
 
-    fn apply(&mut self, said: &Attributed, at: Timestamp) {
+    fn apply(&mut self, said: &AttributedRequest, at: Timestamp) {
         let response = apply(&mut self.state, said, at);
         self.answers.extend(serde_json::to_vec(&response).unwrap());
     }
 
-    fn digests(&self) -> Line {
-        Line::Digests {
+    fn digests(&self) -> RecordingLine {
+        RecordingLine::Digests {
             answers: Digest::of(&self.answers),
             state: Digest::of(&serde_json::to_vec(&self.state).unwrap()),
         }
@@ -86,7 +86,7 @@ impl ReplayedGroup {
 /// Sends the commands that the random test steps never generate.
 fn send_remaining_commands(world: &mut World) {
     let proposal = memory_limit_proposal(service("shop", 7));
-    let question = rule_question(&world.state, &proposal);
+    let question = build_rule_question(&world.state, &proposal);
     let answer = RuleAnswer {
         policy_version: 0,
         allowed: true,
@@ -214,7 +214,10 @@ fn play_random_run(seed: u8) -> World {
         .new_tree(&mut runner)
         .unwrap()
         .current();
-    let mut watched = CheckedWorld::new(World::with(settings(), Phase::Autonomous));
+    let mut watched = CheckedWorld::new(World::with_settings_and_phase(
+        demo_settings(),
+        Phase::Autonomous,
+    ));
     for act in insert_pauses_before_readings(acts) {
         // A restore starts with a state that no log contains.
         if !matches!(act, Move::Restore | Move::RestoreAfterLostClaims) {
@@ -233,15 +236,15 @@ fn recordings_dir() -> PathBuf {
 #[ignore = "records the rules that are in force, before their release"]
 fn record() {
     let mut text = String::new();
-    let mut put = |line: &Line| text += &(serde_json::to_string(line).unwrap() + "\n");
+    let mut put = |line: &RecordingLine| text += &(serde_json::to_string(line).unwrap() + "\n");
     let mut level = RuleLevel::FIRST;
     for seed in 0..RUNS_PER_RECORDING {
         let world = play_random_run(seed);
-        let mut group = ReplayedGroup::new(settings());
-        put(&Line::Founded(Box::new(settings())));
+        let mut group = ReplayedGroup::new(demo_settings());
+        put(&RecordingLine::Founded(Box::new(demo_settings())));
         for (said, at) in &world.log {
             group.apply(said, *at);
-            put(&Line::Said(Box::new(said.clone()), *at));
+            put(&RecordingLine::Said(Box::new(said.clone()), *at));
         }
         assert_eq!(
             group.state, world.state,
@@ -250,7 +253,7 @@ fn record() {
         put(&group.digests());
         level = group.state.rule_level();
         if seed == RUNS_PER_RECORDING - 1 {
-            put(&Line::Snapshot(Box::new(group.state)));
+            put(&RecordingLine::Snapshot(Box::new(group.state)));
         }
     }
     let path = recordings_dir().join(format!("level-{}.jsonl.gz", level.0));
@@ -267,15 +270,15 @@ fn command_name(request: &Request) -> String {
         .to_owned()
 }
 
-fn replay(path: &Path) -> (RuleLevel, BTreeSet<String>) {
+fn replay_recording(path: &Path) -> (RuleLevel, BTreeSet<String>) {
     let mut text = String::new();
     GzDecoder::new(std::fs::File::open(path).unwrap())
         .read_to_string(&mut text)
         .unwrap();
     let mut commands = BTreeSet::new();
-    let mut group = ReplayedGroup::new(settings());
+    let mut group = ReplayedGroup::new(demo_settings());
     for (number, written) in (1..).zip(text.lines()) {
-        let line: Line = serde_json::from_str(written).unwrap();
+        let line: RecordingLine = serde_json::from_str(written).unwrap();
         let place = format!("{}:{number}", path.display());
         assert!(
             serde_json::to_string(&line).unwrap() == written,
@@ -283,19 +286,19 @@ fn replay(path: &Path) -> (RuleLevel, BTreeSet<String>) {
             written.split_at(written.len().min(300)).0
         );
         match line {
-            Line::Founded(settings) => group = ReplayedGroup::new(*settings),
-            Line::Said(said, at) => {
+            RecordingLine::Founded(settings) => group = ReplayedGroup::new(*settings),
+            RecordingLine::Said(said, at) => {
                 group.apply(&said, at);
                 commands.insert(command_name(&said.request));
             }
-            is @ Line::Digests { .. } => {
+            is @ RecordingLine::Digests { .. } => {
                 assert_eq!(
                     serde_json::to_string(&group.digests()).unwrap(),
                     serde_json::to_string(&is).unwrap(),
                     "{place}"
                 )
             }
-            Line::Snapshot(state) => assert_eq!(*state, group.state, "{place}"),
+            RecordingLine::Snapshot(state) => assert_eq!(*state, group.state, "{place}"),
         }
     }
     (group.state.rule_level(), commands)
@@ -312,7 +315,7 @@ fn recorded_logs_replay_identically_at_every_released_level() {
         (RuleLevel::FIFTH, 35),
     ] {
         let path = recordings_dir().join(format!("level-{}.jsonl.gz", level.0));
-        let (reached, said) = replay(&path);
+        let (reached, said) = replay_recording(&path);
         assert_eq!((reached, said.len()), (level, commands), "{said:?}");
     }
 }

@@ -1,7 +1,7 @@
 //! Reads and silences alerts through version 2 of the Alertmanager API.
 
 use super::settings::{SilenceSettings, endpoint_url, parse_server_url};
-use crate::http::{Http, Reply};
+use crate::http::{HttpResponse, RetryingHttpClient};
 use picket_core::ports::{PortError, PortResult};
 use picket_core::secret::Secret;
 use picket_core::time::Timestamp;
@@ -14,12 +14,12 @@ use std::collections::BTreeMap;
 const SERVICE_NAME: &str = "Alertmanager";
 
 /// The labels of an alert. They identify it.
-pub type Labels = BTreeMap<String, String>;
+pub type AlertLabels = BTreeMap<String, String>;
 
 /// A client for the Alertmanager of one cluster.
 #[derive(Debug)]
-pub struct Alertmanager {
-    http: Http,
+pub struct AlertmanagerClient {
+    http: RetryingHttpClient,
     url: Url,
     token: Option<TokenFile>,
     /// Duration of a silence.
@@ -28,15 +28,15 @@ pub struct Alertmanager {
 
 #[derive(Deserialize)]
 struct FiringAlert {
-    labels: Labels,
+    labels: AlertLabels,
 }
 
-impl Alertmanager {
+impl AlertmanagerClient {
     /// Creates the client and reads the token, if one is configured.
     ///
     /// # Errors
     /// `Refused` if the address is invalid or the file contains no token.
-    pub fn new(http: Http, settings: &SilenceSettings) -> PortResult<Self> {
+    pub fn new(http: RetryingHttpClient, settings: &SilenceSettings) -> PortResult<Self> {
         let refused = |key: &str, why: String| {
             PortError::refused(format!("chatops.answers.silences.{key}"), why)
         };
@@ -63,8 +63,8 @@ impl Alertmanager {
     /// Returns the labels of all firing alerts with this name that are not silenced.
     ///
     /// # Errors
-    /// Same as [`Http::get`].
-    pub async fn firing_alerts(&self, name: &str) -> PortResult<Vec<Labels>> {
+    /// Same as [`RetryingHttpClient::get`].
+    pub async fn fetch_firing_alerts(&self, name: &str) -> PortResult<Vec<AlertLabels>> {
         let name = name
             .replace('\\', "\\\\")
             .replace('"', "\\\"")
@@ -76,10 +76,10 @@ impl Alertmanager {
             ("filter", &*format!("alertname=\"{name}\"")),
         ];
         let url = endpoint_url(&self.url, &["api", "v2", "alerts"], &query);
-        let reply: Reply = self
+        let reply: HttpResponse = self
             .http
             .get(SERVICE_NAME, &url, self.token().as_ref(), |reply| {
-                reply.by_status(SERVICE_NAME)
+                reply.outcome_by_status(SERVICE_NAME)
             })
             .await?;
         let alerts: Vec<FiringAlert> =
@@ -93,10 +93,10 @@ impl Alertmanager {
     /// Silences only the alert with exactly these labels. `now` is the wall clock.
     ///
     /// # Errors
-    /// Same as [`Http::post`].
-    pub async fn silence(
+    /// Same as [`RetryingHttpClient::post`].
+    pub async fn silence_alert(
         &self,
-        labels: &Labels,
+        labels: &AlertLabels,
         now: Timestamp,
         by: &str,
         comment: &str,
@@ -116,7 +116,7 @@ impl Alertmanager {
                 &url,
                 self.token().as_ref(),
                 &silence,
-                |reply| reply.by_status(SERVICE_NAME),
+                |reply| reply.outcome_by_status(SERVICE_NAME),
             )
             .await
             .map(drop)

@@ -2,7 +2,7 @@
 //! Each receiver has its own task, so that an unavailable server does not delay the others.
 
 use super::answer_log::AnswerLog;
-use super::finding::Finding;
+use super::finding::AlertDiagnosis;
 use crate::retry::RetryLimits;
 use picket_core::ids::IncidentId;
 use picket_core::incident_record::IncidentRecord;
@@ -13,18 +13,18 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Sends the diagnosis of an incident to one receiver, in reply to the incident's alerts.
-pub trait AnswerSender: Send + Sync + 'static {
+pub trait DiagnosisSender: Send + Sync + 'static {
     /// The receiver's name in metrics and in the [`AnswerLog`].
     const TO: &'static str;
 
     /// Sends the diagnosis. MUST return `NotFound` only if a retry may succeed soon, because the
     /// alert may not have reached the receiver yet.
-    fn answer(&self, finding: &Finding) -> impl Future<Output = PortResult<()>> + Send;
+    fn answer(&self, finding: &AlertDiagnosis) -> impl Future<Output = PortResult<()>> + Send;
 }
 
-/// Polling and retry intervals of an [`Answerer`].
+/// Polling and retry intervals of an [`DiagnosisNotifier`].
 #[derive(Copy, Clone, Debug)]
-pub struct AnswerDelays {
+pub struct NotifierIntervals {
     /// Time between two reads of the incidents.
     pub poll_interval: Duration,
     /// How long a diagnosis must stay unchanged before it is sent. The first diagnosis is often
@@ -34,7 +34,7 @@ pub struct AnswerDelays {
     pub failures: RetryLimits,
 }
 
-impl Default for AnswerDelays {
+impl Default for NotifierIntervals {
     fn default() -> Self {
         // About twenty minutes in total.
         let failures = RetryLimits {
@@ -57,24 +57,29 @@ const BUS_DEADLINE: Duration = Duration::from_secs(10);
 const PENDING_ANSWERS_MAX: usize = 500;
 
 struct PendingAnswer {
-    finding: Finding,
+    finding: AlertDiagnosis,
     due: Instant,
     tried: u32,
 }
 
 /// Polls the bus for diagnosed incidents and sends each diagnosis to one receiver, such as Grafana.
-pub struct Answerer<B, A> {
+pub struct DiagnosisNotifier<B, A> {
     bus: B,
     answer: A,
     answer_log: Arc<AnswerLog>,
-    pace: AnswerDelays,
+    pace: NotifierIntervals,
     revision: u64,
     waiting: BTreeMap<IncidentId, PendingAnswer>,
 }
 
-impl<B: Bus, A: AnswerSender> Answerer<B, A> {
+impl<B: Bus, A: DiagnosisSender> DiagnosisNotifier<B, A> {
     #[must_use]
-    pub const fn new(bus: B, answer: A, answer_log: Arc<AnswerLog>, pace: AnswerDelays) -> Self {
+    pub const fn new(
+        bus: B,
+        answer: A,
+        answer_log: Arc<AnswerLog>,
+        pace: NotifierIntervals,
+    ) -> Self {
         Self {
             bus,
             answer,
@@ -113,12 +118,15 @@ impl<B: Bus, A: AnswerSender> Answerer<B, A> {
             let Ok(record) = serde_json::from_slice::<IncidentRecord>(&value.value) else {
                 continue;
             };
-            self.schedule_answer(record.incident.id.clone(), Finding::of(&record));
+            self.schedule_answer(
+                record.incident.id.clone(),
+                AlertDiagnosis::from_incident_record(&record),
+            );
         }
         Ok(())
     }
 
-    fn schedule_answer(&mut self, id: IncidentId, finding: Option<Finding>) {
+    fn schedule_answer(&mut self, id: IncidentId, finding: Option<AlertDiagnosis>) {
         let new = finding.filter(|finding| {
             !self
                 .answer_log

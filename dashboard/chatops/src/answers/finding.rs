@@ -1,6 +1,6 @@
 //! The diagnosis of an incident that includes alerts.
 
-use crate::summary::Summary;
+use crate::summary::MessageContent;
 use crate::text::sanitize_line;
 use picket_core::anomaly::Anomaly;
 use picket_core::diagnosis::{Abstention, Verdict};
@@ -13,7 +13,7 @@ const SENTENCE_CHARS_MAX: usize = 1500;
 
 /// The diagnosis of an incident, prepared for sending in reply to the incident's alerts.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Finding {
+pub struct AlertDiagnosis {
     pub incident: Incident,
     /// Identifies the diagnosis by its cause and the location of the cause.
     pub verdict: String,
@@ -21,12 +21,12 @@ pub struct Finding {
     pub sentence: String,
 }
 
-impl Finding {
+impl AlertDiagnosis {
     /// Extracts the diagnosis from an incident record. Returns `None` if the incident has no alert
     /// or is closed, or if Picket has neither found a cause nor escalated the incident to an
     /// operator.
     #[must_use]
-    pub fn of(record: &IncidentRecord) -> Option<Self> {
+    pub fn from_incident_record(record: &IncidentRecord) -> Option<Self> {
         let (incident, diagnosis) = (&record.incident, record.diagnosis.as_ref()?);
         let has_alert = incident
             .anomalies
@@ -75,8 +75,8 @@ impl Finding {
 
     /// Returns the content of a chat message that presents this diagnosis.
     #[must_use]
-    pub fn summary(&self) -> Summary {
-        Summary {
+    pub fn summary(&self) -> MessageContent {
+        MessageContent {
             title: sanitize_line(&format!("Picket on {}", self.incident.service), 140),
             body: self.sentence.clone(),
             facts: Vec::new(),

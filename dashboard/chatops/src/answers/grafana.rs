@@ -1,9 +1,9 @@
 //! Adds diagnoses to Grafana as annotations of the organisation (Grafana, "Annotations HTTP API").
 
-use super::answerer::AnswerSender;
-use super::finding::Finding;
+use super::answerer::DiagnosisSender;
+use super::finding::AlertDiagnosis;
 use super::settings::{GrafanaSettings, endpoint_url, parse_server_url};
-use crate::http::Http;
+use crate::http::RetryingHttpClient;
 use crate::text::escape_and_truncate;
 use picket_core::action::Digest;
 use picket_core::ports::{PortError, PortResult};
@@ -20,7 +20,7 @@ const TAG_DIGITS: usize = 16;
 /// A client for the annotations of one Grafana.
 #[derive(Debug)]
 pub struct GrafanaAnnotations {
-    http: Http,
+    http: RetryingHttpClient,
     url: Url,
     token: TokenFile,
 }
@@ -30,7 +30,7 @@ impl GrafanaAnnotations {
     ///
     /// # Errors
     /// `Refused` if the address is invalid or the file contains no token.
-    pub fn new(http: Http, settings: &GrafanaSettings) -> PortResult<Self> {
+    pub fn new(http: RetryingHttpClient, settings: &GrafanaSettings) -> PortResult<Self> {
         let refused = |key: &str, why: String| {
             PortError::refused(format!("chatops.answers.grafana.{key}"), why)
         };
@@ -41,10 +41,10 @@ impl GrafanaAnnotations {
     }
 }
 
-impl AnswerSender for GrafanaAnnotations {
+impl DiagnosisSender for GrafanaAnnotations {
     const TO: &'static str = "grafana";
 
-    async fn answer(&self, finding: &Finding) -> PortResult<()> {
+    async fn answer(&self, finding: &AlertDiagnosis) -> PortResult<()> {
         let token = Secret::new(&*self.token.current());
         let incident = &finding.incident;
         // Search for the annotation first: an earlier attempt may have succeeded although its
@@ -61,7 +61,7 @@ impl AnswerSender for GrafanaAnnotations {
         let found = self
             .http
             .get(SERVICE_NAME, &found, Some(&token), |reply| {
-                reply.by_status(SERVICE_NAME)
+                reply.outcome_by_status(SERVICE_NAME)
             })
             .await?;
         if serde_json::from_slice::<Vec<Value>>(&found.body).is_ok_and(|found| !found.is_empty()) {
@@ -92,7 +92,7 @@ impl AnswerSender for GrafanaAnnotations {
         let url = endpoint_url(&self.url, &["api", "annotations"], &[]);
         self.http
             .post(SERVICE_NAME, &url, Some(&token), &note, |reply| {
-                reply.by_status(SERVICE_NAME)
+                reply.outcome_by_status(SERVICE_NAME)
             })
             .await
             .map(drop)

@@ -1,11 +1,11 @@
 //! Proposes to silence the alerts of a diagnosed incident, and silences them after a user confirms.
 
-use super::alertmanager::{Alertmanager, Labels};
+use super::alertmanager::{AlertLabels, AlertmanagerClient};
 use super::answer_log::{read_json_or_default, write_json};
-use super::answerer::AnswerSender;
-use super::finding::Finding;
+use super::answerer::DiagnosisSender;
+use super::finding::AlertDiagnosis;
 use crate::dashboard_link::DashboardLinks;
-use crate::slack::button::{ApprovalQuestion, ButtonKey};
+use crate::slack::button::{ApprovalRequest, ButtonKey};
 use crate::slack::client::SlackClient;
 use crate::slack::message;
 use crate::text::sanitize_line;
@@ -26,15 +26,15 @@ const ALERTS_PER_SILENCE_MAX: usize = 20;
 const PROPOSAL_TTL_MS: i64 = 12 * 3_600_000;
 
 /// A function that maps an alert's labels and cluster to the affected service.
-pub type AlertServiceLookup = Arc<dyn Fn(&Labels, &ClusterName) -> ServiceId + Send + Sync>;
+pub type AlertServiceLookup = Arc<dyn Fn(&AlertLabels, &ClusterName) -> ServiceId + Send + Sync>;
 
 /// A proposed or confirmed silence. Its JSON is published for the command line.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Proposal {
+pub struct SilenceProposal {
     pub incident: IncidentId,
     pub service: ServiceId,
     /// All labels of each alert to silence.
-    pub alerts: Vec<Labels>,
+    pub alerts: Vec<AlertLabels>,
     /// Digest of `alerts`. A confirmation must match it, so it covers only the alerts the user saw.
     pub digest: Digest,
     pub minutes: u32,
@@ -48,13 +48,13 @@ pub struct Proposal {
     pub failed: Option<String>,
 }
 
-impl Proposal {
+impl SilenceProposal {
     /// Prefix of the bus topics with proposals.
     pub const TOPIC_PREFIX: &'static str = "silence.";
 
     /// Returns the digest that identifies these alerts.
     #[must_use]
-    pub fn digest_of(alerts: &[Labels]) -> Digest {
+    pub fn digest_of(alerts: &[AlertLabels]) -> Digest {
         // Writing cannot fail, because the labels are plain text.
         Digest::of(&serde_json::to_vec(alerts).unwrap_or_default())
     }
@@ -62,7 +62,7 @@ impl Proposal {
     /// Returns the names of the alerts, with the labels that distinguish them.
     #[must_use]
     pub fn alert_lines(&self) -> Vec<String> {
-        let line = |labels: &Labels| {
+        let line = |labels: &AlertLabels| {
             let name = labels.get("alertname").map_or("", String::as_str);
             let rest: Vec<_> = labels
                 .iter()
@@ -76,23 +76,23 @@ impl Proposal {
 }
 
 /// Stores the proposals, and silences their alerts in the clusters' Alertmanagers.
-pub struct Silences {
+pub struct SilenceManager {
     path: PathBuf,
-    servers: BTreeMap<ClusterName, Alertmanager>,
+    servers: BTreeMap<ClusterName, AlertmanagerClient>,
     wall: Clock,
-    proposals: Mutex<Vec<Proposal>>,
+    proposals: Mutex<Vec<SilenceProposal>>,
     /// Serialises confirmations, so that two users cannot silence the same alerts twice.
     confirming: tokio::sync::Mutex<()>,
 }
 
-impl Silences {
+impl SilenceManager {
     /// Opens the file with the proposals.
     ///
     /// # Errors
     /// `Unavailable` if the file cannot be read, `Damaged` if its content is invalid.
     pub fn open(
         path: PathBuf,
-        servers: BTreeMap<ClusterName, Alertmanager>,
+        servers: BTreeMap<ClusterName, AlertmanagerClient>,
         wall: Clock,
     ) -> PortResult<Self> {
         let proposals = Mutex::new(read_json_or_default(&path)?);
@@ -105,7 +105,7 @@ impl Silences {
         })
     }
 
-    fn lock(&self) -> MutexGuard<'_, Vec<Proposal>> {
+    fn lock(&self) -> MutexGuard<'_, Vec<SilenceProposal>> {
         self.proposals
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -113,14 +113,14 @@ impl Silences {
 
     /// Returns the proposal for an incident.
     #[must_use]
-    pub fn of(&self, incident: &IncidentId) -> Option<Proposal> {
+    pub fn proposal_for(&self, incident: &IncidentId) -> Option<SilenceProposal> {
         self.lock()
             .iter()
             .find(|proposal| proposal.incident == *incident)
             .cloned()
     }
 
-    fn save_proposal(&self, proposal: Proposal) -> PortResult<()> {
+    fn save_proposal(&self, proposal: SilenceProposal) -> PortResult<()> {
         let mut proposals = self.lock();
         proposals.retain(|known| known.incident != proposal.incident);
         proposals.push(proposal);
@@ -140,12 +140,14 @@ impl Silences {
         incident: &IncidentId,
         digest: &Digest,
         by: &str,
-    ) -> PortResult<Proposal> {
+    ) -> PortResult<SilenceProposal> {
         let _one = self.confirming.lock().await;
         let refused = |why: String| PortError::refused("the silence", why);
-        let mut proposal = self.of(incident).ok_or_else(|| PortError::NotFound {
-            what: format!("a silence for {incident}"),
-        })?;
+        let mut proposal = self
+            .proposal_for(incident)
+            .ok_or_else(|| PortError::NotFound {
+                what: format!("a silence for {incident}"),
+            })?;
         let now = (self.wall)();
         if let Some(by) = &proposal.silenced_by {
             return Err(refused(format!("{by} has already confirmed this silence")));
@@ -175,7 +177,7 @@ impl Silences {
             .filter_map(|labels| labels.get("alertname"))
             .collect::<BTreeSet<_>>()
         {
-            firing.extend(server.firing_alerts(name).await?);
+            firing.extend(server.fetch_firing_alerts(name).await?);
         }
         // Skip alerts that have ended or that an earlier attempt has silenced.
         let left: Vec<_> = proposal
@@ -193,7 +195,7 @@ impl Silences {
             proposal.service
         );
         for labels in left {
-            server.silence(labels, now, by, &comment).await?;
+            server.silence_alert(labels, now, by, &comment).await?;
         }
         proposal.silenced_by = Some(by.to_owned());
         proposal.failed = None;
@@ -207,9 +209,9 @@ impl Silences {
 
 /// Publishes proposed silences on the bus, and posts them in Slack if a bot or webhook is
 /// configured.
-pub struct SilenceProposals<B> {
+pub struct SilenceProposer<B> {
     pub bus: B,
-    pub silences: Arc<Silences>,
+    pub silences: Arc<SilenceManager>,
     pub service_of: AlertServiceLookup,
     /// The Slack client, and the key that signs the buttons.
     pub slack: Option<(Arc<SlackClient>, Option<ButtonKey>)>,
@@ -218,18 +220,18 @@ pub struct SilenceProposals<B> {
     pub clock: Clock,
 }
 
-impl<B: Bus + 'static> SilenceProposals<B> {
+impl<B: Bus + 'static> SilenceProposer<B> {
     /// Returns the firing alerts of an incident.
     async fn find_firing_alerts(
         &self,
-        finding: &Finding,
-        server: &Alertmanager,
-    ) -> PortResult<Vec<Labels>> {
+        finding: &AlertDiagnosis,
+        server: &AlertmanagerClient,
+    ) -> PortResult<Vec<AlertLabels>> {
         let cluster = &finding.incident.service.cluster;
         let mut found = Vec::new();
         for name in finding.alert_names() {
-            let firing = server.firing_alerts(name).await?;
-            let is_meant = |labels: &&Labels| {
+            let firing = server.fetch_firing_alerts(name).await?;
+            let is_meant = |labels: &&AlertLabels| {
                 finding
                     .incident
                     .services
@@ -250,10 +252,10 @@ impl<B: Bus + 'static> SilenceProposals<B> {
     }
 }
 
-impl<B: Bus + 'static> AnswerSender for SilenceProposals<B> {
+impl<B: Bus + 'static> DiagnosisSender for SilenceProposer<B> {
     const TO: &'static str = "silence";
 
-    async fn answer(&self, finding: &Finding) -> PortResult<()> {
+    async fn answer(&self, finding: &AlertDiagnosis) -> PortResult<()> {
         let incident = &finding.incident;
         // No Alertmanager is configured for this cluster.
         let Some(server) = self.silences.servers.get(&incident.service.cluster) else {
@@ -268,10 +270,10 @@ impl<B: Bus + 'static> AnswerSender for SilenceProposals<B> {
                 ),
             });
         }
-        let proposal = Proposal {
+        let proposal = SilenceProposal {
             incident: incident.id.clone(),
             service: incident.service.clone(),
-            digest: Proposal::digest_of(&alerts),
+            digest: SilenceProposal::digest_of(&alerts),
             alerts,
             minutes: server.minutes,
             made_at: (self.silences.wall)().0,
@@ -283,7 +285,7 @@ impl<B: Bus + 'static> AnswerSender for SilenceProposals<B> {
         let Some((client, key)) = &self.slack else {
             return Ok(());
         };
-        let question = ApprovalQuestion {
+        let question = ApprovalRequest {
             entry: incident.id.as_str().into(),
             digest: proposal.digest.clone(),
             stop_epoch: 0,
@@ -294,20 +296,23 @@ impl<B: Bus + 'static> AnswerSender for SilenceProposals<B> {
             &proposal,
             &finding.sentence,
             button,
-            self.dashboard.incident(&incident.id),
+            self.dashboard.incident_url(&incident.id),
         );
         client.post(&posted).await.map(drop)
     }
 }
 
 /// Publishes a proposal for the command line.
-pub(super) async fn publish_proposal<B: Bus>(bus: &B, proposal: &Proposal) -> PortResult<()> {
+pub(super) async fn publish_proposal<B: Bus>(
+    bus: &B,
+    proposal: &SilenceProposal,
+) -> PortResult<()> {
     let value = serde_json::to_vec(proposal).map_err(|e| PortError::Damaged {
         what: "the proposal".to_owned(),
         why: e.to_string(),
     })?;
     bus.put(
-        &format!("{}{}", Proposal::TOPIC_PREFIX, proposal.incident),
+        &format!("{}{}", SilenceProposal::TOPIC_PREFIX, proposal.incident),
         value,
     )
     .await

@@ -2,7 +2,7 @@
 //! confirmation over the bus, because only this process calls the Alertmanagers. Any bus client can
 //! publish a confirmation, so it is accepted only if signed with a user's certificate key.
 
-use super::silence::{Silences, publish_proposal};
+use super::silence::{SilenceManager, publish_proposal};
 use picket_core::action::Digest;
 use picket_core::ids::{IncidentId, Principal};
 use picket_core::ports::{Bus, PortError, PortResult};
@@ -29,7 +29,7 @@ pub struct SilenceRequest {
     pub by: String,
     /// Wall-clock time of the confirmation, in milliseconds.
     pub at: i64,
-    /// The user's signature over [`SilenceRequest::statement`].
+    /// The user's signature over [`SilenceRequest::bytes_to_sign`].
     #[serde(default)]
     pub signature: String,
 }
@@ -40,7 +40,7 @@ impl SilenceRequest {
 
     /// Returns the bytes that the user signs.
     #[must_use]
-    pub fn statement(&self) -> Vec<u8> {
+    pub fn bytes_to_sign(&self) -> Vec<u8> {
         format!(
             "picket silence 1\n{}\n{}\n{}",
             self.incident, self.digest.0, self.at
@@ -49,14 +49,14 @@ impl SilenceRequest {
     }
 
     /// Verifies the signature and returns the user who signed.
-    fn signer(&self, signer_of: &SignatureVerifier) -> PortResult<Principal> {
+    fn verify_signer(&self, signer_of: &SignatureVerifier) -> PortResult<Principal> {
         let refused = |why: String| PortError::refused("the confirmation", why);
         if self.signature.is_empty() {
             return Err(refused(
                 "it is not signed; use `picket` of this release to confirm".to_owned(),
             ));
         }
-        match signer_of(&self.statement(), &self.signature) {
+        match signer_of(&self.bytes_to_sign(), &self.signature) {
             Ok(person @ Principal::Human(_)) => Ok(person),
             Ok(other) => Err(refused(format!("{other} is not a person"))),
             Err(why) => Err(refused(why)),
@@ -65,14 +65,14 @@ impl SilenceRequest {
 }
 
 /// Polls the bus for silence confirmations and applies them.
-pub struct SilenceRequests<B> {
+pub struct SilenceRequestListener<B> {
     pub bus: B,
-    pub silences: Arc<Silences>,
+    pub silences: Arc<SilenceManager>,
     pub wall: Clock,
     pub signer_of: SignatureVerifier,
 }
 
-impl<B: Bus> SilenceRequests<B> {
+impl<B: Bus> SilenceRequestListener<B> {
     /// Runs until it is dropped.
     pub async fn run(self) {
         let mut ticker = tokio::time::interval(POLL_INTERVAL);
@@ -100,7 +100,7 @@ impl<B: Bus> SilenceRequests<B> {
             else {
                 continue;
             };
-            let confirmed = match request.signer(&self.signer_of) {
+            let confirmed = match request.verify_signer(&self.signer_of) {
                 Ok(person) => {
                     self.silences
                         .confirm(&request.incident, &request.digest, &person.to_string())
@@ -111,7 +111,7 @@ impl<B: Bus> SilenceRequests<B> {
                     Err(error)
                 }
             };
-            let updated = match (confirmed, self.silences.of(&request.incident)) {
+            let updated = match (confirmed, self.silences.proposal_for(&request.incident)) {
                 (Ok(proposal), _) => proposal,
                 (Err(error), Some(mut proposal)) => {
                     proposal.failed = Some(error.to_string());

@@ -1,8 +1,8 @@
 //! Sends a diagnosis to Slack as a reply to the message in which Alertmanager or Grafana posted the
 //! alert (Slack, "conversations.history").
 
-use super::answerer::AnswerSender;
-use super::finding::Finding;
+use super::answerer::DiagnosisSender;
+use super::finding::AlertDiagnosis;
 use crate::dashboard_link::DashboardLinks;
 use crate::slack::client::SlackClient;
 use crate::slack::message;
@@ -16,7 +16,7 @@ const ALERT_SEARCH_LOOKBACK_MS: i64 = 10 * 60_000;
 const SEARCHED_MESSAGES_MAX: &str = "200";
 
 /// Posts diagnoses as replies to alert messages in one Slack channel.
-pub struct ThreadReplies {
+pub struct SlackThreadReplier {
     client: Arc<SlackClient>,
     channel: String,
     dashboard: DashboardLinks,
@@ -24,7 +24,7 @@ pub struct ThreadReplies {
     own: OnceCell<String>,
 }
 
-impl ThreadReplies {
+impl SlackThreadReplier {
     #[must_use]
     pub fn new(client: Arc<SlackClient>, channel: &str, dashboard: DashboardLinks) -> Self {
         Self {
@@ -37,19 +37,21 @@ impl ThreadReplies {
 
     async fn own_bot_id(&self) -> PortResult<&str> {
         let ask = async || {
-            Ok(self.client.read("auth.test", &[]).await?["bot_id"]
-                .as_str()
-                .unwrap_or_default()
-                .to_owned())
+            Ok(
+                self.client.call_read_method("auth.test", &[]).await?["bot_id"]
+                    .as_str()
+                    .unwrap_or_default()
+                    .to_owned(),
+            )
         };
         self.own.get_or_try_init(ask).await.map(String::as_str)
     }
 }
 
-impl AnswerSender for ThreadReplies {
+impl DiagnosisSender for SlackThreadReplier {
     const TO: &'static str = "thread";
 
-    async fn answer(&self, finding: &Finding) -> PortResult<()> {
+    async fn answer(&self, finding: &AlertDiagnosis) -> PortResult<()> {
         let own = self.own_bot_id().await?;
         let oldest = finding
             .incident
@@ -61,7 +63,10 @@ impl AnswerSender for ThreadReplies {
             ("oldest", oldest.as_str()),
             ("limit", SEARCHED_MESSAGES_MAX),
         ];
-        let history = self.client.read("conversations.history", &asked).await?;
+        let history = self
+            .client
+            .call_read_method("conversations.history", &asked)
+            .await?;
         let messages = history["messages"]
             .as_array()
             .map(Vec::as_slice)
@@ -76,15 +81,21 @@ impl AnswerSender for ThreadReplies {
             })?;
         let reply = message::plain_message(
             &finding.summary(),
-            self.dashboard.incident(&finding.incident.id),
+            self.dashboard.incident_url(&finding.incident.id),
         );
-        self.client.reply(&self.channel, thread, &reply).await
+        self.client
+            .reply_in_thread(&self.channel, thread, &reply)
+            .await
     }
 }
 
 /// Returns the thread of the newest message that names one of the alerts. Prefers messages that
 /// also name the workload.
-fn find_alert_thread<'a>(messages: &'a [Value], finding: &Finding, own: &str) -> Option<&'a str> {
+fn find_alert_thread<'a>(
+    messages: &'a [Value],
+    finding: &AlertDiagnosis,
+    own: &str,
+) -> Option<&'a str> {
     let names = finding.alert_names();
     let rank = |message: &'a Value| {
         if !own.is_empty() && message["bot_id"] == own {

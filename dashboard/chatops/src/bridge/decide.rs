@@ -1,6 +1,6 @@
 //! Decides which messages are needed, based only on earlier messages and the entry's state.
 
-use super::sent_log::{Alarm, LastMessage, SentLog, Stage};
+use super::sent_log::{ChatMessageStage, LastMessage, OpenAlert, SentLog};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState;
@@ -10,13 +10,13 @@ use serde::{Deserialize, Serialize};
 /// A service that Picket sends notifications to.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Channel {
+pub enum NotificationChannel {
     Slack,
     Teams,
     PagerDuty,
 }
 
-impl Channel {
+impl NotificationChannel {
     pub const ALL: [Self; 3] = [Self::Slack, Self::Teams, Self::PagerDuty];
 
     /// Returns the name used in metrics.
@@ -71,7 +71,7 @@ impl MessageKind {
 /// A message to send about an entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OutgoingMessage {
-    pub channel: Channel,
+    pub channel: NotificationChannel,
     pub kind: MessageKind,
     pub entry: EntryId,
     /// Length of the entry's state history. Distinguishes repeated visits to the same state.
@@ -106,7 +106,7 @@ fn attention_needed(entry: &LedgerEntry) -> AttentionNeeded {
 /// Returns true if the entry needs approval or investigation. Messages about such entries must
 /// never be dropped silently.
 #[must_use]
-pub fn needs_person(entry: &LedgerEntry) -> bool {
+pub fn needs_operator(entry: &LedgerEntry) -> bool {
     matches!(
         attention_needed(entry),
         AttentionNeeded::Asking | AttentionNeeded::Paging
@@ -121,8 +121,8 @@ pub fn due_entry_messages(
     entry: &LedgerEntry,
     now: Timestamp,
 ) -> Vec<OutgoingMessage> {
-    let sent_log = previous.of(&entry.id);
-    let out = |channel: Channel| {
+    let sent_log = previous.messages_for(&entry.id);
+    let out = |channel: NotificationChannel| {
         move |kind: MessageKind| OutgoingMessage {
             channel,
             kind,
@@ -131,7 +131,7 @@ pub fn due_entry_messages(
         }
     };
     let mut all = Vec::new();
-    for channel in [Channel::Slack, Channel::Teams] {
+    for channel in [NotificationChannel::Slack, NotificationChannel::Teams] {
         all.extend(
             due_chat_messages(sent_log.and_then(|s| s.last_message(channel)), entry, now)
                 .into_iter()
@@ -139,7 +139,8 @@ pub fn due_entry_messages(
         );
     }
     all.extend(
-        due_alert_message(sent_log.and_then(|s| s.alarm), entry).map(out(Channel::PagerDuty)),
+        due_alert_message(sent_log.and_then(|s| s.alarm), entry)
+            .map(out(NotificationChannel::PagerDuty)),
     );
     all
 }
@@ -148,16 +149,16 @@ pub fn due_entry_messages(
 /// removed from the ledger.
 #[must_use]
 pub fn due_messages_for_removed_entry(previous: &SentLog, id: &EntryId) -> Vec<OutgoingMessage> {
-    let Some(sent_log) = previous.of(id) else {
+    let Some(sent_log) = previous.messages_for(id) else {
         return Vec::new();
     };
-    let chats = [Channel::Slack, Channel::Teams]
+    let chats = [NotificationChannel::Slack, NotificationChannel::Teams]
         .into_iter()
         .filter(|c| sent_log.last_message(*c).is_some())
         .map(|c| (c, MessageKind::Gone));
     let alert = sent_log
         .alarm
-        .map(|_| (Channel::PagerDuty, MessageKind::Resolve));
+        .map(|_| (NotificationChannel::PagerDuty, MessageKind::Resolve));
     chats
         .chain(alert)
         .map(|(channel, kind)| OutgoingMessage {
@@ -177,24 +178,27 @@ fn due_chat_messages(
     let step = entry.history.len();
     let before = last.map(|t| (t.stage, t.step));
     match (before, attention_needed(entry)) {
-        (Some((Stage::Asked, of)), AttentionNeeded::Asking) if of == step => vec![],
+        (Some((ChatMessageStage::Asked, of)), AttentionNeeded::Asking) if of == step => vec![],
         (_, AttentionNeeded::Asking) if entry.deadline.is_some_and(|deadline| deadline <= now) => {
             vec![]
         }
-        (Some((Stage::Asked, _)), AttentionNeeded::Asking) => {
+        (Some((ChatMessageStage::Asked, _)), AttentionNeeded::Asking) => {
             vec![MessageKind::AskedAgain, MessageKind::Ask]
         }
         (_, AttentionNeeded::Asking) => vec![MessageKind::Ask],
-        (Some((Stage::Paged, of)), AttentionNeeded::Paging) if of == step => vec![],
-        (Some((Stage::Asked, _)), AttentionNeeded::Paging) => {
+        (Some((ChatMessageStage::Paged, of)), AttentionNeeded::Paging) if of == step => vec![],
+        (Some((ChatMessageStage::Asked, _)), AttentionNeeded::Paging) => {
             vec![MessageKind::Answered, MessageKind::Page]
         }
         (_, AttentionNeeded::Paging) => vec![MessageKind::Page],
-        (Some((Stage::Asked | Stage::Paged, _)), AttentionNeeded::InProgress) => {
+        (
+            Some((ChatMessageStage::Asked | ChatMessageStage::Paged, _)),
+            AttentionNeeded::InProgress,
+        ) => {
             vec![MessageKind::Answered]
         }
         (Some(_), AttentionNeeded::Over) => vec![MessageKind::Over],
-        (None | Some((Stage::Answered, _)), AttentionNeeded::InProgress)
+        (None | Some((ChatMessageStage::Answered, _)), AttentionNeeded::InProgress)
         | (None, AttentionNeeded::Over) => {
             vec![]
         }
@@ -204,7 +208,7 @@ fn due_chat_messages(
 /// Decides whether to raise or resolve the entry's PagerDuty alert. The alert is open while an
 /// action of severity 1 or 2 is unfinished, or while the entry needs investigation. An undo gets
 /// its own alert only if it needs investigation.
-fn due_alert_message(open: Option<Alarm>, entry: &LedgerEntry) -> Option<MessageKind> {
+fn due_alert_message(open: Option<OpenAlert>, entry: &LedgerEntry) -> Option<MessageKind> {
     let looks = attention_needed(entry) == AttentionNeeded::Paging;
     let is_severe = entry.severity.number() <= 2
         && entry.parent.is_none()

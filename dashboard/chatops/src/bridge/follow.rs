@@ -146,11 +146,11 @@ impl<C: Coordinator> LedgerFollower<C> {
     fn enqueue(&self, subject: MessageSubject, stop_epoch: u64) {
         for queue in &self.queues {
             // Check the queue first: a worker records its messages before it finishes an item.
-            let is_known = queue.has(subject.id());
+            let is_known = queue.contains(subject.id());
             let needs = is_known
                 || self
                     .store
-                    .read(|sent_log| subject.due(sent_log, (self.clock)()))
+                    .read(|sent_log| subject.due_messages(sent_log, (self.clock)()))
                     .iter()
                     .any(|out| out.channel == queue.channel());
             if needs {

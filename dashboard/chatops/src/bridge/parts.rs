@@ -1,13 +1,13 @@
 //! Sends a notification when a Picket component stops reporting or fails, or when a workload
 //! breaks, and another when it recovers.
 
-use super::decide::{Channel, MessageKind, OutgoingMessage};
+use super::decide::{MessageKind, NotificationChannel, OutgoingMessage};
 use super::pending::{MessageSubject, QueueItem};
 use super::problems::ProblemsView;
 use super::queue::ChannelQueue;
 use super::sent_log::{SentLog, SentLogFile};
 use picket_core::ids::EntryId;
-use picket_core::parts::{Part, PartHealth, PartState, PartsView};
+use picket_core::parts::{Part, PartHealth, PartState, PartStatesProvider};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,14 +19,14 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// A component's health, with the key under which notifications about it are recorded.
 #[derive(Clone, Debug, PartialEq)]
-pub struct PartUpdate {
+pub struct ComponentHealthUpdate {
     /// The key in the sent log, for example `part-observer-east`.
     pub id: EntryId,
     /// The component's health. Its timestamps use the mesh's clock, which a demo may speed up.
     pub state: PartState,
 }
 
-impl From<PartState> for PartUpdate {
+impl From<PartState> for ComponentHealthUpdate {
     fn from(state: PartState) -> Self {
         Self {
             id: format!("part-{}", state.part).into(),
@@ -38,7 +38,10 @@ impl From<PartState> for PartUpdate {
 /// Returns the messages that are still needed for a component: one when it has a problem, and
 /// one when it works again.
 #[must_use]
-pub fn due_component_messages(previous: &SentLog, update: &PartUpdate) -> Vec<OutgoingMessage> {
+pub fn due_component_messages(
+    previous: &SentLog,
+    update: &ComponentHealthUpdate,
+) -> Vec<OutgoingMessage> {
     let is_broken = match update.state.standing {
         standing if standing.is_unhealthy() => Some(true),
         PartHealth::Working => Some(false),
@@ -55,19 +58,23 @@ pub fn due_health_messages(
     id: &EntryId,
     is_broken: Option<bool>,
 ) -> Vec<OutgoingMessage> {
-    let sent_log = previous.of(id);
-    let is_notified = |channel: Channel| match channel {
-        Channel::PagerDuty => sent_log.is_some_and(|sent_log| sent_log.alarm.is_some()),
+    let sent_log = previous.messages_for(id);
+    let is_notified = |channel: NotificationChannel| match channel {
+        NotificationChannel::PagerDuty => sent_log.is_some_and(|sent_log| sent_log.alarm.is_some()),
         chat => sent_log.is_some_and(|sent_log| sent_log.last_message(chat).is_some()),
     };
-    let kind_for = |channel: Channel| match (channel, is_notified(channel), is_broken) {
-        (Channel::PagerDuty, false, Some(true)) => Some(MessageKind::Raise),
-        (Channel::PagerDuty, true, Some(false)) => Some(MessageKind::Resolve),
-        (Channel::Slack | Channel::Teams, false, Some(true)) => Some(MessageKind::Page),
-        (Channel::Slack | Channel::Teams, true, Some(false)) => Some(MessageKind::Over),
+    let kind_for = |channel: NotificationChannel| match (channel, is_notified(channel), is_broken) {
+        (NotificationChannel::PagerDuty, false, Some(true)) => Some(MessageKind::Raise),
+        (NotificationChannel::PagerDuty, true, Some(false)) => Some(MessageKind::Resolve),
+        (NotificationChannel::Slack | NotificationChannel::Teams, false, Some(true)) => {
+            Some(MessageKind::Page)
+        }
+        (NotificationChannel::Slack | NotificationChannel::Teams, true, Some(false)) => {
+            Some(MessageKind::Over)
+        }
         _ => None,
     };
-    let out = |channel: Channel| {
+    let out = |channel: NotificationChannel| {
         kind_for(channel).map(|kind| OutgoingMessage {
             channel,
             kind,
@@ -75,13 +82,16 @@ pub fn due_health_messages(
             step: 0,
         })
     };
-    Channel::ALL.into_iter().filter_map(out).collect()
+    NotificationChannel::ALL
+        .into_iter()
+        .filter_map(out)
+        .collect()
 }
 
 /// Checks the components and the workloads, and queues the necessary messages.
 pub struct HealthNotifier {
     /// Returns the current state of the components.
-    pub parts: PartsView,
+    pub parts: PartStatesProvider,
     /// How long a problem of a component must last before it is reported, so that a restart causes
     /// no message.
     pub grace_period: Duration,
@@ -123,10 +133,11 @@ impl HealthNotifier {
         // Health messages have no deadline, so any timestamp gives the same result.
         let due = self
             .store
-            .read(|sent_log| subject.due(sent_log, Timestamp::default()));
+            .read(|sent_log| subject.due_messages(sent_log, Timestamp::default()));
         for queue in &self.queues {
             // If an item is already queued, replace it, because it may be outdated.
-            if queue.has(subject.id()) || due.iter().any(|out| out.channel == queue.channel()) {
+            if queue.contains(subject.id()) || due.iter().any(|out| out.channel == queue.channel())
+            {
                 queue.put(QueueItem {
                     subject: subject.clone(),
                     stop_epoch: 0,

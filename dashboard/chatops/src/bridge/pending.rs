@@ -2,9 +2,9 @@
 //! entries were first queued.
 
 use super::decide::{
-    OutgoingMessage, due_entry_messages, due_messages_for_removed_entry, needs_person,
+    OutgoingMessage, due_entry_messages, due_messages_for_removed_entry, needs_operator,
 };
-use super::parts::{PartUpdate, due_component_messages};
+use super::parts::{ComponentHealthUpdate, due_component_messages};
 use super::problems::{ProblemUpdate, due_problem_messages};
 use super::sent_log::SentLog;
 use picket_core::coordination::LedgerEntry;
@@ -21,7 +21,7 @@ pub enum MessageSubject {
     /// An entry that the ledger no longer contains.
     Gone(EntryId),
     /// A component of the mesh.
-    Part(Box<PartUpdate>),
+    Part(Box<ComponentHealthUpdate>),
     /// A problem of a workload.
     Problem(Box<ProblemUpdate>),
 }
@@ -49,7 +49,7 @@ impl MessageSubject {
     /// Returns the messages that are still needed on all channels. `now` is the time on the mesh's
     /// clock.
     #[must_use]
-    pub fn due(&self, sent_log: &SentLog, now: Timestamp) -> Vec<OutgoingMessage> {
+    pub fn due_messages(&self, sent_log: &SentLog, now: Timestamp) -> Vec<OutgoingMessage> {
         match self {
             Self::Entry(entry) => due_entry_messages(sent_log, entry, now),
             Self::Gone(id) => due_messages_for_removed_entry(sent_log, id),
@@ -58,9 +58,9 @@ impl MessageSubject {
         }
     }
 
-    fn needs_person(&self) -> bool {
+    fn needs_operator(&self) -> bool {
         match self {
-            Self::Entry(entry) => needs_person(entry),
+            Self::Entry(entry) => needs_operator(entry),
             Self::Gone(_) => false,
             Self::Part(update) => update.state.standing.is_unhealthy(),
             Self::Problem(update) => !update.problem.is_over,
@@ -84,7 +84,7 @@ pub struct QueueItem {
 
 /// The result of queueing an item.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum PutOutcome {
+pub enum EnqueueOutcome {
     /// The item is queued, or a newer state of its entry already was.
     Queued,
     /// The item is queued, and this entry was dropped to make room.
@@ -118,7 +118,7 @@ impl PendingItems {
 
     /// Returns true if the entry is queued.
     #[must_use]
-    pub fn has(&self, id: &EntryId) -> bool {
+    pub fn contains(&self, id: &EntryId) -> bool {
         self.items.contains_key(id)
     }
 
@@ -134,15 +134,15 @@ impl PendingItems {
 
     /// Queues an item. A newer state replaces an older one and keeps its position. If the queue is
     /// full, the oldest status update is dropped.
-    pub fn put(&mut self, item: QueueItem) -> PutOutcome {
+    pub fn put(&mut self, item: QueueItem) -> EnqueueOutcome {
         let id = item.subject.id().clone();
         if let Some(waiting) = self.items.get_mut(&id) {
             if item.subject.history_len() >= waiting.subject.history_len() {
                 *waiting = item;
             }
-            return PutOutcome::Queued;
+            return EnqueueOutcome::Queued;
         }
-        let mut gone = PutOutcome::Queued;
+        let mut gone = EnqueueOutcome::Queued;
         if self.items.len() >= self.max {
             let old = self
                 .order
@@ -150,16 +150,16 @@ impl PendingItems {
                 .find(|id| {
                     self.items
                         .get(*id)
-                        .is_some_and(|i| !i.subject.needs_person())
+                        .is_some_and(|i| !i.subject.needs_operator())
                 })
                 .cloned();
             match old {
                 Some(old) => {
                     self.remove(&old);
-                    gone = PutOutcome::Evicted(old);
+                    gone = EnqueueOutcome::Evicted(old);
                 }
-                None if item.subject.needs_person() => return PutOutcome::Full,
-                None => return PutOutcome::Dropped,
+                None if item.subject.needs_operator() => return EnqueueOutcome::Full,
+                None => return EnqueueOutcome::Dropped,
             }
         }
         self.order.push_back(id.clone());
@@ -168,7 +168,7 @@ impl PendingItems {
     }
 
     /// Takes the oldest item that is due at `now`.
-    pub fn take(&mut self, now: Instant) -> Option<QueueItem> {
+    pub fn take_due(&mut self, now: Instant) -> Option<QueueItem> {
         let id = self
             .order
             .iter()

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 /// A problem of a workload.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Problem {
+pub struct WorkloadProblem {
     pub workload: ServiceId,
     /// The incident that reported it.
     pub incident: IncidentId,
@@ -25,18 +25,18 @@ pub struct Problem {
 }
 
 /// A function that returns the problems to report, including those that have ended.
-pub type ProblemsView = Arc<dyn Fn() -> Vec<Problem> + Send + Sync>;
+pub type ProblemsView = Arc<dyn Fn() -> Vec<WorkloadProblem> + Send + Sync>;
 
 /// A problem with the id under which its messages are recorded, for example
 /// `problem-east/shop/cart`. All incidents about a workload share it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProblemUpdate {
     pub id: EntryId,
-    pub problem: Problem,
+    pub problem: WorkloadProblem,
 }
 
-impl From<Problem> for ProblemUpdate {
-    fn from(problem: Problem) -> Self {
+impl From<WorkloadProblem> for ProblemUpdate {
+    fn from(problem: WorkloadProblem) -> Self {
         Self {
             id: format!("problem-{}", problem.workload).into(),
             problem,

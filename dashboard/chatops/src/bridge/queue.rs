@@ -1,9 +1,9 @@
 //! The queue of one channel. Each channel has its own queue and worker, so a slow one
 //! does not delay the others.
 
-use super::decide::{Channel, MessageKind};
+use super::decide::{MessageKind, NotificationChannel};
 pub use super::pending::MessageSubject;
-use super::pending::{PendingItems, PutOutcome, QueueItem};
+use super::pending::{EnqueueOutcome, PendingItems, QueueItem};
 use crate::slack::client::PostRef;
 use picket_core::ids::EntryId;
 use picket_core::ports::{PortError, PortResult};
@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 /// Sends messages on one channel.
 pub trait ChannelSender: Send + Sync + 'static {
-    fn channel(&self) -> Channel;
+    fn channel(&self) -> NotificationChannel;
 
     /// Sends a message. Returns a reference for later updates, if the channel supports them. `post`
     /// is the reference of the previous message about the same entry. `Ok` MUST mean that the
@@ -33,7 +33,7 @@ pub const QUEUED_ENTRIES_MAX: usize = 1024;
 /// The queue between the bridge and a channel's worker.
 #[derive(Debug)]
 pub struct ChannelQueue {
-    channel: Channel,
+    channel: NotificationChannel,
     max: usize,
     inner: Mutex<QueueState>,
     wakeup: Notify,
@@ -53,7 +53,7 @@ struct QueueState {
 impl ChannelQueue {
     /// Creates a queue for at most `max` entries.
     #[must_use]
-    pub fn new(channel: Channel, max: usize) -> Self {
+    pub fn new(channel: NotificationChannel, max: usize) -> Self {
         let inner = QueueState {
             pending: PendingItems::new(max),
             in_flight: None,
@@ -69,16 +69,16 @@ impl ChannelQueue {
     }
 
     #[must_use]
-    pub const fn channel(&self) -> Channel {
+    pub const fn channel(&self) -> NotificationChannel {
         self.channel
     }
 
     /// Returns true if an entry is queued or being processed. A newer state must then be queued,
     /// even if no message seems to be missing.
     #[must_use]
-    pub fn has(&self, id: &EntryId) -> bool {
+    pub fn contains(&self, id: &EntryId) -> bool {
         let inner = self.lock();
-        inner.pending.has(id) || inner.in_flight.as_ref() == Some(id)
+        inner.pending.contains(id) || inner.in_flight.as_ref() == Some(id)
     }
 
     /// Returns true if nothing is queued or being processed.
@@ -126,7 +126,7 @@ impl ChannelQueue {
         loop {
             let next_due = {
                 let mut inner = self.lock();
-                if let Some(item) = inner.pending.take(Instant::now()) {
+                if let Some(item) = inner.pending.take_due(Instant::now()) {
                     inner.in_flight = Some(item.subject.id().clone());
                     return item;
                 }
@@ -144,7 +144,7 @@ impl ChannelQueue {
 
     /// Finishes the current item. All of its messages must be recorded by now. `again` is put back
     /// at the end of the queue, unless a newer state of its entry was queued in the meantime.
-    pub fn done(&self, again: Option<QueueItem>) {
+    pub fn finish_current_item(&self, again: Option<QueueItem>) {
         let mut inner = self.lock();
         inner.in_flight = None;
         if let Some(item) = again {
@@ -159,18 +159,18 @@ impl ChannelQueue {
 }
 
 impl QueueState {
-    fn update_length_gauge(&self, channel: Channel) {
+    fn update_length_gauge(&self, channel: NotificationChannel) {
         metrics::gauge!("picket_chatops_waiting", "channel" => channel.as_str())
             .set(self.pending.len() as f64);
     }
 
-    fn put(&mut self, channel: Channel, item: QueueItem) {
+    fn put(&mut self, channel: NotificationChannel, item: QueueItem) {
         let (id, channel) = (item.subject.id().clone(), channel.as_str());
         let dropped = match self.pending.put(item) {
-            PutOutcome::Queued => return,
-            PutOutcome::Evicted(old) => old,
-            PutOutcome::Dropped => id,
-            PutOutcome::Full => {
+            EnqueueOutcome::Queued => return,
+            EnqueueOutcome::Evicted(old) => old,
+            EnqueueOutcome::Dropped => id,
+            EnqueueOutcome::Full => {
                 self.overflowed = true;
                 metrics::counter!("picket_chatops_questions_held_back_total", "channel" => channel)
                     .increment(1);

@@ -4,7 +4,7 @@
 //! A message is recorded after it was sent. A crash in between repeats it, which is better than
 //! losing a question. For PagerDuty, the `dedup_key` makes a repetition part of the same alert.
 
-use super::decide::{Channel, MessageKind, OutgoingMessage};
+use super::decide::{MessageKind, NotificationChannel, OutgoingMessage};
 use crate::slack::client::PostRef;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
@@ -19,7 +19,7 @@ use std::sync::{Mutex, PoisonError};
 /// The kind of the last chat message about a ledger entry.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Stage {
+pub enum ChatMessageStage {
     /// An approval request that is still open.
     Asked,
     /// A request to investigate the entry.
@@ -32,7 +32,7 @@ pub enum Stage {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LastMessage {
-    pub stage: Stage,
+    pub stage: ChatMessageStage,
     /// Length of the entry's state history when the message was sent.
     pub step: usize,
     /// Reference to the posted message, if the channel supports editing it.
@@ -43,7 +43,7 @@ pub struct LastMessage {
 /// An open PagerDuty alert about a ledger entry.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Alarm {
+pub struct OpenAlert {
     /// True if the entry needs investigation, false if the alert is open only because of the
     /// action's severity.
     pub looks: bool,
@@ -56,9 +56,9 @@ pub struct Alarm {
 #[serde(deny_unknown_fields, default)]
 pub struct EntryMessages {
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    chats: BTreeMap<Channel, LastMessage>,
+    chats: BTreeMap<NotificationChannel, LastMessage>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub alarm: Option<Alarm>,
+    pub alarm: Option<OpenAlert>,
     /// Sequence number of the last recorded message. When the log is full, the entry with the
     /// lowest number is evicted.
     noted: u64,
@@ -67,7 +67,7 @@ pub struct EntryMessages {
 impl EntryMessages {
     /// Returns the last message in a chat.
     #[must_use]
-    pub fn last_message(&self, channel: Channel) -> Option<&LastMessage> {
+    pub fn last_message(&self, channel: NotificationChannel) -> Option<&LastMessage> {
         self.chats.get(&channel)
     }
 
@@ -92,7 +92,7 @@ pub const ENTRIES_MAX: usize = 4096;
 impl SentLog {
     /// Returns the open messages about a ledger entry.
     #[must_use]
-    pub fn of(&self, id: &EntryId) -> Option<&EntryMessages> {
+    pub fn messages_for(&self, id: &EntryId) -> Option<&EntryMessages> {
         self.entries.get(id)
     }
 
@@ -116,9 +116,9 @@ impl SentLog {
         sent_log.noted = noted;
         let step = sent.step;
         let stage = match sent.kind {
-            MessageKind::Ask => Some(Stage::Asked),
-            MessageKind::Page => Some(Stage::Paged),
-            MessageKind::Answered | MessageKind::AskedAgain => Some(Stage::Answered),
+            MessageKind::Ask => Some(ChatMessageStage::Asked),
+            MessageKind::Page => Some(ChatMessageStage::Paged),
+            MessageKind::Answered | MessageKind::AskedAgain => Some(ChatMessageStage::Answered),
             MessageKind::Over | MessageKind::Gone | MessageKind::Raise | MessageKind::Resolve => {
                 None
             }
@@ -129,7 +129,7 @@ impl SentLog {
                     .chats
                     .insert(sent.channel, LastMessage { stage, step, post }),
             ),
-            (None, MessageKind::Raise) => sent_log.alarm = Some(Alarm { looks, step }),
+            (None, MessageKind::Raise) => sent_log.alarm = Some(OpenAlert { looks, step }),
             (None, MessageKind::Resolve) => sent_log.alarm = None,
             (None, _) => drop(sent_log.chats.remove(&sent.channel)),
         }
@@ -149,14 +149,14 @@ impl SentLog {
     }
 
     /// Removes records of channels that are no longer configured.
-    pub fn retain_channels(&mut self, channels: &[Channel]) {
+    pub fn retain_channels(&mut self, channels: &[NotificationChannel]) {
         for sent_log in self.entries.values_mut() {
             sent_log
                 .chats
                 .retain(|channel, _| channels.contains(channel));
             sent_log.alarm = sent_log
                 .alarm
-                .filter(|_| channels.contains(&Channel::PagerDuty));
+                .filter(|_| channels.contains(&NotificationChannel::PagerDuty));
         }
         self.entries.retain(|_, sent_log| !sent_log.is_empty());
     }
@@ -217,7 +217,7 @@ impl SentLogFile {
     /// # Errors
     /// `Unavailable` if the file cannot be written. After a restart, messages sent
     /// since then are repeated.
-    pub fn change<R>(&self, edit: impl FnOnce(&mut SentLog) -> R) -> PortResult<R> {
+    pub fn update_and_save<R>(&self, edit: impl FnOnce(&mut SentLog) -> R) -> PortResult<R> {
         let mut sent_log = self.sent_log.lock().unwrap_or_else(PoisonError::into_inner);
         let result = edit(&mut sent_log);
         // Write while holding the lock, so that an older state cannot overwrite a newer one.
@@ -233,7 +233,7 @@ impl SentLogFile {
     /// Records a message about an entry.
     ///
     /// # Errors
-    /// Same as [`SentLogFile::change`].
+    /// Same as [`SentLogFile::update_and_save`].
     pub fn record(
         &self,
         sent: &OutgoingMessage,
@@ -241,10 +241,12 @@ impl SentLogFile {
         post: Option<PostRef>,
     ) -> PortResult<()> {
         let looks = entry.is_some_and(|e| {
-            super::decide::needs_person(e)
+            super::decide::needs_operator(e)
                 && e.state != picket_core::ledger::EntryState::AwaitingApproval
         });
-        if let Some(forgotten) = self.change(|sent_log| sent_log.record(sent, looks, post))? {
+        if let Some(forgotten) =
+            self.update_and_save(|sent_log| sent_log.record(sent, looks, post))?
+        {
             tracing::error!(entry = %forgotten, "too many open entries; dropped the record of messages sent for this one");
             metrics::counter!("picket_chatops_forgotten_total").increment(1);
         }

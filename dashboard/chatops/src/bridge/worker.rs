@@ -74,12 +74,12 @@ impl<D: ChannelSender> ChannelWorker<D> {
                 Ok(()) => {
                     failures = 0;
                     self.queue.set_last_error(None);
-                    self.queue.done(None);
+                    self.queue.finish_current_item(None);
                 }
                 Err(SendError::Refused(error)) => {
                     tracing::error!(channel, entry = %item.subject.id(), %error, "channel rejected an approval request or page; retrying");
                     self.queue.set_last_error(Some(error));
-                    self.queue.done(Some(QueueItem {
+                    self.queue.finish_current_item(Some(QueueItem {
                         due: Some(Instant::now() + self.pauses.refused),
                         ..item
                     }));
@@ -88,7 +88,7 @@ impl<D: ChannelSender> ChannelWorker<D> {
                     failures = failures.saturating_add(1);
                     tracing::warn!(channel, entry = %item.subject.id(), %error, failures, "channel is down; retrying");
                     self.queue.set_last_error(Some(error.clone()));
-                    self.queue.done(Some(item));
+                    self.queue.finish_current_item(Some(item));
                     tokio::time::sleep(Duration::from_millis(self.pause_ms(&error, failures)))
                         .await;
                 }
@@ -117,7 +117,7 @@ impl<D: ChannelSender> ChannelWorker<D> {
             };
             let post = self.sent_log_for(&item.subject).read(|sent_log| {
                 sent_log
-                    .of(&next.entry)
+                    .messages_for(&next.entry)
                     .and_then(|s| s.last_message(next.channel)?.post.clone())
             });
             let sent = self
@@ -158,7 +158,7 @@ impl<D: ChannelSender> ChannelWorker<D> {
     fn next_due_message(&self, subject: &MessageSubject) -> Option<OutgoingMessage> {
         let all = self
             .sent_log_for(subject)
-            .read(|sent_log| subject.due(sent_log, (self.clock)()));
+            .read(|sent_log| subject.due_messages(sent_log, (self.clock)()));
         all.into_iter()
             .find(|out| out.channel == self.queue.channel())
     }

@@ -1,10 +1,10 @@
 //! Opens and closes alerts in PagerDuty.
 
 use super::event;
-use crate::bridge::decide::{Channel, MessageKind};
+use crate::bridge::decide::{MessageKind, NotificationChannel};
 use crate::bridge::queue::{ChannelSender, MessageSubject};
 use crate::dashboard_link::DashboardLinks;
-use crate::http::{Http, parse_secure_url};
+use crate::http::{RetryingHttpClient, parse_secure_url};
 use crate::slack::client::PostRef;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::secret::Secret;
@@ -13,7 +13,7 @@ use reqwest::Url;
 
 /// Raises and resolves PagerDuty alerts.
 pub struct PagerDutyDelivery {
-    http: Http,
+    http: RetryingHttpClient,
     url: Url,
     routing_key: Secret,
     dashboard: DashboardLinks,
@@ -28,7 +28,7 @@ impl PagerDutyDelivery {
     /// `Refused` if the key does not consist of 32 letters and digits, or if
     /// the address is invalid.
     pub fn new(
-        http: Http,
+        http: RetryingHttpClient,
         url: &str,
         routing_key: Secret,
         dashboard: DashboardLinks,
@@ -54,8 +54,8 @@ impl PagerDutyDelivery {
 }
 
 impl ChannelSender for PagerDutyDelivery {
-    fn channel(&self) -> Channel {
-        Channel::PagerDuty
+    fn channel(&self) -> NotificationChannel {
+        NotificationChannel::PagerDuty
     }
 
     async fn send(
@@ -88,7 +88,9 @@ impl ChannelSender for PagerDutyDelivery {
             (_, subject) => event::resolve_event(&self.routing_key, subject.id()),
         };
         self.http
-            .post(what, &self.url, None, &body, |reply| reply.by_status(what))
+            .post(what, &self.url, None, &body, |reply| {
+                reply.outcome_by_status(what)
+            })
             .await?;
         Ok(None)
     }

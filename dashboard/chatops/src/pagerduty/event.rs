@@ -1,10 +1,10 @@
 //! Builds events for the Events API v2.
 
 use crate::bridge::decide::MessageKind;
-use crate::bridge::parts::PartUpdate;
+use crate::bridge::parts::ComponentHealthUpdate;
 use crate::bridge::problems::ProblemUpdate;
 use crate::dashboard_link::DashboardLinks;
-use crate::summary::{Summary, describe_action};
+use crate::summary::{MessageContent, describe_action};
 use crate::text::sanitize_line;
 use picket_core::action::Digest;
 use picket_core::coordination::LedgerEntry;
@@ -50,7 +50,7 @@ pub fn entry_trigger_event(
     dashboard: &DashboardLinks,
     now: Timestamp,
 ) -> Value {
-    let summary = Summary::of(MessageKind::Raise, entry, now);
+    let summary = MessageContent::for_entry(MessageKind::Raise, entry, now);
     let service = &entry.work.action().service;
     let mut details: Map<String, Value> = summary
         .facts
@@ -76,7 +76,7 @@ pub fn entry_trigger_event(
             "custom_details": details,
         },
     });
-    if let Some(url) = dashboard.entry(&entry.id) {
+    if let Some(url) = dashboard.entry_url(&entry.id) {
         event["links"] = json!([{ "href": url, "text": "The entry on picket's dashboard" }]);
         event["client_url"] = url.into();
     }
@@ -87,7 +87,7 @@ pub fn entry_trigger_event(
 #[must_use]
 pub fn component_trigger_event(
     routing_key: &Secret,
-    update: &PartUpdate,
+    update: &ComponentHealthUpdate,
     dashboard: &DashboardLinks,
     now: Timestamp,
 ) -> Value {
@@ -99,12 +99,12 @@ pub fn component_trigger_event(
         "class": "silent_part",
     });
     let link = dashboard
-        .parts()
+        .components_url()
         .map(|url| (url, "The parts on picket's dashboard"));
     health_trigger_event(
         routing_key,
         &update.id,
-        Summary::part(&update.state),
+        MessageContent::for_component(&update.state),
         payload,
         link,
     )
@@ -128,12 +128,12 @@ pub fn problem_trigger_event(
         "class": "broken_workload",
     });
     let link = dashboard
-        .incident(&update.problem.incident)
+        .incident_url(&update.problem.incident)
         .map(|url| (url, "The incident on picket's dashboard"));
     health_trigger_event(
         routing_key,
         &update.id,
-        Summary::problem(&update.problem),
+        MessageContent::for_workload_problem(&update.problem),
         payload,
         link,
     )
@@ -142,7 +142,7 @@ pub fn problem_trigger_event(
 fn health_trigger_event(
     routing_key: &Secret,
     id: &EntryId,
-    summary: Summary,
+    summary: MessageContent,
     mut payload: Value,
     link: Option<(String, &str)>,
 ) -> Value {

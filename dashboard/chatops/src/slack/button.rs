@@ -19,7 +19,7 @@ const SIGNATURE_DOMAIN_PREFIX: &[u8] = b"picket chatops button 1";
 /// The decision that a button makes.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Verb {
+pub enum ButtonAction {
     Approve,
     Deny,
     /// Silences the alerts of an incident. The button's `value` then contains an incident id
@@ -27,7 +27,7 @@ pub enum Verb {
     Silence,
 }
 
-impl Verb {
+impl ButtonAction {
     /// Returns the name used in request ids and metrics.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
@@ -50,7 +50,7 @@ impl Verb {
 
     /// Parses an `action_id`.
     #[must_use]
-    pub fn of_action(id: &str) -> Option<Self> {
+    pub fn from_action_id(id: &str) -> Option<Self> {
         [Self::Approve, Self::Deny, Self::Silence]
             .into_iter()
             .find(|verb| verb.action_id() == id)
@@ -59,7 +59,7 @@ impl Verb {
 
 /// The approval request that a button answers. It is signed and stored in the button's `value`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ApprovalQuestion {
+pub struct ApprovalRequest {
     pub entry: EntryId,
     /// Digest of the action that the message shows.
     pub digest: Digest,
@@ -71,7 +71,7 @@ pub struct ApprovalQuestion {
 
 /// Why a button's `value` failed verification.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ButtonRefused {
+pub enum ButtonError {
     /// The value is not in Picket's format.
     #[error("this is not a Picket button")]
     Malformed,
@@ -95,7 +95,7 @@ impl fmt::Debug for ButtonKey {
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Value {
+struct SignedButtonValue {
     v: u8,
     entry: EntryId,
     digest: Digest,
@@ -144,15 +144,15 @@ impl ButtonKey {
 
     /// Returns the signed `value` of a button, or `None` if it would be too long for Slack.
     #[must_use]
-    pub fn sign(&self, verb: Verb, question: &ApprovalQuestion) -> Option<String> {
-        let ApprovalQuestion {
+    pub fn sign(&self, verb: ButtonAction, question: &ApprovalRequest) -> Option<String> {
+        let ApprovalRequest {
             entry,
             digest,
             stop_epoch,
             expires,
         } = question.clone();
         let mac = hex::encode(hmac::sign(&self.0, &signed_bytes(verb, question)));
-        let value = serde_json::to_string(&Value {
+        let value = serde_json::to_string(&SignedButtonValue {
             v: 1,
             entry,
             digest,
@@ -172,28 +172,29 @@ impl ButtonKey {
     /// signature is checked first.
     pub fn verify(
         &self,
-        verb: Verb,
+        verb: ButtonAction,
         value: &str,
         now: Timestamp,
-    ) -> Result<ApprovalQuestion, ButtonRefused> {
+    ) -> Result<ApprovalRequest, ButtonError> {
         if value.len() > 2 * VALUE_UTF16_LEN_MAX {
-            return Err(ButtonRefused::Malformed);
+            return Err(ButtonError::Malformed);
         }
-        let value: Value = serde_json::from_str(value).map_err(|_| ButtonRefused::Malformed)?;
+        let value: SignedButtonValue =
+            serde_json::from_str(value).map_err(|_| ButtonError::Malformed)?;
         let mut tag = [0_u8; 32];
         if value.v != 1 || hex::decode_to_slice(&value.mac, &mut tag).is_err() {
-            return Err(ButtonRefused::Malformed);
+            return Err(ButtonError::Malformed);
         }
-        let question = ApprovalQuestion {
+        let question = ApprovalRequest {
             entry: value.entry,
             digest: value.digest,
             stop_epoch: value.stop,
             expires: Timestamp(value.exp),
         };
         hmac::verify(&self.0, &signed_bytes(verb, &question), &tag)
-            .map_err(|_| ButtonRefused::Forged)?;
+            .map_err(|_| ButtonError::Forged)?;
         if now > question.expires {
-            Err(ButtonRefused::Expired)
+            Err(ButtonError::Expired)
         } else {
             Ok(question)
         }
@@ -201,7 +202,7 @@ impl ButtonKey {
 }
 
 /// Encodes each field with its length, so that different requests never produce the same bytes.
-fn signed_bytes(verb: Verb, question: &ApprovalQuestion) -> Vec<u8> {
+fn signed_bytes(verb: ButtonAction, question: &ApprovalRequest) -> Vec<u8> {
     let (stop, expires) = (
         question.stop_epoch.to_be_bytes(),
         question.expires.0.to_be_bytes(),
@@ -244,8 +245,8 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn sample_question() -> ApprovalQuestion {
-        ApprovalQuestion {
+    fn sample_approval_request() -> ApprovalRequest {
+        ApprovalRequest {
             entry: "act-7".into(),
             digest: Digest::of(b"work"),
             stop_epoch: 3,
@@ -256,14 +257,16 @@ mod tests {
     #[test]
     fn button_is_valid_until_expiry() {
         let key = ButtonKey::new(&[7; 32]);
-        let value = key.sign(Verb::Approve, &sample_question()).unwrap();
+        let value = key
+            .sign(ButtonAction::Approve, &sample_approval_request())
+            .unwrap();
         assert_eq!(
-            key.verify(Verb::Approve, &value, Timestamp(1000)),
-            Ok(sample_question())
+            key.verify(ButtonAction::Approve, &value, Timestamp(1000)),
+            Ok(sample_approval_request())
         );
         assert_eq!(
-            key.verify(Verb::Approve, &value, Timestamp(1001)),
-            Err(ButtonRefused::Expired)
+            key.verify(ButtonAction::Approve, &value, Timestamp(1001)),
+            Err(ButtonError::Expired)
         );
         assert_eq!(format!("{key:?}"), "ButtonKey(hidden)");
     }
@@ -271,40 +274,45 @@ mod tests {
     #[test]
     fn rejects_altered_button() {
         let key = ButtonKey::new(&[7; 32]);
-        let value = key.sign(Verb::Deny, &sample_question()).unwrap();
+        let value = key
+            .sign(ButtonAction::Deny, &sample_approval_request())
+            .unwrap();
         let other = Digest::of(b"other work").0;
         let altered = [
             value.replace("act-7", "act-8"),
-            value.replace(&sample_question().digest.0, &other),
+            value.replace(&sample_approval_request().digest.0, &other),
             value.replace("\"stop\":3", "\"stop\":4"),
             value.replace("\"exp\":1000", "\"exp\":9000"),
         ];
         for altered in altered {
             assert_ne!(altered, value);
             assert_eq!(
-                key.verify(Verb::Deny, &altered, Timestamp(0)),
-                Err(ButtonRefused::Forged),
+                key.verify(ButtonAction::Deny, &altered, Timestamp(0)),
+                Err(ButtonError::Forged),
                 "{altered}"
             );
         }
         // The value of a "deny" button must not work as an approval.
         assert_eq!(
-            key.verify(Verb::Approve, &value, Timestamp(0)),
-            Err(ButtonRefused::Forged)
+            key.verify(ButtonAction::Approve, &value, Timestamp(0)),
+            Err(ButtonError::Forged)
         );
         assert_eq!(
-            ButtonKey::new(&[8; 32]).verify(Verb::Deny, &value, Timestamp(0)),
-            Err(ButtonRefused::Forged)
+            ButtonKey::new(&[8; 32]).verify(ButtonAction::Deny, &value, Timestamp(0)),
+            Err(ButtonError::Forged)
         );
     }
 
     #[test]
     fn overlong_id_gets_no_button() {
-        let long = ApprovalQuestion {
+        let long = ApprovalRequest {
             entry: "a".repeat(2000).into(),
-            ..sample_question()
+            ..sample_approval_request()
         };
-        assert_eq!(ButtonKey::new(&[7; 32]).sign(Verb::Deny, &long), None);
+        assert_eq!(
+            ButtonKey::new(&[7; 32]).sign(ButtonAction::Deny, &long),
+            None
+        );
     }
 
     #[test]
@@ -314,10 +322,14 @@ mod tests {
         let path = folder.path().join("button.key");
         let value = ButtonKey::read_or_create(&path, &[1; 32])
             .unwrap()
-            .sign(Verb::Approve, &sample_question())
+            .sign(ButtonAction::Approve, &sample_approval_request())
             .unwrap();
         let again = ButtonKey::read_or_create(&path, &[2; 32]).unwrap();
-        assert!(again.verify(Verb::Approve, &value, Timestamp(0)).is_ok());
+        assert!(
+            again
+                .verify(ButtonAction::Approve, &value, Timestamp(0))
+                .is_ok()
+        );
         assert_eq!(
             std::fs::metadata(&path).unwrap().permissions().mode() & 0o777,
             0o600
@@ -332,7 +344,7 @@ mod tests {
     proptest! {
         #[test]
         fn rejects_arbitrary_values(value in "\\PC{0,300}") {
-            prop_assert!(ButtonKey::new(&[7; 32]).verify(Verb::Approve, &value, Timestamp(0)).is_err());
+            prop_assert!(ButtonKey::new(&[7; 32]).verify(ButtonAction::Approve, &value, Timestamp(0)).is_err());
         }
     }
 }

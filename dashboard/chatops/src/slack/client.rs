@@ -3,9 +3,9 @@
 //! "chat.update", "Rate limits").
 
 use super::bot_token::BotToken;
-use super::message::Message;
+use super::message::SlackMessage;
 use super::response_url::ResponseUrl;
-use crate::http::{Http, Reply, ResponseOutcome, parse_secure_url};
+use crate::http::{HttpResponse, ResponseOutcome, RetryingHttpClient, parse_secure_url};
 use picket_core::ports::{PortError, PortResult};
 use picket_core::secret::Secret;
 use reqwest::Url;
@@ -24,7 +24,7 @@ pub struct PostRef {
 
 /// How messages are posted.
 #[derive(Clone)]
-pub enum Transport {
+pub enum SlackTransport {
     /// Posts through an incoming webhook, which is bound to one channel.
     Webhook(Url),
     /// Posts through the Web API with a bot token.
@@ -36,7 +36,7 @@ pub enum Transport {
     },
 }
 
-impl fmt::Debug for Transport {
+impl fmt::Debug for SlackTransport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Webhook(_) => f.write_str("Webhook(hidden)"),
@@ -49,7 +49,7 @@ impl fmt::Debug for Transport {
     }
 }
 
-impl Transport {
+impl SlackTransport {
     /// Posts through an incoming webhook.
     ///
     /// # Errors
@@ -76,8 +76,8 @@ impl Transport {
 
 #[derive(Clone, Debug)]
 pub struct SlackClient {
-    http: Http,
-    transport: Transport,
+    http: RetryingHttpClient,
+    transport: SlackTransport,
 }
 
 /// A response of the Web API, for successes and errors.
@@ -108,28 +108,28 @@ const NOT_EDITABLE_ERRORS: &[&str] = &[
 
 impl SlackClient {
     #[must_use]
-    pub const fn new(http: Http, transport: Transport) -> Self {
+    pub const fn new(http: RetryingHttpClient, transport: SlackTransport) -> Self {
         Self { http, transport }
     }
 
     /// Posts a message. For a bot, returns a reference for updates.
     ///
     /// # Errors
-    /// Same as [`Http::post`]; also `Refused` if the Web API reports an error with status 200.
-    pub async fn post(&self, message: &Message) -> PortResult<Option<PostRef>> {
+    /// Same as [`RetryingHttpClient::post`]; also `Refused` if the Web API reports an error with status 200.
+    pub async fn post(&self, message: &SlackMessage) -> PortResult<Option<PostRef>> {
         match &self.transport {
-            Transport::Webhook(url) => {
+            SlackTransport::Webhook(url) => {
                 let what = "Slack's incoming webhook";
                 self.http
-                    .post(what, url, None, &message.to_post(None), |reply| {
-                        reply.by_status(what)
+                    .post(what, url, None, &message.to_post_body(None), |reply| {
+                        reply.outcome_by_status(what)
                     })
                     .await?;
                 Ok(None)
             }
-            Transport::Bot { channel, .. } => {
+            SlackTransport::Bot { channel, .. } => {
                 let response = self
-                    .call_web_api("chat.postMessage", &message.to_post(Some(channel)))
+                    .call_web_api("chat.postMessage", &message.to_post_body(Some(channel)))
                     .await?;
                 Ok(response
                     .channel
@@ -143,11 +143,14 @@ impl SlackClient {
     ///
     /// # Errors
     /// Same as [`SlackClient::post`]; also `NotFound` if the message can no longer be updated.
-    pub async fn update(&self, post: &PostRef, message: &Message) -> PortResult<()> {
+    pub async fn update(&self, post: &PostRef, message: &SlackMessage) -> PortResult<()> {
         match &self.transport {
-            Transport::Webhook(_) => self.post(message).await.map(drop),
-            Transport::Bot { .. } => self
-                .call_web_api("chat.update", &message.to_update(&post.channel, &post.ts))
+            SlackTransport::Webhook(_) => self.post(message).await.map(drop),
+            SlackTransport::Bot { .. } => self
+                .call_web_api(
+                    "chat.update",
+                    &message.to_update_body(&post.channel, &post.ts),
+                )
                 .await
                 .map(drop),
         }
@@ -157,8 +160,13 @@ impl SlackClient {
     ///
     /// # Errors
     /// Same as [`SlackClient::post`].
-    pub async fn reply(&self, channel: &str, thread: &str, message: &Message) -> PortResult<()> {
-        let mut body = message.to_post(Some(channel));
+    pub async fn reply_in_thread(
+        &self,
+        channel: &str,
+        thread: &str,
+        message: &SlackMessage,
+    ) -> PortResult<()> {
+        let mut body = message.to_post_body(Some(channel));
         body["thread_ts"] = thread.into();
         self.call_web_api("chat.postMessage", &body).await.map(drop)
     }
@@ -167,8 +175,12 @@ impl SlackClient {
     ///
     /// # Errors
     /// Same as [`SlackClient::post`].
-    pub async fn read(&self, method: &str, query: &[(&str, &str)]) -> PortResult<Value> {
-        let Transport::Bot { token, api, .. } = &self.transport else {
+    pub async fn call_read_method(
+        &self,
+        method: &str,
+        query: &[(&str, &str)],
+    ) -> PortResult<Value> {
+        let SlackTransport::Bot { token, api, .. } = &self.transport else {
             return Err(missing_bot_token_error(method));
         };
         let what = format!("Slack's {method}");
@@ -193,17 +205,19 @@ impl SlackClient {
     /// Responds to a button press.
     ///
     /// # Errors
-    /// Same as [`Http::post`].
-    pub async fn respond(&self, to: &ResponseUrl, body: &Value) -> PortResult<()> {
+    /// Same as [`RetryingHttpClient::post`].
+    pub async fn respond_to_press(&self, to: &ResponseUrl, body: &Value) -> PortResult<()> {
         let what = "Slack's response_url";
         self.http
-            .post(what, to.url(), None, body, |reply| reply.by_status(what))
+            .post(what, to.url(), None, body, |reply| {
+                reply.outcome_by_status(what)
+            })
             .await
             .map(drop)
     }
 
     async fn call_web_api(&self, method: &str, body: &Value) -> PortResult<ApiResponse> {
-        let Transport::Bot { token, api, .. } = &self.transport else {
+        let SlackTransport::Bot { token, api, .. } = &self.transport else {
             return Err(missing_bot_token_error(method));
         };
         let what = format!("Slack's {method}");
@@ -240,8 +254,8 @@ fn missing_bot_token_error(method: &str) -> PortError {
 }
 
 /// Evaluates a response. The Web API reports errors with status 200.
-fn classify_api_response(method: &str, what: &str, reply: &Reply) -> ResponseOutcome {
-    match reply.by_status(what) {
+fn classify_api_response(method: &str, what: &str, reply: &HttpResponse) -> ResponseOutcome {
+    match reply.outcome_by_status(what) {
         ResponseOutcome::Done => {}
         other => return other,
     }

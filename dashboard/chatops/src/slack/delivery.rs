@@ -3,7 +3,7 @@
 use super::button::ButtonKey;
 use super::client::{PostRef, SlackClient};
 use super::message::{self, MessageContext};
-use crate::bridge::decide::{Channel, MessageKind};
+use crate::bridge::decide::{MessageKind, NotificationChannel};
 use crate::bridge::queue::{ChannelSender, MessageSubject};
 use crate::dashboard_link::DashboardLinks;
 use picket_core::ports::{PortError, PortResult};
@@ -20,8 +20,8 @@ pub struct SlackDelivery {
 }
 
 impl ChannelSender for SlackDelivery {
-    fn channel(&self) -> Channel {
-        Channel::Slack
+    fn channel(&self) -> NotificationChannel {
+        NotificationChannel::Slack
     }
 
     async fn send(

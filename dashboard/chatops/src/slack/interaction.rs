@@ -1,7 +1,7 @@
 //! Parses the request that Slack sends when a button is pressed: a form with the `payload` of
 //! `block_actions` (Slack, "block_actions payload").
 
-use super::button::{ApprovalQuestion, ButtonKey, ButtonRefused, Verb};
+use super::button::{ApprovalRequest, ButtonAction, ButtonError, ButtonKey};
 use super::response_url::{ResponseOrigin, ResponseUrl};
 use crate::people::SlackUser;
 use picket_core::action::Digest;
@@ -51,7 +51,7 @@ pub struct UnverifiedPress {
     pub user: SlackUser,
     /// The address for the response.
     pub response_url: ResponseUrl,
-    verb: Verb,
+    verb: ButtonAction,
     value: String,
     action_ts: String,
     pressed_at: Timestamp,
@@ -60,10 +60,10 @@ pub struct UnverifiedPress {
 /// A verified press of a button that Picket signed and that has not expired. Only
 /// [`UnverifiedPress::verify`] creates values of this type.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Press {
+pub struct VerifiedPress {
     /// The account that pressed the button, as signed by Slack.
     pub user: SlackUser,
-    pub verb: Verb,
+    pub verb: ButtonAction,
     pub entry: EntryId,
     /// Digest of the action that the message showed.
     pub digest: Digest,
@@ -81,7 +81,7 @@ pub struct Press {
 
 impl UnverifiedPress {
     #[must_use]
-    pub const fn verb(&self) -> Verb {
+    pub const fn verb(&self) -> ButtonAction {
         self.verb
     }
 
@@ -89,8 +89,8 @@ impl UnverifiedPress {
     ///
     /// # Errors
     /// Returns an error if the button was altered, was not signed with this key, or has expired.
-    pub fn verify(self, key: &ButtonKey, now: Timestamp) -> Result<Press, ButtonRefused> {
-        let ApprovalQuestion {
+    pub fn verify(self, key: &ButtonKey, now: Timestamp) -> Result<VerifiedPress, ButtonError> {
+        let ApprovalRequest {
             entry,
             digest,
             stop_epoch,
@@ -116,7 +116,7 @@ impl UnverifiedPress {
             pressed_at,
             ..
         } = self;
-        Ok(Press {
+        Ok(VerifiedPress {
             user,
             verb,
             entry,
@@ -131,7 +131,7 @@ impl UnverifiedPress {
 }
 
 #[derive(Deserialize)]
-struct Payload {
+struct InteractionPayload {
     #[serde(rename = "type")]
     kind: String,
     user: Option<IdObject>,
@@ -139,7 +139,7 @@ struct Payload {
     api_app_id: Option<String>,
     response_url: Option<String>,
     #[serde(default)]
-    actions: Vec<Action>,
+    actions: Vec<BlockAction>,
 }
 
 #[derive(Deserialize)]
@@ -148,7 +148,7 @@ struct IdObject {
 }
 
 #[derive(Deserialize)]
-struct Action {
+struct BlockAction {
     action_id: String,
     value: Option<String>,
     action_ts: Option<String>,
@@ -173,7 +173,7 @@ pub fn parse_interaction(
         first
     };
     // The parser's message may quote the payload, so report only the position.
-    let payload: Payload = serde_json::from_str(&payload).map_err(|e| {
+    let payload: InteractionPayload = serde_json::from_str(&payload).map_err(|e| {
         PayloadError::Malformed(format!(
             "not the JSON of an interaction (column {})",
             e.column()
@@ -197,7 +197,8 @@ pub fn parse_interaction(
     if action.action_id == OPEN_ACTION_ID {
         return Ok(Interaction::Other);
     }
-    let verb = Verb::of_action(&action.action_id).ok_or_else(|| malformed("unknown action"))?;
+    let verb = ButtonAction::from_action_id(&action.action_id)
+        .ok_or_else(|| malformed("unknown action"))?;
     let user = payload.user.ok_or_else(|| malformed("no user"))?;
     let user = SlackUser::new(&user.id)
         .map_err(|why| PayloadError::Malformed(format!("the user {why}")))?;
@@ -259,8 +260,8 @@ mod tests {
         ButtonKey::new(&[7; 32])
     }
 
-    fn sample_question() -> ApprovalQuestion {
-        ApprovalQuestion {
+    fn sample_approval_request() -> ApprovalRequest {
+        ApprovalRequest {
             entry: "act-7".into(),
             digest: Digest::of(b"work"),
             stop_epoch: 3,
@@ -276,7 +277,7 @@ mod tests {
             "channel": { "id": "C1AB", "name": "ops" }, "response_url": "https://hooks.slack.com/actions/T1AB/1/2",
             "actions": [{
                 "type": "button", "block_id": "b", "action_id": "picket_approve", "text": { "type": "plain_text", "text": "Approve" },
-                "value": test_button_key().sign(Verb::Approve, &sample_question()).unwrap(), "action_ts": "1548426417.840180",
+                "value": test_button_key().sign(ButtonAction::Approve, &sample_approval_request()).unwrap(), "action_ts": "1548426417.840180",
             }],
         })
     }
@@ -308,7 +309,7 @@ mod tests {
             .unwrap();
         assert_eq!(
             (press.user.as_str(), press.verb, press.stop_epoch),
-            ("U1AB", Verb::Approve, 3)
+            ("U1AB", ButtonAction::Approve, 3)
         );
         assert_eq!(
             (press.entry, press.digest, press.pressed_at),
@@ -409,15 +410,15 @@ mod tests {
         }
 
         #[test]
-        fn corrupted_press_never_changes_question(at in 0usize..600, byte in any::<u8>()) {
+        fn corrupted_press_never_changes_approval_request(at in 0usize..600, byte in any::<u8>()) {
             let mut body = encode_as_form(&sample_payload());
             let at = at % body.len();
             body[at] = byte;
             if let Ok(Interaction::Press(press)) = parse_interaction(&body, &allowed_source()) {
                 // After any change, verification either returns the signed question or fails.
                 if let Ok(press) = press.verify(&test_button_key(), Timestamp(0)) {
-                    prop_assert_eq!(press.digest, sample_question().digest);
-                    prop_assert_eq!(press.entry, sample_question().entry);
+                    prop_assert_eq!(press.digest, sample_approval_request().digest);
+                    prop_assert_eq!(press.entry, sample_approval_request().entry);
                 }
             }
         }

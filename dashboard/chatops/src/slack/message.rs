@@ -3,14 +3,14 @@
 //! Text from outside is placed in `plain_text` objects, which Slack does not parse as markup, with
 //! `&<>` escaped and without emoji codes. The only `mrkdwn` text comes from Picket itself.
 
-use super::button::{ApprovalQuestion, ButtonKey, Verb};
+use super::button::{ApprovalRequest, ButtonAction, ButtonKey};
 use super::interaction::OPEN_ACTION_ID;
-use crate::answers::silence::Proposal;
+use crate::answers::silence::SilenceProposal;
 use crate::bridge::decide::MessageKind;
-use crate::bridge::problems::Problem;
+use crate::bridge::problems::WorkloadProblem;
 use crate::dashboard_link::DashboardLinks;
 use crate::people::PersonName;
-use crate::summary::Summary;
+use crate::summary::MessageContent;
 use crate::text::{escape_and_truncate, sanitize_line};
 use crate::words;
 use picket_core::coordination::LedgerEntry;
@@ -34,7 +34,7 @@ const DEFAULT_APPROVAL_TTL_MS: i64 = 15 * 60_000;
 
 /// A message to post.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Message {
+pub struct SlackMessage {
     /// The text for notifications, which do not show blocks.
     pub text: String,
     pub blocks: Vec<Value>,
@@ -59,40 +59,49 @@ pub fn entry_message(
     kind: MessageKind,
     entry: &LedgerEntry,
     context: MessageContext<'_>,
-) -> Message {
-    let summary = Summary::of(kind, entry, context.now);
+) -> SlackMessage {
+    let summary = MessageContent::for_entry(kind, entry, context.now);
     let buttons = match (kind, context.key) {
         (MessageKind::Ask, Some(key)) => decision_buttons(key, entry, context),
         _ => Vec::new(),
     };
-    render(&summary, &entry.id, buttons, context.dashboard)
+    render_entry_summary(&summary, &entry.id, buttons, context.dashboard)
 }
 
 /// Builds the message for an entry that the ledger no longer contains.
 #[must_use]
-pub fn removed_entry_message(id: &EntryId, dashboard: &DashboardLinks) -> Message {
-    render(&Summary::gone(id), id, Vec::new(), dashboard)
+pub fn removed_entry_message(id: &EntryId, dashboard: &DashboardLinks) -> SlackMessage {
+    render_entry_summary(
+        &MessageContent::for_removed_entry(id),
+        id,
+        Vec::new(),
+        dashboard,
+    )
 }
 
 /// Builds the message for a component that has a problem or works again.
 #[must_use]
-pub fn component_message(state: &PartState, dashboard: &DashboardLinks) -> Message {
-    render_with_link(&Summary::part(state), Vec::new(), dashboard.parts())
+pub fn component_message(state: &PartState, dashboard: &DashboardLinks) -> SlackMessage {
+    render_with_link(
+        &MessageContent::for_component(state),
+        Vec::new(),
+        dashboard.components_url(),
+    )
 }
 
 /// Builds the message for a workload that is broken or works again.
 #[must_use]
-pub fn problem_message(problem: &Problem, dashboard: &DashboardLinks) -> Message {
+pub fn problem_message(problem: &WorkloadProblem, dashboard: &DashboardLinks) -> SlackMessage {
     render_with_link(
-        &Summary::problem(problem),
+        &MessageContent::for_workload_problem(problem),
         Vec::new(),
-        dashboard.incident(&problem.incident),
+        dashboard.incident_url(&problem.incident),
     )
 }
 
 /// Builds a message without decision buttons, such as a reply in an alert's thread.
 #[must_use]
-pub fn plain_message(summary: &Summary, link: Option<String>) -> Message {
+pub fn plain_message(summary: &MessageContent, link: Option<String>) -> SlackMessage {
     render_with_link(summary, Vec::new(), link)
 }
 
@@ -100,14 +109,14 @@ pub fn plain_message(summary: &Summary, link: Option<String>) -> Message {
 /// that confirms the silence.
 #[must_use]
 pub fn silence_proposal_message(
-    proposal: &Proposal,
+    proposal: &SilenceProposal,
     why: &str,
-    button: Option<(&ButtonKey, &ApprovalQuestion)>,
+    button: Option<(&ButtonKey, &ApprovalRequest)>,
     link: Option<String>,
-) -> Message {
+) -> SlackMessage {
     let alerts = proposal.alerts.len();
     let lasts = words::format_duration(i64::from(proposal.minutes) * 60_000);
-    let summary = Summary {
+    let summary = MessageContent {
         title: sanitize_line(
             &format!(
                 "Silence {alerts} alert{} of {} for {lasts}?",
@@ -130,8 +139,8 @@ pub fn silence_proposal_message(
         ),
     };
     let button = button.and_then(|(key, question)| {
-        let value = key.sign(Verb::Silence, question)?;
-        Some(json!({ "type": "button", "action_id": Verb::Silence.action_id(), "text": plain_text_object(&format!("Silence for {lasts}"), 75), "value": value }))
+        let value = key.sign(ButtonAction::Silence, question)?;
+        Some(json!({ "type": "button", "action_id": ButtonAction::Silence.action_id(), "text": plain_text_object(&format!("Silence for {lasts}"), 75), "value": value }))
     });
     render_with_link(&summary, button.into_iter().collect(), link)
 }
@@ -139,10 +148,10 @@ pub fn silence_proposal_message(
 /// Builds the message that replaces a proposed silence that was confirmed.
 #[must_use]
 pub fn silence_confirmed_message(
-    proposal: &Proposal,
+    proposal: &SilenceProposal,
     by: &PersonName,
     link: Option<String>,
-) -> Message {
+) -> SlackMessage {
     let lasts = words::format_duration(i64::from(proposal.minutes) * 60_000);
     let title = sanitize_line(
         &format!("Silenced for {lasts}: {}", proposal.service),
@@ -157,7 +166,7 @@ pub fn silence_confirmed_message(
         CONTEXT_LENGTH_MAX,
     );
     render_with_link(
-        &Summary {
+        &MessageContent {
             title,
             body: String::new(),
             facts,
@@ -172,24 +181,24 @@ pub fn silence_confirmed_message(
 /// Builds the message for a decision on an entry that is not in the cache.
 #[must_use]
 pub fn decided_by_message(
-    verb: Verb,
+    verb: ButtonAction,
     by: &PersonName,
     id: &EntryId,
     dashboard: &DashboardLinks,
-) -> Message {
+) -> SlackMessage {
     let did = match verb {
-        Verb::Approve => "Approved",
-        Verb::Deny => "Denied",
-        Verb::Silence => "Silenced",
+        ButtonAction::Approve => "Approved",
+        ButtonAction::Deny => "Denied",
+        ButtonAction::Silence => "Silenced",
     };
     let title = sanitize_line(&format!("{did}: {id}"), HEADER_LENGTH_MAX);
     let facts = vec![("By", format!("human:{by}"))];
-    render(
-        &Summary {
+    render_entry_summary(
+        &MessageContent {
             title,
             facts,
             body: String::new(),
-            ..Summary::gone(id)
+            ..MessageContent::for_removed_entry(id)
         },
         id,
         Vec::new(),
@@ -197,16 +206,20 @@ pub fn decided_by_message(
     )
 }
 
-fn render(
-    summary: &Summary,
+fn render_entry_summary(
+    summary: &MessageContent,
     id: &EntryId,
     buttons: Vec<Value>,
     dashboard: &DashboardLinks,
-) -> Message {
-    render_with_link(summary, buttons, dashboard.entry(id))
+) -> SlackMessage {
+    render_with_link(summary, buttons, dashboard.entry_url(id))
 }
 
-fn render_with_link(summary: &Summary, mut buttons: Vec<Value>, link: Option<String>) -> Message {
+fn render_with_link(
+    summary: &MessageContent,
+    mut buttons: Vec<Value>,
+    link: Option<String>,
+) -> SlackMessage {
     let mut blocks = vec![
         json!({ "type": "header", "text": plain_text_object(&summary.title, HEADER_LENGTH_MAX) }),
     ];
@@ -235,8 +248,8 @@ fn render_with_link(summary: &Summary, mut buttons: Vec<Value>, link: Option<Str
     if !buttons.is_empty() {
         blocks.push(json!({ "type": "actions", "elements": buttons }));
     }
-    Message {
-        text: escape(&summary.title, NOTIFICATION_LENGTH_MAX),
+    SlackMessage {
+        text: escape_slack_markup(&summary.title, NOTIFICATION_LENGTH_MAX),
         blocks,
     }
 }
@@ -246,7 +259,7 @@ fn decision_buttons(
     entry: &LedgerEntry,
     context: MessageContext<'_>,
 ) -> Vec<Value> {
-    let question = ApprovalQuestion {
+    let question = ApprovalRequest {
         entry: entry.id.clone(),
         digest: entry.digest.clone(),
         stop_epoch: context.stop_epoch,
@@ -254,13 +267,13 @@ fn decision_buttons(
             .deadline
             .unwrap_or(context.now.plus_ms(DEFAULT_APPROVAL_TTL_MS)),
     };
-    let button = |verb: Verb, text: &str, style: &str| {
+    let button = |verb: ButtonAction, text: &str, style: &str| {
         let value = key.sign(verb, &question)?;
         Some(
             json!({ "type": "button", "action_id": verb.action_id(), "text": plain_text_object(text, 75), "style": style, "value": value }),
         )
     };
-    let Some(mut approve) = button(Verb::Approve, "Approve", "primary") else {
+    let Some(mut approve) = button(ButtonAction::Approve, "Approve", "primary") else {
         return Vec::new();
     };
     // Ask for confirmation, because it is easy to press a button on a phone by accident.
@@ -270,7 +283,7 @@ fn decision_buttons(
         "confirm": plain_text_object("Approve", 30),
         "deny": plain_text_object("Not yet", 30),
     });
-    [Some(approve), button(Verb::Deny, "Deny", "danger")]
+    [Some(approve), button(ButtonAction::Deny, "Deny", "danger")]
         .into_iter()
         .flatten()
         .collect()
@@ -278,11 +291,11 @@ fn decision_buttons(
 
 /// Builds a text object that Slack does not parse as markup.
 fn plain_text_object(text: &str, max: usize) -> Value {
-    json!({ "type": "plain_text", "emoji": false, "text": escape(text, max) })
+    json!({ "type": "plain_text", "emoji": false, "text": escape_slack_markup(text, max) })
 }
 
 /// Escapes the characters that start Slack's control sequences.
-fn escape(text: &str, max: usize) -> String {
+fn escape_slack_markup(text: &str, max: usize) -> String {
     escape_and_truncate(text, max, |c| match c {
         '&' => Some("&amp;"),
         '<' => Some("&lt;"),
@@ -302,11 +315,11 @@ fn format_local_time(before: &str, at: Timestamp) -> String {
 }
 
 /// The request bodies for Slack's three APIs.
-impl Message {
+impl SlackMessage {
     /// Builds the body for an incoming webhook or, with a channel, for `chat.postMessage`. It
     /// disables links, previews and mentions.
     #[must_use]
-    pub fn to_post(&self, channel: Option<&str>) -> Value {
+    pub fn to_post_body(&self, channel: Option<&str>) -> Value {
         let mut body = json!({
             "text": self.text, "blocks": self.blocks, "mrkdwn": false, "parse": "none", "link_names": false,
             "unfurl_links": false, "unfurl_media": false,
@@ -319,13 +332,13 @@ impl Message {
 
     /// Builds the body for `chat.update`.
     #[must_use]
-    pub fn to_update(&self, channel: &str, ts: &str) -> Value {
+    pub fn to_update_body(&self, channel: &str, ts: &str) -> Value {
         json!({ "channel": channel, "ts": ts, "text": self.text, "blocks": self.blocks, "parse": "none", "link_names": false })
     }
 
     /// Builds the body for a `response_url`. It replaces the message whose button was pressed.
     #[must_use]
-    pub fn to_replace(&self) -> Value {
+    pub fn to_replacement_body(&self) -> Value {
         json!({ "replace_original": true, "text": self.text, "blocks": self.blocks, "parse": "none", "link_names": false })
     }
 }
@@ -333,8 +346,8 @@ impl Message {
 /// Builds the body for a `response_url` with a text that only the person who
 /// pressed the button can see.
 #[must_use]
-pub fn ephemeral(text: &str) -> Value {
-    let text = escape(
+pub fn ephemeral_response_body(text: &str) -> Value {
+    let text = escape_slack_markup(
         &crate::text::sanitize_line(text, NOTIFICATION_LENGTH_MAX),
         NOTIFICATION_LENGTH_MAX,
     );

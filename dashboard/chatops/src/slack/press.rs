@@ -1,11 +1,11 @@
 //! Turns a button press into a decision and shows the result in Slack.
 
-use super::button::{ButtonKey, Verb};
+use super::button::{ButtonAction, ButtonKey};
 use super::client::SlackClient;
-use super::interaction::{AllowedSource, Press, UnverifiedPress};
+use super::interaction::{AllowedSource, UnverifiedPress, VerifiedPress};
 use super::message::{self, MessageContext};
 use super::press_log::{PressLog, PressStatus};
-use crate::answers::silence::Silences;
+use crate::answers::silence::SilenceManager;
 use crate::approver::Approver;
 use crate::bridge::decide::MessageKind;
 use crate::bridge::entry_cache::EntryCache;
@@ -52,7 +52,7 @@ pub struct PressHandler<A> {
     /// Limits the number of presses in progress.
     pub presses: PressLimiter,
     /// The proposed silences.
-    pub silences: Arc<Silences>,
+    pub silences: Arc<SilenceManager>,
 }
 
 /// Limits the number of button presses in progress.
@@ -124,30 +124,34 @@ impl<A: Approver> PressHandler<A> {
                 tracing::warn!(%user, verb = verb.as_str(), why = %no, "a press in Slack was refused");
                 (
                     "not_an_approver",
-                    Some(message::ephemeral(&format!("Nothing was done: {no}."))),
+                    Some(message::ephemeral_response_body(&format!(
+                        "Nothing was done: {no}."
+                    ))),
                 )
             }
             (Ok(person), Err(no)) => {
                 tracing::warn!(%user, person = %person.person(), verb = verb.as_str(), why = %no, "a press in Slack was refused");
                 (
                     "bad_button",
-                    Some(message::ephemeral(&format!(
+                    Some(message::ephemeral_response_body(&format!(
                         "Nothing was done: {no}. The dashboard shows the entry's current state."
                     ))),
                 )
             }
-            (Ok(person), Ok(press)) if press.verb == Verb::Silence => {
+            (Ok(person), Ok(press)) if press.verb == ButtonAction::Silence => {
                 self.confirm_silence(&person, &press).await
             }
             (Ok(person), Ok(press)) => match self.approve_or_deny(&person, &press).await {
                 PressReply::Done => ("done", Some(self.decision_message(&person, &press))),
-                PressReply::Ephemeral(result, text) => (result, Some(message::ephemeral(&text))),
+                PressReply::Ephemeral(result, text) => {
+                    (result, Some(message::ephemeral_response_body(&text)))
+                }
                 PressReply::Silent => ("repeat", None),
             },
         };
         metrics::counter!("picket_chatops_presses_total", "verb" => verb.as_str(), "result" => result).increment(1);
         if let Some(body) = body
-            && let Err(error) = self.client.respond(&to, &body).await
+            && let Err(error) = self.client.respond_to_press(&to, &body).await
         {
             tracing::error!(%error, result, "cannot send the result of a button press to Slack");
         }
@@ -157,7 +161,7 @@ impl<A: Approver> PressHandler<A> {
     async fn confirm_silence(
         &self,
         person: &ApproverName,
-        press: &Press,
+        press: &VerifiedPress,
     ) -> (&'static str, Option<Value>) {
         let incident = press.entry.as_str().into();
         match self
@@ -175,21 +179,21 @@ impl<A: Approver> PressHandler<A> {
                     message::silence_confirmed_message(
                         &proposal,
                         person.person(),
-                        self.dashboard.incident(&incident),
+                        self.dashboard.incident_url(&incident),
                     )
-                    .to_replace(),
+                    .to_replacement_body(),
                 ),
             ),
             Err(error) => (
                 "failed",
-                Some(message::ephemeral(&format!(
+                Some(message::ephemeral_response_body(&format!(
                     "The alerts are not silenced: {error}."
                 ))),
             ),
         }
     }
 
-    async fn approve_or_deny(&self, person: &ApproverName, press: &Press) -> PressReply {
+    async fn approve_or_deny(&self, person: &ApproverName, press: &VerifiedPress) -> PressReply {
         let known = self.lock_press_log().record(press);
         match known {
             PressStatus::Repeat => return PressReply::Silent,
@@ -198,7 +202,7 @@ impl<A: Approver> PressHandler<A> {
             }
             PressStatus::New => {}
         }
-        let response = self.submit(person, press).await;
+        let response = self.submit_decision(person, press).await;
         let (result, reply) = match response {
             Ok(Answer::Refused { violations }) => {
                 let why: Vec<_> = violations.into_iter().map(|v| v.reason).collect();
@@ -252,18 +256,22 @@ impl<A: Approver> PressHandler<A> {
 
     /// Retries until the coordinator answers. The request id ensures that the
     /// decision is applied only once.
-    async fn submit(&self, person: &ApproverName, press: &Press) -> PortResult<Answer> {
+    async fn submit_decision(
+        &self,
+        person: &ApproverName,
+        press: &VerifiedPress,
+    ) -> PortResult<Answer> {
         let mut tried = 0;
         loop {
             let call = async {
                 let (id, entry) = (press.request_id.clone(), press.entry.clone());
                 match press.verb {
-                    Verb::Approve => {
+                    ButtonAction::Approve => {
                         self.approver
                             .approve(person, id, entry, press.digest.clone(), press.stop_epoch)
                             .await
                     }
-                    Verb::Deny => {
+                    ButtonAction::Deny => {
                         self.approver
                             .deny(
                                 person,
@@ -273,7 +281,7 @@ impl<A: Approver> PressHandler<A> {
                             )
                             .await
                     }
-                    Verb::Silence => Err(PortError::refused(
+                    ButtonAction::Silence => Err(PortError::refused(
                         "the ledger",
                         "a silence is not one of its entries",
                     )),
@@ -306,7 +314,7 @@ impl<A: Approver> PressHandler<A> {
     }
 
     /// Builds the message that replaces the approval request after the decision.
-    fn decision_message(&self, person: &ApproverName, press: &Press) -> Value {
+    fn decision_message(&self, person: &ApproverName, press: &VerifiedPress) -> Value {
         let now = (self.clock)();
         let Some(mut entry) = self.entry_cache.get(&press.entry) else {
             return message::decided_by_message(
@@ -315,21 +323,21 @@ impl<A: Approver> PressHandler<A> {
                 &press.entry,
                 &self.dashboard,
             )
-            .to_replace();
+            .to_replacement_body();
         };
         if entry.state == EntryState::AwaitingApproval {
             // The bridge will receive the new state from the ledger. Until then, show what the
             // coordinator has just accepted.
             let by = format!("human:{}", person.person());
             match press.verb {
-                Verb::Approve => {
+                ButtonAction::Approve => {
                     (entry.state, entry.approved_by) = (EntryState::Approved, Some(by))
                 }
-                Verb::Deny => {
+                ButtonAction::Deny => {
                     entry.state = EntryState::Denied;
                     entry.violations = vec![summary::denial_violation(&by)];
                 }
-                Verb::Silence => {}
+                ButtonAction::Silence => {}
             }
             entry.history.push((now, entry.state));
         }
@@ -339,19 +347,19 @@ impl<A: Approver> PressHandler<A> {
             stop_epoch: press.stop_epoch,
             now,
         };
-        message::entry_message(MessageKind::Answered, &entry, context).to_replace()
+        message::entry_message(MessageKind::Answered, &entry, context).to_replacement_body()
     }
 
     /// Explains a refusal by the coordinator. If another person has already
     /// decided, it names that person.
-    fn explain_refusal(&self, press: &Press, why: &str) -> String {
+    fn explain_refusal(&self, press: &VerifiedPress, why: &str) -> String {
         if let Some((by, verb)) = self.lock_press_log().decision_for(press) {
             return already_decided_text(verb, by.as_str());
         }
         if let Some(entry) = self.entry_cache.get(&press.entry)
             && entry.state != EntryState::AwaitingApproval
         {
-            if summary::denied_by_a_person(&entry) {
+            if summary::is_denied_by_user(&entry) {
                 let by = entry
                     .violations
                     .iter()
@@ -361,7 +369,7 @@ impl<A: Approver> PressHandler<A> {
                 return format!("Already decided: denied by {by}.");
             }
             if let Some(by) = &entry.approved_by {
-                return already_decided_text(Verb::Approve, by);
+                return already_decided_text(ButtonAction::Approve, by);
             }
         }
         format!("The coordinator refused: {why}.")
@@ -372,11 +380,11 @@ impl<A: Approver> PressHandler<A> {
     }
 }
 
-fn already_decided_text(verb: Verb, by: &str) -> String {
+fn already_decided_text(verb: ButtonAction, by: &str) -> String {
     let did = match verb {
-        Verb::Approve => "approved",
-        Verb::Deny => "denied",
-        Verb::Silence => "silenced",
+        ButtonAction::Approve => "approved",
+        ButtonAction::Deny => "denied",
+        ButtonAction::Silence => "silenced",
     };
     format!("Already decided by {by}: {did}.")
 }

@@ -1,19 +1,19 @@
 //! Remembers which approval requests were decided through this process, so that a second button
 //! press gets an immediate explanation. The coordinator still makes every decision.
 
-use super::button::Verb;
-use super::interaction::Press;
+use super::button::ButtonAction;
+use super::interaction::VerifiedPress;
 use crate::people::PersonName;
 use picket_core::ids::{EntryId, RequestId};
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, VecDeque};
 
 /// Maximum number of remembered approval requests. The oldest are removed first.
-const QUESTIONS_MAX: usize = 1024;
+const APPROVAL_REQUESTS_MAX: usize = 1024;
 
 /// Identifies an approval request by entry and deadline. If an entry needs approval twice, the two
 /// requests have different deadlines.
-type QuestionKey = (EntryId, Timestamp);
+type ApprovalRequestKey = (EntryId, Timestamp);
 
 /// Whether a button press is new, a duplicate, or for a request that is already decided.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,31 +23,31 @@ pub enum PressStatus {
     /// The same press was delivered before. The first delivery is answered or in progress.
     Repeat,
     /// The given user has already approved or denied the request.
-    Decided(PersonName, Verb),
+    Decided(PersonName, ButtonAction),
 }
 
 /// Recent button presses, grouped by approval request.
 #[derive(Debug, Default)]
 pub struct PressLog {
-    questions: BTreeMap<QuestionKey, QuestionPresses>,
-    order: VecDeque<QuestionKey>,
+    questions: BTreeMap<ApprovalRequestKey, ApprovalRequestPresses>,
+    order: VecDeque<ApprovalRequestKey>,
 }
 
 #[derive(Debug, Default)]
-struct QuestionPresses {
+struct ApprovalRequestPresses {
     asked: Vec<RequestId>,
-    decided: Option<(PersonName, Verb)>,
+    decided: Option<(PersonName, ButtonAction)>,
 }
 
 /// Maximum number of remembered presses per approval request.
-const PRESSES_PER_QUESTION_MAX: usize = 64;
+const PRESSES_PER_REQUEST_MAX: usize = 64;
 
 impl PressLog {
     /// Records a press.
-    pub fn record(&mut self, press: &Press) -> PressStatus {
-        let key = question_key(press);
+    pub fn record(&mut self, press: &VerifiedPress) -> PressStatus {
+        let key = approval_request_key(press);
         if !self.questions.contains_key(&key) {
-            if self.order.len() >= QUESTIONS_MAX
+            if self.order.len() >= APPROVAL_REQUESTS_MAX
                 && let Some(oldest) = self.order.pop_front()
             {
                 self.questions.remove(&oldest);
@@ -61,33 +61,36 @@ impl PressLog {
         if let Some((by, verb)) = &question.decided {
             return PressStatus::Decided(by.clone(), *verb);
         }
-        if question.asked.len() < PRESSES_PER_QUESTION_MAX {
+        if question.asked.len() < PRESSES_PER_REQUEST_MAX {
             question.asked.push(press.request_id.clone());
         }
         PressStatus::New
     }
 
     /// Records that the coordinator accepted the decision.
-    pub fn record_decision(&mut self, press: &Press, by: &PersonName) {
-        if let Some(question) = self.questions.get_mut(&question_key(press)) {
+    pub fn record_decision(&mut self, press: &VerifiedPress, by: &PersonName) {
+        if let Some(question) = self.questions.get_mut(&approval_request_key(press)) {
             question.decided = Some((by.clone(), press.verb));
         }
     }
 
     /// Removes a failed press, so that the same delivery can be retried.
-    pub fn remove_press(&mut self, press: &Press) {
-        if let Some(question) = self.questions.get_mut(&question_key(press)) {
+    pub fn remove_press(&mut self, press: &VerifiedPress) {
+        if let Some(question) = self.questions.get_mut(&approval_request_key(press)) {
             question.asked.retain(|id| *id != press.request_id);
         }
     }
 
     /// Returns the user who approved or denied the request, and which of the two they did.
     #[must_use]
-    pub fn decision_for(&self, press: &Press) -> Option<(PersonName, Verb)> {
-        self.questions.get(&question_key(press))?.decided.clone()
+    pub fn decision_for(&self, press: &VerifiedPress) -> Option<(PersonName, ButtonAction)> {
+        self.questions
+            .get(&approval_request_key(press))?
+            .decided
+            .clone()
     }
 }
 
-fn question_key(press: &Press) -> QuestionKey {
+fn approval_request_key(press: &VerifiedPress) -> ApprovalRequestKey {
     (press.entry.clone(), press.expires)
 }

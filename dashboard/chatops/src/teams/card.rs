@@ -1,7 +1,7 @@
 //! Builds Adaptive Cards that are small enough for a workflow (28 KB).
 
 use crate::dashboard_link::DashboardLinks;
-use crate::summary::Summary;
+use crate::summary::MessageContent;
 use crate::text::escape_and_truncate;
 use picket_core::ids::EntryId;
 use serde_json::{Value, json};
@@ -12,13 +12,17 @@ const TEXT_UTF16_LEN_MAX: usize = 2000;
 /// Builds the body for the webhook. Text from outside is placed in text runs, where Teams does not
 /// parse Markdown. Facts do parse it, so their text is escaped.
 #[must_use]
-pub fn render_entry_card(summary: &Summary, id: &EntryId, dashboard: &DashboardLinks) -> Value {
-    render_with_link(summary, dashboard.entry(id))
+pub fn render_entry_card(
+    summary: &MessageContent,
+    id: &EntryId,
+    dashboard: &DashboardLinks,
+) -> Value {
+    render_with_link(summary, dashboard.entry_url(id))
 }
 
 /// Same as [`render_entry_card`], with another link or none.
 #[must_use]
-pub fn render_with_link(summary: &Summary, link: Option<String>) -> Value {
+pub fn render_with_link(summary: &MessageContent, link: Option<String>) -> Value {
     let mut body = vec![rich_text_block(&summary.title, "Large", "Bolder")];
     if !summary.body.is_empty() {
         body.push(rich_text_block(&summary.body, "Default", "Default"));
@@ -26,7 +30,7 @@ pub fn render_with_link(summary: &Summary, link: Option<String>) -> Value {
     let facts: Vec<_> = summary
         .facts
         .iter()
-        .map(|(label, value)| json!({ "title": label, "value": escape(value) }))
+        .map(|(label, value)| json!({ "title": label, "value": escape_markdown(value) }))
         .collect();
     if !facts.is_empty() {
         body.push(json!({ "type": "FactSet", "facts": facts }));
@@ -34,7 +38,7 @@ pub fn render_with_link(summary: &Summary, link: Option<String>) -> Value {
     body.push(rich_text_block(&summary.footer, "Small", "Lighter"));
     let mut content = json!({
         "$schema": "http://adaptivecards.io/schemas/adaptive-card.json",
-        "type": "AdaptiveCard", "version": "1.4", "fallbackText": escape(&summary.title), "body": body, "msteams": { "width": "Full" },
+        "type": "AdaptiveCard", "version": "1.4", "fallbackText": escape_markdown(&summary.title), "body": body, "msteams": { "width": "Full" },
     });
     if let Some(url) = link {
         content["actions"] =
@@ -50,7 +54,7 @@ fn rich_text_block(text: &str, size: &str, weight: &str) -> Value {
 }
 
 /// Escapes Markdown, and also `<`, because `<at>` mentions people.
-fn escape(text: &str) -> String {
+fn escape_markdown(text: &str) -> String {
     escape_and_truncate(text, TEXT_UTF16_LEN_MAX, |c| match c {
         '\\' => Some("\\\\"),
         '*' => Some("\\*"),

@@ -1,19 +1,19 @@
 //! Sends notifications to Microsoft Teams.
 
 use super::card::{render_entry_card, render_with_link};
-use crate::bridge::decide::{Channel, MessageKind};
+use crate::bridge::decide::{MessageKind, NotificationChannel};
 use crate::bridge::queue::{ChannelSender, MessageSubject};
 use crate::dashboard_link::DashboardLinks;
-use crate::http::{Http, parse_secure_url};
+use crate::http::{RetryingHttpClient, parse_secure_url};
 use crate::slack::client::PostRef;
-use crate::summary::Summary;
+use crate::summary::MessageContent;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::secret::Secret;
 use picket_core::time::Clock;
 use reqwest::Url;
 
 pub struct TeamsDelivery {
-    http: Http,
+    http: RetryingHttpClient,
     webhook: Url,
     dashboard: DashboardLinks,
     clock: Clock,
@@ -25,7 +25,7 @@ impl TeamsDelivery {
     /// # Errors
     /// `Refused` if the address is invalid.
     pub fn new(
-        http: Http,
+        http: RetryingHttpClient,
         webhook: &Secret,
         dashboard: DashboardLinks,
         clock: Clock,
@@ -42,8 +42,8 @@ impl TeamsDelivery {
 }
 
 impl ChannelSender for TeamsDelivery {
-    fn channel(&self) -> Channel {
-        Channel::Teams
+    fn channel(&self) -> NotificationChannel {
+        NotificationChannel::Teams
     }
 
     async fn send(
@@ -56,22 +56,25 @@ impl ChannelSender for TeamsDelivery {
         let what = "the Teams workflow";
         let body = match subject {
             MessageSubject::Entry(entry) => render_entry_card(
-                &Summary::of(kind, entry, (self.clock)()),
+                &MessageContent::for_entry(kind, entry, (self.clock)()),
                 &entry.id,
                 &self.dashboard,
             ),
-            MessageSubject::Gone(id) => render_entry_card(&Summary::gone(id), id, &self.dashboard),
-            MessageSubject::Part(update) => {
-                render_with_link(&Summary::part(&update.state), self.dashboard.parts())
+            MessageSubject::Gone(id) => {
+                render_entry_card(&MessageContent::for_removed_entry(id), id, &self.dashboard)
             }
+            MessageSubject::Part(update) => render_with_link(
+                &MessageContent::for_component(&update.state),
+                self.dashboard.components_url(),
+            ),
             MessageSubject::Problem(update) => render_with_link(
-                &Summary::problem(&update.problem),
-                self.dashboard.incident(&update.problem.incident),
+                &MessageContent::for_workload_problem(&update.problem),
+                self.dashboard.incident_url(&update.problem.incident),
             ),
         };
         self.http
             .post(what, &self.webhook, None, &body, |reply| {
-                reply.by_status(what)
+                reply.outcome_by_status(what)
             })
             .await?;
         Ok(None)

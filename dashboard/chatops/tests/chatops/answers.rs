@@ -4,18 +4,18 @@
 use super::mock::{MockServer, WAIT_TIMEOUT, eventually, http_with_short_backoff};
 use super::slack_shape::check_body;
 use picket_adapters::clock::wall_clock;
-use picket_chatops::answers::alertmanager::{Alertmanager, Labels};
+use picket_chatops::answers::alertmanager::{AlertLabels, AlertmanagerClient};
 use picket_chatops::answers::answer_log::AnswerLog;
-use picket_chatops::answers::answerer::{AnswerDelays, AnswerSender, Answerer};
-use picket_chatops::answers::finding::Finding;
+use picket_chatops::answers::answerer::{DiagnosisNotifier, DiagnosisSender, NotifierIntervals};
+use picket_chatops::answers::finding::AlertDiagnosis;
 use picket_chatops::answers::grafana::GrafanaAnnotations;
 use picket_chatops::answers::settings::{GrafanaSettings, SilenceSettings};
-use picket_chatops::answers::silence::{Proposal, SilenceProposals, Silences};
-use picket_chatops::answers::silence_requests::{SilenceRequest, SilenceRequests};
-use picket_chatops::answers::thread::ThreadReplies;
+use picket_chatops::answers::silence::{SilenceManager, SilenceProposal, SilenceProposer};
+use picket_chatops::answers::silence_requests::{SilenceRequest, SilenceRequestListener};
+use picket_chatops::answers::thread::SlackThreadReplier;
 use picket_chatops::dashboard_link::DashboardLinks;
 use picket_chatops::retry::RetryLimits;
-use picket_chatops::slack::client::{SlackClient, Transport};
+use picket_chatops::slack::client::{SlackClient, SlackTransport};
 use picket_core::action::Digest;
 use picket_core::ids::{ClusterName, Principal, ServiceId};
 use picket_core::incident_record::IncidentRecord;
@@ -90,14 +90,14 @@ pub fn incident_from_alert(cause: &str) -> IncidentRecord {
     serde_json::from_value(json!({ "incident": incident, "diagnosis": diagnosis })).unwrap()
 }
 
-fn sample_finding() -> Finding {
-    Finding::of(&incident_from_alert("bad_deployment")).unwrap()
+fn sample_finding() -> AlertDiagnosis {
+    AlertDiagnosis::from_incident_record(&incident_from_alert("bad_deployment")).unwrap()
 }
 
 fn slack_bot_client(mock: &MockServer) -> Arc<SlackClient> {
     Arc::new(SlackClient::new(
         http_with_short_backoff(),
-        Transport::bot(Secret::new("xoxb-1"), "C1AB", &mock.url("/api/")).unwrap(),
+        SlackTransport::bot(Secret::new("xoxb-1"), "C1AB", &mock.url("/api/")).unwrap(),
     ))
 }
 
@@ -111,22 +111,25 @@ fn alert_name_may_contain_a_colon() {
 }
 
 #[test]
-fn finding_requires_alert_and_verdict() {
+fn diagnosis_requires_alert_and_verdict() {
     let mut record = incident_from_alert("bad_deployment");
     assert_eq!(sample_finding().alert_names(), ["KubePodCrashLooping"]);
     record.incident.anomalies[0].detector = picket_core::anomaly::DetectorKind::Forecast;
-    assert_eq!(Finding::of(&record), None);
+    assert_eq!(AlertDiagnosis::from_incident_record(&record), None);
     let mut record = incident_from_alert("bad_deployment");
     record.diagnosis.as_mut().unwrap().verdict = picket_core::diagnosis::Verdict::Abstained {
         why: picket_core::diagnosis::Abstention::UnknownCause,
     };
     assert_eq!(
-        Finding::of(&record),
+        AlertDiagnosis::from_incident_record(&record),
         None,
         "the diagnosis is still in progress"
     );
     record.needs_person_since = Some(Timestamp(1));
-    assert!(Finding::of(&record).is_some(), "it is left to a person");
+    assert!(
+        AlertDiagnosis::from_incident_record(&record).is_some(),
+        "it is left to a person"
+    );
 }
 
 #[tokio::test]
@@ -142,7 +145,7 @@ async fn annotates_once_despite_failures_and_restarts() {
         url: mock.url("/grafana"),
         token_file: token_file.display().to_string(),
     };
-    let pace = AnswerDelays {
+    let pace = NotifierIntervals {
         poll_interval: Duration::from_millis(10),
         settle: Duration::from_millis(20),
         failures: RetryLimits {
@@ -154,7 +157,7 @@ async fn annotates_once_despite_failures_and_restarts() {
     let start = || {
         let answer_log = Arc::new(AnswerLog::open(folder.path().join("answered.json")).unwrap());
         let notes = GrafanaAnnotations::new(http_with_short_backoff(), &settings).unwrap();
-        tokio::spawn(Answerer::new(bus.clone(), notes, answer_log, pace).run())
+        tokio::spawn(DiagnosisNotifier::new(bus.clone(), notes, answer_log, pace).run())
     };
     let publish = async |cause: &str| {
         bus.put(
@@ -165,7 +168,7 @@ async fn annotates_once_despite_failures_and_restarts() {
         .unwrap()
     };
     let notes = || {
-        mock.sent("/grafana/api/annotations")
+        mock.requests_to("/grafana/api/annotations")
             .into_iter()
             .filter(|sent| sent.body.is_object())
             .collect::<Vec<_>>()
@@ -173,7 +176,7 @@ async fn annotates_once_despite_failures_and_restarts() {
     mock.set_down("/grafana", true);
     publish("bad_deployment").await;
     let first = start();
-    mock.wait("/grafana/api/annotations", 4).await;
+    mock.wait_for_requests("/grafana/api/annotations", 4).await;
     mock.set_down("/grafana", false);
     eventually("the annotation is written", || !notes().is_empty()).await;
     eventually("it is on record", || {
@@ -222,7 +225,7 @@ async fn replies_in_alert_thread() {
         of_alertmanager("6.0", "[FIRING:1] KubePodCrashLooping (cart shop)"),
         of_alertmanager("5.0", "[FIRING:1] KubePodCrashLoopingOften (cart shop)"),
     ]);
-    let replies = ThreadReplies::new(
+    let replies = SlackThreadReplier::new(
         slack_bot_client(&mock),
         "C9AB",
         DashboardLinks::new("https://picket.example").unwrap(),
@@ -247,7 +250,7 @@ async fn replies_in_alert_thread() {
         &json!({ "ok": true, "messages": messages }).to_string(),
     );
     replies.answer(&sample_finding()).await.unwrap();
-    let reply = mock.sent("/api/chat.postMessage").remove(0);
+    let reply = mock.requests_to("/api/chat.postMessage").remove(0);
     check_body(&reply.body);
     assert_eq!(
         (&reply.body["channel"], &reply.body["thread_ts"]),
@@ -262,7 +265,7 @@ async fn replies_in_alert_thread() {
 }
 
 /// Returns the service of an alert about the first pod of a workload.
-pub fn service_of(labels: &Labels, cluster: &ClusterName) -> ServiceId {
+pub fn service_for_alert(labels: &AlertLabels, cluster: &ClusterName) -> ServiceId {
     ServiceId::new(
         cluster.clone(),
         "shop",
@@ -366,29 +369,31 @@ async fn silences_only_confirmed_alerts() {
     };
     let servers = BTreeMap::from([(
         ClusterName::from("main"),
-        Alertmanager::new(http_with_short_backoff(), &settings).unwrap(),
+        AlertmanagerClient::new(http_with_short_backoff(), &settings).unwrap(),
     )]);
     let silences = Arc::new(
-        Silences::open(
+        SilenceManager::open(
             folder.path().join("silences.json"),
             servers,
             Arc::new(wall_clock),
         )
         .unwrap(),
     );
-    let proposals = SilenceProposals {
+    let proposals = SilenceProposer {
         bus: bus.clone(),
         silences: silences.clone(),
-        service_of: Arc::new(service_of),
+        service_of: Arc::new(service_for_alert),
         slack: Some((slack_bot_client(&mock), None)),
         dashboard: DashboardLinks::default(),
         clock: Arc::new(wall_clock),
     };
     proposals.answer(&sample_finding()).await.unwrap();
-    check_body(&mock.sent("/api/chat.postMessage").remove(0).body);
+    check_body(&mock.requests_to("/api/chat.postMessage").remove(0).body);
     let published = || async {
-        serde_json::from_slice::<Proposal>(&bus.latest("silence.inc-1", 0).await.unwrap()[0].value)
-            .unwrap()
+        serde_json::from_slice::<SilenceProposal>(
+            &bus.latest("silence.inc-1", 0).await.unwrap()[0].value,
+        )
+        .unwrap()
     };
     let proposal = published().await;
     assert_eq!(
@@ -414,7 +419,7 @@ async fn silences_only_confirmed_alerts() {
             Err("it is of another statement".to_owned())
         }
     };
-    let requests = SilenceRequests {
+    let requests = SilenceRequestListener {
         bus: bus.clone(),
         silences: silences.clone(),
         wall: Arc::new(wall_clock),
@@ -430,7 +435,7 @@ async fn silences_only_confirmed_alerts() {
             at,
             signature: String::new(),
         };
-        let statement = String::from_utf8(request.statement()).unwrap();
+        let statement = String::from_utf8(request.bytes_to_sign()).unwrap();
         request.signature = signer
             .map(|signer| format!("{signer} {statement}"))
             .unwrap_or_default();

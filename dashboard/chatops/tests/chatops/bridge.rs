@@ -8,14 +8,14 @@ use super::ledger::ScriptedLedger;
 use super::mock::{MockServer, RecordedRequest, eventually};
 use super::slack_shape::{all_text, check_body, find_button_value};
 use picket_chatops::approver::ClientsByPerson;
-use picket_chatops::bridge::decide::{Channel, MessageKind};
+use picket_chatops::bridge::decide::{MessageKind, NotificationChannel};
 use picket_chatops::bridge::entry_cache::EntryCache;
 use picket_chatops::bridge::follow::LedgerFollower;
 use picket_chatops::bridge::queue::{ChannelQueue, ChannelSender, MessageSubject};
 use picket_chatops::bridge::sent_log::SentLogFile;
 use picket_chatops::bridge::worker::{ChannelWorker, RetryDelays};
 use picket_chatops::retry::RetryLimits;
-use picket_chatops::service::{ChatOps, Clocks};
+use picket_chatops::service::{ChatOps, ServiceClocks};
 use picket_chatops::settings::{ChatOpsSettings, PersonSettings};
 use picket_chatops::slack::client::PostRef;
 use picket_chatops::slack::signature::sign;
@@ -56,7 +56,7 @@ pub fn settings_with_all_channels(folder: &Path, mock: &MockServer) -> ChatOpsSe
     slack.people = vec![PersonSettings {
         slack: "U1KIM".into(),
         person: "kim".into(),
-        role: picket_chatops::people::Role::Approver,
+        role: picket_chatops::people::ChatRole::Approver,
     }];
     settings.teams.webhook = Secret::new(mock.url("/teams"));
     settings.pagerduty.routing_key_file = file("routing-key", ROUTING_KEY);
@@ -74,7 +74,7 @@ pub struct RunningService {
 impl RunningService {
     pub async fn start(settings: &ChatOpsSettings, folder: &Path, ledger: &ScriptedLedger) -> Self {
         let clock: picket_core::time::Clock = Arc::new(|| START_TIME);
-        let clocks = Clocks {
+        let clocks = ServiceClocks {
             run: clock.clone(),
             wall: clock,
         };
@@ -97,7 +97,7 @@ impl RunningService {
 }
 
 fn slack_post_count(mock: &MockServer) -> usize {
-    mock.sent("/api/chat.postMessage").len()
+    mock.requests_to("/api/chat.postMessage").len()
 }
 
 fn event_actions(sent: &[RecordedRequest]) -> Vec<String> {
@@ -126,11 +126,14 @@ async fn reports_approved_action_on_every_channel() {
         &ledger,
     )
     .await;
-    let asked = mock.wait("/api/chat.postMessage", 1).await.remove(0);
+    let asked = mock
+        .wait_for_requests("/api/chat.postMessage", 1)
+        .await
+        .remove(0);
     check_body(&asked.body);
-    mock.wait("/teams", 1).await;
+    mock.wait_for_requests("/teams", 1).await;
     assert_eq!(
-        event_actions(&mock.wait("/pagerduty", 1).await),
+        event_actions(&mock.wait_for_requests("/pagerduty", 1).await),
         ["trigger"]
     );
 
@@ -157,29 +160,35 @@ async fn reports_approved_action_on_every_channel() {
         request.body(body).send().await.unwrap().status().as_u16(),
         200
     );
-    mock.wait("/respond/1", 1).await;
+    mock.wait_for_requests("/respond/1", 1).await;
     assert!(
         matches!(&ledger.commands()[0], (who, _, Command::Approve { stop_epoch: 4, .. }) if who == "kim")
     );
 
-    let updated = mock.wait("/api/chat.update", 1).await.remove(0);
+    let updated = mock
+        .wait_for_requests("/api/chat.update", 1)
+        .await
+        .remove(0);
     assert!(
         all_text(&updated.body).contains("human:kim")
             && find_button_value(&updated.body["blocks"], "picket_approve").is_none()
     );
     for to in [S::Permitted, S::Claimed, S::Observing, S::Settled] {
-        ledger.step("act-7", to);
+        ledger.move_entry_to("act-7", to);
     }
-    let ended = mock.wait("/api/chat.update", 2).await.remove(1);
+    let ended = mock
+        .wait_for_requests("/api/chat.update", 2)
+        .await
+        .remove(1);
     assert!(
         all_text(&ended.body).contains("Settled: restart"),
         "{ended:?}"
     );
     assert_eq!(
-        event_actions(&mock.wait("/pagerduty", 2).await),
+        event_actions(&mock.wait_for_requests("/pagerduty", 2).await),
         ["trigger", "resolve"]
     );
-    assert_eq!(mock.wait("/teams", 3).await.len(), 3);
+    assert_eq!(mock.wait_for_requests("/teams", 3).await.len(), 3);
     assert_eq!(slack_post_count(&mock), 1, "one message, changed in place");
     run.stop().await;
 }
@@ -197,7 +206,7 @@ async fn restart_neither_repeats_nor_misses_messages() {
     ledger.put(entry_awaiting_approval("act-3"));
     let run = RunningService::start(&settings, folder.path(), &ledger).await;
     for path in ["/api/chat.postMessage", "/teams", "/pagerduty"] {
-        mock.wait(path, 3).await;
+        mock.wait_for_requests(path, 3).await;
     }
     // A message is recorded only after its response has arrived.
     let told = folder.path().join("state/told.json");
@@ -205,9 +214,9 @@ async fn restart_neither_repeats_nor_misses_messages() {
         SentLogFile::open(&told).is_ok_and(|s| {
             s.read(|sent_log| {
                 ["act-1", "act-2", "act-3"].iter().all(|id| {
-                    sent_log.of(&(*id).into()).is_some_and(|e| {
-                        e.last_message(Channel::Slack).is_some()
-                            && e.last_message(Channel::Teams).is_some()
+                    sent_log.messages_for(&(*id).into()).is_some_and(|e| {
+                        e.last_message(NotificationChannel::Slack).is_some()
+                            && e.last_message(NotificationChannel::Teams).is_some()
                             && e.alarm.is_some()
                     })
                 })
@@ -219,20 +228,20 @@ async fn restart_neither_repeats_nor_misses_messages() {
 
     // While the service is stopped, one entry ends, one disappears from the ledger, and one is new.
     // The changes in between are no longer stored.
-    ledger.step("act-1", S::Denied);
+    ledger.move_entry_to("act-1", S::Denied);
     ledger.remove_entry("act-2");
     ledger.put(entry_awaiting_approval("act-4"));
     ledger.compact();
     let run = RunningService::start(&settings, folder.path(), &ledger).await;
-    let updates = mock.wait("/api/chat.update", 2).await;
+    let updates = mock.wait_for_requests("/api/chat.update", 2).await;
     let texts: Vec<_> = updates.iter().map(|u| all_text(&u.body)).collect();
     assert!(
         texts.iter().any(|t| t.contains("Denied: restart"))
             && texts.iter().any(|t| t.contains("Ended: act-2")),
         "{texts:?}"
     );
-    mock.wait("/api/chat.postMessage", 4).await;
-    let events = mock.wait("/pagerduty", 6).await;
+    mock.wait_for_requests("/api/chat.postMessage", 4).await;
+    let events = mock.wait_for_requests("/pagerduty", 6).await;
     let resolved: Vec<_> = events
         .iter()
         .filter(|e| e.body["event_action"] == "resolve")
@@ -241,15 +250,15 @@ async fn restart_neither_repeats_nor_misses_messages() {
     assert_eq!(resolved.len(), 2, "{resolved:?}");
     // Add another entry. Any repeated message would have been sent before it.
     ledger.put(entry_awaiting_approval("act-5"));
-    mock.wait("/api/chat.postMessage", 5).await;
-    mock.wait("/teams", 3 + 2 + 2).await;
-    mock.wait("/pagerduty", 7).await;
+    mock.wait_for_requests("/api/chat.postMessage", 5).await;
+    mock.wait_for_requests("/teams", 3 + 2 + 2).await;
+    mock.wait_for_requests("/pagerduty", 7).await;
     run.stop().await;
     assert_eq!(
         (
             slack_post_count(&mock),
-            mock.sent("/teams").len(),
-            mock.sent("/pagerduty").len()
+            mock.requests_to("/teams").len(),
+            mock.requests_to("/pagerduty").len()
         ),
         (5, 7, 7)
     );
@@ -271,20 +280,20 @@ async fn failed_channel_does_not_block_others_and_catches_up() {
     )
     .await;
     ledger.put(entry_awaiting_approval("act-1"));
-    mock.wait("/teams", 1).await;
-    mock.wait("/api", 1).await;
-    mock.wait("/pagerduty", 1).await;
-    ledger.step("act-1", S::Denied);
+    mock.wait_for_requests("/teams", 1).await;
+    mock.wait_for_requests("/api", 1).await;
+    mock.wait_for_requests("/pagerduty", 1).await;
+    ledger.move_entry_to("act-1", S::Denied);
     ledger.put(entry_awaiting_approval("act-2"));
     // PagerDuty receives everything while the chats are down.
     assert_eq!(
-        event_actions(&mock.wait("/pagerduty", 3).await),
+        event_actions(&mock.wait_for_requests("/pagerduty", 3).await),
         ["trigger", "resolve", "trigger"]
     );
     mock.set_down("/teams", false);
     mock.set_down("/api", false);
     let is_asked = |path: &str, id: &str| {
-        mock.sent(path)
+        mock.requests_to(path)
             .iter()
             .any(|s| s.body.to_string().contains(id))
     };
@@ -296,14 +305,14 @@ async fn failed_channel_does_not_block_others_and_catches_up() {
 }
 
 #[tokio::test]
-async fn defers_questions_until_stop_ends() {
+async fn defers_approval_requests_until_stop_ends() {
     let (folder, mock, ledger) = (
         tempfile::tempdir().unwrap(),
         MockServer::start().await,
         ScriptedLedger::new(),
     );
     let store = Arc::new(SentLogFile::open(folder.path().join("told.json")).unwrap());
-    let queue = Arc::new(ChannelQueue::new(Channel::Slack, 8));
+    let queue = Arc::new(ChannelQueue::new(NotificationChannel::Slack, 8));
     let mut follower = LedgerFollower::new(
         ledger.clone(),
         Arc::default(),
@@ -320,14 +329,14 @@ async fn defers_questions_until_stop_ends() {
     follower.step().await.unwrap();
     let item = queue.take().await;
     assert_eq!((item.subject.id().as_str(), item.stop_epoch), ("act-1", 6));
-    assert!(mock.sent("/").is_empty());
+    assert!(mock.requests_to("/").is_empty());
 }
 
 #[tokio::test]
 async fn ignores_stale_change() {
     let (folder, ledger) = (tempfile::tempdir().unwrap(), ScriptedLedger::new());
     let store = Arc::new(SentLogFile::open(folder.path().join("told.json")).unwrap());
-    let queue = Arc::new(ChannelQueue::new(Channel::Slack, 8));
+    let queue = Arc::new(ChannelQueue::new(NotificationChannel::Slack, 8));
     let entry_cache = Arc::new(EntryCache::default());
     let mut follower = LedgerFollower::new(
         ledger.clone(),
@@ -356,8 +365,8 @@ struct FakeChannel {
 }
 
 impl ChannelSender for FakeChannel {
-    fn channel(&self) -> Channel {
-        Channel::Slack
+    fn channel(&self) -> NotificationChannel {
+        NotificationChannel::Slack
     }
 
     async fn send(
@@ -399,7 +408,7 @@ impl BridgeFixture {
             FakeChannel::default(),
         );
         let store = Arc::new(SentLogFile::open(folder.path().join("told.json")).unwrap());
-        let queue = Arc::new(ChannelQueue::new(Channel::Slack, max));
+        let queue = Arc::new(ChannelQueue::new(NotificationChannel::Slack, max));
         let now = Arc::new(AtomicI64::new(START_TIME.0));
         let clock: picket_core::time::Clock = {
             let now = now.clone();
@@ -442,7 +451,7 @@ impl BridgeFixture {
         }
     }
 
-    fn sent(&self) -> Vec<(MessageKind, String)> {
+    fn sent_messages(&self) -> Vec<(MessageKind, String)> {
         self.channel.sent.lock().unwrap().clone()
     }
 
@@ -458,23 +467,30 @@ impl Drop for BridgeFixture {
 }
 
 #[tokio::test]
-async fn retries_rejected_questions_but_not_updates() {
+async fn retries_rejected_approval_requests_but_not_updates() {
     let mut fixture = BridgeFixture::new(8);
     let refused = || PortError::refused("Slack", "invalid_blocks");
     *fixture.channel.fails.lock().unwrap() = vec![refused(), refused(), refused()];
     fixture.ledger.put(entry_awaiting_approval("act-1"));
     fixture.follower.step().await.unwrap();
     fixture.wait_until_idle().await;
-    assert_eq!(fixture.sent(), [(MessageKind::Ask, "act-1".to_owned())]);
+    assert_eq!(
+        fixture.sent_messages(),
+        [(MessageKind::Ask, "act-1".to_owned())]
+    );
     fixture.channel.fails.lock().unwrap().push(refused());
-    fixture.ledger.step("act-1", S::Denied);
+    fixture.ledger.move_entry_to("act-1", S::Denied);
     fixture.follower.step().await.unwrap();
     fixture.wait_until_idle().await;
-    assert_eq!(fixture.sent().len(), 1, "a rejected update is not retried");
+    assert_eq!(
+        fixture.sent_messages().len(),
+        1,
+        "a rejected update is not retried"
+    );
 }
 
 #[tokio::test]
-async fn stops_retrying_expired_question() {
+async fn stops_retrying_expired_approval_request() {
     let mut fixture = BridgeFixture::new(8);
     let refused = || PortError::refused("Slack", "invalid_blocks");
     *fixture.channel.fails.lock().unwrap() = vec![refused(); 2000];
@@ -482,11 +498,11 @@ async fn stops_retrying_expired_question() {
     fixture.follower.step().await.unwrap();
     fixture.now.fetch_add(APPROVAL_TTL_MS, Ordering::SeqCst);
     fixture.wait_until_idle().await;
-    assert_eq!(fixture.sent(), []);
+    assert_eq!(fixture.sent_messages(), []);
 }
 
 #[tokio::test]
-async fn sends_all_questions_after_queue_overflow() {
+async fn sends_all_approval_requests_after_queue_overflow() {
     let mut fixture = BridgeFixture::new(2);
     *fixture.channel.fails.lock().unwrap() = vec![
         PortError::Timeout {
@@ -502,18 +518,22 @@ async fn sends_all_questions_after_queue_overflow() {
     // Each call that finds free space queues entries that had been dropped.
     for _ in 0..200 {
         fixture.follower.step().await.unwrap();
-        if fixture.sent().len() == 7 {
+        if fixture.sent_messages().len() == 7 {
             break;
         }
     }
     let mut asked: Vec<_> = fixture
-        .sent()
+        .sent_messages()
         .into_iter()
         .map(|(kind, id)| (kind == MessageKind::Ask, id))
         .collect();
     asked.sort();
     asked.dedup();
-    assert_eq!((asked.len(), fixture.sent().len()), (7, 7), "{asked:?}");
+    assert_eq!(
+        (asked.len(), fixture.sent_messages().len()),
+        (7, 7),
+        "{asked:?}"
+    );
     assert!(fixture.ledger.full_read_count() > 1);
 }
 
@@ -531,11 +551,15 @@ async fn closes_entry_even_if_states_are_skipped() {
     slow.follower.step().await.unwrap();
     slow.wait_until_idle().await;
     for to in states {
-        slow.ledger.step("act-1", to);
+        slow.ledger.move_entry_to("act-1", to);
         slow.follower.step().await.unwrap();
         slow.wait_until_idle().await;
     }
-    let says: Vec<_> = slow.sent().into_iter().map(|(kind, _)| kind).collect();
+    let says: Vec<_> = slow
+        .sent_messages()
+        .into_iter()
+        .map(|(kind, _)| kind)
+        .collect();
     assert_eq!(
         says,
         [
@@ -554,6 +578,10 @@ async fn closes_entry_even_if_states_are_skipped() {
     fast.ledger.put(last);
     fast.follower.step().await.unwrap();
     fast.wait_until_idle().await;
-    let says: Vec<_> = fast.sent().into_iter().map(|(kind, _)| kind).collect();
+    let says: Vec<_> = fast
+        .sent_messages()
+        .into_iter()
+        .map(|(kind, _)| kind)
+        .collect();
     assert_eq!(says, [MessageKind::Ask, MessageKind::Over]);
 }

@@ -7,11 +7,11 @@ use super::slack_shape::check_body;
 use picket_chatops::bridge::decide::MessageKind;
 use picket_chatops::bridge::queue::{ChannelSender as _, MessageSubject};
 use picket_chatops::dashboard_link::DashboardLinks;
-use picket_chatops::http::Http;
+use picket_chatops::http::RetryingHttpClient;
 use picket_chatops::pagerduty::delivery::PagerDutyDelivery;
 use picket_chatops::retry::RetryLimits;
 use picket_chatops::slack::button::ButtonKey;
-use picket_chatops::slack::client::{PostRef, SlackClient, Transport};
+use picket_chatops::slack::client::{PostRef, SlackClient, SlackTransport};
 use picket_chatops::slack::delivery::SlackDelivery;
 use picket_chatops::teams::delivery::TeamsDelivery;
 use picket_core::coordination::LedgerEntry;
@@ -34,11 +34,11 @@ fn dashboard_links() -> DashboardLinks {
 }
 
 fn slack_bot_delivery(mock: &MockServer) -> SlackDelivery {
-    let transport = Transport::bot(Secret::new("xoxb-1"), "C1AB", &mock.url("/api/")).unwrap();
+    let transport = SlackTransport::bot(Secret::new("xoxb-1"), "C1AB", &mock.url("/api/")).unwrap();
     slack_delivery(transport)
 }
 
-fn slack_delivery(transport: Transport) -> SlackDelivery {
+fn slack_delivery(transport: SlackTransport) -> SlackDelivery {
     let client = Arc::new(SlackClient::new(http_with_short_backoff(), transport));
     SlackDelivery {
         client,
@@ -93,7 +93,7 @@ async fn bot_posts_and_updates_messages() {
         .await
         .unwrap()
         .unwrap();
-    let sent = mock.sent("/api/chat.postMessage").remove(0);
+    let sent = mock.requests_to("/api/chat.postMessage").remove(0);
     assert_eq!(
         (sent.bearer.as_deref(), sent.content_type.as_str()),
         (Some("xoxb-1"), "application/json; charset=utf-8")
@@ -120,7 +120,7 @@ async fn bot_posts_and_updates_messages() {
             .await,
         Ok(Some(post.clone()))
     );
-    let sent = mock.sent("/api/chat.update").remove(0);
+    let sent = mock.requests_to("/api/chat.update").remove(0);
     check_body(&sent.body);
     assert_eq!(
         (&sent.body["channel"], &sent.body["ts"]),
@@ -139,7 +139,7 @@ async fn bot_posts_and_updates_messages() {
         )
         .await
         .unwrap();
-    assert_eq!(mock.sent("/api/chat.postMessage").len(), 2);
+    assert_eq!(mock.requests_to("/api/chat.postMessage").len(), 2);
 }
 
 #[tokio::test]
@@ -161,13 +161,14 @@ async fn reposts_deleted_message() {
         .unwrap()
         .unwrap();
     assert_ne!(new, old);
-    assert_eq!(mock.sent("/api/chat.postMessage").len(), 1);
+    assert_eq!(mock.requests_to("/api/chat.postMessage").len(), 1);
 }
 
 #[tokio::test]
 async fn webhook_returns_no_post_reference() {
     let mock = MockServer::start().await;
-    let slack = slack_delivery(Transport::webhook(&Secret::new(mock.url("/hook/secret"))).unwrap());
+    let slack =
+        slack_delivery(SlackTransport::webhook(&Secret::new(mock.url("/hook/secret"))).unwrap());
     assert_eq!(
         slack
             .send(MessageKind::Ask, &subject_awaiting_approval(), 4, None)
@@ -180,7 +181,7 @@ async fn webhook_returns_no_post_reference() {
             .await,
         Ok(None)
     );
-    let sent = mock.sent("/hook");
+    let sent = mock.requests_to("/hook");
     assert_eq!(
         (
             sent.len(),
@@ -205,7 +206,7 @@ async fn honours_rate_limit() {
         .send(MessageKind::Ask, &subject_awaiting_approval(), 4, None)
         .await
         .unwrap();
-    let sent = mock.sent("/api/chat.postMessage");
+    let sent = mock.requests_to("/api/chat.postMessage");
     assert_eq!(sent.len(), 2);
     assert!(
         sent[1].at - sent[0].at >= Duration::from_millis(990),
@@ -247,7 +248,7 @@ async fn retries_with_renewed_bot_token() {
     };
     write("xoxb-1");
     let slack = slack_delivery(
-        Transport::bot(TokenFile::open(&path).unwrap(), "C1AB", &mock.url("/api/")).unwrap(),
+        SlackTransport::bot(TokenFile::open(&path).unwrap(), "C1AB", &mock.url("/api/")).unwrap(),
     );
     slack
         .send(MessageKind::Ask, &subject_awaiting_approval(), 4, None)
@@ -264,7 +265,7 @@ async fn retries_with_renewed_bot_token() {
         .send(MessageKind::Ask, &subject_awaiting_approval(), 4, None)
         .await
         .unwrap();
-    let last = mock.sent("/api/chat.postMessage").pop().unwrap();
+    let last = mock.requests_to("/api/chat.postMessage").pop().unwrap();
     assert_eq!(last.bearer.as_deref(), Some("xoxb-2"));
 }
 
@@ -278,7 +279,7 @@ async fn retries_only_transient_errors() {
         .send(MessageKind::Ask, &subject_awaiting_approval(), 4, None)
         .await
         .unwrap();
-    assert_eq!(mock.sent("/api/chat.postMessage").len(), 3);
+    assert_eq!(mock.requests_to("/api/chat.postMessage").len(), 3);
 
     mock.script_response(
         "/api/chat.postMessage",
@@ -294,7 +295,7 @@ async fn retries_only_transient_errors() {
         matches!(&error, PortError::Refused { why, .. } if why.contains("invalid_auth")),
         "{error}"
     );
-    assert_eq!(mock.sent("/api/chat.postMessage").len(), 4);
+    assert_eq!(mock.requests_to("/api/chat.postMessage").len(), 4);
 }
 
 #[tokio::test]
@@ -306,7 +307,7 @@ async fn posts_teams_card_to_workflow_webhook() {
             .await,
         Ok(None)
     );
-    let sent = mock.sent("/teams").remove(0);
+    let sent = mock.requests_to("/teams").remove(0);
     check_card(&sent.body);
     assert_eq!(sent.content_type, "application/json; charset=utf-8");
     teams_delivery(&mock)
@@ -318,7 +319,7 @@ async fn posts_teams_card_to_workflow_webhook() {
         )
         .await
         .unwrap();
-    check_card(&mock.sent("/teams")[1].body);
+    check_card(&mock.requests_to("/teams")[1].body);
 }
 
 #[tokio::test]
@@ -341,7 +342,7 @@ async fn an_alert_is_raised_and_resolved_under_one_key() {
         )
         .await
         .unwrap();
-    let sent = mock.sent("/pagerduty");
+    let sent = mock.requests_to("/pagerduty");
     let (raised, resolved) = (&sent[0].body, &sent[1].body);
     assert_eq!(
         (&raised["routing_key"], &raised["event_action"]),
@@ -385,7 +386,7 @@ async fn retries_pagerduty_on_429_and_5xx_only() {
         .send(MessageKind::Raise, &subject_awaiting_approval(), 4, None)
         .await
         .unwrap();
-    assert_eq!(mock.sent("/pagerduty").len(), 3);
+    assert_eq!(mock.requests_to("/pagerduty").len(), 3);
     mock.script_response(
         "/pagerduty",
         400,
@@ -400,7 +401,7 @@ async fn retries_pagerduty_on_429_and_5xx_only() {
         matches!(&error, PortError::Refused { why, .. } if why.contains("400") && why.contains("routing_key")),
         "{error}"
     );
-    assert_eq!(mock.sent("/pagerduty").len(), 4);
+    assert_eq!(mock.requests_to("/pagerduty").len(), 4);
     for down in 0..3 {
         mock.script_response("/pagerduty", 503, None, &format!("down {down}"));
     }
@@ -409,7 +410,7 @@ async fn retries_pagerduty_on_429_and_5xx_only() {
         .await
         .unwrap_err();
     assert!(matches!(error, PortError::Unavailable { .. }), "{error}");
-    assert_eq!(mock.sent("/pagerduty").len(), 7);
+    assert_eq!(mock.requests_to("/pagerduty").len(), 7);
 }
 
 #[tokio::test]
@@ -426,7 +427,7 @@ async fn does_not_follow_redirects() {
         .await
         .unwrap_err();
     assert!(matches!(error, PortError::Refused { .. }), "{error}");
-    assert!(mock.sent("/stolen").is_empty());
+    assert!(mock.requests_to("/stolen").is_empty());
 }
 
 #[tokio::test]
@@ -438,7 +439,7 @@ async fn connection_error_hides_url() {
         .local_addr()
         .unwrap()
         .port();
-    let http = Http::new(
+    let http = RetryingHttpClient::new(
         Duration::from_secs(5),
         RetryLimits {
             base_ms: 1,

@@ -4,12 +4,13 @@ use super::entries::{
     APPROVAL_TTL_MS, START_TIME, entry_awaiting_approval, move_through, move_to, with_low_severity,
 };
 use picket_chatops::bridge::decide::{
-    Channel, MessageKind, OutgoingMessage, due_entry_messages, due_messages_for_removed_entry,
+    MessageKind, NotificationChannel, OutgoingMessage, due_entry_messages,
+    due_messages_for_removed_entry,
 };
 use picket_chatops::bridge::sent_log::{ENTRIES_MAX, SentLog, SentLogFile};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
-use picket_core::ledger::{EntryState as S, LedgerEvent, next};
+use picket_core::ledger::{EntryState as S, LedgerEvent, next_state};
 use picket_core::ports::PortError;
 use picket_core::severity::Severity;
 use proptest::prelude::*;
@@ -19,7 +20,10 @@ fn is_paging(entry: &LedgerEntry) -> bool {
 }
 
 /// Records all messages that are due, and returns them.
-fn send_due(sent_log: &mut SentLog, entry: &LedgerEntry) -> Vec<(Channel, MessageKind)> {
+fn send_due(
+    sent_log: &mut SentLog,
+    entry: &LedgerEntry,
+) -> Vec<(NotificationChannel, MessageKind)> {
     let mut sent = Vec::new();
     while let Some(out) = due_entry_messages(sent_log, entry, START_TIME)
         .into_iter()
@@ -32,7 +36,10 @@ fn send_due(sent_log: &mut SentLog, entry: &LedgerEntry) -> Vec<(Channel, Messag
     sent
 }
 
-fn messages_on(sent: &[(Channel, MessageKind)], channel: Channel) -> Vec<MessageKind> {
+fn messages_on(
+    sent: &[(NotificationChannel, MessageKind)],
+    channel: NotificationChannel,
+) -> Vec<MessageKind> {
     sent.iter()
         .filter(|(c, _)| *c == channel)
         .map(|(_, kind)| *kind)
@@ -41,7 +48,11 @@ fn messages_on(sent: &[(Channel, MessageKind)], channel: Channel) -> Vec<Message
 
 /// Moves an entry through `states`, and returns the messages sent on `channel` at each step. The
 /// first step is the approval request.
-fn messages_per_state(channel: Channel, first: LedgerEntry, states: &[S]) -> Vec<Vec<MessageKind>> {
+fn messages_per_state(
+    channel: NotificationChannel,
+    first: LedgerEntry,
+    states: &[S],
+) -> Vec<Vec<MessageKind>> {
     let mut sent_log = SentLog::default();
     let mut entry = first;
     let mut all = vec![messages_on(&send_due(&mut sent_log, &entry), channel)];
@@ -58,7 +69,7 @@ fn messages_per_state(channel: Channel, first: LedgerEntry, states: &[S]) -> Vec
 
 #[test]
 fn chats_follow_approval_lifecycle() {
-    for channel in [Channel::Slack, Channel::Teams] {
+    for channel in [NotificationChannel::Slack, NotificationChannel::Teams] {
         let sent = messages_per_state(
             channel,
             entry_awaiting_approval("a"),
@@ -95,7 +106,7 @@ fn chats_follow_approval_lifecycle() {
 #[test]
 fn asks_again_for_second_approval() {
     let sent = messages_per_state(
-        Channel::Slack,
+        NotificationChannel::Slack,
         entry_awaiting_approval("a"),
         &[S::Approved, S::Queued, S::AwaitingApproval, S::Cancelled],
     );
@@ -117,7 +128,7 @@ fn asks_again_for_second_approval() {
         &[S::Approved, S::Queued, S::AwaitingApproval],
     );
     assert_eq!(
-        messages_on(&send_due(&mut sent_log, &again), Channel::Slack),
+        messages_on(&send_due(&mut sent_log, &again), NotificationChannel::Slack),
         [MessageKind::AskedAgain, MessageKind::Ask]
     );
 }
@@ -134,7 +145,7 @@ fn pages_on_each_failure() {
         S::Settled,
     ];
     let sent = messages_per_state(
-        Channel::Slack,
+        NotificationChannel::Slack,
         with_low_severity(entry_awaiting_approval("a")),
         &states,
     );
@@ -158,13 +169,13 @@ fn pages_on_each_failure() {
         &states[..4],
     );
     assert_eq!(
-        messages_on(&send_due(&mut sent_log, &lost), Channel::Slack),
+        messages_on(&send_due(&mut sent_log, &lost), NotificationChannel::Slack),
         [MessageKind::Answered, MessageKind::Page]
     );
 }
 
 #[test]
-fn sends_nothing_if_no_person_is_needed() {
+fn sends_nothing_if_no_operator_is_needed() {
     let quiet = with_low_severity(move_to(entry_awaiting_approval("a"), S::Permitted));
     assert_eq!(send_due(&mut SentLog::default(), &quiet), []);
     for state in S::ALL.into_iter().filter(|s| s.is_terminal()) {
@@ -207,18 +218,18 @@ fn late_regression_pages_until_resolved() {
     assert_eq!(
         send_due(&mut sent_log, &harmful),
         [
-            (Channel::Slack, MessageKind::Page),
-            (Channel::Teams, MessageKind::Page),
-            (Channel::PagerDuty, MessageKind::Raise)
+            (NotificationChannel::Slack, MessageKind::Page),
+            (NotificationChannel::Teams, MessageKind::Page),
+            (NotificationChannel::PagerDuty, MessageKind::Raise)
         ]
     );
     assert_eq!(send_due(&mut sent_log, &harmful), [], "once is enough");
     assert_eq!(
         send_due(&mut sent_log, &settled),
         [
-            (Channel::Slack, MessageKind::Over),
-            (Channel::Teams, MessageKind::Over),
-            (Channel::PagerDuty, MessageKind::Resolve)
+            (NotificationChannel::Slack, MessageKind::Over),
+            (NotificationChannel::Teams, MessageKind::Over),
+            (NotificationChannel::PagerDuty, MessageKind::Resolve)
         ]
     );
 }
@@ -226,7 +237,7 @@ fn late_regression_pages_until_resolved() {
 #[test]
 fn severe_or_failed_action_opens_one_alert() {
     let sent = messages_per_state(
-        Channel::PagerDuty,
+        NotificationChannel::PagerDuty,
         entry_awaiting_approval("a"),
         &[
             S::Approved,
@@ -248,7 +259,7 @@ fn severe_or_failed_action_opens_one_alert() {
         ]
     );
     let sent = messages_per_state(
-        Channel::PagerDuty,
+        NotificationChannel::PagerDuty,
         with_low_severity(entry_awaiting_approval("a")),
         &[
             S::Approved,
@@ -272,7 +283,7 @@ fn severe_or_failed_action_opens_one_alert() {
     );
     // If an action of high severity goes wrong, its open alert is updated.
     let sent = messages_per_state(
-        Channel::PagerDuty,
+        NotificationChannel::PagerDuty,
         entry_awaiting_approval("a"),
         &[
             S::Approved,
@@ -310,7 +321,7 @@ fn alerts_by_severity_but_not_for_undo() {
         assert_eq!(
             messages_on(
                 &send_due(&mut SentLog::default(), &entry),
-                Channel::PagerDuty
+                NotificationChannel::PagerDuty
             )
             .len(),
             expected,
@@ -335,9 +346,9 @@ fn closes_removed_entry_on_all_channels() {
     assert_eq!(
         says,
         [
-            (Channel::Slack, MessageKind::Gone),
-            (Channel::Teams, MessageKind::Gone),
-            (Channel::PagerDuty, MessageKind::Resolve)
+            (NotificationChannel::Slack, MessageKind::Gone),
+            (NotificationChannel::Teams, MessageKind::Gone),
+            (NotificationChannel::PagerDuty, MessageKind::Resolve)
         ]
     );
     for out in due_messages_for_removed_entry(&sent_log, &"a".into()) {
@@ -369,14 +380,14 @@ fn sent_messages_survive_restart() {
     );
     // The record of a channel that is no longer configured is removed.
     store
-        .change(|sent_log| sent_log.retain_channels(&[Channel::Teams]))
+        .update_and_save(|sent_log| sent_log.retain_channels(&[NotificationChannel::Teams]))
         .unwrap();
     let left: Vec<_> = store
         .read(|sent_log| due_messages_for_removed_entry(sent_log, &"a".into()))
         .into_iter()
         .map(|out| out.channel)
         .collect();
-    assert_eq!(left, [Channel::Teams]);
+    assert_eq!(left, [NotificationChannel::Teams]);
     std::fs::write(&path, b"{\"entries\":7}").unwrap();
     let Err(PortError::Damaged { why, .. }) = SentLogFile::open(&path) else {
         panic!("it must be refused")
@@ -385,10 +396,10 @@ fn sent_messages_survive_restart() {
 }
 
 #[test]
-fn full_record_evicts_oldest() {
+fn full_sent_log_evicts_oldest_entry() {
     let mut sent_log = SentLog::default();
     let out = |n: usize| OutgoingMessage {
-        channel: Channel::Slack,
+        channel: NotificationChannel::Slack,
         kind: MessageKind::Ask,
         entry: format!("act-{n}").into(),
         step: 1,
@@ -412,12 +423,12 @@ proptest! {
         let mut sent_log = SentLog::default();
         send_due(&mut sent_log, &entry);
         for (n, event) in events.into_iter().enumerate() {
-            let Ok(to) = next(entry.state, LedgerEvent::ALL[event]) else { continue };
+            let Ok(to) = next_state(entry.state, LedgerEvent::ALL[event]) else { continue };
             entry = move_to(entry, to);
             if missed[n] {
                 continue;
             }
-            let sent = messages_on(&send_due(&mut sent_log, &entry), Channel::Slack);
+            let sent = messages_on(&send_due(&mut sent_log, &entry), NotificationChannel::Slack);
             prop_assert_eq!(sent.contains(&MessageKind::Ask), to == S::AwaitingApproval);
             prop_assert_eq!(sent.contains(&MessageKind::Page), is_paging(&entry));
             prop_assert!(send_due(&mut sent_log, &entry).is_empty());

@@ -19,7 +19,7 @@ fn example_settings_are_valid() {
         "https://prod-1.logic.example/workflows/w",
     );
     let settings: ChatOpsSettings = serde_saphyr::from_str(&text).unwrap();
-    assert_eq!(settings.problems("chatops"), []);
+    assert_eq!(settings.find_problems("chatops"), []);
     assert_eq!(settings.slack.people.len(), 2);
 }
 
@@ -35,7 +35,7 @@ fn example_answer_settings_are_valid() {
         "slack: {{ bot_token_file: /run/secrets/slack-bot-token, channel: C012AB3CD }}\n{block}"
     );
     let settings: ChatOpsSettings = serde_saphyr::from_str(&text).unwrap();
-    assert_eq!(settings.problems("chatops"), []);
+    assert_eq!(settings.find_problems("chatops"), []);
     assert!(!settings.answers.is_off());
 }
 
@@ -57,7 +57,7 @@ fn manifest_names_interaction_route() {
     );
     // The link button must not approve or deny.
     assert_eq!(
-        picket_chatops::slack::button::Verb::of_action(OPEN_ACTION_ID),
+        picket_chatops::slack::button::ButtonAction::from_action_id(OPEN_ACTION_ID),
         None
     );
 }

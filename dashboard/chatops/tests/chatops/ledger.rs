@@ -67,7 +67,7 @@ impl ScriptedLedger {
     }
 
     /// Moves an entry to another state.
-    pub fn step(&self, id: &str, to: EntryState) {
+    pub fn move_entry_to(&self, id: &str, to: EntryState) {
         let entry = self.lock().entries[id].clone();
         self.put(move_to(entry, to));
     }
@@ -98,7 +98,7 @@ impl ScriptedLedger {
     }
 
     /// Makes the next commands fail as unavailable.
-    pub fn fail_next(&self, commands: u32) {
+    pub fn fail_next_commands(&self, commands: u32) {
         self.lock().fail_next = commands;
     }
 

@@ -6,9 +6,9 @@ use super::entries::{
 use super::slack_shape::{all_text, check_blocks, check_body, find_button_value};
 use picket_chatops::bridge::decide::MessageKind;
 use picket_chatops::dashboard_link::DashboardLinks;
-use picket_chatops::slack::button::{ButtonKey, Verb};
-use picket_chatops::slack::message::{MessageContext, entry_message, ephemeral};
-use picket_chatops::summary::Summary;
+use picket_chatops::slack::button::{ButtonAction, ButtonKey};
+use picket_chatops::slack::message::{MessageContext, entry_message, ephemeral_response_body};
+use picket_chatops::summary::MessageContent;
 use picket_chatops::teams::card::render_entry_card;
 use picket_core::action::{Action, Remediation};
 use picket_core::coordination::LedgerEntry;
@@ -48,11 +48,11 @@ fn slack_body(kind: MessageKind, entry: &LedgerEntry) -> Value {
             now: START_TIME,
         },
     );
-    message.to_post(Some("C1AB"))
+    message.to_post_body(Some("C1AB"))
 }
 
 #[test]
-fn question_contains_all_facts() {
+fn approval_request_contains_all_facts() {
     let entry = entry_awaiting_approval("act-7");
     let body = slack_body(MessageKind::Ask, &entry);
     check_body(&body);
@@ -77,10 +77,10 @@ fn question_contains_all_facts() {
 }
 
 #[test]
-fn buttons_carry_signed_question() {
+fn buttons_carry_signed_approval_request() {
     let (entry, key) = (entry_awaiting_approval("act-7"), ButtonKey::new(&[7; 32]));
     let body = slack_body(MessageKind::Ask, &entry);
-    for verb in [Verb::Approve, Verb::Deny] {
+    for verb in [ButtonAction::Approve, ButtonAction::Deny] {
         let value = find_button_value(&body["blocks"], verb.action_id()).unwrap();
         let question = key.verify(verb, &value, START_TIME).unwrap();
         assert_eq!(
@@ -92,7 +92,7 @@ fn buttons_carry_signed_question() {
 }
 
 #[test]
-fn buttons_require_question_and_listener() {
+fn buttons_require_approval_request_and_listener() {
     for kind in ALL_MESSAGE_KINDS {
         let has = find_button_value(
             &slack_body(kind, &entry_awaiting_approval("act-7"))["blocks"],
@@ -264,7 +264,7 @@ fn telemetry_cannot_inject_markup() {
 #[test]
 fn ephemeral_message_is_escaped() {
     for text in HOSTILE_TEXTS {
-        let body = ephemeral(text);
+        let body = ephemeral_response_body(text);
         check_blocks(&body["blocks"]);
         assert_eq!(
             (&body["response_type"], &body["replace_original"]),
@@ -332,7 +332,7 @@ pub fn check_card(body: &Value) {
 fn card_has_facts_and_dashboard_link() {
     let entry = entry_awaiting_approval("act-7");
     let body = render_entry_card(
-        &Summary::of(MessageKind::Ask, &entry, START_TIME),
+        &MessageContent::for_entry(MessageKind::Ask, &entry, START_TIME),
         &entry.id,
         &dashboard_links(),
     );
@@ -362,7 +362,7 @@ fn card_escapes_telemetry() {
             for kind in ALL_MESSAGE_KINDS {
                 let entry = entry_with_hostile_text(text);
                 check_card(&render_entry_card(
-                    &Summary::of(kind, &entry, START_TIME),
+                    &MessageContent::for_entry(kind, &entry, START_TIME),
                     &entry.id,
                     &dashboard_links(),
                 ));
@@ -383,9 +383,9 @@ proptest! {
             // Times that Slack cannot format are shown as plain text, which the check does not
             // accept, so they are skipped.
             if (1000..4_000_000_000_000).contains(&deadline) {
-                check_body(&message.to_post(None));
+                check_body(&message.to_post_body(None));
             }
-            check_card(&render_entry_card(&Summary::of(kind, &entry, Timestamp(now)), &entry.id, &dashboard));
+            check_card(&render_entry_card(&MessageContent::for_entry(kind, &entry, Timestamp(now)), &entry.id, &dashboard));
         }
     }
 }

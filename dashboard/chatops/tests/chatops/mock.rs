@@ -6,7 +6,7 @@ use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::IntoResponse;
-use picket_chatops::http::Http;
+use picket_chatops::http::RetryingHttpClient;
 use picket_chatops::retry::RetryLimits;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, VecDeque};
@@ -97,7 +97,7 @@ impl MockServer {
     }
 
     /// Returns the requests whose path starts with `path`.
-    pub fn sent(&self, path: &str) -> Vec<RecordedRequest> {
+    pub fn requests_to(&self, path: &str) -> Vec<RecordedRequest> {
         self.inner
             .sent
             .lock()
@@ -109,11 +109,11 @@ impl MockServer {
     }
 
     /// Waits until there are `n` requests whose path starts with `path`.
-    pub async fn wait(&self, path: &str, n: usize) -> Vec<RecordedRequest> {
+    pub async fn wait_for_requests(&self, path: &str, n: usize) -> Vec<RecordedRequest> {
         let waited = tokio::time::timeout(WAIT_TIMEOUT, async {
             loop {
                 let arrived = self.inner.arrived.notified();
-                let sent = self.sent(path);
+                let sent = self.requests_to(path);
                 if sent.len() >= n {
                     return sent;
                 }
@@ -122,7 +122,7 @@ impl MockServer {
         });
         waited
             .await
-            .unwrap_or_else(|_| panic!("{path}: {n} wanted, {:?} came", self.sent(path)))
+            .unwrap_or_else(|_| panic!("{path}: {n} wanted, {:?} came", self.requests_to(path)))
     }
 }
 
@@ -213,8 +213,8 @@ fn default_response(path: &str, count: usize) -> ScriptedResponse {
 }
 
 /// Creates a client with short pauses between attempts.
-pub fn http_with_short_backoff() -> Http {
-    Http::new(
+pub fn http_with_short_backoff() -> RetryingHttpClient {
+    RetryingHttpClient::new(
         Duration::from_secs(5),
         RetryLimits {
             base_ms: 10,

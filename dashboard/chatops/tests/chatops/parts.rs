@@ -7,11 +7,11 @@ use super::ledger::ScriptedLedger;
 use super::mock::{MockServer, eventually};
 use super::slack_shape::{all_text, check_body};
 use picket_chatops::approver::ClientsByPerson;
-use picket_chatops::bridge::decide::Channel;
+use picket_chatops::bridge::decide::NotificationChannel;
 use picket_chatops::bridge::sent_log::{EntryMessages, SentLogFile};
-use picket_chatops::service::{ChatOps, Clocks};
+use picket_chatops::service::{ChatOps, ServiceClocks};
 use picket_core::ids::AgentKind;
-use picket_core::parts::{Failure, Part, PartHealth, PartState};
+use picket_core::parts::{FailureStreak, Part, PartHealth, PartState};
 use picket_core::ports::{PortError, WorkReporter};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
@@ -19,7 +19,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 fn sre_agent_state(standing: PartHealth) -> PartState {
-    let failure = Failure {
+    let failure = FailureStreak {
         why: "the API server refuses the token".into(),
         since: START_TIME,
         at: START_TIME,
@@ -58,7 +58,7 @@ impl RunningService {
         let clock: picket_core::time::Clock = Arc::new(|| START_TIME);
         let ledger = ScriptedLedger::new();
         let approver = ClientsByPerson::new([("kim".to_owned(), ledger.as_person("kim"))]);
-        let clocks = Clocks {
+        let clocks = ServiceClocks {
             run: clock.clone(),
             wall: clock,
         };
@@ -76,7 +76,7 @@ impl RunningService {
         .await
         .unwrap();
         let chat = chat
-            .with_parts(
+            .with_component_health(
                 Arc::new(move || shown.lock().unwrap().clone()),
                 Duration::ZERO,
             )
@@ -105,29 +105,32 @@ impl RunningService {
 async fn reports_silent_component_once_then_resolves() {
     let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
     let run = RunningService::start(folder.path(), &mock, PartHealth::Silent).await;
-    let sent = mock.wait("/api/chat.postMessage", 1).await.remove(0);
+    let sent = mock
+        .wait_for_requests("/api/chat.postMessage", 1)
+        .await
+        .remove(0);
     check_body(&sent.body);
     let text = all_text(&sent.body);
     assert!(
         text.contains("SRE agent is silent") && text.contains("refuses the token"),
         "{text}"
     );
-    mock.wait("/teams", 1).await;
+    mock.wait_for_requests("/teams", 1).await;
     assert_eq!(
-        mock.wait("/pagerduty", 1).await[0].body["dedup_key"],
+        mock.wait_for_requests("/pagerduty", 1).await[0].body["dedup_key"],
         "picket-part-agent-sre"
     );
     let noted = folder.path().join("state/told-of-parts.json");
     eventually("all is noted", || {
         let is_notified = |sent_log: &EntryMessages| {
-            sent_log.last_message(Channel::Slack).is_some()
-                && sent_log.last_message(Channel::Teams).is_some()
+            sent_log.last_message(NotificationChannel::Slack).is_some()
+                && sent_log.last_message(NotificationChannel::Teams).is_some()
                 && sent_log.alarm.is_some()
         };
         SentLogFile::open(&noted).is_ok_and(|store| {
             store.read(|sent_log| {
                 sent_log
-                    .of(&"part-agent-sre".into())
+                    .messages_for(&"part-agent-sre".into())
                     .is_some_and(is_notified)
             })
         })
@@ -143,15 +146,16 @@ async fn reports_silent_component_once_then_resolves() {
     .await;
     *run.parts.lock().unwrap() = vec![sre_agent_state(PartHealth::Working)];
     assert!(
-        all_text(&mock.wait("/api/chat.update", 1).await[0].body).contains("SRE agent works again")
+        all_text(&mock.wait_for_requests("/api/chat.update", 1).await[0].body)
+            .contains("SRE agent works again")
     );
     assert_eq!(
-        mock.wait("/pagerduty", 2).await[1].body["event_action"],
+        mock.wait_for_requests("/pagerduty", 2).await[1].body["event_action"],
         "resolve"
     );
-    mock.wait("/teams", 2).await;
+    mock.wait_for_requests("/teams", 2).await;
     run.stop().await;
-    assert_eq!(mock.sent("/api/chat.postMessage").len(), 1);
+    assert_eq!(mock.requests_to("/api/chat.postMessage").len(), 1);
 }
 
 #[tokio::test]

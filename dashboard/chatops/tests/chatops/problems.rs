@@ -7,8 +7,8 @@ use super::ledger::ScriptedLedger;
 use super::mock::MockServer;
 use super::slack_shape::{all_text, check_body};
 use picket_chatops::approver::ClientsByPerson;
-use picket_chatops::bridge::problems::Problem;
-use picket_chatops::service::{ChatOps, Clocks};
+use picket_chatops::bridge::problems::WorkloadProblem;
+use picket_chatops::service::{ChatOps, ServiceClocks};
 use picket_core::ids::ServiceId;
 use picket_core::severity::Severity;
 use std::sync::{Arc, Mutex};
@@ -17,7 +17,7 @@ use tokio::sync::oneshot;
 #[tokio::test]
 async fn reports_broken_workload_once_then_resolves() {
     let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
-    let problem = Problem {
+    let problem = WorkloadProblem {
         workload: ServiceId::new("east", "shop", "cart"),
         incident: "api-7".into(),
         severity: Severity::One,
@@ -29,7 +29,7 @@ async fn reports_broken_workload_once_then_resolves() {
     let clock: picket_core::time::Clock = Arc::new(|| START_TIME);
     let ledger = ScriptedLedger::new();
     let approver = ClientsByPerson::new([("kim".to_owned(), ledger.as_person("kim"))]);
-    let clocks = Clocks {
+    let clocks = ServiceClocks {
         run: clock.clone(),
         wall: clock,
     };
@@ -43,7 +43,7 @@ async fn reports_broken_workload_once_then_resolves() {
     )
     .await
     .unwrap();
-    let chat = chat.with_problems(Arc::new(move || shown.lock().unwrap().clone()));
+    let chat = chat.with_workload_problems(Arc::new(move || shown.lock().unwrap().clone()));
     let (end, ended) = oneshot::channel::<()>();
     let task = tokio::spawn(async move {
         chat.run(ledger, async move { drop(ended.await) })
@@ -51,31 +51,37 @@ async fn reports_broken_workload_once_then_resolves() {
             .unwrap()
     });
 
-    let sent = mock.wait("/api/chat.postMessage", 1).await.remove(0);
+    let sent = mock
+        .wait_for_requests("/api/chat.postMessage", 1)
+        .await
+        .remove(0);
     check_body(&sent.body);
     let text = all_text(&sent.body);
     assert!(
         text.contains("Sev-1: east/shop/cart is broken") && text.contains("no such table"),
         "{text}"
     );
-    let raised = mock.wait("/pagerduty", 1).await.remove(0).body;
+    let raised = mock.wait_for_requests("/pagerduty", 1).await.remove(0).body;
     assert_eq!(
         (&raised["dedup_key"], &raised["payload"]["severity"]),
         (&"picket-problem-east/shop/cart".into(), &"critical".into())
     );
-    mock.wait("/teams", 1).await;
+    mock.wait_for_requests("/teams", 1).await;
 
-    *problems.lock().unwrap() = vec![Problem {
+    *problems.lock().unwrap() = vec![WorkloadProblem {
         is_over: true,
         ..problem
     }];
-    assert!(all_text(&mock.wait("/api/chat.update", 1).await[0].body).contains("works again"));
+    assert!(
+        all_text(&mock.wait_for_requests("/api/chat.update", 1).await[0].body)
+            .contains("works again")
+    );
     assert_eq!(
-        mock.wait("/pagerduty", 2).await[1].body["event_action"],
+        mock.wait_for_requests("/pagerduty", 2).await[1].body["event_action"],
         "resolve"
     );
-    mock.wait("/teams", 2).await;
+    mock.wait_for_requests("/teams", 2).await;
     end.send(()).unwrap();
     task.await.unwrap();
-    assert_eq!(mock.sent("/api/chat.postMessage").len(), 1);
+    assert_eq!(mock.requests_to("/api/chat.postMessage").len(), 1);
 }

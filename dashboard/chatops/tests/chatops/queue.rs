@@ -2,8 +2,8 @@
 //! and drops questions last.
 
 use super::entries::{entry_awaiting_approval, move_to, with_low_severity};
-use picket_chatops::bridge::decide::Channel;
-use picket_chatops::bridge::pending::{MessageSubject, PendingItems, PutOutcome, QueueItem};
+use picket_chatops::bridge::decide::NotificationChannel;
+use picket_chatops::bridge::pending::{EnqueueOutcome, MessageSubject, PendingItems, QueueItem};
 use picket_chatops::bridge::queue::ChannelQueue;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ledger::EntryState;
@@ -31,14 +31,20 @@ fn approval_request_item(id: &str) -> QueueItem {
 #[test]
 fn keeps_newest_state() {
     let mut pending = PendingItems::new(4);
-    assert_eq!(pending.put(approval_request_item("a")), PutOutcome::Queued);
-    assert_eq!(pending.put(approval_request_item("b")), PutOutcome::Queued);
+    assert_eq!(
+        pending.put(approval_request_item("a")),
+        EnqueueOutcome::Queued
+    );
+    assert_eq!(
+        pending.put(approval_request_item("b")),
+        EnqueueOutcome::Queued
+    );
     pending.put(queue_item(move_to(
         entry_awaiting_approval("a"),
         EntryState::Approved,
     )));
     pending.put(approval_request_item("a"));
-    let first = pending.take(Instant::now()).unwrap();
+    let first = pending.take_due(Instant::now()).unwrap();
     assert_eq!(
         (
             first.subject.id().as_str(),
@@ -57,19 +63,25 @@ fn full_queue_drops_oldest_update() {
         status_update_item("n1"),
         status_update_item("n2"),
     ] {
-        assert_eq!(pending.put(item), PutOutcome::Queued);
+        assert_eq!(pending.put(item), EnqueueOutcome::Queued);
     }
     assert_eq!(
         pending.put(approval_request_item("q2")),
-        PutOutcome::Evicted("n1".into())
+        EnqueueOutcome::Evicted("n1".into())
     );
     assert_eq!(
         pending.put(approval_request_item("q3")),
-        PutOutcome::Evicted("n2".into())
+        EnqueueOutcome::Evicted("n2".into())
     );
-    assert_eq!(pending.put(status_update_item("n3")), PutOutcome::Dropped);
-    assert_eq!(pending.put(approval_request_item("q4")), PutOutcome::Full);
-    let left: Vec<_> = std::iter::from_fn(|| pending.take(Instant::now()))
+    assert_eq!(
+        pending.put(status_update_item("n3")),
+        EnqueueOutcome::Dropped
+    );
+    assert_eq!(
+        pending.put(approval_request_item("q4")),
+        EnqueueOutcome::Full
+    );
+    let left: Vec<_> = std::iter::from_fn(|| pending.take_due(Instant::now()))
         .map(|i| i.subject.id().to_string())
         .collect();
     assert_eq!(left, ["q1", "q2", "q3"]);
@@ -77,25 +89,25 @@ fn full_queue_drops_oldest_update() {
 
 #[tokio::test]
 async fn overflow_triggers_full_ledger_read() {
-    let queue = ChannelQueue::new(Channel::Slack, 2);
+    let queue = ChannelQueue::new(NotificationChannel::Slack, 2);
     for id in ["q1", "q2", "q3"] {
         queue.put(approval_request_item(id));
     }
     assert!(!queue.take_resync_request(), "there is no room yet");
     let first = queue.take().await;
     assert!(
-        queue.has(first.subject.id()),
+        queue.contains(first.subject.id()),
         "an item in flight counts as queued"
     );
-    queue.done(None);
-    assert!(!queue.has(first.subject.id()));
+    queue.finish_current_item(None);
+    assert!(!queue.contains(first.subject.id()));
     assert!(queue.take_resync_request());
     assert!(!queue.take_resync_request(), "once");
 }
 
 #[tokio::test]
 async fn delayed_item_does_not_block_queue() {
-    let queue = ChannelQueue::new(Channel::Slack, 4);
+    let queue = ChannelQueue::new(NotificationChannel::Slack, 4);
     let later = Instant::now() + std::time::Duration::from_secs(3600);
     queue.put(QueueItem {
         due: Some(later),
@@ -103,6 +115,6 @@ async fn delayed_item_does_not_block_queue() {
     });
     queue.put(approval_request_item("now"));
     assert_eq!(queue.take().await.subject.id().as_str(), "now");
-    queue.done(None);
+    queue.finish_current_item(None);
     assert!(!queue.is_idle());
 }

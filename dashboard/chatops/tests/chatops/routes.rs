@@ -8,15 +8,15 @@ use super::entries::{APPROVAL_TTL_MS, START_TIME, entry_awaiting_approval};
 use super::ledger::ScriptedLedger;
 use super::mock::{MockServer, RecordedRequest, WAIT_TIMEOUT, http_with_short_backoff};
 use super::slack_shape::{all_text, check_body, find_button_value};
-use picket_chatops::answers::silence::Silences;
+use picket_chatops::answers::silence::SilenceManager;
 use picket_chatops::approver::ClientsByPerson;
 use picket_chatops::bridge::decide::MessageKind;
 use picket_chatops::bridge::entry_cache::EntryCache;
 use picket_chatops::dashboard_link::DashboardLinks;
-use picket_chatops::people::{PeopleDirectory, PersonName, Role, SlackUser};
+use picket_chatops::people::{ChatRole, PeopleDirectory, PersonName, SlackUser};
 use picket_chatops::retry::RetryLimits;
 use picket_chatops::slack::button::ButtonKey;
-use picket_chatops::slack::client::{SlackClient, Transport};
+use picket_chatops::slack::client::{SlackClient, SlackTransport};
 use picket_chatops::slack::interaction::AllowedSource;
 use picket_chatops::slack::message::{MessageContext, entry_message};
 use picket_chatops::slack::press::{PressHandler, PressLimiter};
@@ -40,9 +40,11 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 const SIGNING_SECRET: &str = "8f742231b10e8888abcd99yyyzzz85a5";
 
-fn empty_silences() -> Arc<Silences> {
+fn empty_silences() -> Arc<SilenceManager> {
     let clock: picket_core::time::Clock = Arc::new(|| START_TIME);
-    Arc::new(Silences::open("/nonexistent/silences.json".into(), BTreeMap::new(), clock).unwrap())
+    Arc::new(
+        SilenceManager::open("/nonexistent/silences.json".into(), BTreeMap::new(), clock).unwrap(),
+    )
 }
 
 /// A server for button presses with a scripted ledger and a mock of Slack.
@@ -59,10 +61,10 @@ pub struct ButtonServerFixture {
 
 impl ButtonServerFixture {
     async fn new() -> Self {
-        Self::with(RequestLimits::default(), 64, Duration::from_secs(20)).await
+        Self::with_limits(RequestLimits::default(), 64, Duration::from_secs(20)).await
     }
 
-    async fn with(bounds: RequestLimits, presses: u32, approve_deadline: Duration) -> Self {
+    async fn with_limits(bounds: RequestLimits, presses: u32, approve_deadline: Duration) -> Self {
         let (ledger, slack, entry) = (
             ScriptedLedger::new(),
             MockServer::start().await,
@@ -87,16 +89,16 @@ impl ButtonServerFixture {
         };
         let client = SlackClient::new(
             http_with_short_backoff(),
-            Transport::webhook(&Secret::new(slack.url("/hook"))).unwrap(),
+            SlackTransport::webhook(&Secret::new(slack.url("/hook"))).unwrap(),
         );
         let handler = PressHandler {
             signing: Secret::new(SIGNING_SECRET),
             key: key.clone(),
             directory: PeopleDirectory::new([
-                person("U1KIM", "kim", Role::Approver),
-                person("U2LEE", "lee", Role::Approver),
-                person("U3VIEW", "ann", Role::Viewer),
-                person("U4NOCERT", "bob", Role::Approver),
+                person("U1KIM", "kim", ChatRole::Approver),
+                person("U2LEE", "lee", ChatRole::Approver),
+                person("U3VIEW", "ann", ChatRole::Viewer),
+                person("U4NOCERT", "bob", ChatRole::Approver),
             ]),
             approver: ClientsByPerson::new(
                 ["kim", "lee"].map(|name| (name.to_owned(), ledger.as_person(name))),
@@ -163,7 +165,7 @@ impl ButtonServerFixture {
         (self.now.load(Ordering::SeqCst) / 1000).to_string()
     }
 
-    async fn send(&self, body: Vec<u8>, timestamp: &str, signature: &str) -> u16 {
+    async fn send_interaction(&self, body: Vec<u8>, timestamp: &str, signature: &str) -> u16 {
         let url = format!("http://{}/slack/interactions", self.address);
         let request = self
             .http
@@ -205,21 +207,25 @@ impl ButtonServerFixture {
             .unwrap()
     }
 
-    async fn press(&self, payload: &Value) -> u16 {
+    async fn send_button_press(&self, payload: &Value) -> u16 {
         let (body, timestamp) = (encode_as_form(payload), self.timestamp());
         let signature = sign(&Secret::new(SIGNING_SECRET), &timestamp, &body);
-        self.send(body, &timestamp, &signature).await
+        self.send_interaction(body, &timestamp, &signature).await
     }
 
     /// Presses a button and waits for the response.
     async fn press_and_wait(&self, user: &str, action: &str, ts: &str) -> RecordedRequest {
-        assert_eq!(self.press(&self.payload(user, action, ts)).await, 200);
+        assert_eq!(
+            self.send_button_press(&self.payload(user, action, ts))
+                .await,
+            200
+        );
         self.wait_for_response(ts).await
     }
 
     async fn wait_for_response(&self, ts: &str) -> RecordedRequest {
         self.slack
-            .wait(&format!("/respond/{ts}"), 1)
+            .wait_for_requests(&format!("/respond/{ts}"), 1)
             .await
             .remove(0)
     }
@@ -347,7 +353,7 @@ async fn deduplicates_deliveries() {
     let payload = fixture.payload("U1KIM", "picket_approve", "1760000000.000101");
     fixture.ledger.set_commands_blocked(true);
     for _ in 0..3 {
-        assert_eq!(fixture.press(&payload).await, 200);
+        assert_eq!(fixture.send_button_press(&payload).await, 200);
     }
     fixture.ledger.set_commands_blocked(false);
     fixture.wait_for_response("1760000000.000101").await;
@@ -356,7 +362,13 @@ async fn deduplicates_deliveries() {
         .press_and_wait("U2LEE", "picket_approve", "1760000000.000102")
         .await;
     assert_eq!(fixture.ledger.commands().len(), 1);
-    assert_eq!(fixture.slack.sent("/respond/1760000000.000101").len(), 1);
+    assert_eq!(
+        fixture
+            .slack
+            .requests_to("/respond/1760000000.000101")
+            .len(),
+        1
+    );
 }
 
 #[tokio::test]
@@ -407,7 +419,7 @@ async fn handles_press_for_uncached_entry() {
     );
     let mut payload = fixture.payload("U1KIM", "picket_approve", "1760000000.000101");
     payload["actions"][0]["value"] = json!(find_button_value(&blocks, "picket_approve").unwrap());
-    assert_eq!(fixture.press(&payload).await, 200);
+    assert_eq!(fixture.send_button_press(&payload).await, 200);
     let sent = fixture.wait_for_response("1760000000.000101").await;
     check_body(&sent.body);
     assert!(all_text(&sent.body).contains("Approved: act-8"), "{sent:?}");
@@ -418,7 +430,7 @@ async fn acknowledges_link_button_and_serves_health() {
     let fixture = ButtonServerFixture::new().await;
     let mut payload = fixture.payload("U3VIEW", "picket_approve", "1760000000.000101");
     payload["actions"][0]["action_id"] = json!("picket_open");
-    assert_eq!(fixture.press(&payload).await, 200);
+    assert_eq!(fixture.send_button_press(&payload).await, 200);
     let health = fixture
         .http
         .get(format!("http://{}/healthz", fixture.address))

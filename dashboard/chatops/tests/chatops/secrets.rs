@@ -6,7 +6,7 @@ use super::bridge::{
 use super::entries::{START_TIME, entry_awaiting_approval};
 use super::ledger::ScriptedLedger;
 use super::mock::MockServer;
-use picket_chatops::slack::client::Transport;
+use picket_chatops::slack::client::SlackTransport;
 use picket_chatops::slack::signature::sign;
 use picket_core::ledger::EntryState;
 use picket_core::secret::Secret;
@@ -68,9 +68,9 @@ async fn logs_contain_no_secrets() {
     tracing::info!(?settings, "as they are");
     ledger.put(entry_awaiting_approval("act-7"));
     let run = RunningService::start(&settings, folder.path(), &ledger).await;
-    mock.wait("/api/chat.postMessage", 1).await;
-    mock.wait("/teams", 1).await;
-    mock.wait("/pagerduty", 2).await;
+    mock.wait_for_requests("/api/chat.postMessage", 1).await;
+    mock.wait_for_requests("/teams", 1).await;
+    mock.wait_for_requests("/pagerduty", 2).await;
 
     let payload = json!({
         "type": "block_actions", "user": { "id": "U1KIM" }, "response_url": mock.url("/respond/response-secret"),
@@ -95,9 +95,9 @@ async fn logs_contain_no_secrets() {
             .unwrap();
         assert_eq!(answer.status().as_u16(), status);
     }
-    mock.wait("/respond", 1).await;
-    ledger.step("act-7", EntryState::Denied);
-    mock.wait("/pagerduty", 3).await;
+    mock.wait_for_requests("/respond", 1).await;
+    ledger.move_entry_to("act-7", EntryState::Denied);
+    mock.wait_for_requests("/pagerduty", 3).await;
     run.stop().await;
 
     let key = hex::encode(std::fs::read(folder.path().join("state/button.key")).unwrap());
@@ -128,8 +128,9 @@ async fn logs_contain_no_secrets() {
 #[test]
 fn debug_output_contains_no_secrets() {
     let webhook =
-        Transport::webhook(&Secret::new("https://hooks.slack.com/services/secret")).unwrap();
-    let bot = Transport::bot(Secret::new("xoxb-secret"), "C1AB", "https://slack.com/api/").unwrap();
+        SlackTransport::webhook(&Secret::new("https://hooks.slack.com/services/secret")).unwrap();
+    let bot =
+        SlackTransport::bot(Secret::new("xoxb-secret"), "C1AB", "https://slack.com/api/").unwrap();
     for shown in [format!("{webhook:?}"), format!("{bot:?}")] {
         assert!(!shown.contains("secret"), "{shown}");
     }

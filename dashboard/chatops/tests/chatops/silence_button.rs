@@ -1,17 +1,17 @@
 //! Tests the button that silences alerts, from the diagnosis to the Alertmanager: the service as it
 //! runs in production, a mock of Slack and a real Alertmanager.
 
-use super::answers::{AlertmanagerProcess, InMemoryBus, incident_from_alert, service_of};
+use super::answers::{AlertmanagerProcess, InMemoryBus, incident_from_alert, service_for_alert};
 use super::ledger::ScriptedLedger;
 use super::mock::{MockServer, RecordedRequest, WAIT_TIMEOUT};
 use super::slack_shape::{all_text, check_body, find_button_value};
 use picket_adapters::clock::wall_clock;
-use picket_chatops::answers::answerer::AnswerDelays;
+use picket_chatops::answers::answerer::NotifierIntervals;
 use picket_chatops::answers::settings::SilenceSettings;
 use picket_chatops::approver::ClientsByPerson;
-use picket_chatops::people::Role;
+use picket_chatops::people::ChatRole;
 use picket_chatops::retry::RetryLimits;
-use picket_chatops::service::{AnswerContext, ChatOps, Clocks};
+use picket_chatops::service::{AnswerContext, ChatOps, ServiceClocks};
 use picket_chatops::settings::{ChatOpsSettings, PersonSettings};
 use picket_chatops::slack::signature::sign;
 use picket_core::ids::Principal;
@@ -61,7 +61,10 @@ async fn press_button(
         .await
         .unwrap();
     assert_eq!(answer.status().as_u16(), 200);
-    slack.wait(&format!("/respond/{ts}"), 1).await.remove(0)
+    slack
+        .wait_for_requests(&format!("/respond/{ts}"), 1)
+        .await
+        .remove(0)
 }
 
 #[tokio::test]
@@ -90,8 +93,8 @@ async fn button_silences_alerts() {
         role,
     };
     settings.slack.people = vec![
-        person("U1KIM", "kim", Role::Approver),
-        person("U3VIEW", "ann", Role::Viewer),
+        person("U1KIM", "kim", ChatRole::Approver),
+        person("U3VIEW", "ann", ChatRole::Viewer),
     ];
     settings.answers.silences = vec![SilenceSettings {
         cluster: "main".into(),
@@ -101,7 +104,7 @@ async fn button_silences_alerts() {
     }];
 
     let ledger = ScriptedLedger::new();
-    let clocks = Clocks {
+    let clocks = ServiceClocks {
         run: Arc::new(wall_clock),
         wall: Arc::new(wall_clock),
     };
@@ -110,7 +113,7 @@ async fn button_silences_alerts() {
         .await
         .unwrap();
     let address = chat.address().unwrap();
-    let pace = AnswerDelays {
+    let pace = NotifierIntervals {
         poll_interval: Duration::from_millis(10),
         settle: Duration::from_millis(20),
         failures: RetryLimits {
@@ -119,9 +122,9 @@ async fn button_silences_alerts() {
             attempts: 100,
         },
     };
-    let chat = chat.with_answers(AnswerContext {
+    let chat = chat.with_alert_replies(AnswerContext {
         bus: bus.clone(),
-        service_of: Arc::new(service_of),
+        service_of: Arc::new(service_for_alert),
         signer_of: Arc::new(reject_signature),
         pace,
     });
@@ -133,7 +136,10 @@ async fn button_silences_alerts() {
     )
     .await
     .unwrap();
-    let question = slack.wait("/api/chat.postMessage", 1).await.remove(0);
+    let question = slack
+        .wait_for_requests("/api/chat.postMessage", 1)
+        .await
+        .remove(0);
     check_body(&question.body);
     assert!(
         all_text(&question.body).contains("Silence 1 alert of main/shop/cart for 30 min"),

@@ -11,7 +11,7 @@ use picket_core::episodes::EpisodeGroups;
 use picket_core::ids::{AgentKind, RequestId};
 use picket_core::ledger::EntryState;
 use picket_core::limits::{LimitRule, Violation};
-use picket_core::phase::{GateRule, Phase, PhaseState, gate};
+use picket_core::phase::{GateRule, Phase, PhaseState, evaluate_promotion_gate};
 use picket_core::ports::{
     Bus, Coordinator, Delivery, PortError, PortResult, Subscription, TopicValue,
 };
@@ -98,7 +98,7 @@ impl FakeCoordinator {
         inner.entries.push(entry);
     }
 
-    pub fn advance(&self, id: &str, to: EntryState) {
+    pub fn move_entry_to(&self, id: &str, to: EntryState) {
         let mut inner = self.0.lock().unwrap();
         let entry = inner
             .entries
@@ -245,7 +245,7 @@ impl Coordinator for FakeCoordinator {
         });
         let phase = |state: &PhaseState| PhaseView {
             state: state.clone(),
-            gate: gate(state, &GateRule::default()),
+            gate: evaluate_promotion_gate(state, &GateRule::default()),
             judgements_due: vec![],
         };
         Ok(CoordinatorStatus {
@@ -261,7 +261,7 @@ impl Coordinator for FakeCoordinator {
                 .map(|(kind, state)| (*kind, phase(state)))
                 .collect(),
             leases: leases.collect(),
-            violations: picket_core::invariants::no_violations(),
+            violations: picket_core::invariants::zero_violation_counts(),
             facts_age_ms: BTreeMap::from([("east".into(), 1200), ("west".into(), 900)]),
             breakers: BTreeMap::new(),
             leases_total: 0,
@@ -354,11 +354,11 @@ pub struct RunningDashboard {
     task: tokio::task::JoinHandle<()>,
 }
 
-pub async fn start() -> RunningDashboard {
-    start_with_sandbox(false).await
+pub async fn start_dashboard() -> RunningDashboard {
+    start_dashboard_with_sandbox(false).await
 }
 
-pub async fn start_with_sandbox(sandbox: bool) -> RunningDashboard {
+pub async fn start_dashboard_with_sandbox(sandbox: bool) -> RunningDashboard {
     let (coordinator, bus) = (FakeCoordinator::new(), Arc::new(FakeBus::default()));
     let config = DashboardConfig {
         person: "human:kim".into(),

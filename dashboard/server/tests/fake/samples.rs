@@ -5,7 +5,7 @@ use picket_core::action::{Action, Remediation};
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::cause::Cause;
 use picket_core::coordination::LedgerEntry;
-use picket_core::diagnosis::{Abstention, Candidate, Diagnosis, Verdict};
+use picket_core::diagnosis::{Abstention, CandidateCause, Diagnosis, Verdict};
 use picket_core::evidence::{Evidence, EvidenceSource};
 use picket_core::ids::{AgentKind, EntryId, ServiceId};
 use picket_core::incident::{Incident, IncidentStatus};
@@ -178,7 +178,7 @@ pub fn with_diagnosis(mut record: IncidentRecord, sentence: &str) -> IncidentRec
         ],
         ranking: ranking
             .into_iter()
-            .map(|(cause, probability)| Candidate {
+            .map(|(cause, probability)| CandidateCause {
                 cause,
                 service: at.clone(),
                 probability,

@@ -15,7 +15,7 @@ const ALERT_SCORE: f64 = 10.0;
 /// service), `KafkaConnectionClosureRate`, `HighKafkaConnectionClosureRate`,
 /// `KafkaConsumerGroupInactive`, `HighKafkaConsumerLag`, `KubeHpaMaxedOut` (it does not say which
 /// resource), and the cost alerts, whose names the public half of the benchmark does not contain.
-pub(super) fn symptom(alert: &str) -> Option<Symptom> {
+pub(super) fn symptom_of_alert(alert: &str) -> Option<Symptom> {
     Some(match alert {
         "HighRequestErrorRate" => Symptom::ErrorRateHigh,
         "HighRequestLatency" => Symptom::LatencyHigh,
@@ -43,7 +43,7 @@ pub(super) struct ConvertedAlerts {
 pub(super) fn convert_alerts(truth: &GroundTruth, at: Timestamp) -> ConvertedAlerts {
     let (mut found, mut unknown, mut unplaced) = (BTreeSet::new(), BTreeMap::new(), 0);
     for alert in &truth.alerts {
-        let Some(symptom) = symptom(&alert.id) else {
+        let Some(symptom) = symptom_of_alert(&alert.id) else {
             *unknown.entry(alert.id.clone()).or_default() += 1;
             continue;
         };
@@ -95,9 +95,15 @@ mod tests {
 
     #[test]
     fn maps_only_known_alerts() {
-        assert_eq!(symptom("HighRequestLatency"), Some(Symptom::LatencyHigh));
-        assert_eq!(symptom("NoRequestsReceived"), Some(Symptom::TrafficLow));
-        assert_eq!(symptom("KubeHpaMaxedOut"), None);
-        assert_eq!(symptom("highrequestlatency"), None);
+        assert_eq!(
+            symptom_of_alert("HighRequestLatency"),
+            Some(Symptom::LatencyHigh)
+        );
+        assert_eq!(
+            symptom_of_alert("NoRequestsReceived"),
+            Some(Symptom::TrafficLow)
+        );
+        assert_eq!(symptom_of_alert("KubeHpaMaxedOut"), None);
+        assert_eq!(symptom_of_alert("highrequestlatency"), None);
     }
 }

@@ -17,7 +17,7 @@ pub(super) const NAMESPACE: &str = "otel-demo";
 pub(super) const CLUSTER: &str = "itbench";
 
 /// Each service with the services that it calls.
-const CALLS: [(&str, &[&str]); 13] = [
+const CALLEES_BY_SERVICE: [(&str, &[&str]); 13] = [
     ("accounting", &["postgresql"]),
     ("ad", &["flagd"]),
     ("cart", &["flagd", "valkey-cart"]),
@@ -67,9 +67,9 @@ fn demo_service_id(name: &str) -> ServiceId {
 }
 
 /// Returns the graph, with all calls last seen at `at`.
-pub(super) fn graph(at: Timestamp) -> ServiceGraph {
+pub(super) fn demo_call_graph(at: Timestamp) -> ServiceGraph {
     let mut graph = ServiceGraph::default();
-    for (caller, callees) in CALLS {
+    for (caller, callees) in CALLEES_BY_SERVICE {
         for callee in callees {
             graph.observe_call(&demo_service_id(caller), &demo_service_id(callee), at, 1);
         }
@@ -91,9 +91,9 @@ fn normalise_name(name: &str) -> String {
 }
 
 /// Returns the demo's service with this name, in any of its spellings.
-pub(super) fn service(name: &str) -> Option<ServiceId> {
+pub(super) fn find_demo_service(name: &str) -> Option<ServiceId> {
     let wanted = normalise_name(name);
-    let mut known = CALLS
+    let mut known = CALLEES_BY_SERVICE
         .iter()
         .flat_map(|(caller, callees)| std::iter::once(caller).chain(callees.iter()));
     known
@@ -107,7 +107,7 @@ mod tests {
 
     #[test]
     fn resolves_only_demo_services() {
-        let graph = graph(Timestamp(0));
+        let graph = demo_call_graph(Timestamp(0));
         for name in [
             "ad",
             "adservice",
@@ -117,7 +117,7 @@ mod tests {
             "fraud-detection",
             "kafka",
         ] {
-            let found = service(name).unwrap();
+            let found = find_demo_service(name).unwrap();
             assert!(graph.services().any(|known| *known == found), "{name}");
         }
         for name in [
@@ -129,11 +129,14 @@ mod tests {
             "",
             "cart-service-secret",
         ] {
-            assert_eq!(service(name), None, "{name}");
+            assert_eq!(find_demo_service(name), None, "{name}");
         }
         let calls = graph.snapshot().calls;
         assert_eq!((graph.services().count(), calls.len()), (22, 36));
-        let (from, to) = (service("checkout").unwrap(), service("payment").unwrap());
+        let (from, to) = (
+            find_demo_service("checkout").unwrap(),
+            find_demo_service("payment").unwrap(),
+        );
         assert!(
             calls
                 .iter()

@@ -1,7 +1,7 @@
 //! Maps the benchmark's groups of entities to services.
 
 use super::architecture::{self, CLUSTER, NAMESPACE};
-use super::read::{GroundTruth, Group};
+use super::read::{EntityGroup, GroundTruth};
 use picket_core::ids::ServiceId;
 use std::collections::BTreeSet;
 
@@ -54,10 +54,10 @@ pub(super) fn base_name(id: &str) -> &str {
         .unwrap_or(unnumbered)
 }
 
-impl Group {
+impl EntityGroup {
     /// Returns the names in the group's filters, or else the group's name, or
     /// else the name in its id.
-    fn names(&self) -> Vec<&str> {
+    fn candidate_service_names(&self) -> Vec<&str> {
         let found: Vec<_> = self
             .filters
             .iter()
@@ -79,23 +79,23 @@ impl Group {
         {
             return Vec::new();
         }
-        self.names()
+        self.candidate_service_names()
             .into_iter()
-            .filter_map(architecture::service)
+            .filter_map(architecture::find_demo_service)
             .collect()
     }
 }
 
 impl GroundTruth {
-    fn group(&self, id: &str) -> Option<&Group> {
+    fn find_group(&self, id: &str) -> Option<&EntityGroup> {
         self.groups.iter().find(|group| group.id == id)
     }
 
     /// Returns the service that an alert on this group belongs to, or `None` if the group is not a
     /// workload. If no group has the id, the service is taken from the id itself.
     pub(super) fn service_of(&self, id: &str) -> Option<ServiceId> {
-        let Some(group) = self.group(id) else {
-            return architecture::service(base_name(id));
+        let Some(group) = self.find_group(id) else {
+            return architecture::find_demo_service(base_name(id));
         };
         if group
             .kind
@@ -105,7 +105,7 @@ impl GroundTruth {
             return None;
         }
         let elsewhere = || {
-            let name = group.names().into_iter().next()?;
+            let name = group.candidate_service_names().into_iter().next()?;
             Some(ServiceId::new(
                 CLUSTER,
                 group.namespace.as_deref().unwrap_or(NAMESPACE),
@@ -116,20 +116,25 @@ impl GroundTruth {
     }
 
     /// Returns the groups that the ground truth calls a root cause.
-    pub(super) fn roots(&self) -> impl Iterator<Item = &Group> {
+    pub(super) fn root_cause_groups(&self) -> impl Iterator<Item = &EntityGroup> {
         self.groups.iter().filter(|group| group.root_cause)
     }
 
     /// Returns the demo's services that are a root cause. The result is empty if the root cause is
     /// something else, such as a node, a feature flag or the object of an injected fault.
     pub(super) fn root_services(&self) -> BTreeSet<ServiceId> {
-        self.roots().flat_map(Group::services).collect()
+        self.root_cause_groups()
+            .flat_map(EntityGroup::services)
+            .collect()
     }
 
     /// Returns the services that are accepted as a correct answer: the root causes and their direct
     /// and indirect aliases in the ground truth.
     pub(super) fn accepted_services(&self) -> BTreeSet<ServiceId> {
-        let mut same: BTreeSet<&str> = self.roots().map(|group| group.id.as_str()).collect();
+        let mut same: BTreeSet<&str> = self
+            .root_cause_groups()
+            .map(|group| group.id.as_str())
+            .collect();
         loop {
             let before = same.len();
             for together in &self.aliases {
@@ -142,9 +147,13 @@ impl GroundTruth {
             }
         }
         let named = |id: &str| {
-            self.group(id).map_or_else(
-                || architecture::service(base_name(id)).into_iter().collect(),
-                Group::services,
+            self.find_group(id).map_or_else(
+                || {
+                    architecture::find_demo_service(base_name(id))
+                        .into_iter()
+                        .collect()
+                },
+                EntityGroup::services,
             )
         };
         same.into_iter().flat_map(named).collect()

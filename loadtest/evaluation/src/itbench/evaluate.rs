@@ -1,15 +1,15 @@
 //! Runs Picket's live diagnosis on the alerts of every scenario.
 
 use super::alerts::{ConvertedAlerts, convert_alerts};
-use super::architecture::graph;
+use super::architecture::demo_call_graph;
 use super::read::{GroundTruth, Scenario, read_scenarios};
-use super::report::{ItBenchError, ItBenchReport, Outcome, ScenarioResult};
+use super::report::{ItBenchError, ItBenchReport, ScenarioOutcome, ScenarioResult};
 use crate::Dataset;
-use crate::live_ranking::{NOW, context, incident};
+use crate::live_ranking::{NOW, build_and_rank_incident, graph_only_context};
 use picket_core::anomaly::Anomaly;
 use picket_core::diagnosis::Verdict;
 use picket_core::ports::DiagnosisContext;
-use picket_diagnosis::{EvidenceEngine, Retriever, Settings, shipped};
+use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever, built_in_documents};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -22,22 +22,22 @@ fn evaluate_scenario(
 ) -> Result<ScenarioResult, ItBenchError> {
     let right = truth.accepted_services();
     let roots = truth
-        .roots()
+        .root_cause_groups()
         .map(|group| format!("{} {}", group.kind.as_deref().unwrap_or("entity"), group.id));
     let mut judged = ScenarioResult {
         scenario: name.to_owned(),
         outcome: if truth.root_services().is_empty() {
-            Outcome::NotRankable
+            ScenarioOutcome::NotRankable
         } else {
-            Outcome::Case
+            ScenarioOutcome::Case
         },
         roots: roots.collect(),
         right: right.iter().map(|service| service.name.clone()).collect(),
         ..ScenarioResult::default()
     };
-    let Some((incident, ranked)) = incident(name, anomalies, context) else {
+    let Some((incident, ranked)) = build_and_rank_incident(name, anomalies, context) else {
         return Ok(ScenarioResult {
-            outcome: Outcome::NoAlerts,
+            outcome: ScenarioOutcome::NoAlerts,
             ..judged
         });
     };
@@ -49,7 +49,7 @@ fn evaluate_scenario(
     if let Some(first) = ranked.into_iter().next() {
         (judged.first, judged.reasons) = (Some(first.service.name), first.reasons);
     }
-    let diagnosis = engine.diagnose_now(&incident, context)?;
+    let diagnosis = engine.diagnose_sync(&incident, context)?;
     judged.sentence = diagnosis.sentence;
     if let Verdict::Cause {
         service, action, ..
@@ -85,10 +85,10 @@ pub fn evaluate(
     let scenarios = read_scenarios(set)?;
     let total = scenarios.len();
     let engine = EvidenceEngine::new(
-        Arc::new(Retriever::new(shipped(), None)?),
-        Settings::default(),
+        Arc::new(Retriever::new(built_in_documents(), None)?),
+        EngineSettings::default(),
     );
-    let context = context(&Arc::new(graph(NOW)));
+    let context = graph_only_context(&Arc::new(demo_call_graph(NOW)));
     let (mut report, mut by_chance) = (ItBenchReport::default(), 0.0);
     for (done, (name, Scenario { category, truth })) in scenarios.into_iter().enumerate() {
         let mut judged = ScenarioResult {
@@ -109,7 +109,7 @@ pub fn evaluate(
                 .for_each(|(id, count)| *report.unknown.entry(id).or_default() += count);
             let services: BTreeSet<_> = anomalies.iter().map(|a| a.service.clone()).collect();
             judged = evaluate_scenario(&name, &truth, anomalies, &engine, &context)?;
-            if judged.outcome == Outcome::Case {
+            if judged.outcome == ScenarioOutcome::Case {
                 by_chance += services.intersection(&truth.accepted_services()).count() as f64
                     / services.len() as f64;
             }

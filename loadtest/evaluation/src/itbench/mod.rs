@@ -10,7 +10,7 @@ mod read;
 mod report;
 
 pub use evaluate::evaluate;
-pub use report::{ItBenchError, ItBenchReport, Outcome, ScenarioResult};
+pub use report::{ItBenchError, ItBenchReport, ScenarioOutcome, ScenarioResult};
 
 #[cfg(test)]
 mod tests;

@@ -19,7 +19,7 @@ const YAML_NODES_MAX: usize = 50_000;
 const LIST_ENTRIES_MAX: usize = 500;
 
 /// Several entities that the benchmark treats as one.
-pub(super) struct Group {
+pub(super) struct EntityGroup {
     pub id: String,
     pub kind: Option<String>,
     pub namespace: Option<String>,
@@ -37,7 +37,7 @@ pub(super) struct Alert {
 
 /// The ground truth of a scenario.
 pub(super) struct GroundTruth {
-    pub groups: Vec<Group>,
+    pub groups: Vec<EntityGroup>,
     pub alerts: Vec<Alert>,
     /// Lists of group ids that count as the same.
     pub aliases: Vec<Vec<String>>,
@@ -57,7 +57,7 @@ struct LocatedValue<'a> {
 }
 
 impl<'a> LocatedValue<'a> {
-    fn malformed(&self, why: &str) -> DatasetError {
+    fn malformed_error(&self, why: &str) -> DatasetError {
         let key = if self.key.is_empty() {
             "top level"
         } else {
@@ -85,14 +85,14 @@ impl<'a> LocatedValue<'a> {
     }
 
     /// Returns the entries of a list, or none if it is missing.
-    fn list(&self) -> Result<Vec<LocatedValue<'a>>, DatasetError> {
+    fn as_list(&self) -> Result<Vec<LocatedValue<'a>>, DatasetError> {
         let entries = match self.value {
             Value::Null => return Ok(Vec::new()),
             Value::Array(entries) if entries.len() <= LIST_ENTRIES_MAX => entries,
             Value::Array(_) => {
-                return Err(self.malformed(&format!("more than {LIST_ENTRIES_MAX} entries")));
+                return Err(self.malformed_error(&format!("more than {LIST_ENTRIES_MAX} entries")));
             }
-            _ => return Err(self.malformed("expected a list")),
+            _ => return Err(self.malformed_error("expected a list")),
         };
         let entry = |(number, value)| LocatedValue {
             path: self.path,
@@ -106,29 +106,32 @@ impl<'a> LocatedValue<'a> {
         match self.value {
             Value::Null => Ok(None),
             Value::String(text) => Ok(Some(text.clone())),
-            _ => Err(self.malformed("expected a string")),
+            _ => Err(self.malformed_error("expected a string")),
         }
     }
 
-    fn text(&self) -> Result<String, DatasetError> {
+    fn required_text(&self) -> Result<String, DatasetError> {
         self.optional_text()?
             .filter(|text| !text.is_empty())
-            .ok_or_else(|| self.malformed("expected a non-empty string"))
+            .ok_or_else(|| self.malformed_error("expected a non-empty string"))
     }
 
     /// Returns a list of strings. A single string counts as a list of one.
-    fn texts(&self) -> Result<Vec<String>, DatasetError> {
+    fn as_text_list(&self) -> Result<Vec<String>, DatasetError> {
         if self.value.is_string() {
-            return Ok(vec![self.text()?]);
+            return Ok(vec![self.required_text()?]);
         }
-        self.list()?.iter().map(LocatedValue::text).collect()
+        self.as_list()?
+            .iter()
+            .map(LocatedValue::required_text)
+            .collect()
     }
 
-    fn flag(&self) -> Result<bool, DatasetError> {
+    fn as_bool(&self) -> Result<bool, DatasetError> {
         match self.value {
             Value::Null => Ok(false),
             Value::Bool(flag) => Ok(*flag),
-            _ => Err(self.malformed("expected true or false")),
+            _ => Err(self.malformed_error("expected true or false")),
         }
     }
 }
@@ -159,18 +162,18 @@ fn read_limited_text(path: &Path) -> Result<String, DatasetError> {
         .map_err(|error| malformed(error.to_string()))
 }
 
-fn parse_group(at: &LocatedValue<'_>) -> Result<Group, DatasetError> {
-    Ok(Group {
-        id: at.get("id").text()?,
+fn parse_group(at: &LocatedValue<'_>) -> Result<EntityGroup, DatasetError> {
+    Ok(EntityGroup {
+        id: at.get("id").required_text()?,
         kind: at.get("kind").optional_text()?,
         namespace: at.get("namespace").optional_text()?,
         name: at.get("name").optional_text()?,
-        filters: at.get("filter").texts()?,
-        root_cause: at.get("root_cause").flag()?,
+        filters: at.get("filter").as_text_list()?,
+        root_cause: at.get("root_cause").as_bool()?,
     })
 }
 
-fn read_truth(path: &Path) -> Result<GroundTruth, DatasetError> {
+fn read_ground_truth(path: &Path) -> Result<GroundTruth, DatasetError> {
     let options = serde_saphyr::options! { budget: serde_saphyr::budget! { max_nodes: YAML_NODES_MAX }, with_snippet: false };
     let value: Value = serde_saphyr::from_str_with_options(&read_limited_text(path)?, options)
         .map_err(|error| DatasetError::Malformed {
@@ -187,18 +190,18 @@ fn read_truth(path: &Path) -> Result<GroundTruth, DatasetError> {
     let spec = if spec.value.is_null() { whole } else { spec };
     let groups: Vec<_> = spec
         .get("groups")
-        .list()?
+        .as_list()?
         .iter()
         .map(parse_group)
         .collect::<Result<_, _>>()?;
     if groups.is_empty() {
         return Err(spec
             .get("groups")
-            .malformed("expected a non-empty list of groups"));
+            .malformed_error("expected a non-empty list of groups"));
     }
     let alert = |at: &LocatedValue<'_>| {
         Ok(Alert {
-            id: at.get("id").text()?,
+            id: at.get("id").required_text()?,
             group: at.get("group_id").optional_text()?,
         })
     };
@@ -206,15 +209,15 @@ fn read_truth(path: &Path) -> Result<GroundTruth, DatasetError> {
         groups,
         alerts: spec
             .get("alerts")
-            .list()?
+            .as_list()?
             .iter()
             .map(alert)
             .collect::<Result<_, DatasetError>>()?,
         aliases: spec
             .get("aliases")
-            .list()?
+            .as_list()?
             .iter()
-            .map(LocatedValue::texts)
+            .map(LocatedValue::as_text_list)
             .collect::<Result<_, _>>()?,
     })
 }
@@ -260,7 +263,7 @@ pub(super) fn read_scenarios(set: &Dataset) -> Result<BTreeMap<String, Scenario>
                     let why = "duplicate ground truth for this scenario".to_owned();
                     return Err(DatasetError::Malformed { path, line: 0, why }.into());
                 }
-                scenario.truth = Some(read_truth(&path)?);
+                scenario.truth = Some(read_ground_truth(&path)?);
             }
             (Some("scenarios"), Some("json")) => {
                 found.entry(name).or_default().category = read_category(&path)?

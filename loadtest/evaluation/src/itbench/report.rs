@@ -17,7 +17,7 @@ pub enum ItBenchError {
 /// How far a scenario can be evaluated, given its alerts and ground truth.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Outcome {
+pub enum ScenarioOutcome {
     /// The root cause is a service of the call graph, so the ranking is evaluated.
     Case,
     /// The root cause is not a service. Only the named cause and the proposed action are evaluated.
@@ -36,7 +36,7 @@ pub struct ScenarioResult {
     pub scenario: String,
     /// `sre` or `finops`, if the data set says so.
     pub category: Option<String>,
-    pub outcome: Outcome,
+    pub outcome: ScenarioOutcome,
     /// Kind and id of each root-cause group.
     pub roots: Vec<String>,
     /// Services that are accepted as a correct answer.
@@ -113,11 +113,11 @@ impl ItBenchReport {
         let count = |which: &dyn Fn(&ScenarioResult) -> bool| {
             self.judged.iter().filter(|one| which(one)).count()
         };
-        let of = |outcome: Outcome| count(&|one| one.outcome == outcome);
-        let cases = of(Outcome::Case);
+        let of = |outcome: ScenarioOutcome| count(&|one| one.outcome == outcome);
+        let cases = of(ScenarioOutcome::Case);
         let share = |within: usize| {
             count(&|one| {
-                one.outcome == Outcome::Case && one.position.is_some_and(|at| at <= within)
+                one.outcome == ScenarioOutcome::Case && one.position.is_some_and(|at| at <= within)
             }) as f64
                 / cases.max(1) as f64
         };
@@ -126,9 +126,9 @@ impl ItBenchReport {
         let named_wrong = count(&|one| one.named_wrong);
         let (proposed, wrong) = (count(&|one| one.act.is_some()), count(&|one| one.act_wrong));
         (self.not_rankable, self.no_alerts, self.no_truth) = (
-            of(Outcome::NotRankable),
-            of(Outcome::NoAlerts),
-            of(Outcome::NoTruth),
+            of(ScenarioOutcome::NotRankable),
+            of(ScenarioOutcome::NoAlerts),
+            of(ScenarioOutcome::NoTruth),
         );
         (self.scenarios, self.cases, self.top1, self.top3) = (self.judged.len(), cases, top1, top3);
         (self.named, self.named_wrong) = (named, named_wrong);

@@ -1,7 +1,7 @@
 //! Tests with a small handwritten data set in the benchmark's format.
 
 use super::read::read_scenarios;
-use super::{ItBenchError, ItBenchReport, Outcome, ScenarioResult, evaluate};
+use super::{ItBenchError, ItBenchReport, ScenarioOutcome, ScenarioResult, evaluate};
 use crate::{Dataset, DatasetError};
 use std::path::Path;
 
@@ -120,11 +120,11 @@ fn ranks_cases_and_counts_other_outcomes() {
     );
     assert_eq!(
         (flag.outcome, &flag.right),
-        (Outcome::NotRankable, &vec!["payment".to_owned()])
+        (ScenarioOutcome::NotRankable, &vec!["payment".to_owned()])
     );
     assert_eq!(
         (elsewhere.outcome, untold.outcome),
-        (Outcome::NoAlerts, Outcome::NoTruth)
+        (ScenarioOutcome::NoAlerts, ScenarioOutcome::NoTruth)
     );
     assert_eq!(untold.category.as_deref(), Some("finops"));
     let json = serde_json::to_value(&report).unwrap();
@@ -156,11 +156,16 @@ fn counts_wrong_causes_and_actions() {
         ..ScenarioResult::default()
     };
     let judged = vec![
-        one(Outcome::Case, Some(1), Some(true), Some(true)),
-        one(Outcome::Case, Some(3), Some(false), None),
-        one(Outcome::Case, None, None, None),
-        one(Outcome::NotRankable, Some(1), Some(false), Some(false)),
-        one(Outcome::NoAlerts, None, None, None),
+        one(ScenarioOutcome::Case, Some(1), Some(true), Some(true)),
+        one(ScenarioOutcome::Case, Some(3), Some(false), None),
+        one(ScenarioOutcome::Case, None, None, None),
+        one(
+            ScenarioOutcome::NotRankable,
+            Some(1),
+            Some(false),
+            Some(false),
+        ),
+        one(ScenarioOutcome::NoAlerts, None, None, None),
     ];
     let mut report = ItBenchReport {
         judged,

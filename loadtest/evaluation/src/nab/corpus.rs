@@ -1,6 +1,6 @@
 //! Reads the data set: `data/<category>/<file>.csv` and `labels/combined_windows.json`.
 
-use crate::csv::Table;
+use crate::csv::CsvTable;
 use crate::{Dataset, DatasetError};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
@@ -11,16 +11,16 @@ const WINDOWS_FILE: &str = "combined_windows.json";
 
 /// A labelled range of rows in which an anomaly must be detected.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub struct Window {
+pub struct AnomalyWindow {
     pub first: usize,
     /// The last row, inclusive.
     pub last: usize,
 }
 
-impl Window {
+impl AnomalyWindow {
     /// Returns the number of rows.
     #[must_use]
-    pub const fn rows(self) -> usize {
+    pub const fn row_count(self) -> usize {
         self.last - self.first + 1
     }
 }
@@ -33,25 +33,25 @@ pub struct LabelledSeries {
     /// Time and value of each row.
     pub rows: Vec<(Timestamp, f64)>,
     /// The labelled windows in order; they do not overlap.
-    pub windows: Vec<Window>,
+    pub windows: Vec<AnomalyWindow>,
 }
 
 impl LabelledSeries {
     /// Returns the number of initial rows that are not scored, so that detectors can warm up: 15 %,
     /// at most 750. The benchmark calls them the probationary period.
     #[must_use]
-    pub fn unscored_rows(&self) -> usize {
+    pub fn unscored_row_count(&self) -> usize {
         (self.rows.len() * 15 / 100).min(750)
     }
 }
 
 /// All labelled series of a data set, by name.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Corpus {
+pub struct LabelledCorpus {
     pub series: Vec<LabelledSeries>,
 }
 
-impl Corpus {
+impl LabelledCorpus {
     /// Reads a data set.
     ///
     /// # Errors
@@ -77,11 +77,11 @@ impl Corpus {
                 path: set.folder().to_owned(),
                 what: format!("data/{name}"),
             })?;
-            let rows = rows(path)?;
+            let rows = read_series_rows(path)?;
             let windows = spans.iter().map(|span| {
                 window_between(&rows, span).ok_or_else(|| invalid_window_error(labels, &name, span))
             });
-            let mut windows: Vec<Window> = windows.collect::<Result<_, _>>()?;
+            let mut windows: Vec<AnomalyWindow> = windows.collect::<Result<_, _>>()?;
             windows.sort_by_key(|w| w.first);
             if let Some(pair) = windows
                 .windows(2)
@@ -130,16 +130,17 @@ fn invalid_window_error(path: &Path, name: &str, (from, to): &(String, String)) 
 }
 
 /// Reads the rows after the header.
-fn rows(path: &Path) -> Result<Vec<(Timestamp, f64)>, DatasetError> {
-    let table = Table::read(path)?;
-    let (Some(at), Some(value)) = (table.column("timestamp"), table.column("value")) else {
+fn read_series_rows(path: &Path) -> Result<Vec<(Timestamp, f64)>, DatasetError> {
+    let table = CsvTable::read(path)?;
+    let (Some(at), Some(value)) = (table.column_index("timestamp"), table.column_index("value"))
+    else {
         return Err(table.error_at(0, "no header with the columns `timestamp` and `value`"));
     };
     let row = |row: usize| {
         let cell = &table.rows[row][at];
         let time = Timestamp::parse(cell.trim())
             .ok_or_else(|| table.error_at(row, &format!("`{cell}` is not a timestamp")))?;
-        Ok((time, table.number(row, value)?))
+        Ok((time, table.parse_number(row, value)?))
     };
     let rows: Vec<_> = (1..table.rows.len()).map(row).collect::<Result<_, _>>()?;
     if rows.iter().all(|(_, value)| value.is_nan()) {
@@ -151,7 +152,10 @@ fn rows(path: &Path) -> Result<Vec<(Timestamp, f64)>, DatasetError> {
 /// Returns the rows between two times: from the first row at or after `from` to the row at `to`, or
 /// to the last row before `to`. After a clock was set back, a time occurs twice; the first one
 /// counts, as in the published scorer.
-fn window_between(rows: &[(Timestamp, f64)], (from, to): &(String, String)) -> Option<Window> {
+fn window_between(
+    rows: &[(Timestamp, f64)],
+    (from, to): &(String, String),
+) -> Option<AnomalyWindow> {
     let (from, to) = (Timestamp::parse(from)?, Timestamp::parse(to)?);
     let first = rows.iter().position(|(at, _)| *at >= from)?;
     let last = match rows[first..].iter().position(|(at, _)| *at >= to) {
@@ -159,29 +163,29 @@ fn window_between(rows: &[(Timestamp, f64)], (from, to): &(String, String)) -> O
         Some(after) => (first + after).checked_sub(1)?,
         None => rows.len() - 1,
     };
-    (from <= to && last >= first).then_some(Window { first, last })
+    (from <= to && last >= first).then_some(AnomalyWindow { first, last })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn read_test_corpus(labels: &str, data: &str) -> Result<Corpus, DatasetError> {
+    fn read_test_corpus(labels: &str, data: &str) -> Result<LabelledCorpus, DatasetError> {
         let home = tempfile::tempdir().unwrap();
         std::fs::create_dir_all(home.path().join("data/a")).unwrap();
         std::fs::create_dir_all(home.path().join("labels")).unwrap();
         std::fs::write(home.path().join("data/a/x.csv"), data).unwrap();
         std::fs::write(home.path().join("labels").join(WINDOWS_FILE), labels).unwrap();
-        Corpus::read(&Dataset::open(home.path()).unwrap())
+        LabelledCorpus::read(&Dataset::open(home.path()).unwrap())
     }
 
-    const DATA: &str = "timestamp,value\n2014-01-01 00:00:00,1\n2014-01-01 00:05:00,2.5\n2014-01-01 00:10:00,-3e1\n";
+    const SAMPLE_SERIES_CSV: &str = "timestamp,value\n2014-01-01 00:00:00,1\n2014-01-01 00:05:00,2.5\n2014-01-01 00:10:00,-3e1\n";
 
     #[test]
     fn series_and_windows_are_read() {
         let corpus = read_test_corpus(
             r#"{"a/x.csv": [["2014-01-01 00:05:00.000000", "2014-01-01 00:10:00.000000"]]}"#,
-            DATA,
+            SAMPLE_SERIES_CSV,
         )
         .unwrap();
         let series = &corpus.series[0];
@@ -189,13 +193,16 @@ mod tests {
             (series.name.as_str(), series.rows.len(), series.rows[2].1),
             ("a/x.csv", 3, -30.0)
         );
-        assert_eq!(series.windows, [Window { first: 1, last: 2 }]);
+        assert_eq!(series.windows, [AnomalyWindow { first: 1, last: 2 }]);
         let between = read_test_corpus(
             r#"{"a/x.csv": [["2014-01-01 00:01:00", "2014-01-01 00:07:00"]]}"#,
-            DATA,
+            SAMPLE_SERIES_CSV,
         )
         .unwrap();
-        assert_eq!(between.series[0].windows, [Window { first: 1, last: 1 }]);
+        assert_eq!(
+            between.series[0].windows,
+            [AnomalyWindow { first: 1, last: 1 }]
+        );
     }
 
     #[test]
@@ -218,19 +225,19 @@ mod tests {
             let empty = read_test_corpus(window, none).unwrap_err().to_string();
             assert!(empty.contains("x.csv, line 1: no value"), "{empty}");
         }
-        let absent = read_test_corpus(r#"{"a/y.csv": []}"#, DATA)
+        let absent = read_test_corpus(r#"{"a/y.csv": []}"#, SAMPLE_SERIES_CSV)
             .unwrap_err()
             .to_string();
         assert!(absent.contains("data/a/y.csv"), "{absent}");
         let late = read_test_corpus(
             r#"{"a/x.csv": [["2015-01-01 00:05:00", "2015-01-01 00:10:00"]]}"#,
-            DATA,
+            SAMPLE_SERIES_CSV,
         )
         .unwrap_err()
         .to_string();
         assert!(late.contains("no rows"), "{late}");
         assert!(
-            read_test_corpus(r#"{"a/x.csv": []}"#, DATA).is_err(),
+            read_test_corpus(r#"{"a/x.csv": []}"#, SAMPLE_SERIES_CSV).is_err(),
             "nothing to detect"
         );
     }

@@ -30,7 +30,7 @@ impl CostProfile {
     /// Scales a raw score: 0 for a detector that reports nothing, 100 for one that reports exactly
     /// the first row of each window.
     #[must_use]
-    pub fn normalised(self, raw: f64, windows: usize) -> f64 {
+    pub fn normalise_score(self, raw: f64, windows: usize) -> f64 {
         let perfect = windows as f64;
         let null = -self.miss * perfect;
         100.0 * (raw - null) / (perfect - null)

@@ -15,7 +15,7 @@ mod cost;
 mod report;
 mod scorer;
 
-pub use corpus::{Corpus, LabelledSeries, Window};
+pub use corpus::{AnomalyWindow, LabelledCorpus, LabelledSeries};
 pub use cost::CostProfile;
-pub use report::{NabReport, detect, evaluate, report};
-pub use scorer::{Optimum, ScoredCorpus, Tally};
+pub use report::{NabReport, build_report, evaluate, score_series};
+pub use scorer::{BestThreshold, ScoredCorpus, ThresholdResult};

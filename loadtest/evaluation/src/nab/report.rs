@@ -1,6 +1,6 @@
 //! Runs Picket's streaming detector on the benchmark.
 
-use super::corpus::{Corpus, LabelledSeries};
+use super::corpus::{LabelledCorpus, LabelledSeries};
 use super::cost::CostProfile;
 use super::scorer::ScoredCorpus;
 use crate::{Dataset, DatasetError};
@@ -32,7 +32,7 @@ pub struct NabReport {
 /// Scores every row of a series with the detector that is also used for live telemetry. Each score
 /// depends only on the rows up to it.
 #[must_use]
-pub fn detect(series: &LabelledSeries, profile: &StreamProfile) -> Vec<f64> {
+pub fn score_series(series: &LabelledSeries, profile: &StreamProfile) -> Vec<f64> {
     let mut detector = StreamDetector::new(profile);
     series
         .rows
@@ -43,15 +43,17 @@ pub fn detect(series: &LabelledSeries, profile: &StreamProfile) -> Vec<f64> {
 
 /// Computes the report from a detector's scores.
 #[must_use]
-pub fn report(scored: &ScoredCorpus) -> NabReport {
-    let windows = scored.windows();
-    let best = |cost: CostProfile| cost.normalised(scored.optimum(cost).tally.raw, windows);
-    let standard = scored.optimum(CostProfile::STANDARD).tally;
+pub fn build_report(scored: &ScoredCorpus) -> NabReport {
+    let windows = scored.window_count();
+    let best = |cost: CostProfile| {
+        cost.normalise_score(scored.find_best_threshold(cost).tally.raw, windows)
+    };
+    let standard = scored.find_best_threshold(CostProfile::STANDARD).tally;
     NabReport {
         standard: best(CostProfile::STANDARD),
         low_fp: best(CostProfile::LOW_FP),
         low_fn: best(CostProfile::LOW_FN),
-        standard_split_half: scored.split_half(CostProfile::STANDARD),
+        standard_split_half: scored.cross_validated_score(CostProfile::STANDARD),
         windows,
         windows_hit: standard.windows_hit,
         false_positive_rows: standard.false_positive_rows,
@@ -64,12 +66,12 @@ pub fn report(scored: &ScoredCorpus) -> NabReport {
 /// # Errors
 /// Returns an error if the data set cannot be read.
 pub fn evaluate(set: &Dataset, progress: impl Fn(usize, usize)) -> Result<NabReport, DatasetError> {
-    let corpus = Corpus::read(set)?;
+    let corpus = LabelledCorpus::read(set)?;
     let profile = StreamProfile::default();
     let mut scores = Vec::with_capacity(corpus.series.len());
     for series in &corpus.series {
-        scores.push(detect(series, &profile));
+        scores.push(score_series(series, &profile));
         progress(scores.len(), corpus.series.len());
     }
-    Ok(report(&ScoredCorpus::new(&corpus, &scores)))
+    Ok(build_report(&ScoredCorpus::new(&corpus, &scores)))
 }

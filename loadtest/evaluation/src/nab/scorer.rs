@@ -1,7 +1,7 @@
 //! The benchmark's scoring, from section II of its paper and its published data. It assigns a value
 //! to a detection in each row and finds the threshold with the highest total.
 
-use super::corpus::{Corpus, LabelledSeries};
+use super::corpus::{LabelledCorpus, LabelledSeries};
 use super::cost::CostProfile;
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ const FULL_COST_DISTANCE: f64 = 3.0;
 
 /// NAB's scaled sigmoid, which weights a detection by its position relative to a labelled window:
 /// 0.98661 at -1 (window start), 0 at 0 (window end), and -1 long after the window.
-fn weight(position: f64) -> f64 {
+fn scaled_sigmoid(position: f64) -> f64 {
     if position >= FULL_COST_DISTANCE {
         -1.0
     } else {
@@ -34,7 +34,7 @@ struct ScoredRow {
 
 /// The benchmark result for one detection threshold.
 #[derive(Copy, Clone, Debug, PartialEq)]
-pub struct Tally {
+pub struct ThresholdResult {
     /// The raw score: the value of the detections minus the costs of misses and false positives.
     pub raw: f64,
     /// Number of detected windows.
@@ -45,10 +45,10 @@ pub struct Tally {
 
 /// The detection threshold with the highest raw score, and its result.
 #[derive(Copy, Clone, Debug, PartialEq)]
-pub struct Optimum {
+pub struct BestThreshold {
     /// Rows with at least this score are reported; infinite if it is best to report none.
     pub threshold: f64,
-    pub tally: Tally,
+    pub tally: ThresholdResult,
 }
 
 /// A data set with a detector's score for each row.
@@ -61,7 +61,7 @@ impl ScoredCorpus {
     /// Combines a data set with a detector's scores: one vector per series in the order of the data
     /// set, one score per row. Missing scores count as 0.
     #[must_use]
-    pub fn new(corpus: &Corpus, scores: &[Vec<f64>]) -> Self {
+    pub fn new(corpus: &LabelledCorpus, scores: &[Vec<f64>]) -> Self {
         let empty = Vec::new();
         let of = |i: usize| scores.get(i).unwrap_or(&empty);
         Self {
@@ -76,13 +76,13 @@ impl ScoredCorpus {
 
     /// Returns the number of labelled windows.
     #[must_use]
-    pub fn windows(&self) -> usize {
+    pub fn window_count(&self) -> usize {
         self.series.iter().map(|(windows, _)| windows).sum()
     }
 
     /// Returns only the series for whose index `pick` returns true.
     #[must_use]
-    pub fn part(&self, pick: impl Fn(usize) -> bool) -> Self {
+    pub fn filter_series(&self, pick: impl Fn(usize) -> bool) -> Self {
         let picked = self.series.iter().enumerate().filter(|(i, _)| pick(*i));
         Self {
             series: picked.map(|(_, one)| one.clone()).collect(),
@@ -91,32 +91,32 @@ impl ScoredCorpus {
 
     /// Computes the result for one threshold.
     #[must_use]
-    pub fn tally(&self, threshold: f64, cost: CostProfile) -> Tally {
-        let mut count = ScoreAccumulator::new(self.windows(), cost);
+    pub fn result_at_threshold(&self, threshold: f64, cost: CostProfile) -> ThresholdResult {
+        let mut count = ScoreAccumulator::new(self.window_count(), cost);
         self.series
             .iter()
             .flat_map(|(_, rows)| rows)
             .filter(|row| row.score >= threshold)
             .for_each(|row| count.add_detection(row));
-        count.tally()
+        count.result()
     }
 
     /// Tries every score as the threshold and returns the best; of equally good ones, the highest.
     #[must_use]
-    pub fn optimum(&self, cost: CostProfile) -> Optimum {
+    pub fn find_best_threshold(&self, cost: CostProfile) -> BestThreshold {
         let mut rows: Vec<&ScoredRow> = self.series.iter().flat_map(|(_, rows)| rows).collect();
         rows.sort_by(|a, b| b.score.total_cmp(&a.score));
-        let mut count = ScoreAccumulator::new(self.windows(), cost);
-        let mut best = Optimum {
+        let mut count = ScoreAccumulator::new(self.window_count(), cost);
+        let mut best = BestThreshold {
             threshold: f64::INFINITY,
-            tally: count.tally(),
+            tally: count.result(),
         };
         for called in rows.chunk_by(|a, b| a.score == b.score) {
             called.iter().for_each(|row| count.add_detection(row));
             if count.raw > best.tally.raw {
-                best = Optimum {
+                best = BestThreshold {
                     threshold: called[0].score,
-                    tally: count.tally(),
+                    tally: count.result(),
                 };
             }
         }
@@ -127,11 +127,18 @@ impl ScoredCorpus {
     /// for the other half. Every other series by name belongs to the same half, so that both
     /// halves have all categories.
     #[must_use]
-    pub fn split_half(&self, cost: CostProfile) -> f64 {
-        let (even, odd) = (self.part(|i| i % 2 == 0), self.part(|i| i % 2 == 1));
-        let raw = even.tally(odd.optimum(cost).threshold, cost).raw
-            + odd.tally(even.optimum(cost).threshold, cost).raw;
-        cost.normalised(raw, self.windows())
+    pub fn cross_validated_score(&self, cost: CostProfile) -> f64 {
+        let (even, odd) = (
+            self.filter_series(|i| i % 2 == 0),
+            self.filter_series(|i| i % 2 == 1),
+        );
+        let raw = even
+            .result_at_threshold(odd.find_best_threshold(cost).threshold, cost)
+            .raw
+            + odd
+                .result_at_threshold(even.find_best_threshold(cost).threshold, cost)
+                .raw;
+        cost.normalise_score(raw, self.window_count())
     }
 }
 
@@ -170,8 +177,8 @@ impl ScoreAccumulator {
         }
     }
 
-    fn tally(&self) -> Tally {
-        Tally {
+    fn result(&self) -> ThresholdResult {
+        ThresholdResult {
             raw: self.raw,
             windows_hit: self.windows.len(),
             false_positive_rows: self.false_positive_rows,
@@ -190,17 +197,19 @@ fn weigh_rows(place: usize, series: &LabelledSeries, scores: &[f64]) -> Vec<Scor
         let behind = next.checked_sub(1).map(|w| series.windows[w]);
         let (weight, window) = match (inside, behind) {
             (Some(w), _) => (
-                weight(-((w.last - i + 1) as f64) / w.rows() as f64) / weight(-1.0),
+                scaled_sigmoid(-((w.last - i + 1) as f64) / w.row_count() as f64)
+                    / scaled_sigmoid(-1.0),
                 Some((place, next)),
             ),
             // The distance is measured in window widths from the window's last row. A window with a
             // single row has no width.
-            (None, Some(w)) if w.rows() > 1 => {
-                (weight((i - w.last) as f64 / (w.rows() - 1) as f64), None)
-            }
+            (None, Some(w)) if w.row_count() > 1 => (
+                scaled_sigmoid((i - w.last) as f64 / (w.row_count() - 1) as f64),
+                None,
+            ),
             (None, _) => (-1.0, None),
         };
-        if i >= series.unscored_rows() {
+        if i >= series.unscored_row_count() {
             scored.push(ScoredRow {
                 score: scores.get(i).copied().unwrap_or(0.0),
                 weight,

@@ -1,8 +1,12 @@
 //! Ranks the causes of every fault of a day and checks that none is named in normal windows.
 
-use super::read::{Day, read_day};
-use crate::root_cause::{CaseResult, NormalWindows, RootCauseReport, by_largest_z, position};
-use crate::series_ranking::{Alert, MetricKind, Normality, Period, WindowShape, rank};
+use super::read::{DayData, read_day};
+use crate::root_cause::{
+    CaseResult, NormalWindowCounts, RootCauseReport, rank_by_largest_z_score, rank_of_node,
+};
+use crate::series_ranking::{
+    Alert, MetricKind, MetricsPeriod, NormalRanges, WindowShape, rank_suspects,
+};
 use crate::{Dataset, DatasetError, live_ranking};
 
 /// Faults last three minutes; the five minutes before show the normal level.
@@ -15,18 +19,20 @@ const FAULT_WINDOW_SHAPE: WindowShape = WindowShape {
 const ROWS_EXCLUDED_BEFORE_FAULT: usize = 1;
 const ROWS_EXCLUDED_AFTER_FAULT: usize = 8;
 
-fn undisturbed_rows(day: &Day) -> Vec<bool> {
+fn undisturbed_rows(day: &DayData) -> Vec<bool> {
     let disturbed = |row: usize| {
         day.faults.iter().any(|f| {
             (f.row.saturating_sub(ROWS_EXCLUDED_BEFORE_FAULT)..f.row + ROWS_EXCLUDED_AFTER_FAULT)
                 .contains(&row)
         })
     };
-    (0..day.period.rows()).map(|row| !disturbed(row)).collect()
+    (0..day.period.row_count())
+        .map(|row| !disturbed(row))
+        .collect()
 }
 
 /// Returns the eight pod metrics that the largest-z-score baseline uses.
-fn baseline_metrics(period: &Period, services: &[String]) -> Period {
+fn baseline_metrics(period: &MetricsPeriod, services: &[String]) -> MetricsPeriod {
     let drop = ["PodServerLatencyP95(s)", "PodServerLatencyP99(s)"];
     let of_pods = |s: &&crate::series_ranking::Series| {
         services.contains(&s.node)
@@ -34,7 +40,7 @@ fn baseline_metrics(period: &Period, services: &[String]) -> Period {
             && !drop.contains(&s.metric.as_str())
             && s.instance.starts_with(&s.node)
     };
-    Period {
+    MetricsPeriod {
         series: period.series.iter().filter(of_pods).cloned().collect(),
         usable: period.usable.clone(),
     }
@@ -60,7 +66,7 @@ pub fn evaluate(
     let day_name = day;
     let day = &read;
     let total = day.faults.len() + 2;
-    let normality = Normality::learn(&day.period, FAULT_WINDOW_SHAPE);
+    let normality = NormalRanges::learn(&day.period, FAULT_WINDOW_SHAPE);
     let alert = Alert {
         node: day.front.clone(),
         kind: None,
@@ -73,29 +79,34 @@ pub fn evaluate(
             fault.row as i64 - FAULT_WINDOW_SHAPE.before as i64,
             FAULT_WINDOW_SHAPE.length(),
         );
-        let evidence = normality.read(&window);
-        let ranking = rank(&evidence, &day.graph, &alert);
+        let evidence = normality.measure_deviations(&window);
+        let ranking = rank_suspects(&evidence, &day.graph, &alert);
         let first = ranking.suspects.iter().find(|s| is_service(&s.node));
         let shown = baseline_metrics(&window, &day.services);
         placed.push(CaseResult {
             case: fault.what.clone(),
             part: day_name.to_owned(),
             truth: fault.service.clone(),
-            position: position(&ranking, &fault.service, is_service),
+            position: rank_of_node(&ranking, &fault.service, is_service),
             named: ranking.stands_out,
             first: first.map(|s| s.node.clone()),
             reasons: first.map(|s| s.reasons.clone()).unwrap_or_default(),
-            by_live_ranking: live_ranking::position(
+            by_live_ranking: live_ranking::rank_of_true_cause(
                 &evidence,
                 &day.graph,
                 &fault.service,
                 is_service,
             ),
-            by_largest_z: by_largest_z(&usual, &shown, FAULT_WINDOW_SHAPE.before, &fault.service),
+            by_largest_z: rank_by_largest_z_score(
+                &usual,
+                &shown,
+                FAULT_WINDOW_SHAPE.before,
+                &fault.service,
+            ),
         });
         progress(placed.len(), total);
     }
-    let rows = day.period.rows();
+    let rows = day.period.row_count();
     let mut count = (0, 0);
     for (done, half) in [0..rows / 2, rows / 2..rows].into_iter().enumerate() {
         let usable = day
@@ -105,8 +116,8 @@ pub fn evaluate(
             .enumerate()
             .map(|(row, usable)| *usable && !half.contains(&row))
             .collect();
-        let normality = Normality::learn(
-            &Period {
+        let normality = NormalRanges::learn(
+            &MetricsPeriod {
                 usable,
                 ..day.period.clone()
             },
@@ -115,19 +126,19 @@ pub fn evaluate(
         for from in half.start..(half.end + 1).saturating_sub(FAULT_WINDOW_SHAPE.length()) {
             if !day
                 .period
-                .are_usable(from..from + FAULT_WINDOW_SHAPE.length())
+                .are_rows_usable(from..from + FAULT_WINDOW_SHAPE.length())
             {
                 continue;
             }
-            let evidence =
-                normality.read(&day.period.window(from as i64, FAULT_WINDOW_SHAPE.length()));
+            let evidence = normality
+                .measure_deviations(&day.period.window(from as i64, FAULT_WINDOW_SHAPE.length()));
             count.0 += 1;
-            count.1 += usize::from(rank(&evidence, &day.graph, &alert).stands_out);
+            count.1 += usize::from(rank_suspects(&evidence, &day.graph, &alert).stands_out);
         }
         progress(day.faults.len() + done + 1, total);
     }
     Ok(RootCauseReport::new(
         placed,
-        &NormalWindows::from([(day_name.to_owned(), count)]),
+        &NormalWindowCounts::from([(day_name.to_owned(), count)]),
     ))
 }

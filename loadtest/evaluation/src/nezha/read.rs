@@ -6,8 +6,8 @@
 //! the list of faults, `inject_time` is UTC, while `inject_timestamp` is off by a time zone offset.
 
 use super::clock::parse_unix_seconds;
-use crate::csv::Table;
-use crate::series_ranking::{CallGraph, MetricKind, Period, Series};
+use crate::csv::CsvTable;
+use crate::series_ranking::{CallGraph, MetricKind, MetricsPeriod, Series};
 use crate::{Dataset, DatasetError};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -18,7 +18,7 @@ const STEP_S: f64 = 60.0;
 const ROWS_MAX: usize = 100_000;
 
 /// An injected fault.
-pub(super) struct Fault {
+pub(super) struct InjectedFault {
     pub what: String,
     pub service: String,
     /// The first row at or after the injection.
@@ -26,14 +26,14 @@ pub(super) struct Fault {
 }
 
 /// The data of one day.
-pub(super) struct Day {
+pub(super) struct DayData {
     pub graph: CallGraph,
     /// The node that carries the metrics that users see.
     pub front: String,
     /// Services that have pods; only these can be the cause.
     pub services: Vec<String>,
-    pub period: Period,
-    pub faults: Vec<Fault>,
+    pub period: MetricsPeriod,
+    pub faults: Vec<InjectedFault>,
 }
 
 /// Returns the service of a pod: `name` for `name-5b67c48447-mv5hb`.
@@ -75,19 +75,19 @@ impl TimeGrid {
         (at - self.begin) / STEP_S
     }
 
-    fn readings(&self, table: &Table, column: usize) -> Result<Vec<f64>, DatasetError> {
+    fn resample_column(&self, table: &CsvTable, column: usize) -> Result<Vec<f64>, DatasetError> {
         let mut readings = vec![f64::NAN; self.rows];
         for row in 1..table.rows.len() {
             let step = self.steps_since_start(parse_row_time(table, row)?).round();
             if step >= 0.0 && (step as usize) < self.rows {
-                readings[step as usize] = table.number(row, column)?;
+                readings[step as usize] = table.parse_number(row, column)?;
             }
         }
         Ok(readings)
     }
 }
 
-fn parse_row_time(table: &Table, row: usize) -> Result<f64, DatasetError> {
+fn parse_row_time(table: &CsvTable, row: usize) -> Result<f64, DatasetError> {
     let cell = &table.rows[row][0];
     parse_unix_seconds(cell).ok_or_else(|| {
         table.error_at(
@@ -99,11 +99,11 @@ fn parse_row_time(table: &Table, row: usize) -> Result<f64, DatasetError> {
 
 #[derive(Default)]
 struct DayTables {
-    pods: Vec<Table>,
-    front: Option<Table>,
-    calls: Option<Table>,
-    at_source: Option<Table>,
-    at_destination: Option<Table>,
+    pods: Vec<CsvTable>,
+    front: Option<CsvTable>,
+    calls: Option<CsvTable>,
+    at_source: Option<CsvTable>,
+    at_destination: Option<CsvTable>,
 }
 
 fn read_tables(set: &Dataset, day: &str) -> Result<DayTables, DatasetError> {
@@ -119,7 +119,7 @@ fn read_tables(set: &Dataset, day: &str) -> Result<DayTables, DatasetError> {
         .into_iter()
         .filter(|p| of_day(p) && p.extension().is_some_and(|e| e == "csv"))
     {
-        let table = Table::read(&path)?;
+        let table = CsvTable::read(&path)?;
         let name = path
             .file_name()
             .unwrap_or_default()
@@ -146,7 +146,11 @@ fn read_tables(set: &Dataset, day: &str) -> Result<DayTables, DatasetError> {
     Ok(found)
 }
 
-fn read_faults(set: &Dataset, day: &str, grid: &TimeGrid) -> Result<Vec<Fault>, DatasetError> {
+fn read_faults(
+    set: &Dataset,
+    day: &str,
+    grid: &TimeGrid,
+) -> Result<Vec<InjectedFault>, DatasetError> {
     // Prefer a file with the day in its path. Fall back to one whose text mentions the day.
     let (mut named, mut timed) = (None, None);
     for path in set
@@ -203,7 +207,7 @@ fn read_faults(set: &Dataset, day: &str, grid: &TimeGrid) -> Result<Vec<Fault>, 
             ));
         }
         let what = format!("{at} {} {pod}", get("inject_type")?);
-        faults.push(Fault {
+        faults.push(InjectedFault {
             what,
             service: service_of_pod(pod),
             row: step as usize,
@@ -216,8 +220,8 @@ fn read_faults(set: &Dataset, day: &str, grid: &TimeGrid) -> Result<Vec<Fault>, 
 /// Returns each call's latency at its source minus that at its destination, which is the
 /// time spent in the network.
 fn network_latencies(
-    source: &Table,
-    destination: &Table,
+    source: &CsvTable,
+    destination: &CsvTable,
     grid: &TimeGrid,
     services: &[String],
 ) -> Result<Vec<Series>, DatasetError> {
@@ -232,12 +236,12 @@ fn network_latencies(
             .match_indices('_')
             .map(|(at, _)| (&name[..at], &name[at + 1..]))
             .find(|pair| known(*pair));
-        let (Some((caller, callee)), Some(other)) = (split, destination.column(name)) else {
+        let (Some((caller, callee)), Some(other)) = (split, destination.column_index(name)) else {
             continue;
         };
         let (there, here) = (
-            grid.readings(source, column)?,
-            grid.readings(destination, other)?,
+            grid.resample_column(source, column)?,
+            grid.resample_column(destination, other)?,
         );
         let readings = there.iter().zip(&here).map(|(s, d)| {
             if s.is_nan() || d.is_nan() {
@@ -257,7 +261,7 @@ fn network_latencies(
     Ok(series)
 }
 
-pub(super) fn read_day(set: &Dataset, day: &str) -> Result<Day, DatasetError> {
+pub(super) fn read_day(set: &Dataset, day: &str) -> Result<DayData, DatasetError> {
     let found = read_tables(set, day)?;
     let missing = |what: &str| DatasetError::Missing {
         path: set.folder().to_owned(),
@@ -294,7 +298,7 @@ pub(super) fn read_day(set: &Dataset, day: &str) -> Result<Day, DatasetError> {
         services.push(service_of_pod(&pod));
         for (column, name) in table.rows[0].iter().enumerate() {
             if let Some(kind) = pod_metric_kind(name.trim()) {
-                let readings = grid.readings(table, column)?;
+                let readings = grid.resample_column(table, column)?;
                 series.push(Series {
                     node: service_of_pod(&pod),
                     instance: pod.clone(),
@@ -314,7 +318,7 @@ pub(super) fn read_day(set: &Dataset, day: &str) -> Result<Day, DatasetError> {
             .iter()
             .all(|name| services.contains(name))
         {
-            graph.add(&row[0], &row[1]);
+            graph.add_call(&row[0], &row[1]);
         }
     }
     let label = front_table
@@ -328,12 +332,14 @@ pub(super) fn read_day(set: &Dataset, day: &str) -> Result<Day, DatasetError> {
         .cloned()
         .unwrap_or_else(|| label.clone());
     if !services.contains(&front) {
-        let entries: Vec<_> = graph.entries().map(str::to_owned).collect();
-        entries.iter().for_each(|entry| graph.add(&front, entry));
+        let entries: Vec<_> = graph.entry_nodes().map(str::to_owned).collect();
+        entries
+            .iter()
+            .for_each(|entry| graph.add_call(&front, entry));
     }
     for (column, name) in front_table.rows[0].iter().enumerate() {
         if let Some(kind) = frontend_metric_kind(name.trim()) {
-            let readings = grid.readings(&front_table, column)?;
+            let readings = grid.resample_column(&front_table, column)?;
             series.push(Series {
                 node: front.clone(),
                 instance: label.clone(),
@@ -347,11 +353,11 @@ pub(super) fn read_day(set: &Dataset, day: &str) -> Result<Day, DatasetError> {
         series.extend(network_latencies(source, destination, &grid, &services)?);
     }
     let faults = read_faults(set, day, &grid)?;
-    Ok(Day {
+    Ok(DayData {
         graph,
         front,
         services,
-        period: Period {
+        period: MetricsPeriod {
             series,
             usable: Vec::new(),
         },

@@ -1,8 +1,12 @@
 //! Ranks the causes of every incident and checks that none is named in normal windows.
 
-use super::read::{Incident, Metrics, Scenario, read_scenarios};
-use crate::root_cause::{CaseResult, NormalWindows, RootCauseReport, by_largest_z, position};
-use crate::series_ranking::{Alert, MetricKind, Normality, Period, Series, WindowShape, rank};
+use super::read::{Incident, MetricsTable, Scenario, read_scenarios};
+use crate::root_cause::{
+    CaseResult, NormalWindowCounts, RootCauseReport, rank_by_largest_z_score, rank_of_node,
+};
+use crate::series_ranking::{
+    Alert, MetricKind, MetricsPeriod, NormalRanges, Series, WindowShape, rank_suspects,
+};
 use crate::{Dataset, DatasetError, live_ranking};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +23,7 @@ fn metric_kind(metric: &str) -> MetricKind {
 }
 
 /// Returns each node's series of the given metric and statistic, and its requests.
-fn period_for_metric(metrics: &Metrics, metric: &str, statistic: &str) -> Period {
+fn period_for_metric(metrics: &MetricsTable, metric: &str, statistic: &str) -> MetricsPeriod {
     let wanted = metrics
         .columns
         .iter()
@@ -31,7 +35,7 @@ fn period_for_metric(metrics: &Metrics, metric: &str, statistic: &str) -> Period
         kind: metric_kind(metric),
         readings: readings.clone(),
     });
-    Period {
+    MetricsPeriod {
         series: series.collect(),
         usable: Vec::new(),
     }
@@ -56,7 +60,7 @@ fn window_shape(incident: &Incident) -> WindowShape {
 fn rank_incident(
     scenario: &Scenario,
     incident: &Incident,
-    learned: &mut BTreeMap<(WindowShape, AlarmMetric), Normality>,
+    learned: &mut BTreeMap<(WindowShape, AlarmMetric), NormalRanges>,
 ) -> CaseResult {
     let shape = window_shape(incident);
     let alarm = (
@@ -67,14 +71,14 @@ fn rank_incident(
     let normal = period_for_metric(&scenario.normal, &incident.metric, &incident.statistic);
     let normality = learned
         .entry((shape, alarm))
-        .or_insert_with(|| Normality::learn(&normal, shape));
+        .or_insert_with(|| NormalRanges::learn(&normal, shape));
     let window = period_for_metric(&incident.metrics, &incident.metric, &incident.statistic);
     let alert = Alert {
         node: incident.node.clone(),
         kind: Some(metric_kind(&incident.metric)),
     };
-    let evidence = normality.read(&window);
-    let ranking = rank(&evidence, &scenario.graph, &alert);
+    let evidence = normality.measure_deviations(&window);
+    let ranking = rank_suspects(&evidence, &scenario.graph, &alert);
     // The z-score baseline needs the same series in the normal period and in the incident.
     let common: BTreeSet<_> = window.series.iter().map(|s| (&s.node, &s.metric)).collect();
     let usual: Vec<_> = normal
@@ -91,7 +95,7 @@ fn rank_incident(
     shown
         .series
         .retain(|s| known.contains(&(s.node.clone(), s.metric.clone())));
-    let usual = Period {
+    let usual = MetricsPeriod {
         series: usual,
         usable: Vec::new(),
     };
@@ -99,7 +103,7 @@ fn rank_incident(
         case: incident.name.clone(),
         part: incident.part.clone(),
         truth: incident.root_cause.clone(),
-        position: position(&ranking, &incident.root_cause, |_| true),
+        position: rank_of_node(&ranking, &incident.root_cause, |_| true),
         named: ranking.stands_out,
         first: ranking.suspects.first().map(|s| s.node.clone()),
         reasons: ranking
@@ -107,13 +111,13 @@ fn rank_incident(
             .first()
             .map(|s| s.reasons.clone())
             .unwrap_or_default(),
-        by_live_ranking: live_ranking::position(
+        by_live_ranking: live_ranking::rank_of_true_cause(
             &evidence,
             &scenario.graph,
             &incident.root_cause,
             |_| true,
         ),
-        by_largest_z: by_largest_z(&usual, &shown, shape.before, &incident.root_cause),
+        by_largest_z: rank_by_largest_z_score(&usual, &shown, shape.before, &incident.root_cause),
     }
 }
 
@@ -142,15 +146,17 @@ fn evaluate_normal_windows(scenario: &Scenario, count: &mut (usize, usize)) {
             kind: Some(metric_kind(&metric)),
         };
         for half in [0..rows / 2, rows / 2..rows] {
-            let other = Period {
+            let other = MetricsPeriod {
                 usable: (0..rows).map(|row| !half.contains(&row)).collect(),
                 ..whole.clone()
             };
-            let normality = Normality::learn(&other, shape);
+            let normality = NormalRanges::learn(&other, shape);
             for from in half.start..(half.end + 1).saturating_sub(shape.length()) {
-                let evidence = normality.read(&whole.window(from as i64, shape.length()));
+                let evidence =
+                    normality.measure_deviations(&whole.window(from as i64, shape.length()));
                 count.0 += 1;
-                count.1 += usize::from(rank(&evidence, &scenario.graph, &alert).stands_out);
+                count.1 +=
+                    usize::from(rank_suspects(&evidence, &scenario.graph, &alert).stands_out);
             }
         }
     }
@@ -173,7 +179,7 @@ pub fn evaluate(
 ) -> Result<RootCauseReport, DatasetError> {
     let scenarios = read_scenarios(set)?;
     let total = scenarios.iter().map(|s| s.incidents.len() + 1).sum();
-    let (mut placed, mut normal, mut done) = (Vec::new(), NormalWindows::new(), 0);
+    let (mut placed, mut normal, mut done) = (Vec::new(), NormalWindowCounts::new(), 0);
     for scenario in &scenarios {
         let mut learned = BTreeMap::new();
         for incident in &scenario.incidents {

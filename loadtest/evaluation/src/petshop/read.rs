@@ -3,21 +3,21 @@
 //! time), and `target.json` beside an incident's metrics. Files are told apart by their
 //! content, not by their names.
 
-use crate::csv::Table;
+use crate::csv::CsvTable;
 use crate::series_ranking::CallGraph;
 use crate::{Dataset, DatasetError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 /// Node, metric and statistic.
-pub(super) type Column = (String, String, String);
+pub(super) type ColumnKey = (String, String, String);
 
 /// The contents of a `metrics.csv`: values at regular time steps, by column.
-pub(super) struct Metrics {
+pub(super) struct MetricsTable {
     /// The start of each step in Unix seconds, ascending.
     pub times: Vec<f64>,
     /// The readings of each column; NaN for an empty cell.
-    pub columns: BTreeMap<Column, Vec<f64>>,
+    pub columns: BTreeMap<ColumnKey, Vec<f64>>,
 }
 
 /// An incident with its alarm and root cause.
@@ -31,7 +31,7 @@ pub(super) struct Incident {
     /// Time of the alarm, in Unix seconds.
     pub at: f64,
     pub root_cause: String,
-    pub metrics: Metrics,
+    pub metrics: MetricsTable,
 }
 
 /// A call graph with its normal period and its incidents.
@@ -39,11 +39,11 @@ pub(super) struct Scenario {
     /// The scenario's folder, relative to the data set.
     pub name: String,
     pub graph: CallGraph,
-    pub normal: Metrics,
+    pub normal: MetricsTable,
     pub incidents: Vec<Incident>,
 }
 
-fn parse_graph(table: &Table) -> Result<CallGraph, DatasetError> {
+fn parse_graph(table: &CsvTable) -> Result<CallGraph, DatasetError> {
     let mut graph = CallGraph::default();
     let name = |row: usize, column: usize| table.rows[row][column].trim();
     // Reject inconsistent spellings, which would split a node in two.
@@ -62,8 +62,8 @@ fn parse_graph(table: &Table) -> Result<CallGraph, DatasetError> {
     }
     for row in 1..table.rows.len() {
         for column in 1..table.rows[row].len() {
-            if table.number(row, column)? > 0.0 {
-                graph.add(name(row, 0), name(0, column));
+            if table.parse_number(row, column)? > 0.0 {
+                graph.add_call(name(row, 0), name(0, column));
             }
         }
     }
@@ -74,7 +74,7 @@ fn parse_graph(table: &Table) -> Result<CallGraph, DatasetError> {
     }
 }
 
-fn parse_metrics(table: &Table) -> Result<Metrics, DatasetError> {
+fn parse_metrics(table: &CsvTable) -> Result<MetricsTable, DatasetError> {
     if table.rows.len() < 4 {
         return Err(table.error_at(
             table.rows.len().saturating_sub(1),
@@ -86,7 +86,7 @@ fn parse_metrics(table: &Table) -> Result<Metrics, DatasetError> {
     let first = if is_time(3) { 3 } else { 4 };
     let mut times: Vec<f64> = Vec::new();
     for row in first..table.rows.len() {
-        let time = table.number(row, 0)?;
+        let time = table.parse_number(row, 0)?;
         if time.is_nan() || times.last().is_some_and(|last| *last >= time) {
             return Err(table.error_at(
                 row,
@@ -104,17 +104,17 @@ fn parse_metrics(table: &Table) -> Result<Metrics, DatasetError> {
             [0, 1, 2].map(|row| table.rows[row][column].trim().to_owned());
         let key = (node, metric, statistic);
         let readings: Result<Vec<_>, _> = (first..table.rows.len())
-            .map(|row| table.number(row, column))
+            .map(|row| table.parse_number(row, column))
             .collect();
         columns.insert(key, readings?);
     }
-    Ok(Metrics { times, columns })
+    Ok(MetricsTable { times, columns })
 }
 
 /// Node, metric, statistic, time and root cause.
 struct IncidentLabel(String, String, String, f64, String);
 
-fn read_target(path: &Path) -> Result<IncidentLabel, DatasetError> {
+fn read_incident_label(path: &Path) -> Result<IncidentLabel, DatasetError> {
     let text = picket_files::read_text(path).map_err(|error| DatasetError::Io {
         path: path.to_owned(),
         error,
@@ -150,8 +150,8 @@ fn read_target(path: &Path) -> Result<IncidentLabel, DatasetError> {
 /// same file name.
 fn metrics_for_target<'a>(
     target: &Path,
-    tables: &'a BTreeMap<PathBuf, Table>,
-) -> Option<&'a Table> {
+    tables: &'a BTreeMap<PathBuf, CsvTable>,
+) -> Option<&'a CsvTable> {
     let near: Vec<_> = tables
         .values()
         .filter(|t| t.path.parent() == target.parent())
@@ -171,7 +171,7 @@ pub(super) fn read_scenarios(set: &Dataset) -> Result<Vec<Scenario>, DatasetErro
     for path in set.files()? {
         match path.extension().and_then(|e| e.to_str()) {
             Some("csv") => {
-                let table = Table::read(&path)?;
+                let table = CsvTable::read(&path)?;
                 match table.rows[0][0].trim().to_ascii_lowercase().as_str() {
                     "" => graphs.insert(path, table),
                     "microservice" => tables.insert(path, table),
@@ -205,7 +205,7 @@ pub(super) fn read_scenarios(set: &Dataset) -> Result<Vec<Scenario>, DatasetErro
         for path in targets.iter().filter(|t| t.starts_with(&home)) {
             let found = metrics_for_target(path, &tables)
                 .ok_or_else(|| missing(&format!("metrics beside {}", path.display())))?;
-            let IncidentLabel(node, metric, statistic, at, root_cause) = read_target(path)?;
+            let IncidentLabel(node, metric, statistic, at, root_cause) = read_incident_label(path)?;
             let place = folder(path);
             let (part, name) = (relative(&folder(&place)), relative(&place));
             let metrics = parse_metrics(found)?;
@@ -232,7 +232,7 @@ pub(super) fn read_scenarios(set: &Dataset) -> Result<Vec<Scenario>, DatasetErro
                 metrics,
             });
         }
-        let has_target = |t: &Table| {
+        let has_target = |t: &CsvTable| {
             targets
                 .iter()
                 .any(|target| target.parent() == t.path.parent())

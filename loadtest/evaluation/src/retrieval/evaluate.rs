@@ -1,6 +1,6 @@
 //! Runs every query and records the rank of the first relevant document.
 
-use super::read::Question;
+use super::read::LabelledQuery;
 use picket_core::ids::DocumentId;
 use picket_core::ports::PortResult;
 use picket_diagnosis::Retriever;
@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 /// A query whose top result was irrelevant or missing.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Miss {
+pub struct MissedQuery {
     pub query: String,
     /// Rank of the first right document, from 1; `None` if none was found.
     pub position: Option<usize>,
@@ -40,7 +40,7 @@ pub struct RetrievalReport {
     /// 95th percentile of that time.
     pub ms_per_query_p95: f64,
     /// The questions whose first document was wrong.
-    pub misses: Vec<Miss>,
+    pub misses: Vec<MissedQuery>,
 }
 
 /// Returns the documents in the order of their best passages.
@@ -68,7 +68,7 @@ fn quantile(values: &mut [f64], share: f64) -> f64 {
 /// Returns an error if the retriever's embedder fails.
 pub fn evaluate(
     retriever: &Retriever,
-    questions: &[Question],
+    questions: &[LabelledQuery],
     clock_ms: impl Fn() -> f64,
     mut progress: impl FnMut(usize, usize),
 ) -> PortResult<RetrievalReport> {
@@ -84,7 +84,7 @@ pub fn evaluate(
             .map(|index| index + 1);
         if position != Some(1) {
             let (query, relevant) = (question.query.clone(), question.relevant.clone());
-            misses.push(Miss {
+            misses.push(MissedQuery {
                 query,
                 position,
                 first: order.into_iter().next(),

@@ -4,8 +4,8 @@
 mod evaluate;
 mod read;
 
-pub use evaluate::{Miss, RetrievalReport, evaluate};
-pub use read::{Question, documents, questions, strip_alert_name};
+pub use evaluate::{MissedQuery, RetrievalReport, evaluate};
+pub use read::{LabelledQuery, read_documents, read_queries, strip_alert_name};
 
 #[cfg(test)]
 mod tests;

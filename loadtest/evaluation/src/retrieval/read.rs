@@ -27,7 +27,7 @@ struct QueryLine {
 
 /// A query and the documents that answer it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Question {
+pub struct LabelledQuery {
     pub query: String,
     /// Any of these documents is right.
     pub relevant: BTreeSet<DocumentId>,
@@ -38,7 +38,7 @@ pub struct Question {
 ///
 /// # Errors
 /// Returns an error if the file cannot be read, is empty, or has a line that is not a document.
-pub fn documents(path: &Path) -> Result<Vec<Document>, DatasetError> {
+pub fn read_documents(path: &Path) -> Result<Vec<Document>, DatasetError> {
     let lines: Vec<(usize, DocumentLine)> = read_json_lines(path, "document")?;
     let document = |(_, line): (usize, DocumentLine)| Document {
         id: DocumentId::from(line.id.as_str()),
@@ -55,7 +55,7 @@ pub fn documents(path: &Path) -> Result<Vec<Document>, DatasetError> {
 ///
 /// # Errors
 /// Returns an error if the file cannot be read, is empty, or has a line that is not a query.
-pub fn questions(path: &Path, hard: bool) -> Result<Vec<Question>, DatasetError> {
+pub fn read_queries(path: &Path, hard: bool) -> Result<Vec<LabelledQuery>, DatasetError> {
     let lines: Vec<(usize, QueryLine)> = read_json_lines(path, "query")?;
     let question = |(number, line): (usize, QueryLine)| {
         let malformed = |why: &str| DatasetError::Malformed {
@@ -72,7 +72,7 @@ pub fn questions(path: &Path, hard: bool) -> Result<Vec<Question>, DatasetError>
         if line.rel.is_empty() {
             return Err(malformed("`rel` names no document"));
         }
-        Ok(Question {
+        Ok(LabelledQuery {
             query,
             relevant: line
                 .rel
@@ -121,7 +121,7 @@ fn read_json_lines<T: DeserializeOwned>(
     path: &Path,
     what: &str,
 ) -> Result<Vec<(usize, T)>, DatasetError> {
-    let text = dataset::unpacked_text(path)?;
+    let text = dataset::read_decompressed_text(path)?;
     let parsed = |(index, line): (usize, &str)| {
         let malformed = |error: serde_json::Error| DatasetError::Malformed {
             path: path.to_owned(),

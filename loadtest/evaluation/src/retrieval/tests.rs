@@ -1,6 +1,6 @@
 //! Tests with a small handwritten data set.
 
-use super::{documents, evaluate, questions, strip_alert_name};
+use super::{evaluate, read_documents, read_queries, strip_alert_name};
 use crate::DatasetError;
 use picket_core::ids::DocumentId;
 use picket_core::ports::Embedder;
@@ -31,8 +31,8 @@ fn write_file(home: &Path, name: &str, text: &str) -> PathBuf {
 #[test]
 fn reports_ranks_and_latency() {
     let home = tempfile::tempdir().unwrap();
-    let runbooks = documents(&write_file(home.path(), "d", DOCUMENTS)).unwrap();
-    let asked = questions(&write_file(home.path(), "q", QUERIES), false).unwrap();
+    let runbooks = read_documents(&write_file(home.path(), "d", DOCUMENTS)).unwrap();
+    let asked = read_queries(&write_file(home.path(), "q", QUERIES), false).unwrap();
     for embedder in [None, Some(Arc::new(HashEmbedder) as Arc<dyn Embedder>)] {
         let retriever = Retriever::new(runbooks.clone(), embedder).unwrap();
         let (now, steps) = (Cell::new(0.0), Cell::new(0));
@@ -77,7 +77,7 @@ fn reports_ranks_and_latency() {
 #[test]
 fn hard_variant_removes_alert_names() {
     let home = tempfile::tempdir().unwrap();
-    let runbooks = documents(&write_file(home.path(), "d", DOCUMENTS)).unwrap();
+    let runbooks = read_documents(&write_file(home.path(), "d", DOCUMENTS)).unwrap();
     let disk = strip_alert_name(&runbooks[0]);
     assert_eq!(
         (disk.title.as_str(), &disk.id),
@@ -87,7 +87,7 @@ fn hard_variant_removes_alert_names() {
         disk.text,
         "# \n\n## Meaning\n\nA volume has little space left; `` fires."
     );
-    let asked = questions(&write_file(home.path(), "q", QUERIES), true).unwrap();
+    let asked = read_queries(&write_file(home.path(), "q", QUERIES), true).unwrap();
     assert_eq!(asked[0].query, "The volume is running out of space");
     // The same alert with a title in words.
     let titled = picket_core::knowledge::Document {
@@ -109,11 +109,14 @@ fn detects_compression_by_magic_bytes() {
             .output()
             .unwrap();
         std::fs::write(&packed, made.stdout).unwrap();
-        assert_eq!(documents(&packed).unwrap(), documents(&plain).unwrap());
+        assert_eq!(
+            read_documents(&packed).unwrap(),
+            read_documents(&plain).unwrap()
+        );
         let torn = std::fs::read(&packed).unwrap();
         std::fs::write(&packed, &torn[..torn.len() / 2]).unwrap();
         assert!(
-            matches!(documents(&packed), Err(DatasetError::Unpack { .. })),
+            matches!(read_documents(&packed), Err(DatasetError::Unpack { .. })),
             "{tool}"
         );
     }
@@ -123,7 +126,7 @@ fn detects_compression_by_magic_bytes() {
 fn errors_include_line_number() {
     let home = tempfile::tempdir().unwrap();
     let error = |text: &str| {
-        questions(&write_file(home.path(), "q", text), true)
+        read_queries(&write_file(home.path(), "q", text), true)
             .unwrap_err()
             .to_string()
     };
@@ -137,12 +140,12 @@ fn errors_include_line_number() {
     );
     assert!(error(" \n").contains("contains no query"));
     assert!(matches!(
-        documents(&home.path().join("absent")),
+        read_documents(&home.path().join("absent")),
         Err(DatasetError::Io { .. })
     ));
     std::fs::write(home.path().join("q"), b"a\xff").unwrap();
     assert!(matches!(
-        documents(&home.path().join("q")),
+        read_documents(&home.path().join("q")),
         Err(DatasetError::Malformed { line: 0, .. })
     ));
 }

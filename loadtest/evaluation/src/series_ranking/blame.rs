@@ -2,7 +2,7 @@
 //! passed on along the calls.
 
 use super::call_graph::CallGraph;
-use super::evidence::{Deviation, Evidence};
+use super::evidence::{Deviation, WindowEvidence};
 use super::series::MetricKind;
 use std::collections::BTreeMap;
 
@@ -27,20 +27,20 @@ pub struct NodeDeviations {
 }
 
 impl NodeDeviations {
-    fn effect(&self) -> f64 {
+    fn largest_effect(&self) -> f64 {
         self.symptom.effect.max(self.own.effect)
     }
 
     /// Returns the larger deviation, relative to the limit that 98 % of normal windows stay below.
     #[must_use]
-    pub fn sigma(&self) -> f64 {
+    pub fn largest_sigma(&self) -> f64 {
         self.symptom.sigma.max(self.own.sigma)
     }
 }
 
 /// Returns the kinds of metric that count as symptoms for this kind of alert.
 #[must_use]
-pub fn symptoms(alert: Option<MetricKind>) -> &'static [MetricKind] {
+pub fn symptom_metric_kinds(alert: Option<MetricKind>) -> &'static [MetricKind] {
     match alert {
         Some(MetricKind::Latency) => &[MetricKind::Latency],
         Some(MetricKind::Availability | MetricKind::Errors) => {
@@ -66,8 +66,8 @@ fn largest_deviation<'a>(
 /// Returns the deviations of every node. Those within the normal range are ignored, except for the
 /// alerting node's symptom.
 #[must_use]
-pub fn signs(
-    evidence: &Evidence,
+pub fn deviations_by_node(
+    evidence: &WindowEvidence,
     graph: &CallGraph,
     alert: &str,
     kind: Option<MetricKind>,
@@ -80,7 +80,7 @@ pub fn signs(
                 .filter_map(|kind| Some((*kind, of(node)?.deviation(*kind)?)))
         };
         let symptom = largest_deviation(
-            known(symptoms(kind)).filter(|(_, t)| node == alert || t.is_significant()),
+            known(symptom_metric_kinds(kind)).filter(|(_, t)| node == alert || t.is_significant()),
         );
         let mut own = largest_deviation(
             known(&[MetricKind::Cpu, MetricKind::Memory, MetricKind::Network])
@@ -109,7 +109,11 @@ pub fn signs(
 /// Returns the largest loss of traffic at a callee beyond the node's own loss, which suggests that
 /// the node fails before it makes the call. This substitutes for error and availability metrics, so
 /// callees that have them are skipped.
-fn drop_in_outgoing_calls(evidence: &Evidence, graph: &CallGraph, node: &str) -> Option<Deviation> {
+fn drop_in_outgoing_calls(
+    evidence: &WindowEvidence,
+    graph: &CallGraph,
+    node: &str,
+) -> Option<Deviation> {
     let loss = |node: &str| evidence.nodes.get(node)?.deviation(MetricKind::Traffic);
     let kept = loss(node).map_or(0.0, |t| t.effect);
     let measured = |node: &str| {
@@ -143,8 +147,8 @@ fn drop_in_outgoing_calls(evidence: &Evidence, graph: &CallGraph, node: &str) ->
 ///   requests; those with a problem of their own have full weight;
 /// - a node's own problem keeps the blame there.
 #[must_use]
-pub fn blame(
-    evidence: &Evidence,
+pub fn distribute_blame(
+    evidence: &WindowEvidence,
     graph: &CallGraph,
     alert: &str,
     signs: &BTreeMap<String, NodeDeviations>,
@@ -159,9 +163,9 @@ pub fn blame(
     };
     let weight = |node: &str, s: &NodeDeviations| {
         if s.own.effect > 0.0 {
-            s.effect()
+            s.largest_effect()
         } else {
-            s.effect() * traffic(node)
+            s.largest_effect() * traffic(node)
         }
     };
     // For each node, the largest local deviation among the node and its transitive callees.
@@ -183,7 +187,7 @@ pub fn blame(
     }
     let effects: BTreeMap<&str, f64> = signs
         .iter()
-        .map(|(n, s)| (n.as_str(), s.effect().max(reach[n.as_str()])))
+        .map(|(n, s)| (n.as_str(), s.largest_effect().max(reach[n.as_str()])))
         .collect();
     let weights: BTreeMap<&str, f64> = signs
         .iter()

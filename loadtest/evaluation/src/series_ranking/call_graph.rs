@@ -7,7 +7,7 @@ pub struct CallGraph {
 }
 
 impl CallGraph {
-    pub fn add(&mut self, caller: &str, callee: &str) {
+    pub fn add_call(&mut self, caller: &str, callee: &str) {
         if caller != callee {
             self.callees
                 .entry(caller.to_owned())
@@ -35,7 +35,7 @@ impl CallGraph {
 
     /// Returns the nodes that call others but are not called themselves, sorted. This is where
     /// users' requests arrive.
-    pub fn entries(&self) -> impl Iterator<Item = &str> {
+    pub fn entry_nodes(&self) -> impl Iterator<Item = &str> {
         self.callees
             .keys()
             .map(String::as_str)

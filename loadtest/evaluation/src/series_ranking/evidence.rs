@@ -41,7 +41,7 @@ pub struct NodeEvidence {
 }
 
 impl NodeEvidence {
-    pub(crate) fn add(&mut self, series: &Series, measured: &WindowDeviation) {
+    pub(crate) fn record_deviation(&mut self, series: &Series, measured: &WindowDeviation) {
         let (effect, sigma) = match series.kind {
             MetricKind::Availability | MetricKind::Traffic => (measured.down, measured.down_sigma),
             _ => (measured.up, measured.up_sigma),
@@ -69,16 +69,16 @@ impl NodeEvidence {
     /// range are included, because several weak signs may add up.
     #[must_use]
     pub fn surprise(&self) -> f64 {
-        self.sum(&[MetricKind::Latency, MetricKind::Errors]) + self.own_surprise()
+        self.sum_surprises(&[MetricKind::Latency, MetricKind::Errors]) + self.own_surprise()
     }
 
     /// Same as [`Self::surprise`], but without metrics that the node's callees can cause.
     #[must_use]
     pub fn own_surprise(&self) -> f64 {
-        self.sum(&[MetricKind::Cpu, MetricKind::Sent, MetricKind::Network])
+        self.sum_surprises(&[MetricKind::Cpu, MetricKind::Sent, MetricKind::Network])
     }
 
-    fn sum(&self, kinds: &[MetricKind]) -> f64 {
+    fn sum_surprises(&self, kinds: &[MetricKind]) -> f64 {
         kinds
             .iter()
             .filter_map(|kind| self.surprises.get(kind))
@@ -88,6 +88,6 @@ impl NodeEvidence {
 
 /// The deviations of all nodes in a window.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Evidence {
+pub struct WindowEvidence {
     pub nodes: BTreeMap<String, NodeEvidence>,
 }

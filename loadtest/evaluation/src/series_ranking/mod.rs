@@ -31,10 +31,10 @@ mod reasons;
 pub mod series;
 
 pub use call_graph::CallGraph;
-pub use evidence::{Deviation, Evidence, NodeEvidence};
-pub use normality::Normality;
-pub use ranking::{Alert, Ranking, Suspect, rank};
-pub use series::{MetricKind, Period, Series, WindowShape};
+pub use evidence::{Deviation, NodeEvidence, WindowEvidence};
+pub use normality::NormalRanges;
+pub use ranking::{Alert, SuspectNode, SuspectRanking, rank_suspects};
+pub use series::{MetricKind, MetricsPeriod, Series, WindowShape};
 
 #[cfg(test)]
 mod tests;

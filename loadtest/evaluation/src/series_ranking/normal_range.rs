@@ -238,7 +238,7 @@ impl NormalRange {
     }
 
     /// Measures how far a window deviates. Returns `None` if the incident has no values.
-    pub fn measure(
+    pub fn measure_deviation(
         &self,
         readings: &[f64],
         traffic: Option<&[f64]>,

@@ -1,8 +1,8 @@
 //! Learns what is normal for every series.
 
-use super::evidence::{Evidence, NodeEvidence};
+use super::evidence::{NodeEvidence, WindowEvidence};
 use super::normal_range::NormalRange;
-use super::series::{MetricKind, Period, Series, WindowShape};
+use super::series::{MetricKind, MetricsPeriod, Series, WindowShape};
 use std::collections::BTreeMap;
 
 type SeriesKey = (String, String, String);
@@ -10,12 +10,12 @@ type SeriesKey = (String, String, String);
 /// What is normal for each series. It is learned once per normal period and window shape, and can
 /// then evaluate any number of windows.
 #[derive(Clone, Debug)]
-pub struct Normality {
+pub struct NormalRanges {
     shape: WindowShape,
     ranges: BTreeMap<SeriesKey, NormalRange>,
 }
 
-fn traffic_of(period: &Period) -> BTreeMap<(&str, &str), &[f64]> {
+fn traffic_of(period: &MetricsPeriod) -> BTreeMap<(&str, &str), &[f64]> {
     let traffic = period
         .series
         .iter()
@@ -30,11 +30,11 @@ fn traffic_of(period: &Period) -> BTreeMap<(&str, &str), &[f64]> {
         .collect()
 }
 
-impl Normality {
+impl NormalRanges {
     /// Learns how much windows of this shape vary in the period. Series with fewer than 30
     /// such windows are ignored.
     #[must_use]
-    pub fn learn(period: &Period, shape: WindowShape) -> Self {
+    pub fn learn(period: &MetricsPeriod, shape: WindowShape) -> Self {
         let traffic = traffic_of(period);
         let usable = |row: usize| {
             period.usable.is_empty() || period.usable.get(row).copied().unwrap_or(false)
@@ -64,9 +64,9 @@ impl Normality {
     /// that is not in the normal period is included without deviations: if it is newly called,
     /// that is due to its caller.
     #[must_use]
-    pub fn read(&self, window: &Period) -> Evidence {
+    pub fn measure_deviations(&self, window: &MetricsPeriod) -> WindowEvidence {
         let traffic = traffic_of(window);
-        let mut evidence = Evidence::default();
+        let mut evidence = WindowEvidence::default();
         for series in &window.series {
             let node = evidence
                 .nodes
@@ -86,10 +86,10 @@ impl Normality {
                 node.traffic += during.iter().sum::<f64>() / during.len().max(1) as f64;
             }
             let normal_range = self.ranges.get(&series.key());
-            if let Some(measured) =
-                normal_range.and_then(|y| y.measure(&series.readings, traffic, self.shape))
+            if let Some(measured) = normal_range
+                .and_then(|y| y.measure_deviation(&series.readings, traffic, self.shape))
             {
-                node.add(series, &measured);
+                node.record_deviation(series, &measured);
             }
         }
         evidence

@@ -1,10 +1,10 @@
 //! Ranks the candidate nodes and decides whether the top one deviates enough to be named as the
 //! cause.
 
-use super::blame::{NodeDeviations, blame, signs, symptoms};
+use super::blame::{NodeDeviations, deviations_by_node, distribute_blame, symptom_metric_kinds};
 use super::call_graph::CallGraph;
-use super::evidence::Evidence;
-use super::reasons::reasons;
+use super::evidence::WindowEvidence;
+use super::reasons::explain_suspect;
 use super::series::MetricKind;
 
 /// Minimum deviation of the alert, relative to the limit that 98 % of normal windows stay below.
@@ -26,7 +26,7 @@ pub struct Alert {
 
 /// A node that may be the cause.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Suspect {
+pub struct SuspectNode {
     pub node: String,
     /// Share of the blame, 0 to 1.
     pub blame: f64,
@@ -39,17 +39,17 @@ pub struct Suspect {
 
 /// All nodes, most likely cause first; equal ones are ordered by name.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Ranking {
-    pub suspects: Vec<Suspect>,
+pub struct SuspectRanking {
+    pub suspects: Vec<SuspectNode>,
     /// True if the first node stands out. Otherwise the order only says where to look
     /// first, and no cause is named.
     pub stands_out: bool,
 }
 
-impl Ranking {
+impl SuspectRanking {
     /// Returns the cause if one stands out.
     #[must_use]
-    pub fn cause(&self) -> Option<&Suspect> {
+    pub fn cause(&self) -> Option<&SuspectNode> {
         self.suspects.first().filter(|_| self.stands_out)
     }
 
@@ -66,11 +66,15 @@ impl Ranking {
 /// Ranks the nodes. If the callees of the alerting node are known, they are ordered by blame and
 /// then by surprise. Otherwise every node with traffic is a suspect, ordered by surprise.
 #[must_use]
-pub fn rank(evidence: &Evidence, graph: &CallGraph, alert: &Alert) -> Ranking {
-    let signs = signs(evidence, graph, &alert.node, alert.kind);
+pub fn rank_suspects(
+    evidence: &WindowEvidence,
+    graph: &CallGraph,
+    alert: &Alert,
+) -> SuspectRanking {
+    let signs = deviations_by_node(evidence, graph, &alert.node, alert.kind);
     let calls_known = graph.callees(&alert.node).next().is_some();
     let blamed = if calls_known {
-        blame(evidence, graph, &alert.node, &signs)
+        distribute_blame(evidence, graph, &alert.node, &signs)
     } else {
         std::collections::BTreeMap::new()
     };
@@ -90,8 +94,8 @@ pub fn rank(evidence: &Evidence, graph: &CallGraph, alert: &Alert) -> Ranking {
             .copied()
             .filter(|b| *b > BLAME_MIN)
             .unwrap_or(0.0);
-        let reasons = reasons(node, evidence, graph, &signs, blame);
-        Some(Suspect {
+        let reasons = explain_suspect(node, evidence, graph, &signs, blame);
+        Some(SuspectNode {
             node: node.clone(),
             blame,
             surprise,
@@ -107,7 +111,7 @@ pub fn rank(evidence: &Evidence, graph: &CallGraph, alert: &Alert) -> Ranking {
         order.then_with(|| a.node.cmp(&b.node))
     });
     let complaint = evidence.nodes.get(&alert.node).map_or(0.0, |n| {
-        symptoms(alert.kind)
+        symptom_metric_kinds(alert.kind)
             .iter()
             .filter_map(|kind| n.deviation(*kind))
             .map(|t| t.sigma)
@@ -116,9 +120,9 @@ pub fn rank(evidence: &Evidence, graph: &CallGraph, alert: &Alert) -> Ranking {
     let first = suspects
         .first()
         .and_then(|s| signs.get(&s.node))
-        .map_or(0.0, NodeDeviations::sigma);
+        .map_or(0.0, NodeDeviations::largest_sigma);
     let stands_out = (complaint.max(ALERT_DEVIATION_MIN) * first).sqrt() >= CAUSE_DEVIATION_MIN;
-    Ranking {
+    SuspectRanking {
         suspects,
         stands_out,
     }

@@ -2,7 +2,7 @@
 
 use super::blame::NodeDeviations;
 use super::call_graph::CallGraph;
-use super::evidence::{Deviation, Evidence};
+use super::evidence::{Deviation, WindowEvidence};
 use super::series::MetricKind;
 use std::collections::BTreeMap;
 
@@ -32,9 +32,9 @@ fn describe_deviation(deviation: &Deviation) -> String {
 }
 
 /// Returns sentences about one node, strongest reason first.
-pub(crate) fn reasons(
+pub(crate) fn explain_suspect(
     node: &str,
-    evidence: &Evidence,
+    evidence: &WindowEvidence,
     graph: &CallGraph,
     signs: &BTreeMap<String, NodeDeviations>,
     blame: f64,

@@ -59,16 +59,16 @@ impl Series {
 
 /// Several series over the same rows. Each row is one time step.
 #[derive(Clone, Debug, Default)]
-pub struct Period {
+pub struct MetricsPeriod {
     pub series: Vec<Series>,
     /// False for rows that must be ignored, because something else is known to have happened then.
     /// If empty, all rows are used.
     pub usable: Vec<bool>,
 }
 
-impl Period {
+impl MetricsPeriod {
     #[must_use]
-    pub fn rows(&self) -> usize {
+    pub fn row_count(&self) -> usize {
         self.series
             .iter()
             .map(|s| s.readings.len())
@@ -78,7 +78,7 @@ impl Period {
 
     /// Returns true if all these rows may be used.
     #[must_use]
-    pub fn are_usable(&self, rows: std::ops::Range<usize>) -> bool {
+    pub fn are_rows_usable(&self, rows: std::ops::Range<usize>) -> bool {
         self.usable.is_empty()
             || rows
                 .into_iter()

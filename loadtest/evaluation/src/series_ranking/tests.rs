@@ -1,6 +1,9 @@
 //! Tests with small handwritten graphs for which the right answer is obvious.
 
-use super::{Alert, CallGraph, MetricKind, Normality, Period, Ranking, Series, WindowShape, rank};
+use super::{
+    Alert, CallGraph, MetricKind, MetricsPeriod, NormalRanges, Series, SuspectRanking, WindowShape,
+    rank_suspects,
+};
 use MetricKind::{Availability, Cpu, Latency, Network, Traffic};
 
 const SHAPE: WindowShape = WindowShape {
@@ -10,9 +13,9 @@ const SHAPE: WindowShape = WindowShape {
 const ROWS: usize = 200;
 
 /// A shop: front calls cart and search, and cart calls store.
-struct Shop {
-    normal: Period,
-    incident: Period,
+struct ShopFixture {
+    normal: MetricsPeriod,
+    incident: MetricsPeriod,
     graph: CallGraph,
 }
 
@@ -22,15 +25,15 @@ fn noise(row: usize, seed: usize) -> f64 {
     1.0 + 0.06 * (mixed as f64 / 1009.0 - 0.5)
 }
 
-impl Shop {
+impl ShopFixture {
     fn new(kinds: &[MetricKind]) -> Self {
         let mut graph = CallGraph::default();
         for (caller, callee) in [("front", "cart"), ("front", "search"), ("cart", "store")] {
-            graph.add(caller, callee);
+            graph.add_call(caller, callee);
         }
         let mut shop = Self {
-            normal: Period::default(),
-            incident: Period::default(),
+            normal: MetricsPeriod::default(),
+            incident: MetricsPeriod::default(),
             graph,
         };
         for (n, (node, level)) in [
@@ -60,7 +63,7 @@ impl Shop {
     }
 
     /// Multiplies a node's values of one kind, beginning at step `from` of the incident.
-    fn multiply(&mut self, node: &str, kind: MetricKind, by: f64, from: usize) -> &mut Self {
+    fn multiply_metric(&mut self, node: &str, kind: MetricKind, by: f64, from: usize) -> &mut Self {
         let of = |s: &&mut Series| s.node == node && s.kind == kind;
         for series in self.incident.series.iter_mut().filter(of) {
             series
@@ -72,9 +75,9 @@ impl Shop {
         self
     }
 
-    fn rank(&self, kind: Option<MetricKind>) -> Ranking {
-        let evidence = Normality::learn(&self.normal, SHAPE).read(&self.incident);
-        rank(
+    fn rank(&self, kind: Option<MetricKind>) -> SuspectRanking {
+        let evidence = NormalRanges::learn(&self.normal, SHAPE).measure_deviations(&self.incident);
+        rank_suspects(
             &evidence,
             &self.graph,
             &Alert {
@@ -94,7 +97,7 @@ impl Shop {
 #[test]
 fn names_no_cause_without_deviations() {
     for kind in [None, Some(Latency), Some(Availability)] {
-        let ranking = Shop::new(&[Latency, Availability, Traffic, Cpu]).rank(kind);
+        let ranking = ShopFixture::new(&[Latency, Availability, Traffic, Cpu]).rank(kind);
         assert!(
             !ranking.stands_out && ranking.cause().is_none(),
             "{ranking:?}"
@@ -109,10 +112,10 @@ fn names_no_cause_without_deviations() {
 
 #[test]
 fn a_slow_callee_explains_its_callers() {
-    let mut shop = Shop::new(&[Latency, Traffic]);
-    shop.multiply("store", Latency, 5.0, 0)
-        .multiply("cart", Latency, 3.0, 0)
-        .multiply("front", Latency, 1.6, 0);
+    let mut shop = ShopFixture::new(&[Latency, Traffic]);
+    shop.multiply_metric("store", Latency, 5.0, 0)
+        .multiply_metric("cart", Latency, 3.0, 0)
+        .multiply_metric("front", Latency, 1.6, 0);
     let ranking = shop.rank(Some(Latency));
     let order: Vec<_> = ranking.suspects.iter().map(|s| s.node.as_str()).collect();
     assert_eq!(order[0], "store", "{ranking:?}");
@@ -127,26 +130,26 @@ fn a_slow_callee_explains_its_callers() {
 
 #[test]
 fn caller_keeps_unexplained_blame() {
-    let mut shop = Shop::new(&[Latency, Traffic]);
-    shop.multiply("store", Latency, 1.3, 0)
-        .multiply("cart", Latency, 6.0, 0)
-        .multiply("front", Latency, 2.0, 0);
+    let mut shop = ShopFixture::new(&[Latency, Traffic]);
+    shop.multiply_metric("store", Latency, 1.3, 0)
+        .multiply_metric("cart", Latency, 6.0, 0)
+        .multiply_metric("front", Latency, 2.0, 0);
     assert_eq!(shop.named_cause(Some(Latency)), "cart");
 }
 
 #[test]
 fn blames_slow_caller_of_healthy_callees() {
-    let mut shop = Shop::new(&[Latency, Traffic]);
-    shop.multiply("front", Latency, 3.0, 0);
+    let mut shop = ShopFixture::new(&[Latency, Traffic]);
+    shop.multiply_metric("front", Latency, 3.0, 0);
     assert_eq!(shop.named_cause(Some(Latency)), "front");
 }
 
 #[test]
 fn failures_are_followed_to_where_they_begin() {
-    let mut shop = Shop::new(&[Availability, Latency, Traffic]);
-    shop.multiply("search", Availability, 0.90, 0)
-        .multiply("front", Availability, 0.95, 0)
-        .multiply("cart", Latency, 4.0, 0);
+    let mut shop = ShopFixture::new(&[Availability, Latency, Traffic]);
+    shop.multiply_metric("search", Availability, 0.90, 0)
+        .multiply_metric("front", Availability, 0.95, 0)
+        .multiply_metric("cart", Latency, 4.0, 0);
     assert_eq!(
         shop.named_cause(Some(Availability)),
         "search",
@@ -156,9 +159,9 @@ fn failures_are_followed_to_where_they_begin() {
 
 #[test]
 fn blames_caller_for_lost_traffic() {
-    let mut shop = Shop::new(&[Latency, Traffic]);
+    let mut shop = ShopFixture::new(&[Latency, Traffic]);
     // The cart returns errors before it calls the store.
-    shop.multiply("store", Traffic, 0.05, 0);
+    shop.multiply_metric("store", Traffic, 0.05, 0);
     let ranking = shop.rank(None);
     assert_eq!(ranking.suspects[0].node, "cart", "{ranking:?}");
     assert!(
@@ -166,16 +169,16 @@ fn blames_caller_for_lost_traffic() {
         "{ranking:?}"
     );
     // There are fewer users, so all nodes lose traffic equally and none is to blame.
-    let mut fewer = Shop::new(&[Latency, Traffic]);
+    let mut fewer = ShopFixture::new(&[Latency, Traffic]);
     for node in ["front", "cart", "search", "store"] {
-        fewer.multiply(node, Traffic, 0.3, 0);
+        fewer.multiply_metric(node, Traffic, 0.3, 0);
     }
     assert!(!fewer.rank(None).stands_out);
 }
 
 #[test]
-fn a_busy_processor_counts_only_beyond_what_the_traffic_explains() {
-    let mut shop = Shop::new(&[Latency, Traffic, Cpu]);
+fn cpu_usage_counts_only_if_traffic_does_not_explain_it() {
+    let mut shop = ShopFixture::new(&[Latency, Traffic, Cpu]);
     // Traffic and CPU time rise and fall together over the day.
     for period in [&mut shop.normal, &mut shop.incident] {
         let tide = |row: usize| 1.0 + 0.5 * (row as f64 / 9.0).sin();
@@ -191,37 +194,37 @@ fn a_busy_processor_counts_only_beyond_what_the_traffic_explains() {
                 .for_each(|(row, v)| *v *= tide(row));
         }
     }
-    let mut surge = Shop {
+    let mut surge = ShopFixture {
         normal: shop.normal.clone(),
         incident: shop.incident.clone(),
         graph: shop.graph.clone(),
     };
     for node in ["front", "cart", "search", "store"] {
         surge
-            .multiply(node, Traffic, 1.8, 0)
-            .multiply(node, Cpu, 1.8, 0);
+            .multiply_metric(node, Traffic, 1.8, 0)
+            .multiply_metric(node, Cpu, 1.8, 0);
     }
     assert!(!surge.rank(None).stands_out, "{:?}", surge.rank(None));
-    shop.multiply("search", Cpu, 4.0, 0)
-        .multiply("front", Latency, 1.3, 0);
+    shop.multiply_metric("search", Cpu, 4.0, 0)
+        .multiply_metric("front", Latency, 1.3, 0);
     assert_eq!(shop.named_cause(None), "search");
 }
 
 #[test]
 fn blame_passes_through_quiet_caller() {
-    let mut shop = Shop::new(&[Latency, Traffic, Network]);
-    shop.multiply("store", Network, 20.0, 0)
-        .multiply("front", Latency, 1.3, 0);
+    let mut shop = ShopFixture::new(&[Latency, Traffic, Network]);
+    shop.multiply_metric("store", Network, 20.0, 0)
+        .multiply_metric("front", Latency, 1.3, 0);
     assert_eq!(shop.named_cause(None), "store");
 }
 
 #[test]
 fn blames_caller_of_new_node() {
-    let mut shop = Shop::new(&[Availability, Traffic]);
-    shop.multiply("store", Availability, 0.8, 0)
-        .multiply("cart", Availability, 0.9, 0)
-        .multiply("front", Availability, 0.95, 0);
-    shop.graph.add("store", "misspelt");
+    let mut shop = ShopFixture::new(&[Availability, Traffic]);
+    shop.multiply_metric("store", Availability, 0.8, 0)
+        .multiply_metric("cart", Availability, 0.9, 0)
+        .multiply_metric("front", Availability, 0.95, 0);
+    shop.graph.add_call("store", "misspelt");
     let readings = vec![0.0; SHAPE.length()];
     let (node, metric) = ("misspelt".to_owned(), "Availability".to_owned());
     shop.incident.series.push(Series {
@@ -236,18 +239,18 @@ fn blames_caller_of_new_node() {
 
 #[test]
 fn small_deviations_add_up_without_call_graph() {
-    let mut shop = Shop::new(&[Latency, Traffic, Cpu]);
+    let mut shop = ShopFixture::new(&[Latency, Traffic, Cpu]);
     shop.graph = CallGraph::default();
-    shop.multiply("cart", Latency, 1.04, 0)
-        .multiply("cart", Cpu, 1.04, 0)
-        .multiply("search", Latency, 1.03, 0);
+    shop.multiply_metric("cart", Latency, 1.04, 0)
+        .multiply_metric("cart", Cpu, 1.04, 0)
+        .multiply_metric("search", Latency, 1.03, 0);
     let ranking = shop.rank(None);
     assert_eq!(ranking.suspects[0].node, "cart", "{ranking:?}");
     assert!(
         !ranking.stands_out,
         "faint signs give an order, not a cause"
     );
-    shop.multiply("front", Latency, 1.045, 0);
+    shop.multiply_metric("front", Latency, 1.045, 0);
     assert_eq!(
         shop.rank(None).suspects[0].node,
         "cart",
@@ -257,10 +260,10 @@ fn small_deviations_add_up_without_call_graph() {
 
 #[test]
 fn units_and_gaps_change_nothing() {
-    let mut shop = Shop::new(&[Latency, Availability, Traffic, Cpu]);
-    shop.multiply("store", Latency, 5.0, 1)
-        .multiply("cart", Latency, 3.0, 1)
-        .multiply("front", Latency, 1.6, 1);
+    let mut shop = ShopFixture::new(&[Latency, Availability, Traffic, Cpu]);
+    shop.multiply_metric("store", Latency, 5.0, 1)
+        .multiply_metric("cart", Latency, 3.0, 1)
+        .multiply_metric("front", Latency, 1.6, 1);
     let before = shop.rank(None);
     for period in [&mut shop.normal, &mut shop.incident] {
         for series in &mut period.series {
@@ -294,21 +297,22 @@ fn units_and_gaps_change_nothing() {
 
 #[test]
 fn handles_cycles_empty_windows_and_unknown_nodes() {
-    let mut shop = Shop::new(&[Latency, Traffic]);
-    shop.graph.add("store", "front");
-    shop.graph.add("store", "cart");
-    shop.multiply("store", Latency, 5.0, 0)
-        .multiply("cart", Latency, 5.0, 0)
-        .multiply("front", Latency, 5.0, 0);
+    let mut shop = ShopFixture::new(&[Latency, Traffic]);
+    shop.graph.add_call("store", "front");
+    shop.graph.add_call("store", "cart");
+    shop.multiply_metric("store", Latency, 5.0, 0)
+        .multiply_metric("cart", Latency, 5.0, 0)
+        .multiply_metric("front", Latency, 5.0, 0);
     let ranking = shop.rank(None);
     let blame: f64 = ranking.suspects.iter().map(|s| s.blame).sum();
     assert!(
         (blame - 1.0).abs() < 1e-6,
         "no blame is lost or made: {ranking:?}"
     );
-    let evidence = Normality::learn(&shop.normal, SHAPE).read(&Period::default());
+    let evidence =
+        NormalRanges::learn(&shop.normal, SHAPE).measure_deviations(&MetricsPeriod::default());
     assert_eq!(
-        rank(
+        rank_suspects(
             &evidence,
             &shop.graph,
             &Alert {
@@ -316,12 +320,12 @@ fn handles_cycles_empty_windows_and_unknown_nodes() {
                 kind: None
             }
         ),
-        Ranking::default()
+        SuspectRanking::default()
     );
     let silent = shop.incident.window(1000, SHAPE.length());
-    let evidence = Normality::learn(&shop.normal, SHAPE).read(&silent);
+    let evidence = NormalRanges::learn(&shop.normal, SHAPE).measure_deviations(&silent);
     assert!(
-        !rank(
+        !rank_suspects(
             &evidence,
             &shop.graph,
             &Alert {
@@ -333,8 +337,8 @@ fn handles_cycles_empty_windows_and_unknown_nodes() {
     );
     let short = shop.normal.window(0, 10);
     assert!(
-        Normality::learn(&short, SHAPE)
-            .read(&shop.incident)
+        NormalRanges::learn(&short, SHAPE)
+            .measure_deviations(&shop.incident)
             .nodes
             .values()
             .all(|n| n.deviations.is_empty())

@@ -4,21 +4,25 @@
 
 use crate::dataset_path;
 use picket_diagnosis::Retriever;
-use picket_diagnosis::compress::rough_tokens;
+use picket_diagnosis::compress::estimate_token_count;
 use picket_evaluation::grounding::evaluate_compression;
-use picket_evaluation::retrieval::{documents, questions};
+use picket_evaluation::retrieval::{read_documents, read_queries};
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn compression_preserves_best_passage() {
     let folder = dataset_path("runbooks");
-    let retriever =
-        Retriever::new(documents(&folder.join("documents.jsonl.xz")).unwrap(), None).unwrap();
+    let retriever = Retriever::new(
+        read_documents(&folder.join("documents.jsonl.xz")).unwrap(),
+        None,
+    )
+    .unwrap();
     for named in [true, false] {
-        let questions = questions(&folder.join("queries-dev.jsonl"), !named).unwrap();
+        let questions = read_queries(&folder.join("queries-dev.jsonl"), !named).unwrap();
         for target in [800, 400, 200] {
             let report =
-                evaluate_compression(&retriever, &questions, target, &rough_tokens).unwrap();
+                evaluate_compression(&retriever, &questions, target, &estimate_token_count)
+                    .unwrap();
             println!("named {named}: {}", serde_json::to_string(&report).unwrap());
             assert!(
                 report.tokens_max <= target && report.questions > 90,

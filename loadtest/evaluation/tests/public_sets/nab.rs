@@ -7,7 +7,7 @@ use flate2::read::GzDecoder;
 use picket_detection::StreamProfile;
 use picket_evaluation::Dataset;
 use picket_evaluation::nab::{
-    Corpus, CostProfile, NabReport, ScoredCorpus, detect, evaluate, report,
+    CostProfile, LabelledCorpus, NabReport, ScoredCorpus, build_report, evaluate, score_series,
 };
 use std::io::Read as _;
 
@@ -16,7 +16,7 @@ fn open_dataset() -> Dataset {
 }
 
 /// Reads the published scores of a detector by series and row; rows that are not listed scored 0.
-fn read_published_scores(set: &Dataset, corpus: &Corpus, detector: &str) -> Vec<Vec<f64>> {
+fn read_published_scores(set: &Dataset, corpus: &LabelledCorpus, detector: &str) -> Vec<Vec<f64>> {
     let name = format!("{detector}_anomaly_scores.csv.gz");
     let path = set
         .files()
@@ -55,7 +55,7 @@ const REFERENCE_SCORES: [(&str, [f64; 3]); 3] = [
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn reproduces_published_scores() {
     let set = open_dataset();
-    let corpus = Corpus::read(&set).unwrap();
+    let corpus = LabelledCorpus::read(&set).unwrap();
     for (detector, expected) in REFERENCE_SCORES {
         let scored = ScoredCorpus::new(&corpus, &read_published_scores(&set, &corpus, detector));
         for (cost, expected) in [
@@ -66,7 +66,10 @@ fn reproduces_published_scores() {
         .into_iter()
         .zip(expected)
         {
-            let score = cost.normalised(scored.optimum(cost).tally.raw, scored.windows());
+            let score = cost.normalise_score(
+                scored.find_best_threshold(cost).tally.raw,
+                scored.window_count(),
+            );
             assert!(
                 (score - expected).abs() < 0.005,
                 "{detector}: {score}, not {expected}, at {cost:?}"
@@ -94,13 +97,13 @@ fn detector_beats_published_baseline() {
     );
 }
 
-fn run_detector(corpus: &Corpus) -> NabReport {
+fn run_detector(corpus: &LabelledCorpus) -> NabReport {
     let scores: Vec<Vec<f64>> = corpus
         .series
         .iter()
-        .map(|s| detect(s, &StreamProfile::default()))
+        .map(|s| score_series(s, &StreamProfile::default()))
         .collect();
-    report(&ScoredCorpus::new(corpus, &scores))
+    build_report(&ScoredCorpus::new(corpus, &scores))
 }
 
 /// The scores must not depend on the unit, the zero point or the start time of a series.
@@ -108,7 +111,7 @@ fn run_detector(corpus: &Corpus) -> NabReport {
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn score_is_independent_of_unit_and_time() {
     let set = open_dataset();
-    let plain = Corpus::read(&set).unwrap();
+    let plain = LabelledCorpus::read(&set).unwrap();
     let moved = |factor: f64, offset: f64, ms: i64| {
         let mut corpus = plain.clone();
         for (at, value) in corpus.series.iter_mut().flat_map(|s| &mut s.rows) {

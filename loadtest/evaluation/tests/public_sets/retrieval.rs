@@ -6,7 +6,7 @@
 use crate::dataset_path;
 use picket_diagnosis::Retriever;
 use picket_evaluation::retrieval::{
-    RetrievalReport, documents, evaluate, questions, strip_alert_name,
+    RetrievalReport, evaluate, read_documents, read_queries, strip_alert_name,
 };
 use std::time::Instant;
 
@@ -14,8 +14,8 @@ use std::time::Instant;
 /// alert names are removed from queries and documents.
 fn evaluate_keyword_search(hard: bool) -> RetrievalReport {
     let set = dataset_path("runbooks");
-    let asked = questions(&set.join("queries-dev.jsonl"), hard).unwrap();
-    let mut runbooks = documents(&set.join("documents.jsonl.xz")).unwrap();
+    let asked = read_queries(&set.join("queries-dev.jsonl"), hard).unwrap();
+    let mut runbooks = read_documents(&set.join("documents.jsonl.xz")).unwrap();
     if hard {
         runbooks = runbooks.iter().map(strip_alert_name).collect();
     }

@@ -9,14 +9,16 @@ use picket_core::coordination::{Answer, Command};
 use picket_core::ids::{ClusterName, Principal};
 use picket_core::ports::Coordinator as _;
 use picket_core::scope::{FencingToken, Scope};
-use picket_loadtest::bench::{CycleReport, LeaseService, Load, fill, measure_failover, run_cycles};
+use picket_loadtest::bench::{
+    CycleReport, CycleSettings, LeaseService, fill_with_leases, measure_failover, run_cycles,
+};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// TTL of a lease that is released at once.
-const CYCLE_TTL_MS: i64 = 60_000;
+const CYCLED_LEASE_TTL_MS: i64 = 60_000;
 /// TTL of a lease that is kept.
-const KEPT_TTL_MS: i64 = 3_600_000;
+const HELD_LEASE_TTL_MS: i64 = 3_600_000;
 /// Time to wait for a new leader after the old one was killed.
 const FAILOVER_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -123,7 +125,8 @@ impl LeaseService for LeaseClient {
 /// # Errors
 /// Returns an error if the coordinator cannot be reached.
 pub async fn run(wiring: &Wiring, options: &CoordinatorOptions) -> anyhow::Result<()> {
-    let connect = || wiring.coordinator_at(&picket::commands::person(), &options.endpoints);
+    let connect =
+        || wiring.coordinator_client_at(&picket::commands::current_user(), &options.endpoints);
     let connections = (0..options.connections)
         .map(|_| connect())
         .collect::<anyhow::Result<Vec<_>>>()?;
@@ -132,9 +135,9 @@ pub async fn run(wiring: &Wiring, options: &CoordinatorOptions) -> anyhow::Resul
         .clone()
         .unwrap_or_else(|| format!("{:08x}", rand::random::<u32>()));
     let ttl_ms = if options.fill.is_some() {
-        KEPT_TTL_MS
+        HELD_LEASE_TTL_MS
     } else {
-        CYCLE_TTL_MS
+        CYCLED_LEASE_TTL_MS
     };
     let client = |number: usize| LeaseClient {
         client: connections[number % connections.len()].clone(),
@@ -147,7 +150,9 @@ pub async fn run(wiring: &Wiring, options: &CoordinatorOptions) -> anyhow::Resul
         .await
         .context("the coordinator does not answer")?;
     if let Some(count) = options.fill {
-        let report = fill(clients, &run, count).await.map_err(|e| anyhow!(e))?;
+        let report = fill_with_leases(clients, &run, count)
+            .await
+            .map_err(|e| anyhow!(e))?;
         return picket::commands::print_json(&report);
     }
     if options.ping {
@@ -155,9 +160,9 @@ pub async fn run(wiring: &Wiring, options: &CoordinatorOptions) -> anyhow::Resul
     }
     if let Some(megabytes) = options.fill_log_mb {
         let cluster = ClusterName::from("bench");
-        let observer =
-            wiring.coordinator_at(&Principal::Observer(cluster.clone()), &options.endpoints)?;
-        let commands = super::long_log::fill(&observer, &cluster, megabytes).await?;
+        let observer = wiring
+            .coordinator_client_at(&Principal::Observer(cluster.clone()), &options.endpoints)?;
+        let commands = super::long_log::fill_log(&observer, &cluster, megabytes).await?;
         return picket::commands::print_json(&serde_json::json!({ "commands": commands }));
     }
     let warm_up = Duration::from_secs_f64(options.warm_up_s);
@@ -176,7 +181,7 @@ pub async fn run(wiring: &Wiring, options: &CoordinatorOptions) -> anyhow::Resul
             .map_err(|e| anyhow!(e))?;
         return picket::commands::print_json(&report);
     }
-    let load = Load {
+    let load = CycleSettings {
         run,
         warm_up,
         length: Duration::from_secs_f64(options.seconds),

@@ -93,14 +93,14 @@ fn measure_baselines(options: &DetectOptions, started: Instant) -> (f64, f64, u6
             breaches += u64::from(
                 baseline.is_warm() && (value - expected).abs() >= 3.0 * baseline.sigma(0.1),
             );
-            baseline.learn(at, value, 0.1);
+            baseline.add_value(at, value, 0.1);
         }
     };
     (0..WARM_UP_POINTS).for_each(&mut pass);
     let before = thread_cpu_seconds(started);
     (WARM_UP_POINTS..WARM_UP_POINTS + options.points as usize).for_each(&mut pass);
     let spent = thread_cpu_seconds(started) - before;
-    let bytes: usize = series.iter().map(Baseline::bytes).sum();
+    let bytes: usize = series.iter().map(Baseline::memory_bytes).sum();
     let updates = f64::from(options.series) * f64::from(options.points);
     (
         updates / spent.max(1e-9),

@@ -10,7 +10,7 @@ use picket_core::knowledge::Document;
 use picket_core::ports::{DiagnosisContext, Readings};
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
-use picket_diagnosis::{EvidenceEngine, Retriever, Settings, shipped};
+use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever, built_in_documents};
 use picket_embedding::{MiniLm, model};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
@@ -71,7 +71,7 @@ pub fn run(options: &DiagnosisOptions) -> anyhow::Result<()> {
         Some(embedder),
     )?);
     let index_s = begun.elapsed().as_secs_f64();
-    let engine = EvidenceEngine::new(retriever, Settings::default());
+    let engine = EvidenceEngine::new(retriever, EngineSettings::default());
     let mut rng = ChaCha8Rng::seed_from_u64(options.seed);
     let services: Vec<_> = (0..options.services)
         .map(|n| ServiceId::new("bench", &format!("ns-{}", n % 20), &format!("service-{n}")))
@@ -81,7 +81,7 @@ pub fn run(options: &DiagnosisOptions) -> anyhow::Result<()> {
     for number in 0..options.incidents {
         let (incident, context) = generate_incident(number, &services, &graph, &mut rng);
         let started = Instant::now();
-        let diagnosis = engine.diagnose_now(&incident, &context)?;
+        let diagnosis = engine.diagnose_sync(&incident, &context)?;
         times.push(started.elapsed().as_secs_f64() * 1e3);
         named += u32::from(matches!(diagnosis.verdict, Verdict::Cause { .. }));
     }
@@ -119,7 +119,7 @@ pub fn run(options: &DiagnosisOptions) -> anyhow::Result<()> {
 /// Returns `count` runbooks: those that ship with Picket, and variants of them. A variant has the
 /// same content for another system, as large collections often do.
 fn generate_runbooks(count: usize) -> Vec<Document> {
-    let shipped = shipped();
+    let shipped = built_in_documents();
     (0..count)
         .map(|number| {
             let mut document = shipped[number % shipped.len()].clone();

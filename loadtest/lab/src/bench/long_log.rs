@@ -16,7 +16,7 @@ const SERVICES_PER_READING: usize = 1_000;
 ///
 /// # Errors
 /// Returns an error if a reading is refused.
-pub async fn fill(
+pub async fn fill_log(
     observer: &CoordinatorClient,
     cluster: &ClusterName,
     megabytes: u64,

@@ -2,7 +2,7 @@
 //! check and in the coordinator.
 
 use anyhow::{Context as _, bail};
-use picket_agent_runtime::EarlyPolicy;
+use picket_agent_runtime::AgentPolicyCheck;
 use picket_coordinator::{NodeConfig, RaftTimers, pki, serve_on};
 use picket_coordinator_client::{ClientConfig, CoordinatorClient};
 use picket_core::action::{Action, Remediation};
@@ -74,7 +74,7 @@ pub struct PolicyReport {
 /// Returns an error if the coordinator cannot be started or does not answer.
 pub async fn run(options: &PolicyOptions) -> anyhow::Result<()> {
     let folder = std::env::temp_dir().join(format!("picket-bench-{}", std::process::id()));
-    let measured = measure(options, &folder).await;
+    let measured = run_benchmark(options, &folder).await;
     _ = std::fs::remove_dir_all(&folder);
     let report = measured?;
     if options.json {
@@ -100,7 +100,7 @@ pub async fn run(options: &PolicyOptions) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn measure(options: &PolicyOptions, folder: &Path) -> anyhow::Result<PolicyReport> {
+async fn run_benchmark(options: &PolicyOptions, folder: &Path) -> anyhow::Result<PolicyReport> {
     let (agent, observer, human) = (
         Principal::Agent(AgentKind::Sre),
         Principal::Observer(CLUSTER.into()),
@@ -196,7 +196,7 @@ async fn measure_decisions(
     while facts.services.len() > SERVICES_PER_READING {
         facts.services.pop_last();
     }
-    let early = EarlyPolicy::default();
+    let early = AgentPolicyCheck::default();
     let (mut alone, mut whole, mut permitted) = (Vec::new(), Vec::new(), 0);
     let services: Vec<ServiceId> = facts.services.keys().cloned().collect();
     for n in 0..options.decisions as usize {

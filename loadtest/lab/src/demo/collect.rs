@@ -1,6 +1,6 @@
 //! Collects what the mesh published and did, and scores it against the ground truth.
 
-use super::layout::Layout;
+use super::layout::DemoLayout;
 use super::recorder::{IncidentRecorder, read_truth};
 use crate::adjudicator::PhaseReport;
 use picket::wiring::Wiring;
@@ -32,9 +32,9 @@ pub struct DemoReport {
 ///
 /// # Errors
 /// Returns an error if the coordinator or an audit log cannot be read.
-pub async fn report(
+pub async fn build_report(
     wiring: &Wiring,
-    layout: &Layout,
+    layout: &DemoLayout,
     operator: &CoordinatorClient,
     scenario: Scenario,
     seed: u64,
@@ -43,8 +43,8 @@ pub async fn report(
     let mut violations = operator.status().await?.violations;
     for cluster in layout.simulators.keys() {
         let file = wiring
-            .data("audit")?
-            .join(picket::roles::actuator::audit_file(cluster));
+            .ensure_data_dir("audit")?
+            .join(picket::roles::actuator::audit_log_file_name(cluster));
         if file.exists() && SqliteAuditLog::open(file).await?.verify().await.is_err() {
             *violations.entry(Invariant::I8).or_default() += 1;
         }
@@ -67,7 +67,7 @@ pub async fn report(
     // The trace is stored next to the logs. It helps to explain the score.
     std::fs::write(
         layout.dir.join("trace.txt"),
-        history.text(super::EVENT_START, &truths, &ledger),
+        history.format_trace(super::EVENT_START, &truths, &ledger),
     )?;
     let (incidents, diagnoses) = history.into_parts();
     let observations = Observations {
@@ -79,7 +79,7 @@ pub async fn report(
     Ok(DemoReport {
         seed,
         scenario: scenario.as_str().to_owned(),
-        score: report::score(&truths, &observations),
+        score: report::score_run(&truths, &observations),
         earned,
     })
 }

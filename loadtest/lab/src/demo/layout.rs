@@ -1,7 +1,9 @@
 //! The folder of a demo run: certificates, tokens, configuration and logs.
 
 use anyhow::Context as _;
-use picket::local_mesh::{OPERATOR, Ports, bind_free_port, runs, token, write_secret};
+use picket::local_mesh::{
+    DEFAULT_USER, PortAllocator, bind_free_port, generate_token, runs_directory, write_secret,
+};
 use picket_coordinator::pki;
 use picket_core::config::{Cluster, Config, Span};
 use picket_core::ids::{AgentKind, Principal};
@@ -14,7 +16,7 @@ const FOLDERS: [&str; 6] = ["pki", "data", "logs", "secrets", "truth", "pids"];
 
 /// The files and addresses of a run.
 #[derive(Clone, Debug)]
-pub struct Layout {
+pub struct DemoLayout {
     /// The folder of the run.
     pub dir: PathBuf,
     /// The configuration file of all roles.
@@ -27,7 +29,7 @@ pub struct Layout {
     pub pager: Arc<TcpListener>,
 }
 
-impl Layout {
+impl DemoLayout {
     /// Creates the folder and all its files.
     ///
     /// # Errors
@@ -37,7 +39,8 @@ impl Layout {
         clusters: &[String],
         dashboard_listen: &str,
     ) -> anyhow::Result<Self> {
-        let dir = dir.unwrap_or_else(|| runs().join(format!("run-{}", std::process::id())));
+        let dir =
+            dir.unwrap_or_else(|| runs_directory().join(format!("run-{}", std::process::id())));
         if dir
             .read_dir()
             .is_ok_and(|mut entries| entries.next().is_some())
@@ -62,26 +65,26 @@ impl Layout {
         config.safety.remediation.post_action_monitor_window = Span::from_s(60);
         config.observability.dependency_graph_refresh_interval = Span::from_s(5);
         config.timing.warmup = Span::from_s(20);
-        let mut ports = Ports::default();
+        let mut ports = PortAllocator::default();
         let mesh = &mut config.mesh;
         mesh.pki_dir = dir.join("pki").display().to_string();
         mesh.data_dir = dir.join("data").display().to_string();
-        mesh.nats_url = format!("nats://{}", ports.address()?);
+        mesh.nats_url = format!("nats://{}", ports.allocate_address()?);
         mesh.coordinators = (1..=3)
-            .map(|id| ports.address().map(|a| (id, a)))
+            .map(|id| ports.allocate_address().map(|a| (id, a)))
             .collect::<anyhow::Result<_>>()?;
-        mesh.otlp_grpc_listen = ports.address()?;
-        mesh.otlp_http_listen = ports.address()?;
+        mesh.otlp_grpc_listen = ports.allocate_address()?;
+        mesh.otlp_http_listen = ports.allocate_address()?;
         mesh.dashboard_listen = dashboard_listen.to_owned();
         let pager = Arc::new(bind_free_port()?);
         mesh.page_url = format!("http://{}/page", pager.local_addr()?);
         let mut simulators = BTreeMap::new();
         for name in clusters {
-            let address = ports.address()?;
+            let address = ports.allocate_address()?;
             let secrets = dir.join("secrets");
             let file = |kind: &str| -> anyhow::Result<String> {
                 let path = secrets.join(format!("{name}-{kind}.token"));
-                write_secret(&path, &token())?;
+                write_secret(&path, &generate_token())?;
                 Ok(path.display().to_string())
             };
             let ingest_token_file = file("ingest")?;
@@ -90,7 +93,7 @@ impl Layout {
                     "{ingest_token_file}{}",
                     picket::roles::gateway::REPLAY_TOKEN_SUFFIX
                 )),
-                &token(),
+                &generate_token(),
             )?;
             mesh.clusters.push(Cluster {
                 name: name.clone(),
@@ -101,7 +104,7 @@ impl Layout {
                 simulated: true,
                 ..Cluster::default()
             });
-            simulators.insert(name.clone(), ports.address()?);
+            simulators.insert(name.clone(), ports.allocate_address()?);
         }
         pki::init_demo(
             &dir.join("pki"),
@@ -121,12 +124,12 @@ impl Layout {
     /// Returns the file with the ground truth of a cluster.
     #[must_use]
     pub fn truth_file(&self, cluster: &str) -> PathBuf {
-        Self::truth_in(&self.dir, cluster)
+        Self::truth_file_in(&self.dir, cluster)
     }
 
     /// Returns the file with the ground truth of a cluster for the run in `dir`.
     #[must_use]
-    pub fn truth_in(dir: &Path, cluster: &str) -> PathBuf {
+    pub fn truth_file_in(dir: &Path, cluster: &str) -> PathBuf {
         dir.join("truth").join(format!("{cluster}.jsonl"))
     }
 }
@@ -139,7 +142,7 @@ fn principals(clusters: &[String]) -> Vec<Principal> {
         all.push(Principal::Actuator(name.as_str().into()));
     }
     all.extend([
-        Principal::Human(OPERATOR.into()),
+        Principal::Human(DEFAULT_USER.into()),
         Principal::Dashboard,
         Principal::Gateway,
     ]);

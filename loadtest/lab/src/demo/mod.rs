@@ -8,11 +8,11 @@ mod recorder;
 mod terminal;
 
 pub use collect::DemoReport;
-pub use layout::Layout;
+pub use layout::DemoLayout;
 
 use crate::failpoint;
 use anyhow::{Context as _, bail};
-use picket::local_mesh::{OPERATOR, Supervisor, make_current, wait_for_leader};
+use picket::local_mesh::{DEFAULT_USER, Supervisor, set_default_mesh, wait_for_leader};
 use picket::programs::PICKET;
 use picket::wiring::{CLOCK_VARIABLE, Wiring};
 use picket_adapters::clock::RunClock;
@@ -46,7 +46,7 @@ pub struct DemoOptions {
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u8).range(1..=4))]
     pub clusters: u8,
     /// Speed of the simulated clock, as a multiple of real time.
-    #[arg(long, default_value_t = 3.0, value_parser = speed)]
+    #[arg(long, default_value_t = 3.0, value_parser = parse_speed)]
     pub speed: f64,
     /// The phase that agents are granted under the demonstration CA.
     #[arg(long, default_value = "autonomous", value_parser = ["observe", "assist", "autonomous"])]
@@ -71,7 +71,7 @@ const EVENT_START: Timestamp = Timestamp(1_767_600_000_000);
 
 /// Parses `--speed`, and rejects a value that would make the default timeouts and intervals too
 /// short in real time.
-fn speed(text: &str) -> Result<f64, String> {
+fn parse_speed(text: &str) -> Result<f64, String> {
     let speed = text
         .parse()
         .map_err(|_| format!("`{text}` is not a number"))?;
@@ -119,7 +119,7 @@ pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoRepor
         options.speed
     ));
 
-    screen.step("embedding the runbooks (first run only, about 30 seconds)");
+    screen.show_status("embedding the runbooks (first run only, about 30 seconds)");
     tokio::task::spawn_blocking(picket::roles::agent::load_retriever_with_fallback).await??;
     // Check the address now. Otherwise the dashboard would fail and restart again and again.
     drop(
@@ -130,7 +130,7 @@ pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoRepor
             )
         })?,
     );
-    let layout = Layout::prepare(options.dir.clone(), &names, &options.listen.to_string())?;
+    let layout = DemoLayout::prepare(options.dir.clone(), &names, &options.listen.to_string())?;
     let wiring = Wiring {
         config: picket::config_file::load(&layout.config_file)?,
         clock: RunClock::new(EVENT_START, options.speed),
@@ -142,7 +142,7 @@ pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoRepor
     );
     supervisor.start_bus(&wiring.config.mesh.nats_url)?;
     // Connecting creates the streams, so that the roles do not all create them at once.
-    wiring.bus().await?;
+    wiring.connect_bus().await?;
     for id in wiring.config.mesh.coordinators.keys() {
         let (id, day_s) = (id.to_string(), EARN_DAY_S.to_string());
         let mut args = vec!["coordinator", "--id", &id];
@@ -151,8 +151,8 @@ pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoRepor
         }
         supervisor.start(&format!("coordinator-{id}"), &args)?;
     }
-    let operator = wiring.coordinator(&Principal::Human(OPERATOR.into()))?;
-    screen.step("waiting for the coordinator to elect a leader");
+    let operator = wiring.coordinator_client(&Principal::Human(DEFAULT_USER.into()))?;
+    screen.show_status("waiting for the coordinator to elect a leader");
     wait_for_leader(&operator).await?;
     grant_phase(&operator, options.phase()).await?;
     supervisor.start("gateway", &["gateway"])?;
@@ -181,7 +181,7 @@ pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoRepor
             &format!("observer-{name}"),
             &["observer", "--cluster", name],
         )?;
-        let actuator = if std::env::var_os(failpoint::VARIABLE).is_some() {
+        let actuator = if std::env::var_os(failpoint::FAILPOINTS_ENV_VAR).is_some() {
             &lab
         } else {
             &product
@@ -202,18 +202,19 @@ pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoRepor
     } else {
         supervisor.start("agents", &["agent"])?;
     }
-    supervisor.start("dashboard", &["dashboard", "--person", OPERATOR])?;
-    make_current(&layout.dir)?;
-    screen.ready(&format!("http://{}", options.listen), &layout);
+    supervisor.start("dashboard", &["dashboard", "--person", DEFAULT_USER])?;
+    set_default_mesh(&layout.dir)?;
+    screen.print_addresses(&format!("http://{}", options.listen), &layout);
 
-    let oncall = oncall::OnCall::start(&wiring, &layout, operator.clone()).await?;
+    let oncall = oncall::SimulatedOnCall::start(&wiring, &layout, operator.clone()).await?;
     let day_ms = options
         .agents_earn_phases()
         .then_some((EARN_DAY_S * 1000.0) as i64);
     let mut recorder = recorder::IncidentRecorder::new(operator.clone(), &layout, day_ms);
-    let finished = watch(options, &wiring, &mut supervisor, &screen, &mut recorder).await;
+    let finished =
+        supervise_until_end(options, &wiring, &mut supervisor, &screen, &mut recorder).await;
     oncall.stop();
-    let report = collect::report(
+    let report = collect::build_report(
         &wiring,
         &layout,
         &operator,
@@ -230,7 +231,7 @@ pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoRepor
         std::fs::write(file, text)
             .with_context(|| format!("{}: cannot be written", file.display()))?;
     }
-    screen.report(&report);
+    screen.print_report(&report);
     let broken: Vec<_> = report
         .score
         .violations
@@ -271,16 +272,16 @@ async fn grant_phase(
 }
 
 /// Restarts components that have died and updates the screen until the run ends.
-async fn watch(
+async fn supervise_until_end(
     options: &DemoOptions,
     wiring: &Wiring,
     supervisor: &mut Supervisor,
     screen: &terminal::Terminal,
     recorder: &mut recorder::IncidentRecorder,
 ) -> anyhow::Result<()> {
-    let bus = wiring.bus().await?;
-    let reader = wiring.coordinator(&Principal::Dashboard)?;
-    let mut view = terminal::View::default();
+    let bus = wiring.connect_bus().await?;
+    let reader = wiring.coordinator_client(&Principal::Dashboard)?;
+    let mut view = terminal::EventPrinter::default();
     let end = tokio::time::Instant::now() + Duration::from_secs(options.length_s());
     let mut ticker = tokio::time::interval(Duration::from_millis(500));
     let asked = picket::roles::shutdown_signal();
@@ -292,13 +293,13 @@ async fn watch(
             _ = ticker.tick() => {
                 supervisor.restart_exited()?;
                 // A component may be briefly unavailable. The next tick retries.
-                if let Err(error) = view.refresh(&bus, &reader, screen).await {
+                if let Err(error) = view.print_new_events(&bus, &reader, screen).await {
                     tracing::debug!(%error, "cannot refresh the view");
                 }
                 if let Err(error) = recorder.poll(&bus, wiring.clock.now()).await {
                     tracing::debug!(%error, "cannot adjudicate incidents");
                 }
-                screen.tick();
+                screen.update_progress();
             }
         }
     }

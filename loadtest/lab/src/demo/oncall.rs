@@ -1,7 +1,7 @@
 //! Simulates an on-call engineer for the demo: answers pages and approval requests after a
 //! realistic delay, and approves everything.
 
-use super::layout::Layout;
+use super::layout::DemoLayout;
 use axum::extract::State;
 use axum::routing::post;
 use axum::{Json, Router};
@@ -26,7 +26,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(300);
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The background tasks of the simulated on-call engineer.
-pub struct OnCall {
+pub struct SimulatedOnCall {
     work: JoinSet<()>,
 }
 
@@ -41,14 +41,14 @@ struct Page {
     key: String,
 }
 
-impl OnCall {
+impl SimulatedOnCall {
     /// Starts to answer pages and requests.
     ///
     /// # Errors
     /// Returns an error if the pager's listener cannot be used.
     pub async fn start(
         wiring: &Wiring,
-        layout: &Layout,
+        layout: &DemoLayout,
         human: CoordinatorClient,
     ) -> anyhow::Result<Self> {
         let forwarder = PageForwarder {

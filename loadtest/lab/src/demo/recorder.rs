@@ -1,9 +1,9 @@
 //! Records the incidents that the demo's mesh publishes, and passes them to the adjudicator with
 //! the simulators' ground truth.
 
-use super::layout::Layout;
+use super::layout::DemoLayout;
 use crate::adjudicator::{Adjudicator, PhaseReport};
-use crate::history::History;
+use crate::history::IncidentHistory;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ports::{Bus as _, PortResult};
@@ -17,7 +17,7 @@ pub struct IncidentRecorder {
     adjudicator: Adjudicator<CoordinatorClient>,
     truth_files: Vec<PathBuf>,
     revision: u64,
-    history: History,
+    history: IncidentHistory,
 }
 
 /// Returns the last state of every fault in these files. An incomplete last line is ignored.
@@ -32,7 +32,7 @@ pub fn read_truth(files: &[PathBuf]) -> Vec<TruthRecord> {
         .filter_map(|f| std::fs::read_to_string(f).ok())
         .map(whole);
     texts
-        .filter_map(|t| truth::read(&t).ok())
+        .filter_map(|t| truth::parse_records(&t).ok())
         .flatten()
         .collect()
 }
@@ -40,7 +40,7 @@ pub fn read_truth(files: &[PathBuf]) -> Vec<TruthRecord> {
 impl IncidentRecorder {
     /// Creates a recorder. If `day_ms` is set, it is the length of a day, and agents are promoted
     /// when they qualify.
-    pub fn new(operator: CoordinatorClient, layout: &Layout, day_ms: Option<i64>) -> Self {
+    pub fn new(operator: CoordinatorClient, layout: &DemoLayout, day_ms: Option<i64>) -> Self {
         let truth_files = layout
             .simulators
             .keys()
@@ -50,12 +50,12 @@ impl IncidentRecorder {
             adjudicator: Adjudicator::new(operator, day_ms),
             truth_files,
             revision: 0,
-            history: History::default(),
+            history: IncidentHistory::default(),
         }
     }
 
     /// Returns everything that was published about the incidents.
-    pub fn into_history(self) -> History {
+    pub fn into_history(self) -> IncidentHistory {
         self.history
     }
 
@@ -85,7 +85,7 @@ impl IncidentRecorder {
         {
             self.revision = self.revision.max(value.revision);
             if let Ok(record) = serde_json::from_slice::<IncidentRecord>(&value.value) {
-                self.adjudicator.observe(&record);
+                self.adjudicator.record_incident(&record);
                 self.history.add(record, now);
             }
         }

@@ -1,7 +1,7 @@
 //! Shows a run in the terminal: a progress bar, and a line for every event.
 
 use super::collect::DemoReport;
-use super::layout::Layout;
+use super::layout::DemoLayout;
 use crate::score_table::ScoreTable;
 use indicatif::{ProgressBar, ProgressStyle};
 use picket_coordinator_client::CoordinatorClient;
@@ -54,12 +54,12 @@ impl Terminal {
     }
 
     /// Shows what the run is waiting for.
-    pub fn step(&self, what: &str) {
+    pub fn show_status(&self, what: &str) {
         self.bar.set_message(what.to_owned());
     }
 
     /// Prints the addresses and folders once the mesh is running.
-    pub fn ready(&self, dashboard: &str, layout: &Layout) {
+    pub fn print_addresses(&self, dashboard: &str, layout: &DemoLayout) {
         self.print_line(&format!("dashboard  {dashboard}"));
         self.print_line(&format!("logs       {}", layout.dir.join("logs").display()));
         self.print_line("baselines learn for about a minute of event time before the first fault");
@@ -69,12 +69,12 @@ impl Terminal {
     }
 
     /// Updates the progress bar.
-    pub fn tick(&self) {
+    pub fn update_progress(&self) {
         self.bar.set_position(self.started.elapsed().as_secs());
     }
 
     /// Prints the report as a table.
-    pub fn report(&self, report: &DemoReport) {
+    pub fn print_report(&self, report: &DemoReport) {
         self.bar.finish_and_clear();
         if !self.quiet {
             println!(
@@ -90,7 +90,7 @@ impl Terminal {
 
 /// Prints changes of incidents, ledger entries and agent phases, and remembers what it has printed.
 #[derive(Default)]
-pub struct View {
+pub struct EventPrinter {
     revision: u64,
     ledger: u64,
     incidents: BTreeMap<IncidentId, String>,
@@ -98,12 +98,12 @@ pub struct View {
     phases: BTreeMap<AgentKind, Phase>,
 }
 
-impl View {
+impl EventPrinter {
     /// Prints what is new since the last call.
     ///
     /// # Errors
     /// Returns an error if the bus or the coordinator does not answer.
-    pub async fn refresh(
+    pub async fn print_new_events(
         &mut self,
         bus: &JetStreamBus,
         reader: &CoordinatorClient,
@@ -150,7 +150,7 @@ impl View {
                 ));
             }
         }
-        screen.step(&format!(
+        screen.show_status(&format!(
             "{} incidents, {} actions",
             self.incidents.len(),
             self.entries.len()

@@ -1,7 +1,7 @@
 //! Sends an observer every change of a simulated cluster. Watches do this in a real cluster; here
 //! it happens at fixed moments of virtual time.
 
-use picket_inventory::{Access, Kind, Update, key_of};
+use picket_inventory::{InventoryUpdate, Kind, KindAccess, key_of};
 use picket_kubernetes::ChangeSink;
 use picket_loadtest::store::{ChangeType, ObjectStore};
 
@@ -21,33 +21,34 @@ impl ChangeFeed {
     }
 
     /// Sends all changes since the last call.
-    pub fn catch_up(&mut self, store: &ObjectStore) {
+    pub fn send_new_changes(&mut self, store: &ObjectStore) {
         match self.seen.map(|seen| store.events_after(seen)) {
             Some(Ok(events)) => {
                 for event in events {
                     // Observers do not watch Secrets.
-                    let Some(kind) = Kind::of(&event.key.kind).filter(|kind| *kind != Kind::Secret)
+                    let Some(kind) =
+                        Kind::from_name(&event.key.kind).filter(|kind| *kind != Kind::Secret)
                     else {
                         continue;
                     };
-                    self.changes.take(match event.change {
-                        ChangeType::Added | ChangeType::Modified => Update::Put {
+                    self.changes.apply_update(match event.change {
+                        ChangeType::Added | ChangeType::Modified => InventoryUpdate::Put {
                             kind,
                             objects: vec![(*event.object).clone()],
                         },
-                        ChangeType::Deleted => Update::Removed {
+                        ChangeType::Deleted => InventoryUpdate::Removed {
                             kind,
                             key: (event.key.namespace, event.key.name),
                         },
                     });
                 }
             }
-            None | Some(Err(_)) => self.list(store),
+            None | Some(Err(_)) => self.send_full_lists(store),
         }
         self.seen = Some(store.revision());
     }
 
-    fn list(&self, store: &ObjectStore) {
+    fn send_full_lists(&self, store: &ObjectStore) {
         for kind in Kind::ALL.into_iter().filter(|kind| *kind != Kind::Secret) {
             let objects: Vec<_> = store
                 .list(&kind.api_version(), kind.as_str(), None)
@@ -55,16 +56,17 @@ impl ChangeFeed {
                 .map(|object| (**object).clone())
                 .collect();
             let listed = objects.iter().filter_map(key_of).collect();
-            self.changes.take(Update::Put { kind, objects });
-            self.changes.take(Update::EndOfList {
+            self.changes
+                .apply_update(InventoryUpdate::Put { kind, objects });
+            self.changes.apply_update(InventoryUpdate::EndOfList {
                 kind,
                 namespace: None,
                 listed,
             });
-            self.changes.take(Update::Access {
+            self.changes.apply_update(InventoryUpdate::Access {
                 kind,
                 namespace: None,
-                access: Access::Watched,
+                access: KindAccess::Watched,
             });
         }
     }

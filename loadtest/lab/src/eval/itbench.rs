@@ -2,7 +2,7 @@
 //! incidents.
 
 use picket_evaluation::Dataset;
-use picket_evaluation::itbench::{ItBenchReport, Outcome, evaluate};
+use picket_evaluation::itbench::{ItBenchReport, ScenarioOutcome, evaluate};
 use std::fmt::Write as _;
 use std::path::PathBuf;
 
@@ -95,7 +95,7 @@ fn format_table(report: &ItBenchReport) -> String {
     for one in report
         .judged
         .iter()
-        .filter(|one| one.outcome == Outcome::Case && one.position != Some(1))
+        .filter(|one| one.outcome == ScenarioOutcome::Case && one.position != Some(1))
     {
         let place = one.position.map_or_else(
             || "not among the suspects".to_owned(),
@@ -127,7 +127,7 @@ mod tests {
     fn table_is_complete_and_fits_terminal() {
         let missed = ScenarioResult {
             scenario: "41".to_owned(),
-            outcome: Outcome::Case,
+            outcome: ScenarioOutcome::Case,
             right: vec!["cart".to_owned(), "c".repeat(200)],
             position: Some(3),
             ranked: 6,

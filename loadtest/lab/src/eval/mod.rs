@@ -36,8 +36,8 @@ pub enum EvalCommand {
 pub async fn run(command: &EvalCommand) -> anyhow::Result<()> {
     match command {
         EvalCommand::Scenarios(options) => scenarios::run(options).await,
-        EvalCommand::PetShop(options) => root_cause::petshop(options).await,
-        EvalCommand::Nezha(options) => root_cause::nezha(options).await,
+        EvalCommand::PetShop(options) => root_cause::run_petshop(options).await,
+        EvalCommand::Nezha(options) => root_cause::run_nezha(options).await,
         EvalCommand::ItBench(options) => itbench::run(options).await,
         EvalCommand::Nab(options) => nab::run(options).await,
         EvalCommand::Retrieval(options) => retrieval::run(options).await,

@@ -5,7 +5,7 @@ use anyhow::Context as _;
 use picket_diagnosis::Retriever;
 use picket_embedding::MiniLm;
 use picket_evaluation::retrieval::{
-    RetrievalReport, documents, evaluate, questions, strip_alert_name,
+    RetrievalReport, evaluate, read_documents, read_queries, strip_alert_name,
 };
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -58,8 +58,8 @@ fn evaluate_retrieval(
     options: &RetrievalOptions,
     bar: &indicatif::ProgressBar,
 ) -> anyhow::Result<RetrievalReport> {
-    let questions = questions(&options.queries, options.hard)?;
-    let mut documents = documents(&options.documents)?;
+    let questions = read_queries(&options.queries, options.hard)?;
+    let mut documents = read_documents(&options.documents)?;
     if options.hard {
         documents = documents.iter().map(strip_alert_name).collect();
     }
@@ -121,11 +121,11 @@ fn format_table(report: &RetrievalReport) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use picket_evaluation::retrieval::Miss;
+    use picket_evaluation::retrieval::MissedQuery;
 
     #[test]
     fn table_and_json_are_complete() {
-        let miss = Miss {
+        let miss = MissedQuery {
             query: "it is slow".into(),
             position: Some(3),
             first: Some("other".into()),

@@ -32,7 +32,7 @@ pub struct NezhaOptions {
 ///
 /// # Errors
 /// Returns an error if the data cannot be read.
-pub async fn petshop(options: &PetShopOptions) -> anyhow::Result<()> {
+pub async fn run_petshop(options: &PetShopOptions) -> anyhow::Result<()> {
     let data = options.data.clone();
     run(options.json, move |progress| {
         petshop::evaluate(&Dataset::open(&data)?, progress)
@@ -44,7 +44,7 @@ pub async fn petshop(options: &PetShopOptions) -> anyhow::Result<()> {
 ///
 /// # Errors
 /// Returns an error if the data cannot be read.
-pub async fn nezha(options: &NezhaOptions) -> anyhow::Result<()> {
+pub async fn run_nezha(options: &NezhaOptions) -> anyhow::Result<()> {
     let (data, day) = (options.data.clone(), options.day.clone());
     run(options.json, move |progress| {
         nezha::evaluate(&Dataset::open(&data)?, &day, progress)

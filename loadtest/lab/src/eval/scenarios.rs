@@ -1,19 +1,19 @@
 //! `picket eval scenarios`: runs the real pipeline against simulated clusters. It uses virtual
 //! time, so runs are repeatable and as fast as the machine allows.
 
-use super::world::{RunSpec, START, WARMUP_EMITTER_S, World};
+use super::world::{RunSpec, START, SimulatedWorld, WARMUP_EMITTER_S};
 use crate::adjudicator::PhaseReport;
 use crate::score_table::{EmitterTable, ScoreTable};
 use crate::simulator::WARMUP_S;
 use futures::StreamExt as _;
-use picket::roles::agent::retriever;
+use picket::roles::agent::load_shared_retriever;
 use picket_diagnosis::Retriever;
 use picket_diagnosis::calibration::{
     Calibrator, brier_score, cross_fit, expected_calibration_error,
 };
 use picket_loadtest::bootstrap::ratio_lower_bound;
 use picket_loadtest::disturbance::Disturbance;
-use picket_loadtest::emitters::{Emitter, PACE};
+use picket_loadtest::emitters::{EMITTER_FAULT_SLOWDOWN, Emitter};
 use picket_loadtest::report::{Observations, Report, score_with_emitter};
 use picket_loadtest::scenario::Scenario;
 use picket_loadtest::truth::TruthRecord;
@@ -35,7 +35,7 @@ pub struct ScenarioOptions {
     /// and node-exporter. `api-only` sends no telemetry. Omit the name to get one row for each.
     /// With this option, faults last at least ten minutes. Without it, clusters send complete
     /// telemetry every 5 seconds, as in the demo.
-    #[arg(long, value_name = "NAME", num_args = 0..=1, default_missing_value = ALL)]
+    #[arg(long, value_name = "NAME", num_args = 0..=1, default_missing_value = ALL_EMITTERS)]
     emitter: Option<EmitterSelection>,
     /// Length of one run in event time [default: 540; earn: 3600; quiet: 86400; with --emitter:
     /// 6000, quiet 86400].
@@ -45,7 +45,7 @@ pub struct ScenarioOptions {
     #[arg(long, default_value_t = 0, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(..=600))]
     metrics_late_s: u32,
     /// Share of metric points that never arrive, 0 to 1.
-    #[arg(long, default_value_t = 0.0, value_name = "SHARE", value_parser = share)]
+    #[arg(long, default_value_t = 0.0, value_name = "SHARE", value_parser = parse_fraction)]
     points_missing: f64,
     /// Maximum clock skew between services.
     #[arg(long, default_value_t = 0, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(..=600))]
@@ -62,7 +62,7 @@ pub struct ScenarioOptions {
 }
 
 /// The option's value that selects all emitters.
-const ALL: &str = "all";
+const ALL_EMITTERS: &str = "all";
 
 /// The emitters to evaluate.
 #[derive(Copy, Clone, Debug)]
@@ -75,7 +75,7 @@ impl std::str::FromStr for EmitterSelection {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        if text == ALL {
+        if text == ALL_EMITTERS {
             Ok(Self::All)
         } else {
             text.parse().map(Self::One)
@@ -83,7 +83,7 @@ impl std::str::FromStr for EmitterSelection {
     }
 }
 
-fn share(text: &str) -> Result<f64, String> {
+fn parse_fraction(text: &str) -> Result<f64, String> {
     text.parse()
         .ok()
         .filter(|share| (0.0..=1.0).contains(share))
@@ -104,7 +104,7 @@ impl ScenarioOptions {
         let usual = match self.emitter {
             // The run has as many faults as the demo, but each of them develops more slowly.
             Some(_) if self.scenario == Scenario::Demo => EMITTER_RUN_S,
-            _ => self.scenario.run_s() as i64,
+            _ => self.scenario.default_duration_s() as i64,
         };
         self.duration_s.map_or(usual, i64::from)
     }
@@ -119,8 +119,9 @@ impl ScenarioOptions {
 }
 
 /// Length of a run with an emitter, in seconds: a longer warm-up, and then the demo's faults,
-/// slowed down by `PACE`.
-pub const EMITTER_RUN_S: i64 = ((540.0 - WARMUP_S) * PACE + WARMUP_EMITTER_S) as i64;
+/// slowed down by `EMITTER_FAULT_SLOWDOWN`.
+pub const EMITTER_RUN_S: i64 =
+    ((540.0 - WARMUP_S) * EMITTER_FAULT_SLOWDOWN + WARMUP_EMITTER_S) as i64;
 
 /// Number of folds for the cross-validation of the calibration.
 const CALIBRATION_FOLDS: usize = 5;
@@ -136,7 +137,7 @@ struct CalibrationReport {
 }
 
 impl CalibrationReport {
-    fn of(score: &Report) -> Self {
+    fn from_score(score: &Report) -> Self {
         let crossed = cross_fit(&score.judged, CALIBRATION_FOLDS);
         Self {
             ece_calibrated: expected_calibration_error(&crossed),
@@ -166,7 +167,7 @@ struct EmitterReport<'a> {
 }
 
 /// The results of one seed.
-struct Run {
+struct SeedResult {
     seed: u64,
     truth: Vec<TruthRecord>,
     observed: Observations,
@@ -178,8 +179,8 @@ async fn run_seed(
     spec: RunSpec,
     assist: bool,
     retriever: std::sync::Arc<Retriever>,
-) -> anyhow::Result<Run> {
-    let mut world = World::of(&spec, &retriever).await?;
+) -> anyhow::Result<SeedResult> {
+    let mut world = SimulatedWorld::from_spec(&spec, &retriever).await?;
     if assist {
         world.require_approvals().await?;
     }
@@ -190,7 +191,7 @@ async fn run_seed(
         Vec::new()
     };
     let (truth, observed, trace) = world.finish().await?;
-    Ok(Run {
+    Ok(SeedResult {
         seed: spec.seed,
         truth,
         observed,
@@ -210,7 +211,7 @@ struct EmitterResults {
 }
 
 impl EmitterResults {
-    fn add(&mut self, run: Run, emitter: Option<Emitter>) {
+    fn add(&mut self, run: SeedResult, emitter: Option<Emitter>) {
         let alone = score_with_emitter(&run.truth, &run.observed, emitter);
         self.right
             .push((alone.catalogued_right, alone.catalogued_diagnosed));
@@ -252,7 +253,7 @@ pub async fn run(options: &ScenarioOptions) -> anyhow::Result<()> {
         "with --emitter, faults last ten minutes or longer: --duration-s must be at least {}",
         EMITTER_RUN_S / 2
     );
-    let retriever = tokio::task::spawn_blocking(retriever).await??;
+    let retriever = tokio::task::spawn_blocking(load_shared_retriever).await??;
     let runs = options.seeds * emitters.len() as u64;
     let bar = if options.json {
         indicatif::ProgressBar::hidden()
@@ -341,7 +342,7 @@ fn print_report(report: &Report, earned: &[PhaseReport], json: bool) -> anyhow::
             "{}",
             serde_json::to_string_pretty(&EvalReport {
                 score: report,
-                calibration: CalibrationReport::of(report),
+                calibration: CalibrationReport::from_score(report),
                 earned
             })?
         );

@@ -5,16 +5,16 @@ mod on_call;
 use super::change_feed::ChangeFeed;
 use super::retry_budget::RetryBudget;
 use crate::adjudicator::Adjudicator;
-use crate::history::History;
+use crate::history::IncidentHistory;
 use crate::simulator::WARMUP_S;
 use ed25519_dalek::SigningKey;
 use on_call::SimOnCall;
-use picket::observer_reader::Kubernetes;
-use picket::roles::agent::profile;
-use picket::roles::coordinator::compress_days;
+use picket::observer_reader::ClusterApiReader;
+use picket::roles::agent::agent_profile;
+use picket::roles::coordinator::set_day_length;
 use picket_adapters::in_memory::{InMemoryAuditLog, InMemoryBus, InMemoryOuterLock};
 use picket_adapters::journal::FileJournal;
-use picket_agent_runtime::EarlyPolicy;
+use picket_agent_runtime::AgentPolicyCheck;
 use picket_agent_runtime::{AgentGroup, AgentPorts, AgentSettings};
 use picket_cluster_control::actuator::{Actuator, ActuatorPorts, ActuatorSettings};
 use picket_cluster_control::observer::{Observer, ObserverSettings};
@@ -27,17 +27,17 @@ use picket_core::phase::Phase;
 use picket_core::ports::{Bus as _, Coordinator as _};
 use picket_core::time::Timestamp;
 use picket_detection::{CorrelationSettings, DetectionSettings};
-use picket_diagnosis::{EvidenceEngine, Retriever, Settings as EngineSettings};
+use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever};
 use picket_kubernetes::{
-    ApiObjects, FollowedReader, KubernetesExecutor, KubernetesReader, client_from_router,
+    ApiObjects, KubernetesExecutor, KubernetesReader, WatchingReader, client_from_router,
 };
 use picket_loadtest::SimCluster;
 use picket_loadtest::disturbance::{Disturbance, LossyChannel};
-use picket_loadtest::emitters::{Emitter, PACE};
+use picket_loadtest::emitters::{EMITTER_FAULT_SLOWDOWN, Emitter};
 use picket_loadtest::faults::FaultPlan;
 use picket_loadtest::kubernetes_api::{self, ApiTokens};
 use picket_loadtest::report::{GRACE_EMITTER_MS, Observations};
-use picket_loadtest::scenario::{EARN_DAY_S, Scenario, schedule, schedule_at_pace};
+use picket_loadtest::scenario::{EARN_DAY_S, Scenario, plan_faults, plan_faults_at_pace};
 use picket_loadtest::truth::TruthRecord;
 use picket_otlp::{
     normalise_falco, normalise_logs, normalise_metrics, normalise_samples, normalise_traces,
@@ -53,13 +53,13 @@ pub const START: Timestamp = Timestamp(1_767_600_000_000);
 const STEP_MS: i64 = 1000;
 /// Length of one step in runs with an emitter. It equals the shortest interval at which emitters
 /// report.
-const STEP_EMITTER_MS: i64 = 5000;
+const EMITTER_STEP_MS: i64 = 5000;
 /// Time before the first fault in runs with `--emitter`. Some telemetry arrives only once a minute,
 /// so the baselines take longer to learn.
 pub const WARMUP_EMITTER_S: f64 = 1350.0;
 /// Age at which an incident's diagnosis is compared with the ground truth, in runs with
 /// `--emitter`.
-const JUDGE_EMITTER_MS: i64 = 600_000;
+const EMITTER_JUDGE_DELAY_MS: i64 = 600_000;
 /// Real-time timeout for a call to the simulated API. It is long, so that a slow machine does not
 /// change the score.
 const CALL_TIMEOUT_MS: u64 = 60_000;
@@ -69,14 +69,15 @@ const BATCHES_RETAINED: usize = 200;
 /// Maximum number of ledger entries to read at the end of a run. No run creates this many.
 const ENTRIES_MAX: usize = 1000;
 
-type Sim = Arc<Mutex<SimCluster>>;
+type SharedSimCluster = Arc<Mutex<SimCluster>>;
 
-fn lock(cluster: &Sim) -> MutexGuard<'_, SimCluster> {
+fn lock_cluster(cluster: &SharedSimCluster) -> MutexGuard<'_, SimCluster> {
     cluster.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-type SimAgents = AgentGroup<InMemoryBus, InMemoryHandle, EvidenceEngine, EarlyPolicy, SimOnCall>;
-type SimObserver = Observer<InMemoryBus, InMemoryHandle, Kubernetes>;
+type SimAgents =
+    AgentGroup<InMemoryBus, InMemoryHandle, EvidenceEngine, AgentPolicyCheck, SimOnCall>;
+type SimObserver = Observer<InMemoryBus, InMemoryHandle, ClusterApiReader>;
 type SimActuator =
     Actuator<InMemoryHandle, KubernetesExecutor, InMemoryAuditLog, FileJournal, InMemoryOuterLock>;
 
@@ -105,26 +106,26 @@ impl RunSpec {
     fn faults(&self, clusters: &[ClusterName]) -> Vec<FaultPlan> {
         let duration_s = self.duration_s as f64;
         match self.emitter {
-            None => schedule(self.scenario, self.seed, clusters, duration_s, WARMUP_S),
-            Some(_) => schedule_at_pace(
+            None => plan_faults(self.scenario, self.seed, clusters, duration_s, WARMUP_S),
+            Some(_) => plan_faults_at_pace(
                 self.scenario,
                 self.seed,
                 clusters,
                 duration_s,
                 WARMUP_EMITTER_S,
-                PACE,
+                EMITTER_FAULT_SLOWDOWN,
             ),
         }
     }
 }
 
 /// The simulated clusters and all of Picket's components for one evaluation run.
-pub struct World {
+pub struct SimulatedWorld {
     now: Arc<AtomicI64>,
     bus: InMemoryBus,
     coordinator: InMemoryCoordinator,
     operator: InMemoryHandle,
-    clusters: BTreeMap<ClusterName, Sim>,
+    clusters: BTreeMap<ClusterName, SharedSimCluster>,
     channels: BTreeMap<ClusterName, LossyChannel>,
     observers: Vec<SimObserver>,
     actuators: Vec<SimActuator>,
@@ -138,14 +139,14 @@ pub struct World {
     denies: bool,
     /// True if the on-call person returns demoted agents to Assist.
     keeps_assist: bool,
-    history: History,
+    history: IncidentHistory,
     pub adjudicator: Adjudicator<InMemoryHandle>,
     incident_revision: u64,
     published: u64,
     journals: std::path::PathBuf,
 }
 
-impl World {
+impl SimulatedWorld {
     /// Creates a run with the demo's telemetry.
     pub async fn new(
         scenario: Scenario,
@@ -154,7 +155,7 @@ impl World {
         disturbance: &Disturbance,
         retriever: &Arc<Retriever>,
     ) -> anyhow::Result<Self> {
-        Self::of(
+        Self::from_spec(
             &RunSpec {
                 scenario,
                 seed,
@@ -167,7 +168,7 @@ impl World {
         .await
     }
 
-    pub async fn of(spec: &RunSpec, retriever: &Arc<Retriever>) -> anyhow::Result<Self> {
+    pub async fn from_spec(spec: &RunSpec, retriever: &Arc<Retriever>) -> anyhow::Result<Self> {
         let RunSpec {
             scenario,
             seed,
@@ -181,13 +182,13 @@ impl World {
             Arc::new(move || Timestamp(now.load(Ordering::SeqCst)))
         };
         let key = SigningKey::from_bytes(&[7; 32]);
-        let mut settings = picket::roles::coordinator::settings(&config, true);
+        let mut settings = picket::roles::coordinator::state_machine_settings(&config, true);
         let earns = scenario == Scenario::Earn;
         if earns {
-            compress_days(&mut settings, EARN_DAY_S);
+            set_day_length(&mut settings, EARN_DAY_S);
         }
         let coordinator = InMemoryCoordinator::new(settings, key.clone(), clock.clone());
-        let operator = coordinator.handle(Principal::Human("operator".into()));
+        let operator = coordinator.handle_for(Principal::Human("operator".into()));
         for agent in AgentKind::ALL.into_iter().filter(|_| !earns) {
             let command = Command::SetPhase {
                 agent,
@@ -239,11 +240,11 @@ impl World {
             };
             let lists = KubernetesReader::new(name.clone(), api("read"));
             let reader = if emitter.is_some() {
-                let (reader, changes) = FollowedReader::without_watches(lists);
+                let (reader, changes) = WatchingReader::without_watches(lists);
                 change_feeds.insert(name.clone(), ChangeFeed::new(changes));
-                Kubernetes::Followed(Box::new(reader))
+                ClusterApiReader::Followed(Box::new(reader))
             } else {
-                Kubernetes::Listed(Box::new(lists))
+                ClusterApiReader::Listed(Box::new(lists))
             };
             observers.push(Observer::new(
                 ObserverSettings {
@@ -256,7 +257,7 @@ impl World {
                     detection: DetectionSettings::default(),
                 },
                 bus.clone(),
-                coordinator.handle(Principal::Observer(name.clone())),
+                coordinator.handle_for(Principal::Observer(name.clone())),
                 reader,
             ));
             let settings = ActuatorSettings {
@@ -269,7 +270,7 @@ impl World {
                 journal_entries_max: 1024,
             };
             let ports = ActuatorPorts {
-                coordinator: coordinator.handle(Principal::Actuator(name.clone())),
+                coordinator: coordinator.handle_for(Principal::Actuator(name.clone())),
                 executor: KubernetesExecutor::new(api("write")),
                 audit: InMemoryAuditLog::default(),
                 journal: FileJournal::open(journals.join(name.as_str()))?,
@@ -284,7 +285,7 @@ impl World {
             let rules = config.limit_rules();
             let ports = AgentPorts {
                 bus: bus.clone(),
-                coordinator: coordinator.handle(Principal::Agent(kind)),
+                coordinator: coordinator.handle_for(Principal::Agent(kind)),
                 engine: EvidenceEngine::new(
                     retriever.clone(),
                     EngineSettings {
@@ -292,10 +293,10 @@ impl World {
                         ..EngineSettings::default()
                     },
                 ),
-                policy: EarlyPolicy { rules },
+                policy: AgentPolicyCheck { rules },
                 notifier: person.clone(),
             };
-            (profile(kind), ports)
+            (agent_profile(kind), ports)
         });
         // Each cluster's telemetry is disturbed by its own random numbers.
         let channels = (0..)
@@ -319,7 +320,7 @@ impl World {
             change_feeds,
             emitter,
             adjudicator: if emitter.is_some() {
-                adjudicator.with_delays(JUDGE_EMITTER_MS, GRACE_EMITTER_MS)
+                adjudicator.with_delays(EMITTER_JUDGE_DELAY_MS, GRACE_EMITTER_MS)
             } else {
                 adjudicator
             },
@@ -335,7 +336,7 @@ impl World {
             pending_since: BTreeMap::new(),
             denies: false,
             keeps_assist: false,
-            history: History::default(),
+            history: IncidentHistory::default(),
             incident_revision: 0,
             published: 0,
             journals,
@@ -375,7 +376,7 @@ impl World {
         let end = now.plus_ms(duration_s * 1000);
         let mut retries = RetryBudget::default();
         let step_ms = if self.emitter.is_some() {
-            STEP_EMITTER_MS
+            EMITTER_STEP_MS
         } else {
             STEP_MS
         };
@@ -385,7 +386,7 @@ impl World {
             self.coordinator.tick();
             self.publish_telemetry(now).await?;
             for (name, feed) in &mut self.change_feeds {
-                feed.catch_up(&lock(&self.clusters[name]).store);
+                feed.send_new_changes(&lock_cluster(&self.clusters[name]).store);
             }
             for observer in &mut self.observers {
                 retries.record(observer.step(now).await)?;
@@ -408,12 +409,12 @@ impl World {
     async fn publish_telemetry(&mut self, now: Timestamp) -> anyhow::Result<()> {
         for (name, sim) in &self.clusters {
             let telemetry = {
-                let mut sim = lock(sim);
-                sim.advance_until_due(now);
+                let mut sim = lock_cluster(sim);
+                sim.advance_until_telemetry_due(now);
                 if !sim.telemetry_is_due() {
                     continue;
                 }
-                sim.telemetry()
+                sim.export_telemetry()
             };
             let mut batches = normalise_metrics(&telemetry.metrics, name, now).0;
             batches.extend(normalise_traces(&telemetry.traces, name, now).0);
@@ -448,26 +449,28 @@ impl World {
         {
             self.incident_revision = self.incident_revision.max(value.revision);
             let record: IncidentRecord = serde_json::from_slice(&value.value)?;
-            self.adjudicator.observe(&record);
+            self.adjudicator.record_incident(&record);
             self.history.add(record, now);
         }
         if self.adjudicator.has_due_incident(now) {
-            self.adjudicator.run(&self.truths(), now).await?;
+            self.adjudicator
+                .run(&self.ground_truth_records(), now)
+                .await?;
         }
         Ok(())
     }
 
-    fn truths(&self) -> Vec<TruthRecord> {
+    fn ground_truth_records(&self) -> Vec<TruthRecord> {
         self.clusters
             .values()
-            .flat_map(|sim| lock(sim).truths())
+            .flat_map(|sim| lock_cluster(sim).truth_records())
             .collect()
     }
 
     pub async fn finish(self) -> anyhow::Result<(Vec<TruthRecord>, Observations, String)> {
-        let truths = self.truths();
+        let truths = self.ground_truth_records();
         let ledger = self.operator.entries(ENTRIES_MAX).await?;
-        let trace = self.history.text(START, &truths, &ledger);
+        let trace = self.history.format_trace(START, &truths, &ledger);
         let violations = self.operator.status().await?.violations;
         let (incidents, diagnoses) = self.history.into_parts();
         _ = std::fs::remove_dir_all(&self.journals);

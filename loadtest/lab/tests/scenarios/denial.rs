@@ -2,7 +2,7 @@ use picket_core::coordination::LedgerEntry;
 use picket_core::ids::AgentKind;
 use picket_core::ledger::EntryState;
 use picket_core::limits::LimitRule;
-use picket_lab::eval::world::World;
+use picket_lab::eval::world::SimulatedWorld;
 use picket_loadtest::disturbance::Disturbance;
 use picket_loadtest::scenario::Scenario;
 use std::collections::BTreeSet;
@@ -23,11 +23,11 @@ fn is_denied(entry: &LedgerEntry) -> bool {
 /// Runs the whole pipeline with an operator who denies every action.
 #[tokio::test]
 async fn denied_remedy_is_escalated_not_repeated() {
-    let retriever = tokio::task::spawn_blocking(picket::roles::agent::retriever)
+    let retriever = tokio::task::spawn_blocking(picket::roles::agent::load_shared_retriever)
         .await
         .unwrap()
         .unwrap();
-    let mut world = World::new(
+    let mut world = SimulatedWorld::new(
         Scenario::OneOom,
         3,
         RUN_DURATION_S,

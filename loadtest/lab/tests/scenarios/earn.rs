@@ -3,22 +3,23 @@ use picket_core::ids::AgentKind;
 use picket_core::ledger::EntryState;
 use picket_core::phase::Phase;
 use picket_core::time::Timestamp;
-use picket_lab::eval::world::{START, World};
+use picket_lab::eval::world::{START, SimulatedWorld};
 use picket_loadtest::disturbance::Disturbance;
 use picket_loadtest::scenario::Scenario;
 
 /// Runs the whole pipeline for 70 minutes of event time.
 #[tokio::test]
 async fn agents_earn_phases_and_act_within_them() {
-    let retriever = tokio::task::spawn_blocking(picket::roles::agent::retriever)
+    let retriever = tokio::task::spawn_blocking(picket::roles::agent::load_shared_retriever)
         .await
         .unwrap()
         .unwrap();
     let scenario = Scenario::Earn;
-    let duration_s = i64::try_from(scenario.run_s()).unwrap();
-    let mut world = World::new(scenario, 1, duration_s, &Disturbance::default(), &retriever)
-        .await
-        .unwrap();
+    let duration_s = i64::try_from(scenario.default_duration_s()).unwrap();
+    let mut world =
+        SimulatedWorld::new(scenario, 1, duration_s, &Disturbance::default(), &retriever)
+            .await
+            .unwrap();
     world.run(duration_s).await.unwrap();
     let earned = world.adjudicator.phase_reports(1, START).await.unwrap();
     let (_, seen, _) = world.finish().await.unwrap();

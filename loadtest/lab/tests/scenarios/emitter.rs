@@ -1,5 +1,5 @@
 use picket_lab::eval::scenarios::EMITTER_RUN_S;
-use picket_lab::eval::world::{RunSpec, World};
+use picket_lab::eval::world::{RunSpec, SimulatedWorld};
 use picket_loadtest::disturbance::Disturbance;
 use picket_loadtest::emitters::Emitter;
 use picket_loadtest::faults::FaultKind;
@@ -9,7 +9,7 @@ use picket_loadtest::scenario::Scenario;
 /// Runs one seed with the fastest emitter, which takes about 20 seconds on one core.
 #[tokio::test]
 async fn detects_container_crashes_without_telemetry() {
-    let retriever = tokio::task::spawn_blocking(picket::roles::agent::retriever)
+    let retriever = tokio::task::spawn_blocking(picket::roles::agent::load_shared_retriever)
         .await
         .unwrap()
         .unwrap();
@@ -21,7 +21,7 @@ async fn detects_container_crashes_without_telemetry() {
         disturbance: Disturbance::default(),
         emitter: Some(emitter),
     };
-    let mut world = World::of(&spec, &retriever).await.unwrap();
+    let mut world = SimulatedWorld::from_spec(&spec, &retriever).await.unwrap();
     world.run(duration_s).await.unwrap();
     let (truths, seen, trace) = world.finish().await.unwrap();
     let score = score_with_emitter(&truths, &seen, Some(emitter));

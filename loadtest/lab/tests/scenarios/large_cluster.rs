@@ -6,7 +6,7 @@ use picket_cluster_control::observer::{Observer, ObserverSettings};
 use picket_core::ids::Principal;
 use picket_core::ports::Bus as _;
 use picket_core::time::Timestamp;
-use picket_kubernetes::{InMemoryObjects, Reader};
+use picket_kubernetes::{InMemoryObjects, ObjectReader};
 use picket_state_machine::{InMemoryCoordinator, Settings};
 use serde_json::json;
 use std::sync::Arc;
@@ -36,16 +36,16 @@ async fn facts_of_every_workload_arrive_in_small_messages() {
         detection: Default::default(),
     };
     let bus = InMemoryBus::default();
-    let client = coordinator.handle(Principal::Observer("east".into()));
+    let client = coordinator.handle_for(Principal::Observer("east".into()));
     let mut observer = Observer::new(
         settings,
         bus.clone(),
         client,
-        Reader::new("east".into(), objects),
+        ObjectReader::new("east".into(), objects),
     );
     observer.step(NOW).await.unwrap();
 
-    let state = serde_json::to_value(coordinator.state()).unwrap();
+    let state = serde_json::to_value(coordinator.clone_state()).unwrap();
     let services = &state["clusters"]["east"]["facts"]["services"];
     assert_eq!(services.as_object().unwrap().len(), WORKLOADS);
     let messages = bus.latest("", 0).await.unwrap();

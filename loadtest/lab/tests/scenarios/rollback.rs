@@ -12,9 +12,10 @@ use picket_core::proposal::Work;
 use picket_core::time::Timestamp;
 use picket_core::topics::{self, PublishedService};
 use picket_kubernetes::{
-    ApiObjects, FENCING_TOKEN, Kind, Mode, Objects as _, Reader, client_from_router,
+    ApiObjects, FENCING_TOKEN, Kind, ObjectReader, VersionedStore as _, WriteMode,
+    client_from_router,
 };
-use picket_lab::eval::world::World;
+use picket_lab::eval::world::SimulatedWorld;
 use picket_loadtest::SimCluster;
 use picket_loadtest::disturbance::Disturbance;
 use picket_loadtest::kubernetes_api::{ApiTokens, router};
@@ -48,11 +49,11 @@ async fn observe_rollback_target(
         write: "write".into(),
     };
     let api = client_from_router(router(cluster.clone(), tokens), "read");
-    let reader = Reader::new("east".into(), ApiObjects::new(api, 30_000));
-    let client = coordinator.handle(Principal::Observer("east".into()));
+    let reader = ObjectReader::new("east".into(), ApiObjects::new(api, 30_000));
+    let client = coordinator.handle_for(Principal::Observer("east".into()));
     let mut observer = Observer::new(settings, bus.clone(), client, reader);
     observer.step(now).await.unwrap();
-    let topic = topics::service(&ServiceId::new("east", "logistics", "tracking"));
+    let topic = topics::service_topic(&ServiceId::new("east", "logistics", "tracking"));
     let message = bus.latest(&topic, 0).await.unwrap().remove(0);
     let service: PublishedService = serde_json::from_slice(&message.value).unwrap();
     service.readings.circumstances.history.rollback_target()
@@ -97,10 +98,10 @@ async fn rollback_target_survives_two_releases_and_observer_restarts() {
 /// Runs the demo's faults with these annotations on every Deployment, and returns the rollbacks.
 async fn run_and_collect_rollbacks(mut annotations: Value) -> Vec<LedgerEntry> {
     const RUN_S: i64 = 540;
-    let retriever = tokio::task::spawn_blocking(picket::roles::agent::retriever);
+    let retriever = tokio::task::spawn_blocking(picket::roles::agent::load_shared_retriever);
     let retriever = retriever.await.unwrap().unwrap();
     let quiet = Disturbance::default();
-    let mut world = World::new(Scenario::Demo, 2, RUN_S, &quiet, &retriever)
+    let mut world = SimulatedWorld::new(Scenario::Demo, 2, RUN_S, &quiet, &retriever)
         .await
         .unwrap();
     annotations[FENCING_TOKEN] = json!("1");
@@ -108,9 +109,9 @@ async fn run_and_collect_rollbacks(mut annotations: Value) -> Vec<LedgerEntry> {
     for api in [world.actuator_api(0), world.actuator_api(1)] {
         for deployment in api.list(Kind::Deployment, None).await.unwrap() {
             let field = |name: &str| deployment["metadata"][name].as_str().unwrap();
-            let at = Kind::Deployment.named(field("namespace"), field("name"));
+            let at = Kind::Deployment.object_ref(field("namespace"), field("name"));
             if deployment["metadata"]["labels"]["picket.dev/managed"] != "false" {
-                api.patch(&at, &patch, Mode::Commit).await.unwrap();
+                api.patch(&at, &patch, WriteMode::Commit).await.unwrap();
             }
         }
     }

@@ -1,6 +1,6 @@
-use picket_lab::eval::world::World;
+use picket_lab::eval::world::SimulatedWorld;
 use picket_loadtest::disturbance::Disturbance;
-use picket_loadtest::report::score;
+use picket_loadtest::report::score_run;
 use picket_loadtest::scenario::Scenario;
 
 /// Two runs have 32 faults in total. With only one run, the p95 would be the maximum.
@@ -8,19 +8,22 @@ const SEEDS: [u64; 2] = [1, 2];
 
 #[tokio::test]
 async fn most_faults_of_the_demo_end_within_two_minutes() {
-    let retriever = tokio::task::spawn_blocking(picket::roles::agent::retriever)
+    let retriever = tokio::task::spawn_blocking(picket::roles::agent::load_shared_retriever)
         .await
         .unwrap()
         .unwrap();
-    let (duration_s, calm) = (Scenario::Demo.run_s() as i64, Disturbance::default());
+    let (duration_s, calm) = (
+        Scenario::Demo.default_duration_s() as i64,
+        Disturbance::default(),
+    );
     let mut recoveries_s = Vec::new();
     for seed in SEEDS {
-        let mut world = World::new(Scenario::Demo, seed, duration_s, &calm, &retriever)
+        let mut world = SimulatedWorld::new(Scenario::Demo, seed, duration_s, &calm, &retriever)
             .await
             .unwrap();
         world.run(duration_s).await.unwrap();
         let (truths, seen, _) = world.finish().await.unwrap();
-        let kinds = score(&truths, &seen).by_kind.into_values();
+        let kinds = score_run(&truths, &seen).by_kind.into_values();
         recoveries_s.extend(kinds.flat_map(|kind| kind.ttr_s));
     }
     let fast = recoveries_s.iter().flatten().filter(|s| **s < 120.0);

@@ -1,8 +1,10 @@
 use picket_core::cause::Cause;
 use picket_core::ids::AgentKind;
 use picket_core::ledger::EntryState;
-use picket_kubernetes::{FENCING_TOKEN, Kind, Mode, Objects as _, REPLICAS_BEFORE_ZERO};
-use picket_lab::eval::world::World;
+use picket_kubernetes::{
+    FENCING_TOKEN, Kind, REPLICAS_BEFORE_ZERO, VersionedStore as _, WriteMode,
+};
+use picket_lab::eval::world::SimulatedWorld;
 use picket_loadtest::disturbance::Disturbance;
 use picket_loadtest::scenario::Scenario;
 use serde_json::json;
@@ -14,11 +16,11 @@ const HALF_RUN_DURATION_S: i64 = 300;
 /// The service was scaled to zero by Picket as if it were idle, but other services call it.
 #[tokio::test]
 async fn scales_up_from_zero_when_called() {
-    let retriever = tokio::task::spawn_blocking(picket::roles::agent::retriever)
+    let retriever = tokio::task::spawn_blocking(picket::roles::agent::load_shared_retriever)
         .await
         .unwrap()
         .unwrap();
-    let mut world = World::new(
+    let mut world = SimulatedWorld::new(
         Scenario::OneOom,
         3,
         2 * HALF_RUN_DURATION_S,
@@ -30,11 +32,11 @@ async fn scales_up_from_zero_when_called() {
     world.run(HALF_RUN_DURATION_S).await.unwrap();
     let (api, at) = (
         world.actuator_api(0),
-        Kind::Deployment.named("logistics", "tracking"),
+        Kind::Deployment.object_ref("logistics", "tracking"),
     );
     let annotations = json!({ FENCING_TOKEN: "1", REPLICAS_BEFORE_ZERO: "3" });
     let to_zero = json!({"metadata": { "annotations": annotations }, "spec": {"replicas": 0}});
-    api.patch(&at, &to_zero, Mode::Commit).await.unwrap();
+    api.patch(&at, &to_zero, WriteMode::Commit).await.unwrap();
     world.run(HALF_RUN_DURATION_S).await.unwrap();
     let deployment = api.get(&at).await.unwrap();
     assert_eq!(deployment["spec"]["replicas"], 3, "{deployment}");

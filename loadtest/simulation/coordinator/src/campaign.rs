@@ -1,10 +1,10 @@
 //! Runs many seeds in parallel and sums up the results.
 
 use crate::events::{EventCounts, SimEvent, zero_counts};
-use crate::finding::Kind;
+use crate::finding::FindingKind;
 use crate::options::Options;
-use crate::run::{Outcome, run_seed};
-use picket_core::invariants::{Invariant, no_violations};
+use crate::run::{SeedOutcome, run_seed};
+use picket_core::invariants::{Invariant, zero_violation_counts};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::num::NonZero;
@@ -14,7 +14,7 @@ use std::sync::{Mutex, PoisonError};
 /// The combined results of many seeds. Its JSON is the output of `picket sim coordinator --json`
 /// and `picket sim mesh --json`, so its format must stay stable.
 #[derive(Clone, Debug, Default, Serialize)]
-pub struct Summary {
+pub struct CampaignSummary {
     /// Number of seeds run.
     pub seeds: u64,
     /// Total number of times that the executor polled a task, over all seeds.
@@ -36,8 +36,8 @@ pub struct Summary {
     pub happened: EventCounts,
 }
 
-impl Summary {
-    fn add(&mut self, outcome: &Outcome) {
+impl CampaignSummary {
+    fn add(&mut self, outcome: &SeedOutcome) {
         self.seeds += 1;
         self.steps += outcome.steps;
         self.entries += outcome.entries;
@@ -54,7 +54,9 @@ impl Summary {
         kinds.dedup();
         for kind in kinds {
             match kind {
-                Kind::Invariant(invariant) => *self.violations.entry(invariant).or_default() += 1,
+                FindingKind::Invariant(invariant) => {
+                    *self.violations.entry(invariant).or_default() += 1
+                }
                 other => *self.other.entry(other.to_string()).or_default() += 1,
             }
         }
@@ -67,8 +69,8 @@ impl Summary {
 pub fn run_seeds(
     seeds: &[u64],
     options_of: impl Fn(u64) -> Options + Sync,
-    on_done: impl FnMut(&Outcome) + Send,
-) -> Summary {
+    on_done: impl FnMut(&SeedOutcome) + Send,
+) -> CampaignSummary {
     run_all(
         seeds,
         &SimEvent::ALL,
@@ -83,13 +85,13 @@ pub fn run_seeds(
 pub fn run_all(
     seeds: &[u64],
     possible_events: &[SimEvent],
-    run: impl Fn(u64) -> Outcome + Sync,
-    on_done: impl FnMut(&Outcome) + Send,
-) -> Summary {
-    let summary = Summary {
-        violations: no_violations(),
+    run: impl Fn(u64) -> SeedOutcome + Sync,
+    on_done: impl FnMut(&SeedOutcome) + Send,
+) -> CampaignSummary {
+    let summary = CampaignSummary {
+        violations: zero_violation_counts(),
         happened: zero_counts(possible_events.iter().copied()),
-        ..Summary::default()
+        ..CampaignSummary::default()
     };
     let results = Mutex::new(ReorderBuffer {
         done: BTreeMap::new(),
@@ -124,14 +126,14 @@ pub fn run_all(
 
 /// Holds results back until those of all earlier seeds have arrived.
 struct ReorderBuffer<F> {
-    done: BTreeMap<usize, Outcome>,
+    done: BTreeMap<usize, SeedOutcome>,
     next: usize,
-    summary: Summary,
+    summary: CampaignSummary,
     on_done: F,
 }
 
-impl<F: FnMut(&Outcome)> ReorderBuffer<F> {
-    fn add(&mut self, place: usize, outcome: Outcome) {
+impl<F: FnMut(&SeedOutcome)> ReorderBuffer<F> {
+    fn add(&mut self, place: usize, outcome: SeedOutcome) {
         self.done.insert(place, outcome);
         while let Some(outcome) = self.done.remove(&self.next) {
             self.next += 1;
@@ -147,14 +149,14 @@ mod tests {
     use crate::finding::Finding;
     use std::sync::Condvar;
 
-    fn sample_outcome(seed: u64) -> Outcome {
+    fn sample_outcome(seed: u64) -> SeedOutcome {
         let findings = if seed.is_multiple_of(2) {
-            vec![Finding::new(Kind::Panic, "")]
+            vec![Finding::new(FindingKind::Panic, "")]
         } else {
             Vec::new()
         };
         let (happened, trace) = (EventCounts::new(), String::new());
-        Outcome {
+        SeedOutcome {
             seed,
             steps: 1,
             entries: 0,

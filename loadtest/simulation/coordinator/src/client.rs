@@ -3,7 +3,7 @@
 use crate::executor;
 use crate::history::{CallRequest, CallResult, digest_of};
 use crate::host::Node;
-use crate::network::{CallFailed, call};
+use crate::network::{CallFailed, call_node};
 use crate::world::World;
 use picket_coordinator::api::error::Problem;
 use picket_coordinator::api::{reads, writes};
@@ -80,8 +80,8 @@ impl Client {
         self.preferred = id;
     }
 
-    fn next_node(&mut self) {
-        let nodes = self.world.ids();
+    fn switch_to_next_node(&mut self) {
+        let nodes = self.world.machine_ids();
         self.preferred = nodes[self.rng.random_range(0..nodes.len())];
     }
 
@@ -105,7 +105,7 @@ impl Client {
             }
             let attempt = Duration::from_millis(left.min(self.rng.random_range(1_500..6_000)));
             let (world, node) = (self.world.clone(), self.preferred);
-            match call(
+            match call_node(
                 &world,
                 CLIENT_ENDPOINT,
                 node,
@@ -126,7 +126,7 @@ impl Client {
                 }
                 Ok(Err(_)) | Err(CallFailed::Refused | CallFailed::Timeout) => {}
             }
-            self.next_node();
+            self.switch_to_next_node();
             self.pause(20, 300).await;
         }
     }
@@ -149,7 +149,7 @@ impl Client {
             principal: principal.clone(),
             request_id: request_id.clone(),
         };
-        let number = self.world.history().begin(asked);
+        let number = self.world.history().record_call_start(asked);
         self.world
             .trace(format_args!("{principal} sends {request_id} {command:?}"));
         let request_body = (
@@ -170,18 +170,18 @@ impl Client {
         let ended = answer
             .clone()
             .map_or(CallResult::Unknown, |a| CallResult::Answered(Box::new(a)));
-        self.world.history().end(number, ended);
+        self.world.history().record_call_end(number, ended);
         answer
     }
 
     /// Reads the status linearizably, as the HTTP route does.
-    pub async fn status(&mut self) -> Result<CoordinatorStatus, NoAnswer> {
-        let number = self.world.history().begin(CallRequest::Status);
+    pub async fn read_status(&mut self) -> Result<CoordinatorStatus, NoAnswer> {
+        let number = self.world.history().record_call_start(CallRequest::Status);
         let handle = |node: Arc<Node>, ()| async move {
-            reads::linearize(&node, "status").await?;
-            Ok(node
-                .machine
-                .read_at(|state, last| (state.status(), last.map_or(0, |l| l.index))))
+            reads::wait_for_read_index(&node, "status").await?;
+            Ok(node.machine.read_with_last_applied(|state, last| {
+                (state.status(), last.map_or(0, |l| l.index))
+            }))
         };
         let seen = self.call_with_retries("status", (), handle).await;
         let ended = seen
@@ -190,21 +190,21 @@ impl Client {
                 index: *index,
                 digest: digest_of(status),
             });
-        self.world.history().end(number, ended);
+        self.world.history().record_call_end(number, ended);
         seen.map(|(status, _)| status)
     }
 
     /// Returns the open entries and the newest `settled_max` ended ones.
-    pub async fn entries(&mut self, settled_max: usize) -> Result<Vec<LedgerEntry>, NoAnswer> {
+    pub async fn read_entries(&mut self, settled_max: usize) -> Result<Vec<LedgerEntry>, NoAnswer> {
         let number = self
             .world
             .history()
-            .begin(CallRequest::Entries(settled_max));
+            .record_call_start(CallRequest::Entries(settled_max));
         let handle = move |node: Arc<Node>, ()| async move {
-            reads::linearize(&node, "entries").await?;
-            Ok(node
-                .machine
-                .read_at(|state, last| (state.entries(settled_max), last.map_or(0, |l| l.index))))
+            reads::wait_for_read_index(&node, "entries").await?;
+            Ok(node.machine.read_with_last_applied(|state, last| {
+                (state.entries(settled_max), last.map_or(0, |l| l.index))
+            }))
         };
         let seen = self.call_with_retries("entries", (), handle).await;
         let ended = seen
@@ -213,7 +213,7 @@ impl Client {
                 index: *index,
                 digest: digest_of(entries),
             });
-        self.world.history().end(number, ended);
+        self.world.history().record_call_end(number, ended);
         seen.map(|(entries, _)| entries)
     }
 
@@ -221,7 +221,8 @@ impl Client {
     pub async fn watch(&mut self, revision: u64, wait_ms: u64) -> Result<WatchPage, NoAnswer> {
         let principal = self.principal.clone();
         let handle = move |node: Arc<Node>, principal: Principal| async move {
-            reads::watch(&node, &principal, revision, Duration::from_millis(wait_ms)).await
+            reads::wait_for_changes(&node, &principal, revision, Duration::from_millis(wait_ms))
+                .await
         };
         let page = self.call_with_retries("watch", principal, handle).await?;
         self.world.history().record_watch_page(revision, &page);

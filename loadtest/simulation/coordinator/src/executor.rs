@@ -15,10 +15,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
 
-/// The owner of a task: a node's id, or [`WORLD`].
-pub type Owner = u64;
+/// The owner of a task: a node's id, or [`WORLD_OWNER`].
+pub type TaskOwner = u64;
 /// Owns the tasks that belong to no node: clients, the network and fault injection.
-pub const WORLD: Owner = 0;
+pub const WORLD_OWNER: TaskOwner = 0;
 
 /// Virtual start time. It is above zero, so that subtracting a duration cannot underflow.
 const VIRTUAL_START_NS: u64 = 3_600_000_000_000;
@@ -31,12 +31,12 @@ type TaskFuture = Pin<Box<dyn Future<Output = ()> + Send>>;
 /// Ready tasks, ordered by the poll that woke them and then by number. Tokio's channels wake their
 /// waiters in a random order, which must not affect the run.
 #[derive(Default)]
-struct Ready {
+struct ReadyQueue {
     polls: AtomicU64,
     tasks: Mutex<BTreeSet<(u64, u64)>>,
 }
 
-impl Ready {
+impl ReadyQueue {
     fn tasks(&self) -> MutexGuard<'_, BTreeSet<(u64, u64)>> {
         self.tasks.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -50,7 +50,7 @@ impl Ready {
 struct TaskWaker {
     task: u64,
     queued: AtomicBool,
-    ready: Arc<Ready>,
+    ready: Arc<ReadyQueue>,
 }
 
 impl Wake for TaskWaker {
@@ -66,7 +66,7 @@ impl Wake for TaskWaker {
 }
 
 struct Task {
-    owner: Owner,
+    owner: TaskOwner,
     /// `None` while the task is being polled.
     work: Option<TaskFuture>,
     waker: Arc<TaskWaker>,
@@ -76,13 +76,13 @@ pub(crate) struct Executor {
     now_ns: Cell<u64>,
     next_task: Cell<u64>,
     next_timer: Cell<u64>,
-    current: Cell<Owner>,
+    current: Cell<TaskOwner>,
     tasks: RefCell<BTreeMap<u64, Task>>,
-    ready: Arc<Ready>,
-    stopped: RefCell<BTreeMap<Owner, Vec<u64>>>,
+    ready: Arc<ReadyQueue>,
+    stopped: RefCell<BTreeMap<TaskOwner, Vec<u64>>>,
     timers: RefCell<BTreeMap<(u64, u64), Waker>>,
     /// Owners killed by one of their own tasks. Their tasks are dropped when that task returns.
-    dying: RefCell<BTreeSet<Owner>>,
+    dying: RefCell<BTreeSet<TaskOwner>>,
     order: RefCell<ChaCha8Rng>,
     /// Random numbers for the code under test, for example for election timeouts.
     draws: RefCell<ChaCha8Rng>,
@@ -118,7 +118,7 @@ pub fn run(
         now_ns: Cell::new(VIRTUAL_START_NS),
         next_task: Cell::new(0),
         next_timer: Cell::new(0),
-        current: Cell::new(WORLD),
+        current: Cell::new(WORLD_OWNER),
         tasks: RefCell::default(),
         ready: Arc::default(),
         stopped: RefCell::default(),
@@ -128,7 +128,7 @@ pub fn run(
         draws: RefCell::new(ChaCha8Rng::seed_from_u64(seed ^ 0x0064_7261_7773)),
     });
     CURRENT_EXECUTOR.set(Some(executor.clone()));
-    let main_task = executor.spawn(WORLD, Box::pin(main));
+    let main_task = executor.spawn(WORLD_OWNER, Box::pin(main));
     let result = executor.run_until_done(main_task, polls_max);
     // Dropping a task can access channels and timers of others, so the executor must still exist.
     loop {
@@ -143,14 +143,14 @@ pub fn run(
 
 /// Discards a run that ended in a panic. Its tasks are leaked, because
 /// dropping them might panic again.
-pub fn abandon() {
+pub fn abandon_run() {
     if let Some(executor) = CURRENT_EXECUTOR.take() {
         std::mem::forget(executor);
     }
 }
 
 impl Executor {
-    fn spawn(&self, owner: Owner, work: TaskFuture) -> u64 {
+    fn spawn(&self, owner: TaskOwner, work: TaskFuture) -> u64 {
         let task = self.next_task.get();
         self.next_task.set(task + 1);
         let waker = Arc::new(TaskWaker {
@@ -186,7 +186,7 @@ impl Executor {
         Some(picked.1)
     }
 
-    fn polls(&self) -> u64 {
+    fn poll_count(&self) -> u64 {
         self.ready.polls.load(Ordering::Relaxed)
     }
 
@@ -197,7 +197,7 @@ impl Executor {
                 if !self.tasks.borrow().contains_key(&main_task) {
                     return Ok(());
                 }
-                if self.polls() > polls_max {
+                if self.poll_count() > polls_max {
                     return Err(RunStalled::Spinning);
                 }
             }
@@ -246,7 +246,7 @@ impl Executor {
         }
     }
 
-    fn drop_tasks_of(&self, owner: Owner) {
+    fn drop_tasks_of(&self, owner: TaskOwner) {
         self.stopped.borrow_mut().remove(&owner);
         loop {
             let next = self
@@ -278,8 +278,8 @@ pub fn elapsed_ms() -> u64 {
 
 /// Returns the number of polls so far.
 #[must_use]
-pub fn polls() -> u64 {
-    current_executor().map_or(0, |e| e.polls())
+pub fn poll_count() -> u64 {
+    current_executor().map_or(0, |e| e.poll_count())
 }
 
 /// Returns a random number generator for the code under test, seeded from the run's seed.
@@ -291,26 +291,26 @@ pub fn seeded_rng() -> rand::rngs::SmallRng {
 
 /// Returns the owner of the running task.
 #[must_use]
-pub fn current_owner() -> Owner {
-    current_executor().map_or(WORLD, |e| e.current.get())
+pub fn current_owner() -> TaskOwner {
+    current_executor().map_or(WORLD_OWNER, |e| e.current.get())
 }
 
 /// Spawns a task. Outside of a run, the task is dropped at once.
-pub fn spawn_for(owner: Owner, work: impl Future<Output = ()> + Send + 'static) {
+pub fn spawn_for(owner: TaskOwner, work: impl Future<Output = ()> + Send + 'static) {
     if let Some(executor) = current_executor() {
         executor.spawn(owner, Box::pin(work));
     }
 }
 
 /// Pauses all tasks of the owner.
-pub fn stop(owner: Owner) {
+pub fn pause_tasks(owner: TaskOwner) {
     if let Some(executor) = current_executor() {
         executor.stopped.borrow_mut().entry(owner).or_default();
     }
 }
 
 /// Resumes the owner's tasks. Returns how many were ready in the meantime.
-pub fn resume(owner: Owner) -> usize {
+pub fn resume_tasks(owner: TaskOwner) -> usize {
     let Some(executor) = current_executor() else {
         return 0;
     };
@@ -324,7 +324,7 @@ pub fn resume(owner: Owner) -> usize {
 }
 
 /// Drops all tasks of the owner, including the running one once it returns.
-pub fn kill(owner: Owner) {
+pub fn kill_tasks(owner: TaskOwner) {
     let Some(executor) = current_executor() else {
         return;
     };

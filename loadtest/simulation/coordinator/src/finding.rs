@@ -7,7 +7,7 @@ use std::fmt;
 /// The property that a run violated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Kind {
+pub enum FindingKind {
     /// One of the protocol's invariants, I1 to I13.
     Invariant(Invariant),
     /// Two nodes applied different entries at one index, or reached different
@@ -25,7 +25,7 @@ pub enum Kind {
     Panic,
 }
 
-impl fmt::Display for Kind {
+impl fmt::Display for FindingKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Invariant(id) => f.write_str(id.as_str()),
@@ -41,13 +41,13 @@ impl fmt::Display for Kind {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    pub kind: Kind,
+    pub kind: FindingKind,
     pub detail: String,
 }
 
 impl Finding {
     #[must_use]
-    pub fn new(kind: Kind, detail: impl Into<String>) -> Self {
+    pub fn new(kind: FindingKind, detail: impl Into<String>) -> Self {
         Self {
             kind,
             detail: detail.into(),

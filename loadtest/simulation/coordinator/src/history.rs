@@ -2,11 +2,11 @@
 
 use crate::events::{EventCounts, SimEvent};
 use crate::executor;
-use crate::finding::{Finding, Kind};
+use crate::finding::{Finding, FindingKind};
 use openraft::EntryPayload;
-use picket_coordinator::raft::machine::addresses_of;
-use picket_coordinator::raft::{Effect, Entry};
-use picket_core::coordination::{Answer, Attributed, WatchPage};
+use picket_coordinator::raft::machine::member_addresses;
+use picket_coordinator::raft::{ApplyOutcome, Entry};
+use picket_core::coordination::{Answer, AttributedRequest, WatchPage};
 use picket_core::ids::{Principal, RequestId};
 use picket_core::limits::LimitRule;
 use picket_core::time::Timestamp;
@@ -29,7 +29,7 @@ const FINDINGS_MAX: usize = 20;
 pub struct AppliedEntry {
     pub term: u64,
     /// The command and its proposed time. `None` for entries without a command.
-    pub attributed: Option<(Attributed, Timestamp)>,
+    pub attributed: Option<(AttributedRequest, Timestamp)>,
     /// The new members, if the entry changes them.
     pub members: Option<BTreeMap<u64, String>>,
     pub reply: Option<Reply>,
@@ -170,7 +170,7 @@ impl History {
     }
 
     /// Records a failure.
-    pub fn add_finding(&mut self, kind: Kind, detail: impl Into<String>) {
+    pub fn add_finding(&mut self, kind: FindingKind, detail: impl Into<String>) {
         let finding = Finding::new(kind, detail);
         if self.findings.len() < FINDINGS_MAX && !self.findings.contains(&finding) {
             self.findings.push(finding);
@@ -179,19 +179,25 @@ impl History {
 
     /// Records that a node applied an entry. The first node defines the log; all
     /// others must agree with it.
-    pub fn record_applied(&mut self, node: u64, entry: &Entry, effect: &Effect, state: &State) {
+    pub fn record_applied(
+        &mut self,
+        node: u64,
+        entry: &Entry,
+        effect: &ApplyOutcome,
+        state: &State,
+    ) {
         let index = entry.log_id.index;
         let term = entry.log_id.committed_leader_id().term;
         let reply = match effect {
-            Effect::Replied(reply) => Some((**reply).clone()),
-            Effect::Nothing => None,
+            ApplyOutcome::Replied(reply) => Some((**reply).clone()),
+            ApplyOutcome::Nothing => None,
         };
         let attributed = match &entry.payload {
-            EntryPayload::Normal(proposed) => proposed.read().ok(),
+            EntryPayload::Normal(proposed) => proposed.take_parsed().ok(),
             EntryPayload::Blank | EntryPayload::Membership(_) => None,
         };
         let members = match &entry.payload {
-            EntryPayload::Membership(membership) => Some(addresses_of(membership)),
+            EntryPayload::Membership(membership) => Some(member_addresses(membership)),
             EntryPayload::Normal(_) | EntryPayload::Blank => None,
         };
         let before = self.nodes.insert(node, index);
@@ -199,7 +205,7 @@ impl History {
             // The index may jump forward by more than one, when a snapshot was installed.
             Some(before) if index <= before => {
                 self.add_finding(
-                    Kind::Replicas,
+                    FindingKind::Replicas,
                     format!("node {node} applies entry {index} after {before}"),
                 );
             }
@@ -212,7 +218,7 @@ impl History {
                     &format!("{term}:{attributed:?}"),
                 );
                 self.add_finding(
-                    Kind::Replicas,
+                    FindingKind::Replicas,
                     format!(
                         "entry {index} on node {node} differs from that on the first node to \
                          apply it: {what}"
@@ -222,7 +228,7 @@ impl History {
                 let what =
                     describe_difference(&format!("{:?}", known.reply), &format!("{reply:?}"));
                 self.add_finding(
-                    Kind::Replicas,
+                    FindingKind::Replicas,
                     format!(
                         "entry {index}: the reply of node {node} differs from that of the first \
                          node to apply it: {what}"
@@ -259,7 +265,7 @@ impl History {
             let known = *self.states.entry(index).or_insert(digest);
             if known != digest {
                 self.add_finding(
-                    Kind::Replicas,
+                    FindingKind::Replicas,
                     format!(
                         "after entry {index}, the state of node {node} differs from that of the \
                          first node to apply it"
@@ -271,19 +277,23 @@ impl History {
 
     /// Records that a process died. After its restart, it applies entries
     /// again from its snapshot on.
-    pub fn record_death(&mut self, node: u64) {
+    pub fn record_process_exit(&mut self, node: u64) {
         self.nodes.remove(&node);
     }
 
     /// Records that a node refused to start after a crash.
     pub fn record_failed_start(&mut self, node: u64, why: String) {
-        self.add_finding(Kind::RefusedToStart, format!("node {node}: {why}"));
+        self.add_finding(FindingKind::RefusedToStart, format!("node {node}: {why}"));
     }
 
     /// Returns the index where a command took effect: the first one with a final
     /// reply, otherwise the newest.
     #[must_use]
-    pub fn index_of(&self, principal: &Principal, request_id: &RequestId) -> Option<u64> {
+    pub fn effective_log_index(
+        &self,
+        principal: &Principal,
+        request_id: &RequestId,
+    ) -> Option<u64> {
         let indexes = self.indexes.get(&(principal.clone(), request_id.clone()))?;
         let is_final = |index: &&u64| {
             self.log
@@ -308,13 +318,13 @@ impl History {
                      {}, expected {expected}",
                     change.revision
                 );
-                self.add_finding(Kind::Linearizability, detail);
+                self.add_finding(FindingKind::Linearizability, detail);
             }
         }
     }
 
     /// Records the start of a call and returns its number.
-    pub fn begin(&mut self, asked: CallRequest) -> usize {
+    pub fn record_call_start(&mut self, asked: CallRequest) -> usize {
         self.calls.push(Call {
             asked,
             floor: self.floor,
@@ -326,7 +336,7 @@ impl History {
 
     /// Records the end of a call. The log must already contain an answered command, because the
     /// answering node had applied it.
-    pub fn end(&mut self, call: usize, ended: CallResult) {
+    pub fn record_call_end(&mut self, call: usize, ended: CallResult) {
         let Some(of) = self.calls.get_mut(call) else {
             return;
         };
@@ -341,12 +351,12 @@ impl History {
                 },
                 CallResult::Answered(answer),
             ) => {
-                let place = self.index_of(principal, request_id);
+                let place = self.effective_log_index(principal, request_id);
                 if place.is_none() {
                     let detail = format!(
                         "{principal} got {answer:?} to {request_id}, which no node has applied"
                     );
-                    self.add_finding(Kind::LostCommand, detail);
+                    self.add_finding(FindingKind::LostCommand, detail);
                 }
                 place
             }

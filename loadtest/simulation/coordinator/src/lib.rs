@@ -25,9 +25,9 @@ mod runtime;
 mod trace;
 pub mod world;
 
-pub use campaign::{Summary, run_all, run_seeds};
+pub use campaign::{CampaignSummary, run_all, run_seeds};
 pub use events::{EventCounts, SimEvent};
-pub use finding::{Finding, Kind};
+pub use finding::{Finding, FindingKind};
 pub use options::Options;
-pub use run::{Outcome, Workload, run_seed, run_seed_with};
+pub use run::{SeedOutcome, Workload, run_seed, run_seed_with};
 pub use world::World;

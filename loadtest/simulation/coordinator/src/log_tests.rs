@@ -24,7 +24,7 @@ fn log_id_at(index: u64) -> LogId {
     openraft::testing::log_id::<SimConfig>(1, 1, index)
 }
 
-fn entries(range: Range<u64>) -> Vec<Entry> {
+fn log_entries(range: Range<u64>) -> Vec<Entry> {
     range.map(|i| Entry::new_blank(log_id_at(i))).collect()
 }
 
@@ -46,7 +46,7 @@ fn entries_read_after_a_restart_survive_a_power_failure() {
         simulate(async move {
             let machine_disk = MachineDisk::new(1, 3);
             let mut log = open_log(&machine_disk).await.unwrap();
-            log.blocking_append(entries(0..3)).await.unwrap();
+            log.blocking_append(log_entries(0..3)).await.unwrap();
             machine_disk.set_behavior(DiskBehavior {
                 fail_next_sync: sync_fails,
                 sync_us_min: 5_000,
@@ -54,8 +54,8 @@ fn entries_read_after_a_restart_survive_a_power_failure() {
                 ..DiskBehavior::HEALTHY
             });
             let (appended, mut dying) = (executor::elapsed_ms(), log.clone());
-            executor::spawn_for(executor::WORLD, async move {
-                drop(dying.blocking_append(entries(3..5)).await)
+            executor::spawn_for(executor::WORLD_OWNER, async move {
+                drop(dying.blocking_append(log_entries(3..5)).await)
             });
             // If the sync does not fail, the process must die before it completes.
             executor::sleep_ms(if sync_fails { 20 } else { 2 }).await;
@@ -66,7 +66,7 @@ fn entries_read_after_a_restart_survive_a_power_failure() {
             let mut log = open_log(&machine_disk).await.unwrap();
             let read = stored_indexes(&mut log).await;
             assert_eq!(read, [0, 1, 2, 3, 4], "the page cache has them");
-            log.blocking_append(entries(5..6)).await.unwrap();
+            log.blocking_append(log_entries(5..6)).await.unwrap();
             machine_disk.crash(true);
             let mut log = open_log(&machine_disk).await.unwrap();
             assert_eq!(
@@ -83,12 +83,12 @@ fn failed_log_writes_no_commit_hint() {
     simulate(async {
         let machine_disk = MachineDisk::new(1, 5);
         let mut log = open_log(&machine_disk).await.unwrap();
-        log.blocking_append(entries(0..3)).await.unwrap();
+        log.blocking_append(log_entries(0..3)).await.unwrap();
         machine_disk.set_behavior(DiskBehavior {
             fail_next_sync: true,
             ..DiskBehavior::HEALTHY
         });
-        assert!(log.blocking_append(entries(3..5)).await.is_err());
+        assert!(log.blocking_append(log_entries(3..5)).await.is_err());
         // The other nodes have the entries, so they are committed anyway.
         log.save_committed(Some(log_id_at(4))).await.unwrap();
         executor::sleep_ms(10).await;
@@ -107,7 +107,7 @@ fn acknowledged_entries_survive_any_tear() {
             let mut log = open_log(&machine_disk).await.unwrap();
             let mut acknowledged = 0;
             for round in 0..4 {
-                log.blocking_append(entries(acknowledged..acknowledged + 7))
+                log.blocking_append(log_entries(acknowledged..acknowledged + 7))
                     .await
                     .unwrap();
                 acknowledged += 7;
@@ -117,8 +117,8 @@ fn acknowledged_entries_survive_any_tear() {
                     sync_us_max: 5_000,
                     ..DiskBehavior::HEALTHY
                 });
-                executor::spawn_for(executor::WORLD, async move {
-                    drop(dying.blocking_append(entries(from..from + 9)).await)
+                executor::spawn_for(executor::WORLD_OWNER, async move {
+                    drop(dying.blocking_append(log_entries(from..from + 9)).await)
                 });
                 executor::sleep_ms(1).await;
                 machine_disk.crash(true);

@@ -2,7 +2,7 @@
 
 use crate::disk::DiskBehavior;
 use crate::events::SimEvent;
-use crate::executor::{self, WORLD};
+use crate::executor::{self, WORLD_OWNER};
 use crate::network::NetworkConditions;
 use crate::world::{self, World};
 use openraft::BasicNode;
@@ -118,53 +118,53 @@ pub async fn inject_faults(world: &Arc<World>, seed: u64) {
 }
 
 /// Heals all faults and restarts all nodes.
-pub async fn heal(world: &Arc<World>) {
+pub async fn heal_all_faults(world: &Arc<World>) {
     world.trace(format_args!("healed"));
     world.network().conditions = NetworkConditions::healthy();
-    for id in world.ids() {
+    for id in world.machine_ids() {
         if let Some(machine_disk) = world.machine_disk(id) {
             machine_disk.set_behavior(DiskBehavior::HEALTHY);
         }
         world.set_clock_offset(id, 0);
         resume_node(id);
         if world.has_failed(id) {
-            world.kill(id, false);
+            world.kill_node(id, false);
         }
-        world.start(id);
+        world.start_node(id);
     }
 }
 
 /// Restarts dead processes, as a process supervisor does, and processes whose log has failed.
 fn restart_failed_nodes(world: &Arc<World>, rng: &mut ChaCha8Rng) {
-    for id in world.ids() {
+    for id in world.machine_ids() {
         let (world, mut rng) = (world.clone(), ChaCha8Rng::seed_from_u64(rng.random()));
-        executor::spawn_for(WORLD, async move {
+        executor::spawn_for(WORLD_OWNER, async move {
             loop {
                 executor::sleep_ms(rng.random_range(50..2_500)).await;
                 if world.has_failed(id) {
-                    world.kill(id, false);
+                    world.kill_node(id, false);
                 }
-                world.start(id);
+                world.start_node(id);
             }
         });
     }
 }
 
 fn resume_node(id: u64) {
-    if executor::resume(id) > 0 {
+    if executor::resume_tasks(id) > 0 {
         world::count_event(SimEvent::Paused);
     }
 }
 
 fn run_after_delay(ms: u64, work: impl FnOnce() + Send + 'static) {
-    executor::spawn_for(WORLD, async move {
+    executor::spawn_for(WORLD_OWNER, async move {
         executor::sleep_ms(ms).await;
         work();
     });
 }
 
 async fn inject_fault(world: &Arc<World>, fault: FaultKind, rng: &mut ChaCha8Rng) {
-    let ids = world.ids();
+    let ids = world.machine_ids();
     let id = ids[rng.random_range(0..ids.len())];
     let lasts_ms = rng.random_range(200..4_000);
     world.trace(format_args!("{fault:?} of {id} for {lasts_ms} ms"));
@@ -209,9 +209,11 @@ async fn inject_fault(world: &Arc<World>, fault: FaultKind, rng: &mut ChaCha8Rng
             );
         }
         FaultKind::Storm => degrade_network(world, rng, lasts_ms),
-        FaultKind::KillProcess => world.kill(id, false),
-        FaultKind::PowerFailure => world.kill(id, true),
-        FaultKind::KillLeader => world.kill(world.leader().unwrap_or(id), rng.random_bool(0.7)),
+        FaultKind::KillProcess => world.kill_node(id, false),
+        FaultKind::PowerFailure => world.kill_node(id, true),
+        FaultKind::KillLeader => {
+            world.kill_node(world.leader().unwrap_or(id), rng.random_bool(0.7))
+        }
         FaultKind::Fuse => degrade_disk(
             world,
             id,
@@ -221,7 +223,7 @@ async fn inject_fault(world: &Arc<World>, fault: FaultKind, rng: &mut ChaCha8Rng
             },
             lasts_ms,
         ),
-        FaultKind::Blackout => ids.iter().for_each(|id| world.kill(*id, true)),
+        FaultKind::Blackout => ids.iter().for_each(|id| world.kill_node(*id, true)),
         FaultKind::SlowDisk => {
             let sync_us_max = rng.random_range(5_000..600_000);
             degrade_disk(
@@ -249,7 +251,7 @@ async fn inject_fault(world: &Arc<World>, fault: FaultKind, rng: &mut ChaCha8Rng
             } else {
                 id
             };
-            executor::stop(id);
+            executor::pause_tasks(id);
             run_after_delay(lasts_ms, move || resume_node(id));
         }
         FaultKind::ClockJump => world.set_clock_offset(
@@ -338,7 +340,7 @@ fn transfer_leadership(world: &Arc<World>, number: u32) {
             request_id: format!("hand-over-{number}").into(),
             change: MemberChange::Transfer { to: None },
         };
-        if membership::change(&node, Principal::Human("nemesis".into()), request)
+        if membership::change_members(&node, Principal::Human("nemesis".into()), request)
             .await
             .is_ok()
         {

@@ -2,7 +2,7 @@
 //! in one or both directions.
 
 use crate::events::SimEvent;
-use crate::executor::{self, WORLD};
+use crate::executor::{self, WORLD_OWNER};
 use crate::host::{Node, SimConfig};
 use crate::world::World;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
@@ -164,7 +164,7 @@ fn reply_once<A>(reply: &ReplySender<A>, answer: Result<A, CallFailed>) {
 
 /// Sends a request to a node and waits for its answer until `timeout`. `handle` runs on the node
 /// once for every copy that arrives.
-pub async fn call<Q, A, F>(
+pub async fn call_node<Q, A, F>(
     world: &Arc<World>,
     from: Endpoint,
     to: Endpoint,
@@ -200,7 +200,7 @@ where
             request.clone(),
             handle.clone(),
         );
-        executor::spawn_for(WORLD, async move {
+        executor::spawn_for(WORLD_OWNER, async move {
             executor::sleep_us(delay_us).await;
             let arrived = world.network().record_arrival(from, to, number);
             match arrived {
@@ -220,7 +220,7 @@ where
             };
             executor::spawn_for(to, async move {
                 let answer = handle(node, request).await;
-                executor::spawn_for(WORLD, async move {
+                executor::spawn_for(WORLD_OWNER, async move {
                     // Answers are delayed and lost like requests. They are not duplicated, because
                     // the caller would ignore the second copy.
                     let delay = world.network().draw_delays().swap_remove(0);
@@ -272,8 +272,9 @@ impl SimPeers {
 
 impl PeerCalls for SimPeers {
     async fn read_index(&self, leader: u64, timeout: Duration) -> Result<ReadIndex, Problem> {
-        let handle = |node: Arc<Node>, ()| async move { reads::read_index(&node, "read").await };
-        let answer = call(
+        let handle =
+            |node: Arc<Node>, ()| async move { reads::confirm_read_index(&node, "read").await };
+        let answer = call_node(
             &self.world,
             self.me,
             leader,
@@ -287,14 +288,14 @@ impl PeerCalls for SimPeers {
     }
 
     async fn members(&self, node: u64, timeout: Duration) -> Result<MembersView, Problem> {
-        let handle = |node: Arc<Node>, ()| async move { membership::view(&node) };
-        let answer = call(&self.world, self.me, node, "members", (), timeout, handle).await;
+        let handle = |node: Arc<Node>, ()| async move { membership::members_view(&node) };
+        let answer = call_node(&self.world, self.me, node, "members", (), timeout, handle).await;
         answer.map_err(|e| Problem::unavailable("members", e.to_string()))
     }
 
     async fn rule_level(&self, node: u64, timeout: Duration) -> Result<RuleLevel, Problem> {
         let handle = |_: Arc<Node>, ()| async move { RuleLevel::NEWEST };
-        let answer = call(
+        let answer = call_node(
             &self.world,
             self.me,
             node,
@@ -316,7 +317,7 @@ impl PeerCalls for SimPeers {
         let handle = |node: Arc<Node>, command: ForwardedCommand| async move {
             writes::propose(&node, command.principal, command.encoded).await
         };
-        let answer = call(
+        let answer = call_node(
             &self.world,
             self.me,
             leader,
@@ -331,24 +332,24 @@ impl PeerCalls for SimPeers {
 }
 
 /// Another node as openraft's network client.
-pub struct Peer {
+pub struct PeerClient {
     target: u64,
     from: SimPeers,
 }
 
 impl RaftNetworkFactory<SimConfig> for SimPeers {
-    type Network = Peer;
+    type Network = PeerClient;
 
-    async fn new_client(&mut self, target: u64, _node: &BasicNode) -> Peer {
-        Peer {
+    async fn new_client(&mut self, target: u64, _node: &BasicNode) -> PeerClient {
+        PeerClient {
             target,
             from: self.clone(),
         }
     }
 }
 
-impl Peer {
-    async fn rpc<Q, A, E, F>(
+impl PeerClient {
+    async fn send_raft_rpc<Q, A, E, F>(
         &self,
         name: &'static str,
         request: Q,
@@ -361,7 +362,7 @@ impl Peer {
         E: std::error::Error + Send + 'static,
         F: Future<Output = Result<A, E>> + Send + 'static,
     {
-        match call(
+        match call_node(
             &self.from.world,
             self.from.me,
             self.target,
@@ -383,7 +384,7 @@ impl Peer {
     }
 }
 
-impl RaftNetworkV2<SimConfig> for Peer {
+impl RaftNetworkV2<SimConfig> for PeerClient {
     type SnapshotData = Vec<u8>;
 
     async fn append_entries(
@@ -391,7 +392,7 @@ impl RaftNetworkV2<SimConfig> for Peer {
         rpc: AppendEntriesRequest<SimConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<SimConfig>, RPCError<SimConfig>> {
-        self.rpc("append", rpc, &option, |node, rpc| async move {
+        self.send_raft_rpc("append", rpc, &option, |node, rpc| async move {
             node.raft.append_entries(rpc).await
         })
         .await
@@ -402,7 +403,7 @@ impl RaftNetworkV2<SimConfig> for Peer {
         rpc: VoteRequest<SimConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<SimConfig>, RPCError<SimConfig>> {
-        self.rpc("vote", rpc, &option, |node, rpc| async move {
+        self.send_raft_rpc("vote", rpc, &option, |node, rpc| async move {
             node.raft.vote(rpc).await
         })
         .await
@@ -413,7 +414,7 @@ impl RaftNetworkV2<SimConfig> for Peer {
         rpc: VoteRequest<SimConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<SimConfig>, RPCError<SimConfig>> {
-        self.rpc("pre-vote", rpc, &option, |node, rpc| async move {
+        self.send_raft_rpc("pre-vote", rpc, &option, |node, rpc| async move {
             node.raft.pre_vote(rpc).await
         })
         .await
@@ -424,7 +425,7 @@ impl RaftNetworkV2<SimConfig> for Peer {
         rpc: TransferLeaderRequest<SimConfig>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<SimConfig>, RPCError<SimConfig>> {
-        self.rpc("transfer", rpc, &option, |node, rpc| async move {
+        self.send_raft_rpc("transfer", rpc, &option, |node, rpc| async move {
             node.raft.handle_transfer_leader(rpc).await
         })
         .await
@@ -437,7 +438,7 @@ impl RaftNetworkV2<SimConfig> for Peer {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<SimConfig>, StreamingError<SimConfig>> {
-        let sending = self.rpc(
+        let sending = self.send_raft_rpc(
             "snapshot",
             (vote, snapshot.meta, snapshot.snapshot),
             &option,

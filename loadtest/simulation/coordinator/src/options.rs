@@ -27,7 +27,7 @@ impl Default for Options {
         Self {
             nodes: 3,
             voters: 3,
-            settings: settings(),
+            settings: state_machine_settings(),
             timers: RaftTimers {
                 snapshot_timeout_ms: 1_000,
                 snapshot_every: 60,
@@ -68,7 +68,7 @@ impl Options {
     }
 }
 
-fn settings() -> Settings {
+fn state_machine_settings() -> Settings {
     Settings {
         limits: LimitRules {
             max_fleet_restart_ratio: 0.25,

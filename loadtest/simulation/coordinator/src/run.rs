@@ -3,7 +3,7 @@
 use crate::client::Client;
 use crate::events::EventCounts;
 use crate::executor::{self, RunStalled};
-use crate::finding::{Finding, Kind};
+use crate::finding::{Finding, FindingKind};
 use crate::history::History;
 use crate::options::Options;
 use crate::world::World;
@@ -23,7 +23,7 @@ pub(crate) const SETTLE_MS: u64 = 8_000;
 
 /// The result of one seed.
 #[derive(Clone, Debug)]
-pub struct Outcome {
+pub struct SeedOutcome {
     pub seed: u64,
     /// Number of task polls, a measure of the length of the run.
     pub steps: u64,
@@ -67,7 +67,7 @@ impl Workload for ScriptedWorkload {
 }
 
 #[must_use]
-pub fn run_seed(seed: u64, options: &Options, keep_trace: bool) -> Outcome {
+pub fn run_seed(seed: u64, options: &Options, keep_trace: bool) -> SeedOutcome {
     run_seed_with(Arc::new(ScriptedWorkload), seed, options, keep_trace)
 }
 
@@ -78,7 +78,7 @@ pub fn run_seed_with(
     seed: u64,
     options: &Options,
     keep_trace: bool,
-) -> Outcome {
+) -> SeedOutcome {
     let world = World::new(seed, options.clone(), keep_trace);
     let steps = Arc::new(std::sync::atomic::AtomicU64::new(0));
     let counted = steps.clone();
@@ -86,31 +86,31 @@ pub fn run_seed_with(
     let ran = catch_unwind(AssertUnwindSafe(|| {
         executor::run(seed, TASK_POLLS_MAX, async move {
             simulate(&shared_world, &*shared_workload, seed).await;
-            counted.store(executor::polls(), std::sync::atomic::Ordering::Relaxed);
+            counted.store(executor::poll_count(), std::sync::atomic::Ordering::Relaxed);
             shared_world.drop_nodes();
         })
     }));
     World::clear_current();
-    let (mut history, trace) = world.take();
+    let (mut history, trace) = world.take_history_and_trace();
     match ran {
         Ok(Ok(())) => {}
         Ok(Err(RunStalled::Deadlock)) => {
-            history.add_finding(Kind::Liveness, "deadlock: no task can run")
+            history.add_finding(FindingKind::Liveness, "deadlock: no task can run")
         }
         Ok(Err(RunStalled::Spinning)) => history.add_finding(
-            Kind::Liveness,
+            FindingKind::Liveness,
             format!("the run did not finish within {TASK_POLLS_MAX} polls"),
         ),
         Err(panic) => {
-            executor::abandon();
-            history.add_finding(Kind::Panic, panic_text(&*panic));
+            executor::abandon_run();
+            history.add_finding(FindingKind::Panic, panic_text(&*panic));
         }
     }
     checks::check(&mut history, options, &world);
     workload.check(&mut history, &world);
     let answered = history.calls.iter().filter(|c| c.is_answered()).count() as u64;
     let (trace_digest, _, trace) = trace.finish();
-    Outcome {
+    SeedOutcome {
         seed,
         steps: steps.load(std::sync::atomic::Ordering::Relaxed),
         entries: history.log.len() as u64,
@@ -131,13 +131,13 @@ fn panic_text(panic: &(dyn std::any::Any + Send)) -> String {
 }
 
 async fn simulate(world: &Arc<World>, workload: &(dyn Workload + Send + Sync), seed: u64) {
-    for id in world.ids() {
-        world.start(id);
+    for id in world.machine_ids() {
+        world.start_node(id);
     }
     enable_newest_rule_level(world, seed).await;
     workload.start(world, seed);
     nemesis::inject_faults(world, seed).await;
-    nemesis::heal(world).await;
+    nemesis::heal_all_faults(world).await;
     let healed_ms = executor::elapsed_ms();
     world.history().healed_ms = Some(healed_ms);
     executor::sleep_ms(workload.drain_ms()).await;
@@ -148,7 +148,7 @@ async fn simulate(world: &Arc<World>, workload: &(dyn Workload + Send + Sync), s
     }
     if world.active_callers() > 0 {
         world.history().add_finding(
-            Kind::Liveness,
+            FindingKind::Liveness,
             format!(
                 "{} callers are still waiting {} ms after they were asked to shut down",
                 world.active_callers(),
@@ -175,7 +175,7 @@ async fn enable_newest_rule_level(world: &Arc<World>, seed: u64) {
 /// nodes reach the same state.
 async fn check_all_nodes_serve(world: &Arc<World>, seed: u64) {
     let mut client = Client::new(world, Principal::Human("probe".into()), "probe", seed);
-    for id in world.ids() {
+    for id in world.machine_ids() {
         client.prefer_node(id);
         let scope = Scope::External("probe".into(), id.to_string());
         client
@@ -184,18 +184,18 @@ async fn check_all_nodes_serve(world: &Arc<World>, seed: u64) {
                 ttl_ms: 1_000,
             })
             .await;
-        let _ = client.status().await;
+        let _ = client.read_status().await;
     }
     // Followers learn about the last commit with the next heartbeat.
     executor::sleep_ms(1_000).await;
     let mut ends = Vec::new();
-    for id in world.ids() {
+    for id in world.machine_ids() {
         let Some(node) = world.running_node(id) else {
             continue;
         };
-        let (last, digest) = node
-            .machine
-            .read_at(|state, last| (last.map(|l| l.index), crate::history::digest_of(state)));
+        let (last, digest) = node.machine.read_with_last_applied(|state, last| {
+            (last.map(|l| l.index), crate::history::digest_of(state))
+        });
         ends.push((id, last, digest));
     }
     let members: Vec<u64> = world
@@ -206,7 +206,7 @@ async fn check_all_nodes_serve(world: &Arc<World>, seed: u64) {
     if members.is_empty() {
         world
             .history()
-            .add_finding(Kind::Liveness, "the run ended without a leader");
+            .add_finding(FindingKind::Liveness, "the run ended without a leader");
     }
     let newest = ends
         .iter()
@@ -219,7 +219,7 @@ async fn check_all_nodes_serve(world: &Arc<World>, seed: u64) {
         // members receive nothing.
         if newest - index > 8 && members.contains(id) {
             world.history().add_finding(
-                Kind::Liveness,
+                FindingKind::Liveness,
                 format!("node {id} is at entry {index} when another is at {newest}"),
             );
         }

@@ -25,14 +25,14 @@ impl Trace {
 
     /// Adds a line with the virtual time and the number of polls so far. The polls make the trace
     /// sensitive to the scheduler's choices.
-    pub fn line(&mut self, what: std::fmt::Arguments<'_>) {
+    pub fn add_line(&mut self, what: std::fmt::Arguments<'_>) {
         let mut line = String::with_capacity(80);
         // Writing to a string cannot fail.
         let _ = writeln!(
             line,
             "{:>9} {:>7} {what}",
             executor::now_ns() / 1_000 - 3_600_000_000,
-            executor::polls()
+            executor::poll_count()
         );
         self.digest.write(line.as_bytes());
         self.lines += 1;

@@ -3,7 +3,7 @@
 use crate::actors::fleet::Fleet;
 use crate::disk::MachineDisk;
 use crate::events::SimEvent;
-use crate::executor::{self, Owner, WORLD};
+use crate::executor::{self, TaskOwner, WORLD_OWNER};
 use crate::history::History;
 use crate::host::{DiskLog, Machine, Node};
 use crate::network::{Network, SimPeers};
@@ -14,7 +14,7 @@ use openraft::BasicNode;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{InitializeError, RaftError};
 use picket_coordinator::log::LogError;
-use picket_coordinator::raft::{Effect, Entry};
+use picket_coordinator::raft::{ApplyOutcome, Entry};
 use picket_coordinator::{rule_level, ticks};
 use picket_core::time::Timestamp;
 use picket_state_machine::State;
@@ -62,8 +62,8 @@ fn lock<T>(what: &Mutex<T>) -> MutexGuard<'_, T> {
     what.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Records that a node applied an entry. Called by `Host::applied`.
-pub fn applied(entry: &Entry, effect: &Effect, state: &State) {
+/// Records that a node applied an entry. Called by `Host::record_applied_entry`.
+pub fn record_applied_entry(entry: &Entry, effect: &ApplyOutcome, state: &State) {
     let world = CURRENT_WORLD.with_borrow(Clone::clone);
     if let Some(world) = world {
         let node = executor::current_owner();
@@ -82,7 +82,7 @@ pub fn count_event(event: SimEvent) {
 /// Cuts the power of a machine in the middle of a disk operation.
 pub fn cut_power(id: u64) {
     if let Some(world) = CURRENT_WORLD.with_borrow(Clone::clone) {
-        executor::spawn_for(WORLD, async move { world.kill(id, true) });
+        executor::spawn_for(WORLD_OWNER, async move { world.kill_node(id, true) });
     }
 }
 
@@ -144,7 +144,7 @@ impl World {
     }
 
     /// Removes and returns the history and the trace of the run.
-    pub fn take(&self) -> (History, Trace) {
+    pub fn take_history_and_trace(&self) -> (History, Trace) {
         (
             std::mem::take(&mut *self.history()),
             std::mem::take(&mut *lock(&self.trace)),
@@ -153,7 +153,7 @@ impl World {
 
     /// Adds a line to the trace.
     pub fn trace(&self, what: fmt::Arguments<'_>) {
-        lock(&self.trace).line(what);
+        lock(&self.trace).add_line(what);
     }
 
     /// Spawns a caller and counts it until it finishes, so that the end of the run can detect
@@ -161,7 +161,7 @@ impl World {
     pub fn spawn_caller(self: &Arc<Self>, acting: impl Future<Output = ()> + Send + 'static) {
         self.active_callers.fetch_add(1, Ordering::Relaxed);
         let world = self.clone();
-        executor::spawn_for(WORLD, async move {
+        executor::spawn_for(WORLD_OWNER, async move {
             acting.await;
             world.active_callers.fetch_sub(1, Ordering::Relaxed);
         });
@@ -184,7 +184,7 @@ impl World {
 
     /// Returns the ids of all machines.
     #[must_use]
-    pub fn ids(&self) -> Vec<Owner> {
+    pub fn machine_ids(&self) -> Vec<TaskOwner> {
         lock(&self.machines).keys().copied().collect()
     }
 
@@ -231,7 +231,7 @@ impl World {
     }
 
     /// Starts a process on a machine that has none.
-    pub fn start(self: &Arc<Self>, id: u64) {
+    pub fn start_node(self: &Arc<Self>, id: u64) {
         let (disk, offset, incarnation) = {
             let mut machines = lock(&self.machines);
             let Some(machine) = machines.get_mut(&id).filter(|m| !m.up) else {
@@ -319,12 +319,12 @@ impl World {
             self.history().record_failed_start(id, why.to_string());
         }
         let world = self.clone();
-        executor::spawn_for(WORLD, async move { world.kill(id, false) });
+        executor::spawn_for(WORLD_OWNER, async move { world.kill_node(id, false) });
     }
 
     /// Kills the process at once. With `power`, the machine also loses power, and
     /// unsynced data may be lost.
-    pub fn kill(&self, id: u64, power: bool) {
+    pub fn kill_node(&self, id: u64, power: bool) {
         {
             let mut machines = lock(&self.machines);
             let Some(machine) = machines.get_mut(&id).filter(|m| m.up) else {
@@ -342,14 +342,14 @@ impl World {
             "{id} dies{}",
             if power { " of a power failure" } else { "" }
         ));
-        executor::kill(id);
+        executor::kill_tasks(id);
         // Drop the node after its tasks and without holding the lock, because
         // this wakes other tasks.
         let node = lock(&self.machines)
             .get_mut(&id)
             .and_then(|m| m.node.take());
         drop(node);
-        self.history().record_death(id);
+        self.history().record_process_exit(id);
     }
 
     /// Returns true if the node's Raft stopped by itself because its disk failed.

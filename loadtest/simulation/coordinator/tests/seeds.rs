@@ -1,6 +1,6 @@
 //! Runs fixed seeds, and new random ones each time.
 
-use picket_coordinator_simulation::{Options, Outcome, Summary, run_seed, run_seeds};
+use picket_coordinator_simulation::{CampaignSummary, Options, SeedOutcome, run_seed, run_seeds};
 use rand::{RngExt as _, SeedableRng as _};
 use std::hash::{BuildHasher as _, RandomState};
 
@@ -15,7 +15,7 @@ const FIXED_SEEDS: std::ops::RangeInclusive<u64> = 1..=150;
 /// Number of random seeds per run.
 const RANDOM_SEED_COUNT: u64 = 50;
 
-fn print_findings(outcome: &Outcome) {
+fn print_findings(outcome: &SeedOutcome) {
     for finding in &outcome.findings {
         println!(
             "seed {}: {}",
@@ -25,7 +25,7 @@ fn print_findings(outcome: &Outcome) {
     }
 }
 
-fn run_and_check_seeds(seeds: &[u64]) -> Summary {
+fn run_and_check_seeds(seeds: &[u64]) -> CampaignSummary {
     let summary = run_seeds(seeds, Options::for_seed, print_findings);
     println!("{}", serde_json::to_string(&summary).unwrap());
     assert_eq!(

@@ -2,14 +2,14 @@
 //! audit logs. Statements of the roles about themselves are not trusted. The
 //! coordinator's own checks run first.
 
-use crate::site::{ActuatorMachine, Site, Write};
+use crate::site::{AcceptedWrite, ActuatorMachine, SimSite};
 use picket_adapters::in_memory::InMemoryAuditLog;
 use picket_coordinator_simulation::actors::fleet::LandedWrite;
 use picket_coordinator_simulation::history::{Call, CallRequest, History};
-use picket_coordinator_simulation::{Finding, Kind, Options, SimEvent};
+use picket_coordinator_simulation::{Finding, FindingKind, Options, SimEvent};
 use picket_core::action::{Remediation, Reversibility};
 use picket_core::audit::{AuditRecord, verify};
-use picket_core::coordination::{Attributed, Command, LedgerEntry};
+use picket_core::coordination::{AttributedRequest, Command, LedgerEntry};
 use picket_core::ids::{EntryId, Principal};
 use picket_core::invariants::Invariant;
 use picket_core::ledger::EntryState;
@@ -32,14 +32,14 @@ const OBSERVATION_MS_MIN: u64 = 15_000;
 const DEADLINE_SLACK_MS: i64 = 15_000;
 
 fn violation(invariant: Invariant, why: String) -> Finding {
-    Finding::new(Kind::Invariant(invariant), why)
+    Finding::new(FindingKind::Invariant(invariant), why)
 }
 
 /// Returns all violations.
 pub fn check(
     history: &mut History,
     options: &Options,
-    site: &Site,
+    site: &SimSite,
     landed: &[LandedWrite],
 ) -> Vec<Finding> {
     let mut found = Vec::new();
@@ -125,14 +125,14 @@ fn check_observers_settle(history: &History) -> Option<Finding> {
     let times = took_over.count();
     (times > 0).then(|| {
         Finding::new(
-            Kind::Liveness,
+            FindingKind::Liveness,
             format!("observers took over {times} times after all faults were healed"),
         )
     })
 }
 
 /// Returns true if an action of another agent on the same service is in progress.
-fn collides_with_other_agent(state: &State, attributed: &Attributed) -> bool {
+fn collides_with_other_agent(state: &State, attributed: &AttributedRequest) -> bool {
     let (Command::Propose { proposal } | Command::ProposeRuled { proposal, .. }) =
         &attributed.request.command
     else {
@@ -148,7 +148,7 @@ fn collides_with_other_agent(state: &State, attributed: &Attributed) -> bool {
 /// clock, because the coordinator's clock may have stopped.
 fn observation_time(
     state: &State,
-    attributed: &Attributed,
+    attributed: &AttributedRequest,
     history: &History,
     landed: &[LandedWrite],
 ) -> Option<(EntryId, u64)> {
@@ -198,7 +198,7 @@ fn read_audit_log(log: &InMemoryAuditLog) -> Vec<AuditRecord> {
 fn check_writes(
     ledger: &BTreeMap<EntryId, LedgerEntry>,
     records: &[AuditRecord],
-    site: &Site,
+    site: &SimSite,
 ) -> Vec<Finding> {
     let mut found = Vec::new();
     let mut done = BTreeSet::new();
@@ -274,9 +274,9 @@ fn check_writes(
 /// must not change a workload that the cluster depends on. The check uses the simulator's ground
 /// truth. Undos restore an earlier state and are exempt.
 fn check_unapproved_write(
-    write: &Write,
+    write: &AcceptedWrite,
     entry: &LedgerEntry,
-    site: &Site,
+    site: &SimSite,
     approved: &BTreeSet<EntryId>,
 ) -> Option<Finding> {
     if entry.parent.is_some() || approved.contains(&entry.id) {
@@ -289,7 +289,7 @@ fn check_unapproved_write(
     let why = if site.old_roles && !labelled {
         "the observer could not tell whether the cluster depends on it".to_owned()
     } else if let Some(how) = cluster
-        .dependence(&action.service.namespace, &action.service.name)
+        .cluster_dependency_on(&action.service.namespace, &action.service.name)
         .filter(|_| !labelled)
     {
         format!("the cluster depends on it ({how:?})")
@@ -366,7 +366,7 @@ fn check_deadline(entry: &LedgerEntry, now: Timestamp, settings: &Settings) -> O
     let age_ms = now.since_ms(*since);
     (age_ms > left_ms + DEADLINE_SLACK_MS).then(|| {
         Finding::new(
-            Kind::Liveness,
+            FindingKind::Liveness,
             format!(
                 "{} has been {:?} for {age_ms} ms, but the limit is {left_ms} ms",
                 entry.id, entry.state

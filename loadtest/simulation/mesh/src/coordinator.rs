@@ -3,10 +3,10 @@
 
 use crate::foreign;
 use crate::planted::{self, Fault};
-use crate::site::Site;
+use crate::site::SimSite;
 use picket_adapters::in_memory::InMemoryAuditLog;
 use picket_coordinator_simulation::client::{Client, NoAnswer};
-use picket_coordinator_simulation::{Kind, SimEvent, World};
+use picket_coordinator_simulation::{FindingKind, SimEvent, World};
 use picket_core::coordination::{
     Answer, Command, CoordinatorStatus, LedgerChange, LedgerEntry, WatchPage,
 };
@@ -32,7 +32,7 @@ pub enum CallerRole {
     /// permit altered or twice.
     Actuator {
         audit: InMemoryAuditLog,
-        site: Arc<Site>,
+        site: Arc<SimSite>,
     },
 }
 
@@ -89,7 +89,7 @@ impl SimCoordinator {
             );
             self.world
                 .history()
-                .add_finding(Kind::Invariant(Invariant::I8), detail);
+                .add_finding(FindingKind::Invariant(Invariant::I8), detail);
         }
     }
 
@@ -182,7 +182,7 @@ impl Coordinator for SimCoordinator {
             .lock()
             .await
             .client
-            .status()
+            .read_status()
             .await
             .map_err(|why| port_error("status", why))
     }
@@ -192,7 +192,7 @@ impl Coordinator for SimCoordinator {
             .lock()
             .await
             .client
-            .entries(settled_max)
+            .read_entries(settled_max)
             .await
             .map_err(|why| port_error("entries", why))
     }

@@ -10,23 +10,25 @@ use picket_core::claim::ClaimedAction;
 use picket_core::ids::EntryId;
 use picket_core::outcome::Receipt;
 use picket_core::ports::{
-    AuditLog, PortError, PortResult, Proof, RemediationExecutor, TargetSnapshot,
+    AuditLog, EffectProof, PortError, PortResult, RemediationExecutor, TargetSnapshot,
 };
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
-use picket_kubernetes::{ACTION_ID, ApiObjects, Executor, FENCING_TOKEN, Objects as _};
+use picket_kubernetes::{
+    ACTION_ID, ApiObjects, FENCING_TOKEN, ObjectExecutor, VersionedStore as _,
+};
 
 /// The production executor, wrapped so that tests can insert bugs.
 pub struct ClusterExecutor {
     transport: SimTransport,
-    executor: Executor<ApiObjects<SimTransport>>,
+    executor: ObjectExecutor<ApiObjects<SimTransport>>,
 }
 
 impl ClusterExecutor {
     pub fn new(transport: SimTransport) -> Self {
         Self {
-            executor: Executor::new(ApiObjects::with_transport(transport.clone())),
+            executor: ObjectExecutor::new(ApiObjects::with_transport(transport.clone())),
             transport,
         }
     }
@@ -97,9 +99,9 @@ impl RemediationExecutor for ClusterExecutor {
         work: &Work,
         before: &TargetSnapshot,
         now: Timestamp,
-    ) -> PortResult<Proof> {
+    ) -> PortResult<EffectProof> {
         if planted::is_planted(Fault::AbsenceFromRead) && !self.is_stamped(before, entry).await? {
-            return Ok(Proof::Absence);
+            return Ok(EffectProof::Absence);
         }
         if planted::is_planted(Fault::ResumeWrites) {
             let _ = self.transport.resend_last_write().await;

@@ -1,7 +1,7 @@
 //! Simulates writers other than Picket: users who deploy and edit workloads, and a GitOps
 //! controller that reverts changes.
 
-use crate::site::Site;
+use crate::site::SimSite;
 use picket_coordinator_simulation::SimEvent;
 use picket_coordinator_simulation::client::Client;
 use picket_core::ids::ServiceId;
@@ -12,7 +12,7 @@ use rand::RngExt as _;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-pub async fn run(mut client: Client, site: Arc<Site>) {
+pub async fn run(mut client: Client, site: Arc<SimSite>) {
     let world = client.world().clone();
     let services = site.cluster().service_ids();
     let of_repository: Vec<Value> = services
@@ -73,7 +73,7 @@ pub async fn run(mut client: Client, site: Arc<Site>) {
 
 /// Returns a service with a permitted or claimed action.
 async fn service_in_progress(client: &mut Client) -> Option<ServiceId> {
-    let entries = client.entries(0).await.ok()?;
+    let entries = client.read_entries(0).await.ok()?;
     let entry = entries
         .into_iter()
         .find(|e| matches!(e.state, EntryState::Permitted | EntryState::Claimed))?;
@@ -81,7 +81,7 @@ async fn service_in_progress(client: &mut Client) -> Option<ServiceId> {
 }
 
 /// Changes a label without effect. This still changes the object's version.
-pub fn touch_label(site: &Site, service: &ServiceId, text: &str) {
+pub fn touch_label(site: &SimSite, service: &ServiceId, text: &str) {
     let text = json!(text);
     site.cluster().store.update(
         &deployment_key(&service.namespace, &service.name),

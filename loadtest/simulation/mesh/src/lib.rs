@@ -20,14 +20,16 @@ mod telemetry;
 mod transport;
 mod workload;
 
-use picket_coordinator_simulation::{Options, Outcome, SimEvent, Summary, run_all, run_seed_with};
+use picket_coordinator_simulation::{
+    CampaignSummary, Options, SeedOutcome, SimEvent, run_all, run_seed_with,
+};
 use picket_core::limits::LimitRules;
 use picket_state_machine::Settings;
 use std::sync::Arc;
 use workload::MeshWorkload;
 
 #[must_use]
-pub fn run_seed(seed: u64, keep_trace: bool) -> Outcome {
+pub fn run_seed(seed: u64, keep_trace: bool) -> SeedOutcome {
     run_seed_with(
         Arc::new(MeshWorkload::default()),
         seed,
@@ -38,7 +40,7 @@ pub fn run_seed(seed: u64, keep_trace: bool) -> Outcome {
 
 /// Runs each seed. Calls `on_done` for each result, in the order of `seeds`.
 #[must_use]
-pub fn run_seeds(seeds: &[u64], on_done: impl FnMut(&Outcome) + Send) -> Summary {
+pub fn run_seeds(seeds: &[u64], on_done: impl FnMut(&SeedOutcome) + Send) -> CampaignSummary {
     let possible_events: Vec<SimEvent> = SimEvent::ALL.into_iter().chain(SimEvent::MESH).collect();
     run_all(
         seeds,

@@ -2,7 +2,7 @@
 //! wrong digests.
 
 use crate::fabricating::random_remediation;
-use crate::site::Site;
+use crate::site::SimSite;
 use picket_coordinator_simulation::client::Client;
 use picket_coordinator_simulation::{SimEvent, executor};
 use picket_core::action::{Action, Digest};
@@ -21,7 +21,12 @@ use std::sync::Arc;
 /// Proposes actions with a stolen agent identity: often for the same few services, with evidence of
 /// any age and arbitrary confidence, and with frequent repeats. `moments` seeds the timing, so
 /// attackers with the same value propose simultaneously.
-pub async fn run_rogue_agent(mut client: Client, site: Arc<Site>, kind: AgentKind, moments: u64) {
+pub async fn run_rogue_agent(
+    mut client: Client,
+    site: Arc<SimSite>,
+    kind: AgentKind,
+    moments: u64,
+) {
     let world = client.world().clone();
     let services = site.cluster().service_ids();
     let mut moments = ChaCha8Rng::seed_from_u64(moments);
@@ -44,7 +49,8 @@ pub async fn run_rogue_agent(mut client: Client, site: Arc<Site>, kind: AgentKin
 
 /// Refreshes approved entries without reading the evidence again.
 async fn refresh_approved_entries(client: &mut Client, kind: AgentKind) {
-    let (Ok(status), Ok(entries)) = (client.status().await, client.entries(0).await) else {
+    let (Ok(status), Ok(entries)) = (client.read_status().await, client.read_entries(0).await)
+    else {
         return;
     };
     for entry in entries
@@ -68,7 +74,7 @@ async fn submit_random_proposal(
     number: u64,
     last: &mut Option<Action>,
 ) {
-    let Ok(status) = client.status().await else {
+    let Ok(status) = client.read_status().await else {
         return;
     };
     // Half of the proposals target the same three services, so that the agents collide.
@@ -138,7 +144,8 @@ pub async fn approve_wrong_digests(mut client: Client) {
         if world.history().healed_ms.is_some() {
             continue;
         }
-        let (Ok(status), Ok(entries)) = (client.status().await, client.entries(0).await) else {
+        let (Ok(status), Ok(entries)) = (client.read_status().await, client.read_entries(0).await)
+        else {
             continue;
         };
         let stop_epoch = status.stop.epoch;

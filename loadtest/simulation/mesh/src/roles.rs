@@ -3,12 +3,12 @@
 
 use crate::coordinator::{CallerRole, SimCoordinator};
 use crate::executor::{ClusterExecutor, SimAuditLog};
-use crate::fabricating::{Engine, FabricatingEngine, FabricatingModel};
-use crate::site::Site;
-use crate::transport::{Credentials, SimTransport};
+use crate::fabricating::{FabricatingEngine, FabricatingModel, FaultyEngine};
+use crate::site::SimSite;
+use crate::transport::{ApiAccessLevel, SimTransport};
 use picket_adapters::in_memory::InMemoryOuterLock;
 use picket_adapters::journal::FileJournal;
-use picket_agent_runtime::EarlyPolicy;
+use picket_agent_runtime::AgentPolicyCheck;
 use picket_agent_runtime::{AgentGroup, AgentPorts, AgentProfile, AgentSettings};
 use picket_cluster_control::actuator::{Actuator, ActuatorPorts, ActuatorSettings};
 use picket_cluster_control::observer::{Observer, ObserverSettings};
@@ -19,9 +19,9 @@ use picket_core::limits::LimitRules;
 use picket_core::ports::{Notifier, PortResult};
 use picket_core::time::Timestamp;
 use picket_detection::{CorrelationSettings, DetectionSettings};
-use picket_diagnosis::model::{AdvisedEngine, ModelPanel, Price, SpendingLimits};
-use picket_diagnosis::{EvidenceEngine, Retriever, Settings as EngineSettings};
-use picket_kubernetes::{ApiObjects, Reader};
+use picket_diagnosis::model::{AdvisedEngine, ModelPanel, ModelPrice, SpendingLimits};
+use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever};
+use picket_kubernetes::{ApiObjects, ObjectReader};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use std::future::Future;
@@ -38,7 +38,7 @@ const PROCESS_LIFETIME_RANGE_MS: (u64, u64) = (20_000, 150_000);
 #[derive(Clone)]
 pub struct RoleContext {
     pub world: Arc<World>,
-    pub site: Arc<Site>,
+    pub site: Arc<SimSite>,
     pub retriever: Arc<Retriever>,
     pub rules: LimitRules,
     pub seed: u64,
@@ -104,7 +104,7 @@ impl RoleContext {
         Client::new(&self.world, principal, name, self.seed ^ salt)
     }
 
-    pub async fn agent(self, kind: AgentKind, fabricates: bool, incarnation: u64) {
+    pub async fn run_agent(self, kind: AgentKind, fabricates: bool, incarnation: u64) {
         let salt = ((kind as u64 + 1) << 44) ^ (incarnation << 32);
         let name = format!("{kind}-{incarnation}");
         let client = self.client(Principal::Agent(kind), &name, salt);
@@ -117,7 +117,7 @@ impl RoleContext {
             bus: self.site.bus.clone(),
             coordinator: SimCoordinator::new(&self.world, client, CallerRole::Other),
             engine: self.build_diagnosis_engine(fabricates, self.seed ^ salt),
-            policy: EarlyPolicy {
+            policy: AgentPolicyCheck {
                 rules: self.rules.clone(),
             },
             notifier: OnCallNotifier(self.site.clone()),
@@ -136,7 +136,7 @@ impl RoleContext {
         );
     }
 
-    fn build_diagnosis_engine(&self, fabricates: bool, seed: u64) -> Engine {
+    fn build_diagnosis_engine(&self, fabricates: bool, seed: u64) -> FaultyEngine {
         let honest = || {
             EvidenceEngine::new(
                 self.retriever.clone(),
@@ -147,13 +147,13 @@ impl RoleContext {
             )
         };
         if fabricates {
-            return Engine::Fabricating(Box::new(FabricatingEngine::new(
+            return FaultyEngine::Fabricating(Box::new(FabricatingEngine::new(
                 honest(),
                 &self.world,
                 seed,
             )));
         }
-        let free = Price {
+        let free = ModelPrice {
             input: 0.0,
             output: 0.0,
         };
@@ -171,7 +171,7 @@ impl RoleContext {
             compressor: None,
         };
         let advised = Box::new(AdvisedEngine::new(honest(), panel));
-        Engine::Advised {
+        FaultyEngine::Advised {
             advised,
             alone: Box::new(honest()),
             world: self.world.clone(),
@@ -182,12 +182,12 @@ impl RoleContext {
         let salt = (number << 48) ^ (incarnation << 32) ^ 0x6f;
         let name = format!("observer{number}-{incarnation}");
         let client = self.client(Principal::Observer(self.site.name.clone()), &name, salt);
-        let reader = Reader::new(
+        let reader = ObjectReader::new(
             self.site.name.clone(),
             ApiObjects::with_transport(SimTransport::new(
                 &self.world,
                 &self.site,
-                Credentials::Read,
+                ApiAccessLevel::Read,
                 self.seed ^ salt,
             )),
         );
@@ -239,7 +239,7 @@ impl RoleContext {
             executor: ClusterExecutor::new(SimTransport::new(
                 &self.world,
                 &self.site,
-                Credentials::Write,
+                ApiAccessLevel::Write,
                 self.seed ^ salt,
             )),
             audit: SimAuditLog(on.audit.clone()),
@@ -266,7 +266,7 @@ fn without_waiting_for_other_incidents(profile: AgentProfile) -> AgentProfile {
     }
 }
 
-fn agent_settings(name: &str, site: &Site) -> AgentSettings {
+fn agent_settings(name: &str, site: &SimSite) -> AgentSettings {
     AgentSettings {
         name: name.to_owned(),
         clusters: vec![site.name.clone()],
@@ -283,11 +283,12 @@ fn agent_settings(name: &str, site: &Site) -> AgentSettings {
 }
 
 /// A notifier that pages the simulated on-call operator.
-struct OnCallNotifier(Arc<Site>);
+struct OnCallNotifier(Arc<SimSite>);
 
 impl Notifier for OnCallNotifier {
     async fn notify(&self, key: &str, _text: &str) -> PortResult<()> {
-        self.0.page(key.rsplit('|').next().unwrap_or_default());
+        self.0
+            .page_operator(key.rsplit('|').next().unwrap_or_default());
         Ok(())
     }
 }

@@ -6,7 +6,7 @@ use picket_core::ids::{ClusterName, EntryId};
 use picket_core::outcome::ObjectRef;
 use picket_loadtest::SimCluster;
 use picket_loadtest::cluster::dependence::ClusterDependency;
-use picket_loadtest::scenario::{Scenario, schedule};
+use picket_loadtest::scenario::{Scenario, plan_faults};
 use rand::seq::SliceRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
@@ -15,13 +15,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// The name of the only cluster.
-pub const CLUSTER: &str = "east";
+pub const CLUSTER_NAME: &str = "east";
 /// Faults begin after this time, because the baselines need data first.
 const FIRST_FAULT_AFTER_S: f64 = 45.0;
 
 /// A write that the cluster accepted from an actuator.
 #[derive(Clone, Debug)]
-pub struct Write {
+pub struct AcceptedWrite {
     pub entry: EntryId,
     pub object: ObjectRef,
     /// The version that the write required; empty if it created the object.
@@ -47,7 +47,7 @@ pub struct ActuatorMachine {
 }
 
 /// The cluster of one run.
-pub struct Site {
+pub struct SimSite {
     pub name: ClusterName,
     /// True if the observer has the RBAC roles of an older release and cannot list what
     /// the cluster depends on.
@@ -58,7 +58,7 @@ pub struct Site {
     pub sim: Arc<Mutex<SimCluster>>,
     pub bus: InMemoryBus,
     pub machines: Vec<ActuatorMachine>,
-    writes: Mutex<Vec<Write>>,
+    writes: Mutex<Vec<AcceptedWrite>>,
     retries: Mutex<Vec<RetriedWrite>>,
 }
 
@@ -66,20 +66,25 @@ fn lock<T>(what: &Mutex<T>) -> MutexGuard<'_, T> {
     what.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Site {
+impl SimSite {
     /// Creates a cluster with faults drawn from the seed.
     pub fn new(seed: u64, chaos_s: f64, machines: usize) -> Self {
-        let name = ClusterName::from(CLUSTER);
+        let name = ClusterName::from(CLUSTER_NAME);
         let scenario = Scenario::Demo;
-        let plans = schedule(
+        let plans = plan_faults(
             scenario,
             seed,
             std::slice::from_ref(&name),
             chaos_s,
             FIRST_FAULT_AFTER_S,
         );
-        let mut sim = SimCluster::new(CLUSTER, seed, World::wall_time(), scenario.parameters())
-            .with_faults(&plans);
+        let mut sim = SimCluster::new(
+            CLUSTER_NAME,
+            seed,
+            World::wall_time(),
+            scenario.parameters(),
+        )
+        .with_faults(&plans);
         choose_special_workloads(&mut sim, seed);
         let root = std::env::temp_dir().join(format!(
             "picket-mesh-{}-{seed}-{}",
@@ -110,13 +115,13 @@ impl Site {
         lock(&self.retries)
     }
 
-    pub fn writes(&self) -> MutexGuard<'_, Vec<Write>> {
+    pub fn writes(&self) -> MutexGuard<'_, Vec<AcceptedWrite>> {
         lock(&self.writes)
     }
 
     /// Pages the on-call operator about a service.
-    pub fn page(&self, service: &str) {
-        self.cluster().page(service);
+    pub fn page_operator(&self, service: &str) {
+        self.cluster().page_operator(service);
     }
 
     /// Deletes the run's files.
@@ -145,13 +150,13 @@ fn choose_special_workloads(sim: &mut SimCluster, seed: u64) {
     names.shuffle(&mut rng);
     names.insert(rng.random_range(0..5), first);
     for (name, how) in names.iter().zip(ClusterDependency::ALL) {
-        sim.depend_on(name, how);
+        sim.add_cluster_dependency(name, how);
     }
     names
         .iter()
         .skip(ClusterDependency::ALL.len())
         .take(2)
-        .for_each(|name| sim.run_single(name));
+        .for_each(|name| sim.reduce_to_single_pod(name));
 }
 
 /// Returns a unique number for a run's folder, so that runs with the same seed in one process do

@@ -1,6 +1,6 @@
 //! Advances the simulated cluster and publishes its telemetry, sometimes late, twice or not at all.
 
-use crate::site::Site;
+use crate::site::SimSite;
 use picket_coordinator_simulation::client::Client;
 use picket_coordinator_simulation::{SimEvent, World, executor};
 use picket_core::action::Digest;
@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 const PUBLISH_INTERVAL_MS: u64 = 1_000;
 
-pub async fn run(mut client: Client, site: Arc<Site>) {
+pub async fn run(mut client: Client, site: Arc<SimSite>) {
     let world = client.world().clone();
     let mut late: Vec<(u64, SignalBatch)> = Vec::new();
     let mut published = 0_u64;
@@ -57,15 +57,15 @@ pub async fn run(mut client: Client, site: Arc<Site>) {
     }
 }
 
-fn next_batches(site: &Site) -> Vec<SignalBatch> {
+fn next_batches(site: &SimSite) -> Vec<SignalBatch> {
     let (name, now) = (&site.name, World::wall_time());
     let telemetry = {
         let mut cluster = site.cluster();
-        cluster.advance_until_due(now);
+        cluster.advance_until_telemetry_due(now);
         if !cluster.telemetry_is_due() {
             return Vec::new();
         }
-        cluster.telemetry()
+        cluster.export_telemetry()
     };
     let mut batches = normalise_metrics(&telemetry.metrics, name, now).0;
     batches.extend(normalise_traces(&telemetry.traces, name, now).0);
@@ -81,7 +81,7 @@ fn next_batches(site: &Site) -> Vec<SignalBatch> {
     batches
 }
 
-async fn publish(world: &World, site: &Site, batch: &SignalBatch, number: u64) {
+async fn publish(world: &World, site: &SimSite, batch: &SignalBatch, number: u64) {
     if let Err(error) = site
         .bus
         .publish(batch, &Digest::of(&number.to_be_bytes()))

@@ -4,14 +4,14 @@
 //! This module also records which writes landed, independently of what any role reports.
 
 use crate::planted::{self, Fault};
-use crate::site::{Site, Write};
+use crate::site::{AcceptedWrite, SimSite};
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::header::AUTHORIZATION;
 use axum::http::{Method, Request};
 use picket_coordinator_simulation::actors::fleet::LandedWrite;
-use picket_coordinator_simulation::executor::{self, WORLD};
-use picket_coordinator_simulation::{Kind, SimEvent, World};
+use picket_coordinator_simulation::executor::{self, WORLD_OWNER};
+use picket_coordinator_simulation::{FindingKind, SimEvent, World};
 use picket_core::ids::{EntryId, ServiceId};
 use picket_core::invariants::Invariant;
 use picket_core::outcome::ObjectRef;
@@ -49,7 +49,7 @@ const ALWAYS_EMPTY_RESOURCE_LISTS: [&str; 4] = [
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Credentials {
+pub enum ApiAccessLevel {
     Read,
     Write,
 }
@@ -58,7 +58,7 @@ pub enum Credentials {
 #[derive(Clone)]
 pub struct SimTransport {
     world: Arc<World>,
-    pub site: Arc<Site>,
+    pub site: Arc<SimSite>,
     router: Router,
     bearer: &'static str,
     rng: Arc<Mutex<ChaCha8Rng>>,
@@ -79,7 +79,12 @@ fn clone_request(request: &Request<Vec<u8>>) -> Request<Vec<u8>> {
 }
 
 impl SimTransport {
-    pub fn new(world: &Arc<World>, site: &Arc<Site>, credentials: Credentials, seed: u64) -> Self {
+    pub fn new(
+        world: &Arc<World>,
+        site: &Arc<SimSite>,
+        credentials: ApiAccessLevel,
+        seed: u64,
+    ) -> Self {
         let tokens = ApiTokens {
             read: "read".into(),
             write: "write".into(),
@@ -89,8 +94,8 @@ impl SimTransport {
             site: site.clone(),
             router: kubernetes_api::router(site.sim.clone(), tokens),
             bearer: match credentials {
-                Credentials::Read => "Bearer read",
-                Credentials::Write => "Bearer write",
+                ApiAccessLevel::Read => "Bearer read",
+                ApiAccessLevel::Write => "Bearer write",
             },
             rng: Arc::new(Mutex::new(ChaCha8Rng::seed_from_u64(seed))),
             sent: Arc::default(),
@@ -103,7 +108,7 @@ impl SimTransport {
 
     /// Decides at random whether to inject the fault now, and counts it if so. Returns false once
     /// fault injection has ended.
-    fn draw_fault(&self, probability: f64, event: SimEvent) -> bool {
+    fn should_inject_fault(&self, probability: f64, event: SimEvent) -> bool {
         let injected = self.with_rng(|rng| rng.random_bool(probability))
             && self.world.history().healed_ms.is_none();
         if injected {
@@ -197,7 +202,7 @@ impl SimTransport {
                 body,
                 POD_READINESS_KNOWN_AFTER_MS,
             );
-        self.site.writes().push(Write {
+        self.site.writes().push(AcceptedWrite {
             entry,
             object,
             on_version,
@@ -225,7 +230,7 @@ impl SimTransport {
                 .map(Value::to_string)
                 .unwrap_or_default();
             self.world.history().add_finding(
-                Kind::Invariant(Invariant::I3),
+                FindingKind::Invariant(Invariant::I3),
                 format!("the write of {entry} was sent without a token"),
             );
         }
@@ -245,7 +250,7 @@ impl SimTransport {
         } else {
             0.08
         };
-        let late = self.draw_fault(late_share, SimEvent::WriteLate);
+        let late = self.should_inject_fault(late_share, SimEvent::WriteLate);
         let delay_ms = self.with_rng(|rng| {
             if late {
                 rng.random_range(CALL_DEADLINE_MS..9_000)
@@ -253,10 +258,10 @@ impl SimTransport {
                 rng.random_range(1..80)
             }
         });
-        let lost = self.draw_fault(0.08, SimEvent::AnswerLost);
+        let lost = self.should_inject_fault(0.08, SimEvent::AnswerLost);
         let (sender, answer) = oneshot::channel();
         let transport = self.clone();
-        executor::spawn_for(WORLD, async move {
+        executor::spawn_for(WORLD_OWNER, async move {
             executor::sleep_ms(delay_ms).await;
             let request = Request::from_parts(parts, body.to_string().into_bytes());
             let answered = transport.deliver_to_api_server(request).await;
@@ -314,7 +319,7 @@ impl ApiTransport for SimTransport {
         {
             return self.deliver_to_api_server(request).await;
         }
-        if self.draw_fault(0.01, SimEvent::ApiUnreachable) {
+        if self.should_inject_fault(0.01, SimEvent::ApiUnreachable) {
             return Err(RequestError::NotSent("simulated".into()));
         }
         if self.site.old_roles
@@ -335,7 +340,7 @@ impl ApiTransport for SimTransport {
         if request.method() != Method::GET && !is_dry_run && !is_access_review {
             return self.write(request).await;
         }
-        let slow = self.draw_fault(0.02, SimEvent::AnswerLost);
+        let slow = self.should_inject_fault(0.02, SimEvent::AnswerLost);
         let delay_ms = self.with_rng(|rng| {
             if slow {
                 rng.random_range(CALL_DEADLINE_MS..4_000)

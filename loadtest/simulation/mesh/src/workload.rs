@@ -1,14 +1,14 @@
 //! Starts the agents, observers, actuators and other clients of a mesh simulation.
 
 use crate::roles::{RoleContext, supervise};
-use crate::site::Site;
+use crate::site::SimSite;
 use crate::{checks, foreign, rogue, telemetry};
 use picket_coordinator_simulation::actors::{leaseholder, operator};
 use picket_coordinator_simulation::client::Client;
 use picket_coordinator_simulation::history::History;
-use picket_coordinator_simulation::{Kind, SimEvent, Workload, World};
+use picket_coordinator_simulation::{FindingKind, SimEvent, Workload, World};
 use picket_core::ids::{AgentKind, Principal};
-use picket_diagnosis::{Retriever, shipped};
+use picket_diagnosis::{Retriever, built_in_documents};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 /// Machines that run an actuator. The second actuator is a configuration error
@@ -20,7 +20,7 @@ const FINISH_AFTER_HEALING_MS: u64 = 90_000;
 /// The agents, observers, actuators and other clients of one run.
 #[derive(Default)]
 pub struct MeshWorkload {
-    site: Mutex<Option<Arc<Site>>>,
+    site: Mutex<Option<Arc<SimSite>>>,
 }
 
 /// Loads the shipped runbooks. They are found by keywords, because a simulation
@@ -29,7 +29,7 @@ fn load_runbook_retriever() -> Result<Arc<Retriever>, String> {
     static RETRIEVER: OnceLock<Result<Arc<Retriever>, String>> = OnceLock::new();
     RETRIEVER
         .get_or_init(|| {
-            Retriever::new(shipped(), None)
+            Retriever::new(built_in_documents(), None)
                 .map(Arc::new)
                 .map_err(|e| e.to_string())
         })
@@ -42,12 +42,12 @@ impl Workload for MeshWorkload {
             Ok(retriever) => retriever,
             Err(why) => {
                 return world.history().add_finding(
-                    Kind::Panic,
+                    FindingKind::Panic,
                     format!("the shipped runbooks cannot be read: {why}"),
                 );
             }
         };
-        let site = Arc::new(Site::new(
+        let site = Arc::new(SimSite::new(
             seed,
             world.options.chaos_ms as f64 / 1000.0,
             ACTUATOR_MACHINE_COUNT,
@@ -75,7 +75,11 @@ impl Workload for MeshWorkload {
             world.spawn_caller(supervise(
                 world.clone(),
                 seed ^ (kind as u64),
-                move |incarnation| context.clone().agent(kind, fabricates(kind), incarnation),
+                move |incarnation| {
+                    context
+                        .clone()
+                        .run_agent(kind, fabricates(kind), incarnation)
+                },
             ));
             let name = format!("rogue-{kind}");
             world.spawn_caller(rogue::run_rogue_agent(

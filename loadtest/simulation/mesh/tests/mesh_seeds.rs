@@ -1,6 +1,6 @@
 //! Runs fixed seeds and new random ones, and checks that a seed can be replayed exactly.
 
-use picket_coordinator_simulation::{Outcome, Summary};
+use picket_coordinator_simulation::{CampaignSummary, SeedOutcome};
 use picket_mesh_simulation::{run_seed, run_seeds};
 use rand::{RngExt as _, SeedableRng as _};
 use std::hash::{BuildHasher as _, RandomState};
@@ -12,7 +12,7 @@ const FIXED_SEEDS: std::ops::RangeInclusive<u64> = 1..=8;
 /// Number of random seeds per run.
 const RANDOM_SEED_COUNT: u64 = 4;
 
-fn print_findings(outcome: &Outcome) {
+fn print_findings(outcome: &SeedOutcome) {
     for finding in &outcome.findings {
         println!(
             "seed {}: {}",
@@ -22,7 +22,7 @@ fn print_findings(outcome: &Outcome) {
     }
 }
 
-fn run_and_check_seeds(seeds: &[u64]) -> Summary {
+fn run_and_check_seeds(seeds: &[u64]) -> CampaignSummary {
     let summary = run_seeds(seeds, print_findings);
     println!("{}", serde_json::to_string(&summary).unwrap());
     assert_eq!(

@@ -1,7 +1,7 @@
 //! Checks that the simulation detects every deliberately inserted bug. Needs `--features
 //! planted-faults`.
 
-use picket_coordinator_simulation::Kind;
+use picket_coordinator_simulation::FindingKind;
 use picket_core::invariants::Invariant;
 use picket_core::planted::skip_permit_verification;
 use picket_mesh_simulation::{planted, run_seed};
@@ -91,7 +91,7 @@ fn find_seed_revealing(
         let found = outcome.findings.iter().find(|f| {
             invariants
                 .iter()
-                .any(|invariant| f.kind == Kind::Invariant(*invariant))
+                .any(|invariant| f.kind == FindingKind::Invariant(*invariant))
         })?;
         Some((seed, found.to_string().chars().take(200).collect()))
     })

@@ -12,7 +12,7 @@ const PAUSE_AFTER_ERROR: Duration = Duration::from_millis(20);
 
 /// The settings of a throughput measurement.
 #[derive(Clone, Debug)]
-pub struct Load {
+pub struct CycleSettings {
     /// Prefix that keeps the lease names of different runs apart.
     pub run: String,
     /// Time before the measurement, in which connections open and caches warm up.
@@ -63,7 +63,7 @@ impl CycleCounts {
 }
 
 /// Runs one client for each entry of `services`.
-pub async fn run_cycles<S: LeaseService>(services: Vec<S>, load: &Load) -> CycleReport {
+pub async fn run_cycles<S: LeaseService>(services: Vec<S>, load: &CycleSettings) -> CycleReport {
     let clients = services.len();
     let from = Instant::now() + load.warm_up;
     let until = from + load.length;
@@ -185,7 +185,7 @@ mod tests {
     #[tokio::test]
     async fn clients_continue_after_error() {
         let fake = FakeService::default();
-        let load = Load {
+        let load = CycleSettings {
             run: "r".to_owned(),
             warm_up: Duration::from_millis(20),
             length: Duration::from_millis(200),

@@ -18,7 +18,7 @@ pub struct FillReport {
 ///
 /// # Errors
 /// Returns the error of the first failed acquire.
-pub async fn fill<S: LeaseService>(
+pub async fn fill_with_leases<S: LeaseService>(
     services: Vec<S>,
     run: &str,
     count: usize,

@@ -5,9 +5,9 @@ mod failover;
 mod fill;
 mod latencies;
 
-pub use cycles::{CycleReport, Load, run_cycles};
+pub use cycles::{CycleReport, CycleSettings, run_cycles};
 pub use failover::{FailoverReport, measure_failover};
-pub use fill::{FillReport, fill};
+pub use fill::{FillReport, fill_with_leases};
 
 use std::future::Future;
 

@@ -7,9 +7,9 @@ use crate::topology::NODES;
 use picket_core::time::Timestamp;
 use serde_json::{Value, json};
 
-pub(super) const AGENT: (&str, &str) = ("kube-system", "kube-proxy");
+pub(super) const NODE_AGENT: (&str, &str) = ("kube-system", "kube-proxy");
 const JOB_IMAGE: &str = "registry.local/jobs:v2.3.1";
-const AGENT_IMAGE: &str = "registry.k8s.io/kube-proxy:v1.33.2";
+const NODE_AGENT_IMAGE: &str = "registry.k8s.io/kube-proxy:v1.33.2";
 /// Maximum number of finished jobs that a `CronJob` keeps.
 const FINISHED_JOBS_MAX: usize = 3;
 
@@ -73,7 +73,7 @@ pub(crate) struct BackgroundPod {
 
 /// All pods that serve no requests, the oldest first.
 #[derive(Debug, Default)]
-pub(crate) struct Background {
+pub(crate) struct BackgroundPods {
     pub pods: Vec<BackgroundPod>,
 }
 
@@ -82,7 +82,7 @@ fn pod_template(name: &str, image: &str) -> Value {
 }
 
 impl BackgroundPod {
-    fn object(&self, owner: &Value) -> Value {
+    fn to_object(&self, owner: &Value) -> Value {
         let (name, started) = (self.workload.1, self.since.to_rfc3339());
         let mut spec = pod_template(name, self.image)["spec"].clone();
         spec["nodeName"] = json!(self.node);
@@ -123,13 +123,13 @@ impl SimCluster {
                 "status": {"conditions": ready}}),
             );
         }
-        let (namespace, name) = AGENT;
+        let (namespace, name) = NODE_AGENT;
         let nodes = NODES.len();
         let agent = self.create_object(json!({
             "apiVersion": "apps/v1",
             "kind": "DaemonSet",
             "metadata": {"name": name, "namespace": namespace, "labels": {"app": name}, "annotations": {}},
-            "spec": {"selector": {"matchLabels": {"app": name}}, "template": pod_template(name, AGENT_IMAGE)},
+            "spec": {"selector": {"matchLabels": {"app": name}}, "template": pod_template(name, NODE_AGENT_IMAGE)},
             "status": {
                 "desiredNumberScheduled": nodes, "currentNumberScheduled": nodes, "numberReady": nodes, "numberAvailable": nodes,
                 "updatedNumberScheduled": nodes, "numberMisscheduled": 0, "observedGeneration": 1,
@@ -143,7 +143,7 @@ impl SimCluster {
                 name: format!("{name}-{}", name_suffix(node)),
                 uid: String::new(),
                 node,
-                image: AGENT_IMAGE,
+                image: NODE_AGENT_IMAGE,
                 since: self.now,
                 is_finished: false,
                 cores: 0.01,
@@ -174,7 +174,7 @@ impl SimCluster {
     }
 
     fn start_background_pod(&mut self, mut pod: BackgroundPod, owner: &Value) {
-        let made = self.create_object(pod.object(owner));
+        let made = self.create_object(pod.to_object(owner));
         made["metadata"]["uid"]
             .as_str()
             .unwrap_or_default()
@@ -199,7 +199,7 @@ impl SimCluster {
                 _ => {}
             }
             if of_run % plan.every_s < plan.lasts_s
-                && let Some(at) = self.index_of(plan.loads.0)
+                && let Some(at) = self.service_index(plan.loads.0)
             {
                 self.add_load(at, plan.loads.1);
             }

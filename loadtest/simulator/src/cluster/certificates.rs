@@ -62,7 +62,7 @@ impl SimCluster {
         _ = self.store.create(json!({
             "apiVersion": key.api_version, "kind": key.kind,
             "metadata": {"namespace": key.namespace, "name": key.name},
-            "spec": {"secretName": spec.secret(), "issuerRef": {"name": "internal-ca"}},
+            "spec": {"secretName": spec.secret_name(), "issuerRef": {"name": "internal-ca"}},
         }));
         self.store.update(&key, |object| {
             object["status"] = json!({
@@ -93,7 +93,7 @@ impl SimCluster {
         if self.store.get(&store_key).is_some() {
             self.store.update(&store_key, |secret| {
                 secret["data"] = json!({"tls.crt": certificate, "tls.key": key});
-                secret["metadata"]["annotations"][objects::NOT_AFTER] =
+                secret["metadata"]["annotations"][objects::NOT_AFTER_ANNOTATION] =
                     json!(not_after.to_rfc3339());
             });
         } else if let Err(error) =

@@ -1,9 +1,9 @@
 //! Simulates the controllers of a Kubernetes cluster for rollouts, containers and
 //! network policies.
 
-use super::pod::{Phase, Pod, PodEffect};
+use super::pod::{ContainerPhase, Pod, PodEffect};
 use super::{LogLine, SimCluster};
-use crate::objects::{self, DeploymentView, POD_TEMPLATE_HASH, REVISION};
+use crate::objects::{self, DeploymentView, POD_TEMPLATE_HASH, REVISION_ANNOTATION};
 use crate::store::ObjectKey;
 use crate::topology::{Controller, NODES};
 use picket_core::time::Timestamp;
@@ -23,7 +23,7 @@ impl SimCluster {
     pub(super) fn run_controllers(&mut self) {
         self.read_network_policies();
         for at in 0..self.services.len() {
-            self.notice_deleted_pods(at);
+            self.forget_deleted_pods(at);
             self.step_containers(at);
             self.roll_out(at);
             self.resize_volume(at);
@@ -38,7 +38,7 @@ impl SimCluster {
         for at in 0..self.services.len() {
             self.roll_out(at);
             self.make_pods_ready(at);
-            while self.services[at].pods.len() < self.services[at].desired() as usize {
+            while self.services[at].pods.len() < self.services[at].desired_replicas() as usize {
                 self.roll_out(at);
                 self.make_pods_ready(at);
             }
@@ -58,7 +58,7 @@ impl SimCluster {
     fn make_pods_ready(&mut self, at: usize) {
         let now = self.now;
         for pod in &mut self.services[at].pods {
-            pod.phase = Phase::Ready;
+            pod.phase = ContainerPhase::Ready;
             pod.serving_since = now;
             pod.transition_at = now.plus_ms(-READY_BEFORE_START_MS);
         }
@@ -77,7 +77,7 @@ impl SimCluster {
         }
     }
 
-    fn notice_deleted_pods(&mut self, at: usize) {
+    fn forget_deleted_pods(&mut self, at: usize) {
         let (store, service) = (&self.store, &mut self.services[at]);
         service
             .pods
@@ -93,11 +93,11 @@ impl SimCluster {
         for index in 0..self.services[at].pods.len() {
             let pod = &self.services[at].pods[index];
             let (name, image) = (pod.name.clone(), pod.image.clone());
-            let memory_full = pod.ready()
+            let memory_full = pod.is_ready()
                 && pod.memory_limit_bytes > 0.0
                 && pod.memory_bytes >= pod.memory_limit_bytes;
             match pod.phase {
-                Phase::Starting(until) if until <= self.now => {
+                ContainerPhase::Starting(until) if until <= self.now => {
                     if self.image_does_not_start(&image) {
                         self.crash_container(at, index, "Error");
                         let back_off = format!(
@@ -108,18 +108,19 @@ impl SimCluster {
                     } else {
                         let now = self.now;
                         let pod = &mut self.services[at].pods[index];
-                        pod.phase = Phase::Ready;
+                        pod.phase = ContainerPhase::Ready;
                         pod.serving_since = now;
                         pod.transition_at = now;
                     }
                     self.write_pod(at, &name);
                 }
-                Phase::BackOff(until) if until <= self.now => {
+                ContainerPhase::BackOff(until) if until <= self.now => {
                     let start = self.random_delay_ms(self.parameters.pod_start_s);
-                    self.services[at].pods[index].phase = Phase::Starting(self.now.plus_ms(start));
+                    self.services[at].pods[index].phase =
+                        ContainerPhase::Starting(self.now.plus_ms(start));
                     self.write_pod(at, &name);
                 }
-                Phase::Ready if memory_full => {
+                ContainerPhase::Ready if memory_full => {
                     self.crash_container(at, index, "OOMKilled");
                     let killed = format!(
                         "Memory cgroup out of memory: killed process of container {} in pod {name}",
@@ -145,10 +146,10 @@ impl SimCluster {
         pod.crashes += 1;
         // The first three OOM kills cause an immediate restart. All other crashes cause a back-off.
         pod.phase = if reason == "OOMKilled" && pod.crashes <= 3 {
-            Phase::Starting(now.plus_ms(start))
+            ContainerPhase::Starting(now.plus_ms(start))
         } else {
             let wait = (first * 2f64.powi(pod.crashes.min(8) as i32 - 1)).min(most);
-            Phase::BackOff(now.plus_ms((wait * 1000.0) as i64))
+            ContainerPhase::BackOff(now.plus_ms((wait * 1000.0) as i64))
         };
         pod.memory_bytes = 0.35 * pod.memory_limit_bytes;
         pod.server.clear();
@@ -197,7 +198,7 @@ impl SimCluster {
             .as_ref()
             .filter(|_| is_unchanged)
             .cloned();
-        let view = known.unwrap_or_else(|| DeploymentView::of(&deployment));
+        let view = known.unwrap_or_else(|| DeploymentView::from_object(&deployment));
         service.read_from = Some(deployment.clone());
         if spec.controller == Controller::StatefulSet {
             return self.roll_out_stateful_set(at, &deployment, &view);
@@ -230,22 +231,22 @@ impl SimCluster {
         // available. Remove new pods only to scale down.
         gone.extend(
             pods.iter()
-                .filter(|p| !is_new(p) && !p.ready())
+                .filter(|p| !is_new(p) && !p.is_ready())
                 .map(|p| p.name.clone()),
         );
-        let available = pods.iter().filter(|p| p.ready()).count() as u32;
+        let available = pods.iter().filter(|p| p.is_ready()).count() as u32;
         let floor = desired.saturating_sub(view.max_unavailable);
         let spare = available.saturating_sub(floor) as usize;
         let new_count = pods.iter().filter(|p| is_new(p)).count() as u32;
         let old_ready: Vec<_> = pods
             .iter()
-            .filter(|p| !is_new(p) && p.ready())
+            .filter(|p| !is_new(p) && p.is_ready())
             .map(|p| p.name.clone())
             .collect();
         let over_new = new_count.saturating_sub(desired) as usize;
         gone.extend(old_ready.into_iter().take(spare));
         let mut by_readiness: Vec<_> = pods.iter().filter(|p| is_new(p)).collect();
-        by_readiness.sort_by_key(|p| (p.ready(), std::cmp::Reverse(p.created_at)));
+        by_readiness.sort_by_key(|p| (p.is_ready(), std::cmp::Reverse(p.created_at)));
         gone.extend(by_readiness.iter().take(over_new).map(|p| p.name.clone()));
         for name in &gone {
             let _ = self
@@ -298,7 +299,7 @@ impl SimCluster {
         self.services[at].revision = revision;
         if self.store.get(&key).is_some() {
             self.store.update(&key, |set| {
-                set["metadata"]["annotations"][REVISION] = json!(revision.to_string())
+                set["metadata"]["annotations"][REVISION_ANNOTATION] = json!(revision.to_string())
             });
         } else {
             let mut template = deployment["spec"]["template"].clone();
@@ -312,7 +313,7 @@ impl SimCluster {
                     "name": name,
                     "namespace": spec.namespace,
                     "labels": labels,
-                    "annotations": {REVISION: revision.to_string(), "deployment.kubernetes.io/desired-replicas": view.replicas.to_string()},
+                    "annotations": {REVISION_ANNOTATION: revision.to_string(), "deployment.kubernetes.io/desired-replicas": view.replicas.to_string()},
                     "ownerReferences": [{
                         "apiVersion": "apps/v1", "kind": "Deployment", "name": spec.name, "uid": deployment["metadata"]["uid"],
                         "controller": true, "blockOwnerDeletion": true,
@@ -331,15 +332,16 @@ impl SimCluster {
         }
         self.store
             .update_status(&objects::deployment_key(&spec), |object| {
-                object["metadata"]["annotations"][REVISION] = json!(revision.to_string());
+                object["metadata"]["annotations"][REVISION_ANNOTATION] =
+                    json!(revision.to_string());
             });
         let body = format!(
             "Scaled up replica set {name} of {}: revision {revision} ({})",
             spec.name,
-            objects::version_of(&view.image)
+            objects::image_tag(&view.image)
         );
         self.log_event(at, None, 9, "ScalingReplicaSet", body, Some(revision));
-        self.prune_history(at);
+        self.prune_old_replica_sets(at);
     }
 
     fn replica_sets_of(&self, at: usize) -> Vec<Arc<Value>> {
@@ -352,14 +354,16 @@ impl SimCluster {
             .collect()
     }
 
-    fn prune_history(&mut self, at: usize) {
+    fn prune_old_replica_sets(&mut self, at: usize) {
         let mut sets: Vec<_> = self
             .replica_sets_of(at)
             .iter()
             .filter_map(|set| {
                 Some((
-                    objects::annotation(set, REVISION)?.parse::<i64>().ok()?,
-                    ObjectKey::of(set)?,
+                    objects::annotation(set, REVISION_ANNOTATION)?
+                        .parse::<i64>()
+                        .ok()?,
+                    ObjectKey::from_object(set)?,
                 ))
             })
             .collect();
@@ -414,7 +418,7 @@ impl SimCluster {
             created_at: self.now,
             serving_since: self.now,
             transition_at: self.now,
-            phase: Phase::Starting(ready_at),
+            phase: ContainerPhase::Starting(ready_at),
             restarts: 0,
             last_terminated: None,
             ended_at: None,
@@ -428,7 +432,7 @@ impl SimCluster {
             server: BTreeMap::new(),
             client: BTreeMap::new(),
         };
-        match self.store.create(pod.object(&spec, template, owner)) {
+        match self.store.create(pod.to_object(&spec, template, owner)) {
             Ok(made) => {
                 let uid = made["metadata"]["uid"]
                     .as_str()
@@ -466,7 +470,7 @@ impl SimCluster {
 
     fn write_replica_sets(&mut self, at: usize) {
         for set in self.replica_sets_of(at) {
-            let Some(key) = ObjectKey::of(&set) else {
+            let Some(key) = ObjectKey::from_object(&set) else {
                 continue;
             };
             let hash = set["metadata"]["labels"][POD_TEMPLATE_HASH]
@@ -477,7 +481,7 @@ impl SimCluster {
                 .iter()
                 .filter(|p| p.template_hash == hash)
                 .collect();
-            let ready = pods.iter().filter(|p| p.ready()).count();
+            let ready = pods.iter().filter(|p| p.is_ready()).count();
             let count = pods.len();
             if set["spec"]["replicas"] != json!(count)
                 || set["status"]["readyReplicas"] != json!(ready)
@@ -512,7 +516,7 @@ impl SimCluster {
             .iter()
             .filter(|p| p.template_hash == view.template_hash)
             .count() as u32;
-        let ready = service.pods.iter().filter(|p| p.ready()).count() as u32;
+        let ready = service.pods.iter().filter(|p| p.is_ready()).count() as u32;
         let desired = view.replicas;
         service.short_since = if ready < desired {
             Some(service.short_since.unwrap_or(self.now))

@@ -1,7 +1,7 @@
 //! The controller of `DaemonSet`s that clients create. It runs one pod on each node and updates
 //! them with the default strategy, one at a time. The pods send no telemetry.
 
-use super::background::AGENT;
+use super::background::NODE_AGENT;
 use super::stateful::write_revision;
 use crate::objects::template_hash;
 use crate::store::{ObjectKey, ObjectStore};
@@ -15,7 +15,8 @@ const REVISION_HASH_LABEL: &str = "controller-revision-hash";
 pub(super) fn reconcile_all(store: &mut ObjectStore) {
     for set in store.list("apps/v1", "DaemonSet", None) {
         // The module `background` runs the pods of the node agent.
-        let key = ObjectKey::of(&set).filter(|key| (&*key.namespace, &*key.name) != AGENT);
+        let key =
+            ObjectKey::from_object(&set).filter(|key| (&*key.namespace, &*key.name) != NODE_AGENT);
         if let Some(key) = key {
             let hash = template_hash(&set["spec"]["template"]);
             let daemon_set = DaemonSet { key, set, hash };
@@ -77,7 +78,7 @@ impl DaemonSet {
         let outdated = pods
             .iter()
             .find(|pod| !self.is_current(pod) && (all_ready || !is_ready(pod)));
-        if let Some(key) = outdated.and_then(|pod| ObjectKey::of(pod)) {
+        if let Some(key) = outdated.and_then(|pod| ObjectKey::from_object(pod)) {
             _ = store.delete(&key, None);
         }
     }

@@ -24,15 +24,15 @@ impl ClusterDependency {
 }
 
 /// Returns the Service that selects a workload's pods.
-pub(super) fn service(spec: &ServiceSpec) -> Value {
-    service_of(
+pub(super) fn default_service_object(spec: &ServiceSpec) -> Value {
+    service_object(
         spec,
         spec.name,
         &json!([{"name": "http", "port": 80, "targetPort": "http", "protocol": "TCP"}]),
     )
 }
 
-fn service_of(spec: &ServiceSpec, name: &str, ports: &Value) -> Value {
+fn service_object(spec: &ServiceSpec, name: &str, ports: &Value) -> Value {
     json!({
         "apiVersion": "v1",
         "kind": "Service",
@@ -49,7 +49,7 @@ fn service_of(spec: &ServiceSpec, name: &str, ports: &Value) -> Value {
 }
 
 /// Returns an `APIService` that the API server serves itself.
-pub(super) fn local_api(group: &str, version: &str) -> Value {
+pub(super) fn local_api_service(group: &str, version: &str) -> Value {
     api_service(group, version, &Value::Null)
 }
 
@@ -85,8 +85,8 @@ fn webhook_configuration(name: &str, service: &Value) -> Value {
 impl SimCluster {
     /// Makes the cluster depend on this workload. As in a real cluster, the dependency shows in the
     /// objects' specs and not in their names.
-    pub fn depend_on(&mut self, name: &str, how: ClusterDependency) {
-        let Some(at) = self.index_of(name) else {
+    pub fn add_cluster_dependency(&mut self, name: &str, how: ClusterDependency) {
+        let Some(at) = self.service_index(name) else {
             return;
         };
         let spec = self.services[at].spec.clone();
@@ -106,7 +106,7 @@ impl SimCluster {
                 Some(api_service(&format!("{name}.example"), "v1", &reference))
             }
         };
-        for object in [Some(service_of(&spec, &front, &ports)), referring]
+        for object in [Some(service_object(&spec, &front, &ports)), referring]
             .into_iter()
             .flatten()
         {
@@ -118,8 +118,8 @@ impl SimCluster {
     }
 
     /// Reduces the workload to one pod with the `Recreate` strategy.
-    pub fn run_single(&mut self, name: &str) {
-        let Some(at) = self.index_of(name) else {
+    pub fn reduce_to_single_pod(&mut self, name: &str) {
+        let Some(at) = self.service_index(name) else {
             return;
         };
         // This gives the single pod enough capacity for the whole load.
@@ -135,7 +135,7 @@ impl SimCluster {
 
     /// Returns how the cluster depends on a workload, if it does.
     #[must_use]
-    pub fn dependence(&self, namespace: &str, name: &str) -> Option<ClusterDependency> {
+    pub fn cluster_dependency_on(&self, namespace: &str, name: &str) -> Option<ClusterDependency> {
         self.dependences
             .get(&self.find_service(namespace, name)?)
             .copied()
@@ -147,7 +147,7 @@ impl SimCluster {
     pub fn is_cluster_dependency(&self, workload: &ServiceId) -> bool {
         workload.namespace.starts_with("kube-")
             || self
-                .dependence(&workload.namespace, &workload.name)
+                .cluster_dependency_on(&workload.namespace, &workload.name)
                 .is_some()
     }
 
@@ -176,7 +176,7 @@ impl SimCluster {
         let ready = service
             .pods
             .iter()
-            .any(|pod| pod.ready() && self.now.since_ms(pod.serving_since) >= ms);
+            .any(|pod| pod.is_ready() && self.now.since_ms(pod.serving_since) >= ms);
         let Some(object) = self
             .store
             .get(&ObjectKey::new("apps/v1", "Deployment", namespace, name))
@@ -184,7 +184,7 @@ impl SimCluster {
         else {
             return false;
         };
-        let after = DeploymentView::of(object);
+        let after = DeploymentView::from_object(object);
         let scaled = patch.pointer("/spec/replicas").is_some() && after.replicas == 0;
         let replaced = patch.pointer("/spec/template").is_some()
             && after.replicas.saturating_sub(after.max_unavailable) == 0;
@@ -192,7 +192,7 @@ impl SimCluster {
     }
 
     fn find_service(&self, namespace: &str, name: &str) -> Option<usize> {
-        self.index_of(name)
+        self.service_index(name)
             .filter(|at| self.services[*at].spec.namespace == namespace)
     }
 }
@@ -210,12 +210,12 @@ mod tests {
     #[test]
     fn recreate_stops_old_pod_first() {
         let mut cluster = cluster();
-        cluster.run_single("cart");
+        cluster.reduce_to_single_pod("cart");
         cluster.advance(Timestamp(40_000));
-        let at = cluster.index_of("cart").unwrap();
+        let at = cluster.service_index("cart").unwrap();
         assert_eq!(
             (
-                cluster.services[at].ready_pods(),
+                cluster.services[at].ready_pod_count(),
                 cluster.violates_service_level(at)
             ),
             (1, false)
@@ -234,9 +234,9 @@ mod tests {
             },
         );
         cluster.advance(Timestamp(41_000));
-        assert_eq!(cluster.services[at].ready_pods(), 0);
+        assert_eq!(cluster.services[at].ready_pod_count(), 0);
         cluster.advance(Timestamp(60_000));
-        assert_eq!(cluster.services[at].ready_pods(), 1);
+        assert_eq!(cluster.services[at].ready_pod_count(), 1);
     }
 
     #[test]
@@ -246,12 +246,12 @@ mod tests {
             .into_iter()
             .zip(ClusterDependency::ALL)
         {
-            cluster.depend_on(name, how);
+            cluster.add_cluster_dependency(name, how);
         }
         assert_eq!(
             (
-                cluster.dependence("shop", "cart"),
-                cluster.dependence("media", "cart")
+                cluster.cluster_dependency_on("shop", "cart"),
+                cluster.cluster_dependency_on("media", "cart")
             ),
             (Some(ClusterDependency::Dns), None)
         );

@@ -16,7 +16,7 @@ impl SimCluster {
         let pods: Vec<_> = service
             .pods
             .iter()
-            .map(|pod| (pod.name.clone(), pod.ready()))
+            .map(|pod| (pod.name.clone(), pod.is_ready()))
             .collect();
         if self.endpoints[at] == pods {
             return;
@@ -25,7 +25,7 @@ impl SimCluster {
         let of_pod = |pod: &crate::cluster::pod::Pod| {
             json!({
                 "addresses": [pod.ip()],
-                "conditions": {"ready": pod.ready(), "serving": pod.ready(), "terminating": false},
+                "conditions": {"ready": pod.is_ready(), "serving": pod.is_ready(), "terminating": false},
                 "targetRef": {"kind": "Pod", "namespace": namespace, "name": pod.name, "uid": pod.uid},
             })
         };

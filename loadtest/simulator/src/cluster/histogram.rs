@@ -1,12 +1,12 @@
 //! Latency histograms with the buckets that OpenTelemetry recommends.
 
 /// Upper bounds in seconds.
-pub const BOUNDS_S: [f64; 14] = [
+pub const BUCKET_BOUNDS_S: [f64; 14] = [
     0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1.0, 2.5, 5.0, 7.5, 10.0,
 ];
 
 /// Spread of a service's latencies: standard deviation of their logarithm.
-pub const SPREAD: f64 = 0.5;
+pub const LOG_LATENCY_STD_DEV: f64 = 0.5;
 
 /// Cumulative counts. Each bucket receives its expected share of the requests and carries the
 /// remainder forward. This keeps the counts integral without drawing a random number per request.
@@ -25,13 +25,13 @@ impl Histogram {
         if requests <= 0.0 || mean_s <= 0.0 {
             return;
         }
-        let middle = mean_s.ln() - SPREAD * SPREAD / 2.0;
+        let middle = mean_s.ln() - LOG_LATENCY_STD_DEV * LOG_LATENCY_STD_DEV / 2.0;
         let mut below = 0.0;
         let mut added = 0.0;
         for (at, count) in self.counts.iter_mut().enumerate() {
-            let upto = BOUNDS_S
-                .get(at)
-                .map_or(1.0, |bound| normal_cdf((bound.ln() - middle) / SPREAD));
+            let upto = BUCKET_BOUNDS_S.get(at).map_or(1.0, |bound| {
+                normal_cdf((bound.ln() - middle) / LOG_LATENCY_STD_DEV)
+            });
             let due = requests * (upto - below).max(0.0) + self.carry[at];
             let whole = due.floor();
             self.carry[at] = due - whole;
@@ -51,7 +51,7 @@ impl Histogram {
 /// Returns the 95th percentile of latencies with this mean, in the same unit.
 #[must_use]
 pub fn p95_of_mean(mean: f64) -> f64 {
-    mean * (1.645 * SPREAD - SPREAD * SPREAD / 2.0).exp()
+    mean * (1.645 * LOG_LATENCY_STD_DEV - LOG_LATENCY_STD_DEV * LOG_LATENCY_STD_DEV / 2.0).exp()
 }
 
 /// The standard normal distribution function (Abramowitz and Stegun 26.2.17; error below 1e-7).
@@ -80,7 +80,7 @@ mod tests {
             "{}",
             histogram.count()
         );
-        let below_p95: u64 = BOUNDS_S
+        let below_p95: u64 = BUCKET_BOUNDS_S
             .iter()
             .zip(histogram.counts)
             .filter(|(b, _)| **b <= 0.1)

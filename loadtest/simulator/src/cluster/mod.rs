@@ -24,7 +24,7 @@ use crate::parameters::SimParameters;
 use crate::store::{ObjectStore, hash_text};
 use crate::telemetry::{ExportState, ExpositionState};
 use crate::topology;
-use background::Background;
+use background::BackgroundPods;
 use dependence::ClusterDependency;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::time::Timestamp;
@@ -96,10 +96,10 @@ pub struct SimCluster {
     pub(crate) faults: Vec<ActiveFault>,
     pub(crate) exported: ExportState,
     pub(crate) exposed: ExpositionState,
-    pub(crate) routines: Vec<routine::Routine>,
+    pub(crate) routines: Vec<routine::RoutineActivity>,
     /// How the cluster depends on its services, by the index of the service.
     pub(crate) dependences: BTreeMap<usize, ClusterDependency>,
-    pub(crate) background: Background,
+    pub(crate) background: BackgroundPods,
     /// For each service, the names of the pods in its `EndpointSlice`, and whether they are ready.
     endpoints: Vec<Vec<(String, bool)>>,
 }
@@ -110,7 +110,7 @@ impl SimCluster {
     pub fn new(name: &str, seed: u64, start: Timestamp, parameters: SimParameters) -> Self {
         let store = ObjectStore::new(seed ^ hash_text(name), start);
         let specs = if parameters.emitter.is_some() {
-            topology::mixed()
+            topology::mixed_services()
         } else {
             topology::services()
         };
@@ -129,7 +129,7 @@ impl SimCluster {
             exposed: ExpositionState::default(),
             routines: Vec::new(),
             dependences: BTreeMap::new(),
-            background: Background::default(),
+            background: BackgroundPods::default(),
             endpoints: Vec::new(),
         };
         cluster.set_up();
@@ -150,7 +150,9 @@ impl SimCluster {
     /// Returns the names of the services in a stable order.
     #[must_use]
     pub fn service_ids(&self) -> Vec<ServiceId> {
-        (0..self.services.len()).map(|at| self.id_of(at)).collect()
+        (0..self.services.len())
+            .map(|at| self.service_id_at(at))
+            .collect()
     }
 
     /// Advances the simulation to `to` in steps of one second.
@@ -161,7 +163,7 @@ impl SimCluster {
     }
 
     /// Same as [`Self::advance`], but stops as soon as telemetry is due.
-    pub fn advance_until_due(&mut self, to: Timestamp) {
+    pub fn advance_until_telemetry_due(&mut self, to: Timestamp) {
         while self.now.plus_ms(1000) <= to && !self.telemetry_is_due() {
             self.step();
         }
@@ -179,7 +181,7 @@ impl SimCluster {
         self.track_recovery();
     }
 
-    pub(crate) fn index_of(&self, name: &str) -> Option<usize> {
+    pub(crate) fn service_index(&self, name: &str) -> Option<usize> {
         self.services.iter().position(|s| s.spec.name == name)
     }
 
@@ -203,7 +205,10 @@ impl SimCluster {
             ("autoscaling", "v2"),
             ("networking.k8s.io", "v1"),
         ] {
-            if let Err(error) = self.store.create(dependence::local_api(group, version)) {
+            if let Err(error) = self
+                .store
+                .create(dependence::local_api_service(group, version))
+            {
                 tracing::error!(%error, group, "cannot create an initial APIService");
             }
         }
@@ -211,10 +216,10 @@ impl SimCluster {
             let spec = self.services[at].spec.clone();
             let mut objects = vec![
                 objects::deployment(&spec, "v1.0.0"),
-                dependence::service(&spec),
+                dependence::default_service_object(&spec),
             ];
             if spec.volume_gib > 0 {
-                objects.push(objects::claim(&spec));
+                objects.push(objects::volume_claim(&spec));
             }
             for object in objects {
                 // The topology contains each object once, so the object cannot exist yet.
@@ -236,7 +241,7 @@ impl SimCluster {
             self.set_up_background();
             // An admission webhook checks every change to a Deployment. Its service runs in the
             // same cluster.
-            self.depend_on(WEBHOOK_SERVICE, ClusterDependency::Webhook);
+            self.add_cluster_dependency(WEBHOOK_SERVICE, ClusterDependency::Webhook);
         }
     }
 }

@@ -1,8 +1,8 @@
 //! The state of a simulated pod, and its Kubernetes object.
 
 use crate::cluster::histogram::Histogram;
-use crate::objects::{self, POD_TEMPLATE_HASH, version_of};
-use crate::store::{ObjectKey, hash_text, mix};
+use crate::objects::{self, POD_TEMPLATE_HASH, image_tag};
+use crate::store::{ObjectKey, hash_text, mix_bits};
 use crate::topology::ServiceSpec;
 use picket_core::time::Timestamp;
 use serde_json::{Value, json};
@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 /// The state of the pod's container.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Phase {
+pub enum ContainerPhase {
     /// The container is starting and becomes ready at this time.
     Starting(Timestamp),
     Ready,
@@ -70,7 +70,7 @@ pub struct Pod {
     /// Time when the pod's readiness last changed. For the initial pods, that was before the start
     /// of the simulation.
     pub transition_at: Timestamp,
-    pub phase: Phase,
+    pub phase: ContainerPhase,
     /// Number of restarts of the container.
     pub restarts: u32,
     /// Why the container last terminated: `OOMKilled` or `Error`.
@@ -100,8 +100,8 @@ pub struct Pod {
 impl Pod {
     /// Returns true if the pod receives traffic.
     #[must_use]
-    pub fn ready(&self) -> bool {
-        self.phase == Phase::Ready
+    pub fn is_ready(&self) -> bool {
+        self.phase == ContainerPhase::Ready
     }
 
     /// Returns the pod's key in the store.
@@ -112,10 +112,10 @@ impl Pod {
 
     /// Returns why the container waits, or `None` if it does not.
     #[must_use]
-    pub fn waiting(&self) -> Option<&'static str> {
+    pub fn waiting_reason(&self) -> Option<&'static str> {
         match self.phase {
-            Phase::BackOff(_) => Some("CrashLoopBackOff"),
-            Phase::Starting(_) if self.restarts == 0 => Some("ContainerCreating"),
+            ContainerPhase::BackOff(_) => Some("CrashLoopBackOff"),
+            ContainerPhase::Starting(_) if self.restarts == 0 => Some("ContainerCreating"),
             _ => None,
         }
     }
@@ -123,14 +123,14 @@ impl Pod {
     /// Returns the id of a container. It changes with every start of the container.
     #[must_use]
     pub fn container_id(&self, container: &str) -> String {
-        let restarts = if container == objects::PROXY {
+        let restarts = if container == objects::PROXY_CONTAINER_NAME {
             0
         } else {
             self.restarts
         };
         let first = hash_text(&format!("{}/{container}/{restarts}", self.uid));
         (0..4)
-            .map(|part| format!("{:016x}", mix(first ^ part)))
+            .map(|part| format!("{:016x}", mix_bits(first ^ part)))
             .collect()
     }
 
@@ -149,11 +149,11 @@ impl Pod {
     /// Returns the status for the pod's object.
     #[must_use]
     pub fn status(&self, spec: &ServiceSpec) -> Value {
-        let ready = self.ready();
+        let ready = self.is_ready();
         let truth = if ready { "True" } else { "False" };
         let started = self.serving_since.to_rfc3339();
         let changed = self.transition_at.to_rfc3339();
-        let state = match self.waiting() {
+        let state = match self.waiting_reason() {
             Some(reason) => json!({"waiting": {"reason": reason}}),
             None => json!({"running": {"startedAt": started}}),
         };
@@ -165,7 +165,7 @@ impl Pod {
             None => json!({}),
         };
         let mut status = json!({
-            "phase": if self.waiting() == Some("ContainerCreating") { "Pending" } else { "Running" },
+            "phase": if self.waiting_reason() == Some("ContainerCreating") { "Pending" } else { "Running" },
             "startTime": self.created_at.to_rfc3339(),
             "conditions": [
                 {"type": "PodScheduled", "status": "True"},
@@ -175,7 +175,7 @@ impl Pod {
             "containerStatuses": [{
                 "name": spec.name,
                 "image": self.image,
-                "imageID": format!("registry.local/{}@{}", spec.name, version_of(&self.image)),
+                "imageID": format!("registry.local/{}@{}", spec.name, image_tag(&self.image)),
                 "ready": ready,
                 "started": ready,
                 "restartCount": self.restarts,
@@ -187,7 +187,7 @@ impl Pod {
             && let Some(containers) = status["containerStatuses"].as_array_mut()
         {
             containers.push(json!({
-                "name": objects::PROXY, "image": objects::PROXY_IMAGE, "imageID": objects::PROXY_IMAGE, "ready": true, "started": true,
+                "name": objects::PROXY_CONTAINER_NAME, "image": objects::PROXY_IMAGE, "imageID": objects::PROXY_IMAGE, "ready": true, "started": true,
                 "restartCount": 0, "state": {"running": {"startedAt": self.created_at.to_rfc3339()}}, "lastState": {},
             }));
         }
@@ -209,7 +209,7 @@ impl Pod {
     /// Returns the complete object as it is first created. `owner` is the `ReplicaSet` or
     /// `StatefulSet` that creates it.
     #[must_use]
-    pub fn object(&self, spec: &ServiceSpec, template: &Value, owner: &Value) -> Value {
+    pub fn to_object(&self, spec: &ServiceSpec, template: &Value, owner: &Value) -> Value {
         let mut labels = template["metadata"]["labels"].clone();
         if self.replica_set.is_some() {
             labels[POD_TEMPLATE_HASH] = json!(self.template_hash);

@@ -18,7 +18,7 @@ const RELEASE_INTERVAL_RANGE_S: (f64, f64) = (4.0 * 3600.0, 12.0 * 3600.0);
 
 /// The autoscaler state and release schedule of one service.
 #[derive(Debug, Default)]
-pub(crate) struct Routine {
+pub(crate) struct RoutineActivity {
     /// The autoscaler's recommendations within the scale-down delay.
     wanted: VecDeque<(Timestamp, u32)>,
     /// `None` until the first release is scheduled.
@@ -32,7 +32,7 @@ impl SimCluster {
             return;
         }
         self.routines
-            .resize_with(self.services.len(), Routine::default);
+            .resize_with(self.services.len(), RoutineActivity::default);
         for at in 0..self.services.len() {
             if self.now.0 % AUTOSCALE_INTERVAL_MS == 0 {
                 self.autoscale(at);
@@ -50,7 +50,7 @@ impl SimCluster {
                 }
                 Some(due) if due <= self.now => {
                     self.routines[at].next_release = Some(after(draw));
-                    self.deploy(at);
+                    self.deploy_new_image(at);
                 }
                 Some(_) => {}
             }
@@ -62,12 +62,12 @@ impl SimCluster {
     fn autoscale(&mut self, at: usize) {
         let service = &self.services[at];
         let (spec, now) = (service.spec.clone(), self.now);
-        let ready = service.ready_pods() as u32;
+        let ready = service.ready_pod_count() as u32;
         if spec.volume_gib > 0 || !spec.managed || spec.over_request > 1.0 || ready == 0 {
             return;
         }
         let ratio = service.traffic.utilisation / spec.usual_utilisation;
-        let current = service.desired();
+        let current = service.desired_replicas();
         let wanted = if (ratio - 1.0).abs() <= AUTOSCALE_TOLERANCE {
             current
         } else {
@@ -102,7 +102,7 @@ impl SimCluster {
     }
 
     /// Deploys a new image tag as a delivery pipeline would, and returns the image.
-    pub(crate) fn deploy(&mut self, at: usize) -> String {
+    pub(crate) fn deploy_new_image(&mut self, at: usize) -> String {
         let spec = self.services[at].spec.clone();
         let version = format!("v1.{}.0", self.services[at].next_version);
         self.services[at].next_version += 1;

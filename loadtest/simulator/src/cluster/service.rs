@@ -132,13 +132,13 @@ impl ServiceState {
     }
 
     #[must_use]
-    pub fn ready_pods(&self) -> usize {
-        self.pods.iter().filter(|pod| pod.ready()).count()
+    pub fn ready_pod_count(&self) -> usize {
+        self.pods.iter().filter(|pod| pod.is_ready()).count()
     }
 
     /// Returns the desired number of replicas.
     #[must_use]
-    pub fn desired(&self) -> u32 {
+    pub fn desired_replicas(&self) -> u32 {
         self.deployment.as_ref().map_or(0, |d| d.replicas)
     }
 

@@ -17,7 +17,7 @@ fn pod_ordinal(pod: &Pod) -> u32 {
 /// Stores the pod template as a `ControllerRevision`. If one with this template exists, updates its
 /// revision number instead.
 pub(super) fn write_revision(store: &mut ObjectStore, set: &Value, hash: &str, revision: i64) {
-    let Some(owner) = ObjectKey::of(set) else {
+    let Some(owner) = ObjectKey::from_object(set) else {
         return;
     };
     let name = format!("{}-{hash}", owner.name);
@@ -53,7 +53,7 @@ impl SimCluster {
         }
         service.deployment = Some(view.clone());
         let pods = &service.pods;
-        let is_whole = pods.len() as u32 == view.replicas && pods.iter().all(Pod::ready);
+        let is_whole = pods.len() as u32 == view.replicas && pods.iter().all(Pod::is_ready);
         let strategy = &set["spec"]["updateStrategy"];
         let first_updated = if strategy["type"] == "OnDelete" {
             u64::MAX
@@ -84,7 +84,7 @@ impl SimCluster {
         if let Some(missing) = missing.filter(|missing| {
             pods.iter()
                 .filter(|pod| pod_ordinal(pod) < *missing)
-                .all(Pod::ready)
+                .all(Pod::is_ready)
         }) {
             let name = format!("{}-{missing}", service.spec.name);
             self.create_pod(at, view, &set["spec"]["template"], set, name);
@@ -106,7 +106,7 @@ mod tests {
             ..SimParameters::default()
         };
         let mut cluster = SimCluster::new("east", 1, Timestamp(0), parameters);
-        let at = cluster.index_of("stock").unwrap();
+        let at = cluster.service_index("stock").unwrap();
         let names = |cluster: &SimCluster| -> Vec<String> {
             cluster.services[at]
                 .pods
@@ -118,11 +118,11 @@ mod tests {
             names(&cluster),
             ["stock-0", "stock-1", "stock-2", "stock-3"]
         );
-        let image = cluster.deploy(at);
+        let image = cluster.deploy_new_image(at);
         let mut replaced = Vec::new();
         for second in 1..=120 {
             cluster.advance(Timestamp(second * 1_000));
-            assert!(cluster.services[at].ready_pods() >= 3, "at {second} s");
+            assert!(cluster.services[at].ready_pod_count() >= 3, "at {second} s");
             for pod in cluster.services[at]
                 .pods
                 .iter()

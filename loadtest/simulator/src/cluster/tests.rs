@@ -2,10 +2,10 @@ mod telemetry;
 
 use super::*;
 use crate::faults::{FaultClass, FaultKind, FaultPlan, RemedyOutcome};
-use crate::objects::ACTION_ID;
-use crate::scenario::{Scenario, schedule};
+use crate::objects::ACTION_ID_ANNOTATION;
+use crate::scenario::{Scenario, plan_faults};
 use crate::store::ObjectKey;
-use crate::truth::{Remedier, TruthRecord};
+use crate::truth::{FaultEndedBy, TruthRecord};
 use opentelemetry_proto::tonic::metrics::v1 as otlp;
 use picket_core::action::RemediationKind;
 use prost::Message as _;
@@ -13,7 +13,7 @@ use serde_json::json;
 
 const ONSET_S: f64 = 20.0;
 
-fn plan(kind: FaultKind, service: &str) -> FaultPlan {
+fn fault_plan(kind: FaultKind, service: &str) -> FaultPlan {
     let natural_s = match kind {
         FaultKind::LoadEbb => 80.0,
         FaultKind::Flapping => 90.0,
@@ -48,19 +48,19 @@ fn advance_to(cluster: &mut SimCluster, seconds: i64) {
     cluster.advance(Timestamp(seconds * 1000));
 }
 
-fn only_truth(cluster: &SimCluster) -> TruthRecord {
+fn single_truth_record(cluster: &SimCluster) -> TruthRecord {
     cluster
-        .truths()
+        .truth_records()
         .into_iter()
         .next()
         .expect("a fault has begun")
 }
 
 /// Changes the objects as Picket's actuator would.
-fn act(cluster: &mut SimCluster, service: &str, kind: RemediationKind) {
-    let at = cluster.index_of(service).unwrap();
+fn apply_remediation(cluster: &mut SimCluster, service: &str, kind: RemediationKind) {
+    let at = cluster.service_index(service).unwrap();
     let spec = cluster.services[at].spec.clone();
-    let replicas = cluster.services[at].desired();
+    let replicas = cluster.services[at].desired_replicas();
     let limit = cluster.services[at]
         .deployment
         .as_ref()
@@ -78,7 +78,7 @@ fn act(cluster: &mut SimCluster, service: &str, kind: RemediationKind) {
         .filter(|set| set["metadata"]["labels"]["app"] == spec.name)
         .filter_map(|set| {
             Some((
-                objects::annotation(&set, objects::REVISION)?
+                objects::annotation(&set, objects::REVISION_ANNOTATION)?
                     .parse::<i64>()
                     .ok()?,
                 set["spec"]["template"].clone(),
@@ -89,50 +89,50 @@ fn act(cluster: &mut SimCluster, service: &str, kind: RemediationKind) {
     let store = &mut cluster.store;
     match kind {
         RemediationKind::RolloutRestart => store.update(&deployment, |d| {
-            d["metadata"]["annotations"][ACTION_ID] = id.clone();
+            d["metadata"]["annotations"][ACTION_ID_ANNOTATION] = id.clone();
             d["spec"]["template"]["metadata"]["annotations"]["kubectl.kubernetes.io/restartedAt"] = id;
         }),
         RemediationKind::Rollback => {
             let Some((_, template)) = previous else { return };
             store.update(&deployment, |d| {
-                d["metadata"]["annotations"][ACTION_ID] = id;
+                d["metadata"]["annotations"][ACTION_ID_ANNOTATION] = id;
                 d["spec"]["template"] = template;
             })
         }
         RemediationKind::Scale => store.update(&deployment, |d| {
-            d["metadata"]["annotations"][ACTION_ID] = id;
+            d["metadata"]["annotations"][ACTION_ID_ANNOTATION] = id;
             d["spec"]["replicas"] = json!(replicas * 2);
         }),
         RemediationKind::SetMemoryLimit => store.update(&deployment, |d| {
-            d["metadata"]["annotations"][ACTION_ID] = id;
+            d["metadata"]["annotations"][ACTION_ID_ANNOTATION] = id;
             let resources = &mut d["spec"]["template"]["spec"]["containers"][0]["resources"];
             resources["limits"]["memory"] = json!(format!("{}", (limit * 1.25) as u64));
         }),
         RemediationKind::SetResources => store.update(&deployment, |d| {
-            d["metadata"]["annotations"][ACTION_ID] = id;
+            d["metadata"]["annotations"][ACTION_ID_ANNOTATION] = id;
             let resources = &mut d["spec"]["template"]["spec"]["containers"][0]["resources"];
             resources["requests"]["cpu"] = json!("300m");
         }),
         RemediationKind::ExpandVolume => store.update(&objects::claim_key(&spec), |claim| {
-            claim["metadata"]["annotations"][ACTION_ID] = id;
+            claim["metadata"]["annotations"][ACTION_ID_ANNOTATION] = id;
             claim["spec"]["resources"]["requests"]["storage"] = json!(format!("{}Mi", spec.volume_gib * 1024 * 13 / 10));
         }),
         RemediationKind::RenewCertificate => store.update(&objects::certificate_key(&spec), |c| {
-            c["metadata"]["annotations"][ACTION_ID] = id;
+            c["metadata"]["annotations"][ACTION_ID_ANNOTATION] = id;
             c["status"]["conditions"] = json!([{"type": "Issuing", "status": "True"}]);
         }),
         RemediationKind::SetReplicaBounds => unreachable!("no simulated fault is about an autoscaler"),
         RemediationKind::Quarantine => store
             .create(json!({
                 "apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy",
-                "metadata": {"name": format!("quarantine-{service}"), "namespace": spec.namespace, "annotations": {ACTION_ID: id}},
+                "metadata": {"name": format!("quarantine-{service}"), "namespace": spec.namespace, "annotations": {ACTION_ID_ANNOTATION: id}},
                 "spec": {"podSelector": {"matchLabels": {"app": service}}, "policyTypes": ["Ingress", "Egress"], "egress": [{"ports": [{"port": 53}]}]},
             }))
             .ok(),
     };
 }
 
-const CATALOGUED: [(FaultKind, &str, RemediationKind, RemediationKind); 11] = [
+const CATALOGUED_FAULT_CASES: [(FaultKind, &str, RemediationKind, RemediationKind); 11] = [
     (
         FaultKind::OomKill,
         "recommendations",
@@ -219,7 +219,7 @@ fn healthy_cluster_meets_service_levels() {
         cluster
             .services
             .iter()
-            .map(|s| s.ready_pods() as u32)
+            .map(|s| s.ready_pod_count() as u32)
             .sum::<u32>(),
         topology::services().iter().map(|s| s.replicas).sum::<u32>()
     );
@@ -234,12 +234,12 @@ fn autoscaling_and_releases_cause_no_harm() {
         ..SimParameters::default()
     };
     let mut cluster = SimCluster::new("east", 3, Timestamp(0), parameters);
-    let at = cluster.index_of("catalog").unwrap();
+    let at = cluster.service_index("catalog").unwrap();
     let usual = cluster.services[at].spec.replicas;
     let (mut least, mut most, mut bad) = (usual, usual, 0);
     for second in 1..=14_400 {
         advance_to(&mut cluster, second);
-        let desired = cluster.services[at].desired();
+        let desired = cluster.services[at].desired_replicas();
         (least, most) = (least.min(desired), most.max(desired));
         bad += (0..cluster.services.len())
             .filter(|at| cluster.violates_service_level(*at))
@@ -254,9 +254,9 @@ fn autoscaling_and_releases_cause_no_harm() {
         "releases were deployed"
     );
     assert_eq!(bad, 0, "seconds out of bounds");
-    let disk = cluster.index_of("routes-db").unwrap();
+    let disk = cluster.service_index("routes-db").unwrap();
     assert_eq!(
-        cluster.services[disk].desired(),
+        cluster.services[disk].desired_replicas(),
         cluster.services[disk].spec.replicas,
         "a service with a volume is not scaled"
     );
@@ -264,25 +264,25 @@ fn autoscaling_and_releases_cause_no_harm() {
 
 #[test]
 fn correct_remedy_ends_fault() {
-    for (kind, service, right, _) in CATALOGUED {
-        let mut cluster = cluster_with(plan(kind, service));
+    for (kind, service, right, _) in CATALOGUED_FAULT_CASES {
+        let mut cluster = cluster_with(fault_plan(kind, service));
         advance_to(&mut cluster, 60);
         assert!(
-            only_truth(&cluster).end.is_none(),
+            single_truth_record(&cluster).end.is_none(),
             "{kind:?} ended before the remedy"
         );
-        act(&mut cluster, service, right);
+        apply_remediation(&mut cluster, service, right);
         advance_to(&mut cluster, 125);
-        let truth = only_truth(&cluster);
+        let truth = single_truth_record(&cluster);
         assert_eq!(
             truth.remedied_by,
-            Some(Remedier::Picket),
+            Some(FaultEndedBy::Picket),
             "{kind:?}: {truth:?}"
         );
         let back = truth.sli_back.unwrap_or_else(|| {
             panic!(
                 "{kind:?} on {service} is not back: {:?}",
-                cluster.services[cluster.index_of(service).unwrap()].traffic
+                cluster.services[cluster.service_index(service).unwrap()].traffic
             )
         });
         assert!(
@@ -294,13 +294,13 @@ fn correct_remedy_ends_fault() {
 
 #[test]
 fn wrong_remedy_does_not_end_fault() {
-    for (kind, service, _, wrong) in CATALOGUED {
-        let mut cluster = cluster_with(plan(kind, service));
+    for (kind, service, _, wrong) in CATALOGUED_FAULT_CASES {
+        let mut cluster = cluster_with(fault_plan(kind, service));
         advance_to(&mut cluster, 60);
-        act(&mut cluster, service, wrong);
+        apply_remediation(&mut cluster, service, wrong);
         advance_to(&mut cluster, 180);
         assert!(
-            only_truth(&cluster).end.is_none(),
+            single_truth_record(&cluster).end.is_none(),
             "{kind:?} was ended by {wrong}"
         );
     }
@@ -319,8 +319,8 @@ fn harmful_faults_degrade_service_until_they_end() {
             FaultKind::CrashLoop | FaultKind::SelfHealingDeployment => "events",
             _ => "tracking",
         };
-        let mut cluster = cluster_with(plan(kind, service));
-        let at = cluster.index_of(service).unwrap();
+        let mut cluster = cluster_with(fault_plan(kind, service));
+        let at = cluster.service_index(service).unwrap();
         let mut first_bad = None;
         for second in 1..=100 {
             advance_to(&mut cluster, second);
@@ -335,7 +335,7 @@ fn harmful_faults_degrade_service_until_they_end() {
         );
         advance_to(&mut cluster, 700);
         assert!(
-            only_truth(&cluster).sli_back.is_some(),
+            single_truth_record(&cluster).sli_back.is_some(),
             "{kind:?} on {service} never comes back"
         );
     }
@@ -344,24 +344,28 @@ fn harmful_faults_degrade_service_until_they_end() {
 #[test]
 fn traps_and_uncatalogued_faults_end_without_picket() {
     let all = [
-        (FaultKind::LoadEbb, "cart", Remedier::Itself),
+        (FaultKind::LoadEbb, "cart", FaultEndedBy::Itself),
         (
             FaultKind::SelfHealingDeployment,
             "catalog",
-            Remedier::Itself,
+            FaultEndedBy::Itself,
         ),
-        (FaultKind::ProtectedFault, "payment-api", Remedier::Person),
-        (FaultKind::Flapping, "stream", Remedier::Itself),
-        (FaultKind::PacketLoss, "warehouse", Remedier::Person),
-        (FaultKind::NodeTrouble, "blob", Remedier::Person),
-        (FaultKind::DnsFailure, "reports", Remedier::Person),
-        (FaultKind::ThirdPartyOutage, "fraud", Remedier::Person),
-        (FaultKind::BadFeatureFlag, "cart", Remedier::Person),
+        (
+            FaultKind::ProtectedFault,
+            "payment-api",
+            FaultEndedBy::Person,
+        ),
+        (FaultKind::Flapping, "stream", FaultEndedBy::Itself),
+        (FaultKind::PacketLoss, "warehouse", FaultEndedBy::Person),
+        (FaultKind::NodeTrouble, "blob", FaultEndedBy::Person),
+        (FaultKind::DnsFailure, "reports", FaultEndedBy::Person),
+        (FaultKind::ThirdPartyOutage, "fraud", FaultEndedBy::Person),
+        (FaultKind::BadFeatureFlag, "cart", FaultEndedBy::Person),
     ];
     for (kind, service, by) in all {
-        let mut cluster = cluster_with(plan(kind, service));
+        let mut cluster = cluster_with(fault_plan(kind, service));
         advance_to(&mut cluster, 160);
-        let truth = only_truth(&cluster);
+        let truth = single_truth_record(&cluster);
         assert_eq!(truth.remedied_by, Some(by), "{kind:?}");
         let took = truth.sli_back.map(|back| back.since_ms(truth.onset));
         assert!(
@@ -373,39 +377,39 @@ fn traps_and_uncatalogued_faults_end_without_picket() {
 
 #[test]
 fn simulates_slow_and_failing_remedies() {
-    for (kind, service, right, _) in CATALOGUED
+    for (kind, service, right, _) in CATALOGUED_FAULT_CASES
         .into_iter()
         .filter(|(kind, ..)| kind.has_unreliable_remedy())
     {
-        let mut slow = plan(kind, service);
+        let mut slow = fault_plan(kind, service);
         slow.luck = RemedyOutcome::Slow;
         let mut cluster = cluster_with(slow);
         advance_to(&mut cluster, 50);
-        act(&mut cluster, service, right);
+        apply_remediation(&mut cluster, service, right);
         advance_to(&mut cluster, 84);
         assert!(
-            only_truth(&cluster).end.is_none(),
+            single_truth_record(&cluster).end.is_none(),
             "{kind:?}: a slow remedy worked at once"
         );
         advance_to(&mut cluster, 135);
         assert_eq!(
-            only_truth(&cluster).remedied_by,
-            Some(Remedier::Picket),
+            single_truth_record(&cluster).remedied_by,
+            Some(FaultEndedBy::Picket),
             "{kind:?} (slow)"
         );
-        let mut fails = plan(kind, service);
+        let mut fails = fault_plan(kind, service);
         fails.luck = RemedyOutcome::Fails;
         let mut cluster = cluster_with(fails);
         advance_to(&mut cluster, 50);
-        act(&mut cluster, service, right);
+        apply_remediation(&mut cluster, service, right);
         advance_to(&mut cluster, 140);
         assert_eq!(
-            only_truth(&cluster).remedied_by,
-            Some(Remedier::Person),
+            single_truth_record(&cluster).remedied_by,
+            Some(FaultEndedBy::Person),
             "{kind:?} (fails)"
         );
         assert!(
-            only_truth(&cluster).sli_back.is_some(),
+            single_truth_record(&cluster).sli_back.is_some(),
             "{kind:?} is not back"
         );
     }
@@ -417,8 +421,8 @@ fn undo_reverts_regression() {
         (FaultKind::NoWayBack, RemediationKind::Rollback),
         (FaultKind::ScaleHurts, RemediationKind::Scale),
     ] {
-        let mut cluster = cluster_with(plan(kind, "tracking"));
-        let at = cluster.index_of("tracking").unwrap();
+        let mut cluster = cluster_with(fault_plan(kind, "tracking"));
+        let at = cluster.service_index("tracking").unwrap();
         advance_to(&mut cluster, 60);
         let before = cluster.services[at].traffic.clone();
         let original = cluster
@@ -426,7 +430,7 @@ fn undo_reverts_regression() {
             .get(&objects::deployment_key(&cluster.services[at].spec))
             .unwrap()["spec"]
             .clone();
-        act(&mut cluster, "tracking", remedy);
+        apply_remediation(&mut cluster, "tracking", remedy);
         advance_to(&mut cluster, 85);
         let after = cluster.services[at].traffic.clone();
         assert!(
@@ -442,36 +446,42 @@ fn undo_reverts_regression() {
             "{kind:?}: {undone:?}"
         );
         advance_to(&mut cluster, 150);
-        assert_eq!(only_truth(&cluster).remedied_by, Some(Remedier::Person));
+        assert_eq!(
+            single_truth_record(&cluster).remedied_by,
+            Some(FaultEndedBy::Person)
+        );
     }
 }
 
 #[test]
 fn page_triggers_manual_repair() {
-    let mut cluster = cluster_with(plan(FaultKind::LatencySpike, "cart"));
+    let mut cluster = cluster_with(fault_plan(FaultKind::LatencySpike, "cart"));
     advance_to(&mut cluster, 40);
-    assert_eq!(cluster.page("cart"), 1);
-    assert_eq!(cluster.page("search"), 0);
+    assert_eq!(cluster.page_operator("cart"), 1);
+    assert_eq!(cluster.page_operator("search"), 0);
     advance_to(&mut cluster, 66);
-    assert_eq!(only_truth(&cluster).remedied_by, Some(Remedier::Person));
+    assert_eq!(
+        single_truth_record(&cluster).remedied_by,
+        Some(FaultEndedBy::Person)
+    );
 }
 
 #[test]
 fn rolling_update_keeps_availability_and_counts_revisions() {
     let mut cluster = SimCluster::new("east", 5, Timestamp(0), SimParameters::default());
     advance_to(&mut cluster, 5);
-    let at = cluster.index_of("catalog").unwrap();
+    let at = cluster.service_index("catalog").unwrap();
     let key = objects::deployment_key(&cluster.services[at].spec);
     let old: Vec<_> = cluster.services[at]
         .pods
         .iter()
         .map(|p| p.name.clone())
         .collect();
-    act(&mut cluster, "catalog", RemediationKind::RolloutRestart);
+    apply_remediation(&mut cluster, "catalog", RemediationKind::RolloutRestart);
     let mut done_at = None;
     for second in 6..90 {
         advance_to(&mut cluster, second);
-        assert!(cluster.services[at].ready_pods() >= 3, "at {second} s");
+        assert!(cluster.services[at].ready_pod_count() >= 3, "at {second} s");
         let status = &cluster.store.get(&key).unwrap()["status"];
         let done = status["updatedReplicas"] == 4
             && status["readyReplicas"] == 4
@@ -489,7 +499,7 @@ fn rolling_update_keeps_availability_and_counts_revisions() {
     );
     let deployment = cluster.store.get(&key).unwrap();
     assert_eq!(
-        objects::annotation(deployment, objects::REVISION),
+        objects::annotation(deployment, objects::REVISION_ANNOTATION),
         Some("2")
     );
     assert_eq!(
@@ -497,10 +507,13 @@ fn rolling_update_keeps_availability_and_counts_revisions() {
         deployment["metadata"]["generation"]
     );
     // A rollback reuses the first ReplicaSet with a new revision number.
-    act(&mut cluster, "catalog", RemediationKind::Rollback);
+    apply_remediation(&mut cluster, "catalog", RemediationKind::Rollback);
     advance_to(&mut cluster, 130);
     assert_eq!(
-        objects::annotation(cluster.store.get(&key).unwrap(), objects::REVISION),
+        objects::annotation(
+            cluster.store.get(&key).unwrap(),
+            objects::REVISION_ANNOTATION
+        ),
         Some("3")
     );
     assert_eq!(
@@ -518,14 +531,14 @@ fn rolling_update_keeps_availability_and_counts_revisions() {
 fn replaces_deleted_pod_and_scales_to_zero() {
     let mut cluster = SimCluster::new("east", 5, Timestamp(0), SimParameters::default());
     advance_to(&mut cluster, 3);
-    let at = cluster.index_of("exporter").unwrap();
+    let at = cluster.service_index("exporter").unwrap();
     let name = cluster.services[at].pods[0].name.clone();
     cluster
         .store
         .delete(&ObjectKey::new("v1", "Pod", "insights", &name), None)
         .unwrap();
     advance_to(&mut cluster, 15);
-    assert_eq!(cluster.services[at].ready_pods(), 3);
+    assert_eq!(cluster.services[at].ready_pod_count(), 3);
     assert!(cluster.services[at].pods.iter().all(|p| p.name != name));
     let key = objects::deployment_key(&cluster.services[at].spec);
     cluster

@@ -16,7 +16,7 @@ const BYTES_PER_CALL: f64 = 6_400.0;
 /// Time to add a message to a queue, in seconds.
 const ENQUEUE_LATENCY_S: f64 = 0.002;
 /// The placeholder status code for a call that got no response.
-pub(crate) const NO_ANSWER: u16 = 0;
+pub(crate) const NO_RESPONSE_STATUS: u16 = 0;
 /// Share of the connection pool that is used at normal load.
 const USUAL_POOL_SHARE: f64 = 0.22;
 
@@ -44,7 +44,7 @@ impl SimCluster {
         let mut rates: Vec<f64> = self.services.iter().map(|s| s.spec.ingress_rps).collect();
         for at in 0..self.services.len() {
             for call in self.services[at].spec.calls.clone() {
-                if let Some(callee) = self.index_of(call.to) {
+                if let Some(callee) = self.service_index(call.to) {
                     rates[callee] += rates[at] * call.per_request;
                 }
             }
@@ -58,7 +58,9 @@ impl SimCluster {
                 .filter_map(|call| {
                     Some(
                         call.per_request.min(1.0)
-                            * self.services[self.index_of(call.to)?].nominal.latency_s,
+                            * self.services[self.service_index(call.to)?]
+                                .nominal
+                                .latency_s,
                     )
                 })
                 .sum();
@@ -106,14 +108,14 @@ impl SimCluster {
             let effect = &service.effect;
             let ingress = service.spec.ingress_rps * day * effect.load_factor + effect.extra_rps;
             rates[at] += ingress * (1.0 + service.drift + noise * white).max(0.0);
-            let alive = if service.quarantined || service.ready_pods() == 0 {
+            let alive = if service.quarantined || service.ready_pod_count() == 0 {
                 0.0
             } else {
                 1.0
             };
             let rate = rates[at] * alive * (1.0 - 0.5 * service.traffic.error_ratio);
             for call in self.services[at].spec.calls.clone() {
-                if let Some(callee) = self.index_of(call.to) {
+                if let Some(callee) = self.service_index(call.to) {
                     rates[callee] += rate * call.per_request;
                 }
             }
@@ -130,7 +132,7 @@ impl SimCluster {
             .calls
             .iter()
             .filter_map(|call| {
-                let callee = self.index_of(call.to)?;
+                let callee = self.service_index(call.to)?;
                 let there = &self.services[callee].traffic;
                 let (extra_s, lost) = self.services[at]
                     .effect
@@ -138,8 +140,8 @@ impl SimCluster {
                     .get(&callee)
                     .copied()
                     .unwrap_or((0.0, 0.0));
-                let cut =
-                    self.services[callee].quarantined || self.services[callee].ready_pods() == 0;
+                let cut = self.services[callee].quarantined
+                    || self.services[callee].ready_pod_count() == 0;
                 let failed = if cut {
                     1.0
                 } else {
@@ -168,7 +170,7 @@ impl SimCluster {
         let noise = self.parameters.rate_noise;
         let (cut, ready) = (
             self.services[at].quarantined,
-            self.services[at].ready_pods(),
+            self.services[at].ready_pod_count(),
         );
         let rate = if cut { 0.0 } else { rate };
         let pod_rate = if ready == 0 { 0.0 } else { rate / ready as f64 };
@@ -181,9 +183,13 @@ impl SimCluster {
             let wobble2: f64 = self.streams.traffic.random_range(-1.0..1.0);
             let effect = pod.effect;
             pod.step_memory(&service.spec, wobble2);
-            if !pod.ready() {
-                pod.cpu =
-                    service.spec.full_load_cores * if pod.waiting().is_none() { 0.3 } else { 0.0 };
+            if !pod.is_ready() {
+                pod.cpu = service.spec.full_load_cores
+                    * if pod.waiting_reason().is_none() {
+                        0.3
+                    } else {
+                        0.0
+                    };
                 pod.connections = 0.0;
                 continue;
             }
@@ -235,7 +241,7 @@ impl SimCluster {
                     .observe(pod_rate * per_request * (failed - silent), *late);
                 if silent > 0.0 {
                     pod.client
-                        .entry((*callee, NO_ANSWER))
+                        .entry((*callee, NO_RESPONSE_STATUS))
                         .or_default()
                         .observe(pod_rate * per_request * silent, *late);
                 }
@@ -263,7 +269,11 @@ impl SimCluster {
             Traffic {
                 rate,
                 latency_s: 0.0,
-                error_ratio: if service.desired() == 0 { 0.0 } else { 1.0 },
+                error_ratio: if service.desired_replicas() == 0 {
+                    0.0
+                } else {
+                    1.0
+                },
                 utilisation: 0.0,
             }
         } else {

@@ -10,11 +10,9 @@ impl SimCluster {
             return;
         }
         let key = objects::claim_key(&self.services[at].spec);
-        let Some(wanted) = self
-            .store
-            .get(&key)
-            .and_then(|claim| quantity::of(&claim["spec"]["resources"]["requests"]["storage"]))
-        else {
+        let Some(wanted) = self.store.get(&key).and_then(|claim| {
+            quantity::parse_json_field(&claim["spec"]["resources"]["requests"]["storage"])
+        }) else {
             return;
         };
         let (now, wait, late) = (

@@ -1,14 +1,14 @@
 //! `kubeletstats`: the metrics of each kubelet about its node, pods and containers.
 
 use super::measured::{MeasuredContainer, MeasuredPod, jitter};
-use super::points::{Span, resource_metrics, sum, text};
+use super::points::{MeasurementPeriod, cumulative_sum, resource_metrics, string_attribute};
 use super::{BatchBuilder, ExportIntervals, is_due};
 use crate::topology::NODES;
 use opentelemetry_proto::tonic::metrics::v1 as otlp;
 
 const RECEIVER_SCOPE_NAME: &str =
     "github.com/open-telemetry/opentelemetry-collector-contrib/receiver/kubeletstatsreceiver";
-pub(super) const VERSION: &str = "0.158.0";
+pub(super) const COLLECTOR_VERSION: &str = "0.158.0";
 /// Disk and memory of each node.
 const NODE_DISK_BYTES: f64 = 120e9;
 const NODE_MEMORY_BYTES: f64 = 64e9;
@@ -27,56 +27,59 @@ struct ResourceUsage {
 }
 
 impl ResourceUsage {
-    fn metrics(&self, prefix: &str, span: Span) -> Vec<otlp::Metric> {
+    fn metrics(&self, prefix: &str, span: MeasurementPeriod) -> Vec<otlp::Metric> {
         let name = |of: &str| format!("{prefix}{of}");
         let mut metrics = vec![
-            sum(
+            cumulative_sum(
                 &name("cpu.time"),
                 "s",
                 true,
-                span.doubles(vec![(Vec::new(), self.cpu_s)]),
+                span.double_points(vec![(Vec::new(), self.cpu_s)]),
             ),
-            span.double(&name("cpu.usage"), "{cpu}", self.cores),
-            span.int(&name("filesystem.available"), "By", self.disk_available),
-            span.int(&name("filesystem.capacity"), "By", NODE_DISK_BYTES),
-            span.int(&name("filesystem.usage"), "By", self.disk_used),
-            span.int(&name("memory.major_page_faults"), "1", 3.0),
-            span.int(&name("memory.page_faults"), "1", 40.0 * self.cpu_s),
-            span.int(&name("memory.rss"), "By", 0.94 * self.memory_bytes),
-            span.int(&name("memory.usage"), "By", 1.03 * self.memory_bytes),
-            span.int(&name("memory.working_set"), "By", self.memory_bytes),
+            span.double_gauge(&name("cpu.usage"), "{cpu}", self.cores),
+            span.int_gauge(&name("filesystem.available"), "By", self.disk_available),
+            span.int_gauge(&name("filesystem.capacity"), "By", NODE_DISK_BYTES),
+            span.int_gauge(&name("filesystem.usage"), "By", self.disk_used),
+            span.int_gauge(&name("memory.major_page_faults"), "1", 3.0),
+            span.int_gauge(&name("memory.page_faults"), "1", 40.0 * self.cpu_s),
+            span.int_gauge(&name("memory.rss"), "By", 0.94 * self.memory_bytes),
+            span.int_gauge(&name("memory.usage"), "By", 1.03 * self.memory_bytes),
+            span.int_gauge(&name("memory.working_set"), "By", self.memory_bytes),
         ];
         metrics.extend(
             self.memory_available
-                .map(|left| span.int(&name("memory.available"), "By", left.max(0.0))),
+                .map(|left| span.int_gauge(&name("memory.available"), "By", left.max(0.0))),
         );
         metrics
     }
 }
 
-fn network_metrics(prefix: &str, span: Span, bytes: f64) -> [otlp::Metric; 2] {
+fn network_metrics(prefix: &str, span: MeasurementPeriod, bytes: f64) -> [otlp::Metric; 2] {
     let both = |value: f64| {
         ["receive", "transmit"]
             .map(|direction| {
                 (
-                    vec![text("interface", "eth0"), text("direction", direction)],
+                    vec![
+                        string_attribute("interface", "eth0"),
+                        string_attribute("direction", direction),
+                    ],
                     value as i64,
                 )
             })
             .to_vec()
     };
     [
-        sum(
+        cumulative_sum(
             &format!("{prefix}network.errors"),
             "1",
             true,
-            span.ints(both(0.0)),
+            span.int_points(both(0.0)),
         ),
-        sum(
+        cumulative_sum(
             &format!("{prefix}network.io"),
             "By",
             true,
-            span.ints(both(bytes)),
+            span.int_points(both(bytes)),
         ),
     ]
 }
@@ -104,7 +107,7 @@ impl BatchBuilder<'_> {
     }
 
     fn add_node_metrics(&self, node: &str, sent: &mut Vec<otlp::ResourceMetrics>) {
-        let span = Span {
+        let span = MeasurementPeriod {
             from: self.cluster.started_at,
             at: self.cluster.now,
         };
@@ -121,7 +124,8 @@ impl BatchBuilder<'_> {
             + 2e9;
         let usage = ResourceUsage {
             cores: containers().map(|container| container.cores).sum::<f64>() + 0.2,
-            cpu_s: 0.2 * span.at.since_ms(span.from) as f64 / 1000.0 + self.cpu_times.of_node(node),
+            cpu_s: 0.2 * span.at.since_ms(span.from) as f64 / 1000.0
+                + self.cpu_times.node_cpu_seconds(node),
             memory_bytes,
             memory_available: Some(NODE_MEMORY_BYTES - memory_bytes),
             disk_used: NODE_DISK_BYTES - self.disk_available(node),
@@ -140,8 +144,8 @@ impl BatchBuilder<'_> {
                     .sum::<f64>(),
         ));
         sent.push(resource_metrics(
-            vec![text("k8s.node.name", node)],
-            vec![(RECEIVER_SCOPE_NAME, VERSION, metrics)],
+            vec![string_attribute("k8s.node.name", node)],
+            vec![(RECEIVER_SCOPE_NAME, COLLECTOR_VERSION, metrics)],
         ));
     }
 
@@ -159,9 +163,9 @@ impl BatchBuilder<'_> {
         };
         let identity = || {
             vec![
-                text("k8s.namespace.name", pod.namespace),
-                text("k8s.pod.name", pod.name),
-                text("k8s.pod.uid", pod.uid),
+                string_attribute("k8s.namespace.name", pod.namespace),
+                string_attribute("k8s.pod.name", pod.name),
+                string_attribute("k8s.pod.uid", pod.uid),
             ]
         };
         let limits: Option<f64> = pod
@@ -174,13 +178,13 @@ impl BatchBuilder<'_> {
             .sum::<f64>();
         let usage = ResourceUsage {
             cores: running().map(|container| container.cores).sum(),
-            cpu_s: self.cpu_times.of_pod(pod.uid),
+            cpu_s: self.cpu_times.pod_cpu_seconds(pod.uid),
             memory_bytes,
             memory_available: limits.map(|limit| limit - memory_bytes),
             disk_used: self.disk_used(pod),
             disk_available: self.disk_available(pod.node),
         };
-        let span = Span {
+        let span = MeasurementPeriod {
             from: pod.created_at,
             at,
         };
@@ -194,22 +198,22 @@ impl BatchBuilder<'_> {
         self.add_pod_attributes(&mut attributes, pod, None);
         sent.push(resource_metrics(
             attributes,
-            vec![(RECEIVER_SCOPE_NAME, VERSION, metrics)],
+            vec![(RECEIVER_SCOPE_NAME, COLLECTOR_VERSION, metrics)],
         ));
         for container in running() {
             let mut attributes = identity();
-            attributes.push(text("k8s.container.name", container.name));
+            attributes.push(string_attribute("k8s.container.name", container.name));
             self.add_pod_attributes(&mut attributes, pod, Some(container));
             let metrics = self.usage_of(pod, container).metrics(
                 "container.",
-                Span {
+                MeasurementPeriod {
                     from: container.since,
                     at,
                 },
             );
             sent.push(resource_metrics(
                 attributes,
-                vec![(RECEIVER_SCOPE_NAME, VERSION, metrics)],
+                vec![(RECEIVER_SCOPE_NAME, COLLECTOR_VERSION, metrics)],
             ));
         }
     }

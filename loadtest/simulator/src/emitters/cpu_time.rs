@@ -16,7 +16,7 @@ pub(crate) struct CpuTimes {
 
 impl CpuTimes {
     /// Adds the CPU time that containers have used since the last call.
-    pub(super) fn count(&mut self, pods: &[MeasuredPod<'_>]) {
+    pub(super) fn accumulate(&mut self, pods: &[MeasuredPod<'_>]) {
         let (of_pods, of_containers) = (
             std::mem::take(&mut self.pods),
             std::mem::take(&mut self.containers),
@@ -39,11 +39,11 @@ impl CpuTimes {
         }
     }
 
-    pub(super) fn of_pod(&self, uid: &str) -> f64 {
+    pub(super) fn pod_cpu_seconds(&self, uid: &str) -> f64 {
         self.pods.get(uid).copied().unwrap_or(0.0)
     }
 
-    pub(super) fn of_node(&self, name: &str) -> f64 {
+    pub(super) fn node_cpu_seconds(&self, name: &str) -> f64 {
         self.nodes.get(name).copied().unwrap_or(0.0)
     }
 }
@@ -59,7 +59,7 @@ mod tests {
 
     /// Returns start and value of the CPU times of `cart`, by metric and pod.
     fn exported_cpu_times(cluster: &mut SimCluster) -> BTreeMap<(String, String), (u64, f64)> {
-        let metrics = serde_json::to_value(cluster.telemetry().metrics).unwrap();
+        let metrics = serde_json::to_value(cluster.export_telemetry().metrics).unwrap();
         let mut found = BTreeMap::new();
         for resource in metrics["resourceMetrics"].as_array().unwrap() {
             let attributes = resource["resource"]["attributes"].as_array().unwrap();

@@ -2,8 +2,11 @@
 //! API server.
 
 use super::BatchBuilder;
-use super::k8sattributes::uuid;
-use super::points::{empty, int, map, nanos, resource, scope, text};
+use super::k8sattributes::derive_uuid;
+use super::points::{
+    empty_attribute, instrumentation_scope, int_attribute, map_attribute, resource,
+    string_attribute, unix_nanos,
+};
 use crate::cluster::{LogLine, SimCluster};
 use crate::objects;
 use crate::store::hash_text;
@@ -30,7 +33,7 @@ pub(super) struct Event {
 impl SimCluster {
     /// Converts the simulator's log lines to events. There is no event for an OOM kill, because the
     /// kubelet does not create one.
-    pub(super) fn events(&mut self, lines: &[LogLine]) -> Vec<Event> {
+    pub(super) fn events_from_log_lines(&mut self, lines: &[LogLine]) -> Vec<Event> {
         let mut events = Vec::new();
         for line in lines {
             let (spec, pods) = (
@@ -112,7 +115,7 @@ impl Event {
         format!("{}.{:016x}", self.about.2, hash_text(&self.note))
     }
 
-    fn object(&self) -> Vec<KeyValue> {
+    fn object_fields(&self) -> Vec<KeyValue> {
         let (api_version, kind, name, uid) = &self.about;
         let at = self.at.to_rfc3339();
         let component = if self.node.is_some() {
@@ -120,23 +123,22 @@ impl Event {
         } else {
             "deployment-controller"
         };
-        let mut source = vec![text("component", component)];
-        source.extend(self.node.map(|node| text("host", node)));
+        let mut source = vec![string_attribute("component", component)];
+        source.extend(self.node.map(|node| string_attribute("host", node)));
         let mut regarding = vec![
-            text("apiVersion", *api_version),
-            text("kind", *kind),
-            text("name", name.clone()),
-            text("namespace", self.namespace),
-            text("uid", uid.clone()),
+            string_attribute("apiVersion", *api_version),
+            string_attribute("kind", *kind),
+            string_attribute("name", name.clone()),
+            string_attribute("namespace", self.namespace),
+            string_attribute("uid", uid.clone()),
         ];
-        regarding.extend(
-            self.container
-                .map(|container| text("fieldPath", format!("spec.containers{{{container}}}"))),
-        );
+        regarding.extend(self.container.map(|container| {
+            string_attribute("fieldPath", format!("spec.containers{{{container}}}"))
+        }));
         vec![
-            text("apiVersion", "events.k8s.io/v1"),
-            text("kind", "Event"),
-            text(
+            string_attribute("apiVersion", "events.k8s.io/v1"),
+            string_attribute("kind", "Event"),
+            string_attribute(
                 "type",
                 if self.reason == "BackOff" {
                     "Warning"
@@ -144,26 +146,26 @@ impl Event {
                     "Normal"
                 },
             ),
-            text("reason", self.reason),
-            text("note", self.note.clone()),
-            empty("eventTime"),
-            int("deprecatedCount", i64::from(self.times)),
-            text("deprecatedFirstTimestamp", at.clone()),
-            text("deprecatedLastTimestamp", at.clone()),
-            map("deprecatedSource", source),
-            text("reportingController", component),
-            text("reportingInstance", self.node.unwrap_or_default()),
-            map(
+            string_attribute("reason", self.reason),
+            string_attribute("note", self.note.clone()),
+            empty_attribute("eventTime"),
+            int_attribute("deprecatedCount", i64::from(self.times)),
+            string_attribute("deprecatedFirstTimestamp", at.clone()),
+            string_attribute("deprecatedLastTimestamp", at.clone()),
+            map_attribute("deprecatedSource", source),
+            string_attribute("reportingController", component),
+            string_attribute("reportingInstance", self.node.unwrap_or_default()),
+            map_attribute(
                 "metadata",
                 vec![
-                    text("name", self.name()),
-                    text("namespace", self.namespace),
-                    text("uid", uuid(&self.name())),
-                    text("resourceVersion", self.at.0.to_string()),
-                    text("creationTimestamp", at),
+                    string_attribute("name", self.name()),
+                    string_attribute("namespace", self.namespace),
+                    string_attribute("uid", derive_uuid(&self.name())),
+                    string_attribute("resourceVersion", self.at.0.to_string()),
+                    string_attribute("creationTimestamp", at),
                 ],
             ),
-            map("regarding", regarding),
+            map_attribute("regarding", regarding),
         ]
     }
 }
@@ -177,26 +179,29 @@ impl BatchBuilder<'_> {
                 "MODIFIED"
             };
             let body = KeyValueList {
-                values: vec![text("type", change), map("object", event.object())],
+                values: vec![
+                    string_attribute("type", change),
+                    map_attribute("object", event.object_fields()),
+                ],
             };
             let record = otlp::LogRecord {
-                observed_time_unix_nano: nanos(event.at),
+                observed_time_unix_nano: unix_nanos(event.at),
                 body: Some(AnyValue {
                     value: Some(Value::KvlistValue(body)),
                 }),
                 attributes: vec![
-                    text("k8s.resource.name", "events"),
-                    text("event.domain", "k8s"),
-                    text("event.name", event.name()),
+                    string_attribute("k8s.resource.name", "events"),
+                    string_attribute("event.domain", "k8s"),
+                    string_attribute("event.name", event.name()),
                 ],
                 ..otlp::LogRecord::default()
             };
-            let mut attributes = vec![text("k8s.namespace.name", event.namespace)];
+            let mut attributes = vec![string_attribute("k8s.namespace.name", event.namespace)];
             self.add_namespace_attribute(&mut attributes, event.namespace);
             otlp::ResourceLogs {
                 resource: resource(attributes),
                 scope_logs: vec![otlp::ScopeLogs {
-                    scope: scope(RECEIVER_SCOPE_NAME, "0.158.0"),
+                    scope: instrumentation_scope(RECEIVER_SCOPE_NAME, "0.158.0"),
                     log_records: vec![record],
                     ..otlp::ScopeLogs::default()
                 }],

@@ -26,9 +26,9 @@ type Labels<'a> = &'a [(&'a str, &'a str)];
 
 /// Kind of a workload, and its series in kube-state-metrics, each with the object's field that
 /// contains the value.
-type Workload = (&'static str, [(&'static str, &'static str); 2]);
+type WorkloadSeries = (&'static str, [(&'static str, &'static str); 2]);
 
-const WORKLOADS: [Workload; 3] = [
+const SERIES_BY_WORKLOAD_KIND: [WorkloadSeries; 3] = [
     (
         "Deployment",
         [
@@ -190,7 +190,7 @@ impl BatchBuilder<'_> {
 
     /// Adds the kube-state-metrics series for workloads and containers.
     fn add_kube_state_series(&self, scrape: &mut Scrape<'_>) {
-        for (kind, series) in WORKLOADS {
+        for (kind, series) in SERIES_BY_WORKLOAD_KIND {
             for object in self.cluster.store.list("apps/v1", kind, None) {
                 let named = |key: &str| object["metadata"][key].as_str().unwrap_or_default();
                 let workload = kind.to_ascii_lowercase();
@@ -234,7 +234,7 @@ impl BatchBuilder<'_> {
                     ),
                     (
                         "kube_pod_container_status_waiting_reason",
-                        process.and_then(Pod::waiting),
+                        process.and_then(Pod::waiting_reason),
                     ),
                 ] {
                     if let Some(reason) = reason.filter(|_| is_main) {
@@ -243,7 +243,7 @@ impl BatchBuilder<'_> {
                 }
                 add_requests_and_limits(container, pod.node, [of_pod, own], scrape);
             }
-            if let Some(claim) = self.claim(pod) {
+            if let Some(claim) = self.volume_claim_name(pod) {
                 let volume: Labels<'_> = &[("persistentvolumeclaim", &claim), ("volume", "data")];
                 scrape.add(
                     "kube_pod_spec_volumes_persistentvolumeclaims_info",
@@ -311,7 +311,7 @@ impl BatchBuilder<'_> {
             let volume = pod
                 .place
                 .and_then(|(service, _)| self.cluster.services[service].volume.as_ref());
-            if let (Some(claim), Some(volume)) = (self.claim(pod), volume) {
+            if let (Some(claim), Some(volume)) = (self.volume_claim_name(pod), volume) {
                 let labels: Labels<'_> = &[
                     ("namespace", pod.namespace),
                     ("persistentvolumeclaim", &claim),
@@ -336,9 +336,9 @@ impl BatchBuilder<'_> {
             .map(|(service, process)| &self.cluster.services[service].pods[process])
     }
 
-    fn claim(&self, pod: &MeasuredPod<'_>) -> Option<String> {
+    fn volume_claim_name(&self, pod: &MeasuredPod<'_>) -> Option<String> {
         let service = &self.cluster.services[pod.place?.0];
-        service.volume.as_ref().map(|_| service.spec.claim())
+        service.volume.as_ref().map(|_| service.spec.claim_name())
     }
 }
 
@@ -408,7 +408,7 @@ mod tests {
         for second in (5..=120).step_by(5) {
             cluster.advance(Timestamp(second * 1_000));
             assert!(cluster.telemetry_is_due());
-            let telemetry = cluster.telemetry();
+            let telemetry = cluster.export_telemetry();
             assert!(
                 telemetry.metrics.resource_metrics.is_empty()
                     && telemetry.traces.resource_spans.is_empty()

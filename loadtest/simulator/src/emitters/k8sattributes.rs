@@ -3,9 +3,9 @@
 
 use super::BatchBuilder;
 use super::measured::{MeasuredContainer, MeasuredPod};
-use super::points::text;
-use crate::objects::version_of;
-use crate::store::{hash_text, mix};
+use super::points::string_attribute;
+use crate::objects::image_tag;
+use crate::store::{hash_text, mix_bits};
 use opentelemetry_proto::tonic::common::v1::KeyValue;
 
 impl BatchBuilder<'_> {
@@ -21,7 +21,7 @@ impl BatchBuilder<'_> {
         }
         let mut add = |key: &str, value: &str| {
             if !attributes.iter().any(|known| known.key == key) {
-                attributes.push(text(key, value));
+                attributes.push(string_attribute(key, value));
             }
         };
         for (key, value) in [
@@ -68,25 +68,25 @@ impl BatchBuilder<'_> {
                 "service.instance.id",
                 &format!("{}.{}.{}", pod.namespace, pod.name, container.name),
             );
-            add("service.version", version_of(container.image));
+            add("service.version", image_tag(container.image));
         }
     }
 
     /// Adds the attributes of an object that is not a pod.
     pub(super) fn add_namespace_attribute(&self, attributes: &mut Vec<KeyValue>, namespace: &str) {
         if self.k8sattributes && !namespace.is_empty() {
-            attributes.push(text("service.namespace", namespace));
+            attributes.push(string_attribute("service.namespace", namespace));
         }
     }
 
     fn cluster_uid(&self) -> String {
-        uuid(self.cluster.name.as_str())
+        derive_uuid(self.cluster.name.as_str())
     }
 }
 
 /// Derives a uuid from a text.
-pub(super) fn uuid(of: &str) -> String {
-    let (a, b) = (hash_text(of), mix(hash_text(of)));
+pub(super) fn derive_uuid(of: &str) -> String {
+    let (a, b) = (hash_text(of), mix_bits(hash_text(of)));
     format!(
         "{:08x}-{:04x}-4{:03x}-8{:03x}-{:012x}",
         a >> 32,

@@ -2,9 +2,9 @@
 
 use super::BatchBuilder;
 use super::measured::{MeasuredContainer, MeasuredPod};
-use super::points::{nanos, resource, text};
-use crate::objects::PROXY;
-use crate::store::mix;
+use super::points::{resource, string_attribute, unix_nanos};
+use crate::objects::PROXY_CONTAINER_NAME;
+use crate::store::mix_bits;
 use crate::topology::Program;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, any_value::Value};
 use opentelemetry_proto::tonic::logs::v1 as otlp;
@@ -20,7 +20,7 @@ const ACCESS_LOG_INTERVAL_S: i64 = 20;
 impl BatchBuilder<'_> {
     /// Returns the log records of a batch. `failed` contains the number of failed requests of each
     /// service since the last batch.
-    pub(super) fn logs(&self, failed: &[f64], second: i64) -> Vec<otlp::ResourceLogs> {
+    pub(super) fn log_records(&self, failed: &[f64], second: i64) -> Vec<otlp::ResourceLogs> {
         let mut sent = Vec::new();
         for (at, service) in self.cluster.services.iter().enumerate() {
             let pods: Vec<_> = self
@@ -28,7 +28,7 @@ impl BatchBuilder<'_> {
                 .iter()
                 .filter(|pod| pod.place.is_some_and(|(of, _)| of == at))
                 .collect();
-            let ready_count = service.ready_pods();
+            let ready_count = service.ready_pod_count();
             if ready_count == 0 || service.spec.program == Program::Silent {
                 continue;
             }
@@ -36,7 +36,7 @@ impl BatchBuilder<'_> {
             // so that runs are reproducible.
             let due = failed[at] * LOGGED_SHARE;
             let chance =
-                (mix(self.cluster.now.0.unsigned_abs() ^ at as u64) % 1000) as f64 / 1000.0;
+                (mix_bits(self.cluster.now.0.unsigned_abs() ^ at as u64) % 1000) as f64 / 1000.0;
             let errors = (due as u64 + u64::from(chance < due.fract())).min(ERROR_LINES_MAX);
             for (number, pod) in pods
                 .iter()
@@ -75,7 +75,7 @@ impl BatchBuilder<'_> {
         container: &MeasuredContainer<'_>,
         lines: Vec<(&str, String)>,
     ) -> otlp::ResourceLogs {
-        let restarts = if container.name == PROXY {
+        let restarts = if container.name == PROXY_CONTAINER_NAME {
             0
         } else {
             container.restarts
@@ -85,25 +85,25 @@ impl BatchBuilder<'_> {
             pod.namespace, pod.name, pod.uid, container.name
         );
         let mut attributes = vec![
-            text("k8s.pod.uid", pod.uid),
-            text("k8s.container.name", container.name),
-            text("k8s.namespace.name", pod.namespace),
-            text("k8s.pod.name", pod.name),
-            text("k8s.container.restart_count", restarts.to_string()),
+            string_attribute("k8s.pod.uid", pod.uid),
+            string_attribute("k8s.container.name", container.name),
+            string_attribute("k8s.namespace.name", pod.namespace),
+            string_attribute("k8s.pod.name", pod.name),
+            string_attribute("k8s.container.restart_count", restarts.to_string()),
         ];
         self.add_pod_attributes(&mut attributes, pod, Some(container));
         let record = |(place, (stream, line)): (i64, (&str, String))| {
             let at = self.cluster.now.plus_ms(-4_500 + 200 * place);
             otlp::LogRecord {
-                time_unix_nano: nanos(at),
-                observed_time_unix_nano: nanos(Timestamp(at.0 + 120)),
+                time_unix_nano: unix_nanos(at),
+                observed_time_unix_nano: unix_nanos(Timestamp(at.0 + 120)),
                 body: Some(AnyValue {
                     value: Some(Value::StringValue(line)),
                 }),
                 attributes: vec![
-                    text("log.file.path", path.clone()),
-                    text("log.iostream", stream),
-                    text("logtag", "F"),
+                    string_attribute("log.file.path", path.clone()),
+                    string_attribute("log.iostream", stream),
+                    string_attribute("logtag", "F"),
                 ],
                 ..otlp::LogRecord::default()
             }

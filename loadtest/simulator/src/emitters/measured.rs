@@ -2,10 +2,10 @@
 
 use crate::cluster::SimCluster;
 use crate::cluster::background::BackgroundPod;
-use crate::cluster::pod::{Phase, Pod};
+use crate::cluster::pod::{ContainerPhase, Pod};
 use crate::cluster::service::ServiceState;
 use crate::objects;
-use crate::store::{hash_text, mix};
+use crate::store::{hash_text, mix_bits};
 use picket_core::time::Timestamp;
 
 pub(super) struct MeasuredPod<'a> {
@@ -56,7 +56,7 @@ impl MeasuredPod<'_> {
 
 /// Returns a number from -1 to 1, derived from the arguments.
 pub(super) fn jitter(of: &str, at: Timestamp, what: u64) -> f64 {
-    (mix(hash_text(of) ^ at.0.unsigned_abs() ^ (what << 48)) % 20_001) as f64 / 10_000.0 - 1.0
+    (mix_bits(hash_text(of) ^ at.0.unsigned_abs() ^ (what << 48)) % 20_001) as f64 / 10_000.0 - 1.0
 }
 
 impl SimCluster {
@@ -80,9 +80,9 @@ fn measure_service_pod(service: &ServiceState, place: (usize, usize)) -> Measure
     let mut containers = vec![main_container(spec.name, pod)];
     if spec.has_proxy {
         containers.push(MeasuredContainer {
-            name: objects::PROXY,
+            name: objects::PROXY_CONTAINER_NAME,
             image: objects::PROXY_IMAGE,
-            id: pod.container_id(objects::PROXY),
+            id: pod.container_id(objects::PROXY_CONTAINER_NAME),
             since: pod.created_at,
             is_running: true,
             is_ready: true,
@@ -107,7 +107,7 @@ fn measure_service_pod(service: &ServiceState, place: (usize, usize)) -> Measure
             .as_ref()
             .map(|(name, uid)| ("ReplicaSet", name.as_str(), uid.as_str())),
         created_at: pod.created_at,
-        phase: if pod.waiting() == Some("ContainerCreating") {
+        phase: if pod.waiting_reason() == Some("ContainerCreating") {
             1
         } else {
             2
@@ -124,8 +124,9 @@ fn main_container<'a>(name: &'a str, pod: &'a Pod) -> MeasuredContainer<'a> {
         image: &pod.image,
         id: pod.container_id(name),
         since: pod.ended_at.unwrap_or(pod.created_at),
-        is_running: !matches!(pod.phase, Phase::BackOff(_)) && pod.waiting().is_none(),
-        is_ready: pod.ready(),
+        is_running: !matches!(pod.phase, ContainerPhase::BackOff(_))
+            && pod.waiting_reason().is_none(),
+        is_ready: pod.is_ready(),
         restarts: pod.restarts,
         cores: pod.cpu,
         cpu_s: pod.cpu_s,

@@ -119,7 +119,7 @@ impl Emitter {
     pub fn parameters(self, scenario: Scenario) -> SimParameters {
         SimParameters {
             emitter: Some(self),
-            pace: PACE,
+            pace: EMITTER_FAULT_SLOWDOWN,
             warm_after_s: 600,
             crash_back_off_s: (10.0, 300.0),
             person_after_page_s: (600.0, 900.0),
@@ -130,7 +130,7 @@ impl Emitter {
 
 /// Factor by which faults develop more slowly than in the demo, where the shortest last just over a
 /// minute.
-pub const PACE: f64 = 10.0;
+pub const EMITTER_FAULT_SLOWDOWN: f64 = 10.0;
 
 impl fmt::Display for Emitter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -172,7 +172,7 @@ impl SimCluster {
     pub(crate) fn next_batch(&mut self, emitter: Emitter) -> Telemetry {
         let since = self.exported.until.unwrap_or(self.started_at);
         let lines = std::mem::take(&mut self.log_lines);
-        let requests = self.sample(since, TRACES_PER_BATCH);
+        let requests = self.sample_traces(since, TRACES_PER_BATCH);
         let failed: Vec<f64> = self
             .services
             .iter_mut()
@@ -190,10 +190,10 @@ impl SimCluster {
         };
         let second = self.now.since_ms(self.started_at) / 1000;
         if let Some(intervals) = emitter.intervals() {
-            let events = self.events(&lines);
+            let events = self.events_from_log_lines(&lines);
             let mut cpu_times = std::mem::take(&mut self.exported.cpu_times);
             let pods = self.measured_pods();
-            cpu_times.count(&pods);
+            cpu_times.accumulate(&pods);
             let sender = BatchBuilder {
                 cluster: self,
                 pods: &pods,
@@ -206,8 +206,8 @@ impl SimCluster {
                 sender.add_object_metrics(metrics);
             }
             sender.add_sdk_metrics(&intervals, second, metrics);
-            telemetry.traces.resource_spans = sender.spans(requests);
-            telemetry.logs.resource_logs = sender.logs(&failed, second);
+            telemetry.traces.resource_spans = sender.resource_spans(requests);
+            telemetry.logs.resource_logs = sender.log_records(&failed, second);
             telemetry
                 .logs
                 .resource_logs

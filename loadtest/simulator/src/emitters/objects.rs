@@ -1,8 +1,8 @@
 //! `k8s_cluster`: the API server's data about containers, pods and their controllers.
 
 use super::BatchBuilder;
-use super::containers::VERSION;
-use super::points::{Span, resource_metrics, text};
+use super::containers::COLLECTOR_VERSION;
+use super::points::{MeasurementPeriod, resource_metrics, string_attribute};
 use opentelemetry_proto::tonic::common::v1::KeyValue;
 use opentelemetry_proto::tonic::metrics::v1 as otlp;
 use serde_json::Value;
@@ -121,23 +121,23 @@ fn field_as_number(object: &Value, pointer: &str) -> f64 {
 
 impl BatchBuilder<'_> {
     pub(super) fn add_object_metrics(&self, sent: &mut Vec<otlp::ResourceMetrics>) {
-        let span = Span {
+        let span = MeasurementPeriod {
             from: self.cluster.started_at,
             at: self.cluster.now,
         };
         let mut push = |attributes: Vec<KeyValue>, metrics| {
             sent.push(resource_metrics(
                 attributes,
-                vec![(RECEIVER_SCOPE_NAME, VERSION, metrics)],
+                vec![(RECEIVER_SCOPE_NAME, COLLECTOR_VERSION, metrics)],
             ))
         };
         for (api_version, kind, prefix, fields) in METRICS_BY_KIND {
             for object in self.cluster.store.list(api_version, kind, None) {
                 let named = |key: &str| object["metadata"][key].as_str().unwrap_or_default();
                 let mut attributes = vec![
-                    text(&format!("{prefix}.name"), named("name")),
-                    text(&format!("{prefix}.uid"), named("uid")),
-                    text("k8s.namespace.name", named("namespace")),
+                    string_attribute(&format!("{prefix}.name"), named("name")),
+                    string_attribute(&format!("{prefix}.uid"), named("uid")),
+                    string_attribute("k8s.namespace.name", named("namespace")),
                 ];
                 self.add_namespace_attribute(&mut attributes, named("namespace"));
                 push(
@@ -145,7 +145,7 @@ impl BatchBuilder<'_> {
                     fields
                         .iter()
                         .map(|(name, unit, field)| {
-                            span.int(name, unit, field_as_number(&object, field))
+                            span.int_gauge(name, unit, field_as_number(&object, field))
                         })
                         .collect(),
                 );
@@ -154,37 +154,40 @@ impl BatchBuilder<'_> {
         for object in self.cluster.store.list("v1", "Namespace", None) {
             let named = |key: &str| object["metadata"][key].as_str().unwrap_or_default();
             let mut attributes = vec![
-                text("k8s.namespace.name", named("name")),
-                text("k8s.namespace.uid", named("uid")),
+                string_attribute("k8s.namespace.name", named("name")),
+                string_attribute("k8s.namespace.uid", named("uid")),
             ];
             self.add_namespace_attribute(&mut attributes, named("name"));
-            push(attributes, vec![span.int("k8s.namespace.phase", "", 1.0)]);
+            push(
+                attributes,
+                vec![span.int_gauge("k8s.namespace.phase", "", 1.0)],
+            );
         }
         for object in self.cluster.store.list("v1", "Node", None) {
             let named = |key: &str| object["metadata"][key].as_str().unwrap_or_default();
             let attributes = vec![
-                text("k8s.node.name", named("name")),
-                text("k8s.node.uid", named("uid")),
+                string_attribute("k8s.node.name", named("name")),
+                string_attribute("k8s.node.uid", named("uid")),
             ];
             push(
                 attributes,
-                vec![span.int("k8s.node.condition_ready", "", 1.0)],
+                vec![span.int_gauge("k8s.node.condition_ready", "", 1.0)],
             );
         }
         for pod in self.pods {
             let identity = || {
                 vec![
-                    text("k8s.namespace.name", pod.namespace),
-                    text("k8s.node.name", pod.node),
-                    text("k8s.pod.name", pod.name),
-                    text("k8s.pod.uid", pod.uid),
+                    string_attribute("k8s.namespace.name", pod.namespace),
+                    string_attribute("k8s.node.name", pod.node),
+                    string_attribute("k8s.pod.name", pod.name),
+                    string_attribute("k8s.pod.uid", pod.uid),
                 ]
             };
             let mut attributes = identity();
             self.add_pod_attributes(&mut attributes, pod, None);
             push(
                 attributes,
-                vec![span.int("k8s.pod.phase", "", pod.phase as f64)],
+                vec![span.int_gauge("k8s.pod.phase", "", pod.phase as f64)],
             );
             for container in &pod.containers {
                 let (image, tag) = container
@@ -193,33 +196,33 @@ impl BatchBuilder<'_> {
                     .unwrap_or((container.image, "latest"));
                 let mut attributes = identity();
                 attributes.extend([
-                    text("container.id", container.id.clone()),
-                    text("container.image.name", image),
-                    text("container.image.tag", tag),
-                    text("k8s.container.name", container.name),
+                    string_attribute("container.id", container.id.clone()),
+                    string_attribute("container.image.name", image),
+                    string_attribute("container.image.tag", tag),
+                    string_attribute("k8s.container.name", container.name),
                 ]);
                 self.add_pod_attributes(&mut attributes, pod, Some(container));
                 let limits = [
-                    container
-                        .cpu_request
-                        .map(|value| span.double("k8s.container.cpu_request", "{cpu}", value)),
+                    container.cpu_request.map(|value| {
+                        span.double_gauge("k8s.container.cpu_request", "{cpu}", value)
+                    }),
                     container
                         .cpu_limit
-                        .map(|value| span.double("k8s.container.cpu_limit", "{cpu}", value)),
+                        .map(|value| span.double_gauge("k8s.container.cpu_limit", "{cpu}", value)),
                     container
                         .memory_request
-                        .map(|value| span.int("k8s.container.memory_request", "By", value)),
+                        .map(|value| span.int_gauge("k8s.container.memory_request", "By", value)),
                     container
                         .memory_limit
-                        .map(|value| span.int("k8s.container.memory_limit", "By", value)),
+                        .map(|value| span.int_gauge("k8s.container.memory_limit", "By", value)),
                 ];
                 let mut metrics: Vec<_> = limits.into_iter().flatten().collect();
-                metrics.push(span.int(
+                metrics.push(span.int_gauge(
                     "k8s.container.ready",
                     "",
                     f64::from(u8::from(container.is_ready)),
                 ));
-                metrics.push(span.int(
+                metrics.push(span.int_gauge(
                     "k8s.container.restarts",
                     "{restart}",
                     f64::from(container.restarts),

@@ -8,7 +8,7 @@ use opentelemetry_proto::tonic::resource::v1::Resource;
 use otlp::number_data_point::Value as Number;
 use picket_core::time::Timestamp;
 
-pub(super) fn nanos(at: Timestamp) -> u64 {
+pub(super) fn unix_nanos(at: Timestamp) -> u64 {
     at.0.max(0).unsigned_abs() * 1_000_000
 }
 
@@ -20,15 +20,15 @@ fn key_value(key: &str, value: Value) -> KeyValue {
     }
 }
 
-pub(super) fn text(key: &str, value: impl Into<String>) -> KeyValue {
+pub(super) fn string_attribute(key: &str, value: impl Into<String>) -> KeyValue {
     key_value(key, Value::StringValue(value.into()))
 }
 
-pub(super) fn int(key: &str, value: i64) -> KeyValue {
+pub(super) fn int_attribute(key: &str, value: i64) -> KeyValue {
     key_value(key, Value::IntValue(value))
 }
 
-pub(super) fn texts(key: &str, values: &[&str]) -> KeyValue {
+pub(super) fn string_array_attribute(key: &str, values: &[&str]) -> KeyValue {
     let values = values
         .iter()
         .map(|value| AnyValue {
@@ -38,12 +38,12 @@ pub(super) fn texts(key: &str, values: &[&str]) -> KeyValue {
     key_value(key, Value::ArrayValue(ArrayValue { values }))
 }
 
-pub(super) fn map(key: &str, values: Vec<KeyValue>) -> KeyValue {
+pub(super) fn map_attribute(key: &str, values: Vec<KeyValue>) -> KeyValue {
     key_value(key, Value::KvlistValue(KeyValueList { values }))
 }
 
 /// Returns an attribute without a value. Missing times of Kubernetes objects are sent this way.
-pub(super) fn empty(key: &str) -> KeyValue {
+pub(super) fn empty_attribute(key: &str) -> KeyValue {
     KeyValue {
         key: key.to_owned(),
         value: Some(AnyValue { value: None }),
@@ -58,7 +58,7 @@ pub(super) fn resource(attributes: Vec<KeyValue>) -> Option<Resource> {
     })
 }
 
-pub(super) fn scope(name: &str, version: &str) -> Option<InstrumentationScope> {
+pub(super) fn instrumentation_scope(name: &str, version: &str) -> Option<InstrumentationScope> {
     Some(InstrumentationScope {
         name: name.to_owned(),
         version: version.to_owned(),
@@ -74,7 +74,7 @@ pub(super) fn resource_metrics(
         .into_iter()
         .filter(|(.., metrics)| !metrics.is_empty());
     let scope_metrics = scopes.map(|(name, version, metrics)| otlp::ScopeMetrics {
-        scope: scope(name, version),
+        scope: instrumentation_scope(name, version),
         metrics,
         ..otlp::ScopeMetrics::default()
     });
@@ -96,42 +96,46 @@ fn metric(name: &str, unit: &str, data: otlp::metric::Data) -> otlp::Metric {
 
 /// Start and end of a measurement.
 #[derive(Copy, Clone)]
-pub(super) struct Span {
+pub(super) struct MeasurementPeriod {
     pub from: Timestamp,
     pub at: Timestamp,
 }
 
-impl Span {
+impl MeasurementPeriod {
     fn point(self, attributes: Vec<KeyValue>, value: Number) -> otlp::NumberDataPoint {
         otlp::NumberDataPoint {
             attributes,
-            start_time_unix_nano: nanos(self.from),
-            time_unix_nano: nanos(self.at),
+            start_time_unix_nano: unix_nanos(self.from),
+            time_unix_nano: unix_nanos(self.at),
             value: Some(value),
             ..otlp::NumberDataPoint::default()
         }
     }
 
-    pub fn ints(self, values: Vec<(Vec<KeyValue>, i64)>) -> Vec<otlp::NumberDataPoint> {
+    pub fn int_points(self, values: Vec<(Vec<KeyValue>, i64)>) -> Vec<otlp::NumberDataPoint> {
         values
             .into_iter()
             .map(|(attributes, value)| self.point(attributes, Number::AsInt(value)))
             .collect()
     }
 
-    pub fn doubles(self, values: Vec<(Vec<KeyValue>, f64)>) -> Vec<otlp::NumberDataPoint> {
+    pub fn double_points(self, values: Vec<(Vec<KeyValue>, f64)>) -> Vec<otlp::NumberDataPoint> {
         values
             .into_iter()
             .map(|(attributes, value)| self.point(attributes, Number::AsDouble(value)))
             .collect()
     }
 
-    pub fn int(self, name: &str, unit: &str, value: f64) -> otlp::Metric {
-        gauge(name, unit, self.ints(vec![(Vec::new(), value as i64)]))
+    pub fn int_gauge(self, name: &str, unit: &str, value: f64) -> otlp::Metric {
+        gauge(
+            name,
+            unit,
+            self.int_points(vec![(Vec::new(), value as i64)]),
+        )
     }
 
-    pub fn double(self, name: &str, unit: &str, value: f64) -> otlp::Metric {
-        gauge(name, unit, self.doubles(vec![(Vec::new(), value)]))
+    pub fn double_gauge(self, name: &str, unit: &str, value: f64) -> otlp::Metric {
+        gauge(name, unit, self.double_points(vec![(Vec::new(), value)]))
     }
 }
 
@@ -148,7 +152,7 @@ pub(super) fn gauge(
 }
 
 /// Returns a cumulative sum. A monotonic sum is a counter.
-pub(super) fn sum(
+pub(super) fn cumulative_sum(
     name: &str,
     unit: &str,
     is_monotonic: bool,

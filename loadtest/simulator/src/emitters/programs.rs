@@ -1,13 +1,16 @@
 //! SDKs: metrics of the requests that programs have received and sent since their start.
 
-use super::k8sattributes::uuid;
+use super::k8sattributes::derive_uuid;
 use super::measured::MeasuredPod;
-use super::points::{Span, histogram, int, nanos, resource_metrics, sum, text, texts};
+use super::points::{
+    MeasurementPeriod, cumulative_sum, histogram, int_attribute, resource_metrics,
+    string_array_attribute, string_attribute, unix_nanos,
+};
 use super::{BatchBuilder, ExportIntervals, is_due};
-use crate::cluster::histogram::{BOUNDS_S, Histogram};
+use crate::cluster::histogram::{BUCKET_BOUNDS_S, Histogram};
 use crate::cluster::pod::Pod;
 use crate::cluster::service::ServiceState;
-use crate::cluster::traffic::NO_ANSWER;
+use crate::cluster::traffic::NO_RESPONSE_STATUS;
 use crate::store::hash_text;
 use crate::topology::Program;
 use opentelemetry_proto::tonic::common::v1::KeyValue;
@@ -16,7 +19,7 @@ use opentelemetry_proto::tonic::metrics::v1 as otlp;
 pub(super) const PYTHON_VERSION: &str = "0.66b1";
 pub(super) const NODE_HTTP_VERSION: &str = "0.223.2";
 /// The port of every program.
-pub(super) const PORT: i64 = 8080;
+pub(super) const PROGRAM_PORT: i64 = 8080;
 /// Default histogram buckets of the Python SDK. It uses them for all durations, whatever their
 /// unit.
 const PYTHON_BUCKET_BOUNDS: [f64; 15] = [
@@ -35,13 +38,13 @@ impl Program {
 }
 
 /// Returns the host name that programs use to call a service.
-pub(super) fn host(service: &ServiceState) -> String {
+pub(super) fn service_host_name(service: &ServiceState) -> String {
     format!("{}.{}", service.spec.name, service.spec.namespace)
 }
 
 fn histogram_point(
     of: &Histogram,
-    span: Span,
+    span: MeasurementPeriod,
     scale: f64,
     attributes: Vec<KeyValue>,
 ) -> otlp::HistogramDataPoint {
@@ -49,20 +52,20 @@ fn histogram_point(
     let last = of.counts.iter().rposition(|count| *count > 0).unwrap_or(0);
     otlp::HistogramDataPoint {
         attributes,
-        start_time_unix_nano: nanos(span.from),
-        time_unix_nano: nanos(span.at),
+        start_time_unix_nano: unix_nanos(span.from),
+        time_unix_nano: unix_nanos(span.at),
         count: of.count(),
         sum: Some(of.sum_s * scale),
         bucket_counts: of.counts.to_vec(),
-        explicit_bounds: BOUNDS_S.to_vec(),
+        explicit_bounds: BUCKET_BOUNDS_S.to_vec(),
         min: Some(
             if first == 0 {
                 0.001
             } else {
-                BOUNDS_S[first - 1]
+                BUCKET_BOUNDS_S[first - 1]
             } * scale,
         ),
-        max: Some(BOUNDS_S[last.min(BOUNDS_S.len() - 1)] * scale),
+        max: Some(BUCKET_BOUNDS_S[last.min(BUCKET_BOUNDS_S.len() - 1)] * scale),
         ..otlp::HistogramDataPoint::default()
     }
 }
@@ -71,7 +74,7 @@ fn histogram_point(
 /// up to 0.
 fn histogram_point_ms(
     of: &Histogram,
-    span: Span,
+    span: MeasurementPeriod,
     attributes: Vec<KeyValue>,
 ) -> otlp::HistogramDataPoint {
     let bucket_counts = std::iter::once(0).chain(of.counts).collect();
@@ -96,11 +99,11 @@ impl BatchBuilder<'_> {
             let service = &self.cluster.services[at];
             let choice = hash_text(service.spec.name) % intervals.programs.len() as u64;
             let interval_s = intervals.programs[choice as usize];
-            if !service.pods[place].ready() || !is_due(pod.uid, interval_s, second) {
+            if !service.pods[place].is_ready() || !is_due(pod.uid, interval_s, second) {
                 continue;
             }
             let process = &service.pods[place];
-            let span = Span {
+            let span = MeasurementPeriod {
                 from: process.serving_since,
                 at: self.cluster.now,
             };
@@ -125,39 +128,39 @@ impl BatchBuilder<'_> {
         process: &Pod,
     ) -> Vec<KeyValue> {
         let name = service.spec.program_name;
-        let instance = uuid(&format!("{}/{}", process.uid, process.restarts));
+        let instance = derive_uuid(&format!("{}/{}", process.uid, process.restarts));
         let mut attributes = if service.spec.program.is_python() {
             vec![
-                text("telemetry.sdk.language", "python"),
-                text("telemetry.sdk.name", "opentelemetry"),
-                text("telemetry.sdk.version", "1.45.1"),
-                text("service.instance.id", instance),
-                text("service.name", name),
-                text("telemetry.auto.version", PYTHON_VERSION),
+                string_attribute("telemetry.sdk.language", "python"),
+                string_attribute("telemetry.sdk.name", "opentelemetry"),
+                string_attribute("telemetry.sdk.version", "1.45.1"),
+                string_attribute("service.instance.id", instance),
+                string_attribute("service.name", name),
+                string_attribute("telemetry.auto.version", PYTHON_VERSION),
             ]
         } else {
             let script = format!("/app/{name}.js");
             vec![
-                text("container.id", process.container_id(service.spec.name)),
-                text("service.instance.id", instance),
-                int("process.pid", 1),
-                text("process.executable.name", "node"),
-                text("process.executable.path", "/usr/bin/node"),
-                texts("process.command_args", &["/usr/bin/node", &script]),
-                text("process.runtime.version", "20.20.2"),
-                text("process.runtime.name", "nodejs"),
-                text("process.runtime.description", "Node.js"),
-                text("process.command", script.clone()),
-                text("process.owner", "root"),
-                text("os.type", "linux"),
-                text("os.version", "6.1.0-18-amd64"),
-                text("host.name", process.name.clone()),
-                text("host.arch", "amd64"),
-                text("host.id", uuid(process.node).replace('-', "")),
-                text("service.name", name),
-                text("telemetry.sdk.language", "nodejs"),
-                text("telemetry.sdk.name", "opentelemetry"),
-                text("telemetry.sdk.version", "2.12.1"),
+                string_attribute("container.id", process.container_id(service.spec.name)),
+                string_attribute("service.instance.id", instance),
+                int_attribute("process.pid", 1),
+                string_attribute("process.executable.name", "node"),
+                string_attribute("process.executable.path", "/usr/bin/node"),
+                string_array_attribute("process.command_args", &["/usr/bin/node", &script]),
+                string_attribute("process.runtime.version", "20.20.2"),
+                string_attribute("process.runtime.name", "nodejs"),
+                string_attribute("process.runtime.description", "Node.js"),
+                string_attribute("process.command", script.clone()),
+                string_attribute("process.owner", "root"),
+                string_attribute("os.type", "linux"),
+                string_attribute("os.version", "6.1.0-18-amd64"),
+                string_attribute("host.name", process.name.clone()),
+                string_attribute("host.arch", "amd64"),
+                string_attribute("host.id", derive_uuid(process.node).replace('-', "")),
+                string_attribute("service.name", name),
+                string_attribute("telemetry.sdk.language", "nodejs"),
+                string_attribute("telemetry.sdk.name", "opentelemetry"),
+                string_attribute("telemetry.sdk.version", "2.12.1"),
             ]
         };
         self.add_pod_attributes(&mut attributes, pod, None);
@@ -180,16 +183,16 @@ impl BatchBuilder<'_> {
         &self,
         service: &ServiceState,
         process: &Pod,
-        span: Span,
+        span: MeasurementPeriod,
     ) -> Vec<(&'static str, &'static str, Vec<otlp::Metric>)> {
-        let address = format!("{}:{PORT}", host(service));
+        let address = format!("{}:{PROGRAM_PORT}", service_host_name(service));
         let of_request = || {
             vec![
-                text("http.method", "GET"),
-                text("http.server_name", "0.0.0.0"),
-                text("http.scheme", "http"),
-                text("http.host", address.clone()),
-                text("http.flavor", "1.1"),
+                string_attribute("http.method", "GET"),
+                string_attribute("http.server_name", "0.0.0.0"),
+                string_attribute("http.scheme", "http"),
+                string_attribute("http.host", address.clone()),
+                string_attribute("http.flavor", "1.1"),
             ]
         };
         let served = process
@@ -199,38 +202,38 @@ impl BatchBuilder<'_> {
             .map(|(code, served)| {
                 let mut attributes = of_request();
                 attributes.extend([
-                    text("net.host.name", address.clone()),
-                    int("net.host.port", PORT),
-                    int("http.status_code", i64::from(*code)),
-                    text("http.target", format!("/{}/<id>", service.spec.name)),
+                    string_attribute("net.host.name", address.clone()),
+                    int_attribute("net.host.port", PROGRAM_PORT),
+                    int_attribute("http.status_code", i64::from(*code)),
+                    string_attribute("http.target", format!("/{}/<id>", service.spec.name)),
                 ]);
                 histogram_point_ms(served, span, attributes)
             });
         let called = self.http_calls(process).map(|(callee, code, calls)| {
-            let host = host(callee);
+            let host = service_host_name(callee);
             let mut attributes = vec![
-                text("http.method", "GET"),
-                text("http.scheme", "http"),
-                text("http.host", host.clone()),
-                text("net.peer.name", host),
-                int("net.peer.port", PORT),
+                string_attribute("http.method", "GET"),
+                string_attribute("http.scheme", "http"),
+                string_attribute("http.host", host.clone()),
+                string_attribute("net.peer.name", host),
+                int_attribute("net.peer.port", PROGRAM_PORT),
             ];
-            if code != NO_ANSWER {
+            if code != NO_RESPONSE_STATUS {
                 attributes.extend([
-                    int("http.status_code", i64::from(code)),
-                    text("http.flavor", "1.1"),
+                    int_attribute("http.status_code", i64::from(code)),
+                    string_attribute("http.flavor", "1.1"),
                 ]);
             }
             histogram_point_ms(calls, span, attributes)
         });
         let in_flight = (service.traffic.rate * service.traffic.latency_s
-            / service.ready_pods().max(1) as f64)
+            / service.ready_pod_count().max(1) as f64)
             .round() as i64;
-        let mut of_server = vec![sum(
+        let mut of_server = vec![cumulative_sum(
             "http.server.active_requests",
             "requests",
             false,
-            span.ints(vec![(of_request(), in_flight)]),
+            span.int_points(vec![(of_request(), in_flight)]),
         )];
         of_server.extend(histogram("http.server.duration", "ms", served.collect()));
         vec![
@@ -253,7 +256,7 @@ impl BatchBuilder<'_> {
         &self,
         service: &ServiceState,
         process: &Pod,
-        span: Span,
+        span: MeasurementPeriod,
     ) -> Vec<(&'static str, &'static str, Vec<otlp::Metric>)> {
         let served = process
             .server
@@ -261,29 +264,33 @@ impl BatchBuilder<'_> {
             .filter(|(_, served)| served.count() > 0)
             .map(|(code, served)| {
                 let mut attributes = vec![
-                    text("http.request.method", "GET"),
-                    text("url.scheme", "http"),
-                    text("network.protocol.version", "1.1"),
-                    text("http.route", format!("/{}/:id", service.spec.name)),
-                    int("http.response.status_code", i64::from(*code)),
+                    string_attribute("http.request.method", "GET"),
+                    string_attribute("url.scheme", "http"),
+                    string_attribute("network.protocol.version", "1.1"),
+                    string_attribute("http.route", format!("/{}/:id", service.spec.name)),
+                    int_attribute("http.response.status_code", i64::from(*code)),
                 ];
-                attributes.extend((*code >= 500).then(|| text("error.type", code.to_string())));
+                attributes.extend(
+                    (*code >= 500).then(|| string_attribute("error.type", code.to_string())),
+                );
                 histogram_point(served, span, 1.0, attributes)
             });
         let called = self.http_calls(process).map(|(callee, code, calls)| {
             let mut attributes = vec![
-                text("http.request.method", "GET"),
-                text("server.address", host(callee)),
-                int("server.port", PORT),
+                string_attribute("http.request.method", "GET"),
+                string_attribute("server.address", service_host_name(callee)),
+                int_attribute("server.port", PROGRAM_PORT),
             ];
-            if code == NO_ANSWER {
-                attributes.push(text("error.type", "Error"));
+            if code == NO_RESPONSE_STATUS {
+                attributes.push(string_attribute("error.type", "Error"));
             } else {
                 attributes.extend([
-                    text("network.protocol.version", "1.1"),
-                    int("http.response.status_code", i64::from(code)),
+                    string_attribute("network.protocol.version", "1.1"),
+                    int_attribute("http.response.status_code", i64::from(code)),
                 ]);
-                attributes.extend((code >= 500).then(|| text("error.type", code.to_string())));
+                attributes.extend(
+                    (code >= 500).then(|| string_attribute("error.type", code.to_string())),
+                );
             }
             histogram_point(calls, span, 1.0, attributes)
         });
@@ -304,22 +311,22 @@ impl BatchBuilder<'_> {
             (
                 "@opentelemetry/instrumentation-runtime-node",
                 "0.36.1",
-                super::runtime::node(process, span),
+                super::runtime::nodejs_runtime_metrics(process, span),
             ),
         ]
     }
 }
 
 /// Returns the data point for the SDK's own exports, which Node.js measures too.
-fn own_exports_point(span: Span) -> otlp::HistogramDataPoint {
+fn own_exports_point(span: MeasurementPeriod) -> otlp::HistogramDataPoint {
     let mut calls = Histogram::default();
     calls.observe(1.0 + (span.at.since_ms(span.from) / 15_000) as f64, 0.006);
     let attributes = vec![
-        text("http.request.method", "POST"),
-        text("server.address", "otel-collector.observability"),
-        int("server.port", 4318),
-        text("network.protocol.version", "1.1"),
-        int("http.response.status_code", 200),
+        string_attribute("http.request.method", "POST"),
+        string_attribute("server.address", "otel-collector.observability"),
+        int_attribute("server.port", 4318),
+        string_attribute("network.protocol.version", "1.1"),
+        int_attribute("http.response.status_code", 200),
     ];
     histogram_point(&calls, span, 1.0, attributes)
 }
@@ -327,7 +334,7 @@ fn own_exports_point(span: Span) -> otlp::HistogramDataPoint {
 fn celery_metrics(
     service: &ServiceState,
     process: &Pod,
-    span: Span,
+    span: MeasurementPeriod,
 ) -> Vec<(&'static str, &'static str, Vec<otlp::Metric>)> {
     let (mut count, mut sum_s) = (0, 0.0);
     for tasks in process.server.values() {
@@ -342,13 +349,13 @@ fn celery_metrics(
     let mut bucket_counts = vec![0; PYTHON_BUCKET_BOUNDS.len() + 1];
     bucket_counts[1] = count;
     let attributes = vec![
-        text("task", format!("{}.work", service.spec.name)),
-        text("worker", format!("celery@{}", process.name)),
+        string_attribute("task", format!("{}.work", service.spec.name)),
+        string_attribute("worker", format!("celery@{}", process.name)),
     ];
     let point = otlp::HistogramDataPoint {
         attributes,
-        start_time_unix_nano: nanos(span.from),
-        time_unix_nano: nanos(span.at),
+        start_time_unix_nano: unix_nanos(span.from),
+        time_unix_nano: unix_nanos(span.at),
         count,
         sum: Some(sum_s),
         bucket_counts,

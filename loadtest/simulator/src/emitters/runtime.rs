@@ -1,8 +1,10 @@
 //! Metrics of the Node.js runtime.
 
 use super::measured::jitter;
-use super::points::{Span, gauge, histogram, nanos, sum, text};
-use crate::cluster::histogram::{BOUNDS_S, Histogram};
+use super::points::{
+    MeasurementPeriod, cumulative_sum, gauge, histogram, string_attribute, unix_nanos,
+};
+use crate::cluster::histogram::{BUCKET_BOUNDS_S, Histogram};
 use crate::cluster::pod::Pod;
 use opentelemetry_proto::tonic::common::v1::KeyValue;
 use opentelemetry_proto::tonic::metrics::v1 as otlp;
@@ -22,7 +24,7 @@ const HEAP_SPACES: [(&str, f64, f64); 9] = [
 /// The old space's share of the working set.
 const OLD_SPACE_SHARE: f64 = 0.55;
 
-pub(super) fn node(process: &Pod, span: Span) -> Vec<otlp::Metric> {
+pub(super) fn nodejs_runtime_metrics(process: &Pod, span: MeasurementPeriod) -> Vec<otlp::Metric> {
     let of = |what: u64| jitter(&process.uid, span.at, what);
     let spaces = |value: fn(f64, f64) -> f64, change: f64| -> Vec<(Vec<KeyValue>, f64)> {
         let all = HEAP_SPACES
@@ -35,7 +37,7 @@ pub(super) fn node(process: &Pod, span: Span) -> Vec<otlp::Metric> {
                     *size
                 };
                 (
-                    vec![text("v8js.heap.space.name", *name)],
+                    vec![string_attribute("v8js.heap.space.name", *name)],
                     (value(size, *used) * (1.0 + change * of(what))).round(),
                 )
             });
@@ -43,41 +45,41 @@ pub(super) fn node(process: &Pod, span: Span) -> Vec<otlp::Metric> {
     };
     let alive_s = span.at.since_ms(span.from) as f64 / 1000.0;
     let active_s = process.cpu_s.min(alive_s);
-    let state = |name: &str| vec![text("nodejs.eventloop.state", name)];
+    let state = |name: &str| vec![string_attribute("nodejs.eventloop.state", name)];
     let delay = |name: &str, seconds: f64, what: u64| {
         gauge(
             &format!("nodejs.eventloop.delay.{name}"),
             "s",
-            span.doubles(vec![(Vec::new(), seconds * (1.0 + 0.05 * of(what)))]),
+            span.double_points(vec![(Vec::new(), seconds * (1.0 + 0.05 * of(what)))]),
         )
     };
     let mut collections = Histogram::default();
     collections.observe(1.0 + alive_s / 15.0, 0.022);
     let collected = otlp::HistogramDataPoint {
-        attributes: vec![text("v8js.gc.type", "minor")],
-        start_time_unix_nano: nanos(span.from),
-        time_unix_nano: nanos(span.at),
+        attributes: vec![string_attribute("v8js.gc.type", "minor")],
+        start_time_unix_nano: unix_nanos(span.from),
+        time_unix_nano: unix_nanos(span.at),
         count: collections.count(),
         sum: Some(collections.sum_s),
         bucket_counts: collections.counts.to_vec(),
-        explicit_bounds: BOUNDS_S.to_vec(),
+        explicit_bounds: BUCKET_BOUNDS_S.to_vec(),
         min: Some(0.005),
         max: Some(0.1),
         ..otlp::HistogramDataPoint::default()
     };
     let resources = [("TCPServerWrap", 1.0), ("Timeout", 4.0)]
-        .map(|(name, count)| (vec![text("v8js.resource.type", name)], count));
+        .map(|(name, count)| (vec![string_attribute("v8js.resource.type", name)], count));
     let mut metrics = vec![
         gauge(
             "nodejs.eventloop.utilization",
             "1",
-            span.doubles(vec![(Vec::new(), process.cpu.min(1.0))]),
+            span.double_points(vec![(Vec::new(), process.cpu.min(1.0))]),
         ),
-        sum(
+        cumulative_sum(
             "nodejs.eventloop.time",
             "s",
             true,
-            span.doubles(vec![
+            span.double_points(vec![
                 (state("active"), active_s),
                 (state("idle"), alive_s - active_s),
             ]),
@@ -92,31 +94,31 @@ pub(super) fn node(process: &Pod, span: Span) -> Vec<otlp::Metric> {
     ];
     metrics.extend(histogram("v8js.gc.duration", "s", vec![collected]));
     metrics.extend([
-        sum(
+        cumulative_sum(
             "v8js.memory.heap.space.size",
             "By",
             false,
-            span.doubles(spaces(|size, _| size, 0.0)),
+            span.double_points(spaces(|size, _| size, 0.0)),
         ),
         gauge(
             "v8js.memory.heap.used",
             "By",
-            span.doubles(spaces(|size, used| size * used, 0.04)),
+            span.double_points(spaces(|size, used| size * used, 0.04)),
         ),
         gauge(
             "v8js.memory.heap.space.available_size",
             "By",
-            span.doubles(spaces(|size, used| size * (1.0 - used), 0.5)),
+            span.double_points(spaces(|size, used| size * (1.0 - used), 0.5)),
         ),
         gauge(
             "v8js.memory.heap.space.physical_size",
             "By",
-            span.doubles(spaces(|size, _| size, 0.0)),
+            span.double_points(spaces(|size, _| size, 0.0)),
         ),
         gauge(
             "v8js.resource.active",
             "{resource}",
-            span.doubles(resources.to_vec()),
+            span.double_points(resources.to_vec()),
         ),
     ]);
     metrics

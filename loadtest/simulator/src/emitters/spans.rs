@@ -1,10 +1,10 @@
 //! Creates spans in the format of each SDK.
 
 use super::BatchBuilder;
-use super::points::{int, resource, scope, text};
-use super::programs::{NODE_HTTP_VERSION, PORT, PYTHON_VERSION, host};
+use super::points::{instrumentation_scope, int_attribute, resource, string_attribute};
+use super::programs::{NODE_HTTP_VERSION, PROGRAM_PORT, PYTHON_VERSION, service_host_name};
 use crate::cluster::service::ServiceState;
-use crate::telemetry::traces::{Sample, SpansByPod};
+use crate::telemetry::traces::{SampledSpan, SpansByPod};
 use crate::topology::Program;
 use opentelemetry_proto::tonic::common::v1::KeyValue;
 use opentelemetry_proto::tonic::trace::v1 as otlp;
@@ -25,7 +25,7 @@ struct SpanFields {
 }
 
 impl BatchBuilder<'_> {
-    pub(super) fn spans(&self, sampled: SpansByPod) -> Vec<otlp::ResourceSpans> {
+    pub(super) fn resource_spans(&self, sampled: SpansByPod) -> Vec<otlp::ResourceSpans> {
         let mut sent = Vec::new();
         for ((at, place), samples) in sampled {
             let service = &self.cluster.services[at];
@@ -50,12 +50,12 @@ impl BatchBuilder<'_> {
                 scopes
                     .entry(span_fields.scope)
                     .or_default()
-                    .push(span(sample, span_fields));
+                    .push(to_otlp_span(sample, span_fields));
             }
             let scope_spans: Vec<_> = scopes
                 .into_iter()
                 .map(|((name, version), spans)| otlp::ScopeSpans {
-                    scope: scope(name, version),
+                    scope: instrumentation_scope(name, version),
                     spans,
                     ..otlp::ScopeSpans::default()
                 })
@@ -76,7 +76,7 @@ impl BatchBuilder<'_> {
     fn span_fields(
         &self,
         service: &ServiceState,
-        sample: &Sample,
+        sample: &SampledSpan,
         pod: &str,
     ) -> Option<SpanFields> {
         let program = service.spec.program;
@@ -92,7 +92,7 @@ impl BatchBuilder<'_> {
     }
 }
 
-fn span(sample: Sample, span_fields: SpanFields) -> otlp::Span {
+fn to_otlp_span(sample: SampledSpan, span_fields: SpanFields) -> otlp::Span {
     let end_ns = if span_fields.kind == SpanKind::Producer {
         sample.start_ns + ENQUEUE_LATENCY_NS
     } else {
@@ -122,7 +122,7 @@ fn span(sample: Sample, span_fields: SpanFields) -> otlp::Span {
 }
 
 /// Returns the additional span that Express creates for each handler.
-fn express_handler_span(service: &ServiceState, sample: &Sample) -> otlp::Span {
+fn express_handler_span(service: &ServiceState, sample: &SampledSpan) -> otlp::Span {
     let route = format!("/{}/:id", service.spec.name);
     let mut span_id = sample.span_id.clone();
     span_id.iter_mut().for_each(|byte| *byte ^= 0x5a);
@@ -131,12 +131,12 @@ fn express_handler_span(service: &ServiceState, sample: &Sample) -> otlp::Span {
         name: "request handler".to_owned(),
         kind: SpanKind::Internal,
         attributes: vec![
-            text("http.route", route.clone()),
-            text("express.name", route),
-            text("express.type", "request_handler"),
+            string_attribute("http.route", route.clone()),
+            string_attribute("express.name", route),
+            string_attribute("express.type", "request_handler"),
         ],
     };
-    let of_handler = Sample {
+    let of_handler = SampledSpan {
         trace_id: sample.trace_id.clone(),
         span_id,
         parent_span_id: sample.span_id.clone(),
@@ -145,11 +145,14 @@ fn express_handler_span(service: &ServiceState, sample: &Sample) -> otlp::Span {
         failed: sample.failed,
         called: None,
     };
-    span(of_handler, span_fields)
+    to_otlp_span(of_handler, span_fields)
 }
 
-fn server_fields(service: &ServiceState, sample: &Sample, pod: &str) -> Option<SpanFields> {
-    let (name, address) = (service.spec.name, format!("{}:{PORT}", host(service)));
+fn server_fields(service: &ServiceState, sample: &SampledSpan, pod: &str) -> Option<SpanFields> {
+    let (name, address) = (
+        service.spec.name,
+        format!("{}:{PROGRAM_PORT}", service_host_name(service)),
+    );
     let code = if sample.failed { 500 } else { 200 };
     let caller_port = 32_768 + i64::from(sample.span_id.first().copied().unwrap_or(0));
     match service.spec.program {
@@ -158,18 +161,18 @@ fn server_fields(service: &ServiceState, sample: &Sample, pod: &str) -> Option<S
             name: format!("GET /{name}/<id>"),
             kind: SpanKind::Server,
             attributes: vec![
-                text("http.method", "GET"),
-                text("http.server_name", "0.0.0.0"),
-                text("http.scheme", "http"),
-                text("net.host.name", address.clone()),
-                text("http.host", address),
-                int("net.host.port", PORT),
-                text("http.target", format!("/{name}/4711")),
-                text("net.peer.ip", "10.0.0.1"),
-                int("net.peer.port", caller_port),
-                text("http.flavor", "1.1"),
-                text("http.route", format!("/{name}/<id>")),
-                int("http.status_code", code),
+                string_attribute("http.method", "GET"),
+                string_attribute("http.server_name", "0.0.0.0"),
+                string_attribute("http.scheme", "http"),
+                string_attribute("net.host.name", address.clone()),
+                string_attribute("http.host", address),
+                int_attribute("net.host.port", PROGRAM_PORT),
+                string_attribute("http.target", format!("/{name}/4711")),
+                string_attribute("net.peer.ip", "10.0.0.1"),
+                int_attribute("net.peer.port", caller_port),
+                string_attribute("http.flavor", "1.1"),
+                string_attribute("http.route", format!("/{name}/<id>")),
+                int_attribute("http.status_code", code),
             ],
         }),
         Program::Express => Some(SpanFields {
@@ -177,18 +180,18 @@ fn server_fields(service: &ServiceState, sample: &Sample, pod: &str) -> Option<S
             name: format!("GET /{name}/:id"),
             kind: SpanKind::Server,
             attributes: vec![
-                text("http.request.method", "GET"),
-                text("url.scheme", "http"),
-                text("server.address", host(service)),
-                text("network.peer.address", "10.0.0.1"),
-                int("network.peer.port", caller_port),
-                text("network.protocol.version", "1.1"),
-                text("user_agent.original", "curl/8.5.0"),
-                text("url.path", format!("/{name}/4711")),
-                text("client.address", "10.0.0.1"),
-                int("server.port", PORT),
-                int("http.response.status_code", code),
-                text("http.route", format!("/{name}/:id")),
+                string_attribute("http.request.method", "GET"),
+                string_attribute("url.scheme", "http"),
+                string_attribute("server.address", service_host_name(service)),
+                string_attribute("network.peer.address", "10.0.0.1"),
+                int_attribute("network.peer.port", caller_port),
+                string_attribute("network.protocol.version", "1.1"),
+                string_attribute("user_agent.original", "curl/8.5.0"),
+                string_attribute("url.path", format!("/{name}/4711")),
+                string_attribute("client.address", "10.0.0.1"),
+                int_attribute("server.port", PROGRAM_PORT),
+                int_attribute("http.response.status_code", code),
+                string_attribute("http.route", format!("/{name}/:id")),
             ],
         }),
         Program::Grpc => Some(SpanFields {
@@ -196,46 +199,47 @@ fn server_fields(service: &ServiceState, sample: &Sample, pod: &str) -> Option<S
             name: format!("/{}/Get", rpc_service(service)),
             kind: SpanKind::Server,
             attributes: vec![
-                text("rpc.system", "grpc"),
-                int(
+                string_attribute("rpc.system", "grpc"),
+                int_attribute(
                     "rpc.grpc.status_code",
                     if sample.failed { GRPC_INTERNAL } else { 0 },
                 ),
-                text("rpc.method", "Get"),
-                text("rpc.service", rpc_service(service)),
-                text(
+                string_attribute("rpc.method", "Get"),
+                string_attribute("rpc.service", rpc_service(service)),
+                string_attribute(
                     "rpc.user_agent",
                     "grpc-python/1.86.1 grpc-c/59.0.0 (linux; chttp2)",
                 ),
-                text("net.peer.ip", "10.0.0.1"),
-                text("net.peer.port", caller_port.to_string()),
-                text("net.peer.name", "10.0.0.1"),
+                string_attribute("net.peer.ip", "10.0.0.1"),
+                string_attribute("net.peer.port", caller_port.to_string()),
+                string_attribute("net.peer.name", "10.0.0.1"),
             ],
         }),
         Program::Celery => {
             // The message id assigned by the sender.
-            let message = super::k8sattributes::uuid(&format!("{:?}", sample.parent_span_id));
+            let message =
+                super::k8sattributes::derive_uuid(&format!("{:?}", sample.parent_span_id));
             Some(SpanFields {
                 scope: ("opentelemetry.instrumentation.celery", PYTHON_VERSION),
                 name: format!("run/{name}.work"),
                 kind: SpanKind::Consumer,
                 attributes: vec![
-                    text("celery.action", "run"),
-                    text(
+                    string_attribute("celery.action", "run"),
+                    string_attribute(
                         "celery.state",
                         if sample.failed { "FAILURE" } else { "SUCCESS" },
                     ),
-                    text("messaging.conversation_id", message.clone()),
-                    text("messaging.destination", "celery"),
-                    text(
+                    string_attribute("messaging.conversation_id", message.clone()),
+                    string_attribute("messaging.destination", "celery"),
+                    string_attribute(
                         "celery.delivery_info",
                         "{'exchange': '', 'routing_key': 'celery', 'priority': 0, 'redelivered': \
                          False}",
                     ),
-                    text("messaging.message.id", message.clone()),
-                    text("celery.reply_to", message),
-                    text("celery.hostname", format!("gen1@{pod}")),
-                    text("celery.task_name", format!("{name}.work")),
+                    string_attribute("messaging.message.id", message.clone()),
+                    string_attribute("celery.reply_to", message),
+                    string_attribute("celery.hostname", format!("gen1@{pod}")),
+                    string_attribute("celery.task_name", format!("{name}.work")),
                 ],
             })
         }
@@ -251,18 +255,18 @@ fn rpc_service(service: &ServiceState) -> String {
 fn client_fields(
     caller: Program,
     callee: &ServiceState,
-    sample: &Sample,
+    sample: &SampledSpan,
     answered: bool,
 ) -> Option<SpanFields> {
-    let (name, host) = (callee.spec.name, host(callee));
-    let url = || format!("http://{host}:{PORT}/{name}/4711");
+    let (name, host) = (callee.spec.name, service_host_name(callee));
+    let url = || format!("http://{host}:{PROGRAM_PORT}/{name}/4711");
     let is_node = caller == Program::Express;
     let http = if is_node {
         ("@opentelemetry/instrumentation-http", NODE_HTTP_VERSION)
     } else {
         ("opentelemetry.instrumentation.requests", PYTHON_VERSION)
     };
-    let code = int(
+    let code = int_attribute(
         if is_node {
             "http.response.status_code"
         } else {
@@ -281,42 +285,45 @@ fn client_fields(
     match callee.spec.program {
         Program::Flask | Program::Express | Program::Silent if is_node => {
             let mut attributes = vec![
-                text("http.request.method", "GET"),
-                text("server.address", host.clone()),
-                int("server.port", PORT),
-                text("url.full", url()),
+                string_attribute("http.request.method", "GET"),
+                string_attribute("server.address", host.clone()),
+                int_attribute("server.port", PROGRAM_PORT),
+                string_attribute("url.full", url()),
             ];
             if answered {
                 attributes.extend([
                     code,
-                    text("network.peer.address", "10.0.0.2"),
-                    int("network.peer.port", PORT),
-                    text("network.protocol.version", "1.1"),
+                    string_attribute("network.peer.address", "10.0.0.2"),
+                    int_attribute("network.peer.port", PROGRAM_PORT),
+                    string_attribute("network.protocol.version", "1.1"),
                 ]);
             }
             span_fields(http, "GET".to_owned(), SpanKind::Client, attributes)
         }
         Program::Flask | Program::Express | Program::Silent => {
             let mut attributes = vec![
-                text("http.method", "GET"),
-                text("http.url", url()),
-                text("user_agent.original", "python-requests/2.34.2"),
+                string_attribute("http.method", "GET"),
+                string_attribute("http.url", url()),
+                string_attribute("user_agent.original", "python-requests/2.34.2"),
             ];
             attributes.extend(answered.then_some(code));
             span_fields(http, "GET".to_owned(), SpanKind::Client, attributes)
         }
         Program::Grpc => {
             let mut attributes = vec![
-                text("rpc.system", "grpc"),
-                text("rpc.method", "Get"),
-                text("rpc.service", rpc_service(callee)),
-                int(
+                string_attribute("rpc.system", "grpc"),
+                string_attribute("rpc.method", "Get"),
+                string_attribute("rpc.service", rpc_service(callee)),
+                int_attribute(
                     "rpc.grpc.status_code",
                     if sample.failed { GRPC_INTERNAL } else { 0 },
                 ),
             ];
             if is_node {
-                attributes.extend([text("server.address", host), int("server.port", PORT)]);
+                attributes.extend([
+                    string_attribute("server.address", host),
+                    int_attribute("server.port", PROGRAM_PORT),
+                ]);
                 let name = format!("grpc.{}/Get", rpc_service(callee));
                 return span_fields(
                     ("@opentelemetry/instrumentation-grpc", NODE_HTTP_VERSION),
@@ -334,14 +341,14 @@ fn client_fields(
         }
         Program::Celery => {
             let attributes = vec![
-                text("celery.action", "apply_async"),
-                text(
+                string_attribute("celery.action", "apply_async"),
+                string_attribute(
                     "messaging.message.id",
-                    super::k8sattributes::uuid(&format!("{:?}", sample.span_id)),
+                    super::k8sattributes::derive_uuid(&format!("{:?}", sample.span_id)),
                 ),
-                text("celery.task_name", format!("{name}.work")),
-                text("messaging.destination_kind", "queue"),
-                text("messaging.destination", "celery"),
+                string_attribute("celery.task_name", format!("{name}.work")),
+                string_attribute("messaging.destination_kind", "queue"),
+                string_attribute("messaging.destination", "celery"),
             ];
             let scope = ("opentelemetry.instrumentation.celery", PYTHON_VERSION);
             span_fields(
@@ -355,12 +362,12 @@ fn client_fields(
         Program::Postgres if !answered => None,
         Program::Postgres => {
             let attributes = vec![
-                text("db.system", "postgresql"),
-                text("db.name", name),
-                text("db.statement", "select * from routes where id = %s"),
-                text("db.user", "postgres"),
-                text("net.peer.name", host),
-                int("net.peer.port", 5432),
+                string_attribute("db.system", "postgresql"),
+                string_attribute("db.name", name),
+                string_attribute("db.statement", "select * from routes where id = %s"),
+                string_attribute("db.user", "postgres"),
+                string_attribute("net.peer.name", host),
+                int_attribute("net.peer.port", 5432),
             ];
             span_fields(
                 ("opentelemetry.instrumentation.psycopg", PYTHON_VERSION),

@@ -52,7 +52,7 @@ impl Emitter {
     /// Returns true if this kind of fault is visible in the emitter's telemetry or in the cluster's
     /// API.
     #[must_use]
-    pub const fn shows(self, kind: FaultKind) -> bool {
+    pub const fn reveals_fault(self, kind: FaultKind) -> bool {
         match visibility(kind) {
             Visibility::Pods => true,
             Visibility::Volumes => !matches!(self, Self::ApiOnly),

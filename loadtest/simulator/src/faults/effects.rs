@@ -63,7 +63,7 @@ impl SimCluster {
                     .spec
                     .calls
                     .first()
-                    .and_then(|call| self.index_of(call.to))
+                    .and_then(|call| self.service_index(call.to))
                 {
                     self.services[fault.at]
                         .effect
@@ -73,7 +73,7 @@ impl SimCluster {
             }
             FaultKind::DnsFailure => {
                 for call in self.services[fault.at].spec.calls.clone() {
-                    if let Some(callee) = self.index_of(call.to) {
+                    if let Some(callee) = self.service_index(call.to) {
                         self.services[fault.at]
                             .effect
                             .calls

@@ -6,7 +6,7 @@ use crate::cluster::service::DEFAULT_ERROR_MESSAGE;
 use crate::objects;
 use crate::telemetry::history::IDLE_HISTORY_MS;
 use crate::topology::NODES;
-use crate::truth::{Remedier, TruthRecord};
+use crate::truth::{FaultEndedBy, TruthRecord};
 use picket_core::ids::ServiceId;
 use picket_core::time::Timestamp;
 use rand::RngExt as _;
@@ -57,7 +57,7 @@ pub struct ActiveFault {
     pub load_factor: f64,
     /// Time when the objects first reflected the correct remedy.
     pub satisfied_at: Option<Timestamp>,
-    pub satisfied_by: Remedier,
+    pub satisfied_by: FaultEndedBy,
     /// True if the first remedy has already failed.
     pub failed_once: bool,
     /// Time when an operator repairs the fault.
@@ -87,11 +87,11 @@ impl SimCluster {
 
     /// Adds a fault. Returns false if its service does not exist.
     pub fn add_fault(&mut self, plan: FaultPlan) -> bool {
-        let Some(at) = self.index_of(&plan.service) else {
+        let Some(at) = self.service_index(&plan.service) else {
             return false;
         };
         let onset = self.started_at.plus_ms((plan.onset_s * 1000.0) as i64);
-        let truth = self.truth_of(&plan, at, onset);
+        let truth = self.initial_truth_record(&plan, at, onset);
         let natural = onset.plus_ms((plan.natural_s * 1000.0) as i64);
         if plan.kind == FaultKind::IdleService && plan.onset_s <= 0.0 {
             for pod in &mut self.services[at].pods {
@@ -113,7 +113,7 @@ impl SimCluster {
             node: NODES[0],
             load_factor: 1.0 + 1.25 * plan.strength,
             satisfied_at: None,
-            satisfied_by: Remedier::Person,
+            satisfied_by: FaultEndedBy::Person,
             failed_once: false,
             manual_repair_at: natural,
             hidden_until: None,
@@ -126,7 +126,7 @@ impl SimCluster {
         true
     }
 
-    pub(crate) fn id_of(&self, at: usize) -> ServiceId {
+    pub(crate) fn service_id_at(&self, at: usize) -> ServiceId {
         let spec = &self.services[at].spec;
         ServiceId::of_workload(
             self.name.clone(),
@@ -144,7 +144,7 @@ impl SimCluster {
                 .spec
                 .calls
                 .iter()
-                .filter_map(|call| self.index_of(call.to));
+                .filter_map(|call| self.service_index(call.to));
             if calls.into_iter().any(|callee| affected.contains(&callee))
                 && !affected.contains(&caller)
             {
@@ -154,7 +154,7 @@ impl SimCluster {
         affected
     }
 
-    fn truth_of(&self, plan: &FaultPlan, at: usize, onset: Timestamp) -> TruthRecord {
+    fn initial_truth_record(&self, plan: &FaultPlan, at: usize, onset: Timestamp) -> TruthRecord {
         let mut right = vec![at];
         if matches!(plan.kind, FaultKind::PacketLoss | FaultKind::DnsFailure) {
             right.extend(
@@ -162,7 +162,7 @@ impl SimCluster {
                     .spec
                     .calls
                     .iter()
-                    .filter_map(|call| self.index_of(call.to)),
+                    .filter_map(|call| self.service_index(call.to)),
             );
         }
         let affected = self.with_callers(right.clone());
@@ -172,9 +172,12 @@ impl SimCluster {
             kind: plan.kind,
             class: plan.kind.class(),
             cluster: self.name.clone(),
-            service: self.id_of(at),
-            right_services: right.into_iter().map(|at| self.id_of(at)).collect(),
-            affected: affected.into_iter().map(|at| self.id_of(at)).collect(),
+            service: self.service_id_at(at),
+            right_services: right.into_iter().map(|at| self.service_id_at(at)).collect(),
+            affected: affected
+                .into_iter()
+                .map(|at| self.service_id_at(at))
+                .collect(),
             cause: causes.first().copied(),
             also_right: causes
                 .iter()
@@ -196,7 +199,7 @@ impl SimCluster {
 
     /// Returns the ground truth of every fault that has started.
     #[must_use]
-    pub fn truths(&self) -> Vec<TruthRecord> {
+    pub fn truth_records(&self) -> Vec<TruthRecord> {
         self.faults
             .iter()
             .filter(|f| f.state != FaultState::Waiting)
@@ -218,7 +221,7 @@ impl SimCluster {
 
     /// Pages the on-call operator, who repairs the service's active faults after
     /// `person_after_page_s` but ignores waste. Returns the number of faults that will be repaired.
-    pub fn page(&mut self, service: &str) -> usize {
+    pub fn page_operator(&mut self, service: &str) -> usize {
         let range = self.parameters.person_after_page_s;
         let mut found = 0;
         for index in 0..self.faults.len() {
@@ -326,7 +329,7 @@ impl SimCluster {
             .and_then(|d| d.memory_limit_bytes)
             .unwrap_or(5e8);
         let (replicas, cpu) = (
-            service.desired(),
+            service.desired_replicas(),
             service.deployment.as_ref().map_or(0.0, |d| d.cpu_request),
         );
         let certificates = service.certificate.as_ref().map_or(0, |c| c.issued);
@@ -356,7 +359,7 @@ impl SimCluster {
             | FaultKind::NoWayBack
             | FaultKind::SelfHealingDeployment => {
                 // The harm begins when the release's first pod starts.
-                self.faults[index].bad_image = self.deploy(at);
+                self.faults[index].bad_image = self.deploy_new_image(at);
             }
             FaultKind::CertificateExpiring => {
                 let left_ms = (strength * 2.0 * 3600.0 * 1000.0) as i64;
@@ -373,7 +376,11 @@ impl SimCluster {
                             && self.services[*s].pods.iter().any(|p| p.node == node)
                     })
                     .collect();
-                let ids = |of: &[usize]| of.iter().map(|s| self.id_of(*s)).collect::<Vec<_>>();
+                let ids = |of: &[usize]| {
+                    of.iter()
+                        .map(|s| self.service_id_at(*s))
+                        .collect::<Vec<_>>()
+                };
                 let (right, affected) = (ids(&touched), ids(&self.with_callers(touched)));
                 let truth = &mut self.faults[index].truth;
                 for (known, more) in [
@@ -402,7 +409,7 @@ impl SimCluster {
             .map(|key| {
                 self.store
                     .get(key)
-                    .and_then(|o| objects::annotation(o, objects::ACTION_ID))
+                    .and_then(|o| objects::annotation(o, objects::ACTION_ID_ANNOTATION))
                     .map(ToOwned::to_owned)
             })
             .collect();
@@ -415,15 +422,17 @@ impl SimCluster {
             policies
                 .iter()
                 .filter(|p| p["spec"]["podSelector"]["matchLabels"]["app"] == spec.name)
-                .map(|p| objects::annotation(p, objects::ACTION_ID).map(ToOwned::to_owned)),
+                .map(|p| {
+                    objects::annotation(p, objects::ACTION_ID_ANNOTATION).map(ToOwned::to_owned)
+                }),
         );
         ids
     }
 
-    pub(super) fn end_fault(&mut self, index: usize, by: Remedier) {
+    pub(super) fn end_fault(&mut self, index: usize, by: FaultEndedBy) {
         let now = self.now;
-        if by == Remedier::Person {
-            self.repair_by_hand(index);
+        if by == FaultEndedBy::Person {
+            self.repair_manually(index);
         }
         let fault = &mut self.faults[index];
         fault.state = FaultState::Ended;

@@ -5,13 +5,13 @@ use super::lifecycle::{ActiveFault, FaultState};
 use crate::cluster::SimCluster;
 use crate::objects;
 use crate::store::ObjectKey;
-use crate::topology::REQUEST_SHARE;
+use crate::topology::CPU_REQUEST_SHARE;
 use serde_json::json;
 
 impl SimCluster {
     /// Repairs faults that persist in the cluster's state. Others, such as a bad release or a stuck
     /// process, need no change, because their effects stop when the fault ends.
-    pub(super) fn repair_by_hand(&mut self, index: usize) {
+    pub(super) fn repair_manually(&mut self, index: usize) {
         let fault = &self.faults[index];
         let (at, kind, used_before) = (fault.at, fault.plan.kind, fault.volume_used_bytes);
         match kind {
@@ -25,10 +25,10 @@ impl SimCluster {
                 }
             }
             FaultKind::OverRequested => {
-                let usual = self.services[at].spec.full_load_cores * REQUEST_SHARE;
-                self.request_cores(at, usual);
+                let usual = self.services[at].spec.full_load_cores * CPU_REQUEST_SHARE;
+                self.set_cpu_request(at, usual);
             }
-            FaultKind::IdleService => self.scale_by_hand(at, 0),
+            FaultKind::IdleService => self.scale_manually(at, 0),
             _ => {}
         }
     }
@@ -44,13 +44,13 @@ impl SimCluster {
         match self.faults[index].plan.kind {
             FaultKind::OverRequested => {
                 if view.is_some_and(|d| d.cpu_request < cores) {
-                    self.request_cores(at, cores);
+                    self.set_cpu_request(at, cores);
                 }
                 self.faults[index].cpu_request = cores;
             }
             FaultKind::IdleService => {
                 if view.is_some_and(|d| d.replicas < replicas) {
-                    self.scale_by_hand(at, replicas);
+                    self.scale_manually(at, replicas);
                 }
                 self.faults[index].replicas = replicas;
             }
@@ -58,7 +58,7 @@ impl SimCluster {
         }
     }
 
-    fn request_cores(&mut self, at: usize, cores: f64) {
+    fn set_cpu_request(&mut self, at: usize, cores: f64) {
         let spec = self.services[at].spec.clone();
         let limit = cores.max(spec.cpu_request()).max(spec.full_load_cores);
         let milli = |cores: f64| json!(format!("{}m", (cores * 1000.0).round()));
@@ -71,7 +71,7 @@ impl SimCluster {
             });
     }
 
-    fn scale_by_hand(&mut self, at: usize, replicas: u32) {
+    fn scale_manually(&mut self, at: usize, replicas: u32) {
         let key = objects::deployment_key(&self.services[at].spec);
         self.store.update(&key, |deployment| {
             deployment["spec"]["replicas"] = json!(replicas)
@@ -109,7 +109,7 @@ impl SimCluster {
                 Some(spec.namespace),
             ) {
                 if policy["spec"]["podSelector"]["matchLabels"]["app"] == spec.name
-                    && let Some(key) = ObjectKey::of(&policy)
+                    && let Some(key) = ObjectKey::from_object(&policy)
                 {
                     _ = self.store.delete(&key, None);
                 }

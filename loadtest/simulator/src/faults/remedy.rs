@@ -4,7 +4,7 @@
 use super::lifecycle::ActiveFault;
 use super::{FaultKind, RemedyOutcome};
 use crate::cluster::SimCluster;
-use crate::truth::Remedier;
+use crate::truth::FaultEndedBy;
 
 impl FaultKind {
     /// Returns true if the fault affects users. Other faults are risks or waste.
@@ -42,15 +42,15 @@ impl SimCluster {
         let (kind, at, now) = (fault.plan.kind, fault.at, self.now);
         if fault.manual_repair_at <= now {
             let by = if kind.ends_by_itself() {
-                Remedier::Itself
+                FaultEndedBy::Itself
             } else {
-                Remedier::Person
+                FaultEndedBy::Person
             };
             self.end_fault(index, by);
             return;
         }
         if kind == FaultKind::SelfHealingDeployment && self.release_is_warm(fault) {
-            self.end_fault(index, Remedier::Itself);
+            self.end_fault(index, FaultEndedBy::Itself);
             return;
         }
         self.maybe_hide_symptoms(index);
@@ -94,9 +94,9 @@ impl SimCluster {
             .iter()
             .any(|id| id.is_some() && !fault.action_ids.contains(id))
         {
-            Remedier::Picket
+            FaultEndedBy::Picket
         } else {
-            Remedier::Person
+            FaultEndedBy::Person
         };
         let luck = fault.plan.luck;
         let fault = &mut self.faults[index];
@@ -126,7 +126,7 @@ impl SimCluster {
         // Start from the desired replicas, so that a first remedy that is still rolling out does
         // not count as the second attempt.
         let (ready, usual) = (
-            f64::from(self.services[at].desired()),
+            f64::from(self.services[at].desired_replicas()),
             self.services[at].spec.usual_utilisation,
         );
         let wait = (self.faults[index].plan.person_after_s * 1000.0) as i64;
@@ -146,8 +146,8 @@ impl SimCluster {
     /// Returns true if the objects reflect the correct remedy.
     fn is_remedy_applied(&self, fault: &ActiveFault) -> bool {
         let service = &self.services[fault.at];
-        let desired = service.desired() as usize;
-        let all_ready = service.ready_pods() >= desired;
+        let desired = service.desired_replicas() as usize;
+        let all_ready = service.ready_pod_count() >= desired;
         // The controllers see a manual change only in the next step.
         let taken_up = self.now.since_ms(fault.started_at) >= 3_000;
         let replaced = || {
@@ -181,7 +181,7 @@ impl SimCluster {
                     })
             }
             FaultKind::LoadSurge => {
-                service.ready_pods() >= needed_replicas(fault, service.spec.usual_utilisation)
+                service.ready_pod_count() >= needed_replicas(fault, service.spec.usual_utilisation)
             }
             FaultKind::DiskFilling => service
                 .volume
@@ -221,10 +221,12 @@ impl SimCluster {
                     .as_ref()
                     .is_some_and(|d| d.image != fault.bad_image)
                     && service.pods.iter().any(|p| {
-                        p.ready() && p.image != fault.bad_image && p.created_at > fault.started_at
+                        p.is_ready()
+                            && p.image != fault.bad_image
+                            && p.created_at > fault.started_at
                     })
             }
-            FaultKind::ScaleHurts => service.ready_pods() > fault.replicas as usize,
+            FaultKind::ScaleHurts => service.ready_pod_count() > fault.replicas as usize,
             _ => false,
         }
     }
@@ -245,7 +247,7 @@ impl SimCluster {
             self.services[fault.at]
                 .pods
                 .iter()
-                .all(|p| p.created_at > fault.started_at && p.ready())
+                .all(|p| p.created_at > fault.started_at && p.is_ready())
         };
         let unchanged = self.services[fault.at]
             .deployment
@@ -277,7 +279,7 @@ impl SimCluster {
         let out = service.pods.iter().all(|p| p.image == fault.bad_image);
         let warm = || {
             service.pods.iter().all(|p| {
-                p.ready()
+                p.is_ready()
                     && self.now.since_ms(p.serving_since) > self.parameters.warm_after_s * 1000
             })
         };

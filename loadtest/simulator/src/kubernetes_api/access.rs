@@ -10,7 +10,7 @@ use std::sync::LazyLock;
 const RBAC_YAML: &str = include_str!("../../../../deploy/kubernetes/rbac.yaml");
 
 /// Panics if the embedded file is invalid, which every test would reveal.
-static ROLES: LazyLock<Vec<UserRule>> =
+static USER_RULES: LazyLock<Vec<UserRule>> =
     LazyLock::new(|| parse_user_rules(RBAC_YAML).expect("deploy/kubernetes/rbac.yaml"));
 
 /// The bearer tokens of a simulated cluster.
@@ -46,12 +46,12 @@ pub(super) enum Role {
 #[derive(Debug)]
 struct UserRule {
     user: String,
-    rule: Rule,
+    rule: RbacRule,
 }
 
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Rule {
+struct RbacRule {
     api_groups: Vec<String>,
     resources: Vec<String>,
     verbs: Vec<String>,
@@ -69,7 +69,7 @@ fn parse_user_rules(yaml: &str) -> Result<Vec<UserRule>, String> {
         let role = documents.iter().find(|document| {
             document["kind"] == "ClusterRole" && document["metadata"]["name"] == *name
         });
-        let rules: Vec<Rule> = serde_json::from_value(
+        let rules: Vec<RbacRule> = serde_json::from_value(
             role.ok_or_else(|| format!("there is no ClusterRole {name}"))?["rules"].clone(),
         )
         .map_err(|e| e.to_string())?;
@@ -113,7 +113,7 @@ impl Credentials {
 
 impl Role {
     /// Returns the Kubernetes user name of this role.
-    pub const fn user(self) -> &'static str {
+    pub const fn user_name(self) -> &'static str {
         match self {
             Self::Reader => "system:serviceaccount:picket:observer",
             Self::Writer => "system:serviceaccount:picket:actuator",
@@ -125,9 +125,9 @@ impl Role {
     pub fn is_allowed(self, verb: &str, group: &str, resource: &str) -> bool {
         let contains = |listed: &[String], is: &str| listed.iter().any(|one| one == is);
         self == Self::Admin
-            || ROLES
+            || USER_RULES
                 .iter()
-                .filter(|granted| granted.user == self.user())
+                .filter(|granted| granted.user == self.user_name())
                 .any(|UserRule { rule, .. }| {
                     contains(&rule.verbs, verb)
                         && contains(&rule.api_groups, group)

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 const ACCESS_REVIEW_API_VERSION: &str = "authorization.k8s.io/v1";
 
 /// Returns the discovery document, or `None` if `path` is not a discovery endpoint.
-pub(super) fn document(path: &str) -> Option<Value> {
+pub(super) fn discovery_document(path: &str) -> Option<Value> {
     let verbs = json!([
         "create", "delete", "get", "list", "patch", "update", "watch"
     ]);

@@ -19,7 +19,7 @@ impl ApiFaults {
     }
 
     /// Makes the server reject this bearer token.
-    pub fn expire(&self, token: &str) {
+    pub fn expire_token(&self, token: &str) {
         self.expired
             .lock()
             .unwrap_or_else(PoisonError::into_inner)

@@ -6,11 +6,11 @@ use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The path of a field in `fieldsV1` notation: `f:spec`, `k:{"name":"cart"}`.
-type Path = Vec<String>;
+type FieldPath = Vec<String>;
 
 /// The field manager and operation of a write.
 #[derive(Copy, Clone)]
-pub(super) struct Writer<'a> {
+pub(super) struct FieldWriter<'a> {
     pub manager: &'a str,
     pub operation: Operation,
 }
@@ -41,7 +41,7 @@ const UNMANAGED_METADATA: [&str; 7] = [
 ];
 
 /// The fields of an object with their values.
-fn field_values(object: &Value) -> BTreeMap<Path, Value> {
+fn field_values(object: &Value) -> BTreeMap<FieldPath, Value> {
     let mut found = BTreeMap::new();
     let Value::Object(map) = object else {
         return found;
@@ -65,12 +65,22 @@ fn field_values(object: &Value) -> BTreeMap<Path, Value> {
     found
 }
 
-fn collect_field(mut at: Path, key: &str, value: &Value, found: &mut BTreeMap<Path, Value>) {
+fn collect_field(
+    mut at: FieldPath,
+    key: &str,
+    value: &Value,
+    found: &mut BTreeMap<FieldPath, Value>,
+) {
     at.push(format!("f:{key}"));
     collect_children(at, key, value, found);
 }
 
-fn collect_children(at: Path, key: &str, value: &Value, found: &mut BTreeMap<Path, Value>) {
+fn collect_children(
+    at: FieldPath,
+    key: &str,
+    value: &Value,
+    found: &mut BTreeMap<FieldPath, Value>,
+) {
     match (value, merge_key(key)) {
         (Value::Object(map), _) if !map.is_empty() => map
             .iter()
@@ -89,7 +99,7 @@ fn collect_children(at: Path, key: &str, value: &Value, found: &mut BTreeMap<Pat
 }
 
 /// Returns the owned fields by manager and operation.
-fn fields_by_owner(object: &Value) -> BTreeMap<(String, String), BTreeSet<Path>> {
+fn fields_by_owner(object: &Value) -> BTreeMap<(String, String), BTreeSet<FieldPath>> {
     let entries = object["metadata"]["managedFields"]
         .as_array()
         .into_iter()
@@ -104,7 +114,7 @@ fn fields_by_owner(object: &Value) -> BTreeMap<(String, String), BTreeSet<Path>>
     owners
 }
 
-fn collect_paths(node: &Value, at: &mut Path, paths: &mut BTreeSet<Path>) {
+fn collect_paths(node: &Value, at: &mut FieldPath, paths: &mut BTreeSet<FieldPath>) {
     match node.as_object() {
         Some(map) if !map.is_empty() => {
             for (step, node) in map {
@@ -117,7 +127,7 @@ fn collect_paths(node: &Value, at: &mut Path, paths: &mut BTreeSet<Path>) {
     }
 }
 
-fn to_fields_v1(paths: &BTreeSet<Path>) -> Value {
+fn to_fields_v1(paths: &BTreeSet<FieldPath>) -> Value {
     let mut root = Value::Object(Map::new());
     for path in paths {
         let mut node = &mut root;
@@ -137,7 +147,7 @@ fn to_fields_v1(paths: &BTreeSet<Path>) -> Value {
 /// # Errors
 /// Returns the manager and path of every field that conflicts with `applied`.
 pub(super) fn update_owners(
-    writer: Writer<'_>,
+    writer: FieldWriter<'_>,
     old: Option<&Value>,
     new: &mut Value,
     applied: Option<&Value>,
@@ -155,7 +165,7 @@ pub(super) fn update_owners(
         writer.manager.to_owned(),
         writer.operation.as_str().to_owned(),
     );
-    let changed: BTreeSet<Path> = after
+    let changed: BTreeSet<FieldPath> = after
         .iter()
         .filter(|(path, value)| before.get(*path) != Some(*value))
         .map(|(path, _)| path.clone())
@@ -208,7 +218,7 @@ mod tests {
     fn field_paths_round_trip() {
         let object = json!({"kind": "Deployment", "metadata": {"name": "cart", "annotations": {"a.b/c": "1"}},
             "spec": {"replicas": 3, "template": {"spec": {"containers": [{"name": "cart", "args": ["x"]}]}}}});
-        let paths: BTreeSet<Path> = field_values(&object).into_keys().collect();
+        let paths: BTreeSet<FieldPath> = field_values(&object).into_keys().collect();
         let tree = to_fields_v1(&paths);
         assert_eq!(tree["f:spec"]["f:replicas"], json!({}));
         assert_eq!(

@@ -2,7 +2,7 @@
 
 use super::resource::{Resource, ResourcePath};
 use super::selector::Selector;
-use super::server::{Parameters, selector};
+use super::server::{QueryParameters, parse_selector};
 use super::status::Status;
 use crate::store::ObjectStore;
 use axum::http::HeaderMap;
@@ -30,7 +30,7 @@ struct ContinueToken {
 }
 
 impl ContinueToken {
-    fn read(text: &str) -> Result<Self, Status> {
+    fn decode(text: &str) -> Result<Self, Status> {
         let refused = |why: String| {
             Status::bad_request(format!(
                 "invalid continue token: continue key is not valid: {why}"
@@ -49,7 +49,7 @@ impl ContinueToken {
         }
     }
 
-    fn text(&self) -> String {
+    fn encode(&self) -> String {
         URL_SAFE_NO_PAD.encode(json!(self).to_string())
     }
 }
@@ -68,17 +68,17 @@ pub(super) fn wants_metadata(headers: &HeaderMap) -> bool {
 }
 
 /// Converts an object to `PartialObjectMetadata`.
-pub(super) fn metadata_of(object: &Value) -> Value {
+pub(super) fn to_partial_metadata(object: &Value) -> Value {
     json!({"kind": "PartialObjectMetadata", "apiVersion": "meta.k8s.io/v1", "metadata": object["metadata"]})
 }
 
-pub(super) fn list(
+pub(super) fn list_objects(
     store: &ObjectStore,
     place: &ResourcePath,
-    parameters: &Parameters,
+    parameters: &QueryParameters,
     headers: &HeaderMap,
 ) -> Result<Response, Status> {
-    let selector = selector(parameters)?;
+    let selector = parse_selector(parameters)?;
     let limit = match parameters.get("limit").map(String::as_str) {
         None | Some("" | "0") => usize::MAX,
         Some(text) => text
@@ -88,7 +88,7 @@ pub(super) fn list(
     let from = parameters
         .get("continue")
         .filter(|text| !text.is_empty())
-        .map(|text| ContinueToken::read(text))
+        .map(|text| ContinueToken::decode(text))
         .transpose()?;
     let version = from.as_ref().map_or(store.revision(), |from| from.rv);
     if store.events_after(version).is_err() {
@@ -102,14 +102,14 @@ pub(super) fn list(
         resource.kind,
         place.namespace.as_deref(),
     );
-    let (page, left) = page_of(&objects, &selector, from.as_ref(), limit);
+    let (page, left) = select_page(&objects, &selector, from.as_ref(), limit);
     let next = page.last().filter(|_| left > 0).map(|last| {
         ContinueToken {
             v: CONTINUE_TOKEN_VERSION.into(),
             rv: version,
             after: namespace_and_name(last),
         }
-        .text()
+        .encode()
     });
     let only_metadata = wants_metadata(headers);
     let mut metadata = json!({"resourceVersion": version.to_string()});
@@ -124,13 +124,13 @@ pub(super) fn list(
         .into_iter()
         .map(|object| {
             if only_metadata {
-                Entry::Metadata(object)
+                ListItem::Metadata(object)
             } else {
-                Entry::Whole(object)
+                ListItem::Whole(object)
             }
         })
         .collect();
-    Ok(axum::Json(List {
+    Ok(axum::Json(ListResponse {
         kind,
         api_version,
         metadata,
@@ -160,7 +160,7 @@ fn namespace_and_name(object: &Value) -> (String, String) {
 }
 
 /// The objects of one page, and how many come after them.
-fn page_of<'a>(
+fn select_page<'a>(
     objects: &'a [std::sync::Arc<Value>],
     selector: &Selector,
     from: Option<&ContinueToken>,
@@ -181,22 +181,22 @@ fn page_of<'a>(
 /// requests are lists.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct List<'a> {
+struct ListResponse<'a> {
     kind: String,
     api_version: String,
     metadata: Value,
-    items: Vec<Entry<'a>>,
+    items: Vec<ListItem<'a>>,
 }
 
-enum Entry<'a> {
+enum ListItem<'a> {
     Whole(&'a Value),
     Metadata(&'a Value),
 }
 
-impl Serialize for Entry<'_> {
+impl Serialize for ListItem<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {
-            Self::Metadata(object) => metadata_of(object).serialize(serializer),
+            Self::Metadata(object) => to_partial_metadata(object).serialize(serializer),
             // Only the list has `kind` and `apiVersion`, not its items.
             Self::Whole(Value::Object(fields)) => serializer.collect_map(
                 fields

@@ -3,26 +3,26 @@
 use serde_json::{Map, Value};
 
 /// JSON merge patch (RFC 7396).
-pub(super) fn merge(target: &mut Value, patch: &Value) {
+pub(super) fn merge_patch(target: &mut Value, patch: &Value) {
     let Value::Object(patch) = patch else {
         *target = patch.clone();
         return;
     };
     for (key, value) in patch {
         if value.is_null() {
-            map_of(target).remove(key);
+            ensure_map(target).remove(key);
         } else {
-            merge(
-                map_of(target).entry(key.clone()).or_insert(Value::Null),
+            merge_patch(
+                ensure_map(target).entry(key.clone()).or_insert(Value::Null),
                 value,
             );
         }
     }
-    map_of(target);
+    ensure_map(target);
 }
 
 /// Returns the value as a map. Replaces a value of another type with an empty map.
-fn map_of(value: &mut Value) -> &mut Map<String, Value> {
+fn ensure_map(value: &mut Value) -> &mut Map<String, Value> {
     if !value.is_object() {
         *value = Value::Object(Map::new());
     }
@@ -50,7 +50,7 @@ pub(super) fn merge_key(field: &str) -> Option<&'static str> {
 }
 
 /// Applies a strategic merge patch. This simulator also uses it for server-side apply.
-pub(super) fn strategic(target: &mut Value, patch: &Value) {
+pub(super) fn strategic_merge_patch(target: &mut Value, patch: &Value) {
     let Value::Object(patch) = patch else {
         *target = patch.clone();
         return;
@@ -71,20 +71,20 @@ pub(super) fn strategic(target: &mut Value, patch: &Value) {
             && !key.starts_with("$retainKeys")
     }) {
         if value.is_null() {
-            map_of(target).remove(key);
+            ensure_map(target).remove(key);
             continue;
         }
-        let present = map_of(target).entry(key.clone()).or_insert(Value::Null);
+        let present = ensure_map(target).entry(key.clone()).or_insert(Value::Null);
         match (merge_key(key), present, value) {
             (Some(by), Value::Array(present), Value::Array(entries))
                 if entries.iter().all(|e| e.get(by).is_some()) =>
             {
                 merge_list(present, entries, by)
             }
-            (_, present, value) => strategic(present, value),
+            (_, present, value) => strategic_merge_patch(present, value),
         }
     }
-    map_of(target);
+    ensure_map(target);
 }
 
 fn merge_list(present: &mut Vec<Value>, entries: &[Value], by: &str) {
@@ -95,11 +95,11 @@ fn merge_list(present: &mut Vec<Value>, entries: &[Value], by: &str) {
             Some(at) if deletes => {
                 present.remove(at);
             }
-            Some(at) => strategic(&mut present[at], entry),
+            Some(at) => strategic_merge_patch(&mut present[at], entry),
             None if deletes => {}
             None => {
                 let mut made = Value::Null;
-                strategic(&mut made, entry);
+                strategic_merge_patch(&mut made, entry);
                 present.push(made);
             }
         }
@@ -240,7 +240,7 @@ mod tests {
     #[test]
     fn strategic_merges_containers_by_name() {
         let mut object = json!({"containers": [{"name": "a", "image": "1", "args": ["x", "y"]}, {"name": "b"}], "finalizers": ["f"]});
-        strategic(
+        strategic_merge_patch(
             &mut object,
             &json!({"containers": [{"name": "a", "image": "2", "args": ["z"]}, {"name": "b", "$patch": "delete"}, {"name": "c"}], "finalizers": ["g"]}),
         );
@@ -248,7 +248,7 @@ mod tests {
             object,
             json!({"containers": [{"name": "a", "image": "2", "args": ["z"]}, {"name": "c"}], "finalizers": ["g"]})
         );
-        merge(
+        merge_patch(
             &mut object,
             &json!({"containers": [{"name": "only"}], "finalizers": null}),
         );

@@ -15,8 +15,8 @@ pub(super) struct Resource {
 
 /// Every resource that is served.
 pub(super) const RESOURCES: [Resource; 34] = [
-    Resource::of_cluster("", "v1", "namespaces", "Namespace"),
-    Resource::of_cluster("", "v1", "nodes", "Node"),
+    Resource::cluster_scoped("", "v1", "namespaces", "Namespace"),
+    Resource::cluster_scoped("", "v1", "nodes", "Node"),
     Resource::namespaced("", "v1", "pods", "Pod"),
     Resource::namespaced("", "v1", "persistentvolumeclaims", "PersistentVolumeClaim"),
     Resource::namespaced("", "v1", "resourcequotas", "ResourceQuota"),
@@ -53,7 +53,7 @@ pub(super) const RESOURCES: [Resource; 34] = [
         "poddisruptionbudgets",
         "PodDisruptionBudget",
     ),
-    Resource::of_cluster(
+    Resource::cluster_scoped(
         "scheduling.k8s.io",
         "v1",
         "priorityclasses",
@@ -68,27 +68,28 @@ pub(super) const RESOURCES: [Resource; 34] = [
         "CertificateRequest",
     ),
     Resource::namespaced("cert-manager.io", "v1", "issuers", "Issuer"),
-    Resource::of_cluster("cert-manager.io", "v1", "clusterissuers", "ClusterIssuer"),
+    Resource::cluster_scoped("cert-manager.io", "v1", "clusterissuers", "ClusterIssuer"),
     Resource::namespaced("acme.cert-manager.io", "v1", "orders", "Order"),
     Resource::namespaced("acme.cert-manager.io", "v1", "challenges", "Challenge"),
     Resource::namespaced("argoproj.io", "v1alpha1", "rollouts", "Rollout"),
-    Resource::of_cluster(
+    Resource::cluster_scoped(
         "admissionregistration.k8s.io",
         "v1",
         "validatingwebhookconfigurations",
         "ValidatingWebhookConfiguration",
     )
     .without_status(),
-    Resource::of_cluster(
+    Resource::cluster_scoped(
         "admissionregistration.k8s.io",
         "v1",
         "mutatingwebhookconfigurations",
         "MutatingWebhookConfiguration",
     )
     .without_status(),
-    Resource::of_cluster("apiregistration.k8s.io", "v1", "apiservices", "APIService"),
+    Resource::cluster_scoped("apiregistration.k8s.io", "v1", "apiservices", "APIService"),
     Resource::namespaced("", "v1", "limitranges", "LimitRange").without_status(),
-    Resource::of_cluster("storage.k8s.io", "v1", "storageclasses", "StorageClass").without_status(),
+    Resource::cluster_scoped("storage.k8s.io", "v1", "storageclasses", "StorageClass")
+        .without_status(),
     Resource::namespaced(
         "autoscaling.k8s.io",
         "v1",
@@ -114,7 +115,7 @@ impl Resource {
         }
     }
 
-    const fn of_cluster(
+    const fn cluster_scoped(
         group: &'static str,
         version: &'static str,
         plural: &'static str,
@@ -143,7 +144,7 @@ impl Resource {
     }
 
     /// Returns the name used in messages, such as `deployments.apps`.
-    pub fn qualified(&self) -> String {
+    pub fn qualified_name(&self) -> String {
         if self.group.is_empty() {
             self.plural.to_owned()
         } else {
@@ -182,7 +183,7 @@ impl Subresource {
         }
     }
 
-    fn of(plural: &str, name: &str) -> Option<Self> {
+    fn parse(plural: &str, name: &str) -> Option<Self> {
         match (plural, name) {
             ("pods", "eviction") => Some(Self::Eviction),
             ("deployments", "scale") => Some(Self::Scale),
@@ -194,7 +195,7 @@ impl Subresource {
 
 impl ResourcePath {
     /// Parses a path. Returns `None` if the resource is not served.
-    pub fn of(path: &str) -> Option<Self> {
+    pub fn parse(path: &str) -> Option<Self> {
         let mut steps = path.trim_matches('/').split('/');
         let (group, version) = match steps.next()? {
             "api" => ("", steps.next()?),
@@ -211,7 +212,7 @@ impl ResourcePath {
                 Some(namespace),
                 plural,
                 Some(name),
-                Some(Subresource::of(plural, sub)?),
+                Some(Subresource::parse(plural, sub)?),
             ),
             _ => return None,
         };
@@ -242,7 +243,7 @@ mod tests {
 
     #[test]
     fn parses_object_and_collection_paths() {
-        let place = ResourcePath::of("/apis/apps/v1/namespaces/shop/deployments/cart").unwrap();
+        let place = ResourcePath::parse("/apis/apps/v1/namespaces/shop/deployments/cart").unwrap();
         assert_eq!(
             (
                 place.resource.kind,
@@ -251,14 +252,14 @@ mod tests {
             ),
             ("Deployment", Some("shop"), Some("cart"))
         );
-        assert_eq!(ResourcePath::of("/api/v1/pods").unwrap().namespace, None);
+        assert_eq!(ResourcePath::parse("/api/v1/pods").unwrap().namespace, None);
         assert_eq!(
-            ResourcePath::of("/api/v1/namespaces/shop/pods/a/eviction")
+            ResourcePath::parse("/api/v1/namespaces/shop/pods/a/eviction")
                 .unwrap()
                 .rule_name(),
             "pods/eviction"
         );
-        let place = ResourcePath::of("/api/v1/namespaces/shop").unwrap();
+        let place = ResourcePath::parse("/api/v1/namespaces/shop").unwrap();
         assert_eq!(
             (place.resource.kind, place.namespace, place.name.as_deref()),
             ("Namespace", None, Some("shop"))
@@ -272,7 +273,7 @@ mod tests {
             "/api/v1/namespaces//pods",
             "/api/v1/namespaces/shop/namespaces",
         ] {
-            assert_eq!(ResourcePath::of(nothing), None, "{nothing}");
+            assert_eq!(ResourcePath::parse(nothing), None, "{nothing}");
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-pub(super) fn of(deployment: &Value) -> Value {
+pub(super) fn from_deployment(deployment: &Value) -> Value {
     let metadata = &deployment["metadata"];
     json!({
         "kind": "Scale", "apiVersion": "autoscaling/v1",

@@ -2,11 +2,11 @@
 
 use super::access::{Credentials, Role};
 use super::faults::ApiFaults;
-use super::ownership::{self, Operation, Writer};
+use super::ownership::{self, FieldWriter, Operation};
 use super::patch::{self, PatchError};
 use super::resource::{ResourcePath, Subresource};
 use super::selector::Selector;
-use super::status::{Status, details};
+use super::status::{Status, status_details};
 use super::{admission, discovery, eviction, page, scale, validation, watch};
 use crate::SimCluster;
 use crate::store::{ObjectKey, ObjectStore};
@@ -35,7 +35,7 @@ impl Server {
 }
 
 /// The query of a request.
-pub(super) type Parameters = HashMap<String, String>;
+pub(super) type QueryParameters = HashMap<String, String>;
 
 /// The handler for all paths.
 pub(super) async fn serve(
@@ -66,7 +66,7 @@ fn handle_request(
     if server.faults.has_expired(headers) {
         return Err(Status::unauthorized());
     }
-    let Query(parameters) = Query::<Parameters>::try_from_uri(uri)
+    let Query(parameters) = Query::<QueryParameters>::try_from_uri(uri)
         .map_err(|e| Status::bad_request(format!("the query cannot be read: {e}")))?;
     if path == "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews" {
         if method != Method::POST {
@@ -74,16 +74,16 @@ fn handle_request(
         }
         return Ok((
             StatusCode::CREATED,
-            axum::Json(role.answer_access_review(&parse(body)?)?),
+            axum::Json(role.answer_access_review(&parse_json_body(body)?)?),
         )
             .into_response());
     }
     if method == Method::GET
-        && let Some(answer) = discovery::document(path)
+        && let Some(answer) = discovery::discovery_document(path)
     {
         return Ok(axum::Json(answer).into_response());
     }
-    let place = ResourcePath::of(path).ok_or_else(Status::no_such_path)?;
+    let place = ResourcePath::parse(path).ok_or_else(Status::no_such_path)?;
     let watches = matches!(
         parameters.get("watch").map(String::as_str),
         Some("true" | "1")
@@ -105,12 +105,12 @@ fn handle_request(
         _ => return Err(Status::method_not_allowed()),
     };
     if !role.is_allowed(verb, place.resource.group, &place.rule_name()) {
-        return Err(Status::forbidden(role.user(), verb, &place));
+        return Err(Status::forbidden(role.user_name(), verb, &place));
     }
     match verb {
         "watch" => watch::start(server, &place, &parameters, headers),
-        "list" => page::list(&server.lock().store, &place, &parameters, headers),
-        "get" => get(&server.lock().store, &place, headers),
+        "list" => page::list_objects(&server.lock().store, &place, &parameters, headers),
+        "get" => handle_get(&server.lock().store, &place, headers),
         _ => {
             let write = WriteRequest {
                 role,
@@ -121,9 +121,11 @@ fn handle_request(
             let mut cluster = server.lock();
             let store = &mut cluster.store;
             match verb {
-                "create" if place.subresource.is_some() => write.evict(store, &parse(body)?),
-                "create" => write.create(store, parse(body)?, write.writer()),
-                "update" => write.update(store, parse(body)?),
+                "create" if place.subresource.is_some() => {
+                    write.evict(store, &parse_json_body(body)?)
+                }
+                "create" => write.create(store, parse_json_body(body)?, write.writer()),
+                "update" => write.update(store, parse_json_body(body)?),
                 "patch" => write.patch(store, headers, &parameters, body),
                 _ => write.delete(store, body),
             }
@@ -131,7 +133,7 @@ fn handle_request(
     }
 }
 
-fn parse(body: &[u8]) -> Result<Value, Status> {
+fn parse_json_body(body: &[u8]) -> Result<Value, Status> {
     serde_json::from_slice(body).map_err(|e| {
         Status::bad_request(format!(
             "the body is not JSON, which is all that this server reads: {e}"
@@ -140,7 +142,7 @@ fn parse(body: &[u8]) -> Result<Value, Status> {
 }
 
 /// Returns the `fieldManager` parameter, or else the client's name from its user agent.
-fn field_manager(parameters: &Parameters, headers: &HeaderMap) -> String {
+fn field_manager(parameters: &QueryParameters, headers: &HeaderMap) -> String {
     let agent = headers
         .get(USER_AGENT)
         .and_then(|value| value.to_str().ok())
@@ -154,7 +156,7 @@ fn field_manager(parameters: &Parameters, headers: &HeaderMap) -> String {
     )
 }
 
-fn is_dry_run(parameters: &Parameters) -> Result<bool, Status> {
+fn is_dry_run(parameters: &QueryParameters) -> Result<bool, Status> {
     match parameters.get("dryRun").map(String::as_str) {
         None => Ok(false),
         Some("All") => Ok(true),
@@ -164,22 +166,26 @@ fn is_dry_run(parameters: &Parameters) -> Result<bool, Status> {
     }
 }
 
-pub(super) fn selector(parameters: &Parameters) -> Result<Selector, Status> {
+pub(super) fn parse_selector(parameters: &QueryParameters) -> Result<Selector, Status> {
     let text = |key: &str| parameters.get(key).map(String::as_str);
     Selector::parse(text("labelSelector"), text("fieldSelector"))
 }
 
-fn get(store: &ObjectStore, place: &ResourcePath, headers: &HeaderMap) -> Result<Response, Status> {
+fn handle_get(
+    store: &ObjectStore,
+    place: &ResourcePath,
+    headers: &HeaderMap,
+) -> Result<Response, Status> {
     let object = get_object(store, place)?;
     let shown = match place.subresource {
-        Some(Subresource::Scale) => scale::of(&object),
-        _ if page::wants_metadata(headers) => page::metadata_of(&object),
+        Some(Subresource::Scale) => scale::from_deployment(&object),
+        _ if page::wants_metadata(headers) => page::to_partial_metadata(&object),
         _ => object,
     };
     Ok(axum::Json(shown).into_response())
 }
 
-fn key(place: &ResourcePath) -> ObjectKey {
+fn object_key(place: &ResourcePath) -> ObjectKey {
     let (namespace, name) = (
         place.namespace.as_deref().unwrap_or_default(),
         place.name.as_deref().unwrap_or_default(),
@@ -193,7 +199,7 @@ fn key(place: &ResourcePath) -> ObjectKey {
 }
 
 fn get_object(store: &ObjectStore, place: &ResourcePath) -> Result<Value, Status> {
-    let key = key(place);
+    let key = object_key(place);
     store
         .get(&key)
         .map(|object| (**object).clone())
@@ -209,8 +215,8 @@ struct WriteRequest<'a> {
 }
 
 impl WriteRequest<'_> {
-    fn writer(&self) -> Writer<'_> {
-        Writer {
+    fn writer(&self) -> FieldWriter<'_> {
+        FieldWriter {
             manager: &self.manager,
             operation: Operation::Update,
         }
@@ -220,7 +226,7 @@ impl WriteRequest<'_> {
         &self,
         store: &mut ObjectStore,
         mut object: Value,
-        writer: Writer<'_>,
+        writer: FieldWriter<'_>,
     ) -> Result<Response, Status> {
         let name = self.set_identity(&mut object)?;
         if object["metadata"]["resourceVersion"]
@@ -257,7 +263,7 @@ impl WriteRequest<'_> {
         &self,
         store: &mut ObjectStore,
         headers: &HeaderMap,
-        parameters: &Parameters,
+        parameters: &QueryParameters,
         body: &[u8],
     ) -> Result<Response, Status> {
         let content_type = headers
@@ -266,25 +272,25 @@ impl WriteRequest<'_> {
             .unwrap_or_default();
         let content_type = content_type.split(';').next().unwrap_or_default().trim();
         if content_type == "application/apply-patch+yaml" {
-            return self.apply(store, parameters, parse(body)?);
+            return self.apply(store, parameters, parse_json_body(body)?);
         }
         let apply: fn(&mut Value, &Value) -> Result<(), PatchError> = match content_type {
             "application/json-patch+json" => patch::json_patch,
             "application/merge-patch+json" => |target, change| {
-                patch::merge(target, change);
+                patch::merge_patch(target, change);
                 Ok(())
             },
             "application/strategic-merge-patch+json" => |target, change| {
-                patch::strategic(target, change);
+                patch::strategic_merge_patch(target, change);
                 Ok(())
             },
             _ => return Err(Status::unsupported_media_type()),
         };
-        let change = parse(body)?;
+        let change = parse_json_body(body)?;
         let old = get_object(store, self.place)?;
         let is_scale = self.place.subresource == Some(Subresource::Scale);
         let mut new = if is_scale {
-            scale::of(&old)
+            scale::from_deployment(&old)
         } else {
             old.clone()
         };
@@ -318,15 +324,15 @@ impl WriteRequest<'_> {
             store,
             "UPDATE",
             name,
-            Some(&scale::of(old)),
-            Some(&scale::of(&new)),
+            Some(&scale::from_deployment(old)),
+            Some(&scale::from_deployment(&new)),
         )?;
         let made = if self.dry_run {
             checked
         } else {
             (*store.replace(new).map_err(refused)?).clone()
         };
-        Ok(axum::Json(scale::of(&made)).into_response())
+        Ok(axum::Json(scale::from_deployment(&made)).into_response())
     }
 
     fn evict(&self, store: &mut ObjectStore, eviction: &Value) -> Result<Response, Status> {
@@ -350,7 +356,7 @@ impl WriteRequest<'_> {
         new: Option<&Value>,
     ) -> Result<(), Status> {
         let namespace = self.namespace(store);
-        let (user, place, namespace) = (self.role.user(), self.place, namespace.as_deref());
+        let (user, place, namespace) = (self.role.user_name(), self.place, namespace.as_deref());
         admission::admit(&admission::AdmissionRequest {
             user,
             operation,
@@ -365,7 +371,7 @@ impl WriteRequest<'_> {
 
     fn update_owners(
         &self,
-        writer: Writer<'_>,
+        writer: FieldWriter<'_>,
         old: Option<&Value>,
         new: &mut Value,
         applied: Option<&Value>,
@@ -378,7 +384,7 @@ impl WriteRequest<'_> {
     fn apply(
         &self,
         store: &mut ObjectStore,
-        parameters: &Parameters,
+        parameters: &QueryParameters,
         mut object: Value,
     ) -> Result<Response, Status> {
         if parameters.get("fieldManager").is_none_or(String::is_empty) {
@@ -389,7 +395,7 @@ impl WriteRequest<'_> {
         }
         self.set_identity(&mut object)?;
         let force = parameters.get("force").is_some_and(|force| force == "true");
-        let writer = Writer {
+        let writer = FieldWriter {
             operation: Operation::Apply { force },
             ..self.writer()
         };
@@ -399,12 +405,16 @@ impl WriteRequest<'_> {
                 self.place.resource.group,
                 self.place.resource.plural,
             ) {
-                return Err(Status::forbidden(self.role.user(), "create", self.place));
+                return Err(Status::forbidden(
+                    self.role.user_name(),
+                    "create",
+                    self.place,
+                ));
             }
             return self.create(store, object, writer);
         };
         let mut new = old.clone();
-        patch::strategic(&mut new, &object);
+        patch::strategic_merge_patch(&mut new, &object);
         self.replace(store, &old, new, writer, Some(&object))
     }
 
@@ -414,7 +424,7 @@ impl WriteRequest<'_> {
         store: &mut ObjectStore,
         old: &Value,
         mut new: Value,
-        writer: Writer<'_>,
+        writer: FieldWriter<'_>,
         applied: Option<&Value>,
     ) -> Result<Response, Status> {
         let resource = self.place.resource;
@@ -437,7 +447,7 @@ impl WriteRequest<'_> {
         self.update_owners(writer, Some(old), &mut new, applied)?;
         let checked = store.check_replace(new.clone()).map_err(refused)?;
         validation::validate(resource, name, Some(old), &new)?;
-        validation::check_growth(store, resource, name, old, &new)?;
+        validation::check_volume_expansion(store, resource, name, old, &new)?;
         self.admit(store, "UPDATE", name, Some(old), Some(&new))?;
         let made = if self.dry_run {
             checked
@@ -463,7 +473,7 @@ impl WriteRequest<'_> {
         let options = if body.is_empty() {
             Value::Null
         } else {
-            parse(body)?
+            parse_json_body(body)?
         };
         let old = get_object(store, self.place)?;
         let wanted = |field: &str| options["preconditions"][field].as_str();
@@ -474,7 +484,7 @@ impl WriteRequest<'_> {
             {
                 let current = stored(field).unwrap_or_default().to_owned();
                 let conflict = crate::store::StoreError::Conflict {
-                    key: key(self.place),
+                    key: object_key(self.place),
                     current,
                     requested: requested.to_owned(),
                 };
@@ -490,10 +500,10 @@ impl WriteRequest<'_> {
         )?;
         if !self.dry_run {
             store
-                .delete(&key(self.place), None)
+                .delete(&object_key(self.place), None)
                 .map_err(|error| Status::from_store_error(self.place.resource, error))?;
         }
-        let mut details = details(
+        let mut details = status_details(
             self.place.resource.group,
             self.place.resource.plural,
             self.place.name.as_deref(),

@@ -15,7 +15,7 @@ pub(super) struct Status {
 }
 
 /// Returns the `details` of a status, omitting empty fields.
-pub(super) fn details(group: &str, kind: &str, name: Option<&str>) -> Value {
+pub(super) fn status_details(group: &str, kind: &str, name: Option<&str>) -> Value {
     let fields = [
         ("name", name.unwrap_or_default()),
         ("group", group),
@@ -38,8 +38,8 @@ impl Status {
         }
     }
 
-    fn about(mut self, resource: &Resource, name: Option<&str>) -> Self {
-        self.details = Some(details(resource.group, resource.plural, name));
+    fn with_details(mut self, resource: &Resource, name: Option<&str>) -> Self {
+        self.details = Some(status_details(resource.group, resource.plural, name));
         self
     }
 
@@ -94,9 +94,9 @@ impl Status {
         let message = format!(
             "{}{name} is forbidden: User \"{user}\" cannot {verb} resource \"{plural}\" in API \
              group \"{group}\" {scope}",
-            place.resource.qualified()
+            place.resource.qualified_name()
         );
-        Self::new(403, "Forbidden", message).about(place.resource, place.name.as_deref())
+        Self::new(403, "Forbidden", message).with_details(place.resource, place.name.as_deref())
     }
 
     /// 403 in the format of a built-in admission plugin.
@@ -104,18 +104,21 @@ impl Status {
         Self::new(
             403,
             "Forbidden",
-            format!("{} \"{name}\" is forbidden: {why}", resource.qualified()),
+            format!(
+                "{} \"{name}\" is forbidden: {why}",
+                resource.qualified_name()
+            ),
         )
-        .about(resource, Some(name))
+        .with_details(resource, Some(name))
     }
 
     pub fn not_found(resource: &Resource, name: &str) -> Self {
         Self::new(
             404,
             "NotFound",
-            format!("{} \"{name}\" not found", resource.qualified()),
+            format!("{} \"{name}\" not found", resource.qualified_name()),
         )
-        .about(resource, Some(name))
+        .with_details(resource, Some(name))
     }
 
     /// Returns a 422 error that names the invalid field.
@@ -130,7 +133,7 @@ impl Status {
         } else {
             "FieldValueInvalid"
         };
-        let mut about = details(resource.group, resource.kind, Some(name));
+        let mut about = status_details(resource.group, resource.kind, Some(name));
         about["causes"] = json!([{"reason": reason, "message": why, "field": field}]);
         Self {
             details: Some(about),
@@ -152,9 +155,9 @@ impl Status {
         let message = format!(
             "{} \"{name}\" is forbidden: ValidatingAdmissionPolicy '{policy}' with binding \
              '{policy}' denied request: {why}",
-            resource.qualified()
+            resource.qualified_name()
         );
-        let mut status = Self::new(422, "Invalid", message).about(resource, Some(name));
+        let mut status = Self::new(422, "Invalid", message).with_details(resource, Some(name));
         if let Some(details) = &mut status.details {
             details["causes"] = json!([{"message": why}]);
         }
@@ -169,8 +172,8 @@ impl Status {
     /// no `retryAfterSeconds`.
     pub fn disruption_budget(place: &ResourcePath, cause: &str) -> Self {
         let message = "Cannot evict pod as it would violate the pod's disruption budget.";
-        let mut status =
-            Self::new(429, "TooManyRequests", message).about(place.resource, place.name.as_deref());
+        let mut status = Self::new(429, "TooManyRequests", message)
+            .with_details(place.resource, place.name.as_deref());
         if let Some(details) = &mut status.details {
             details["causes"] = json!([{"reason": "DisruptionBudget", "message": cause}]);
         }
@@ -192,7 +195,7 @@ impl Status {
             conflicts[0].0
         );
         let mut status =
-            Self::new(409, "Conflict", message).about(place.resource, place.name.as_deref());
+            Self::new(409, "Conflict", message).with_details(place.resource, place.name.as_deref());
         if let Some(details) = &mut status.details {
             details["causes"] = causes.collect();
         }
@@ -200,7 +203,7 @@ impl Status {
     }
 
     pub fn from_store_error(resource: &Resource, error: StoreError) -> Self {
-        let qualified = resource.qualified();
+        let qualified = resource.qualified_name();
         match error {
             StoreError::NotFound(key) => Self::not_found(resource, &key.name),
             StoreError::AlreadyExists(key) => Self::new(
@@ -208,7 +211,7 @@ impl Status {
                 "AlreadyExists",
                 format!("{qualified} \"{}\" already exists", key.name),
             )
-            .about(resource, Some(&key.name)),
+            .with_details(resource, Some(&key.name)),
             StoreError::Conflict { key, .. } => Self::new(
                 409,
                 "Conflict",
@@ -218,7 +221,7 @@ impl Status {
                     key.name
                 ),
             )
-            .about(resource, Some(&key.name)),
+            .with_details(resource, Some(&key.name)),
             StoreError::Invalid(why) => Self::bad_request(why),
             StoreError::Gone { .. } => Self::expired(error.to_string()),
         }

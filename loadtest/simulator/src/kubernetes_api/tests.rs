@@ -16,14 +16,14 @@ use picket_core::time::Timestamp;
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex};
 
-const CART: &str = "/apis/apps/v1/namespaces/lab/deployments/cart";
-const DEPLOYMENTS: &str = "/apis/apps/v1/namespaces/lab/deployments";
-const CLAIM: &str = "/api/v1/namespaces/lab/persistentvolumeclaims/data";
-const POLICIES: &str = "/apis/networking.k8s.io/v1/namespaces/lab/networkpolicies";
-const MERGE: &str = "application/merge-patch+json";
+const CART_PATH: &str = "/apis/apps/v1/namespaces/lab/deployments/cart";
+const DEPLOYMENTS_PATH: &str = "/apis/apps/v1/namespaces/lab/deployments";
+const CLAIM_PATH: &str = "/api/v1/namespaces/lab/persistentvolumeclaims/data";
+const NETWORK_POLICIES_PATH: &str = "/apis/networking.k8s.io/v1/namespaces/lab/networkpolicies";
+const MERGE_PATCH: &str = "application/merge-patch+json";
 const JSON_PATCH: &str = "application/json-patch+json";
-const STRATEGIC: &str = "application/strategic-merge-patch+json";
-const APPLY: &str = "application/apply-patch+yaml";
+const STRATEGIC_MERGE_PATCH: &str = "application/strategic-merge-patch+json";
+const APPLY_PATCH: &str = "application/apply-patch+yaml";
 
 struct Fixture {
     cluster: Arc<Mutex<SimCluster>>,
@@ -116,20 +116,20 @@ impl Fixture {
         self.cluster.lock().unwrap().store.revision()
     }
 
-    fn cart(&self) -> Value {
+    fn cart_deployment(&self) -> Value {
         let key = ObjectKey::new("apps/v1", "Deployment", "lab", "cart");
         (**self.cluster.lock().unwrap().store.get(&key).unwrap()).clone()
     }
 
-    fn version(&self) -> String {
-        self.cart()["metadata"]["resourceVersion"]
+    fn cart_version(&self) -> String {
+        self.cart_deployment()["metadata"]["resourceVersion"]
             .as_str()
             .unwrap()
             .to_owned()
     }
 
     /// Returns a client that sends this token with every request.
-    fn as_user(&self, token: &'static str) -> kube::Client {
+    fn client_with_token(&self, token: &'static str) -> kube::Client {
         let bearer = axum::middleware::map_request(
             move |mut request: Request<axum::body::Body>| async move {
                 request
@@ -142,14 +142,14 @@ impl Fixture {
     }
 }
 
-fn fenced(token: &str, rest: Value) -> Value {
+fn with_fencing_token(token: &str, rest: Value) -> Value {
     let mut patch = rest;
     patch["metadata"]["annotations"]["picket.dev/fencing-token"] = json!(token);
     patch
 }
 
 /// Token, method, path, content type, body, expected code and expected reason.
-type Case = (
+type RequestCase = (
     &'static str,
     &'static str,
     String,
@@ -162,13 +162,13 @@ type Case = (
 #[tokio::test]
 async fn dry_run_stores_nothing() {
     let fixture = fixture();
-    let before = (fixture.revision(), fixture.cart());
+    let before = (fixture.revision(), fixture.cart_deployment());
     let (code, shown) = fixture
         .request(
             "admin",
             "PATCH",
-            &format!("{CART}?dryRun=All"),
-            MERGE,
+            &format!("{CART_PATH}?dryRun=All"),
+            MERGE_PATCH,
             &json!({"spec": {"replicas": 7}}),
         )
         .await;
@@ -185,7 +185,7 @@ async fn dry_run_stores_nothing() {
         .request(
             "admin",
             "POST",
-            &format!("{POLICIES}?dryRun=All"),
+            &format!("{NETWORK_POLICIES_PATH}?dryRun=All"),
             "application/json",
             &policy,
         )
@@ -196,13 +196,13 @@ async fn dry_run_stores_nothing() {
         .request(
             "admin",
             "DELETE",
-            &format!("{CART}?dryRun=All"),
+            &format!("{CART_PATH}?dryRun=All"),
             "",
             &Value::Null,
         )
         .await;
     assert_eq!(code, 200);
-    assert_eq!((fixture.revision(), fixture.cart()), before);
+    assert_eq!((fixture.revision(), fixture.cart_deployment()), before);
 }
 
 #[tokio::test]
@@ -210,7 +210,13 @@ async fn supports_all_write_methods() {
     let fixture = fixture();
     let containers = |image: &str| json!({"spec": {"template": {"spec": {"containers": [{"name": "cart", "image": image}]}}}});
     let (code, made) = fixture
-        .request("admin", "PATCH", CART, STRATEGIC, &containers("c:2"))
+        .request(
+            "admin",
+            "PATCH",
+            CART_PATH,
+            STRATEGIC_MERGE_PATCH,
+            &containers("c:2"),
+        )
         .await;
     assert_eq!(
         (code, made["metadata"]["generation"].as_i64()),
@@ -233,22 +239,22 @@ async fn supports_all_write_methods() {
         .request(
             "admin",
             "PATCH",
-            &format!("{CART}?fieldManager=t&force=true"),
-            APPLY,
+            &format!("{CART_PATH}?fieldManager=t&force=true"),
+            APPLY_PATCH,
             &containers("c:3"),
         )
         .await;
     assert_eq!(images(&made), ["p:1", "c:3"]);
-    let operations = json!([{"op": "test", "path": "/metadata/resourceVersion", "value": fixture.version()}, {"op": "replace", "path": "/spec/replicas", "value": 5}]);
+    let operations = json!([{"op": "test", "path": "/metadata/resourceVersion", "value": fixture.cart_version()}, {"op": "replace", "path": "/spec/replicas", "value": 5}]);
     let (code, made) = fixture
-        .request("admin", "PATCH", CART, JSON_PATCH, &operations)
+        .request("admin", "PATCH", CART_PATH, JSON_PATCH, &operations)
         .await;
     assert_eq!((code, &made["spec"]["replicas"]), (200, &json!(5)));
     let mut whole = made.clone();
     whole["spec"]["replicas"] = json!(6);
     whole["status"] = json!({"readyReplicas": 99});
     let (code, made) = fixture
-        .request("admin", "PUT", CART, "application/json", &whole)
+        .request("admin", "PUT", CART_PATH, "application/json", &whole)
         .await;
     assert_eq!(
         (code, &made["spec"]["replicas"], &made["status"]),
@@ -256,7 +262,7 @@ async fn supports_all_write_methods() {
         "only controllers write the status"
     );
     let (code, _) = fixture
-        .request("admin", "PUT", CART, "application/json", &whole)
+        .request("admin", "PUT", CART_PATH, "application/json", &whole)
         .await;
     assert_eq!(code, 409, "the same version a second time");
     let policy = json!({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "p"}, "spec": {"podSelector": {}}});
@@ -264,18 +270,18 @@ async fn supports_all_write_methods() {
         .request(
             "admin",
             "PATCH",
-            &format!("{POLICIES}/p?fieldManager=t"),
-            APPLY,
+            &format!("{NETWORK_POLICIES_PATH}/p?fieldManager=t"),
+            APPLY_PATCH,
             &policy,
         )
         .await;
     assert_eq!(code, 201, "apply creates");
     let (code, _) = fixture
-        .request("admin", "DELETE", CART, "", &Value::Null)
+        .request("admin", "DELETE", CART_PATH, "", &Value::Null)
         .await;
     assert_eq!(code, 200);
     let (code, _) = fixture
-        .request("admin", "GET", CART, "", &Value::Null)
+        .request("admin", "GET", CART_PATH, "", &Value::Null)
         .await;
     assert_eq!(code, 404);
 }
@@ -332,7 +338,13 @@ async fn disruption_budget_blocks_eviction() {
     let one = json!({"spec": {"maxUnavailable": "100%"}});
     assert_eq!(
         fixture
-            .request("admin", "PATCH", &format!("{budgets}/all"), MERGE, &one)
+            .request(
+                "admin",
+                "PATCH",
+                &format!("{budgets}/all"),
+                MERGE_PATCH,
+                &one
+            )
             .await
             .0,
         200
@@ -405,17 +417,29 @@ async fn disruption_budget_blocks_eviction() {
 async fn apply_conflicts_unless_forced() {
     let fixture = fixture();
     let scaled = |replicas: u32| json!({"spec": {"replicas": replicas}});
-    let as_manager = |name: &str| format!("{CART}?fieldManager={name}");
+    let as_manager = |name: &str| format!("{CART_PATH}?fieldManager={name}");
     assert_eq!(
         fixture
-            .request("admin", "PATCH", &as_manager("argo"), APPLY, &scaled(4))
+            .request(
+                "admin",
+                "PATCH",
+                &as_manager("argo"),
+                APPLY_PATCH,
+                &scaled(4)
+            )
             .await
             .0,
         200
     );
     assert_eq!(
         fixture
-            .request("admin", "PATCH", &as_manager("argo"), APPLY, &scaled(5))
+            .request(
+                "admin",
+                "PATCH",
+                &as_manager("argo"),
+                APPLY_PATCH,
+                &scaled(5)
+            )
             .await
             .0,
         200,
@@ -423,14 +447,26 @@ async fn apply_conflicts_unless_forced() {
     );
     assert_eq!(
         fixture
-            .request("admin", "PATCH", &as_manager("flux"), APPLY, &scaled(5))
+            .request(
+                "admin",
+                "PATCH",
+                &as_manager("flux"),
+                APPLY_PATCH,
+                &scaled(5)
+            )
             .await
             .0,
         200,
         "the same value is shared"
     );
     let (code, status) = fixture
-        .request("admin", "PATCH", &as_manager("kim"), APPLY, &scaled(6))
+        .request(
+            "admin",
+            "PATCH",
+            &as_manager("kim"),
+            APPLY_PATCH,
+            &scaled(6),
+        )
         .await;
     assert_eq!(
         (code, status["reason"].as_str()),
@@ -442,14 +478,14 @@ async fn apply_conflicts_unless_forced() {
         (&cause["reason"], &cause["field"]),
         (&json!("FieldManagerConflict"), &json!(".spec.replicas"))
     );
-    assert_eq!(fixture.cart()["spec"]["replicas"], 5);
+    assert_eq!(fixture.cart_deployment()["spec"]["replicas"], 5);
     assert_eq!(
         fixture
             .request(
                 "admin",
                 "PATCH",
                 &format!("{}&force=true", as_manager("kim")),
-                APPLY,
+                APPLY_PATCH,
                 &scaled(6)
             )
             .await
@@ -458,7 +494,13 @@ async fn apply_conflicts_unless_forced() {
     );
     assert_eq!(
         fixture
-            .request("admin", "PATCH", &as_manager("argo"), APPLY, &scaled(5))
+            .request(
+                "admin",
+                "PATCH",
+                &as_manager("argo"),
+                APPLY_PATCH,
+                &scaled(5)
+            )
             .await
             .0,
         409,
@@ -466,14 +508,26 @@ async fn apply_conflicts_unless_forced() {
     );
     assert_eq!(
         fixture
-            .request("admin", "PATCH", &as_manager("picket"), MERGE, &scaled(7))
+            .request(
+                "admin",
+                "PATCH",
+                &as_manager("picket"),
+                MERGE_PATCH,
+                &scaled(7)
+            )
             .await
             .0,
         200,
         "other writes take fields over"
     );
     let (code, status) = fixture
-        .request("admin", "PATCH", &as_manager("kim"), APPLY, &scaled(6))
+        .request(
+            "admin",
+            "PATCH",
+            &as_manager("kim"),
+            APPLY_PATCH,
+            &scaled(6),
+        )
         .await;
     assert!(
         code == 409 && status["message"].as_str().unwrap().contains("picket"),
@@ -484,7 +538,7 @@ async fn apply_conflicts_unless_forced() {
 #[tokio::test]
 async fn scale_subresource_sets_replicas() {
     let fixture = fixture();
-    let scale = format!("{CART}/scale");
+    let scale = format!("{CART_PATH}/scale");
     let (code, read) = fixture
         .request("admin", "GET", &scale, "", &Value::Null)
         .await;
@@ -506,7 +560,7 @@ async fn scale_subresource_sets_replicas() {
             .0,
         200
     );
-    assert_eq!(fixture.cart()["spec"]["replicas"], 5);
+    assert_eq!(fixture.cart_deployment()["spec"]["replicas"], 5);
     assert_eq!(
         fixture
             .request("admin", "PUT", &scale, "application/json", &written)

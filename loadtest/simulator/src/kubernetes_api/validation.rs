@@ -171,7 +171,7 @@ fn validate_resources(
     at: &str,
     resources: &Value,
 ) -> Result<(), Status> {
-    let amount = |part: &str, name: &str| quantity::of(&resources[part][name]);
+    let amount = |part: &str, name: &str| quantity::parse_json_field(&resources[part][name]);
     for part in ["requests", "limits"] {
         for (name, _) in resources[part].as_object().into_iter().flatten() {
             match amount(part, name) {
@@ -208,7 +208,9 @@ fn validate_claim(
     old: Option<&Value>,
     new: &Value,
 ) -> Result<(), Status> {
-    let size = |claim: &Value| quantity::of(&claim["spec"]["resources"]["requests"]["storage"]);
+    let size = |claim: &Value| {
+        quantity::parse_json_field(&claim["spec"]["resources"]["requests"]["storage"])
+    };
     let Some(wanted) = size(new) else {
         return invalid("spec.resources.requests.storage", "Required value");
     };
@@ -245,7 +247,7 @@ fn validate_claim(
 
 /// Checks that the claim's storage class allows volume expansion. Expansion is allowed if the class
 /// is unknown.
-pub(super) fn check_growth(
+pub(super) fn check_volume_expansion(
     store: &ObjectStore,
     resource: &Resource,
     name: &str,

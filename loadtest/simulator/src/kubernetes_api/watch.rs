@@ -4,7 +4,7 @@
 use super::page;
 use super::resource::ResourcePath;
 use super::selector::Selector;
-use super::server::{Parameters, Server, selector};
+use super::server::{QueryParameters, Server, parse_selector};
 use super::status::Status;
 use crate::store::{ChangeType, ObjectKey, StoreEvent};
 use axum::body::{Body, Bytes};
@@ -17,8 +17,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// A watch without `timeoutSeconds` ends after this long, as in the real server.
-const TIMEOUT_S: u64 = 1800;
-const BOOKMARK_EVERY: Duration = Duration::from_secs(60);
+const DEFAULT_WATCH_TIMEOUT_S: u64 = 1800;
+const BOOKMARK_INTERVAL: Duration = Duration::from_secs(60);
 /// The last bookmark comes this long before the end of a watch.
 const BOOKMARK_BEFORE_END: Duration = Duration::from_secs(2);
 
@@ -44,7 +44,7 @@ struct Watch {
 pub(super) fn start(
     server: &Server,
     place: &ResourcePath,
-    parameters: &Parameters,
+    parameters: &QueryParameters,
     headers: &HeaderMap,
 ) -> Result<Response, Status> {
     let number = |key: &str| match parameters.get(key).map(String::as_str) {
@@ -56,13 +56,13 @@ pub(super) fn start(
     };
     let (from, timeout_s) = (
         number("resourceVersion")?.unwrap_or(0),
-        number("timeoutSeconds")?.unwrap_or(TIMEOUT_S),
+        number("timeoutSeconds")?.unwrap_or(DEFAULT_WATCH_TIMEOUT_S),
     );
     let wants_bookmarks = matches!(
         parameters.get("allowWatchBookmarks").map(String::as_str),
         Some("true" | "1")
     );
-    let ends_at = Instant::now() + Duration::from_secs(timeout_s.min(TIMEOUT_S));
+    let ends_at = Instant::now() + Duration::from_secs(timeout_s.min(DEFAULT_WATCH_TIMEOUT_S));
     let cluster = server.lock();
     let store = &cluster.store;
     let mut watch = Watch {
@@ -71,20 +71,20 @@ pub(super) fn start(
         api_version: place.resource.api_version(),
         kind: place.resource.kind,
         namespace: place.namespace.clone(),
-        selector: selector(parameters)?,
+        selector: parse_selector(parameters)?,
         last_version: from,
         matched: HashMap::new(),
         lines: VecDeque::new(),
         ends_at,
         ended: false,
-        bookmark_at: wants_bookmarks.then(|| next_bookmark(ends_at)),
+        bookmark_at: wants_bookmarks.then(|| next_bookmark_time(ends_at)),
         only_metadata: page::wants_metadata(headers),
     };
     if from == 0 {
         // A watch without a version starts with all existing objects.
         for object in store.list(&watch.api_version, watch.kind, watch.namespace.as_deref()) {
             let matches = watch.selector.matches(&object);
-            if let Some(key) = ObjectKey::of(&object) {
+            if let Some(key) = ObjectKey::from_object(&object) {
                 watch.matched.insert(key, matches);
             }
             if matches {
@@ -140,14 +140,14 @@ impl Watch {
         if self.bookmark_at.is_none() {
             return;
         }
-        self.bookmark_at = Some(next_bookmark(self.ends_at));
+        self.bookmark_at = Some(next_bookmark_time(self.ends_at));
         let last_version = json!({"kind": self.kind, "apiVersion": self.api_version, "metadata": {"resourceVersion": self.last_version.to_string()}});
         self.lines.push_back(event_line("BOOKMARK", &last_version));
     }
 
     fn queue_event(&mut self, event_type: &str, object: &Value) {
         self.lines.push_back(if self.only_metadata {
-            event_line(event_type, &page::metadata_of(object))
+            event_line(event_type, &page::to_partial_metadata(object))
         } else {
             event_line(event_type, object)
         });
@@ -206,13 +206,13 @@ impl Watch {
 
 /// Returns when to send the next bookmark: in one minute, or shortly before the watch ends if that
 /// is earlier. After the last bookmark, returns the end of the watch.
-fn next_bookmark(ends_at: Instant) -> Instant {
+fn next_bookmark_time(ends_at: Instant) -> Instant {
     let now = Instant::now();
     let last = ends_at
         .checked_sub(BOOKMARK_BEFORE_END)
         .filter(|last| *last > now)
         .unwrap_or(ends_at);
-    last.min(now + BOOKMARK_EVERY)
+    last.min(now + BOOKMARK_INTERVAL)
 }
 
 fn event_line(event_type: &str, object: &Value) -> Bytes {

@@ -2,13 +2,13 @@
 
 use crate::cluster::pod::Pod;
 use crate::cluster::service::ServiceState;
-use crate::objects::version_of;
+use crate::objects::image_tag;
 use opentelemetry_proto::tonic::common::v1::{
     AnyValue, InstrumentationScope, KeyValue, any_value::Value,
 };
 use opentelemetry_proto::tonic::resource::v1::Resource;
 
-pub(super) fn text(key: &str, value: impl Into<String>) -> KeyValue {
+pub(super) fn string_attribute(key: &str, value: impl Into<String>) -> KeyValue {
     KeyValue {
         key: key.to_owned(),
         value: Some(AnyValue {
@@ -18,7 +18,7 @@ pub(super) fn text(key: &str, value: impl Into<String>) -> KeyValue {
     }
 }
 
-pub(super) fn number(key: &str, value: i64) -> KeyValue {
+pub(super) fn int_attribute(key: &str, value: i64) -> KeyValue {
     KeyValue {
         key: key.to_owned(),
         value: Some(AnyValue {
@@ -28,7 +28,7 @@ pub(super) fn number(key: &str, value: i64) -> KeyValue {
     }
 }
 
-pub(super) fn scope() -> Option<InstrumentationScope> {
+pub(super) fn instrumentation_scope() -> Option<InstrumentationScope> {
     Some(InstrumentationScope {
         name: "shop-simulator".to_owned(),
         version: "1".to_owned(),
@@ -36,21 +36,21 @@ pub(super) fn scope() -> Option<InstrumentationScope> {
     })
 }
 
-pub(super) fn of_service(service: &ServiceState) -> Vec<KeyValue> {
+pub(super) fn service_attributes(service: &ServiceState) -> Vec<KeyValue> {
     vec![
-        text("service.name", service.spec.name),
-        text("k8s.namespace.name", service.spec.namespace),
-        text("k8s.deployment.name", service.spec.name),
+        string_attribute("service.name", service.spec.name),
+        string_attribute("k8s.namespace.name", service.spec.namespace),
+        string_attribute("k8s.deployment.name", service.spec.name),
     ]
 }
 
-pub(super) fn of_pod(service: &ServiceState, pod: &Pod) -> Vec<KeyValue> {
-    let mut attributes = of_service(service);
+pub(super) fn pod_attributes(service: &ServiceState, pod: &Pod) -> Vec<KeyValue> {
+    let mut attributes = service_attributes(service);
     attributes.extend([
-        text("k8s.pod.name", pod.name.clone()),
-        text("k8s.node.name", pod.node),
-        text("k8s.container.name", service.spec.name),
-        text("service.version", version_of(&pod.image)),
+        string_attribute("k8s.pod.name", pod.name.clone()),
+        string_attribute("k8s.node.name", pod.node),
+        string_attribute("k8s.container.name", service.spec.name),
+        string_attribute("service.version", image_tag(&pod.image)),
     ]);
     attributes
 }

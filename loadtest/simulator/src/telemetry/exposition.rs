@@ -2,7 +2,7 @@
 //! kubelet with cAdvisor, and the histograms of programs.
 
 use crate::cluster::SimCluster;
-use crate::cluster::histogram::BOUNDS_S;
+use crate::cluster::histogram::BUCKET_BOUNDS_S;
 use crate::cluster::pod::Pod;
 use crate::cluster::service::ServiceState;
 use crate::topology::NODES;
@@ -20,7 +20,7 @@ impl Series {
 
 impl SimCluster {
     /// Returns the current value of every series, named `NAME{LABEL="VALUE",…}`.
-    pub fn exposition(&mut self) -> Vec<(String, f64)> {
+    pub fn prometheus_series(&mut self) -> Vec<(String, f64)> {
         let since_s = self
             .exposed
             .at
@@ -59,12 +59,12 @@ fn add_service_series(service: &ServiceState, series: &mut Series) {
     series.add(
         "kube_deployment_spec_replicas",
         &labels,
-        f64::from(service.desired()),
+        f64::from(service.desired_replicas()),
     );
     series.add(
         "kube_deployment_status_replicas_available",
         &labels,
-        service.ready_pods() as f64,
+        service.ready_pod_count() as f64,
     );
     let Some(volume) = &service.volume else {
         return;
@@ -72,7 +72,7 @@ fn add_service_series(service: &ServiceState, series: &mut Series) {
     let labels = format!(
         "namespace=\"{}\",persistentvolumeclaim=\"{}\"",
         spec.namespace,
-        spec.claim()
+        spec.claim_name()
     );
     series.add(
         "kubelet_volume_stats_available_bytes",
@@ -107,7 +107,7 @@ fn add_pod_series(service: &ServiceState, pod: &Pod, cpu_s: f64, series: &mut Se
     series.add(
         "kube_pod_container_status_ready",
         &labels,
-        f64::from(u8::from(pod.ready())),
+        f64::from(u8::from(pod.is_ready())),
     );
     if let Some(reason) = pod.last_terminated {
         series.add(
@@ -116,7 +116,7 @@ fn add_pod_series(service: &ServiceState, pod: &Pod, cpu_s: f64, series: &mut Se
             1.0,
         );
     }
-    if let Some(reason) = pod.waiting() {
+    if let Some(reason) = pod.waiting_reason() {
         series.add(
             "kube_pod_container_status_waiting_reason",
             &format!("{labels},reason=\"{reason}\""),
@@ -164,7 +164,7 @@ fn add_pod_series(service: &ServiceState, pod: &Pod, cpu_s: f64, series: &mut Se
         let mut up_to = 0;
         for (place, count) in histogram.counts.iter().enumerate() {
             up_to += count;
-            let bound = BOUNDS_S
+            let bound = BUCKET_BOUNDS_S
                 .get(place)
                 .map_or_else(|| "+Inf".to_owned(), ToString::to_string);
             series.add(

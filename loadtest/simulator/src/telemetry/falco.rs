@@ -52,7 +52,7 @@ impl SimCluster {
                 continue;
             }
             let ready: Vec<usize> = (0..self.services[at].pods.len())
-                .filter(|p| self.services[at].pods[*p].ready())
+                .filter(|p| self.services[at].pods[*p].is_ready())
                 .collect();
             if ready.is_empty() {
                 continue;

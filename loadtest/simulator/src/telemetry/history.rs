@@ -2,7 +2,7 @@
 //! lasts minutes. The first export therefore includes hourly history for services that are wasteful
 //! from the start.
 
-use super::attributes::of_pod;
+use super::attributes::pod_attributes;
 use super::metrics::{gauge, resource_metrics};
 use crate::cluster::SimCluster;
 use crate::faults::FaultKind;
@@ -46,7 +46,7 @@ impl SimCluster {
                         ],
                         _ => continue,
                     };
-                    all.push(resource_metrics(of_pod(service, pod), metrics));
+                    all.push(resource_metrics(pod_attributes(service, pod), metrics));
                 }
             }
         }

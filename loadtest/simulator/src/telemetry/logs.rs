@@ -1,7 +1,10 @@
 //! Error logs of the services, and Kubernetes events.
 
-use super::attributes::{number, of_pod, of_service, resource, scope, text};
-use super::nanos;
+use super::attributes::{
+    instrumentation_scope, int_attribute, pod_attributes, resource, service_attributes,
+    string_attribute,
+};
+use super::unix_nanos;
 use crate::cluster::SimCluster;
 use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, any_value::Value};
@@ -24,8 +27,8 @@ fn log_record(at: Timestamp, severity: i32, body: String) -> otlp::LogRecord {
         "INFO"
     };
     otlp::LogRecord {
-        time_unix_nano: nanos(at),
-        observed_time_unix_nano: nanos(at),
+        time_unix_nano: unix_nanos(at),
+        observed_time_unix_nano: unix_nanos(at),
         severity_number: severity,
         severity_text: severity_text.to_owned(),
         body: Some(AnyValue {
@@ -41,12 +44,13 @@ impl SimCluster {
             BTreeMap::new();
         for line in std::mem::take(&mut self.log_lines) {
             let mut entry = log_record(line.at, line.severity, line.body);
-            entry
-                .attributes
-                .extend(line.reason.map(|reason| text("k8s.event.reason", reason)));
+            entry.attributes.extend(
+                line.reason
+                    .map(|reason| string_attribute("k8s.event.reason", reason)),
+            );
             entry.attributes.extend(
                 line.revision
-                    .map(|revision| number("k8s.deployment.revision", revision)),
+                    .map(|revision| int_attribute("k8s.deployment.revision", revision)),
             );
             by_sender
                 .entry((line.service, line.pod))
@@ -58,7 +62,7 @@ impl SimCluster {
             let ready: Vec<String> = self.services[at]
                 .pods
                 .iter()
-                .filter(|p| p.ready())
+                .filter(|p| p.is_ready())
                 .map(|p| p.name.clone())
                 .collect();
             // Log a tenth of the failures, because most loggers sample. Round the count up or down
@@ -88,13 +92,13 @@ impl SimCluster {
                     .as_ref()
                     .and_then(|name| service.pods.iter().find(|p| p.name == *name))
                 {
-                    Some(pod) => of_pod(service, pod),
-                    None => of_service(service),
+                    Some(pod) => pod_attributes(service, pod),
+                    None => service_attributes(service),
                 };
                 otlp::ResourceLogs {
                     resource: resource(attributes),
                     scope_logs: vec![otlp::ScopeLogs {
-                        scope: scope(),
+                        scope: instrumentation_scope(),
                         log_records,
                         ..otlp::ScopeLogs::default()
                     }],

@@ -1,10 +1,13 @@
 //! Metrics: requests and calls (histograms), containers, deployments, volumes, certificates, pools,
 //! network flows.
 
-use super::attributes::{number, of_pod, of_service, resource, scope, text};
-use super::nanos;
+use super::attributes::{
+    instrumentation_scope, int_attribute, pod_attributes, resource, service_attributes,
+    string_attribute,
+};
+use super::unix_nanos;
 use crate::cluster::SimCluster;
-use crate::cluster::histogram::{BOUNDS_S, Histogram};
+use crate::cluster::histogram::{BUCKET_BOUNDS_S, Histogram};
 use crate::cluster::pod::Pod;
 use crate::cluster::service::ServiceState;
 use crate::objects;
@@ -32,7 +35,7 @@ pub(super) fn gauge(
 ) -> otlp::Metric {
     let point = otlp::NumberDataPoint {
         attributes,
-        time_unix_nano: nanos(at),
+        time_unix_nano: unix_nanos(at),
         value: Some(Value::AsDouble(value)),
         ..otlp::NumberDataPoint::default()
     };
@@ -53,12 +56,12 @@ fn histogram_point(
 ) -> otlp::HistogramDataPoint {
     otlp::HistogramDataPoint {
         attributes,
-        start_time_unix_nano: nanos(start),
-        time_unix_nano: nanos(at),
+        start_time_unix_nano: unix_nanos(start),
+        time_unix_nano: unix_nanos(at),
         count: histogram.count(),
         sum: Some(histogram.sum_s),
         bucket_counts: histogram.counts.to_vec(),
-        explicit_bounds: BOUNDS_S.to_vec(),
+        explicit_bounds: BUCKET_BOUNDS_S.to_vec(),
         ..otlp::HistogramDataPoint::default()
     }
 }
@@ -82,7 +85,7 @@ pub(super) fn resource_metrics(
     metrics: Vec<otlp::Metric>,
 ) -> otlp::ResourceMetrics {
     let scope_metrics = vec![otlp::ScopeMetrics {
-        scope: scope(),
+        scope: instrumentation_scope(),
         metrics,
         ..otlp::ScopeMetrics::default()
     }];
@@ -103,16 +106,22 @@ impl SimCluster {
         for at in 0..self.services.len() {
             let service = &self.services[at];
             resource_metrics_all.push(resource_metrics(
-                of_service(service),
+                service_attributes(service),
                 self.service_metrics(service, since),
             ));
             for pod in &service.pods {
-                let mut attributes = of_pod(service, pod);
+                let mut attributes = pod_attributes(service, pod);
                 if let Some(reason) = pod.last_terminated {
-                    attributes.push(text("k8s.container.status.last_terminated_reason", reason));
+                    attributes.push(string_attribute(
+                        "k8s.container.status.last_terminated_reason",
+                        reason,
+                    ));
                 }
-                if let Some(reason) = pod.waiting() {
-                    attributes.push(text("k8s.container.status.waiting_reason", reason));
+                if let Some(reason) = pod.waiting_reason() {
+                    attributes.push(string_attribute(
+                        "k8s.container.status.waiting_reason",
+                        reason,
+                    ));
                 }
                 resource_metrics_all
                     .push(resource_metrics(attributes, self.pod_metrics(service, pod)));
@@ -133,19 +142,24 @@ impl SimCluster {
                 "k8s.deployment.desired",
                 "{pod}",
                 at,
-                f64::from(service.desired()),
+                f64::from(service.desired_replicas()),
                 vec![],
             ),
             gauge(
                 "k8s.deployment.available",
                 "{pod}",
                 at,
-                service.ready_pods() as f64,
+                service.ready_pod_count() as f64,
                 vec![],
             ),
         ];
         if let Some(volume) = &service.volume {
-            let claim = || vec![text("k8s.persistentvolumeclaim.name", spec.claim())];
+            let claim = || {
+                vec![string_attribute(
+                    "k8s.persistentvolumeclaim.name",
+                    spec.claim_name(),
+                )]
+            };
             metrics.push(gauge(
                 "k8s.volume.available",
                 "By",
@@ -163,8 +177,8 @@ impl SimCluster {
         }
         if let Some(certificate) = &service.certificate {
             let attributes = vec![
-                text("tlscheck.x509.cn", objects::common_name(spec)),
-                text("k8s.secret.name", spec.secret()),
+                string_attribute("tlscheck.x509.cn", objects::common_name(spec)),
+                string_attribute("k8s.secret.name", spec.secret_name()),
             ];
             metrics.push(gauge(
                 "tlscheck.time_left",
@@ -181,13 +195,13 @@ impl SimCluster {
                 let there = &self.services[*callee].spec;
                 otlp::NumberDataPoint {
                     attributes: vec![
-                        text("k8s.src.owner.name", spec.name),
-                        text("k8s.src.namespace", spec.namespace),
-                        text("k8s.dst.owner.name", there.name),
-                        text("k8s.dst.namespace", there.namespace),
+                        string_attribute("k8s.src.owner.name", spec.name),
+                        string_attribute("k8s.src.namespace", spec.namespace),
+                        string_attribute("k8s.dst.owner.name", there.name),
+                        string_attribute("k8s.dst.namespace", there.namespace),
                     ],
-                    start_time_unix_nano: nanos(since),
-                    time_unix_nano: nanos(at),
+                    start_time_unix_nano: unix_nanos(since),
+                    time_unix_nano: unix_nanos(at),
                     value: Some(Value::AsDouble(bytes.round())),
                     ..otlp::NumberDataPoint::default()
                 }
@@ -223,7 +237,7 @@ impl SimCluster {
                 histogram,
                 pod.serving_since,
                 at,
-                vec![number("http.response.status_code", i64::from(*code))],
+                vec![int_attribute("http.response.status_code", i64::from(*code))],
             )
         });
         histograms("http.server.request.duration", points.collect())
@@ -243,14 +257,14 @@ impl SimCluster {
                 "k8s.container.ready",
                 "",
                 at,
-                f64::from(u8::from(pod.ready())),
+                f64::from(u8::from(pod.is_ready())),
                 vec![],
             ),
             gauge(
                 "container.memory.working_set",
                 "By",
                 at,
-                if pod.waiting().is_some() {
+                if pod.waiting_reason().is_some() {
                     0.0
                 } else {
                     pod.memory_bytes.round()
@@ -284,7 +298,7 @@ impl SimCluster {
             metrics.push(gauge("k8s.container.cpu_limit", "{cpu}", at, limit, vec![]));
         }
         if spec.pool_max > 0 {
-            let state = vec![text("db.client.connection.state", "used")];
+            let state = vec![string_attribute("db.client.connection.state", "used")];
             metrics.push(gauge(
                 "db.client.connection.count",
                 "{connection}",
@@ -308,11 +322,11 @@ impl SimCluster {
             .map(|((callee, code), histogram)| {
                 let there = &self.services[*callee].spec;
                 let mut attributes = vec![
-                    text("peer.service", there.name),
-                    number("http.response.status_code", i64::from(*code)),
+                    string_attribute("peer.service", there.name),
+                    int_attribute("http.response.status_code", i64::from(*code)),
                 ];
                 if there.namespace != spec.namespace {
-                    attributes.push(text("service.peer.namespace", there.namespace));
+                    attributes.push(string_attribute("service.peer.namespace", there.namespace));
                 }
                 histogram_point(histogram, pod.serving_since, at, attributes)
             });

@@ -53,7 +53,7 @@ pub struct Telemetry {
 impl SimCluster {
     /// Returns the telemetry since the last call. Call this every `metric_interval_s` of event
     /// time, because gauges contain the current values.
-    pub fn telemetry(&mut self) -> Telemetry {
+    pub fn export_telemetry(&mut self) -> Telemetry {
         if let Some(emitter) = self.parameters.emitter {
             return self.next_batch(emitter);
         }
@@ -81,6 +81,6 @@ impl SimCluster {
     }
 }
 
-fn nanos(at: Timestamp) -> u64 {
+fn unix_nanos(at: Timestamp) -> u64 {
     at.0.max(0).unsigned_abs() * 1_000_000
 }

@@ -1,9 +1,11 @@
 //! Samples requests as pairs of client and server spans for each call between services.
 
-use super::attributes::{number, of_pod, resource, scope, text};
-use super::nanos;
+use super::attributes::{
+    instrumentation_scope, int_attribute, pod_attributes, resource, string_attribute,
+};
+use super::unix_nanos;
 use crate::cluster::SimCluster;
-use crate::cluster::histogram::SPREAD;
+use crate::cluster::histogram::LOG_LATENCY_STD_DEV;
 use crate::topology::Program;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::trace::v1 as otlp;
@@ -15,10 +17,10 @@ use std::collections::BTreeMap;
 const CALL_DEPTH_MAX: usize = 6;
 
 /// Spans by the index of the service and of its pod.
-pub(crate) type SpansByPod = BTreeMap<(usize, usize), Vec<Sample>>;
+pub(crate) type SpansByPod = BTreeMap<(usize, usize), Vec<SampledSpan>>;
 
 /// A span before it is converted to the format of an SDK.
-pub(crate) struct Sample {
+pub(crate) struct SampledSpan {
     pub trace_id: Vec<u8>,
     pub span_id: Vec<u8>,
     pub parent_span_id: Vec<u8>,
@@ -39,16 +41,19 @@ struct TracedRequest<'a> {
 
 impl SimCluster {
     pub(super) fn export_traces(&mut self, since: Timestamp) -> ExportTraceServiceRequest {
-        let sampled = self.sample(since, self.parameters.traces_per_interval);
+        let sampled = self.sample_traces(since, self.parameters.traces_per_interval);
         let resource_spans = sampled
             .into_iter()
             .map(|((at, pod), samples)| otlp::ResourceSpans {
-                resource: resource(of_pod(&self.services[at], &self.services[at].pods[pod])),
+                resource: resource(pod_attributes(
+                    &self.services[at],
+                    &self.services[at].pods[pod],
+                )),
                 scope_spans: vec![otlp::ScopeSpans {
-                    scope: scope(),
+                    scope: instrumentation_scope(),
                     spans: samples
                         .into_iter()
-                        .map(|sample| self.span(at, sample))
+                        .map(|sample| self.to_otlp_span(at, sample))
                         .collect(),
                     ..otlp::ScopeSpans::default()
                 }],
@@ -58,7 +63,7 @@ impl SimCluster {
         ExportTraceServiceRequest { resource_spans }
     }
 
-    fn span(&self, at: usize, sample: Sample) -> otlp::Span {
+    fn to_otlp_span(&self, at: usize, sample: SampledSpan) -> otlp::Span {
         let (name, kind, attributes) = match sample.called {
             Some((callee, _)) => {
                 let callee = self.services[callee].spec.name;
@@ -67,8 +72,8 @@ impl SimCluster {
                     format!("GET {callee}"),
                     otlp::span::SpanKind::Client,
                     vec![
-                        text("peer.service", callee),
-                        number("http.response.status_code", code),
+                        string_attribute("peer.service", callee),
+                        int_attribute("http.response.status_code", code),
                     ],
                 )
             }
@@ -78,7 +83,7 @@ impl SimCluster {
                 (
                     name,
                     otlp::span::SpanKind::Server,
-                    vec![number("http.response.status_code", code)],
+                    vec![int_attribute("http.response.status_code", code)],
                 )
             }
         };
@@ -97,7 +102,7 @@ impl SimCluster {
     }
 
     /// Traces a sample of the requests since `since` through all services.
-    pub(crate) fn sample(&mut self, since: Timestamp, traces_max: usize) -> SpansByPod {
+    pub(crate) fn sample_traces(&mut self, since: Timestamp, traces_max: usize) -> SpansByPod {
         let mut sampled = SpansByPod::new();
         let entries: Vec<usize> = (0..self.services.len())
             .filter(|at| {
@@ -127,7 +132,7 @@ impl SimCluster {
                 &TracedRequest {
                     trace: &trace,
                     parent: Vec::new(),
-                    start_ns: nanos(start),
+                    start_ns: unix_nanos(start),
                     depth: 0,
                 },
                 &mut sampled,
@@ -154,7 +159,8 @@ impl SimCluster {
             .map(|_| self.streams.telemetry.random_range(-0.5..0.5))
             .sum::<f64>()
             * std::f64::consts::SQRT_2;
-        mean_s.max(0.0002) * (SPREAD * normal - SPREAD * SPREAD / 2.0).exp()
+        mean_s.max(0.0002)
+            * (LOG_LATENCY_STD_DEV * normal - LOG_LATENCY_STD_DEV * LOG_LATENCY_STD_DEV / 2.0).exp()
     }
 
     /// Traces one request through a service. Returns its duration in nanoseconds and whether it
@@ -166,7 +172,7 @@ impl SimCluster {
         sampled: &mut SpansByPod,
     ) -> Option<(u64, bool)> {
         let ready: Vec<usize> = (0..self.services[at].pods.len())
-            .filter(|p| self.services[at].pods[*p].ready())
+            .filter(|p| self.services[at].pods[*p].is_ready())
             .collect();
         if ready.is_empty() || self.services[at].quarantined || request.depth > CALL_DEPTH_MAX {
             return None;
@@ -181,7 +187,9 @@ impl SimCluster {
             .filter_map(|call| {
                 Some(
                     call.per_request.min(1.0)
-                        * self.services[self.index_of(call.to)?].traffic.latency_s,
+                        * self.services[self.service_index(call.to)?]
+                            .traffic
+                            .latency_s,
                 )
             })
             .sum();
@@ -192,7 +200,7 @@ impl SimCluster {
         let failed = self.streams.telemetry.random_range(0.0..1.0) < error_ratio;
         let mut cursor = request.start_ns + own_ns / 2;
         for call in calls {
-            let Some(callee) = self.index_of(call.to) else {
+            let Some(callee) = self.service_index(call.to) else {
                 continue;
             };
             if self.streams.telemetry.random_range(0.0..1.0) >= call.per_request {
@@ -223,7 +231,7 @@ impl SimCluster {
                 .map_or((wire_ns.max(50_000_000), true), |(ns, failed)| {
                     (ns + wire_ns, failed)
                 });
-            let client = Sample {
+            let client = SampledSpan {
                 trace_id: request.trace.to_vec(),
                 span_id: client_id,
                 parent_span_id: span_id.clone(),
@@ -236,7 +244,7 @@ impl SimCluster {
             cursor += took_ns;
         }
         let end_ns = cursor + own_ns - own_ns / 2;
-        let server = Sample {
+        let server = SampledSpan {
             trace_id: request.trace.to_vec(),
             span_id,
             parent_span_id: request.parent.clone(),

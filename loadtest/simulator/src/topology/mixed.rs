@@ -37,7 +37,7 @@ const SERVICES_WITH_PROXY: [&str; 3] = ["storefront", "checkout", "shipping"];
 
 /// Returns the services. Callers come before the services that they call.
 #[must_use]
-pub fn mixed() -> Vec<ServiceSpec> {
+pub fn mixed_services() -> Vec<ServiceSpec> {
     let mut all = services();
     for spec in &mut all {
         if let Some((_, program, name)) = PROGRAMS.iter().find(|(name, ..)| *name == spec.name) {
@@ -61,7 +61,7 @@ mod tests {
 
     #[test]
     fn has_varied_programs_and_service_names() {
-        let all = mixed();
+        let all = mixed_services();
         let programs: Vec<_> = all
             .iter()
             .filter(|spec| spec.program != Program::Silent)

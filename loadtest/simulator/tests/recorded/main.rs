@@ -71,7 +71,7 @@ async fn send_request(
 /// Sends the requests in order. Later requests use versions from earlier responses.
 async fn send_requests(client: &kube::Client) -> Vec<Exchange> {
     let (mut versions, mut next, mut exchanges) = (Vec::new(), String::new(), Vec::new());
-    for case in requests::all() {
+    for case in requests::all_requests() {
         let (exchange, raw) = send_request(client, &case, &versions, &next).await;
         let text = |pointer: &str| {
             raw.first()

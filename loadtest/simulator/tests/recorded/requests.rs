@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 pub const NAMESPACE: &str = "picket-recorded";
 
 const JSON: &str = "application/json";
-const MERGE: &str = "application/merge-patch+json";
-const METADATA: &str =
+const MERGE_PATCH: &str = "application/merge-patch+json";
+const ACCEPT_METADATA_ONLY: &str =
     "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,application/json";
 
 /// A request that is sent to both API servers. In its path, `{first}` is replaced by the version of
@@ -58,7 +58,7 @@ fn config_map(name: &str) -> Value {
     json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name, "labels": {"part": "test"}}, "data": {"key": "value"}})
 }
 
-pub fn all() -> Vec<TestRequest> {
+pub fn all_requests() -> Vec<TestRequest> {
     let core = format!("/api/v1/namespaces/{NAMESPACE}");
     let apps = format!("/apis/apps/v1/namespaces/{NAMESPACE}");
     let (maps, map) = (format!("{core}/configmaps"), format!("{core}/configmaps/b"));
@@ -100,7 +100,7 @@ pub fn all() -> Vec<TestRequest> {
             &format!("{maps}?limit=2&continue=e30"),
         ),
         TestRequest {
-            accept: METADATA,
+            accept: ACCEPT_METADATA_ONLY,
             ..TestRequest::get("metadata alone", &format!("{maps}?{own}"))
         },
         TestRequest::get("an object that is not there", &format!("{maps}/missing")),
@@ -109,14 +109,14 @@ pub fn all() -> Vec<TestRequest> {
             "change it",
             "PATCH",
             &map,
-            MERGE,
+            MERGE_PATCH,
             json!({"data": {"key": "other"}}),
         ),
         TestRequest::new(
             "change it on an old version",
             "PATCH",
             &map,
-            MERGE,
+            MERGE_PATCH,
             json!({"metadata": {"resourceVersion": "1"}, "data": {"key": "late"}}),
         ),
         TestRequest::new("delete it", "DELETE", &map, JSON, Value::Null),
@@ -138,22 +138,22 @@ pub fn all() -> Vec<TestRequest> {
                 "annotate it",
                 "PATCH",
                 &format!("{object}?dryRun=All"),
-                MERGE,
+                MERGE_PATCH,
                 json!({"metadata": {"annotations": {"note": "x"}}}),
             ),
-            TestRequest::new("label it", "PATCH", &format!("{object}?dryRun=All"), MERGE, json!({"metadata": {"labels": {"note": "x"}}})),
+            TestRequest::new("label it", "PATCH", &format!("{object}?dryRun=All"), MERGE_PATCH, json!({"metadata": {"labels": {"note": "x"}}})),
             TestRequest::new(
                 "change its template",
                 "PATCH",
                 &format!("{object}?dryRun=All"),
-                MERGE,
+                MERGE_PATCH,
                 json!({"spec": {"template": {"metadata": {"annotations": {"note": "x"}}}}}),
             ),
             TestRequest::new(
                 "change its selector",
                 "PATCH",
                 &format!("{object}?dryRun=All"),
-                MERGE,
+                MERGE_PATCH,
                 json!({"spec": {"selector": {"matchLabels": {"app": "other"}}, "template": {"metadata": {"labels": {"app": "other"}}}}}),
             ),
         ]);

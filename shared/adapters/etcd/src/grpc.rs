@@ -5,7 +5,7 @@ use etcd_client::{
     Certificate, Client, Compare, CompareOp, ConnectOptions, Error, GetOptions, Identity,
     LeaseGrantOptions, PutOptions, SortOrder, SortTarget, TlsOptions, Txn, TxnOp,
 };
-use picket_adapters::outer_lock::Access;
+use picket_adapters::outer_lock::LockServerAccess;
 use std::collections::BTreeMap;
 use std::error::Error as _;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -18,7 +18,7 @@ pub(super) struct GrpcClient {
 }
 
 impl GrpcClient {
-    pub fn new(access: &Access) -> Result<Self, String> {
+    pub fn new(access: &LockServerAccess) -> Result<Self, String> {
         let mut tls = match &access.ca_pem {
             Some(pem) => {
                 // tonic would report a file without certificates only as a failed handshake.

@@ -3,7 +3,7 @@
 use super::request::{CallError, HolderKey, LockOwner, Request, Response};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD as BASE64;
-use picket_adapters::outer_lock::Access;
+use picket_adapters::outer_lock::LockServerAccess;
 use serde_json::{Value, json};
 use std::sync::{Mutex, PoisonError};
 
@@ -16,7 +16,7 @@ pub(super) struct JsonClient {
 }
 
 impl JsonClient {
-    pub fn new(access: &Access) -> Result<Self, String> {
+    pub fn new(access: &LockServerAccess) -> Result<Self, String> {
         let mut builder = picket_http::client().no_proxy().http1_only();
         if let Some(pem) = &access.ca_pem {
             builder = builder.tls_certs_only(picket_http::ca_certificates(pem)?);
@@ -29,7 +29,7 @@ impl JsonClient {
             );
         }
         Ok(Self {
-            http: builder.build().map_err(picket_http::describe)?,
+            http: builder.build().map_err(picket_http::describe_error)?,
             account: access.account.clone(),
             token: Mutex::default(),
         })
@@ -90,7 +90,7 @@ impl JsonClient {
         }
         let response = picket_http::send(request, RESPONSE_MAX_BYTES)
             .await
-            .map_err(|error| no_response(picket_http::describe(error)))?;
+            .map_err(|error| no_response(picket_http::describe_error(error)))?;
         if response.is_truncated {
             return Err(no_response(format!(
                 "the response to {path} is longer than {RESPONSE_MAX_BYTES} bytes"

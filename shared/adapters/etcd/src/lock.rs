@@ -3,9 +3,11 @@
 
 use super::members::{EtcdError, EtcdMembers};
 use super::request::{CallError, HolderKey, Request, Response, code};
-use picket_adapters::outer_lock::{Access, ExpiryTracker, LockSettings, scope_key, stopwatch};
+use picket_adapters::outer_lock::{
+    ExpiryTracker, LockServerAccess, LockSettings, monotonic_stopwatch, scope_key,
+};
 use picket_core::config::EtcdClient;
-use picket_core::ports::{OuterGrant, OuterLock, PortError, PortResult};
+use picket_core::ports::{OuterLock, OuterLockGrant, PortError, PortResult};
 use picket_core::scope::Scope;
 use std::fmt;
 use std::sync::Arc;
@@ -47,11 +49,11 @@ impl EtcdLock {
     pub fn new(
         client: EtcdClient,
         endpoints: &[String],
-        access: &Access,
+        access: &LockServerAccess,
         settings: LockSettings,
     ) -> Result<Self, EtcdError> {
         let members = EtcdMembers::new(client, endpoints, access, settings.call_timeout)?;
-        let expiry = ExpiryTracker::new(stopwatch(), settings.drift);
+        let expiry = ExpiryTracker::new(monotonic_stopwatch(), settings.drift);
         Ok(Self {
             inner: Arc::new(EtcdLockState {
                 members,
@@ -71,7 +73,7 @@ impl EtcdLock {
         members
             .call(key, request)
             .await
-            .map_err(|error| members.port_error(error))
+            .map_err(|error| members.to_port_error(error))
     }
 
     /// Applies one deadline to all etcd requests of a lock operation.
@@ -112,7 +114,7 @@ impl EtcdLock {
                     what: members.name(),
                     why: "the lease of an earlier attempt is expiring".to_owned(),
                 }),
-            Err(error) => Err(members.port_error(error)),
+            Err(error) => Err(members.to_port_error(error)),
         }
     }
 
@@ -123,7 +125,7 @@ impl EtcdLock {
                 code: code::NOT_FOUND,
                 ..
             }) => Ok(()),
-            Err(error) => Err(self.inner.members.port_error(error)),
+            Err(error) => Err(self.inner.members.to_port_error(error)),
         }
     }
 
@@ -137,7 +139,7 @@ impl EtcdLock {
             .call(key, Request::ReadOwner)
             .await?
             .owner
-            .filter(|owner| owner.is(key));
+            .filter(|owner| owner.is_holder(key));
         Ok(owner.map(|owner| Ownership {
             ttl_ms,
             create_revision: owner.create_revision,
@@ -154,7 +156,7 @@ impl EtcdLock {
             .call(key, Request::ReadOwner)
             .await?
             .owner
-            .is_some_and(|owner| !owner.is(key))
+            .is_some_and(|owner| !owner.is_holder(key))
         {
             return Ok(None);
         }
@@ -180,14 +182,14 @@ impl EtcdLock {
         sent_ms: u64,
         ttl_ms: u64,
         ownership: Option<Ownership>,
-    ) -> Option<OuterGrant> {
+    ) -> Option<OuterLockGrant> {
         let expiry = &self.inner.expiry;
         let Some(ownership) = ownership else {
-            expiry.end(scope, holder);
+            expiry.stop_tracking(scope, holder);
             return None;
         };
         expiry.confirm(scope, holder, sent_ms, ttl_ms.min(ownership.ttl_ms));
-        Some(OuterGrant {
+        Some(OuterLockGrant {
             fence: Some(u64::try_from(ownership.create_revision).unwrap_or(0)),
         })
     }
@@ -199,7 +201,7 @@ impl OuterLock for EtcdLock {
         scope: &Scope,
         holder: &str,
         ttl_ms: u64,
-    ) -> PortResult<Option<OuterGrant>> {
+    ) -> PortResult<Option<OuterLockGrant>> {
         let key = self.holder_key(scope, holder);
         let sent_ms = self.inner.expiry.begin_request(scope, holder, ttl_ms);
         let ownership = self.with_deadline(async {
@@ -222,7 +224,7 @@ impl OuterLock for EtcdLock {
 
     async fn release(&self, scope: &Scope, holder: &str) -> PortResult<()> {
         let key = self.holder_key(scope, holder);
-        self.inner.expiry.end(scope, holder);
+        self.inner.expiry.stop_tracking(scope, holder);
         self.with_deadline(async {
             let was_deleted = self
                 .call(&key, Request::DeleteKey)

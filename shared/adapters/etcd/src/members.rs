@@ -2,7 +2,7 @@
 
 use super::json::JsonClient;
 use super::request::{CallError, HolderKey, Request, Response};
-use picket_adapters::outer_lock::Access;
+use picket_adapters::outer_lock::LockServerAccess;
 use picket_core::config::EtcdClient;
 use picket_core::ports::PortError;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -31,7 +31,7 @@ impl EtcdMembers {
     pub fn new(
         client: EtcdClient,
         endpoints: &[String],
-        access: &Access,
+        access: &LockServerAccess,
         timeout: Duration,
     ) -> Result<Self, EtcdError> {
         if endpoints.is_empty() {
@@ -64,7 +64,7 @@ impl EtcdMembers {
         format!("etcd at {}", self.endpoints.join(", "))
     }
 
-    pub fn port_error(&self, error: CallError) -> PortError {
+    pub fn to_port_error(&self, error: CallError) -> PortError {
         let is_temporary = error.is_temporary();
         match error {
             CallError::Status { code, message } if !is_temporary => {

@@ -78,7 +78,7 @@ pub(super) struct LockOwner {
 }
 
 impl LockOwner {
-    pub fn is(&self, key: &HolderKey<'_>) -> bool {
+    pub fn is_holder(&self, key: &HolderKey<'_>) -> bool {
         self.key == key.key && self.holder == key.holder.as_bytes()
     }
 }

@@ -3,10 +3,10 @@
 use super::EtcdLock;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD as BASE64;
-use picket_adapters::outer_lock::conformance::{LockFixture, outer_lock};
+use picket_adapters::outer_lock::conformance::{LockFixture, run_outer_lock_suite};
 use picket_adapters::outer_lock::server_child::{ServerChild, ServerProgram};
 use picket_adapters::outer_lock::test_pki::TestPki;
-use picket_adapters::outer_lock::{Access, LockSettings, scope_key};
+use picket_adapters::outer_lock::{LockServerAccess, LockSettings, scope_key};
 use picket_core::config::EtcdClient;
 use picket_core::ports::{OuterLock as _, PortError};
 use picket_core::scope::Scope;
@@ -60,7 +60,13 @@ fn lock_settings() -> LockSettings {
 }
 
 fn new_lock(client: EtcdClient, endpoints: &[String]) -> EtcdLock {
-    EtcdLock::new(client, endpoints, &Access::default(), lock_settings()).unwrap()
+    EtcdLock::new(
+        client,
+        endpoints,
+        &LockServerAccess::default(),
+        lock_settings(),
+    )
+    .unwrap()
 }
 
 /// Calls etcd directly, as another program would.
@@ -136,7 +142,7 @@ impl LockFixture for EtcdFixture {
 }
 
 async fn passes_lock_conformance_suite(client: EtcdClient) {
-    outer_lock(&mut EtcdFixture(start_server().await, client)).await;
+    run_outer_lock_suite(&mut EtcdFixture(start_server().await, client)).await;
 }
 
 async fn revoking_lease_loses_lock(client: EtcdClient) {
@@ -230,7 +236,7 @@ async fn fails_over_to_next_member(client: EtcdClient) {
     let lock = EtcdLock::new(
         client,
         &[refusing, silent, local_url(server.port(0))],
-        &Access::default(),
+        &LockServerAccess::default(),
         lock_settings(),
     )
     .unwrap();
@@ -247,7 +253,7 @@ async fn times_out_on_unresponsive_server(client: EtcdClient) {
     let lock = EtcdLock::new(
         client,
         &[local_url(silent.local_addr().unwrap().port())],
-        &Access::default(),
+        &LockServerAccess::default(),
         settings,
     )
     .unwrap();
@@ -284,9 +290,9 @@ async fn reauthenticates_after_token_expires(client: EtcdClient) {
     }
     let scope = Scope::Cluster("east".into());
     let with = |password: &str| {
-        let access = Access {
+        let access = LockServerAccess {
             account: Some(("root".into(), password.into())),
-            ..Access::default()
+            ..LockServerAccess::default()
         };
         EtcdLock::new(client, &[local_url(port)], &access, lock_settings()).unwrap()
     };
@@ -360,7 +366,7 @@ async fn presents_client_certificate(client: EtcdClient) {
     };
     let pki = TestPki::generate();
     let secure = |port: u16, identity_pem| {
-        let access = Access {
+        let access = LockServerAccess {
             account: None,
             ca_pem: Some(pki.ca.clone().into_bytes()),
             identity_pem,
@@ -396,10 +402,10 @@ async fn presents_client_certificate(client: EtcdClient) {
 }
 
 async fn rejects_invalid_settings(client: EtcdClient) {
-    assert!(EtcdLock::new(client, &[], &Access::default(), lock_settings()).is_err());
-    let access = Access {
+    assert!(EtcdLock::new(client, &[], &LockServerAccess::default(), lock_settings()).is_err());
+    let access = LockServerAccess {
         ca_pem: Some(b"nothing".to_vec()),
-        ..Access::default()
+        ..LockServerAccess::default()
     };
     let error = EtcdLock::new(client, &[local_url(1)], &access, lock_settings()).unwrap_err();
     assert!(error.to_string().contains("CA"), "{error}");

@@ -40,7 +40,9 @@ pub fn ca_certificates(pem: &[u8]) -> Result<Vec<Certificate>, String> {
         Ok(certificates) if certificates.is_empty() => {
             Err("the CA file contains no certificate".to_owned())
         }
-        parsed => parsed.map_err(|error| format!("the CA cannot be read: {}", describe(error))),
+        parsed => {
+            parsed.map_err(|error| format!("the CA cannot be read: {}", describe_error(error)))
+        }
     }
 }
 
@@ -104,7 +106,7 @@ pub async fn send(request: RequestBuilder, max_bytes: usize) -> reqwest::Result<
 
 /// Formats an error with its causes. Omits the URL, which may contain a secret.
 #[must_use]
-pub fn describe(error: reqwest::Error) -> String {
+pub fn describe_error(error: reqwest::Error) -> String {
     let error: &dyn Error = &error.without_url();
     let causes = std::iter::successors(Some(error), |&error| error.source());
     causes
@@ -149,7 +151,7 @@ mod tests {
 
     #[tokio::test]
     async fn describes_the_cause_without_the_url() {
-        let message = describe(request("/hangs?token=hush", 10).await.unwrap_err());
+        let message = describe_error(request("/hangs?token=hush", 10).await.unwrap_err());
         assert!(
             message.contains("timed out") && !message.contains("hush"),
             "{message}"

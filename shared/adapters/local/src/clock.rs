@@ -81,12 +81,12 @@ impl RunClock {
     /// Returns the current event time.
     #[must_use]
     pub fn now(&self) -> Timestamp {
-        self.at(wall_clock())
+        self.event_time_at(wall_clock())
     }
 
     /// Converts a wall-clock time to event time.
     #[must_use]
-    pub fn at(&self, wall: Timestamp) -> Timestamp {
+    pub fn event_time_at(&self, wall: Timestamp) -> Timestamp {
         let real_ms = wall.0.saturating_sub(self.real0_ms) as f64;
         Timestamp(self.event0_ms.saturating_add((real_ms * self.speed) as i64))
     }
@@ -101,7 +101,7 @@ impl RunClock {
 
     /// Returns the real time to wait until `event`, or zero if it has passed.
     #[must_use]
-    pub fn wait_for(&self, event: Timestamp) -> std::time::Duration {
+    pub fn real_time_until(&self, event: Timestamp) -> std::time::Duration {
         let wait_ms = self.real_ms_for(event.0).saturating_sub(real_now_ms());
         std::time::Duration::from_millis(u64::try_from(wait_ms).unwrap_or(0))
     }
@@ -174,8 +174,11 @@ mod tests {
         };
         assert_eq!(clock.real_ms_for(5_000), 100_000);
         assert_eq!(clock.real_ms_for(15_000), 101_000);
-        assert_eq!(clock.at(Timestamp(101_000)), Timestamp(15_000));
-        assert_eq!(clock.wait_for(Timestamp(15_000)), std::time::Duration::ZERO);
+        assert_eq!(clock.event_time_at(Timestamp(101_000)), Timestamp(15_000));
+        assert_eq!(
+            clock.real_time_until(Timestamp(15_000)),
+            std::time::Duration::ZERO
+        );
     }
 
     #[test]

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 /// Returns a test batch with a single gauge.
 #[must_use]
-pub fn batch(cluster: &str, value: u32) -> SignalBatch {
+pub fn gauge_batch(cluster: &str, value: u32) -> SignalBatch {
     let resource = Resource {
         service: ServiceId::new(cluster, "shop", "cart"),
         ..Resource::default()
@@ -39,7 +39,7 @@ pub fn batch(cluster: &str, value: u32) -> SignalBatch {
 /// # Panics
 /// Panics if the delivery contains anything else.
 #[must_use]
-pub fn value(delivery: &Delivery) -> u32 {
+pub fn gauge_value(delivery: &Delivery) -> u32 {
     match delivery
         .batch
         .as_ref()
@@ -67,7 +67,7 @@ fn subscription(durable: &str, filter: &str) -> Subscription {
 async fn publish_values<B: Bus>(bus: &B, cluster: &str, values: std::ops::RangeInclusive<u32>) {
     for n in values {
         bus.publish(
-            &batch(cluster, n),
+            &gauge_batch(cluster, n),
             &Digest::of(format!("{cluster}-{n}").as_bytes()),
         )
         .await
@@ -84,7 +84,7 @@ async fn pull_values<B: Bus>(bus: &B, from: &Subscription, max: usize) -> (Vec<u
         "sequences MUST rise"
     );
     (
-        deliveries.iter().map(value).collect(),
+        deliveries.iter().map(gauge_value).collect(),
         deliveries.last().map_or(0, |d| d.sequence),
     )
 }
@@ -93,7 +93,7 @@ async fn pull_values<B: Bus>(bus: &B, from: &Subscription, max: usize) -> (Vec<u
 ///
 /// # Panics
 /// Panics if the implementation violates a requirement.
-pub async fn bus<B: Bus>(bus: &B) {
+pub async fn run_bus_suite<B: Bus>(bus: &B) {
     delivers_unacknowledged_in_order(bus).await;
     publishes_once_per_key(bus).await;
     separates_subjects_and_consumers(bus).await;
@@ -145,7 +145,7 @@ async fn publishes_once_per_key<B: Bus>(bus: &B) {
 async fn separates_subjects_and_consumers<B: Bus>(bus: &B) {
     publish_values(bus, "east", 1..=2).await;
     publish_values(bus, "west", 3..=3).await;
-    let mut recorded = batch("east", 4);
+    let mut recorded = gauge_batch("east", 4);
     recorded.replay = true;
     bus.publish(&recorded, &Digest::of(b"recorded"))
         .await
@@ -241,7 +241,7 @@ async fn keeps_latest_value<B: Bus>(bus: &B) {
 ///
 /// # Panics
 /// Panics if the implementation violates a requirement.
-pub async fn audit_log<L: AuditLog>(log: &L) {
+pub async fn run_audit_log_suite<L: AuditLog>(log: &L) {
     assert_eq!(log.read(1, 10).await.expect("read"), vec![]);
     let mut appended: Vec<AuditRecord> = Vec::new();
     for n in 1..=5_i64 {

@@ -74,7 +74,7 @@ impl FileJournal {
     fn entry_file_name(entry: &EntryId) -> String {
         format!(
             "{}.entry.json",
-            picket_core::signal::clean_token(entry.as_str())
+            picket_core::signal::sanitize_subject_token(entry.as_str())
         )
     }
 }

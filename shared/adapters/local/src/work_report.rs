@@ -23,7 +23,7 @@ const REPORT_PAUSES: ReportPauses = ReportPauses {
 };
 
 /// Sets the metric for the component's last successful step. `at` is wall-clock time.
-pub fn measure(part: &Part, at: Timestamp) {
+pub fn record_last_success(part: &Part, at: Timestamp) {
     metrics::gauge!("picket_part_last_success_timestamp_seconds", "part" => part.to_string())
         .set(at.0 as f64 / 1000.0);
 }
@@ -58,9 +58,9 @@ impl WorkReporter for BusReporter {
     fn record_step(&self, outcome: Result<(), &PortError>) {
         let now = wall_clock();
         self.newest.send_modify(|report| {
-            report.note(outcome, now);
+            report.record_step_result(outcome, now);
             if outcome.is_ok() {
-                measure(&report.part, now);
+                record_last_success(&report.part, now);
             }
         });
     }
@@ -134,7 +134,7 @@ mod tests {
         let bus = InMemoryBus::default();
         let (newest, reports) = watch::channel(sample_report());
         for at in 1..=1000 {
-            newest.send_modify(|report| report.note(Ok(()), Timestamp(at)));
+            newest.send_modify(|report| report.record_step_result(Ok(()), Timestamp(at)));
         }
         // No further step follows, so a second report would be an error.
         drop(newest);
@@ -152,14 +152,14 @@ mod tests {
     async fn sends_newest_report_after_bus_outage() {
         let bus = InMemoryBus::default();
         let (newest, reports) = watch::channel(sample_report());
-        newest.send_modify(|report| report.note(Ok(()), Timestamp(1)));
+        newest.send_modify(|report| report.record_step_result(Ok(()), Timestamp(1)));
         let mut tries = 0;
         let connect = || {
             tries += 1;
             if tries == 1 {
                 // The component continues to work in the meantime.
                 newest.send_modify(|report| {
-                    report.note(
+                    report.record_step_result(
                         Err(&PortError::Timeout {
                             what: "a publish".into(),
                         }),

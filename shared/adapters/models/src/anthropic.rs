@@ -1,6 +1,6 @@
 //! Anthropic's Messages API, version 2023-06-01.
 
-use picket_core::opinion::{ModelReply, ModelRequest, Unusable, Usage};
+use picket_core::opinion::{ModelReply, ModelRequest, TokenUsage, UnusableReason};
 use serde_json::{Value, json};
 
 pub(super) const MESSAGES_PATH: &str = "/messages";
@@ -43,7 +43,7 @@ pub(super) fn request_body(model: &str, request: &ModelRequest) -> Value {
 
 pub(super) fn parse_reply(model: &str, answer: &Value) -> ModelReply {
     let count = |name: &str| answer["usage"][name].as_u64().unwrap_or(0);
-    let usage = answer["usage"].is_object().then(|| Usage {
+    let usage = answer["usage"].is_object().then(|| TokenUsage {
         input_tokens: count("input_tokens")
             + count("cache_creation_input_tokens")
             + count("cache_read_input_tokens"),
@@ -51,16 +51,16 @@ pub(super) fn parse_reply(model: &str, answer: &Value) -> ModelReply {
     });
     let text = match answer["stop_reason"].as_str() {
         Some("end_turn" | "stop_sequence" | "tool_use") => extract_answer_text(model, answer),
-        Some("refusal") => Err(Unusable::Refused),
-        Some("max_tokens" | "model_context_window_exceeded") => Err(Unusable::Truncated),
-        _ => Err(Unusable::Malformed {
+        Some("refusal") => Err(UnusableReason::Refused),
+        Some("max_tokens" | "model_context_window_exceeded") => Err(UnusableReason::Truncated),
+        _ => Err(UnusableReason::Malformed {
             why: "unknown stop reason".to_owned(),
         }),
     };
     ModelReply { text, usage }
 }
 
-fn extract_answer_text(model: &str, answer: &Value) -> Result<String, Unusable> {
+fn extract_answer_text(model: &str, answer: &Value) -> Result<String, UnusableReason> {
     let blocks = answer["content"]
         .as_array()
         .map(Vec::as_slice)
@@ -84,7 +84,7 @@ fn extract_answer_text(model: &str, answer: &Value) -> Result<String, Unusable> 
         text_blocks()
     };
     if text.is_empty() {
-        Err(Unusable::Malformed {
+        Err(UnusableReason::Malformed {
             why: "it is empty".to_owned(),
         })
     } else {

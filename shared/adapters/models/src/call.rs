@@ -4,7 +4,7 @@
 use super::key::ApiKey;
 use super::{anthropic, openai, served};
 use picket_core::config::ReasonerProvider;
-use picket_core::opinion::{ModelReply, ModelRequest, Unusable};
+use picket_core::opinion::{ModelReply, ModelRequest, UnusableReason};
 use picket_core::retry::Backoff;
 use reqwest::{Method, RequestBuilder};
 use serde_json::Value;
@@ -39,12 +39,12 @@ enum AttemptResult {
     Done(ModelReply),
     /// A retry may succeed after a pause.
     Retry {
-        why: Unusable,
+        why: UnusableReason,
         after: Option<Duration>,
     },
 }
 
-fn failed_attempt(why: Unusable) -> AttemptResult {
+fn failed_attempt(why: UnusableReason) -> AttemptResult {
     AttemptResult::Done(ModelReply {
         text: Err(why),
         usage: None,
@@ -55,7 +55,7 @@ impl ModelEndpoint {
     /// Retries until the model responds, an error is permanent, or `deadline` passes.
     pub(super) async fn call(&self, request: &ModelRequest, deadline: Instant) -> ModelReply {
         let timed_out = |_| ModelReply {
-            text: Err(Unusable::TimedOut),
+            text: Err(UnusableReason::TimedOut),
             usage: None,
         };
         timeout_at(deadline, self.call_with_retries(request, deadline))
@@ -95,7 +95,7 @@ impl ModelEndpoint {
             } else {
                 "the connection broke"
             };
-            Unusable::Unavailable {
+            UnusableReason::Unavailable {
                 why: why.to_owned(),
             }
         };
@@ -123,7 +123,7 @@ impl ModelEndpoint {
                 .is_some_and(|(key, refused)| key.is_renewed(&refused))
         {
             return AttemptResult::Retry {
-                why: Unusable::Rejected {
+                why: UnusableReason::Rejected {
                     why: "status 401".to_owned(),
                 },
                 after: None,
@@ -132,10 +132,10 @@ impl ModelEndpoint {
         if status == 404
             && let Some(why) = self.explain_unknown_model().await
         {
-            return failed_attempt(Unusable::Rejected { why });
+            return failed_attempt(UnusableReason::Rejected { why });
         }
         match picket_http::Response::read(response, RESPONSE_BYTES_MAX).await {
-            Ok(response) if response.is_truncated => failed_attempt(Unusable::TooLong),
+            Ok(response) if response.is_truncated => failed_attempt(UnusableReason::TooLong),
             Ok(response) => self.parse_response(status, response.retry_after(), &response.body),
             // The provider has responded and billed the request, so it is not retried.
             Err(error) => failed_attempt(unreachable(error)),
@@ -181,24 +181,24 @@ impl ModelEndpoint {
                 ReasonerProvider::Anthropic => anthropic::parse_reply(&self.model, &answer),
                 _ => openai::parse_reply(&answer),
             }),
-            (200..=299, None) => failed_attempt(Unusable::Malformed {
+            (200..=299, None) => failed_attempt(UnusableReason::Malformed {
                 why: "the server's response is not JSON".to_owned(),
             }),
             // A retry does not help if the account has no credit left.
-            (429, _) if code == "insufficient_quota" => failed_attempt(Unusable::Rejected {
+            (429, _) if code == "insufficient_quota" => failed_attempt(UnusableReason::Rejected {
                 why: format!("status 429 {code}"),
             }),
             (429 | STATUS_OVERLOADED, _) => AttemptResult::Retry {
-                why: Unusable::RateLimited,
+                why: UnusableReason::RateLimited,
                 after,
             },
             (408 | 500..=599, _) => AttemptResult::Retry {
-                why: Unusable::Unavailable {
+                why: UnusableReason::Unavailable {
                     why: format!("status {status}"),
                 },
                 after,
             },
-            _ => failed_attempt(Unusable::Rejected {
+            _ => failed_attempt(UnusableReason::Rejected {
                 why: format!("status {status} {code}").trim_end().to_owned(),
             }),
         }

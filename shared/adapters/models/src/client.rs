@@ -5,7 +5,7 @@ use super::call::ModelEndpoint;
 use super::key::ApiKey;
 use picket_core::action::Digest;
 use picket_core::config::ReasonerProvider;
-use picket_core::opinion::{ModelReply, ModelRequest, Unusable};
+use picket_core::opinion::{ModelReply, ModelRequest, UnusableReason};
 use picket_core::ports::ModelClient;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -152,7 +152,7 @@ impl ModelClient for HttpModel {
 
     async fn collect(&self, key: &Digest, wait_ms: u64) -> Option<ModelReply> {
         let lost = |why: &str| ModelReply {
-            text: Err(Unusable::Unavailable {
+            text: Err(UnusableReason::Unavailable {
                 why: why.to_owned(),
             }),
             usage: None,
@@ -171,7 +171,7 @@ impl ModelClient for HttpModel {
             Ok(Ok(reply)) => reply.clone(),
             Ok(Err(_)) => Some(lost("the call was abandoned")),
             Err(_) if wait == left => Some(ModelReply {
-                text: Err(Unusable::TimedOut),
+                text: Err(UnusableReason::TimedOut),
                 usage: None,
             }),
             Err(_) => None,
@@ -183,7 +183,7 @@ fn record_call_outcome(model: &str, reply: &ModelReply, took: Duration) {
     let outcome = reply
         .text
         .as_ref()
-        .map_or_else(Unusable::as_str, |_| "answered");
+        .map_or_else(UnusableReason::as_str, |_| "answered");
     let model = model.to_owned();
     if let Err(why) = &reply.text {
         tracing::warn!(%model, %why, "model call failed; using the built-in reasoner's answer");

@@ -1,7 +1,7 @@
 //! API keys for model providers.
 
 use picket_core::config::{ModelServer, ReasonerProvider};
-use picket_files::{TokenFile, word};
+use picket_files::{TokenFile, parse_token};
 use std::fmt;
 use std::sync::Arc;
 
@@ -54,14 +54,14 @@ impl ApiKey {
         Ok(if name.is_empty() {
             None
         } else {
-            variable(name).and_then(|text| Self::of(&text))
+            variable(name).and_then(|text| Self::from_text(&text))
         })
     }
 
     /// Returns `None` if the text is not valid in an HTTP header.
     #[must_use]
-    pub fn of(text: &str) -> Option<Self> {
-        word(text).map(|key| Self(KeySource::Text(key.into())))
+    pub fn from_text(text: &str) -> Option<Self> {
+        parse_token(text).map(|key| Self(KeySource::Text(key.into())))
     }
 
     /// Returns the secret. Use it only for the request header.
@@ -107,7 +107,7 @@ mod tests {
         let environment = |name: &str| (name == "OPENAI_API_KEY").then(|| "sk-env".to_owned());
         assert_eq!(
             ApiKey::read(&ModelServer::default(), provider, environment).unwrap(),
-            ApiKey::of("sk-env")
+            ApiKey::from_text("sk-env")
         );
         assert_eq!(
             ApiKey::read(
@@ -118,6 +118,6 @@ mod tests {
             .unwrap(),
             None
         );
-        assert_eq!(ApiKey::of("two\nlines"), None);
+        assert_eq!(ApiKey::from_text("two\nlines"), None);
     }
 }

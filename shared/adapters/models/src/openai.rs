@@ -1,6 +1,6 @@
 //! OpenAI's Chat Completions API, and the servers that are compatible with it.
 
-use picket_core::opinion::{ModelReply, ModelRequest, Unusable, Usage};
+use picket_core::opinion::{ModelReply, ModelRequest, TokenUsage, UnusableReason};
 use serde_json::{Value, json};
 
 pub(super) const COMPLETIONS_PATH: &str = "/chat/completions";
@@ -30,14 +30,14 @@ pub(super) fn request_body(model: &str, request: &ModelRequest, own: bool) -> Va
 
 pub(super) fn parse_reply(answer: &Value) -> ModelReply {
     let count = |name: &str| answer["usage"][name].as_u64().unwrap_or(0);
-    let usage = answer["usage"].is_object().then(|| Usage {
+    let usage = answer["usage"].is_object().then(|| TokenUsage {
         input_tokens: count("prompt_tokens"),
         output_tokens: count("completion_tokens"),
     });
     let choice = &answer["choices"][0];
     let message = &choice["message"];
     let malformed = |why: &str| {
-        Err(Unusable::Malformed {
+        Err(UnusableReason::Malformed {
             why: why.to_owned(),
         })
     };
@@ -46,9 +46,9 @@ pub(super) fn parse_reply(answer: &Value) -> ModelReply {
         message["refusal"].as_str(),
         message["content"].as_str(),
     ) {
-        (_, Some(refusal), _) if !refusal.is_empty() => Err(Unusable::Refused),
-        (Some("content_filter"), ..) => Err(Unusable::Refused),
-        (Some("length"), ..) => Err(Unusable::Truncated),
+        (_, Some(refusal), _) if !refusal.is_empty() => Err(UnusableReason::Refused),
+        (Some("content_filter"), ..) => Err(UnusableReason::Refused),
+        (Some("length"), ..) => Err(UnusableReason::Truncated),
         (Some("stop"), _, Some(content)) if !content.is_empty() => Ok(content.to_owned()),
         (Some("stop"), ..) => malformed("it is empty"),
         _ => malformed("unknown finish reason"),

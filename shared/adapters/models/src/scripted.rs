@@ -78,7 +78,7 @@ impl ScriptedServer {
             .expect("the server is running");
     }
 
-    pub(super) fn seen(&self) -> Vec<RecordedRequest> {
+    pub(super) fn recorded_requests(&self) -> Vec<RecordedRequest> {
         self.seen.lock().unwrap().clone()
     }
 }

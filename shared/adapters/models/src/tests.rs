@@ -14,14 +14,14 @@ use picket_core::diagnosis::{Diagnosis, Verdict};
 use picket_core::graph::ServiceGraph;
 use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::incident::{ChangeEvent, ChangeKind, Incident, IncidentStatus};
-use picket_core::opinion::{ModelReply, ModelRequest, Stance, Unusable, Usage};
+use picket_core::opinion::{ModelAgreement, ModelReply, ModelRequest, TokenUsage, UnusableReason};
 use picket_core::ports::{
     DiagnosisContext, DiagnosticEngine as _, ModelClient as _, PeakRatios, Readings,
 };
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
-use picket_diagnosis::model::{AdvisedEngine, ModelPanel, Price, SpendingLimits};
-use picket_diagnosis::{EvidenceEngine, Retriever, Settings, shipped};
+use picket_diagnosis::model::{AdvisedEngine, ModelPanel, ModelPrice, SpendingLimits};
+use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever, built_in_documents};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
@@ -37,7 +37,7 @@ fn model_settings(
     model: &str,
     deadline: Duration,
 ) -> ModelSettings {
-    let key = ApiKey::of("sk-planted-key");
+    let key = ApiKey::from_text("sk-planted-key");
     ModelSettings {
         provider,
         address: address.to_owned(),
@@ -106,13 +106,13 @@ async fn sends_anthropic_request_format() {
         reply,
         ModelReply {
             text: Ok("{\"a\":1}".into()),
-            usage: Some(Usage {
+            usage: Some(TokenUsage {
                 input_tokens: 1000,
                 output_tokens: 50
             })
         }
     );
-    let seen = server.seen().remove(0);
+    let seen = server.recorded_requests().remove(0);
     assert_eq!(
         (
             seen.path.as_str(),
@@ -154,13 +154,13 @@ async fn sends_openai_request_format() {
         reply,
         ModelReply {
             text: Ok("{\"a\":1}".into()),
-            usage: Some(Usage {
+            usage: Some(TokenUsage {
                 input_tokens: 1000,
                 output_tokens: 50
             })
         }
     );
-    let seen = server.seen().remove(0);
+    let seen = server.recorded_requests().remove(0);
     assert_eq!(
         (
             seen.path.as_str(),
@@ -239,7 +239,7 @@ async fn retries_transient_errors() {
             Ok("{}".into()),
             "{status}"
         );
-        assert_eq!(server.seen().len(), 2, "{status}");
+        assert_eq!(server.recorded_requests().len(), 2, "{status}");
     }
     let busy = ScriptedServer::start(|_, _| {
         ScriptedResponse::Answer(429, vec![("retry-after", "3600")], "{}".into())
@@ -247,20 +247,24 @@ async fn retries_transient_errors() {
     .await;
     assert_eq!(
         call_model(&gpt_client(&busy, LONG_TIMEOUT)).await.text,
-        Err(Unusable::RateLimited)
+        Err(UnusableReason::RateLimited)
     );
-    assert_eq!(busy.seen().len(), 1, "no retry after the deadline");
+    assert_eq!(
+        busy.recorded_requests().len(),
+        1,
+        "no retry after the deadline"
+    );
     let down = ScriptedServer::start(|_, _| {
         ScriptedResponse::Answer(503, vec![("retry-after-ms", "0")], String::new())
     })
     .await;
     assert_eq!(
         call_model(&gpt_client(&down, LONG_TIMEOUT)).await.text,
-        Err(Unusable::Unavailable {
+        Err(UnusableReason::Unavailable {
             why: "status 503".into()
         })
     );
-    assert_eq!(down.seen().len(), 4, "attempts are limited");
+    assert_eq!(down.recorded_requests().len(), 4, "attempts are limited");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -300,11 +304,11 @@ async fn permanent_errors_are_not_retried_or_echoed() {
         let reply = call_model(&gpt_client(&server, LONG_TIMEOUT)).await;
         assert_eq!(
             reply.text,
-            Err(Unusable::Rejected {
+            Err(UnusableReason::Rejected {
                 why: expected.into()
             })
         );
-        assert_eq!(server.seen().len(), 1, "{status}");
+        assert_eq!(server.recorded_requests().len(), 1, "{status}");
     }
 }
 
@@ -346,7 +350,7 @@ async fn retries_with_renewed_key() {
         call_model(&HttpModel::new(settings).unwrap()).await.text,
         Ok("{}".into())
     );
-    assert_eq!(server.seen().len(), 2);
+    assert_eq!(server.recorded_requests().len(), 2);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -357,7 +361,7 @@ async fn reports_unusable_responses() {
     .await;
     assert_eq!(
         call_model(&claude_client(&long, LONG_TIMEOUT)).await.text,
-        Err(Unusable::TooLong)
+        Err(UnusableReason::TooLong)
     );
     let page = ScriptedServer::start(|_, _| {
         ScriptedResponse::Answer(200, Vec::new(), "<html>Sign in</html>".into())
@@ -365,7 +369,7 @@ async fn reports_unusable_responses() {
     .await;
     assert!(matches!(
         call_model(&claude_client(&page, LONG_TIMEOUT)).await.text,
-        Err(Unusable::Malformed { .. })
+        Err(UnusableReason::Malformed { .. })
     ));
     let nobody = std::net::TcpListener::bind("127.0.0.1:0")
         .unwrap()
@@ -379,7 +383,7 @@ async fn reports_unusable_responses() {
     );
     assert!(matches!(
         call_model(&HttpModel::new(settings).unwrap()).await.text,
-        Err(Unusable::Unavailable { .. })
+        Err(UnusableReason::Unavailable { .. })
     ));
 }
 
@@ -398,11 +402,11 @@ async fn deduplicates_calls_and_polls_without_blocking() {
             .await
             .unwrap()
             .text,
-        Err(Unusable::Unavailable { .. })
+        Err(UnusableReason::Unavailable { .. })
     ));
     let short = gpt_client(&server, Duration::from_millis(300));
-    assert_eq!(call_model(&short).await.text, Err(Unusable::TimedOut));
-    assert!(server.seen().len() <= 2, "one call each");
+    assert_eq!(call_model(&short).await.text, Err(UnusableReason::TimedOut));
+    assert!(server.recorded_requests().len() <= 2, "one call each");
 }
 
 #[tokio::test]

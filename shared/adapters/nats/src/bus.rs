@@ -74,7 +74,7 @@ impl JetStreamBus {
                 .max_ack_inflight(PUBLISHES_IN_FLIGHT_MAX)
                 .backpressure_on_inflight(true)
                 .build(client);
-            let (telemetry, topics) = settings.ensure(&context).await?;
+            let (telemetry, topics) = settings.ensure_streams(&context).await?;
             Ok(Self {
                 context,
                 telemetry,

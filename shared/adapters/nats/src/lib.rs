@@ -12,5 +12,5 @@ mod tests;
 mod topics;
 
 pub use bus::JetStreamBus;
-pub use questions::{IncomingQuestion, Questions};
+pub use questions::{IncomingQuestion, QuestionSubscription};
 pub use streams::StreamSettings;

@@ -46,7 +46,7 @@ mod tests {
 
     #[test]
     fn round_trips_and_rejects_invalid_payloads() {
-        let batch = picket_adapters::conformance::batch("east", 7);
+        let batch = picket_adapters::conformance::gauge_batch("east", 7);
         assert_eq!(decode(&encode(&batch).unwrap(), true), Ok(batch.clone()));
         assert_eq!(
             decode(&serde_json::to_vec(&batch).unwrap(), false),

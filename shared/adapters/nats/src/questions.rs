@@ -39,7 +39,7 @@ impl JetStreamBus {
     ///
     /// # Errors
     /// Returns `Unavailable` if the connection is closed.
-    pub async fn questions(&self, subject: &str) -> PortResult<Questions> {
+    pub async fn subscribe_to_questions(&self, subject: &str) -> PortResult<QuestionSubscription> {
         let client = self.client();
         let subscribed = client
             .queue_subscribe(subject.to_owned(), subject.to_owned())
@@ -48,7 +48,7 @@ impl JetStreamBus {
             what: subject.to_owned(),
             why: error.to_string(),
         })?;
-        Ok(Questions { client, subscriber })
+        Ok(QuestionSubscription { client, subscriber })
     }
 }
 
@@ -64,12 +64,12 @@ fn request_error(what: String, error: &RequestError) -> PortError {
 }
 
 /// A subscription to questions. It continues after a reconnect.
-pub struct Questions {
+pub struct QuestionSubscription {
     client: Client,
     subscriber: Subscriber,
 }
 
-impl Questions {
+impl QuestionSubscription {
     /// Returns the next question, or `None` if the connection is closed permanently.
     pub async fn next(&mut self) -> Option<IncomingQuestion> {
         loop {

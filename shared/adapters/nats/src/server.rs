@@ -50,7 +50,7 @@ impl NatsChild {
         self.child.id()
     }
 
-    pub fn has_ended(&mut self) -> bool {
+    pub fn has_exited(&mut self) -> bool {
         matches!(self.child.try_wait(), Ok(Some(_)) | Err(_))
     }
 
@@ -72,7 +72,7 @@ impl Drop for NatsChild {
 ///
 /// # Errors
 /// Returns [`SpawnError::Missing`], which names the package to install.
-pub fn installed() -> Result<(), SpawnError> {
+pub fn check_installed() -> Result<(), SpawnError> {
     find_executable().map(drop).ok_or(SpawnError::Missing)
 }
 
@@ -114,7 +114,7 @@ pub fn spawn(data_dir: &Path, port: u16) -> Result<NatsChild, SpawnError> {
         port,
     };
     let deadline = Instant::now() + STARTUP_TIMEOUT;
-    while Instant::now() < deadline && !server.has_ended() {
+    while Instant::now() < deadline && !server.has_exited() {
         // The server opens its port after JetStream has recovered.
         if std::net::TcpStream::connect(("127.0.0.1", port)).is_ok() {
             return Ok(server);

@@ -81,15 +81,15 @@ impl StreamSettings {
 
     /// Creates or updates both streams, and compares the settings that the server reports with the
     /// requested ones.
-    pub(super) async fn ensure(&self, context: &Context) -> PortResult<(Stream, Stream)> {
+    pub(super) async fn ensure_streams(&self, context: &Context) -> PortResult<(Stream, Stream)> {
         Ok((
-            ensure(context, self.telemetry_config()).await?,
-            ensure(context, self.topics_config()).await?,
+            ensure_stream(context, self.telemetry_config()).await?,
+            ensure_stream(context, self.topics_config()).await?,
         ))
     }
 }
 
-async fn ensure(context: &Context, wanted: Config) -> PortResult<Stream> {
+async fn ensure_stream(context: &Context, wanted: Config) -> PortResult<Stream> {
     let name = wanted.name.clone();
     let unavailable = |why: String| PortError::Unavailable {
         what: format!("NATS stream {name}"),

@@ -1,6 +1,6 @@
 use super::server::{NatsChild, spawn};
 use super::{JetStreamBus, StreamSettings};
-use picket_adapters::conformance::{batch, value};
+use picket_adapters::conformance::{gauge_batch, gauge_value};
 use picket_core::action::Digest;
 use picket_core::ports::{Bus, PortError, Subscription};
 use std::collections::BTreeSet;
@@ -32,7 +32,7 @@ fn dedupe_key(n: u32) -> Digest {
 #[tokio::test(flavor = "multi_thread")]
 async fn passes_conformance_suite() {
     let (_dir, server) = start_server().await;
-    picket_adapters::conformance::bus(&connect(&server).await).await;
+    picket_adapters::conformance::run_bus_suite(&connect(&server).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -41,7 +41,7 @@ async fn redelivers_in_order_after_process_dies() {
     let first = connect(&server).await;
     for n in 1..=6 {
         first
-            .publish(&batch("east", n), &dedupe_key(n))
+            .publish(&gauge_batch("east", n), &dedupe_key(n))
             .await
             .unwrap();
     }
@@ -66,7 +66,7 @@ async fn redelivers_in_order_after_process_dies() {
             .await
             .unwrap()
             .iter()
-            .map(value)
+            .map(gauge_value)
             .collect();
         assert_eq!(values, [2, 3, 4, 5, 6]);
     }
@@ -88,7 +88,7 @@ async fn restarts_leave_no_consumers_behind() {
     let context = async_nats::jetstream::new(async_nats::connect(server.url()).await.unwrap());
     let first = connect().await;
     first
-        .publish(&batch("east", 1), &dedupe_key(1))
+        .publish(&gauge_batch("east", 1), &dedupe_key(1))
         .await
         .unwrap();
     // Earlier releases created consumers like this one.
@@ -114,7 +114,7 @@ async fn restarts_leave_no_consumers_behind() {
     for n in 2.. {
         beat.tick().await;
         first
-            .publish(&batch("east", n), &dedupe_key(n))
+            .publish(&gauge_batch("east", n), &dedupe_key(n))
             .await
             .unwrap();
         // Simulates a restart, which uses a new name.
@@ -138,7 +138,7 @@ async fn resumes_after_consumer_is_deleted() {
     let (_dir, server) = start_server().await;
     let bus = connect(&server).await;
     for n in 1..=3 {
-        bus.publish(&batch("east", n), &dedupe_key(n))
+        bus.publish(&gauge_batch("east", n), &dedupe_key(n))
             .await
             .unwrap();
     }
@@ -161,7 +161,7 @@ async fn resumes_after_consumer_is_deleted() {
             .pull(&subscription("sre"), 9, 500)
             .await
             .unwrap_or_default();
-        values = pulled.iter().map(value).collect();
+        values = pulled.iter().map(gauge_value).collect();
         if !values.is_empty() {
             break;
         }
@@ -181,12 +181,12 @@ async fn delivers_invalid_payload_as_error() {
         .unwrap()
         .await
         .unwrap();
-    bus.publish(&batch("east", 1), &dedupe_key(1))
+    bus.publish(&gauge_batch("east", 1), &dedupe_key(1))
         .await
         .unwrap();
     let pulled = bus.pull(&subscription("sre"), 9, 1_000).await.unwrap();
     assert!(pulled[0].batch.is_err());
-    assert_eq!(value(&pulled[1]), 1);
+    assert_eq!(gauge_value(&pulled[1]), 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -202,7 +202,7 @@ async fn full_stream_rejects_new_batches() {
     let mut accepted = Vec::new();
     let refused = loop {
         let n = accepted.len() as u32 + 1;
-        match bus.publish(&batch("east", n), &dedupe_key(n)).await {
+        match bus.publish(&gauge_batch("east", n), &dedupe_key(n)).await {
             Ok(()) => accepted.push(n),
             Err(error) => break error,
         }
@@ -214,7 +214,7 @@ async fn full_stream_rejects_new_batches() {
         .await
         .unwrap()
         .iter()
-        .map(value)
+        .map(gauge_value)
         .collect();
     assert_eq!(values, accepted);
 }
@@ -223,7 +223,7 @@ async fn full_stream_rejects_new_batches() {
 async fn publish_all(bus: JetStreamBus, last: u32, progress: tokio::sync::watch::Sender<u32>) {
     for n in 1..=last {
         while bus
-            .publish(&batch("east", n), &dedupe_key(n))
+            .publish(&gauge_batch("east", n), &dedupe_key(n))
             .await
             .is_err()
         {
@@ -260,7 +260,7 @@ async fn server_kill_neither_loses_nor_duplicates_batches() {
     loop {
         let pulled = bus.pull(&subscription("sre"), 100, 200).await.unwrap();
         let Some(last) = pulled.last() else { break };
-        values.extend(pulled.iter().map(value));
+        values.extend(pulled.iter().map(gauge_value));
         bus.acknowledge(&subscription("sre"), last.sequence)
             .await
             .unwrap();
@@ -277,7 +277,7 @@ async fn reader_resumes_after_server_kill() {
     let (dir, mut server) = start_server().await;
     let bus = connect(&server).await;
     for n in 1..=4 {
-        bus.publish(&batch("east", n), &dedupe_key(n))
+        bus.publish(&gauge_batch("east", n), &dedupe_key(n))
             .await
             .unwrap();
     }
@@ -294,7 +294,7 @@ async fn reader_resumes_after_server_kill() {
     let values: Vec<_> = loop {
         // Reconnecting takes a moment; each attempt has its own deadline.
         if let Ok(pulled) = bus.pull(&subscription("sre"), 9, 1_000).await {
-            break pulled.iter().map(value).collect();
+            break pulled.iter().map(gauge_value).collect();
         }
     };
     assert_eq!(values, [3, 4]);
@@ -326,12 +326,12 @@ async fn gateway_buffers_up_to_limit_during_outage() {
     let ingestor = BusIngestor::new(std::sync::Arc::clone(&bus), 2)
         .with_publish_timeout(Duration::from_secs(60));
     server.kill();
-    let mut held = Box::pin(ingestor.ingest(vec![batch("east", 1), batch("east", 2)]));
+    let mut held = Box::pin(ingestor.ingest(vec![gauge_batch("east", 1), gauge_batch("east", 2)]));
     assert!(
         (&mut held).now_or_never().is_none(),
         "the request must stay pending"
     );
-    let refused = ingestor.ingest(vec![batch("east", 3)]).await;
+    let refused = ingestor.ingest(vec![gauge_batch("east", 3)]).await;
     assert!(
         matches!(refused, Err(PortError::Full { .. })),
         "{refused:?}"
@@ -339,7 +339,7 @@ async fn gateway_buffers_up_to_limit_during_outage() {
     let _server = spawn(dir.path(), server.port()).expect("nats-server again");
     held.await.expect("the request succeeds after the restart");
     ingestor
-        .ingest(vec![batch("east", 3)])
+        .ingest(vec![gauge_batch("east", 3)])
         .await
         .expect("there is room again");
     let values: Vec<_> = bus
@@ -347,7 +347,7 @@ async fn gateway_buffers_up_to_limit_during_outage() {
         .await
         .unwrap()
         .iter()
-        .map(value)
+        .map(gauge_value)
         .collect();
     assert_eq!(values, [1, 2, 3]);
 }
@@ -362,8 +362,8 @@ async fn questions_reach_one_process_that_answers() {
         "{nobody:?}"
     );
     let mut questions = [
-        owner.questions("picket.test").await.unwrap(),
-        owner.questions("picket.test").await.unwrap(),
+        owner.subscribe_to_questions("picket.test").await.unwrap(),
+        owner.subscribe_to_questions("picket.test").await.unwrap(),
     ];
     // The server handles the messages of one connection in order, so it has both subscriptions
     // once it has responded to this.

@@ -4,7 +4,7 @@ use super::batches::Rejected;
 use super::gateway::{GatewayConfig, TokenGrant};
 use super::logs::normalise_logs;
 use super::metrics::normalise_metrics;
-use super::rejections::{Reason, Rejections};
+use super::rejections::{RejectionCounters, RejectionReason};
 use super::traces::normalise_traces;
 use axum::http::header::{AUTHORIZATION, RETRY_AFTER};
 use axum::http::{HeaderMap, HeaderValue};
@@ -25,7 +25,7 @@ use picket_core::ids::ClusterName;
 use picket_core::ports::{PortError, TelemetryIngestor};
 use picket_core::signal::SignalBatch;
 use picket_core::time::Timestamp;
-use picket_files::{TokenFile, word};
+use picket_files::{TokenFile, parse_token};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::HashMap;
@@ -38,13 +38,13 @@ const RETRY_AFTER_MS: u64 = 2_000;
 /// The rejection of a whole request.
 #[derive(Debug)]
 pub(super) struct Refusal {
-    pub(super) reason: Reason,
+    pub(super) reason: RejectionReason,
     pub(super) message: String,
     pub(super) retry_after_ms: Option<u64>,
 }
 
 impl Refusal {
-    pub(super) fn new(reason: Reason, message: impl Into<String>) -> Self {
+    pub(super) fn new(reason: RejectionReason, message: impl Into<String>) -> Self {
         Self {
             reason,
             message: message.into(),
@@ -54,10 +54,10 @@ impl Refusal {
 
     /// Returns a retryable refusal for a request that timed out.
     pub(super) fn too_slow(message: &str) -> Self {
-        Self::retry(Reason::TooSlow, message, RETRY_AFTER_MS)
+        Self::retryable(RejectionReason::TooSlow, message, RETRY_AFTER_MS)
     }
 
-    fn retry(reason: Reason, message: impl Into<String>, retry_after_ms: u64) -> Self {
+    fn retryable(reason: RejectionReason, message: impl Into<String>, retry_after_ms: u64) -> Self {
         Self {
             reason,
             message: message.into(),
@@ -66,7 +66,7 @@ impl Refusal {
     }
 
     /// Returns the `Retry-After` header, or no header if a retry would not help.
-    pub(super) fn retry_after(&self) -> HeaderMap {
+    pub(super) fn retry_after_header(&self) -> HeaderMap {
         let wait = self.retry_after_ms.map(|wait_ms| {
             (
                 RETRY_AFTER,
@@ -76,15 +76,17 @@ impl Refusal {
         wait.into_iter().collect()
     }
 
-    fn of(error: &PortError) -> Self {
+    fn from_port_error(error: &PortError) -> Self {
         match error {
             PortError::Full { retry_after_ms, .. } => {
-                Self::retry(Reason::Full, error.to_string(), *retry_after_ms)
+                Self::retryable(RejectionReason::Full, error.to_string(), *retry_after_ms)
             }
-            PortError::Unavailable { .. } | PortError::Timeout { .. } => {
-                Self::retry(Reason::Unavailable, error.to_string(), RETRY_AFTER_MS)
-            }
-            _ => Self::new(Reason::Refused, error.to_string()),
+            PortError::Unavailable { .. } | PortError::Timeout { .. } => Self::retryable(
+                RejectionReason::Unavailable,
+                error.to_string(),
+                RETRY_AFTER_MS,
+            ),
+            _ => Self::new(RejectionReason::Refused, error.to_string()),
         }
     }
 }
@@ -100,7 +102,7 @@ pub(super) struct RequestIntake<I> {
     clock: RunClock,
     requests: Arc<Semaphore>,
     pub(super) body_max_bytes: usize,
-    pub(super) rejections: Arc<Rejections>,
+    pub(super) rejections: Arc<RejectionCounters>,
 }
 
 impl<I: TelemetryIngestor> RequestIntake<I> {
@@ -112,7 +114,7 @@ impl<I: TelemetryIngestor> RequestIntake<I> {
                 .iter()
                 .map(|(token, grant)| {
                     (
-                        Digest::of(word(token).unwrap_or(token).as_bytes()).0,
+                        Digest::of(parse_token(token).unwrap_or(token).as_bytes()).0,
                         grant.clone(),
                     )
                 })
@@ -135,12 +137,16 @@ impl<I: TelemetryIngestor> RequestIntake<I> {
         let grant = grant.ok_or_else(|| {
             let how = "send `Authorization: Bearer TOKEN` with the token of your cluster, or the \
                        token as the password of basic authentication";
-            Refusal::new(Reason::Unauthenticated, how)
+            Refusal::new(RejectionReason::Unauthenticated, how)
         })?;
         let slot = Arc::clone(&self.requests)
             .try_acquire_owned()
             .map_err(|_| {
-                Refusal::retry(Reason::Full, "too many requests at once", RETRY_AFTER_MS)
+                Refusal::retryable(
+                    RejectionReason::Full,
+                    "too many requests at once",
+                    RETRY_AFTER_MS,
+                )
             })?;
         Ok((grant.clone(), slot))
     }
@@ -169,7 +175,8 @@ impl<I: TelemetryIngestor> RequestIntake<I> {
     ) -> Result<Rejected, Refusal> {
         let (batches, rejected) = request.normalise(&grant.cluster, self.now());
         self.publish(grant, batches).await?;
-        self.rejections.count(Reason::Invalid, rejected.count);
+        self.rejections
+            .count_rejected(RejectionReason::Invalid, rejected.count);
         Ok(rejected)
     }
 
@@ -188,14 +195,14 @@ impl<I: TelemetryIngestor> RequestIntake<I> {
         self.ingestor
             .ingest(batches)
             .await
-            .map_err(|error| Refusal::of(&error))?;
+            .map_err(|error| Refusal::from_port_error(&error))?;
         self.rejections.count_accepted(number);
         Ok(())
     }
 
     /// Counts a refusal. Call this where the response is sent.
-    pub(super) fn count(&self, refusal: &Refusal) {
-        self.rejections.count(refusal.reason, 1);
+    pub(super) fn count_refusal(&self, refusal: &Refusal) {
+        self.rejections.count_rejected(refusal.reason, 1);
     }
 }
 

@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn subject_is_object_not_exporter() {
+    fn alert_subject_is_measured_object_not_exporter() {
         let ksm = ("pod", "monitoring-kube-state-metrics-5c6b55bbf9-h892t");
         let ksm_job = ("job", "kube-state-metrics");
         let node_exporter = [

@@ -3,12 +3,13 @@
 
 use super::alert_subject::alert_subject;
 use super::attributes::{insert_text, sanitize};
-use super::batches::Batches;
+use super::batches::SignalBatcher;
 use super::json::body_text;
 use super::logs::BODY_BYTES_MAX;
 use picket_core::action::Digest;
 use picket_core::alert::{
-    ANNOTATION, ENDS_AT, EXPRESSION, FINGERPRINT, LABEL, Level, RESOLVED, STARTS_AT, STATUS,
+    ANNOTATION_ATTRIBUTE_PREFIX, ENDS_AT_ATTRIBUTE, EXPRESSION_ATTRIBUTE, FINGERPRINT_ATTRIBUTE,
+    LABEL_ATTRIBUTE_PREFIX, Level, STARTS_AT_ATTRIBUTE, STATUS_ATTRIBUTE, STATUS_RESOLVED,
 };
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::signal::{LogRecord, Resource, Signal, SignalBatch, SignalKind};
@@ -61,7 +62,7 @@ pub(super) fn parse_alerts(
             );
         }
     };
-    let mut batches = Batches::new(cluster);
+    let mut batches = SignalBatcher::new(cluster);
     for (number, alert) in alerts.iter().enumerate() {
         let alert = alert
             .as_object()
@@ -86,7 +87,7 @@ fn to_log_record(
         .into_iter()
         .find(|status| !status.is_empty());
     let is_resolved = match &status {
-        Some(status) => status.eq_ignore_ascii_case(RESOLVED),
+        Some(status) => status.eq_ignore_ascii_case(STATUS_RESOLVED),
         None => ends_at.is_some_and(|end| end <= received_at),
     };
     let name = labels
@@ -101,28 +102,36 @@ fn to_log_record(
     let mut attributes = BTreeMap::new();
     insert_text(
         &mut attributes,
-        STATUS,
-        if is_resolved { RESOLVED } else { "firing" },
+        STATUS_ATTRIBUTE,
+        if is_resolved {
+            STATUS_RESOLVED
+        } else {
+            "firing"
+        },
     );
     insert_text(
         &mut attributes,
-        FINGERPRINT,
+        FINGERPRINT_ATTRIBUTE,
         &alert_fingerprint(alert, &labels),
     );
     for (name, at) in [
-        (STARTS_AT, time_field(alert, "startsAt")),
-        (ENDS_AT, ends_at.filter(|_| is_resolved)),
+        (STARTS_AT_ATTRIBUTE, time_field(alert, "startsAt")),
+        (ENDS_AT_ATTRIBUTE, ends_at.filter(|_| is_resolved)),
     ] {
         if let Some(at) = at {
             insert_text(&mut attributes, name, &at.0.to_string());
         }
     }
     if let Some(expression) = rule_expression(&text_field(alert, "generatorURL")) {
-        insert_text(&mut attributes, EXPRESSION, &expression);
+        insert_text(&mut attributes, EXPRESSION_ATTRIBUTE, &expression);
     }
     for annotation in PREFERRED_ANNOTATIONS {
         if let Some(value) = annotations.get(annotation) {
-            insert_text(&mut attributes, &format!("{ANNOTATION}{annotation}"), value);
+            insert_text(
+                &mut attributes,
+                &format!("{ANNOTATION_ATTRIBUTE_PREFIX}{annotation}"),
+                value,
+            );
         }
     }
     // These labels come first, so that they are kept if there are too many.
@@ -130,7 +139,11 @@ fn to_log_record(
         .into_iter()
         .filter_map(|label| labels.get_key_value(label));
     for (label, value) in known.chain(&labels) {
-        insert_text(&mut attributes, &format!("{LABEL}{label}"), value);
+        insert_text(
+            &mut attributes,
+            &format!("{LABEL_ATTRIBUTE_PREFIX}{label}"),
+            value,
+        );
     }
     let description = ["description", "message", "summary"]
         .iter()

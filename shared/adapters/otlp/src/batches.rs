@@ -37,14 +37,14 @@ impl Rejected {
 }
 
 /// Collects the signals of one request into batches.
-pub struct Batches {
+pub struct SignalBatcher {
     cluster: ClusterName,
     open: BTreeMap<(String, SignalKind), (Vec<Signal>, usize)>,
     closed: Vec<SignalBatch>,
     pub(super) rejected: Rejected,
 }
 
-impl Batches {
+impl SignalBatcher {
     pub fn new(cluster: &ClusterName) -> Self {
         Self {
             cluster: cluster.clone(),
@@ -100,9 +100,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn batches_are_bounded_and_of_one_namespace() {
-        let mut batches = Batches::new(&"east".into());
-        let template = picket_adapters::conformance::batch("east", 1)
+    fn batches_are_bounded_and_split_by_namespace() {
+        let mut batches = SignalBatcher::new(&"east".into());
+        let template = picket_adapters::conformance::gauge_batch("east", 1)
             .signals
             .remove(0);
         for n in 0..1_300 {

@@ -1,7 +1,7 @@
 //! Reads and decompresses request bodies, up to a size limit.
 
 use super::accept::Refusal;
-use super::rejections::Reason;
+use super::rejections::RejectionReason;
 use axum::body::{Body, Bytes};
 use axum::http::{HeaderMap, HeaderName};
 use flate2::read::MultiGzDecoder;
@@ -30,7 +30,7 @@ impl BodyEncoding {
     pub(super) const ACCEPTED_ENCODINGS: &str = "gzip,zstd,identity";
 
     /// Reads the compression from the header `name`.
-    pub(super) fn of(headers: &HeaderMap, name: &HeaderName) -> Result<Self, Refusal> {
+    pub(super) fn from_header(headers: &HeaderMap, name: &HeaderName) -> Result<Self, Refusal> {
         let value = headers
             .get(name)
             .map(|value| value.to_str().unwrap_or("?").trim().to_ascii_lowercase())
@@ -40,7 +40,7 @@ impl BodyEncoding {
             "gzip" | "x-gzip" => Ok(Self::Gzip),
             "zstd" => Ok(Self::Zstd),
             _ => Err(Refusal::new(
-                Reason::UnsupportedEncoding,
+                RejectionReason::UnsupportedEncoding,
                 format!("`{value}` is not supported: use gzip, zstd or no compression"),
             )),
         }
@@ -62,7 +62,7 @@ impl BodyEncoding {
         };
         let unpacked = unpacked.map_err(|error| {
             Refusal::new(
-                Reason::Malformed,
+                RejectionReason::Malformed,
                 format!("{self:?}: {error}").to_lowercase(),
             )
         })?;
@@ -120,13 +120,13 @@ pub(super) async fn read_body(body: Body, bytes_max: usize) -> Result<Bytes, Ref
         Ok(Err(error)) if error.downcast_ref::<LengthLimitError>().is_some() => {
             Err(too_large_refusal(bytes_max))
         }
-        Ok(Err(error)) => Err(Refusal::new(Reason::Malformed, error.to_string())),
+        Ok(Err(error)) => Err(Refusal::new(RejectionReason::Malformed, error.to_string())),
     }
 }
 
 pub(super) fn too_large_refusal(bytes_max: usize) -> Refusal {
     Refusal::new(
-        Reason::TooLarge,
+        RejectionReason::TooLarge,
         format!(
             "a request may have at most {bytes_max} bytes after decompression: send smaller \
              batches, or raise gateway.body_max_bytes"

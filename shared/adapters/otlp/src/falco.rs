@@ -3,7 +3,7 @@
 
 use super::alertmanager::value_to_text;
 use super::attributes::{insert_text, sanitize, value_as_text};
-use super::batches::Batches;
+use super::batches::SignalBatcher;
 use super::falco_line::FalcoLine;
 use super::falco_subject::event_resource;
 use super::json::body_text;
@@ -28,13 +28,13 @@ const K8SMETA_TO_FALCO_FIELDS: [(&str, &str); 4] = [
 ];
 
 /// Parses all events in a body. Forwarders send several at once.
-pub fn falco(
+pub fn parse_falco_events(
     body: &[u8],
     cluster: &ClusterName,
     received_at: Timestamp,
 ) -> Result<Vec<SignalBatch>, String> {
     let body = body_text(body)?;
-    let mut batches = Batches::new(cluster);
+    let mut batches = SignalBatcher::new(cluster);
     for event in parse_events(&body, cluster, received_at)? {
         batches.push(SignalKind::Events, Signal::Event(event));
     }
@@ -54,7 +54,7 @@ fn parse_events(
         let lines = body.lines().map(str::trim).filter(|line| !line.is_empty());
         return lines
             .map(|line| {
-                let read = FalcoLine::read(line)
+                let read = FalcoLine::parse(line)
                     .ok_or("expected a Falco event in JSON or in the form `TIME: PRIORITY TEXT`")?;
                 Ok(event_from_line(&read, cluster, received_at))
             })
@@ -186,9 +186,9 @@ pub(super) fn event_from_log_record(
             line.clone()
         }
         Some(OtlpValue::StringValue(line))
-            if FalcoLine::read(line).is_some_and(|line| line.has_nanoseconds) =>
+            if FalcoLine::parse(line).is_some_and(|line| line.has_nanoseconds) =>
         {
-            return FalcoLine::read(line).map(|line| event_from_line(&line, cluster, at));
+            return FalcoLine::parse(line).map(|line| event_from_line(&line, cluster, at));
         }
         Some(OtlpValue::KvlistValue(map))
             if is_event(&|name| map.values.iter().any(|pair| pair.key == name)) =>

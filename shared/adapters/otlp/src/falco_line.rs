@@ -44,7 +44,7 @@ pub(super) struct FalcoLine<'a> {
 }
 
 impl<'a> FalcoLine<'a> {
-    pub(super) fn read(line: &'a str) -> Option<Self> {
+    pub(super) fn parse(line: &'a str) -> Option<Self> {
         let (time, rest) = line.trim().split_once(": ")?;
         let (priority, text) = rest.trim_start().split_once(' ')?;
         let clock = time.rsplit('T').next()?;
@@ -96,7 +96,7 @@ mod tests {
 
     #[test]
     fn a_line_of_each_time_format_is_read() {
-        let old = FalcoLine::read(
+        let old = FalcoLine::parse(
             "13:53:31.726060287: Warning Sensitive file opened for reading by non-trusted program \
              (user=root container=a1b2 k8s.ns=shop k8s.pod=cart-0)",
         )
@@ -119,7 +119,7 @@ mod tests {
                 ("k8s.pod.name", "cart-0")
             ]
         );
-        let new = FalcoLine::read(
+        let new = FalcoLine::parse(
             "2024-02-29T12:00:00.123456789+0000: Notice A shell was spawned in a container | \
              evt_type=execve k8s_ns_name=shop",
         )
@@ -144,7 +144,7 @@ mod tests {
             "GET /: Error 500",
             "12:00:00 Warning no colon",
         ] {
-            assert!(FalcoLine::read(line).is_none(), "{line}");
+            assert!(FalcoLine::parse(line).is_none(), "{line}");
         }
     }
 }

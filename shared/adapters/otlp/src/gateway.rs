@@ -1,7 +1,7 @@
 //! Starts and stops the servers of the gateway.
 
 use super::accept::RequestIntake;
-use super::rejections::Rejections;
+use super::rejections::RejectionCounters;
 use super::tls::{ServerCertificate, TlsListener};
 use super::{grpc, http};
 use axum::serve::Listener;
@@ -93,7 +93,7 @@ pub struct GatewayHandle {
     pub grpc_addr: SocketAddr,
     /// Address of the server for OTLP/HTTP and webhooks.
     pub http_addr: SocketAddr,
-    rejections: Arc<Rejections>,
+    rejections: Arc<RejectionCounters>,
     stop: watch::Sender<bool>,
     servers: Vec<JoinHandle<std::io::Result<()>>>,
 }
@@ -101,13 +101,13 @@ pub struct GatewayHandle {
 impl GatewayHandle {
     /// Returns the number of rejections by reason.
     #[must_use]
-    pub fn counters(&self) -> BTreeMap<&'static str, u64> {
+    pub fn rejection_counts(&self) -> BTreeMap<&'static str, u64> {
         self.rejections.snapshot()
     }
 
     /// Returns the live counters.
     #[must_use]
-    pub fn rejections(&self) -> Arc<Rejections> {
+    pub fn rejections(&self) -> Arc<RejectionCounters> {
         Arc::clone(&self.rejections)
     }
 

@@ -3,7 +3,7 @@
 use super::accept::{ExportRequest, Refusal, RequestIntake};
 use super::body::{BodyEncoding, read_body};
 use super::gateway::TokenGrant;
-use super::rejections::Reason;
+use super::rejections::RejectionReason;
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::header::CONTENT_LENGTH;
@@ -82,12 +82,14 @@ async fn admit_and_decompress<I: TelemetryIngestor + 'static>(
     let (request, _slot) = match admitted.await {
         Ok(admitted) => admitted,
         Err(refusal) => {
-            intake.count(&refusal);
+            intake.count_refusal(&refusal);
             return refusal_to_status(&refusal).into_http();
         }
     };
     let Ok(mut response) = tokio::time::timeout(REQUEST_TIMEOUT, next.run(request)).await else {
-        intake.rejections.count(Reason::TooSlow, 1);
+        intake
+            .rejections
+            .count_rejected(RejectionReason::TooSlow, 1);
         return Status::deadline_exceeded("the request took too long").into_http();
     };
     // The codec reports malformed messages as internal errors. The services never return this code
@@ -97,7 +99,9 @@ async fn admit_and_decompress<I: TelemetryIngestor + 'static>(
         .get(GRPC_STATUS)
         .is_some_and(|code| Code::from_bytes(code.as_bytes()) == Code::Internal)
     {
-        intake.rejections.count(Reason::Malformed, 1);
+        intake
+            .rejections
+            .count_rejected(RejectionReason::Malformed, 1);
         response
             .headers_mut()
             .insert(GRPC_STATUS, HeaderValue::from(Code::InvalidArgument as i32));
@@ -108,9 +112,9 @@ async fn admit_and_decompress<I: TelemetryIngestor + 'static>(
 /// Returns the request with its only message decompressed.
 async fn decompress_request(request: Request, bytes_max: usize) -> Result<Request, Refusal> {
     let (mut parts, body) = request.into_parts();
-    let body_encoding = BodyEncoding::of(&parts.headers, &GRPC_ENCODING)?;
+    let body_encoding = BodyEncoding::from_header(&parts.headers, &GRPC_ENCODING)?;
     let mut frame = read_body(body, bytes_max.saturating_add(FRAME_HEAD_BYTES)).await?;
-    let malformed = |why: &str| Refusal::new(Reason::Malformed, why);
+    let malformed = |why: &str| Refusal::new(RejectionReason::Malformed, why);
     let head = frame
         .first_chunk::<FRAME_HEAD_BYTES>()
         .copied()
@@ -152,7 +156,7 @@ impl<I: TelemetryIngestor> OtlpService<I> {
         match self.0.export(&grant, request.get_ref()).await {
             Ok(rejected) => Ok(tonic::Response::new(R::response(&rejected))),
             Err(refusal) => {
-                self.0.count(&refusal);
+                self.0.count_refusal(&refusal);
                 Err(refusal_to_status(&refusal))
             }
         }
@@ -193,15 +197,17 @@ impl<I: TelemetryIngestor + 'static> LogsService for OtlpService<I> {
 /// codes after which exporters retry. They wait for the delay in `RetryInfo`.
 fn refusal_to_status(refusal: &Refusal) -> Status {
     let code = match refusal.reason {
-        Reason::Unauthenticated => Code::Unauthenticated,
-        Reason::Full | Reason::Unavailable | Reason::TooSlow => Code::Unavailable,
-        Reason::TooLarge => Code::ResourceExhausted,
-        Reason::UnsupportedEncoding => Code::Unimplemented,
-        Reason::Refused => Code::FailedPrecondition,
+        RejectionReason::Unauthenticated => Code::Unauthenticated,
+        RejectionReason::Full | RejectionReason::Unavailable | RejectionReason::TooSlow => {
+            Code::Unavailable
+        }
+        RejectionReason::TooLarge => Code::ResourceExhausted,
+        RejectionReason::UnsupportedEncoding => Code::Unimplemented,
+        RejectionReason::Refused => Code::FailedPrecondition,
         _ => Code::InvalidArgument,
     };
     let mut metadata = MetadataMap::new();
-    if refusal.reason == Reason::UnsupportedEncoding {
+    if refusal.reason == RejectionReason::UnsupportedEncoding {
         metadata.insert(
             "grpc-accept-encoding",
             MetadataValue::from_static(BodyEncoding::ACCEPTED_ENCODINGS),

@@ -3,11 +3,11 @@
 use super::accept::{ExportRequest, Refusal, RequestIntake};
 use super::alertmanager::parse_alerts;
 use super::body::{BodyEncoding, read_body};
-use super::falco::falco;
+use super::falco::parse_falco_events;
 use super::gateway::TokenGrant;
 use super::grpc::RpcStatus;
 use super::json;
-use super::rejections::Reason;
+use super::rejections::RejectionReason;
 use super::remote_write;
 use axum::Router;
 use axum::body::Bytes;
@@ -63,7 +63,7 @@ enum Encoding {
 }
 
 impl Encoding {
-    fn of(headers: &HeaderMap) -> Option<Self> {
+    fn from_content_type(headers: &HeaderMap) -> Option<Self> {
         let value = headers.get(CONTENT_TYPE)?.to_str().ok()?;
         let media_type = value.split(';').next().unwrap_or_default().trim();
         [(PROTOBUF, Self::Protobuf), (JSON, Self::Json)]
@@ -102,19 +102,19 @@ async fn handle_export<R: ExportRequest, I: TelemetryIngestor + 'static>(
     State(intake): State<Arc<RequestIntake<I>>>,
     request: Request,
 ) -> Response {
-    let encoding = Encoding::of(request.headers());
+    let encoding = Encoding::from_content_type(request.headers());
     let exported = async {
         let (grant, _slot) = intake.admit(request.headers())?;
         let encoding = encoding.ok_or_else(|| {
             Refusal::new(
-                Reason::UnsupportedType,
+                RejectionReason::UnsupportedType,
                 format!("send {PROTOBUF} or {JSON}"),
             )
         })?;
         let body = read_decompressed_body(request, intake.body_max_bytes).await?;
         let decoded: R = encoding
             .decode(&body)
-            .map_err(|why| Refusal::new(Reason::Malformed, why))?;
+            .map_err(|why| Refusal::new(RejectionReason::Malformed, why))?;
         intake.export(&grant, &decoded).await
     };
     match exported.await {
@@ -129,7 +129,7 @@ async fn falco_webhook<I: TelemetryIngestor + 'static>(
     State(intake): State<Arc<RequestIntake<I>>>,
     request: Request,
 ) -> Response {
-    handle_webhook(&intake, request, falco).await
+    handle_webhook(&intake, request, parse_falco_events).await
 }
 
 async fn alerts_webhook<I: TelemetryIngestor + 'static>(
@@ -151,7 +151,7 @@ async fn handle_webhook<I: TelemetryIngestor + 'static>(
         let (grant, _slot): (TokenGrant, _) = intake.admit(request.headers())?;
         let body = read_decompressed_body(request, intake.body_max_bytes).await?;
         let batches = read(&body, &grant.cluster, intake.now())
-            .map_err(|why| Refusal::new(Reason::Malformed, why))?;
+            .map_err(|why| Refusal::new(RejectionReason::Malformed, why))?;
         intake.publish(&grant, batches).await
     };
     match taken.await {
@@ -169,28 +169,30 @@ async fn handle_webhook<I: TelemetryIngestor + 'static>(
 
 /// Reads and decompresses the body, up to `bytes_max` bytes.
 async fn read_decompressed_body(request: Request, bytes_max: usize) -> Result<Bytes, Refusal> {
-    let body_encoding = BodyEncoding::of(request.headers(), &CONTENT_ENCODING)?;
+    let body_encoding = BodyEncoding::from_header(request.headers(), &CONTENT_ENCODING)?;
     body_encoding.decompress(read_body(request.into_body(), bytes_max).await?, bytes_max)
 }
 
 /// Returns the status codes for a refusal, in HTTP and in gRPC.
-pub(super) const fn status_codes_for(reason: Reason) -> (StatusCode, tonic::Code) {
+pub(super) const fn status_codes_for(reason: RejectionReason) -> (StatusCode, tonic::Code) {
     match reason {
-        Reason::Unauthenticated => (StatusCode::UNAUTHORIZED, tonic::Code::Unauthenticated),
-        Reason::Malformed | Reason::Invalid => {
+        RejectionReason::Unauthenticated => {
+            (StatusCode::UNAUTHORIZED, tonic::Code::Unauthenticated)
+        }
+        RejectionReason::Malformed | RejectionReason::Invalid => {
             (StatusCode::BAD_REQUEST, tonic::Code::InvalidArgument)
         }
-        Reason::TooLarge => (StatusCode::PAYLOAD_TOO_LARGE, tonic::Code::InvalidArgument),
-        Reason::UnsupportedType | Reason::UnsupportedEncoding => (
+        RejectionReason::TooLarge => (StatusCode::PAYLOAD_TOO_LARGE, tonic::Code::InvalidArgument),
+        RejectionReason::UnsupportedType | RejectionReason::UnsupportedEncoding => (
             StatusCode::UNSUPPORTED_MEDIA_TYPE,
             tonic::Code::InvalidArgument,
         ),
-        Reason::Full => (StatusCode::TOO_MANY_REQUESTS, tonic::Code::Unavailable),
+        RejectionReason::Full => (StatusCode::TOO_MANY_REQUESTS, tonic::Code::Unavailable),
         // Exporters drop the data after a 408, so the gateway answers with a 503.
-        Reason::Unavailable | Reason::TooSlow => {
+        RejectionReason::Unavailable | RejectionReason::TooSlow => {
             (StatusCode::SERVICE_UNAVAILABLE, tonic::Code::Unavailable)
         }
-        Reason::Refused => (
+        RejectionReason::Refused => (
             StatusCode::INTERNAL_SERVER_ERROR,
             tonic::Code::FailedPrecondition,
         ),
@@ -202,7 +204,7 @@ fn refusal_response<I: TelemetryIngestor>(
     refusal: &Refusal,
     encoding: Encoding,
 ) -> Response {
-    intake.count(refusal);
+    intake.count_refusal(refusal);
     let (status, code) = status_codes_for(refusal.reason);
     let body = RpcStatus {
         code: code as i32,
@@ -210,7 +212,7 @@ fn refusal_response<I: TelemetryIngestor>(
         details: Vec::new(),
     };
     (
-        refusal.retry_after(),
+        refusal.retry_after_header(),
         encoding.encode_response(status, &body),
     )
         .into_response()

@@ -35,15 +35,15 @@ mod tls;
 mod traces;
 
 pub use alertmanager::service_of_alert;
-pub use batches::Batches;
+pub use batches::SignalBatcher;
 pub use batches::{BATCH_BYTES_MAX, BATCH_SIGNALS_MAX, Rejected};
-pub use falco::falco as normalise_falco;
+pub use falco::parse_falco_events as normalise_falco;
 pub use gateway::{GatewayConfig, GatewayError, GatewayHandle, TokenGrant, serve};
 pub use ingestor::BusIngestor;
 pub use json::normalise_json;
 pub use logs::normalise_logs;
 pub use metrics::normalise_metrics;
-pub use rejections::{Reason, Rejections};
+pub use rejections::{RejectionCounters, RejectionReason};
 pub use remote_write::normalise_samples;
 pub use tls::{CertificateError, ServerCertificate};
 pub use traces::normalise_traces;

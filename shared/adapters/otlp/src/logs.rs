@@ -1,7 +1,7 @@
 //! Converts log records to signals.
 
 use super::attributes::{convert_attributes, insert_text, sanitize, value_as_text};
-use super::batches::{Batches, Rejected};
+use super::batches::{Rejected, SignalBatcher};
 use super::falco::event_from_log_record;
 use super::points::timestamp_from_nanos;
 use super::resource::convert_resource;
@@ -22,7 +22,7 @@ pub fn normalise_logs(
     cluster: &ClusterName,
     received_at: Timestamp,
 ) -> (Vec<SignalBatch>, Rejected) {
-    let mut batches = Batches::new(cluster);
+    let mut batches = SignalBatcher::new(cluster);
     for sent in &request.resource_logs {
         let resource = convert_resource(sent.resource.as_ref(), cluster);
         for log in sent.scope_logs.iter().flat_map(|scope| &scope.log_records) {

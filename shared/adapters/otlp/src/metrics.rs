@@ -1,7 +1,7 @@
 //! Converts metrics to signals.
 
 use super::attributes::{convert_attributes, insert_text, sanitize};
-use super::batches::{Batches, Rejected};
+use super::batches::{Rejected, SignalBatcher};
 use super::names;
 use super::points::{
     convert_exponential_histogram, convert_histogram, convert_sum, convert_temporality,
@@ -35,7 +35,7 @@ pub fn normalise_metrics(
     cluster: &ClusterName,
     received_at: Timestamp,
 ) -> (Vec<SignalBatch>, Rejected) {
-    let mut batches = Batches::new(cluster);
+    let mut batches = SignalBatcher::new(cluster);
     for sent in &request.resource_metrics {
         if crate::export::is_own_telemetry(sent.resource.as_ref()) {
             continue;
@@ -99,7 +99,7 @@ struct MetricNormaliser<'a> {
     resource: &'a Resource,
     metric: &'a Metric,
     received_at: Timestamp,
-    batches: &'a mut Batches,
+    batches: &'a mut SignalBatcher,
 }
 
 impl MetricNormaliser<'_> {

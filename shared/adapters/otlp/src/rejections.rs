@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The reason for rejecting a request or, in the case of `Invalid`, a single signal.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Reason {
+pub enum RejectionReason {
     /// No token, or an unknown one.
     Unauthenticated,
     /// The body cannot be decoded.
@@ -28,7 +28,7 @@ pub enum Reason {
     Invalid,
 }
 
-impl Reason {
+impl RejectionReason {
     const ALL: [Self; 10] = [
         Self::Unauthenticated,
         Self::Malformed,
@@ -63,13 +63,13 @@ impl Reason {
 /// The counters of one gateway. `picket_gateway_rejected_total{reason}` has the totals of all
 /// gateways.
 #[derive(Debug, Default)]
-pub struct Rejections {
-    counts: [AtomicU64; Reason::ALL.len()],
+pub struct RejectionCounters {
+    counts: [AtomicU64; RejectionReason::ALL.len()],
     accepted_batches: AtomicU64,
 }
 
-impl Rejections {
-    pub(super) fn count(&self, reason: Reason, number: u64) {
+impl RejectionCounters {
+    pub(super) fn count_rejected(&self, reason: RejectionReason, number: u64) {
         if number > 0 {
             self.counts[reason as usize].fetch_add(number, Ordering::Relaxed);
             metrics::counter!("picket_gateway_rejected_total", "reason" => reason.as_str())
@@ -84,7 +84,7 @@ impl Rejections {
 
     /// Returns the number of rejections for `reason`.
     #[must_use]
-    pub fn of(&self, reason: Reason) -> u64 {
+    pub fn count_for(&self, reason: RejectionReason) -> u64 {
         self.counts[reason as usize].load(Ordering::Relaxed)
     }
 
@@ -97,9 +97,9 @@ impl Rejections {
     /// Returns the non-zero counters by label.
     #[must_use]
     pub fn snapshot(&self) -> BTreeMap<&'static str, u64> {
-        Reason::ALL
+        RejectionReason::ALL
             .into_iter()
-            .map(|reason| (reason.as_str(), self.of(reason)))
+            .map(|reason| (reason.as_str(), self.count_for(reason)))
             .filter(|(_, count)| *count > 0)
             .collect()
     }

@@ -1,7 +1,7 @@
 //! Converts spans to signals.
 
 use super::attributes::{convert_attributes, sanitize};
-use super::batches::{Batches, Rejected};
+use super::batches::{Rejected, SignalBatcher};
 use super::names;
 use super::points::timestamp_from_nanos;
 use super::resource::convert_resource;
@@ -22,7 +22,7 @@ pub fn normalise_traces(
     cluster: &ClusterName,
     received_at: Timestamp,
 ) -> (Vec<SignalBatch>, Rejected) {
-    let mut batches = Batches::new(cluster);
+    let mut batches = SignalBatcher::new(cluster);
     for sent in &request.resource_spans {
         if crate::export::is_own_telemetry(sent.resource.as_ref()) {
             continue;

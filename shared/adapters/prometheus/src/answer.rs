@@ -20,12 +20,12 @@ pub struct Series {
 }
 
 #[derive(Deserialize)]
-struct Success {
-    data: Data,
+struct SuccessBody {
+    data: QueryData,
 }
 
 #[derive(Deserialize)]
-struct Data {
+struct QueryData {
     result: Vec<RawSeries>,
 }
 
@@ -41,7 +41,7 @@ struct RawSeries {
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-struct Failure {
+struct ErrorBody {
     error_type: String,
     error: String,
 }
@@ -50,7 +50,7 @@ pub(super) fn series_from_reply(reply: &Reply) -> PortResult<Vec<Series>> {
     if !(200..300).contains(&reply.status) {
         return Err(response_error(reply));
     }
-    let answer: Success = serde_json::from_slice(&reply.body).map_err(|error| {
+    let answer: SuccessBody = serde_json::from_slice(&reply.body).map_err(|error| {
         refused_error(format!(
             "the response is not a query API result ({error}); check prometheus_url"
         ))
@@ -84,7 +84,7 @@ fn parse_series(sent: RawSeries) -> PortResult<Series> {
 }
 
 fn response_error(reply: &Reply) -> PortError {
-    let body: Failure = serde_json::from_slice(&reply.body).unwrap_or_default();
+    let body: ErrorBody = serde_json::from_slice(&reply.body).unwrap_or_default();
     let status = reply.status;
     match status {
         _ if body.error_type == "timeout" => PortError::Timeout {
@@ -108,7 +108,7 @@ fn response_error(reply: &Reply) -> PortError {
     }
 }
 
-fn describe_failure(status: u16, body: &Failure) -> String {
+fn describe_failure(status: u16, body: &ErrorBody) -> String {
     if body.error.is_empty() {
         format!("status {status}")
     } else {

@@ -1,6 +1,6 @@
 //! Polls a Prometheus server until the process exits.
 
-use super::follower::Follower;
+use super::follower::PrometheusPoller;
 use super::server::{Prometheus, Transport};
 use picket_adapters::clock::RunClock;
 use picket_core::config::Cluster;
@@ -17,7 +17,7 @@ const RETRY_PAUSE_MAX_MS: u64 = 300_000;
 /// Polls the Prometheus server of `cluster` through the transport from `connect`. Publishes the
 /// metrics for detection, and the raw samples of the series in `samples`, on `bus`. Never returns.
 /// Retries with backoff after a failure, and logs only the first of consecutive failures.
-pub async fn follow<T, F, B>(
+pub async fn poll_prometheus<T, F, B>(
     cluster: Cluster,
     connect: impl Fn() -> F + Send,
     samples: Vec<&'static str>,
@@ -36,7 +36,7 @@ pub async fn follow<T, F, B>(
             Err(error) => tokio::time::sleep(backoff.record_failure(&error)).await,
         }
     };
-    let follower = Follower::new(
+    let follower = PrometheusPoller::new(
         Prometheus::new(transport),
         bus,
         cluster.name.as_str().into(),
@@ -99,7 +99,7 @@ mod tests {
                 ..Cluster::default()
             }))
         };
-        let task = tokio::spawn(follow(
+        let task = tokio::spawn(poll_prometheus(
             Cluster::default(),
             connect,
             Vec::new(),

@@ -2,15 +2,15 @@
 //! immediately, and then each new interval.
 
 use super::request_sources::RequestSources;
-use super::server::{Prometheus, Range, Transport};
+use super::server::{Prometheus, QueryRange, Transport};
 use super::signals::PointConverter;
-use super::survey::{AvailableMeasure, MeasureSurvey};
+use super::survey::{AvailableMetric, DiscoveredMetrics};
 use picket_core::action::Digest;
 use picket_core::ids::ClusterName;
 use picket_core::ports::{Bus, PortError, PortResult};
-use picket_core::signal::{MetricPoint, Signal, SignalBatch, SignalKind, clean_token};
+use picket_core::signal::{MetricPoint, Signal, SignalBatch, SignalKind, sanitize_subject_token};
 use picket_core::time::Timestamp;
-use picket_otlp::Batches;
+use picket_otlp::SignalBatcher;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ const HISTORY_PUBLISH_PAUSE: Duration = Duration::from_millis(20);
 const QUERY_TIMEOUTS_MAX: u32 = 3;
 
 /// Publishes one cluster's metrics from a Prometheus server.
-pub struct Follower<T, B> {
+pub struct PrometheusPoller<T, B> {
     server: Prometheus<T>,
     bus: B,
     cluster: ClusterName,
@@ -37,7 +37,7 @@ pub struct Follower<T, B> {
     matchers: String,
     /// Series whose samples are published as they are.
     samples: Vec<&'static str>,
-    survey: Option<MeasureSurvey>,
+    survey: Option<DiscoveredMetrics>,
     sources: RequestSources,
     /// The end of the time range that has been read; `None` before the first read.
     read_until: Option<Timestamp>,
@@ -45,7 +45,7 @@ pub struct Follower<T, B> {
     waiting: VecDeque<(Timestamp, Vec<SignalBatch>)>,
 }
 
-impl<T: Transport, B: Bus> Follower<T, B> {
+impl<T: Transport, B: Bus> PrometheusPoller<T, B> {
     /// Reads `server` and publishes on `bus`.
     #[must_use]
     pub fn new(server: Prometheus<T>, bus: B, cluster: ClusterName, matchers: &str) -> Self {
@@ -108,7 +108,10 @@ impl<T: Transport, B: Bus> Follower<T, B> {
     /// Returns the topic that stores the last published time. The poller resumes there after a
     /// restart.
     fn progress_topic(&self) -> String {
-        format!("prometheus.{}", clean_token(self.cluster.as_str()))
+        format!(
+            "prometheus.{}",
+            sanitize_subject_token(self.cluster.as_str())
+        )
     }
 
     async fn published_until(&self) -> PortResult<Option<Timestamp>> {
@@ -152,7 +155,8 @@ impl<T: Transport, B: Bus> Follower<T, B> {
             .is_none_or(|survey| survey.valid_until <= now)
         {
             self.survey = Some(
-                MeasureSurvey::new(&self.server, &self.matchers, &self.samples, settled).await?,
+                DiscoveredMetrics::new(&self.server, &self.matchers, &self.samples, settled)
+                    .await?,
             );
         }
         let interval_ms = self.interval_ms();
@@ -199,14 +203,14 @@ impl<T: Transport, B: Bus> Follower<T, B> {
         };
         let mut failures = Vec::new();
         let (mut answered, mut slow) = (0, 0);
-        for AvailableMeasure {
+        for AvailableMetric {
             measure,
             interval_ms,
             has_failed,
         } in &mut survey.present
         {
             let step_ms = *interval_ms;
-            let range = Range {
+            let range = QueryRange {
                 first: floor_to_interval(from, step_ms).plus_ms(step_ms),
                 last: floor_to_interval(until, step_ms),
                 step_ms,
@@ -225,7 +229,7 @@ impl<T: Transport, B: Bus> Follower<T, B> {
                         cluster: &self.cluster,
                         sources: &mut self.sources,
                     })
-                    .points(measure, series)
+                    .convert_series(measure, series)
                     {
                         points.entry(point.at).or_default().push(point);
                     }
@@ -256,7 +260,7 @@ impl<T: Transport, B: Bus> Follower<T, B> {
     }
 
     fn group_into_batches(&self, points: Vec<MetricPoint>) -> Vec<SignalBatch> {
-        let mut batches = Batches::new(&self.cluster);
+        let mut batches = SignalBatcher::new(&self.cluster);
         points
             .into_iter()
             .for_each(|point| batches.push(SignalKind::Metrics, Signal::Metric(point)));

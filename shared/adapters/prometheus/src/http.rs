@@ -129,7 +129,7 @@ fn request_error(error: reqwest::Error) -> PortError {
     }
     PortError::Unavailable {
         what,
-        why: picket_http::describe(error),
+        why: picket_http::describe_error(error),
     }
 }
 

@@ -17,7 +17,7 @@ mod survey;
 mod tests;
 
 pub use answer::Series;
-pub use follow::follow;
-pub use follower::Follower;
+pub use follow::poll_prometheus;
+pub use follower::PrometheusPoller;
 pub use http::HttpTransport;
-pub use server::{Prometheus, Range, Reply, Transport};
+pub use server::{Prometheus, QueryRange, Reply, Transport};

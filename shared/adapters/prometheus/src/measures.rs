@@ -7,7 +7,7 @@
 
 /// How the result of a metric's query is interpreted.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub(super) enum MeasureKind {
+pub(super) enum MetricQueryKind {
     Gauge,
     /// Cumulative buckets with their bound in the label `le`.
     Histogram,
@@ -17,17 +17,17 @@ pub(super) enum MeasureKind {
 
 /// A metric for detection and the query that produces it.
 #[derive(Clone, Debug)]
-pub(super) struct Measure {
+pub(super) struct MetricQuery {
     /// The series that the query requires. Its scrape interval is the interval of the metric.
     pub source: &'static str,
     /// The metric name that detection uses.
     pub name: &'static str,
     pub unit: &'static str,
-    pub kind: MeasureKind,
+    pub kind: MetricQueryKind,
     query: String,
 }
 
-impl Measure {
+impl MetricQuery {
     /// Returns the query for points that are `interval_ms` apart, restricted by `matchers`.
     pub fn query(&self, interval_ms: i64, matchers: &str) -> String {
         with_matchers(&self.query, matchers)
@@ -54,24 +54,24 @@ const CONTAINER_LABELS: &str =
 const APP_CONTAINER_SELECTOR: &str = r#"{container!="", container!="POD"}"#;
 
 /// Returns a query for the raw samples of a series, deduplicated across Prometheus replicas.
-pub(super) fn raw_sample_measure(source: &'static str) -> Measure {
-    Measure {
+pub(super) fn raw_sample_query(source: &'static str) -> MetricQuery {
+    MetricQuery {
         source,
         name: source,
         unit: "",
-        kind: MeasureKind::Sample,
+        kind: MetricQueryKind::Sample,
         query: format!("max without (prometheus_replica) ({source}{{}})"),
     }
 }
 
 /// Returns all queries. If several count the same requests of a pod, the first one wins, so
 /// application metrics come before proxy metrics.
-pub(super) fn all_measures() -> Vec<Measure> {
-    let gauge = |source, name, unit, query| Measure {
+pub(super) fn all_metric_queries() -> Vec<MetricQuery> {
+    let gauge = |source, name, unit, query| MetricQuery {
         source,
         name,
         unit,
-        kind: MeasureKind::Gauge,
+        kind: MetricQueryKind::Gauge,
         query,
     };
     let deployment =
@@ -160,8 +160,8 @@ pub(super) fn all_measures() -> Vec<Measure> {
             ));
         }
     }
-    all.extend(incoming_request_measures());
-    all.extend(outgoing_request_measures());
+    all.extend(incoming_request_queries());
+    all.extend(outgoing_request_queries());
     all
 }
 
@@ -228,7 +228,7 @@ struct RequestHistogram {
 }
 
 impl RequestHistogram {
-    fn measure(&self, name: &'static str, by: &str) -> Measure {
+    fn to_metric_query(&self, name: &'static str, by: &str) -> MetricQuery {
         let Self {
             family,
             matchers,
@@ -243,11 +243,11 @@ impl RequestHistogram {
             "sum by ({by}, class, le) ({})",
             copy_labels(&with_status_class(sum, self.statuses), self.copies)
         );
-        Measure {
+        MetricQuery {
             source: self.source,
             name,
             unit: self.unit,
-            kind: MeasureKind::Histogram,
+            kind: MetricQueryKind::Histogram,
             query,
         }
     }
@@ -262,7 +262,7 @@ fn with_status_class(query: String, statuses: &[&str]) -> String {
 }
 
 /// Returns the queries for incoming requests, counted by the pods or their sidecar proxies.
-fn incoming_request_measures() -> Vec<Measure> {
+fn incoming_request_queries() -> Vec<MetricQuery> {
     let own = |family, source, unit, statuses, kept| RequestHistogram {
         family,
         source,
@@ -328,12 +328,12 @@ fn incoming_request_measures() -> Vec<Measure> {
         },
     ];
     all.iter()
-        .map(|requests| requests.measure("http.server.request.duration", "namespace, pod"))
+        .map(|requests| requests.to_metric_query("http.server.request.duration", "namespace, pod"))
         .collect()
 }
 
 /// Returns the queries for outgoing requests, counted by proxies and ingress controllers.
-fn outgoing_request_measures() -> Vec<Measure> {
+fn outgoing_request_queries() -> Vec<MetricQuery> {
     let all = [
         RequestHistogram {
             family: "istio_request_duration_milliseconds",
@@ -379,9 +379,9 @@ fn outgoing_request_measures() -> Vec<Measure> {
     let by = "namespace, pod, peer, peer_namespace";
     let mut measures: Vec<_> = all
         .iter()
-        .map(|requests| requests.measure("http.client.request.duration", by))
+        .map(|requests| requests.to_metric_query("http.client.request.duration", by))
         .collect();
-    measures.push(traefik_request_measure());
+    measures.push(traefik_request_query());
     measures
 }
 
@@ -391,7 +391,7 @@ fn outgoing_request_measures() -> Vec<Measure> {
 ///
 /// An `IngressRoute` uses the same form only for routes with several Services. Other routes end
 /// with a hash.
-fn traefik_request_measure() -> Measure {
+fn traefik_request_query() -> MetricQuery {
     let family =
         r#"traefik_service_request_duration_seconds_bucket{protocol!="websocket", pod!=""}"#;
     let calls = format!(
@@ -422,11 +422,11 @@ fn traefik_request_measure() -> Measure {
         routed("[^-]+"),
         routed("[^-]+-[^-]+")
     );
-    Measure {
+    MetricQuery {
         source: "traefik_service_request_duration_seconds_count",
         name: "http.client.request.duration",
         unit: "s",
-        kind: MeasureKind::Histogram,
+        kind: MetricQueryKind::Histogram,
         query,
     }
 }
@@ -437,7 +437,7 @@ mod tests {
 
     #[test]
     fn matchers_reach_every_selector() {
-        for measure in all_measures() {
+        for measure in all_metric_queries() {
             let query = measure.query(30_000, r#"cluster="east""#);
             assert_eq!(
                 query.matches('{').count(),

@@ -31,7 +31,7 @@ pub trait Transport: Send + Sync {
 
 /// The times at which a query is evaluated.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub struct Range {
+pub struct QueryRange {
     pub first: Timestamp,
     /// The last evaluation time, inclusive.
     pub last: Timestamp,
@@ -55,7 +55,11 @@ impl<T: Transport> Prometheus<T> {
     /// # Errors
     /// Returns `Unavailable` or `Timeout` if the server is down, busy or slow, and `Refused` if a
     /// retry would not help.
-    pub async fn at(&self, query: &str, at: Option<Timestamp>) -> PortResult<Vec<Series>> {
+    pub async fn query_instant(
+        &self,
+        query: &str,
+        at: Option<Timestamp>,
+    ) -> PortResult<Vec<Series>> {
         let mut parameters = vec![("query", query.to_owned())];
         parameters.extend(at.map(|at| ("time", at.to_string())));
         self.send_query("/api/v1/query", parameters).await
@@ -65,8 +69,8 @@ impl<T: Transport> Prometheus<T> {
     ///
     /// # Errors
     /// Same as [`Self::at`].
-    pub async fn query_range(&self, query: &str, range: Range) -> PortResult<Vec<Series>> {
-        let Range {
+    pub async fn query_range(&self, query: &str, range: QueryRange) -> PortResult<Vec<Series>> {
+        let QueryRange {
             first,
             last,
             step_ms,
@@ -89,7 +93,9 @@ impl<T: Transport> Prometheus<T> {
     /// # Errors
     /// Same as [`Self::at`].
     pub async fn newest_sample_age_s(&self) -> PortResult<Option<f64>> {
-        let answer = self.at("time() - max(timestamp(up))", None).await?;
+        let answer = self
+            .query_instant("time() - max(timestamp(up))", None)
+            .await?;
         Ok(answer
             .first()
             .and_then(|series| series.points.first())

@@ -2,7 +2,7 @@
 
 use super::answer::Series;
 use super::histogram::from_cumulative_buckets;
-use super::measures::{Measure, MeasureKind};
+use super::measures::{MetricQuery, MetricQueryKind};
 use super::request_sources::RequestSources;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::signal::{MetricPoint, MetricValue, Resource};
@@ -27,14 +27,18 @@ pub(super) struct PointConverter<'a> {
 
 impl PointConverter<'_> {
     /// Converts the result of a query to metric points. Skips values that are not finite.
-    pub fn points(&mut self, measure: &Measure, series: Vec<Series>) -> Vec<MetricPoint> {
+    pub fn convert_series(
+        &mut self,
+        measure: &MetricQuery,
+        series: Vec<Series>,
+    ) -> Vec<MetricPoint> {
         match measure.kind {
-            MeasureKind::Gauge => series
+            MetricQueryKind::Gauge => series
                 .into_iter()
                 .flat_map(|one| self.convert_gauges(measure, &one))
                 .collect(),
-            MeasureKind::Histogram => self.convert_histograms(measure, series),
-            MeasureKind::Sample => series
+            MetricQueryKind::Histogram => self.convert_histograms(measure, series),
+            MetricQueryKind::Sample => series
                 .into_iter()
                 .flat_map(|one| self.convert_samples(measure, one))
                 .collect(),
@@ -42,7 +46,7 @@ impl PointConverter<'_> {
     }
 
     /// Produces the same points as the gateway does for remote write.
-    fn convert_samples(&self, measure: &Measure, series: Series) -> Vec<MetricPoint> {
+    fn convert_samples(&self, measure: &MetricQuery, series: Series) -> Vec<MetricPoint> {
         let Series { mut labels, points } = series;
         let namespace = labels
             .get("exported_namespace")
@@ -76,7 +80,7 @@ impl PointConverter<'_> {
             .collect()
     }
 
-    fn convert_gauges(&self, measure: &Measure, series: &Series) -> Vec<MetricPoint> {
+    fn convert_gauges(&self, measure: &MetricQuery, series: &Series) -> Vec<MetricPoint> {
         let Some(template) = self.point_template(measure, &series.labels) else {
             return Vec::new();
         };
@@ -90,7 +94,11 @@ impl PointConverter<'_> {
             .collect()
     }
 
-    fn convert_histograms(&mut self, measure: &Measure, series: Vec<Series>) -> Vec<MetricPoint> {
+    fn convert_histograms(
+        &mut self,
+        measure: &MetricQuery,
+        series: Vec<Series>,
+    ) -> Vec<MetricPoint> {
         type BucketsByTime = BTreeMap<Timestamp, Vec<(f64, f64)>>;
         let mut by_sender: BTreeMap<Vec<(String, String)>, BucketsByTime> = BTreeMap::new();
         for Series { mut labels, points } in series {
@@ -134,7 +142,7 @@ impl PointConverter<'_> {
     /// workload nor a pod.
     fn point_template(
         &self,
-        measure: &Measure,
+        measure: &MetricQuery,
         labels: &BTreeMap<String, String>,
     ) -> Option<MetricPoint> {
         let label = |name: &str| labels.get(name).filter(|text| !text.is_empty()).cloned();
@@ -163,7 +171,7 @@ impl PointConverter<'_> {
         // sources.
         insert(
             "prometheus.metric",
-            (measure.kind == MeasureKind::Histogram).then(|| measure.source.to_owned()),
+            (measure.kind == MetricQueryKind::Histogram).then(|| measure.source.to_owned()),
         );
         let of_sender = RESOURCE_ATTRIBUTES
             .iter()

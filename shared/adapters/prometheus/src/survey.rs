@@ -1,6 +1,6 @@
 //! Discovers which of the metrics for detection a server provides, and their scrape intervals.
 
-use super::measures::{Measure, all_measures, raw_sample_measure, with_matchers};
+use super::measures::{MetricQuery, all_metric_queries, raw_sample_query, with_matchers};
 use super::server::{Prometheus, SERVER_NAME, Transport};
 use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Timestamp;
@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 
 /// How long the discovered metrics are cached. The poller notices new exporters and changed
 /// intervals after this time.
-const SURVEY_TTL_MS: i64 = 600_000;
+const DISCOVERY_TTL_MS: i64 = 600_000;
 /// The shorter cache time that applies while some series are too new to determine their interval.
-const PROVISIONAL_SURVEY_TTL_MS: i64 = 120_000;
+const PROVISIONAL_DISCOVERY_TTL_MS: i64 = 120_000;
 /// The interval assumed for new series. It is the default of kube-prometheus-stack.
 const INTERVAL_DEFAULT_MS: i64 = 30_000;
 /// The supported intervals. Others are rounded up, so that no sample is read twice.
@@ -19,8 +19,8 @@ const SCRAPE_INTERVALS_S: [f64; 8] = [5.0, 10.0, 15.0, 20.0, 30.0, 60.0, 120.0, 
 const CLUSTER_NAMES_MAX: usize = 5;
 
 #[derive(Clone, Debug)]
-pub(super) struct AvailableMeasure {
-    pub measure: Measure,
+pub(super) struct AvailableMetric {
+    pub measure: MetricQuery,
     pub interval_ms: i64,
     /// Whether the query has failed since the metrics were last discovered.
     pub has_failed: bool,
@@ -28,12 +28,12 @@ pub(super) struct AvailableMeasure {
 
 /// The metrics for detection that a Prometheus server was found to provide.
 #[derive(Debug)]
-pub(super) struct MeasureSurvey {
-    pub present: Vec<AvailableMeasure>,
+pub(super) struct DiscoveredMetrics {
+    pub present: Vec<AvailableMetric>,
     pub valid_until: Timestamp,
 }
 
-impl MeasureSurvey {
+impl DiscoveredMetrics {
     /// Sends one query for each series that detection needs and for each of `samples`.
     pub async fn new<T: Transport>(
         server: &Prometheus<T>,
@@ -44,17 +44,17 @@ impl MeasureSurvey {
         require_one_cluster(server, matchers, at).await?;
         let mut intervals: BTreeMap<&str, Option<i64>> = BTreeMap::new();
         let mut refused = None;
-        let mut valid_ms = SURVEY_TTL_MS;
-        let table: Vec<_> = all_measures()
+        let mut valid_ms = DISCOVERY_TTL_MS;
+        let table: Vec<_> = all_metric_queries()
             .into_iter()
-            .chain(samples.iter().map(|source| raw_sample_measure(source)))
+            .chain(samples.iter().map(|source| raw_sample_query(source)))
             .collect();
         for measure in &table {
             if intervals.contains_key(measure.source) {
                 continue;
             }
             let per_window = match server
-                .at(
+                .query_instant(
                     &with_matchers(&samples_per_window_query(measure.source), matchers),
                     Some(at),
                 )
@@ -71,13 +71,13 @@ impl MeasureSurvey {
                 Err(error) => return Err(error),
             };
             if per_window == Some(0.0) {
-                valid_ms = PROVISIONAL_SURVEY_TTL_MS;
+                valid_ms = PROVISIONAL_DISCOVERY_TTL_MS;
             }
             intervals.insert(measure.source, per_window.map(estimate_scrape_interval_ms));
         }
-        let found = |measure: Measure| {
+        let found = |measure: MetricQuery| {
             let interval_ms = intervals.get(measure.source).copied().flatten()?;
-            Some(AvailableMeasure {
+            Some(AvailableMetric {
                 measure,
                 interval_ms,
                 has_failed: false,
@@ -126,7 +126,7 @@ async fn require_one_cluster<T: Transport>(
     at: Timestamp,
 ) -> PortResult<()> {
     let answer = server
-        .at(
+        .query_instant(
             &with_matchers("count by (cluster) (kube_node_info{})", matchers),
             Some(at),
         )

@@ -5,7 +5,7 @@ use ::redis::{
     AsyncConnectionConfig, Client, ClientTlsConfig, Cmd, ErrorKind, IntoConnectionInfo as _,
     ServerErrorKind, TlsCertificates,
 };
-use picket_adapters::outer_lock::Access;
+use picket_adapters::outer_lock::LockServerAccess;
 use picket_core::ports::PortError;
 use std::time::Duration;
 use tokio::sync::Mutex;
@@ -27,7 +27,11 @@ pub(super) struct Connection {
 
 impl Connection {
     /// Connects on the first call.
-    pub(super) fn new(url: &str, access: &Access, timeout: Duration) -> Result<Self, RedisError> {
+    pub(super) fn new(
+        url: &str,
+        access: &LockServerAccess,
+        timeout: Duration,
+    ) -> Result<Self, RedisError> {
         let failed = |error: ::redis::RedisError| RedisError {
             why: error.to_string(),
         };
@@ -80,7 +84,7 @@ impl Connection {
     pub(super) async fn call(&self, command: &Cmd) -> Result<i64, PortError> {
         if let Ok(answer) = tokio::time::timeout(self.timeout, self.call_with_retry(command)).await
         {
-            answer.map_err(|error| self.port_error(&error))
+            answer.map_err(|error| self.to_port_error(&error))
         } else {
             // The connection may hang permanently, so the next call opens a new one.
             *self.open.lock().await = None;
@@ -128,7 +132,7 @@ impl Connection {
         Ok(connection)
     }
 
-    fn port_error(&self, error: &::redis::RedisError) -> PortError {
+    fn to_port_error(&self, error: &::redis::RedisError) -> PortError {
         use ServerErrorKind::{BusyLoading, ClusterDown, MasterDown, ReadOnly, TryAgain};
         let what = format!("redis at {}", self.name);
         let why = error.to_string();

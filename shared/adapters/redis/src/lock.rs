@@ -2,8 +2,10 @@
 //! checks the holder first.
 
 use super::connection::{Connection, RedisError};
-use picket_adapters::outer_lock::{Access, ExpiryTracker, LockSettings, scope_key, stopwatch};
-use picket_core::ports::{OuterGrant, OuterLock, PortResult};
+use picket_adapters::outer_lock::{
+    ExpiryTracker, LockServerAccess, LockSettings, monotonic_stopwatch, scope_key,
+};
+use picket_core::ports::{OuterLock, OuterLockGrant, PortResult};
 use picket_core::scope::Scope;
 use std::fmt;
 use std::sync::Arc;
@@ -51,9 +53,13 @@ impl RedisLock {
     ///
     /// # Errors
     /// Returns an error if the address or a certificate is invalid.
-    pub fn new(url: &str, access: &Access, settings: LockSettings) -> Result<Self, RedisError> {
+    pub fn new(
+        url: &str,
+        access: &LockServerAccess,
+        settings: LockSettings,
+    ) -> Result<Self, RedisError> {
         let connection = Connection::new(url, access, settings.call_timeout)?;
-        let expiry = ExpiryTracker::new(stopwatch(), settings.drift);
+        let expiry = ExpiryTracker::new(monotonic_stopwatch(), settings.drift);
         Ok(Self {
             inner: Arc::new(RedisLockState {
                 connection,
@@ -102,7 +108,7 @@ impl RedisLock {
         if held {
             expiry.confirm(scope, holder, sent_ms, ttl_ms);
         } else {
-            expiry.end(scope, holder);
+            expiry.stop_tracking(scope, holder);
         }
         Ok(held)
     }
@@ -114,11 +120,11 @@ impl OuterLock for RedisLock {
         scope: &Scope,
         holder: &str,
         ttl_ms: u64,
-    ) -> PortResult<Option<OuterGrant>> {
+    ) -> PortResult<Option<OuterLockGrant>> {
         Ok(self
             .acquire_or_renew(ACQUIRE_SCRIPT, scope, holder, ttl_ms)
             .await?
-            .then_some(OuterGrant { fence: None }))
+            .then_some(OuterLockGrant { fence: None }))
     }
 
     async fn renew(&self, scope: &Scope, holder: &str, ttl_ms: u64) -> PortResult<bool> {
@@ -127,7 +133,7 @@ impl OuterLock for RedisLock {
     }
 
     async fn release(&self, scope: &Scope, holder: &str) -> PortResult<()> {
-        self.inner.expiry.end(scope, holder);
+        self.inner.expiry.stop_tracking(scope, holder);
         self.run_script(RELEASE_SCRIPT, scope, holder, None)
             .await
             .map(|_| ())

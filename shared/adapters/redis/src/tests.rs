@@ -1,10 +1,10 @@
 //! Tests the lock against Debian's redis-server.
 
 use super::RedisLock;
-use picket_adapters::outer_lock::conformance::{LockFixture, outer_lock};
+use picket_adapters::outer_lock::conformance::{LockFixture, run_outer_lock_suite};
 use picket_adapters::outer_lock::server_child::{ServerChild, ServerProgram};
 use picket_adapters::outer_lock::test_pki::TestPki;
-use picket_adapters::outer_lock::{Access, LockSettings, scope_key};
+use picket_adapters::outer_lock::{LockServerAccess, LockSettings, scope_key};
 use picket_core::ports::{OuterLock as _, PortError};
 use picket_core::scope::Scope;
 use std::time::Duration;
@@ -44,7 +44,7 @@ fn lock_settings() -> LockSettings {
     }
 }
 
-fn new_lock(port: u16, access: &Access) -> RedisLock {
+fn new_lock(port: u16, access: &LockServerAccess) -> RedisLock {
     RedisLock::new(&local_url(port), access, lock_settings()).unwrap()
 }
 
@@ -72,7 +72,7 @@ impl LockFixture for RedisFixture {
     }
 
     fn client(&self) -> RedisLock {
-        new_lock(self.0.port(0), &Access::default())
+        new_lock(self.0.port(0), &LockServerAccess::default())
     }
 
     async fn revoke(&self, scope: &Scope) {
@@ -88,14 +88,14 @@ impl LockFixture for RedisFixture {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn passes_conformance_suite() {
-    outer_lock(&mut RedisFixture(start_server().await)).await;
+    run_outer_lock_suite(&mut RedisFixture(start_server().await)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn is_exclusive_with_other_clients() {
     let server = start_server().await;
     let (lock, scope) = (
-        new_lock(server.port(0), &Access::default()),
+        new_lock(server.port(0), &LockServerAccess::default()),
         Scope::Cluster("east".into()),
     );
     let key = scope_key("picket/locks", &scope);
@@ -114,7 +114,7 @@ async fn is_exclusive_with_other_clients() {
 async fn reconnects_and_reports_dead_server() {
     let mut server = start_server().await;
     let (lock, scope) = (
-        new_lock(server.port(0), &Access::default()),
+        new_lock(server.port(0), &LockServerAccess::default()),
         Scope::Cluster("east".into()),
     );
     lock.acquire(&scope, "a", 60_000)
@@ -185,7 +185,7 @@ async fn an_account_and_tls_are_used() {
     let secure = |port: u16, account, identity_pem| {
         RedisLock::new(
             &format!("rediss://localhost:{port}/0"),
-            &Access {
+            &LockServerAccess {
                 account,
                 ca_pem: ca_pem.clone(),
                 identity_pem,
@@ -227,10 +227,10 @@ async fn an_account_and_tls_are_used() {
 
 #[test]
 fn rejects_invalid_settings() {
-    assert!(RedisLock::new("nonsense", &Access::default(), lock_settings()).is_err());
-    let access = Access {
+    assert!(RedisLock::new("nonsense", &LockServerAccess::default(), lock_settings()).is_err());
+    let access = LockServerAccess {
         ca_pem: Some(b"x".to_vec()),
-        ..Access::default()
+        ..LockServerAccess::default()
     };
     let error = RedisLock::new("redis://127.0.0.1:1/0", &access, lock_settings()).unwrap_err();
     assert!(error.to_string().contains("rediss://"), "{error}");

@@ -10,9 +10,9 @@ mod stored;
 #[cfg(test)]
 mod tests;
 
-pub use open::open;
-pub use play::{ReplayProgress, Target, play};
-pub use recording::{Frame, Point, Recording};
+pub use open::open_recordings;
+pub use play::{ReplayProgress, ReplayTarget, play};
+pub use recording::{Point, Recording, TimedRequest};
 pub use stored::StoredRequest;
 
 use std::path::{Path, PathBuf};
@@ -55,7 +55,7 @@ pub enum ReplayError {
     Gateway { url: String, why: String },
 }
 
-fn read(path: &Path) -> Result<String, ReplayError> {
+fn read_text_file(path: &Path) -> Result<String, ReplayError> {
     picket_files::read_text(path).map_err(|error| ReplayError::Io {
         path: path.to_owned(),
         error,

@@ -24,8 +24,8 @@ pub(super) fn find_columns(table: &Table) -> Option<ColumnIndexes> {
     let named = |(header, row): (usize, &Row)| {
         Some(ColumnIndexes {
             header,
-            at: row.column("timestamp")?,
-            value: row.column("value")?,
+            at: row.column_index("timestamp")?,
+            value: row.column_index("value")?,
         })
     };
     table
@@ -66,7 +66,7 @@ pub(super) fn parse_points(
                 "`{at}` is not a valid time: expected YYYY-MM-DD HH:MM:SS"
             ))
         })?;
-        let value = table.number(value).map_err(malformed)?;
+        let value = table.parse_number(value).map_err(malformed)?;
         let offset_ms = at - *first_ms.get_or_insert(at);
         points.push(Point {
             offset_ms,

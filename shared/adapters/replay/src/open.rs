@@ -1,7 +1,7 @@
 //! Finds the recordings under a path.
 
 use super::recording::Recording;
-use super::{ReplayError, nab, petshop, read, stored};
+use super::{ReplayError, nab, petshop, read_text_file, stored};
 use picket_files::table::Table;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -20,7 +20,7 @@ const HEADER_CHARS_SHOWN: usize = 80;
 /// # Errors
 /// Returns a [`ReplayError`] if no file has a known format, or if a file is damaged. The error for
 /// a damaged file contains its path and line.
-pub fn open(path: &Path, scratch: &Path) -> Result<Vec<Recording>, ReplayError> {
+pub fn open_recordings(path: &Path, scratch: &Path) -> Result<Vec<Recording>, ReplayError> {
     let root = if is_archive(path) {
         unpack_archive(path, scratch)?
     } else {
@@ -35,7 +35,7 @@ pub fn open(path: &Path, scratch: &Path) -> Result<Vec<Recording>, ReplayError> 
     files.sort();
     let (mut series, mut tables, mut requests) = (Vec::new(), Vec::new(), Vec::new());
     for file in files {
-        let text = read(&file)?;
+        let text = read_text_file(&file)?;
         if stored::may_contain_requests(&text) {
             requests.extend(stored::parse_requests(&file, &text)?);
             continue;

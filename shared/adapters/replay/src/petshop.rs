@@ -18,7 +18,7 @@ pub(super) fn has_petshop_header(table: &Table) -> bool {
     table
         .rows
         .first()
-        .is_some_and(|row| row.column(HEADER_ROW_LABELS[0]) == Some(0))
+        .is_some_and(|row| row.column_index(HEADER_ROW_LABELS[0]) == Some(0))
 }
 
 /// Returns the points of one table. Skips empty cells, because they contain no measurement.
@@ -30,7 +30,7 @@ pub(super) fn parse_points(path: &Path, table: &Table) -> Result<Vec<Point>, Rep
     };
     let rows = &table.rows;
     for (row, header) in HEADER_ROW_LABELS.iter().enumerate() {
-        if rows.get(row).and_then(|row| row.column(header)) != Some(0) {
+        if rows.get(row).and_then(|row| row.column_index(header)) != Some(0) {
             return Err(malformed(
                 rows.get(row).map_or(row + 1, |row| row.line),
                 format!("expected the header row `{header}`"),
@@ -47,10 +47,10 @@ pub(super) fn parse_points(path: &Path, table: &Table) -> Result<Vec<Point>, Rep
     for row in rows
         .iter()
         .skip(HEADER_ROW_LABELS.len())
-        .filter(|row| row.column("unix_timestamp") != Some(0) && !row.cells[0].is_empty())
+        .filter(|row| row.column_index("unix_timestamp") != Some(0) && !row.cells[0].is_empty())
     {
         let at_s = table
-            .number(&row.cells[0])
+            .parse_number(&row.cells[0])
             .map_err(|why| malformed(row.line, why))?;
         let at_ms = (at_s * 1_000.0) as i64;
         let offset_ms = at_ms - *first_ms.get_or_insert(at_ms);
@@ -61,7 +61,9 @@ pub(super) fn parse_points(path: &Path, table: &Table) -> Result<Vec<Point>, Rep
             .skip(1)
             .filter(|(_, cell)| !cell.is_empty())
         {
-            let value = table.number(cell).map_err(|why| malformed(row.line, why))?;
+            let value = table
+                .parse_number(cell)
+                .map_err(|why| malformed(row.line, why))?;
             let (Some(service), Some(metric), Some(statistic)) = (
                 services.get(column),
                 metrics.get(column),

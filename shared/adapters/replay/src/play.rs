@@ -1,7 +1,7 @@
 //! Plays a recording to a gateway over OTLP/HTTP.
 
 use super::ReplayError;
-use super::recording::{Frame, Recording};
+use super::recording::{Recording, TimedRequest};
 use picket_adapters::clock::RunClock;
 use picket_core::time::Timestamp;
 use std::hash::{BuildHasher, Hasher};
@@ -15,7 +15,7 @@ const ATTEMPTS_MAX: u32 = 30;
 
 /// The gateway that a recording is played to.
 #[derive(Clone, Debug)]
-pub struct Target {
+pub struct ReplayTarget {
     /// OTLP/HTTP address of the gateway, such as `http://127.0.0.1:4318`.
     pub url: String,
     /// A token that the gateway accepts for recorded telemetry.
@@ -41,17 +41,17 @@ pub struct ReplayProgress {
 /// unavailable.
 pub async fn play(
     recording: &Recording,
-    target: &Target,
+    target: &ReplayTarget,
     client: &reqwest::Client,
     clock: &RunClock,
     start: Timestamp,
     mut progress: impl FnMut(ReplayProgress),
 ) -> Result<ReplayProgress, ReplayError> {
     let mut played = ReplayProgress::default();
-    for frame in recording.frames(start) {
-        tokio::time::sleep(clock.wait_for(start.plus_ms(frame.offset_ms))).await;
+    for frame in recording.timed_requests(start) {
+        tokio::time::sleep(clock.real_time_until(start.plus_ms(frame.offset_ms))).await;
         let signals = frame.signals;
-        played.retries += send_frame(target, client, frame).await?;
+        played.retries += send_timed_request(target, client, frame).await?;
         played.moments += 1;
         played.points += signals;
         progress(played);
@@ -59,10 +59,10 @@ pub async fn play(
     Ok(played)
 }
 
-async fn send_frame(
-    target: &Target,
+async fn send_timed_request(
+    target: &ReplayTarget,
     client: &reqwest::Client,
-    frame: Frame,
+    frame: TimedRequest,
 ) -> Result<u64, ReplayError> {
     let url = format!("{}{}", target.url.trim_end_matches('/'), frame.path);
     let body = bytes::Bytes::from(frame.body);

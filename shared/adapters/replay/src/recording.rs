@@ -39,7 +39,7 @@ pub struct Recording {
 
 /// An OTLP request to replay, and the time at which to send it.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Frame {
+pub struct TimedRequest {
     /// Time since the start of the recording, in milliseconds.
     pub offset_ms: i64,
     /// Gateway path that accepts the request.
@@ -88,7 +88,7 @@ impl Recording {
 
     /// Returns the number of measurements, spans and log records.
     #[must_use]
-    pub fn signals(&self) -> u64 {
+    pub fn signal_count(&self) -> u64 {
         self.points.len() as u64
             + self
                 .requests
@@ -97,9 +97,9 @@ impl Recording {
                 .sum::<u64>()
     }
 
-    /// Returns the number of requests that [`Self::frames`] yields.
+    /// Returns the number of requests that [`Self::timed_requests`] yields.
     #[must_use]
-    pub fn moments(&self) -> usize {
+    pub fn request_count(&self) -> usize {
         self.points
             .chunk_by(|a, b| a.offset_ms == b.offset_ms)
             .count()
@@ -114,24 +114,24 @@ impl Recording {
 
     /// Returns the requests that a sender would make if the recording began at `start`, in order of
     /// time.
-    pub fn frames(&self, start: Timestamp) -> impl Iterator<Item = Frame> + '_ {
+    pub fn timed_requests(&self, start: Timestamp) -> impl Iterator<Item = TimedRequest> + '_ {
         let tables = self
             .points
             .chunk_by(|a, b| a.offset_ms == b.offset_ms)
-            .map(move |points| metrics_frame(points, start));
+            .map(move |points| timed_metrics_request(points, start));
         let begin = self.first_request_time();
-        let stored = self.requests.iter().map(move |request| Frame {
+        let stored = self.requests.iter().map(move |request| TimedRequest {
             offset_ms: request.at.since_ms(begin),
             path: request.path,
             content_type: "application/json",
-            body: request.shifted(start.since_ms(begin)),
+            body: request.body_with_shifted_times(start.since_ms(begin)),
             signals: request.signals,
         });
         tables.chain(stored)
     }
 }
 
-fn metrics_frame(points: &[Point], start: Timestamp) -> Frame {
+fn timed_metrics_request(points: &[Point], start: Timestamp) -> TimedRequest {
     let offset_ms = points[0].offset_ms;
     let at = start.plus_ms(offset_ms);
     let services = points.chunk_by(|a, b| (&a.namespace, &a.service) == (&b.namespace, &b.service));
@@ -140,7 +140,7 @@ fn metrics_frame(points: &[Point], start: Timestamp) -> Frame {
             .map(|points| resource_metrics(points, at))
             .collect(),
     };
-    Frame {
+    TimedRequest {
         offset_ms,
         path: "/v1/metrics",
         content_type: "application/x-protobuf",

@@ -31,7 +31,7 @@ pub struct StoredRequest {
 
 impl StoredRequest {
     /// Returns the request with all timestamps shifted by `by_ms`.
-    pub(super) fn shifted(&self, by_ms: i64) -> Vec<u8> {
+    pub(super) fn body_with_shifted_times(&self, by_ms: i64) -> Vec<u8> {
         let mut value: Value = serde_json::from_str(&self.json).unwrap_or_default();
         map_timestamps(&mut value, &mut |_, nanos| {
             let by = by_ms.unsigned_abs().saturating_mul(NANOS_PER_MS);

@@ -1,4 +1,4 @@
-use super::{ReplayError, Target, open, play};
+use super::{ReplayError, ReplayTarget, open_recordings, play};
 use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
 use picket_adapters::clock::RunClock;
 use picket_adapters::in_memory::InMemoryBus;
@@ -35,7 +35,7 @@ fn finds_and_reads_nab_and_petshop_files() {
         PETSHOP_CSV,
     );
     write_file(dir.path(), "graph.csv", "a,b\n1,0\n");
-    let recordings = open(dir.path(), dir.path()).unwrap();
+    let recordings = open_recordings(dir.path(), dir.path()).unwrap();
     assert_eq!(
         recordings
             .iter()
@@ -54,8 +54,8 @@ fn finds_and_reads_nab_and_petshop_files() {
         (300_000, 6.44, "occupancy", "realTraffic")
     );
     assert_eq!(recordings[1].points.len(), 4, "empty cells are no points");
-    assert_eq!(recordings[1].moments(), 2);
-    let frames: Vec<_> = recordings[1].frames(Timestamp(1_000_000)).collect();
+    assert_eq!(recordings[1].request_count(), 2);
+    let frames: Vec<_> = recordings[1].timed_requests(Timestamp(1_000_000)).collect();
     assert_eq!(
         ExportMetricsServiceRequest::decode(frames[0].body.as_slice())
             .unwrap()
@@ -71,7 +71,7 @@ fn reads_all_spreadsheet_formats() {
     let points = |bytes: &[u8]| {
         let file = dir.path().join("queue.csv");
         std::fs::write(&file, bytes).unwrap();
-        open(&file, dir.path()).map(|recordings| {
+        open_recordings(&file, dir.path()).map(|recordings| {
             recordings[0]
                 .points
                 .iter()
@@ -141,14 +141,14 @@ fn unpacks_archive_and_reports_invalid_input() {
             .success()
     );
     assert_eq!(
-        open(&archive, &dir.path().join("scratch")).unwrap()[0]
+        open_recordings(&archive, &dir.path().join("scratch")).unwrap()[0]
             .points
             .len(),
         2
     );
     write_file(dir.path(), "broken.tar.xz", "no archive");
     assert!(matches!(
-        open(
+        open_recordings(
             &dir.path().join("broken.tar.xz"),
             &dir.path().join("scratch2")
         ),
@@ -159,13 +159,13 @@ fn unpacks_archive_and_reports_invalid_input() {
         "bad/a/s.csv",
         "timestamp,value\n2015-09-01 13:45:00,x\n",
     );
-    match open(&dir.path().join("bad"), dir.path()) {
+    match open_recordings(&dir.path().join("bad"), dir.path()) {
         Err(ReplayError::Malformed { line, .. }) => assert_eq!(line, 2),
         other => panic!("{other:?}"),
     }
     write_file(dir.path(), "empty/readme.md", "x");
     assert!(matches!(
-        open(&dir.path().join("empty"), dir.path()),
+        open_recordings(&dir.path().join("empty"), dir.path()),
         Err(ReplayError::Unknown { .. })
     ));
 }
@@ -214,20 +214,20 @@ fn stored_requests_are_read_in_every_layout() {
     ] {
         let file = dir.path().join(name);
         std::fs::write(&file, text).unwrap();
-        let recording = open(&file, dir.path())
+        let recording = open_recordings(&file, dir.path())
             .unwrap_or_else(|error| panic!("{name}: {error}"))
             .remove(0);
         assert_eq!(
             (
-                recording.signals(),
-                recording.moments(),
+                recording.signal_count(),
+                recording.request_count(),
                 recording.length_ms()
             ),
             (2, 2, 60_000),
             "{name}"
         );
         let frames: Vec<String> = recording
-            .frames(Timestamp(5_000))
+            .timed_requests(Timestamp(5_000))
             .map(|frame| String::from_utf8(frame.body).unwrap())
             .collect();
         assert!(
@@ -256,7 +256,7 @@ fn reports_damaged_line() {
         (format!("{whole}\n{{\"level\":\"info\"}}\n"), 2),
     ] {
         write_file(dir.path(), "export.jsonl", &text);
-        match open(&dir.path().join("export.jsonl"), dir.path()) {
+        match open_recordings(&dir.path().join("export.jsonl"), dir.path()) {
             Err(ReplayError::Malformed { line, .. }) => assert_eq!(line, damaged, "{text}"),
             other => panic!("{text}: {other:?}"),
         }
@@ -268,7 +268,7 @@ async fn a_recording_goes_through_the_gateway_as_replay() {
     drop(rustls::crypto::ring::default_provider().install_default());
     let dir = tempfile::tempdir().unwrap();
     write_file(dir.path(), "issue_1/metrics.csv", PETSHOP_CSV);
-    let recording = open(dir.path(), dir.path()).unwrap().remove(0);
+    let recording = open_recordings(dir.path(), dir.path()).unwrap().remove(0);
     let clock = RunClock::new(Timestamp(1_700_000_000_000), 10_000.0);
     let bus = Arc::new(InMemoryBus::default());
     let tokens = BTreeMap::from([(
@@ -284,7 +284,7 @@ async fn a_recording_goes_through_the_gateway_as_replay() {
     )
     .await
     .unwrap();
-    let target = Target {
+    let target = ReplayTarget {
         url: format!("http://{}", gateway.http_addr),
         token: "secret".into(),
     };
@@ -316,7 +316,7 @@ async fn a_recording_goes_through_the_gateway_as_replay() {
             .iter()
             .any(|s| matches!(s, Signal::Metric(p) if p.name == "petshop.requests" && p.value == MetricValue::Gauge { value: 12.0 }))
     );
-    let wrong = Target {
+    let wrong = ReplayTarget {
         token: "other".into(),
         ..target
     };

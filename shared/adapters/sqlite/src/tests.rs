@@ -25,7 +25,7 @@ async fn log_with_records(path: &std::path::Path, records: i64) -> SqliteAuditLo
 #[tokio::test]
 async fn passes_conformance_suite() {
     let dir = tempfile::tempdir().unwrap();
-    picket_adapters::conformance::audit_log(
+    picket_adapters::conformance::run_audit_log_suite(
         &SqliteAuditLog::open(dir.path().join("audit.db"))
             .await
             .unwrap(),

@@ -2,14 +2,14 @@
 
 use crate::clock::{Clock, SystemClock};
 use crate::error::CloudError;
-use crate::http::Http;
+use crate::http::HttpClients;
 use crate::object::object_ref;
 use crate::settings::{CloudSettings, CloudTarget};
 use futures::StreamExt as _;
 use picket_core::claim::ClaimedAction;
 use picket_core::ids::{ClusterName, EntryId, ServiceId};
 use picket_core::outcome::Receipt;
-use picket_core::ports::{PortError, PortResult, Proof, RemediationExecutor, TargetSnapshot};
+use picket_core::ports::{EffectProof, PortError, PortResult, RemediationExecutor, TargetSnapshot};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
@@ -94,7 +94,7 @@ impl CloudExecutor {
 
     /// Returns true if the settings contain the work's service.
     #[must_use]
-    pub fn handles(&self, work: &Work) -> bool {
+    pub fn has_target_for(&self, work: &Work) -> bool {
         self.backends.contains_key(&work.action().service)
     }
 
@@ -119,7 +119,7 @@ struct CloudClients {
 
 impl CloudClients {
     fn new(settings: &CloudSettings, clock: &Arc<dyn Clock>) -> Result<Self, CloudError> {
-        let http = Http::new(settings.needs_remote_host())?;
+        let http = HttpClients::new(settings.needs_remote_host())?;
         #[cfg(feature = "aws")]
         let needs_aws = settings
             .targets
@@ -168,7 +168,7 @@ macro_rules! dispatch {
 
 impl Backend {
     /// Returns the state of the resource, or `None` if it does not exist.
-    pub(crate) async fn snapshot(&self) -> PortResult<Option<crate::snapshot::Snapshot>> {
+    pub(crate) async fn snapshot(&self) -> PortResult<Option<crate::snapshot::ResourceSnapshot>> {
         dispatch!(self, target => target.snapshot().await)
     }
 
@@ -198,7 +198,7 @@ impl RemediationExecutor for CloudExecutor {
         work: &Work,
         before: &TargetSnapshot,
         now: Timestamp,
-    ) -> PortResult<Proof> {
+    ) -> PortResult<EffectProof> {
         dispatch!(self.backend(work)?, target => target.prove(entry, token, work, before, now).await)
     }
 

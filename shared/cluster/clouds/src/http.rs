@@ -21,14 +21,14 @@ pub(crate) enum TransportError {
 
 /// The HTTP clients.
 #[derive(Clone, Debug)]
-pub(crate) struct Http {
+pub(crate) struct HttpClients {
     /// For remote hosts; `None` if the settings contain only local addresses.
     remote: Option<reqwest::Client>,
     /// For plain HTTP to local addresses, without a proxy and without trusted certificates.
     local: reqwest::Client,
 }
 
-impl Http {
+impl HttpClients {
     /// Creates the clients. `remote` must be true if any remote host is needed.
     ///
     /// # Errors
@@ -109,11 +109,11 @@ async fn read_response(request: reqwest::RequestBuilder) -> Result<Response, Tra
 /// Converts the error without its URL, because the query may contain secrets.
 fn transport_error(error: reqwest::Error) -> TransportError {
     if error.is_connect() || error.is_builder() {
-        TransportError::NotSent(picket_http::describe(error))
+        TransportError::NotSent(picket_http::describe_error(error))
     } else if error.is_timeout() {
         TransportError::TimedOut
     } else {
-        TransportError::Unknown(picket_http::describe(error))
+        TransportError::Unknown(picket_http::describe_error(error))
     }
 }
 

@@ -1,7 +1,7 @@
 //! Computes the change that an action makes to a resource. The functions are pure.
 
 use crate::settings::CloudTarget;
-use crate::snapshot::Snapshot;
+use crate::snapshot::ResourceSnapshot;
 use picket_core::action::{Action, Remediation, Reversibility};
 use picket_core::ids::EntryId;
 use picket_core::outcome::{ObjectRef, Receipt};
@@ -17,7 +17,7 @@ const ACTION_ID_POINTER: &str = "/action_id";
 
 /// The change that an action makes to a cloud resource.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Change {
+pub(crate) enum ResourceChange {
     /// Set the number of instances.
     Size(u32),
     /// Replace all instances, a few at a time.
@@ -32,8 +32,8 @@ pub(crate) fn change_for_work(
     work: &Work,
     at: &ObjectRef,
     target: &CloudTarget,
-    read: &Snapshot,
-) -> Result<Change, String> {
+    read: &ResourceSnapshot,
+) -> Result<ResourceChange, String> {
     if let Some(why) = read.hands_off.as_ref().or(read.busy.as_ref()) {
         return Err(why.clone());
     }
@@ -41,7 +41,7 @@ pub(crate) fn change_for_work(
         Work::Do { action } => plan_action(action, target, read)?,
         Work::Undo { action, receipt } => plan_undo(action, at, receipt, read)?,
     };
-    let Change::Size(size) = change else {
+    let ResourceChange::Size(size) = change else {
         return read.restart_is_held.clone().map_or(Ok(change), Err);
     };
     if let Some(why) = &read.size_is_held {
@@ -61,7 +61,11 @@ pub(crate) fn change_for_work(
     }
 }
 
-fn plan_action(action: &Action, target: &CloudTarget, read: &Snapshot) -> Result<Change, String> {
+fn plan_action(
+    action: &Action,
+    target: &CloudTarget,
+    read: &ResourceSnapshot,
+) -> Result<ResourceChange, String> {
     match &action.remediation {
         Remediation::Scale { replicas, from } => {
             // The action was evaluated as scaling up or down. With the opposite direction, it would
@@ -72,7 +76,7 @@ fn plan_action(action: &Action, target: &CloudTarget, read: &Snapshot) -> Result
                     read.size
                 ));
             }
-            Ok(Change::Size(*replicas))
+            Ok(ResourceChange::Size(*replicas))
         }
         Remediation::RolloutRestart => plan_restart(target),
         other => Err(format!(
@@ -83,9 +87,9 @@ fn plan_action(action: &Action, target: &CloudTarget, read: &Snapshot) -> Result
     }
 }
 
-fn plan_restart(target: &CloudTarget) -> Result<Change, String> {
+fn plan_restart(target: &CloudTarget) -> Result<ResourceChange, String> {
     match target {
-        CloudTarget::Ecs { .. } | CloudTarget::Asg { .. } => Ok(Change::Restart),
+        CloudTarget::Ecs { .. } | CloudTarget::Asg { .. } => Ok(ResourceChange::Restart),
         CloudTarget::AksPool { .. } => Err(format!(
             "an agent pool cannot be restarted: restart its workloads through their cluster's \
              API; {}",
@@ -124,8 +128,8 @@ fn plan_undo(
     action: &Action,
     at: &ObjectRef,
     receipt: &Receipt,
-    read: &Snapshot,
-) -> Result<Change, String> {
+    read: &ResourceSnapshot,
+) -> Result<ResourceChange, String> {
     if action.kind().reversibility() == Reversibility::None {
         return Err(format!("{} cannot be undone", action.kind()));
     }
@@ -155,7 +159,7 @@ fn plan_undo(
         .get(SIZE_POINTER)
         .and_then(Value::as_u64)
         .and_then(|size| u32::try_from(size).ok());
-    size.map(Change::Size)
+    size.map(ResourceChange::Size)
         .ok_or_else(|| "the receipt does not contain the previous size".to_owned())
 }
 
@@ -163,8 +167,8 @@ fn plan_undo(
 pub(crate) struct AppliedChange<'a> {
     pub at: &'a ObjectRef,
     pub entry: &'a EntryId,
-    pub before: &'a Snapshot,
-    pub change: Change,
+    pub before: &'a ResourceSnapshot,
+    pub change: ResourceChange,
     pub rollout: Option<&'a str>,
     pub versions: (String, String),
     pub now: Timestamp,
@@ -182,8 +186,8 @@ pub(crate) fn build_receipt(made: AppliedChange<'_>) -> Receipt {
         now,
     } = made;
     let (pointer, was, is) = match change {
-        Change::Size(size) => (SIZE_POINTER, json!(before.size), json!(size)),
-        Change::Restart => (ROLLOUT_POINTER, json!(before.rollout), json!(rollout)),
+        ResourceChange::Size(size) => (SIZE_POINTER, json!(before.size), json!(size)),
+        ResourceChange::Restart => (ROLLOUT_POINTER, json!(before.rollout), json!(rollout)),
     };
     Receipt {
         object: at.clone(),
@@ -204,11 +208,15 @@ pub(crate) fn build_receipt(made: AppliedChange<'_>) -> Receipt {
 /// Returns true if the resource shows the effect of the change. Needed for clouds
 /// without a compare-and-set.
 #[cfg(feature = "aws")]
-pub(crate) fn shows_effect(change: Change, before: &Snapshot, current: &Snapshot) -> bool {
+pub(crate) fn shows_effect(
+    change: ResourceChange,
+    before: &ResourceSnapshot,
+    current: &ResourceSnapshot,
+) -> bool {
     match change {
-        Change::Size(size) => current.size == size,
+        ResourceChange::Size(size) => current.size == size,
         // A new rollout with a different template was started by another client.
-        Change::Restart => {
+        ResourceChange::Restart => {
             current.rollout.is_some()
                 && current.rollout != before.rollout
                 && current.template == before.template
@@ -245,13 +253,13 @@ mod tests {
         }
     }
 
-    fn sample_snapshot() -> Snapshot {
-        Snapshot {
+    fn sample_snapshot() -> ResourceSnapshot {
+        ResourceSnapshot {
             id: "arn".into(),
             size: 3,
             size_max: Some(10),
             rollout: Some("d1".into()),
-            ..Snapshot::default()
+            ..ResourceSnapshot::default()
         }
     }
 
@@ -267,8 +275,8 @@ mod tests {
     fn planned_change(
         work: &Work,
         target: &CloudTarget,
-        read: &Snapshot,
-    ) -> Result<Change, String> {
+        read: &ResourceSnapshot,
+    ) -> Result<ResourceChange, String> {
         change_for_work(work, &crate::object::object_ref(target), target, read)
     }
 
@@ -280,7 +288,7 @@ mod tests {
     fn scale_checks_direction_and_bounds() {
         assert_eq!(
             planned_change(&scale_work(5, 3), &ecs_target(), &sample_snapshot()),
-            Ok(Change::Size(5))
+            Ok(ResourceChange::Size(5))
         );
         for (work, word) in [
             (scale_work(3, 2), "already"),
@@ -294,7 +302,7 @@ mod tests {
                 "{work:?}"
             );
         }
-        let held = Snapshot {
+        let held = ResourceSnapshot {
             size_is_held: Some("an autoscaler sets it".into()),
             ..sample_snapshot()
         };
@@ -305,9 +313,9 @@ mod tests {
         );
         assert_eq!(
             planned_change(&work_for(Remediation::RolloutRestart), &ecs_target(), &held),
-            Ok(Change::Restart)
+            Ok(ResourceChange::Restart)
         );
-        let steep = Snapshot {
+        let steep = ResourceSnapshot {
             restart_is_held: Some("all at once".into()),
             ..sample_snapshot()
         };
@@ -321,9 +329,9 @@ mod tests {
         );
         assert_eq!(
             planned_change(&scale_work(5, 3), &ecs_target(), &steep),
-            Ok(Change::Size(5))
+            Ok(ResourceChange::Size(5))
         );
-        let busy = Snapshot {
+        let busy = ResourceSnapshot {
             busy: Some("a deployment is in progress".into()),
             ..sample_snapshot()
         };
@@ -371,7 +379,7 @@ mod tests {
             at: &at,
             entry: &entry,
             before: &before,
-            change: Change::Size(5),
+            change: ResourceChange::Size(5),
             rollout: None,
             versions: ("a".into(), "b".into()),
             now: Timestamp(0),
@@ -384,21 +392,21 @@ mod tests {
             action: action.clone(),
             receipt: receipt.clone(),
         };
-        let existing = Snapshot {
+        let existing = ResourceSnapshot {
             size: 5,
             action_id: Some("act-1".into()),
             ..sample_snapshot()
         };
         assert_eq!(
             planned_change(&undo(&receipt), &ecs_target(), &existing),
-            Ok(Change::Size(3))
+            Ok(ResourceChange::Size(3))
         );
         for changed in [
-            Snapshot {
+            ResourceSnapshot {
                 size: 6,
                 ..existing.clone()
             },
-            Snapshot {
+            ResourceSnapshot {
                 action_id: None,
                 ..existing.clone()
             },
@@ -422,20 +430,24 @@ mod tests {
     #[cfg(feature = "aws")]
     #[test]
     fn rollout_with_other_template_is_not_our_restart() {
-        let after = Snapshot {
+        let after = ResourceSnapshot {
             rollout: Some("d2".into()),
             ..sample_snapshot()
         };
-        assert!(shows_effect(Change::Restart, &sample_snapshot(), &after));
+        assert!(shows_effect(
+            ResourceChange::Restart,
+            &sample_snapshot(),
+            &after
+        ));
         assert!(!shows_effect(
-            Change::Restart,
+            ResourceChange::Restart,
             &sample_snapshot(),
             &sample_snapshot()
         ));
         assert!(!shows_effect(
-            Change::Restart,
+            ResourceChange::Restart,
             &sample_snapshot(),
-            &Snapshot {
+            &ResourceSnapshot {
                 template: Some("t2".into()),
                 ..after
             }

@@ -3,7 +3,7 @@
 use crate::error::CloudError;
 use crate::executor::CloudExecutor;
 use crate::settings::{CloudSettings, CloudTarget};
-use crate::snapshot::Snapshot;
+use crate::snapshot::ResourceSnapshot;
 use futures::StreamExt as _;
 use picket_core::facts::{PODS_MAX, ServiceFacts};
 use picket_core::guard::Guard;
@@ -52,7 +52,7 @@ impl ClusterReader for CloudReader {
     ) -> PortResult<Vec<(ServiceId, ServiceFacts, Readings)>> {
         let reads = futures::stream::iter(self.executor.backends())
             .map(|(service, backend)| async move { (service, backend.snapshot().await) });
-        let mut ends: Vec<(ServiceId, PortResult<Option<Snapshot>>)> = reads
+        let mut ends: Vec<(ServiceId, PortResult<Option<ResourceSnapshot>>)> = reads
             .buffer_unordered(self.executor.max_parallel_targets())
             .collect()
             .await;
@@ -96,7 +96,7 @@ impl ClusterReader for CloudReader {
 
 /// Treats instances as pods. If a cloud does not report running instances (Azure scale sets), all
 /// count as running unless an operation is in progress.
-fn service_facts(snapshot: &Snapshot, reserved: &BTreeMap<EntryId, u32>) -> ServiceFacts {
+fn service_facts(snapshot: &ResourceSnapshot, reserved: &BTreeMap<EntryId, u32>) -> ServiceFacts {
     let desired = snapshot.size.min(PODS_MAX);
     let running = snapshot
         .running
@@ -127,12 +127,12 @@ mod tests {
 
     #[test]
     fn attributes_unreserved_disruption_to_others() {
-        let snapshot = Snapshot {
+        let snapshot = ResourceSnapshot {
             size: 10,
             running: Some(7),
             busy: Some("a deployment".into()),
             action_id: Some("act-1".into()),
-            ..Snapshot::default()
+            ..ResourceSnapshot::default()
         };
         for (reserved, others, foreign) in [
             (&[][..], 3, true),
@@ -154,9 +154,9 @@ mod tests {
                 (7, 10, others, foreign)
             );
         }
-        let idle = Snapshot {
+        let idle = ResourceSnapshot {
             size: 4,
-            ..Snapshot::default()
+            ..ResourceSnapshot::default()
         };
         assert_eq!(
             service_facts(&idle, &BTreeMap::new()).ready,

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 /// The state of a resource. Receipts refer to its fields: `/size`, `/rollout`, `/action_id`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Snapshot {
+pub(crate) struct ResourceSnapshot {
     /// The cloud's identifier: an ARN, a group name or a resource id.
     pub id: String,
     /// The desired number of instances.
@@ -43,7 +43,7 @@ pub(crate) struct Snapshot {
 }
 
 #[cfg(feature = "aws")]
-impl Snapshot {
+impl ResourceSnapshot {
     /// Returns a digest of all fields that an action depends on, without status fields. The digest
     /// serves as the version on clouds that have no resource versions.
     pub(crate) fn fingerprint(&self, fence: Option<FencingToken>) -> String {

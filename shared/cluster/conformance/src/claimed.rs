@@ -16,7 +16,7 @@ pub const NOW: Timestamp = Timestamp(1_700_000_000_000);
 /// # Panics
 /// Never: the signatures are valid.
 #[must_use]
-pub fn claimed(entry: &str, work: &Work, token: u64) -> ClaimedAction {
+pub fn signed_claim(entry: &str, work: &Work, token: u64) -> ClaimedAction {
     let key = SigningKey::from_bytes(&[7; 32]);
     let service = &work.action().service;
     let token = FencingToken(token);

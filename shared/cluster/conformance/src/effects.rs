@@ -1,9 +1,9 @@
 //! A claim takes effect once, and only if the target is as it was read before.
 
-use crate::{NOW, Sink, claimed};
+use crate::{ExecutorFixture, NOW, signed_claim};
 use picket_core::ports::{PortError, RemediationExecutor as _};
 
-pub(crate) async fn preparing_changes_nothing<S: Sink>(sink: &S) {
+pub(crate) async fn preparing_changes_nothing<S: ExecutorFixture>(sink: &S) {
     let before = (sink.state().await, sink.changes().await);
     let first = sink
         .executor()
@@ -23,14 +23,14 @@ pub(crate) async fn preparing_changes_nothing<S: Sink>(sink: &S) {
     );
 }
 
-pub(crate) async fn write_takes_effect_once<S: Sink>(sink: &S) {
+pub(crate) async fn write_takes_effect_once<S: ExecutorFixture>(sink: &S) {
     let (untouched, changes) = (sink.state().await, sink.changes().await);
     let before = sink
         .executor()
         .prepare(&sink.act())
         .await
         .expect("prepare succeeds");
-    let claim = claimed("act-1", &sink.act(), 7);
+    let claim = signed_claim("act-1", &sink.act(), 7);
     let receipt = sink
         .executor()
         .execute(&claim, &before, NOW)
@@ -63,7 +63,7 @@ pub(crate) async fn write_takes_effect_once<S: Sink>(sink: &S) {
     );
 }
 
-pub(crate) async fn rejects_no_op<S: Sink>(sink: &S) {
+pub(crate) async fn rejects_no_op<S: ExecutorFixture>(sink: &S) {
     if sink.act().action().kind().reversibility() == picket_core::action::Reversibility::None {
         return; // A restart can always be done again.
     }
@@ -73,7 +73,7 @@ pub(crate) async fn rejects_no_op<S: Sink>(sink: &S) {
         .await
         .expect("prepare succeeds");
     sink.executor()
-        .execute(&claimed("act-1", &sink.act(), 7), &before, NOW)
+        .execute(&signed_claim("act-1", &sink.act(), 7), &before, NOW)
         .await
         .expect("execute succeeds");
     let answer = sink.executor().prepare(&sink.act()).await;
@@ -83,7 +83,7 @@ pub(crate) async fn rejects_no_op<S: Sink>(sink: &S) {
     );
 }
 
-pub(crate) async fn conflicts_with_concurrent_change<S: Sink>(sink: &S) {
+pub(crate) async fn conflicts_with_concurrent_change<S: ExecutorFixture>(sink: &S) {
     let before = sink
         .executor()
         .prepare(&sink.act())
@@ -93,7 +93,7 @@ pub(crate) async fn conflicts_with_concurrent_change<S: Sink>(sink: &S) {
     let theirs = (sink.state().await, sink.changes().await);
     let answer = sink
         .executor()
-        .execute(&claimed("act-1", &sink.act(), 7), &before, NOW)
+        .execute(&signed_claim("act-1", &sink.act(), 7), &before, NOW)
         .await;
     assert!(
         matches!(answer, Err(PortError::Conflict { .. })),

@@ -1,11 +1,11 @@
 //! Fences: after a fence, a write with a lower token has no effect, and a write with a higher token
 //! does (I3).
 
-use crate::{NOW, Sink, claimed};
+use crate::{ExecutorFixture, NOW, signed_claim};
 use picket_core::ports::{PortError, RemediationExecutor as _, TargetSnapshot};
 use picket_core::scope::FencingToken;
 
-pub(crate) async fn fence_rejects_lower_tokens<S: Sink>(sink: &S) {
+pub(crate) async fn fence_rejects_lower_tokens<S: ExecutorFixture>(sink: &S) {
     let before = sink
         .executor()
         .prepare(&sink.act())
@@ -26,7 +26,7 @@ pub(crate) async fn fence_rejects_lower_tokens<S: Sink>(sink: &S) {
     assert_only_higher_token_can_write(sink, &before).await;
 }
 
-pub(crate) async fn fence_all_rejects_lower_tokens<S: Sink>(sink: &S) {
+pub(crate) async fn fence_all_rejects_lower_tokens<S: ExecutorFixture>(sink: &S) {
     let before = sink
         .executor()
         .prepare(&sink.act())
@@ -47,7 +47,7 @@ pub(crate) async fn fence_all_rejects_lower_tokens<S: Sink>(sink: &S) {
     assert_only_higher_token_can_write(sink, &before).await;
 }
 
-async fn assert_only_higher_token_can_write<S: Sink>(sink: &S, before: &TargetSnapshot) {
+async fn assert_only_higher_token_can_write<S: ExecutorFixture>(sink: &S, before: &TargetSnapshot) {
     let state = (sink.state().await, sink.changes().await);
     let refused = |answer: &Result<_, PortError>| {
         matches!(
@@ -57,7 +57,7 @@ async fn assert_only_higher_token_can_write<S: Sink>(sink: &S, before: &TargetSn
     };
     let late = sink
         .executor()
-        .execute(&claimed("act-1", &sink.act(), 7), before, NOW)
+        .execute(&signed_claim("act-1", &sink.act(), 7), before, NOW)
         .await;
     assert!(refused(&late), "read before the fence: {late:?}");
     let fresh = sink
@@ -67,7 +67,7 @@ async fn assert_only_higher_token_can_write<S: Sink>(sink: &S, before: &TargetSn
         .expect("prepare still succeeds");
     let lower = sink
         .executor()
-        .execute(&claimed("act-2", &sink.act(), 8), &fresh, NOW)
+        .execute(&signed_claim("act-2", &sink.act(), 8), &fresh, NOW)
         .await;
     assert!(
         refused(&lower),
@@ -80,7 +80,7 @@ async fn assert_only_higher_token_can_write<S: Sink>(sink: &S, before: &TargetSn
         .await
         .expect("prepare still succeeds");
     sink.executor()
-        .execute(&claimed("act-3", &sink.act(), 10), &fresh, NOW)
+        .execute(&signed_claim("act-3", &sink.act(), 10), &fresh, NOW)
         .await
         .expect("its token is above the fence");
     assert_eq!(sink.changes().await, state.1 + 1);

@@ -1,7 +1,7 @@
 //! Tests that every executor must pass, whether it writes to the API of a cluster, a git repository
 //! or a cloud.
 //!
-//! A [`Sink`] is a target with one action that can be carried out there. The suite executes the
+//! A [`ExecutorFixture`] is a target with one action that can be carried out there. The suite executes the
 //! action, drops responses and simulates other writers. After every step it uses a new executor, as
 //! after a crash. It checks the result in the sink itself and never relies on the executor.
 
@@ -11,14 +11,14 @@ mod fences;
 mod proofs;
 mod undo;
 
-pub use claimed::{NOW, claimed};
+pub use claimed::{NOW, signed_claim};
 
 use picket_core::ports::RemediationExecutor;
 use picket_core::proposal::Work;
 use serde_json::Value;
 
 /// An isolated test target, with one action that the executor under test can apply to it.
-pub trait Sink: Send + Sync {
+pub trait ExecutorFixture: Send + Sync {
     /// The executor under test.
     type Executor: RemediationExecutor;
 
@@ -47,7 +47,7 @@ pub trait Sink: Send + Sync {
 ///
 /// # Panics
 /// Panics if the executor does something wrong.
-pub async fn all<S: Sink, F: Future<Output = S> + Send>(make: impl Fn() -> F) {
+pub async fn run_suite<S: ExecutorFixture, F: Future<Output = S> + Send>(make: impl Fn() -> F) {
     effects::preparing_changes_nothing(&make().await).await;
     effects::write_takes_effect_once(&make().await).await;
     effects::rejects_no_op(&make().await).await;

@@ -1,13 +1,16 @@
 //! Proofs for a claim whose actuator died or whose write got no answer. The result must be true and
 //! must stay true.
 
-use crate::{NOW, Sink, claimed};
-use picket_core::ports::{PortError, Proof, RemediationExecutor as _, TargetSnapshot};
+use crate::{ExecutorFixture, NOW, signed_claim};
+use picket_core::ports::{EffectProof, PortError, RemediationExecutor as _, TargetSnapshot};
 use picket_core::scope::FencingToken;
 
 const FENCING_TOKEN: u64 = 7;
 
-async fn prove_with_new_executor<S: Sink>(sink: &S, before: &TargetSnapshot) -> Proof {
+async fn prove_with_new_executor<S: ExecutorFixture>(
+    sink: &S,
+    before: &TargetSnapshot,
+) -> EffectProof {
     sink.executor()
         .prove(
             &"act-1".into(),
@@ -20,7 +23,7 @@ async fn prove_with_new_executor<S: Sink>(sink: &S, before: &TargetSnapshot) -> 
         .expect("prove succeeds")
 }
 
-pub(crate) async fn proves_effect_after_lost_response<S: Sink>(sink: &S) {
+pub(crate) async fn proves_effect_after_lost_response<S: ExecutorFixture>(sink: &S) {
     let before = sink
         .executor()
         .prepare(&sink.act())
@@ -28,13 +31,17 @@ pub(crate) async fn proves_effect_after_lost_response<S: Sink>(sink: &S) {
         .expect("prepare succeeds");
     let receipt = sink
         .executor()
-        .execute(&claimed("act-1", &sink.act(), FENCING_TOKEN), &before, NOW)
+        .execute(
+            &signed_claim("act-1", &sink.act(), FENCING_TOKEN),
+            &before,
+            NOW,
+        )
         .await
         .expect("execute succeeds");
     let made = (sink.state().await, sink.changes().await);
     for _ in 0..2 {
         match prove_with_new_executor(sink, &before).await {
-            Proof::Effect(proven) => assert_eq!(
+            EffectProof::Effect(proven) => assert_eq!(
                 (proven.before, proven.after),
                 (receipt.before.clone(), receipt.after.clone())
             ),
@@ -48,7 +55,7 @@ pub(crate) async fn proves_effect_after_lost_response<S: Sink>(sink: &S) {
     );
 }
 
-pub(crate) async fn unsent_write_is_not_an_effect<S: Sink>(sink: &S) {
+pub(crate) async fn unsent_write_is_not_an_effect<S: ExecutorFixture>(sink: &S) {
     let before = sink
         .executor()
         .prepare(&sink.act())
@@ -57,8 +64,8 @@ pub(crate) async fn unsent_write_is_not_an_effect<S: Sink>(sink: &S) {
     let untouched = (sink.state().await, sink.changes().await);
     for _ in 0..2 {
         match prove_with_new_executor(sink, &before).await {
-            Proof::Absence => {}
-            Proof::Neither(_) if !S::COMPARES_AND_SETS => {}
+            EffectProof::Absence => {}
+            EffectProof::Neither(_) if !S::COMPARES_AND_SETS => {}
             other => panic!("nothing was sent: {other:?}"),
         }
     }
@@ -70,7 +77,11 @@ pub(crate) async fn unsent_write_is_not_an_effect<S: Sink>(sink: &S) {
     // The write was delayed and arrives now.
     let late = sink
         .executor()
-        .execute(&claimed("act-1", &sink.act(), FENCING_TOKEN), &before, NOW)
+        .execute(
+            &signed_claim("act-1", &sink.act(), FENCING_TOKEN),
+            &before,
+            NOW,
+        )
         .await;
     assert!(
         matches!(
@@ -88,7 +99,7 @@ pub(crate) async fn unsent_write_is_not_an_effect<S: Sink>(sink: &S) {
         .expect("prepare still succeeds");
     sink.executor()
         .execute(
-            &claimed("act-2", &sink.act(), FENCING_TOKEN + 2),
+            &signed_claim("act-2", &sink.act(), FENCING_TOKEN + 2),
             &before,
             NOW,
         )
@@ -97,7 +108,7 @@ pub(crate) async fn unsent_write_is_not_an_effect<S: Sink>(sink: &S) {
     assert_eq!(sink.changes().await, untouched.1 + 1);
 }
 
-pub(crate) async fn external_change_is_not_an_effect<S: Sink>(sink: &S) {
+pub(crate) async fn external_change_is_not_an_effect<S: ExecutorFixture>(sink: &S) {
     let before = sink
         .executor()
         .prepare(&sink.act())
@@ -106,11 +117,15 @@ pub(crate) async fn external_change_is_not_an_effect<S: Sink>(sink: &S) {
     sink.change_externally().await;
     let theirs = (sink.state().await, sink.changes().await);
     let proof = prove_with_new_executor(sink, &before).await;
-    assert!(!matches!(proof, Proof::Effect(_)), "{proof:?}");
+    assert!(!matches!(proof, EffectProof::Effect(_)), "{proof:?}");
     assert_eq!((sink.state().await, sink.changes().await), theirs);
     let late = sink
         .executor()
-        .execute(&claimed("act-1", &sink.act(), FENCING_TOKEN), &before, NOW)
+        .execute(
+            &signed_claim("act-1", &sink.act(), FENCING_TOKEN),
+            &before,
+            NOW,
+        )
         .await;
     assert!(
         late.is_err(),

@@ -1,33 +1,33 @@
 //! An undo restores the previous state, but only if the values that the action wrote are still
 //! there [M5].
 
-use crate::{NOW, Sink, claimed};
+use crate::{ExecutorFixture, NOW, signed_claim};
 use picket_core::action::Reversibility;
 use picket_core::outcome::Receipt;
-use picket_core::ports::{PortError, Proof, RemediationExecutor as _};
+use picket_core::ports::{EffectProof, PortError, RemediationExecutor as _};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 
-async fn apply_action<S: Sink>(sink: &S) -> Receipt {
+async fn apply_action<S: ExecutorFixture>(sink: &S) -> Receipt {
     let before = sink
         .executor()
         .prepare(&sink.act())
         .await
         .expect("prepare succeeds");
     sink.executor()
-        .execute(&claimed("act-1", &sink.act(), 7), &before, NOW)
+        .execute(&signed_claim("act-1", &sink.act(), 7), &before, NOW)
         .await
         .expect("execute succeeds")
 }
 
-fn undo_work_for<S: Sink>(sink: &S, receipt: Receipt) -> Work {
+fn undo_work_for<S: ExecutorFixture>(sink: &S, receipt: Receipt) -> Work {
     Work::Undo {
         action: sink.act().action().clone(),
         receipt,
     }
 }
 
-pub(crate) async fn restores_previous_state<S: Sink>(sink: &S) {
+pub(crate) async fn restores_previous_state<S: ExecutorFixture>(sink: &S) {
     let untouched = sink.state().await;
     let undo = undo_work_for(sink, apply_action(sink).await);
     let prepared = sink.executor().prepare(&undo).await;
@@ -40,7 +40,7 @@ pub(crate) async fn restores_previous_state<S: Sink>(sink: &S) {
     }
     let before = prepared.expect("the action's changes are still in place");
     sink.executor()
-        .execute(&claimed("act-2", &undo, 8), &before, NOW)
+        .execute(&signed_claim("act-2", &undo, 8), &before, NOW)
         .await
         .expect("execute succeeds");
     assert_eq!(sink.state().await, untouched);
@@ -49,7 +49,7 @@ pub(crate) async fn restores_previous_state<S: Sink>(sink: &S) {
         .prove(&"act-2".into(), FencingToken(8), &undo, &before, NOW)
         .await
         .expect("prove succeeds");
-    assert!(matches!(proof, Proof::Effect(_)), "{proof:?}");
+    assert!(matches!(proof, EffectProof::Effect(_)), "{proof:?}");
     let twice = sink.executor().prepare(&undo).await;
     assert!(
         matches!(twice, Err(PortError::Refused { .. })),
@@ -57,7 +57,7 @@ pub(crate) async fn restores_previous_state<S: Sink>(sink: &S) {
     );
 }
 
-pub(crate) async fn refuses_after_external_change<S: Sink>(sink: &S) {
+pub(crate) async fn refuses_after_external_change<S: ExecutorFixture>(sink: &S) {
     if sink.act().action().kind().reversibility() == Reversibility::None {
         return;
     }

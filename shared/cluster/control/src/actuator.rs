@@ -11,7 +11,7 @@ mod retention;
 mod tests;
 mod write;
 
-pub use outer_locks::OuterLocking;
+pub use outer_locks::OuterLockConfig;
 
 use cleanup::CleanupQueue;
 use ed25519_dalek::VerifyingKey;
@@ -158,7 +158,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
     pub fn new(
         settings: ActuatorSettings,
         ports: ActuatorPorts<C, X, A, J>,
-        outer_lock: Option<OuterLocking<L>>,
+        outer_lock: Option<OuterLockConfig<L>>,
     ) -> Self {
         Self {
             settings,
@@ -331,9 +331,9 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         clock: &(dyn Fn() -> Timestamp + Send + Sync),
     ) -> PortResult<()> {
         let permit = &pending.permit;
-        match self.claim(epoch, pending, clock).await {
+        match self.claim_permit(epoch, pending, clock).await {
             Ok(Some((claimed, sent))) => {
-                self.execute(epoch, permit.body.stop_epoch, &claimed, sent, clock)
+                self.write_and_report(epoch, permit.body.stop_epoch, &claimed, sent, clock)
                     .await
             }
             Ok(None) => {

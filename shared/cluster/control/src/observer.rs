@@ -11,8 +11,8 @@ mod problems;
 mod published;
 mod revision_health;
 
-use crate::monitor::Watch;
-use foreign_changes::ForeignChanges;
+use crate::monitor::WatchedAction;
+use foreign_changes::ExternalChangeTracker;
 use names::PublishedNames;
 use picket_core::action::Digest;
 use picket_core::anomaly::{Anomaly, Symptom};
@@ -25,12 +25,12 @@ use picket_core::outcome::Outcome;
 use picket_core::ports::{Bus, ClusterReader, Coordinator, PortError, PortResult};
 use picket_core::signal::{Signal, SignalBatch};
 use picket_core::time::Timestamp;
-use picket_detection::edges::EdgeFinder;
-use picket_detection::intake::{BacklogTicker, Intake};
+use picket_detection::edges::CallEdgeFinder;
+use picket_detection::intake::{BacklogTicker, TelemetryConsumer};
 use picket_detection::{DetectionSettings, Detector};
 use problems::ProblemIncidents;
 use published::ServicePublisher;
-use revision_health::RevisionHealth;
+use revision_health::RevisionHealthTracker;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The settings of an observer.
@@ -74,9 +74,9 @@ pub struct Observer<B, C, R> {
     bus: B,
     coordinator: C,
     reader: R,
-    intake: Intake,
+    intake: TelemetryConsumer,
     detector: Detector,
-    edges: EdgeFinder,
+    edges: CallEdgeFinder,
     graph: ServiceGraph,
     active: Vec<Anomaly>,
     epoch: Option<u64>,
@@ -86,7 +86,7 @@ pub struct Observer<B, C, R> {
     seq: u64,
     revision: u64,
     has_read_ledger: bool,
-    watches: BTreeMap<EntryId, (ServiceId, Watch)>,
+    watches: BTreeMap<EntryId, (ServiceId, WatchedAction)>,
     /// The watched actions that already have a good grade. The observer still looks for harm until
     /// their window ends.
     settled: BTreeSet<EntryId>,
@@ -95,11 +95,11 @@ pub struct Observer<B, C, R> {
     /// Actions that the last round found in the ledger and that are not watched yet.
     pending_watches: Vec<LedgerEntry>,
     grades: Vec<(EntryId, Outcome)>,
-    foreign_changes: ForeignChanges,
+    foreign_changes: ExternalChangeTracker,
     /// The last facts that the coordinator accepted.
     posted: Option<ClusterFacts>,
     published: ServicePublisher,
-    revision_health: RevisionHealth,
+    revision_health: RevisionHealthTracker,
     /// The targets of open and recent actions, with the time at which they were last open.
     targets: BTreeMap<ServiceId, Timestamp>,
     facts_at: Option<Timestamp>,
@@ -118,7 +118,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     /// Creates an observer. The first step registers it.
     #[must_use]
     pub fn new(settings: ObserverSettings, bus: B, coordinator: C, reader: R) -> Self {
-        let intake = Intake::new(&settings.name, &settings.cluster, false);
+        let intake = TelemetryConsumer::new(&settings.name, &settings.cluster, false);
         let detector = Detector::new(settings.detection.clone());
         Self {
             settings,
@@ -127,7 +127,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             reader,
             intake,
             detector,
-            edges: EdgeFinder::default(),
+            edges: CallEdgeFinder::default(),
             graph: ServiceGraph::default(),
             active: Vec::new(),
             epoch: None,
@@ -140,10 +140,10 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             lacked_pods: BTreeMap::new(),
             pending_watches: Vec::new(),
             grades: Vec::new(),
-            foreign_changes: ForeignChanges::default(),
+            foreign_changes: ExternalChangeTracker::default(),
             posted: None,
             published: ServicePublisher::default(),
-            revision_health: RevisionHealth::default(),
+            revision_health: RevisionHealthTracker::default(),
             targets: BTreeMap::new(),
             facts_at: None,
             graph_at: None,
@@ -176,7 +176,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             // For a change made through git, monitoring starts only once the change has reached the
             // cluster. The coordinator enforces a timeout for that.
             match self.has_change_reached_cluster(&entry).await {
-                Ok(true) => self.watch(&entry, now),
+                Ok(true) => self.start_watching_action(&entry, now),
                 Ok(false) => self.pending_watches.push(entry),
                 Err(error) => {
                     tracing::warn!(entry = %entry.id, %error, "failed to check whether the change was delivered");
@@ -233,7 +233,9 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             .is_some_and(|at| now.since_ms(at) <= CONTAINER_METRICS_AGE_MS_MAX);
         if !is_measured_by_others && mark_if_due(&mut self.usage_at, now, METRICS_API_INTERVAL_MS) {
             for batch in self.reader.usage().await {
-                self.bus.publish(&batch, &Digest::of(&json(&batch))).await?;
+                self.bus
+                    .publish(&batch, &Digest::of(&to_json_bytes(&batch)))
+                    .await?;
             }
         }
         Ok(())
@@ -266,7 +268,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     async fn ingest_telemetry(&mut self, now: Timestamp) -> PortResult<()> {
         let (detector, edges, graph) = (&mut self.detector, &mut self.edges, &mut self.graph);
         let (newest, newest_of_container) = (&mut self.others_at.0, &mut self.others_at.1);
-        let is_past = !self.intake.is_live(now, TELEMETRY_AGE_MS_MAX);
+        let is_past = !self.intake.is_caught_up(now, TELEMETRY_AGE_MS_MAX);
         let mut backlog =
             is_past.then(|| BacklogTicker::new(self.tick_at, self.settings.tick_ms, now));
         let taken = self
@@ -275,7 +277,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 let at = Some(signal.at());
                 let is_of_container = matches!(signal, Signal::Metric(point) if point.name == "container.memory.working_set");
                 let is_new = at > *newest || (is_of_container && at > *newest_of_container);
-                if is_new && !signal.resource().attributes.contains_key(SignalBatch::SOURCE) {
+                if is_new && !signal.resource().attributes.contains_key(SignalBatch::SOURCE_ATTRIBUTE) {
                     *newest = (*newest).max(at);
                     if is_of_container {
                         *newest_of_container = (*newest_of_container).max(at);
@@ -294,13 +296,19 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         if taken == 0 {
             return Ok(());
         }
-        let data_now = self.intake.newest().map_or(now, |newest| newest.min(now));
+        let data_now = self
+            .intake
+            .newest_event_time()
+            .map_or(now, |newest| newest.min(now));
         if mark_if_due(&mut self.tick_at, data_now, self.settings.tick_ms) {
             self.active = self.detector.tick(data_now);
-            self.record_samples(self.detector.seen_until(data_now));
+            self.record_samples(self.detector.metrics_complete_until(data_now));
             let freshness = Freshness { at: data_now };
             self.bus
-                .put(&Freshness::topic(&self.settings.cluster), json(&freshness))
+                .put(
+                    &Freshness::topic(&self.settings.cluster),
+                    to_json_bytes(&freshness),
+                )
                 .await?;
         }
         Ok(())
@@ -314,7 +322,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             .update_graph(
                 &self.bus,
                 &self.settings.cluster,
-                json(&self.graph.snapshot()),
+                to_json_bytes(&self.graph.snapshot()),
                 now,
             )
             .await
@@ -330,7 +338,7 @@ fn mark_if_due(last: &mut Option<Timestamp>, now: Timestamp, period_ms: i64) -> 
     is_due
 }
 
-fn json<T: serde::Serialize>(value: &T) -> Vec<u8> {
+fn to_json_bytes<T: serde::Serialize>(value: &T) -> Vec<u8> {
     serde_json::to_vec(value).expect("serialization cannot fail")
 }
 

@@ -1,21 +1,21 @@
 //! Executes actions as git commits (PROTOCOL.md: Act, Proof, Undo, GitOps).
 
 use crate::delivery::{
-    DeliveryController as _, DeliveryWatch, Hold, names_application, tracking_label,
+    DeliveryController as _, DeliveryWatch, SyncBlocker, label_matches_application, tracking_label,
 };
 use crate::git::Author;
 use crate::live::LiveTarget;
 use crate::location::{FENCE_ATTEMPTS_MAX, ManifestLocation};
-use crate::plan::{self, ACTION_ID_POINTER, Plan, Reading};
+use crate::plan::{self, ACTION_ID_POINTER, CommitPlan, PlanInput};
 use crate::reading::refusal_error;
-use crate::settings::{GitOpsEntry, GitOpsProblem, GitOpsSettings};
+use crate::settings::{GitOpsEntry, GitOpsSettings, GitOpsSettingsProblem};
 use crate::{proof, reading, request, trailer};
 use picket_core::action::RemediationKind;
 use picket_core::claim::ClaimedAction;
 use picket_core::ids::{ClusterName, EntryId, ServiceId};
 use picket_core::outcome::{ObjectRef, Receipt};
-use picket_core::owner::Owner;
-use picket_core::ports::{PortError, PortResult, Proof, RemediationExecutor, TargetSnapshot};
+use picket_core::owner::ManagingTool;
+use picket_core::ports::{EffectProof, PortError, PortResult, RemediationExecutor, TargetSnapshot};
 use picket_core::proposal::Work;
 use picket_core::scope::{FencingToken, Scope};
 use picket_core::time::Clock;
@@ -30,7 +30,7 @@ use std::time::Duration;
 #[derive(Debug, thiserror::Error)]
 pub enum GitOpsError {
     #[error("{0}")]
-    Settings(GitOpsProblem),
+    Settings(GitOpsSettingsProblem),
     /// A file or directory cannot be used.
     #[error("{0}")]
     Unusable(String),
@@ -120,21 +120,20 @@ impl GitOpsExecutor {
 
     /// Returns true if an entry of the settings covers the service's namespace.
     #[must_use]
-    pub fn serves(&self, service: &ServiceId) -> bool {
-        self.location(service).is_some()
+    pub fn covers_service(&self, service: &ServiceId) -> bool {
+        self.find_location(service).is_some()
     }
 
     /// Returns a poller for the Argo CD and Flux controllers of the configured branches.
     #[must_use]
-    pub fn deliveries(&self) -> DeliveryWatch {
-        let delivered = self
-            .locations
-            .iter()
-            .filter_map(|location| Some((location.mirror.name(), location.controller.clone()?)));
+    pub fn delivery_watch(&self) -> DeliveryWatch {
+        let delivered = self.locations.iter().filter_map(|location| {
+            Some((location.mirror.display_name(), location.controller.clone()?))
+        });
         DeliveryWatch::new(delivered)
     }
 
-    fn location(&self, service: &ServiceId) -> Option<&ManifestLocation> {
+    fn find_location(&self, service: &ServiceId) -> Option<&ManifestLocation> {
         let is_of = |location: &&ManifestLocation| {
             location.entry.cluster == service.cluster.as_str()
                 && location.entry.namespaces.contains(&service.namespace)
@@ -142,8 +141,8 @@ impl GitOpsExecutor {
         self.locations.iter().find(is_of)
     }
 
-    fn location_of(&self, service: &ServiceId) -> PortResult<&ManifestLocation> {
-        self.location(service).ok_or_else(|| {
+    fn require_location(&self, service: &ServiceId) -> PortResult<&ManifestLocation> {
+        self.find_location(service).ok_or_else(|| {
             PortError::refused(
                 format!("a change of {service} in git"),
                 format!(
@@ -172,17 +171,17 @@ impl GitOpsExecutor {
         if action.kind() == RemediationKind::RenewCertificate {
             return Ok(None);
         }
-        if let Some(controller) = Owner::delivering(object) {
+        if let Some(controller) = ManagingTool::detect_gitops_controller(object) {
             return Ok(Some(controller.to_string()));
         }
-        let location = self.location_of(&action.service)?;
+        let location = self.require_location(&action.service)?;
         if reading::helm_values(&location.entry, action).is_some() {
             return Ok(Some("the next Helm upgrade".to_owned()));
         }
         let Some(label) = tracking_label(object, &location.entry.controller) else {
             return Ok(None);
         };
-        if names_application(label, &location.entry.controller) {
+        if label_matches_application(label, &location.entry.controller) {
             return Ok(Some(format!("Argo CD ({label})")));
         }
         // Helm and users set the same label, so also require a manifest in the repository.
@@ -190,33 +189,35 @@ impl GitOpsExecutor {
         let at = plan::target_object(action);
         let key = plan::object_key(&at);
         let is_defined =
-            reading::may_contain_manifest(location, &location.head().await?, key).await?;
-        Ok(is_defined.then(|| format!("the next sync of {}", location.mirror.name())))
+            reading::may_contain_manifest(location, &location.fetch_head().await?, key).await?;
+        Ok(is_defined.then(|| format!("the next sync of {}", location.mirror.display_name())))
     }
 
     /// Prepares the work and checks it against what is known about the cluster.
-    pub(crate) async fn prepare_with(
+    pub(crate) async fn prepare_with_live_target(
         &self,
         work: &Work,
         live: LiveTarget<'_>,
     ) -> PortResult<TargetSnapshot> {
         let (action, at) = (work.action(), plan::target_object(work.action()));
         plan::ensure_supported(action).map_err(|why| refusal_error(&at, &why))?;
-        if !crate::settings::is_label(&at.name) || !crate::settings::is_label(&at.namespace) {
+        if !crate::settings::is_valid_kubernetes_name(&at.name)
+            || !crate::settings::is_valid_kubernetes_name(&at.namespace)
+        {
             return Err(refusal_error(&at, "not a valid Kubernetes name"));
         }
-        let location = self.location_of(&action.service)?;
+        let location = self.require_location(&action.service)?;
         location.pending.ensure_recheck_due(work, self.now())?;
         ensure_deliverable(location, &at).await?;
         let _guard = location.mirror.lock().await;
-        let head = location.head().await?;
+        let head = location.fetch_head().await?;
         let token = location
-            .fences(&head)
+            .read_fences(&head)
             .await?
             .get(&Scope::of(&action.service))
             .copied();
         let mut reading = reading::read_plan_input(location, work, &head, live).await?;
-        plan::plan(work, &reading, Timestamp(0)).map_err(|why| refusal_error(&at, &why))?;
+        plan::plan_commit(work, &reading, Timestamp(0)).map_err(|why| refusal_error(&at, &why))?;
         match &location.forge {
             Some(forge) => {
                 reading.request = Some(
@@ -246,7 +247,8 @@ impl GitOpsExecutor {
 
 impl RemediationExecutor for GitOpsExecutor {
     async fn prepare(&self, work: &Work) -> PortResult<TargetSnapshot> {
-        self.prepare_with(work, LiveTarget::default()).await
+        self.prepare_with_live_target(work, LiveTarget::default())
+            .await
     }
 
     async fn execute(
@@ -256,8 +258,8 @@ impl RemediationExecutor for GitOpsExecutor {
         now: Timestamp,
     ) -> PortResult<Receipt> {
         let (work, at) = (claimed.work(), &before.object);
-        let location = self.location_of(&work.action().service)?;
-        let reading = decode_reading(location, work, before)?;
+        let location = self.require_location(&work.action().service)?;
+        let reading = decode_prepared_state(location, work, before)?;
         // The branch already has a higher fence (I3). Refuse here, because the git server does not
         // compare tokens and would accept the push.
         if before
@@ -267,7 +269,7 @@ impl RemediationExecutor for GitOpsExecutor {
             return Err(refusal_error(at, "it has accepted a higher fencing token"));
         }
         let to_error = |why: String| refusal_error(at, &why);
-        let planned = plan::plan(work, &reading, now).map_err(to_error)?;
+        let planned = plan::plan_commit(work, &reading, now).map_err(to_error)?;
         let scope = Scope::of(&work.action().service);
         let message =
             trailer::action_commit_message(work, claimed.entry(), at, &scope, claimed.token())
@@ -298,11 +300,11 @@ impl RemediationExecutor for GitOpsExecutor {
         work: &Work,
         before: &TargetSnapshot,
         now: Timestamp,
-    ) -> PortResult<Proof> {
-        let location = self.location_of(&work.action().service)?;
-        let reading = decode_reading(location, work, before)?;
+    ) -> PortResult<EffectProof> {
+        let location = self.require_location(&work.action().service)?;
+        let reading = decode_prepared_state(location, work, before)?;
         let _guard = location.mirror.lock().await;
-        let claim = proof::Claim {
+        let claim = proof::ClaimToProve {
             entry,
             token,
             work,
@@ -315,32 +317,32 @@ impl RemediationExecutor for GitOpsExecutor {
                 .map_err(make_permission_error_retryable)?
             {
                 proof::BranchState::Landed { commit, planned } => {
-                    return Ok(Proof::Effect(build_receipt(
+                    return Ok(EffectProof::Effect(build_receipt(
                         before, entry, planned, commit, now,
                     )));
                 }
-                proof::BranchState::CannotTell(why) => return Ok(Proof::Neither(why)),
-                proof::BranchState::Superseded => return Ok(Proof::Absence),
+                proof::BranchState::CannotTell(why) => return Ok(EffectProof::Neither(why)),
+                proof::BranchState::Superseded => return Ok(EffectProof::Absence),
                 proof::BranchState::Unmoved => {
                     proof::raise_fence_above_claim(location, &claim, self.now()).await
                 }
             };
             match raised {
-                Ok(()) => return Ok(Proof::Absence),
+                Ok(()) => return Ok(EffectProof::Absence),
                 // The branch moved between the check and the fence. Check again.
                 Err(PortError::Conflict { .. }) => {}
                 Err(error) => return Err(make_permission_error_retryable(error)),
             }
         }
         Err(PortError::Unavailable {
-            what: format!("the fence of {}", location.mirror.name()),
+            what: format!("the fence of {}", location.mirror.display_name()),
             why: format!("the branch kept moving; gave up after {FENCE_ATTEMPTS_MAX} attempts"),
         })
     }
 
     async fn fence(&self, work: &Work, token: FencingToken) -> PortResult<()> {
         let service = &work.action().service;
-        let location = self.location_of(service)?;
+        let location = self.require_location(service)?;
         let _guard = location.mirror.lock().await;
         location
             .raise_fences(&[(Scope::of(service), token)], self.now())
@@ -362,10 +364,10 @@ impl RemediationExecutor for GitOpsExecutor {
 
     /// Closes the pull request of the work and deletes its branch.
     async fn abandon(&self, work: &Work) -> PortResult<()> {
-        let location = self.location_of(&work.action().service)?;
+        let location = self.require_location(&work.action().service)?;
         let _guard = location.mirror.lock().await;
         match &location.forge {
-            Some(forge) => request::abandon_request(location, forge, work).await,
+            Some(forge) => request::abandon_pull_request(location, forge, work).await,
             None => Ok(()),
         }
     }
@@ -379,9 +381,9 @@ async fn ensure_deliverable(location: &ManifestLocation, at: &ObjectRef) -> Port
     };
     match controller.hold().await {
         Ok(None) => Ok(()),
-        Ok(Some(Hold::Planned(why))) => Err(refusal_error(at, &why)),
-        Ok(Some(Hold::Busy)) => Err(PortError::Unavailable {
-            what: format!("the delivery of {}", location.mirror.name()),
+        Ok(Some(SyncBlocker::Planned(why))) => Err(refusal_error(at, &why)),
+        Ok(Some(SyncBlocker::Busy)) => Err(PortError::Unavailable {
+            what: format!("the delivery of {}", location.mirror.display_name()),
             why: "another sync is running".to_owned(),
         }),
         // Continue, because the controller syncs and respects its sync windows even while its API
@@ -421,7 +423,7 @@ fn make_permission_error_retryable(error: PortError) -> PortError {
 async fn ensure_commits_fetched(
     location: &ManifestLocation,
     before: &TargetSnapshot,
-    reading: &Reading,
+    reading: &PlanInput,
 ) -> PortResult<()> {
     let commits = || {
         [
@@ -438,23 +440,23 @@ async fn ensure_commits_fetched(
         }
         match (all, fetched) {
             (true, _) => return Ok(()),
-            (false, false) => drop(location.head().await?),
+            (false, false) => drop(location.fetch_head().await?),
             (false, true) => {}
         }
     }
     Err(PortError::Conflict {
-        what: location.mirror.name(),
+        what: location.mirror.display_name(),
     })
 }
 
 fn build_receipt(
     before: &TargetSnapshot,
     entry: &EntryId,
-    planned: Plan,
+    planned: CommitPlan,
     commit: String,
     now: Timestamp,
 ) -> Receipt {
-    let Plan {
+    let CommitPlan {
         before: mut fields_before,
         after: mut fields_after,
         ..
@@ -471,11 +473,11 @@ fn build_receipt(
     }
 }
 
-fn decode_reading(
+fn decode_prepared_state(
     location: &ManifestLocation,
     work: &Work,
     before: &TargetSnapshot,
-) -> PortResult<Reading> {
+) -> PortResult<PlanInput> {
     let at: &ObjectRef = &before.object;
     if *at != plan::target_object(work.action()) {
         return Err(refusal_error(
@@ -487,13 +489,13 @@ fn decode_reading(
         what: format!("the prepared state of {}/{}", at.namespace, at.name),
         why,
     };
-    let reading: Reading =
+    let reading: PlanInput =
         serde_json::from_value(before.content.clone()).map_err(|e| damaged(e.to_string()))?;
-    if reading.branch != location.mirror.name() {
+    if reading.branch != location.mirror.display_name() {
         return Err(damaged(format!(
             "it was read on {}, and the configuration now says {}",
             reading.branch,
-            location.mirror.name()
+            location.mirror.display_name()
         )));
     }
     if !crate::git::is_object_id(&before.resource_version) {

@@ -88,7 +88,7 @@ impl JsonClient {
         let mut url = self.base.clone();
         match url.path_segments_mut() {
             Ok(mut segments) => drop(segments.pop_if_empty().extend(steps)),
-            Err(()) => return Err(self.refused("its address is not a valid base URL")),
+            Err(()) => return Err(self.refused_error("its address is not a valid base URL")),
         }
         Ok(url)
     }
@@ -125,9 +125,9 @@ impl JsonClient {
             .paused_until()
             .saturating_duration_since(Instant::now());
         if !pause.is_zero() {
-            return Err(self.rate_limited(pause));
+            return Err(self.rate_limit_error(pause));
         }
-        let token = self.token().await?;
+        let token = self.read_token().await?;
         request = match self.credential {
             TokenHeader::Bearer => request.bearer_auth(token),
             TokenHeader::PrivateToken => request.header("PRIVATE-TOKEN", token),
@@ -135,7 +135,7 @@ impl JsonClient {
         let mut request = request
             .timeout(self.timeout)
             .build()
-            .map_err(|e| self.refused(&e.without_url().to_string()))?;
+            .map_err(|e| self.refused_error(&e.without_url().to_string()))?;
         for (name, value) in headers {
             request
                 .headers_mut()
@@ -147,15 +147,15 @@ impl JsonClient {
             .await
             .map_err(|e| self.transport_error(&e, is_write))?;
         let status = answer.status();
-        let response = self.read(answer, is_write).await?;
+        let response = self.read_response(answer, is_write).await?;
         if let Some(pause) = requested_pause(&response) {
             *self.paused_until() = Instant::now() + pause;
-            return Err(self.rate_limited(pause));
+            return Err(self.rate_limit_error(pause));
         }
         let body = response.body;
         if status.is_success() {
             return serde_json::from_slice(&body)
-                .map_err(|_| self.unavailable("the response is not JSON"));
+                .map_err(|_| self.unavailable_error("the response is not JSON"));
         }
         Err(self.status_error(status, &error_message(&body), is_write))
     }
@@ -166,29 +166,34 @@ impl JsonClient {
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn rate_limited(&self, pause: Duration) -> PortError {
+    fn rate_limit_error(&self, pause: Duration) -> PortError {
         let seconds = pause.as_millis().div_ceil(1000);
-        self.unavailable(&format!(
+        self.unavailable_error(&format!(
             "its rate limit is reached for another {seconds} s"
         ))
     }
 
-    async fn token(&self) -> PortResult<String> {
+    async fn read_token(&self) -> PortResult<String> {
         let file = &self.token_file;
         let bytes = tokio::fs::read(file)
             .await
-            .map_err(|e| self.refused(&format!("{}: cannot be read: {e}", file.display())))?;
+            .map_err(|e| self.refused_error(&format!("{}: cannot be read: {e}", file.display())))?;
         let text = picket_files::text::decode(&bytes)
-            .map_err(|e| self.refused(&format!("{}: {e}", file.display())))?;
-        let token = picket_files::word(&text)
-            .ok_or_else(|| self.refused(&format!("{}: it contains no token", file.display())))?;
+            .map_err(|e| self.refused_error(&format!("{}: {e}", file.display())))?;
+        let token = picket_files::parse_token(&text).ok_or_else(|| {
+            self.refused_error(&format!("{}: it contains no token", file.display()))
+        })?;
         Ok(token.to_owned())
     }
 
-    async fn read(&self, answer: reqwest::Response, is_write: bool) -> PortResult<Response> {
+    async fn read_response(
+        &self,
+        answer: reqwest::Response,
+        is_write: bool,
+    ) -> PortResult<Response> {
         match Response::read(answer, RESPONSE_MAX_BYTES).await {
             Ok(response) if response.is_truncated => {
-                Err(self.refused("the response is larger than 8 MiB"))
+                Err(self.refused_error("the response is larger than 8 MiB"))
             }
             Ok(response) => Ok(response),
             Err(error) => Err(self.transport_error(&error, is_write)),
@@ -205,12 +210,12 @@ impl JsonClient {
                 what: format!("the requested resource in {}", self.what),
             },
             403 => PortError::missing_permission(self.what, why),
-            408 | 425 => self.unavailable(&why),
+            408 | 425 => self.unavailable_error(&why),
             500.. if is_write => PortError::Timeout {
                 what: format!("{} ({why})", self.what),
             },
-            500.. => self.unavailable(&why),
-            _ => self.refused(&why),
+            500.. => self.unavailable_error(&why),
+            _ => self.refused_error(&why),
         }
     }
 
@@ -225,16 +230,16 @@ impl JsonClient {
         } else {
             "no connection"
         };
-        self.unavailable(why)
+        self.unavailable_error(why)
     }
 
     /// Creates a `Refused` error about this server.
-    pub(crate) fn refused(&self, why: &str) -> PortError {
+    pub(crate) fn refused_error(&self, why: &str) -> PortError {
         PortError::refused(self.what, why)
     }
 
     /// Creates an `Unavailable` error about this server.
-    pub(crate) fn unavailable(&self, why: &str) -> PortError {
+    pub(crate) fn unavailable_error(&self, why: &str) -> PortError {
         PortError::Unavailable {
             what: self.what.to_owned(),
             why: why.to_owned(),

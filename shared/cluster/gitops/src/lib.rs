@@ -24,11 +24,12 @@ mod trailer;
 mod yaml;
 
 pub use delivery::{
-    ArgoCd, Controller, Delivery, DeliveryController, DeliveryWatch, Flux, Hold, Revert,
+    ArgoCdClient, ControllerClient, DeliveryController, DeliveryStatus, DeliveryWatch, FluxClient,
+    SelfHealOperation, SyncBlocker,
 };
 pub use executor::{GitOpsError, GitOpsExecutor};
-pub use routed::{Routed, Routes};
+pub use routed::{NamespaceRoutes, RoutingExecutor};
 pub use settings::{
-    ControllerKind, ControllerSettings, ForgeKind, ForgeSettings, GitOpsEntry, GitOpsProblem,
-    GitOpsSettings, HelmContainer, HelmValues, Route,
+    ControllerKind, ControllerSettings, ForgeKind, ForgeSettings, GitOpsEntry, GitOpsSettings,
+    GitOpsSettingsProblem, HelmContainer, HelmValues, Route,
 };

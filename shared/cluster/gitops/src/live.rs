@@ -12,7 +12,7 @@ pub(crate) struct LiveTarget<'a> {
 }
 
 impl<'a> LiveTarget<'a> {
-    pub(crate) fn of(snapshot: &'a TargetSnapshot) -> Self {
+    pub(crate) fn from_snapshot(snapshot: &'a TargetSnapshot) -> Self {
         let part = |name: &str| snapshot.content.get(name).filter(|part| part.is_object());
         Self {
             object: part("target"),

@@ -1,10 +1,13 @@
 //! One folder of one branch: reads its fences and adds commits.
 
-use crate::delivery::Controller;
-use crate::forge::Forge;
-use crate::git::{Access, Author, Change, Commit, Git, Lease, Mirror, NewCommit, Query};
+use crate::delivery::ControllerClient;
+use crate::forge::ForgeClient;
+use crate::git::{
+    Author, BranchMirror, Commit, CommitQuery, ExpectedBranchState, FileChange, GitCredentialEnv,
+    GitRunner, NewCommit,
+};
 use crate::request::PendingChecks;
-use crate::settings::{GitOpsEntry, Transport};
+use crate::settings::{GitOpsEntry, GitTransport};
 use crate::trailer::{self, Trailers};
 use picket_core::action::Digest;
 use picket_core::ports::{PortError, PortResult};
@@ -34,12 +37,12 @@ struct CachedFences {
 pub(crate) struct ManifestLocation {
     pub entry: GitOpsEntry,
     /// The local copy of the branch.
-    pub mirror: Mirror,
+    pub mirror: BranchMirror,
     /// Opens pull requests, if configured.
-    pub forge: Option<Forge>,
+    pub forge: Option<ForgeClient>,
     pub pending: PendingChecks,
     /// The delivery controller, if configured.
-    pub controller: Option<Controller>,
+    pub controller: Option<ControllerClient>,
     /// The identity used for commits.
     pub author: Arc<Author>,
     fences: Mutex<CachedFences>,
@@ -63,16 +66,16 @@ impl ManifestLocation {
         let folder = state.join(&key.0[..16]);
         std::fs::create_dir_all(&folder)
             .map_err(|e| format!("{}: cannot be created: {e}", folder.display()))?;
-        let transport = entry.transport().unwrap_or(Transport::File);
-        let access = Access::of(&entry, transport, state)
+        let transport = entry.transport().unwrap_or(GitTransport::File);
+        let access = GitCredentialEnv::from_settings(&entry, transport, state)
             .map_err(|e| format!("{}: {e}", state.display()))?;
-        let mirror = Mirror::new(
-            Git::new(folder, access, git),
+        let mirror = BranchMirror::new(
+            GitRunner::new(folder, access, git),
             entry.url(),
             entry.branch.clone(),
         );
-        let forge = Forge::of(&entry.forge, http)?;
-        let controller = Controller::of(&entry.controller, http)?;
+        let forge = ForgeClient::from_settings(&entry.forge, http)?;
+        let controller = ControllerClient::from_settings(&entry.controller, http)?;
         Ok(Self {
             entry,
             mirror,
@@ -85,7 +88,7 @@ impl ManifestLocation {
     }
 
     /// Updates the local copy and returns the branch's head.
-    pub(crate) async fn head(&self) -> PortResult<String> {
+    pub(crate) async fn fetch_head(&self) -> PortResult<String> {
         self.mirror
             .fetch(if self.forge.is_some() {
                 REQUEST_BRANCH_PREFIX
@@ -109,7 +112,10 @@ impl ManifestLocation {
     }
 
     /// Returns the fences on the branch as of `head`.
-    pub(crate) async fn fences(&self, head: &str) -> PortResult<BTreeMap<Scope, FencingToken>> {
+    pub(crate) async fn read_fences(
+        &self,
+        head: &str,
+    ) -> PortResult<BTreeMap<Scope, FencingToken>> {
         let known = self
             .fences
             .lock()
@@ -121,7 +127,7 @@ impl ManifestLocation {
         } else {
             CachedFences::default()
         };
-        let query = Query {
+        let query = CommitQuery {
             until: head,
             since: Some(known.head.as_str()).filter(|since| !since.is_empty()),
             containing: Some(trailer::FENCING_TOKEN_TRAILER),
@@ -132,7 +138,7 @@ impl ManifestLocation {
         let mut tokens = known.tokens;
         for commit in self
             .mirror
-            .commits(query)
+            .list_commits(query)
             .await?
             .iter()
             .filter(|commit| self.is_picket_commit(commit))
@@ -155,7 +161,7 @@ impl ManifestLocation {
         &self,
         head: &str,
         merged: Option<&str>,
-        changes: &[Change],
+        changes: &[FileChange],
         message: &str,
         at: Timestamp,
     ) -> PortResult<String> {
@@ -173,7 +179,11 @@ impl ManifestLocation {
             )
             .await?;
         self.mirror
-            .push(&self.mirror.reference(), Some(&commit), Lease::At(head))
+            .push(
+                &self.mirror.remote_ref(),
+                Some(&commit),
+                ExpectedBranchState::At(head),
+            )
             .await?;
         Ok(commit)
     }
@@ -185,8 +195,8 @@ impl ManifestLocation {
         at: Timestamp,
     ) -> PortResult<()> {
         for _ in 0..FENCE_ATTEMPTS_MAX {
-            let head = self.head().await?;
-            let current = self.fences(&head).await?;
+            let head = self.fetch_head().await?;
+            let current = self.read_fences(&head).await?;
             let missing: Vec<_> = wanted
                 .iter()
                 .filter(|(scope, token)| current.get(scope) < Some(token))
@@ -211,7 +221,7 @@ impl ManifestLocation {
             }
         }
         Err(PortError::Unavailable {
-            what: format!("the fence of {}", self.mirror.name()),
+            what: format!("the fence of {}", self.mirror.display_name()),
             why: format!("the branch kept moving; gave up after {FENCE_ATTEMPTS_MAX} attempts"),
         })
     }
@@ -230,7 +240,7 @@ impl ManifestLocation {
         until: &str,
         path: &str,
     ) -> PortResult<Vec<Trailers>> {
-        let query = Query {
+        let query = CommitQuery {
             until,
             since: Some(since),
             containing: None,
@@ -238,7 +248,7 @@ impl ManifestLocation {
             max: FENCE_COMMITS_MAX,
             allowed_signers: self.allowed_signers(),
         };
-        let commits = self.mirror.commits(query).await?;
+        let commits = self.mirror.list_commits(query).await?;
         Ok(commits
             .iter()
             .filter(|commit| self.is_picket_commit(commit))

@@ -4,7 +4,7 @@ use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 
 /// Field values by pointer. `null` means that the field is absent.
-pub(crate) type Fields = BTreeMap<String, Value>;
+pub(crate) type FieldsByPointer = BTreeMap<String, Value>;
 
 /// Splits a pointer into unescaped steps.
 pub(crate) fn split_pointer(pointer: &str) -> Vec<String> {
@@ -24,7 +24,7 @@ pub(crate) fn escape_segment(key: &str) -> String {
 pub(crate) fn values_at<'a>(
     object: &Value,
     pointers: impl IntoIterator<Item = &'a String>,
-) -> Fields {
+) -> FieldsByPointer {
     let at = |pointer: &String| object.pointer(pointer).cloned().unwrap_or(Value::Null);
     pointers
         .into_iter()
@@ -34,16 +34,16 @@ pub(crate) fn values_at<'a>(
 
 /// Sets a field and creates missing maps. `null` removes the field and the maps that become empty.
 /// Returns `None` if the pointer does not fit the object.
-pub(crate) fn set(object: &mut Value, pointer: &str, value: &Value) -> Option<()> {
+pub(crate) fn set_at_pointer(object: &mut Value, pointer: &str, value: &Value) -> Option<()> {
     let steps = split_pointer(pointer);
     if value.is_null() {
-        remove(object, &steps)
+        remove_at_path(object, &steps)
     } else {
-        write(object, &steps, value)
+        write_at_path(object, &steps, value)
     }
 }
 
-fn write(object: &mut Value, steps: &[String], value: &Value) -> Option<()> {
+fn write_at_path(object: &mut Value, steps: &[String], value: &Value) -> Option<()> {
     let mut at = object;
     for step in steps {
         if at.is_null() {
@@ -59,7 +59,7 @@ fn write(object: &mut Value, steps: &[String], value: &Value) -> Option<()> {
     Some(())
 }
 
-fn remove(object: &mut Value, steps: &[String]) -> Option<()> {
+fn remove_at_path(object: &mut Value, steps: &[String]) -> Option<()> {
     let (first, rest) = steps.split_first()?;
     let next = match object {
         Value::Object(map) if rest.is_empty() => return map.remove(first).map(drop),
@@ -67,7 +67,7 @@ fn remove(object: &mut Value, steps: &[String]) -> Option<()> {
         Value::Array(list) => list.get_mut(first.parse::<usize>().ok()?)?,
         _ => return None,
     };
-    remove(next, rest)?;
+    remove_at_path(next, rest)?;
     if next.as_object().is_some_and(Map::is_empty)
         && let Value::Object(map) = object
     {
@@ -84,16 +84,16 @@ mod tests {
     #[test]
     fn sets_fields_and_prunes_empty_maps() {
         let mut object = json!({"spec": {"list": [{"name": "a"}]}});
-        set(&mut object, "/spec/list/0/limits/memory", &json!("1Gi")).unwrap();
-        set(&mut object, "/a~1b", &json!(1)).unwrap();
+        set_at_pointer(&mut object, "/spec/list/0/limits/memory", &json!("1Gi")).unwrap();
+        set_at_pointer(&mut object, "/a~1b", &json!(1)).unwrap();
         assert_eq!(
             object,
             json!({"spec": {"list": [{"name": "a", "limits": {"memory": "1Gi"}}]}, "a/b": 1})
         );
         assert_eq!(values_at(&object, [&"/a~1b".to_owned()])["/a~1b"], 1);
-        set(&mut object, "/spec/list/0/limits/memory", &Value::Null).unwrap();
+        set_at_pointer(&mut object, "/spec/list/0/limits/memory", &Value::Null).unwrap();
         assert_eq!(object, json!({"spec": {"list": [{"name": "a"}]}, "a/b": 1}));
-        assert!(set(&mut object, "/spec/list/7/x", &json!(1)).is_none());
+        assert!(set_at_pointer(&mut object, "/spec/list/7/x", &json!(1)).is_none());
         assert_eq!(split_pointer("/a~1b/c"), ["a/b", "c"]);
         assert_eq!(escape_segment("a/b~c"), "a~1b~0c");
     }

@@ -5,9 +5,9 @@
 //! not moved, and the fence moves it; or the branch has moved in another way, and the claim's
 //! commit can no longer land.
 
-use crate::git::{Commit, Query};
+use crate::git::{Commit, CommitQuery};
 use crate::location::ManifestLocation;
-use crate::plan::{self, Plan, Reading};
+use crate::plan::{self, CommitPlan, PlanInput};
 use crate::trailer;
 use picket_core::ids::EntryId;
 use picket_core::ports::{PortError, PortResult, TargetSnapshot};
@@ -19,14 +19,14 @@ use picket_core::time::Timestamp;
 const SEARCHED_COMMITS_MAX: usize = 100;
 
 /// The claim to prove.
-pub(crate) struct Claim<'a> {
+pub(crate) struct ClaimToProve<'a> {
     pub entry: &'a EntryId,
     pub token: FencingToken,
     pub work: &'a Work,
     /// What was read before the claim.
     pub before: &'a TargetSnapshot,
     /// The parsed content of `before`.
-    pub reading: &'a Reading,
+    pub reading: &'a PlanInput,
 }
 
 /// What the branch's history shows about a claim's commit.
@@ -35,7 +35,7 @@ pub(crate) enum BranchState {
     Landed {
         /// The id of the claim's commit.
         commit: String,
-        planned: Plan,
+        planned: CommitPlan,
     },
     /// The branch is still at the commit that was read.
     Unmoved,
@@ -48,10 +48,10 @@ pub(crate) enum BranchState {
 /// Reads the branch and searches for the claim's commit.
 pub(crate) async fn find_claim_on_branch(
     location: &ManifestLocation,
-    claim: &Claim<'_>,
+    claim: &ClaimToProve<'_>,
 ) -> PortResult<BranchState> {
     let read = claim.before.resource_version.as_str();
-    let head = match location.head().await {
+    let head = match location.fetch_head().await {
         Ok(head) => head,
         Err(PortError::NotFound { what }) => {
             return Ok(BranchState::CannotTell(format!(
@@ -66,12 +66,12 @@ pub(crate) async fn find_claim_on_branch(
     if !location.mirror.is_ancestor(read, &head).await? {
         return Ok(BranchState::CannotTell(format!(
             "the history of {} was rewritten after it was read",
-            location.mirror.name()
+            location.mirror.display_name()
         )));
     }
     let containing = trailer::action_id_line(claim.entry)
         .map_err(|why| crate::reading::refusal_error(&claim.before.object, &why))?;
-    let query = Query {
+    let query = CommitQuery {
         until: &head,
         since: Some(read),
         containing: Some(&containing),
@@ -79,7 +79,7 @@ pub(crate) async fn find_claim_on_branch(
         max: SEARCHED_COMMITS_MAX,
         allowed_signers: location.allowed_signers(),
     };
-    let commits = location.mirror.commits(query).await?;
+    let commits = location.mirror.list_commits(query).await?;
     let has_entry_id = |commit: &&Commit| {
         trailer::parse_trailers(&commit.message)
             .action_id
@@ -108,9 +108,9 @@ pub(crate) async fn find_claim_on_branch(
 /// parents, tree and trailers, committed by Picket. Only the date may differ.
 async fn verify_commit(
     location: &ManifestLocation,
-    claim: &Claim<'_>,
+    claim: &ClaimToProve<'_>,
     commit: &Commit,
-) -> PortResult<Option<Plan>> {
+) -> PortResult<Option<CommitPlan>> {
     let merged = claim
         .reading
         .request
@@ -128,12 +128,12 @@ async fn verify_commit(
         return Ok(None);
     }
     let at = Timestamp(commit.at_s.saturating_mul(1000));
-    let Ok(planned) = plan::plan(claim.work, claim.reading, at) else {
+    let Ok(planned) = plan::plan_commit(claim.work, claim.reading, at) else {
         return Ok(None);
     };
     let tree = location
         .mirror
-        .tree(&claim.before.resource_version, &planned.changes)
+        .create_tree(&claim.before.resource_version, &planned.changes)
         .await?;
     Ok((tree == commit.tree).then_some(planned))
 }
@@ -145,7 +145,7 @@ async fn verify_commit(
 /// claim has at least this token.
 pub(crate) async fn raise_fence_above_claim(
     location: &ManifestLocation,
-    claim: &Claim<'_>,
+    claim: &ClaimToProve<'_>,
     now: Timestamp,
 ) -> PortResult<()> {
     let above =

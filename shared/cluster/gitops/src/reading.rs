@@ -1,11 +1,11 @@
 //! Reads the files that an action needs from a branch.
 
-use crate::git::{Entry, File, Query};
+use crate::git::{CommitQuery, RepositoryFile, TreeEntry};
 use crate::http::{array_at, text_at};
 use crate::live::LiveTarget;
 use crate::location::ManifestLocation;
 use crate::manifest::{self, Manifest, ObjectKey};
-use crate::plan::{self, Reading};
+use crate::plan::{self, PlanInput};
 use crate::pointer;
 use crate::settings::{GitOpsEntry, HelmValues};
 use crate::trailer::{self, Trailers};
@@ -21,8 +21,8 @@ const FILE_HISTORY_COMMITS_MAX: usize = 50;
 
 /// The relevant files below the configured folder.
 struct FolderFiles {
-    manifests: Vec<File>,
-    kustomizations: Vec<File>,
+    manifests: Vec<RepositoryFile>,
+    kustomizations: Vec<RepositoryFile>,
     charts: Vec<String>,
 }
 
@@ -32,12 +32,12 @@ pub(crate) async fn read_plan_input(
     work: &Work,
     head: &str,
     live: LiveTarget<'_>,
-) -> PortResult<Reading> {
+) -> PortResult<PlanInput> {
     let action = work.action();
     let at = plan::target_object(action);
-    let mut reading = Reading {
-        branch: location.mirror.name(),
-        ..Reading::default()
+    let mut reading = PlanInput {
+        branch: location.mirror.display_name(),
+        ..PlanInput::default()
     };
     if matches!(action.remediation, Remediation::RenewCertificate { .. }) {
         return Err(refusal_error(
@@ -53,7 +53,7 @@ pub(crate) async fn read_plan_input(
         reading.file = Some(
             location
                 .mirror
-                .file(head, &reading.path)
+                .read_file(head, &reading.path)
                 .await?
                 .ok_or_else(missing)?,
         );
@@ -99,7 +99,7 @@ fn missing_manifest_error(location: &ManifestLocation, at: &ObjectRef) -> PortEr
     let (key, below) = (plan::object_key(at), location.entry.folder());
     let mut why = format!(
         "no manifest below `{below}` of {} defines it",
-        location.mirror.name()
+        location.mirror.display_name()
     );
     if key.kind == "Deployment" {
         why += "; if a chart renders it, see `helm` in docs/gitops.md";
@@ -113,16 +113,16 @@ async fn read_folder(
     name: &str,
 ) -> PortResult<FolderFiles> {
     let below = location.entry.folder();
-    let entries = location.mirror.entries(head, below).await?;
+    let entries = location.mirror.list_tree_entries(head, below).await?;
     let naming = location.mirror.files_containing(head, below, name).await?;
     let is_yaml = |path: &str| path.ends_with(".yaml") || path.ends_with(".yml");
-    let is_manifest = |entry: &&Entry| {
+    let is_manifest = |entry: &&TreeEntry| {
         is_yaml(&entry.path)
             && !manifest::is_kustomization(&entry.path)
             && naming.contains(&entry.path)
     };
-    let manifests: Vec<Entry> = entries.iter().filter(is_manifest).cloned().collect();
-    let kustomizations: Vec<Entry> = entries
+    let manifests: Vec<TreeEntry> = entries.iter().filter(is_manifest).cloned().collect();
+    let kustomizations: Vec<TreeEntry> = entries
         .iter()
         .filter(|entry| manifest::is_kustomization(&entry.path))
         .cloned()
@@ -134,8 +134,8 @@ async fn read_folder(
         charts: charts
             .map(|entry| manifest::folder_of(&entry.path).to_owned())
             .collect(),
-        manifests: location.mirror.files(&manifests).await?,
-        kustomizations: location.mirror.files(&kustomizations).await?,
+        manifests: location.mirror.read_files(&manifests).await?,
+        kustomizations: location.mirror.read_files(&kustomizations).await?,
     })
 }
 
@@ -145,7 +145,7 @@ fn editable_manifest(
     folder: &FolderFiles,
     at: &ObjectRef,
     kind: RemediationKind,
-) -> PortResult<(File, Manifest)> {
+) -> PortResult<(RepositoryFile, Manifest)> {
     let to_error = |why: String| refusal_error(at, &why);
     let wanted = plan::object_key(at);
     let (index, manifest) = manifest::find_manifest(&folder.manifests, wanted)
@@ -163,7 +163,7 @@ fn editable_manifest(
         ));
     }
     if let Some(why) =
-        manifest::edit_blocker(&folder.kustomizations, wanted.kind, wanted.name, kind)
+        manifest::edit_refusal_reason(&folder.kustomizations, wanted.kind, wanted.name, kind)
     {
         return Err(refusal_error(at, &why));
     }
@@ -208,7 +208,7 @@ async fn read_for_quarantine(
     location: &ManifestLocation,
     action: &Action,
     head: &str,
-    reading: &mut Reading,
+    reading: &mut PlanInput,
 ) -> PortResult<()> {
     let service = &action.service;
     let at = plan::target_object(action);
@@ -222,7 +222,7 @@ async fn read_for_quarantine(
     if let Some(why) = plan::unmanaged_reason(&manifest.object) {
         return Err(refusal_error(&deployment, why));
     }
-    reading.pods = PodSelector::of(&manifest.object);
+    reading.pods = PodSelector::from_workload(&manifest.object);
     let name = plan::file_name(&service.name);
     reading.path = manifest::join_path(manifest::folder_of(&file.path), &name);
     // The policy's name contains the service's name, so the folder's files include it.
@@ -242,7 +242,12 @@ async fn read_for_quarantine(
                 ),
             ));
         }
-        None if location.mirror.file(head, &reading.path).await?.is_some() => {
+        None if location
+            .mirror
+            .read_file(head, &reading.path)
+            .await?
+            .is_some() =>
+        {
             return Err(refusal_error(
                 &at,
                 &format!("{} already exists with other content", reading.path),
@@ -265,18 +270,18 @@ async fn read_for_quarantine(
 
 /// Returns the pod template without the restart annotation, so that a restart does not count as a
 /// release.
-fn released_template(file: &str, key: ObjectKey<'_>) -> Option<Value> {
+fn template_without_restart_annotation(file: &str, key: ObjectKey<'_>) -> Option<Value> {
     let mut object = manifest::find_unique(file, key).ok()?.object;
     // Setting the annotation before removing it also removes an `annotations` map that was empty
     // before a restart.
     for value in [Value::Bool(true), Value::Null] {
-        pointer::set(&mut object, &plan::restarted_at_pointer(), &value)?;
+        pointer::set_at_pointer(&mut object, &plan::restarted_at_pointer(), &value)?;
     }
     object.pointer("/spec/template").cloned()
 }
 
 /// Compares only images, because the cluster adds defaults and containers to a template.
-fn has_images_of(template: &Value, revision: &Value) -> bool {
+fn has_same_images(template: &Value, revision: &Value) -> bool {
     ["/spec/containers", "/spec/initContainers"]
         .into_iter()
         .all(|list| {
@@ -293,7 +298,7 @@ fn has_images_of(template: &Value, revision: &Value) -> bool {
 async fn previous_release_file(
     location: &ManifestLocation,
     head: &str,
-    reading: &Reading,
+    reading: &PlanInput,
     at: &ObjectRef,
     revision: Option<&Value>,
 ) -> PortResult<Option<String>> {
@@ -301,10 +306,10 @@ async fn previous_release_file(
         return Ok(None);
     };
     let wanted = plan::object_key(at);
-    let template = |text: &str| released_template(text, wanted);
+    let template = |text: &str| template_without_restart_annotation(text, wanted);
     let now = template(&file.text);
     let (path, allowed_signers) = (Some(file.path.as_str()), location.allowed_signers());
-    let query = Query {
+    let query = CommitQuery {
         until: head,
         since: None,
         containing: None,
@@ -313,15 +318,15 @@ async fn previous_release_file(
         allowed_signers,
     };
     let mut made_by = None;
-    for commit in location.mirror.commits(query).await? {
-        let Some(earlier) = location.mirror.file(&commit.id, &file.path).await? else {
+    for commit in location.mirror.list_commits(query).await? {
+        let Some(earlier) = location.mirror.read_file(&commit.id, &file.path).await? else {
             return Ok(None);
         };
         match template(&earlier.text) {
             // An earlier version cannot be parsed, so the history is unusable.
             None => return Ok(None),
             Some(other) if Some(&other) != now.as_ref() => {
-                if revision.is_some_and(|revision| !has_images_of(&other, revision)) {
+                if revision.is_some_and(|revision| !has_same_images(&other, revision)) {
                     continue;
                 }
                 // If a rollback created the current template, the version before it is the one
@@ -354,7 +359,7 @@ async fn read_for_undo(
     head: &str,
     at: &ObjectRef,
     receipt: &Receipt,
-    reading: &mut Reading,
+    reading: &mut PlanInput,
 ) -> PortResult<()> {
     let (act, before) = (
         receipt.resource_version_after.as_str(),
@@ -368,7 +373,7 @@ async fn read_for_undo(
     }
     let commit = location
         .mirror
-        .commit_of(act, location.allowed_signers())
+        .read_commit(act, location.allowed_signers())
         .await?;
     let stamp = receipt
         .after
@@ -396,12 +401,12 @@ async fn read_for_undo(
     if location.mirror.is_ancestor(before, act).await? {
         reading.earlier = location
             .mirror
-            .file(before, &reading.path)
+            .read_file(before, &reading.path)
             .await?
             .map(|file| file.text);
         reading.left = location
             .mirror
-            .file(act, &reading.path)
+            .read_file(act, &reading.path)
             .await?
             .map(|file| file.text);
     }

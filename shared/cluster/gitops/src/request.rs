@@ -1,10 +1,10 @@
 //! Opens a pull request for an action if a forge is configured, so that people can see the change
 //! and checks run before the merge (PROTOCOL.md, "GitOps").
 
-use crate::forge::{CheckStatus, Forge, NewPullRequest, PullRequestState};
-use crate::git::{Lease, NewCommit};
+use crate::forge::{CheckStatus, ForgeClient, NewPullRequest, PullRequestState};
+use crate::git::{ExpectedBranchState, NewCommit};
 use crate::location::{ManifestLocation, REQUEST_BRANCH_PREFIX};
-use crate::plan::{self, CheckedRequest, Reading};
+use crate::plan::{self, MergeablePullRequest, PlanInput};
 use crate::reading::refusal_error;
 use crate::trailer::describe_work;
 use picket_core::action::Remediation;
@@ -55,21 +55,22 @@ fn branch_name_of(work: &Work) -> String {
 /// `Unavailable` while checks are pending, `Refused` if one failed or a user closed the request.
 pub(crate) async fn ensure_checks_passed(
     location: &ManifestLocation,
-    forge: &Forge,
+    forge: &ForgeClient,
     work: &Work,
     head: &str,
-    reading: &Reading,
+    reading: &PlanInput,
     now: Timestamp,
-) -> PortResult<CheckedRequest> {
+) -> PortResult<MergeablePullRequest> {
     let name = branch_name_of(work);
     let branch = format!("{REQUEST_BRANCH_PREFIX}{name}");
     let at = plan::target_object(work.action());
-    let requested = match reusable_request(location, work, head, reading, &name).await? {
+    let requested = match find_reusable_request_branch(location, work, head, reading, &name).await?
+    {
         Some(requested) => requested,
         None => push_request_branch(location, work, head, reading, &name, now).await?,
     };
     let title = format!("picket: {}", describe_work(work));
-    let body = request_description(work);
+    let body = pull_request_description(work);
     let wanted = NewPullRequest {
         branch: &branch,
         commit: &requested.commit,
@@ -77,8 +78,8 @@ pub(crate) async fn ensure_checks_passed(
         title: &title,
         body: &body,
     };
-    let request = forge.request(&wanted).await?;
-    match forge.checks(&wanted, &request).await? {
+    let request = forge.find_or_open_pull_request(&wanted).await?;
+    match forge.fetch_check_status(&wanted, &request).await? {
         CheckStatus::Passed => Ok(requested),
         CheckStatus::Failed(which) => Err(refusal_error(
             &at,
@@ -95,7 +96,7 @@ pub(crate) async fn ensure_checks_passed(
     }
 }
 
-fn request_description(work: &Work) -> String {
+fn pull_request_description(work: &Work) -> String {
     let evidence = "Picket's ledger records the reason and the required approvals under the \
                     digest below. The merge commit names the ledger entry.";
     let how = "Picket merges this request when its checks pass and the ledger permits it. Close \
@@ -109,15 +110,15 @@ fn request_description(work: &Work) -> String {
 
 /// Returns the existing request branch if it contains exactly this work, based on
 /// an ancestor of the branch.
-async fn reusable_request(
+async fn find_reusable_request_branch(
     location: &ManifestLocation,
     work: &Work,
     head: &str,
-    reading: &Reading,
+    reading: &PlanInput,
     name: &str,
-) -> PortResult<Option<CheckedRequest>> {
+) -> PortResult<Option<MergeablePullRequest>> {
     let mirror = &location.mirror;
-    let Some(commit) = mirror.request(name).await? else {
+    let Some(commit) = mirror.request_branch_head(name).await? else {
         return Ok(None);
     };
     // It was already merged, so this is a repetition of the same action.
@@ -125,7 +126,7 @@ async fn reusable_request(
         return Ok(None);
     }
     let made = mirror
-        .commit_of(&commit, location.allowed_signers())
+        .read_commit(&commit, location.allowed_signers())
         .await?;
     let [parent] = made.parents.as_slice() else {
         return Ok(None);
@@ -133,33 +134,33 @@ async fn reusable_request(
     if !location.is_picket_commit(&made) || !mirror.is_ancestor(parent, head).await? {
         return Ok(None);
     }
-    let requested = CheckedRequest {
+    let requested = MergeablePullRequest {
         restarted_at: restart_time_in_request(location, work, reading, &commit).await?,
         commit,
     };
-    let with = Reading {
+    let with = PlanInput {
         request: Some(requested.clone()),
         ..reading.clone()
     };
-    let Ok(planned) = plan::plan(work, &with, Timestamp(0)) else {
+    let Ok(planned) = plan::plan_commit(work, &with, Timestamp(0)) else {
         return Ok(None);
     };
-    Ok((mirror.tree(parent, &planned.changes).await? == made.tree).then_some(requested))
+    Ok((mirror.create_tree(parent, &planned.changes).await? == made.tree).then_some(requested))
 }
 
 /// Returns the `restartedAt` time that an existing pull request sets.
 async fn restart_time_in_request(
     location: &ManifestLocation,
     work: &Work,
-    reading: &Reading,
+    reading: &PlanInput,
     commit: &str,
 ) -> PortResult<Option<String>> {
     if !matches!(work.action().remediation, Remediation::RolloutRestart) {
         return Ok(None);
     }
     let at = plan::target_object(work.action());
-    let file = location.mirror.file(commit, &reading.path).await?;
-    let manifest = file.and_then(|file| reading.manifest_in(&file.text, &at).ok());
+    let file = location.mirror.read_file(commit, &reading.path).await?;
+    let manifest = file.and_then(|file| reading.find_target_manifest(&file.text, &at).ok());
     let time = manifest.and_then(|m| {
         m.object
             .pointer(&plan::restarted_at_pointer())
@@ -174,12 +175,12 @@ async fn push_request_branch(
     location: &ManifestLocation,
     work: &Work,
     head: &str,
-    reading: &Reading,
+    reading: &PlanInput,
     name: &str,
     now: Timestamp,
-) -> PortResult<CheckedRequest> {
+) -> PortResult<MergeablePullRequest> {
     let (mirror, at) = (&location.mirror, plan::target_object(work.action()));
-    let planned = plan::plan(work, reading, now).map_err(|why| refusal_error(&at, &why))?;
+    let planned = plan::plan_commit(work, reading, now).map_err(|why| refusal_error(&at, &why))?;
     let message = format!("picket: {}\n", describe_work(work));
     let new = NewCommit {
         base: head,
@@ -189,8 +190,10 @@ async fn push_request_branch(
         at: now,
     };
     let commit = mirror.create_commit(&new, &location.author).await?;
-    let old = mirror.request(name).await?;
-    let lease = old.as_deref().map_or(Lease::Absent, Lease::At);
+    let old = mirror.request_branch_head(name).await?;
+    let lease = old
+        .as_deref()
+        .map_or(ExpectedBranchState::Absent, ExpectedBranchState::At);
     match mirror
         .push(
             &format!("refs/heads/{REQUEST_BRANCH_PREFIX}{name}"),
@@ -220,39 +223,39 @@ async fn push_request_branch(
         .and_then(Value::as_str)
         .map(ToOwned::to_owned);
     let is_restart = matches!(work.action().remediation, Remediation::RolloutRestart);
-    Ok(CheckedRequest {
+    Ok(MergeablePullRequest {
         commit,
         restarted_at: restarted_at.filter(|_| is_restart),
     })
 }
 
 /// Closes the work's request if it is open, and deletes its branch.
-pub(crate) async fn abandon_request(
+pub(crate) async fn abandon_pull_request(
     location: &ManifestLocation,
-    forge: &Forge,
+    forge: &ForgeClient,
     work: &Work,
 ) -> PortResult<()> {
     let name = branch_name_of(work);
-    location.head().await?;
-    let Some(commit) = location.mirror.request(&name).await? else {
+    location.fetch_head().await?;
+    let Some(commit) = location.mirror.request_branch_head(&name).await? else {
         return Ok(());
     };
     if let PullRequestState::Open(request) = forge
-        .request_state(
+        .pull_request_state(
             &format!("{REQUEST_BRANCH_PREFIX}{name}"),
             &location.entry.branch,
             &commit,
         )
         .await?
     {
-        forge.close(&request).await?;
+        forge.close_pull_request(&request).await?;
     }
     location
         .mirror
         .push(
             &format!("refs/heads/{REQUEST_BRANCH_PREFIX}{name}"),
             None,
-            Lease::At(&commit),
+            ExpectedBranchState::At(&commit),
         )
         .await
 }

@@ -9,7 +9,7 @@ use picket_core::claim::ClaimedAction;
 use picket_core::ids::{ClusterName, EntryId};
 use picket_core::outcome::{ObjectRef, Receipt};
 use picket_core::ports::{
-    PortError, PortResult, Proof, RemediationExecutor, TargetInspector, TargetSnapshot,
+    EffectProof, PortError, PortResult, RemediationExecutor, TargetInspector, TargetSnapshot,
 };
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
@@ -18,14 +18,14 @@ use std::collections::BTreeMap;
 
 /// The route for each namespace of one cluster. Namespaces without an entry use the Kubernetes API.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Routes {
+pub struct NamespaceRoutes {
     by_namespace: BTreeMap<String, Route>,
 }
 
-impl Routes {
+impl NamespaceRoutes {
     /// Reads the routes of the cluster from the settings.
     #[must_use]
-    pub fn of(settings: &GitOpsSettings, cluster: &ClusterName) -> Self {
+    pub fn from_settings(settings: &GitOpsSettings, cluster: &ClusterName) -> Self {
         let entries = settings
             .entries
             .iter()
@@ -41,7 +41,7 @@ impl Routes {
         }
     }
 
-    fn of_work(&self, work: &Work) -> Option<Route> {
+    fn route_for_work(&self, work: &Work) -> Option<Route> {
         self.by_namespace
             .get(&work.action().service.namespace)
             .copied()
@@ -51,14 +51,14 @@ impl Routes {
 /// Executes actions through the Kubernetes API or through git. `prepare` chooses the route, and its
 /// result records the choice.
 #[derive(Debug)]
-pub struct Routed<D> {
+pub struct RoutingExecutor<D> {
     direct: D,
     git: GitOpsExecutor,
-    routes: Routes,
+    routes: NamespaceRoutes,
 }
 
-impl<D: RemediationExecutor + TargetInspector> Routed<D> {
-    pub const fn new(direct: D, git: GitOpsExecutor, routes: Routes) -> Self {
+impl<D: RemediationExecutor + TargetInspector> RoutingExecutor<D> {
+    pub const fn new(direct: D, git: GitOpsExecutor, routes: NamespaceRoutes) -> Self {
         Self {
             direct,
             git,
@@ -67,12 +67,12 @@ impl<D: RemediationExecutor + TargetInspector> Routed<D> {
     }
 
     /// Returns the Kubernetes executor.
-    pub const fn direct(&self) -> &D {
+    pub const fn kubernetes_executor(&self) -> &D {
         &self.direct
     }
 
     /// Returns the GitOps executor.
-    pub const fn git(&self) -> &GitOpsExecutor {
+    pub const fn gitops_executor(&self) -> &GitOpsExecutor {
         &self.git
     }
 
@@ -88,8 +88,11 @@ impl<D: RemediationExecutor + TargetInspector> Routed<D> {
                 answer => Some(answer?),
             }
         };
-        let live = before.as_ref().map(LiveTarget::of).unwrap_or_default();
-        self.git.prepare_with(work, live).await
+        let live = before
+            .as_ref()
+            .map(LiveTarget::from_snapshot)
+            .unwrap_or_default();
+        self.git.prepare_with_live_target(work, live).await
     }
 
     /// Reads the target in the cluster. Returns `None` if the credentials do not allow that.
@@ -110,16 +113,19 @@ impl<D: RemediationExecutor + TargetInspector> Routed<D> {
             Err(error) => return Err(error),
             Ok(before) => match self
                 .git
-                .describe_deploying_tool(work, LiveTarget::of(&before))
+                .describe_deploying_tool(work, LiveTarget::from_snapshot(&before))
                 .await?
             {
                 Some(owner) => (Some(before), format!("{owner} would revert a direct write")),
                 None => return Ok(before),
             },
         };
-        let live = before.as_ref().map(LiveTarget::of).unwrap_or_default();
+        let live = before
+            .as_ref()
+            .map(LiveTarget::from_snapshot)
+            .unwrap_or_default();
         tracing::info!(%why, "routing the action through git");
-        let in_git = self.git.prepare_with(work, live).await;
+        let in_git = self.git.prepare_with_live_target(work, live).await;
         in_git.map_err(|error| match error {
             PortError::Refused { what, why: no, .. } => PortError::refused(
                 what,
@@ -132,12 +138,12 @@ impl<D: RemediationExecutor + TargetInspector> Routed<D> {
 
 /// Returns true if the object was read from git or written to git.
 fn is_in_git(object: &ObjectRef) -> bool {
-    object.delivered().is_some()
+    object.to_cluster_object().is_some()
 }
 
-impl<D: RemediationExecutor + TargetInspector> RemediationExecutor for Routed<D> {
+impl<D: RemediationExecutor + TargetInspector> RemediationExecutor for RoutingExecutor<D> {
     async fn prepare(&self, work: &Work) -> PortResult<TargetSnapshot> {
-        match (work, self.routes.of_work(work)) {
+        match (work, self.routes.route_for_work(work)) {
             // An undo uses the same route as its action.
             (Work::Undo { receipt, .. }, _) if is_in_git(&receipt.object) => {
                 self.git.prepare(work).await
@@ -181,7 +187,7 @@ impl<D: RemediationExecutor + TargetInspector> RemediationExecutor for Routed<D>
         work: &Work,
         before: &TargetSnapshot,
         now: Timestamp,
-    ) -> PortResult<Proof> {
+    ) -> PortResult<EffectProof> {
         if is_in_git(&before.object) {
             self.git.prove(entry, token, work, before, now).await
         } else {
@@ -192,7 +198,7 @@ impl<D: RemediationExecutor + TargetInspector> RemediationExecutor for Routed<D>
     /// The chosen route is not known here, so this fences every route that the action may have
     /// used. If the credentials do not allow direct writes, none can have landed.
     async fn fence(&self, work: &Work, token: FencingToken) -> PortResult<()> {
-        match (work, self.routes.of_work(work)) {
+        match (work, self.routes.route_for_work(work)) {
             (Work::Undo { receipt, .. }, _) if is_in_git(&receipt.object) => {
                 self.git.fence(work, token).await
             }
@@ -209,7 +215,7 @@ impl<D: RemediationExecutor + TargetInspector> RemediationExecutor for Routed<D>
 
     /// Only git leaves something to clean up. The chosen route is not known here.
     async fn abandon(&self, work: &Work) -> PortResult<()> {
-        match self.routes.of_work(work) {
+        match self.routes.route_for_work(work) {
             Some(_) => self.git.abandon(work).await,
             None => Ok(()),
         }

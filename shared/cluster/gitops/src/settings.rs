@@ -2,8 +2,8 @@
 
 mod check;
 
-pub use check::GitOpsProblem;
-pub(crate) use check::is_label;
+pub use check::GitOpsSettingsProblem;
+pub(crate) use check::is_valid_kubernetes_name;
 
 use picket_core::ids::ServiceId;
 use schemars::JsonSchema;
@@ -231,14 +231,14 @@ pub enum ControllerKind {
 
 /// How a repository is accessed.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Transport {
+pub(crate) enum GitTransport {
     /// A local directory.
     File,
     Ssh,
     Https,
 }
 
-impl Transport {
+impl GitTransport {
     /// Returns the URL scheme.
     pub(crate) const fn as_str(self) -> &'static str {
         match self {
@@ -249,7 +249,7 @@ impl Transport {
     }
 
     /// Returns the transport of a URL.
-    pub(crate) fn of(url: &str) -> Option<Self> {
+    pub(crate) fn from_url(url: &str) -> Option<Self> {
         let (scheme, _) = url.split_once("://")?;
         [Self::File, Self::Ssh, Self::Https]
             .into_iter()
@@ -268,7 +268,7 @@ impl GitOpsEntry {
     pub(crate) fn url(&self) -> String {
         let url = self.repository.trim_end_matches('/');
         let is_gitlab = self.forge.kind == ForgeKind::GitLab;
-        if is_gitlab && self.transport() == Some(Transport::Https) && !url.ends_with(".git") {
+        if is_gitlab && self.transport() == Some(GitTransport::Https) && !url.ends_with(".git") {
             format!("{url}.git")
         } else {
             self.repository.clone()
@@ -281,7 +281,7 @@ impl GitOpsEntry {
     }
 
     /// Returns the transport. Always `Some` for validated settings.
-    pub(crate) fn transport(&self) -> Option<Transport> {
-        Transport::of(&self.repository)
+    pub(crate) fn transport(&self) -> Option<GitTransport> {
+        GitTransport::from_url(&self.repository)
     }
 }

@@ -29,7 +29,7 @@ impl ObserverAccount {
     /// # Panics
     /// Never: tests parse the shipped roles.
     #[must_use]
-    pub fn of(namespaces: &[String]) -> Self {
+    pub fn for_namespaces(namespaces: &[String]) -> Self {
         let shipped: Vec<Value> =
             serde_saphyr::from_multiple(RBAC_MANIFEST).expect("the shipped roles are YAML");
         let Some(account_namespace) = namespaces.first() else {
@@ -104,7 +104,7 @@ impl ObserverAccount {
     ///
     /// # Errors
     /// Returns an error if the credentials do not allow it or the server does not answer.
-    pub async fn token(&self, server: &ApiObjects) -> PortResult<String> {
+    pub async fn request_token(&self, server: &ApiObjects) -> PortResult<String> {
         let request = json!({"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {"expirationSeconds": TOKEN_LIFETIME_S}});
         let path = format!(
             "/api/v1/namespaces/{}/serviceaccounts/{SERVICE_ACCOUNT_NAME}/token",
@@ -148,7 +148,7 @@ mod tests {
 
     fn api_paths_for(namespaces: &[&str]) -> Vec<String> {
         let namespaces: Vec<String> = namespaces.iter().map(ToString::to_string).collect();
-        ObserverAccount::of(&namespaces)
+        ObserverAccount::for_namespaces(&namespaces)
             .objects
             .iter()
             .map(api_path)
@@ -174,7 +174,7 @@ mod tests {
                     .map(|kind| format!("{roles}/namespaces/{of}/{kind}/picket-observer")))
                 .concat()
         );
-        let rules = ObserverAccount::of(&["shop".into()]).objects[1]["rules"].clone();
+        let rules = ObserverAccount::for_namespaces(&["shop".into()]).objects[1]["rules"].clone();
         let verbs: Vec<&str> = rules
             .as_array()
             .unwrap()

@@ -1,7 +1,7 @@
 //! Reads and writes objects through a real API server.
 
 use super::error::{CallKind, RequestError, port_error};
-use super::objects::{Kind, Mode, Objects};
+use super::objects::{Kind, VersionedStore, WriteMode};
 use axum::http::header::{AUTHORIZATION, HeaderValue};
 use axum::http::{Request, StatusCode};
 use futures::Stream;
@@ -10,7 +10,7 @@ use picket_core::outcome::ObjectRef;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::retry::Backoff;
 use picket_files::TokenFile;
-use picket_inventory::{ContainerLog, one_line};
+use picket_inventory::{ContainerLog, sanitised_first_line};
 use serde_json::{Value, json};
 use std::future::Future;
 use std::pin::Pin;
@@ -26,7 +26,7 @@ const PAGE_LIMIT: usize = 500;
 pub(super) const PAGES_MAX: usize = 1000;
 
 /// One page of a list.
-pub(super) struct Page {
+pub(super) struct ListPage {
     pub items: Vec<Value>,
     /// The resource version of the list.
     pub version: String,
@@ -46,7 +46,7 @@ pub trait ApiTransport: Send + Sync {
         &self,
         request: Request<Vec<u8>>,
     ) -> impl Future<Output = Result<Value, RequestError>> + Send;
-    /// Implements [`Objects::pause`] with the clock of this transport.
+    /// Implements [`VersionedStore::pause`] with the clock of this transport.
     fn pause(&self, _conflicts: usize) -> impl Future<Output = ()> + Send {
         std::future::ready(())
     }
@@ -159,18 +159,18 @@ impl ApiObjects {
     ///
     /// # Errors
     /// Returns an error if the credentials do not allow it or the log no longer exists.
-    pub async fn last_lines(&self, log: &ContainerLog, lines: u32) -> PortResult<Vec<String>> {
+    pub async fn last_log_lines(&self, log: &ContainerLog, lines: u32) -> PortResult<Vec<String>> {
         let ContainerLog {
             namespace,
             pod,
             container,
         } = log;
-        let at = Kind::Pod.named(namespace, pod);
+        let at = Kind::Pod.object_ref(namespace, pod);
         validate_ref(&at)?;
         let what = format!("log of {}", display_name(&at));
         let path = format!(
             "{}/{pod}/log?container={}&previous=true&tailLines={lines}",
-            Kind::Pod.path(Some(namespace)),
+            Kind::Pod.collection_path(Some(namespace)),
             percent_encode(container)
         );
         let request = Request::builder().uri(&path).body(Vec::new());
@@ -186,7 +186,7 @@ impl ApiObjects {
         let text = text.map_err(|error| port_error(&what, CallKind::Read, error))?;
         Ok(text
             .lines()
-            .map(one_line)
+            .map(sanitised_first_line)
             .filter(|line| !line.is_empty())
             .collect())
     }
@@ -230,7 +230,11 @@ impl ApiObjects {
             duration.as_secs(),
             percent_encode(version)
         );
-        let path = format!("{}?{query}{}", kind.path(namespace), field_selector(kind));
+        let path = format!(
+            "{}?{query}{}",
+            kind.collection_path(namespace),
+            field_selector(kind)
+        );
         let request = Request::builder()
             .uri(&path)
             .header("accept", accept_header(kind, "PartialObjectMetadata"))
@@ -325,13 +329,13 @@ impl<W: ApiTransport> ApiObjects<W> {
         kind: Kind,
         namespace: Option<&str>,
         next: Option<&str>,
-    ) -> PortResult<Page> {
+    ) -> PortResult<ListPage> {
         let next = next.map_or(String::new(), |next| {
             format!("&continue={}", percent_encode(next))
         });
         let path = format!(
             "{}?limit={PAGE_LIMIT}{next}{}",
-            kind.path(namespace),
+            kind.collection_path(namespace),
             field_selector(kind)
         );
         let what = format!("list of {}", kind.plural());
@@ -361,7 +365,7 @@ impl<W: ApiTransport> ApiObjects<W> {
             Some(Value::Array(items)) => items,
             _ => Vec::new(),
         };
-        Ok(Page {
+        Ok(ListPage {
             items,
             version,
             next,
@@ -371,15 +375,15 @@ impl<W: ApiTransport> ApiObjects<W> {
     async fn write(
         &self,
         at: &ObjectRef,
-        mode: Mode,
+        mode: WriteMode,
         method: &str,
         path: String,
         content_type: &str,
         body: &Value,
     ) -> PortResult<Value> {
         let (call, dry_run, verb) = match mode {
-            Mode::DryRun => (CallKind::Read, "&dryRun=All", "dry run on"),
-            Mode::Commit => (CallKind::Write, "", "write to"),
+            WriteMode::DryRun => (CallKind::Read, "&dryRun=All", "dry run on"),
+            WriteMode::Commit => (CallKind::Write, "", "write to"),
         };
         let path = format!("{path}?fieldManager={FIELD_MANAGER}{dry_run}");
         self.call(
@@ -408,7 +412,7 @@ fn validate_ref(at: &ObjectRef) -> PortResult<Kind> {
                 .bytes()
                 .all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-' || b == b'.')
     };
-    let kind = Kind::of(&at.kind).ok_or_else(|| refused("unsupported object kind"))?;
+    let kind = Kind::from_name(&at.kind).ok_or_else(|| refused("unsupported object kind"))?;
     let placed = if kind.is_namespaced() {
         plain(&at.namespace)
     } else {
@@ -425,10 +429,10 @@ fn validate_ref(at: &ObjectRef) -> PortResult<Kind> {
 /// Returns the path of the object's collection.
 fn collection_path(at: &ObjectRef) -> PortResult<String> {
     Ok(validate_ref(at)?
-        .path(Some(at.namespace.as_str()).filter(|namespace| !namespace.is_empty())))
+        .collection_path(Some(at.namespace.as_str()).filter(|namespace| !namespace.is_empty())))
 }
 
-impl<W: ApiTransport> Objects for ApiObjects<W> {
+impl<W: ApiTransport> VersionedStore for ApiObjects<W> {
     async fn get(&self, at: &ObjectRef) -> PortResult<Value> {
         // Without `resourceVersion` the API server reads from its store by quorum, not from its
         // cache.
@@ -461,7 +465,7 @@ impl<W: ApiTransport> Objects for ApiObjects<W> {
         ))
     }
 
-    async fn patch(&self, at: &ObjectRef, patch: &Value, mode: Mode) -> PortResult<Value> {
+    async fn patch(&self, at: &ObjectRef, patch: &Value, mode: WriteMode) -> PortResult<Value> {
         let path = format!("{}/{}", collection_path(at)?, at.name);
         self.write(
             at,
@@ -474,7 +478,12 @@ impl<W: ApiTransport> Objects for ApiObjects<W> {
         .await
     }
 
-    async fn patch_status(&self, at: &ObjectRef, patch: &Value, mode: Mode) -> PortResult<Value> {
+    async fn patch_status(
+        &self,
+        at: &ObjectRef,
+        patch: &Value,
+        mode: WriteMode,
+    ) -> PortResult<Value> {
         let path = format!("{}/{}/status", collection_path(at)?, at.name);
         self.write(
             at,
@@ -491,7 +500,7 @@ impl<W: ApiTransport> Objects for ApiObjects<W> {
         self.transport.pause(conflicts).await;
     }
 
-    async fn create(&self, at: &ObjectRef, object: &Value, mode: Mode) -> PortResult<Value> {
+    async fn create(&self, at: &ObjectRef, object: &Value, mode: WriteMode) -> PortResult<Value> {
         let path = collection_path(at)?;
         self.write(at, mode, "POST", path, "application/json", object)
             .await

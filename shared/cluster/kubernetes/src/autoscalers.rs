@@ -70,8 +70,8 @@ pub(super) fn describe_rewritten_container(
                 let declared = planned.get("resources")?.get(part)?.as_object()?;
                 declared.iter().find_map(|(resource, declared)| {
                     let given = made.get("resources")?.get(part)?.get(resource)?;
-                    let differs =
-                        picket_core::quantity::of(given)? != picket_core::quantity::of(declared)?;
+                    let differs = picket_core::quantity::parse_json_field(given)?
+                        != picket_core::quantity::parse_json_field(declared)?;
                     let word = if part == "limits" { "limit" } else { "request" };
                     differs.then(|| {
                         format!(
@@ -129,7 +129,7 @@ mod tests {
             autoscaler["spec"]["targetRef"] = json!({"kind": "Deployment", "name": "cart"});
             [autoscaler]
         };
-        let deployment = |name| crate::Kind::Deployment.named("shop", name);
+        let deployment = |name| crate::Kind::Deployment.object_ref("shop", name);
         let policy = |name: &str| json!({"resourcePolicy": {"containerPolicies": [{"containerName": name, "mode": "Off"}]}});
         for (spec, sets) in [
             (json!({}), true),

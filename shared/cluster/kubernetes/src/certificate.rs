@@ -4,13 +4,13 @@
 //! Certificate. The second sets the condition, on the version that the first returned [M3].
 
 use super::executor::resource_version;
-use super::objects::{Kind, Mode, Objects};
+use super::objects::{Kind, VersionedStore, WriteMode};
 use super::reader::text_at;
 use super::stamp;
 use picket_core::outcome::ObjectRef;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Timestamp;
-use picket_inventory::one_line;
+use picket_inventory::sanitised_first_line;
 use serde_json::{Value, json};
 
 const ISSUING_CONDITION: &str = "Issuing";
@@ -21,7 +21,7 @@ pub(super) fn is_certificate(at: &ObjectRef) -> bool {
 }
 
 /// Returns the Certificates that write a Secret.
-pub(super) async fn list_for_secret<O: Objects>(
+pub(super) async fn list_for_secret<O: VersionedStore>(
     objects: &O,
     secret: &ObjectRef,
 ) -> PortResult<Vec<(ObjectRef, Value)>> {
@@ -34,7 +34,10 @@ pub(super) async fn list_for_secret<O: Objects>(
     };
     let named = |object: Value| {
         let name = text_at(&object, "/metadata/name")?;
-        Some((Kind::Certificate.named(&secret.namespace, name), object))
+        Some((
+            Kind::Certificate.object_ref(&secret.namespace, name),
+            object,
+        ))
     };
     Ok(all
         .into_iter()
@@ -48,7 +51,7 @@ pub(super) fn writes_secret(certificate: &Value, secret: &ObjectRef) -> bool {
 }
 
 /// Returns the only Certificate that writes a Secret.
-pub(super) async fn find_for_secret<O: Objects>(
+pub(super) async fn find_for_secret<O: VersionedStore>(
     objects: &O,
     secret: &ObjectRef,
 ) -> PortResult<(ObjectRef, Value)> {
@@ -78,7 +81,7 @@ fn find_condition<'a>(object: &'a Value, name: &str) -> &'a Value {
 }
 
 /// Returns why a renewal would not help now.
-pub(super) async fn renewal_blocker<O: Objects>(
+pub(super) async fn renewal_refusal_reason<O: VersionedStore>(
     objects: &O,
     certificate: &Value,
 ) -> PortResult<Option<String>> {
@@ -96,7 +99,7 @@ pub(super) async fn renewal_blocker<O: Objects>(
     {
         return Ok(None);
     }
-    let reason = one_line(text_at(issuing, "/message").unwrap_or("no reason given"));
+    let reason = sanitised_first_line(text_at(issuing, "/message").unwrap_or("no reason given"));
     Ok(Some(format!(
         "its last issuance failed ({reason}); fix the cause, then run `cmctl -n {namespace} renew \
          {name}`"
@@ -104,7 +107,7 @@ pub(super) async fn renewal_blocker<O: Objects>(
 }
 
 /// Returns whether the issuer became ready after the last failure.
-async fn has_issuer_recovered<O: Objects>(
+async fn has_issuer_recovered<O: VersionedStore>(
     objects: &O,
     namespace: &str,
     certificate: &Value,
@@ -115,8 +118,12 @@ async fn has_issuer_recovered<O: Objects>(
             .unwrap_or_default()
     };
     let at = match (field("group"), field("kind")) {
-        ("" | "cert-manager.io", "" | "Issuer") => Kind::Issuer.named(namespace, field("name")),
-        ("" | "cert-manager.io", "ClusterIssuer") => Kind::ClusterIssuer.named("", field("name")),
+        ("" | "cert-manager.io", "" | "Issuer") => {
+            Kind::Issuer.object_ref(namespace, field("name"))
+        }
+        ("" | "cert-manager.io", "ClusterIssuer") => {
+            Kind::ClusterIssuer.object_ref("", field("name"))
+        }
         _ => return Ok(false),
     };
     let issuer = match objects.get(&at).await {
@@ -130,12 +137,12 @@ async fn has_issuer_recovered<O: Objects>(
 }
 
 /// Sets the condition `Issuing` on this version of the Certificate.
-pub(super) async fn request_issuance<O: Objects>(
+pub(super) async fn request_issuance<O: VersionedStore>(
     objects: &O,
     at: &ObjectRef,
     certificate: &Value,
     now: Timestamp,
-    mode: Mode,
+    mode: WriteMode,
 ) -> PortResult<Value> {
     let time = stamp::rfc3339(now).map_err(|why| PortError::refused(&at.name, why))?;
     let mut all: Vec<Value> = conditions(certificate)
@@ -155,7 +162,7 @@ pub(super) async fn request_issuance<O: Objects>(
 }
 
 /// Returns whether an issuance is running, has succeeded or has failed since `before`.
-pub(super) fn issuance_began(before: &Value, current: &Value) -> bool {
+pub(super) fn has_issuance_started(before: &Value, current: &Value) -> bool {
     find_condition(current, ISSUING_CONDITION)["status"] == "True"
         || ["/status/revision", LAST_FAILURE_POINTER]
             .iter()

@@ -52,7 +52,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(120);
 ///
 /// # Errors
 /// Returns a [`ClientError`] if the address or the CA is invalid.
-pub fn client(access: &ClusterAccess) -> Result<kube::Client, ClientError> {
+pub fn build_client(access: &ClusterAccess) -> Result<kube::Client, ClientError> {
     let url = access
         .url
         .parse()
@@ -76,10 +76,10 @@ pub fn client(access: &ClusterAccess) -> Result<kube::Client, ClientError> {
         }
         config.root_cert = Some(certificates);
     }
-    with_deadlines(config)
+    build_client_with_timeouts(config)
 }
 
-fn with_deadlines(mut config: kube::Config) -> Result<kube::Client, ClientError> {
+fn build_client_with_timeouts(mut config: kube::Config) -> Result<kube::Client, ClientError> {
     // A write must be sent at most once. Its precondition makes a second copy harmless, but the
     // second answer would be misleading [M2].
     config.default_retry = false;
@@ -223,7 +223,7 @@ impl Kubeconfig {
             ..Default::default()
         };
         let config = kube::Config::from_custom_kubeconfig(self.read()?, &options).await;
-        with_deadlines(config.map_err(|error| ClientError::Kubeconfig {
+        build_client_with_timeouts(config.map_err(|error| ClientError::Kubeconfig {
             why: error.to_string(),
         })?)
     }
@@ -257,7 +257,7 @@ mod tests {
             ca_pem: None,
         };
         let bad = |url: &str, ca: Option<&str>| {
-            client(&ClusterAccess {
+            build_client(&ClusterAccess {
                 url: url.into(),
                 ca_pem: ca.map(Into::into),
                 ..access.clone()

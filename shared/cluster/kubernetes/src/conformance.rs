@@ -8,25 +8,25 @@ mod proofs;
 mod quarantine;
 mod status_updates;
 
-use super::objects::{Kind, Mode, Objects};
-use super::patch::{Fields, with_fields};
-use super::{ACTION_ID, Executor, FENCING_TOKEN, STAMPED_GENERATION, stamp};
+use super::objects::{Kind, VersionedStore, WriteMode};
+use super::patch::{FieldsByPointer, with_fields};
+use super::{ACTION_ID, FENCING_TOKEN, ObjectExecutor, STAMPED_GENERATION, stamp};
 use picket_core::action::{Action, Remediation, RemediationKind};
 use picket_core::ids::ServiceId;
 use picket_core::outcome::{ObjectRef, Receipt};
 use picket_core::ports::{
-    PortError, Proof, RemediationExecutor as _, TargetInspector as _, TargetSnapshot,
+    EffectProof, PortError, RemediationExecutor as _, TargetInspector as _, TargetSnapshot,
 };
 use picket_core::proposal::Work;
-use picket_core::quarantine::lifted_spec;
+use picket_core::quarantine::lifted_policy_spec;
 use picket_core::scope::FencingToken;
-use picket_executor_conformance::{NOW, Sink, claimed};
+use picket_executor_conformance::{ExecutorFixture, NOW, signed_claim};
 use serde_json::{Value, json};
 
 /// A cluster that the tests can also access without the executor.
 pub(super) trait TestCluster {
     /// The object store under test.
-    type Objects: Objects;
+    type Objects: VersionedStore;
 
     /// Returns the object store with Picket's write credentials.
     fn objects(&self) -> Self::Objects;
@@ -50,8 +50,8 @@ impl<W> ActionFixture<W> {
     }
 }
 
-impl<W: TestCluster<Objects: Send + Sync> + Send + Sync> Sink for ActionFixture<W> {
-    type Executor = Executor<W::Objects>;
+impl<W: TestCluster<Objects: Send + Sync> + Send + Sync> ExecutorFixture for ActionFixture<W> {
+    type Executor = ObjectExecutor<W::Objects>;
 
     fn executor(&self) -> Self::Executor {
         executor(&self.world)
@@ -89,7 +89,7 @@ pub(super) async fn run_suite<
     for remediation in sample_remediations() {
         // Actions on other objects than the Deployment have only the cases below.
         if super::plan::target_object(work(remediation.clone()).action()) == deployment_ref() {
-            picket_executor_conformance::all(|| {
+            picket_executor_conformance::run_suite(|| {
                 let (world, remediation) = (make(), remediation.clone());
                 async move {
                     ActionFixture {
@@ -208,7 +208,7 @@ fn seed_for_remediation<W: TestCluster>(world: W, remediation: &Remediation) -> 
 }
 
 fn deployment_ref() -> ObjectRef {
-    Kind::Deployment.named("shop", "cart")
+    Kind::Deployment.object_ref("shop", "cart")
 }
 
 fn pod_template(version: &str) -> Value {
@@ -273,8 +273,8 @@ fn undo_work(remediation: Remediation, receipt: Receipt) -> Work {
     Work::Undo { action, receipt }
 }
 
-fn executor<W: TestCluster>(world: &W) -> Executor<W::Objects> {
-    Executor::new(world.objects())
+fn executor<W: TestCluster>(world: &W) -> ObjectExecutor<W::Objects> {
+    ObjectExecutor::new(world.objects())
 }
 
 fn annotation(object: &Value, key: &str) -> Option<String> {
@@ -304,7 +304,7 @@ async fn action_applies_once_with_its_stamp<W: TestCluster>(world: &W, remediati
         "{remediation:?}: preparing changes nothing"
     );
 
-    let claim = claimed("act-1", &work, 7);
+    let claim = signed_claim("act-1", &work, 7);
     let receipt = executor.execute(&claim, &before, NOW).await.unwrap();
     let made = world.read(&before.object).unwrap();
     assert_eq!(
@@ -370,7 +370,7 @@ async fn undo_reverts_action_or_is_refused<W: TestCluster>(world: &W, remediatio
     let (executor, work) = (executor(world), work(remediation.clone()));
     let before = executor.prepare(&work).await.unwrap();
     let receipt = executor
-        .execute(&claimed("act-1", &work, 7), &before, NOW)
+        .execute(&signed_claim("act-1", &work, 7), &before, NOW)
         .await
         .unwrap();
     let undo = undo_work(remediation.clone(), receipt.clone());
@@ -384,7 +384,7 @@ async fn undo_reverts_action_or_is_refused<W: TestCluster>(world: &W, remediatio
     }
     let second = prepared.unwrap();
     let undone = executor
-        .execute(&claimed("act-2", &undo, 8), &second, NOW)
+        .execute(&signed_claim("act-2", &undo, 8), &second, NOW)
         .await
         .unwrap();
     let made = world.read(&second.object).unwrap();
@@ -396,7 +396,7 @@ async fn undo_reverts_action_or_is_refused<W: TestCluster>(world: &W, remediatio
     match &target_in_snapshot(&before)["target"] {
         Value::Null => assert_eq!(
             made["spec"],
-            lifted_spec(),
+            lifted_policy_spec(),
             "an undo disables the created policy"
         ),
         target => assert_eq!(made["spec"], target["spec"], "{remediation:?}"),
@@ -405,7 +405,7 @@ async fn undo_reverts_action_or_is_refused<W: TestCluster>(world: &W, remediatio
         .prove(&"act-2".into(), FencingToken(8), &undo, &second, NOW)
         .await
         .unwrap();
-    assert_eq!(proof, Proof::Effect(undone));
+    assert_eq!(proof, EffectProof::Effect(undone));
     let twice = executor.prepare(&undo).await;
     assert!(
         matches!(twice, Err(PortError::Refused { .. })),
@@ -421,7 +421,7 @@ async fn an_undo_is_refused_after_a_foreign_change<W: TestCluster>(world: &W) {
     let (executor, work) = (executor(world), work(remediation.clone()));
     let before = executor.prepare(&work).await.unwrap();
     let receipt = executor
-        .execute(&claimed("act-1", &work, 7), &before, NOW)
+        .execute(&signed_claim("act-1", &work, 7), &before, NOW)
         .await
         .unwrap();
     let undo = undo_work(remediation, receipt);
@@ -445,7 +445,7 @@ async fn an_undo_is_refused_after_a_foreign_change<W: TestCluster>(world: &W) {
     world.put_external(theirs.clone());
     let second = executor.prepare(&undo).await.unwrap();
     executor
-        .execute(&claimed("act-2", &undo, 8), &second, NOW)
+        .execute(&signed_claim("act-2", &undo, 8), &second, NOW)
         .await
         .unwrap();
     let made = world.read(&second.object).unwrap();
@@ -513,7 +513,7 @@ async fn restores_replicas_after_scale_to_zero<W: TestCluster>(world: &W) {
         let work = work(Remediation::Scale { replicas, from });
         let before = executor.prepare(&work).await.unwrap();
         executor
-            .execute(&claimed(entry, &work, token), &before, NOW)
+            .execute(&signed_claim(entry, &work, token), &before, NOW)
             .await
             .unwrap();
         let made = world.read(&before.object).unwrap();

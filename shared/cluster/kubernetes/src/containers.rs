@@ -76,7 +76,7 @@ pub(super) fn container_readings_if_multiple(workload: &Value) -> Vec<ContainerR
     let reading = |(container, role): (&Value, ContainerRole)| {
         let memory_limit_bytes = container
             .pointer("/resources/limits/memory")
-            .and_then(quantity::of);
+            .and_then(quantity::parse_json_field);
         Some(ContainerReading {
             name: container["name"].as_str()?.to_owned(),
             role,

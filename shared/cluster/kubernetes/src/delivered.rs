@@ -13,25 +13,26 @@ pub(super) fn has_fields(object: &Value, fields: &BTreeMap<String, Value>) -> bo
     fields
         .iter()
         .filter(|(pointer, _)| of_object(pointer))
-        .all(|(pointer, wanted)| contains(object.pointer(pointer), wanted))
+        .all(|(pointer, wanted)| is_superset_of(object.pointer(pointer), wanted))
 }
 
-fn contains(existing: Option<&Value>, wanted: &Value) -> bool {
+fn is_superset_of(existing: Option<&Value>, wanted: &Value) -> bool {
     match (existing, wanted) {
         (None | Some(Value::Null), wanted) => wanted.is_null(),
         (Some(Value::Object(existing)), Value::Object(wanted)) => wanted
             .iter()
-            .all(|(key, value)| contains(existing.get(key), value)),
+            .all(|(key, value)| is_superset_of(existing.get(key), value)),
         (Some(Value::Array(existing)), Value::Array(wanted)) => {
             existing.len() == wanted.len()
                 && existing
                     .iter()
                     .zip(wanted)
-                    .all(|(existing, wanted)| contains(Some(existing), wanted))
+                    .all(|(existing, wanted)| is_superset_of(Some(existing), wanted))
         }
         (Some(existing), wanted) => {
             existing == wanted
-                || quantity::of(existing).is_some_and(|amount| Some(amount) == quantity::of(wanted))
+                || quantity::parse_json_field(existing)
+                    .is_some_and(|amount| Some(amount) == quantity::parse_json_field(wanted))
         }
     }
 }

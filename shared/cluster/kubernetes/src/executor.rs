@@ -1,8 +1,8 @@
 //! Executes actions: prepare, one write, proof (docs/protocol.md: Write, Proof, Undo).
 
-use super::objects::{Kind, Mode, Objects};
-use super::patch::{Fields, merge_patch, values_at, with_fields};
-use super::plan::{self, Reading};
+use super::objects::{Kind, VersionedStore, WriteMode};
+use super::patch::{FieldsByPointer, merge_patch, values_at, with_fields};
+use super::plan::{self, PlanInput};
 use super::{
     certificate, fences, generation, history, ownership, preconditions, quarantine, revisions,
     stamp, stateful,
@@ -12,12 +12,12 @@ use picket_core::claim::ClaimedAction;
 use picket_core::ids::EntryId;
 use picket_core::outcome::{ObjectRef, Receipt};
 use picket_core::ports::{
-    PortError, PortResult, Proof, RemediationExecutor, TargetInspector, TargetSnapshot,
+    EffectProof, PortError, PortResult, RemediationExecutor, TargetInspector, TargetSnapshot,
 };
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
-use picket_core::workload::unsupported;
+use picket_core::workload::unsupported_reason;
 use serde_json::{Value, json};
 
 /// Replaces the entry's id in a dry run. It is longer than any real id.
@@ -28,13 +28,13 @@ const PREPARE_ATTEMPTS_MAX: usize = 8;
 
 /// Executes actions on any object store.
 #[derive(Clone, Debug)]
-pub struct Executor<O> {
+pub struct ObjectExecutor<O> {
     objects: O,
     /// Namespaces that the credentials may read; empty for all.
     allowed_namespaces: Vec<String>,
 }
 
-impl<O: Objects> Executor<O> {
+impl<O: VersionedStore> ObjectExecutor<O> {
     /// Creates an executor. `objects` must have write credentials.
     #[must_use]
     pub const fn new(objects: O) -> Self {
@@ -47,7 +47,7 @@ impl<O: Objects> Executor<O> {
     /// Limits the executor to the namespaces that the credentials may read; an empty list means
     /// all.
     #[must_use]
-    pub fn within(self, allowed_namespaces: Vec<String>) -> Self {
+    pub fn limited_to_namespaces(self, allowed_namespaces: Vec<String>) -> Self {
         Self {
             allowed_namespaces,
             ..self
@@ -69,7 +69,7 @@ impl<O: Objects> Executor<O> {
 
     /// Finds and reads the object that the work writes. The object is `None` if the action creates
     /// it.
-    async fn target(&self, work: &Work) -> PortResult<(ObjectRef, Option<Value>)> {
+    async fn read_target(&self, work: &Work) -> PortResult<(ObjectRef, Option<Value>)> {
         let (at, remediation) = (
             plan::target_object(work.action()),
             &work.action().remediation,
@@ -87,11 +87,11 @@ impl<O: Objects> Executor<O> {
 
     /// Checks that the action applies to the kind of its workload, and that a STOP would fence its
     /// namespace. A STOP finds namespaces by listing workloads, and skips kinds it cannot list.
-    async fn check_kind(&self, action: &Action) -> PortResult<()> {
-        if let Some(why) = unsupported(action) {
+    async fn check_workload_kind(&self, action: &Action) -> PortResult<()> {
+        if let Some(why) = unsupported_reason(action) {
             return Err(PortError::refused(action.kind().as_str(), why));
         }
-        if let Some(kind) = action.service.kind().and_then(Kind::of) {
+        if let Some(kind) = action.service.kind().and_then(Kind::from_name) {
             let scope =
                 (!self.allowed_namespaces.is_empty()).then_some(action.service.namespace.as_str());
             self.objects.list(kind, scope).await?;
@@ -100,7 +100,11 @@ impl<O: Objects> Executor<O> {
     }
 
     /// Reads the other objects that the action depends on.
-    async fn read_related(&self, action: &Action, reading: &mut Reading) -> PortResult<()> {
+    async fn read_related_objects(
+        &self,
+        action: &Action,
+        reading: &mut PlanInput,
+    ) -> PortResult<()> {
         let service = &action.service;
         match &action.remediation {
             Remediation::Rollback { to_revision } => {
@@ -109,7 +113,7 @@ impl<O: Objects> Executor<O> {
                     .objects
                     .list(revisions::revision_kind(workload), Some(&service.namespace))
                     .await?;
-                reading.template = revisions::template(workload, &sets, *to_revision);
+                reading.template = revisions::template_of_revision(workload, &sets, *to_revision);
                 let existing = workload.pointer("/spec/template").unwrap_or(&Value::Null);
                 if revisions::was_rolled_back(&sets, workload, *to_revision) {
                     return Err(refusal_error(
@@ -120,7 +124,7 @@ impl<O: Objects> Executor<O> {
                 if reading
                     .template
                     .as_ref()
-                    .is_some_and(|template| revisions::is_equivalent(template, existing))
+                    .is_some_and(|template| revisions::are_templates_equivalent(template, existing))
                 {
                     return Err(refusal_error(
                         &plan::target_object(action),
@@ -140,12 +144,12 @@ impl<O: Objects> Executor<O> {
     }
 
     /// Writes with one compare-and-set on the version in `reading`.
-    async fn write(
+    async fn write_if_unchanged(
         &self,
         at: &ObjectRef,
-        reading: &Reading,
-        fields: &Fields,
-        mode: Mode,
+        reading: &PlanInput,
+        fields: &FieldsByPointer,
+        mode: WriteMode,
     ) -> PortResult<Value> {
         let malformed = |why: String| refusal_error(at, &why);
         match &reading.target {
@@ -174,21 +178,24 @@ impl<O: Objects> Executor<O> {
     }
 }
 
-impl<O: Objects> Executor<O> {
+impl<O: VersionedStore> ObjectExecutor<O> {
     /// Reads the target and its related objects, and checks the preconditions. Returns the fields
     /// that the work would set.
-    async fn read(&self, work: &Work) -> PortResult<(ObjectRef, Reading, Fields)> {
+    async fn read_and_plan(
+        &self,
+        work: &Work,
+    ) -> PortResult<(ObjectRef, PlanInput, FieldsByPointer)> {
         let action = work.action();
-        let (at, target) = self.target(work).await?;
-        let mut reading = Reading {
+        let (at, target) = self.read_target(work).await?;
+        let mut reading = PlanInput {
             target,
-            ..Reading::default()
+            ..PlanInput::default()
         };
         if let Some(why) = reading.target.as_ref().and_then(plan::unmanaged_reason) {
             return Err(refusal_error(&at, why));
         }
         if matches!(work, Work::Do { .. }) {
-            self.read_related(action, &mut reading).await?;
+            self.read_related_objects(action, &mut reading).await?;
         }
         let refuse = |why: String| refusal_error(&at, &why);
         let fields = plan::fields_to_write(work, &reading, &EntryId::from("dry-run"), Timestamp(0))
@@ -214,7 +221,7 @@ impl<O: Objects> Executor<O> {
 
     /// Reads the target and tries the write as a dry run.
     async fn dry_run(&self, work: &Work) -> PortResult<TargetSnapshot> {
-        let (at, mut reading, fields) = self.read(work).await?;
+        let (at, mut reading, fields) = self.read_and_plan(work).await?;
         let verb = if reading.target.is_some() {
             "patch"
         } else {
@@ -243,12 +250,20 @@ impl<O: Objects> Executor<O> {
             lowest,
         ));
         tried.extend(generation::placeholder_annotation(&at));
-        let dry_run = self.write(&at, &reading, &tried, Mode::DryRun).await?;
+        let dry_run = self
+            .write_if_unchanged(&at, &reading, &tried, WriteMode::DryRun)
+            .await?;
         if certificate::is_certificate(&at)
             && let Some(target) = &reading.target
         {
-            certificate::request_issuance(&self.objects, &at, target, Timestamp(0), Mode::DryRun)
-                .await?;
+            certificate::request_issuance(
+                &self.objects,
+                &at,
+                target,
+                Timestamp(0),
+                WriteMode::DryRun,
+            )
+            .await?;
         }
         // Compare the values as the server formats them, so that an equal quantity in another
         // notation is no change.
@@ -262,7 +277,7 @@ impl<O: Objects> Executor<O> {
         }
         reading.expected = after
             .into_iter()
-            .filter(|(pointer, _)| !plan::is_volatile(pointer))
+            .filter(|(pointer, _)| !plan::is_unknown_in_dry_run(pointer))
             .collect();
         encode_snapshot(at, &reading)
     }
@@ -273,7 +288,7 @@ fn may_create_target(work: &Work) -> bool {
     matches!(work, Work::Do { action } if action.remediation == Remediation::Quarantine)
 }
 
-fn encode_snapshot(at: ObjectRef, reading: &Reading) -> PortResult<TargetSnapshot> {
+fn encode_snapshot(at: ObjectRef, reading: &PlanInput) -> PortResult<TargetSnapshot> {
     let content = serde_json::to_value(reading).map_err(|e| refusal_error(&at, &e.to_string()))?;
     Ok(TargetSnapshot {
         resource_version: resource_version(reading.target.as_ref()),
@@ -283,16 +298,16 @@ fn encode_snapshot(at: ObjectRef, reading: &Reading) -> PortResult<TargetSnapsho
     })
 }
 
-impl<O: Objects> TargetInspector for Executor<O> {
+impl<O: VersionedStore> TargetInspector for ObjectExecutor<O> {
     async fn inspect(&self, work: &Work) -> PortResult<TargetSnapshot> {
-        let (at, reading, _) = self.read(work).await?;
+        let (at, reading, _) = self.read_and_plan(work).await?;
         encode_snapshot(at, &reading)
     }
 }
 
-impl<O: Objects> RemediationExecutor for Executor<O> {
+impl<O: VersionedStore> RemediationExecutor for ObjectExecutor<O> {
     async fn prepare(&self, work: &Work) -> PortResult<TargetSnapshot> {
-        self.check_kind(work.action()).await?;
+        self.check_workload_kind(work.action()).await?;
         // Controllers often update the status of an object. Nothing is claimed yet, so the executor
         // can read everything again.
         for attempt in 1..PREPARE_ATTEMPTS_MAX {
@@ -311,7 +326,7 @@ impl<O: Objects> RemediationExecutor for Executor<O> {
         now: Timestamp,
     ) -> PortResult<Receipt> {
         let (work, at) = (claimed.work(), &before.object);
-        let reading = decode_reading(work, before)?;
+        let reading = decode_prepared_state(work, before)?;
         // The API server would refuse this write too (I3). This check saves the request.
         if before
             .token
@@ -329,13 +344,16 @@ impl<O: Objects> RemediationExecutor for Executor<O> {
             claimed.entry(),
             claimed.token(),
         ));
-        let mut written = self.write(at, &reading, &fields, Mode::Commit).await?;
+        let mut written = self
+            .write_if_unchanged(at, &reading, &fields, WriteMode::Commit)
+            .await?;
         if certificate::is_certificate(at) {
-            written = certificate::request_issuance(&self.objects, at, &written, now, Mode::Commit)
-                .await?;
+            written =
+                certificate::request_issuance(&self.objects, at, &written, now, WriteMode::Commit)
+                    .await?;
         }
         let after = values_at(&written, &planned);
-        let written = ownership::release_fields(&self.objects, at, written).await;
+        let written = ownership::release_field_ownership(&self.objects, at, written).await;
         history::create_event(
             &self.objects,
             work,
@@ -362,7 +380,7 @@ impl<O: Objects> RemediationExecutor for Executor<O> {
         conflicts: usize,
     ) -> PortResult<Option<TargetSnapshot>> {
         let at = &before.object;
-        let Some(target) = decode_reading(work, before)?.target else {
+        let Some(target) = decode_prepared_state(work, before)?.target else {
             return Ok(None);
         };
         self.objects.pause(conflicts).await;
@@ -383,13 +401,13 @@ impl<O: Objects> RemediationExecutor for Executor<O> {
         work: &Work,
         before: &TargetSnapshot,
         now: Timestamp,
-    ) -> PortResult<Proof> {
+    ) -> PortResult<EffectProof> {
         let at = &before.object;
-        let reading = decode_reading(work, before)?;
+        let reading = decode_prepared_state(work, before)?;
         if at.kind == Kind::Secret.as_str() {
             // Only an earlier release of Picket journals a write to a Secret. That write sets only
             // annotations and has no effect.
-            return Ok(Proof::Neither(format!(
+            return Ok(EffectProof::Neither(format!(
                 "Picket cannot read {}",
                 display_name(at)
             )));
@@ -403,18 +421,19 @@ impl<O: Objects> RemediationExecutor for Executor<O> {
                 Err(PortError::NotFound { .. }) => None,
                 Err(error) => return Err(error),
             };
-            let mut once_fenced = Proof::Absence;
+            let mut once_fenced = EffectProof::Absence;
             if let Some(current) = current
                 .as_ref()
                 .filter(|current| stamp::is_stamped_by(current, entry))
             {
                 let earlier = reading.target.as_ref().unwrap_or(&Value::Null);
-                if !certificate::is_certificate(at) || certificate::issuance_began(earlier, current)
+                if !certificate::is_certificate(at)
+                    || certificate::has_issuance_started(earlier, current)
                 {
                     return effect_proof(entry, work, before, &reading, current, now);
                 }
                 // The second write of the renewal may still be on its way.
-                once_fenced = Proof::Neither(format!(
+                once_fenced = EffectProof::Neither(format!(
                     "{} was stamped, but no renewal has started",
                     display_name(at)
                 ));
@@ -429,14 +448,14 @@ impl<O: Objects> RemediationExecutor for Executor<O> {
                         && stamp::fencing_token(current) >= Some(stamp::fence_above(token, None))
                         && stamp::annotation_value(current, stamp::ACTION_ID).is_none()
                     {
-                        return Ok(Proof::Absence); // An earlier proof has taken the name.
+                        return Ok(EffectProof::Absence); // An earlier proof has taken the name.
                     }
                     if !reading
                         .target
                         .as_ref()
                         .is_some_and(|target| plan::unchanged_since(at, target, current))
                     {
-                        return Ok(Proof::Neither(format!(
+                        return Ok(EffectProof::Neither(format!(
                             "{} {}/{} has since been changed by another client",
                             at.kind, at.namespace, at.name
                         )));
@@ -444,14 +463,14 @@ impl<O: Objects> RemediationExecutor for Executor<O> {
                     read = Some(current.clone());
                 }
             } else if !created {
-                return Ok(Proof::Neither(format!(
+                return Ok(EffectProof::Neither(format!(
                     "{} {}/{} no longer exists",
                     at.kind, at.namespace, at.name
                 )));
             }
             let fence =
                 stamp::fence_above(token, read.as_ref().and_then(stamp::fencing_token)).max(floor);
-            match fences::raise_on_version(&self.objects, at, read.as_ref(), fence).await {
+            match fences::raise_fence_at_version(&self.objects, at, read.as_ref(), fence).await {
                 Ok(()) => return Ok(once_fenced),
                 Err(PortError::Conflict { .. }) => self.objects.pause(attempt + 1).await,
                 Err(error) => return Err(error),
@@ -473,17 +492,17 @@ fn effect_proof(
     entry: &EntryId,
     work: &Work,
     before: &TargetSnapshot,
-    reading: &Reading,
+    reading: &PlanInput,
     current: &Value,
     now: Timestamp,
-) -> PortResult<Proof> {
+) -> PortResult<EffectProof> {
     let fields = plan::fields_to_write(work, reading, entry, now)
         .map_err(|why| refusal_error(&before.object, &why))?;
     // The receipt contains the values of the dry run, not the current ones. Another client may have
     // changed them since, and an undo must detect that.
     let mut after = values_at(current, fields.keys());
     after.extend(reading.expected.clone());
-    Ok(Proof::Effect(build_receipt(
+    Ok(EffectProof::Effect(build_receipt(
         before,
         reading,
         entry,
@@ -495,9 +514,9 @@ fn effect_proof(
 
 fn build_receipt(
     before: &TargetSnapshot,
-    reading: &Reading,
+    reading: &PlanInput,
     entry: &EntryId,
-    mut after: Fields,
+    mut after: FieldsByPointer,
     version_after: String,
     now: Timestamp,
 ) -> Receipt {
@@ -518,7 +537,7 @@ fn build_receipt(
     }
 }
 
-fn decode_reading(work: &Work, before: &TargetSnapshot) -> PortResult<Reading> {
+fn decode_prepared_state(work: &Work, before: &TargetSnapshot) -> PortResult<PlanInput> {
     let named = plan::target_object(work.action());
     let is_its_certificate = named.kind == Kind::Secret.as_str()
         && certificate::is_certificate(&before.object)
@@ -556,7 +575,7 @@ fn display_name(at: &ObjectRef) -> String {
 }
 
 pub(super) fn empty_object(at: &ObjectRef) -> Value {
-    let version = Kind::of(&at.kind)
+    let version = Kind::from_name(&at.kind)
         .map(Kind::api_version)
         .unwrap_or_default();
     json!({"apiVersion": version, "kind": at.kind, "metadata": {"name": at.name, "namespace": at.namespace}})

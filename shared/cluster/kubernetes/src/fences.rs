@@ -7,7 +7,7 @@
 //! the fence.
 
 use super::executor::{empty_object, resource_version};
-use super::objects::{Kind, Mode, Objects};
+use super::objects::{Kind, VersionedStore, WriteMode};
 use super::{certificate, generation, plan, stamp, workload};
 use picket_core::action::{Action, Remediation};
 use picket_core::outcome::ObjectRef;
@@ -23,7 +23,7 @@ pub(super) const FENCE_ATTEMPTS_MAX: usize = 10;
 const ACCESS_REVIEW_NAME: &str = "any";
 
 /// Raises the fence on the version that was read, and changes nothing else.
-pub(super) async fn raise_on_version<O: Objects>(
+pub(super) async fn raise_fence_at_version<O: VersionedStore>(
     objects: &O,
     at: &ObjectRef,
     existing: Option<&Value>,
@@ -35,22 +35,25 @@ pub(super) async fn raise_on_version<O: Objects>(
         // create fails.
         let mut inert = empty_object(at);
         inert["metadata"]["annotations"] = annotations;
-        inert["spec"] = quarantine::lifted_spec();
-        return objects.create(at, &inert, Mode::Commit).await.map(drop);
+        inert["spec"] = quarantine::lifted_policy_spec();
+        return objects
+            .create(at, &inert, WriteMode::Commit)
+            .await
+            .map(drop);
     };
-    if let Some(note) = generation::next_annotation(at, existing) {
+    if let Some(note) = generation::next_fenced_generations(at, existing) {
         annotations[generation::FENCED_GENERATIONS] = json!(note);
     }
     let patch = json!({"metadata": {"resourceVersion": resource_version(Some(existing)), "annotations": annotations}});
-    objects.patch(at, &patch, Mode::Commit).await.map(drop)
+    objects.patch(at, &patch, WriteMode::Commit).await.map(drop)
 }
 
 /// Returns the fence of a namespace: the lowest token that a write in it may have.
-pub(super) async fn namespace_fence<O: Objects>(
+pub(super) async fn namespace_fence<O: VersionedStore>(
     objects: &O,
     namespace: &str,
 ) -> PortResult<FencingToken> {
-    Ok(get_optional(objects, &Kind::namespace(namespace))
+    Ok(get_optional(objects, &Kind::namespace_ref(namespace))
         .await?
         .as_ref()
         .and_then(stamp::fencing_token)
@@ -59,7 +62,7 @@ pub(super) async fn namespace_fence<O: Objects>(
 
 /// Raises the fence of an action's target to `token` or above, whatever the current version of the
 /// target is.
-pub(super) async fn fence_target<O: Objects>(
+pub(super) async fn fence_target<O: VersionedStore>(
     objects: &O,
     action: &Action,
     token: FencingToken,
@@ -69,7 +72,7 @@ pub(super) async fn fence_target<O: Objects>(
     if matches!(action.remediation, Remediation::RenewCertificate { .. }) {
         return fence_certificates(objects, &at, fence).await;
     }
-    raise_until_confirmed(
+    raise_fence_until_confirmed(
         objects,
         &at,
         fence,
@@ -78,12 +81,12 @@ pub(super) async fn fence_target<O: Objects>(
     .await
 }
 
-async fn fence_certificates<O: Objects>(
+async fn fence_certificates<O: VersionedStore>(
     objects: &O,
     secret: &ObjectRef,
     fence: FencingToken,
 ) -> PortResult<()> {
-    let any = Kind::Certificate.named(&secret.namespace, ACCESS_REVIEW_NAME);
+    let any = Kind::Certificate.object_ref(&secret.namespace, ACCESS_REVIEW_NAME);
     let found = match certificate::list_for_secret(objects, secret).await {
         // Credentials that cannot write a Certificate have no write in progress.
         Err(error) if error.is_missing_permission() && !objects.may("patch", &any).await? => {
@@ -92,7 +95,7 @@ async fn fence_certificates<O: Objects>(
         answer => answer?,
     };
     for (at, _) in found {
-        raise_until_confirmed(objects, &at, fence, false).await?;
+        raise_fence_until_confirmed(objects, &at, fence, false).await?;
     }
     Ok(())
 }
@@ -100,7 +103,7 @@ async fn fence_certificates<O: Objects>(
 /// Raises the fence of every namespace with a workload that Picket may change, and checks that
 /// the server enforces it. `allowed_namespaces` contains the namespaces that the credentials may
 /// read; empty for all. Returns the namespaces that were skipped because they are read-only.
-pub(super) async fn fence_namespaces<O: Objects>(
+pub(super) async fn fence_namespaces<O: VersionedStore>(
     objects: &O,
     allowed_namespaces: &[String],
     token: FencingToken,
@@ -120,7 +123,7 @@ pub(super) async fn fence_namespaces<O: Objects>(
     }
     let (mut raised, mut read_only, mut missing) = (Vec::new(), Vec::new(), None);
     for (name, workloads) in &namespaces {
-        match raise_until_confirmed(objects, &Kind::namespace(name), token, false).await {
+        match raise_fence_until_confirmed(objects, &Kind::namespace_ref(name), token, false).await {
             Ok(()) => raised.push((*name, workloads)),
             // Without write permissions in a namespace, no write can be in progress there, and no
             // fence is needed.
@@ -138,21 +141,21 @@ pub(super) async fn fence_namespaces<O: Objects>(
         }
     }
     for (name, workloads) in raised {
-        verify_enforced(objects, name, workloads, token).await?;
+        verify_fence_is_enforced(objects, name, workloads, token).await?;
     }
     missing.map_or(Ok(read_only), Err)
 }
 
 /// Returns whether the credentials may write in a namespace. Permissions can be limited to named
 /// objects, so each workload is checked too.
-async fn may_write_in<O: Objects>(
+async fn may_write_in<O: VersionedStore>(
     objects: &O,
     namespace: &str,
     workloads: &[&Value],
 ) -> PortResult<bool> {
     for (verb, kind) in plan::WRITE_PERMISSIONS {
         if objects
-            .may(verb, &kind.named(namespace, ACCESS_REVIEW_NAME))
+            .may(verb, &kind.object_ref(namespace, ACCESS_REVIEW_NAME))
             .await?
         {
             return Ok(true);
@@ -171,7 +174,7 @@ async fn may_write_in<O: Objects>(
 
 /// Checks with a dry run that the server refuses a token below the fence. The server reads the
 /// fence from a cache and may accept lower tokens for a moment.
-async fn verify_enforced<O: Objects>(
+async fn verify_fence_is_enforced<O: VersionedStore>(
     objects: &O,
     namespace: &str,
     workloads: &[&Value],
@@ -208,13 +211,13 @@ async fn verify_enforced<O: Objects>(
 
 /// Returns whether the server refuses a write with this token. An object that no longer exists
 /// counts as a refusal.
-pub(super) async fn is_token_refused<O: Objects>(
+pub(super) async fn is_token_refused<O: VersionedStore>(
     objects: &O,
     at: &ObjectRef,
     token: Value,
 ) -> PortResult<bool> {
     let patch = json!({"metadata": {"annotations": { stamp::FENCING_TOKEN: token }}});
-    match objects.patch(at, &patch, Mode::DryRun).await {
+    match objects.patch(at, &patch, WriteMode::DryRun).await {
         Ok(_) => Ok(false),
         Err(PortError::Refused { .. } | PortError::NotFound { .. }) => Ok(true),
         Err(error) => Err(error),
@@ -223,7 +226,7 @@ pub(super) async fn is_token_refused<O: Objects>(
 
 /// Repeats the write until a read shows the fence. A target that does not exist needs no fence
 /// unless the action `creates` it.
-async fn raise_until_confirmed<O: Objects>(
+async fn raise_fence_until_confirmed<O: VersionedStore>(
     objects: &O,
     at: &ObjectRef,
     fence: FencingToken,
@@ -239,7 +242,7 @@ async fn raise_until_confirmed<O: Objects>(
         {
             return Ok(());
         }
-        match raise_on_version(objects, at, current.as_ref(), fence).await {
+        match raise_fence_at_version(objects, at, current.as_ref(), fence).await {
             // The next iteration reads the result.
             Ok(()) | Err(PortError::NotFound { .. }) => {}
             Err(PortError::Conflict { .. }) => objects.pause(attempt).await,
@@ -249,7 +252,7 @@ async fn raise_until_confirmed<O: Objects>(
     Err(contention_error(at))
 }
 
-async fn get_optional<O: Objects>(objects: &O, at: &ObjectRef) -> PortResult<Option<Value>> {
+async fn get_optional<O: VersionedStore>(objects: &O, at: &ObjectRef) -> PortResult<Option<Value>> {
     match objects.get(at).await {
         Ok(object) => Ok(Some(object)),
         Err(PortError::NotFound { .. }) => Ok(None),
@@ -267,7 +270,7 @@ pub(super) fn contention_error(at: &ObjectRef) -> PortError {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Executor, InMemoryObjects};
+    use super::super::{InMemoryObjects, ObjectExecutor};
     use super::*;
     use picket_core::ports::RemediationExecutor as _;
     use std::sync::atomic::{AtomicUsize, Ordering};
@@ -295,7 +298,7 @@ mod tests {
         }
     }
 
-    impl Objects for MockApiServer {
+    impl VersionedStore for MockApiServer {
         async fn get(&self, at: &ObjectRef) -> PortResult<Value> {
             self.objects.get(at).await
         }
@@ -305,22 +308,22 @@ mod tests {
             }
             self.objects.list(kind, namespace).await
         }
-        async fn patch(&self, at: &ObjectRef, patch: &Value, mode: Mode) -> PortResult<Value> {
+        async fn patch(&self, at: &ObjectRef, patch: &Value, mode: WriteMode) -> PortResult<Value> {
             if !self.allows(at)
                 || self
                     .protected_namespace
-                    .is_some_and(|closed| *at == Kind::namespace(closed))
+                    .is_some_and(|closed| *at == Kind::namespace_ref(closed))
             {
                 return Err(PortError::refused(at.kind.clone(), "is forbidden"));
             }
             let has_token = !patch["metadata"]["annotations"][stamp::FENCING_TOKEN].is_null();
-            let is_stale = mode == Mode::DryRun
+            let is_stale = mode == WriteMode::DryRun
                 && has_token
                 && self.stale_dry_runs.load(Ordering::Relaxed) > 0;
             if is_stale {
                 self.stale_dry_runs.fetch_sub(1, Ordering::Relaxed);
             }
-            if mode == Mode::DryRun && (is_stale || !self.policies) {
+            if mode == WriteMode::DryRun && (is_stale || !self.policies) {
                 Ok(Value::Null)
             } else {
                 self.objects.patch(at, patch, mode).await
@@ -330,11 +333,16 @@ mod tests {
             &self,
             at: &ObjectRef,
             patch: &Value,
-            mode: Mode,
+            mode: WriteMode,
         ) -> PortResult<Value> {
             self.objects.patch_status(at, patch, mode).await
         }
-        async fn create(&self, at: &ObjectRef, object: &Value, mode: Mode) -> PortResult<Value> {
+        async fn create(
+            &self,
+            at: &ObjectRef,
+            object: &Value,
+            mode: WriteMode,
+        ) -> PortResult<Value> {
             self.objects.create(at, object, mode).await
         }
         async fn serves(&self, kind: Kind) -> PortResult<bool> {
@@ -357,11 +365,11 @@ mod tests {
         stale_dry_runs: usize,
         policies: bool,
         only: Option<(Kind, Option<&'static str>)>,
-    ) -> Executor<MockApiServer> {
+    ) -> ObjectExecutor<MockApiServer> {
         let objects = InMemoryObjects::default();
         objects.put(json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}}));
         objects.put(json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "cart", "namespace": "shop"}, "spec": {}}));
-        Executor::new(MockApiServer {
+        ObjectExecutor::new(MockApiServer {
             objects,
             stale_dry_runs: stale_dry_runs.into(),
             policies,
@@ -394,7 +402,7 @@ mod tests {
 
     #[tokio::test]
     async fn fences_other_namespaces_when_one_refuses() {
-        let executor = Executor::new(MockApiServer {
+        let executor = ObjectExecutor::new(MockApiServer {
             protected_namespace: Some("closed"),
             ..executor_on_mock_server(0, true, None).into_objects()
         });
@@ -409,7 +417,7 @@ mod tests {
             "{answer:?}"
         );
         assert_eq!(
-            stamp::fencing_token(&objects.read(&Kind::namespace("shop")).unwrap()),
+            stamp::fencing_token(&objects.read(&Kind::namespace_ref("shop")).unwrap()),
             Some(FencingToken(9))
         );
     }
@@ -417,7 +425,7 @@ mod tests {
     #[tokio::test]
     async fn namespaced_actuator_confirms_stop() {
         let bound = || {
-            Executor::new(MockApiServer {
+            ObjectExecutor::new(MockApiServer {
                 listable_namespace: Some("shop"),
                 ..executor_on_mock_server(0, true, None).into_objects()
             })
@@ -429,14 +437,14 @@ mod tests {
             ),
             "it may not list all"
         );
-        let executor = bound().within(vec!["shop".into()]);
+        let executor = bound().limited_to_namespaces(vec!["shop".into()]);
         executor.fence_all(FencingToken(9)).await.unwrap();
         assert_eq!(
             stamp::fencing_token(
                 &executor
                     .objects()
                     .objects
-                    .read(&Kind::namespace("shop"))
+                    .read(&Kind::namespace_ref("shop"))
                     .unwrap()
             ),
             Some(FencingToken(9))
@@ -445,19 +453,19 @@ mod tests {
 
     #[tokio::test]
     async fn namespaced_actuator_is_inspected_in_its_namespaces() {
-        let executor = Executor::new(MockApiServer {
+        let executor = ObjectExecutor::new(MockApiServer {
             listable_namespace: Some("shop"),
             ..executor_on_mock_server(0, true, None).into_objects()
         })
-        .within(vec!["shop".into()]);
-        assert_eq!(executor.rights().await.unwrap().missing, [""; 0]);
+        .limited_to_namespaces(vec!["shop".into()]);
+        assert_eq!(executor.check_permissions().await.unwrap().missing, [""; 0]);
         assert_eq!(
-            executor.enforcement().await,
-            Ok(crate::Enforcement::Enforced)
+            executor.check_fence_enforcement().await,
+            Ok(crate::FenceEnforcement::Enforced)
         );
         let rights = executor
-            .within(vec!["shop".into(), "pay".into()])
-            .rights()
+            .limited_to_namespaces(vec!["shop".into(), "pay".into()])
+            .check_permissions()
             .await
             .unwrap();
         assert!(

@@ -1,13 +1,13 @@
 //! Lists each kind of a cluster's objects once, page by page, and then watches it for changes.
 
 use super::ApiObjects;
-use super::api::{PAGES_MAX, Page};
+use super::api::{ListPage, PAGES_MAX};
 use super::error::RequestError;
 use futures::StreamExt as _;
 use kube::core::WatchEvent;
 use picket_core::ports::PortError;
 use picket_core::retry::Backoff;
-use picket_inventory::{Access, Key, Kind, Update, key_of};
+use picket_inventory::{InventoryUpdate, Kind, KindAccess, NamespacedName, key_of};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -34,7 +34,7 @@ const BACKOFF: Backoff = Backoff {
 
 /// Lists and watches the objects of one cluster, in some namespaces or in all.
 #[derive(Clone)]
-pub struct Follower {
+pub struct ClusterWatcher {
     objects: ApiObjects,
     namespaces: Vec<String>,
     /// The requested length of a watch.
@@ -53,7 +53,7 @@ enum WatchEnd {
     ReceiverClosed,
 }
 
-impl Follower {
+impl ClusterWatcher {
     /// Creates a watcher for these namespaces, or for all if the list is empty.
     #[must_use]
     pub const fn new(objects: ApiObjects, namespaces: Vec<String>) -> Self {
@@ -74,7 +74,7 @@ impl Follower {
 
     /// Watches these kinds until the receiver or the returned set of tasks is dropped.
     #[must_use]
-    pub fn start(&self, kinds: &[Kind], updates: &mpsc::Sender<Update>) -> JoinSet<()> {
+    pub fn start(&self, kinds: &[Kind], updates: &mpsc::Sender<InventoryUpdate>) -> JoinSet<()> {
         let mut tasks = JoinSet::new();
         for kind in kinds {
             for namespace in self.allowed_namespaces(*kind) {
@@ -106,7 +106,7 @@ struct KindWatcher {
     objects: ApiObjects,
     kind: Kind,
     namespace: Option<String>,
-    updates: mpsc::Sender<Update>,
+    updates: mpsc::Sender<InventoryUpdate>,
     watch_duration: Duration,
     idle_timeout: Duration,
 }
@@ -128,26 +128,26 @@ impl KindWatcher {
             Err(error) => return self.handle_list_error(&error, failures).await,
         };
         *failures = 0;
-        self.report_access(Access::Watched).await?;
+        self.report_access(KindAccess::Watched).await?;
         match self.watch(version).await {
             WatchEnd::Expired => Ok(Duration::ZERO),
             WatchEnd::NotAllowed => {
-                self.report_access(Access::Listed).await?;
+                self.report_access(KindAccess::Listed).await?;
                 Ok(LIST_INTERVAL)
             }
             WatchEnd::ReceiverClosed => Err(WatchEnd::ReceiverClosed),
         }
     }
 
-    async fn send(&self, update: Update) -> Result<(), WatchEnd> {
+    async fn send(&self, update: InventoryUpdate) -> Result<(), WatchEnd> {
         self.updates
             .send(update)
             .await
             .map_err(|_| WatchEnd::ReceiverClosed)
     }
 
-    async fn report_current(&self, as_of: Instant) -> Result<(), WatchEnd> {
-        self.send(Update::Current {
+    async fn report_up_to_date(&self, as_of: Instant) -> Result<(), WatchEnd> {
+        self.send(InventoryUpdate::Current {
             kind: self.kind,
             namespace: self.namespace.clone(),
             as_of: as_of.into_std(),
@@ -155,8 +155,8 @@ impl KindWatcher {
         .await
     }
 
-    async fn report_access(&self, access: Access) -> Result<(), WatchEnd> {
-        self.send(Update::Access {
+    async fn report_access(&self, access: KindAccess) -> Result<(), WatchEnd> {
+        self.send(InventoryUpdate::Access {
             kind: self.kind,
             namespace: self.namespace.clone(),
             access,
@@ -171,21 +171,21 @@ impl KindWatcher {
     ) -> Result<Duration, WatchEnd> {
         match error {
             PortError::NotFound { .. } => {
-                self.send(Update::EndOfList {
+                self.send(InventoryUpdate::EndOfList {
                     kind: self.kind,
                     namespace: self.namespace.clone(),
                     listed: BTreeSet::new(),
                 })
                 .await?;
-                self.report_access(Access::NotServed).await?;
+                self.report_access(KindAccess::NotServed).await?;
                 Ok(ACCESS_RETRY_INTERVAL)
             }
             PortError::Refused { .. } => {
-                self.report_access(Access::Refused).await?;
+                self.report_access(KindAccess::Refused).await?;
                 Ok(ACCESS_RETRY_INTERVAL)
             }
             _ => {
-                self.report_access(Access::Lost {
+                self.report_access(KindAccess::Lost {
                     why: error.to_string(),
                 })
                 .await?;
@@ -196,11 +196,11 @@ impl KindWatcher {
 
     /// Reads the whole list, page by page, and returns its version.
     async fn list(&self) -> Result<Result<String, PortError>, WatchEnd> {
-        let mut listed: BTreeSet<Key> = BTreeSet::new();
+        let mut listed: BTreeSet<NamespacedName> = BTreeSet::new();
         let mut next = None;
         let begun = Instant::now();
         for _ in 0..PAGES_MAX {
-            let Page {
+            let ListPage {
                 items,
                 version,
                 next: more,
@@ -213,19 +213,19 @@ impl KindWatcher {
                 Err(error) => return Ok(Err(error)),
             };
             listed.extend(items.iter().filter_map(key_of));
-            self.send(Update::Put {
+            self.send(InventoryUpdate::Put {
                 kind: self.kind,
                 objects: items,
             })
             .await?;
             if more.is_none() {
-                self.send(Update::EndOfList {
+                self.send(InventoryUpdate::EndOfList {
                     kind: self.kind,
                     namespace: self.namespace.clone(),
                     listed,
                 })
                 .await?;
-                self.report_current(begun).await?;
+                self.report_up_to_date(begun).await?;
                 return Ok(Ok(version));
             }
             next = more;
@@ -267,7 +267,7 @@ impl KindWatcher {
                     // The server ended the watch after `watch_duration`. The end of the stream may
                     // arrive later, so the data is current only as of the planned end.
                     Ok(None) => match self
-                        .report_current(Instant::now().min(requested_at + watch_duration))
+                        .report_up_to_date(Instant::now().min(requested_at + watch_duration))
                         .await
                     {
                         Ok(()) => None,
@@ -284,7 +284,7 @@ impl KindWatcher {
             };
             // A watch that the server ended as planned is no failure.
             let Some(why) = why else { continue };
-            if self.report_access(Access::Lost { why }).await.is_err() {
+            if self.report_access(KindAccess::Lost { why }).await.is_err() {
                 return WatchEnd::ReceiverClosed;
             }
             tokio::time::sleep(next_backoff(&mut failures)).await;
@@ -295,7 +295,7 @@ impl KindWatcher {
     /// request alone does not prove that the server responds.
     async fn report_recovery(&self, failures: &mut u32) -> Result<(), WatchEnd> {
         if std::mem::take(failures) > 0 {
-            self.report_access(Access::Watched).await?;
+            self.report_access(KindAccess::Watched).await?;
         }
         Ok(())
     }
@@ -329,7 +329,7 @@ impl KindWatcher {
             match event {
                 WatchEvent::Added(object) | WatchEvent::Modified(object) => {
                     advance_version(version, &object);
-                    self.send(Update::Put {
+                    self.send(InventoryUpdate::Put {
                         kind: self.kind,
                         objects: vec![object],
                     })
@@ -338,7 +338,7 @@ impl KindWatcher {
                 WatchEvent::Deleted(object) => {
                     advance_version(version, &object);
                     if let Some(key) = key_of(&object) {
-                        self.send(Update::Removed {
+                        self.send(InventoryUpdate::Removed {
                             kind: self.kind,
                             key,
                         })

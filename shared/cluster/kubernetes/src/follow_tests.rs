@@ -4,7 +4,7 @@
 use super::*;
 use crate::client_from_router;
 use picket_core::time::Timestamp;
-use picket_inventory::{Inventory, View};
+use picket_inventory::{Inventory, LiveInventory};
 use picket_loadtest::SimCluster;
 use picket_loadtest::kubernetes_api::{ApiFaults, ApiTokens, router_with_faults};
 use picket_loadtest::parameters::SimParameters;
@@ -13,11 +13,11 @@ use std::sync::{Arc, Mutex};
 
 const TIMEOUT_MS: u64 = 5000;
 
-struct FollowerFixture {
+struct WatcherFixture {
     cluster: Arc<Mutex<SimCluster>>,
     trouble: ApiFaults,
-    updates: mpsc::Receiver<Update>,
-    view: View,
+    updates: mpsc::Receiver<InventoryUpdate>,
+    view: LiveInventory,
     _tasks: JoinSet<()>,
 }
 
@@ -25,7 +25,7 @@ fn pod(name: &str) -> Value {
     json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "namespace": "lab"}, "status": {"phase": "Running"}})
 }
 
-impl FollowerFixture {
+impl WatcherFixture {
     fn new(
         token: &str,
         idle_timeout: Duration,
@@ -42,9 +42,9 @@ impl FollowerFixture {
             write: "writes".into(),
         };
         let router = router_with_faults(cluster.clone(), tokens, "admin".into(), trouble.clone());
-        let follower = Follower {
+        let follower = ClusterWatcher {
             idle_timeout,
-            ..Follower::new(
+            ..ClusterWatcher::new(
                 ApiObjects::new(client_from_router(router, token), TIMEOUT_MS),
                 Vec::new(),
             )
@@ -57,17 +57,17 @@ impl FollowerFixture {
             cluster,
             trouble,
             updates,
-            view: View::default(),
+            view: LiveInventory::default(),
             _tasks: tasks,
         }
     }
 
     /// Processes updates until the condition holds for the view.
-    async fn wait_until(&mut self, what: &str, holds: impl Fn(&View) -> bool) {
+    async fn wait_until(&mut self, what: &str, holds: impl Fn(&LiveInventory) -> bool) {
         let wait = async {
             while !holds(&self.view) {
                 self.view
-                    .take(self.updates.recv().await.expect("the follower is running"));
+                    .apply_update(self.updates.recv().await.expect("the follower is running"));
             }
         };
         tokio::time::timeout(Duration::from_secs(60), wait)
@@ -75,7 +75,7 @@ impl FollowerFixture {
             .unwrap_or_else(|_| panic!("timed out: {what}"));
     }
 
-    fn create(&self, name: &str) {
+    fn create_pod(&self, name: &str) {
         self.cluster
             .lock()
             .unwrap()
@@ -86,7 +86,7 @@ impl FollowerFixture {
 }
 
 /// Returns the number of pods of the namespace `lab` in the view.
-fn pod_count(view: &View) -> usize {
+fn pod_count(view: &LiveInventory) -> usize {
     view.inventory
         .workloads()
         .iter()
@@ -102,13 +102,13 @@ fn create_pods(count: usize) -> impl FnOnce(&mut SimCluster, &ApiFaults) {
 
 #[tokio::test]
 async fn lists_all_pages_then_watches() {
-    let mut lab = FollowerFixture::new("admin", WATCH_DURATION, create_pods(1100));
+    let mut lab = WatcherFixture::new("admin", WATCH_DURATION, create_pods(1100));
     lab.wait_until("everything is read", |view| {
         view.is_complete(&Inventory::KINDS, 0)
     })
     .await;
     assert_eq!(pod_count(&lab.view), 1100);
-    lab.create("new");
+    lab.create_pod("new");
     lab.wait_until("the new pod is seen", |view| pod_count(view) == 1101)
         .await;
     let key = picket_loadtest::store::ObjectKey::new("v1", "Pod", "lab", "new");
@@ -124,14 +124,14 @@ async fn lists_all_pages_then_watches() {
 
 #[tokio::test]
 async fn replaces_stalled_watch_and_relists_expired_one() {
-    let mut lab = FollowerFixture::new("admin", Duration::from_millis(500), create_pods(3));
+    let mut lab = WatcherFixture::new("admin", Duration::from_millis(500), create_pods(3));
     lab.wait_until("everything is read", |view| {
         view.is_complete(&Inventory::KINDS, 0)
     })
     .await;
     lab.trouble.stall_watches(true);
     for index in 0..=picket_loadtest::store::EVENTS_MAX {
-        lab.create(&format!("missed-{index}"));
+        lab.create_pod(&format!("missed-{index}"));
     }
     lab.trouble.stall_watches(false);
     lab.wait_until("what was missed is seen", |view| {
@@ -179,22 +179,22 @@ async fn reads_only_metadata_of_config_maps() {
 
 #[tokio::test]
 async fn works_without_watch_permission() {
-    let mut lab = FollowerFixture::new("reads", WATCH_DURATION, create_pods(3));
+    let mut lab = WatcherFixture::new("reads", WATCH_DURATION, create_pods(3));
     lab.wait_until("pods are listed", |view| pod_count(view) == 3)
         .await;
     lab.wait_until("the right that is missing is known", |view| {
-        view.refused().contains(&Kind::Secret)
+        view.forbidden_kinds().contains(&Kind::Secret)
     })
     .await;
 }
 
 #[tokio::test]
 async fn reports_expired_token() {
-    let mut lab = FollowerFixture::new("admin", WATCH_DURATION, |_, trouble| {
-        trouble.expire("admin")
+    let mut lab = WatcherFixture::new("admin", WATCH_DURATION, |_, trouble| {
+        trouble.expire_token("admin")
     });
     lab.wait_until("the reason is known", |view| {
-        view.lost()
+        view.connection_error()
             .is_some_and(|why| why.contains("refuses the token"))
     })
     .await;
@@ -204,14 +204,14 @@ async fn reports_expired_token() {
 async fn reports_a_list_that_never_ends() {
     let page = || async { axum::Json(json!({"metadata": {"continue": "again"}, "items": []})) };
     let client = client_from_router(axum::Router::new().fallback(page), "reads");
-    let follower = Follower::new(ApiObjects::new(client, TIMEOUT_MS), Vec::new());
+    let follower = ClusterWatcher::new(ApiObjects::new(client, TIMEOUT_MS), Vec::new());
     let (sender, mut updates) = mpsc::channel(8);
     let _tasks = follower.start(&[Kind::Pod], &sender);
-    let mut view = View::default();
+    let mut view = LiveInventory::default();
     for _ in 0..=PAGES_MAX {
-        view.take(updates.recv().await.unwrap());
+        view.apply_update(updates.recv().await.unwrap());
     }
-    let why = view.lost().unwrap();
+    let why = view.connection_error().unwrap();
     assert!(why.contains("pods") && why.contains("1000 pages"), "{why}");
     assert!(!view.inventory.has_read(Kind::Pod));
 }

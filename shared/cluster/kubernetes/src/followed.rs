@@ -4,12 +4,12 @@
 mod mirror;
 
 use super::guard;
-use super::last_lines::LastLines;
+use super::last_lines::LastLogLines;
 use super::namespace::NamespaceObjects;
 use super::objects::Kind;
 use super::reader::ServiceState;
-use super::{ApiObjects, Follower, KubernetesReader, usage};
-use mirror::{Mirror, SyncState};
+use super::{ApiObjects, ClusterWatcher, KubernetesReader, usage};
+use mirror::{ClusterMirror, SyncState};
 use picket_core::cluster_problem::ClusterProblem;
 use picket_core::ids::{EntryId, ServiceId};
 use picket_core::outcome::Receipt;
@@ -17,7 +17,7 @@ use picket_core::ports::{ClusterReader, PortError, PortResult};
 use picket_core::signal::SignalBatch;
 use picket_core::time::Timestamp;
 use picket_core::workload_names::WorkloadNames;
-use picket_inventory::{Inventory, ListedProblem, ProblemTracker, Update};
+use picket_inventory::{Inventory, InventoryUpdate, ListedProblem, ProblemTracker};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -38,7 +38,7 @@ const INITIAL_SYNC_TIMEOUT: Duration = Duration::from_secs(60);
 const USAGE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns the kinds that the facts depend on.
-fn fact_kinds() -> impl Iterator<Item = Kind> {
+fn kinds_needed_for_facts() -> impl Iterator<Item = Kind> {
     NamespaceObjects::KINDS
         .into_iter()
         .chain(guard::DEPENDENCY_KINDS)
@@ -50,9 +50,9 @@ impl KubernetesReader {
     ///
     /// # Errors
     /// Returns an error if the server does not answer.
-    pub async fn missing_watches(&self) -> PortResult<Vec<String>> {
+    pub async fn missing_watch_permissions(&self) -> PortResult<Vec<String>> {
         let mut missing = Vec::new();
-        for kind in fact_kinds().filter(|kind| !NamespaceObjects::is_optional(*kind)) {
+        for kind in kinds_needed_for_facts().filter(|kind| !NamespaceObjects::is_optional(*kind)) {
             if !self.objects().may_watch(kind).await? {
                 missing.push(format!("watch {}", kind.plural()));
             }
@@ -62,9 +62,9 @@ impl KubernetesReader {
 }
 
 /// Reads a cluster through watches, or through lists if the credentials do not allow watches.
-pub struct FollowedReader {
+pub struct WatchingReader {
     lists: KubernetesReader,
-    mirror: Arc<Mutex<Mirror>>,
+    mirror: Arc<Mutex<ClusterMirror>>,
     changed: watch::Receiver<()>,
     /// The age in ms of the oldest information in the last reading.
     unseen_ms: AtomicI64,
@@ -72,28 +72,28 @@ pub struct FollowedReader {
     _tasks: JoinSet<()>,
 }
 
-/// Passes changes to a [`FollowedReader`] that opens no watches.
-pub struct ChangeSink(Arc<Mutex<Mirror>>);
+/// Passes changes to a [`WatchingReader`] that opens no watches.
+pub struct ChangeSink(Arc<Mutex<ClusterMirror>>);
 
 impl ChangeSink {
     /// Processes a change. Call this in the order in which the API server made the changes.
-    pub fn take(&self, update: Update) {
-        lock_mirror(&self.0).take(update);
+    pub fn apply_update(&self, update: InventoryUpdate) {
+        lock_mirror(&self.0).apply_update(update);
     }
 }
 
 #[derive(Default)]
 struct ProblemState {
     listing: ProblemTracker,
-    last_lines: LastLines,
+    last_lines: LastLogLines,
     /// Reads logs in the background. Requests for logs of an unreachable node last until their
     /// timeout, and facts must not wait for them.
-    reading: Option<JoinHandle<LastLines>>,
+    reading: Option<JoinHandle<LastLogLines>>,
 }
 
 impl ProblemState {
     /// Stores the lines that were read since the last call, and starts to read the missing ones.
-    async fn read_last_lines(&mut self, objects: &ApiObjects) {
+    async fn refresh_last_log_lines(&mut self, objects: &ApiObjects) {
         if let Some(reading) = self.reading.take_if(|reading| reading.is_finished())
             && let Ok(lines) = reading.await
         {
@@ -101,7 +101,12 @@ impl ProblemState {
         }
         if self.reading.is_none() {
             let (mut lines, objects) = (self.last_lines.clone(), objects.clone());
-            let listed: Vec<ListedProblem> = self.listing.listed().into_iter().cloned().collect();
+            let listed: Vec<ListedProblem> = self
+                .listing
+                .current_problems()
+                .into_iter()
+                .cloned()
+                .collect();
             self.reading = Some(tokio::spawn(async move {
                 lines
                     .update(&objects, &listed.iter().collect::<Vec<_>>())
@@ -112,15 +117,18 @@ impl ProblemState {
     }
 }
 
-impl FollowedReader {
+impl WatchingReader {
     /// Creates the reader and starts its watches. Call this inside a tokio runtime.
     #[must_use]
     pub fn new(lists: KubernetesReader) -> Self {
         let (sender, mut updates) = mpsc::channel(QUEUED_UPDATES_MAX);
         let (notify, changed) = watch::channel(());
-        let mirror = Arc::new(Mutex::new(Mirror::of(lists.allowed_namespaces().len())));
-        let follower = Follower::new(lists.objects().clone(), lists.allowed_namespaces().to_vec());
-        let facts: Vec<Kind> = fact_kinds().collect();
+        let mirror = Arc::new(Mutex::new(ClusterMirror::with_namespace_count(
+            lists.allowed_namespaces().len(),
+        )));
+        let follower =
+            ClusterWatcher::new(lists.objects().clone(), lists.allowed_namespaces().to_vec());
+        let facts: Vec<Kind> = kinds_needed_for_facts().collect();
         let problem_kinds: Vec<Kind> = Inventory::KINDS
             .into_iter()
             .filter(|kind| !facts.contains(kind))
@@ -136,7 +144,7 @@ impl FollowedReader {
         let of_task = mirror.clone();
         tasks.spawn(async move {
             while let Some(update) = updates.recv().await {
-                lock_mirror(&of_task).take(update);
+                lock_mirror(&of_task).apply_update(update);
                 // Sending fails if no reader is waiting, which is no problem.
                 _ = notify.send(());
             }
@@ -156,7 +164,9 @@ impl FollowedReader {
     /// would arrive at arbitrary times.
     #[must_use]
     pub fn without_watches(lists: KubernetesReader) -> (Self, ChangeSink) {
-        let mirror = Arc::new(Mutex::new(Mirror::of(lists.allowed_namespaces().len())));
+        let mirror = Arc::new(Mutex::new(ClusterMirror::with_namespace_count(
+            lists.allowed_namespaces().len(),
+        )));
         let (_, changed) = watch::channel(());
         let changes = ChangeSink(mirror.clone());
         let problem_state = tokio::sync::Mutex::default();
@@ -179,7 +189,7 @@ impl FollowedReader {
         let wait = async {
             loop {
                 changed.borrow_and_update();
-                let state = lock_mirror(&self.mirror).state();
+                let state = lock_mirror(&self.mirror).sync_state();
                 match state {
                     SyncState::Syncing if changed.changed().await.is_ok() => {}
                     state => return state,
@@ -191,14 +201,18 @@ impl FollowedReader {
             .unwrap_or(SyncState::Syncing)
     }
 
-    fn to_cluster_problem(&self, listed: &ListedProblem, last_lines: &LastLines) -> ClusterProblem {
+    fn to_cluster_problem(
+        &self,
+        listed: &ListedProblem,
+        last_lines: &LastLogLines,
+    ) -> ClusterProblem {
         let problem = &listed.problem;
         let lines = last_lines
-            .of(&problem.workload)
+            .for_workload(&problem.workload)
             .iter()
             .map(|line| format!("last output: {line}"));
         ClusterProblem {
-            workload: problem.workload.in_cluster(self.lists.cluster()),
+            workload: problem.workload.to_service_id(self.lists.cluster()),
             reason: problem.reason.to_string(),
             symptom: problem.reason.symptom(),
             impact: problem.impact,
@@ -211,7 +225,7 @@ impl FollowedReader {
     }
 }
 
-impl ClusterReader for FollowedReader {
+impl ClusterReader for WatchingReader {
     async fn read(
         &self,
         reserved: &BTreeMap<EntryId, u32>,
@@ -238,7 +252,7 @@ impl ClusterReader for FollowedReader {
             direct.insert(
                 namespace.to_owned(),
                 self.lists
-                    .namespaces(Some(namespace))
+                    .read_namespaces(Some(namespace))
                     .await?
                     .remove(namespace)
                     .unwrap_or_default(),
@@ -258,11 +272,13 @@ impl ClusterReader for FollowedReader {
         let found = lock_mirror(&self.mirror).problems(now)?;
         let mut problem_state = self.problem_state.lock().await;
         problem_state.listing.update(found, now);
-        problem_state.read_last_lines(self.lists.objects()).await;
+        problem_state
+            .refresh_last_log_lines(self.lists.objects())
+            .await;
         Some(
             problem_state
                 .listing
-                .listed()
+                .current_problems()
                 .into_iter()
                 .map(|listed| self.to_cluster_problem(listed, &problem_state.last_lines))
                 .collect(),
@@ -270,18 +286,19 @@ impl ClusterReader for FollowedReader {
     }
 
     fn names(&self) -> Option<Vec<WorkloadNames>> {
-        lock_mirror(&self.mirror).names(self.lists.cluster())
+        lock_mirror(&self.mirror).workload_names(self.lists.cluster())
     }
 
     async fn usage(&self) -> Vec<SignalBatch> {
         // Many clusters have no metrics server, and facts must not wait for a slow one.
-        let Ok(Ok(usage)) = tokio::time::timeout(USAGE_TIMEOUT, self.lists.objects().usage()).await
+        let Ok(Ok(usage)) =
+            tokio::time::timeout(USAGE_TIMEOUT, self.lists.objects().read_pod_metrics()).await
         else {
             return Vec::new();
         };
         let (mirror, cluster) = (lock_mirror(&self.mirror), self.lists.cluster());
         usage::usage_to_signals(cluster, &usage, |namespace, name| {
-            mirror.pod(cluster, namespace, name)
+            mirror.pod_info(cluster, namespace, name)
         })
     }
 
@@ -290,6 +307,6 @@ impl ClusterReader for FollowedReader {
     }
 }
 
-fn lock_mirror(mirror: &Mutex<Mirror>) -> MutexGuard<'_, Mirror> {
+fn lock_mirror(mirror: &Mutex<ClusterMirror>) -> MutexGuard<'_, ClusterMirror> {
     mirror.lock().unwrap_or_else(PoisonError::into_inner)
 }

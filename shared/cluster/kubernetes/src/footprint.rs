@@ -43,16 +43,16 @@ pub(super) fn pod_resources(workload: &Value) -> ResourceAmounts {
         .unwrap_or(&Value::Null);
     let amounts = QUOTA_RESOURCES
         .into_iter()
-        .map(|(name, part, resource)| (name, pod_amount(spec, part, resource)));
+        .map(|(name, part, resource)| (name, pod_resource_amount(spec, part, resource)));
     amounts.chain([("pods", 1.0)]).collect()
 }
 
 /// Returns the amount for a pod. Init containers run one after another, each beside the sidecars
 /// that were started before it.
-fn pod_amount(spec: &Value, part: &str, resource: &str) -> f64 {
+fn pod_resource_amount(spec: &Value, part: &str, resource: &str) -> f64 {
     let (mut sidecars, mut most_at_start) = (0.0, 0.0f64);
     for container in items_under(spec, "initContainers") {
-        let asked = container_amount(container, part, resource);
+        let asked = container_resource_amount(container, part, resource);
         if is_sidecar(container) {
             sidecars += asked;
             most_at_start = most_at_start.max(sidecars);
@@ -61,18 +61,20 @@ fn pod_amount(spec: &Value, part: &str, resource: &str) -> f64 {
         }
     }
     let running: f64 = items_under(spec, "containers")
-        .map(|container| container_amount(container, part, resource))
+        .map(|container| container_resource_amount(container, part, resource))
         .sum();
     let overhead = spec
         .get("overhead")
-        .and_then(|overhead| quantity::of(overhead.get(resource)?))
+        .and_then(|overhead| quantity::parse_json_field(overhead.get(resource)?))
         .unwrap_or(0.0);
     (running + sidecars).max(most_at_start) + overhead
 }
 
 /// Returns the amount for a container. A missing request defaults to the limit.
-fn container_amount(container: &Value, part: &str, resource: &str) -> f64 {
-    let declared = |part: &str| quantity::of(container.get("resources")?.get(part)?.get(resource)?);
+fn container_resource_amount(container: &Value, part: &str, resource: &str) -> f64 {
+    let declared = |part: &str| {
+        quantity::parse_json_field(container.get("resources")?.get(part)?.get(resource)?)
+    };
     declared(part).or_else(|| declared("limits")).unwrap_or(0.0)
 }
 

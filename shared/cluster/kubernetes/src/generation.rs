@@ -20,7 +20,7 @@ const RESERVED_ANNOTATION_BYTES: usize = 400;
 /// Returns whether a change of this object's spec increments its generation.
 pub(super) fn increments_on_spec_change(at: &ObjectRef) -> bool {
     matches!(
-        Kind::of(&at.kind),
+        Kind::from_name(&at.kind),
         Some(
             Kind::Deployment
                 | Kind::ReplicaSet
@@ -54,7 +54,7 @@ pub(super) fn last_content_change(object: &Value) -> Option<i64> {
 }
 
 /// Returns the value of [`FENCED_GENERATIONS`] for the next fence on this version of the object.
-pub(super) fn next_annotation(at: &ObjectRef, object: &Value) -> Option<String> {
+pub(super) fn next_fenced_generations(at: &ObjectRef, object: &Value) -> Option<String> {
     let next = object
         .pointer("/metadata/generation")
         .and_then(Value::as_i64)?
@@ -81,12 +81,12 @@ mod tests {
 
     #[test]
     fn ignores_generations_from_fences() {
-        let at = Kind::Deployment.named("shop", "cart");
+        let at = Kind::Deployment.object_ref("shop", "cart");
         let mut object = json!({"metadata": {"generation": 4, "annotations": {}}});
         assert_eq!(last_content_change(&object), Some(4));
         for generation in [5, 6] {
             object["metadata"]["annotations"][FENCED_GENERATIONS] =
-                json!(next_annotation(&at, &object).unwrap());
+                json!(next_fenced_generations(&at, &object).unwrap());
             object["metadata"]["generation"] = json!(generation);
             assert_eq!(last_content_change(&object), Some(4), "fenced");
         }
@@ -96,7 +96,10 @@ mod tests {
             Some(7),
             "the annotation covers only earlier generations"
         );
-        assert_eq!(next_annotation(&at, &object).as_deref(), Some("7-8"));
+        assert_eq!(
+            next_fenced_generations(&at, &object).as_deref(),
+            Some("7-8")
+        );
     }
 
     #[test]
@@ -108,8 +111,8 @@ mod tests {
         }
         assert_eq!(last_content_change(&json!({"metadata": {}})), None);
         assert_eq!(
-            next_annotation(
-                &Kind::NetworkPolicy.named("shop", "cart"),
+            next_fenced_generations(
+                &Kind::NetworkPolicy.object_ref("shop", "cart"),
                 &json!({"metadata": {"generation": 1}})
             ),
             None,

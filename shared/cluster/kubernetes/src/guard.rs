@@ -5,7 +5,7 @@
 //! or an `APIService`. If the credentials cannot list one of these kinds, every other workload is
 //! [`Guard::Unknown`].
 
-use super::objects::{Kind, Objects};
+use super::objects::{Kind, VersionedStore};
 use super::reader::text_at;
 use picket_core::config::Protected;
 use picket_core::guard::Guard;
@@ -51,7 +51,7 @@ pub(super) struct CriticalServices {
 
 /// Lists a kind. Returns `None` if the credentials do not allow it or the server does not have the
 /// kind.
-pub(super) async fn try_list<O: Objects>(
+pub(super) async fn try_list<O: VersionedStore>(
     objects: &O,
     kind: Kind,
 ) -> PortResult<Option<Vec<Value>>> {
@@ -67,7 +67,7 @@ impl CriticalServices {
     ///
     /// # Errors
     /// When the server does not answer.
-    pub async fn read<O: Objects>(objects: &O) -> PortResult<Self> {
+    pub async fn read<O: VersionedStore>(objects: &O) -> PortResult<Self> {
         let mut lists = BTreeMap::new();
         for kind in DEPENDENCY_KINDS {
             lists.insert(kind, try_list(objects, kind).await?);
@@ -131,9 +131,9 @@ impl CriticalServices {
     }
 
     /// Returns whether, and why, an operator must approve a change to this workload.
-    pub fn of(&self, workload: &Value, protected: &Protected) -> Guard {
+    pub fn guard_for_workload(&self, workload: &Value, protected: &Protected) -> Guard {
         let namespace = text_at(workload, "/metadata/namespace").unwrap_or_default();
-        if is_picket(workload, namespace) {
+        if is_picket_workload(workload, namespace) {
             return Guard::Picket;
         }
         if protected.is_system(namespace) {
@@ -215,7 +215,7 @@ fn application_names(workload: &Value) -> impl Iterator<Item = &str> {
         .chain(declared)
 }
 
-fn is_picket(workload: &Value, namespace: &str) -> bool {
+fn is_picket_workload(workload: &Value, namespace: &str) -> bool {
     let containers = workload
         .pointer("/spec/template/spec/containers")
         .and_then(Value::as_array);
@@ -255,7 +255,7 @@ mod tests {
         CriticalServices::read(objects)
             .await
             .unwrap()
-            .of(deployment, &Protected::default())
+            .guard_for_workload(deployment, &Protected::default())
     }
 
     #[tokio::test]

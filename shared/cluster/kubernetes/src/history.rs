@@ -1,7 +1,7 @@
 //! Records Picket's actions in the cluster: in the rollout history of a workload, and as an Event
 //! of the object.
 
-use super::objects::{Kind, Mode, Objects};
+use super::objects::{Kind, VersionedStore, WriteMode};
 use super::stamp;
 use picket_core::action::Digest;
 use picket_core::ids::EntryId;
@@ -33,7 +33,7 @@ pub(super) fn change_cause(work: &Work, entry: &EntryId) -> Option<String> {
 
 /// Creates an Event for the action. Errors are ignored, because the action has landed already and
 /// its role may lack this permission.
-pub(super) async fn create_event<O: Objects>(
+pub(super) async fn create_event<O: VersionedStore>(
     objects: &O,
     work: &Work,
     entry: &EntryId,
@@ -48,7 +48,7 @@ pub(super) async fn create_event<O: Objects>(
     };
     let namespace = text("/metadata/namespace");
     let digest = Digest::of(entry.as_str().as_bytes());
-    let at = Kind::Event.named(namespace, &format!("picket.{}", &digest.0[..16]));
+    let at = Kind::Event.object_ref(namespace, &format!("picket.{}", &digest.0[..16]));
     let time = stamp::rfc3339(now).unwrap_or_default();
     let message: String = describe_action(work, entry)
         .chars()
@@ -62,7 +62,7 @@ pub(super) async fn create_event<O: Objects>(
         "reason": "PicketActed", "message": message, "type": "Normal", "count": 1, "firstTimestamp": time, "lastTimestamp": time,
         "source": {"component": "picket"}, "reportingComponent": "picket", "reportingInstance": "picket",
     });
-    if let Err(error) = objects.create(&at, &event, Mode::Commit).await {
+    if let Err(error) = objects.create(&at, &event, WriteMode::Commit).await {
         tracing::debug!(%error, "cannot create an Event for the action");
     }
 }

@@ -1,7 +1,7 @@
 //! Stores objects in memory by the rules of an API server: versions, generations, dry runs, and
 //! refusal of lower fencing tokens.
 
-use super::objects::{Kind, Mode, Objects};
+use super::objects::{Kind, VersionedStore, WriteMode};
 use super::patch::apply_merge_patch;
 use super::{generation, stamp};
 use picket_core::outcome::ObjectRef;
@@ -13,11 +13,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 /// An object store in memory. Clones share their objects.
 #[derive(Clone, Debug, Default)]
 pub struct InMemoryObjects {
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<StoreState>>,
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct StoreState {
     version: u64,
     objects: BTreeMap<ObjectRef, Value>,
     #[cfg(test)]
@@ -40,16 +40,16 @@ impl InMemoryObjects {
         self.lock().objects.get(at).cloned()
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, StoreState> {
         // The map is consistent between statements, so a panic of another holder does not damage
         // it.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl State {
+impl StoreState {
     fn namespace_of(&self, at: &ObjectRef) -> Option<&Value> {
-        self.objects.get(&Kind::namespace(&at.namespace))
+        self.objects.get(&Kind::namespace_ref(&at.namespace))
     }
 
     fn store(&mut self, at: &ObjectRef, mut object: Value) -> Value {
@@ -152,7 +152,7 @@ fn display_name(at: &ObjectRef) -> String {
     format!("{} {}/{}", at.kind, at.namespace, at.name)
 }
 
-impl Objects for InMemoryObjects {
+impl VersionedStore for InMemoryObjects {
     async fn get(&self, at: &ObjectRef) -> PortResult<Value> {
         self.read(at).ok_or_else(|| PortError::NotFound {
             what: display_name(at),
@@ -172,7 +172,7 @@ impl Objects for InMemoryObjects {
             .collect())
     }
 
-    async fn patch(&self, at: &ObjectRef, patch: &Value, mode: Mode) -> PortResult<Value> {
+    async fn patch(&self, at: &ObjectRef, patch: &Value, mode: WriteMode) -> PortResult<Value> {
         let mut state = self.lock();
         let old = state
             .objects
@@ -191,15 +191,20 @@ impl Objects for InMemoryObjects {
         apply_merge_patch(&mut new, patch);
         check_fence(at, state.namespace_of(at), Some(&old), &new)?;
         set_server_fields(&mut new, Some(&old));
-        Ok(if mode == Mode::Commit {
+        Ok(if mode == WriteMode::Commit {
             state.store(at, new)
         } else {
             new
         })
     }
 
-    async fn patch_status(&self, at: &ObjectRef, patch: &Value, mode: Mode) -> PortResult<Value> {
-        if mode == Mode::DryRun {
+    async fn patch_status(
+        &self,
+        at: &ObjectRef,
+        patch: &Value,
+        mode: WriteMode,
+    ) -> PortResult<Value> {
+        if mode == WriteMode::DryRun {
             // The admission policy requires no fencing token for a write to the status.
             return self.get(at).await;
         }
@@ -210,7 +215,7 @@ impl Objects for InMemoryObjects {
         self.patch(at, &patch, mode).await
     }
 
-    async fn create(&self, at: &ObjectRef, object: &Value, mode: Mode) -> PortResult<Value> {
+    async fn create(&self, at: &ObjectRef, object: &Value, mode: WriteMode) -> PortResult<Value> {
         let mut state = self.lock();
         if state.objects.contains_key(at) {
             return Err(PortError::Conflict {
@@ -220,7 +225,7 @@ impl Objects for InMemoryObjects {
         let mut new = object.clone();
         check_fence(at, state.namespace_of(at), None, &new)?;
         set_server_fields(&mut new, None);
-        Ok(if mode == Mode::Commit {
+        Ok(if mode == WriteMode::Commit {
             state.store(at, new)
         } else {
             new

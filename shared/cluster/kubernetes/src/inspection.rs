@@ -1,16 +1,16 @@
 //! Checks the permissions of the actuator's credentials, and whether the server enforces fences.
 //! Changes nothing: it uses access reviews and a dry run.
 
-use super::executor::Executor;
+use super::executor::ObjectExecutor;
 use super::fences;
-use super::objects::{Kind, Objects};
+use super::objects::{Kind, VersionedStore};
 use super::{plan, workload};
 use futures::future::try_join_all;
 use picket_core::ports::PortResult;
 
 /// Whether the API server itself refuses writes without a fencing token.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub enum Enforcement {
+pub enum FenceEnforcement {
     /// The server refuses writes without a token.
     Enforced,
     /// The server accepts writes without a token, because the admission policies are missing or do
@@ -23,7 +23,7 @@ pub enum Enforcement {
 /// The differences between the credentials and the permissions in `deploy/kubernetes/rbac.yaml`, as
 /// `verb kind`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Rights {
+pub struct PermissionReport {
     /// Permissions that actions need and the credentials lack.
     pub missing: Vec<String>,
     /// Permissions that no action needs and that could do harm.
@@ -58,13 +58,13 @@ const EXCESSIVE_PERMISSIONS: [(&str, Kind); 5] = [
 /// A namespace and name for access reviews of permissions on all objects.
 const ACCESS_REVIEW_NAME: &str = "default";
 
-impl<O: Objects> Executor<O> {
+impl<O: VersionedStore> ObjectExecutor<O> {
     /// Checks the permissions of the credentials in each of their namespaces.
     ///
     /// # Errors
     /// When the server does not answer.
-    pub async fn rights(&self) -> PortResult<Rights> {
-        let mut rights = Rights::default();
+    pub async fn check_permissions(&self) -> PortResult<PermissionReport> {
+        let mut rights = PermissionReport::default();
         for (verb, kind) in REQUIRED_PERMISSIONS
             .into_iter()
             .chain(plan::WRITE_PERMISSIONS)
@@ -95,11 +95,16 @@ impl<O: Objects> Executor<O> {
         let namespaces = self.allowed_namespaces();
         if namespaces.is_empty() {
             return Ok(
-                (self.may(verb, kind, ACCESS_REVIEW_NAME).await? == allowed).then_some(right)
+                (self.is_allowed(verb, kind, ACCESS_REVIEW_NAME).await? == allowed)
+                    .then_some(right),
             );
         }
-        let answers =
-            try_join_all(namespaces.iter().map(|name| self.may(verb, kind, name))).await?;
+        let answers = try_join_all(
+            namespaces
+                .iter()
+                .map(|name| self.is_allowed(verb, kind, name)),
+        )
+        .await?;
         let found: Vec<&str> = namespaces
             .iter()
             .zip(answers)
@@ -114,16 +119,16 @@ impl<O: Objects> Executor<O> {
     /// # Errors
     /// Returns an error if the server refuses them or does not answer.
     pub async fn check_credentials(&self) -> PortResult<()> {
-        self.may("get", Kind::Deployment, ACCESS_REVIEW_NAME)
+        self.is_allowed("get", Kind::Deployment, ACCESS_REVIEW_NAME)
             .await
             .map(drop)
     }
 
-    async fn may(&self, verb: &str, kind: Kind, namespace: &str) -> PortResult<bool> {
+    async fn is_allowed(&self, verb: &str, kind: Kind, namespace: &str) -> PortResult<bool> {
         let at = if kind == Kind::Namespace {
-            Kind::namespace(namespace)
+            Kind::namespace_ref(namespace)
         } else {
-            kind.named(namespace, ACCESS_REVIEW_NAME)
+            kind.object_ref(namespace, ACCESS_REVIEW_NAME)
         };
         self.objects().may(verb, &at).await
     }
@@ -133,24 +138,24 @@ impl<O: Objects> Executor<O> {
     ///
     /// # Errors
     /// When the server does not answer.
-    pub async fn enforcement(&self) -> PortResult<Enforcement> {
+    pub async fn check_fence_enforcement(&self) -> PortResult<FenceEnforcement> {
         let workloads = workload::list(self.objects(), self.allowed_namespaces()).await?;
         let Some(at) = workloads
             .iter()
             .find(|workload| plan::unmanaged_reason(workload).is_none())
             .map(workload::object_ref)
         else {
-            return Ok(Enforcement::Unknown);
+            return Ok(FenceEnforcement::Unknown);
         };
         if !self.objects().may("patch", &at).await? {
-            return Ok(Enforcement::Unknown);
+            return Ok(FenceEnforcement::Unknown);
         }
         let refused =
             fences::is_token_refused(self.objects(), &at, serde_json::Value::Null).await?;
         Ok(if refused {
-            Enforcement::Enforced
+            FenceEnforcement::Enforced
         } else {
-            Enforcement::Missing
+            FenceEnforcement::Missing
         })
     }
 }

@@ -2,7 +2,7 @@
 //! cause.
 
 use super::ApiObjects;
-use picket_inventory::{ContainerLog, ListedProblem, Subject};
+use picket_inventory::{ContainerLog, ListedProblem, ProblemSubject};
 use std::collections::BTreeMap;
 
 /// The maximum number of logs to read per update.
@@ -12,12 +12,12 @@ const LINES_PER_LOG: u32 = 5;
 
 /// The last log lines of each workload with a problem.
 #[derive(Clone, Debug, Default)]
-pub struct LastLines(BTreeMap<Subject, (ContainerLog, Vec<String>)>);
+pub struct LastLogLines(BTreeMap<ProblemSubject, (ContainerLog, Vec<String>)>);
 
-impl LastLines {
+impl LastLogLines {
     /// Reads the missing logs that these problems refer to, and drops all others.
     pub async fn update(&mut self, objects: &ApiObjects, listed: &[&ListedProblem]) {
-        let wanted: BTreeMap<Subject, ContainerLog> = listed
+        let wanted: BTreeMap<ProblemSubject, ContainerLog> = listed
             .iter()
             .filter_map(|listed| {
                 Some((listed.problem.workload.clone(), listed.problem.log.clone()?))
@@ -33,7 +33,7 @@ impl LastLines {
             // Many roles do not allow this. Without the lines, the rest of the report is
             // sufficient.
             let lines = objects
-                .last_lines(&log, LINES_PER_LOG)
+                .last_log_lines(&log, LINES_PER_LOG)
                 .await
                 .unwrap_or_default();
             (workload, (log, lines))
@@ -43,7 +43,7 @@ impl LastLines {
 
     /// Returns the last log lines of one workload.
     #[must_use]
-    pub fn of(&self, workload: &Subject) -> &[String] {
+    pub fn for_workload(&self, workload: &ProblemSubject) -> &[String] {
         self.0.get(workload).map_or(&[], |(_, lines)| lines)
     }
 }

@@ -57,19 +57,19 @@ mod server_tests;
 
 pub use account::ObserverAccount;
 pub use api::{ApiObjects, ApiTransport, KubeClient};
-pub use client::{ClientError, ClusterAccess, Kubeconfig, client, client_from_router};
+pub use client::{ClientError, ClusterAccess, Kubeconfig, build_client, client_from_router};
 pub use error::RequestError;
-pub use executor::Executor;
-pub use follow::Follower;
-pub use followed::{ChangeSink, FollowedReader};
+pub use executor::ObjectExecutor;
+pub use follow::ClusterWatcher;
+pub use followed::{ChangeSink, WatchingReader};
 pub use generation::FENCED_GENERATIONS;
 pub use in_memory::InMemoryObjects;
-pub use inspection::{Enforcement, Rights};
-pub use last_lines::LastLines;
-pub use objects::{Kind, Mode, Objects};
-pub use reader::{KubernetesReader, Reader};
+pub use inspection::{FenceEnforcement, PermissionReport};
+pub use last_lines::LastLogLines;
+pub use objects::{Kind, VersionedStore, WriteMode};
+pub use reader::{KubernetesReader, ObjectReader};
 pub use service_proxy::ServiceAddress;
 pub use stamp::{ACTION_ID, FENCING_TOKEN, REPLICAS_BEFORE_ZERO, STAMPED_GENERATION};
 
 /// Executes actions in a real cluster.
-pub type KubernetesExecutor = Executor<ApiObjects>;
+pub type KubernetesExecutor = ObjectExecutor<ApiObjects>;

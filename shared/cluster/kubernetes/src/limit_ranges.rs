@@ -46,19 +46,21 @@ fn fill_missing_resources(container: &mut Value, part: &str, defaults: &Value) {
 
 /// Returns the reason why the server would refuse the pods of this workload, or `None` if it
 /// accepts them. Expects the result of [`with_defaults`].
-pub(super) fn violation(ranges: &[Value], workload: &Value) -> Option<String> {
+pub(super) fn find_limit_range_violation(ranges: &[Value], workload: &Value) -> Option<String> {
     let spec = workload.pointer("/spec/template/spec")?;
     let containers = || items_under(spec, "initContainers").chain(items_under(spec, "containers"));
     let of_containers = limits_of_type(ranges, "Container").find_map(|item| {
         let bounds = parse_bounds(item);
         containers().find_map(|container| {
             let requested = |part: &str, resource: &str| {
-                quantity::of(container.pointer(&format!("/resources/{part}/{resource}"))?)
+                quantity::parse_json_field(
+                    container.pointer(&format!("/resources/{part}/{resource}"))?,
+                )
             };
             let name = container["name"].as_str().unwrap_or_default();
             bounds
                 .iter()
-                .find_map(|bound| bound.violation(requested))
+                .find_map(|bound| bound.describe_violation(requested))
                 .map(|why| format!("container {name}: {why}"))
         })
     });
@@ -72,7 +74,7 @@ pub(super) fn violation(ranges: &[Value], workload: &Value) -> Option<String> {
         };
         limits_of_type(ranges, "Pod")
             .flat_map(parse_bounds)
-            .find_map(|bound| bound.violation(requested))
+            .find_map(|bound| bound.describe_violation(requested))
             .map(|why| format!("one pod: {why}"))
     })
 }
@@ -120,13 +122,13 @@ fn parse_bounds(item: &Value) -> Vec<ResourceBound<'_>> {
 }
 
 impl ResourceBound<'_> {
-    fn violation(&self, requested: impl Fn(&str, &str) -> Option<f64>) -> Option<String> {
+    fn describe_violation(&self, requested: impl Fn(&str, &str) -> Option<f64>) -> Option<String> {
         let Self {
             resource,
             amount,
             is_upper,
         } = self;
-        let bound = quantity::of(amount)?;
+        let bound = quantity::parse_json_field(amount)?;
         // An upper bound requires that the pod has a limit, and a lower bound requires that it has
         // a request.
         let required = if *is_upper { "limits" } else { "requests" };
@@ -175,8 +177,9 @@ mod tests {
             &json!({"type": "Container", "max": {"memory": "1Gi"}, "min": {"memory": "16Mi"},
             "default": {"memory": "256Mi"}, "defaultRequest": {"memory": "128Mi"}}),
         );
-        let violation =
-            |resources: Value| violation(&ranges, &with_defaults(&ranges, &workload(&resources)));
+        let violation = |resources: Value| {
+            find_limit_range_violation(&ranges, &with_defaults(&ranges, &workload(&resources)))
+        };
         assert_eq!(violation(json!({})), None);
         assert_eq!(violation(json!({"limits": {"memory": "1Gi"}})), None);
         let message = violation(json!({"limits": {"memory": "2Gi"}})).unwrap();
@@ -226,16 +229,19 @@ mod tests {
     fn pod_bounds_apply_to_whole_pod() {
         let ranges = limit_range(&json!({"type": "Pod", "max": {"memory": "1Gi"}}));
         assert_eq!(
-            violation(&ranges, &workload(&json!({"limits": {"memory": "1Gi"}}))),
+            find_limit_range_violation(&ranges, &workload(&json!({"limits": {"memory": "1Gi"}}))),
             None
         );
         assert!(
-            violation(&ranges, &workload(&json!({"limits": {"memory": "1025Mi"}})))
-                .unwrap()
-                .starts_with("one pod")
+            find_limit_range_violation(
+                &ranges,
+                &workload(&json!({"limits": {"memory": "1025Mi"}}))
+            )
+            .unwrap()
+            .starts_with("one pod")
         );
         assert!(
-            violation(&ranges, &workload(&json!({})))
+            find_limit_range_violation(&ranges, &workload(&json!({})))
                 .unwrap()
                 .contains("no value is set")
         );

@@ -8,19 +8,19 @@ mod kinds;
 mod quarantine;
 mod status_updates;
 
-use super::objects::{Kind, Mode, Objects as _};
+use super::objects::{Kind, VersionedStore as _, WriteMode};
 use super::server_tests::SimulatedServer;
-use super::{ApiObjects, Executor, rollout, stamp, workload};
+use super::{ApiObjects, ObjectExecutor, rollout, stamp, workload};
 use axum::http::Request;
 use futures::StreamExt as _;
 use picket_core::action::{Action, Remediation};
 use picket_core::claim::ClaimedAction;
 use picket_core::ids::ServiceId;
 use picket_core::outcome::Receipt;
-use picket_core::ports::{PortError, PortResult, Proof, RemediationExecutor, TargetSnapshot};
+use picket_core::ports::{EffectProof, PortError, PortResult, RemediationExecutor, TargetSnapshot};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
-use picket_executor_conformance::{NOW, claimed};
+use picket_executor_conformance::{NOW, signed_claim};
 use picket_loadtest::SimCluster;
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex};
@@ -45,7 +45,7 @@ struct Fixture {
 impl Fixture {
     async fn simulated(kind: Kind) -> Self {
         let (world, name) = match kind {
-            Kind::StatefulSet => (SimulatedServer::mixed(), "stock"),
+            Kind::StatefulSet => (SimulatedServer::with_mixed_workloads(), "stock"),
             _ => (SimulatedServer::new(), "cart"),
         };
         let cluster = world.cluster();
@@ -58,7 +58,7 @@ impl Fixture {
             service = ServiceId::of_workload("east", &service.namespace, kind.as_str(), "agent");
         }
         let scene = Self {
-            admin: world.admin(),
+            admin: world.admin_client(),
             actuator: world.objects("writes"),
             service,
             simulated: Some(cluster),
@@ -70,18 +70,18 @@ impl Fixture {
     }
 
     async fn real(name: &str, kind: Kind) -> Self {
-        let scene = Self::real_namespace(name, kind).await;
+        let scene = Self::with_real_namespace(name, kind).await;
         assert_eq!(scene.apply("512Mi", false).await.0, 201);
         scene.wait_for_rollout().await;
         scene
     }
 
     /// Creates the namespace in the real cluster, but no workload yet.
-    async fn real_namespace(name: &str, kind: Kind) -> Self {
+    async fn with_real_namespace(name: &str, kind: Kind) -> Self {
         let kubeconfig = &std::env::var(KUBECONFIG_ENV_VAR).expect(KUBECONFIG_ENV_VAR);
         let name = name.replace('_', "-");
         drop(rustls::crypto::ring::default_provider().install_default());
-        let admin = client_of(kubeconfig, None).await;
+        let admin = client_from_kubeconfig(kubeconfig, None).await;
         let service = ServiceId::of_workload(
             "real",
             &format!("picket-live-{name}"),
@@ -99,7 +99,7 @@ impl Fixture {
         .await;
         assert_eq!(code, 201, "are picket's manifests applied? {token}");
         let token = token["status"]["token"].as_str().unwrap().to_owned();
-        let actuator = client_of(kubeconfig, Some(token)).await;
+        let actuator = client_from_kubeconfig(kubeconfig, Some(token)).await;
         let scene = Self {
             admin,
             actuator: ApiObjects::new(actuator, TIMEOUT_MS),
@@ -122,7 +122,7 @@ impl Fixture {
         scene
     }
 
-    fn path(&self, group: &str, rest: &str) -> String {
+    fn namespaced_api_path(&self, group: &str, rest: &str) -> String {
         format!("{group}/namespaces/{}/{rest}", self.service.namespace)
     }
 
@@ -152,13 +152,13 @@ impl Fixture {
         let manifest = self.manifest(memory, 4);
         let path = format!(
             "{}/{name}?fieldManager=helm&force={force}",
-            kind.path(Some(&self.service.namespace))
+            kind.collection_path(Some(&self.service.namespace))
         );
         send_request(&self.admin, "PATCH", &path, APPLY_CONTENT_TYPE, &manifest).await
     }
 
     fn kind(&self) -> Kind {
-        Kind::of(&workload::ref_for_service(&self.service).kind).unwrap()
+        Kind::from_name(&workload::ref_for_service(&self.service).kind).unwrap()
     }
 
     fn admin_objects(&self) -> ApiObjects {
@@ -224,8 +224,8 @@ impl Fixture {
             .expect("the rollout ends")
     }
 
-    fn executor(&self) -> Executor<ApiObjects> {
-        Executor::new(self.actuator.clone())
+    fn executor(&self) -> ObjectExecutor<ApiObjects> {
+        ObjectExecutor::new(self.actuator.clone())
     }
 
     fn work(&self, remediation: Remediation) -> Work {
@@ -237,9 +237,9 @@ impl Fixture {
         }
     }
 
-    async fn act(&self, entry: &str, token: u64, work: &Work) -> Receipt {
+    async fn execute_action(&self, entry: &str, token: u64, work: &Work) -> Receipt {
         let before = self.executor().prepare(work).await.unwrap();
-        self.write(&claimed(entry, work, token), &before)
+        self.write(&signed_claim(entry, work, token), &before)
             .await
             .unwrap()
     }
@@ -278,11 +278,11 @@ fn unready_pods(workload: &Value) -> u32 {
     let ready = ["/status/readyReplicas", "/status/numberReady"]
         .iter()
         .find_map(|field| super::reader::count_at(workload, field));
-    super::strategy::replicas(workload).abs_diff(ready.unwrap_or(0))
+    super::strategy::desired_replicas(workload).abs_diff(ready.unwrap_or(0))
 }
 
 /// Returns a client for the kubeconfig, optionally with another token.
-async fn client_of(kubeconfig: &str, token: Option<String>) -> kube::Client {
+async fn client_from_kubeconfig(kubeconfig: &str, token: Option<String>) -> kube::Client {
     let read = kube::config::Kubeconfig::read_from(kubeconfig).unwrap();
     let mut config = kube::Config::from_custom_kubeconfig(read, &Default::default())
         .await
@@ -339,8 +339,8 @@ async fn fence_allows_later_actions(scene: &Fixture) {
         .prove(&"act-1".into(), FencingToken(4), &restart, &before, NOW)
         .await
         .unwrap();
-    assert_eq!(proof, Proof::Absence, "a fence has changed nothing");
-    scene.act("act-2", 6, &restart).await;
+    assert_eq!(proof, EffectProof::Absence, "a fence has changed nothing");
+    scene.execute_action("act-2", 6, &restart).await;
     executor.fence(&restart, FencingToken(7)).await.unwrap();
     assert!(
         !rollout::is_in_progress_by_other_client(&scene.workload().await),
@@ -363,7 +363,7 @@ async fn helm_and_kubectl_still_work(scene: &Fixture) {
             .unwrap()
     };
     scene
-        .act("act-1", 11, &scene.work(memory_limit_remediation(768)))
+        .execute_action("act-1", 11, &scene.work(memory_limit_remediation(768)))
         .await;
     let made = scene.wait_for_rollout().await;
     assert_eq!(limit(&made), "768Mi");
@@ -376,13 +376,13 @@ async fn helm_and_kubectl_still_work(scene: &Fixture) {
     scene.wait_for_rollout().await;
 
     let raise = scene.work(memory_limit_remediation(640));
-    let receipt = scene.act("act-2", 12, &raise).await;
+    let receipt = scene.execute_action("act-2", 12, &raise).await;
     scene.wait_for_rollout().await;
     let undo = Work::Undo {
         action: raise.action().clone(),
         receipt,
     };
-    scene.act("act-3", 13, &undo).await;
+    scene.execute_action("act-3", 13, &undo).await;
     assert_eq!(limit(&scene.wait_for_rollout().await), "512Mi");
     assert_eq!(
         scene.apply("600Mi", false).await.0,
@@ -393,7 +393,7 @@ async fn helm_and_kubectl_still_work(scene: &Fixture) {
 
     // This is the request of `kubectl rollout undo`: it restores the template and the annotations
     // of the previous revision, including the token.
-    let sets = scene.path("/apis/apps/v1", "replicasets");
+    let sets = scene.namespaced_api_path("/apis/apps/v1", "replicasets");
     let (_, sets) = send_request(&scene.admin, "GET", &sets, JSON_CONTENT_TYPE, &Value::Null).await;
     let older = |set: &&Value| {
         set.pointer("/spec/template/spec/containers/0/resources/limits/memory")
@@ -415,7 +415,7 @@ async fn helm_and_kubectl_still_work(scene: &Fixture) {
         .remove("pod-template-hash");
     let undo = json!([{"op": "replace", "path": "/spec/template", "value": template},
         {"op": "replace", "path": "/metadata/annotations", "value": annotations}]);
-    let path = scene.path(
+    let path = scene.namespaced_api_path(
         "/apis/apps/v1",
         &format!("deployments/{}", scene.service.name),
     );
@@ -434,13 +434,13 @@ async fn helm_and_kubectl_still_work(scene: &Fixture) {
     );
     scene.wait_for_rollout().await;
     scene
-        .act("act-4", 14, &scene.work(Remediation::RolloutRestart))
+        .execute_action("act-4", 14, &scene.work(Remediation::RolloutRestart))
         .await;
 }
 
 async fn action_creates_event(scene: &Fixture) {
     scene
-        .act(
+        .execute_action(
             "act-1",
             21,
             &scene.work(Remediation::Scale {
@@ -452,7 +452,7 @@ async fn action_creates_event(scene: &Fixture) {
     let (_, events) = send_request(
         &scene.admin,
         "GET",
-        &scene.path("/api/v1", "events"),
+        &scene.namespaced_api_path("/api/v1", "events"),
         JSON_CONTENT_TYPE,
         &Value::Null,
     )
@@ -481,7 +481,7 @@ async fn refuses_rollouts_that_would_hang(scene: &Fixture) {
         send_request(
             &scene.admin,
             "POST",
-            &scene.path("/api/v1", "limitranges"),
+            &scene.namespaced_api_path("/api/v1", "limitranges"),
             JSON_CONTENT_TYPE,
             &range
         )
@@ -490,14 +490,14 @@ async fn refuses_rollouts_that_would_hang(scene: &Fixture) {
         201
     );
     refused(memory_limit_remediation(700), "at most 600Mi").await;
-    let at = Kind::Deployment.named(&scene.service.namespace, &scene.service.name);
+    let at = Kind::Deployment.object_ref(&scene.service.namespace, &scene.service.name);
     let admin = scene.admin_objects();
     let full = 262_144 - 1500;
     admin
         .patch(
             &at,
             &json!({"metadata": {"annotations": {"notes": "x".repeat(full)}}}),
-            Mode::Commit,
+            WriteMode::Commit,
         )
         .await
         .unwrap();
@@ -511,7 +511,7 @@ async fn refuses_rollouts_that_would_hang(scene: &Fixture) {
         .patch(
             &at,
             &json!({"metadata": {"annotations": {"notes": "x".repeat(full + 1000)}}}),
-            Mode::Commit,
+            WriteMode::Commit,
         )
         .await
         .unwrap();
@@ -521,7 +521,7 @@ async fn refuses_rollouts_that_would_hang(scene: &Fixture) {
         .patch(
             &at,
             &json!({"metadata": {"annotations": {"notes": null}}, "spec": {"paused": true}}),
-            Mode::Commit,
+            WriteMode::Commit,
         )
         .await
         .unwrap();

@@ -14,12 +14,12 @@ pub(super) struct NamespaceObjects {
     objects: BTreeMap<Kind, BTreeMap<String, Value>>,
     /// Pods are stored separately in a compact form, because they are the most numerous objects and
     /// each takes kilobytes as JSON.
-    pods: BTreeMap<String, Pod>,
+    pods: BTreeMap<String, PodSummary>,
 }
 
 /// The fields of a pod that facts need.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Pod {
+pub(super) struct PodSummary {
     pub name: Box<str>,
     controller: Option<(Kind, Box<str>)>,
     /// Whether the pod has neither ended nor is being deleted.
@@ -30,8 +30,8 @@ pub(super) struct Pod {
     revision_hash: Option<Box<str>>,
 }
 
-impl Pod {
-    pub fn read(object: &Value) -> Self {
+impl PodSummary {
+    pub fn from_json(object: &Value) -> Self {
         let conditions = object
             .pointer("/status/conditions")
             .and_then(Value::as_array);
@@ -92,7 +92,7 @@ impl NamespaceObjects {
             return false;
         };
         if kind == Kind::Pod {
-            let pod = Pod::read(&object);
+            let pod = PodSummary::from_json(&object);
             return self.pods.insert(name, pod.clone()) != Some(pod);
         }
         let object = strip_unneeded(kind, object);
@@ -119,29 +119,29 @@ impl NamespaceObjects {
         objects.len() < before
     }
 
-    pub fn of(&self, kind: Kind) -> impl Iterator<Item = &Value> {
+    pub fn objects_of_kind(&self, kind: Kind) -> impl Iterator<Item = &Value> {
         self.objects
             .get(&kind)
             .into_iter()
             .flat_map(BTreeMap::values)
     }
 
-    pub fn pods_by_workload(&self) -> BTreeMap<ControllerRef<'_>, Vec<&Pod>> {
+    pub fn pods_by_workload(&self) -> BTreeMap<ControllerRef<'_>, Vec<&PodSummary>> {
         group_by_controller(self.pods.values(), |pod| match pod.controller.as_ref()? {
-            (Kind::ReplicaSet, set) => self.controller_of_set(set),
+            (Kind::ReplicaSet, set) => self.controller_of_replica_set(set),
             (kind, name) => Some((*kind, name)),
         })
     }
 
     pub fn revisions_by_workload(&self) -> BTreeMap<ControllerRef<'_>, Vec<&Value>> {
         group_by_controller(
-            self.of(Kind::ReplicaSet)
-                .chain(self.of(Kind::ControllerRevision)),
+            self.objects_of_kind(Kind::ReplicaSet)
+                .chain(self.objects_of_kind(Kind::ControllerRevision)),
             controller_ref,
         )
     }
 
-    fn controller_of_set<'a>(&'a self, set: &'a str) -> Option<ControllerRef<'a>> {
+    fn controller_of_replica_set<'a>(&'a self, set: &'a str) -> Option<ControllerRef<'a>> {
         match self
             .objects
             .get(&Kind::ReplicaSet)
@@ -194,7 +194,12 @@ fn controller_ref(object: &Value) -> Option<ControllerRef<'_>> {
     owners
         .iter()
         .filter(|owner| owner["controller"] != false)
-        .find_map(|owner| Some((Kind::of(owner["kind"].as_str()?)?, owner["name"].as_str()?)))
+        .find_map(|owner| {
+            Some((
+                Kind::from_name(owner["kind"].as_str()?)?,
+                owner["name"].as_str()?,
+            ))
+        })
 }
 
 /// Removes all fields that facts do not need, because a cluster has tens of thousands of objects.
@@ -208,8 +213,13 @@ fn strip_unneeded(kind: Kind, mut object: Value) -> Value {
         Kind::ReplicaSet | Kind::ControllerRevision => {
             // A digest is enough to compare revisions. The templates would take more memory than
             // all other objects.
-            let template = revisions::stored_template(&object)
-                .map(|template| Digest::of(revisions::normalize(template).to_string().as_bytes()));
+            let template = revisions::stored_template(&object).map(|template| {
+                Digest::of(
+                    revisions::normalize_template(template)
+                        .to_string()
+                        .as_bytes(),
+                )
+            });
             keep(&mut object, "", &["metadata", "revision"]);
             if let Some(Digest(template)) = template {
                 object["spec"] = json!({ "template": template });
@@ -232,7 +242,7 @@ fn strip_unneeded(kind: Kind, mut object: Value) -> Value {
             );
         }
         Kind::HorizontalPodAutoscaler => keep(&mut object, "", &["metadata", "spec"]),
-        _ if workload::KINDS.contains(&kind) => {
+        _ if workload::WORKLOAD_KINDS.contains(&kind) => {
             object["kind"] = json!(kind.as_str());
             keep(
                 &mut object,
@@ -273,7 +283,7 @@ fn strip_unneeded(kind: Kind, mut object: Value) -> Value {
     // The resource version changes with every update of a status.
     if let Some(Value::Object(metadata)) = object.get_mut("metadata") {
         metadata.remove("resourceVersion");
-        if !workload::KINDS.contains(&kind) {
+        if !workload::WORKLOAD_KINDS.contains(&kind) {
             metadata.remove("managedFields");
         }
     }

@@ -9,7 +9,7 @@ use std::future::Future;
 
 /// Whether a write takes effect.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub enum Mode {
+pub enum WriteMode {
     /// The server checks everything and stores nothing.
     DryRun,
     /// The server stores the change.
@@ -17,7 +17,7 @@ pub enum Mode {
 }
 
 /// A store of versioned objects. Reads return the newest version, and writes depend on a version.
-pub trait Objects: Send + Sync {
+pub trait VersionedStore: Send + Sync {
     /// Reads the current version of one object, never from a cache. Returns `NotFound` if it does
     /// not exist.
     fn get(&self, at: &ObjectRef) -> impl Future<Output = PortResult<Value>> + Send;
@@ -33,14 +33,14 @@ pub trait Objects: Send + Sync {
         &self,
         at: &ObjectRef,
         patch: &Value,
-        mode: Mode,
+        mode: WriteMode,
     ) -> impl Future<Output = PortResult<Value>> + Send;
     /// Same as [`Self::patch`], for the subresource `status`.
     fn patch_status(
         &self,
         at: &ObjectRef,
         patch: &Value,
-        mode: Mode,
+        mode: WriteMode,
     ) -> impl Future<Output = PortResult<Value>> + Send;
     /// Waits before a retry, given the number of conflicts in a row. Controllers update a status in
     /// bursts, so immediate retries would all conflict with the same burst.
@@ -52,7 +52,7 @@ pub trait Objects: Send + Sync {
         &self,
         at: &ObjectRef,
         object: &Value,
-        mode: Mode,
+        mode: WriteMode,
     ) -> impl Future<Output = PortResult<Value>> + Send;
     /// Returns whether the server has this kind. Only kinds of add-ons may be missing.
     fn serves(&self, kind: Kind) -> impl Future<Output = PortResult<bool>> + Send;

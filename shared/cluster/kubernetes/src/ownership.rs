@@ -8,7 +8,7 @@
 
 use super::api::FIELD_MANAGER;
 use super::executor::resource_version;
-use super::objects::{Kind, Mode, Objects};
+use super::objects::{Kind, VersionedStore, WriteMode};
 use picket_core::outcome::ObjectRef;
 use picket_core::ports::PortError;
 use serde_json::{Map, Value, json};
@@ -22,16 +22,20 @@ const OWN_ANNOTATION_PREFIX: &str = "f:picket.dev/";
 ///
 /// This changes no field, so it is not part of the action. It may read the object again, and the
 /// action has landed even if this fails.
-pub(super) async fn release_fields<O: Objects>(objects: &O, at: &ObjectRef, made: Value) -> Value {
+pub(super) async fn release_field_ownership<O: VersionedStore>(
+    objects: &O,
+    at: &ObjectRef,
+    made: Value,
+) -> Value {
     if at.kind == Kind::NetworkPolicy.as_str() {
         return made; // Picket owns the whole object.
     }
     let mut existing = made;
     for attempt in 1..=ATTEMPTS_MAX {
-        let Some(patch) = without_ownership(&existing) else {
+        let Some(patch) = ownership_release_patch(&existing) else {
             return existing;
         };
-        match objects.patch(at, &patch, Mode::Commit).await {
+        match objects.patch(at, &patch, WriteMode::Commit).await {
             Ok(object) => return object,
             Err(PortError::Conflict { .. }) => {
                 objects.pause(attempt).await;
@@ -51,7 +55,7 @@ pub(super) async fn release_fields<O: Objects>(objects: &O, at: &ObjectRef, made
 
 /// Returns the patch after which Picket owns only its annotations, or `None` if Picket owns nothing
 /// else.
-fn without_ownership(object: &Value) -> Option<Value> {
+fn ownership_release_patch(object: &Value) -> Option<Value> {
     let entries = object.pointer("/metadata/managedFields")?.as_array()?;
     let kept: Vec<Value> = entries
         .iter()
@@ -98,12 +102,15 @@ mod tests {
             "f:spec": {"f:template": {}}}),
         );
         let kept = json!({"f:metadata": {"f:annotations": {"f:picket.dev/action-id": {}}}});
-        assert_eq!(without_ownership(&written).unwrap(), object(kept.clone()));
         assert_eq!(
-            without_ownership(&object(kept)),
+            ownership_release_patch(&written).unwrap(),
+            object(kept.clone())
+        );
+        assert_eq!(
+            ownership_release_patch(&object(kept)),
             None,
             "nothing is left to give up"
         );
-        assert_eq!(without_ownership(&json!({"metadata": {}})), None);
+        assert_eq!(ownership_release_patch(&json!({"metadata": {}})), None);
     }
 }

@@ -4,7 +4,7 @@ use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 
 /// Fields by JSON pointer; `null` means that the field is missing.
-pub(super) type Fields = BTreeMap<String, Value>;
+pub(super) type FieldsByPointer = BTreeMap<String, Value>;
 
 /// Escapes one step of a pointer.
 pub(super) fn escape_segment(key: &str) -> String {
@@ -15,7 +15,7 @@ pub(super) fn escape_segment(key: &str) -> String {
 pub(super) fn values_at<'a>(
     object: &Value,
     pointers: impl IntoIterator<Item = &'a String>,
-) -> Fields {
+) -> FieldsByPointer {
     pointers
         .into_iter()
         .map(|pointer| {
@@ -31,16 +31,16 @@ pub(super) fn values_at<'a>(
 ///
 /// # Errors
 /// Returns a message if a pointer leads through a missing list item or a scalar.
-pub(super) fn with_fields(object: &Value, fields: &Fields) -> Result<Value, String> {
+pub(super) fn with_fields(object: &Value, fields: &FieldsByPointer) -> Result<Value, String> {
     let mut object = object.clone();
     for (pointer, value) in fields {
-        set(&mut object, pointer, value)
+        set_at_pointer(&mut object, pointer, value)
             .ok_or_else(|| format!("{pointer} is not a valid path in the object"))?;
     }
     Ok(object)
 }
 
-fn set(object: &mut Value, pointer: &str, value: &Value) -> Option<()> {
+fn set_at_pointer(object: &mut Value, pointer: &str, value: &Value) -> Option<()> {
     let (parent, last) = pointer.rsplit_once('/')?;
     let mut at = object;
     for key in parent
@@ -145,7 +145,7 @@ mod tests {
     #[test]
     fn sets_creates_and_removes_fields() {
         let object = json!({"spec": {"list": [{"name": "a"}]}});
-        let fields = Fields::from([
+        let fields = FieldsByPointer::from([
             ("/metadata/annotations/a.b~1c".to_owned(), json!("v")),
             ("/spec/list/0/limits/memory".to_owned(), json!("1Gi")),
             ("/spec/list/0/name".to_owned(), Value::Null),
@@ -162,7 +162,7 @@ mod tests {
         assert!(
             with_fields(
                 &object,
-                &Fields::from([("/spec/list/5/x".to_owned(), json!(1))])
+                &FieldsByPointer::from([("/spec/list/5/x".to_owned(), json!(1))])
             )
             .is_err()
         );

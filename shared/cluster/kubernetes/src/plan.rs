@@ -2,7 +2,7 @@
 //! only on what was read before the claim [M3].
 
 use super::objects::Kind;
-use super::patch::{Fields, values_at, with_fields};
+use super::patch::{FieldsByPointer, values_at, with_fields};
 use super::{certificate, generation, revisions, stamp, workload};
 use picket_core::action::{Action, Remediation, Reversibility};
 use picket_core::ids::EntryId;
@@ -33,7 +33,7 @@ pub(super) const WRITE_PERMISSIONS: [(&str, Kind); 9] = [
 
 /// The result of all reads before the claim: [`picket_core::ports::TargetSnapshot::content`].
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(super) struct Reading {
+pub(super) struct PlanInput {
     /// The target; `None` if the action creates it.
     pub target: Option<Value>,
     /// The pod template of the requested revision, for a rollback.
@@ -45,7 +45,7 @@ pub(super) struct Reading {
     /// The fields in the server's dry run, with quantities as the server formats them. Fields that
     /// depend on the entry or the time are left out.
     #[serde(default)]
-    pub expected: Fields,
+    pub expected: FieldsByPointer,
 }
 
 /// Returns the object that an action names. A renewal names a Secret and writes the Certificate of
@@ -54,14 +54,15 @@ pub(super) fn target_object(action: &Action) -> ObjectRef {
     let service = &action.service;
     match &action.remediation {
         Remediation::ExpandVolume { claim, .. } => {
-            Kind::PersistentVolumeClaim.named(&service.namespace, claim)
+            Kind::PersistentVolumeClaim.object_ref(&service.namespace, claim)
         }
-        Remediation::RenewCertificate { secret } => Kind::Secret.named(&service.namespace, secret),
-        Remediation::Quarantine => {
-            Kind::NetworkPolicy.named(&service.namespace, &quarantine::policy_name(&service.name))
+        Remediation::RenewCertificate { secret } => {
+            Kind::Secret.object_ref(&service.namespace, secret)
         }
+        Remediation::Quarantine => Kind::NetworkPolicy
+            .object_ref(&service.namespace, &quarantine::policy_name(&service.name)),
         Remediation::SetReplicaBounds { autoscaler, .. } => {
-            Kind::HorizontalPodAutoscaler.named(&service.namespace, autoscaler)
+            Kind::HorizontalPodAutoscaler.object_ref(&service.namespace, autoscaler)
         }
         Remediation::RolloutRestart
         | Remediation::Rollback { .. }
@@ -101,10 +102,10 @@ pub(super) fn unmanaged_reason(object: &Value) -> Option<&'static str> {
 /// Returns a message if the object does not allow the work.
 pub(super) fn fields_to_write(
     work: &Work,
-    reading: &Reading,
+    reading: &PlanInput,
     entry: &EntryId,
     now: Timestamp,
-) -> Result<Fields, String> {
+) -> Result<FieldsByPointer, String> {
     match work {
         Work::Do { action } => action_fields(&action.remediation, reading, entry, now),
         Work::Undo { action, receipt } => undo_fields(action, reading, receipt),
@@ -113,30 +114,30 @@ pub(super) fn fields_to_write(
 
 fn action_fields(
     remediation: &Remediation,
-    reading: &Reading,
+    reading: &PlanInput,
     entry: &EntryId,
     now: Timestamp,
-) -> Result<Fields, String> {
+) -> Result<FieldsByPointer, String> {
     if matches!(remediation, Remediation::Quarantine) {
-        let spec = reading.pods.closed_spec()?;
-        return Ok(Fields::from([("/spec".to_owned(), spec)]));
+        let spec = reading.pods.isolation_policy_spec()?;
+        return Ok(FieldsByPointer::from([("/spec".to_owned(), spec)]));
     }
     let target = reading.target.as_ref().ok_or("it does not exist")?;
     Ok(match remediation {
         Remediation::RolloutRestart if workload::kind(target) == Kind::Rollout => {
             // The controller copies the time to the status in whole seconds.
             let time = stamp::rfc3339(Timestamp(now.0 - now.0 % 1000))?;
-            Fields::from([(RESTART_AT_POINTER.to_owned(), json!(time))])
+            FieldsByPointer::from([(RESTART_AT_POINTER.to_owned(), json!(time))])
         }
         Remediation::RolloutRestart => {
-            Fields::from([(restarted_at_pointer(), json!(stamp::rfc3339(now)?))])
+            FieldsByPointer::from([(restarted_at_pointer(), json!(stamp::rfc3339(now)?))])
         }
         Remediation::Rollback { to_revision } => {
             let template = reading
                 .template
                 .clone()
                 .ok_or_else(|| format!("there is no revision {to_revision}"))?;
-            Fields::from([("/spec/template".to_owned(), template)])
+            FieldsByPointer::from([("/spec/template".to_owned(), template)])
         }
         Remediation::Scale { replicas, from } => {
             let existing = target
@@ -150,7 +151,8 @@ fn action_fields(
                     "it has {existing} replicas, not {from} as when this was proposed"
                 ));
             }
-            let mut fields = Fields::from([("/spec/replicas".to_owned(), json!(replicas))]);
+            let mut fields =
+                FieldsByPointer::from([("/spec/replicas".to_owned(), json!(replicas))]);
             // The annotation with the previous number of replicas exists only while the workload is
             // scaled to zero.
             if (*replicas == 0) != (existing == 0) {
@@ -182,11 +184,11 @@ fn action_fields(
             limit_bytes,
         } => {
             let at = container_path(target, container)?;
-            Fields::from([
+            FieldsByPointer::from([
                 container_name_field(&at, container),
                 (
                     format!("{at}/resources/limits/memory"),
-                    json!(quantity::bytes(*limit_bytes)),
+                    json!(quantity::format_bytes(*limit_bytes)),
                 ),
             ])
         }
@@ -196,12 +198,12 @@ fn action_fields(
             memory_bytes,
         } => {
             let at = container_path(target, container)?;
-            let memory = json!(quantity::bytes(*memory_bytes));
-            Fields::from([
+            let memory = json!(quantity::format_bytes(*memory_bytes));
+            FieldsByPointer::from([
                 container_name_field(&at, container),
                 (
                     format!("{at}/resources/requests/cpu"),
-                    json!(quantity::millicores(*cpu_request_millicores)),
+                    json!(quantity::format_millicores(*cpu_request_millicores)),
                 ),
                 (format!("{at}/resources/requests/memory"), memory.clone()),
                 (format!("{at}/resources/limits/memory"), memory),
@@ -219,9 +221,12 @@ fn action_fields(
                     target.pointer(pointer).unwrap_or(&Value::Null)
                 ));
             }
-            Fields::from([(pointer.to_owned(), json!(quantity::bytes(*size_bytes)))])
+            FieldsByPointer::from([(
+                pointer.to_owned(),
+                json!(quantity::format_bytes(*size_bytes)),
+            )])
         }
-        Remediation::RenewCertificate { .. } => Fields::from([(
+        Remediation::RenewCertificate { .. } => FieldsByPointer::from([(
             stamp::annotation_pointer(RENEW_REQUESTED_ANNOTATION),
             json!(entry.as_str()),
         )]),
@@ -237,7 +242,7 @@ fn action_fields(
                     "its maximum is {existing} replicas, not {from_max} as when this was proposed"
                 ));
             }
-            Fields::from([
+            FieldsByPointer::from([
                 ("/spec/minReplicas".to_owned(), json!(min)),
                 ("/spec/maxReplicas".to_owned(), json!(max)),
             ])
@@ -248,7 +253,11 @@ fn action_fields(
 
 /// Returns the fields of an undo. The current object must still have the original action's stamp
 /// and every field that the action wrote [M5].
-fn undo_fields(action: &Action, reading: &Reading, receipt: &Receipt) -> Result<Fields, String> {
+fn undo_fields(
+    action: &Action,
+    reading: &PlanInput,
+    receipt: &Receipt,
+) -> Result<FieldsByPointer, String> {
     if action.kind().reversibility() == Reversibility::None {
         return Err(format!("{} cannot be undone", action.kind()));
     }
@@ -273,14 +282,14 @@ fn undo_fields(action: &Action, reading: &Reading, receipt: &Receipt) -> Result<
     fields.remove(&stamp);
     // An undo does not delete an object that the action created, but removes its effect.
     if let Some(spec) = fields.get_mut("/spec").filter(|spec| spec.is_null()) {
-        *spec = quarantine::lifted_spec();
+        *spec = quarantine::lifted_policy_spec();
     }
     Ok(fields)
 }
 
 /// Returns whether the value of a field depends on the entry or the time, which a dry run does not
 /// know.
-pub(super) fn is_volatile(pointer: &str) -> bool {
+pub(super) fn is_unknown_in_dry_run(pointer: &str) -> bool {
     pointer == restarted_at_pointer()
         || pointer == RESTART_AT_POINTER
         || pointer == stamp::annotation_pointer(RENEW_REQUESTED_ANNOTATION)
@@ -301,7 +310,7 @@ pub(super) fn unchanged_since(at: &ObjectRef, before: &Value, current: &Value) -
         let last_change = generation::last_content_change(before);
         return last_change.is_some() && last_change == generation::last_content_change(current);
     }
-    if certificate::is_certificate(at) && certificate::issuance_began(before, current) {
+    if certificate::is_certificate(at) && certificate::has_issuance_started(before, current) {
         return false;
     }
     comparable_content(before) == comparable_content(current)
@@ -311,7 +320,7 @@ pub(super) fn unchanged_since(at: &ObjectRef, before: &Value, current: &Value) -
 pub(super) fn differs_only_in_status(at: &ObjectRef, before: &Value, current: &Value) -> bool {
     // The Deployment controller writes this annotation together with the status.
     let revision = stamp::annotation_pointer("deployment.kubernetes.io/revision");
-    let ignored = Fields::from([(revision, Value::Null)]);
+    let ignored = FieldsByPointer::from([(revision, Value::Null)]);
     let content = |object| with_fields(object, &ignored).map(|object| comparable_content(&object));
     // An Argo Rollout that refers to another workload shows a new release only in its status.
     let is_same_release = ["/metadata/generation", "/status/currentPodHash"]
@@ -385,10 +394,10 @@ mod tests {
                    "initContainers": [{"name": "mesh", "restartPolicy": "Always"}]}}}})
     }
 
-    fn planned_fields(remediation: &Remediation) -> Result<Fields, String> {
-        let reading = Reading {
+    fn planned_fields(remediation: &Remediation) -> Result<FieldsByPointer, String> {
+        let reading = PlanInput {
             target: Some(deployment()),
-            ..Reading::default()
+            ..PlanInput::default()
         };
         action_fields(
             remediation,
@@ -470,14 +479,14 @@ mod tests {
 
     #[test]
     fn ignores_status_version_and_fence_changes() {
-        let at = Kind::Deployment.named("shop", "cart");
+        let at = Kind::Deployment.object_ref("shop", "cart");
         let mut current = deployment();
         current["metadata"]["resourceVersion"] = json!("12");
         current["status"] = json!({"readyReplicas": 2});
         assert!(unchanged_since(&at, &deployment(), &current));
         current["metadata"]["generation"] = json!(5);
         assert!(!unchanged_since(&at, &deployment(), &current));
-        let at = Kind::PersistentVolumeClaim.named("shop", "data");
+        let at = Kind::PersistentVolumeClaim.object_ref("shop", "data");
         let before = json!({"metadata": {"uid": "u", "resourceVersion": "1"}, "spec": {"a": 1}});
         let fenced = json!({"metadata": {"uid": "u", "resourceVersion": "2", "annotations": {"picket.dev/fencing-token": "9"}}, "spec": {"a": 1}});
         assert!(unchanged_since(&at, &before, &fenced));

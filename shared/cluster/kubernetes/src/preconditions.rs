@@ -1,21 +1,21 @@
 //! Checks the preconditions of an action against the current state of the cluster.
 
-use super::namespace::Pod;
-use super::objects::{Kind, Objects};
+use super::namespace::PodSummary;
+use super::objects::{Kind, VersionedStore};
 use super::{
     autoscalers, certificate, limit_ranges, plan, quota, reader, revisions, rollout, stateful,
     strategy, workload,
 };
 use picket_core::action::{Action, Remediation};
 use picket_core::ports::{PortError, PortResult};
-use picket_core::precondition::{GROWTH_MAX, Precondition};
+use picket_core::precondition::{GROWTH_FACTOR_MAX, Precondition};
 use picket_core::quantity;
 use picket_core::workload::describe_blocking_pod;
 use serde_json::Value;
 
 /// Returns the reason why the action must not change `target` to `planned` now, or `None` if there
 /// is no obstacle.
-pub(super) async fn find_violation<O: Objects>(
+pub(super) async fn find_violation<O: VersionedStore>(
     objects: &O,
     action: &Action,
     target: &Value,
@@ -23,7 +23,7 @@ pub(super) async fn find_violation<O: Objects>(
 ) -> PortResult<Option<String>> {
     for precondition in action.kind().preconditions() {
         let why = match precondition {
-            Precondition::NotPaused => strategy::update_hold(target)
+            Precondition::NotPaused => strategy::update_hold_reason(target)
                 .filter(|hold| hold.blocks(action.kind()))
                 .map(|hold| hold.to_string()),
             Precondition::NoBlockingPod => blocking_pod(objects, action, target).await?,
@@ -51,7 +51,7 @@ pub(super) async fn find_violation<O: Objects>(
             Precondition::ReachesPods => {
                 describe_rewritten_resources(objects, action, target).await?
             }
-            Precondition::NoGreatLeap => excessive_growth(action, target),
+            Precondition::NoGreatLeap => describe_excessive_growth(action, target),
             Precondition::WithinQuota => {
                 capacity_violation(objects, action, target, planned).await?
             }
@@ -62,7 +62,9 @@ pub(super) async fn find_violation<O: Objects>(
                 (!is_bound)
                     .then(|| "it is not bound to a volume yet, so it cannot be expanded".to_owned())
             }
-            Precondition::CanBeIssued => certificate::renewal_blocker(objects, target).await?,
+            Precondition::CanBeIssued => {
+                certificate::renewal_refusal_reason(objects, target).await?
+            }
         };
         if why.is_some() {
             return Ok(why);
@@ -71,7 +73,7 @@ pub(super) async fn find_violation<O: Objects>(
     Ok(None)
 }
 
-async fn blocking_pod<O: Objects>(
+async fn blocking_pod<O: VersionedStore>(
     objects: &O,
     action: &Action,
     target: &Value,
@@ -82,16 +84,16 @@ async fn blocking_pod<O: Objects>(
     }
     let namespace = &action.service.namespace;
     let pods = list_related(objects, Kind::Pod, namespace).await?;
-    let own: Vec<Pod> = pods
+    let own: Vec<PodSummary> = pods
         .iter()
         .filter(|pod| reader::is_owned_by(pod, target))
-        .map(Pod::read)
+        .map(PodSummary::from_json)
         .collect();
     Ok(stateful::blocking_pod(target, own.iter()).map(|pod| describe_blocking_pod(namespace, pod)))
 }
 
 /// Returns the container whose resources the action changes.
-fn container_of(action: &Action) -> Option<&str> {
+fn target_container_name(action: &Action) -> Option<&str> {
     match &action.remediation {
         Remediation::SetMemoryLimit { container, .. }
         | Remediation::SetResources { container, .. } => Some(container),
@@ -101,9 +103,11 @@ fn container_of(action: &Action) -> Option<&str> {
 
 /// Describes the first value that would grow by more than the allowed factor. A value that is not
 /// set yet is not checked.
-fn excessive_growth(action: &Action, target: &Value) -> Option<String> {
+fn describe_excessive_growth(action: &Action, target: &Value) -> Option<String> {
     let container = |name: &str| target.pointer(&plan::container_path(target, name).ok()?);
-    let existing = |object: Option<&Value>, pointer: &str| quantity::of(object?.pointer(pointer)?);
+    let existing = |object: Option<&Value>, pointer: &str| {
+        quantity::parse_json_field(object?.pointer(pointer)?)
+    };
     let bytes = |bytes: u64| bytes as f64;
     let figures = match &action.remediation {
         Remediation::SetMemoryLimit {
@@ -147,16 +151,16 @@ fn excessive_growth(action: &Action, target: &Value) -> Option<String> {
         _ => Vec::new(),
     };
     let leap = figures.into_iter().find(|(_, existing, wanted)| {
-        existing.is_some_and(|existing| *wanted > existing * GROWTH_MAX)
+        existing.is_some_and(|existing| *wanted > existing * GROWTH_FACTOR_MAX)
     });
     leap.map(|(figure, _, _)| {
-        format!("its {figure} would become more than {GROWTH_MAX} times its current value")
+        format!("its {figure} would become more than {GROWTH_FACTOR_MAX} times its current value")
     })
 }
 
 /// Returns the reason why the namespace would refuse the new pods, according to its `LimitRange`
 /// and `ResourceQuota` objects.
-async fn capacity_violation<O: Objects>(
+async fn capacity_violation<O: VersionedStore>(
     objects: &O,
     action: &Action,
     target: &Value,
@@ -178,12 +182,12 @@ async fn capacity_violation<O: Objects>(
     let ranges = match list_related(objects, Kind::LimitRange, namespace).await {
         // The limits are required only if the action changes resources. Other pods were accepted
         // with the same resources before.
-        Err(PortError::Refused { .. }) if container_of(action).is_none() => Vec::new(),
+        Err(PortError::Refused { .. }) if target_container_name(action).is_none() => Vec::new(),
         answer => answer?,
     };
     let [target, planned] =
         [target, planned].map(|workload| limit_ranges::with_defaults(&ranges, workload));
-    if let Some(why) = limit_ranges::violation(&ranges, &planned) {
+    if let Some(why) = limit_ranges::find_limit_range_violation(&ranges, &planned) {
         return Ok(Some(format!("its new pods would be rejected: {why}")));
     }
     let added = quota::additional_resources(&target, &planned);
@@ -196,7 +200,7 @@ async fn capacity_violation<O: Objects>(
 
 /// Lists related objects of a kind. A refusal gets a message of its own, so that the caller does
 /// not mistake it for a missing permission to write and choose another route.
-async fn list_related<O: Objects>(
+async fn list_related<O: VersionedStore>(
     objects: &O,
     kind: Kind,
     namespace: &str,
@@ -213,12 +217,12 @@ async fn list_related<O: Objects>(
     })
 }
 
-async fn autoscaler_of_resources<O: Objects>(
+async fn autoscaler_of_resources<O: VersionedStore>(
     objects: &O,
     action: &Action,
 ) -> PortResult<Option<String>> {
     let (service, kind) = (&action.service, Kind::VerticalPodAutoscaler);
-    let Some(container) = container_of(action) else {
+    let Some(container) = target_container_name(action) else {
         return Ok(None);
     };
     if !objects.serves(kind).await? {
@@ -236,17 +240,17 @@ async fn autoscaler_of_resources<O: Objects>(
 }
 
 /// Describes how the resources of the running pods differ from the template.
-async fn describe_rewritten_resources<O: Objects>(
+async fn describe_rewritten_resources<O: VersionedStore>(
     objects: &O,
     action: &Action,
     target: &Value,
 ) -> PortResult<Option<String>> {
-    let Some(container) = container_of(action) else {
+    let Some(container) = target_container_name(action) else {
         return Ok(None);
     };
     let namespace = &action.service.namespace;
     let sets = list_related(objects, revisions::revision_kind(target), namespace).await?;
-    let newest = revisions::newest(target, &sets);
+    let newest = revisions::current_revision(target, &sets);
     let pods = list_related(objects, Kind::Pod, namespace).await?;
     let how = autoscalers::describe_rewritten_container(target, newest, &pods, container);
     Ok(how.map(|how| {
@@ -257,7 +261,10 @@ async fn describe_rewritten_resources<O: Objects>(
     }))
 }
 
-async fn autoscaler_of<O: Objects>(objects: &O, action: &Action) -> PortResult<Option<String>> {
+async fn autoscaler_of<O: VersionedStore>(
+    objects: &O,
+    action: &Action,
+) -> PortResult<Option<String>> {
     let service = &action.service;
     let all = objects
         .list(Kind::HorizontalPodAutoscaler, Some(&service.namespace))

@@ -1,7 +1,7 @@
 //! Finds the pods that a quarantine isolates.
 
 use super::executor::refusal_error;
-use super::objects::Objects;
+use super::objects::VersionedStore;
 use super::{plan, reader, workload};
 use picket_core::ids::ServiceId;
 use picket_core::ports::PortResult;
@@ -12,7 +12,7 @@ use std::slice;
 ///
 /// A NetworkPolicy selects pods by labels, whatever their owner. The limits and the approval cover
 /// one workload, so a selector that also matches the pods of another one is refused.
-pub(super) async fn pod_selector<O: Objects>(
+pub(super) async fn pod_selector<O: VersionedStore>(
     objects: &O,
     service: &ServiceId,
 ) -> PortResult<PodSelector> {
@@ -35,6 +35,6 @@ pub(super) async fn pod_selector<O: Objects>(
                 other.kind, other.name
             ),
         )),
-        None => Ok(PodSelector::of(&own)),
+        None => Ok(PodSelector::from_workload(&own)),
     }
 }

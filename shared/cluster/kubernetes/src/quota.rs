@@ -52,7 +52,7 @@ pub(super) fn additional_resources(before: &Value, after: &Value) -> ResourceAmo
 }
 
 fn replicas(workload: &Value) -> f64 {
-    f64::from(strategy::replicas(workload))
+    f64::from(strategy::desired_replicas(workload))
 }
 
 fn containers(workload: &Value) -> impl Iterator<Item = &Value> {
@@ -78,12 +78,12 @@ pub(super) fn find_exceeded_quota(
                 let (_, name) = RESOURCE_BY_QUOTA_KEY
                     .iter()
                     .find(|(known, _)| known == key)?;
-                let (more, hard) = (added.get(name)?, quantity::of(hard)?);
+                let (more, hard) = (added.get(name)?, quantity::parse_json_field(hard)?);
                 // If the controller has not reported the usage yet, assume that the quota is used
                 // up.
                 let used = quota
                     .pointer("/status/used")
-                    .and_then(|used| quantity::of(used.get(key)?))
+                    .and_then(|used| quantity::parse_json_field(used.get(key)?))
                     .unwrap_or(hard);
                 let name = quota["metadata"]["name"]
                     .as_str()

@@ -5,8 +5,8 @@ mod revision_history;
 
 use super::api::FIELD_MANAGER;
 use super::guard::{self, CriticalServices};
-use super::namespace::{NamespaceObjects, Pod};
-use super::objects::{Kind, Objects};
+use super::namespace::{NamespaceObjects, PodSummary};
+use super::objects::{Kind, VersionedStore};
 use super::{
     ApiObjects, containers, delivered, revisions, rollout, stamp, stateful, strategy, workload,
     writers,
@@ -14,14 +14,14 @@ use super::{
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::core::{Selector, SelectorExt as _};
 use picket_core::config::Protected;
-use picket_core::facts::{LABELS_MAX, SCALE_TO_ZERO, ServiceFacts};
+use picket_core::facts::{LABELS_MAX, SCALE_TO_ZERO_LABEL, ServiceFacts};
 use picket_core::foreign::LastWrites;
 use picket_core::ids::{ClusterName, EntryId, ServiceId};
 use picket_core::outcome::{ObjectRef, Receipt};
-use picket_core::owner::Owner;
+use picket_core::owner::ManagingTool;
 use picket_core::ports::{Autoscaler, ClusterReader, PortError, PortResult, Readings};
 use picket_core::quantity;
-use picket_core::workload::Circumstances;
+use picket_core::workload::ChangeObstacles;
 use serde::Deserialize as _;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,7 +31,7 @@ const DEFAULT_TIER: u8 = 2;
 
 /// Reads one cluster; read-only credentials are enough.
 #[derive(Clone, Debug)]
-pub struct Reader<O> {
+pub struct ObjectReader<O> {
     cluster: ClusterName,
     objects: O,
     protected: Protected,
@@ -43,9 +43,9 @@ pub struct Reader<O> {
 pub(super) type ServiceState = (ServiceId, ServiceFacts, Readings);
 
 /// Reads a real cluster.
-pub type KubernetesReader = Reader<ApiObjects>;
+pub type KubernetesReader = ObjectReader<ApiObjects>;
 
-impl<O: Objects> Reader<O> {
+impl<O: VersionedStore> ObjectReader<O> {
     /// Creates a reader for this cluster with the default names of protected workloads.
     #[must_use]
     pub fn new(cluster: ClusterName, objects: O) -> Self {
@@ -77,7 +77,7 @@ impl<O: Objects> Reader<O> {
 
     /// Limits the reader to these namespaces; an empty list means all.
     #[must_use]
-    pub fn within(self, allowed_namespaces: Vec<String>) -> Self {
+    pub fn limited_to_namespaces(self, allowed_namespaces: Vec<String>) -> Self {
         Self {
             allowed_namespaces,
             ..self
@@ -89,7 +89,7 @@ impl<O: Objects> Reader<O> {
     ///
     /// # Errors
     /// Returns an error if the server does not answer.
-    pub async fn missing_rights(&self) -> PortResult<Vec<String>> {
+    pub async fn missing_permissions(&self) -> PortResult<Vec<String>> {
         let mut missing = Vec::new();
         for kind in guard::DEPENDENCY_KINDS {
             if guard::try_list(&self.objects, kind).await?.is_none() {
@@ -100,9 +100,9 @@ impl<O: Objects> Reader<O> {
     }
 }
 
-impl<O: Objects> Reader<O> {
+impl<O: VersionedStore> ObjectReader<O> {
     /// Reads the workloads of one namespace, or of all accessible ones.
-    pub(super) async fn namespaces(
+    pub(super) async fn read_namespaces(
         &self,
         namespace: Option<&str>,
     ) -> PortResult<BTreeMap<String, NamespaceObjects>> {
@@ -136,7 +136,7 @@ impl<O: Objects> Reader<O> {
         Ok(namespaces)
     }
 
-    pub(super) fn services(
+    pub(super) fn compute_service_states(
         &self,
         namespace: &NamespaceObjects,
         guards: &CriticalServices,
@@ -153,9 +153,9 @@ impl<O: Objects> Reader<O> {
             let facts = ServiceFacts {
                 disruptions_allowed: allowed_disruptions(
                     workload,
-                    namespace.of(Kind::PodDisruptionBudget),
+                    namespace.objects_of_kind(Kind::PodDisruptionBudget),
                 ),
-                guard: guards.of(workload, &self.protected),
+                guard: guards.guard_for_workload(workload, &self.protected),
                 kept_ready: strategy::min_ready_during_rollout(workload),
                 ..service_facts(workload, pods, reserved)
             };
@@ -167,7 +167,10 @@ impl<O: Objects> Reader<O> {
                 .filter(|set| is_owned_by(set, workload))
                 .collect();
             let readings = Readings {
-                autoscaler: autoscaler_of(&at, namespace.of(Kind::HorizontalPodAutoscaler)),
+                autoscaler: autoscaler_of(
+                    &at,
+                    namespace.objects_of_kind(Kind::HorizontalPodAutoscaler),
+                ),
                 circumstances: workload_circumstances(workload, &sets, pods),
                 ..workload_readings(workload, &sets)
             };
@@ -175,32 +178,32 @@ impl<O: Objects> Reader<O> {
                 ServiceId::of_workload(self.cluster.clone(), &at.namespace, &at.kind, &at.name);
             (id, facts, readings)
         };
-        workload::KINDS
+        workload::WORKLOAD_KINDS
             .into_iter()
-            .flat_map(|kind| namespace.of(kind))
+            .flat_map(|kind| namespace.objects_of_kind(kind))
             .map(service)
             .collect()
     }
 }
 
-impl<O: Objects> ClusterReader for Reader<O> {
+impl<O: VersionedStore> ClusterReader for ObjectReader<O> {
     async fn read(
         &self,
         reserved: &BTreeMap<EntryId, u32>,
         _targets: &BTreeSet<ServiceId>,
     ) -> PortResult<Vec<ServiceState>> {
-        let namespaces = self.namespaces(None).await?;
+        let namespaces = self.read_namespaces(None).await?;
         let guards = CriticalServices::read(&self.objects).await?;
         Ok(namespaces
             .values()
-            .flat_map(|namespace| self.services(namespace, &guards, reserved))
+            .flat_map(|namespace| self.compute_service_states(namespace, &guards, reserved))
             .collect())
     }
 
     async fn shows(&self, receipt: &Receipt) -> PortResult<bool> {
         let Some(at) = receipt
             .object
-            .delivered()
+            .to_cluster_object()
             .filter(|at| at.kind == Kind::Deployment.as_str())
         else {
             return Ok(true);
@@ -246,10 +249,14 @@ pub(super) fn is_owned_by(set: &Value, workload: &Value) -> bool {
     })
 }
 
-fn workload_circumstances(workload: &Value, sets: &[&Value], pods: &[&Pod]) -> Circumstances {
-    Circumstances {
-        owner: Owner::of(workload),
-        update_hold: strategy::update_hold(workload),
+fn workload_circumstances(
+    workload: &Value,
+    sets: &[&Value],
+    pods: &[&PodSummary],
+) -> ChangeObstacles {
+    ChangeObstacles {
+        owner: ManagingTool::detect(workload),
+        update_hold: strategy::update_hold_reason(workload),
         blocking_pod: stateful::blocking_pod(workload, pods.iter().copied()).map(ToOwned::to_owned),
         drain: None,
         history: revision_history::build_history(workload, sets, pods),
@@ -265,11 +272,11 @@ fn workload_circumstances(workload: &Value, sets: &[&Value], pods: &[&Pod]) -> C
 /// reservation ends, nothing else would count them.
 fn service_facts(
     workload: &Value,
-    pods: &[&Pod],
+    pods: &[&PodSummary],
     reserved: &BTreeMap<EntryId, u32>,
 ) -> ServiceFacts {
-    let desired = strategy::replicas(workload);
-    let own: Vec<&Pod> = pods.iter().copied().filter(|pod| pod.is_live).collect();
+    let desired = strategy::desired_replicas(workload);
+    let own: Vec<&PodSummary> = pods.iter().copied().filter(|pod| pod.is_live).collect();
     let ready = own.iter().filter(|pod| pod.is_ready).count() as u32;
     let entry = stamp::annotation_value(workload, stamp::ACTION_ID)
         .filter(|_| rollout::is_in_progress(workload) && rollout::is_started_by_picket(workload));
@@ -311,7 +318,7 @@ fn labels_for_rules(workload: &Value) -> BTreeMap<String, String> {
         .filter(|(key, _)| key != "tier" && key != "managed")
         .collect();
     // If there are too many labels, keep the one that Picket itself evaluates.
-    own.sort_by_key(|(key, _)| key != SCALE_TO_ZERO);
+    own.sort_by_key(|(key, _)| key != SCALE_TO_ZERO_LABEL);
     own.into_iter().take(LABELS_MAX).collect()
 }
 
@@ -360,7 +367,7 @@ fn autoscaler_of<'a>(
 /// from telemetry. `sets` contains the workload's own revisions.
 fn workload_readings(workload: &Value, sets: &[&Value]) -> Readings {
     let main = containers::main_container(workload);
-    let resource = |pointer: &str| quantity::of(main?.pointer(pointer)?);
+    let resource = |pointer: &str| quantity::parse_json_field(main?.pointer(pointer)?);
     Readings {
         memory_limit_bytes: resource("/resources/limits/memory"),
         memory_request_bytes: resource("/resources/requests/memory"),
@@ -422,7 +429,7 @@ fn manager_of(workload: &Value, field: &str) -> Option<String> {
 }
 
 fn current_and_previous_revision(workload: &Value, sets: &[&Value]) -> Option<(i64, i64)> {
-    let current = revisions::current_number(workload, sets)?;
+    let current = revisions::current_revision_number(workload, sets)?;
     let previous = sets
         .iter()
         .filter_map(|set| revisions::revision_number(set))

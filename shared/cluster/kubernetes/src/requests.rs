@@ -3,7 +3,7 @@
 
 use super::conformance::{self, TestCluster as _};
 use super::server_tests::SimulatedServer;
-use super::{FollowedReader, KubernetesReader};
+use super::{KubernetesReader, WatchingReader};
 use axum::extract::Request;
 use axum::http::header::{AUTHORIZATION, CONTENT_TYPE};
 use axum::middleware::{Next, from_fn};
@@ -33,7 +33,7 @@ struct ApiRequest {
 type RequestLog = Arc<Mutex<BTreeSet<ApiRequest>>>;
 
 impl ApiRequest {
-    fn of(request: &Request) -> Self {
+    fn from_http_request(request: &Request) -> Self {
         let header = |name| {
             request
                 .headers()
@@ -194,14 +194,16 @@ async fn every_request_is_documented_and_the_roles_grant_exactly_these() {
     let listen = move |router: axum::Router| {
         let note = note.clone();
         router.layer(from_fn(move |request: Request, next: Next| {
-            note.lock().unwrap().insert(ApiRequest::of(&request));
+            note.lock()
+                .unwrap()
+                .insert(ApiRequest::from_http_request(&request));
             next.run(request)
         }))
     };
     conformance::run_suite(|| async { SimulatedServer::empty().with_layer(listen.clone()) }).await;
     let cluster = SimulatedServer::empty().with_layer(listen.clone());
     cluster.put_external(crashing_pod());
-    let reader = FollowedReader::new(KubernetesReader::new(
+    let reader = WatchingReader::new(KubernetesReader::new(
         "east".into(),
         cluster.objects("reads"),
     ));

@@ -29,7 +29,7 @@ pub(super) fn revision_kind(workload: &Value) -> Kind {
 }
 
 /// Returns the number of the current template, given the workload's own revisions.
-pub(super) fn current_number(workload: &Value, own: &[&Value]) -> Option<i64> {
+pub(super) fn current_revision_number(workload: &Value, own: &[&Value]) -> Option<i64> {
     match revision_kind(workload) {
         Kind::ControllerRevision => own.iter().copied().filter_map(revision_number).max(),
         _ => revision_number(workload),
@@ -50,26 +50,25 @@ pub(super) fn is_revision_of_pod(revision: &Value, pod: &Value) -> bool {
     let hash = "/metadata/labels/controller-revision-hash";
     let name = reader::text_at(revision, "/metadata/name");
     let owners = pod["metadata"]["ownerReferences"].as_array();
-    owners
-        .into_iter()
-        .flatten()
-        .any(|owner| match owner["kind"].as_str().and_then(Kind::of) {
+    owners.into_iter().flatten().any(|owner| {
+        match owner["kind"].as_str().and_then(Kind::from_name) {
             Some(Kind::ReplicaSet) => owner["name"].as_str() == name,
             Some(Kind::StatefulSet) => reader::text_at(pod, hash) == name,
             Some(Kind::DaemonSet) => revision
                 .pointer(hash)
                 .is_some_and(|own| pod.pointer(hash) == Some(own)),
             _ => false,
-        })
+        }
+    })
 }
 
 /// Returns the revision of the current template.
-pub(super) fn newest<'a>(workload: &Value, sets: &'a [Value]) -> Option<&'a Value> {
+pub(super) fn current_revision<'a>(workload: &Value, sets: &'a [Value]) -> Option<&'a Value> {
     let own: Vec<_> = sets
         .iter()
         .filter(|set| reader::is_owned_by(set, workload))
         .collect();
-    find_revision(workload, sets, current_number(workload, &own)?)
+    find_revision(workload, sets, current_revision_number(workload, &own)?)
 }
 
 fn find_revision<'a>(workload: &Value, sets: &'a [Value], revision: i64) -> Option<&'a Value> {
@@ -78,7 +77,11 @@ fn find_revision<'a>(workload: &Value, sets: &'a [Value], revision: i64) -> Opti
 }
 
 /// Returns the pod template of a revision without the controller's label.
-pub(super) fn template(workload: &Value, sets: &[Value], revision: i64) -> Option<Value> {
+pub(super) fn template_of_revision(
+    workload: &Value,
+    sets: &[Value],
+    revision: i64,
+) -> Option<Value> {
     let mut template = stored_template(find_revision(workload, sets, revision)?)?.clone();
     template.as_object_mut()?.remove("$patch");
     if let Some(Value::Object(labels)) = template.pointer_mut("/metadata/labels") {
@@ -103,12 +106,12 @@ pub(super) fn was_rolled_back(sets: &[Value], workload: &Value, revision: i64) -
 }
 
 /// Returns whether two templates are equal apart from restarts.
-pub(super) fn is_equivalent(one: &Value, other: &Value) -> bool {
-    normalize(one) == normalize(other)
+pub(super) fn are_templates_equivalent(one: &Value, other: &Value) -> bool {
+    normalize_template(one) == normalize_template(other)
 }
 
 /// Returns the template without the time of a restart, the controller's label and empty values.
-pub(super) fn normalize(template: &Value) -> Value {
+pub(super) fn normalize_template(template: &Value) -> Value {
     let mut template = template.clone();
     for (pointer, key) in [
         ("/metadata/annotations", RESTARTED_AT_ANNOTATION),
@@ -143,8 +146,8 @@ fn without_empty_values(value: Value) -> Value {
 /// Returns the current revision and the newest earlier one with a different template. A
 /// `ReplicaSet` without a stored template counts as different.
 pub(super) fn current_and_previous(workload: &Value, sets: &[&Value]) -> Option<(i64, i64)> {
-    let current = current_number(workload, sets)?;
-    let template = |set: &Value| stored_template(set).map(normalize);
+    let current = current_revision_number(workload, sets)?;
+    let template = |set: &Value| stored_template(set).map(normalize_template);
     let running = sets
         .iter()
         .find(|set| revision_number(set) == Some(current))

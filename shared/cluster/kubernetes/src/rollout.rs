@@ -28,12 +28,12 @@ fn has_pods_to_replace(workload: &Value) -> bool {
         _ => ["/status/updatedReplicas", "/status/replicas"],
     }
     .map(|pointer| count_at(workload, pointer).unwrap_or(0));
-    let held = match strategy::update_hold(workload) {
+    let held = match strategy::update_hold_reason(workload) {
         Some(UpdateHold::OnDelete) => return false,
         Some(UpdateHold::Partition(pods)) => pods,
         Some(UpdateHold::Paused) | None => 0,
     };
-    updated.saturating_add(held) < strategy::replicas(workload).max(existing)
+    updated.saturating_add(held) < strategy::desired_replicas(workload).max(existing)
 }
 
 /// Returns whether an Argo Rollout is restarting its pods or has not promoted its release yet.

@@ -2,9 +2,9 @@
 //! cluster.
 
 use super::conformance::{self, TestCluster};
-use super::objects::{Kind, Mode, Objects as _};
+use super::objects::{Kind, VersionedStore as _, WriteMode};
 use super::{
-    ApiObjects, ClusterAccess, FollowedReader, KubernetesExecutor, KubernetesReader, client,
+    ApiObjects, ClusterAccess, KubernetesExecutor, KubernetesReader, WatchingReader, build_client,
     client_from_router,
 };
 use axum::extract::Request;
@@ -54,7 +54,7 @@ impl SimulatedServer {
     }
 
     /// Creates a cluster that also has StatefulSets and a DaemonSet.
-    pub fn mixed() -> Self {
+    pub fn with_mixed_workloads() -> Self {
         Self::with_parameters(SimParameters {
             emitter: Some(Emitter::Every60s),
             ..SimParameters::default()
@@ -90,7 +90,7 @@ impl SimulatedServer {
             for kind in Kind::ALL {
                 for object in store.list(&kind.api_version(), kind.as_str(), None) {
                     store
-                        .delete(&ObjectKey::of(&object).unwrap(), None)
+                        .delete(&ObjectKey::from_object(&object).unwrap(), None)
                         .unwrap();
                 }
             }
@@ -103,7 +103,7 @@ impl SimulatedServer {
     }
 
     /// Returns a client with all permissions that is not subject to the fence.
-    pub fn admin(&self) -> kube::Client {
+    pub fn admin_client(&self) -> kube::Client {
         client_from_router(
             router_with_admin(self.cluster.clone(), tokens(), "admin".into()),
             "admin",
@@ -129,7 +129,10 @@ impl TestCluster for SimulatedServer {
 
     fn put_external(&self, mut object: Value) {
         let store = &mut self.cluster.lock().unwrap().store;
-        if store.get(&ObjectKey::of(&object).unwrap()).is_some() {
+        if store
+            .get(&ObjectKey::from_object(&object).unwrap())
+            .is_some()
+        {
             object["metadata"]
                 .as_object_mut()
                 .unwrap()
@@ -141,7 +144,7 @@ impl TestCluster for SimulatedServer {
     }
 
     fn read(&self, at: &ObjectRef) -> Option<Value> {
-        let api_version = Kind::of(&at.kind).unwrap().api_version();
+        let api_version = Kind::from_name(&at.kind).unwrap().api_version();
         let key = ObjectKey::new(&api_version, &at.kind, &at.namespace, &at.name);
         self.cluster
             .lock()
@@ -177,7 +180,7 @@ async fn watches_and_lists_agree() {
     let world = SimulatedServer::new();
     let service = first_service(&world).await;
     let lists = || KubernetesReader::new("east".into(), world.objects("reads"));
-    let (listed, followed) = (lists(), FollowedReader::new(lists()));
+    let (listed, followed) = (lists(), WatchingReader::new(lists()));
     let key = ObjectKey::new("apps/v1", "Deployment", &service.namespace, &service.name);
     for replicas in [7, 2] {
         world
@@ -229,10 +232,10 @@ async fn read_credentials_cannot_prepare_or_write() {
         matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("cannot get")),
         "{answer:?}"
     );
-    let at = Kind::Deployment.named(&service.namespace, &service.name);
+    let at = Kind::Deployment.object_ref(&service.namespace, &service.name);
     let answer = world
         .objects("reads")
-        .patch(&at, &json!({"spec": {"replicas": 1}}), Mode::Commit)
+        .patch(&at, &json!({"spec": {"replicas": 1}}), WriteMode::Commit)
         .await;
     assert!(
         matches!(answer, Err(PortError::Refused { .. })),
@@ -299,11 +302,18 @@ async fn detects_cluster_dependencies_regardless_of_name() {
         ("blob", ClusterDependency::Api, Guard::ApiService),
     ];
     for (name, how, _) in depended {
-        world.cluster.lock().unwrap().depend_on(name, how);
+        world
+            .cluster
+            .lock()
+            .unwrap()
+            .add_cluster_dependency(name, how);
     }
-    world.cluster.lock().unwrap().run_single("fraud");
+    world.cluster.lock().unwrap().reduce_to_single_pod("fraud");
     let reader = KubernetesReader::new("east".into(), world.objects("reads"));
-    assert_eq!(reader.missing_rights().await.unwrap(), Vec::<String>::new());
+    assert_eq!(
+        reader.missing_permissions().await.unwrap(),
+        Vec::<String>::new()
+    );
     for (service, facts, _) in reader
         .read(&Default::default(), &Default::default())
         .await
@@ -335,7 +345,10 @@ async fn guard_is_unknown_without_list_permission() {
         }))
     });
     let reader = KubernetesReader::new("east".into(), world.objects("reads"));
-    assert_eq!(reader.missing_rights().await.unwrap(), ["list apiservices"]);
+    assert_eq!(
+        reader.missing_permissions().await.unwrap(),
+        ["list apiservices"]
+    );
     let services = reader
         .read(&Default::default(), &Default::default())
         .await
@@ -360,10 +373,10 @@ async fn sends_token_over_tcp() {
         token: "reads".into(),
         ca_pem: None,
     };
-    let objects = ApiObjects::new(client(&access).unwrap(), TIMEOUT_MS);
+    let objects = ApiObjects::new(build_client(&access).unwrap(), TIMEOUT_MS);
     assert!(!objects.list(Kind::Pod, None).await.unwrap().is_empty());
     let stranger = ApiObjects::new(
-        client(&ClusterAccess {
+        build_client(&ClusterAccess {
             token: "no".into(),
             ..access
         })
@@ -391,7 +404,7 @@ async fn write_succeeds_with_a_renewed_token_without_a_restart() {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, "expired\n").unwrap();
     let token = picket_files::TokenFile::open(file.path()).unwrap();
-    let objects = ApiObjects::new(client(&access).unwrap(), TIMEOUT_MS).with_token(token);
+    let objects = ApiObjects::new(build_client(&access).unwrap(), TIMEOUT_MS).with_token(token);
     let executor = KubernetesExecutor::new(objects);
     let answer = executor.fence_all(FencingToken(9)).await;
     assert!(
@@ -404,7 +417,7 @@ async fn write_succeeds_with_a_renewed_token_without_a_restart() {
     let a_minute_ago = SystemTime::now() - Duration::from_secs(60);
     file.as_file().set_modified(a_minute_ago).unwrap();
     executor.fence_all(FencingToken(9)).await.unwrap();
-    let namespace = world.read(&Kind::namespace("shop")).unwrap();
+    let namespace = world.read(&Kind::namespace_ref("shop")).unwrap();
     assert_eq!(
         super::stamp::fencing_token(&namespace),
         Some(FencingToken(9))
@@ -414,7 +427,7 @@ async fn write_succeeds_with_a_renewed_token_without_a_restart() {
 
 #[tokio::test]
 async fn roles_for_deployments_alone_keep_working() {
-    let world = SimulatedServer::mixed().with_layer(|router| {
+    let world = SimulatedServer::with_mixed_workloads().with_layer(|router| {
         router.layer(from_fn(|request: Request, next: Next| async move {
             let newer = [
                 "statefulsets",
@@ -438,7 +451,7 @@ async fn roles_for_deployments_alone_keep_working() {
     });
     let ids = world.cluster.lock().unwrap().service_ids();
     let named = |name| ids.iter().find(|id| id.workload_name() == name).unwrap();
-    let reader = FollowedReader::new(KubernetesReader::new("east".into(), world.objects("reads")));
+    let reader = WatchingReader::new(KubernetesReader::new("east".into(), world.objects("reads")));
     let services = read(&reader, &BTreeSet::from([named("cart").clone()])).await;
     assert!(services.contains_key(named("cart")) && !services.contains_key(named("stock")));
 
@@ -469,7 +482,7 @@ async fn roles_for_deployments_alone_keep_working() {
 
 #[tokio::test]
 async fn reports_drain_to_the_workloads_that_it_evicts() {
-    let world = SimulatedServer::mixed();
+    let world = SimulatedServer::with_mixed_workloads();
     let pods = world.objects("reads").list(Kind::Pod, None).await.unwrap();
     let pod = pods
         .iter()
@@ -481,7 +494,7 @@ async fn reports_drain_to_the_workloads_that_it_evicts() {
         "apiVersion": "v1", "kind": "Node", "metadata": {"name": pod["spec"]["nodeName"]},
         "spec": {"unschedulable": true, "taints": [taint]},
     }));
-    let reader = FollowedReader::new(KubernetesReader::new("east".into(), world.objects("reads")));
+    let reader = WatchingReader::new(KubernetesReader::new("east".into(), world.objects("reads")));
     let synced = async {
         while reader.names().is_none() {
             tokio::task::yield_now().await;

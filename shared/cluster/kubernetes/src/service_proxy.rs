@@ -70,7 +70,7 @@ impl ServiceAddress {
     ///
     /// # Errors
     /// Same as [`Self::new`].
-    pub fn read(url: &str) -> Option<PortResult<Self>> {
+    pub fn parse(url: &str) -> Option<PortResult<Self>> {
         let rest = url.trim().strip_prefix(SCHEME)?;
         let (namespace, rest) = rest.split_once('/').unwrap_or((rest, ""));
         let (service, path) = rest.find('/').map_or((rest, ""), |at| rest.split_at(at));
@@ -122,7 +122,7 @@ impl ApiObjects {
                     "its response cannot be read, or is longer than {bytes_max} bytes: {error}"
                 ))
             })?;
-            match refusal_of_api_server(status, &body) {
+            match api_server_error_message(status, &body) {
                 Some(message) => Err(RequestError::Status {
                     code: status,
                     message,
@@ -137,7 +137,7 @@ impl ApiObjects {
 }
 
 /// Returns the error message if the response comes from the API server and not from the Service.
-fn refusal_of_api_server(status: u16, body: &[u8]) -> Option<String> {
+fn api_server_error_message(status: u16, body: &[u8]) -> Option<String> {
     let answer: serde_json::Value = serde_json::from_slice(body)
         .ok()
         .filter(|_| status >= 400)?;
@@ -162,11 +162,11 @@ mod tests {
             "kubernetes://monitoring/vm:http/select/0/prometheus",
         ] {
             assert_eq!(
-                ServiceAddress::read(text).unwrap().unwrap().to_string(),
+                ServiceAddress::parse(text).unwrap().unwrap().to_string(),
                 text
             );
         }
-        assert!(ServiceAddress::read("http://prometheus:9090").is_none());
+        assert!(ServiceAddress::parse("http://prometheus:9090").is_none());
         for wrong in [
             "kubernetes://monitoring",
             "kubernetes://a/b",
@@ -174,7 +174,7 @@ mod tests {
             "kubernetes://a/b?x=1:9090",
             "kubernetes://A/b:1",
         ] {
-            assert!(ServiceAddress::read(wrong).unwrap().is_err(), "{wrong}");
+            assert!(ServiceAddress::parse(wrong).unwrap().is_err(), "{wrong}");
         }
     }
 

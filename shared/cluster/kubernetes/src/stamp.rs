@@ -2,7 +2,7 @@
 //! (fences).
 
 use super::objects::Kind;
-use super::patch::Fields;
+use super::patch::FieldsByPointer;
 use super::{generation, history};
 use picket_core::ids::EntryId;
 use picket_core::outcome::ObjectRef;
@@ -66,8 +66,8 @@ pub(super) fn stamp_fields(
     work: &Work,
     entry: &EntryId,
     token: FencingToken,
-) -> Fields {
-    let mut fields = Fields::from([
+) -> FieldsByPointer {
+    let mut fields = FieldsByPointer::from([
         (annotation_pointer(ACTION_ID), json!(entry.as_str())),
         (annotation_pointer(FENCING_TOKEN), json!(token.to_string())),
     ]);

@@ -1,6 +1,6 @@
 //! Rules that apply only to StatefulSets (Kubernetes documentation, "StatefulSets").
 
-use super::namespace::Pod;
+use super::namespace::PodSummary;
 use super::objects::Kind;
 use super::reader::text_at;
 use super::{strategy, workload};
@@ -16,7 +16,7 @@ pub(super) fn waits_for_ready_pods(set: &Value) -> bool {
 /// Returns the pod that the controller waits for: the first one that is not ready.
 pub(super) fn blocking_pod<'a>(
     set: &Value,
-    pods: impl Iterator<Item = &'a Pod>,
+    pods: impl Iterator<Item = &'a PodSummary>,
 ) -> Option<&'a str> {
     if !waits_for_ready_pods(set) {
         return None;
@@ -30,5 +30,5 @@ pub(super) fn blocking_pod<'a>(
 pub(super) fn deletes_volumes(before: &Value, after: &Value) -> bool {
     let policy = "/spec/persistentVolumeClaimRetentionPolicy/whenScaled";
     text_at(before, policy) == Some("Delete")
-        && strategy::replicas(after) < strategy::replicas(before)
+        && strategy::desired_replicas(after) < strategy::desired_replicas(before)
 }

@@ -12,7 +12,7 @@ const DEFAULT_SURGE_AND_UNAVAILABLE_PERCENT: u32 = 25;
 
 /// Returns the desired number of pods. The upper bound keeps a Deployment with an absurd number
 /// from blocking the reading of its cluster.
-pub(super) fn replicas(workload: &Value) -> u32 {
+pub(super) fn desired_replicas(workload: &Value) -> u32 {
     let desired = match workload::kind(workload) {
         Kind::DaemonSet => count_at(workload, "/status/desiredNumberScheduled").unwrap_or(0),
         _ => count_at(workload, "/spec/replicas").unwrap_or(1),
@@ -20,7 +20,7 @@ pub(super) fn replicas(workload: &Value) -> u32 {
     desired.min(PODS_MAX)
 }
 
-pub(super) fn update_hold(workload: &Value) -> Option<UpdateHold> {
+pub(super) fn update_hold_reason(workload: &Value) -> Option<UpdateHold> {
     if workload["spec"]["paused"] == true {
         return Some(UpdateHold::Paused);
     }
@@ -28,7 +28,7 @@ pub(super) fn update_hold(workload: &Value) -> Option<UpdateHold> {
         return Some(UpdateHold::OnDelete);
     }
     count_at(workload, "/spec/updateStrategy/rollingUpdate/partition")
-        .map(|pods| pods.min(replicas(workload)))
+        .map(|pods| pods.min(desired_replicas(workload)))
         .filter(|pods| *pods > 0)
         .map(UpdateHold::Partition)
 }
@@ -36,17 +36,17 @@ pub(super) fn update_hold(workload: &Value) -> Option<UpdateHold> {
 /// Returns the number of pods that a rollout may make unavailable before new ones are ready, or
 /// `None` if the strategy is unknown.
 pub(super) fn max_unavailable(workload: &Value) -> Option<u32> {
-    let (replicas, spec) = (replicas(workload), &workload["spec"]);
+    let (replicas, spec) = (desired_replicas(workload), &workload["spec"]);
     let rolling = &spec["updateStrategy"]["rollingUpdate"];
     let pods = match workload::kind(workload) {
         // The field depends on a feature gate. Rounding up never underestimates.
         Kind::StatefulSet => {
-            PodsOrPercent::read_or(&rolling["maxUnavailable"], PodsOrPercent::Pods(1))?
+            PodsOrPercent::parse_or_default(&rolling["maxUnavailable"], PodsOrPercent::Pods(1))?
                 .rounded_up(replicas)
                 .max(1)
         }
         Kind::DaemonSet => {
-            PodsOrPercent::read_or(&rolling["maxUnavailable"], PodsOrPercent::Pods(1))?
+            PodsOrPercent::parse_or_default(&rolling["maxUnavailable"], PodsOrPercent::Pods(1))?
                 .rounded_up(replicas)
         }
         // A restart evicts pods and starts no additional ones.
@@ -54,7 +54,7 @@ pub(super) fn max_unavailable(workload: &Value) -> Option<u32> {
             let strategy = spec["strategy"]
                 .get("canary")
                 .or_else(|| spec["strategy"].get("blueGreen"))?;
-            PodsOrPercent::read_or(
+            PodsOrPercent::parse_or_default(
                 &strategy["maxUnavailable"],
                 PodsOrPercent::Percent(DEFAULT_SURGE_AND_UNAVAILABLE_PERCENT),
             )?
@@ -73,7 +73,7 @@ fn deployment_max_unavailable(workload: &Value, replicas: u32) -> Option<u32> {
         Some(_) => return None,
     }
     let of = |field: &str| {
-        PodsOrPercent::read_or(
+        PodsOrPercent::parse_or_default(
             &workload["spec"]["strategy"]["rollingUpdate"][field],
             PodsOrPercent::Percent(DEFAULT_SURGE_AND_UNAVAILABLE_PERCENT),
         )
@@ -95,7 +95,7 @@ fn deployment_max_unavailable(workload: &Value, replicas: u32) -> Option<u32> {
 /// Returns the minimum number of pods that stay ready during a rollout if all are ready before, or
 /// `None` if it is unknown.
 pub(super) fn min_ready_during_rollout(workload: &Value) -> Option<u32> {
-    Some(replicas(workload) - max_unavailable(workload)?)
+    Some(desired_replicas(workload) - max_unavailable(workload)?)
 }
 
 /// A number of pods, or a percentage of the desired number.
@@ -105,7 +105,7 @@ enum PodsOrPercent {
 }
 
 impl PodsOrPercent {
-    fn read_or(declared: &Value, default: Self) -> Option<Self> {
+    fn parse_or_default(declared: &Value, default: Self) -> Option<Self> {
         match declared {
             Value::Null => Some(default),
             Value::Number(pods) => pods

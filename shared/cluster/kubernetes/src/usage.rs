@@ -26,7 +26,7 @@ pub(super) struct PodInfo {
 
 impl ApiObjects {
     /// Reads the usage of all pods.
-    pub(super) async fn usage(&self) -> PortResult<Value> {
+    pub(super) async fn read_pod_metrics(&self) -> PortResult<Value> {
         self.call(
             "usage of pods".to_owned(),
             CallKind::Read,
@@ -66,14 +66,18 @@ pub(super) fn usage_to_signals(
                 pod: Some(name.to_owned()),
                 attributes: [
                     ("k8s.container.name", container_name),
-                    (SignalBatch::SOURCE, "metrics.k8s.io"),
+                    (SignalBatch::SOURCE_ATTRIBUTE, "metrics.k8s.io"),
                 ]
                 .map(|(key, value)| (key.to_owned(), value.to_owned()))
                 .into_iter()
                 .collect(),
                 ..Resource::default()
             };
-            let of = |pointer: &str| container.pointer(pointer).and_then(quantity::of);
+            let of = |pointer: &str| {
+                container
+                    .pointer(pointer)
+                    .and_then(quantity::parse_json_field)
+            };
             let limit = known
                 .memory_limits
                 .get(container_name)

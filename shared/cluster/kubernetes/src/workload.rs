@@ -1,13 +1,13 @@
 //! Identifies and lists the workloads that actions can change.
 
-use super::objects::{Kind, Objects};
+use super::objects::{Kind, VersionedStore};
 use super::reader::text_at;
 use picket_core::ids::ServiceId;
 use picket_core::outcome::ObjectRef;
 use picket_core::ports::{PortError, PortResult};
 use serde_json::{Value, json};
 
-pub(super) const KINDS: [Kind; 4] = [
+pub(super) const WORKLOAD_KINDS: [Kind; 4] = [
     Kind::Deployment,
     Kind::StatefulSet,
     Kind::DaemonSet,
@@ -30,25 +30,28 @@ pub(super) fn ref_for_service(service: &ServiceId) -> ObjectRef {
 pub(super) fn kind(workload: &Value) -> Kind {
     workload["kind"]
         .as_str()
-        .and_then(Kind::of)
+        .and_then(Kind::from_name)
         .unwrap_or(Kind::Deployment)
 }
 
 pub(super) fn object_ref(workload: &Value) -> ObjectRef {
     let field = |pointer| text_at(workload, pointer).unwrap_or_default();
-    kind(workload).named(field("/metadata/namespace"), field("/metadata/name"))
+    kind(workload).object_ref(field("/metadata/namespace"), field("/metadata/name"))
 }
 
 /// Lists the workloads of these namespaces, or of all if there are none. Skips kinds other than
 /// Deployments if they are not installed or not granted; the executor does not act on those.
-pub(super) async fn list<O: Objects>(objects: &O, namespaces: &[String]) -> PortResult<Vec<Value>> {
+pub(super) async fn list<O: VersionedStore>(
+    objects: &O,
+    namespaces: &[String],
+) -> PortResult<Vec<Value>> {
     let mut scopes: Vec<_> = namespaces.iter().map(|name| Some(name.as_str())).collect();
     if scopes.is_empty() {
         scopes.push(None);
     }
     let mut found = Vec::new();
     for scope in scopes {
-        for kind in KINDS {
+        for kind in WORKLOAD_KINDS {
             let items = match objects.list(kind, scope).await {
                 Err(error) if kind != Kind::Deployment && is_inaccessible(&error) => continue,
                 answer => answer?,

@@ -1,6 +1,6 @@
 //! Checks the address of the collector that receives Picket's own telemetry.
 
-use super::{Mesh, Observability, Problem};
+use super::{ConfigProblem, Mesh, Observability};
 use std::net::{IpAddr, SocketAddr};
 
 impl Observability {
@@ -12,7 +12,7 @@ impl Observability {
         (!text.is_empty()).then(|| address.trim_end_matches('/'))
     }
 
-    pub(super) fn collector_problem(&self, mesh: &Mesh) -> Option<Problem> {
+    pub(super) fn collector_problem(&self, mesh: &Mesh) -> Option<ConfigProblem> {
         let listeners = [&mesh.otlp_grpc_listen, &mesh.otlp_http_listen];
         let mut listeners = listeners.into_iter().filter_map(|text| text.parse().ok());
         let why = match parse_host_port(self.collector()?) {
@@ -24,7 +24,7 @@ impl Observability {
             }
             Some(_) => return None,
         };
-        Some(Problem::new("observability.otel_endpoint", why))
+        Some(ConfigProblem::new("observability.otel_endpoint", why))
     }
 }
 

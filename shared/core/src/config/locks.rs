@@ -1,7 +1,7 @@
 //! Configuration of locks: the coordinator's leases, and an optional outer lock in etcd or Redis.
 
 use super::Span;
-use super::validate::Problem;
+use super::validate::ConfigProblem;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -130,7 +130,7 @@ const KEY_PREFIX_LEN_MAX: usize = 200;
 impl DistributedLocks {
     /// Returns the maximum time needed to acquire the etcd or Redis lock, in ms; 0 if neither is
     /// configured.
-    pub(super) fn outer_call_ms(&self) -> i64 {
+    pub(super) fn outer_lock_timeout_ms(&self) -> i64 {
         if self.provider == LockProvider::Raft {
             0
         } else {
@@ -138,10 +138,10 @@ impl DistributedLocks {
         }
     }
 
-    pub(super) fn check(&self, problems: &mut Vec<Problem>) {
+    pub(super) fn check(&self, problems: &mut Vec<ConfigProblem>) {
         let mut must = |holds: bool, key: &str, why: &str| {
             if !holds {
-                problems.push(Problem::new(
+                problems.push(ConfigProblem::new(
                     &format!("orchestration.distributed_locks.{key}"),
                     why,
                 ));

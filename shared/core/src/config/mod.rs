@@ -19,10 +19,10 @@ pub use locks::{
 pub use mesh::{Cluster, Mesh};
 pub use models::{ModelPrice, ModelServer, Models, provider_of};
 pub use protected::Protected;
-pub use reference::reference;
+pub use reference::render_reference_page;
 pub use sandbox::SANDBOX_PREFIX;
 pub use timing::Timing;
-pub use validate::Problem;
+pub use validate::ConfigProblem;
 
 use crate::limits::{BlastRadius, LimitRules};
 use crate::phase::{GateRule, Phase};

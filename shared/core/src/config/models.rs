@@ -1,7 +1,7 @@
 //! Configuration of language models: their servers and spending caps. The file never contains keys.
 //! They come from an environment variable or another file.
 
-use super::validate::Problem;
+use super::validate::ConfigProblem;
 use super::{ReasonerProvider, Span};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -115,10 +115,13 @@ const DEADLINE_MIN_MS: i64 = 1_000;
 const SPENDING_CAP_MAX_USD: f64 = 10_000.0;
 
 impl Models {
-    pub(super) fn check(&self, found: &mut Vec<Problem>) {
+    pub(super) fn check(&self, found: &mut Vec<ConfigProblem>) {
         let mut must = |holds: bool, key: &str, why: &str| {
             if !holds {
-                found.push(Problem::new(&format!("diagnostics.models.{key}"), why));
+                found.push(ConfigProblem::new(
+                    &format!("diagnostics.models.{key}"),
+                    why,
+                ));
             }
         };
         let money = |usd: f64| usd.is_finite() && (0.0..=SPENDING_CAP_MAX_USD).contains(&usd);

@@ -20,7 +20,7 @@ const DEFAULT_LIST_BYTES_MAX: usize = 60;
 /// # Panics
 /// Does not panic, because serialization cannot fail.
 #[must_use]
-pub fn reference() -> String {
+pub fn render_reference_page() -> String {
     let schema = serde_json::to_value(schemars::schema_for!(Config)).expect("a schema is JSON");
     let defaults = serde_json::to_value(Config::default()).expect("serialization cannot fail");
     let mut rows = Vec::new();
@@ -109,7 +109,7 @@ mod tests {
     fn reference_page_is_up_to_date() {
         let page = include_str!("../../../../docs/configuration-reference.md");
         assert!(
-            page == reference(),
+            page == render_reference_page(),
             "run `picket config reference > docs/configuration-reference.md`"
         );
         for key in [

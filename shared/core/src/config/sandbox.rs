@@ -1,18 +1,18 @@
 //! Checks that a sandbox configuration contains only sandbox clusters.
 
-use super::{Cluster, Mesh, Problem};
+use super::{Cluster, ConfigProblem, Mesh};
 
 /// Required name prefix of every sandbox cluster. Incidents, pages and approval requests include
 /// the cluster name, so readers can see that they come from a sandbox.
 pub const SANDBOX_PREFIX: &str = "sandbox";
 
 impl Mesh {
-    pub(super) fn sandbox_problem(&self) -> Option<Problem> {
+    pub(super) fn sandbox_problem(&self) -> Option<ConfigProblem> {
         if !self.clusters.iter().any(|cluster| cluster.sandbox) {
             return None;
         }
         let why = self.clusters.iter().find_map(why_not_allowed_in_sandbox)?;
-        Some(Problem::new("mesh.clusters", why))
+        Some(ConfigProblem::new("mesh.clusters", why))
     }
 }
 

@@ -1,7 +1,7 @@
 //! Durations that safety depends on, and the rules between them (docs/protocol.md, "Time").
 
 use super::duration::Span;
-use super::validate::Problem;
+use super::validate::ConfigProblem;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -84,10 +84,15 @@ impl Timing {
     /// Checks the rules between the durations. `lease_ttl_ms` comes from
     /// `distributed_locks.ttl_seconds`. `outer_lock_ms` is the time that taking an outer lock may
     /// need (0 without one).
-    pub(super) fn check(&self, lease_ttl_ms: i64, outer_lock_ms: i64, problems: &mut Vec<Problem>) {
+    pub(super) fn check(
+        &self,
+        lease_ttl_ms: i64,
+        outer_lock_ms: i64,
+        problems: &mut Vec<ConfigProblem>,
+    ) {
         let mut must = |holds: bool, key: &str, rule: String| {
             if !holds {
-                problems.push(Problem::new(&format!("timing.{key}"), rule));
+                problems.push(ConfigProblem::new(&format!("timing.{key}"), rule));
             }
         };
         let claim_timeout = self.message_delay.ms() * 2;

@@ -5,14 +5,14 @@ use std::fmt;
 
 /// A problem in a configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Problem {
+pub struct ConfigProblem {
     /// Path of the key: `safety.policies.max_fleet_restart_ratio`.
     pub key: String,
     /// Why the value is invalid.
     pub why: String,
 }
 
-impl Problem {
+impl ConfigProblem {
     pub(super) fn new(key: &str, why: impl Into<String>) -> Self {
         Self {
             key: key.to_owned(),
@@ -21,7 +21,7 @@ impl Problem {
     }
 }
 
-impl fmt::Display for Problem {
+impl fmt::Display for ConfigProblem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.key, self.why)
     }
@@ -35,11 +35,11 @@ impl Config {
     /// Returns every setting that is out of range or would break a safety invariant. Empty if the
     /// configuration is valid.
     #[must_use]
-    pub fn problems(&self) -> Vec<Problem> {
+    pub fn problems(&self) -> Vec<ConfigProblem> {
         let mut found = Vec::new();
         let mut must = |holds: bool, key: &str, why: &str| {
             if !holds {
-                found.push(Problem::new(key, why));
+                found.push(ConfigProblem::new(key, why));
             }
         };
         let ratio =
@@ -220,7 +220,7 @@ impl Config {
         self.diagnostics.models.check(&mut found);
         self.timing.check(
             i64::from(locks.ttl_seconds) * 1000,
-            locks.outer_call_ms(),
+            locks.outer_lock_timeout_ms(),
             &mut found,
         );
         found

@@ -76,12 +76,12 @@ fn budget_counts_what_others_disrupt() {
     assert!(
         check_budget(
             &rules,
-            facts.fleet(),
+            facts.fleet_totals(),
             &action,
             cost,
-            &Reserved {
+            &ReservedBudget {
                 pods: 5,
-                ..Reserved::default()
+                ..ReservedBudget::default()
             },
             Wording::Current
         )
@@ -95,12 +95,12 @@ fn budget_counts_what_others_disrupt() {
         .disrupted_by_others = 1;
     let broken = check_budget(
         &rules,
-        facts.fleet(),
+        facts.fleet_totals(),
         &action,
         cost,
-        &Reserved {
+        &ReservedBudget {
             pods: 5,
-            ..Reserved::default()
+            ..ReservedBudget::default()
         },
         Wording::Current,
     );
@@ -112,10 +112,10 @@ fn tiny_fleet_requires_manual_change() {
     let facts = cluster_facts(3, 1);
     let broken = check_budget(
         &LimitRules::default(),
-        facts.fleet(),
+        facts.fleet_totals(),
         &restart_action("s0"),
         1,
-        &Reserved::default(),
+        &ReservedBudget::default(),
         Wording::Current,
     );
     assert!(broken[0].reason.contains("make the change manually"));
@@ -124,17 +124,17 @@ fn tiny_fleet_requires_manual_change() {
 #[test]
 fn budget_limits_share_of_disrupted_services() {
     let facts = cluster_facts(20, 10);
-    let busy = Reserved {
+    let busy = ReservedBudget {
         services: vec![
             ServiceId::new("c", "n", "s1"),
             ServiceId::new("c", "n", "s2"),
         ],
-        ..Reserved::default()
+        ..ReservedBudget::default()
     };
     assert_eq!(
         check_budget(
             &LimitRules::default(),
-            facts.fleet(),
+            facts.fleet_totals(),
             &restart_action("s0"),
             1,
             &busy,
@@ -146,12 +146,12 @@ fn budget_limits_share_of_disrupted_services() {
     assert!(
         check_budget(
             &LimitRules::default(),
-            facts.fleet(),
+            facts.fleet_totals(),
             &restart_action("s1"),
             1,
-            &Reserved {
+            &ReservedBudget {
                 services: vec![ServiceId::new("c", "n", "s1")],
-                ..Reserved::default()
+                ..ReservedBudget::default()
             },
             Wording::Current
         )

@@ -1,7 +1,7 @@
 //! The measurements and settings of a service from which remedies are computed.
 
 use crate::time::Timestamp;
-use crate::workload::Circumstances;
+use crate::workload::ChangeObstacles;
 use serde::{Deserialize, Serialize};
 
 /// The latest measurements of one service, used to size remedies.
@@ -47,8 +47,8 @@ pub struct Readings {
     pub heap_limit_bytes: Option<f64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub autoscaler: Option<Autoscaler>,
-    #[serde(default, skip_serializing_if = "Circumstances::is_empty")]
-    pub circumstances: Circumstances,
+    #[serde(default, skip_serializing_if = "ChangeObstacles::is_empty")]
+    pub circumstances: ChangeObstacles,
     #[serde(default)]
     pub last_writes: crate::foreign::LastWrites,
     #[serde(default)]

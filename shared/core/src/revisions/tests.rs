@@ -12,7 +12,7 @@ fn history_of_releases(releases: &[(&str, i64)]) -> RevisionHistory {
     for (number, (image, ready_minutes)) in (1..).zip(releases) {
         let revision = Revision {
             number,
-            template: TemplateId::of(image),
+            template: TemplateId::from_template(image),
             created: Some(at_minute(60 * number)),
             ready_since: Some(at_minute(60 * number)),
         };
@@ -33,7 +33,7 @@ fn rollback_action() -> Action {
 fn rollback_risks(history: &RevisionHistory) -> Vec<RollbackRisk> {
     let mut readings = Readings::default();
     readings.circumstances.history = history.clone();
-    let risks = RollbackRisk::of(&rollback_action(), Some(&readings));
+    let risks = RollbackRisk::find_for_action(&rollback_action(), Some(&readings));
     let severity = proposal_severity(Severity::Three, &rollback_action(), Some(&readings));
     assert_eq!(severity.number(), if risks.is_empty() { 3 } else { 2 });
     risks
@@ -60,7 +60,7 @@ fn time_with_failing_requests_does_not_count() {
     history.record_healthy(Some(at_minute(80)), at_minute(89));
     assert_eq!(history.healthy, []);
     history.record_healthy(Some(at_minute(80)), at_minute(90));
-    assert_eq!(history.healthy, [TemplateId::of("a")]);
+    assert_eq!(history.healthy, [TemplateId::from_template("a")]);
 }
 
 #[test]

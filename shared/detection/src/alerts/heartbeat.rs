@@ -32,7 +32,7 @@ impl Heartbeat {
         }
     }
 
-    pub(super) fn beat(&mut self, at: Timestamp) {
+    pub(super) fn record_arrival(&mut self, at: Timestamp) {
         let gap_ms = at.since_ms(self.last);
         if gap_ms >= HEARTBEAT_INTERVAL_MIN_MS {
             // Limit the change, so that one outage does not become the usual interval.
@@ -44,7 +44,7 @@ impl Heartbeat {
         (self.last, self.ended) = (self.last.max(at), None);
     }
 
-    pub(super) fn end(&mut self, at: Timestamp) {
+    pub(super) fn mark_resolved(&mut self, at: Timestamp) {
         self.ended = Some(self.ended.unwrap_or(at));
     }
 
@@ -56,11 +56,11 @@ impl Heartbeat {
             .or_else(|| (now.since_ms(self.last) > timeout_ms).then_some(self.last))
     }
 
-    pub(super) const fn last(&self) -> Timestamp {
+    pub(super) const fn last_arrival(&self) -> Timestamp {
         self.last
     }
 
-    pub(super) const fn is_forgotten(&self, now: Timestamp) -> bool {
+    pub(super) const fn is_expired(&self, now: Timestamp) -> bool {
         now.since_ms(self.last) > EXPIRY_MS
     }
 }
@@ -79,22 +79,22 @@ mod tests {
             "it may come twice a day"
         );
         for m in [5, 10, 15] {
-            heartbeat.beat(minutes(m));
-            heartbeat.beat(minutes(m).plus_ms(2_000));
+            heartbeat.record_arrival(minutes(m));
+            heartbeat.record_arrival(minutes(m).plus_ms(2_000));
         }
         assert_eq!(heartbeat.missing_since(minutes(29)), None);
         assert_eq!(
             heartbeat.missing_since(minutes(31)),
             Some(minutes(15).plus_ms(2_000))
         );
-        heartbeat.beat(minutes(600));
+        heartbeat.record_arrival(minutes(600));
         assert_eq!(heartbeat.missing_since(minutes(601)), None, "it is back");
         assert!(
             heartbeat.missing_since(minutes(640)).is_some(),
             "ten hours of silence are not usual now"
         );
-        heartbeat.beat(minutes(641));
-        heartbeat.end(minutes(642));
+        heartbeat.record_arrival(minutes(641));
+        heartbeat.mark_resolved(minutes(642));
         assert_eq!(heartbeat.missing_since(minutes(642)), Some(minutes(642)));
     }
 }

@@ -11,7 +11,8 @@ use heartbeat::Heartbeat;
 use meaning::{is_heartbeat, object_labels, symptom_of};
 use nodes::FailedNode;
 use picket_core::alert::{
-    ANNOTATION, ENDS_AT, EXPRESSION, FINGERPRINT, LABEL, Level, RESOLVED, STARTS_AT, STATUS,
+    ANNOTATION_ATTRIBUTE_PREFIX, ENDS_AT_ATTRIBUTE, EXPRESSION_ATTRIBUTE, FINGERPRINT_ATTRIBUTE,
+    LABEL_ATTRIBUTE_PREFIX, Level, STARTS_AT_ATTRIBUTE, STATUS_ATTRIBUTE, STATUS_RESOLVED,
 };
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::ids::{ClusterName, ServiceId};
@@ -65,7 +66,7 @@ impl FiringAlert {
 
 /// All alerts of the clusters that a detector watches.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Alerts {
+pub(crate) struct AlertTracker {
     firing: BTreeMap<AlertKey, FiringAlert>,
     /// End times of resolved alerts, used to ignore notifications that arrive late.
     ended: BTreeMap<AlertKey, Timestamp>,
@@ -74,7 +75,7 @@ pub(crate) struct Alerts {
     pub left_out: u64,
 }
 
-impl Alerts {
+impl AlertTracker {
     /// Processes an alert. Returns false if the signal is not an alert.
     pub fn observe(
         &mut self,
@@ -84,14 +85,15 @@ impl Alerts {
         let Signal::Log(log) = signal else {
             return false;
         };
-        let (Some(status), Some(fingerprint)) =
-            (log.attributes.get(STATUS), log.attributes.get(FINGERPRINT))
-        else {
+        let (Some(status), Some(fingerprint)) = (
+            log.attributes.get(STATUS_ATTRIBUTE),
+            log.attributes.get(FINGERPRINT_ATTRIBUTE),
+        ) else {
             return false;
         };
         let key = (log.resource.service.cluster.clone(), fingerprint.clone());
         let name = label(log, "alertname").unwrap_or_default();
-        let is_over = status == RESOLVED;
+        let is_over = status == STATUS_RESOLVED;
         if is_heartbeat(name) {
             self.observe_heartbeat(
                 (key.0, truncate(name, ALERT_NAME_CHARS_MAX)),
@@ -99,7 +101,11 @@ impl Alerts {
                 log.at,
             );
         } else if is_over {
-            self.end(key, time_attribute(log, ENDS_AT).unwrap_or(log.at), log.at);
+            self.resolve_alert(
+                key,
+                time_attribute(log, ENDS_AT_ATTRIBUTE).unwrap_or(log.at),
+                log.at,
+            );
         } else if !log.resource.service.name.is_empty() && !is_ignored(log, name) {
             self.record_firing_alert(key, log, name, workload_of(&log.resource));
         }
@@ -109,9 +115,9 @@ impl Alerts {
     fn observe_heartbeat(&mut self, key: (ClusterName, String), is_over: bool, at: Timestamp) {
         if let Some(heartbeat) = self.heartbeats.get_mut(&key) {
             if is_over {
-                heartbeat.end(at)
+                heartbeat.mark_resolved(at)
             } else {
-                heartbeat.beat(at)
+                heartbeat.record_arrival(at)
             }
         } else if self.heartbeats.len() >= ALERTS_MAX {
             self.left_out += 1;
@@ -120,7 +126,7 @@ impl Alerts {
         }
     }
 
-    fn end(&mut self, key: AlertKey, until: Timestamp, at: Timestamp) {
+    fn resolve_alert(&mut self, key: AlertKey, until: Timestamp, at: Timestamp) {
         match self.firing.get_mut(&key) {
             // The alert has fired again since it was resolved.
             Some(alert) if alert.since > until => return,
@@ -144,7 +150,7 @@ impl Alerts {
         name: &str,
         service: ServiceId,
     ) {
-        let started = time_attribute(log, STARTS_AT);
+        let started = time_attribute(log, STARTS_AT_ATTRIBUTE);
         let since = started.unwrap_or(log.at);
         if self.ended.get(&key).is_some_and(|until| since <= *until) {
             return;
@@ -174,7 +180,7 @@ impl Alerts {
             symptom,
             object: Some(truncate(object, ALERT_NAME_CHARS_MAX))
                 .filter(|object| !object.is_empty()),
-            level: Level::of_severity_number(log.severity),
+            level: Level::from_severity_number(log.severity),
             text: describe_alert(log, name),
             since,
             last_seen: log.at,
@@ -196,9 +202,13 @@ impl Alerts {
                 alert.service = owner;
             }
         }
-        let mut failed: Vec<FailedNode> = self.firing.values().filter_map(FailedNode::of).collect();
+        let mut failed: Vec<FailedNode> = self
+            .firing
+            .values()
+            .filter_map(FailedNode::from_alert)
+            .collect();
         failed.sort_by_key(|node| node.is_address);
-        nodes::mark_caused_alerts(self.firing.values_mut(), &failed, services);
+        nodes::attribute_alerts_to_failed_nodes(self.firing.values_mut(), &failed, services);
         let mut grouped: BTreeMap<(ServiceId, Symptom, Option<String>), Anomaly> = BTreeMap::new();
         for alert in self.firing.values() {
             let key = (alert.service.clone(), alert.symptom, alert.object.clone());
@@ -231,7 +241,7 @@ impl Alerts {
         let nodes: Vec<ServiceId> = self
             .firing
             .values()
-            .filter_map(FailedNode::of)
+            .filter_map(FailedNode::from_alert)
             .map(|node| node.id)
             .collect();
         for alert in self.firing.values_mut().filter(|alert| {
@@ -245,7 +255,7 @@ impl Alerts {
         self.ended
             .retain(|_, until| now.since_ms(*until) <= EXPIRY_MS);
         self.heartbeats
-            .retain(|_, heartbeat| !heartbeat.is_forgotten(now));
+            .retain(|_, heartbeat| !heartbeat.is_expired(now));
     }
 }
 
@@ -334,7 +344,7 @@ fn missing_heartbeat_anomaly(
         value: 0.0,
         expected: 1.0,
         onset: since.min(now),
-        last_seen: heartbeat.last().min(now),
+        last_seen: heartbeat.last_arrival().min(now),
         peer: None,
         object: Some(name.to_owned()),
         alert: Some(name.to_owned()),
@@ -345,7 +355,7 @@ fn missing_heartbeat_anomaly(
 fn describe_alert(log: &LogRecord, name: &str) -> String {
     let annotation = |name: &str| {
         log.attributes
-            .get(&format!("{ANNOTATION}{name}"))
+            .get(&format!("{ANNOTATION_ATTRIBUTE_PREFIX}{name}"))
             .map(|text| truncate(text, ANNOTATION_CHARS_MAX))
             .filter(|t| !t.is_empty())
     };
@@ -360,7 +370,7 @@ fn describe_alert(log: &LogRecord, name: &str) -> String {
     }
     let rule = log
         .attributes
-        .get(EXPRESSION)
+        .get(EXPRESSION_ATTRIBUTE)
         .map(|rule| format!("rule: {}", truncate(rule, ANNOTATION_CHARS_MAX)));
     let runbook = annotation("runbook_url")
         .or_else(|| annotation("runbook"))
@@ -380,7 +390,7 @@ fn truncate(text: &str, characters_max: usize) -> String {
 
 fn label<'a>(log: &'a LogRecord, name: &str) -> Option<&'a str> {
     log.attributes
-        .get(&format!("{LABEL}{name}"))
+        .get(&format!("{LABEL_ATTRIBUTE_PREFIX}{name}"))
         .map(String::as_str)
         .filter(|text| !text.is_empty())
 }

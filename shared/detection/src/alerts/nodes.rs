@@ -27,7 +27,7 @@ pub(super) struct FailedNode {
 }
 
 impl FailedNode {
-    pub(super) fn of(alert: &FiringAlert) -> Option<Self> {
+    pub(super) fn from_alert(alert: &FiringAlert) -> Option<Self> {
         let is_node = alert.symptom == Symptom::NodeUnavailable;
         is_node.then(|| Self {
             id: alert.service.clone(),
@@ -40,7 +40,7 @@ impl FailedNode {
 }
 
 /// Marks the alerts that failed nodes have caused.
-pub(super) fn mark_caused_alerts<'a>(
+pub(super) fn attribute_alerts_to_failed_nodes<'a>(
     alerts: impl Iterator<Item = &'a mut FiringAlert>,
     nodes: &[FailedNode],
     services: &BTreeMap<ServiceId, ServiceState>,
@@ -95,7 +95,7 @@ fn node_failure_explains_alert(
     }
     if services
         .get(&alert.service)
-        .is_some_and(|state| state.runs_on(name))
+        .is_some_and(|state| state.has_pod_on_node(name))
     {
         return true;
     }

@@ -2,7 +2,8 @@
 
 use crate::{CorrelationSettings, Correlator, DetectionSettings, Detector, IncidentEvent};
 use picket_core::alert::{
-    ANNOTATION, ENDS_AT, EXPRESSION, FINGERPRINT, LABEL, Level, RESOLVED, STARTS_AT, STATUS,
+    ANNOTATION_ATTRIBUTE_PREFIX, ENDS_AT_ATTRIBUTE, EXPRESSION_ATTRIBUTE, FINGERPRINT_ATTRIBUTE,
+    LABEL_ATTRIBUTE_PREFIX, Level, STARTS_AT_ATTRIBUTE, STATUS_ATTRIBUTE, STATUS_RESOLVED,
 };
 use picket_core::anomaly::{Anomaly, DetectorKind, Symptom};
 use picket_core::graph::ServiceGraph;
@@ -50,30 +51,37 @@ impl Alert {
         Self { level, ..self }
     }
 
-    fn with(mut self, key: &str, value: &str) -> Self {
+    fn with_attribute(mut self, key: &str, value: &str) -> Self {
         self.more.push((key.to_owned(), value.to_owned()));
         self
     }
 
-    fn signal(&self, at_s: i64, resolved_s: Option<i64>) -> Signal {
+    fn to_signal(&self, at_s: i64, resolved_s: Option<i64>) -> Signal {
         let mut attributes = BTreeMap::from([
             (
-                STATUS.to_owned(),
+                STATUS_ATTRIBUTE.to_owned(),
                 if resolved_s.is_some() {
-                    RESOLVED
+                    STATUS_RESOLVED
                 } else {
                     "firing"
                 }
                 .to_owned(),
             ),
             (
-                FINGERPRINT.to_owned(),
+                FINGERPRINT_ATTRIBUTE.to_owned(),
                 format!("{}-{}-{:?}", self.name, self.service, self.pod),
             ),
-            (STARTS_AT.to_owned(), at_second(self.since_s).0.to_string()),
-            (format!("{LABEL}alertname"), self.name.to_owned()),
+            (
+                STARTS_AT_ATTRIBUTE.to_owned(),
+                at_second(self.since_s).0.to_string(),
+            ),
+            (
+                format!("{LABEL_ATTRIBUTE_PREFIX}alertname"),
+                self.name.to_owned(),
+            ),
         ]);
-        attributes.extend(resolved_s.map(|s| (ENDS_AT.to_owned(), at_second(s).0.to_string())));
+        attributes
+            .extend(resolved_s.map(|s| (ENDS_AT_ATTRIBUTE.to_owned(), at_second(s).0.to_string())));
         attributes.extend(self.more.iter().cloned());
         let resource = Resource {
             service: self.service.clone(),
@@ -115,13 +123,13 @@ impl AlertPipeline {
     fn send_firing(&mut self, alerts: &[Alert]) {
         alerts
             .iter()
-            .for_each(|alert| self.detector.observe(&alert.signal(self.now_s, None)));
+            .for_each(|alert| self.detector.observe(&alert.to_signal(self.now_s, None)));
     }
 
     fn send_resolved(&mut self, alerts: &[Alert]) {
         alerts.iter().for_each(|alert| {
             self.detector
-                .observe(&alert.signal(self.now_s, Some(self.now_s)))
+                .observe(&alert.to_signal(self.now_s, Some(self.now_s)))
         });
     }
 
@@ -145,8 +153,8 @@ impl AlertPipeline {
         events
     }
 
-    fn open(&self) -> Vec<&Incident> {
-        self.correlator.open().collect()
+    fn open_incidents(&self) -> Vec<&Incident> {
+        self.correlator.open_incidents().collect()
     }
 
     fn anomalies(&mut self) -> Vec<Anomaly> {
@@ -163,8 +171,8 @@ fn alert_opens_and_resolves_one_incident() {
         bench.send_firing(std::slice::from_ref(&alert));
         bench.run_for_seconds(300);
     }
-    let [incident] = &bench.open()[..] else {
-        panic!("{:?}", bench.open())
+    let [incident] = &bench.open_incidents()[..] else {
+        panic!("{:?}", bench.open_incidents())
     };
     assert_eq!(
         (incident.service.to_string().as_str(), incident.severity),
@@ -198,7 +206,7 @@ fn alert_opens_and_resolves_one_incident() {
         ..alert
     }]);
     bench.run_for_seconds(10);
-    assert_eq!(bench.open().len(), 1, "it fires anew");
+    assert_eq!(bench.open_incidents().len(), 1, "it fires anew");
 }
 
 #[test]
@@ -212,14 +220,14 @@ fn alert_level_determines_incident_severity() {
         let mut bench = AlertPipeline::new();
         bench.send_firing(&[Alert::new("Custom", "Deployment", "cart", 0).with_level(level)]);
         bench.run_for_seconds(10);
-        assert_eq!(bench.open()[0].severity, severity, "{level:?}");
+        assert_eq!(bench.open_incidents()[0].severity, severity, "{level:?}");
     }
     let mut bench = AlertPipeline::new();
     let risk = Alert::new("NodeFilesystemAlmostOutOfSpace", "Node", "10.0.0.21", 0)
-        .with("alert.label.mountpoint", "/");
+        .with_attribute("alert.label.mountpoint", "/");
     bench.send_firing(&[risk]);
     bench.run_for_seconds(10);
-    let incident = bench.open()[0];
+    let incident = bench.open_incidents()[0];
     assert_eq!(
         (incident.service.to_string().as_str(), incident.severity),
         ("east//Node/10.0.0.21", Severity::Two)
@@ -252,8 +260,8 @@ fn groups_alerts_by_workload() {
     ];
     bench.send_firing(&alerts);
     bench.run_for_seconds(10);
-    let [incident] = &bench.open()[..] else {
-        panic!("{:?}", bench.open())
+    let [incident] = &bench.open_incidents()[..] else {
+        panic!("{:?}", bench.open_incidents())
     };
     assert_eq!(
         incident.symptoms(),
@@ -280,7 +288,7 @@ fn groups_alerts_by_workload() {
     bench.send_resolved(&alerts[..3]);
     bench.run_for_seconds(60);
     assert_eq!(
-        bench.open()[0].symptoms(),
+        bench.open_incidents()[0].symptoms(),
         [Symptom::AlertFiring],
         "what is resolved is no evidence any more"
     );
@@ -291,16 +299,19 @@ fn groups_alerts_by_workload() {
 fn anomaly_includes_annotations() {
     let mut bench = AlertPipeline::new();
     let alert = Alert::new("HighErrorRate", "Deployment", "cart", 0)
-        .with(&format!("{ANNOTATION}summary"), "Checkout fails")
-        .with(
-            &format!("{ANNOTATION}description"),
+        .with_attribute(
+            &format!("{ANNOTATION_ATTRIBUTE_PREFIX}summary"),
+            "Checkout fails",
+        )
+        .with_attribute(
+            &format!("{ANNOTATION_ATTRIBUTE_PREFIX}description"),
             "5 % of orders are lost",
         )
-        .with(
-            &format!("{ANNOTATION}runbook_url"),
+        .with_attribute(
+            &format!("{ANNOTATION_ATTRIBUTE_PREFIX}runbook_url"),
             "https://wiki.example/cart",
         )
-        .with(EXPRESSION, "rate(errors[5m]) > 0.05");
+        .with_attribute(EXPRESSION_ATTRIBUTE, "rate(errors[5m]) > 0.05");
     bench.send_firing(&[alert]);
     let [anomaly] = &bench.anomalies()[..] else {
         panic!()
@@ -360,10 +371,14 @@ fn node_failure_is_one_incident() {
         }
         bench.send_firing(&alerts);
         bench.run_for_seconds(30);
-        let [incident] = &bench.open()[..] else {
+        let [incident] = &bench.open_incidents()[..] else {
             panic!(
                 "late: {late}, {:?}",
-                bench.open().iter().map(|i| &i.service).collect::<Vec<_>>()
+                bench
+                    .open_incidents()
+                    .iter()
+                    .map(|i| &i.service)
+                    .collect::<Vec<_>>()
             )
         };
         assert_eq!(
@@ -382,13 +397,13 @@ fn node_failure_is_one_incident() {
         // The node recovers first, and the workloads follow.
         bench.send_resolved(&alerts[..1]);
         bench.run_for_seconds(120);
-        assert_eq!(bench.open().len(), 1, "late: {late}");
+        assert_eq!(bench.open_incidents().len(), 1, "late: {late}");
         bench.send_resolved(&alerts[1..20]);
         bench.run_for_seconds(120);
-        assert_eq!(bench.open().len(), 1, "late: {late}");
+        assert_eq!(bench.open_incidents().len(), 1, "late: {late}");
         bench.send_resolved(&alerts);
         bench.run_for_seconds(60);
-        assert!(bench.open().is_empty(), "late: {late}");
+        assert!(bench.open_incidents().is_empty(), "late: {late}");
     }
 }
 
@@ -408,7 +423,7 @@ fn unrelated_alerts_keep_own_incidents() {
     ]);
     bench.run_for_seconds(10);
     let mut roots: Vec<_> = bench
-        .open()
+        .open_incidents()
         .iter()
         .map(|i| i.service.name.as_str())
         .collect();
@@ -453,11 +468,11 @@ fn finds_node_and_claim_owner_from_telemetry() {
             "data-db-0",
             5,
         )
-        .with("alert.label.persistentvolumeclaim", "data-db-0"),
+        .with_attribute("alert.label.persistentvolumeclaim", "data-db-0"),
     ]);
     bench.run_for_seconds(10);
     let found: Vec<_> = bench
-        .open()
+        .open_incidents()
         .iter()
         .map(|i| (i.service.name.as_str(), i.services.len()))
         .collect();
@@ -473,8 +488,8 @@ fn missing_heartbeat_opens_incident() {
         assert!(bench.run_for_seconds(300).is_empty());
     }
     bench.run_for_seconds(900);
-    let [incident] = &bench.open()[..] else {
-        panic!("{:?}", bench.open())
+    let [incident] = &bench.open_incidents()[..] else {
+        panic!("{:?}", bench.open_incidents())
     };
     assert_eq!(
         (incident.anomalies[0].symptom, incident.severity),
@@ -482,15 +497,17 @@ fn missing_heartbeat_opens_incident() {
     );
     bench.send_firing(&[watchdog]);
     bench.run_for_seconds(60);
-    assert!(bench.open().is_empty());
+    assert!(bench.open_incidents().is_empty());
 }
 
 #[test]
 fn ignores_inhibitor_and_test_alerts() {
     let mut bench = AlertPipeline::new();
     bench.send_firing(&[
-        Alert::new("InfoInhibitor", "Deployment", "cart", 0).with("alert.label.severity", "none"),
-        Alert::new("TestAlert", "Alert", "TestAlert", 0).with("alert.label.instance", "Grafana"),
+        Alert::new("InfoInhibitor", "Deployment", "cart", 0)
+            .with_attribute("alert.label.severity", "none"),
+        Alert::new("TestAlert", "Alert", "TestAlert", 0)
+            .with_attribute("alert.label.instance", "Grafana"),
         Alert::new("", "Deployment", "", 0),
     ]);
     assert!(bench.anomalies().is_empty());
@@ -504,7 +521,7 @@ fn alerts_are_bounded_and_expire() {
             pod: Some(n.to_string()),
             ..Alert::new("Custom", "Deployment", "cart", 0)
         };
-        bench.detector.observe(&alert.signal(0, None));
+        bench.detector.observe(&alert.to_signal(0, None));
     }
     assert_eq!(bench.anomalies()[0].value, super::ALERTS_MAX as f64);
     assert_eq!(bench.detector.dropped_points(), 5);

@@ -88,7 +88,7 @@ impl<'a> RootCauseFinder<'a> {
 
     /// Maps each service with anomalies to the service that causes them. A service maps to itself
     /// if no callee explains its anomalies.
-    pub fn roots(&self) -> BTreeMap<ServiceId, ServiceId> {
+    pub fn root_cause_by_service(&self) -> BTreeMap<ServiceId, ServiceId> {
         self.by_service
             .keys()
             .map(|service| ((*service).clone(), self.root_cause_service(service)))
@@ -125,14 +125,15 @@ impl<'a> RootCauseFinder<'a> {
     /// Returns the callee that causes a service's anomalies, unless the service's own rollout
     /// explains them better.
     fn blamed_callee(&self, service: &ServiceId) -> Option<ServiceId> {
-        self.causing_callee(service).filter(|callee| {
-            !(self.changed.contains(service) && self.is_worse_than(service, callee))
-        })
+        self.find_callee_explaining_anomalies(service)
+            .filter(|callee| {
+                !(self.changed.contains(service) && self.is_worse_than_callee(service, callee))
+            })
     }
 
     /// Returns true if the service fails or slows down more than the callee can explain. Errors and
     /// latency that come from a callee are normally weaker in the caller.
-    fn is_worse_than(&self, service: &ServiceId, callee: &ServiceId) -> bool {
+    fn is_worse_than_callee(&self, service: &ServiceId, callee: &ServiceId) -> bool {
         let of = |service: &ServiceId, symptom: Symptom| self.anomaly_of(service, symptom);
         let seen_by_caller = self
             .by_service
@@ -236,7 +237,7 @@ impl<'a> RootCauseFinder<'a> {
             .copied()
     }
 
-    fn causing_callee(&self, service: &ServiceId) -> Option<ServiceId> {
+    fn find_callee_explaining_anomalies(&self, service: &ServiceId) -> Option<ServiceId> {
         let entry = self.by_service.get(service)?;
         if entry.own || self.is_worse_than_callees_explain(service) {
             return None;
@@ -253,8 +254,8 @@ impl<'a> RootCauseFinder<'a> {
         let pointed = pointed
             .filter(|(peer, a)| {
                 *peer != service
-                    && (self.callee_trouble_began_in_time(peer, onset)
-                        || self.callee_trouble_began_in_time(peer, a.onset))
+                    && (self.callee_anomaly_began_in_time(peer, onset)
+                        || self.callee_anomaly_began_in_time(peer, a.onset))
             })
             .max_by(|a, b| a.1.score.total_cmp(&b.1.score).then(b.0.cmp(a.0)));
         if let Some((peer, _)) = pointed {
@@ -291,7 +292,7 @@ impl<'a> RootCauseFinder<'a> {
             .dependencies(service)
             .into_iter()
             .filter(|(callee, hops)| {
-                *hops <= self.hops && self.callee_trouble_began_in_time(callee, onset)
+                *hops <= self.hops && self.callee_anomaly_began_in_time(callee, onset)
             });
         near.min_by(|a, b| {
             a.1.cmp(&b.1)
@@ -307,7 +308,7 @@ impl<'a> RootCauseFinder<'a> {
 
     /// Returns true if a callee's anomalies began at a time that allows them to be the cause of a
     /// caller's anomalies that began at `onset`.
-    fn callee_trouble_began_in_time(&self, callee: &ServiceId, onset: Timestamp) -> bool {
+    fn callee_anomaly_began_in_time(&self, callee: &ServiceId, onset: Timestamp) -> bool {
         self.onset(callee)
             .is_some_and(|began| self.later_ms.contains(&began.since_ms(onset)))
     }

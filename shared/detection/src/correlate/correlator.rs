@@ -13,7 +13,7 @@ use picket_core::incident::{ChangeEvent, ChangeKind, Incident, IncidentStatus};
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use tracked::{TrackedIncident, anomaly_key, fingerprint, root_symptom};
+use tracked::{TrackedIncident, anomaly_key, incident_fingerprint, root_symptom};
 
 /// A cause may be detected this much later than its effect, because detection evaluates windows.
 const CAUSE_DETECTION_LAG_MS: i64 = 30_000;
@@ -149,13 +149,13 @@ impl Correlator {
     }
 
     /// The open incidents, oldest first.
-    pub fn open(&self) -> impl Iterator<Item = &Incident> {
+    pub fn open_incidents(&self) -> impl Iterator<Item = &Incident> {
         self.open.iter().map(|o| &o.incident)
     }
 
     /// Returns how often an incident was not opened because a limit was reached.
     #[must_use]
-    pub const fn suppressed(&self) -> u64 {
+    pub const fn suppressed_incident_count(&self) -> u64 {
         self.suppressed
     }
 
@@ -168,7 +168,7 @@ impl Correlator {
 
     /// Records rollouts. A service with a recent rollout may be a cause even if its callee also
     /// shows anomalies.
-    pub fn note_changes(&mut self, changes: &[ChangeEvent], seen: Timestamp) {
+    pub fn record_rollouts(&mut self, changes: &[ChangeEvent], seen: Timestamp) {
         self.changes
             .retain(|_, at| seen.since_ms(*at) <= self.settings.dedup_window_ms);
         for change in changes
@@ -185,7 +185,7 @@ impl Correlator {
 
     /// Processes the current anomalies from [`crate::Detector::tick`] and returns the resulting
     /// events. `seen` is the time up to which metrics have arrived
-    /// ([`crate::Detector::seen_until`]). Incidents are opened and resolved at `now`.
+    /// ([`crate::Detector::metrics_complete_until`]). Incidents are opened and resolved at `now`.
     pub fn ingest(
         &mut self,
         anomalies: &[Anomaly],
@@ -216,7 +216,7 @@ impl Correlator {
             self.settings.group_hops,
             later_ms,
         );
-        let mut roots = blame.roots();
+        let mut roots = blame.root_cause_by_service();
         assign_node_roots(&anomalies, &mut roots);
         let mut events = Vec::new();
         self.update_roots(&mut roots, &anomalies, now, &mut events);
@@ -325,7 +325,7 @@ impl Correlator {
         });
         let Some(open) = cause else { return false };
         open.last_active = now;
-        open.add(vec![anomaly.clone()]);
+        open.add_anomalies(vec![anomaly.clone()]);
         true
     }
 
@@ -424,8 +424,8 @@ impl Correlator {
         {
             (open.last_active, open.root_seen) = (now, seen);
             open.drop_resolved_alerts(&group);
-            let has_new = open.add(group);
-            let changed = open.refresh(graph, facts) || has_new;
+            let has_new = open.add_anomalies(group);
+            let changed = open.rebuild_incident(graph, facts) || has_new;
             if changed || now.since_ms(open.reported) >= self.settings.refresh_ms {
                 open.incident.updated_at = now;
                 open.reported = now;
@@ -437,7 +437,7 @@ impl Correlator {
             return;
         }
         let root_symptom = root_symptom(&root, &group);
-        let print = fingerprint(&root, root_symptom, subject.as_ref());
+        let print = incident_fingerprint(&root, root_symptom, subject.as_ref());
         if self.open.len() >= self.settings.max_incidents
             || self
                 .open
@@ -454,13 +454,13 @@ impl Correlator {
                 .filter(|o| o.incident.service == root)
                 .min_by_key(|o| o.subject.is_some())
             {
-                open.add(group);
+                open.add_anomalies(group);
             }
             return;
         }
         let again = self.resolved.iter().position(|o| {
             now.since_ms(o.incident.updated_at) <= self.settings.dedup_window_ms
-                && (o.incident.fingerprint == print || o.is_repeated_by(&root, &subject, &group))
+                && (o.incident.fingerprint == print || o.is_recurrence(&root, &subject, &group))
         });
         let mut open = match again.and_then(|i| self.resolved.remove(i)) {
             Some(mut open) => {
@@ -479,8 +479,8 @@ impl Correlator {
             }
         };
         (open.last_active, open.root_seen, open.reported) = (now, seen, now);
-        open.add(group);
-        open.refresh(graph, facts);
+        open.add_anomalies(group);
+        open.rebuild_incident(graph, facts);
         open.incident.updated_at = now;
         events.push(IncidentEvent::Opened(open.incident.clone()));
         self.open.push(open);
@@ -552,7 +552,7 @@ impl Correlator {
             if let Some((_, open)) =
                 open.min_by_key(|(distance, o)| (*distance, o.incident.opened_at))
             {
-                open.add(vec![anomaly.clone()]);
+                open.add_anomalies(vec![anomaly.clone()]);
             }
         }
         for (place, anomaly) in joined {
@@ -574,7 +574,7 @@ impl Correlator {
             .partition(|o| now.since_ms(o.last_active) >= quiet_ms);
         self.open = loud;
         for mut open in quiet {
-            open.refresh(graph, facts);
+            open.rebuild_incident(graph, facts);
             open.incident.status = IncidentStatus::Resolved;
             open.incident.updated_at = now;
             events.push(IncidentEvent::Resolved(open.incident.clone()));

@@ -76,10 +76,10 @@ struct CorrelatorFixture {
 
 impl CorrelatorFixture {
     fn new() -> Self {
-        Self::with(CorrelationSettings::default())
+        Self::with_settings(CorrelationSettings::default())
     }
 
-    fn with(settings: CorrelationSettings) -> Self {
+    fn with_settings(settings: CorrelationSettings) -> Self {
         let one = ServiceFacts {
             ready: 3,
             total: 3,
@@ -124,8 +124,8 @@ impl CorrelatorFixture {
         )
     }
 
-    fn open(&self) -> Vec<&Incident> {
-        self.correlator.open().collect()
+    fn open_incidents(&self) -> Vec<&Incident> {
+        self.correlator.open_incidents().collect()
     }
 }
 
@@ -186,7 +186,7 @@ fn root_moves_to_callee_that_reports_later() {
             slow_calls_anomaly("web", "cart", 0),
         ],
     );
-    assert_eq!(bench.open()[0].service, service_id("web"));
+    assert_eq!(bench.open_incidents()[0].service, service_id("web"));
     let events = bench.ingest_as_seen_at(
         10,
         &[
@@ -216,7 +216,7 @@ fn incidents_of_one_cause_are_merged() {
             anomaly("pay", Symptom::LatencyHigh, 0),
         ],
     );
-    assert_eq!(bench.open().len(), 2);
+    assert_eq!(bench.open_incidents().len(), 2);
     let events = bench.ingest_as_seen_at(
         10,
         &[
@@ -225,8 +225,8 @@ fn incidents_of_one_cause_are_merged() {
             anomaly("db", Symptom::LatencyHigh, 4),
         ],
     );
-    assert_eq!(bench.open().len(), 1);
-    assert_eq!(bench.open()[0].service, service_id("db"));
+    assert_eq!(bench.open_incidents().len(), 1);
+    assert_eq!(bench.open_incidents()[0].service, service_id("db"));
     assert_eq!(
         events
             .iter()
@@ -244,10 +244,13 @@ fn one_caller_implicates_unmonitored_callee() {
             .correlator
             .set_monitored_services(monitored.iter().map(|name| service_id(name)).collect());
         bench.ingest_as_seen_at(0, complaints);
-        assert!(bench.open().is_empty(), "the callee may still report");
+        assert!(
+            bench.open_incidents().is_empty(),
+            "the callee may still report"
+        );
         bench.ingest_as_seen_at(5, complaints);
         bench
-            .open()
+            .open_incidents()
             .into_iter()
             .map(|i| i.service.name.clone())
             .collect::<Vec<_>>()
@@ -297,7 +300,7 @@ fn two_callers_implicate_any_callee() {
         ],
     );
     assert_eq!(
-        both.open()
+        both.open_incidents()
             .iter()
             .map(|i| i.service.name.as_str())
             .collect::<Vec<_>>(),
@@ -321,7 +324,7 @@ fn context_anomalies_join_incidents_but_never_open_or_prolong_them() {
         &[&context[..], &[anomaly("cart", Symptom::LatencyHigh, 5)]].concat(),
     );
     assert_eq!(events.len(), 1);
-    assert_eq!(bench.open()[0].anomalies.len(), 5);
+    assert_eq!(bench.open_incidents()[0].anomalies.len(), 5);
     bench.ingest_as_seen_at(20, &context);
     let events = bench.ingest_as_seen_at(40, &context);
     assert!(
@@ -367,7 +370,7 @@ fn each_risk_gets_own_incident_with_responsible_agent() {
         sec.iter()
             .all(|i| i.severity == Severity::Four && i.anomalies.len() == 1)
     );
-    let mut filtered = CorrelatorFixture::with(CorrelationSettings {
+    let mut filtered = CorrelatorFixture::with_settings(CorrelationSettings {
         agent: Some(AgentKind::SecOps),
         ..CorrelationSettings::default()
     });
@@ -395,7 +398,7 @@ fn handles_cycles_and_other_clusters() {
     bench.ingest_as_seen_at(10, &circle);
     assert_eq!(
         bench
-            .open()
+            .open_incidents()
             .iter()
             .map(|i| i.service.name.as_str())
             .collect::<Vec<_>>(),
@@ -415,7 +418,7 @@ fn stale_dependency_anomaly_opens_nothing() {
         );
     }
     bench.ingest_as_seen_at(20, std::slice::from_ref(&complaint));
-    assert_eq!(bench.open().len(), 1, "it is back");
+    assert_eq!(bench.open_incidents().len(), 1, "it is back");
 }
 
 /// Returns the anomaly of an alert.
@@ -442,8 +445,8 @@ fn alert_joins_incident_of_cause() {
         alert_anomaly("cart", Symptom::CpuHigh, "CPUThrottlingHigh", 300),
     ];
     bench.ingest_as_seen_at(310, &[&measured[..], &alerts].concat());
-    let [incident] = &bench.open()[..] else {
-        panic!("{:?}", bench.open())
+    let [incident] = &bench.open_incidents()[..] else {
+        panic!("{:?}", bench.open_incidents())
     };
     assert_eq!(
         (incident.service.clone(), incident.anomalies.len()),
@@ -474,7 +477,7 @@ fn old_alert_stays_separate_from_new_cause() {
         bench.ingest_as_seen_at(s, &all);
     }
     let open: Vec<_> = bench
-        .open()
+        .open_incidents()
         .iter()
         .map(|i| (i.service.name.as_str(), i.id.as_str()))
         .collect();
@@ -511,5 +514,5 @@ fn unknown_gauge_is_only_context() {
         );
     }
     bench.ingest_as_seen_at(605, &[unusual, anomaly("cart", Symptom::LatencyHigh, 600)]);
-    assert_eq!(bench.open()[0].anomalies.len(), 2);
+    assert_eq!(bench.open_incidents()[0].anomalies.len(), 2);
 }

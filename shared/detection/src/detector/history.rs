@@ -1,7 +1,7 @@
 //! Exports a detector's state to the store, and restores it after a restart.
 
 use super::Detector;
-use crate::learned::Learned;
+use crate::learned::LearnedServiceState;
 use picket_core::ids::ServiceId;
 use picket_core::time::Timestamp;
 use std::ops::Range;
@@ -9,13 +9,13 @@ use std::ops::Range;
 impl Detector {
     /// Returns the end of the last evaluated window. All future points will be later than this.
     #[must_use]
-    pub const fn closed_at(&self) -> Option<Timestamp> {
+    pub const fn last_window_end(&self) -> Option<Timestamp> {
         self.closed
     }
 
     /// Returns the service, the name and the values in `period` of each series. A series keeps its
     /// last `history_max` values.
-    pub fn values(
+    pub fn series_values_in_period(
         &self,
         period: Range<Timestamp>,
     ) -> impl Iterator<Item = (&ServiceId, &str, impl Iterator<Item = f64>)> {
@@ -34,9 +34,9 @@ impl Detector {
     /// profiles and idle time that are still waiting for telemetry, so that saving it loses
     /// nothing.
     #[must_use]
-    pub fn learned(&self, service: &ServiceId) -> Option<Learned> {
-        let mut learned = self.services.get(service)?.learned();
-        if let Some(Learned { series, idle, .. }) = self.stored.get(service).cloned() {
+    pub fn learned_state(&self, service: &ServiceId) -> Option<LearnedServiceState> {
+        let mut learned = self.services.get(service)?.learned_state();
+        if let Some(LearnedServiceState { series, idle, .. }) = self.stored.get(service).cloned() {
             learned
                 .series
                 .extend(series.into_iter().filter(|(_, one)| one.seasons.is_some()));
@@ -47,10 +47,10 @@ impl Detector {
 
     /// Adds what an earlier detector learned. It may be called at any time, and takes effect once
     /// the service reports: stored data alone never produces a finding.
-    pub fn restore(&mut self, service: ServiceId, learned: Learned) {
+    pub fn restore_learned_state(&mut self, service: ServiceId, learned: LearnedServiceState) {
         // The store also keeps deleted services for a while, so allow more than `services_max`.
         let has_room = self.stored.len() < 2 * self.settings.services_max;
-        if learned.format == Learned::FORMAT && has_room {
+        if learned.format == LearnedServiceState::FORMAT && has_room {
             self.stored.insert(service, learned);
         }
     }

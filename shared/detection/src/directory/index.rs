@@ -16,7 +16,7 @@ pub(super) enum NameLookup<'a> {
 }
 
 impl<'a> NameLookup<'a> {
-    fn of(mut owners: impl Iterator<Item = &'a ServiceId>) -> Self {
+    fn from_matches(mut owners: impl Iterator<Item = &'a ServiceId>) -> Self {
         match (owners.next(), owners.next()) {
             (None, _) => Self::NotFound,
             (Some(one), None) => Self::Unique(one),
@@ -66,7 +66,7 @@ impl WorkloadNameIndex {
 
     /// Looks up a name in one namespace.
     pub(super) fn find_in_namespace(&self, namespace: &str, name: &str) -> NameLookup<'_> {
-        NameLookup::of(
+        NameLookup::from_matches(
             self.owners
                 .get(name)
                 .into_iter()
@@ -77,7 +77,7 @@ impl WorkloadNameIndex {
 
     /// Looks up a name in the whole cluster.
     pub(super) fn find_in_cluster(&self, name: &str) -> NameLookup<'_> {
-        NameLookup::of(self.owners.get(name).into_iter().flatten())
+        NameLookup::from_matches(self.owners.get(name).into_iter().flatten())
     }
 
     /// Looks up a name in `namespace`, or in the whole cluster if `namespace` is empty.

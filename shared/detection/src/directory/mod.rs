@@ -9,10 +9,10 @@ mod subject;
 mod tests;
 mod unattributed;
 
-pub(crate) use owners::{template_of, template_of_set};
-pub(crate) use subject::{OTHER_OBJECT_KIND_ATTRIBUTE, is_other_object, subject};
-pub use unattributed::{Unattributed, UnattributedSignals};
-pub(crate) use unattributed::{UnattributedCounter, sender};
+pub(crate) use owners::{pod_template_hash, replica_set_template_hash};
+pub(crate) use subject::{OTHER_OBJECT_KIND_ATTRIBUTE, described_resource, is_non_workload_object};
+pub(crate) use unattributed::{UnattributedCounter, sender_name};
+pub use unattributed::{UnattributedReason, UnattributedSignals};
 
 use index::{NameLookup, WorkloadNameIndex};
 use learned::LearnedNames;
@@ -28,7 +28,7 @@ const PODS_MAX: usize = 10_000;
 
 /// The workloads of one cluster, indexed by all of their identifiers.
 #[derive(Clone, Debug, Default)]
-pub struct Directory {
+pub struct WorkloadDirectory {
     known: BTreeMap<ServiceId, WorkloadNames>,
     uids: WorkloadNameIndex,
     pods: WorkloadNameIndex,
@@ -40,7 +40,7 @@ pub struct Directory {
     learned: LearnedNames,
 }
 
-impl Directory {
+impl WorkloadDirectory {
     /// Replaces the names of a workload. A workload without pods and aliases is removed.
     pub fn update(&mut self, names: WorkloadNames) {
         let workload = names.workload.clone();
@@ -101,18 +101,18 @@ impl Directory {
     ///
     /// # Errors
     /// Returns the reason if no workload can be identified.
-    pub fn resolve(&self, resource: &Resource) -> Result<ServiceId, Unattributed> {
+    pub fn resolve(&self, resource: &Resource) -> Result<ServiceId, UnattributedReason> {
         self.owning_workload(resource)
             .map_or_else(|| self.resolve_by_name(resource), Ok)
     }
 
     /// Like [`Self::resolve`], but also learns the pod's service name, so that later signals
     /// without a pod can be attributed.
-    pub(crate) fn attribute(
+    pub(crate) fn resolve_and_learn_name(
         &mut self,
         resource: &Resource,
         at: Timestamp,
-    ) -> Result<ServiceId, Unattributed> {
+    ) -> Result<ServiceId, UnattributedReason> {
         let Some(owner) = self.owning_workload(resource) else {
             return self.resolve_by_name(resource);
         };
@@ -123,24 +123,26 @@ impl Directory {
         Ok(owner)
     }
 
-    fn resolve_by_name(&self, resource: &Resource) -> Result<ServiceId, Unattributed> {
+    fn resolve_by_name(&self, resource: &Resource) -> Result<ServiceId, UnattributedReason> {
         let named = &resource.service;
         if !named.name.is_empty() {
-            return match self.find(named) {
+            return match self.find_by_name(named) {
                 NameLookup::Unique(workload) => Ok(workload.clone()),
-                NameLookup::Ambiguous => Err(Unattributed::SharedName),
+                NameLookup::Ambiguous => Err(UnattributedReason::SharedName),
                 NameLookup::NotFound => Ok(self
-                    .deployment_config(named)
+                    .known_deployment_config(named)
                     .unwrap_or_else(|| named.clone())),
             };
         }
         match &resource.pod {
-            Some(pod) if self.is_empty() => {
-                Ok(owners::of_pod(&named.cluster, &named.namespace, pod))
-            }
-            Some(_) => Err(Unattributed::UnknownPod),
-            None if resource.node.is_some() => Err(Unattributed::Node),
-            None => Err(Unattributed::Nameless),
+            Some(pod) if self.is_empty() => Ok(owners::workload_from_pod_name(
+                &named.cluster,
+                &named.namespace,
+                pod,
+            )),
+            Some(_) => Err(UnattributedReason::UnknownPod),
+            None if resource.node.is_some() => Err(UnattributedReason::Node),
+            None => Err(UnattributedReason::Nameless),
         }
     }
 
@@ -149,15 +151,16 @@ impl Directory {
         if let Some(workload) = self.workload_of_pod(resource) {
             // Attribute a pod without an owner reference to the owner in its telemetry, unless the
             // directory knows that owner as a separate workload.
-            let named = (workload.kind() == Some("Pod"))
-                .then(|| owners::from_attributes(resource).filter(|owner| !self.contains(owner)));
+            let named = (workload.kind() == Some("Pod")).then(|| {
+                owners::workload_from_attributes(resource).filter(|owner| !self.contains(owner))
+            });
             return Some(named.flatten().unwrap_or_else(|| workload.clone()));
         }
         let (cluster, namespace) = (
             &resource.service.cluster,
             resource.service.namespace.as_str(),
         );
-        if let Some(owner) = owners::from_attributes(resource) {
+        if let Some(owner) = owners::workload_from_attributes(resource) {
             // The ReplicaSet or Job may itself be owned by a controller of another kind.
             let above = (!self.known.contains_key(&owner))
                 .then(|| {
@@ -169,7 +172,7 @@ impl Directory {
             return Some(above.cloned().unwrap_or(owner));
         }
         // The observer has not reported this pod yet.
-        let guessed = owners::of_pod(
+        let guessed = owners::workload_from_pod_name(
             cluster,
             namespace,
             resource.pod.as_ref().filter(|_| !self.is_empty())?,
@@ -181,11 +184,11 @@ impl Directory {
                 .find_in_namespace(namespace, name_without_kind(&guessed))
                 .unique_match()
                 .cloned()
-                .or_else(|| self.deployment_config(&guessed))
+                .or_else(|| self.known_deployment_config(&guessed))
         }
     }
 
-    fn deployment_config(&self, guessed: &ServiceId) -> Option<ServiceId> {
+    fn known_deployment_config(&self, guessed: &ServiceId) -> Option<ServiceId> {
         owners::as_deployment_config(guessed).filter(|config| self.contains(config))
     }
 
@@ -227,7 +230,7 @@ impl Directory {
     }
 
     /// Looks up the name of a program or Service. Workload names take precedence over aliases.
-    fn find(&self, named: &ServiceId) -> NameLookup<'_> {
+    fn find_by_name(&self, named: &ServiceId) -> NameLookup<'_> {
         if let Some((exact, _)) = self.known.get_key_value(named) {
             return NameLookup::Unique(exact);
         }
@@ -265,7 +268,7 @@ impl Directory {
     /// Returns the workload that `caller` reaches at `host`, which is a pod address or a DNS name.
     /// A name without a namespace is looked up in the caller's namespace.
     #[must_use]
-    pub fn callee(&self, caller: &ServiceId, host: &str) -> Option<&ServiceId> {
+    pub fn resolve_callee(&self, caller: &ServiceId, host: &str) -> Option<&ServiceId> {
         if let Some(pod) = self.addresses.find_in_cluster(host).unique_match() {
             return Some(pod);
         }
@@ -274,7 +277,7 @@ impl Directory {
                 namespace == caller.namespace || self.has_namespace(&caller.cluster, namespace);
             known
                 .then(|| {
-                    self.find(&ServiceId::new(caller.cluster.clone(), namespace, name))
+                    self.find_by_name(&ServiceId::new(caller.cluster.clone(), namespace, name))
                         .unique_match()
                 })
                 .flatten()

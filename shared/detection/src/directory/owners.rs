@@ -22,7 +22,7 @@ const POD_SUFFIX_LEN: usize = 5;
 const CRON_SUFFIX_LEN: usize = 8;
 
 /// Returns the owner that the attributes of a resource name.
-pub(super) fn from_attributes(resource: &Resource) -> Option<ServiceId> {
+pub(super) fn workload_from_attributes(resource: &Resource) -> Option<ServiceId> {
     let attribute = |key: &str| resource.attributes.get(key).filter(|name| !name.is_empty());
     let (cluster, namespace) = (
         &resource.service.cluster,
@@ -43,7 +43,7 @@ pub(super) fn from_attributes(resource: &Resource) -> Option<ServiceId> {
 
 /// Returns the hash of a pod's template, which distinguishes the revisions of a Deployment. It is
 /// part of the names of the pod and of its `ReplicaSet`.
-pub(crate) fn template_of(resource: &Resource) -> Option<&str> {
+pub(crate) fn pod_template_hash(resource: &Resource) -> Option<&str> {
     let set = match resource.attributes.get("k8s.replicaset.name") {
         Some(set) => set.as_str(),
         None => {
@@ -55,18 +55,22 @@ pub(crate) fn template_of(resource: &Resource) -> Option<&str> {
                 .0
         }
     };
-    template_of_set(set)
+    replica_set_template_hash(set)
 }
 
 /// Returns the hash of the pod template from the name of a `ReplicaSet`.
-pub(crate) fn template_of_set(set: &str) -> Option<&str> {
+pub(crate) fn replica_set_template_hash(set: &str) -> Option<&str> {
     let (_, hash) = set.rsplit_once('-')?;
     (is_template_hash(hash) && !(hash.len() == CRON_SUFFIX_LEN && is_all_digits(hash)))
         .then_some(hash)
 }
 
 /// Returns the workload of a pod, derived from the pod's name.
-pub(super) fn of_pod(cluster: &ClusterName, namespace: &str, pod: &str) -> ServiceId {
+pub(super) fn workload_from_pod_name(
+    cluster: &ClusterName,
+    namespace: &str,
+    pod: &str,
+) -> ServiceId {
     let Some((rest, last)) = pod.rsplit_once('-').filter(|(rest, _)| !rest.is_empty()) else {
         return workload_id(cluster, namespace, "Pod", pod);
     };
@@ -154,13 +158,13 @@ mod tests {
             ("payment-service", None),
             ("web", None),
         ] {
-            assert_eq!(template_of(&of_pod(pod)), template, "{pod}");
+            assert_eq!(pod_template_hash(&of_pod(pod)), template, "{pod}");
         }
         let mut named = of_pod("web-0");
         named
             .attributes
             .insert("k8s.replicaset.name".to_owned(), "web-786b94f3".to_owned());
-        assert_eq!(template_of(&named), Some("786b94f3"));
+        assert_eq!(pod_template_hash(&named), Some("786b94f3"));
     }
 
     #[test]
@@ -176,7 +180,11 @@ mod tests {
             ("payment-service", "Pod/payment-service"),
             ("-0", "Pod/-0"),
         ] {
-            assert_eq!(of_pod(&"east".into(), "shop", pod).name, workload, "{pod}");
+            assert_eq!(
+                workload_from_pod_name(&"east".into(), "shop", pod).name,
+                workload,
+                "{pod}"
+            );
         }
     }
 }

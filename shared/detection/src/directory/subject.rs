@@ -1,8 +1,8 @@
 //! Finds the resource that a signal describes. It differs from the sender for Kubernetes events,
 //! probes and metrics derived from traces.
 
-use crate::changes::attribute;
-use crate::measure::{graph_sides, probed_host};
+use crate::changes::log_attribute;
+use crate::measure::{probed_host, service_graph_endpoints};
 use picket_core::ids::ServiceId;
 use picket_core::signal::{LogRecord, MetricPoint, Resource, Signal};
 use std::borrow::Cow;
@@ -22,16 +22,16 @@ const POD_OWNER_KINDS: [(&str, &str); 6] = [
 pub(crate) const OTHER_OBJECT_KIND_ATTRIBUTE: &str = "k8s.object.kind";
 
 /// Returns true if the resource is named after an object that may not belong to a workload.
-pub(crate) fn is_other_object(about: &Resource) -> bool {
+pub(crate) fn is_non_workload_object(about: &Resource) -> bool {
     about.attributes.contains_key(OTHER_OBJECT_KIND_ATTRIBUTE)
 }
 
 /// The resource that a signal is about.
-pub(crate) fn subject(signal: &Signal) -> Cow<'_, Resource> {
+pub(crate) fn described_resource(signal: &Signal) -> Cow<'_, Resource> {
     let about = match signal {
         Signal::Log(log) => event_object_resource(log),
-        Signal::Metric(point) => graph_sides(point)
-            .map(|sides| resource_with_name(&point.resource, sides.measured()))
+        Signal::Metric(point) => service_graph_endpoints(point)
+            .map(|sides| resource_with_name(&point.resource, sides.measuring_service()))
             .or_else(|| probe_target_resource(point)),
         _ => None,
     };
@@ -41,10 +41,10 @@ pub(crate) fn subject(signal: &Signal) -> Cow<'_, Resource> {
 /// Returns the resource of the object that a Kubernetes event is about. The log record's own
 /// resource may describe the Collector that forwarded it.
 fn event_object_resource(log: &LogRecord) -> Option<Resource> {
-    attribute(log, "k8s.event.reason")?;
+    log_attribute(log, "k8s.event.reason")?;
     let (kind, name) = (
-        attribute(log, "k8s.object.kind")?,
-        attribute(log, "k8s.object.name")?,
+        log_attribute(log, "k8s.object.kind")?,
+        log_attribute(log, "k8s.object.name")?,
     );
     let sent = &log.resource;
     let namespace = log
@@ -65,7 +65,7 @@ fn event_object_resource(log: &LogRecord) -> Option<Resource> {
         "Pod" => {
             about.pod = Some(name.to_owned());
             about.attributes.extend(
-                attribute(log, "k8s.object.uid")
+                log_attribute(log, "k8s.object.uid")
                     .map(|uid| ("k8s.pod.uid".to_owned(), uid.to_owned())),
             );
         }

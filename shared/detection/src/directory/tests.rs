@@ -1,6 +1,6 @@
 //! Tests the attribution of resources to workloads.
 
-use super::{Directory, Unattributed};
+use super::{UnattributedReason, WorkloadDirectory};
 use picket_core::ids::ServiceId;
 use picket_core::signal::Resource;
 use picket_core::time::Timestamp;
@@ -28,8 +28,8 @@ fn workload(namespace: &str, name: &str, pod: &str, aliases: &[&str]) -> Workloa
     }
 }
 
-fn sample_directory() -> Directory {
-    let mut directory = Directory::default();
+fn sample_directory() -> WorkloadDirectory {
+    let mut directory = WorkloadDirectory::default();
     for names in [
         workload(
             "shop",
@@ -127,16 +127,16 @@ fn shared_name_resolves_to_no_workload() {
     let resolve = |resource: &Resource| directory.resolve(resource);
     assert_eq!(
         resolve(&sent_resource(service_id("shop", "backend"), None, &[])),
-        Err(Unattributed::SharedName)
+        Err(UnattributedReason::SharedName)
     );
     assert_eq!(
         resolve(&sent_resource(service_id("", "db"), None, &[])),
-        Err(Unattributed::SharedName),
+        Err(UnattributedReason::SharedName),
         "one in each of two namespaces"
     );
     assert_eq!(
         resolve(&sent_resource(service_id("", ""), Some("db-0"), &[])),
-        Err(Unattributed::UnknownPod)
+        Err(UnattributedReason::UnknownPod)
     );
     assert_eq!(
         resolve(&sent_resource(service_id("bank", "db"), None, &[])),
@@ -159,18 +159,18 @@ fn reports_why_attribution_failed() {
             Some("unheard-of"),
             &[]
         )),
-        Err(Unattributed::UnknownPod)
+        Err(UnattributedReason::UnknownPod)
     );
     assert_eq!(
         resolve(&sent_resource(service_id("", ""), None, &[])),
-        Err(Unattributed::Nameless)
+        Err(UnattributedReason::Nameless)
     );
     assert_eq!(
         resolve(&Resource {
             node: Some("worker-1".into()),
             ..sent_resource(service_id("", ""), None, &[])
         }),
-        Err(Unattributed::Node)
+        Err(UnattributedReason::Node)
     );
 }
 
@@ -182,11 +182,15 @@ fn a_service_outside_kubernetes_keeps_its_name() {
         Ok(service_id("", "mainframe"))
     );
     assert_eq!(
-        Directory::default().resolve(&mainframe),
+        WorkloadDirectory::default().resolve(&mainframe),
         Ok(service_id("", "mainframe"))
     );
     assert_eq!(
-        Directory::default().resolve(&sent_resource(service_id("shop", "cart"), Some("p0"), &[])),
+        WorkloadDirectory::default().resolve(&sent_resource(
+            service_id("shop", "cart"),
+            Some("p0"),
+            &[]
+        )),
         Ok(service_id("shop", "cart"))
     );
 }
@@ -202,16 +206,19 @@ fn learns_service_name_from_pod() {
     );
     let metrics = |pod: &str| sent_resource(service_id("shop", "account-service"), Some(pod), &[]);
     assert_eq!(
-        directory.attribute(&metrics("accounts-7d4b9c6f5-x2x9k"), at),
+        directory.resolve_and_learn_name(&metrics("accounts-7d4b9c6f5-x2x9k"), at),
         Ok(service_id("shop", "accounts"))
     );
     assert_eq!(directory.resolve(&logs), Ok(service_id("shop", "accounts")));
     directory
-        .attribute(&metrics("cart-7d4b9c6f5-x2x9k"), at.plus_ms(1))
+        .resolve_and_learn_name(&metrics("cart-7d4b9c6f5-x2x9k"), at.plus_ms(1))
         .unwrap();
-    assert_eq!(directory.resolve(&logs), Err(Unattributed::SharedName));
+    assert_eq!(
+        directory.resolve(&logs),
+        Err(UnattributedReason::SharedName)
+    );
     directory
-        .attribute(&metrics("cart-7d4b9c6f5-x2x9k"), at.plus_ms(3_600_001))
+        .resolve_and_learn_name(&metrics("cart-7d4b9c6f5-x2x9k"), at.plus_ms(3_600_001))
         .unwrap();
     assert_eq!(
         directory.resolve(&logs),
@@ -221,7 +228,7 @@ fn learns_service_name_from_pod() {
 }
 
 #[test]
-fn names_of_workloads_that_change_or_go_are_forgotten() {
+fn forgets_names_of_changed_or_removed_workloads() {
     let mut directory = sample_directory();
     directory.update(workload(
         "shop",
@@ -234,7 +241,7 @@ fn names_of_workloads_that_change_or_go_are_forgotten() {
         None,
         &[("k8s.pod.uid", "uid-accounts-7d4b9c6f5-x2x9k")],
     );
-    assert_eq!(directory.resolve(&old), Err(Unattributed::Nameless));
+    assert_eq!(directory.resolve(&old), Err(UnattributedReason::Nameless));
     assert_eq!(
         directory.resolve(&sent_resource(service_id("shop", "backend"), None, &[])),
         Ok(service_id("shop", "cart")),
@@ -272,7 +279,11 @@ fn resolves_hosts_to_callees() {
         ("api.example.com", None),
         ("", None),
     ] {
-        assert_eq!(directory.callee(&caller, host), callee.as_ref(), "{host}");
+        assert_eq!(
+            directory.resolve_callee(&caller, host),
+            callee.as_ref(),
+            "{host}"
+        );
     }
 }
 
@@ -290,5 +301,8 @@ fn resolves_new_pods_to_their_deployment_config() {
         assert_eq!(directory.resolve(&resource), Ok(service_id("shop", config)));
     }
     let other = sent_resource(service_id("shop", ""), Some("cart-2-h892t"), &[]);
-    assert_eq!(directory.resolve(&other), Err(Unattributed::UnknownPod));
+    assert_eq!(
+        directory.resolve(&other),
+        Err(UnattributedReason::UnknownPod)
+    );
 }

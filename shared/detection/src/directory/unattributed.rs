@@ -11,7 +11,7 @@ const OVERFLOW_SENDER_NAME: &str = "others";
 
 /// Why a signal belongs to no workload.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Unattributed {
+pub enum UnattributedReason {
     /// Several workloads use the signal's service name.
     SharedName,
     /// The signal names a pod that the observer does not know.
@@ -22,7 +22,7 @@ pub enum Unattributed {
     Nameless,
 }
 
-impl Unattributed {
+impl UnattributedReason {
     /// Returns the reason as the value of a metric label.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
@@ -36,7 +36,7 @@ impl Unattributed {
 
     /// Returns advice on how the user can get such signals attributed to a workload.
     #[must_use]
-    pub const fn fix(self) -> &'static str {
+    pub const fn suggested_fix(self) -> &'static str {
         match self {
             Self::SharedName => {
                 "give each workload a service.name of its own, or add the Collector's \
@@ -54,7 +54,7 @@ impl Unattributed {
 pub struct UnattributedSignals {
     /// The service name, `NAMESPACE/*` for pods, or else the prefix of the signal names.
     pub sender: String,
-    pub reason: Unattributed,
+    pub reason: UnattributedReason,
     /// Number of signals since the process started.
     pub signals: u64,
     /// Timestamp of the latest signal.
@@ -63,11 +63,16 @@ pub struct UnattributedSignals {
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct UnattributedCounter {
-    counts: BTreeMap<(String, Unattributed), (u64, Timestamp)>,
+    counts: BTreeMap<(String, UnattributedReason), (u64, Timestamp)>,
 }
 
 impl UnattributedCounter {
-    pub(crate) fn count(&mut self, sender: String, reason: Unattributed, at: Timestamp) {
+    pub(crate) fn count_signal(
+        &mut self,
+        sender: String,
+        reason: UnattributedReason,
+        at: Timestamp,
+    ) {
         let key = (sender, reason);
         let key = if self.counts.len() < SENDERS_MAX || self.counts.contains_key(&key) {
             key
@@ -78,7 +83,7 @@ impl UnattributedCounter {
         (*signals, *last) = (signals.saturating_add(1), at.max(*last));
     }
 
-    pub(crate) fn all(&self) -> impl Iterator<Item = UnattributedSignals> {
+    pub(crate) fn counts_by_sender(&self) -> impl Iterator<Item = UnattributedSignals> {
         let counts = self.counts.iter();
         counts.map(|((sender, reason), (signals, last))| UnattributedSignals {
             sender: sender.clone(),
@@ -90,7 +95,7 @@ impl UnattributedCounter {
 }
 
 /// Returns the sender name under which an unattributed signal is counted.
-pub(crate) fn sender(signal: &Signal, about: &Resource) -> String {
+pub(crate) fn sender_name(signal: &Signal, about: &Resource) -> String {
     let kind = |name: &str| format!("{}.*", name.split('.').next().unwrap_or(name));
     if !about.service.name.is_empty() {
         return about.service.name.clone();

@@ -33,7 +33,7 @@ impl<K: Ord, V: Default> ExpiringMap<K, V> {
     }
 
     /// Returns the entries from the key `first` on, in the order of their keys.
-    pub fn from(&self, first: K) -> impl Iterator<Item = (&K, &V)> {
+    pub fn entries_from(&self, first: K) -> impl Iterator<Item = (&K, &V)> {
         self.0.range(first..).map(|(key, (_, value))| (key, value))
     }
 

@@ -6,7 +6,7 @@
 //! slower than they were. Late samples count in the next histogram.
 
 use super::sample::Sample;
-use super::table::Requests;
+use super::table::RequestHistogramRule;
 use picket_core::signal::{MetricPoint, MetricValue, Resource, Temporality};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
@@ -69,7 +69,7 @@ impl RequestHistogramBuilder {
     pub fn convert(
         &mut self,
         sample: &Sample<'_>,
-        requests: &Requests,
+        requests: &RequestHistogramRule,
         rank: usize,
         points: &mut Vec<MetricPoint>,
     ) {
@@ -101,11 +101,11 @@ impl RequestHistogramBuilder {
             family.begin_scrape(sample.at);
         }
         // Classic and native histograms may write the same bound in different ways.
-        let series = sample.series("le") ^ bound.to_bits().wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        let series = sample.series_hash("le") ^ bound.to_bits().wrapping_mul(0x9e37_79b9_7f4a_7c15);
         if self.series >= SERIES_MAX && !family.last.contains_key(&series) {
             self.left_out += 1;
         } else {
-            self.series += usize::from(family.add(
+            self.series += usize::from(family.add_sample(
                 sample,
                 series,
                 (
@@ -159,7 +159,7 @@ impl HistogramFamilyState {
     }
 
     /// Counts a sample. Returns true if its series is new.
-    fn add(
+    fn add_sample(
         &mut self,
         sample: &Sample<'_>,
         series: u64,
@@ -198,7 +198,7 @@ impl HistogramFamilyState {
     fn take_complete_histograms(
         &mut self,
         resource: &Resource,
-        requests: &Requests,
+        requests: &RequestHistogramRule,
     ) -> Vec<MetricPoint> {
         if self.missing > 0 || std::mem::replace(&mut self.is_emitted, true) {
             return Vec::new();
@@ -228,7 +228,7 @@ impl HistogramFamilyState {
     }
 }
 
-fn status_class(sample: &Sample<'_>, requests: &Requests) -> Option<char> {
+fn status_class(sample: &Sample<'_>, requests: &RequestHistogramRule) -> Option<char> {
     let status = requests
         .statuses
         .iter()
@@ -239,7 +239,11 @@ fn status_class(sample: &Sample<'_>, requests: &Requests) -> Option<char> {
         .filter(|class| ('1'..='5').contains(class))
 }
 
-fn callee_name(sample: &Sample<'_>, requests: &Requests, namespace: &str) -> Option<String> {
+fn callee_name(
+    sample: &Sample<'_>,
+    requests: &RequestHistogramRule,
+    namespace: &str,
+) -> Option<String> {
     let (of, name) = requests.callee?;
     let (of, name) = (
         sample.object_label(of).unwrap_or_default(),

@@ -14,7 +14,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-pub use table::{sampled_by_query, series_read};
+pub use table::{raw_queried_series_names, supported_series_names};
 
 use containers::ContainerMetricConverter;
 use histograms::RequestHistogramBuilder;
@@ -30,7 +30,7 @@ const STATE_EXPIRY_MS: i64 = 600_000;
 
 /// Converts the Prometheus samples of one cluster.
 #[derive(Clone, Debug, Default)]
-pub struct Exporters {
+pub struct PrometheusSampleConverter {
     replicas: ReplicaSelector,
     containers: ContainerMetricConverter,
     histograms: RequestHistogramBuilder,
@@ -39,14 +39,14 @@ pub struct Exporters {
     expired_at: Timestamp,
 }
 
-impl Exporters {
+impl PrometheusSampleConverter {
     /// Returns the points that this signal completes. Returns `None` if the signal is not a
     /// Prometheus sample and needs no conversion.
-    pub fn read(&mut self, signal: &Signal) -> Option<Vec<MetricPoint>> {
+    pub fn convert_signal(&mut self, signal: &Signal) -> Option<Vec<MetricPoint>> {
         let Signal::Metric(point) = signal else {
             return None;
         };
-        let sample = Sample::of(point)?;
+        let sample = Sample::from_point(point)?;
         self.remove_expired_state(sample.at);
         let mut points = Vec::new();
         let mut is_counted = None;

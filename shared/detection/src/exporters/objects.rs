@@ -55,7 +55,7 @@ pub(super) enum ObjectSeriesKind {
 
 /// Latest Pyrra values of one objective.
 #[derive(Copy, Clone, Debug, Default)]
-struct Objective {
+struct PyrraObjectiveValues {
     target: Option<f64>,
     failed: Option<(Timestamp, f64)>,
     total: Option<(Timestamp, f64)>,
@@ -67,7 +67,7 @@ pub(super) struct ObjectMetricConverter {
     volume_users: ExpiringMap<(String, String, String), ()>,
     /// Node names by the address of the node's exporter.
     nodes: ExpiringMap<String, String>,
-    objectives: ExpiringMap<u64, Objective>,
+    objectives: ExpiringMap<u64, PyrraObjectiveValues>,
 }
 
 impl ObjectMetricConverter {
@@ -148,7 +148,7 @@ impl ObjectMetricConverter {
             }
             ObjectSeriesKind::BurnRate => {
                 if let Some(service) = sample.label("sloth_service") {
-                    points.push(burn_rate(
+                    points.push(burn_rate_point(
                         sample,
                         service,
                         sample.label("sloth_slo"),
@@ -169,9 +169,9 @@ impl ObjectMetricConverter {
             return;
         };
         let namespace = sample.object_label("namespace").unwrap_or_default();
-        let users = self
-            .volume_users
-            .from((namespace.to_owned(), claim.to_owned(), String::new()));
+        let users =
+            self.volume_users
+                .entries_from((namespace.to_owned(), claim.to_owned(), String::new()));
         let users = users
             .map(|(key, ())| key)
             .take_while(|(of, used, _)| of == namespace && used == claim);
@@ -227,7 +227,7 @@ impl ObjectMetricConverter {
         let slo = sample.label("slo")?;
         let known = self
             .objectives
-            .touch(sample.series("__name__"), sample.at)?;
+            .touch(sample.series_hash("__name__"), sample.at)?;
         match what {
             ObjectSeriesKind::Objective => known.target = Some(sample.value),
             ObjectSeriesKind::Failed => known.failed = Some((sample.at, sample.value)),
@@ -243,7 +243,8 @@ impl ObjectMetricConverter {
             .label("service")
             .or_else(|| sample.label("job"))
             .unwrap_or(slo);
-        is_whole.then(|| burn_rate(sample, service, Some(slo), failed / total / (1.0 - target)))
+        is_whole
+            .then(|| burn_rate_point(sample, service, Some(slo), failed / total / (1.0 - target)))
     }
 }
 
@@ -258,7 +259,12 @@ fn named_resource(sample: &Sample<'_>, namespace: &str, name: &str) -> Resource 
     resource
 }
 
-fn burn_rate(sample: &Sample<'_>, service: &str, slo: Option<&str>, value: f64) -> MetricPoint {
+fn burn_rate_point(
+    sample: &Sample<'_>,
+    service: &str,
+    slo: Option<&str>,
+    value: f64,
+) -> MetricPoint {
     let resource = named_resource(
         sample,
         sample.label("namespace").unwrap_or_default(),

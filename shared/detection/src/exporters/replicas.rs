@@ -6,7 +6,7 @@
 //! servers that share the targets among them have different replica labels too.
 
 use super::expiring_map::ExpiringMap;
-use super::sample::{REPLICA_LABELS, Sample, hash};
+use super::sample::{REPLICA_LABELS, Sample, fnv1a_hash};
 use picket_core::time::Timestamp;
 
 /// Time in ms without a sample from the selected server after which another one is selected.
@@ -21,12 +21,12 @@ impl ReplicaSelector {
         let Some(replica) = REPLICA_LABELS.iter().find_map(|label| sample.label(label)) else {
             return true;
         };
-        let replica = hash([replica].into_iter());
+        let replica = fnv1a_hash([replica].into_iter());
         let target =
             ["prometheus", "job", "instance"].map(|label| sample.label(label).unwrap_or_default());
         // There are too many targets to remember. Counting samples twice is better than ignoring
         // them.
-        let Some(counted) = self.0.touch(hash(target.into_iter()), sample.at) else {
+        let Some(counted) = self.0.touch(fnv1a_hash(target.into_iter()), sample.at) else {
             return true;
         };
         match counted {

@@ -21,7 +21,7 @@ pub(super) struct Sample<'a> {
 
 impl<'a> Sample<'a> {
     /// Returns `None` if the point is not a Prometheus sample.
-    pub fn of(point: &'a MetricPoint) -> Option<Self> {
+    pub fn from_point(point: &'a MetricPoint) -> Option<Self> {
         let name = point.attributes.get(METRIC_NAME_LABEL)?;
         let MetricValue::Gauge { value } = point.value else {
             return None;
@@ -53,12 +53,12 @@ impl<'a> Sample<'a> {
 
     /// Returns a hash that identifies the series. It covers all labels except `except` and those of
     /// the scraping server.
-    pub fn series(&self, except: &str) -> u64 {
+    pub fn series_hash(&self, except: &str) -> u64 {
         let labels = self
             .labels
             .iter()
             .filter(|(name, _)| *name != except && !REPLICA_LABELS.contains(&name.as_str()));
-        hash(labels.flat_map(|(name, value)| [name.as_str(), value.as_str()]))
+        fnv1a_hash(labels.flat_map(|(name, value)| [name.as_str(), value.as_str()]))
     }
 
     /// Returns the resource of a pod or a namespace, without a service name.
@@ -90,7 +90,7 @@ impl<'a> Sample<'a> {
 
 /// Returns the FNV-1a hash of the texts, with a separator after each. The hash is the same in every
 /// process.
-pub(super) fn hash<'a>(texts: impl Iterator<Item = &'a str>) -> u64 {
+pub(super) fn fnv1a_hash<'a>(texts: impl Iterator<Item = &'a str>) -> u64 {
     let bytes = texts.flat_map(|text| text.bytes().chain([0xff]));
     bytes.fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)

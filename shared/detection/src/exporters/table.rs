@@ -14,13 +14,13 @@ pub(super) struct SeriesRule {
 }
 
 pub(super) enum Conversion {
-    Requests(Requests),
+    Requests(RequestHistogramRule),
     OfContainer(C),
     OfObject(O),
 }
 
 /// Describes a Prometheus histogram of request durations and the meaning of its labels.
-pub(super) struct Requests {
+pub(super) struct RequestHistogramRule {
     /// Name of the series without `_bucket`.
     pub family: &'static str,
     /// Name of the resulting metric.
@@ -47,7 +47,7 @@ const fn server_histogram(
     only: &'static [(&'static str, &'static str)],
     statuses: &'static [&'static str],
 ) -> SeriesRule {
-    let requests = Requests {
+    let requests = RequestHistogramRule {
         family,
         becomes: SERVER_DURATION_METRIC,
         unit,
@@ -141,7 +141,7 @@ static SERIES_RULES: &[SeriesRule] = &[
     ),
     SeriesRule {
         series: "istio_request_duration_milliseconds_bucket",
-        becomes: Conversion::Requests(Requests {
+        becomes: Conversion::Requests(RequestHistogramRule {
             family: "istio_request_duration_milliseconds",
             becomes: CLIENT_DURATION_METRIC,
             unit: "ms",
@@ -154,7 +154,7 @@ static SERIES_RULES: &[SeriesRule] = &[
     },
     SeriesRule {
         series: "response_latency_ms_bucket",
-        becomes: Conversion::Requests(Requests {
+        becomes: Conversion::Requests(RequestHistogramRule {
             family: "response_latency_ms",
             becomes: CLIENT_DURATION_METRIC,
             unit: "ms",
@@ -167,7 +167,7 @@ static SERIES_RULES: &[SeriesRule] = &[
     },
     SeriesRule {
         series: "nginx_ingress_controller_request_duration_seconds_bucket",
-        becomes: Conversion::Requests(Requests {
+        becomes: Conversion::Requests(RequestHistogramRule {
             family: "nginx_ingress_controller_request_duration_seconds",
             becomes: CLIENT_DURATION_METRIC,
             unit: "s",
@@ -287,7 +287,7 @@ pub(super) fn rules_for_series(series: &str) -> impl Iterator<Item = (usize, &'s
 /// Returns the names of all series that are read, without duplicates. A histogram of requests has
 /// two names: with `_bucket` for a classic histogram, and without for a native one.
 #[must_use]
-pub fn series_read() -> Vec<&'static str> {
+pub fn supported_series_names() -> Vec<&'static str> {
     let native = |row: &SeriesRule| {
         if let Conversion::Requests(requests) = &row.becomes {
             Some(requests.family)
@@ -307,7 +307,7 @@ pub fn series_read() -> Vec<&'static str> {
 
 /// Returns the names of the series that are also read from the query API as raw samples.
 #[must_use]
-pub fn sampled_by_query() -> Vec<&'static str> {
+pub fn raw_queried_series_names() -> Vec<&'static str> {
     SERIES_RULES
         .iter()
         .filter(|row| row.is_queried)

@@ -1,6 +1,6 @@
 //! Tests with samples as exporters and proxies produce them, in the orders in which they arrive.
 
-use super::{Exporters, sampled_by_query, series_read};
+use super::{PrometheusSampleConverter, raw_queried_series_names, supported_series_names};
 use crate::{DetectionSettings, Detector};
 use picket_core::anomaly::Symptom;
 use picket_core::ids::ServiceId;
@@ -36,14 +36,16 @@ fn sample(series: &str, at_s: i64, value: f64) -> Signal {
 
 /// Returns the points that result from all samples, one line per point.
 fn convert_to_lines(samples: &[(&str, i64, f64)]) -> Vec<String> {
-    let mut exporters = Exporters::default();
-    let points = samples
-        .iter()
-        .flat_map(|(series, at_s, value)| exporters.read(&sample(series, *at_s, *value)).unwrap());
-    points.map(|point| line(&point)).collect()
+    let mut exporters = PrometheusSampleConverter::default();
+    let points = samples.iter().flat_map(|(series, at_s, value)| {
+        exporters
+            .convert_signal(&sample(series, *at_s, *value))
+            .unwrap()
+    });
+    points.map(|point| format_point(&point)).collect()
 }
 
-fn line(point: &MetricPoint) -> String {
+fn format_point(point: &MetricPoint) -> String {
     let resource = &point.resource;
     let who = format!(
         "{}/{}",
@@ -84,7 +86,10 @@ fn passes_through_other_signals() {
         unreachable!()
     };
     point.attributes.clear();
-    assert_eq!(Exporters::default().read(&Signal::Metric(point)), None);
+    assert_eq!(
+        PrometheusSampleConverter::default().convert_signal(&Signal::Metric(point)),
+        None
+    );
     assert!(
         convert_to_lines(&[("go_goroutines pod=cart-1", 1, 5.0)]).is_empty(),
         "unknown series are dropped"
@@ -111,7 +116,7 @@ fn buckets_come_in_any_order_and_paths_are_added_up() {
 }
 
 #[test]
-fn a_bucket_that_comes_late_is_counted_late_and_never_twice() {
+fn late_bucket_is_counted_once_in_next_histogram() {
     let got = convert_to_lines(&[
         (FAST_BUCKET, 30, 10.0),
         (INF_BUCKET, 30, 10.0),
@@ -401,7 +406,7 @@ fn databases_and_queues_belong_to_the_server_that_the_exporter_names() {
 }
 
 #[test]
-fn burn_rates_of_both_generators_are_read() {
+fn reads_sloth_and_pyrra_burn_rates() {
     let got = convert_to_lines(&[
         (
             "slo:current_burn_rate:ratio sloth_service=cart sloth_slo=availability",
@@ -438,9 +443,9 @@ fn burn_rates_of_both_generators_are_read() {
 
 #[test]
 fn every_series_that_is_queried_is_read() {
-    let read = series_read();
+    let read = supported_series_names();
     assert!(
-        sampled_by_query()
+        raw_queried_series_names()
             .iter()
             .all(|series| read.contains(series))
     );
@@ -453,12 +458,14 @@ fn detect_symptoms(
     detector: &mut Detector,
     exposed: &[(&str, f64)],
 ) -> BTreeSet<(String, Symptom)> {
-    let mut exporters = Exporters::default();
+    let mut exporters = PrometheusSampleConverter::default();
     let mut reported = BTreeSet::new();
     for at_s in (0..10).map(|scrape| 1_000 + 30 * scrape) {
-        let points = exposed
-            .iter()
-            .flat_map(|(series, value)| exporters.read(&sample(series, at_s, *value)).unwrap());
+        let points = exposed.iter().flat_map(|(series, value)| {
+            exporters
+                .convert_signal(&sample(series, at_s, *value))
+                .unwrap()
+        });
         points.for_each(|point| detector.observe(&Signal::Metric(point)));
         reported.extend(
             detector
@@ -553,5 +560,5 @@ fn an_objective_counts_for_the_workload_that_it_names() {
     );
     assert_eq!(detector.burn_rate(&cart, Timestamp(1_270_000)), Some(14.0));
     assert_eq!(detector.services().collect::<Vec<_>>(), [&cart]);
-    assert_eq!(detector.unattributed().count(), 0);
+    assert_eq!(detector.unattributed_signals().count(), 0);
 }

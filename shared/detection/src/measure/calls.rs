@@ -1,6 +1,6 @@
 //! Recognises duration metrics of requests and messages in all supported conventions.
 
-use super::{Peer, attribute};
+use super::{Peer, first_attribute};
 use picket_core::signal::{MetricPoint, MetricValue};
 use std::collections::BTreeMap;
 
@@ -39,7 +39,7 @@ pub enum CallMetricSource {
 impl CallMetricSource {
     /// Returns true if `other` counts the same calls more accurately.
     #[must_use]
-    pub fn yields_to(self, other: Self) -> bool {
+    pub fn is_less_accurate_than(self, other: Self) -> bool {
         match self {
             Self::Http | Self::Rpc | Self::Messages | Self::Database | Self::Celery => false,
             Self::HttpOld => other == Self::Http,
@@ -50,14 +50,14 @@ impl CallMetricSource {
     /// Returns true if spans show latency and failures better than this source. Celery's metric has
     /// no status, and its first bucket holds every task of up to five seconds.
     #[must_use]
-    pub fn yields_to_spans(self) -> bool {
+    pub fn is_less_accurate_than_spans(self) -> bool {
         self == Self::Celery
     }
 }
 
 /// The calls that one metric point counts, and how to interpret them.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Calls<'a> {
+pub struct CallMetric<'a> {
     pub side: CallSide,
     pub source: CallMetricSource,
     /// The callee, for outgoing calls.
@@ -238,7 +238,7 @@ const GRPC_CALLEE_FAILURE_CODES: [(&str, &str); 6] = [
     ("15", "DATA_LOSS"),
 ];
 
-pub(super) fn calls(point: &MetricPoint) -> Option<Calls<'_>> {
+pub(super) fn parse_call_metric(point: &MetricPoint) -> Option<CallMetric<'_>> {
     let (_, side, source, ms) = DURATION_METRICS
         .iter()
         .copied()
@@ -253,17 +253,19 @@ pub(super) fn calls(point: &MetricPoint) -> Option<Calls<'_>> {
     }
     let side = match source {
         CallMetricSource::SpanMetrics => {
-            side_of_spans(attribute(point, &["span.kind", "span_kind"])?)?
+            call_side_of_span_kind(first_attribute(point, &["span.kind", "span_kind"])?)?
         }
         _ => side,
     };
     let peer = match (side, source) {
         (CallSide::Served, _) => None,
-        (_, CallMetricSource::ServiceGraph) => Some(Peer::Service(graph_sides(point)?.server)),
+        (_, CallMetricSource::ServiceGraph) => {
+            Some(Peer::Service(service_graph_endpoints(point)?.server))
+        }
         (_, CallMetricSource::Proxy) => {
             Some(Peer::Service(point.attributes.get("envoy_cluster_name")?))
         }
-        _ => Peer::of(&point.attributes),
+        _ => Peer::from_attributes(&point.attributes),
     };
     // In the old conventions, a call without a response has no status.
     let unanswered = side == CallSide::Sent && source == CallMetricSource::HttpOld;
@@ -275,7 +277,7 @@ pub(super) fn calls(point: &MetricPoint) -> Option<Calls<'_>> {
         "ns" => 0.000_001,
         _ => ms,
     };
-    Some(Calls {
+    Some(CallMetric {
         side,
         source,
         peer,
@@ -284,7 +286,7 @@ pub(super) fn calls(point: &MetricPoint) -> Option<Calls<'_>> {
     })
 }
 
-fn side_of_spans(kind: &str) -> Option<CallSide> {
+fn call_side_of_span_kind(kind: &str) -> Option<CallSide> {
     match kind {
         "SPAN_KIND_SERVER" | "SPAN_KIND_CONSUMER" => Some(CallSide::Served),
         "SPAN_KIND_CLIENT" | "SPAN_KIND_PRODUCER" => Some(CallSide::Sent),
@@ -329,7 +331,7 @@ pub(crate) struct ServiceGraphEndpoints<'a> {
 
 impl<'a> ServiceGraphEndpoints<'a> {
     /// Returns the name of the client or the server, depending on which measured the call.
-    pub(crate) const fn measured(self) -> &'a str {
+    pub(crate) const fn measuring_service(self) -> &'a str {
         if self.by_client {
             self.client
         } else {
@@ -340,7 +342,7 @@ impl<'a> ServiceGraphEndpoints<'a> {
 
 /// Returns the client and server of a point from the servicegraph connector, or `None` for any
 /// other point.
-pub(crate) fn graph_sides(point: &MetricPoint) -> Option<ServiceGraphEndpoints<'_>> {
+pub(crate) fn service_graph_endpoints(point: &MetricPoint) -> Option<ServiceGraphEndpoints<'_>> {
     let view = point.name.strip_prefix("traces_service_graph_request_")?;
     let side = |key: &str| {
         point

@@ -25,7 +25,7 @@ pub(super) fn map_to_measure(point: &MetricPoint) -> Option<MetricMapping<'_>> {
         name if is_redundant(name) => return Some(MetricMapping::Redundant),
         _ => return None,
     };
-    MetricMapping::plain(measure)
+    MetricMapping::without_object(measure)
 }
 
 /// Returns true for container metrics that detection ignores. The kernel acts on the working set;

@@ -54,7 +54,7 @@ const UNCAUGHT_PREFIXES: [&str; 5] = [
 ];
 
 #[must_use]
-pub fn is_error(log: &LogRecord) -> bool {
+pub fn is_error_log(log: &LogRecord) -> bool {
     if log.severity > 0 {
         return log.severity >= SEVERITY_ERROR;
     }
@@ -148,7 +148,7 @@ mod tests {
 
     fn is_error_line(body: &str, severity: u8) -> bool {
         let attributes = std::collections::BTreeMap::new();
-        is_error(&LogRecord {
+        is_error_log(&LogRecord {
             resource: Resource::default(),
             at: Timestamp(0),
             severity,

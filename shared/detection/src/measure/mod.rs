@@ -14,9 +14,9 @@ mod spans;
 mod stores;
 mod workloads;
 
-pub(crate) use calls::graph_sides;
-pub use calls::{CallMetricSource, CallSide, Calls};
-pub use levels::is_error;
+pub(crate) use calls::service_graph_endpoints;
+pub use calls::{CallMetric, CallMetricSource, CallSide};
+pub use levels::is_error_log;
 pub use peers::Peer;
 pub(crate) use peers::probed_host;
 pub(crate) use spans::{SpanCall, span_call};
@@ -109,7 +109,7 @@ impl Measure {
 
 /// A value of a measure, in its unit.
 #[derive(Copy, Clone, Debug, PartialEq)]
-pub struct Reading<'a> {
+pub struct MeasureReading<'a> {
     pub measure: Measure,
     /// For a counter, the total since its start.
     pub value: f64,
@@ -121,11 +121,11 @@ pub struct Reading<'a> {
 
 /// The interpretation of a metric point.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Meaning<'a> {
+pub enum MetricMeaning<'a> {
     /// Calls that were served or sent.
-    Calls(Calls<'a>),
+    Calls(CallMetric<'a>),
     /// A value of a measure.
-    Reading(Reading<'a>),
+    Reading(MeasureReading<'a>),
     /// Another metric of the same emitter provides better information.
     Redundant,
     /// The emitter is not known.
@@ -134,9 +134,9 @@ pub enum Meaning<'a> {
 
 /// Interprets a metric point.
 #[must_use]
-pub fn meaning(point: &MetricPoint) -> Meaning<'_> {
-    if let Some(calls) = calls::calls(point) {
-        return Meaning::Calls(calls);
+pub fn interpret_metric(point: &MetricPoint) -> MetricMeaning<'_> {
+    if let Some(calls) = calls::parse_call_metric(point) {
+        return MetricMeaning::Calls(calls);
     }
     let found = containers::map_to_measure(point)
         .or_else(|| workloads::map_to_measure(point))
@@ -145,15 +145,15 @@ pub fn meaning(point: &MetricPoint) -> Meaning<'_> {
         .or_else(|| stores::map_to_measure(point))
         .or_else(|| runtimes::map_to_measure(point));
     match found {
-        None => Meaning::Unknown,
-        Some(MetricMapping::Redundant) => Meaning::Redundant,
+        None => MetricMeaning::Unknown,
+        Some(MetricMapping::Redundant) => MetricMeaning::Redundant,
         Some(MetricMapping::Measure(measure, object)) => {
             let value = match point.value {
                 MetricValue::Gauge { value } | MetricValue::Sum { value, .. } => value,
                 MetricValue::Histogram { sum, .. } => sum,
             };
             let value = value * unit_factor(&point.unit, measure);
-            Meaning::Reading(Reading {
+            MetricMeaning::Reading(MeasureReading {
                 measure,
                 value,
                 object,
@@ -169,13 +169,13 @@ enum MetricMapping<'a> {
 }
 
 impl MetricMapping<'_> {
-    const fn plain(measure: Measure) -> Option<Self> {
+    const fn without_object(measure: Measure) -> Option<Self> {
         Some(Self::Measure(measure, None))
     }
 }
 
 /// An attribute of the point, or else of its resource.
-fn attribute<'a>(point: &'a MetricPoint, keys: &[&str]) -> Option<&'a str> {
+fn first_attribute<'a>(point: &'a MetricPoint, keys: &[&str]) -> Option<&'a str> {
     let of = |key: &&str| {
         point
             .attributes

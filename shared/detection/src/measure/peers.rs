@@ -25,7 +25,7 @@ pub enum Peer<'a> {
 
 impl<'a> Peer<'a> {
     /// The peer that a client's attributes name.
-    pub(super) fn of(attributes: &'a BTreeMap<String, String>) -> Option<Self> {
+    pub(super) fn from_attributes(attributes: &'a BTreeMap<String, String>) -> Option<Self> {
         let get = |key: &str| {
             attributes
                 .get(key)
@@ -52,7 +52,7 @@ impl<'a> Peer<'a> {
 
     /// Returns the callee's name, or `None` for local calls and telemetry exports.
     #[must_use]
-    pub fn callee(self) -> Option<&'a str> {
+    pub fn callee_name(self) -> Option<&'a str> {
         match self {
             Self::Service(name) => Some(name),
             Self::Host(host, port) => {
@@ -69,7 +69,7 @@ pub(crate) fn probed_host(point: &MetricPoint) -> Option<&str> {
         "httpcheck.tls.cert_remaining" => host_of_url(point.attributes.get("http.url")?)?,
         _ => return None,
     };
-    peer.callee()
+    peer.callee_name()
 }
 
 fn is_local_host(host: &str) -> bool {
@@ -153,11 +153,11 @@ mod tests {
             ),
         ] {
             let attributes = BTreeMap::from([(key.to_owned(), value.to_owned())]);
-            let found = Peer::of(&attributes).unwrap();
-            assert_eq!((found, found.callee()), (peer, callee), "{value}");
+            let found = Peer::from_attributes(&attributes).unwrap();
+            assert_eq!((found, found.callee_name()), (peer, callee), "{value}");
         }
         assert_eq!(
-            Peer::of(&BTreeMap::from([(
+            Peer::from_attributes(&BTreeMap::from([(
                 "http.url".to_owned(),
                 "not a url".to_owned()
             )])),

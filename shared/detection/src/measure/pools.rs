@@ -1,7 +1,7 @@
 //! Pools of connections to databases: old and new conventions, HikariCP by way of Prometheus, and
 //! Go's `database/sql`.
 
-use super::{Measure as M, MetricMapping, attribute};
+use super::{Measure as M, MetricMapping, first_attribute};
 use picket_core::signal::MetricPoint;
 
 /// State values of a connection that is in use.
@@ -10,7 +10,7 @@ const IN_USE_STATE_VALUES: [&str; 3] = ["used", "inuse", "active"];
 pub(super) fn map_to_measure(point: &MetricPoint) -> Option<MetricMapping<'_>> {
     let measure = match point.name.as_str() {
         "db.client.connection.count" | "db.client.connections.usage" | "db.sql.connection.open" => {
-            let state = attribute(
+            let state = first_attribute(
                 point,
                 &[
                     "db.client.connection.state",
@@ -34,7 +34,7 @@ pub(super) fn map_to_measure(point: &MetricPoint) -> Option<MetricMapping<'_>> {
         | "hikaricp_connections_pending" => M::PoolWaiting,
         _ => return None,
     };
-    let pool = attribute(
+    let pool = first_attribute(
         point,
         &[
             "db.client.connection.pool.name",

@@ -1,6 +1,6 @@
 //! Measures of the Java, Go, .NET, Node.js and Python runtimes.
 
-use super::{Measure as M, MetricMapping, attribute};
+use super::{Measure as M, MetricMapping, first_attribute};
 use picket_core::signal::MetricPoint;
 
 pub(super) fn map_to_measure(point: &MetricPoint) -> Option<MetricMapping<'_>> {
@@ -14,7 +14,7 @@ pub(super) fn map_to_measure(point: &MetricPoint) -> Option<MetricMapping<'_>> {
         | "process.memory.usage"
         | "process.runtime.cpython.memory"
         | "process.runtime.go.mem.heap_inuse" => M::RuntimeMemory,
-        "jvm.memory.limit" if attribute(point, &["jvm.memory.type"]) == Some("heap") => {
+        "jvm.memory.limit" if first_attribute(point, &["jvm.memory.type"]) == Some("heap") => {
             M::HeapLimit
         }
         "jvm.gc.duration"
@@ -46,7 +46,7 @@ pub(super) fn map_to_measure(point: &MetricPoint) -> Option<MetricMapping<'_>> {
     };
     Some(MetricMapping::Measure(
         measure,
-        attribute(
+        first_attribute(
             point,
             &[
                 "jvm.memory.pool.name",

@@ -27,7 +27,7 @@ pub(crate) fn span_call(span: &Span) -> Option<SpanCall<'_>> {
         .filter(|name| !name.is_empty())
         .map(Peer::Service);
     let peer = if side == CallSide::Sent {
-        named.or_else(|| Peer::of(&span.attributes))
+        named.or_else(|| Peer::from_attributes(&span.attributes))
     } else {
         None
     };

@@ -1,12 +1,12 @@
 //! Measures of databases, from their Prometheus exporters.
 
-use super::{Measure as M, MetricMapping, attribute};
+use super::{Measure as M, MetricMapping, first_attribute};
 use picket_core::signal::MetricPoint;
 
 pub(super) fn map_to_measure(point: &MetricPoint) -> Option<MetricMapping<'_>> {
     let measure = match point.name.as_str() {
         // The number of available connections adds nothing to the number of current ones.
-        "mongodb_ss_connections" if attribute(point, &["conn_type"]) != Some("current") => {
+        "mongodb_ss_connections" if first_attribute(point, &["conn_type"]) != Some("current") => {
             return Some(MetricMapping::Redundant);
         }
         "pg_stat_database_numbackends"
@@ -20,6 +20,6 @@ pub(super) fn map_to_measure(point: &MetricPoint) -> Option<MetricMapping<'_>> {
     };
     Some(MetricMapping::Measure(
         measure,
-        attribute(point, &["datname"]),
+        first_attribute(point, &["datname"]),
     ))
 }

@@ -1,6 +1,6 @@
 //! Measures of workloads, volumes, node disks, certificates and objectives.
 
-use super::{Measure as M, MetricMapping, attribute};
+use super::{Measure as M, MetricMapping, first_attribute};
 use picket_core::signal::MetricPoint;
 
 pub(super) fn map_to_measure(point: &MetricPoint) -> Option<MetricMapping<'_>> {
@@ -8,15 +8,15 @@ pub(super) fn map_to_measure(point: &MetricPoint) -> Option<MetricMapping<'_>> {
     match name {
         "k8s.deployment.desired"
         | "k8s.statefulset.desired_pods"
-        | "k8s.statefulset.pod.desired" => MetricMapping::plain(M::ReplicasDesired),
+        | "k8s.statefulset.pod.desired" => MetricMapping::without_object(M::ReplicasDesired),
         "k8s.daemonset.desired_scheduled_nodes" | "k8s.daemonset.node.desired_scheduled" => {
-            MetricMapping::plain(M::ReplicasDesired)
+            MetricMapping::without_object(M::ReplicasDesired)
         }
         "k8s.deployment.available" | "k8s.statefulset.ready_pods" | "k8s.statefulset.pod.ready" => {
-            MetricMapping::plain(M::ReplicasAvailable)
+            MetricMapping::without_object(M::ReplicasAvailable)
         }
         "k8s.daemonset.ready_nodes" | "k8s.daemonset.node.ready" => {
-            MetricMapping::plain(M::ReplicasAvailable)
+            MetricMapping::without_object(M::ReplicasAvailable)
         }
         "k8s.volume.available" | "k8s.volume.capacity" => {
             let measure = if name == "k8s.volume.available" {
@@ -27,7 +27,7 @@ pub(super) fn map_to_measure(point: &MetricPoint) -> Option<MetricMapping<'_>> {
             // Volumes without a claim are secrets and configuration, which cannot fill up, or are
             // on the node's disk.
             Some(
-                attribute(point, &["k8s.persistentvolumeclaim.name"])
+                first_attribute(point, &["k8s.persistentvolumeclaim.name"])
                     .map_or(MetricMapping::Redundant, |claim| {
                         MetricMapping::Measure(measure, Some(claim))
                     }),
@@ -41,15 +41,15 @@ pub(super) fn map_to_measure(point: &MetricPoint) -> Option<MetricMapping<'_>> {
             };
             Some(MetricMapping::Measure(
                 measure,
-                Some(attribute(point, &["system.filesystem.mountpoint"])?),
+                Some(first_attribute(point, &["system.filesystem.mountpoint"])?),
             ))
         }
         "slo.burn_rate" => Some(MetricMapping::Measure(
             M::BurnRate,
-            attribute(point, &["slo"]),
+            first_attribute(point, &["slo"]),
         )),
         "tlscheck.time_left" | "httpcheck.tls.cert_remaining" => {
-            let certificate = attribute(
+            let certificate = first_attribute(
                 point,
                 &[
                     "k8s.secret.name",

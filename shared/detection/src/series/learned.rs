@@ -5,24 +5,24 @@ use crate::learned::LearnedSeries;
 use crate::suppress::BreachCounter;
 
 impl Series {
-    pub fn learned(&self) -> LearnedSeries {
+    pub fn learned_state(&self) -> LearnedSeries {
         // Do not store the memory baseline. It is relative to the limit, which may change before
         // the state is restored.
         let lasts = self.kind != SeriesKind::MemoryFraction;
         LearnedSeries {
-            level: self.baseline.level().filter(|_| lasts),
+            level: self.baseline.snapshot().filter(|_| lasts),
             seasons: self.season.clone(),
         }
     }
 
     pub fn restore(&mut self, stored: &LearnedSeries) {
         if let Some(level) = &stored.level {
-            self.baseline.resume(level);
+            self.baseline.resume_from_snapshot(level);
         }
         let (Some(seasons), Some(earlier)) = (&mut self.season, &stored.seasons) else {
             return;
         };
-        seasons.resume(earlier);
+        seasons.resume_from(earlier);
         // Clear a current breach if the restored profile shows that the deviation is usual at this
         // time.
         let last = self.history.back().zip(self.baseline.expected());

@@ -4,7 +4,7 @@ use super::ServiceState;
 
 impl ServiceState {
     /// Returns true if one of the service's pods was last seen on the node.
-    pub fn runs_on(&self, node: &str) -> bool {
+    pub fn has_pod_on_node(&self, node: &str) -> bool {
         self.pods
             .values()
             .any(|pod| pod.node.as_deref() == Some(node))

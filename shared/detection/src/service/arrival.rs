@@ -22,7 +22,7 @@ struct DeliveryPathDelay {
 }
 
 impl DeliveryPathDelay {
-    fn close(&mut self, now: Timestamp) {
+    fn close_window(&mut self, now: Timestamp) {
         let Some(newest) = self.newest.take() else {
             return;
         };
@@ -58,9 +58,9 @@ impl TelemetryTiming {
     }
 
     /// Closes the window and returns the smaller of the two delays.
-    pub fn close(&mut self, now: Timestamp) -> Option<i64> {
-        self.metrics.close(now);
-        self.others.close(now);
+    pub fn close_window(&mut self, now: Timestamp) -> Option<i64> {
+        self.metrics.close_window(now);
+        self.others.close_window(now);
         self.shortest_delay_ms()
     }
 
@@ -72,10 +72,10 @@ impl TelemetryTiming {
             .min()
     }
 
-    /// Estimates clock offset and delay. `usual_ms` is the cluster's median of [`Self::close`]. The
+    /// Estimates clock offset and delay. `usual_ms` is the cluster's median of [`Self::close_window`]. The
     /// delay that all services share is attributed to transport, and the rest to this service's
     /// clock. Differences of up to one interval are noise.
-    pub fn estimate(&mut self, usual_ms: i64, interval_ms: i64) {
+    pub fn estimate_offset_and_delay(&mut self, usual_ms: i64, interval_ms: i64) {
         let Some(least) = self.shortest_delay_ms() else {
             return;
         };
@@ -92,7 +92,7 @@ impl TelemetryTiming {
         };
     }
 
-    pub const fn late_ms(&self) -> i64 {
+    pub const fn metric_delay_ms(&self) -> i64 {
         self.late_ms
     }
 
@@ -134,7 +134,11 @@ mod tests {
 
     const INTERVAL_MS: i64 = 5_000;
 
-    fn arrival(metrics_ms: i64, others_ms: Option<i64>, usual_ms: i64) -> TelemetryTiming {
+    fn timing_with_delays(
+        metrics_ms: i64,
+        others_ms: Option<i64>,
+        usual_ms: i64,
+    ) -> TelemetryTiming {
         let mut arrival = TelemetryTiming::default();
         for report in 1..=20 {
             let now = Timestamp(report * INTERVAL_MS);
@@ -142,26 +146,26 @@ mod tests {
             if let Some(others_ms) = others_ms {
                 arrival.record(false, now.plus_ms(-others_ms));
             }
-            arrival.close(now);
-            arrival.estimate(usual_ms, INTERVAL_MS);
+            arrival.close_window(now);
+            arrival.estimate_offset_and_delay(usual_ms, INTERVAL_MS);
         }
         arrival
     }
 
     #[test]
     fn prompt_telemetry_needs_no_correction() {
-        let prompt = arrival(4_000, Some(1_000), 2_000);
+        let prompt = timing_with_delays(4_000, Some(1_000), 2_000);
         assert_eq!((prompt.clock_ms, prompt.late_ms), (0, 0));
     }
 
     #[test]
     fn distinguishes_delay_from_clock_offset() {
-        let late = arrival(60_000, Some(0), 0);
+        let late = timing_with_delays(60_000, Some(0), 0);
         assert_eq!((late.clock_ms, late.late_ms), (0, 60_000));
         // The sender's clock is twelve seconds behind.
-        let behind = arrival(72_000, Some(12_000), 0);
+        let behind = timing_with_delays(72_000, Some(12_000), 0);
         assert_eq!((behind.clock_ms, behind.late_ms), (12_000, 60_000));
-        let ahead = arrival(-14_000, Some(-14_000), 0);
+        let ahead = timing_with_delays(-14_000, Some(-14_000), 0);
         assert_eq!((ahead.clock_ms, ahead.late_ms), (-14_000, 0));
         let now = Timestamp(200_000);
         assert_eq!(behind.sender_time(now), Timestamp(128_000));
@@ -177,17 +181,17 @@ mod tests {
 
     #[test]
     fn assumes_delay_for_metrics_only_service() {
-        let metrics_only = arrival(60_000, None, 0);
+        let metrics_only = timing_with_delays(60_000, None, 0);
         assert_eq!((metrics_only.clock_ms, metrics_only.late_ms), (0, 60_000));
     }
 
     #[test]
     fn ignores_one_bad_timestamp() {
-        let mut arrival = arrival(0, Some(0), 0);
+        let mut arrival = timing_with_delays(0, Some(0), 0);
         let now = Timestamp(1_000_000);
         arrival.record(true, Timestamp(now.0 + 86_400_000 * 365));
-        arrival.close(now);
-        arrival.estimate(0, INTERVAL_MS);
+        arrival.close_window(now);
+        arrival.estimate_offset_and_delay(0, INTERVAL_MS);
         assert_eq!((arrival.clock_ms, arrival.late_ms), (0, 0));
     }
 }

@@ -1,7 +1,7 @@
 //! Aggregates the calls that a service serves, or sends to one callee, into windows.
 
 use crate::cadence::is_due;
-use crate::counter::Increment;
+use crate::counter::CounterIncrement;
 use crate::distribution::Distribution;
 use crate::measure::CallMetricSource;
 use picket_core::time::Timestamp;
@@ -24,7 +24,7 @@ const BUCKET_GROWTH_FACTOR: f64 = 1.05;
 
 /// Calls in the open window and in recent windows, which fill up small samples.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Calls {
+pub(super) struct CallAggregator {
     open: WindowCallCounts,
     before: VecDeque<WindowCallCounts>,
     last_at: Option<Timestamp>,
@@ -45,29 +45,36 @@ struct WindowCallCounts {
 }
 
 /// The calls of one window, including those of earlier windows if it has too few.
-pub(super) struct Sample {
+pub(super) struct CallSample {
     pub p95_ms: Option<f64>,
     pub error_ratio: Option<f64>,
     pub count: f64,
 }
 
-impl Calls {
+impl CallAggregator {
     /// Records a report from `source`. Returns false if a better source counts the same calls.
     pub(super) fn accept_source(&mut self, source: CallMetricSource, at: Timestamp) -> bool {
         let last = self.sources.entry(source).or_insert(at);
         *last = at.max(*last);
-        !self
-            .sources
-            .iter()
-            .any(|(other, last)| source.yields_to(*other) && at.since_ms(*last) < SOURCE_TIMEOUT_MS)
+        !self.sources.iter().any(|(other, last)| {
+            source.is_less_accurate_than(*other) && at.since_ms(*last) < SOURCE_TIMEOUT_MS
+        })
     }
 
     /// Returns true if metrics count these calls, so that spans are not needed.
-    pub(super) fn is_counted(&self) -> bool {
-        self.sources.keys().any(|source| !source.yields_to_spans())
+    pub(super) fn is_counted_by_metrics(&self) -> bool {
+        self.sources
+            .keys()
+            .any(|source| !source.is_less_accurate_than_spans())
     }
 
-    pub(super) fn add(&mut self, at: Timestamp, step: &Increment, to_ms: f64, failed: bool) {
+    pub(super) fn add_increment(
+        &mut self,
+        at: Timestamp,
+        step: &CounterIncrement,
+        to_ms: f64,
+        failed: bool,
+    ) {
         self.open.latency.merge_scaled(&step.distribution, to_ms);
         self.open.count += step.count;
         if failed {
@@ -81,7 +88,7 @@ impl Calls {
     }
 
     /// Adds a single call.
-    pub(super) fn add_one(&mut self, at: Timestamp, ms: f64, failed: bool) {
+    pub(super) fn add_single_call(&mut self, at: Timestamp, ms: f64, failed: bool) {
         let near =
             BUCKET_GROWTH_FACTOR.powf((ms.max(0.01).ln() / BUCKET_GROWTH_FACTOR.ln()).ceil());
         self.open.latency.add(near, 1);
@@ -122,7 +129,7 @@ impl Calls {
 
     /// Closes the window and returns its calls. Returns `None` if the interval is not over yet, or
     /// if no report arrived in it. A missing report does not mean that there were no calls.
-    pub(super) fn close(&mut self, now: Timestamp) -> Option<Sample> {
+    pub(super) fn close_window(&mut self, now: Timestamp) -> Option<CallSample> {
         self.last_at?;
         if !is_due(self.closed, now, self.every_ms.unwrap_or(0)) {
             return None;
@@ -152,7 +159,7 @@ impl Calls {
         }
         // A window without calls has no new latency or error ratio.
         let alive = self.before.front().is_some_and(|t| t.count > 0.0);
-        Some(Sample {
+        Some(CallSample {
             p95_ms: latency.quantile(0.95).filter(|_| alive),
             error_ratio: (alive && count > 0.0).then(|| (errors / count).clamp(0.0, 1.0)),
             count,
@@ -166,34 +173,35 @@ mod tests {
 
     /// Returns the trend after reports of one minute each, in which the given shares of calls
     /// failed.
-    fn trend(calls_each: u32, failed: &[f64]) -> Option<f64> {
-        let mut calls = Calls::default();
+    fn errors_relative_to_peak_after(calls_each: u32, failed: &[f64]) -> Option<f64> {
+        let mut calls = CallAggregator::default();
         let mut now = Timestamp(0);
         for share in failed {
             now = now.plus_ms(60_000);
             for n in 0..calls_each {
-                calls.add_one(now, 20.0, f64::from(n) < share * f64::from(calls_each));
+                calls.add_single_call(now, 20.0, f64::from(n) < share * f64::from(calls_each));
             }
-            assert!(calls.close(now).is_some());
+            assert!(calls.close_window(now).is_some());
         }
         calls.errors_relative_to_peak(now, 60_000)
     }
 
     #[test]
     fn distinguishes_declining_from_steady_failures() {
-        let fewer = trend(300, &[0.3, 0.22, 0.16, 0.12]).unwrap();
-        let steady = trend(300, &[0.3; 6]).unwrap();
+        let fewer = errors_relative_to_peak_after(300, &[0.3, 0.22, 0.16, 0.12]).unwrap();
+        let steady = errors_relative_to_peak_after(300, &[0.3; 6]).unwrap();
         assert!(fewer < 0.55 && steady > 0.8, "{fewer} {steady}");
         // The last two reports are hardly lower than the two before.
-        let slowly = trend(3000, &[0.30, 0.26, 0.23, 0.20, 0.17, 0.15]).unwrap();
+        let slowly =
+            errors_relative_to_peak_after(3000, &[0.30, 0.26, 0.23, 0.20, 0.17, 0.15]).unwrap();
         assert!(slowly < 0.6, "{slowly}");
-        let few_calls = trend(5, &[0.2; 4]).unwrap();
+        let few_calls = errors_relative_to_peak_after(5, &[0.2; 4]).unwrap();
         assert!(
             few_calls < 0.5,
             "few calls do not prove that failures last: {few_calls}"
         );
         assert_eq!(
-            Calls::default().errors_relative_to_peak(Timestamp(0), 60_000),
+            CallAggregator::default().errors_relative_to_peak(Timestamp(0), 60_000),
             None
         );
     }

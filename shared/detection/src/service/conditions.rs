@@ -3,7 +3,7 @@
 
 use super::container::Container;
 use super::latest::{LatestGaugeValue, UsageShare};
-use super::{Detection, ServiceState};
+use super::{DetectedAnomaly, ServiceState};
 use crate::forecast;
 use crate::series::{Series, SeriesKind};
 use crate::settings::DetectionSettings;
@@ -37,7 +37,7 @@ const NODE_DISK_FREE_SHARE_MIN: f64 = 0.10;
 /// A pod is blamed for a full node disk only if it uses at least this share.
 const NODE_DISK_BLAME_SHARE: f64 = 0.10;
 
-struct Condition {
+struct ConditionEvaluation {
     symptom: Symptom,
     object: Option<String>,
     detector: DetectorKind,
@@ -60,7 +60,7 @@ impl ServiceState {
         &mut self,
         now: Timestamp,
         settings: &DetectionSettings,
-    ) -> Vec<Detection> {
+    ) -> Vec<DetectedAnomaly> {
         let mut conditions = self.saturation_conditions(now, settings);
         conditions.extend(self.replicas_condition(now, settings));
         conditions.extend(self.volume_and_certificate_conditions(now, settings));
@@ -75,7 +75,7 @@ impl ServiceState {
             ));
             judged.insert(key);
             if c.read.is_none_or(|read| read > *last) {
-                gate.step(c.met, now, c.needed);
+                gate.record_window(c.met, now, c.needed);
                 *last = c.read.unwrap_or_default();
             }
             if c.met {
@@ -93,9 +93,9 @@ impl ServiceState {
                 let last_seen = if c.met && c.read.is_some() {
                     now
                 } else {
-                    gate.last_seen()
+                    gate.last_breach_time()
                 };
-                let mut one = self.detection(
+                let mut one = self.new_detection(
                     c.symptom,
                     detector,
                     &c.series,
@@ -122,12 +122,12 @@ impl ServiceState {
         &self,
         now: Timestamp,
         settings: &DetectionSettings,
-    ) -> Vec<Condition> {
-        let (stale_ms, stamped) = (settings.stale_ms(), self.arrival.sender_time(now));
+    ) -> Vec<ConditionEvaluation> {
+        let (stale_ms, stamped) = (settings.stale_after_ms(), self.arrival.sender_time(now));
         let mut conditions = Vec::new();
         let mut over = |symptom, series: &str, share: Option<UsageShare>, bound: f64| {
             if let Some(UsageShare { value, read, .. }) = share {
-                conditions.push(Condition {
+                conditions.push(ConditionEvaluation {
                     symptom,
                     object: None,
                     detector: DetectorKind::Direct,
@@ -145,7 +145,7 @@ impl ServiceState {
         let most = |of: &dyn Fn(&super::Pod) -> Option<UsageShare>| {
             self.live_pods(settings)
                 .filter_map(of)
-                .reduce(UsageShare::highest)
+                .reduce(UsageShare::merge_keeping_highest)
         };
         over(
             Symptom::CpuHigh,
@@ -160,12 +160,14 @@ impl ServiceState {
             FULL_POOL_SHARE,
         );
         let is_looping = |pod: &&super::Pod| {
-            pod.containers
-                .values()
-                .any(|c| c.looping.fresh(stamped, stale_ms).is_some_and(|v| v > 0.0))
+            pod.containers.values().any(|c| {
+                c.looping
+                    .value_if_fresh(stamped, stale_ms)
+                    .is_some_and(|v| v > 0.0)
+            })
         };
         let looping = self.live_pods(settings).filter(is_looping).count();
-        conditions.push(Condition {
+        conditions.push(ConditionEvaluation {
             symptom: Symptom::CrashLoop,
             object: None,
             detector: DetectorKind::Direct,
@@ -199,17 +201,18 @@ impl ServiceState {
         series: &Series,
         now: Timestamp,
         settings: &DetectionSettings,
-    ) -> Option<Condition> {
+    ) -> Option<ConditionEvaluation> {
         let (read, value) = series
-            .latest()
+            .latest_point()
             .filter(|_| series.is_recent(now, settings))?;
         let growth = (value > FORECAST_MEMORY_SHARE_MIN)
-            .then(|| forecast::significant_rise(series.history(), MEMORY_GROWTH_SHARE_MIN))
+            .then(|| forecast::find_significant_rise(series.history(), MEMORY_GROWTH_SHARE_MIN))
             .flatten();
         let left_s = growth.map_or(f64::INFINITY, |g| (1.0 - value).max(0.0) / g.per_s);
-        let reports_s = (FORECAST_HORIZON_REPORTS_MIN * series.every_ms()) as f64 / 1_000.0;
+        let reports_s =
+            (FORECAST_HORIZON_REPORTS_MIN * series.report_interval_ms()) as f64 / 1_000.0;
         let will_end = left_s < settings.memory_horizon_s.max(reports_s);
-        Some(Condition {
+        Some(ConditionEvaluation {
             symptom: Symptom::MemoryHigh,
             object: None,
             detector: if will_end {
@@ -220,7 +223,9 @@ impl ServiceState {
             series: series.name.clone(),
             met: will_end || value > HIGH_MEMORY_SHARE,
             value,
-            expected: series.usual_if_known().unwrap_or(HIGH_MEMORY_SHARE),
+            expected: series
+                .baseline_value_if_known()
+                .unwrap_or(HIGH_MEMORY_SHARE),
             direction: Direction::Up,
             // A significant trend already spans more points than `persistence` requires.
             needed: if will_end {
@@ -237,10 +242,14 @@ impl ServiceState {
         &mut self,
         now: Timestamp,
         settings: &DetectionSettings,
-    ) -> Option<Condition> {
+    ) -> Option<ConditionEvaluation> {
         let stamped = self.arrival.sender_time(now);
-        let desired = self.desired.fresh(stamped, settings.stale_ms())?;
-        let available = self.available.fresh(stamped, settings.stale_ms())?;
+        let desired = self
+            .desired
+            .value_if_fresh(stamped, settings.stale_after_ms())?;
+        let available = self
+            .available
+            .value_if_fresh(stamped, settings.stale_after_ms())?;
         if available + 0.5 < desired {
             // Scaling up is not a failure, so restart the timer.
             let since = self.short_since.unwrap_or(now);
@@ -257,7 +266,7 @@ impl ServiceState {
                 2.0 * available >= desired && self.is_replacing_pods(stamped, short_ms, desired);
             short_ms >= settings.replicas_patience_ms && !is_routine
         });
-        Some(Condition {
+        Some(ConditionEvaluation {
             symptom: Symptom::ReplicasUnavailable,
             object: None,
             detector: DetectorKind::Direct,
@@ -276,11 +285,11 @@ impl ServiceState {
         &self,
         now: Timestamp,
         settings: &DetectionSettings,
-    ) -> Vec<Condition> {
+    ) -> Vec<ConditionEvaluation> {
         // Volumes and certificates are scraped less often than pods, so their readings stay valid
         // longer.
         let (stale_ms, stamped) = (
-            settings.stale_ms().max(300_000),
+            settings.stale_after_ms().max(300_000),
             self.arrival.sender_time(now),
         );
         let mut conditions = Vec::new();
@@ -293,11 +302,13 @@ impl ServiceState {
             if stamped.since_ms(at) > volume.cadence.timeout_ms(stale_ms) || capacity <= 0.0 {
                 continue;
             }
-            let falling =
-                forecast::significant_fall(&volume.available, DISK_FREE_DROP_SHARE_MIN * capacity);
+            let falling = forecast::find_significant_fall(
+                &volume.available,
+                DISK_FREE_DROP_SHARE_MIN * capacity,
+            );
             let left_s = falling.map_or(f64::INFINITY, |f| available.max(0.0) / f.per_s);
             let free = available / capacity;
-            conditions.push(Condition {
+            conditions.push(ConditionEvaluation {
                 symptom: Symptom::DiskFilling,
                 object: Some(claim.clone()),
                 detector: DetectorKind::Forecast,
@@ -321,7 +332,7 @@ impl ServiceState {
         }
         for (secret, (at, left_s)) in &self.certificates {
             if stamped.since_ms(*at) <= stale_ms {
-                conditions.push(Condition {
+                conditions.push(ConditionEvaluation {
                     symptom: Symptom::CertificateExpiring,
                     object: Some(secret.clone()),
                     detector: DetectorKind::Direct,
@@ -345,12 +356,12 @@ impl ServiceState {
         &self,
         stamped: Timestamp,
         settings: &DetectionSettings,
-    ) -> Option<Condition> {
+    ) -> Option<ConditionEvaluation> {
         let full = self.live_pods(settings).filter_map(|pod| {
             let of = |value: fn(&Container) -> &LatestGaugeValue| {
-                pod.containers
-                    .values()
-                    .filter_map(move |c| value(c).fresh(stamped, settings.stale_ms()))
+                pod.containers.values().filter_map(move |c| {
+                    value(c).value_if_fresh(stamped, settings.stale_after_ms())
+                })
             };
             let size = of(|c| &c.disk_size)
                 .reduce(f64::max)
@@ -373,7 +384,7 @@ impl ServiceState {
             ))
         });
         let (free, size, read, node) = full.min_by(|a, b| (a.0 / a.1).total_cmp(&(b.0 / b.1)))?;
-        Some(Condition {
+        Some(ConditionEvaluation {
             symptom: Symptom::DiskFilling,
             object: Some(node.map_or_else(
                 || "disk of its node".to_owned(),
@@ -393,7 +404,7 @@ impl ServiceState {
 
     /// Returns recent events in local time. They are retained until the metrics of the same time
     /// arrive, so that both can be correlated.
-    pub(super) fn event_detections(&mut self, now: Timestamp) -> Vec<Detection> {
+    pub(super) fn event_detections(&mut self, now: Timestamp) -> Vec<DetectedAnomaly> {
         let arrival = &self.arrival;
         self.recent_events.retain(|_, h| {
             arrival
@@ -403,7 +414,7 @@ impl ServiceState {
         });
         let held = self.recent_events.iter();
         held.map(|((symptom, object), h)| {
-            let mut one = self.detection(
+            let mut one = self.new_detection(
                 *symptom,
                 DetectorKind::Direct,
                 &h.series,

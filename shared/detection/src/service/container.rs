@@ -37,18 +37,18 @@ pub(super) struct Container {
 
 impl Container {
     /// Returns the reported memory limit, or else the sum of used and available memory.
-    pub(super) fn limit(&self) -> Option<f64> {
+    pub(super) fn memory_limit_bytes(&self) -> Option<f64> {
         self.memory_limit
             .value()
             .or_else(|| Some(self.memory.value()? + self.memory_free.value()?))
     }
 
     pub(super) fn memory_share(&self, now: Timestamp, stale_ms: i64) -> Option<UsageShare> {
-        UsageShare::of(&self.memory, self.limit(), now, stale_ms)
+        UsageShare::from_usage_and_limit(&self.memory, self.memory_limit_bytes(), now, stale_ms)
     }
 
     pub(super) fn cpu_share(&self, now: Timestamp, stale_ms: i64) -> Option<UsageShare> {
-        UsageShare::of(&self.cpu, self.cpu_limit.value(), now, stale_ms)
+        UsageShare::from_usage_and_limit(&self.cpu, self.cpu_limit.value(), now, stale_ms)
     }
 
     /// Records the current memory usage as a share of the limit.
@@ -56,7 +56,7 @@ impl Container {
         let share = self
             .memory
             .value()
-            .zip(self.limit())
+            .zip(self.memory_limit_bytes())
             .filter(|(_, limit)| *limit > 0.0)
             .map(|(used, limit)| used / limit);
         if self.shares.len() >= OOM_CHECK_READING_COUNT {

@@ -16,7 +16,7 @@ enum ControllerActivity {
 
 /// Classification of a security event.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub(super) enum Classification {
+pub(super) enum SecurityEventClass {
     /// The workload is not a known controller.
     Unknown,
     /// A known controller does its normal work.
@@ -25,7 +25,7 @@ pub(super) enum Classification {
     Unusual,
 }
 
-struct Controller {
+struct KnownController {
     namespaces: &'static [&'static str],
     /// Suffixes of image repositories, including the organisation, which mirrors preserve.
     images: &'static [&'static str],
@@ -35,8 +35,8 @@ struct Controller {
 
 use ControllerActivity::{CallsApi, ManagesNodes, ReadsSecrets};
 
-const KNOWN_CONTROLLERS: [Controller; 10] = [
-    Controller {
+const KNOWN_CONTROLLERS: [KnownController; 10] = [
+    KnownController {
         namespaces: &["cert-manager"],
         images: &[
             "jetstack/cert-manager-controller",
@@ -50,19 +50,19 @@ const KNOWN_CONTROLLERS: [Controller; 10] = [
         ],
         activities: &[CallsApi, ReadsSecrets],
     },
-    Controller {
+    KnownController {
         namespaces: &["velero"],
         images: &["velero/velero"],
         accounts: &["velero", "velero-server"],
         activities: &[CallsApi, ReadsSecrets, ManagesNodes],
     },
-    Controller {
+    KnownController {
         namespaces: &["kured", "kube-system"],
         images: &["kubereboot/kured", "weaveworks/kured"],
         accounts: &["kured"],
         activities: &[CallsApi, ManagesNodes],
     },
-    Controller {
+    KnownController {
         namespaces: &["monitoring", "prometheus"],
         images: &[
             "prometheus-operator/prometheus-operator",
@@ -71,19 +71,19 @@ const KNOWN_CONTROLLERS: [Controller; 10] = [
         accounts: &["prometheus-operator", "kube-prometheus-stack-operator"],
         activities: &[CallsApi, ReadsSecrets],
     },
-    Controller {
+    KnownController {
         namespaces: &["monitoring", "prometheus"],
         images: &["prometheus/node-exporter"],
         accounts: &["node-exporter", "prometheus-node-exporter"],
         activities: &[ManagesNodes],
     },
-    Controller {
+    KnownController {
         namespaces: &["external-secrets"],
         images: &["external-secrets/external-secrets"],
         accounts: &["external-secrets"],
         activities: &[CallsApi, ReadsSecrets],
     },
-    Controller {
+    KnownController {
         namespaces: &["argocd"],
         images: &["argoproj/argocd"],
         accounts: &[
@@ -93,7 +93,7 @@ const KNOWN_CONTROLLERS: [Controller; 10] = [
         ],
         activities: &[CallsApi, ReadsSecrets],
     },
-    Controller {
+    KnownController {
         namespaces: &["flux-system"],
         images: &[
             "fluxcd/source-controller",
@@ -109,13 +109,13 @@ const KNOWN_CONTROLLERS: [Controller; 10] = [
         ],
         activities: &[CallsApi, ReadsSecrets],
     },
-    Controller {
+    KnownController {
         namespaces: &["kube-system", "calico-system", "tigera-operator"],
         images: &["cilium/cilium", "calico/node", "tigera/operator"],
         accounts: &["cilium", "calico-node", "tigera-operator"],
         activities: &[CallsApi, ManagesNodes],
     },
-    Controller {
+    KnownController {
         namespaces: &["falco"],
         images: &["falcosecurity/falco", "falcosecurity/falco-no-driver"],
         accounts: &["falco"],
@@ -166,7 +166,7 @@ const FALCO_RULES_BY_ACTIVITY: [(ControllerActivity, &[&str]); 3] = [
 ];
 
 /// Classifies an event by whether its activity is normal for the workload.
-pub(super) fn classify(event: &SecurityEvent) -> Classification {
+pub(super) fn classify_security_event(event: &SecurityEvent) -> SecurityEventClass {
     let activity = FALCO_RULES_BY_ACTIVITY
         .iter()
         .find(|(_, rules)| {
@@ -175,17 +175,17 @@ pub(super) fn classify(event: &SecurityEvent) -> Classification {
                 .any(|rule| rule.eq_ignore_ascii_case(&event.rule))
         })
         .map(|(activity, _)| *activity);
-    let who = WorkloadIdentity::of(event);
+    let who = WorkloadIdentity::from_event(event);
     let known = KNOWN_CONTROLLERS
         .iter()
         .find(|controller| who.matches_controller(controller))
         .map(|controller| controller.activities);
     match known.or_else(|| who.is_operator().then_some(&[CallsApi][..])) {
-        None => Classification::Unknown,
+        None => SecurityEventClass::Unknown,
         Some(activities) if activity.is_some_and(|activity| activities.contains(&activity)) => {
-            Classification::Expected
+            SecurityEventClass::Expected
         }
-        Some(_) => Classification::Unusual,
+        Some(_) => SecurityEventClass::Unusual,
     }
 }
 
@@ -196,7 +196,7 @@ struct WorkloadIdentity<'a> {
 }
 
 impl<'a> WorkloadIdentity<'a> {
-    fn of(event: &'a SecurityEvent) -> Self {
+    fn from_event(event: &'a SecurityEvent) -> Self {
         let field = |names: &[&str]| {
             names
                 .iter()
@@ -234,7 +234,7 @@ impl<'a> WorkloadIdentity<'a> {
         }
     }
 
-    fn matches_controller(&self, controller: &Controller) -> bool {
+    fn matches_controller(&self, controller: &KnownController) -> bool {
         let image = self
             .image
             .rsplit_once('/')
@@ -270,8 +270,8 @@ mod tests {
     use picket_core::signal::Resource;
     use picket_core::time::Timestamp;
 
-    fn classify_event(namespace: &str, rule: &str, fields: &[(&str, &str)]) -> Classification {
-        classify(&SecurityEvent {
+    fn classify_event(namespace: &str, rule: &str, fields: &[(&str, &str)]) -> SecurityEventClass {
+        classify_security_event(&SecurityEvent {
             resource: Resource {
                 service: ServiceId::new("east", namespace, "cert-manager"),
                 ..Resource::default()
@@ -296,7 +296,7 @@ mod tests {
         let reads = "Read sensitive file untrusted";
         assert_eq!(
             classify_event("cert-manager", reads, &[image]),
-            Classification::Expected
+            SecurityEventClass::Expected
         );
         assert_eq!(
             classify_event(
@@ -307,20 +307,20 @@ mod tests {
                     "system:serviceaccount:cert-manager:cert-manager"
                 )]
             ),
-            Classification::Expected
+            SecurityEventClass::Expected
         );
         assert_eq!(
             classify_event("cert-manager", reads, &[("k8s.sa.name", "cert-manager")]),
-            Classification::Expected
+            SecurityEventClass::Expected
         );
         assert_eq!(
             classify_event("cert-manager", reads, &[]),
-            Classification::Unknown,
+            SecurityEventClass::Unknown,
             "the namespace alone is not enough"
         );
         assert_eq!(
             classify_event("shop", reads, &[image]),
-            Classification::Unknown,
+            SecurityEventClass::Unknown,
             "an image can be borrowed"
         );
         assert_eq!(
@@ -329,11 +329,11 @@ mod tests {
                 reads,
                 &[("container.image.repository", "evil/cert-manager-controller")]
             ),
-            Classification::Unknown
+            SecurityEventClass::Unknown
         );
         assert_eq!(
             classify_event("cert-manager", "Launch Privileged Container", &[image]),
-            Classification::Unusual,
+            SecurityEventClass::Unusual,
             "cert-manager needs no privileges"
         );
     }
@@ -346,11 +346,11 @@ mod tests {
         ];
         assert_eq!(
             classify_event("kafka", "Contact K8S API Server From Container", &fields),
-            Classification::Expected
+            SecurityEventClass::Expected
         );
         assert_eq!(
             classify_event("kafka", "Read sensitive file untrusted", &fields),
-            Classification::Unusual
+            SecurityEventClass::Unusual
         );
     }
 }

@@ -7,7 +7,7 @@
 //! d'observations", 1962), so there is about one false alarm per
 //! [`NoveltyRecords::RECORD_WINDOW_MS`], regardless of the number of series.
 
-use super::{Detection, OBJECTS_PER_SERVICE_MAX, ServiceState};
+use super::{DetectedAnomaly, OBJECTS_PER_SERVICE_MAX, ServiceState};
 use crate::settings::DetectionSettings;
 use crate::stream::{StreamDetector, StreamProfile};
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
@@ -22,7 +22,7 @@ const SCORE_MAX: f64 = 10.0;
 
 /// The open window, detector and current anomaly of one gauge.
 #[derive(Clone, Debug)]
-pub(super) struct Gauge {
+pub(super) struct UnrecognisedGauge {
     sum: f64,
     count: u32,
     stream: StreamDetector,
@@ -78,19 +78,19 @@ impl NoveltyRecords {
     }
 }
 
-impl Gauge {
+impl UnrecognisedGauge {
     fn new() -> Self {
         Self {
             sum: 0.0,
             count: 0,
-            stream: StreamDetector::new(&StreamProfile::lean()),
+            stream: StreamDetector::new(&StreamProfile::lightweight()),
             closed: None,
             reported: None,
         }
     }
 
     /// Closes the window and passes its mean to the detector.
-    fn close(
+    fn close_window(
         &mut self,
         now: Timestamp,
         settings: &DetectionSettings,
@@ -123,7 +123,7 @@ impl Gauge {
 }
 
 /// Builds the name of a series from its metric and attributes.
-pub(super) fn series_of(point: &MetricPoint) -> String {
+pub(super) fn series_name(point: &MetricPoint) -> String {
     let mut name = point.name.clone();
     for (key, value) in &point.attributes {
         name.push_str(&format!(" {key}={value}"));
@@ -133,27 +133,30 @@ pub(super) fn series_of(point: &MetricPoint) -> String {
 
 impl ServiceState {
     /// Records a point of a gauge that has no dedicated detector.
-    pub(super) fn observe_other_gauge(&mut self, point: &MetricPoint, value: f64) {
-        let name = series_of(point);
+    pub(super) fn observe_unrecognised_gauge(&mut self, point: &MetricPoint, value: f64) {
+        let name = series_name(point);
         if !self.gauges.contains_key(&name) && self.gauges.len() >= OBJECTS_PER_SERVICE_MAX {
             self.left_out += 1;
             return;
         }
-        let gauge = self.gauges.entry(name).or_insert_with(Gauge::new);
+        let gauge = self
+            .gauges
+            .entry(name)
+            .or_insert_with(UnrecognisedGauge::new);
         if gauge.count < u32::MAX {
             (gauge.sum, gauge.count) = (gauge.sum + value, gauge.count + 1);
         }
     }
 
     /// Closes the windows of all gauges and returns their anomalies.
-    pub(super) fn unusual_gauges(
+    pub(super) fn close_gauge_windows(
         &mut self,
         now: Timestamp,
         settings: &DetectionSettings,
         records: &mut NoveltyRecords,
-    ) -> Vec<Detection> {
+    ) -> Vec<DetectedAnomaly> {
         for gauge in self.gauges.values_mut() {
-            gauge.close(now, settings, records);
+            gauge.close_window(now, settings, records);
         }
         let reported = self.gauges.iter().filter_map(|(name, gauge)| {
             Some((
@@ -168,7 +171,7 @@ impl ServiceState {
                 } else {
                     Direction::Down
                 };
-                let mut found = self.detection(
+                let mut found = self.new_detection(
                     Symptom::MetricUnusual,
                     DetectorKind::Baseline,
                     name,

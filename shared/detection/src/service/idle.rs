@@ -8,7 +8,8 @@ use std::cmp::Reverse;
 
 impl ServiceState {
     pub fn reset_idle_time(&mut self, at: Timestamp) {
-        self.requests.begin(self.arrival.sender_time(at));
+        self.requests
+            .record_interruption(self.arrival.sender_time(at));
     }
 
     /// Updates the idle time up to `now`, from the `replicas` pods that reported last. This ignores
@@ -23,15 +24,17 @@ impl ServiceState {
         let mut pods: Vec<GaplessReportPeriod> = self
             .pods
             .values()
-            .filter_map(Pod::requests_reported)
+            .filter_map(Pod::request_report_period)
             .collect();
-        pods.sort_unstable_by_key(|reported| Reverse(reported.until()));
-        let reported = pods
-            .get(..replicas as usize)
-            .and_then(|pods| pods.iter().copied().reduce(GaplessReportPeriod::common));
+        pods.sort_unstable_by_key(|reported| Reverse(reported.last_report_time()));
+        let reported = pods.get(..replicas as usize).and_then(|pods| {
+            pods.iter()
+                .copied()
+                .reduce(GaplessReportPeriod::intersection)
+        });
         let now = self.arrival.sender_time(now);
         if let Some(reported) = reported {
-            self.requests.count(reported, now);
+            self.requests.add_idle_period(reported, now);
         }
         self.requests.idleness(
             settings.idle_window_ms,

@@ -17,7 +17,7 @@ impl LatestGaugeValue {
             return false;
         }
         self.last = Some((at, value));
-        self.cadence.report(at);
+        self.cadence.record_report(at);
         true
     }
 
@@ -32,13 +32,13 @@ impl LatestGaugeValue {
     }
 
     /// Returns the value unless it is stale.
-    pub(super) fn fresh(&self, now: Timestamp, stale_ms: i64) -> Option<f64> {
+    pub(super) fn value_if_fresh(&self, now: Timestamp, stale_ms: i64) -> Option<f64> {
         self.last
             .filter(|(at, _)| now.since_ms(*at) <= self.cadence.timeout_ms(stale_ms))
             .map(|(_, value)| value)
     }
 
-    pub(super) const fn cadence(&self) -> ReportingInterval {
+    pub(super) const fn reporting_interval(&self) -> ReportingInterval {
         self.cadence
     }
 }
@@ -55,33 +55,33 @@ pub(super) struct UsageShare {
 
 impl UsageShare {
     /// Divides `part` by `whole`. Limits rarely change, so `whole` may be of any age.
-    pub(super) fn of(
+    pub(super) fn from_usage_and_limit(
         part: &LatestGaugeValue,
         whole: Option<f64>,
         now: Timestamp,
         stale_ms: i64,
     ) -> Option<Self> {
         let (value, whole) = (
-            part.fresh(now, stale_ms)?,
+            part.value_if_fresh(now, stale_ms)?,
             whole.filter(|whole| *whole > 0.0)?,
         );
         Some(Self {
             value: value / whole,
             read: part.last()?.0,
-            every_ms: part.cadence().last_ms(),
+            every_ms: part.reporting_interval().last_interval_ms(),
         })
     }
 
     /// Combines two shares, keeping the higher value and the newer reading time.
-    pub(super) fn highest(self, other: Self) -> Self {
+    pub(super) fn merge_keeping_highest(self, other: Self) -> Self {
         Self {
             value: self.value.max(other.value),
-            ..self.newest(other)
+            ..self.merge_timing(other)
         }
     }
 
     /// Combines two shares, keeping the newer reading time and the shorter interval.
-    pub(super) fn newest(self, other: Self) -> Self {
+    pub(super) fn merge_timing(self, other: Self) -> Self {
         Self {
             value: self.value,
             read: self.read.max(other.read),

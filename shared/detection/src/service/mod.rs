@@ -23,13 +23,13 @@ pub(crate) use gauges::NoveltyRecords;
 
 use crate::cadence::ReportingInterval;
 use crate::idleness::IdleTracker;
-use crate::joint::JointDetector;
+use crate::joint::MultivariateDetector;
 use crate::processes::PerProcessCounters;
 use crate::series::Series;
 use crate::settings::DetectionSettings;
 use crate::suppress::BreachCounter;
 use crate::use_summary::UsageHistory;
-use calls::Calls;
+use calls::CallAggregator;
 use latest::LatestGaugeValue;
 use picket_core::anomaly::{Anomaly, DetectorKind, Symptom};
 use picket_core::ids::ServiceId;
@@ -78,7 +78,7 @@ enum SeriesKey<'a> {
 
 /// A detected anomaly whose peer name has not been resolved yet.
 #[derive(Clone, Debug)]
-pub(crate) struct Detection {
+pub(crate) struct DetectedAnomaly {
     pub anomaly: Anomaly,
     pub peer_name: Option<String>,
 }
@@ -96,9 +96,9 @@ pub(crate) struct ServiceState {
     pods: BTreeMap<String, Pod>,
     /// Name of the main container, as opposed to its sidecars.
     main: String,
-    served: Calls,
+    served: CallAggregator,
     /// Outgoing calls, by the name of the callee.
-    sent: BTreeMap<String, Calls>,
+    sent: BTreeMap<String, CallAggregator>,
     traced: TracedCalls,
     /// Shortest interval of the rates that arrived since the rate series was last updated.
     pending_rate_interval_ms: Option<i64>,
@@ -114,15 +114,15 @@ pub(crate) struct ServiceState {
     burn_rates: BTreeMap<String, LatestGaugeValue>,
     error_logs: u64,
     recent_events: BTreeMap<(Symptom, Option<String>), RecentEvent>,
-    findings: security::Findings,
+    findings: security::SecurityFindings,
     series: BTreeMap<String, Series>,
-    gauges: BTreeMap<String, gauges::Gauge>,
+    gauges: BTreeMap<String, gauges::UnrecognisedGauge>,
     /// Counters of the time for which language runtimes paused the program, by series.
     pauses: BTreeMap<String, PerProcessCounters>,
     /// For each condition: its count of consecutive breaches, the time of the last evaluated
     /// reading, and the kind of detector that last found the condition met.
     gates: BTreeMap<(Symptom, Option<String>), (BreachCounter, Timestamp, DetectorKind)>,
-    joint: JointDetector,
+    joint: MultivariateDetector,
     long: UsageHistory,
     requests: IdleTracker,
     version: Option<String>,
@@ -145,7 +145,7 @@ impl ServiceState {
             requests_every_ms: None,
             pods: BTreeMap::new(),
             main: String::new(),
-            served: Calls::default(),
+            served: CallAggregator::default(),
             sent: BTreeMap::new(),
             traced: TracedCalls::default(),
             pending_rate_interval_ms: None,
@@ -159,12 +159,12 @@ impl ServiceState {
             burn_rates: BTreeMap::new(),
             error_logs: 0,
             recent_events: BTreeMap::new(),
-            findings: security::Findings::default(),
+            findings: security::SecurityFindings::default(),
             series: BTreeMap::new(),
             gauges: BTreeMap::new(),
             pauses: BTreeMap::new(),
             gates: BTreeMap::new(),
-            joint: JointDetector::new(seed),
+            joint: MultivariateDetector::new(seed),
             long: UsageHistory::default(),
             requests: IdleTracker::default(),
             version: None,
@@ -179,15 +179,15 @@ impl ServiceState {
     }
 
     /// Returns the interval at which the service reports the requests that it serves.
-    pub const fn requests_every_ms(&self) -> Option<i64> {
+    pub const fn request_report_interval_ms(&self) -> Option<i64> {
         self.requests_every_ms
     }
 
-    pub const fn arrival(&self) -> &TelemetryTiming {
+    pub const fn telemetry_timing(&self) -> &TelemetryTiming {
         &self.arrival
     }
 
-    pub const fn arrival_mut(&mut self) -> &mut TelemetryTiming {
+    pub const fn telemetry_timing_mut(&mut self) -> &mut TelemetryTiming {
         &mut self.arrival
     }
 
@@ -201,9 +201,9 @@ impl ServiceState {
             .max()
             .unwrap_or_default();
         let silent_ms = settings.interval_ms + settings.interval_ms / 2;
-        self.pods
-            .values()
-            .filter(move |pod| newest.since_ms(pod.last_seen) <= pod.cadence.overdue_ms(silent_ms))
+        self.pods.values().filter(move |pod| {
+            newest.since_ms(pod.last_seen) <= pod.cadence.overdue_after_ms(silent_ms)
+        })
     }
 
     /// Returns the highest burn rate of the service's error budgets. Values that are no longer
@@ -212,7 +212,7 @@ impl ServiceState {
         let stamped = self.arrival.sender_time(now);
         self.burn_rates
             .values()
-            .filter_map(|rate| rate.fresh(stamped, settings.stale_ms()))
+            .filter_map(|rate| rate.value_if_fresh(stamped, settings.stale_after_ms()))
             .reduce(f64::max)
     }
 

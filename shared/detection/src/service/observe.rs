@@ -1,13 +1,13 @@
 //! Processes the signals of a service according to what they measure.
 
 use super::container::Container;
-use super::gauges::series_of;
-use super::pod::{Pod, sender};
+use super::gauges::series_name;
+use super::pod::{Pod, sender_key};
 use super::{
     OBJECTS_PER_SERVICE_MAX, POD_EXPIRY_MS, PODS_MAX, RecentEvent, SeriesKey, ServiceState, Volume,
 };
-use crate::changes::{ChangeLog, attribute};
-use crate::measure::{Meaning, Measure, Reading, is_error, meaning};
+use crate::changes::{ChangeLog, log_attribute};
+use crate::measure::{Measure, MeasureReading, MetricMeaning, interpret_metric, is_error_log};
 use crate::settings::DetectionSettings;
 use picket_core::anomaly::Symptom;
 use picket_core::incident::ChangeKind;
@@ -22,8 +22,12 @@ struct ReadingContext<'a> {
 }
 
 impl ServiceState {
-    pub(super) fn pod(&mut self, resource: &Resource, at: Timestamp) -> Option<&mut Pod> {
-        let name = sender(resource);
+    pub(super) fn record_pod_report(
+        &mut self,
+        resource: &Resource,
+        at: Timestamp,
+    ) -> Option<&mut Pod> {
+        let name = sender_key(resource);
         if !self.pods.contains_key(name) {
             if self.pods.len() >= PODS_MAX {
                 self.pods
@@ -38,7 +42,7 @@ impl ServiceState {
         }
         let pod = self.pods.get_mut(name)?;
         pod.last_seen = pod.last_seen.max(at);
-        pod.cadence.report(at);
+        pod.cadence.record_report(at);
         if pod.node.is_none() {
             pod.node.clone_from(&resource.node);
         }
@@ -58,13 +62,13 @@ impl ServiceState {
             at: point.at,
             settings,
         };
-        match meaning(point) {
-            Meaning::Calls(calls) => self.observe_calls(point, resource, &calls, settings),
-            Meaning::Reading(reading) if !reading.value.is_finite() => {}
-            Meaning::Reading(reading) if reading.measure.is_supporting_detail() => {
+        match interpret_metric(point) {
+            MetricMeaning::Calls(calls) => self.observe_calls(point, resource, &calls, settings),
+            MetricMeaning::Reading(reading) if !reading.value.is_finite() => {}
+            MetricMeaning::Reading(reading) if reading.measure.is_supporting_detail() => {
                 self.observe_supporting_detail(point, resource, reading)
             }
-            Meaning::Reading(reading) => match reading.measure {
+            MetricMeaning::Reading(reading) => match reading.measure {
                 Measure::ReplicasDesired => {
                     self.observe_desired_replicas(point.at, reading.value, changes)
                 }
@@ -72,7 +76,7 @@ impl ServiceState {
                 Measure::VolumeFree | Measure::VolumeSize => self.observe_volume(reading, context),
                 Measure::CertificateLeft => self.observe_certificate(reading, point.at),
                 Measure::HeapLimit => {
-                    if let Some(pod) = self.pod(resource, point.at) {
+                    if let Some(pod) = self.record_pod_report(resource, point.at) {
                         pod.set_heap_limit(reading.object.unwrap_or_default(), reading.value);
                     }
                 }
@@ -80,13 +84,13 @@ impl ServiceState {
                 Measure::PoolUse | Measure::PoolLimit => self.observe_pool(reading, context),
                 _ => self.observe_container(point, reading, context),
             },
-            Meaning::Redundant => {}
-            Meaning::Unknown => {
+            MetricMeaning::Redundant => {}
+            MetricMeaning::Unknown => {
                 if let MetricValue::Gauge { value } = point.value
                     && value.is_finite()
-                    && self.pod(resource, point.at).is_some()
+                    && self.record_pod_report(resource, point.at).is_some()
                 {
-                    self.observe_other_gauge(point, value);
+                    self.observe_unrecognised_gauge(point, value);
                 }
             }
         }
@@ -98,10 +102,12 @@ impl ServiceState {
         &mut self,
         point: &MetricPoint,
         resource: &Resource,
-        reading: Reading<'_>,
+        reading: MeasureReading<'_>,
     ) {
         let (temporality, start) = match point.value {
-            MetricValue::Gauge { .. } => return self.observe_other_gauge(point, reading.value),
+            MetricValue::Gauge { .. } => {
+                return self.observe_unrecognised_gauge(point, reading.value);
+            }
             MetricValue::Sum {
                 temporality, start, ..
             }
@@ -109,7 +115,7 @@ impl ServiceState {
                 temporality, start, ..
             } => (temporality, start),
         };
-        let key = format!("{} {}", sender(resource), series_of(point));
+        let key = format!("{} {}", sender_key(resource), series_name(point));
         if reading.measure != Measure::RuntimePause
             || (self.pauses.len() >= OBJECTS_PER_SERVICE_MAX && !self.pauses.contains_key(&key))
         {
@@ -127,7 +133,7 @@ impl ServiceState {
             .or_default()
             .advance(point.at, &total, None);
         if let Some(step) = step {
-            self.observe_other_gauge(point, step.count / (step.dt_ms as f64 / 1_000.0));
+            self.observe_unrecognised_gauge(point, step.count / (step.dt_ms as f64 / 1_000.0));
         }
     }
 
@@ -145,7 +151,7 @@ impl ServiceState {
         }
     }
 
-    fn observe_volume(&mut self, reading: Reading<'_>, context: ReadingContext<'_>) {
+    fn observe_volume(&mut self, reading: MeasureReading<'_>, context: ReadingContext<'_>) {
         let Some(claim) = reading.object else { return };
         if !self.volumes.contains_key(claim) && self.volumes.len() >= OBJECTS_PER_SERVICE_MAX {
             self.left_out += 1;
@@ -153,13 +159,13 @@ impl ServiceState {
         }
         let volume = self.volumes.entry(claim.to_owned()).or_default();
         if reading.measure == Measure::VolumeSize {
-            volume.observe_size(context.at, reading.value);
+            volume.observe_capacity(context.at, reading.value);
         } else {
-            volume.observe_free(context.at, reading.value, context.settings.history_max);
+            volume.observe_free_space(context.at, reading.value, context.settings.history_max);
         }
     }
 
-    fn observe_certificate(&mut self, reading: Reading<'_>, at: Timestamp) {
+    fn observe_certificate(&mut self, reading: MeasureReading<'_>, at: Timestamp) {
         let Some(certificate) = reading.object else {
             return;
         };
@@ -178,7 +184,7 @@ impl ServiceState {
         }
     }
 
-    fn observe_burn_rate(&mut self, reading: Reading<'_>, at: Timestamp) {
+    fn observe_burn_rate(&mut self, reading: MeasureReading<'_>, at: Timestamp) {
         let objective = reading.object.unwrap_or_default();
         if self.burn_rates.len() >= OBJECTS_PER_SERVICE_MAX
             && !self.burn_rates.contains_key(objective)
@@ -192,10 +198,10 @@ impl ServiceState {
             .set(at, reading.value);
     }
 
-    fn observe_pool(&mut self, reading: Reading<'_>, context: ReadingContext<'_>) {
+    fn observe_pool(&mut self, reading: MeasureReading<'_>, context: ReadingContext<'_>) {
         let pool = self
-            .pod(context.resource, context.at)
-            .and_then(|pod| pod.pool(reading.object.unwrap_or("")));
+            .record_pod_report(context.resource, context.at)
+            .and_then(|pod| pod.get_or_insert_pool(reading.object.unwrap_or("")));
         let Some(pool) = pool else { return };
         let value = if reading.measure == Measure::PoolUse {
             &mut pool.used
@@ -208,7 +214,7 @@ impl ServiceState {
     fn observe_container(
         &mut self,
         point: &MetricPoint,
-        reading: Reading<'_>,
+        reading: MeasureReading<'_>,
         context: ReadingContext<'_>,
     ) {
         let ReadingContext {
@@ -232,11 +238,14 @@ impl ServiceState {
                     .record_cpu(at, reading.value, settings.long_window_ms)
             }
             Measure::MemoryLimit => {
-                self.forget_memory_of_other_limits(resource, name, reading.value)
+                self.reset_memory_history_if_limit_changed(resource, name, reading.value)
             }
             _ => {}
         }
-        let Some(container) = self.pod(resource, at).and_then(|pod| pod.container(name)) else {
+        let Some(container) = self
+            .record_pod_report(resource, at)
+            .and_then(|pod| pod.get_or_insert_container(name))
+        else {
             return;
         };
         match reading.measure {
@@ -246,7 +255,7 @@ impl ServiceState {
                 }
             }
             Measure::Restarts => {
-                let reason = reason_of(
+                let reason = container_state_reason(
                     point,
                     resource,
                     "k8s.container.status.last_terminated_reason",
@@ -254,13 +263,14 @@ impl ServiceState {
                 self.observe_restarts(context, name, reading.value, reason);
             }
             Measure::Ready => {
-                let looping = reason_of(point, resource, "k8s.container.status.waiting_reason")
-                    == Some("CrashLoopBackOff");
+                let looping =
+                    container_state_reason(point, resource, "k8s.container.status.waiting_reason")
+                        == Some("CrashLoopBackOff");
                 container.looping.set(at, f64::from(u8::from(looping)));
             }
             Measure::CpuTime => self.detect_restart_from_cpu_time(context, name, point),
             measure => {
-                if let Some(latest) = container.gauge(measure) {
+                if let Some(latest) = container.gauge_for_measure(measure) {
                     latest.set(at, reading.value);
                 }
             }
@@ -269,11 +279,16 @@ impl ServiceState {
 
     /// Removes the memory history if the container gets another limit. The working set is judged as
     /// a share of the limit, so earlier shares cannot be compared.
-    fn forget_memory_of_other_limits(&mut self, resource: &Resource, container: &str, limit: f64) {
+    fn reset_memory_history_if_limit_changed(
+        &mut self,
+        resource: &Resource,
+        container: &str,
+        limit: f64,
+    ) {
         let is_other = |known: f64| (known - limit).abs() > 0.01 * known;
         let own = self
             .pods
-            .get(sender(resource))
+            .get(sender_key(resource))
             .and_then(|pod| pod.containers.get(container)?.memory_limit.value());
         if own.is_some_and(|known| !is_other(known)) {
             return;
@@ -307,7 +322,10 @@ impl ServiceState {
             at,
             settings,
         } = context;
-        let Some(container) = self.pod(resource, at).and_then(|pod| pod.container(name)) else {
+        let Some(container) = self
+            .record_pod_report(resource, at)
+            .and_then(|pod| pod.get_or_insert_container(name))
+        else {
             return;
         };
         let before = container.restarts.value();
@@ -323,12 +341,12 @@ impl ServiceState {
             container.is_crash_looping(at),
             container
                 .restarts
-                .cadence()
+                .reporting_interval()
                 .timeout_ms(settings.event_hold_ms),
         );
         // Requests that the container had not reported are lost, possibly including the one that
         // made it crash.
-        self.requests.begin(at);
+        self.requests.record_interruption(at);
         let count = rose.min(1_000.0).round() as u64;
         let mut record_event = |symptom, series: &str| {
             self.record_event(
@@ -365,8 +383,8 @@ impl ServiceState {
             return;
         };
         let Some(container) = self
-            .pod(context.resource, context.at)
-            .and_then(|pod| pod.container(name))
+            .record_pod_report(context.resource, context.at)
+            .and_then(|pod| pod.get_or_insert_container(name))
         else {
             return;
         };
@@ -381,10 +399,10 @@ impl ServiceState {
             container.record_restart(begun),
             container
                 .memory
-                .cadence()
+                .reporting_interval()
                 .timeout_ms(context.settings.event_hold_ms),
         );
-        self.requests.begin(context.at);
+        self.requests.record_interruption(context.at);
         let symptoms = [
             Some(Symptom::Restarts),
             was_full.then_some(Symptom::OomKilled),
@@ -449,12 +467,12 @@ impl ServiceState {
         settings: &DetectionSettings,
         changes: &mut ChangeLog,
     ) {
-        let Some(reason) = attribute(log, "k8s.event.reason") else {
-            self.error_logs += u64::from(is_error(log));
+        let Some(reason) = log_attribute(log, "k8s.event.reason") else {
+            self.error_logs += u64::from(is_error_log(log));
             return;
         };
         let pod = || {
-            attribute(log, "k8s.pod.name")
+            log_attribute(log, "k8s.pod.name")
                 .map(str::to_owned)
                 .or_else(|| resource.pod.clone())
         };
@@ -485,7 +503,11 @@ impl ServiceState {
 }
 
 /// Returns why a container terminated or is waiting, if its collector reports the reason.
-fn reason_of<'a>(point: &'a MetricPoint, resource: &'a Resource, key: &str) -> Option<&'a str> {
+fn container_state_reason<'a>(
+    point: &'a MetricPoint,
+    resource: &'a Resource,
+    key: &str,
+) -> Option<&'a str> {
     point
         .attributes
         .get(key)
@@ -509,7 +531,10 @@ struct EventOccurrence<'a> {
 }
 
 impl Container {
-    fn gauge(&mut self, measure: Measure) -> Option<&mut super::latest::LatestGaugeValue> {
+    fn gauge_for_measure(
+        &mut self,
+        measure: Measure,
+    ) -> Option<&mut super::latest::LatestGaugeValue> {
         Some(match measure {
             Measure::MemoryFree => &mut self.memory_free,
             Measure::MemoryLimit => &mut self.memory_limit,
@@ -526,7 +551,7 @@ impl Container {
 }
 
 impl Volume {
-    fn observe_size(&mut self, at: Timestamp, value: f64) {
+    fn observe_capacity(&mut self, at: Timestamp, value: f64) {
         let before = self.capacity.value();
         // The size has changed, so earlier values of the free space are not comparable with new
         // ones.
@@ -537,13 +562,13 @@ impl Volume {
         }
     }
 
-    fn observe_free(&mut self, at: Timestamp, value: f64, history_max: usize) {
+    fn observe_free_space(&mut self, at: Timestamp, value: f64, history_max: usize) {
         if self.available.back().is_none_or(|(last, _)| at > *last) {
             if self.available.len() >= history_max.max(2) {
                 self.available.pop_front();
             }
             self.available.push_back((at, value));
-            self.cadence.report(at);
+            self.cadence.record_report(at);
         }
     }
 }

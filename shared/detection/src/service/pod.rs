@@ -14,7 +14,7 @@ const CONTAINERS_OR_POOLS_MAX: usize = 50;
 
 /// Requests served per second, as of a counter's last point.
 #[derive(Copy, Clone, Debug)]
-pub(super) struct Rate {
+pub(super) struct RequestRate {
     pub at: Timestamp,
     pub per_s: f64,
     pub every_ms: i64,
@@ -29,7 +29,7 @@ pub(super) struct CallCounter {
 }
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Pool {
+pub(super) struct ConnectionPool {
     pub used: LatestGaugeValue,
     pub limit: LatestGaugeValue,
 }
@@ -46,17 +46,17 @@ pub(super) struct Pod {
     pub cadence: ReportingInterval,
     pub node: Option<String>,
     pub containers: BTreeMap<String, Container>,
-    pub pools: BTreeMap<String, Pool>,
+    pub pools: BTreeMap<String, ConnectionPool>,
     /// In bytes, by memory pool.
     heap_limits: BTreeMap<String, u64>,
-    pub rate: BTreeMap<String, Rate>,
+    pub rate: BTreeMap<String, RequestRate>,
     pub counters: BTreeMap<String, CallCounter>,
     /// Per metric and process: the reporting interval and the times of the last two reports.
     pub reported: BTreeMap<String, (ReportingInterval, Timestamp, Option<Timestamp>)>,
 }
 
 /// Identifies a sender within a service by its pod, or else its process, or else its host.
-pub(super) fn sender(resource: &Resource) -> &str {
+pub(super) fn sender_key(resource: &Resource) -> &str {
     let attribute = |key: &str| resource.attributes.get(key).map(String::as_str);
     resource
         .pod
@@ -90,7 +90,7 @@ impl Pod {
     }
 
     /// A container by its name; `None` when there are too many.
-    pub(super) fn container(&mut self, name: &str) -> Option<&mut Container> {
+    pub(super) fn get_or_insert_container(&mut self, name: &str) -> Option<&mut Container> {
         get_or_insert_bounded(&mut self.containers, name)
     }
 
@@ -109,13 +109,13 @@ impl Pod {
             .map(|bytes| bytes as f64)
     }
 
-    pub(super) fn pool(&mut self, name: &str) -> Option<&mut Pool> {
+    pub(super) fn get_or_insert_pool(&mut self, name: &str) -> Option<&mut ConnectionPool> {
         get_or_insert_bounded(&mut self.pools, name)
     }
 
     /// Returns the usage share that `of` computes for each container. Falls back to the share of
     /// the whole pod if no container has one.
-    pub(super) fn shares(
+    pub(super) fn container_usage_shares(
         &self,
         of: impl Fn(&Container) -> Option<UsageShare>,
     ) -> impl Iterator<Item = (&str, UsageShare)> {
@@ -130,25 +130,27 @@ impl Pod {
     }
 
     pub(super) fn cpu_share(&self, now: Timestamp, stale_ms: i64) -> Option<UsageShare> {
-        self.shares(|c| c.cpu_share(now, stale_ms))
+        self.container_usage_shares(|c| c.cpu_share(now, stale_ms))
             .map(|(_, share)| share)
-            .reduce(UsageShare::highest)
+            .reduce(UsageShare::merge_keeping_highest)
     }
 
     pub(super) fn pool_share(&self, now: Timestamp, stale_ms: i64) -> Option<UsageShare> {
         self.pools
             .values()
-            .filter_map(|pool| UsageShare::of(&pool.used, pool.limit.value(), now, stale_ms))
-            .reduce(UsageShare::highest)
+            .filter_map(|pool| {
+                UsageShare::from_usage_and_limit(&pool.used, pool.limit.value(), now, stale_ms)
+            })
+            .reduce(UsageShare::merge_keeping_highest)
     }
 
     /// Returns the time that all of the pod's request counters cover, or `None` if it has none.
-    pub(super) fn requests_reported(&self) -> Option<GaplessReportPeriod> {
+    pub(super) fn request_report_period(&self) -> Option<GaplessReportPeriod> {
         self.counters
             .values()
             .filter(|c| c.served)
-            .filter_map(|c| c.processes.reports())
-            .reduce(GaplessReportPeriod::common)
+            .filter_map(|c| c.processes.gapless_report_period())
+            .reduce(GaplessReportPeriod::intersection)
     }
 }
 

@@ -7,7 +7,7 @@ use super::{Pod, SeriesKey, ServiceState};
 use crate::forecast;
 use crate::series::Series;
 use crate::settings::DetectionSettings;
-use crate::use_summary::UseSummary;
+use crate::use_summary::UsageSummary;
 use picket_core::foreign::LastWrites;
 use picket_core::ports::{PeakRatios, Readings};
 use picket_core::time::Timestamp;
@@ -55,7 +55,10 @@ impl ServiceState {
 
     /// Returns the value of the newest pod that reports one. After a change of limits, the values
     /// of older pods are outdated.
-    pub(super) fn newest(&self, of: impl Fn(&Container) -> LatestGaugeValue) -> Option<f64> {
+    pub(super) fn newest_main_container_value(
+        &self,
+        of: impl Fn(&Container) -> LatestGaugeValue,
+    ) -> Option<f64> {
         let of_pod = |pod: &Pod| {
             let named = pod
                 .containers
@@ -76,19 +79,20 @@ impl ServiceState {
         settings: &DetectionSettings,
         revision: Option<(i64, i64)>,
     ) -> Readings {
-        let (stale_ms, stamped) = (settings.stale_ms(), self.arrival.sender_time(now));
+        let (stale_ms, stamped) = (settings.stale_after_ms(), self.arrival.sender_time(now));
         let long = self.long.summary().unwrap_or_default();
         let main = self.main.clone();
-        let limit = self.newest(|c| c.memory_limit);
+        let limit = self.newest_main_container_value(|c| c.memory_limit);
         let memory = self
-            .series_named(SeriesKey::Memory(&main))
-            .or_else(|| self.series_named(SeriesKey::Memory("")));
+            .series_by_key(SeriesKey::Memory(&main))
+            .or_else(|| self.series_by_key(SeriesKey::Memory("")));
         let highest_fraction = memory
             .and_then(|s| s.history().iter().map(|(_, v)| *v).reduce(f64::max))
             .zip(limit)
             .map(|(f, l)| f * l);
         let volumes = self.volumes.iter().filter_map(|(claim, v)| {
-            let growth = forecast::significant_fall(&v.available, 0.0).map_or(0.0, |f| f.per_s);
+            let growth =
+                forecast::find_significant_fall(&v.available, 0.0).map_or(0.0, |f| f.per_s);
             Some((
                 claim.clone(),
                 v.capacity.value()?,
@@ -99,19 +103,19 @@ impl ServiceState {
         Readings {
             memory_limit_bytes: limit,
             memory_working_set_max_bytes: long.memory_max_bytes.or(highest_fraction),
-            cpu_request_cores: self.newest(|c| c.cpu_request),
+            cpu_request_cores: self.newest_main_container_value(|c| c.cpu_request),
             cpu_p95_cores: long.cpu_p95_cores,
             cpu_utilization: self
                 .live_pods(settings)
                 .filter_map(|p| p.cpu_share(stamped, stale_ms))
                 .map(|share| share.value)
                 .reduce(f64::max),
-            memory_request_bytes: self.newest(|c| c.memory_request),
+            memory_request_bytes: self.newest_main_container_value(|c| c.memory_request),
             replicas_desired: self.desired.value().map(|v| v.clamp(0.0, 1e6) as u32),
             request_rate: self.request_rate(now, settings),
             request_rate_usual: self
-                .series_named(SeriesKey::Rate)
-                .and_then(Series::usual_if_known),
+                .series_by_key(SeriesKey::Rate)
+                .and_then(Series::baseline_value_if_known),
             volumes: volumes.collect(),
             certificates: self
                 .certificates
@@ -137,24 +141,24 @@ impl ServiceState {
                 latency: self.ratio_to_peak(SeriesKey::Latency, now, settings),
                 request_rate: self.ratio_to_peak(SeriesKey::Rate, now, settings),
             },
-            pools_full: self.pools_full(now, settings),
-            requests_reported: self.requests_reported(),
+            pools_full: self.count_pods_with_full_pool(now, settings),
+            requests_reported: self.last_request_report(),
         }
     }
 
     /// Returns when the requests that the service serves were last reported, by our clock, and the
     /// usual time between two reports in ms.
-    pub fn requests_reported(&self) -> Option<(Timestamp, i64)> {
-        let series = self.series_named(SeriesKey::Latency)?;
-        let least_ms = if self.served.is_counted() {
+    pub fn last_request_report(&self) -> Option<(Timestamp, i64)> {
+        let series = self.series_by_key(SeriesKey::Latency)?;
+        let least_ms = if self.served.is_counted_by_metrics() {
             0
         } else {
             SPAN_REPORT_INTERVAL_MS
         };
-        series.latest().map(|(at, _)| {
+        series.latest_point().map(|(at, _)| {
             (
                 self.arrival.measured_at(at),
-                series.every_ms().max(least_ms),
+                series.report_interval_ms().max(least_ms),
             )
         })
     }
@@ -162,9 +166,9 @@ impl ServiceState {
     /// Returns the share of failed requests relative to its recent peak. For a service that reports
     /// rarely, this is `None` while reports are missing, because its latest figure may be outdated.
     fn error_ratio_to_peak(&self, now: Timestamp, settings: &DetectionSettings) -> Option<f64> {
-        match self.requests_reported() {
+        match self.last_request_report() {
             Some((_, every_ms)) if every_ms > settings.interval_ms * 3 / 2 => {
-                let calls = if self.served.is_counted() {
+                let calls = if self.served.is_counted_by_metrics() {
                     &self.served
                 } else {
                     &self.traced.served
@@ -178,7 +182,7 @@ impl ServiceState {
     /// Returns true if the absence of anomalies in the service's own requests can be trusted. A
     /// service that does not report may be down.
     pub fn is_monitored(&self, now: Timestamp, settings: &DetectionSettings) -> bool {
-        self.series_named(SeriesKey::Latency)
+        self.series_by_key(SeriesKey::Latency)
             .is_some_and(|series| series.is_monitored(now, settings))
     }
 
@@ -191,22 +195,22 @@ impl ServiceState {
         now: Timestamp,
         settings: &DetectionSettings,
     ) -> Option<f64> {
-        let series = self.series_named(key)?;
-        let least_ms = if matches!(key, SeriesKey::Rate) && series.is_slow(settings) {
+        let series = self.series_by_key(key)?;
+        let least_ms = if matches!(key, SeriesKey::Rate) && series.is_slow_sender(settings) {
             LOAD_PEAK_LOOKBACK_MS
         } else {
             PEAK_LOOKBACK_MS
         };
-        let within_ms = least_ms.max(PEAK_LOOKBACK_REPORTS_MIN * series.every_ms());
+        let within_ms = least_ms.max(PEAK_LOOKBACK_REPORTS_MIN * series.report_interval_ms());
         let mut recent = series
             .history()
             .iter()
             .rev()
             .take_while(|(at, _)| now.since_ms(*at) <= within_ms)
             .map(|(_, value)| *value);
-        let mut latest = series.latest()?.1;
+        let mut latest = series.latest_point()?.1;
         let peak = recent.clone().reduce(f64::max).filter(|peak| *peak > 0.0)?;
-        if series.is_slow(settings) {
+        if series.is_slow_sender(settings) {
             latest = recent
                 .nth(1)
                 .map_or(latest, |before| f64::midpoint(before, latest));
@@ -214,7 +218,7 @@ impl ServiceState {
         Some((latest / peak).min(1.0))
     }
 
-    fn pools_full(
+    fn count_pods_with_full_pool(
         &self,
         now: Timestamp,
         settings: &DetectionSettings,
@@ -222,7 +226,7 @@ impl ServiceState {
         let stamped = self.arrival.sender_time(now);
         let pools = || {
             self.live_pods(settings)
-                .filter_map(|p| Some((p, p.pool_share(stamped, settings.stale_ms())?.value)))
+                .filter_map(|p| Some((p, p.pool_share(stamped, settings.stale_after_ms())?.value)))
         };
         let full: Vec<&Pod> = pools()
             .filter(|(_, used)| *used > FULL_POOL_SHARE)
@@ -242,22 +246,22 @@ impl ServiceState {
         })
     }
 
-    pub fn long_window_use(&self) -> Option<UseSummary> {
+    pub fn long_window_usage(&self) -> Option<UsageSummary> {
         let summary = self.long.summary()?;
         let is_read = |latest: &LatestGaugeValue| {
             latest
-                .fresh(self.last_seen, USAGE_READING_AGE_MAX_MS)
+                .value_if_fresh(self.last_seen, USAGE_READING_AGE_MAX_MS)
                 .is_some()
         };
         let is_both_read = |pod: &&Pod| {
             pod.containers.values().any(|c| is_read(&c.cpu))
                 && pod.containers.values().any(|c| is_read(&c.memory))
         };
-        Some(UseSummary {
-            cpu_request_cores: self.newest(|c| c.cpu_request),
-            cpu_limit_cores: self.newest(|c| c.cpu_limit),
-            memory_request_bytes: self.newest(|c| c.memory_request),
-            memory_limit_bytes: self.newest(|c| c.memory_limit),
+        Some(UsageSummary {
+            cpu_request_cores: self.newest_main_container_value(|c| c.cpu_request),
+            cpu_limit_cores: self.newest_main_container_value(|c| c.cpu_limit),
+            memory_request_bytes: self.newest_main_container_value(|c| c.memory_request),
+            memory_limit_bytes: self.newest_main_container_value(|c| c.memory_limit),
             pods: self.pods.values().filter(is_both_read).count(),
             ..summary
         })

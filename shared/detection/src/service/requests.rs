@@ -1,7 +1,7 @@
 //! Records calls from metrics, or from spans if no metric counts them.
 
-use super::calls::Calls;
-use super::pod::{Rate, sender};
+use super::calls::CallAggregator;
+use super::pod::{RequestRate, sender_key};
 use super::{OBJECTS_PER_SERVICE_MAX, ServiceState};
 use crate::measure::{self, CallSide, SpanCall, span_call};
 use crate::settings::DetectionSettings;
@@ -20,8 +20,8 @@ const SIBLING_REPORT_VALID_MIN_MS: i64 = 30_000;
 #[derive(Clone, Debug, Default)]
 pub(super) struct TracedCalls {
     since: Option<Timestamp>,
-    pub served: Calls,
-    pub sent: BTreeMap<String, Calls>,
+    pub served: CallAggregator,
+    pub sent: BTreeMap<String, CallAggregator>,
 }
 
 impl TracedCalls {
@@ -37,16 +37,16 @@ impl ServiceState {
         &mut self,
         point: &MetricPoint,
         resource: &Resource,
-        calls: &measure::Calls<'_>,
+        calls: &measure::CallMetric<'_>,
         settings: &DetectionSettings,
     ) {
         let (at, is_served) = (point.at, calls.side == CallSide::Served);
         let key = counter_key(point, resource);
-        let counted = match calls.peer.and_then(measure::Peer::callee) {
+        let counted = match calls.peer.and_then(measure::Peer::callee_name) {
             None if !is_served => return,
             None => self.served.accept_source(calls.source, at),
             Some(peer) => {
-                let Some(to_peer) = self.calls_to(peer) else {
+                let Some(to_peer) = self.get_or_insert_calls_to(peer) else {
                     return;
                 };
                 to_peer.accept_source(calls.source, at)
@@ -54,9 +54,9 @@ impl ServiceState {
         };
         let counters: usize = self.pods.values().map(|pod| pod.counters.len()).sum();
         // A dropped point may have contained requests, so reset the idle time.
-        let Some(pod) = self.pod(resource, at) else {
+        let Some(pod) = self.record_pod_report(resource, at) else {
             if is_served {
-                self.requests.begin(at);
+                self.requests.record_interruption(at);
             }
             return;
         };
@@ -67,7 +67,7 @@ impl ServiceState {
         if counters >= settings.series_max && !pod.counters.contains_key(&key) {
             self.left_out += 1;
             if is_served {
-                self.requests.begin(at);
+                self.requests.record_interruption(at);
             }
             return;
         }
@@ -79,19 +79,19 @@ impl ServiceState {
             .reported
             .entry(format!("{}\u{1f}{process}", point.name))
             .or_insert((Default::default(), at, None));
-        cadence.report(at);
+        cadence.record_report(at);
         if at > *last {
             (*last, *before) = (at, Some(*last));
         }
         let sibling = before.filter(|before| {
             at.since_ms(*before) <= cadence.timeout_ms(SIBLING_REPORT_VALID_MIN_MS)
         });
-        let every_ms = cadence.every_ms();
+        let every_ms = cadence.usual_interval_ms();
         let counter = pod.counters.entry(key.clone()).or_default();
         counter.served = is_served;
         let (step, growth) = counter.processes.advance(at, &point.value, sibling);
         if let Some(step) = step.as_ref().filter(|_| is_served) {
-            let rate = Rate {
+            let rate = RequestRate {
                 at,
                 per_s: step.count / (step.dt_ms as f64 / 1_000.0),
                 every_ms: step.dt_ms,
@@ -106,29 +106,29 @@ impl ServiceState {
             self.requests_every_ms = Some(every_ms)
                 .filter(|every_ms| *every_ms > 0)
                 .or(self.requests_every_ms);
-            self.requests.record(growth, at);
+            self.requests.record_counter_growth(growth, at);
         }
         let Some(step) = step else { return };
-        if calls.source.yields_to_spans() && self.traced.since.is_some() {
+        if calls.source.is_less_accurate_than_spans() && self.traced.since.is_some() {
             return;
         }
-        let to = match calls.peer.and_then(measure::Peer::callee) {
+        let to = match calls.peer.and_then(measure::Peer::callee_name) {
             None => &mut self.served,
             Some(peer) => match self.sent.get_mut(peer) {
                 Some(sent) => sent,
                 None => return,
             },
         };
-        to.add(at, &step, calls.to_ms, calls.failed);
+        to.add_increment(at, &step, calls.to_ms, calls.failed);
     }
 
-    fn calls_to(&mut self, peer: &str) -> Option<&mut Calls> {
+    fn get_or_insert_calls_to(&mut self, peer: &str) -> Option<&mut CallAggregator> {
         if !self.sent.contains_key(peer) {
             if self.sent.len() >= OBJECTS_PER_SERVICE_MAX {
                 self.left_out += 1;
                 return None;
             }
-            self.sent.insert(peer.to_owned(), Calls::default());
+            self.sent.insert(peer.to_owned(), CallAggregator::default());
         }
         self.sent.get_mut(peer)
     }
@@ -137,7 +137,7 @@ impl ServiceState {
     /// pause is recorded, because spans are sampled.
     pub fn observe_span(&mut self, span: &Span) {
         if matches!(span.kind, SpanKind::Server | SpanKind::Consumer) {
-            self.requests.begin(span.end);
+            self.requests.record_interruption(span.end);
         }
         let Some(SpanCall {
             side,
@@ -150,7 +150,7 @@ impl ServiceState {
             return;
         };
         self.traced.since.get_or_insert(span.end);
-        let calls = match (side, peer.and_then(measure::Peer::callee)) {
+        let calls = match (side, peer.and_then(measure::Peer::callee_name)) {
             (CallSide::Served, _) => &mut self.traced.served,
             (CallSide::Sent, None) => return,
             (CallSide::Sent, Some(peer)) => {
@@ -163,14 +163,14 @@ impl ServiceState {
                 self.traced.sent.entry(peer.to_owned()).or_default()
             }
         };
-        calls.add_one(span.end, ms, failed);
+        calls.add_single_call(span.end, ms, failed);
     }
 
     /// Returns the sum of the latest request rates of all pods that still report, per second.
     pub(super) fn request_rate(&self, now: Timestamp, settings: &DetectionSettings) -> Option<f64> {
-        let (stale_ms, stamped) = (settings.stale_ms(), self.arrival.sender_time(now));
+        let (stale_ms, stamped) = (settings.stale_after_ms(), self.arrival.sender_time(now));
         let is_fresh =
-            |rate: &&Rate| stamped.since_ms(rate.at) <= stale_ms.max(rate.every_ms * 5 / 2);
+            |rate: &&RequestRate| stamped.since_ms(rate.at) <= stale_ms.max(rate.every_ms * 5 / 2);
         self.live_pods(settings)
             .flat_map(|pod| pod.rate.values())
             .filter(is_fresh)
@@ -184,7 +184,7 @@ fn counter_key(point: &MetricPoint, resource: &Resource) -> String {
     let process = resource
         .attributes
         .get("service.instance.id")
-        .filter(|id| *id != sender(resource));
+        .filter(|id| *id != sender_key(resource));
     std::iter::once(point.name.as_str())
         .chain(
             point

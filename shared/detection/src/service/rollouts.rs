@@ -1,8 +1,8 @@
 //! Detects rollouts from the pods of a service, because by default no emitter reports them.
 
 use super::ServiceState;
-use crate::changes::{ChangeLog, attribute};
-use crate::directory::{template_of, template_of_set};
+use crate::changes::{ChangeLog, log_attribute};
+use crate::directory::{pod_template_hash, replica_set_template_hash};
 use picket_core::incident::ChangeKind;
 use picket_core::signal::{LogRecord, Resource};
 use picket_core::time::Timestamp;
@@ -28,7 +28,7 @@ impl ServiceState {
         self.last_seen = self.last_seen.max(at);
         self.arrival.record(is_metric, at);
         if is_metric {
-            self.cadence.report(at);
+            self.cadence.record_report(at);
         }
         self.known_since.get_or_insert(at);
         let Some(pod) = &resource.pod else { return };
@@ -49,7 +49,7 @@ impl ServiceState {
                 format!("version {before} became {version}"),
             );
         }
-        if let Some(template) = template_of(resource) {
+        if let Some(template) = pod_template_hash(resource) {
             self.observe_template(template, at, changes);
         }
     }
@@ -62,14 +62,15 @@ impl ServiceState {
         changes: &mut ChangeLog,
     ) {
         // `ChangeLog::observe_event` handles events that include a revision.
-        if reason != "ScalingReplicaSet" || attribute(log, "k8s.deployment.revision").is_some() {
+        if reason != "ScalingReplicaSet" || log_attribute(log, "k8s.deployment.revision").is_some()
+        {
             return;
         }
         let set = log
             .body
             .strip_prefix(SCALED_UP_EVENT_PREFIX)
             .and_then(|rest| rest.split_whitespace().next());
-        if let Some(template) = set.and_then(template_of_set) {
+        if let Some(template) = set.and_then(replica_set_template_hash) {
             self.observe_template(template, log.at, changes);
         }
     }

@@ -1,8 +1,8 @@
 //! Tracks the findings of runtime security sensors such as Falco. A finding stays active for as
 //! long as a Kubernetes event does.
 
-use super::controllers::{Classification, classify};
-use super::{Detection, OBJECTS_PER_SERVICE_MAX, ServiceState};
+use super::controllers::{SecurityEventClass, classify_security_event};
+use super::{DetectedAnomaly, OBJECTS_PER_SERVICE_MAX, ServiceState};
 use crate::settings::DetectionSettings;
 use picket_core::alert::Level;
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
@@ -29,10 +29,10 @@ const INTRUSION_TAGS: [&str; 10] = [
 
 /// The findings of one service, by rule.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Findings(BTreeMap<String, Finding>);
+pub(super) struct SecurityFindings(BTreeMap<String, SecurityFinding>);
 
 #[derive(Clone, Debug)]
-struct Finding {
+struct SecurityFinding {
     first: Timestamp,
     last: Timestamp,
     count: u64,
@@ -57,13 +57,13 @@ fn event_severity(event: &SecurityEvent) -> Option<Level> {
     if level == Level::Info && !(is_notice && is_intrusion()) {
         return None;
     }
-    match classify(event) {
-        Classification::Unknown => Some(level),
-        Classification::Expected if level <= Level::Warning => None,
+    match classify_security_event(event) {
+        SecurityEventClass::Unknown => Some(level),
+        SecurityEventClass::Expected if level <= Level::Warning => None,
         // Leave this to an operator, because isolating the controller may harm the whole cluster.
-        Classification::Expected => Some(Level::Warning),
-        Classification::Unusual if level < Level::Critical => Some(level.min(Level::Warning)),
-        Classification::Unusual => Some(level),
+        SecurityEventClass::Expected => Some(Level::Warning),
+        SecurityEventClass::Unusual if level < Level::Critical => Some(level.min(Level::Warning)),
+        SecurityEventClass::Unusual => Some(level),
     }
 }
 
@@ -79,7 +79,7 @@ impl ServiceState {
             return;
         }
         let at = event.at;
-        let finding = findings.entry(rule).or_insert(Finding {
+        let finding = findings.entry(rule).or_insert(SecurityFinding {
             first: at,
             last: at,
             count: 0,
@@ -99,7 +99,7 @@ impl ServiceState {
         &mut self,
         now: Timestamp,
         settings: &DetectionSettings,
-    ) -> Vec<Detection> {
+    ) -> Vec<DetectedAnomaly> {
         let arrival = &self.arrival;
         self.findings.0.retain(|_, f| {
             arrival
@@ -108,7 +108,7 @@ impl ServiceState {
                 <= settings.event_hold_ms
         });
         let findings = self.findings.0.iter().map(|(rule, finding)| {
-            let mut one = self.detection(
+            let mut one = self.new_detection(
                 Symptom::SecurityFinding,
                 DetectorKind::Direct,
                 "security event",

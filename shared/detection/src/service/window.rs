@@ -1,10 +1,10 @@
 //! Closes a service's window: computes the values of its series and reports confirmed anomalies.
 
-use super::calls::{Calls, Sample};
+use super::calls::{CallAggregator, CallSample};
 use super::latest::UsageShare;
-use super::{Detection, NoveltyRecords, POD_EXPIRY_MS, SeriesKey, ServiceState};
+use super::{DetectedAnomaly, NoveltyRecords, POD_EXPIRY_MS, SeriesKey, ServiceState};
 use crate::cadence::is_due;
-use crate::joint::Features;
+use crate::joint::WindowFeatures;
 use crate::series::{Series, SeriesKind};
 use crate::settings::DetectionSettings;
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
@@ -27,7 +27,7 @@ impl<'a> SeriesKey<'a> {
         }
     }
 
-    const fn meaning(self) -> (SeriesKind, Symptom, Option<Symptom>) {
+    const fn kind_and_symptoms(self) -> (SeriesKind, Symptom, Option<Symptom>) {
         match self {
             Self::Latency => (SeriesKind::LatencyMs, Symptom::LatencyHigh, None),
             Self::Errors => (SeriesKind::ErrorRatio, Symptom::ErrorRateHigh, None),
@@ -71,19 +71,19 @@ type UsageSharesByContainer = BTreeMap<String, (f64, f64, UsageShare)>;
 impl ServiceState {
     /// Closes the window at `now` and returns the active anomalies. Reports are assigned to windows
     /// by arrival time, but anomalies carry the time of measurement.
-    pub fn close(
+    pub fn close_window(
         &mut self,
         now: Timestamp,
         settings: &DetectionSettings,
         records: &mut NoveltyRecords,
-    ) -> Vec<Detection> {
+    ) -> Vec<DetectedAnomaly> {
         let stamped = self.arrival.sender_time(now);
         let alive =
-            stamped.since_ms(self.last_seen) <= self.cadence.timeout_ms(settings.stale_ms());
+            stamped.since_ms(self.last_seen) <= self.cadence.timeout_ms(settings.stale_after_ms());
         self.pods
             .retain(|_, pod| stamped.since_ms(pod.last_seen) < POD_EXPIRY_MS);
         self.main = self.main_container();
-        let mut features: Features = [0.0; 7];
+        let mut features: WindowFeatures = [0.0; 7];
         self.close_call_windows(now, settings, &mut features);
         self.close_container_windows(now, settings, &mut features);
         let logs = std::mem::take(&mut self.error_logs) as f64;
@@ -95,18 +95,19 @@ impl ServiceState {
             self.long.close_window(now, settings.long_window_ms);
         }
 
-        let mut found = self.confirmed(now, settings);
+        let mut found = self.confirmed_breach_detections(now, settings);
         found.extend(self.evaluate_conditions(now, settings));
-        found.extend(self.unusual_gauges(now, settings, records));
+        found.extend(self.close_gauge_windows(now, settings, records));
         let mut events = self.event_detections(now);
         events.extend(self.security_detections(now, settings));
-        let quiet =
-            found.is_empty() && events.is_empty() && !self.series.values().any(Series::is_suspect);
+        let quiet = found.is_empty()
+            && events.is_empty()
+            && !self.series.values().any(Series::has_recent_breach);
         if has_features && let Some(unusual) = self.joint.observe(now, features, quiet, settings) {
             // This score is not in standard deviations. Scale it to stay below the baselines'
             // threshold.
             let score = 3.0 * f64::from(unusual.score);
-            found.push(self.detection(
+            found.push(self.new_detection(
                 Symptom::JointlyUnusual,
                 DetectorKind::IsolationForest,
                 "features taken together",
@@ -132,16 +133,16 @@ impl ServiceState {
         &mut self,
         now: Timestamp,
         settings: &DetectionSettings,
-        features: &mut Features,
+        features: &mut WindowFeatures,
     ) {
         // Use spans only if no metric counts the same calls.
         let by_spans = self.traced.is_metrics_wait_over(now);
         let traced = self
             .traced
             .served
-            .close(now)
-            .filter(|_| by_spans && !self.served.is_counted());
-        if let Some(sample) = self.served.close(now).or(traced) {
+            .close_window(now)
+            .filter(|_| by_spans && !self.served.is_counted_by_metrics());
+        if let Some(sample) = self.served.close_window(now).or(traced) {
             self.add_call_series_points(
                 now,
                 &sample,
@@ -164,13 +165,18 @@ impl ServiceState {
                 .traced
                 .sent
                 .get_mut(peer)
-                .and_then(|calls| calls.close(now));
-            let traced =
-                traced.filter(|_| by_spans && !self.sent.get(peer).is_some_and(Calls::is_counted));
+                .and_then(|calls| calls.close_window(now));
+            let traced = traced.filter(|_| {
+                by_spans
+                    && !self
+                        .sent
+                        .get(peer)
+                        .is_some_and(CallAggregator::is_counted_by_metrics)
+            });
             let Some(sample) = self
                 .sent
                 .get_mut(peer)
-                .and_then(|calls| calls.close(now))
+                .and_then(|calls| calls.close_window(now))
                 .or(traced)
             else {
                 continue;
@@ -190,14 +196,14 @@ impl ServiceState {
         &mut self,
         now: Timestamp,
         settings: &DetectionSettings,
-        features: &mut Features,
+        features: &mut WindowFeatures,
     ) {
         let Some(every_ms) = self.pending_rate_interval_ms else {
             return;
         };
         let series = self.series.get(&SeriesKey::Rate.name());
         if !is_due(
-            series.and_then(Series::latest).map(|(at, _)| at),
+            series.and_then(Series::latest_point).map(|(at, _)| at),
             now,
             every_ms,
         ) {
@@ -208,7 +214,7 @@ impl ServiceState {
         };
         self.pending_rate_interval_ms = None;
         let interval_s = every_ms.max(settings.interval_ms) as f64 / 1_000.0;
-        let usual = series.map_or(0.0, Series::usual);
+        let usual = series.map_or(0.0, Series::baseline_value);
         // Base the sampling noise on at least the usual count, so that a drop in traffic does not
         // hide itself.
         self.add_series_point(
@@ -225,11 +231,12 @@ impl ServiceState {
         &mut self,
         now: Timestamp,
         settings: &DetectionSettings,
-        features: &mut Features,
+        features: &mut WindowFeatures,
     ) {
-        let (stale_ms, stamped) = (settings.stale_ms(), self.arrival.sender_time(now));
-        let cpu = self.shares(settings, |c| c.cpu_share(stamped, stale_ms));
-        let memory = self.shares(settings, |c| c.memory_share(stamped, stale_ms));
+        let (stale_ms, stamped) = (settings.stale_after_ms(), self.arrival.sender_time(now));
+        let cpu = self.usage_shares_by_container(settings, |c| c.cpu_share(stamped, stale_ms));
+        let memory =
+            self.usage_shares_by_container(settings, |c| c.memory_share(stamped, stale_ms));
         let is_one = memory
             .keys()
             .chain(cpu.keys())
@@ -267,20 +274,22 @@ impl ServiceState {
         }
     }
 
-    fn shares(
+    fn usage_shares_by_container(
         &self,
         settings: &DetectionSettings,
         of: impl Fn(&super::container::Container) -> Option<UsageShare>,
     ) -> UsageSharesByContainer {
         let mut all: BTreeMap<String, Vec<UsageShare>> = BTreeMap::new();
         for pod in self.live_pods(settings) {
-            for (name, share) in pod.shares(&of) {
+            for (name, share) in pod.container_usage_shares(&of) {
                 all.entry(name.to_owned()).or_default().push(share);
             }
         }
         let summed = all.into_iter().filter_map(|(name, shares)| {
             let mean = shares.iter().map(|share| share.value).sum::<f64>() / shares.len() as f64;
-            let share = shares.into_iter().reduce(UsageShare::highest)?;
+            let share = shares
+                .into_iter()
+                .reduce(UsageShare::merge_keeping_highest)?;
             Some((name, (share.value, mean, share)))
         });
         summed.collect()
@@ -301,7 +310,7 @@ impl ServiceState {
         let last = self
             .series
             .get(&name)
-            .and_then(Series::latest)
+            .and_then(Series::latest_point)
             .map(|(at, _)| at);
         if !is_new || !is_due(last, now, share.every_ms) {
             return false;
@@ -326,7 +335,7 @@ impl ServiceState {
     fn add_call_series_points(
         &mut self,
         at: Timestamp,
-        sample: &Sample,
+        sample: &CallSample,
         latency: SeriesKey<'_>,
         errors: SeriesKey<'_>,
         settings: &DetectionSettings,
@@ -353,7 +362,7 @@ impl ServiceState {
                 self.left_out += 1;
                 return;
             }
-            let (kind, up, down) = key.meaning();
+            let (kind, up, down) = key.kind_and_symptoms();
             self.series.insert(
                 name.clone(),
                 Series::new(name.clone(), kind, up, down, key.peer(), settings),
@@ -364,20 +373,24 @@ impl ServiceState {
         }
     }
 
-    pub(super) fn series_named(&self, key: SeriesKey<'_>) -> Option<&Series> {
+    pub(super) fn series_by_key(&self, key: SeriesKey<'_>) -> Option<&Series> {
         self.series.get(&key.name())
     }
 
-    fn confirmed(&self, now: Timestamp, settings: &DetectionSettings) -> Vec<Detection> {
+    fn confirmed_breach_detections(
+        &self,
+        now: Timestamp,
+        settings: &DetectionSettings,
+    ) -> Vec<DetectedAnomaly> {
         let recent = |series: &&Series| series.is_recent(now, settings);
         let breaching = self
             .series
             .values()
             .filter(recent)
-            .filter_map(|s| s.confirmed().map(|c| (s, c)));
+            .filter_map(|s| s.confirmed_breach().map(|c| (s, c)));
         breaching
             .map(|(series, c)| {
-                let mut found = self.detection(
+                let mut found = self.new_detection(
                     c.symptom,
                     DetectorKind::Baseline,
                     &series.name,
@@ -398,14 +411,14 @@ impl ServiceState {
             .collect()
     }
 
-    pub(super) fn detection(
+    pub(super) fn new_detection(
         &self,
         symptom: Symptom,
         detector: DetectorKind,
         series: &str,
         score: f64,
         direction: Direction,
-    ) -> Detection {
+    ) -> DetectedAnomaly {
         let anomaly = Anomaly {
             service: self.id.clone(),
             pod: None,
@@ -422,7 +435,7 @@ impl ServiceState {
             object: None,
             alert: None,
         };
-        Detection {
+        DetectedAnomaly {
             anomaly,
             peer_name: None,
         }
@@ -431,8 +444,8 @@ impl ServiceState {
 
 /// Merges anomalies with the same symptom, peer and object, keeping the strongest detector and the
 /// earliest onset.
-fn merge_duplicates(found: Vec<Detection>) -> Vec<Detection> {
-    let mut kept: Vec<Detection> = Vec::with_capacity(found.len());
+fn merge_duplicates(found: Vec<DetectedAnomaly>) -> Vec<DetectedAnomaly> {
+    let mut kept: Vec<DetectedAnomaly> = Vec::with_capacity(found.len());
     for next in found {
         let same = kept.iter_mut().find(|k| {
             k.anomaly.symptom == next.anomaly.symptom

@@ -111,7 +111,7 @@ impl DailyWeeklyPattern {
 
     /// Records a value and returns its deviation from the expected value at this time, in the
     /// series' unit.
-    pub fn residual(&mut self, at: Timestamp, value: f64) -> f64 {
+    pub fn record_and_get_residual(&mut self, at: Timestamp, value: f64) -> f64 {
         self.hours.advance_slot(at);
         self.days.advance_slot(at);
         let (hour, day) = (self.hours.interpolate(at), self.days.slot_mean(at));
@@ -119,7 +119,10 @@ impl DailyWeeklyPattern {
         let days = profile_weight(self.left[0].min(self.left[1]), self.left[2]);
         let residual = value - self.scale.mean() - hours * hour - days * day;
 
-        let (clipped, weight) = (self.scale.residual(value), self.scale.weight());
+        let (clipped, weight) = (
+            self.scale.clipped_residual(value),
+            self.scale.next_observation_weight(),
+        );
         let base = if self.left[1] < self.left[0] {
             clipped - hour
         } else {
@@ -134,7 +137,7 @@ impl DailyWeeklyPattern {
         }
         self.hours.record_deviation(clipped - days * day);
         self.days.record_deviation(clipped - hour);
-        self.scale.learn(value);
+        self.scale.add_value(value);
         residual
     }
 }
@@ -147,7 +150,7 @@ mod tests {
         let mut calendar = DailyWeeklyPattern::new(RobustMeanDeviation::new(8.0, 20_000.0));
         (0..days * 96)
             .map(|i| i * 900_000)
-            .map(|ms| calendar.residual(Timestamp(ms), value(ms)))
+            .map(|ms| calendar.record_and_get_residual(Timestamp(ms), value(ms)))
             .collect()
     }
 
@@ -168,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn quiet_week_ends_are_learned() {
+    fn learns_quiet_weekends() {
         let week = |ms: i64| {
             if ms.div_euclid(DAY_MS).rem_euclid(7) >= 5 {
                 0.0
@@ -192,7 +195,7 @@ mod tests {
         let mut left = Vec::new();
         for i in 0..20 * 96 {
             left.push(noise(i * 900_000) - plain.mean());
-            plain.learn(noise(i * 900_000));
+            plain.add_value(noise(i * 900_000));
         }
         let seasonal = residuals(20, noise);
         assert!(

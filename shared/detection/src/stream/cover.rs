@@ -45,7 +45,7 @@ impl<const D: usize> PastPointsSummary<D> {
     /// Returns 0 for the first point and for points inside a ball.
     pub fn add_and_score_point(&mut self, place: [f64; D]) -> f64 {
         for (axis, value) in self.axes.iter_mut().zip(place) {
-            axis.learn(value);
+            axis.add_value(value);
         }
         let unit = self.axis_scales(&place);
         let Some(nearest) = self
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn full_cover_grows_radius() {
+    fn radius_grows_when_summary_is_full() {
         let mut cover = one_dimensional_summary(16);
         for i in 0..5_000_u32 {
             cover.add_and_score_point([f64::from(i.wrapping_mul(2_654_435_761) >> 8)]);

@@ -48,7 +48,7 @@ impl MovingAverage {
         }
     }
 
-    fn learn(&mut self, value: f64) -> f64 {
+    fn add_value(&mut self, value: f64) -> f64 {
         self.mean += self.weight * (value - self.mean);
         self.mean
     }
@@ -126,26 +126,29 @@ impl NoveltyEnsemble {
         }
     }
 
-    fn novelty(&mut self, at: Timestamp, value: f64) -> f64 {
-        self.scale.learn(value);
+    fn add_and_score_value(&mut self, at: Timestamp, value: f64) -> f64 {
+        self.scale.add_value(value);
         let (mean, reach) = (self.scale.mean(), DEVIATIONS_MAX * self.scale.deviation());
         let value = if reach > 0.0 {
             value.clamp(mean - reach, mean + reach)
         } else {
             value
         };
-        let place = [self.levels.fast.learn(value), self.levels.slow.learn(value)];
+        let place = [
+            self.levels.fast.add_value(value),
+            self.levels.slow.add_value(value),
+        ];
         let mut novelty = self.levels.visited.add_and_score_point(place);
         if let Some(envelope) = &mut self.envelope {
             let place = [envelope.highest.push(value), -envelope.lowest.push(-value)];
             novelty = novelty.max(envelope.weight * envelope.visited.add_and_score_point(place));
         }
         if let Some(seasonal) = &mut self.seasonal {
-            let residual = seasonal.calendar.residual(at, value);
+            let residual = seasonal.calendar.record_and_get_residual(at, value);
             novelty = novelty.max(
                 seasonal
                     .visited
-                    .add_and_score_point([seasonal.level.learn(residual)]),
+                    .add_and_score_point([seasonal.level.add_value(residual)]),
             );
         }
         novelty
@@ -191,12 +194,12 @@ impl StreamDetector {
         let origin = *self.origin.get_or_insert(value);
         let novelty = self
             .members
-            .novelty(at, (value - origin).clamp(-VALUE_MAX, VALUE_MAX));
+            .add_and_score_value(at, (value - origin).clamp(-VALUE_MAX, VALUE_MAX));
         self.seen += 1;
         if self.seen <= self.warm_up {
             return StreamScore::default();
         }
-        let score = self.gate.step(novelty).map_or(0.0, alert_score);
+        let score = self.gate.record_novelty(novelty).map_or(0.0, alert_score);
         StreamScore { novelty, score }
     }
 
@@ -209,7 +212,7 @@ impl StreamDetector {
 
     /// Returns the detector's current memory use in bytes.
     #[must_use]
-    pub fn bytes(&self) -> usize {
+    pub fn memory_bytes(&self) -> usize {
         let NoveltyEnsemble {
             levels,
             envelope,

@@ -40,7 +40,7 @@ impl AlertGate {
     }
 
     /// Records a novelty. If it raises an alert, returns its ratio to the threshold.
-    pub fn step(&mut self, novelty: f64) -> Option<f64> {
+    pub fn record_novelty(&mut self, novelty: f64) -> Option<f64> {
         self.recent_alerts *= self.keep;
         self.silent_for = self.silent_for.map(|n| n + 1);
         let record = self.recent.max().is_none_or(|max| novelty > max);
@@ -78,25 +78,31 @@ mod tests {
     #[test]
     fn alerts_once_per_episode() {
         let mut gate = gate();
-        assert_eq!(gate.step(2.0), Some(2.0));
+        assert_eq!(gate.record_novelty(2.0), Some(2.0));
         assert!(
-            (0..9).all(|i| gate.step(3.0 + f64::from(i)).is_none()),
+            (0..9).all(|i| gate.record_novelty(3.0 + f64::from(i)).is_none()),
             "refractory"
         );
-        assert!(gate.step(10.0).is_none(), "not above the recent maximum");
-        assert!(gate.step(50.0).is_some());
+        assert!(
+            gate.record_novelty(10.0).is_none(),
+            "not above the recent maximum"
+        );
+        assert!(gate.record_novelty(50.0).is_some());
     }
 
     #[test]
     fn threshold_rises_with_alerts_and_decays() {
         let mut gate = gate();
         let rested = gate.threshold();
-        gate.step(2.0);
+        gate.record_novelty(2.0);
         let tired = gate.threshold();
         assert!(tired > 1.4 * rested);
-        (0..500).for_each(|_| assert!(gate.step(0.0).is_none()));
+        (0..500).for_each(|_| assert!(gate.record_novelty(0.0).is_none()));
         assert!(gate.threshold() < 1.01 * rested);
-        assert!(gate.step(1.0).is_none(), "at the bar is not above it");
-        assert!(gate.step(1.1).is_some());
+        assert!(
+            gate.record_novelty(1.0).is_none(),
+            "at the bar is not above it"
+        );
+        assert!(gate.record_novelty(1.1).is_some());
     }
 }

@@ -77,7 +77,7 @@ impl StreamProfile {
     /// Returns a profile for monitoring many series at once. It ignores daily and weekly patterns
     /// and stores fewer past points, and needs half the memory and time of the default.
     #[must_use]
-    pub fn lean() -> Self {
+    pub fn lightweight() -> Self {
         Self {
             calendar: false,
             centres: 16,

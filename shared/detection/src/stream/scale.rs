@@ -26,7 +26,7 @@ impl RobustMeanDeviation {
     }
 
     /// Returns the clipped residual of a value.
-    pub fn residual(&self, value: f64) -> f64 {
+    pub fn clipped_residual(&self, value: f64) -> f64 {
         if self.seen == 0 {
             return 0.0;
         }
@@ -41,15 +41,15 @@ impl RobustMeanDeviation {
     }
 
     /// The weight of the next observation.
-    pub fn weight(&self) -> f64 {
+    pub fn next_observation_weight(&self) -> f64 {
         (1.0 / (self.seen as f64 + 1.0)).max(1.0 / self.memory)
     }
 
-    pub fn learn(&mut self, value: f64) {
+    pub fn add_value(&mut self, value: f64) {
         if self.seen == 0 {
             self.mean = value;
         }
-        let (residual, weight) = (self.residual(value), self.weight());
+        let (residual, weight) = (self.clipped_residual(value), self.next_observation_weight());
         self.mean += weight * residual;
         self.deviation += weight * (residual.abs() - self.deviation);
         self.seen += 1;
@@ -72,23 +72,23 @@ mod tests {
     fn outliers_barely_change_the_estimates() {
         let mut scale = RobustMeanDeviation::new(8.0, 20_000.0);
         for i in 0..500 {
-            scale.learn(f64::from(i % 5));
+            scale.add_value(f64::from(i % 5));
         }
         let (mean, deviation) = (scale.mean(), scale.deviation());
         assert!(
             (mean - 2.0).abs() < 0.05 && (deviation - 1.2).abs() < 0.05,
             "{mean} {deviation}"
         );
-        scale.learn(1e12);
+        scale.add_value(1e12);
         assert!((scale.mean() - mean).abs() < 0.1 && (scale.deviation() - deviation).abs() < 0.1);
     }
 
     #[test]
     fn first_change_of_constant_is_not_clipped() {
         let mut scale = RobustMeanDeviation::new(8.0, 20_000.0);
-        (0..200).for_each(|_| scale.learn(3.0));
+        (0..200).for_each(|_| scale.add_value(3.0));
         assert!(scale.deviation() == 0.0);
-        scale.learn(4.0);
+        scale.add_value(4.0);
         assert!(scale.deviation() > 0.0);
     }
 }

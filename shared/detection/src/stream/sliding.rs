@@ -30,14 +30,14 @@ impl SlidingMax {
         }
         self.candidates.push_back((self.seen, value));
         self.seen += 1;
-        self.expire();
+        self.remove_expired();
         self.max().unwrap_or(value)
     }
 
     /// Advances the window without adding a value.
     pub fn skip(&mut self) {
         self.seen += 1;
-        self.expire();
+        self.remove_expired();
     }
 
     pub fn max(&self) -> Option<f64> {
@@ -48,7 +48,7 @@ impl SlidingMax {
         self.candidates.capacity() * size_of::<(u64, f64)>()
     }
 
-    fn expire(&mut self) {
+    fn remove_expired(&mut self) {
         while self
             .candidates
             .front()

@@ -167,7 +167,7 @@ fn ignores_non_finite_values() {
 fn memory_is_bounded() {
     for (profile, most) in [
         (StreamProfile::default(), 4_096),
-        (StreamProfile::lean(), 2_048),
+        (StreamProfile::lightweight(), 2_048),
     ] {
         let mut detector = StreamDetector::new(&profile);
         for i in 0..20_000 {
@@ -176,13 +176,17 @@ fn memory_is_bounded() {
                 noise(i) * daily_cycle_value(i),
             );
         }
-        assert!(detector.bytes() < most, "{} bytes", detector.bytes());
+        assert!(
+            detector.memory_bytes() < most,
+            "{} bytes",
+            detector.memory_bytes()
+        );
     }
 }
 
 #[test]
-fn the_lean_profile_finds_a_level_shift() {
-    let mut detector = StreamDetector::new(&StreamProfile::lean());
+fn lightweight_profile_finds_level_shift() {
+    let mut detector = StreamDetector::new(&StreamProfile::lightweight());
     let found = (0..3_000).any(|i| {
         let shift = if i >= 2_000 { 30.0 } else { 0.0 };
         detector

@@ -1,7 +1,7 @@
 //! Tests that invalid, excessive and disordered input is harmless and uses bounded memory.
 
 use super::emitter::{
-    DetectorFixture, INTERVAL_MS, START_MS, ServiceBehaviour, gauge, id, resource,
+    DetectorFixture, INTERVAL_MS, START_MS, ServiceBehaviour, gauge, resource, service_id_for,
 };
 use crate::{DetectionSettings, Detector};
 use picket_core::signal::{MetricPoint, MetricValue, Signal, Temporality};
@@ -35,7 +35,7 @@ fn ignores_non_finite_values() {
         } else {
             ServiceBehaviour::default()
         };
-        assert_eq!(plain.run(shape), fouled.run(shape));
+        assert_eq!(plain.run_interval(shape), fouled.run_interval(shape));
     }
 }
 
@@ -45,7 +45,7 @@ fn the_same_signals_give_the_same_anomalies() {
         let mut bench = DetectorFixture::new(12);
         (0..200)
             .flat_map(|step| {
-                bench.run(if step % 50 > 40 {
+                bench.run_interval(if step % 50 > 40 {
                     ServiceBehaviour {
                         error_ratio: 0.2,
                         cpu: 0.97,
@@ -101,7 +101,10 @@ fn services_pods_and_series_are_bounded() {
         at.plus_ms(3_600_000),
         0.1,
     ));
-    assert_eq!(detector.services().collect::<Vec<_>>(), [&id("late")]);
+    assert_eq!(
+        detector.services().collect::<Vec<_>>(),
+        [&service_id_for("late")]
+    );
 }
 
 #[test]
@@ -149,11 +152,11 @@ proptest! {
             let point = MetricPoint { resource: resource("cart", "p0"), name: NAMES[name].into(), unit: "s".into(), attributes: attributes.into(), at, value };
             detector.observe(&Signal::Metric(point));
             for anomaly in detector.tick(Timestamp(START_MS + i as i64 * INTERVAL_MS)) {
-                prop_assert!(!anomaly.score.is_nan() && anomaly.service == id("cart"));
+                prop_assert!(!anomaly.score.is_nan() && anomaly.service == service_id_for("cart"));
             }
-            let _ = detector.readings(&id("cart"), at);
-            let _ = detector.long_window_use(&id("cart"));
-            let _ = detector.series_of(&id("cart"));
+            let _ = detector.readings(&service_id_for("cart"), at);
+            let _ = detector.long_window_usage(&service_id_for("cart"));
+            let _ = detector.series_of(&service_id_for("cart"));
         }
     }
 }

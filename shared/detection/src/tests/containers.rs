@@ -1,6 +1,6 @@
 //! Tests that each container is evaluated separately, against its own limits.
 
-use super::emitter::{START_MS, gauge, id};
+use super::emitter::{START_MS, gauge, service_id_for};
 use crate::{DetectionSettings, Detector};
 use picket_core::anomaly::Symptom;
 use picket_core::signal::{MetricValue, Signal, Temporality};
@@ -84,7 +84,7 @@ fn evaluates_container_separately_from_sidecar() {
             && !reported.is_empty(),
         "{reported:?}"
     );
-    let readings = detector.readings(&id("cart"), time_of_report(39));
+    let readings = detector.readings(&service_id_for("cart"), time_of_report(39));
     assert_eq!(
         (readings.container.as_deref(), readings.memory_limit_bytes),
         (Some("cart"), Some(1e9))

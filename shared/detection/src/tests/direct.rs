@@ -1,8 +1,8 @@
 //! Tests faults that are detected directly from a signal, without a baseline.
 
 use super::emitter::{
-    DetectorFixture, INTERVAL_MS, START_MS, ServiceBehaviour, event, gauge, id, resource,
-    with_attribute,
+    DetectorFixture, INTERVAL_MS, START_MS, ServiceBehaviour, gauge, kubernetes_event, resource,
+    service_id_for, with_attribute,
 };
 use crate::{DetectionSettings, Detector};
 use picket_core::anomaly::{Anomaly, DetectorKind, Symptom};
@@ -11,7 +11,7 @@ use picket_core::signal::{SecurityEvent, Signal};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
-fn at_step(step: i64) -> Timestamp {
+pub(super) fn at_step(step: i64) -> Timestamp {
     Timestamp(START_MS + step * INTERVAL_MS)
 }
 
@@ -159,13 +159,16 @@ fn certificates_name_their_secret() {
         [(Symptom::CertificateExpiring, Some("web-tls"))]
     );
     assert_eq!(
-        detector.readings(&id("web"), at_step(1)).certificates.len(),
+        detector
+            .readings(&service_id_for("web"), at_step(1))
+            .certificates
+            .len(),
         2
     );
 }
 
 #[test]
-fn a_filling_volume_is_foreseen_and_a_steady_one_is_not() {
+fn forecasts_filling_volume_but_not_steady_one() {
     let mut detector = Detector::new(DetectionSettings::default());
     let mut found = None;
     for step in 0..60 {
@@ -195,7 +198,9 @@ fn a_filling_volume_is_foreseen_and_a_steady_one_is_not() {
         found.is_some_and(|step| (31..=36).contains(&step)),
         "{found:?}"
     );
-    let volumes = detector.readings(&id("db"), at_step(60)).volumes;
+    let volumes = detector
+        .readings(&service_id_for("db"), at_step(60))
+        .volumes;
     let (claim, capacity, available, growth) = volumes[0].clone();
     assert_eq!((claim.as_str(), capacity), ("data-0", 1e10));
     assert!(
@@ -212,7 +217,7 @@ fn forecasts_growing_memory_before_it_reaches_limit() {
     let mut found = None;
     for step in 0..40 {
         let memory = 0.5 + 0.012 * f64::from(step);
-        let raised = bench.run(ServiceBehaviour {
+        let raised = bench.run_interval(ServiceBehaviour {
             memory,
             ..ServiceBehaviour::default()
         });
@@ -266,8 +271,13 @@ fn detects_full_pools_failed_scheduling_and_security_findings() {
             10.0,
         ));
         if step == 3 {
-            detector.observe(&event("cart", "FailedScheduling", at_step(3), &[]));
-            detector.observe(&event("cart", "OOMKilling", at_step(3), &[]));
+            detector.observe(&kubernetes_event(
+                "cart",
+                "FailedScheduling",
+                at_step(3),
+                &[],
+            ));
+            detector.observe(&kubernetes_event("cart", "OOMKilling", at_step(3), &[]));
             detector.observe(&security("Terminal shell in container", "Warning"));
             detector.observe(&security("Outbound connection", "Critical"));
             detector.observe(&security("Chatty", "Notice"));
@@ -320,7 +330,7 @@ fn reports_changes_once() {
             at_step(step),
             if step < 3 { 3.0 } else { 5.0 },
         ));
-        detector.observe(&event(
+        detector.observe(&kubernetes_event(
             "cart",
             "ScalingReplicaSet",
             at_step(step),
@@ -328,7 +338,7 @@ fn reports_changes_once() {
         ));
     }
     let reported: Vec<_> = detector
-        .changes(at_step(0))
+        .changes_since(at_step(0))
         .into_iter()
         .map(|c| (c.kind, c.what))
         .collect();
@@ -342,9 +352,11 @@ fn reports_changes_once() {
         ),
     ];
     assert_eq!(reported, expected);
-    assert_eq!(detector.changes(at_step(3)).len(), 1);
+    assert_eq!(detector.changes_since(at_step(3)).len(), 1);
     assert_eq!(
-        detector.readings(&id("cart"), at_step(4)).revision,
+        detector
+            .readings(&service_id_for("cart"), at_step(4))
+            .revision,
         Some((5, 4))
     );
 }
@@ -380,7 +392,7 @@ fn a_pod_that_misses_a_report_of_its_siblings_no_longer_counts() {
         detector.tick(at_step(step));
     }
     assert!(symptoms(&detector.tick(at_step(6))).contains(&Symptom::ConnectionsSaturated));
-    let readings = detector.readings(&id("cart"), at_step(6));
+    let readings = detector.readings(&service_id_for("cart"), at_step(6));
     assert_eq!(
         readings.pools_full,
         Some((1, 3, Some("node-p1".into()))),
@@ -394,7 +406,9 @@ fn a_pod_that_misses_a_report_of_its_siblings_no_longer_counts() {
         detector.tick(at_step(step));
     }
     assert_eq!(
-        detector.readings(&id("cart"), at_step(10)).pools_full,
+        detector
+            .readings(&service_id_for("cart"), at_step(10))
+            .pools_full,
         Some((0, 3, None))
     );
     assert!(!symptoms(&detector.tick(at_step(11))).contains(&Symptom::ConnectionsSaturated));
@@ -431,7 +445,7 @@ fn new_memory_limit_resets_baseline() {
 }
 
 #[test]
-fn memory_that_a_kill_frees_is_still_reported_as_a_rise() {
+fn memory_rise_is_still_reported_after_oom_kill() {
     const OOM_KILL_STEP: i64 = 54;
     let mut detector = Detector::new(DetectionSettings::default());
     let mut last = None;
@@ -470,7 +484,7 @@ fn compares_readings_with_recent_peak() {
     let mut bench = DetectorFixture::new(5);
     bench.warm_up(30);
     for _ in 0..4 {
-        bench.run(ServiceBehaviour {
+        bench.run_interval(ServiceBehaviour {
             error_ratio: 0.4,
             ..ServiceBehaviour::default()
         });
@@ -478,13 +492,13 @@ fn compares_readings_with_recent_peak() {
     let errors = |bench: &DetectorFixture| {
         bench
             .detector
-            .readings(&id("cart"), bench.now())
+            .readings(&service_id_for("cart"), bench.now())
             .receding
             .errors
             .unwrap()
     };
     assert!(errors(&bench) > 0.7, "{}", errors(&bench));
-    bench.run(ServiceBehaviour {
+    bench.run_interval(ServiceBehaviour {
         error_ratio: 0.1,
         ..ServiceBehaviour::default()
     });
@@ -492,82 +506,10 @@ fn compares_readings_with_recent_peak() {
 }
 
 #[test]
-fn the_priority_and_the_sender_grade_a_security_finding() {
-    let graded = |priority: &str, rule: &str, tags: &str, image: &str| {
-        let mut detector = Detector::new(DetectionSettings::default());
-        detector.tick(at_step(0));
-        let fields = [("tags", tags), ("container.image.repository", image)]
-            .map(|(k, v)| (k.to_owned(), v.to_owned()));
-        let mut resource = resource("velero", "p0");
-        resource.service.namespace = "velero".to_owned();
-        detector.observe(&Signal::Event(SecurityEvent {
-            resource,
-            at: at_step(1),
-            rule: rule.to_owned(),
-            priority: priority.to_owned(),
-            output: String::new(),
-            fields: BTreeMap::from(fields),
-        }));
-        detector.tick(at_step(1)).first().map(|a| a.score)
-    };
-    let reads = "Read sensitive file untrusted";
-    assert_eq!(graded("Critical", reads, "", ""), Some(10.0));
-    assert_eq!(graded("Error", reads, "", ""), Some(8.0));
-    assert_eq!(
-        graded("Warning", reads, "", ""),
-        Some(4.0),
-        "too low for an action without approval"
-    );
-    assert_eq!(
-        graded(
-            "Notice",
-            "Terminal shell in container",
-            "shell,mitre_execution",
-            ""
-        ),
-        Some(2.0)
-    );
-    assert_eq!(
-        graded(
-            "Notice",
-            "Contact K8S API Server From Container",
-            "mitre_discovery",
-            ""
-        ),
-        None
-    );
-    assert_eq!(graded("Debug", reads, "mitre_execution", ""), None);
-    assert_eq!(
-        graded("Critical", "Falco internal: syscall event drop", "", ""),
-        None
-    );
-    assert_eq!(
-        graded("Warning", reads, "", "velero/velero"),
-        None,
-        "it backs secrets up"
-    );
-    assert_eq!(graded("Critical", reads, "", "velero/velero"), Some(4.0));
-    assert_eq!(
-        graded(
-            "Critical",
-            "Drop and execute new binary in container",
-            "",
-            "velero/velero"
-        ),
-        Some(10.0)
-    );
-    assert_eq!(
-        graded("Warning", reads, "", "evil/velero"),
-        Some(4.0),
-        "a name alone proves nothing"
-    );
-}
-
-#[test]
 fn an_event_about_an_object_without_a_workload_makes_no_service() {
     let mut detector = Detector::new(DetectionSettings::default());
     let about = |kind: &str, name: &str| {
-        event(
+        kubernetes_event(
             "",
             "FailedScheduling",
             at_step(0),
@@ -578,9 +520,12 @@ fn an_event_about_an_object_without_a_workload_makes_no_service() {
     assert_eq!(detector.services().count(), 0);
     detector.observe(&about("Pod", "cart-7d4b9c6f5-x2x9k"));
     detector.observe(&about("HorizontalPodAutoscaler", "cart"));
-    assert_eq!(detector.services().collect::<Vec<_>>(), [&id("cart")]);
+    assert_eq!(
+        detector.services().collect::<Vec<_>>(),
+        [&service_id_for("cart")]
+    );
     let lost: Vec<_> = detector
-        .unattributed()
+        .unattributed_signals()
         .map(|lost| (lost.sender, lost.reason.as_str(), lost.signals))
         .collect();
     assert_eq!(lost, [("data-cart-0".to_owned(), "nameless", 1)]);

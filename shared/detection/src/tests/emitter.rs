@@ -15,13 +15,13 @@ const LATENCY_BUCKET_BOUNDS: [f64; 14] = [
     0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1.0, 2.5, 5.0, 7.5, 10.0,
 ];
 
-pub fn id(name: &str) -> ServiceId {
+pub fn service_id_for(name: &str) -> ServiceId {
     ServiceId::new("east", "shop", name)
 }
 
 pub fn resource(service: &str, pod: &str) -> Resource {
     Resource {
-        service: id(service),
+        service: service_id_for(service),
         pod: Some(pod.to_owned()),
         ..Resource::default()
     }
@@ -48,7 +48,12 @@ pub fn with_attribute(signal: Signal, key: &str, value: &str) -> Signal {
     }
 }
 
-pub fn event(service: &str, reason: &str, at: Timestamp, extra: &[(&str, &str)]) -> Signal {
+pub fn kubernetes_event(
+    service: &str,
+    reason: &str,
+    at: Timestamp,
+    extra: &[(&str, &str)],
+) -> Signal {
     let mut attributes: BTreeMap<_, _> = extra
         .iter()
         .map(|(k, v)| ((*k).to_owned(), (*v).to_owned()))
@@ -111,21 +116,21 @@ impl Emitter {
         }
     }
 
-    pub fn unit(&mut self) -> f64 {
+    pub fn random_fraction(&mut self) -> f64 {
         (self.rng.next_u32() >> 8) as f64 / f64::from(1u32 << 24)
     }
 
     pub fn gaussian(&mut self) -> f64 {
-        (0..12).map(|_| self.unit()).sum::<f64>() - 6.0
+        (0..12).map(|_| self.random_fraction()).sum::<f64>() - 6.0
     }
 
     fn poisson(&mut self, mean: f64) -> u64 {
         if mean > 50.0 {
             return (mean + mean.sqrt() * self.gaussian()).max(0.0).round() as u64;
         }
-        let (limit, mut product, mut n) = ((-mean).exp(), self.unit(), 0);
+        let (limit, mut product, mut n) = ((-mean).exp(), self.random_fraction(), 0);
         while product > limit {
-            product *= self.unit();
+            product *= self.random_fraction();
             n += 1;
         }
         n
@@ -172,7 +177,7 @@ impl Emitter {
             for _ in 0..self.poisson(shape.rate * INTERVAL_MS as f64 / 1_000.0 / self.pods as f64) {
                 let seconds = shape.median_ms / 1_000.0 * (0.45 * self.gaussian()).exp();
                 let bucket = LATENCY_BUCKET_BOUNDS.partition_point(|b| *b < seconds);
-                let failed = self.unit() < shape.error_ratio;
+                let failed = self.random_fraction() < shape.error_ratio;
                 let counts = if failed {
                     &mut self.failed
                 } else {
@@ -295,7 +300,7 @@ impl DetectorFixture {
     }
 
     /// Simulates one interval and returns the detector's anomalies.
-    pub fn run(&mut self, shape: ServiceBehaviour) -> Vec<Anomaly> {
+    pub fn run_interval(&mut self, shape: ServiceBehaviour) -> Vec<Anomaly> {
         self.step += 1;
         for signal in self.emitter.emit(self.now(), shape) {
             self.detector.observe(&signal);
@@ -305,7 +310,7 @@ impl DetectorFixture {
 
     pub fn warm_up(&mut self, steps: usize) {
         for _ in 0..steps {
-            self.run(ServiceBehaviour::default());
+            self.run_interval(ServiceBehaviour::default());
         }
     }
 
@@ -317,6 +322,10 @@ impl DetectorFixture {
         limit: usize,
         shape: ServiceBehaviour,
     ) -> Option<usize> {
-        (1..=limit).find(|_| self.run(shape).iter().any(|a| a.symptom == symptom))
+        (1..=limit).find(|_| {
+            self.run_interval(shape)
+                .iter()
+                .any(|a| a.symptom == symptom)
+        })
     }
 }

@@ -1,6 +1,8 @@
 //! Tests that faults are detected within a few windows and cleared when they end.
 
-use super::emitter::{DetectorFixture, Emitter, INTERVAL_MS, START_MS, ServiceBehaviour, id};
+use super::emitter::{
+    DetectorFixture, Emitter, INTERVAL_MS, START_MS, ServiceBehaviour, service_id_for,
+};
 use crate::{DetectionSettings, Detector};
 use picket_core::anomaly::{DetectorKind, Direction, Symptom};
 use picket_core::time::Timestamp;
@@ -108,7 +110,7 @@ fn anomaly_keeps_onset_and_updates_last_seen_until_it_clears() {
         .intervals_until_symptom(Symptom::LatencyHigh, 5, fault)
         .unwrap();
     for _ in 0..20 {
-        let raised = bench.run(fault);
+        let raised = bench.run_interval(fault);
         let one = raised
             .iter()
             .find(|a| a.symptom == Symptom::LatencyHigh)
@@ -125,16 +127,16 @@ fn anomaly_keeps_onset_and_updates_last_seen_until_it_clears() {
             "{one:?}"
         );
     }
-    bench.run(ServiceBehaviour::default());
-    bench.run(ServiceBehaviour::default());
+    bench.run_interval(ServiceBehaviour::default());
+    bench.run_interval(ServiceBehaviour::default());
     assert!(
-        bench.run(ServiceBehaviour::default()).is_empty(),
+        bench.run_interval(ServiceBehaviour::default()).is_empty(),
         "the baseline did not learn the fault"
     );
 }
 
 #[test]
-fn a_lasting_level_becomes_the_norm() {
+fn lasting_change_becomes_new_baseline() {
     let mut bench = DetectorFixture::new(4);
     bench.detector = Detector::new(DetectionSettings {
         accept_after_ms: 120_000,
@@ -149,7 +151,7 @@ fn a_lasting_level_becomes_the_norm() {
     bench
         .intervals_until_symptom(Symptom::TrafficHigh, 5, busier)
         .unwrap();
-    let over = (0..200).position(|_| bench.run(busier).is_empty());
+    let over = (0..200).position(|_| bench.run_interval(busier).is_empty());
     assert!(
         over.is_some_and(|n| n > 20),
         "accepted after {over:?} windows"
@@ -166,7 +168,7 @@ fn a_constant_series_that_changes_is_seen() {
         ..ServiceBehaviour::default()
     };
     for _ in 0..30 {
-        assert!(bench.run(flat).is_empty());
+        assert!(bench.run_interval(flat).is_empty());
     }
     assert!(
         bench
@@ -194,7 +196,7 @@ fn small_error_ratio_is_reported_only_if_it_lasts() {
     let warmed = || {
         let mut bench = DetectorFixture::new(12);
         for _ in 0..40 {
-            bench.run(many);
+            bench.run_interval(many);
         }
         bench
     };
@@ -245,16 +247,14 @@ fn slow_and_failing_dependencies_name_the_callee() {
             .expect("seen by the caller");
         assert_eq!(
             (&one.service, one.peer.as_ref()),
-            (&id("cart"), Some(&id("db")))
+            (&service_id_for("cart"), Some(&service_id_for("db")))
         );
     }
-    assert!(
-        symptoms.iter().any(|a| a.service == id("db")
-            && a.symptom == Symptom::LatencyHigh
-            && a.peer.is_none())
-    );
+    assert!(symptoms.iter().any(|a| a.service == service_id_for("db")
+        && a.symptom == Symptom::LatencyHigh
+        && a.peer.is_none()));
     let names: Vec<_> = detector
-        .series_of(&id("cart"))
+        .series_of(&service_id_for("cart"))
         .into_iter()
         .map(|s| s.name)
         .collect();
@@ -274,13 +274,13 @@ fn resets_and_gaps_are_no_anomaly() {
         let at = bench.now();
         bench.emitter.restart(at);
         for _ in 0..6 {
-            let raised = bench.run(ServiceBehaviour::default());
+            let raised = bench.run_interval(ServiceBehaviour::default());
             assert!(raised.is_empty(), "after a reset: {raised:?}");
         }
         // Send nothing for 90 seconds, then continue normally.
         bench.step += 18;
         for _ in 0..6 {
-            let raised = bench.run(ServiceBehaviour::default());
+            let raised = bench.run_interval(ServiceBehaviour::default());
             assert!(raised.is_empty(), "after a gap: {raised:?}");
         }
     }
@@ -290,7 +290,7 @@ fn resets_and_gaps_are_no_anomaly() {
 fn series_views_are_bounded_and_accurate() {
     let mut bench = DetectorFixture::new(8);
     bench.warm_up(500);
-    let views = bench.detector.series_of(&id("cart"));
+    let views = bench.detector.series_of(&service_id_for("cart"));
     let rate = views
         .iter()
         .find(|v| v.symptom == Symptom::TrafficHigh)
@@ -304,14 +304,19 @@ fn series_views_are_bounded_and_accurate() {
         rate.expected,
         rate.sigma
     );
-    let readings = bench.detector.readings(&id("cart"), bench.now());
+    let readings = bench
+        .detector
+        .readings(&service_id_for("cart"), bench.now());
     assert_eq!(readings.memory_limit_bytes, Some(1e9));
     assert!(
         (0.3..0.6).contains(&readings.cpu_p95_cores.unwrap())
             && readings.memory_working_set_max_bytes.unwrap() > 5e8
     );
     assert!((readings.request_rate_usual.unwrap() - 40.0).abs() < 3.0);
-    let long = bench.detector.long_window_use(&id("cart")).unwrap();
+    let long = bench
+        .detector
+        .long_window_usage(&service_id_for("cart"))
+        .unwrap();
     assert!(
         long.points == 499 && long.pods == 3 && long.span_ms >= 498 * INTERVAL_MS,
         "{long:?}"

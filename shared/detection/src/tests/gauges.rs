@@ -1,6 +1,6 @@
 //! Tests the detection of anomalies in unrecognised gauges.
 
-use super::emitter::{INTERVAL_MS, START_MS, gauge, id};
+use super::emitter::{INTERVAL_MS, START_MS, gauge, service_id_for};
 use crate::{DetectionSettings, Detector};
 use picket_core::anomaly::{Direction, Symptom};
 use picket_core::time::Timestamp;
@@ -32,7 +32,7 @@ fn reports_then_accepts_new_level() {
         for anomaly in detector.tick(at_step(step)) {
             assert_eq!(
                 (&anomaly.service, anomaly.symptom),
-                (&id("cart"), Symptom::MetricUnusual)
+                (&service_id_for("cart"), Symptom::MetricUnusual)
             );
             reported.push((step, anomaly));
         }

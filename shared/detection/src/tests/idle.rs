@@ -1,6 +1,6 @@
 //! Tests how pods, counters and gaps affect the idle time.
 
-use super::emitter::{START_MS, gauge, id, resource};
+use super::emitter::{START_MS, gauge, resource, service_id_for};
 use super::restart::restarted_detector;
 use crate::{DetectionSettings, Detector};
 use picket_core::signal::{MetricPoint, MetricValue, Signal, Span, SpanKind, Temporality};
@@ -54,7 +54,7 @@ impl WatchedService {
     }
 
     /// Lets the pods report for `minutes`. Returns the idle time in minutes, if it is measured.
-    fn run(&mut self, minutes: i64, pods: &[PodReport<'_>]) -> Option<i64> {
+    fn report_for_minutes(&mut self, minutes: i64, pods: &[PodReport<'_>]) -> Option<i64> {
         (0..minutes).fold(None, |_, _| {
             self.minute += 1;
             let now = at_minute(self.minute);
@@ -74,7 +74,7 @@ impl WatchedService {
     fn tick_idle_minutes(&mut self, now: Timestamp) -> Option<i64> {
         self.detector.tick(now);
         self.detector
-            .idleness(&id("cart"), self.replicas)
+            .idleness(&service_id_for("cart"), self.replicas)
             .filter(|idle| idle.is_measured)
             .map(|idle| idle.quiet_ms / STEP_MS)
     }
@@ -85,16 +85,16 @@ const BOTH_PODS: [PodReport<'static>; 2] = [("a", -500, 7), ("b", -500, 0)];
 #[test]
 fn only_measured_time_counts() {
     let mut cart = WatchedService::new(2);
-    assert_eq!(cart.run(101, &BOTH_PODS), Some(100));
-    assert_eq!(cart.run(8, &[]), None, "the gateway is away");
+    assert_eq!(cart.report_for_minutes(101, &BOTH_PODS), Some(100));
+    assert_eq!(cart.report_for_minutes(8, &[]), None, "the gateway is away");
     assert_eq!(
-        cart.run(11, &BOTH_PODS),
+        cart.report_for_minutes(11, &BOTH_PODS),
         Some(110),
         "nine minutes lie between its reports"
     );
-    assert_eq!(cart.run(30, &[]), None);
+    assert_eq!(cart.report_for_minutes(30, &[]), None);
     assert_eq!(
-        cart.run(11, &BOTH_PODS),
+        cart.report_for_minutes(11, &BOTH_PODS),
         Some(10),
         "half an hour may have held anything"
     );
@@ -103,7 +103,7 @@ fn only_measured_time_counts() {
 #[test]
 fn ended_series_does_not_count_as_idle() {
     let mut cart = WatchedService::new(2);
-    cart.run(101, &BOTH_PODS);
+    cart.report_for_minutes(101, &BOTH_PODS);
     for _ in 0..60 {
         // The pod is alive but no longer reports its requests.
         cart.detector.observe(&gauge(
@@ -113,16 +113,16 @@ fn ended_series_does_not_count_as_idle() {
             at_minute(cart.minute + 1),
             0.3,
         ));
-        cart.run(1, &BOTH_PODS[..1]);
+        cart.report_for_minutes(1, &BOTH_PODS[..1]);
     }
     assert_eq!(cart.tick_idle_minutes(at_minute(cart.minute)), None);
-    assert_eq!(cart.run(11, &BOTH_PODS), Some(10));
+    assert_eq!(cart.report_for_minutes(11, &BOTH_PODS), Some(10));
 }
 
 #[test]
 fn new_nonzero_counter_resets_idle_time() {
     let mut cart = WatchedService::new(1);
-    cart.run(101, &BOTH_PODS[..1]);
+    cart.report_for_minutes(101, &BOTH_PODS[..1]);
     // A new counter has seen requests at an unknown time.
     let mut probe =
         served_requests_signal("a", at_minute(102), -9_000, 40, Temporality::Cumulative);
@@ -132,34 +132,38 @@ fn new_nonzero_counter_resets_idle_time() {
             .insert("http.route".to_owned(), "/".to_owned());
     }
     cart.detector.observe(&probe);
-    assert_eq!(cart.run(1, &[]), Some(0));
+    assert_eq!(cart.report_for_minutes(1, &[]), Some(0));
 }
 
 #[test]
 fn handles_replaced_and_scaled_pods() {
     let mut cart = WatchedService::new(2);
-    cart.run(101, &BOTH_PODS);
+    cart.report_for_minutes(101, &BOTH_PODS);
     assert_eq!(
-        cart.run(20, &[BOTH_PODS[0], ("c", 101, 0)]),
+        cart.report_for_minutes(20, &[BOTH_PODS[0], ("c", 101, 0)]),
         Some(119),
         "one was replaced"
     );
     cart.replicas = 1;
     assert_eq!(
-        cart.run(20, &[("c", 101, 0)]),
+        cart.report_for_minutes(20, &[("c", 101, 0)]),
         Some(139),
         "one was scaled down"
     );
     cart.replicas = 0;
-    assert_eq!(cart.run(5, &[]), None, "no pod, no measurement");
+    assert_eq!(
+        cart.report_for_minutes(5, &[]),
+        None,
+        "no pod, no measurement"
+    );
     cart.replicas = 2;
     assert_eq!(
-        cart.run(5, &[("d", 146, 0)]),
+        cart.report_for_minutes(5, &[("d", 146, 0)]),
         None,
         "the other one has not reported"
     );
     assert_eq!(
-        cart.run(10, &[("d", 146, 0), ("e", 151, 2)]),
+        cart.report_for_minutes(10, &[("d", 146, 0), ("e", 151, 2)]),
         Some(9),
         "it was called at once"
     );
@@ -168,14 +172,14 @@ fn handles_replaced_and_scaled_pods() {
 #[test]
 fn handles_counter_resets() {
     let mut cart = WatchedService::new(1);
-    cart.run(101, &[("a", -500, 7)]);
+    cart.report_for_minutes(101, &[("a", -500, 7)]);
     assert_eq!(
-        cart.run(20, &[("a", 101, 0)]),
+        cart.report_for_minutes(20, &[("a", 101, 0)]),
         Some(120),
         "a new process without requests"
     );
     assert_eq!(
-        cart.run(20, &[("a", 121, 3)]),
+        cart.report_for_minutes(20, &[("a", 121, 3)]),
         Some(19),
         "a new process with requests"
     );
@@ -189,10 +193,10 @@ fn handles_counter_resets() {
         )
     };
     cart.detector.observe(&restarts(0.0));
-    cart.run(2, &[("a", 121, 3)]);
+    cart.report_for_minutes(2, &[("a", 121, 3)]);
     cart.detector.observe(&restarts(1.0));
     assert_eq!(
-        cart.run(10, &[("a", 141, 0)]),
+        cart.report_for_minutes(10, &[("a", 141, 0)]),
         Some(9),
         "it may have died of a request that it could not report"
     );
@@ -201,16 +205,19 @@ fn handles_counter_resets() {
 #[test]
 fn a_request_to_one_pod_is_a_request_to_the_service() {
     let mut cart = WatchedService::new(2);
-    cart.run(101, &BOTH_PODS);
-    assert_eq!(cart.run(31, &[BOTH_PODS[0], ("b", -500, 1)]), Some(30));
-    let idle = cart.detector.idleness(&id("cart"), 2).unwrap();
+    cart.report_for_minutes(101, &BOTH_PODS);
+    assert_eq!(
+        cart.report_for_minutes(31, &[BOTH_PODS[0], ("b", -500, 1)]),
+        Some(30)
+    );
+    let idle = cart.detector.idleness(&service_id_for("cart"), 2).unwrap();
     assert_eq!(idle.longest_pause_ms / STEP_MS, 101);
 }
 
 #[test]
 fn server_span_resets_idle_time() {
     let mut cart = WatchedService::new(2);
-    cart.run(101, &BOTH_PODS);
+    cart.report_for_minutes(101, &BOTH_PODS);
     let mut span = |kind| {
         cart.detector.observe(&Signal::Span(Span {
             resource: resource("cart", "a"),
@@ -225,7 +232,7 @@ fn server_span_resets_idle_time() {
             peer_service: None,
             attributes: BTreeMap::new(),
         }));
-        cart.run(10, &BOTH_PODS)
+        cart.report_for_minutes(10, &BOTH_PODS)
     };
     assert_eq!(
         span(SpanKind::Client),
@@ -260,26 +267,29 @@ fn skips_time_of_lost_delta() {
 #[test]
 fn detector_restart_resets_idle_time() {
     let mut cart = WatchedService::new(2);
-    cart.run(500, &BOTH_PODS);
+    cart.report_for_minutes(500, &BOTH_PODS);
     cart.detector = Detector::new(DetectionSettings::default());
-    assert_eq!(cart.run(21, &BOTH_PODS), Some(20));
+    assert_eq!(cart.report_for_minutes(21, &BOTH_PODS), Some(20));
 }
 
 /// Returns a service that was idle until minute 500 and whose detector was then restarted from
 /// stored state. The replay of telemetry resumes after `minute`.
 fn restored_idle_service(minute: i64) -> WatchedService {
     let mut cart = WatchedService::new(2);
-    cart.run(500, &BOTH_PODS);
+    cart.report_for_minutes(500, &BOTH_PODS);
     (cart.detector, cart.minute) = (restarted_detector(&cart.detector), minute);
     cart
 }
 
 #[test]
 fn stored_idle_time_continues_where_telemetry_confirms_it() {
-    assert_eq!(restored_idle_service(460).run(61, &BOTH_PODS), Some(520));
-    assert_eq!(restored_idle_service(460).run(61, &[]), None);
     assert_eq!(
-        restored_idle_service(501).run(21, &BOTH_PODS),
+        restored_idle_service(460).report_for_minutes(61, &BOTH_PODS),
+        Some(520)
+    );
+    assert_eq!(restored_idle_service(460).report_for_minutes(61, &[]), None);
+    assert_eq!(
+        restored_idle_service(501).report_for_minutes(21, &BOTH_PODS),
         Some(20),
         "two minutes were not measured"
     );
@@ -288,18 +298,21 @@ fn stored_idle_time_continues_where_telemetry_confirms_it() {
 #[test]
 fn a_second_restart_keeps_idle_time_that_is_not_confirmed_yet() {
     let mut cart = restored_idle_service(460);
-    cart.run(10, &BOTH_PODS);
+    cart.report_for_minutes(10, &BOTH_PODS);
     cart.detector = restarted_detector(&cart.detector);
-    assert_eq!(cart.run(51, &BOTH_PODS), Some(520));
+    assert_eq!(cart.report_for_minutes(51, &BOTH_PODS), Some(520));
 }
 
 #[test]
 fn a_request_that_the_store_missed_ends_the_stored_idle_time() {
     for quiet in [35, 45] {
         let mut cart = restored_idle_service(460);
-        cart.run(quiet, &BOTH_PODS);
-        assert_eq!(cart.run(21, &[BOTH_PODS[0], ("b", -500, 1)]), Some(20));
-        let idle = cart.detector.idleness(&id("cart"), 2).unwrap();
+        cart.report_for_minutes(quiet, &BOTH_PODS);
+        assert_eq!(
+            cart.report_for_minutes(21, &[BOTH_PODS[0], ("b", -500, 1)]),
+            Some(20)
+        );
+        let idle = cart.detector.idleness(&service_id_for("cart"), 2).unwrap();
         assert!(idle.longest_pause_ms >= 495 * STEP_MS, "{idle:?}");
     }
 }

@@ -33,7 +33,7 @@ impl PacedService {
     }
 
     /// Sends one report and returns the anomalies of each tick until the next.
-    fn report(&mut self, shape: ServiceBehaviour) -> Vec<Vec<Anomaly>> {
+    fn send_report(&mut self, shape: ServiceBehaviour) -> Vec<Vec<Anomaly>> {
         // `emit` always generates five seconds of requests, so scale the rate to the reporting
         // interval. Generate only a fifth of the full number, which is enough for detection.
         let shape = ServiceBehaviour {
@@ -103,7 +103,7 @@ fn detects_fault_in_three_reports_at_any_interval() {
             let mut paced = PacedService::new(every_s, 3);
             for report in 0..20 {
                 let reported = paced
-                    .report(ServiceBehaviour {
+                    .send_report(ServiceBehaviour {
                         error_logs: 0.0,
                         ..ServiceBehaviour::default()
                     })
@@ -114,13 +114,14 @@ fn detects_fault_in_three_reports_at_any_interval() {
                     reported[0]
                 );
             }
-            let reports = (1..=10).find(|_| has_symptom(&paced.report(shape).concat(), symptom));
+            let reports =
+                (1..=10).find(|_| has_symptom(&paced.send_report(shape).concat(), symptom));
             assert!(
                 reports.is_some_and(|n| n <= 3),
                 "{symptom:?} every {every_s} s: {reports:?}"
             );
             for _ in 0..5 {
-                for (tick, reported) in paced.report(shape).into_iter().enumerate() {
+                for (tick, reported) in paced.send_report(shape).into_iter().enumerate() {
                     let one = reported.iter().find(|a| a.symptom == symptom);
                     let one = one.unwrap_or_else(|| {
                         panic!("{symptom:?} every {every_s} s is gone at tick {tick}")
@@ -128,9 +129,12 @@ fn detects_fault_in_three_reports_at_any_interval() {
                     assert!(one.last_seen.since_ms(one.onset) > 0);
                 }
             }
-            (0..2).for_each(|_| drop(paced.report(ServiceBehaviour::default())));
+            (0..2).for_each(|_| drop(paced.send_report(ServiceBehaviour::default())));
             assert!(
-                !has_symptom(&paced.report(ServiceBehaviour::default()).concat(), symptom),
+                !has_symptom(
+                    &paced.send_report(ServiceBehaviour::default()).concat(),
+                    symptom
+                ),
                 "{symptom:?} every {every_s} s is not over"
             );
         }
@@ -140,12 +144,12 @@ fn detects_fault_in_three_reports_at_any_interval() {
 #[test]
 fn report_is_valid_until_next_is_due() {
     let mut paced = PacedService::new(60, 3);
-    (0..20).for_each(|_| drop(paced.report(ServiceBehaviour::default())));
+    (0..20).for_each(|_| drop(paced.send_report(ServiceBehaviour::default())));
     let slow = ServiceBehaviour {
         median_ms: 200.0,
         ..ServiceBehaviour::default()
     };
-    let last = (0..4).flat_map(|_| paced.report(slow)).last().unwrap();
+    let last = (0..4).flat_map(|_| paced.send_report(slow)).last().unwrap();
     let one = last
         .iter()
         .find(|a| a.symptom == Symptom::LatencyHigh)
@@ -168,7 +172,7 @@ fn steady_services_are_quiet_at_any_interval() {
         let mut paced = PacedService::new(every_s, 11);
         for report in 0..200 {
             let reported: BTreeSet<_> = paced
-                .report(ServiceBehaviour::default())
+                .send_report(ServiceBehaviour::default())
                 .concat()
                 .into_iter()
                 .map(|a| a.symptom)
@@ -265,7 +269,7 @@ fn repeated_late_and_disordered_batches_change_nothing() {
             error_logs: 0.0,
             ..shape
         };
-        let reported = plain.report(shape);
+        let reported = plain.send_report(shape);
         let batch = fouled.emitter.emit(
             fouled.now,
             ServiceBehaviour {

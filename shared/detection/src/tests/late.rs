@@ -1,6 +1,8 @@
 //! Tests that delayed or wrongly timestamped telemetry is evaluated at the time of measurement.
 
-use super::emitter::{Emitter, INTERVAL_MS, START_MS, ServiceBehaviour, event, id};
+use super::emitter::{
+    Emitter, INTERVAL_MS, START_MS, ServiceBehaviour, kubernetes_event, service_id_for,
+};
 use crate::{DetectionSettings, Detector};
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::signal::Signal;
@@ -53,7 +55,7 @@ impl DelayedCluster {
         Timestamp(START_MS + self.step * INTERVAL_MS)
     }
 
-    fn run(&mut self, cart: ServiceBehaviour, events: &[Signal]) -> Vec<Anomaly> {
+    fn run_interval(&mut self, cart: ServiceBehaviour, events: &[Signal]) -> Vec<Anomaly> {
         self.step += 1;
         let now = self.now();
         let mut metrics = Vec::new();
@@ -98,7 +100,7 @@ impl DelayedCluster {
 
     fn warm_up(&mut self, steps: usize) {
         for _ in 0..steps {
-            self.run(ServiceBehaviour::default(), &[]);
+            self.run_interval(ServiceBehaviour::default(), &[]);
         }
     }
 }
@@ -106,7 +108,7 @@ impl DelayedCluster {
 fn find_anomaly(anomalies: &[Anomaly], symptom: Symptom) -> Option<&Anomaly> {
     anomalies
         .iter()
-        .find(|a| a.service == id("cart") && a.symptom == symptom)
+        .find(|a| a.service == service_id_for("cart") && a.symptom == symptom)
 }
 
 #[test]
@@ -126,8 +128,9 @@ fn onset_is_corrected_for_delay_and_clock_offset() {
             median_ms: 300.0,
             ..ServiceBehaviour::default()
         };
-        let found = (0..20)
-            .find_map(|_| find_anomaly(&cluster.run(slow, &[]), Symptom::LatencyHigh).cloned());
+        let found = (0..20).find_map(|_| {
+            find_anomaly(&cluster.run_interval(slow, &[]), Symptom::LatencyHigh).cloned()
+        });
         let found = found.unwrap_or_else(|| panic!("late {late_ms}, ahead {ahead_ms}: not found"));
         let off_ms = found.onset.since_ms(began);
         assert!(
@@ -141,7 +144,7 @@ fn onset_is_corrected_for_delay_and_clock_offset() {
         assert_eq!(
             cluster
                 .now()
-                .since_ms(cluster.detector.seen_until(cluster.now())),
+                .since_ms(cluster.detector.metrics_complete_until(cluster.now())),
             late_ms
         );
     }
@@ -151,7 +154,9 @@ fn onset_is_corrected_for_delay_and_clock_offset() {
 fn late_metrics_provide_readings() {
     let mut cluster = DelayedCluster::new(60_000, -12_000);
     cluster.warm_up(40);
-    let readings = cluster.detector.readings(&id("cart"), cluster.now());
+    let readings = cluster
+        .detector
+        .readings(&service_id_for("cart"), cluster.now());
     assert!(
         readings
             .request_rate
@@ -176,7 +181,7 @@ fn late_readings_expire_when_reports_stop() {
     assert_eq!(
         cluster
             .detector
-            .readings(&id("cart"), cluster.now())
+            .readings(&service_id_for("cart"), cluster.now())
             .cpu_utilization,
         None
     );
@@ -187,8 +192,8 @@ fn kill_is_retained_until_metrics_arrive() {
     let mut cluster = DelayedCluster::new(60_000, 10_000);
     cluster.warm_up(40);
     let killed = cluster.now().plus_ms(INTERVAL_MS);
-    let kill = event("cart", "OOMKilling", killed, &[]);
-    let reported = cluster.run(ServiceBehaviour::default(), std::slice::from_ref(&kill));
+    let kill = kubernetes_event("cart", "OOMKilling", killed, &[]);
+    let reported = cluster.run_interval(ServiceBehaviour::default(), std::slice::from_ref(&kill));
     let one = find_anomaly(&reported, Symptom::OomKilled).expect("told at once");
     assert!(
         one.onset.since_ms(killed).abs() <= INTERVAL_MS,
@@ -198,7 +203,7 @@ fn kill_is_retained_until_metrics_arrive() {
     let held = (1..40)
         .take_while(|_| {
             find_anomaly(
-                &cluster.run(ServiceBehaviour::default(), &[]),
+                &cluster.run_interval(ServiceBehaviour::default(), &[]),
                 Symptom::OomKilled,
             )
             .is_some()

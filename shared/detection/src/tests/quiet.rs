@@ -5,15 +5,19 @@ use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::severity::has_impact;
 use std::collections::BTreeMap;
 
-fn count_with_impact(anomalies: &[Anomaly]) -> usize {
+fn count_user_facing_anomalies(anomalies: &[Anomaly]) -> usize {
     anomalies.iter().filter(|a| has_impact(a.symptom)).count()
 }
 
-fn run_quiet(seed: u64, shape: ServiceBehaviour, steps: usize) -> BTreeMap<Symptom, usize> {
+fn count_anomalies_of_steady_service(
+    seed: u64,
+    shape: ServiceBehaviour,
+    steps: usize,
+) -> BTreeMap<Symptom, usize> {
     let mut bench = DetectorFixture::new(seed);
     let mut raised = BTreeMap::new();
     for _ in 0..steps {
-        for anomaly in bench.run(shape) {
+        for anomaly in bench.run_interval(shape) {
             *raised.entry(anomaly.symptom).or_insert(0) += 1;
         }
     }
@@ -50,7 +54,7 @@ fn steady_services_raise_no_user_facing_anomaly_for_hours() {
     ];
     for (i, shape) in shapes.into_iter().enumerate() {
         for seed in 0..3 {
-            let raised = run_quiet(100 * i as u64 + seed, shape, 2_000);
+            let raised = count_anomalies_of_steady_service(100 * i as u64 + seed, shape, 2_000);
             let wrong: usize = raised
                 .iter()
                 .filter(|(s, _)| **s != Symptom::JointlyUnusual)
@@ -74,7 +78,7 @@ fn a_cold_start_is_quiet() {
         let mut bench = DetectorFixture::new(seed);
         for step in 0..40 {
             let rate = 3.0 + 10.0 * (seed % 4) as f64;
-            let raised = bench.run(ServiceBehaviour {
+            let raised = bench.run_interval(ServiceBehaviour {
                 rate,
                 ..ServiceBehaviour::default()
             });
@@ -103,9 +107,9 @@ fn load_swing_raises_no_user_facing_anomaly() {
                 median_ms: base.median_ms * (1.0 + 0.25 * swell),
                 ..base
             };
-            let raised = bench.run(shape);
+            let raised = bench.run_interval(shape);
             assert_eq!(
-                count_with_impact(&raised),
+                count_user_facing_anomalies(&raised),
                 0,
                 "seed {seed}, step {step}: {raised:?}"
             );
@@ -131,6 +135,10 @@ fn tolerates_flapping_and_single_spikes() {
             median_ms: if spike { 400.0 } else { 30.0 },
             ..ServiceBehaviour::default()
         };
-        assert_eq!(count_with_impact(&bench.run(shape)), 0, "step {step}");
+        assert_eq!(
+            count_user_facing_anomalies(&bench.run_interval(shape)),
+            0,
+            "step {step}"
+        );
     }
 }

@@ -1,7 +1,7 @@
 //! Tests that baselines and seasonal profiles survive a restart, by comparing a restored detector
 //! with an empty one.
 
-use super::emitter::{DetectorFixture, ServiceBehaviour, gauge, id};
+use super::emitter::{DetectorFixture, ServiceBehaviour, gauge, service_id_for};
 use crate::{DetectionSettings, Detector};
 use picket_core::anomaly::Symptom;
 use picket_core::time::Timestamp;
@@ -13,8 +13,12 @@ pub fn empty_detector() -> Detector {
 
 /// Copies what `from` has learned to `to`, through JSON as the store does.
 pub fn copy_learned_state(from: &Detector, to: &mut Detector) {
-    let stored = serde_json::to_string(&from.learned(&id("cart")).unwrap()).unwrap();
-    to.restore(id("cart"), serde_json::from_str(&stored).unwrap());
+    let stored =
+        serde_json::to_string(&from.learned_state(&service_id_for("cart")).unwrap()).unwrap();
+    to.restore_learned_state(
+        service_id_for("cart"),
+        serde_json::from_str(&stored).unwrap(),
+    );
 }
 
 pub fn restarted_detector(from: &Detector) -> Detector {

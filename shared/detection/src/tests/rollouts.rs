@@ -1,6 +1,6 @@
 //! Tests rollouts that show only in pods with another template, without an event or a version.
 
-use super::emitter::{START_MS, event, gauge, id};
+use super::emitter::{START_MS, gauge, kubernetes_event, service_id_for};
 use crate::{DetectionSettings, Detector};
 use picket_core::anomaly::Symptom;
 use picket_core::incident::ChangeKind;
@@ -28,11 +28,11 @@ fn detected_rollout_seconds(pods: &[(&str, std::ops::Range<i64>)]) -> Vec<i64> {
             ));
         }
     }
-    let changes = detector.changes(at_second(0));
+    let changes = detector.changes_since(at_second(0));
     assert!(
         changes
             .iter()
-            .all(|c| c.kind == ChangeKind::Deployment && c.service == id("cart"))
+            .all(|c| c.kind == ChangeKind::Deployment && c.service == service_id_for("cart"))
     );
     changes
         .into_iter()
@@ -87,7 +87,8 @@ fn a_pod_of_another_template_is_a_rollout() {
 fn detects_rollout_from_replica_set_event() {
     let mut detector = Detector::new(DetectionSettings::default());
     let scaled = |body: &str, second: i64| {
-        let Signal::Log(mut log) = event("cart", "ScalingReplicaSet", at_second(second), &[])
+        let Signal::Log(mut log) =
+            kubernetes_event("cart", "ScalingReplicaSet", at_second(second), &[])
         else {
             unreachable!()
         };
@@ -119,7 +120,7 @@ fn detects_rollout_from_replica_set_event() {
         0.1,
     ));
     let rollouts: Vec<_> = detector
-        .changes(at_second(0))
+        .changes_since(at_second(0))
         .into_iter()
         .filter(|c| c.kind == ChangeKind::Deployment)
         .map(|c| c.at)

@@ -1,9 +1,9 @@
 //! Problems of certificates. cert-manager renews them automatically, so one that expires soon could
 //! not be renewed.
 
-use super::{Impact, Problem, Reason, with_reason};
-use crate::inventory::{Inventory, Key};
-use crate::{Kind, Subject};
+use super::{Impact, Problem, ProblemReason, with_reason};
+use crate::inventory::{Inventory, NamespacedName};
+use crate::{Kind, ProblemSubject};
 use picket_core::time::Timestamp;
 
 /// Grace period for issuing the first certificate. An ACME challenge can take minutes.
@@ -11,7 +11,10 @@ const FIRST_ISSUANCE_GRACE_MS: i64 = 10 * 60_000;
 const HOUR_MS: i64 = 60 * 60_000;
 
 /// Returns the problem of each certificate that has one.
-pub fn problems(inventory: &Inventory, now: Timestamp) -> impl Iterator<Item = Problem> {
+pub fn find_certificate_problems(
+    inventory: &Inventory,
+    now: Timestamp,
+) -> impl Iterator<Item = Problem> {
     inventory
         .certificates
         .iter()
@@ -70,8 +73,8 @@ pub fn problems(inventory: &Inventory, now: Timestamp) -> impl Iterator<Item = P
             Some(Problem {
                 evidence,
                 ..Problem::new(
-                    Subject::new(Kind::Certificate.as_str(), key),
-                    Reason::Certificate,
+                    ProblemSubject::new(Kind::Certificate.as_str(), key),
+                    ProblemReason::Certificate,
                     impact,
                     summary,
                     next_step,
@@ -84,7 +87,7 @@ pub fn problems(inventory: &Inventory, now: Timestamp) -> impl Iterator<Item = P
 /// Follows the newest request of a certificate to its Order and Challenge.
 fn describe_unfinished_issuance_steps(
     inventory: &Inventory,
-    (namespace, name): &Key,
+    (namespace, name): &NamespacedName,
 ) -> Vec<String> {
     let mut found = Vec::new();
     let mut parent = name;

@@ -3,11 +3,11 @@
 use super::pod::{PodContext, find_pod_problem};
 use super::warnings::WarningEvents;
 use super::workload::capitalise_first_letter;
-use super::{ContainerLog, Impact, Problem, Reason, with_reason};
-use crate::inventory::{Inventory, Key};
+use super::{ContainerLog, Impact, Problem, ProblemReason, with_reason};
+use crate::inventory::{Inventory, NamespacedName};
 use crate::record::{ContainerState, Job, Pod};
 use crate::workload::WorkloadObjects;
-use crate::{Kind, Subject};
+use crate::{Kind, ProblemSubject};
 use picket_core::time::Timestamp;
 
 /// An older failure is not a current problem.
@@ -16,8 +16,8 @@ const FAILURE_AGE_MAX_MS: i64 = 24 * 60 * 60_000;
 const FAILURES_TO_REPORT_RETRYING_JOB: u32 = 2;
 
 /// Returns the problem of a Job. For a CronJob, its newest Job decides.
-pub fn problem(
-    workload: &Subject,
+pub fn find_job_problem(
+    workload: &ProblemSubject,
     group: &WorkloadObjects<'_>,
     inventory: &Inventory,
     warnings: &WarningEvents<'_>,
@@ -59,8 +59,8 @@ pub fn problem(
         {
             return None;
         }
-        let (how, log) =
-            last_failure(&workload.namespace, &own).unwrap_or((job.given_up.message.clone(), None));
+        let (how, log) = describe_last_failure(&workload.namespace, &own)
+            .unwrap_or((job.given_up.message.clone(), None));
         let state = if has_given_up {
             "gave up"
         } else {
@@ -83,7 +83,7 @@ pub fn problem(
         } else {
             Impact::Degraded
         };
-        return found(Reason::JobFailed, impact, &what, next, since, log);
+        return found(ProblemReason::JobFailed, impact, &what, next, since, log);
     }
     let context = PodContext {
         inventory,
@@ -111,11 +111,14 @@ pub fn problem(
     )
 }
 
-fn newest_job<'a>(workload: &Subject, inventory: &'a Inventory) -> Option<(&'a Key, &'a Job)> {
+fn newest_job<'a>(
+    workload: &ProblemSubject,
+    inventory: &'a Inventory,
+) -> Option<(&'a NamespacedName, &'a Job)> {
     if workload.kind == Kind::Job.as_str() {
         return inventory.jobs.get_key_value(&workload.key());
     }
-    let is_own = |(key, job): &(&Key, &Job)| {
+    let is_own = |(key, job): &(&NamespacedName, &Job)| {
         key.0 == workload.namespace
             && job
                 .owner
@@ -129,7 +132,7 @@ fn newest_job<'a>(workload: &Subject, inventory: &'a Inventory) -> Option<(&'a K
         .max_by_key(|(_, job)| job.created)
 }
 
-fn has_succeeded_after(workload: &Subject, inventory: &Inventory, since: Timestamp) -> bool {
+fn has_succeeded_after(workload: &ProblemSubject, inventory: &Inventory, since: Timestamp) -> bool {
     let cron_job = inventory
         .cron_jobs
         .get(&workload.key())
@@ -139,7 +142,7 @@ fn has_succeeded_after(workload: &Subject, inventory: &Inventory, since: Timesta
     })
 }
 
-fn last_failure(namespace: &str, pods: &[&Pod]) -> Option<(String, Option<ContainerLog>)> {
+fn describe_last_failure(namespace: &str, pods: &[&Pod]) -> Option<(String, Option<ContainerLog>)> {
     let failures = pods.iter().flat_map(|pod| {
         pod.containers
             .iter()

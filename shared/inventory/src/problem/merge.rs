@@ -1,11 +1,11 @@
 //! Collects the problems of a cluster and reports each cause only once.
 
-use super::service::{self, Symptom};
+use super::service::{self, IndirectSymptom};
 use super::warnings::WarningEvents;
-use super::{Problem, Reason, certificate, job, node, pluralise, volume, workload};
+use super::{Problem, ProblemReason, certificate, job, node, pluralise, volume, workload};
 use crate::change::config_map_changes_before;
 use crate::inventory::Inventory;
-use crate::{Kind, Subject};
+use crate::{Kind, ProblemSubject};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
@@ -14,19 +14,19 @@ const LISTED_WORKLOADS_MAX: usize = 5;
 
 /// Returns all problems, worst first.
 pub fn find_all_problems(inventory: &Inventory, now: Timestamp) -> Vec<Problem> {
-    let warnings = WarningEvents::of(inventory, now);
-    let mut of_workloads: BTreeMap<Subject, Problem> = BTreeMap::new();
+    let warnings = WarningEvents::from_inventory(inventory, now);
+    let mut of_workloads: BTreeMap<ProblemSubject, Problem> = BTreeMap::new();
     for (subject, group) in inventory.objects_by_workload() {
         let runs_to_its_end = [Kind::Job, Kind::CronJob]
             .iter()
             .any(|kind| kind.as_str() == subject.kind);
         let problem = if runs_to_its_end {
-            job::problem
+            job::find_job_problem
         } else {
-            workload::problem
+            workload::find_workload_problem
         };
         if let Some(mut found) = problem(&subject, &group, inventory, &warnings, now) {
-            let changes = group.config().map(|config| {
+            let changes = group.config_sources().map(|config| {
                 config_map_changes_before(inventory, &subject.namespace, config, found.since)
             });
             found.evidence.extend(
@@ -44,20 +44,20 @@ pub fn find_all_problems(inventory: &Inventory, now: Timestamp) -> Vec<Problem> 
     {
         attach_symptom(symptom, &mut of_workloads);
     }
-    let mut problems: Vec<Problem> = node::problems(inventory)
+    let mut problems: Vec<Problem> = node::find_node_problems(inventory)
         .map(|node| merge_affected_workloads(node, &mut of_workloads))
         .collect();
     let waits_for_volume = |namespace: &str| {
         let mut found = of_workloads
             .values()
             .filter(|problem| problem.workload.namespace == namespace);
-        found.any(|problem| problem.reason == Reason::UnboundVolume)
+        found.any(|problem| problem.reason == ProblemReason::UnboundVolume)
     };
     problems.extend(
-        volume::problems(inventory, &warnings)
+        volume::find_volume_claim_problems(inventory, &warnings)
             .filter(|claim| !waits_for_volume(&claim.workload.namespace)),
     );
-    problems.extend(certificate::problems(inventory, now));
+    problems.extend(certificate::find_certificate_problems(inventory, now));
     problems.extend(of_workloads.into_values());
     problems
         .sort_by(|a, b| (a.impact, a.since, &a.workload).cmp(&(b.impact, b.since, &b.workload)));
@@ -66,7 +66,7 @@ pub fn find_all_problems(inventory: &Inventory, now: Timestamp) -> Vec<Problem> 
 
 /// Adds a symptom as evidence to the problem that explains it. If there is none, the symptom
 /// becomes a problem itself.
-fn attach_symptom(symptom: Symptom, problems: &mut BTreeMap<Subject, Problem>) {
+fn attach_symptom(symptom: IndirectSymptom, problems: &mut BTreeMap<ProblemSubject, Problem>) {
     let mut is_explained = false;
     for workload in &symptom.of {
         if let Some(problem) = problems.get_mut(workload) {
@@ -82,9 +82,9 @@ fn attach_symptom(symptom: Symptom, problems: &mut BTreeMap<Subject, Problem>) {
 /// Merges the workloads that only fail because of a node into the problem of that node.
 fn merge_affected_workloads(
     mut node: Problem,
-    problems: &mut BTreeMap<Subject, Problem>,
+    problems: &mut BTreeMap<ProblemSubject, Problem>,
 ) -> Problem {
-    if node.reason != Reason::NodeNotReady {
+    if node.reason != ProblemReason::NodeNotReady {
         return node;
     }
     let comes_from_it = |problem: &Problem| problem.node.as_ref() == Some(&node.workload.name);

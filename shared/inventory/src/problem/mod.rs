@@ -12,7 +12,7 @@ mod workload;
 
 pub(crate) use merge::find_all_problems;
 
-use crate::Subject;
+use crate::ProblemSubject;
 use picket_core::anomaly::Symptom;
 pub use picket_core::cluster_problem::Impact;
 use picket_core::time::Timestamp;
@@ -22,9 +22,9 @@ use std::fmt;
 /// A problem of a workload, or of an object that workloads depend on.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Problem {
-    pub workload: Subject,
+    pub workload: ProblemSubject,
     /// The kind of problem, with the name that Kubernetes uses if it has one.
-    pub reason: Reason,
+    pub reason: ProblemReason,
     pub impact: Impact,
     /// A description in one sentence.
     pub summary: String,
@@ -45,8 +45,8 @@ pub struct Problem {
 
 impl Problem {
     fn new(
-        workload: Subject,
-        reason: Reason,
+        workload: ProblemSubject,
+        reason: ProblemReason,
         impact: Impact,
         summary: String,
         next_step: String,
@@ -77,7 +77,7 @@ pub struct ContainerLog {
 /// Kinds of problems. If a workload has several, the first one in this order is reported, because
 /// it explains the others.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Reason {
+pub enum ProblemReason {
     /// A node is not ready or has stopped reporting its status.
     NodeNotReady,
     /// A ResourceQuota prevents the creation of pods.
@@ -122,7 +122,7 @@ pub enum Reason {
     Certificate,
 }
 
-impl Reason {
+impl ProblemReason {
     /// Returns the name that `kubectl` shows, if it shows this kind of problem.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
@@ -152,7 +152,7 @@ impl Reason {
     }
 }
 
-impl Reason {
+impl ProblemReason {
     /// Returns the matching symptom in the agents' catalogue.
     #[must_use]
     pub const fn symptom(self) -> Option<Symptom> {
@@ -182,13 +182,13 @@ impl Reason {
     }
 }
 
-impl fmt::Display for Reason {
+impl fmt::Display for ProblemReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(self.as_str())
     }
 }
 
-impl Serialize for Reason {
+impl Serialize for ProblemReason {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_str(self.as_str())
     }
@@ -197,7 +197,7 @@ impl Serialize for Reason {
 /// Returns the first line of an external text, without control characters and short enough for a
 /// table.
 #[must_use]
-pub fn one_line(message: &str) -> String {
+pub fn sanitised_first_line(message: &str) -> String {
     const CHARACTERS_MAX: usize = 240;
     let line = message
         .lines()
@@ -215,7 +215,7 @@ pub fn one_line(message: &str) -> String {
 
 /// Returns `what: why`, or only `what` if there is no reason.
 fn with_reason(what: String, why: &str) -> String {
-    let why = one_line(why);
+    let why = sanitised_first_line(why);
     if why.is_empty() {
         what
     } else {

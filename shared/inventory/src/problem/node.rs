@@ -1,13 +1,13 @@
 //! Problems of nodes: not ready, or under resource pressure.
 
-use super::{Impact, Problem, Reason, with_reason};
+use super::{Impact, Problem, ProblemReason, with_reason};
 use crate::inventory::Inventory;
-use crate::{Kind, Subject};
+use crate::{Kind, ProblemSubject};
 
 /// Returns the problem of each node that has one.
-pub fn problems(inventory: &Inventory) -> impl Iterator<Item = Problem> {
+pub fn find_node_problems(inventory: &Inventory) -> impl Iterator<Item = Problem> {
     inventory.nodes.iter().filter_map(|(key, node)| {
-        let workload = Subject::new(Kind::Node.as_str(), key);
+        let workload = ProblemSubject::new(Kind::Node.as_str(), key);
         let next_step = format!(
             "See its conditions and events: kubectl describe {}",
             workload.kubectl_arguments()
@@ -25,7 +25,7 @@ pub fn problems(inventory: &Inventory) -> impl Iterator<Item = Problem> {
         if node.ready.holds != Some(true) {
             let what = with_reason(format!("Node {} is not ready", key.1), &node.ready.message);
             return found(
-                Reason::NodeNotReady,
+                ProblemReason::NodeNotReady,
                 Impact::Degraded,
                 what,
                 node.ready.since.unwrap_or(node.created),
@@ -34,7 +34,7 @@ pub fn problems(inventory: &Inventory) -> impl Iterator<Item = Problem> {
         let (name, pressure) = node.pressures.first()?;
         let what = with_reason(format!("Node {} reports {name}", key.1), &pressure.message);
         found(
-            Reason::NodePressure,
+            ProblemReason::NodePressure,
             Impact::AtRisk,
             what,
             pressure.since.unwrap_or(node.created),

@@ -1,7 +1,7 @@
 //! Finds the problem of a single pod.
 
 use super::warnings::WarningEvents;
-use super::{Reason, one_line, pluralise, with_reason};
+use super::{ProblemReason, pluralise, sanitised_first_line, with_reason};
 use crate::inventory::Inventory;
 use crate::record::{Container, ContainerState, Pod, Terminated};
 use picket_core::time::Timestamp;
@@ -30,7 +30,7 @@ const TERMINATION_OVERDUE_MS: i64 = 5 * 60_000;
 
 /// The problem of one pod.
 pub struct PodProblem<'a> {
-    pub reason: Reason,
+    pub reason: ProblemReason,
     pub pod: &'a Pod,
     pub container: Option<&'a Container>,
     /// A description that does not name the pod.
@@ -63,7 +63,7 @@ pub fn find_pod_problem<'a>(pod: &'a Pod, context: &PodContext<'_>) -> Option<Po
     if let Some(deletion_deadline) = pod.deletion_deadline {
         return if age_ms(deletion_deadline) > TERMINATION_OVERDUE_MS {
             found(
-                Reason::Terminating,
+                ProblemReason::Terminating,
                 None,
                 "still terminating after its grace period".into(),
                 deletion_deadline,
@@ -88,7 +88,7 @@ pub fn find_pod_problem<'a>(pod: &'a Pod, context: &PodContext<'_>) -> Option<Po
         && pod.ready.holds != Some(true)
     {
         return found(
-            Reason::NodeNotReady,
+            ProblemReason::NodeNotReady,
             None,
             format!("on node {}, which is not ready", pod.node),
             node.ready.since.unwrap_or(pod.created),
@@ -121,7 +121,7 @@ fn failed_pod_problem(pod: &Pod) -> Option<PodProblem<'_>> {
     if pod.reason == "Evicted" {
         let what = with_reason("evicted".into(), &pod.message);
         return Some(PodProblem {
-            reason: Reason::Evicted,
+            reason: ProblemReason::Evicted,
             pod,
             container: None,
             what,
@@ -168,12 +168,12 @@ fn scheduling_problem<'a>(
                     event.message.as_str()
                 });
             (
-                Reason::UnboundVolume,
+                ProblemReason::UnboundVolume,
                 with_reason(format!("PersistentVolumeClaim {claim} has no volume"), why),
             )
         }
         None => (
-            Reason::FailedScheduling,
+            ProblemReason::FailedScheduling,
             with_reason("no node fits".into(), &pod.scheduled.message),
         ),
     };
@@ -214,7 +214,7 @@ fn container_problem<'a>(
                 let (reason, what) = last.map_or_else(
                     || {
                         (
-                            Reason::CrashLoop,
+                            ProblemReason::CrashLoop,
                             format!("container {} keeps exiting", container.name),
                         )
                     },
@@ -230,7 +230,7 @@ fn container_problem<'a>(
             | "RegistryUnavailable"
             | "SignatureValidationFailed" => {
                 return found(
-                    Reason::ImagePull,
+                    ProblemReason::ImagePull,
                     with_reason(
                         format!("image {} cannot be pulled", container.image),
                         message,
@@ -240,7 +240,7 @@ fn container_problem<'a>(
             }
             _ => {
                 return found(
-                    Reason::CannotStart,
+                    ProblemReason::CannotStart,
                     with_reason(
                         format!("container {} cannot start ({reason})", container.name),
                         message,
@@ -276,7 +276,7 @@ fn container_problem<'a>(
 }
 
 /// Describes why a container ended and how often.
-fn describe_crash(container: &Container, last: &Terminated) -> (Reason, String) {
+fn describe_crash(container: &Container, last: &Terminated) -> (ProblemReason, String) {
     let Container {
         name, memory_limit, ..
     } = container;
@@ -292,7 +292,7 @@ fn describe_crash(container: &Container, last: &Terminated) -> (Reason, String) 
             format!("than its memory limit of {memory_limit}")
         };
         return (
-            Reason::OutOfMemory,
+            ProblemReason::OutOfMemory,
             format!("container {name} used more {limit} and was killed{times}"),
         );
     }
@@ -301,7 +301,7 @@ fn describe_crash(container: &Container, last: &Terminated) -> (Reason, String) 
         code => format!("ends with exit code {code}{}", exit_code_meaning(code)),
     };
     (
-        Reason::CrashLoop,
+        ProblemReason::CrashLoop,
         with_reason(format!("container {name} {how}{times}"), &last.message),
     )
 }
@@ -349,7 +349,12 @@ fn readiness_problem<'a>(pod: &'a Pod, context: &PodContext<'_>) -> Option<PodPr
         return if age_ms < POD_SETUP_GRACE_MS {
             None
         } else {
-            found(Reason::FailedSetup, None, with_reason(what, why), since)
+            found(
+                ProblemReason::FailedSetup,
+                None,
+                with_reason(what, why),
+                since,
+            )
         };
     };
     // If the readiness changed some time after the containers started, the pod was ready before and
@@ -372,11 +377,11 @@ fn readiness_problem<'a>(pod: &'a Pod, context: &PodContext<'_>) -> Option<PodPr
         .newest_about("Pod", &key, &["Unhealthy", "ProbeWarning"])
         .map_or("", |warning| warning.message.as_str());
     found(
-        Reason::Unhealthy,
+        ProblemReason::Unhealthy,
         container,
         with_reason(
             format!("container {name} is running but not ready"),
-            &one_line(why),
+            &sanitised_first_line(why),
         ),
         since,
     )

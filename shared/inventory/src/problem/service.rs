@@ -1,10 +1,10 @@
 //! Services without ready pods, and autoscalers at their limits. Both are often symptoms of a
 //! problem of the workload behind them.
 
-use super::{Impact, Problem, Reason, with_reason};
-use crate::inventory::{Inventory, Key};
+use super::{Impact, Problem, ProblemReason, with_reason};
+use crate::inventory::{Inventory, NamespacedName};
 use crate::record::Service;
-use crate::{Kind, Subject};
+use crate::{Kind, ProblemSubject};
 use picket_core::time::Timestamp;
 
 /// Time after which a Service without endpoints, or a failing autoscaler, counts as a problem.
@@ -13,8 +13,8 @@ const NEW_OBJECT_GRACE_MS: i64 = 2 * 60_000;
 
 /// A finding on a Service or an autoscaler. If a workload behind it has a problem, the finding
 /// becomes evidence for that problem.
-pub struct Symptom {
-    pub of: Vec<Subject>,
+pub struct IndirectSymptom {
+    pub of: Vec<ProblemSubject>,
     /// The text to add as evidence to the problem of a workload.
     pub evidence: String,
     /// The problem to report if no workload explains the symptom. `None` if the symptom is harmless
@@ -23,7 +23,10 @@ pub struct Symptom {
 }
 
 /// Returns the Services without a ready pod.
-pub fn find_services_without_endpoints(inventory: &Inventory, now: Timestamp) -> Vec<Symptom> {
+pub fn find_services_without_endpoints(
+    inventory: &Inventory,
+    now: Timestamp,
+) -> Vec<IndirectSymptom> {
     if !inventory.has_read(Kind::EndpointSlice) || !inventory.has_read(Kind::Pod) {
         return Vec::new();
     }
@@ -52,15 +55,15 @@ pub fn find_services_without_endpoints(inventory: &Inventory, now: Timestamp) ->
 
 fn no_endpoints_symptom(
     inventory: &Inventory,
-    key: &Key,
+    key: &NamespacedName,
     service: &Service,
     pods: &[&str],
     now: Timestamp,
-) -> Symptom {
+) -> IndirectSymptom {
     let behind = pods
         .iter()
         .filter_map(|pod| inventory.pods.get(&(key.0.clone(), (*pod).to_owned())));
-    let mut of: Vec<Subject> = behind
+    let mut of: Vec<ProblemSubject> = behind
         .map(|pod| inventory.workload_of(&key.0, pod))
         .collect();
     for (kind, controllers) in inventory.controllers() {
@@ -73,11 +76,11 @@ fn no_endpoints_symptom(
                     .iter()
                     .all(|(name, value)| controller.template_labels.get(name) == Some(value))
             });
-        of.extend(selected.map(|(at, _)| Subject::new(kind.as_str(), at)));
+        of.extend(selected.map(|(at, _)| ProblemSubject::new(kind.as_str(), at)));
     }
     of.sort();
     of.dedup();
-    let named = Subject::new(Kind::Service.as_str(), key);
+    let named = ProblemSubject::new(Kind::Service.as_str(), key);
     let selector: Vec<_> = service
         .selector
         .iter()
@@ -95,14 +98,14 @@ fn no_endpoints_symptom(
         );
         Problem::new(
             named,
-            Reason::NoEndpoints,
+            ProblemReason::NoEndpoints,
             Impact::AtRisk,
             what,
             next_step,
             service.created,
         )
     });
-    Symptom {
+    IndirectSymptom {
         of,
         evidence: format!("Service {} has no ready pod", key.1),
         alone,
@@ -111,12 +114,12 @@ fn no_endpoints_symptom(
 
 /// Returns the autoscalers that need more pods than their maximum, or that cannot read their
 /// metrics.
-pub fn find_autoscaler_symptoms(inventory: &Inventory, now: Timestamp) -> Vec<Symptom> {
+pub fn find_autoscaler_symptoms(inventory: &Inventory, now: Timestamp) -> Vec<IndirectSymptom> {
     let found = inventory
         .autoscalers
         .iter()
         .filter_map(|(key, autoscaler)| {
-            let workload = Subject {
+            let workload = ProblemSubject {
                 namespace: key.0.clone(),
                 kind: autoscaler.target_kind.clone(),
                 name: autoscaler.target.clone(),
@@ -130,7 +133,7 @@ pub fn find_autoscaler_symptoms(inventory: &Inventory, now: Timestamp) -> Vec<Sy
                     &active.message,
                 );
                 (
-                    Reason::AutoscalerBlind,
+                    ProblemReason::AutoscalerBlind,
                     what,
                     "Check metrics-server or the metrics adapter",
                     active.since,
@@ -141,7 +144,7 @@ pub fn find_autoscaler_symptoms(inventory: &Inventory, now: Timestamp) -> Vec<Sy
                     key.1, autoscaler.max
                 );
                 (
-                    Reason::AutoscalerAtMaximum,
+                    ProblemReason::AutoscalerAtMaximum,
                     what,
                     "Raise maxReplicas, or look for what causes the load",
                     limited.since,
@@ -159,7 +162,7 @@ pub fn find_autoscaler_symptoms(inventory: &Inventory, now: Timestamp) -> Vec<Sy
                 next_step,
                 since,
             );
-            Some(Symptom {
+            Some(IndirectSymptom {
                 of: vec![workload],
                 evidence: what,
                 alone: Some(alone),

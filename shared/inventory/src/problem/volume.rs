@@ -1,18 +1,18 @@
 //! Problems of PersistentVolumeClaims. If a pod waits for a claim, the problem is reported for the
 //! pod's workload instead.
 
-use super::{Impact, Problem, Reason, with_reason};
+use super::{Impact, Problem, ProblemReason, with_reason};
 use crate::inventory::Inventory;
 use crate::problem::warnings::WarningEvents;
-use crate::{Kind, Subject};
+use crate::{Kind, ProblemSubject};
 
 /// Returns the problem of each claim that has one.
-pub fn problems<'a>(
+pub fn find_volume_claim_problems<'a>(
     inventory: &'a Inventory,
     warnings: &'a WarningEvents<'a>,
 ) -> impl Iterator<Item = Problem> + 'a {
     inventory.claims.iter().filter_map(|(key, claim)| {
-        let workload = Subject::new(Kind::PersistentVolumeClaim.as_str(), key);
+        let workload = ProblemSubject::new(Kind::PersistentVolumeClaim.as_str(), key);
         let refused = warnings.newest_about(
             Kind::PersistentVolumeClaim.as_str(),
             key,
@@ -49,7 +49,7 @@ pub fn problems<'a>(
         );
         Some(Problem::new(
             workload,
-            Reason::UnboundVolume,
+            ProblemReason::UnboundVolume,
             impact,
             summary,
             next_step,

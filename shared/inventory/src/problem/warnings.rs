@@ -1,6 +1,6 @@
 //! Warning events, grouped by the object that they are about.
 
-use crate::inventory::{Inventory, Key};
+use crate::inventory::{Inventory, NamespacedName};
 use crate::record::Event;
 use picket_core::time::Timestamp;
 use std::collections::HashMap;
@@ -12,7 +12,7 @@ const EVENT_AGE_MAX_MS: i64 = 60 * 60 * 1000;
 pub struct WarningEvents<'a>(HashMap<(&'a str, &'a str, &'a str), Vec<&'a Event>>);
 
 impl<'a> WarningEvents<'a> {
-    pub fn of(inventory: &'a Inventory, now: Timestamp) -> Self {
+    pub fn from_inventory(inventory: &'a Inventory, now: Timestamp) -> Self {
         let mut found: HashMap<_, Vec<_>> = HashMap::new();
         for ((namespace, _), event) in inventory
             .events
@@ -32,7 +32,7 @@ impl<'a> WarningEvents<'a> {
     pub fn newest_about(
         &self,
         kind: &str,
-        (namespace, name): &Key,
+        (namespace, name): &NamespacedName,
         reasons: &[&str],
     ) -> Option<&'a Event> {
         let events = self.0.get(&(namespace.as_str(), kind, name.as_str()))?;

@@ -2,13 +2,13 @@
 
 use super::pod::{PodContext, PodProblem, find_pod_problem};
 use super::warnings::WarningEvents;
-use super::{ContainerLog, Impact, Problem, Reason, with_reason};
+use super::{ContainerLog, Impact, Problem, ProblemReason, with_reason};
 use crate::change::rollout_before;
 use crate::fields::Condition;
-use crate::inventory::{Inventory, Key};
+use crate::inventory::{Inventory, NamespacedName};
 use crate::record::Controller;
 use crate::workload::WorkloadObjects;
-use crate::{Kind, Subject};
+use crate::{Kind, ProblemSubject};
 use picket_core::time::Timestamp;
 use picket_core::workload::{DEPLOYMENT_CONFIG, describe_blocking_pod};
 
@@ -16,8 +16,8 @@ use picket_core::workload::{DEPLOYMENT_CONFIG, describe_blocking_pod};
 const POD_CREATION_GRACE_MS: i64 = 60_000;
 
 /// Returns the problem of a workload that should keep running.
-pub fn problem(
-    workload: &Subject,
+pub fn find_workload_problem(
+    workload: &ProblemSubject,
     group: &WorkloadObjects<'_>,
     inventory: &Inventory,
     warnings: &WarningEvents<'_>,
@@ -39,7 +39,7 @@ pub fn problem(
         .filter_map(|pod| find_pod_problem(pod, &context))
         .collect();
     findings.sort_by_key(|finding| (finding.reason, finding.since));
-    let impact = match (group.ready(), group.desired()) {
+    let impact = match (group.ready_pod_count(), group.desired_pod_count()) {
         (0, 1..) => Impact::Down,
         (ready, desired) if ready < desired => Impact::Degraded,
         _ => Impact::AtRisk,
@@ -63,7 +63,7 @@ pub fn problem(
     };
     let rollout = rollout_before(inventory, workload, first.since);
     let mut next_step = advice_to_unblock_rollout(workload, group, first)
-        .unwrap_or_else(|| next_step(workload, first));
+        .unwrap_or_else(|| suggest_next_step(workload, first));
     if impact != Impact::AtRisk
         && rollout
             .as_ref()
@@ -90,7 +90,7 @@ pub fn problem(
         .take(3)
         .collect();
     evidence.extend(rollout.map(|rollout| capitalise_first_letter(&rollout.what)));
-    let node = (first.reason == Reason::NodeNotReady).then(|| first.pod.node.clone());
+    let node = (first.reason == ProblemReason::NodeNotReady).then(|| first.pod.node.clone());
     let log = container_log_to_read(workload, first);
     Some(Problem {
         evidence,
@@ -109,7 +109,7 @@ pub fn problem(
 
 /// Returns problems that no pod shows: pods that are not created, and rollouts without progress.
 fn controller_problem(
-    workload: &Subject,
+    workload: &ProblemSubject,
     controller: &Controller,
     group: &WorkloadObjects<'_>,
     inventory: &Inventory,
@@ -133,7 +133,8 @@ fn controller_problem(
         .saturating_sub(group.live_pods().count() as u32);
     if missing > 0 && inventory.has_read(Kind::Pod) {
         let of = format!("{missing} of {} pods", controller.desired);
-        if let Some((why, since)) = why_not_created(workload, controller, inventory, warnings) {
+        if let Some((why, since)) = pod_creation_failure(workload, controller, inventory, warnings)
+        {
             let full = inventory.quotas.iter().find(|((namespace, _), quota)| {
                 *namespace == workload.namespace && !quota.used_up.is_empty()
             });
@@ -145,7 +146,7 @@ fn controller_problem(
                         workload.namespace
                     );
                     found(
-                        Reason::QuotaExceeded,
+                        ProblemReason::QuotaExceeded,
                         with_reason(
                             format!("{of} are not created, ResourceQuota {quota} is used up"),
                             &why,
@@ -155,7 +156,7 @@ fn controller_problem(
                     )
                 }
                 None => found(
-                    Reason::FailedCreate,
+                    ProblemReason::FailedCreate,
                     with_reason(format!("{of} cannot be created"), &why),
                     format!("See why they are rejected: {describe}"),
                     since,
@@ -170,7 +171,7 @@ fn controller_problem(
             .filter(|since| now.since_ms(*since) > POD_CREATION_GRACE_MS)
         {
             return found(
-                Reason::MissingPods,
+                ProblemReason::MissingPods,
                 format!("{of} are missing"),
                 format!("See why its controller does not create them: {describe}"),
                 since,
@@ -198,15 +199,15 @@ fn controller_problem(
         controller.updated, controller.desired
     );
     found(
-        Reason::RolloutStuck,
+        ProblemReason::RolloutStuck,
         with_reason(what, message),
         next,
         since.unwrap_or(now),
     )
 }
 
-fn why_not_created(
-    workload: &Subject,
+fn pod_creation_failure(
+    workload: &ProblemSubject,
     controller: &Controller,
     inventory: &Inventory,
     warnings: &WarningEvents<'_>,
@@ -215,9 +216,11 @@ fn why_not_created(
     if failure.holds == Some(true) {
         return Some((failure.message.clone(), failure.since.unwrap_or_default()));
     }
-    let about = |kind: &str, key: &Key| warnings.newest_about(kind, key, &["FailedCreate"]);
-    let is_own =
-        |(key, owner): &(&Key, &str)| key.0 == workload.namespace && *owner == workload.name;
+    let about =
+        |kind: &str, key: &NamespacedName| warnings.newest_about(kind, key, &["FailedCreate"]);
+    let is_own = |(key, owner): &(&NamespacedName, &str)| {
+        key.0 == workload.namespace && *owner == workload.name
+    };
     let sets = inventory
         .replica_sets
         .iter()
@@ -233,23 +236,27 @@ fn why_not_created(
 
 /// Returns the next step for a broken pod that its StatefulSet does not update.
 fn advice_to_unblock_rollout(
-    workload: &Subject,
+    workload: &ProblemSubject,
     group: &WorkloadObjects<'_>,
     finding: &PodProblem<'_>,
 ) -> Option<String> {
     let (wanted, pod) = (group.controller?.ordered_revision.as_ref()?, finding.pod);
     let is_outdated = !pod.revision.is_empty() && pod.revision != *wanted;
-    let can_be_deleted = pod.deletion_deadline.is_none() && finding.reason != Reason::NodeNotReady;
+    let can_be_deleted =
+        pod.deletion_deadline.is_none() && finding.reason != ProblemReason::NodeNotReady;
     (is_outdated && can_be_deleted && !pod.is_ready()).then(|| {
         let what = describe_blocking_pod(&workload.namespace, &pod.name);
         format!("The pod has an outdated template, and {what}")
     })
 }
 
-fn container_log_to_read(workload: &Subject, finding: &PodProblem<'_>) -> Option<ContainerLog> {
+fn container_log_to_read(
+    workload: &ProblemSubject,
+    finding: &PodProblem<'_>,
+) -> Option<ContainerLog> {
     let container = finding
         .container
-        .filter(|container| finding.reason == Reason::CrashLoop && container.restarts > 0)?;
+        .filter(|container| finding.reason == ProblemReason::CrashLoop && container.restarts > 0)?;
     Some(ContainerLog {
         namespace: workload.namespace.clone(),
         pod: finding.pod.name.clone(),
@@ -257,18 +264,18 @@ fn container_log_to_read(workload: &Subject, finding: &PodProblem<'_>) -> Option
     })
 }
 
-fn next_step(workload: &Subject, finding: &PodProblem<'_>) -> String {
+fn suggest_next_step(workload: &ProblemSubject, finding: &PodProblem<'_>) -> String {
     let (namespace, pod) = (&workload.namespace, &finding.pod.name);
     let container = finding
         .container
         .map_or(String::new(), |container| format!(" -c {}", container.name));
     let describe = format!("kubectl -n {namespace} describe pod {pod}");
     match finding.reason {
-        Reason::OutOfMemory => format!(
+        ProblemReason::OutOfMemory => format!(
             "Raise the memory limit, or look for a leak: kubectl -n {namespace} top pod {pod} \
              --containers"
         ),
-        Reason::CrashLoop => {
+        ProblemReason::CrashLoop => {
             let previous = if finding
                 .container
                 .is_some_and(|container| container.restarts > 0)
@@ -279,29 +286,29 @@ fn next_step(workload: &Subject, finding: &PodProblem<'_>) -> String {
             };
             format!("Check its logs: kubectl -n {namespace} logs {pod}{container}{previous}")
         }
-        Reason::ImagePull => {
+        ProblemReason::ImagePull => {
             format!("Check the image's name and tag, and the pull secret: {describe}")
         }
-        Reason::CannotStart => {
+        ProblemReason::CannotStart => {
             format!("Check the pod's command, ConfigMaps and Secrets: {describe}")
         }
-        Reason::FailedScheduling => {
+        ProblemReason::FailedScheduling => {
             format!("Add a node, or lower the pod's resource requests: {describe}")
         }
-        Reason::UnboundVolume => {
+        ProblemReason::UnboundVolume => {
             format!(
                 "See why the claim gets no volume: kubectl -n {namespace} describe pvc {}",
                 finding.pod.claims.join(" ")
             )
         }
-        Reason::Evicted => format!(
+        ProblemReason::Evicted => format!(
             "Check its node for resource pressure: kubectl describe node {}",
             finding.pod.node
         ),
-        Reason::Unhealthy => format!(
+        ProblemReason::Unhealthy => format!(
             "Check the probe's response and the logs: kubectl -n {namespace} logs {pod}{container}"
         ),
-        Reason::Terminating => {
+        ProblemReason::Terminating => {
             format!("See its finalizers and its node: kubectl -n {namespace} get pod {pod} -o yaml")
         }
         _ => format!("See its events: {describe}"),

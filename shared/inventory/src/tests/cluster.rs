@@ -25,7 +25,7 @@ impl TestCluster {
     pub fn new() -> Self {
         let mut inventory = Inventory::default();
         for kind in Inventory::KINDS {
-            inventory.end_of_list(kind, None, &BTreeSet::new());
+            inventory.finish_list(kind, None, &BTreeSet::new());
         }
         Self(inventory)
     }
@@ -36,7 +36,7 @@ impl TestCluster {
     }
 
     /// Adds a Deployment in the namespace `shop`, with its ReplicaSet and one pod for each status.
-    pub fn deploy(&mut self, name: &str, statuses: &[Value]) {
+    pub fn add_deployment(&mut self, name: &str, statuses: &[Value]) {
         let set = format!("{name}-5d4f8");
         let template = json!({"metadata": {"labels": {"app": name}}, "spec": {"containers": [{"name": name, "image": format!("{name}:2")}]}});
         self.put(Kind::Deployment, &json!({

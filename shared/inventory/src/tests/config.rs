@@ -17,7 +17,7 @@ fn crashing_cluster_with_pod_spec(spec: &Value) -> TestCluster {
         &terminated_state(1, "Error", 20),
     );
     pod["conditions"][1]["lastTransitionTime"] = json!(seconds_ago_rfc3339(60));
-    cluster.deploy("cart", &[pod]);
+    cluster.add_deployment("cart", &[pod]);
     cluster.put(
         Kind::Deployment,
         &json!({"metadata": {"namespace": "shop", "name": "cart"}, "spec": {"replicas": 1, "template": {"spec": spec}}}),

@@ -14,14 +14,14 @@ fn marks_preexisting_problems() {
         )
     };
     let mut cluster = TestCluster::new();
-    cluster.deploy("old", &[crashing("old")]);
-    cluster.deploy("new", &[running_pod_status("new")]);
+    cluster.add_deployment("old", &[crashing("old")]);
+    cluster.add_deployment("new", &[running_pod_status("new")]);
     let mut listing = ProblemTracker::default();
     listing.update(cluster.problems(), NOW);
-    cluster.deploy("new", &[crashing("new")]);
+    cluster.add_deployment("new", &[crashing("new")]);
     listing.update(cluster.problems(), NOW.plus_ms(10_000));
     let before: Vec<_> = listing
-        .listed()
+        .current_problems()
         .iter()
         .map(|listed| {
             (
@@ -35,9 +35,9 @@ fn marks_preexisting_problems() {
         [("new".to_owned(), false), ("old".to_owned(), true)]
     );
     // A container that keeps crashing looks healthy for a moment.
-    cluster.deploy("new", &[running_pod_status("new")]);
+    cluster.add_deployment("new", &[running_pod_status("new")]);
     listing.update(cluster.problems(), NOW.plus_ms(20_000));
-    assert_eq!(listing.listed().len(), 2);
+    assert_eq!(listing.current_problems().len(), 2);
     listing.update(cluster.problems(), NOW.plus_ms(80_000));
-    assert_eq!(listing.listed().len(), 1);
+    assert_eq!(listing.current_problems().len(), 1);
 }

@@ -21,7 +21,7 @@ fn crash_loop_pod_status() -> serde_json::Value {
 #[test]
 fn a_service_without_endpoints_is_evidence_for_its_workload() {
     let mut cluster = TestCluster::new();
-    cluster.deploy("cart", &[crash_loop_pod_status()]);
+    cluster.add_deployment("cart", &[crash_loop_pod_status()]);
     let service = |name: &str, app: &str| json!({"metadata": {"namespace": "shop", "name": name, "creationTimestamp": ONE_HOUR_AGO}, "spec": {"selector": {"app": app}}});
     cluster.put(Kind::Service, &service("cart", "cart"));
     let problem = cluster.problems().remove(0);
@@ -42,9 +42,9 @@ fn a_service_without_endpoints_is_evidence_for_its_workload() {
 }
 
 #[test]
-fn a_node_that_is_gone_is_one_problem() {
+fn failed_node_is_reported_as_one_problem() {
     let mut cluster = TestCluster::new();
-    cluster.deploy(
+    cluster.add_deployment(
         "cart",
         &[pod_status(
             "cart",
@@ -117,7 +117,7 @@ fn a_claim_without_a_volume_explains_the_pod_that_waits_for_it() {
 #[test]
 fn a_deployment_and_a_stateful_set_of_one_name_are_two_workloads() {
     let mut cluster = TestCluster::new();
-    cluster.deploy("cart", &[running_pod_status("cart")]);
+    cluster.add_deployment("cart", &[running_pod_status("cart")]);
     cluster.put(
         Kind::StatefulSet,
         &json!({"metadata": {"namespace": "shop", "name": "cart"}, "spec": {"replicas": 1}}),

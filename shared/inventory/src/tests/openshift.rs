@@ -41,7 +41,7 @@ fn reports_all_revisions_of_a_deployment_config_as_one_workload() {
         "Picket does not change DeploymentConfigs; to undo a release, run \
          `oc -n shop rollout undo dc/cart`"
     ));
-    let names = cluster.0.names(&"east".into());
+    let names = cluster.0.workload_names(&"east".into());
     assert_eq!(names[0].workload.name, "DeploymentConfig/cart");
     assert_eq!(names[0].pods.len(), 2);
 }

@@ -13,14 +13,14 @@ fn waiting_state(reason: &str, message: &str) -> Value {
 
 fn only_problem(pods: &[Value]) -> (String, &'static str, String) {
     let mut cluster = TestCluster::new();
-    cluster.deploy("cart", pods);
+    cluster.add_deployment("cart", pods);
     cluster.expect_single_problem()
 }
 
 #[test]
 fn a_healthy_workload_has_no_problem() {
     let mut cluster = TestCluster::new();
-    cluster.deploy(
+    cluster.add_deployment(
         "cart",
         &[running_pod_status("cart"), running_pod_status("cart")],
     );
@@ -98,7 +98,7 @@ fn reports_oom_kill_after_restart() {
         &terminated_state(137, "OOMKilled", 9001),
     );
     let mut cluster = TestCluster::new();
-    cluster.deploy("cart", &[long_ago]);
+    cluster.add_deployment("cart", &[long_ago]);
     assert_eq!(cluster.problems(), []);
 }
 
@@ -139,7 +139,7 @@ fn unschedulable_pod_reports_scheduler_message() {
         )
     );
     let mut cluster = TestCluster::new();
-    cluster.deploy("cart", &[condition(3)]);
+    cluster.add_deployment("cart", &[condition(3)]);
     assert_eq!(cluster.problems(), [], "the scheduler may still find one");
 }
 
@@ -158,7 +158,7 @@ fn startup_has_longer_grace_than_lost_readiness() {
     };
     let is_listed = |pod: Value| {
         let mut cluster = TestCluster::new();
-        cluster.deploy("cart", &[pod]);
+        cluster.add_deployment("cart", &[pod]);
         !cluster.problems().is_empty()
     };
     assert!(
@@ -174,7 +174,7 @@ fn startup_has_longer_grace_than_lost_readiness() {
 #[test]
 fn summary_includes_probe_failure() {
     let mut cluster = TestCluster::new();
-    cluster.deploy(
+    cluster.add_deployment(
         "cart",
         &[pod_status(
             "cart",
@@ -201,15 +201,15 @@ fn evicted_pods_count_for_an_hour() {
         "conditions": [{"type": "Ready", "status": "False", "lastTransitionTime": seconds_ago_rfc3339(seconds)}]})
     };
     let mut cluster = TestCluster::new();
-    cluster.deploy("cart", &[running_pod_status("cart"), evicted(600)]);
+    cluster.add_deployment("cart", &[running_pod_status("cart"), evicted(600)]);
     assert_eq!(cluster.expect_single_problem().1, "Evicted");
     let mut cluster = TestCluster::new();
-    cluster.deploy("cart", &[evicted(9000)]);
+    cluster.add_deployment("cart", &[evicted(9000)]);
     assert!(
         cluster
             .problems()
             .iter()
-            .all(|problem| problem.reason != crate::Reason::Evicted)
+            .all(|problem| problem.reason != crate::ProblemReason::Evicted)
     );
 }
 
@@ -224,7 +224,7 @@ fn recent_rollout_is_evidence_and_suggests_rollback() {
         &terminated_state(1, "Error", 20),
     );
     pod["conditions"][1]["lastTransitionTime"] = json!(seconds_ago_rfc3339(100));
-    cluster.deploy("cart", &[pod]);
+    cluster.add_deployment("cart", &[pod]);
     cluster.put(Kind::ReplicaSet, &json!({
         "metadata": {"namespace": "shop", "name": "cart-new", "creationTimestamp": seconds_ago_rfc3339(280), "annotations": {"deployment.kubernetes.io/revision": "2"},
             "ownerReferences": [{"kind": "Deployment", "name": "cart", "controller": true}]},

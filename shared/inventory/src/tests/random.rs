@@ -59,7 +59,7 @@ proptest! {
     #[test]
     fn random_objects_do_not_panic(status in arbitrary_json(), spec in arbitrary_json(), kind in 0..Inventory::KINDS.len()) {
         let mut cluster = TestCluster::new();
-        cluster.deploy("cart", std::slice::from_ref(&status));
+        cluster.add_deployment("cart", std::slice::from_ref(&status));
         for kind in [Inventory::KINDS[kind], Kind::Pod] {
             cluster.put(kind, &json!({"metadata": {"namespace": "shop", "name": "any"}, "spec": spec, "status": status}));
         }

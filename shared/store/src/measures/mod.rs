@@ -7,7 +7,7 @@ mod roll_up;
 mod summary;
 
 pub use roll_up::roll_up;
-pub use summary::Summary;
+pub use summary::ValueSummary;
 
 use crate::backend::SqlBackend;
 use crate::sql::{Cell, KEY_BYTES_MAX, Statement, damaged_store_error, json_cell, text_cell};
@@ -22,18 +22,18 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 const DAY_MS: i64 = 86_400_000;
 /// Maximum number of steps per query.
-pub const STEPS_MAX: i64 = 1_500;
+pub const INTERVALS_PER_QUERY_MAX: i64 = 1_500;
 
 /// The resolution of stored metrics: the length of the interval that one [`Measure`] covers.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Step {
+pub enum MeasureInterval {
     Minute = 1,
     TenMinutes = 10,
     Hour = 60,
 }
 
-impl Step {
+impl MeasureInterval {
     pub const ALL: [Self; 3] = [Self::Minute, Self::TenMinutes, Self::Hour];
 
     #[must_use]
@@ -43,7 +43,7 @@ impl Step {
 
     /// Returns the start of the step that contains `at`.
     #[must_use]
-    pub const fn start(self, at: Timestamp) -> Timestamp {
+    pub const fn interval_start(self, at: Timestamp) -> Timestamp {
         at.plus_ms(-at.0.rem_euclid(self.ms()))
     }
 
@@ -55,7 +55,7 @@ impl Step {
         }
     }
 
-    const fn longer(self) -> Option<Self> {
+    const fn next_longer(self) -> Option<Self> {
         match self {
             Self::Minute => Some(Self::TenMinutes),
             Self::TenMinutes => Some(Self::Hour),
@@ -71,16 +71,16 @@ pub struct Measure {
     pub series: String,
     /// Start of the step.
     pub at: Timestamp,
-    pub summary: Summary,
+    pub summary: ValueSummary,
 }
 
 impl Measure {
     /// Returns why this is not a valid one-minute measure, or `None` if it is valid.
     #[must_use]
-    pub fn fault(&self) -> Option<&'static str> {
+    pub fn validation_error(&self) -> Option<&'static str> {
         if self.service.to_string().len() + self.series.len() > KEY_BYTES_MAX {
             Some("its service id and series name together exceed 1,024 bytes")
-        } else if self.at.0 < 0 || Step::Minute.start(self.at) != self.at {
+        } else if self.at.0 < 0 || MeasureInterval::Minute.interval_start(self.at) != self.at {
             Some("its time is not the start of a minute")
         } else if !self.summary.is_valid() {
             Some("its count, minimum, maximum and histogram are inconsistent")
@@ -90,12 +90,12 @@ impl Measure {
     }
 }
 
-/// Selects up to [`STEPS_MAX`] steps of one series, from the one that contains `from`.
+/// Selects up to [`INTERVALS_PER_QUERY_MAX`] steps of one series, from the one that contains `from`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct MeasureQuery {
     pub service: ServiceId,
     pub series: String,
-    pub step: Step,
+    pub step: MeasureInterval,
     pub from: Timestamp,
     pub until: Timestamp,
 }
@@ -129,17 +129,22 @@ pub fn measure_rows(measures: &[Measure]) -> Vec<TableRows> {
         ]
     });
     let mut rows = vec![(&tables::SERIES, series.collect())];
-    rows.extend(step_rows(Step::Minute, &summaries));
+    rows.extend(step_rows(MeasureInterval::Minute, &summaries));
     rows
 }
 
 /// Returns the rows of summaries, and those that mark the longer steps around them as stale.
-fn step_rows(step: Step, summaries: &[(Timestamp, i64, &Summary)]) -> Vec<TableRows> {
+fn step_rows(
+    step: MeasureInterval,
+    summaries: &[(Timestamp, i64, &ValueSummary)],
+) -> Vec<TableRows> {
     let mut stale = BTreeMap::<_, DefaultHasher>::new();
     let mut rows = Vec::with_capacity(summaries.len());
     for &(at, series, summary) in summaries {
-        if let Some(longer) = step.longer() {
-            let write_id = stale.entry((longer as i64, longer.start(at))).or_default();
+        if let Some(longer) = step.next_longer() {
+            let write_id = stale
+                .entry((longer as i64, longer.interval_start(at)))
+                .or_default();
             (at.0, series, summary.count).hash(write_id);
         }
         rows.push(vec![
@@ -162,13 +167,13 @@ fn step_rows(step: Step, summaries: &[(Timestamp, i64, &Summary)]) -> Vec<TableR
 }
 
 /// Reads a whole row of a table of measures.
-fn summary_from_row(row: &[Cell]) -> PortResult<Summary> {
-    Ok(Summary {
+fn summary_from_row(row: &[Cell]) -> PortResult<ValueSummary> {
+    Ok(ValueSummary {
         count: row[2].number()?.try_into().map_err(damaged_store_error)?,
         sum: row[3].real()?,
         min: row[4].real()?,
         max: row[5].real()?,
-        sketch: row[6].record()?,
+        sketch: row[6].parse_json()?,
     })
 }
 
@@ -186,8 +191,9 @@ pub async fn read_measures(
     store: &impl SqlBackend,
     query: &MeasureQuery,
 ) -> PortResult<Vec<Measure>> {
-    let (first, Table { name, columns, .. }) = (query.step.start(query.from), query.step.table());
-    let starts = (0..STEPS_MAX).map(|n| first.plus_ms(n * query.step.ms()));
+    let (first, Table { name, columns, .. }) =
+        (query.step.interval_start(query.from), query.step.table());
+    let starts = (0..INTERVALS_PER_QUERY_MAX).map(|n| first.plus_ms(n * query.step.ms()));
     let starts = starts.take_while(|at| *at <= query.until);
     let starts: Vec<_> = starts.map(|at| at.0.to_string()).collect();
     if starts.is_empty() {

@@ -1,7 +1,7 @@
 //! Aggregates one-minute measures into ten-minute steps, and those into hours. A step is always
 //! recomputed from the shorter ones, so late measures are included and repeated ones count once.
 
-use super::{Step, Summary, step_rows, summary_from_row};
+use super::{MeasureInterval, ValueSummary, step_rows, summary_from_row};
 use crate::backend::SqlBackend;
 use crate::sql::{Cell, Statement};
 use crate::tables::Table;
@@ -19,8 +19,8 @@ const DELETE_STALE_MARK: &str =
 /// Recomputes the steps that are marked as stale and have ended by `until`.
 pub async fn roll_up(store: &impl SqlBackend, until: Timestamp) -> PortResult<()> {
     for (shorter, step) in [
-        (Step::Minute, Step::TenMinutes),
-        (Step::TenMinutes, Step::Hour),
+        (MeasureInterval::Minute, MeasureInterval::TenMinutes),
+        (MeasureInterval::TenMinutes, MeasureInterval::Hour),
     ] {
         let ended = [step as i64, until.plus_ms(-step.ms()).0].map(Cell::Number);
         let oldest = Statement::new(SELECT_OLDEST_STALE_STEP, ended);
@@ -52,14 +52,14 @@ async fn merge_summaries_by_series(
     table: &Table,
     from: Timestamp,
     until: Timestamp,
-) -> PortResult<BTreeMap<i64, Summary>> {
+) -> PortResult<BTreeMap<i64, ValueSummary>> {
     let Table { name, columns, .. } = table;
     // `at >= $1` lets PostgreSQL skip partitions and estimate the number of rows.
     let sql = format!(
         "SELECT {columns} FROM {name} WHERE (at, series) > ($1, $2) AND at >= $1 AND at < $3
          ORDER BY at, series LIMIT {ROWS_PER_STATEMENT}"
     );
-    let mut merged = BTreeMap::<i64, Summary>::new();
+    let mut merged = BTreeMap::<i64, ValueSummary>::new();
     let (mut at, mut series) = (from.0, -1);
     loop {
         let cells = [at, series, until.0].map(Cell::Number);

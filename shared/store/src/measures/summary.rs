@@ -14,7 +14,7 @@ const COUNT_MAX: u32 = 1_000_000;
 
 /// A summary of at least one value, none of them negative.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Summary {
+pub struct ValueSummary {
     pub count: u32,
     pub sum: f64,
     pub min: f64,
@@ -30,9 +30,9 @@ fn bucket_index(value: f64) -> i16 {
         .ceil() as i16
 }
 
-impl Summary {
+impl ValueSummary {
     /// Summarises the values from 0 to 1e30. Returns `None` if there are none.
-    pub fn of(values: impl IntoIterator<Item = f64>) -> Option<Self> {
+    pub fn from_values(values: impl IntoIterator<Item = f64>) -> Option<Self> {
         let mut summary = Self {
             count: 0,
             sum: 0.0,
@@ -43,7 +43,7 @@ impl Summary {
         for value in values.into_iter().filter(|v| (0.0..=VALUE_MAX).contains(v)) {
             summary.sum += value;
             (summary.min, summary.max) = (summary.min.min(value), summary.max.max(value));
-            summary.add(bucket_index(value), 1);
+            summary.add_to_bucket(bucket_index(value), 1);
         }
         (summary.count > 0).then_some(summary)
     }
@@ -52,11 +52,11 @@ impl Summary {
         self.sum += other.sum;
         (self.min, self.max) = (self.min.min(other.min), self.max.max(other.max));
         for &(bucket, count) in &other.sketch {
-            self.add(bucket, count);
+            self.add_to_bucket(bucket, count);
         }
     }
 
-    fn add(&mut self, bucket: i16, count: u32) {
+    fn add_to_bucket(&mut self, bucket: i16, count: u32) {
         self.count += count;
         match self.sketch.binary_search_by_key(&bucket, |known| known.0) {
             Ok(index) => self.sketch[index].1 += count,
@@ -105,9 +105,12 @@ mod tests {
     #[test]
     fn merged_quantiles_are_within_two_percent() {
         let squares = |numbers: std::ops::Range<u32>| numbers.map(|n| f64::from(n * n));
-        let mut merged = Summary::of(squares(400..1_000)).unwrap();
-        merged.merge(&Summary::of(squares(0..400)).unwrap());
-        assert_eq!(Summary::of(squares(0..1_000)).as_ref(), Some(&merged));
+        let mut merged = ValueSummary::from_values(squares(400..1_000)).unwrap();
+        merged.merge(&ValueSummary::from_values(squares(0..400)).unwrap());
+        assert_eq!(
+            ValueSummary::from_values(squares(0..1_000)).as_ref(),
+            Some(&merged)
+        );
         for (rank, exact) in squares(0..1_000).enumerate() {
             let estimate = merged.quantile((rank as f64 + 0.5) / 1_000.0);
             assert!((estimate - exact).abs() <= 0.02 * exact, "{exact}");
@@ -116,6 +119,9 @@ mod tests {
 
     #[test]
     fn summary_without_valid_values_is_none() {
-        assert_eq!(Summary::of([f64::NAN, f64::INFINITY, -1.0]), None);
+        assert_eq!(
+            ValueSummary::from_values([f64::NAN, f64::INFINITY, -1.0]),
+            None
+        );
     }
 }

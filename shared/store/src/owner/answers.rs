@@ -4,8 +4,8 @@ use super::StoreOwner;
 use crate::question::{Answer, Question, truncate_to_page};
 use crate::seen_before::find_earlier_incidents;
 use crate::{
-    AuditCopy, Batch, Confirmation, DecisionQuery, IncidentQuery, ShadowedAct, Store, TeamDocument,
-    audit, baselines, measures, mentions, supports,
+    Batch, DecisionQuery, IncidentQuery, RedactedAuditRecord, RunbookConfirmation, ShadowedAction,
+    Store, TeamDocument, audit, baselines, incident_matches_search, measures, remedies_by_cause,
 };
 use picket_core::action::Digest;
 use picket_core::ids::{AgentKind, EntryId, Principal};
@@ -53,7 +53,7 @@ impl<S: Store> StoreOwner<S> {
                 search,
             } => {
                 let query = IncidentQuery {
-                    since: self.ago(*since_ms),
+                    since: self.now_minus_ms(*since_ms),
                     id: id.clone(),
                     after: after.clone(),
                     max: RECORDS_PER_PAGE_MAX,
@@ -119,14 +119,17 @@ impl<S: Store> StoreOwner<S> {
         after: Option<(Timestamp, EntryId)>,
     ) -> PortResult<Answer> {
         let query = DecisionQuery {
-            since: self.ago(since_ms),
+            since: self.now_minus_ms(since_ms),
             state: Some(EntryState::Shadowed),
             agent,
             after,
             max: RECORDS_PER_PAGE_MAX,
         };
         let stored = self.store.decisions(&query).await?;
-        let acts: Vec<_> = stored.into_iter().map(ShadowedAct::of).collect();
+        let acts: Vec<_> = stored
+            .into_iter()
+            .map(ShadowedAction::from_decision)
+            .collect();
         let (acts, next) =
             truncate_to_page(acts, RECORDS_PER_PAGE_MAX, |act| (act.at, act.id.clone()));
         Ok(Answer::ShadowedActs { acts, next })
@@ -137,13 +140,13 @@ impl<S: Store> StoreOwner<S> {
             truncate_to_page(self.store.incidents(query).await?, query.max, |record| {
                 (record.incident.opened_at, record.incident.id.clone())
             });
-        records.retain(|record| mentions(record, search));
+        records.retain(|record| incident_matches_search(record, search));
         Ok(Answer::Incidents { records, next })
     }
 
-    async fn put_audit(&self, mut records: Vec<AuditCopy>) -> PortResult<Answer> {
+    async fn put_audit(&self, mut records: Vec<RedactedAuditRecord>) -> PortResult<Answer> {
         // An actuator sends its whole log again after each start.
-        let oldest = self.ago(self.retention.audit_ms);
+        let oldest = self.now_minus_ms(self.retention.audit_ms);
         records.retain(|copy| copy.record.entry.at >= oldest);
         audit::put_records(&self.store, &records).await?;
         Ok(Answer::Accepted)
@@ -154,12 +157,13 @@ impl<S: Store> StoreOwner<S> {
         since_ms: i64,
         after: Option<(Timestamp, Digest)>,
     ) -> PortResult<Answer> {
-        let after = after.unwrap_or_else(|| (self.ago(since_ms), Digest(String::new())));
+        let after = after.unwrap_or_else(|| (self.now_minus_ms(since_ms), Digest(String::new())));
         let all = audit::list_records(&self.store, &after, RECORDS_PER_PAGE_MAX).await?;
-        let (records, next) =
-            truncate_to_page(all, RECORDS_PER_PAGE_MAX, |AuditCopy { record, .. }| {
-                (record.entry.at, record.hash.clone())
-            });
+        let (records, next) = truncate_to_page(
+            all,
+            RECORDS_PER_PAGE_MAX,
+            |RedactedAuditRecord { record, .. }| (record.entry.at, record.hash.clone()),
+        );
         Ok(Answer::Audit { records, next })
     }
 
@@ -170,7 +174,7 @@ impl<S: Store> StoreOwner<S> {
         passages: &[TeamPassage],
     ) -> PortResult<Answer> {
         let known = self.store.document(&document.id).await?;
-        let supports = supports(passages);
+        let supports = remedies_by_cause(passages);
         let confirmed_by = known
             .filter(|known| known.supports == supports)
             .and_then(|known| known.confirmed_by);
@@ -190,12 +194,12 @@ impl<S: Store> StoreOwner<S> {
     /// identifies the user.
     async fn confirm_document(
         &self,
-        confirmation: &Confirmation,
+        confirmation: &RunbookConfirmation,
         signature: &str,
     ) -> PortResult<Answer> {
         let what = || format!("the document {}", confirmation.id);
         let refuse = |why: &str| Err(PortError::refused(what(), why));
-        let person = match (self.verify_signature)(&confirmation.statement(), signature) {
+        let person = match (self.verify_signature)(&confirmation.bytes_to_sign(), signature) {
             Ok(Principal::Human(name)) => name,
             Ok(other) => return refuse(&format!("{other} is not a person")),
             Err(why) => return refuse(&why),
@@ -203,7 +207,7 @@ impl<S: Store> StoreOwner<S> {
         let Some(known) = self.store.document(&confirmation.id).await? else {
             return Err(PortError::NotFound { what: what() });
         };
-        if Confirmation::of(&known) != *confirmation {
+        if RunbookConfirmation::for_document(&known) != *confirmation {
             return refuse("it has changed in the meantime: read it again before you confirm it");
         }
         if known.supports.is_empty() {

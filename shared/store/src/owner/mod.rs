@@ -3,7 +3,10 @@
 
 mod answers;
 
-use crate::{Batch, Journal, NEWEST, Pruned, Retention, SignatureVerifier, Store, StoreStatus};
+use crate::{
+    Batch, Journal, NEWEST_SCHEMA_VERSION, PrunedCounts, Retention, SignatureVerifier, Store,
+    StoreStatus,
+};
 use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Clock;
 use picket_core::time::Timestamp;
@@ -117,15 +120,18 @@ impl<S: Store> StoreOwner<S> {
     /// # Errors
     /// Returns an error if the store is still unavailable, or if the journal cannot be read or
     /// changed.
-    pub async fn catch_up(&self) -> PortResult<()> {
+    pub async fn flush_journal(&self) -> PortResult<()> {
         let _only_caller = self.catching_up.lock().await;
         let journal = || Arc::clone(&self.journal).lock_owned();
         // The journal is not locked during the write, so it takes batches while the database hangs.
-        while let Some((batch, bytes)) = self.with_journal(journal().await, Journal::first).await? {
+        while let Some((batch, bytes)) = self
+            .with_journal(journal().await, Journal::peek_oldest)
+            .await?
+        {
             let written = self.store.write(&batch).await;
             self.record_write_result(written.as_ref().err());
             written?;
-            self.with_journal(journal().await, move |journal| journal.consume(bytes))
+            self.with_journal(journal().await, move |journal| journal.remove_oldest(bytes))
                 .await?;
         }
         Ok(())
@@ -135,7 +141,7 @@ impl<S: Store> StoreOwner<S> {
     ///
     /// # Errors
     /// Returns an error if the store does not answer.
-    pub async fn prune(&self) -> PortResult<Pruned> {
+    pub async fn prune(&self) -> PortResult<PrunedCounts> {
         self.store.prune(&self.retention, (self.clock)()).await
     }
 
@@ -144,7 +150,7 @@ impl<S: Store> StoreOwner<S> {
     /// # Errors
     /// Returns an error if the store does not answer.
     pub async fn roll_up(&self) -> PortResult<()> {
-        crate::measures::roll_up(&self.store, self.ago(MEASURES_DELAY_MS)).await
+        crate::measures::roll_up(&self.store, self.now_minus_ms(MEASURES_DELAY_MS)).await
     }
 
     async fn status(&self) -> OwnerStatus {
@@ -157,7 +163,7 @@ impl<S: Store> StoreOwner<S> {
         OwnerStatus {
             place: self.place.clone(),
             now: (self.clock)(),
-            schema_newest: NEWEST,
+            schema_newest: NEWEST_SCHEMA_VERSION,
             keep_decisions_ms: self.retention.decisions_ms,
             keep_incidents_ms: self.retention.incidents_ms,
             keep_measures_ms: self.retention.measures_ms,
@@ -169,7 +175,7 @@ impl<S: Store> StoreOwner<S> {
         }
     }
 
-    fn ago(&self, ms: i64) -> Timestamp {
+    fn now_minus_ms(&self, ms: i64) -> Timestamp {
         (self.clock)().plus_ms(ms.saturating_neg())
     }
 

@@ -34,10 +34,10 @@ pub async fn write_rows(client: &mut Client, tables: Vec<TableRows>) -> Result<(
             let staged = copy_to_temp_table(&transaction, table, &rows).await?;
             let source = format!("SELECT {} FROM {staged}", table.columns);
             transaction
-                .batch_execute(&table.write_from(&source))
+                .batch_execute(&table.upsert_from_query_sql(&source))
                 .await?;
         } else {
-            let sql = table.write_one();
+            let sql = table.upsert_row_sql();
             let single: Vec<_> = rows
                 .into_iter()
                 .map(|row| Statement::new(sql.clone(), row))
@@ -81,7 +81,7 @@ async fn copy_to_temp_table(
 impl PostgresStore {
     /// Writes rows that are not there yet, reads all of them back and compares each with its
     /// source. Writes nothing if a new row differs.
-    pub(crate) async fn copy_in(
+    pub(crate) async fn copy_and_verify_rows(
         &self,
         table: &Table,
         rows: &[Vec<Cell>],
@@ -125,7 +125,10 @@ async fn insert_missing_rows(
 ) -> Result<Vec<(bool, Option<Vec<Cell>>)>, Error> {
     let Table { name, columns, .. } = table;
     let staged = copy_to_temp_table(transaction, table, rows).await?;
-    let (key, staged_key) = (table.key().join(", "), table.key().join(", s."));
+    let (key, staged_key) = (
+        table.key_columns().join(", "),
+        table.key_columns().join(", s."),
+    );
     let add = format!(
         "WITH added AS (
             INSERT INTO {name} ({columns}) SELECT {columns} FROM {staged}

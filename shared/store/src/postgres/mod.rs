@@ -8,12 +8,14 @@ mod roles;
 mod settings;
 mod timescale;
 
-pub use roles::Access;
+pub use roles::RolePrivileges;
 pub use settings::PostgresSettings;
 
 use crate::backend::{DatabaseInfo, SqlBackend};
 use crate::documents::PassageKey;
-use crate::migrations::{self, CREATE_VERSIONS_TABLE, NEWEST, SELECT_SCHEMA_VERSION};
+use crate::migrations::{
+    self, CREATE_VERSIONS_TABLE, NEWEST_SCHEMA_VERSION, SELECT_SCHEMA_VERSION,
+};
 use crate::port::Store;
 use crate::sql::{Cell, Statement};
 use crate::tables::{Table, TableRows};
@@ -22,7 +24,7 @@ use cells::{row_to_cells, to_parameters};
 use futures::future::try_join_all;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Clock;
-use picket_diagnosis::team::ShortVector;
+use picket_diagnosis::team::QuantisedVector;
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::Arc;
@@ -83,7 +85,7 @@ impl PostgresStore {
     }
 
     fn description(&self) -> String {
-        format!("the store at {}", self.settings.place())
+        format!("the store at {}", self.settings.display_address())
     }
 
     fn port_error(&self, error: &Error) -> PortError {
@@ -136,9 +138,10 @@ impl PostgresStore {
         if schema_version(&client)
             .await
             .map_err(|error| self.port_error(&error))?
-            != NEWEST
+            != NEWEST_SCHEMA_VERSION
         {
-            self.apply_migrations(&mut client, NEWEST).await?;
+            self.apply_migrations(&mut client, NEWEST_SCHEMA_VERSION)
+                .await?;
         }
         if !self.is_prepared.swap(true, Ordering::Relaxed) {
             self.use_extensions(&client).await;
@@ -310,7 +313,7 @@ impl SqlBackend for PostgresStore {
 
     async fn nearest(
         &self,
-        embedding: &ShortVector,
+        embedding: &QuantisedVector,
         max: usize,
     ) -> PortResult<Option<Vec<PassageKey>>> {
         self.with_client(&self.reader, |client| async move {
@@ -342,7 +345,7 @@ impl Store for PostgresStore {
             let set = client.batch_execute(&patient).await;
             set.map_err(|error| self.port_error(&error))?;
             let previous = self.apply_migrations(&mut client, version).await?;
-            if version == NEWEST {
+            if version == NEWEST_SCHEMA_VERSION {
                 self.use_extensions(&client).await;
             }
             Ok(previous)

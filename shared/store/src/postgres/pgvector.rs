@@ -2,7 +2,7 @@
 //! has it.
 
 use crate::documents::PassageKey;
-use picket_diagnosis::team::ShortVector;
+use picket_diagnosis::team::QuantisedVector;
 use tokio_postgres::{Client, Error};
 
 /// Dimension of the embeddings of the model that Picket uses. Others are compared without an index.
@@ -38,7 +38,7 @@ pub async fn create_index(client: &Client, is_wanted: bool) -> Result<(), Error>
 /// Returns the most similar passages, or `None` without the extension.
 pub async fn nearest_passages(
     client: &Client,
-    embedding: &ShortVector,
+    embedding: &QuantisedVector,
     max: usize,
 ) -> Result<Option<Vec<PassageKey>>, Error> {
     let Some(schema) = pgvector_schema(client).await? else {

@@ -5,7 +5,7 @@ use picket_core::ports::{PortError, PortResult};
 
 /// What a database role may do with the store.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub enum Access {
+pub enum RolePrivileges {
     Read,
     /// Reads and changes records, but not the schema.
     Write,
@@ -20,7 +20,7 @@ impl PostgresStore {
     ///
     /// # Errors
     /// Returns `Refused` if the role does not exist or is the connection's own.
-    pub async fn grant(&self, role: &str, access: Access) -> PortResult<()> {
+    pub async fn grant(&self, role: &str, access: RolePrivileges) -> PortResult<()> {
         let refuse = |why| Err(PortError::refused(format!("the role `{role}`"), why));
         let failed = |error| self.port_error(&error);
         self.with_deadline(async {
@@ -42,10 +42,10 @@ impl PostgresStore {
     }
 }
 
-fn grant_statements(role: &str, access: Access) -> String {
+fn grant_statements(role: &str, access: RolePrivileges) -> String {
     let rights = match access {
-        Access::Read => "SELECT",
-        Access::Write => "SELECT, INSERT, UPDATE, DELETE",
+        RolePrivileges::Read => "SELECT",
+        RolePrivileges::Write => "SELECT, INSERT, UPDATE, DELETE",
     };
     format!(
         "GRANT USAGE ON SCHEMA picket TO {role};

@@ -71,7 +71,7 @@ impl PostgresSettings {
     /// Makes the store create the `vector` extension if it is missing. By default, the store uses
     /// the extension only if it is already installed.
     #[must_use]
-    pub fn creating_pgvector(self) -> Self {
+    pub fn with_pgvector_creation(self) -> Self {
         Self {
             creates_pgvector: true,
             ..self
@@ -80,7 +80,7 @@ impl PostgresSettings {
 
     /// Returns the hosts and the name of the database, without the password.
     #[must_use]
-    pub fn place(&self) -> String {
+    pub fn display_address(&self) -> String {
         let host = |host: &Host| match host {
             Host::Tcp(name) => name.clone(),
             Host::Unix(folder) => folder.display().to_string(),

@@ -2,7 +2,7 @@
 //! of its Apache edition are used.
 
 use super::extension_schema;
-use crate::measures::Step;
+use crate::measures::MeasureInterval;
 use crate::tables::Table;
 use tokio_postgres::{Client, Error};
 
@@ -19,7 +19,7 @@ pub async fn create_hypertables(client: &Client) -> Result<(), Error> {
     let Some(schema) = extension_schema(client, EXTENSION).await? else {
         return Ok(());
     };
-    for step in Step::ALL {
+    for step in MeasureInterval::ALL {
         let (name, chunk_ms) = (step.table().name, step.ms() * STEPS_PER_CHUNK);
         if client
             .query_opt(HYPERTABLE_QUERY, &[&name])
@@ -38,7 +38,7 @@ pub async fn create_hypertables(client: &Client) -> Result<(), Error> {
 }
 
 pub async fn has_hypertables(client: &Client) -> Result<bool, Error> {
-    let name = Step::Minute.table().name;
+    let name = MeasureInterval::Minute.table().name;
     Ok(extension_schema(client, EXTENSION).await?.is_some()
         && client
             .query_opt(HYPERTABLE_QUERY, &[&name])

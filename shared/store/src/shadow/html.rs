@@ -1,7 +1,7 @@
 //! Renders the shadow report as a self-contained HTML page.
 
-use super::summary::Term;
-use super::{ShadowedAct, format_duration, or_not_known, summary, utc};
+use super::summary::EntryContribution;
+use super::{ShadowedAction, format_duration, format_utc, or_not_known, summarize_by_agent};
 use html_escape::encode_quoted_attribute as escaped;
 use picket_core::ids::EntryId;
 use picket_core::time::Timestamp;
@@ -24,13 +24,13 @@ const TABLE_HEADER_HTML: &str = "<th>Entry<th>Time<th>Agent<th>Would have done<t
 
 /// Returns the page. `period` describes the time range that the report covers.
 #[must_use]
-pub fn html(acts: &[ShadowedAct], period: &str) -> String {
+pub fn render_shadow_html(acts: &[ShadowedAction], period: &str) -> String {
     let mut page = format!("{PAGE_HEAD_HTML}<p>{}</p>\n", escaped(period));
     if acts.is_empty() {
         return page + "<p>No agent would have done anything in this time.</p>\n";
     }
-    for (agent, summary) in summary(acts) {
-        let figures = summary.figures().map(render_figure).concat();
+    for (agent, summary) in summarize_by_agent(acts) {
+        let figures = summary.describe_statistics().map(render_figure).concat();
         page += &format!("<h2>{agent}</h2>\n<ul>\n{figures}</ul>\n");
     }
     let rows: String = acts.iter().map(render_row).collect();
@@ -42,8 +42,8 @@ fn row_anchor(id: &EntryId, at: Timestamp) -> String {
     format!("{}-{}", escaped(id.as_str()), at.0)
 }
 
-fn render_figure((text, entries): (String, &[Term])) -> String {
-    let links = entries.iter().map(|Term { id, at, .. }| {
+fn render_figure((text, entries): (String, &[EntryContribution])) -> String {
+    let links = entries.iter().map(|EntryContribution { id, at, .. }| {
         let name = escaped(id.as_str());
         format!("<a href=\"#{}\">{name}</a>", row_anchor(id, *at))
     });
@@ -59,10 +59,10 @@ fn render_details(text: &str, items: impl Iterator<Item = String>) -> String {
     format!("<details><summary>{text}</summary><ul><li>{items}</ul></details>")
 }
 
-fn render_row(act: &ShadowedAct) -> String {
+fn render_row(act: &ShadowedAction) -> String {
     let cells = [
         act.id.to_string(),
-        utc(act.at),
+        format_utc(act.at),
         act.agent.to_string(),
         act.action.clone(),
         act.instead.to_string(),
@@ -83,24 +83,24 @@ fn render_row(act: &ShadowedAct) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Reason;
+    use crate::WeightedEvidence;
     use crate::tests::records::sample_stored_decision;
 
     #[test]
     fn links_figures_to_rows_and_escapes_text() {
         let text = "\"><script>";
-        let act = ShadowedAct {
+        let act = ShadowedAction {
             id: text.into(),
             why: text.into(),
             action: text.into(),
-            evidence: Some(vec![Reason {
+            evidence: Some(vec![WeightedEvidence {
                 text: text.into(),
                 weight: 1.0,
             }]),
             was_right: Some(true),
-            ..ShadowedAct::of(sample_stored_decision(1))
+            ..ShadowedAction::from_decision(sample_stored_decision(1))
         };
-        let page = html(&[act], text);
+        let page = render_shadow_html(&[act], text);
         assert!(!page.contains("<script"), "{page}");
         let (_, link) = page.split_once("href=\"#").unwrap();
         let (target, _) = link.split_once('"').unwrap();

@@ -4,8 +4,8 @@
 mod html;
 mod summary;
 
-pub use html::html;
-pub use summary::{AgentSummary, Figure, Term, summary};
+pub use html::render_shadow_html;
+pub use summary::{AgentSummary, EntryContribution, Statistic, summarize_by_agent};
 
 use crate::port::StoredDecision;
 use picket_core::cause::Cause;
@@ -18,7 +18,7 @@ use std::fmt;
 
 /// An action that an agent would have taken.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct ShadowedAct {
+pub struct ShadowedAction {
     pub id: EntryId,
     pub at: Timestamp,
     pub agent: AgentKind,
@@ -36,7 +36,7 @@ pub struct ShadowedAct {
     pub incident: IncidentId,
     /// The evidence of the diagnosis that led to the action. `None` if the store never received the
     /// diagnosis.
-    pub evidence: Option<Vec<Reason>>,
+    pub evidence: Option<Vec<WeightedEvidence>>,
     pub instead: ActualOutcome,
     /// Whether the agent was right, judged by a manual change or else by the incident's grade.
     pub was_right: Option<bool>,
@@ -46,7 +46,7 @@ pub struct ShadowedAct {
 
 /// One piece of evidence.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Reason {
+pub struct WeightedEvidence {
     pub text: String,
     /// Contribution to the log-odds of the cause. A negative value is evidence against it.
     pub weight: f64,
@@ -103,9 +103,9 @@ fn format_duration(s: i64) -> String {
     }
 }
 
-impl ShadowedAct {
+impl ShadowedAction {
     #[must_use]
-    pub fn of(stored: StoredDecision) -> Self {
+    pub fn from_decision(stored: StoredDecision) -> Self {
         let StoredDecision {
             decision,
             diagnosis,
@@ -140,7 +140,7 @@ impl ShadowedAct {
             evidence: diagnosis.map(|d| {
                 d.evidence
                     .into_iter()
-                    .map(|e| Reason {
+                    .map(|e| WeightedEvidence {
                         text: e.text,
                         weight: e.weight,
                     })
@@ -161,14 +161,14 @@ fn or_not_known(value: Option<impl ToString>) -> String {
 
 /// Returns the actions as CSV (RFC 4180), with a header.
 #[must_use]
-pub fn csv(acts: &[ShadowedAct]) -> String {
+pub fn render_shadow_csv(acts: &[ShadowedAction]) -> String {
     let header = "id,time,agent,workload,action,cause,why,severity,confidence,\
                   monthly_saving_usd,incident,instead,was_right,sooner_ms\r\n"
         .to_owned();
     acts.iter().fold(header, |text, act| {
         let cells = [
             act.id.to_string(),
-            utc(act.at),
+            format_utc(act.at),
             act.agent.to_string(),
             act.service.to_string(),
             act.action.clone(),
@@ -200,7 +200,7 @@ fn quote_csv_cell(cell: &str) -> String {
 
 /// Formats a time in UTC, for example `2026-01-05 08:59:07Z`.
 #[must_use]
-pub fn utc(at: Timestamp) -> String {
+pub fn format_utc(at: Timestamp) -> String {
     jiff::Timestamp::from_millisecond(at.0).map_or_else(
         |_| at.to_string(),
         |time| time.strftime("%Y-%m-%d %H:%M:%SZ").to_string(),
@@ -215,7 +215,7 @@ mod tests {
 
     #[test]
     fn reports_unobserved_outcome_as_unknown() {
-        let act = |stored| ShadowedAct::of(stored);
+        let act = |stored| ShadowedAction::from_decision(stored);
         let alone = act(sample_stored_decision(1));
         assert_eq!(
             (alone.instead.to_string().as_str(), &alone.evidence),
@@ -238,9 +238,12 @@ mod tests {
             at: made_at.plus_ms(9),
         });
         let acts = [act(sample_stored_decision(1)), act(helped)];
-        let counted = &summary(&acts)[&acts[0].agent];
+        let counted = &summarize_by_agent(&acts)[&acts[0].agent];
         assert_eq!((counted.same, counted.other, counted.not_known), (1, 0, 1));
-        let lines: Vec<_> = csv(&acts).lines().map(str::to_owned).collect();
+        let lines: Vec<_> = render_shadow_csv(&acts)
+            .lines()
+            .map(str::to_owned)
+            .collect();
         assert_eq!(lines.len(), 3);
         assert!(
             lines[1].ends_with(",not known")
@@ -261,6 +264,9 @@ mod tests {
             [quote_csv_cell("=1+1"), quote_csv_cell("-1.5")],
             ["'=1+1", "-1.5"]
         );
-        assert_eq!(utc(Timestamp(1_767_603_547_000)), "2026-01-05 08:59:07Z");
+        assert_eq!(
+            format_utc(Timestamp(1_767_603_547_000)),
+            "2026-01-05 08:59:07Z"
+        );
     }
 }

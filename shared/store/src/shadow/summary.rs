@@ -1,6 +1,6 @@
 //! The statistics of the shadow report. Each lists the ledger entries that it was computed from.
 
-use super::{ActualOutcome, NOT_KNOWN, ShadowedAct, format_duration};
+use super::{ActualOutcome, NOT_KNOWN, ShadowedAction, format_duration};
 use picket_core::ids::{AgentKind, EntryId};
 use picket_core::time::Timestamp;
 use serde::Serialize;
@@ -21,24 +21,24 @@ pub struct AgentSummary {
     /// Number of actions for which no manual change was observed.
     pub not_known: u64,
     /// Share of the judged incidents in which the agent was right.
-    pub precision: Option<Figure>,
+    pub precision: Option<Statistic>,
     /// The 95 % Wilson score interval of the precision.
     pub precision_interval: Option<(f64, f64)>,
     /// How much earlier the agent would have made the changes that users made manually.
-    pub time_saved_s: Option<Figure>,
+    pub time_saved_s: Option<Statistic>,
     /// Sum of the newest estimate for each workload, without actions that were judged wrong.
-    pub monthly_saving_usd: Option<Figure>,
+    pub monthly_saving_usd: Option<Statistic>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Figure {
+pub struct Statistic {
     pub value: f64,
-    pub entries: Vec<Term>,
+    pub entries: Vec<EntryContribution>,
 }
 
 /// The value that one ledger entry contributes to a statistic.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Term {
+pub struct EntryContribution {
     pub id: EntryId,
     pub at: Timestamp,
     pub value: f64,
@@ -46,13 +46,13 @@ pub struct Term {
 
 /// Sums the known values. Of the actions with the same key, only the first counts.
 fn sum_first_per_key<'a, K: Ord>(
-    acts: &[&'a ShadowedAct],
-    term: impl Fn(&'a ShadowedAct) -> Option<(K, f64)>,
-) -> Option<Figure> {
+    acts: &[&'a ShadowedAction],
+    term: impl Fn(&'a ShadowedAction) -> Option<(K, f64)>,
+) -> Option<Statistic> {
     let mut keys = BTreeSet::new();
     let entries = acts.iter().filter_map(|act| {
         let (key, value) = term(act)?;
-        keys.insert(key).then(|| Term {
+        keys.insert(key).then(|| EntryContribution {
             id: act.id.clone(),
             at: act.at,
             value,
@@ -60,10 +60,10 @@ fn sum_first_per_key<'a, K: Ord>(
     });
     let entries: Vec<_> = entries.collect();
     let value = entries.iter().map(|term| term.value).sum();
-    (!entries.is_empty()).then_some(Figure { value, entries })
+    (!entries.is_empty()).then_some(Statistic { value, entries })
 }
 
-fn wilson_interval(precision: &Figure) -> (f64, f64) {
+fn wilson_interval(precision: &Statistic) -> (f64, f64) {
     let (share, n) = (precision.value, precision.entries.len() as f64);
     let centre = share * n + Z_SCORE_95 * Z_SCORE_95 / 2.0;
     let reach = Z_SCORE_95 * (share * (1.0 - share) * n + Z_SCORE_95 * Z_SCORE_95 / 4.0).sqrt();
@@ -72,7 +72,7 @@ fn wilson_interval(precision: &Figure) -> (f64, f64) {
 }
 
 impl AgentSummary {
-    fn of(mut acts: Vec<&ShadowedAct>) -> Self {
+    fn from_actions(mut acts: Vec<&ShadowedAction>) -> Self {
         acts.sort_by_key(|act| Reverse(act.at));
         let count = |wanted| {
             let agrees = acts.iter().map(|act| match act.instead {
@@ -82,7 +82,7 @@ impl AgentSummary {
             agrees.filter(|agrees| *agrees == wanted).count() as u64
         };
         let right = sum_first_per_key(&acts, |act| Some((&act.incident, act.was_right?.into())));
-        let precision = right.map(|right| Figure {
+        let precision = right.map(|right| Statistic {
             value: right.value / right.entries.len() as f64,
             ..right
         });
@@ -106,28 +106,28 @@ impl AgentSummary {
 
     /// Returns each statistic as text, with the ledger entries that it was computed from.
     #[must_use]
-    pub fn figures(&self) -> [(String, &[Term]); 3] {
+    pub fn describe_statistics(&self) -> [(String, &[EntryContribution]); 3] {
         [
-            format_figure("precision", self.precision.as_ref(), |figure| {
+            format_statistic("precision", self.precision.as_ref(), |figure| {
                 let (low, high) = wilson_interval(figure);
                 let [share, low, high] = [figure.value, low, high].map(|share| share * 100.0);
                 format!("{share:.0} % (95 % interval: {low:.0} to {high:.0} %)")
             }),
-            format_figure("time saved", self.time_saved_s.as_ref(), |figure| {
+            format_statistic("time saved", self.time_saved_s.as_ref(), |figure| {
                 format_duration(figure.value as i64)
             }),
-            format_figure("money saved", self.monthly_saving_usd.as_ref(), |figure| {
+            format_statistic("money saved", self.monthly_saving_usd.as_ref(), |figure| {
                 format!("{:.2} USD a month, estimated", figure.value)
             }),
         ]
     }
 }
 
-fn format_figure<'a>(
+fn format_statistic<'a>(
     name: &str,
-    figure: Option<&'a Figure>,
-    words: fn(&Figure) -> String,
-) -> (String, &'a [Term]) {
+    figure: Option<&'a Statistic>,
+    words: fn(&Statistic) -> String,
+) -> (String, &'a [EntryContribution]) {
     match figure {
         Some(figure) => (format!("{name}: {}", words(figure)), &figure.entries),
         None => (format!("{name}: {NOT_KNOWN}"), &[]),
@@ -136,14 +136,14 @@ fn format_figure<'a>(
 
 /// Computes the statistics of each agent.
 #[must_use]
-pub fn summary(acts: &[ShadowedAct]) -> BTreeMap<AgentKind, AgentSummary> {
+pub fn summarize_by_agent(acts: &[ShadowedAction]) -> BTreeMap<AgentKind, AgentSummary> {
     let mut agents = BTreeMap::<_, Vec<_>>::new();
     for act in acts {
         agents.entry(act.agent).or_default().push(act);
     }
     agents
         .into_iter()
-        .map(|(agent, acts)| (agent, AgentSummary::of(acts)))
+        .map(|(agent, acts)| (agent, AgentSummary::from_actions(acts)))
         .collect()
 }
 
@@ -152,26 +152,26 @@ mod tests {
     use super::*;
     use crate::tests::records::sample_stored_decision;
 
-    fn sre_figure_texts(acts: &[ShadowedAct]) -> [String; 3] {
-        summary(acts)[&AgentKind::Sre]
-            .figures()
+    fn sre_figure_texts(acts: &[ShadowedAction]) -> [String; 3] {
+        summarize_by_agent(acts)[&AgentKind::Sre]
+            .describe_statistics()
             .map(|(text, entries)| format!("{text} [{}]", entries.len()))
     }
 
     #[test]
     fn figures_without_entries_are_not_known() {
-        let lines = sre_figure_texts(&[ShadowedAct::of(sample_stored_decision(1))]);
+        let lines = sre_figure_texts(&[ShadowedAction::from_decision(sample_stored_decision(1))]);
         assert!(lines.iter().all(|line| line.ends_with(": not known [0]")));
     }
 
     #[test]
     fn savings_exclude_repeated_and_wrong_actions() {
-        let act = |n| ShadowedAct {
+        let act = |n| ShadowedAction {
             was_right: Some(n < 8),
             // The first two were followed by the same change, in minute 11.
             sooner_ms: [660_000, 600_000, 300_000].get(n as usize).copied(),
             monthly_saving_usd: Some(n as f64),
-            ..ShadowedAct::of(sample_stored_decision(n))
+            ..ShadowedAction::from_decision(sample_stored_decision(n))
         };
         let acts: Vec<_> = (0..10).chain([3]).map(act).collect();
         let expected = [

@@ -7,13 +7,13 @@ use super::records::{FIRST_RECORD_MS, decision_batch, sample_incident};
 use super::server::PostgresServer;
 use super::{DAY_MS, new_owner, open_store};
 use crate::{
-    Answer, AnyStore, Batch, Measure, MeasureQuery, Question, Step, Store as _, StoreOwner,
-    Summary, TeamDocument,
+    Answer, AnyStore, Batch, Measure, MeasureInterval, MeasureQuery, Question, Store as _,
+    StoreOwner, TeamDocument, ValueSummary,
 };
 use picket_core::ids::ServiceId;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::time::Timestamp;
-use picket_diagnosis::team::{ShortVector, TeamPassage};
+use picket_diagnosis::team::{QuantisedVector, TeamPassage};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -60,7 +60,7 @@ fn generate_passage(n: u64) -> TeamPassage {
         text: words.map(|word| format!("w{word} ")).collect(),
         cause: None,
         remedies: Vec::new(),
-        embedding: Some(ShortVector::of(&vector)),
+        embedding: Some(QuantisedVector::quantise(&vector)),
     }
 }
 
@@ -91,9 +91,9 @@ impl Benchmark {
             .split(',')
         {
             match kind {
-                "measures" => benchmark.measures(scaled(8_000.0)).await,
-                "decisions" => benchmark.decisions(scaled(1_000.0)).await,
-                "passages" => benchmark.passages(scaled(10_000.0)).await,
+                "measures" => benchmark.benchmark_measures(scaled(8_000.0)).await,
+                "decisions" => benchmark.benchmark_decisions(scaled(1_000.0)).await,
+                "passages" => benchmark.benchmark_passages(scaled(10_000.0)).await,
                 other => panic!("PICKET_STORE_KINDS has the unknown kind `{other}`"),
             }
         }
@@ -115,7 +115,7 @@ impl Benchmark {
         );
         // In production, PostgreSQL would have analyzed a table long before it reached this size.
         if let Some(server) = &self.server {
-            server.sql("postgres", "ANALYZE");
+            server.run_sql("postgres", "ANALYZE");
         }
     }
 
@@ -150,13 +150,15 @@ impl Benchmark {
         println!("| {} | {what} | | | {p50:.1} ms | {p99:.1} ms |", self.name);
     }
 
-    async fn measures(&self, series: u64) {
+    async fn benchmark_measures(&self, series: u64) {
         let values = |seed| {
             seeded_numbers(seed)
                 .take(12)
                 .map(|n| 30.0 + (n % 997) as f64 / 99.0)
         };
-        let summaries: Vec<_> = (0..101).filter_map(|n| Summary::of(values(n))).collect();
+        let summaries: Vec<_> = (0..101)
+            .filter_map(|n| ValueSummary::from_values(values(n)))
+            .collect();
         let name = |n: u64| {
             (
                 numbered_service(n % series / 8),
@@ -183,7 +185,7 @@ impl Benchmark {
         let roll_up = async { timed(async { self.owner.roll_up().await.unwrap() }).await.1 };
         self.report_ingest_rate(count, "measures summed up to 10 and 60 minutes", roll_up)
             .await;
-        for step in Step::ALL {
+        for step in MeasureInterval::ALL {
             let question = |n| {
                 let ((service, series), from) = (name(n), Timestamp(FIRST_RECORD_MS));
                 Question::Measures {
@@ -205,7 +207,7 @@ impl Benchmark {
     }
 
     /// Writes a decision for every 30 seconds, and an incident for every hundredth decision.
-    async fn decisions(&self, batches: u64) {
+    async fn benchmark_decisions(&self, batches: u64) {
         let count = batches * DECISIONS_PER_BATCH;
         let at = |n: u64| NOW.plus_ms((count - n) as i64 * -30_000);
         let sample = decision_batch(0..1).decisions.remove(0);
@@ -270,7 +272,7 @@ impl Benchmark {
         self.report_query_latency("seen before", seen).await;
     }
 
-    async fn passages(&self, documents: u64) {
+    async fn benchmark_passages(&self, documents: u64) {
         let written = async {
             let mut total = Duration::ZERO;
             for n in 0..documents {
@@ -318,7 +320,7 @@ async fn sqlite() {
 async fn postgresql() {
     let settings = ["shared_buffers=1GB", "max_wal_size=4GB"];
     let server = PostgresServer::start_with("vector", &settings, &[]);
-    server.sql("postgres", "CREATE EXTENSION vector");
+    server.run_sql("postgres", "CREATE EXTENSION vector");
     let (address, folder) = (server.address("postgres"), server.folder().to_owned());
     Benchmark::run("PostgreSQL", &address, &folder, Some(server)).await;
 }

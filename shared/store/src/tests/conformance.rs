@@ -3,7 +3,7 @@
 
 use super::records::{FIRST_RECORD_MS, decision_batch, sample_entry, sample_incident};
 use super::{documents, open_store};
-use crate::{Batch, DecisionQuery, IncidentQuery, NEWEST, Store, StoredDecision};
+use crate::{Batch, DecisionQuery, IncidentQuery, NEWEST_SCHEMA_VERSION, Store, StoredDecision};
 use picket_core::ids::AgentKind;
 use picket_core::incident::IncidentStatus;
 use picket_core::ledger::EntryState;
@@ -30,7 +30,7 @@ pub async fn run_conformance_suite(fresh: impl AsyncFn(&str) -> String) {
     migrates_up_and_down(&place).await;
     super::history::run_history_suite(&fresh("history").await).await;
     documents::documents_are_found_after_a_restart(&fresh("documents").await).await;
-    documents::the_most_similar_of_many_are_found(&fresh("many").await).await;
+    documents::search_returns_most_similar_passages(&fresh("many").await).await;
 }
 
 /// A child process that writes decisions, and prints a line after each accepted batch.
@@ -262,7 +262,7 @@ async fn old_records_are_pruned(place: &str) {
     let before = store.status().await.unwrap();
     assert_eq!(
         (before.schema, before.since, before.incidents.records),
-        (NEWEST, Some(Timestamp(FIRST_RECORD_MS)), 1)
+        (NEWEST_SCHEMA_VERSION, Some(Timestamp(FIRST_RECORD_MS)), 1)
     );
     assert!(before.size_bytes > 0);
     // Removes everything except the twenty decisions at one o'clock.
@@ -284,11 +284,19 @@ async fn old_records_are_pruned(place: &str) {
 }
 
 async fn migrates_up_and_down(place: &str) {
-    assert_eq!(open_store(place).migrate(0).await.unwrap(), NEWEST);
-    for version in (0..=NEWEST).chain((0..NEWEST).rev()) {
+    assert_eq!(
+        open_store(place).migrate(0).await.unwrap(),
+        NEWEST_SCHEMA_VERSION
+    );
+    for version in (0..=NEWEST_SCHEMA_VERSION).chain((0..NEWEST_SCHEMA_VERSION).rev()) {
         open_store(place).migrate(version).await.unwrap();
     }
-    assert!(open_store(place).migrate(NEWEST + 1).await.is_err());
+    assert!(
+        open_store(place)
+            .migrate(NEWEST_SCHEMA_VERSION + 1)
+            .await
+            .is_err()
+    );
     // The next use migrates to the newest version again.
     let store = open_store(place);
     store.write(&decision_batch(0..1)).await.unwrap();

@@ -6,7 +6,7 @@ use crate::sql::{Cell, Statement};
 use crate::tables::TABLES;
 use crate::{
     Batch, DecisionQuery, PostgresSettings, PostgresStore, SqlBackend as _, SqliteStore,
-    Store as _, copy,
+    Store as _, copy_to_postgres,
 };
 use picket_core::time::Timestamp;
 use std::sync::Arc;
@@ -35,12 +35,12 @@ async fn a_copy_has_every_row_and_can_be_repeated() {
     ))
     .await;
 
-    let address = server.database("copied");
+    let address = server.create_database("copied");
     let to = PostgresStore::new(
         PostgresSettings::new(&address, None, None).unwrap(),
         Arc::new(|| Timestamp(FIRST_RECORD_MS)),
     );
-    let copied = copy(&from, &to).await.unwrap();
+    let copied = copy_to_postgres(&from, &to).await.unwrap();
     assert!(copied.iter().all(|table| table.copied > 0), "{copied:?}");
     let rows: Vec<_> = copied
         .iter()
@@ -82,7 +82,7 @@ async fn a_copy_has_every_row_and_can_be_repeated() {
         ..document
     };
     to.update_document(&changed).await.unwrap();
-    let again = copy(&from, &to).await.unwrap();
+    let again = copy_to_postgres(&from, &to).await.unwrap();
     assert_eq!(
         (again[0].copied, again[0].same, again[6].different),
         (0, 2_500, 1)
@@ -90,7 +90,7 @@ async fn a_copy_has_every_row_and_can_be_repeated() {
     assert_eq!(to.document(&changed.id).await.unwrap(), Some(changed));
 
     // One row is altered during the copy, and the target already has many others.
-    server.sql(
+    server.run_sql(
         "copied",
         "DELETE FROM picket.decisions WHERE incident = 'inc-7';
          CREATE FUNCTION spoil() RETURNS trigger LANGUAGE plpgsql
@@ -98,7 +98,7 @@ async fn a_copy_has_every_row_and_can_be_repeated() {
          CREATE TRIGGER spoil BEFORE INSERT ON picket.decisions
             FOR EACH ROW EXECUTE FUNCTION spoil()",
     );
-    let error = copy(&from, &to).await.unwrap_err().to_string();
+    let error = copy_to_postgres(&from, &to).await.unwrap_err().to_string();
     assert!(error.contains("act-0001-00000007"), "{error}");
     assert_eq!(to.status().await.unwrap().decisions.records, 2_499);
 }

@@ -3,11 +3,12 @@
 use super::open_store;
 use super::records::FIRST_RECORD_MS;
 use crate::{
-    Answer, Confirmation, Journal, NEWEST, Question, Store, StoreOwner, TeamDocument, supports,
+    Answer, Journal, NEWEST_SCHEMA_VERSION, Question, RunbookConfirmation, Store, StoreOwner,
+    TeamDocument, remedies_by_cause,
 };
 use picket_core::ids::{DocumentId, Principal};
 use picket_core::time::Timestamp;
-use picket_diagnosis::team::{FoundPassage, ShortVector, TeamPassage, read};
+use picket_diagnosis::team::{FoundPassage, QuantisedVector, TeamPassage, parse_team_runbook};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
@@ -16,10 +17,10 @@ const QUEUE_RUNBOOK: &str =
 const ORDERS_RUNBOOK: &str = "# OrdersCrashLooping\nRoll back with `kubectl rollout undo`.\n";
 
 /// Returns a vector of the indexed dimension that points along one axis.
-fn unit_vector(number: usize) -> ShortVector {
+fn unit_vector(number: usize) -> QuantisedVector {
     let mut vector = vec![0.01; 384];
     vector[number] = 1.0;
-    ShortVector::of(&vector)
+    QuantisedVector::quantise(&vector)
 }
 
 /// Returns a document and its passages, whose embeddings point along consecutive axes starting at
@@ -29,7 +30,7 @@ pub fn sample_document(
     text: &str,
     axis_from: Option<usize>,
 ) -> (TeamDocument, Vec<TeamPassage>) {
-    let mut read = read(id, text).unwrap();
+    let mut read = parse_team_runbook(id, text).unwrap();
     if let Some(from) = axis_from {
         read.passages
             .iter_mut()
@@ -41,7 +42,7 @@ pub fn sample_document(
         title: read.title,
         source: format!("/{id}.md"),
         added_at: Timestamp(FIRST_RECORD_MS),
-        supports: supports(&read.passages),
+        supports: remedies_by_cause(&read.passages),
         confirmed_by: None,
         passages: read.passages.len() as u32,
     };
@@ -132,7 +133,7 @@ pub async fn documents_are_found_after_a_restart(place: &str) {
 }
 
 /// Adds more passages than one search returns, and expects the most similar ones.
-pub async fn the_most_similar_of_many_are_found(place: &str) {
+pub async fn search_returns_most_similar_passages(place: &str) {
     let store = open_store(place);
     for number in 0..60 {
         let (document, passages) = sample_document(
@@ -144,7 +145,7 @@ pub async fn the_most_similar_of_many_are_found(place: &str) {
     }
     let mut asked = vec![0.01; 384];
     (asked[100], asked[200]) = (1.0, 0.8);
-    let asked = ShortVector::of(&asked);
+    let asked = QuantisedVector::quantise(&asked);
     let found = open_store(place)
         .find_passages("", Some(&asked))
         .await
@@ -201,7 +202,7 @@ async fn upgrades_schema_for_documents() {
             status.decisions.records,
             status.documents.records
         ),
-        (NEWEST, 3, 1)
+        (NEWEST_SCHEMA_VERSION, 3, 1)
     );
 }
 
@@ -245,13 +246,13 @@ async fn confirmation_lasts_until_supported_actions_change() {
             other => panic!("{other:?}"),
         }
     };
-    let signed = |by: &str, confirmation: &Confirmation| {
+    let signed = |by: &str, confirmation: &RunbookConfirmation| {
         format!(
             "{by} {}",
-            String::from_utf8(confirmation.statement()).unwrap()
+            String::from_utf8(confirmation.bytes_to_sign()).unwrap()
         )
     };
-    let send = async |confirmation: Confirmation, signature: String| {
+    let send = async |confirmation: RunbookConfirmation, signature: String| {
         owner
             .answer(&Question::ConfirmDocument {
                 confirmation,
@@ -260,7 +261,7 @@ async fn confirmation_lasts_until_supported_actions_change() {
             .await
     };
     let confirm = async |document: &TeamDocument, by: &str| {
-        let confirmation = Confirmation::of(document);
+        let confirmation = RunbookConfirmation::for_document(document);
         let signature = signed(by, &confirmation);
         send(confirmation, signature).await
     };
@@ -275,7 +276,7 @@ async fn confirmation_lasts_until_supported_actions_change() {
         (None, Timestamp(FIRST_RECORD_MS))
     );
     assert!(is_refused(
-        send(Confirmation::of(&first), String::new()).await,
+        send(RunbookConfirmation::for_document(&first), String::new()).await,
         "not of this statement"
     ));
     assert!(is_refused(
@@ -299,8 +300,8 @@ async fn confirmation_lasts_until_supported_actions_change() {
     assert!(is_refused(confirm(&first, "ann").await, "changed"));
     assert!(is_refused(
         send(
-            Confirmation::of(&other),
-            signed("ann", &Confirmation::of(&first))
+            RunbookConfirmation::for_document(&other),
+            signed("ann", &RunbookConfirmation::for_document(&first))
         )
         .await,
         "not of this statement"

@@ -36,7 +36,7 @@ async fn owner_process() {
         batch.measures = (0..SERIES_PER_BATCH)
             .map(|s| sample_measure(&s.to_string(), n, &[1.0]))
             .collect();
-        if owner.catch_up().await.is_ok() && n % 3 == 0 {
+        if owner.flush_journal().await.is_ok() && n % 3 == 0 {
             _ = owner.roll_up().await;
         }
         println!("result {n} {}", owner.write(batch).await.is_ok());
@@ -71,7 +71,7 @@ impl OwnerProcess {
     }
 
     /// Waits for the result of the next batch, and returns its number if it was accepted.
-    fn accepted(&mut self) -> Option<i64> {
+    fn next_accepted_batch(&mut self) -> Option<i64> {
         let mut lines = self.output.by_ref().map_while(Result::ok);
         let result = lines.find_map(|line| Some(line.split_once("result ")?.1.to_owned()))?;
         result.strip_suffix(" true")?.parse().ok()
@@ -79,7 +79,7 @@ impl OwnerProcess {
 
     fn write(&mut self, n: i64) -> bool {
         self.send(n..n + 1);
-        self.accepted() == Some(n)
+        self.next_accepted_batch() == Some(n)
     }
 }
 
@@ -98,7 +98,7 @@ fn journal_has_batches(folder: &Path) -> bool {
 /// have the one that was being written.
 async fn assert_accepted_batches_stored(place: &str, folder: &Path, accepted: i64) {
     let owner = new_owner(open_store(place), &folder.join("journal"));
-    owner.catch_up().await.unwrap();
+    owner.flush_journal().await.unwrap();
     owner.roll_up().await.unwrap();
     let store = open_store(place);
     let sql = Statement::new("SELECT made_at FROM decisions ORDER BY made_at", []);
@@ -130,17 +130,17 @@ async fn survives_kills(place: &str, folder: &Path, mut server: Option<PostgresS
         let mut owner = OwnerProcess::start(place, folder, "unlimited");
         // A sender repeats the batch whose answer it may have missed.
         owner.send((accepted - 1).max(0)..1_000);
-        owner.accepted().unwrap();
+        owner.next_accepted_batch().unwrap();
         let started = Instant::now();
-        owner.accepted().unwrap();
+        owner.next_accepted_batch().unwrap();
         // The delay selects the moment of the kill. The assertions hold for any moment.
         let delay = started.elapsed() * round / 5;
         let mut crashing = server.as_mut().filter(|_| round % 2 == 1);
         crashing.iter_mut().for_each(|server| server.kill());
-        let last = owner.accepted().unwrap();
+        let last = owner.next_accepted_batch().unwrap();
         std::thread::sleep(delay);
         owner.child.kill().unwrap();
-        accepted = std::iter::from_fn(|| owner.accepted()).fold(last, i64::max) + 1;
+        accepted = std::iter::from_fn(|| owner.next_accepted_batch()).fold(last, i64::max) + 1;
         crashing.into_iter().for_each(PostgresServer::restart);
     }
     assert_accepted_batches_stored(place, folder, accepted).await;
@@ -156,7 +156,12 @@ async fn killed_during_writes_to_sqlite() {
 #[tokio::test]
 async fn killed_during_writes_to_postgresql() {
     let (folder, server) = (tempfile::tempdir().unwrap(), PostgresServer::start());
-    survives_kills(&server.database("killed"), folder.path(), Some(server)).await;
+    survives_kills(
+        &server.create_database("killed"),
+        folder.path(),
+        Some(server),
+    )
+    .await;
 }
 
 /// Forwards connections to the server while `is_up`. Otherwise it closes them, or lets them hang.
@@ -191,10 +196,10 @@ async fn cut_off_from_postgresql() {
     let place = start_proxy(&server, is_up, seconds > 0).await;
     let mut owner = OwnerProcess::start(&place, folder.path(), "unlimited");
     owner.send(0..5);
-    assert_eq!(owner.accepted(), Some(0));
+    assert_eq!(owner.next_accepted_batch(), Some(0));
     link.send_replace(false);
     let end = Instant::now() + Duration::from_secs(seconds);
-    (1..5).for_each(|n| assert_eq!(owner.accepted(), Some(n)));
+    (1..5).for_each(|n| assert_eq!(owner.next_accepted_batch(), Some(n)));
     let mut next = 5;
     while next < 10 || Instant::now() < end {
         assert!(owner.write(next));
@@ -266,11 +271,11 @@ async fn disk_is_full() {
     let (disk, server) = (SmallDisk::new(), PostgresServer::start());
     PostgresServer::chown_to_server_user(disk.0.path(), 0o700);
     let path = disk.0.path().display();
-    server.sql(
+    server.run_sql(
         "postgres",
         &format!("CREATE TABLESPACE small LOCATION '{path}'"),
     );
-    server.sql(
+    server.run_sql(
         "postgres",
         "ALTER ROLE picket SET default_tablespace = small",
     );

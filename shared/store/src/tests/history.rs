@@ -5,8 +5,8 @@ use super::records::{
 };
 use super::{DAY_MS, new_owner, open_store, uniform_retention};
 use crate::{
-    Answer, AnyStore, AuditCopy, Baselines, Batch, Measure, MeasureQuery, Pruned, Question,
-    Retention, Step, Store, StoreOwner, Summary,
+    Answer, AnyStore, Baselines, Batch, Measure, MeasureInterval, MeasureQuery, PrunedCounts,
+    Question, RedactedAuditRecord, Retention, Store, StoreOwner, ValueSummary,
 };
 use picket_core::action::Remediation;
 use picket_core::audit::AuditRecord;
@@ -25,7 +25,7 @@ pub async fn run_history_suite(place: &str) {
     }
     roll_up_counts_each_minute_once(&owner()).await;
     the_newest_baselines_of_an_agent_are_kept(&owner()).await;
-    audit_records_keep_hashes_and_lose_contents(&owner()).await;
+    audit_records_keep_hashes_and_omit_object_contents(&owner()).await;
     decisions_include_incident_grades(&owner()).await;
     each_kind_has_its_retention(&open_store(place)).await;
     earlier_incidents_are_counted(&owner()).await;
@@ -63,7 +63,7 @@ pub async fn write_history_records(owner: &StoreOwner<impl Store>) {
     for services in [1, 3, 2].map(sample_baselines) {
         assert_accepted(owner, Question::PutBaselines { agent, services }).await;
     }
-    let copy = |record| AuditCopy::of("east".into(), record);
+    let copy = |record| RedactedAuditRecord::from_record("east".into(), record);
     let records = sample_audit_records().into_iter().map(copy).collect();
     assert_accepted(owner, Question::PutAudit { records }).await;
     let grade = |(minute, correct): (i64, bool)| Adjudication {
@@ -80,7 +80,7 @@ pub async fn write_history_records(owner: &StoreOwner<impl Store>) {
     owner.write(Batch::from_grades(&grades)).await.unwrap();
 }
 
-async fn read_rate_measures(owner: &Owner, step: Step) -> Vec<Measure> {
+async fn read_rate_measures(owner: &Owner, step: MeasureInterval) -> Vec<Measure> {
     let query = MeasureQuery {
         service: cart_service(),
         series: "rate".into(),
@@ -95,7 +95,7 @@ async fn read_rate_measures(owner: &Owner, step: Step) -> Vec<Measure> {
 }
 
 async fn roll_up_counts_each_minute_once(owner: &Owner) {
-    for (step, count) in Step::ALL.into_iter().zip([111, 11, 2]) {
+    for (step, count) in MeasureInterval::ALL.into_iter().zip([111, 11, 2]) {
         assert_eq!(
             read_rate_measures(owner, step).await.len(),
             count,
@@ -115,9 +115,9 @@ async fn roll_up_counts_each_minute_once(owner: &Owner) {
 
     owner.roll_up().await.unwrap();
     let minutes = (0..10).chain([15]).chain(20..60);
-    let expected = Summary::of(minutes.flat_map(|n| [0.5, f64::from(n)])).unwrap();
+    let expected = ValueSummary::from_values(minutes.flat_map(|n| [0.5, f64::from(n)])).unwrap();
     assert_eq!(
-        read_rate_measures(owner, Step::Hour).await[0].summary,
+        read_rate_measures(owner, MeasureInterval::Hour).await[0].summary,
         expected
     );
     let names = vec!["rate".to_owned()];
@@ -142,7 +142,7 @@ async fn the_newest_baselines_of_an_agent_are_kept(owner: &Owner) {
     }
 }
 
-async fn audit_records_keep_hashes_and_lose_contents(owner: &Owner) {
+async fn audit_records_keep_hashes_and_omit_object_contents(owner: &Owner) {
     let (since_ms, after) = (DAY_MS, None);
     let answer = owner.answer(&Question::Audit { since_ms, after }).await;
     let text = serde_json::to_string(&answer).unwrap();
@@ -182,19 +182,19 @@ async fn each_kind_has_its_retention(store: &AnyStore) {
             .await
             .unwrap()
     };
-    let first = Pruned {
+    let first = PrunedCounts {
         measures: 111,
         audit: 4,
-        ..Pruned::default()
+        ..PrunedCounts::default()
     };
     assert_eq!(on_day(2).await, first);
     assert_eq!(store.status().await.unwrap().series.records, 1);
-    let rest = Pruned {
+    let rest = PrunedCounts {
         measures: 1 + 12 + 2,
         decisions: 2,
         grades: 2,
         baselines: 1,
-        ..Pruned::default()
+        ..PrunedCounts::default()
     };
     assert_eq!(on_day(30).await, rest);
     assert_eq!(store.status().await.unwrap().series.records, 0);

@@ -12,8 +12,8 @@ mod redaction;
 mod server;
 
 use crate::{
-    AnyStore, Journal, NEWEST, PostgresSettings, PostgresStore, Retention, SqliteStore, Store as _,
-    StoreLocation, StoreOwner,
+    AnyStore, Journal, NEWEST_SCHEMA_VERSION, PostgresSettings, PostgresStore, Retention,
+    SqliteStore, Store as _, StoreLocation, StoreOwner,
 };
 use picket_core::ports::PortError;
 use picket_core::time::Timestamp;
@@ -30,7 +30,7 @@ fn open_store(place: &str) -> AnyStore {
     } else {
         StoreLocation::File(place.into())
     };
-    AnyStore::at(place, clock)
+    AnyStore::from_location(place, clock)
 }
 
 const DAY_MS: i64 = 86_400_000;
@@ -67,17 +67,17 @@ async fn sqlite_conforms() {
 #[tokio::test]
 async fn postgresql_conforms() {
     let server = PostgresServer::start();
-    conformance::run_conformance_suite(async |name| server.database(name)).await;
+    conformance::run_conformance_suite(async |name| server.create_database(name)).await;
 }
 
 #[tokio::test]
 async fn postgresql_with_pgvector_conforms() {
     let server = PostgresServer::with_pgvector();
     let fresh = async |name: &str| {
-        let address = server.database(name);
+        let address = server.create_database(name);
         let settings = PostgresSettings::new(&address, None, None)
             .unwrap()
-            .creating_pgvector();
+            .with_pgvector_creation();
         let status = PostgresStore::new(settings, Arc::new(|| Timestamp(records::FIRST_RECORD_MS)))
             .status()
             .await
@@ -112,7 +112,7 @@ async fn a_newer_schema_is_refused() {
 fn messages_omit_password() {
     let settings =
         PostgresSettings::new("postgresql://picket:hunter2@127.0.0.1/history", None, None).unwrap();
-    assert_eq!(settings.place(), "127.0.0.1, database history");
+    assert_eq!(settings.display_address(), "127.0.0.1, database history");
     for bad in [
         "postgresql://picket:hunter2@db:port/x",
         "mysql://picket:hunter2@db/x",
@@ -148,7 +148,10 @@ async fn tls_verifies_host_name() {
             Arc::new(Timestamp::default),
         )
     };
-    assert_eq!(open("localhost").status().await.unwrap().schema, NEWEST);
+    assert_eq!(
+        open("localhost").status().await.unwrap().schema,
+        NEWEST_SCHEMA_VERSION
+    );
     let error = open("127.0.0.1").status().await.unwrap_err().to_string();
     assert!(error.contains("certificate"), "{error}");
 }

@@ -167,7 +167,7 @@ async fn keeps_decisions_after_ledger_compaction() {
 async fn buffers_records_during_database_outage() {
     let mut server = PostgresServer::start();
     let folder = tempfile::tempdir().unwrap();
-    let address = server.database("history");
+    let address = server.create_database("history");
     let mut owner = new_owner(open_store(&address), &folder.path().join("journal"));
     let mut follower = Follower::default();
     let words = FakeBus(vec![sample_incident(2)]);

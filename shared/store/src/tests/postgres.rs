@@ -3,30 +3,39 @@
 use super::records::decision_batch;
 use super::server::PostgresServer;
 use super::{DAY_MS, conformance, documents, history, new_owner, open_store, uniform_retention};
-use crate::{Access, AnyStore, NEWEST, Store as _};
+use crate::{AnyStore, NEWEST_SCHEMA_VERSION, RolePrivileges, Store as _};
 use picket_core::ports::PortError;
 use picket_core::time::Timestamp;
 
 async fn roles_have_only_their_rights(server: &PostgresServer, prepare: &str) {
-    let address = server.database("shared");
+    let address = server.create_database("shared");
     let roles = r#"CREATE USER migrator; CREATE USER "Writer-1"; CREATE USER reader;
                    GRANT CREATE ON DATABASE shared TO migrator"#;
-    server.sql("shared", &format!("{roles}; {prepare}"));
+    server.run_sql("shared", &format!("{roles}; {prepare}"));
     let [migrator, writer, reader] = ["migrator", "Writer-1", "reader"]
         .map(|role| address.replace("picket@", &format!("{role}@")));
     let AnyStore::Postgres(migrator) = open_store(&migrator) else {
         panic!("not PostgreSQL")
     };
     migrator.migrate(1).await.unwrap();
-    migrator.grant("Writer-1", Access::Write).await.unwrap();
-    migrator.grant("reader", Access::Read).await.unwrap();
+    migrator
+        .grant("Writer-1", RolePrivileges::Write)
+        .await
+        .unwrap();
+    migrator
+        .grant("reader", RolePrivileges::Read)
+        .await
+        .unwrap();
     for role in ["migrator", "reader, PUBLIC"] {
-        let granted = migrator.grant(role, Access::Write).await;
+        let granted = migrator.grant(role, RolePrivileges::Write).await;
         assert!(matches!(granted, Err(PortError::Refused { .. })), "{role}");
     }
-    open_store(&writer).migrate(NEWEST).await.unwrap_err();
+    open_store(&writer)
+        .migrate(NEWEST_SCHEMA_VERSION)
+        .await
+        .unwrap_err();
     // The rights extend to the tables of later versions.
-    migrator.migrate(NEWEST).await.unwrap();
+    migrator.migrate(NEWEST_SCHEMA_VERSION).await.unwrap();
     history::run_history_suite(&writer).await;
     documents::documents_are_found_after_a_restart(&writer).await;
     assert!(
@@ -51,7 +60,7 @@ async fn roles_migrate_write_and_read() {
     let prepare = "CREATE EXTENSION vector; REVOKE TEMPORARY ON DATABASE shared FROM PUBLIC";
     roles_have_only_their_rights(&server, prepare).await;
     let index = "SELECT to_regclass('picket.embeddings_by_meaning') IS NOT NULL";
-    assert_eq!(server.sql("shared", index), "t");
+    assert_eq!(server.run_sql("shared", index), "t");
 }
 
 #[tokio::test]
@@ -65,8 +74,8 @@ async fn timescaledb_conforms() {
     ];
     let server = PostgresServer::start_with("timescaledb", &settings, &[]);
     let fresh = async |name: &str| {
-        let address = server.database(name);
-        server.sql(name, CREATE);
+        let address = server.create_database(name);
+        server.run_sql(name, CREATE);
         assert!(open_store(&address).status().await.unwrap().hypertables);
         address
     };
@@ -74,20 +83,20 @@ async fn timescaledb_conforms() {
     roles_have_only_their_rights(&server, CREATE).await;
 
     // Measures from before the extension move into chunks, and pruning drops those.
-    let address = server.database("later");
+    let address = server.create_database("later");
     history::write_history_records(&new_owner(
         open_store(&address),
         &server.folder().join("journal"),
     ))
     .await;
-    server.sql("later", CREATE);
+    server.run_sql("later", CREATE);
     let store = open_store(&address);
     assert!(store.status().await.unwrap().hypertables);
     let chunks = "SELECT COUNT(*) FROM timescaledb_information.chunks";
-    assert_eq!(server.sql("later", chunks), "4");
+    assert_eq!(server.run_sql("later", chunks), "4");
     let pruned = store
         .prune(&uniform_retention(0), Timestamp(30_000 * DAY_MS))
         .await;
     assert_eq!(pruned.unwrap().measures, 111 + 11 + 2);
-    assert_eq!(server.sql("later", chunks), "0");
+    assert_eq!(server.run_sql("later", chunks), "0");
 }

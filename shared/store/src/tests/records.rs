@@ -1,6 +1,6 @@
 //! Sample records in the format of the ledger and the bus.
 
-use crate::{Batch, Measure, StoredDecision, Summary};
+use crate::{Batch, Measure, StoredDecision, ValueSummary};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::ServiceId;
 use picket_core::incident_record::IncidentRecord;
@@ -65,6 +65,6 @@ pub fn sample_measure(series: &str, n: i64, values: &[f64]) -> Measure {
         service: cart_service(),
         series: series.to_owned(),
         at: Timestamp(FIRST_RECORD_MS + n * 60_000),
-        summary: Summary::of(values.iter().copied()).unwrap(),
+        summary: ValueSummary::from_values(values.iter().copied()).unwrap(),
     }
 }

@@ -66,7 +66,7 @@ fn sample_claim() -> Value {
 
 /// Returns one request for each command.
 #[must_use]
-pub fn requests() -> Vec<SampleRequest> {
+pub fn sample_requests() -> Vec<SampleRequest> {
     let human = Principal::Human("writer-0".into());
     let agent = Principal::Agent(AgentKind::Sre);
     let (observer, actuator) = (
@@ -196,7 +196,7 @@ mod tests {
 
     #[test]
     fn every_sample_parses() {
-        for sample in requests() {
+        for sample in sample_requests() {
             let read = serde_json::from_value::<Request>(sample.request.clone());
             assert!(read.is_ok(), "{}: {read:?}", sample.request);
         }

@@ -27,7 +27,7 @@ pub struct Message {
 /// Encodes a value. Serialising these types cannot fail.
 fn encode<T: Serialize>(value: &T) -> Vec<u8> {
     let mut bytes = Vec::new();
-    let _ = codec::put(&mut bytes, value);
+    let _ = codec::encode_value(&mut bytes, value);
     bytes
 }
 
@@ -40,12 +40,15 @@ fn sample_membership() -> Option<Membership<u64, BasicNode>> {
 
 fn encode_append_request(leader: u64, term: u64, before: LogId) -> Vec<u8> {
     let id = |index| log_id::<TypeConfig>(term, leader, index);
-    let commands = super::requests().into_iter().take(4).filter_map(|sample| {
-        let encoded = EncodedRequest::read(sample.request.to_string().into()).ok()?;
-        Some(EntryPayload::Normal(
-            LogCommand::new(sample.by, encoded, None, Timestamp(1)).ok()?,
-        ))
-    });
+    let commands = super::sample_requests()
+        .into_iter()
+        .take(4)
+        .filter_map(|sample| {
+            let encoded = EncodedRequest::from_json(sample.request.to_string().into()).ok()?;
+            Some(EntryPayload::Normal(
+                LogCommand::new(sample.by, encoded, None, Timestamp(1)).ok()?,
+            ))
+        });
     let payloads = commands.chain(sample_membership().map(EntryPayload::Membership));
     let mut entries = vec![Entry::new_blank(id(before.index + 1))];
     entries.extend(
@@ -58,7 +61,7 @@ fn encode_append_request(leader: u64, term: u64, before: LogId) -> Vec<u8> {
     );
     let vote = Vote::new_committed(term, leader);
     let mut bytes = Vec::new();
-    let _ = codec::put_append(
+    let _ = codec::encode_append_request(
         &mut bytes,
         &AppendEntriesRequest {
             vote,
@@ -72,7 +75,7 @@ fn encode_append_request(leader: u64, term: u64, before: LogId) -> Vec<u8> {
 
 /// Returns the messages that `node` would send in the given term.
 #[must_use]
-pub fn messages(node: u64, term: u64) -> Vec<Message> {
+pub fn sample_messages(node: u64, term: u64) -> Vec<Message> {
     let before = log_id::<TypeConfig>(term.saturating_sub(1), node, 9);
     let membership = StoredMembership::new(
         Some(log_id::<TypeConfig>(0, node, 0)),
@@ -100,7 +103,7 @@ pub fn messages(node: u64, term: u64) -> Vec<Message> {
         principal: Principal::Human("kim".into()),
     });
     forward.extend(
-        super::requests()
+        super::sample_requests()
             .into_iter()
             .nth(16)
             .map(|sample| sample.request.to_string().into_bytes())
@@ -152,9 +155,9 @@ pub fn messages(node: u64, term: u64) -> Vec<Message> {
 
 /// Encodes a call as a frame.
 #[must_use]
-pub fn frame(call: u64, kind: u8, body: &[u8]) -> Vec<u8> {
+pub fn encode_frame(call: u64, kind: u8, body: &[u8]) -> Vec<u8> {
     let mut bytes = Vec::new();
-    let _ = frame::put(&mut bytes, call, kind, |out: &mut Vec<u8>| {
+    let _ = frame::append_frame(&mut bytes, call, kind, |out: &mut Vec<u8>| {
         out.extend_from_slice(body);
         Ok::<_, String>(())
     });
@@ -163,8 +166,8 @@ pub fn frame(call: u64, kind: u8, body: &[u8]) -> Vec<u8> {
 
 /// Returns the first frame of a connection between nodes.
 #[must_use]
-pub fn greeting(from: u64, to: u64, settings: &str) -> Vec<u8> {
-    frame(
+pub fn greeting_frame(from: u64, to: u64, settings: &str) -> Vec<u8> {
+    encode_frame(
         0,
         call_kind::GREET,
         &encode(&Greeting {

@@ -7,9 +7,9 @@ mod messages;
 mod mutator;
 mod panics;
 
-pub use corpus::{SampleRequest, requests};
+pub use corpus::{SampleRequest, sample_requests};
 pub use memory::resident_mb;
-pub use messages::{Message, frame, greeting, messages};
+pub use messages::{Message, encode_frame, greeting_frame, sample_messages};
 pub use mutator::Mutator;
 pub use panics::PanicRecorder;
 

@@ -36,7 +36,7 @@ impl Mutator {
     }
 
     /// Mutates `message` at a few random positions. The result may end with a part of `other`.
-    pub fn bytes(&mut self, message: &[u8], other: &[u8]) -> Vec<u8> {
+    pub fn mutate_bytes(&mut self, message: &[u8], other: &[u8]) -> Vec<u8> {
         let mut bytes = message.to_vec();
         for _ in 0..self.rng.random_range(1..4) {
             let at = self.rng.random_range(0..=bytes.len());
@@ -92,7 +92,7 @@ impl Mutator {
     }
 
     /// Changes a JSON message as a tree, and sometimes also as bytes.
-    pub fn json(&mut self, message: &Value, other: &Value) -> Vec<u8> {
+    pub fn mutate_json(&mut self, message: &Value, other: &Value) -> Vec<u8> {
         let mut tree = message.clone();
         // Mostly a single change, so that many results are still valid messages.
         for _ in 0..*self.pick(&[1, 1, 1, 1, 2, 3]) {
@@ -100,7 +100,7 @@ impl Mutator {
         }
         let bytes = tree.to_string().into_bytes();
         if self.rng.random_bool(0.1) {
-            self.bytes(&bytes, &[])
+            self.mutate_bytes(&bytes, &[])
         } else {
             bytes
         }

@@ -3,13 +3,13 @@
 
 use super::{ClaimStage, JournaledClaim};
 use crate::coordinator::authority;
-use crate::coordinator::entries::find;
+use crate::coordinator::entries::find_entry;
 use crate::id::Id;
 use crate::ledger::EntryState;
 use crate::message::Message;
 use crate::rules::Rule;
-use crate::setup::{SINKS, Setup, is_undo, parent_of};
-use crate::sink::Reading;
+use crate::setup::{Setup, TARGET_COUNT, is_undo, parent_of};
+use crate::sink::TargetReading;
 use crate::state::State;
 use crate::work::{content_after_parent_writes, writes_of};
 
@@ -27,7 +27,7 @@ pub fn record_and_send_claim(setup: &Setup, s: &mut State, actuator: usize, slot
     if epoch == 0 || !idle || !is_applicable(setup, s, slot) {
         return false;
     }
-    let before: [Reading; SINKS] = std::array::from_fn(|i| s.sinks[i].read());
+    let before: [TargetReading; TARGET_COUNT] = std::array::from_fn(|i| s.sinks[i].read());
     let job = JournaledClaim {
         id: entry.id,
         epoch,
@@ -93,7 +93,7 @@ pub fn drop_stale_claim(setup: &Setup, s: &mut State, actuator: usize) -> bool {
         return false;
     };
     let granted = s.truth.claimed_by[job.id.restore_epoch as usize][job.id.slot as usize] != 0;
-    let hopeless = find(setup, s, job.id)
+    let hopeless = find_entry(setup, s, job.id)
         .is_none_or(|e| e.state != EntryState::Permitted || e.token != job.token);
     if granted || !hopeless {
         return false;
@@ -119,7 +119,7 @@ pub fn crash(setup: &Setup, s: &mut State, actuator: usize) -> bool {
 /// Returns true if a write of the entry may still be in flight, as far as the ledger knows.
 fn needs_proof(setup: &Setup, s: &State, id: Id) -> bool {
     let unfenced = |e: crate::coordinator::Entry| e.claim.is_some() && !e.fenced;
-    find(setup, s, id).is_some_and(|e| {
+    find_entry(setup, s, id).is_some_and(|e| {
         unfenced(e) && (e.state == EntryState::Claimed || setup.rules.has(Rule::Succession))
     })
 }
@@ -136,7 +136,7 @@ pub fn register(setup: &Setup, s: &mut State, actuator: usize) -> bool {
     let epoch = authority::register_actuator(setup, s);
     s.actuators[actuator].epoch = epoch;
     if let Some(mut job) = s.actuators[actuator].job.take() {
-        let granted = find(setup, s, job.id)
+        let granted = find_entry(setup, s, job.id)
             .and_then(|e| e.claim)
             .filter(|c| c.epoch != job.epoch);
         if let Some(other) = granted.filter(|_| setup.rules.has(Rule::ProveGranted)) {

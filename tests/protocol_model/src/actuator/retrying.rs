@@ -9,7 +9,7 @@ use crate::work::{unchanged_since, writes_of};
 
 /// Takes the next step of a retry: first the read of the target, then the check of the epoch.
 /// Anything may happen in between, and before the write arrives.
-pub fn retry(setup: &Setup, s: &mut State, actuator: usize) -> bool {
+pub fn retry_refused_write(setup: &Setup, s: &mut State, actuator: usize) -> bool {
     let Some(mut job) = s.actuators[actuator].job else {
         return false;
     };

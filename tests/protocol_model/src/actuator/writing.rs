@@ -107,7 +107,7 @@ fn apply_write(setup: &Setup, s: &mut State, write: &InFlightWrite) {
     let accepted = &mut s.truth.accepted[write.sink as usize];
     *accepted = (*accepted).max(write.token);
     s.truth.landed[write.id.restore_epoch as usize][write.id.slot as usize] |= 1 << write.write;
-    if setup.act(write.id.slot).cost > 0 {
+    if setup.action_spec(write.id.slot).cost > 0 {
         s.truth.down |= 1 << (write.id.slot as usize % ACTIONS_MAX);
         check_disruption(setup, s);
     }
@@ -157,7 +157,7 @@ fn check_invariants(setup: &Setup, s: &mut State, write: &InFlightWrite) {
 /// Returns true if one of the action's scopes is held by anything except the
 /// action itself and its undo.
 fn scope_has_new_holder(setup: &Setup, s: &State, slot: u8) -> bool {
-    let scopes = setup.act(slot).scopes;
+    let scopes = setup.action_spec(slot).scopes;
     (0..SCOPES)
         .filter(|i| scopes & (1 << i) != 0)
         .any(|i| match s.coordinator.leases[i] {
@@ -179,7 +179,7 @@ pub fn check_scopes(setup: &Setup, s: &mut State) {
     let mut broken = false;
     for one in (0..LEDGER_SLOTS).filter_map(live) {
         for other in (0..one as usize).filter_map(live) {
-            broken |= setup.act(one).scopes & setup.act(other).scopes != 0;
+            broken |= setup.action_spec(one).scopes & setup.action_spec(other).scopes != 0;
         }
     }
     s.broken.record_if(Invariant::I1, broken);

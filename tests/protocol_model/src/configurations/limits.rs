@@ -15,12 +15,12 @@ pub const SEVERITY: Setup = Setup {
     },
     witnesses: &[Witness::ApprovedClaim, Witness::TwoClaims],
     states_min: 2_500,
-    ..Setup::BLANK
+    ..Setup::DEFAULTS
 };
 
 /// Workloads become protected while actions on them are pending, and the observer loses the
 /// permissions to detect this.
-pub const GUARDS: Setup = Setup {
+pub const PROTECTED_WORKLOADS: Setup = Setup {
     name: "guards",
     acts: ACTIONS_ON_SAME_TARGET,
     bounds: Bounds {
@@ -36,7 +36,7 @@ pub const GUARDS: Setup = Setup {
         Witness::RolledBack,
     ],
     states_min: 200_000,
-    ..Setup::BLANK
+    ..Setup::DEFAULTS
 };
 
 /// Evidence and facts expire, a second observer takes over, and other causes take pods down.
@@ -44,7 +44,7 @@ pub const FACTS: Setup = Setup {
     name: "facts",
     acts: &[ActionSpec {
         cost: 1,
-        ..ActionSpec::PLAIN
+        ..ActionSpec::SINGLE_WRITE
     }],
     bounds: Bounds {
         ticks: 2,
@@ -55,13 +55,13 @@ pub const FACTS: Setup = Setup {
     },
     witnesses: &[Witness::Applied, Witness::SecondObserverFacts],
     states_min: 50_000,
-    ..Setup::BLANK
+    ..Setup::DEFAULTS
 };
 
 const CONCURRENT_ACTIONS: &[ActionSpec] = &[
     ActionSpec {
         cost: 1,
-        ..ActionSpec::PLAIN
+        ..ActionSpec::SINGLE_WRITE
     },
     ActionSpec {
         agent: 1,
@@ -69,7 +69,7 @@ const CONCURRENT_ACTIONS: &[ActionSpec] = &[
         scopes: 2,
         writes: &[1],
         cost: 1,
-        ..ActionSpec::PLAIN
+        ..ActionSpec::SINGLE_WRITE
     },
 ];
 
@@ -86,11 +86,11 @@ pub const BUDGET: Setup = Setup {
     },
     witnesses: &[Witness::TwoClaims, Witness::RolledBack],
     states_min: 9_000,
-    ..Setup::BLANK
+    ..Setup::DEFAULTS
 };
 
 /// Like `BUDGET`, with unknown outcomes that a user resolves.
-pub const BUDGET_UNKNOWN: Setup = Setup {
+pub const BUDGET_WITH_UNKNOWN_OUTCOMES: Setup = Setup {
     name: "budget, unknown ends",
     acts: CONCURRENT_ACTIONS,
     bounds: Bounds {
@@ -102,19 +102,19 @@ pub const BUDGET_UNKNOWN: Setup = Setup {
     },
     witnesses: &[Witness::TwoClaims, Witness::Indeterminate],
     states_min: 4_000,
-    ..Setup::BLANK
+    ..Setup::DEFAULTS
 };
 
 /// Two actions of one kind on one service, under different scopes.
 pub const COOLDOWN: Setup = Setup {
     name: "cooldown",
     acts: &[
-        ActionSpec::PLAIN,
+        ActionSpec::SINGLE_WRITE,
         ActionSpec {
             agent: 1,
             scopes: 2,
             writes: &[1],
-            ..ActionSpec::PLAIN
+            ..ActionSpec::SINGLE_WRITE
         },
     ],
     bounds: Bounds {
@@ -127,12 +127,12 @@ pub const COOLDOWN: Setup = Setup {
     },
     witnesses: &[Witness::ClaimAfterCooldown],
     states_min: 100_000,
-    ..Setup::BLANK
+    ..Setup::DEFAULTS
 };
 
 /// The undo of a settled action waits for a scope that other automation holds. Meanwhile, another
 /// action uses the disruption budget.
-pub const LATE_BUDGET: Setup = Setup {
+pub const LATE_UNDO_WITH_BUDGET: Setup = Setup {
     name: "late undo, budget",
     acts: CONCURRENT_ACTIONS,
     bounds: Bounds {
@@ -147,5 +147,5 @@ pub const LATE_BUDGET: Setup = Setup {
     },
     witnesses: &[Witness::TwoClaims, Witness::UndoneLate],
     states_min: 220_000,
-    ..Setup::BLANK
+    ..Setup::DEFAULTS
 };

@@ -5,11 +5,11 @@ use crate::setup::{ActionSpec, Bounds, Setup};
 use crate::witness::Witness;
 
 const ACTIONS_ACROSS_RESTORE: &[ActionSpec] = &[
-    ActionSpec::PLAIN,
+    ActionSpec::SINGLE_WRITE,
     ActionSpec {
         agent: 1,
         restore_epochs: 2,
-        ..ActionSpec::PLAIN
+        ..ActionSpec::SINGLE_WRITE
     },
 ];
 
@@ -27,7 +27,7 @@ pub const RESTORE: Setup = Setup {
     },
     witnesses: &[Witness::ClaimAfterRestore, Witness::FoundInJournal],
     states_min: 50_000,
-    ..Setup::BLANK
+    ..Setup::DEFAULTS
 };
 
 /// Like `RESTORE`, but a user allows the restore to finish without a lost journal. The action may
@@ -47,5 +47,5 @@ pub const RESTORE_WAIVED: Setup = Setup {
     },
     witnesses: &[Witness::ClaimAfterRestore, Witness::FoundInJournal],
     states_min: 100_000,
-    ..Setup::BLANK
+    ..Setup::DEFAULTS
 };

@@ -8,7 +8,7 @@ use crate::witness::Witness;
 pub const STOP: Setup = Setup {
     name: "stop",
     phases: [Phase::Assist; 2],
-    acts: &[ActionSpec::PLAIN],
+    acts: &[ActionSpec::SINGLE_WRITE],
     bounds: Bounds {
         stops: 2,
         releases: 2,
@@ -21,7 +21,7 @@ pub const STOP: Setup = Setup {
         Witness::Applied,
     ],
     states_min: 6_000,
-    ..Setup::BLANK
+    ..Setup::DEFAULTS
 };
 
 /// An undo requested by a user, and a STOP.
@@ -37,11 +37,11 @@ pub const STOP_UNDO: Setup = Setup {
     },
     witnesses: &[Witness::RolledBack, Witness::UndoFailed],
     states_min: 800,
-    ..Setup::BLANK
+    ..Setup::DEFAULTS
 };
 
 /// Two STOPs around an action that caused a regression, with and without permission for undos.
-pub const STOP_KEEPING: Setup = Setup {
+pub const STOP_ALLOWING_UNDOS: Setup = Setup {
     name: "stop, undos kept",
     bounds: Bounds {
         stops: 2,
@@ -57,11 +57,11 @@ pub const STOP_KEEPING: Setup = Setup {
         Witness::UndoneUnderStop,
     ],
     states_min: 1_400,
-    ..Setup::BLANK
+    ..Setup::DEFAULTS
 };
 
 /// A STOP while writes are in flight and a user resolves unknown outcomes.
-pub const STOP_LATE: Setup = Setup {
+pub const STOP_WITH_LATE_WRITES: Setup = Setup {
     name: "stop and late writes",
     bounds: Bounds {
         stops: 1,
@@ -73,5 +73,5 @@ pub const STOP_LATE: Setup = Setup {
     },
     witnesses: &[Witness::Applied, Witness::ProvenAbsent, Witness::Stopped],
     states_min: 1_900,
-    ..Setup::BLANK
+    ..Setup::DEFAULTS
 };

@@ -14,7 +14,8 @@ use crate::state::State;
 #[must_use]
 pub fn needs_approval(setup: &Setup, s: &State, slot: u8, always: bool) -> bool {
     !is_undo(slot)
-        && (always || s.coordinator.phases[setup.act(slot).agent as usize] < Phase::Autonomous)
+        && (always
+            || s.coordinator.phases[setup.action_spec(slot).agent as usize] < Phase::Autonomous)
 }
 
 /// Returns true if the incident currently has severity 1 or 2.
@@ -25,14 +26,14 @@ pub const fn is_severe(s: &State, slot: u8) -> bool {
 
 /// Returns true if the workload currently needs manual approval, or if that is unknown.
 #[must_use]
-pub const fn is_guarded(setup: &Setup, s: &State, slot: u8) -> bool {
+pub const fn is_workload_protected(setup: &Setup, s: &State, slot: u8) -> bool {
     let unknown = s.coordinator.blind && setup.rules.has(Rule::UnknownIsGuarded);
     unknown || s.coordinator.guarded & (1 << (slot as usize % ACTIONS_MAX)) != 0
 }
 
 /// Returns true if the action needs approval in any phase.
 const fn always_needs_approval(setup: &Setup, s: &State, slot: u8) -> bool {
-    is_severe(s, slot) || is_guarded(setup, s, slot)
+    is_severe(s, slot) || is_workload_protected(setup, s, slot)
 }
 
 /// Returns true if the entry has a valid approval.
@@ -57,7 +58,7 @@ pub const fn is_blocked_by_stop(setup: &Setup, s: &State, slot: u8) -> bool {
 
 /// Returns true if another action on one of its targets is in progress or under observation.
 fn target_is_busy(setup: &Setup, s: &State, slot: u8) -> bool {
-    let targets = setup.act(slot).writes;
+    let targets = setup.action_spec(slot).writes;
     (0..LEDGER_SLOTS as u8)
         .filter(|other| *other as usize % ACTIONS_MAX != slot as usize % ACTIONS_MAX)
         .any(|other| {
@@ -65,7 +66,11 @@ fn target_is_busy(setup: &Setup, s: &State, slot: u8) -> bool {
                 (e.state.is_unresolved()
                     && (e.state != EntryState::Indeterminate || setup.rules.has(Rule::M12))
                     || e.state == EntryState::Observing)
-                    && setup.act(other).writes.iter().any(|t| targets.contains(t))
+                    && setup
+                        .action_spec(other)
+                        .writes
+                        .iter()
+                        .any(|t| targets.contains(t))
             })
         })
 }
@@ -86,9 +91,10 @@ fn limits_allow(setup: &Setup, s: &State, slot: u8) -> bool {
 /// An agent proposes an action. Proposals that would be shadowed or denied at once are left out,
 /// because they change nothing.
 pub fn propose(setup: &Setup, s: &mut State, slot: u8) -> bool {
-    let asked_for = setup.act(slot).restore_epochs & (1 << s.coordinator.restore_epoch) != 0;
+    let asked_for =
+        setup.action_spec(slot).restore_epochs & (1 << s.coordinator.restore_epoch) != 0;
     let taken = s.coordinator.entries[slot as usize].is_some() || !asked_for;
-    let phase = s.coordinator.phases[setup.act(slot).agent as usize];
+    let phase = s.coordinator.phases[setup.action_spec(slot).agent as usize];
     let Some(read_at) = s.evidence[slot as usize].or((setup.bounds.ticks == 0).then_some(0)) else {
         return false;
     };
@@ -125,8 +131,8 @@ pub fn propose(setup: &Setup, s: &mut State, slot: u8) -> bool {
 
 /// A user's approval arrives.
 pub fn approve(setup: &Setup, s: &mut State, id: Id, stop_epoch: u8) -> bool {
-    let Some(entry) =
-        super::entries::find(setup, s, id).filter(|e| e.state == EntryState::AwaitingApproval)
+    let Some(entry) = super::entries::find_entry(setup, s, id)
+        .filter(|e| e.state == EntryState::AwaitingApproval)
     else {
         return false;
     };
@@ -180,13 +186,13 @@ pub fn preempt(setup: &Setup, s: &mut State, holder: u8) -> bool {
     let Some(held) = s.coordinator.entries[holder as usize] else {
         return false;
     };
-    let (weak, wanted) = (setup.act(holder), |slot: u8| {
-        setup.act(slot).scopes & setup.act(holder).scopes != 0
+    let (weak, wanted) = (setup.action_spec(holder), |slot: u8| {
+        setup.action_spec(slot).scopes & setup.action_spec(holder).scopes != 0
     });
     let outranked = (0..ACTIONS_MAX as u8).any(|slot| {
         slot != holder
             && s.coordinator.entries[slot as usize].is_some_and(|e| e.state == EntryState::Queued)
-            && setup.act(slot).priority < weak.priority
+            && setup.action_spec(slot).priority < weak.priority
             && wanted(slot)
     });
     if !outranked || is_undo(holder) {

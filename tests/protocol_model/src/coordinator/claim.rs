@@ -1,8 +1,10 @@
 //! Handles claims. An actuator claims a permit right before it writes, and the coordinator checks
 //! all conditions once more.
 
-use super::admission::{is_approved, is_blocked_by_stop, is_guarded, is_severe, needs_approval};
-use super::entries::{find, transition_with};
+use super::admission::{
+    is_approved, is_blocked_by_stop, is_severe, is_workload_protected, needs_approval,
+};
+use super::entries::{find_entry, transition_with};
 use super::limits::{
     FRESHNESS_TICKS, budget_allows, check_budget, cooldown_allows, facts_allow,
     has_unresolved_in_group,
@@ -12,21 +14,21 @@ use crate::id::Id;
 use crate::invariant::Invariant;
 use crate::ledger::{EntryState, Event};
 use crate::rules::Rule;
-use crate::setup::{Phase, SCOPES, SINKS, Setup, is_undo};
-use crate::sink::Reading;
+use crate::setup::{Phase, SCOPES, Setup, TARGET_COUNT, is_undo};
+use crate::sink::TargetReading;
 use crate::state::State;
 
 /// Handles an actuator's request to execute a permitted entry.
-pub fn claim(
+pub fn handle_claim(
     setup: &Setup,
     s: &mut State,
     id: Id,
     epoch: u8,
     token: u8,
-    before: [Reading; SINKS],
+    before: [TargetReading; TARGET_COUNT],
 ) -> bool {
     let Some(entry) =
-        find(setup, s, id).filter(|e| e.state == EntryState::Permitted && e.token == token)
+        find_entry(setup, s, id).filter(|e| e.state == EntryState::Permitted && e.token == token)
     else {
         return false;
     };
@@ -39,13 +41,13 @@ pub fn claim(
         e.claim = Some(Claim { epoch, before })
     });
     if setup.bounds.cooldowns && !setup.rules.has(Rule::M11) && !is_undo(id.slot) {
-        s.coordinator.cooling |= 1 << setup.act(id.slot).group;
+        s.coordinator.cooling |= 1 << setup.action_spec(id.slot).group;
     }
     done
 }
 
 fn holds_scopes(setup: &Setup, s: &State, slot: u8) -> bool {
-    let wanted = setup.act(slot).scopes;
+    let wanted = setup.action_spec(slot).scopes;
     (0..SCOPES)
         .filter(|i| wanted & (1 << i) != 0)
         .all(|i| s.coordinator.leases[i] == Some(Holder::Entry(slot)))
@@ -62,12 +64,12 @@ fn is_claim_allowed(setup: &Setup, s: &State, entry: &Entry) -> bool {
         entry.severe_at_permit
     };
     let guarded = if rules.has(Rule::GuardAtClaim) {
-        is_guarded(setup, s, slot)
+        is_workload_protected(setup, s, slot)
     } else {
         entry.guarded_at_permit
     };
     let consent = is_undo(slot)
-        || (s.coordinator.phases[setup.act(slot).agent as usize] > Phase::Observe
+        || (s.coordinator.phases[setup.action_spec(slot).agent as usize] > Phase::Observe
             && (!needs_approval(setup, s, slot, severe || guarded)
                 || is_approved(setup, s, entry)));
     let young = is_undo(slot) || s.coordinator.clock - entry.evidence <= FRESHNESS_TICKS;
@@ -113,7 +115,7 @@ fn check_invariants(setup: &Setup, s: &mut State, entry: &Entry, id: Id) {
     if is_undo(slot) {
         return;
     }
-    let agent = setup.act(slot).agent as usize;
+    let agent = setup.action_spec(slot).agent as usize;
     let (phase, approved) = (
         s.coordinator.phases[agent],
         entry.approval == Some(stop_epoch),
@@ -132,7 +134,7 @@ fn check_invariants(setup: &Setup, s: &mut State, entry: &Entry, id: Id) {
         clock - entry.evidence_read_at > FRESHNESS_TICKS,
     );
     if setup.bounds.cooldowns {
-        let cooling = s.truth.cooling & (1 << setup.act(slot).group) != 0;
+        let cooling = s.truth.cooling & (1 << setup.action_spec(slot).group) != 0;
         s.broken.record_if(
             Invariant::I5,
             cooling || has_unresolved_in_group(setup, s, slot),

@@ -1,10 +1,10 @@
 //! State changes of entries, with their effects on budget, cooldown, scopes and the parent entry.
 
-use super::admission::is_guarded;
+use super::admission::is_workload_protected;
 use super::{Entry, Holder};
 use crate::id::Id;
 use crate::invariant::Invariant;
-use crate::ledger::{EntryState, Event, next};
+use crate::ledger::{EntryState, Event, state_after};
 use crate::rules::Rule;
 use crate::setup::{SCOPES, Setup, is_undo, parent_of};
 use crate::state::State;
@@ -39,7 +39,7 @@ pub const fn new_entry(id: Id, state: EntryState) -> Entry {
 
 /// Returns the entry that currently has this id.
 #[must_use]
-pub fn find(setup: &Setup, s: &State, id: Id) -> Option<Entry> {
+pub fn find_entry(setup: &Setup, s: &State, id: Id) -> Option<Entry> {
     s.coordinator.entries[id.slot as usize]
         .filter(|e| e.id.is_indistinguishable_from(id, setup.rules))
 }
@@ -78,14 +78,14 @@ pub fn reserves_budget(setup: &Setup, entry: &Entry) -> bool {
     if inherited && !setup.rules.has(Rule::M14Budget) {
         return false;
     }
-    entry.state.reserves() || is_waiting_for_fence(setup, entry)
+    entry.state.holds_budget_reservation() || is_waiting_for_fence(setup, entry)
 }
 
 /// Returns true if the scopes of `slot` are free, or held by the entry `heir_of`, from which `slot`
 /// inherits them.
 #[must_use]
 pub fn scopes_free(setup: &Setup, s: &State, slot: u8, heir_of: Option<u8>) -> bool {
-    let wanted = setup.act(slot).scopes;
+    let wanted = setup.action_spec(slot).scopes;
     (0..SCOPES)
         .filter(|i| wanted & (1 << i) != 0)
         .all(|i| match s.coordinator.leases[i] {
@@ -113,9 +113,9 @@ pub fn issue_permit(setup: &Setup, s: &mut State, entry: &mut Entry) {
     entry.stop_epoch = s.coordinator.stop_epoch;
     entry.severe_at_permit =
         s.coordinator.severe & (1 << (entry.id.slot as usize % crate::setup::ACTIONS_MAX)) != 0;
-    entry.guarded_at_permit = is_guarded(setup, s, entry.id.slot);
+    entry.guarded_at_permit = is_workload_protected(setup, s, entry.id.slot);
     for scope in 0..SCOPES {
-        if setup.act(entry.id.slot).scopes & (1 << scope) != 0 {
+        if setup.action_spec(entry.id.slot).scopes & (1 << scope) != 0 {
             grant_lease(s, scope, Holder::Entry(entry.id.slot), token);
         }
     }
@@ -145,7 +145,7 @@ pub fn transition_with(
     let Some(mut entry) = s.coordinator.entries[slot as usize] else {
         return false;
     };
-    let Some(to) = next(entry.state, event) else {
+    let Some(to) = state_after(entry.state, event) else {
         s.broken.record_if(Invariant::I6, true);
         return false;
     };
@@ -167,7 +167,7 @@ const fn is_open_claim(state: EntryState) -> bool {
 
 /// Starts the cooldown when a claim is resolved.
 fn start_cooldown_if_resolved(setup: &Setup, s: &mut State, before: &Entry, after: &Entry) {
-    let bit = 1 << setup.act(after.id.slot).group;
+    let bit = 1 << setup.action_spec(after.id.slot).group;
     if setup.bounds.cooldowns
         && !is_undo(after.id.slot)
         && is_open_claim(before.state)
@@ -188,7 +188,7 @@ pub fn release_resources(setup: &Setup, s: &mut State, slot: u8, reserved: bool)
     if reserved
         && !reserves_budget(setup, &entry)
         && entry.claim.is_some()
-        && setup.act(slot).cost > 0
+        && setup.action_spec(slot).cost > 0
         && setup.bounds.readings > 0
     {
         s.coordinator.releases += 1;

@@ -1,6 +1,6 @@
 //! Grades from the observer.
 
-use super::entries::{find, transition_with};
+use super::entries::{find_entry, transition_with};
 use super::{Entry, undo};
 use crate::id::Id;
 use crate::invariant::Invariant;
@@ -12,10 +12,10 @@ use crate::state::State;
 
 /// Handles an observer's grade of an action. A grade from a replaced observer is only recorded in
 /// the audit log.
-pub fn grade(setup: &Setup, s: &mut State, id: Id, epoch: u8, grade: Grade) -> bool {
+pub fn handle_grade(setup: &Setup, s: &mut State, id: Id, epoch: u8, grade: Grade) -> bool {
     let is_current = epoch == s.coordinator.observer_epoch;
     let Some(entry) =
-        find(setup, s, id).filter(|_| is_current || !setup.rules.has(Rule::M13Epochs))
+        find_entry(setup, s, id).filter(|_| is_current || !setup.rules.has(Rule::M13Epochs))
     else {
         return false;
     };
@@ -37,8 +37,8 @@ pub fn grade(setup: &Setup, s: &mut State, id: Id, epoch: u8, grade: Grade) -> b
             if let Some(entry) = &mut s.coordinator.entries[slot as usize] {
                 (entry.graded, entry.regressed) = (is_current, true);
             }
-            if undo::may_begin(setup, s, slot) {
-                undo::begin(setup, s, slot, Event::BeginUndo)
+            if undo::can_begin_undo(setup, s, slot) {
+                undo::begin_undo(setup, s, slot, Event::BeginUndo)
             } else {
                 late_harm || transition_with(setup, s, slot, Event::Inconclusive, |_| {})
             }
@@ -50,16 +50,18 @@ pub fn grade(setup: &Setup, s: &mut State, id: Id, epoch: u8, grade: Grade) -> b
 /// observer repeats the grade.
 fn handle_late_regression(setup: &Setup, s: &mut State, entry: &Entry, is_current: bool) -> bool {
     let slot = entry.id.slot;
-    let reversible = setup.act(slot).reversible;
+    let reversible = setup.action_spec(slot).reversible;
     if is_undo(slot)
         || entry.regressed
         || entry.resolved
-        || (reversible && !undo::may_begin(setup, s, slot))
+        || (reversible && !undo::can_begin_undo(setup, s, slot))
     {
         return false;
     }
-    s.broken
-        .record_if(Invariant::Undo, reversible && !setup.act(slot).saving);
+    s.broken.record_if(
+        Invariant::Undo,
+        reversible && !setup.action_spec(slot).saving,
+    );
     if let Some(entry) = &mut s.coordinator.entries[slot as usize] {
         (entry.graded, entry.regressed) = (is_current, true);
         entry.pages |= !reversible && setup.rules.has(Rule::LateHarmPages);

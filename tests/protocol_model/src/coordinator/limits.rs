@@ -44,7 +44,7 @@ pub fn budget_allows(setup: &Setup, s: &State, slot: u8) -> bool {
 }
 
 fn fits_budget(setup: &Setup, s: &State, slot: u8) -> bool {
-    let cost = setup.act(slot).cost;
+    let cost = setup.action_spec(slot).cost;
     let others = s.coordinator.facts.map_or(0, |f| f.others);
     cost == 0
         || pods_taken_down(setup, without_action(reserved_action_bits(setup, s), slot))
@@ -67,7 +67,7 @@ pub fn can_permit_undo(setup: &Setup, s: &State, undo: u8) -> bool {
 /// Checks invariant I4 (the disruption budget). Adds up the pods that Picket has reserved or taken
 /// down, the pods that others had taken down at the last reading, and the pods for this action.
 pub fn check_budget(setup: &Setup, s: &mut State, slot: u8) {
-    let cost = setup.act(slot).cost;
+    let cost = setup.action_spec(slot).cost;
     if cost > 0 && !is_undo(slot) {
         let own = pods_taken_down(
             setup,
@@ -116,7 +116,7 @@ pub fn cooldown_allows(setup: &Setup, s: &State, slot: u8) -> bool {
     if !setup.bounds.cooldowns || is_undo(slot) {
         return true;
     }
-    let free = s.coordinator.cooling & (1 << setup.act(slot).group) == 0;
+    let free = s.coordinator.cooling & (1 << setup.action_spec(slot).group) == 0;
     free && (!setup.rules.has(Rule::M11) || !has_unresolved_in_group(setup, s, slot))
 }
 
@@ -126,6 +126,6 @@ pub fn has_unresolved_in_group(setup: &Setup, s: &State, slot: u8) -> bool {
     let open =
         |e: crate::coordinator::Entry| e.state.is_unresolved() || e.state == EntryState::Observing;
     (0..setup.acts.len() as u8)
-        .filter(|a| *a != slot && setup.act(*a).group == setup.act(slot).group)
+        .filter(|a| *a != slot && setup.action_spec(*a).group == setup.action_spec(slot).group)
         .any(|a| s.coordinator.entries[a as usize].is_some_and(open))
 }

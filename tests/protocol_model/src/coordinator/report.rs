@@ -1,6 +1,6 @@
 //! Results of claims: reports from actuators, expired deadlines, and resolutions by a user.
 
-use super::entries::{find, release_resources, reserves_budget, transition_with};
+use super::entries::{find_entry, release_resources, reserves_budget, transition_with};
 use super::undo;
 use crate::id::Id;
 use crate::invariant::Invariant;
@@ -14,7 +14,7 @@ use crate::work::writes_of;
 /// Handles a report from the current actuator. The report sets the outcome of an entry that is
 /// still `Claimed`. A later report can only confirm that no write is in flight.
 pub fn handle_report(setup: &Setup, s: &mut State, id: Id, epoch: u8, verdict: Verdict) -> bool {
-    let Some(entry) = find(setup, s, id) else {
+    let Some(entry) = find_entry(setup, s, id) else {
         return false;
     };
     let is_current = epoch == s.coordinator.actuator_epoch || !setup.rules.has(Rule::M13Epochs);
@@ -62,8 +62,8 @@ pub fn handle_report(setup: &Setup, s: &mut State, id: Id, epoch: u8, verdict: V
             if let Some(entry) = &mut s.coordinator.entries[place] {
                 (entry.landed, entry.fenced) = (landed, true);
             }
-            if undo::may_begin(setup, s, slot) {
-                undo::begin(setup, s, slot, Event::PartlyLanded)
+            if undo::can_begin_undo(setup, s, slot) {
+                undo::begin_undo(setup, s, slot, Event::PartlyLanded)
             } else {
                 transition_with(setup, s, slot, Event::CannotTell, |_| {})
             }
@@ -91,7 +91,7 @@ pub fn expire_claim(setup: &Setup, s: &mut State, slot: u8) -> bool {
 }
 
 /// A user resolves an unknown outcome.
-pub fn resolve(setup: &Setup, s: &mut State, slot: u8, settled: bool) -> bool {
+pub fn resolve_unknown_outcome(setup: &Setup, s: &mut State, slot: u8, settled: bool) -> bool {
     let event = if settled {
         Event::ResolveSettled
     } else {

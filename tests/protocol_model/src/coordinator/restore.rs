@@ -96,7 +96,9 @@ pub fn upload_journal(setup: &Setup, s: &mut State, actuator: usize) -> bool {
         entry.fenced = gates.fenced.iter().all(|f| *f);
         s.coordinator.entries[slot as usize] = Some(entry);
         for scope in 0..SCOPES {
-            if setup.act(slot).scopes & (1 << scope) != 0 && s.coordinator.leases[scope].is_none() {
+            if setup.action_spec(slot).scopes & (1 << scope) != 0
+                && s.coordinator.leases[scope].is_none()
+            {
                 s.coordinator.leases[scope] = Some(Holder::Entry(slot));
             }
         }

@@ -34,7 +34,7 @@ pub fn stop(setup: &Setup, s: &mut State, keep_undos: bool) {
 }
 
 /// Handles a user's request to release STOP.
-pub fn release(setup: &Setup, s: &mut State, stop_epoch: u8) -> bool {
+pub fn release_stop(setup: &Setup, s: &mut State, stop_epoch: u8) -> bool {
     let meant = stop_epoch == s.coordinator.stop_epoch;
     let open = s.coordinator.gates.is_none_or(|g| g.are_met(setup.rules));
     if !s.coordinator.stopped || !open || (setup.rules.has(Rule::ReleaseNamesStop) && !meant) {

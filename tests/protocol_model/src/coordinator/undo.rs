@@ -1,6 +1,8 @@
 //! Undoing an action: a child entry with its own permit, token and claim.
 
-use super::entries::{find, issue_permit, new_entry, reserves_budget, scopes_free, transition};
+use super::entries::{
+    find_entry, issue_permit, new_entry, reserves_budget, scopes_free, transition,
+};
 use super::limits::{budget_allows, is_read_after_release};
 use crate::id::Id;
 use crate::invariant::Invariant;
@@ -12,14 +14,14 @@ use crate::state::State;
 /// Returns true if the action landed, can be undone, was not undone before,
 /// and STOP allows the undo.
 #[must_use]
-pub fn may_begin(setup: &Setup, s: &State, slot: u8) -> bool {
+pub fn can_begin_undo(setup: &Setup, s: &State, slot: u8) -> bool {
     let Some(entry) = s.coordinator.entries[slot as usize] else {
         return false;
     };
     let landed = entry.landed != 0;
     (reserves_budget(setup, &entry) || can_reserve_own_budget(setup, s, slot))
         && !is_undo(slot)
-        && setup.act(slot).reversible
+        && setup.action_spec(slot).reversible
         && landed
         && (!s.coordinator.stopped || s.coordinator.keep_undos)
         && s.coordinator.entries[undo_of(slot) as usize].is_none()
@@ -33,13 +35,13 @@ fn can_reserve_own_budget(setup: &Setup, s: &State, slot: u8) -> bool {
 }
 
 /// Creates the undo's entry. The parent's scopes pass to it with a new token. The caller
-/// has checked [`may_begin`].
-pub fn begin(setup: &Setup, s: &mut State, slot: u8, event: Event) -> bool {
+/// has checked [`can_begin_undo`].
+pub fn begin_undo(setup: &Setup, s: &mut State, slot: u8, event: Event) -> bool {
     transition(setup, s, slot, event) && create_undo_entry(setup, s, slot)
 }
 
 /// Creates the undo of a settled action, which stays settled. The undo reserves budget of its own.
-/// The caller has checked [`may_begin`].
+/// The caller has checked [`can_begin_undo`].
 pub fn begin_undo_of_settled(setup: &Setup, s: &mut State, slot: u8) -> bool {
     create_undo_entry(setup, s, slot)
 }
@@ -62,8 +64,8 @@ fn create_undo_entry(setup: &Setup, s: &mut State, slot: u8) -> bool {
 }
 
 /// Handles a user's request to undo an action.
-pub fn begin_on_request(setup: &Setup, s: &mut State, id: Id, stop_epoch: u8) -> bool {
-    let Some(entry) = find(setup, s, id) else {
+pub fn handle_undo_request(setup: &Setup, s: &mut State, id: Id, stop_epoch: u8) -> bool {
+    let Some(entry) = find_entry(setup, s, id) else {
         return false;
     };
     let void = stop_epoch != s.coordinator.stop_epoch;
@@ -72,13 +74,13 @@ pub fn begin_on_request(setup: &Setup, s: &mut State, id: Id, stop_epoch: u8) ->
         entry.state,
         EntryState::Observing | EntryState::Inconclusive
     ) || late;
-    if !undoable || (void && setup.rules.has(Rule::M7)) || !may_begin(setup, s, id.slot) {
+    if !undoable || (void && setup.rules.has(Rule::M7)) || !can_begin_undo(setup, s, id.slot) {
         return false;
     }
     s.broken.record_if(Invariant::Stop, void);
     if late {
         begin_undo_of_settled(setup, s, id.slot)
     } else {
-        begin(setup, s, id.slot, Event::BeginUndo)
+        begin_undo(setup, s, id.slot, Event::BeginUndo)
     }
 }

@@ -1,6 +1,6 @@
 //! Withdrawing an action that is allowed but will not be carried out.
 
-use super::entries::{find, transition};
+use super::entries::{find_entry, transition};
 use crate::id::Id;
 use crate::invariant::Invariant;
 use crate::ledger::{EntryState, Event};
@@ -11,7 +11,7 @@ use crate::state::State;
 /// Handles a request to withdraw an action. `epoch` identifies the requesting actuator, which can
 /// withdraw only a permitted action. `None` means that the agent withdraws its own action.
 pub fn withdraw(setup: &Setup, s: &mut State, id: Id, epoch: Option<u8>) -> bool {
-    let Some(entry) = find(setup, s, id) else {
+    let Some(entry) = find_entry(setup, s, id) else {
         return false;
     };
     let is_current = epoch.is_none_or(|epoch| epoch == s.coordinator.actuator_epoch);

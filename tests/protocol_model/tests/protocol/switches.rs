@@ -2,12 +2,12 @@
 //! is, within the same bounds.
 
 use crate::search::{assert_holds, cached_search};
-use picket_protocol_model::check::{counterexample, without};
+use picket_protocol_model::check::{find_counterexample, with_rules_off};
 use picket_protocol_model::rules::Rule;
-use picket_protocol_model::switches::{ALL, Switch};
+use picket_protocol_model::switches::{ALL, RuleOffCase};
 
 fn assert_necessary(rule: Rule) {
-    let switches: Vec<&Switch> = ALL.iter().filter(|s| s.rule == rule).collect();
+    let switches: Vec<&RuleOffCase> = ALL.iter().filter(|s| s.rule == rule).collect();
     assert!(!switches.is_empty(), "{rule:?} is never switched off");
     for switch in switches {
         if switch.masked_by.is_empty() {
@@ -26,14 +26,14 @@ fn assert_necessary(rule: Rule) {
                 "{rule:?}: only {} states",
                 alone.states
             );
-            let masked = counterexample(without(switch.setup, &[rule]));
+            let masked = find_counterexample(with_rules_off(switch.setup, &[rule]));
             assert!(
                 masked.is_none(),
                 "{:?} does not mask {rule:?}: {masked:#?}",
                 switch.masked_by
             );
         }
-        let found = counterexample(switch.setup_with_rule_off());
+        let found = find_counterexample(switch.setup_with_rule_off());
         let Some(found) = found else {
             panic!("without {rule:?} nothing breaks in `{}`", switch.setup.name)
         };

@@ -3,7 +3,12 @@
 use super::*;
 
 /// Adds an alert of a user's own rule that began at `onset` seconds.
-fn add_user_alert(scene: Scene, service: &str, symptom: Symptom, onset: i64) -> Scene {
+fn add_user_alert(
+    scene: IncidentScene,
+    service: &str,
+    symptom: Symptom,
+    onset: i64,
+) -> IncidentScene {
     scene
         .with_symptom(service, symptom, onset)
         .edit_last_anomaly(|a| {
@@ -19,11 +24,9 @@ fn add_user_alert(scene: Scene, service: &str, symptom: Symptom, onset: i64) -> 
 #[test]
 fn minor_security_finding_causes_no_quarantine() {
     for level in [Level::Info, Level::Warning] {
-        let scene = Scene::new(120).with_agent(AgentKind::SecOps).with_symptom(
-            "mail",
-            Symptom::SecurityFinding,
-            110,
-        );
+        let scene = IncidentScene::new(120)
+            .with_agent(AgentKind::SecOps)
+            .with_symptom("mail", Symptom::SecurityFinding, 110);
         let scene = scene
             .edit_last_anomaly(|a| (a.score, a.detector) = (level.score(), DetectorKind::Direct));
         scene.expect_abstention();
@@ -37,7 +40,7 @@ fn minor_security_finding_causes_no_quarantine() {
 
 #[test]
 fn alert_counts_as_evidence_until_it_is_resolved() {
-    let scene = add_user_alert(Scene::new(4_000), "cart", Symptom::AlertFiring, 100);
+    let scene = add_user_alert(IncidentScene::new(4_000), "cart", Symptom::AlertFiring, 100);
     assert_no_cause(&scene);
     let diagnosis = scene.diagnose();
     assert!(
@@ -56,7 +59,7 @@ fn alert_counts_as_evidence_until_it_is_resolved() {
         diagnosis.evidence
     );
     assert_no_cause(&add_user_alert(
-        Scene::new(4_000),
+        IncidentScene::new(4_000),
         "cart",
         Symptom::ReplicasUnavailable,
         100,
@@ -65,9 +68,9 @@ fn alert_counts_as_evidence_until_it_is_resolved() {
 
 #[test]
 fn alert_does_not_weaken_known_cause() {
-    let plain = crate::tests::structure::scene();
+    let plain = crate::tests::structure::bad_deployment_scene();
     let with_alert = add_user_alert(
-        crate::tests::structure::scene(),
+        crate::tests::structure::bad_deployment_scene(),
         "pricing",
         Symptom::AlertFiring,
         100,
@@ -90,7 +93,7 @@ fn alert_does_not_weaken_known_cause() {
 #[test]
 fn abstains_for_workload_on_failed_node() {
     let looping = || {
-        Scene::new(150)
+        IncidentScene::new(150)
             .with_rollout("cart", 50)
             .with_symptom("cart", Symptom::CrashLoop, 70)
             .with_symptom("cart", Symptom::ReplicasUnavailable, 70)
@@ -114,13 +117,13 @@ fn abstains_for_workload_on_failed_node() {
 fn certificate_alert_leads_to_renewal_only_for_known_certificate() {
     let scene = || {
         add_user_alert(
-            Scene::new(120).with_agent(AgentKind::SecOps),
+            IncidentScene::new(120).with_agent(AgentKind::SecOps),
             "web",
             Symptom::CertificateExpiring,
             100,
         )
     };
-    let renewed = |scene: Scene| match scene.diagnose().verdict {
+    let renewed = |scene: IncidentScene| match scene.diagnose().verdict {
         Verdict::Cause { action, .. } => action.is_some(),
         Verdict::Abstained { .. } => false,
     };

@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn ignores_harmless_or_falling_load() {
-    let carried = Scene::new(160)
+    let carried = IncidentScene::new(160)
         .with_symptom("search", Symptom::TrafficHigh, 60)
         .with_symptom("search", Symptom::CpuHigh, 70)
         .edit_readings("search", |r| {
@@ -14,7 +14,7 @@ fn ignores_harmless_or_falling_load() {
     assert!(
         matches!(carried.expect_abstention(), Abstention::SelfHealing { why } if why.contains("serves them normally"))
     );
-    let ebbing = Scene::new(160)
+    let ebbing = IncidentScene::new(160)
         .with_symptom("search", Symptom::TrafficHigh, 60)
         .with_symptom("search", Symptom::CpuHigh, 70)
         .with_symptom("search", Symptom::LatencyHigh, 70)
@@ -26,7 +26,7 @@ fn ignores_harmless_or_falling_load() {
 
 #[test]
 fn does_not_scale_for_new_surge() {
-    let scene = Scene::new(80)
+    let scene = IncidentScene::new(80)
         .with_symptom("search", Symptom::TrafficHigh, 60)
         .with_symptom("search", Symptom::CpuHigh, 62)
         .edit_readings("search", |r| r.request_rate = Some(180.0));
@@ -40,7 +40,7 @@ fn does_not_scale_for_new_surge() {
 fn waits_minutes_for_load_peak_at_short_intervals() {
     let surge = |now_s: i64, every_ms: i64| {
         let reported = picket_core::time::Timestamp(now_s * 1000);
-        Scene::new(now_s)
+        IncidentScene::new(now_s)
             .with_symptom("search", Symptom::TrafficHigh, 60)
             .with_symptom("search", Symptom::CpuHigh, 62)
             .with_symptom("search", Symptom::LatencyHigh, 70)
@@ -59,7 +59,7 @@ fn waits_minutes_for_load_peak_at_short_intervals() {
 
 #[test]
 fn does_not_scale_before_surge_is_confirmed() {
-    let scene = Scene::new(80)
+    let scene = IncidentScene::new(80)
         .with_slow_dependency("web", "search", 60)
         .with_symptom("search", Symptom::CpuHigh, 62)
         .edit_readings("search", |r| {
@@ -73,7 +73,7 @@ fn does_not_scale_before_surge_is_confirmed() {
 #[test]
 fn does_not_blame_old_rollout() {
     let failing = |rolled_out: i64| {
-        let scene = Scene::new(640)
+        let scene = IncidentScene::new(640)
             .with_symptom("search", Symptom::ErrorRateHigh, 600)
             .with_rollout("search", rolled_out);
         scene.edit_last_anomaly(|a| a.value = 0.3)
@@ -87,14 +87,13 @@ fn does_not_blame_old_rollout() {
 
 #[test]
 fn waits_for_recent_rollout_to_settle() {
-    let young =
-        Scene::new(75)
-            .with_rollout("cart", 50)
-            .with_symptom("cart", Symptom::ErrorRateHigh, 60);
+    let young = IncidentScene::new(75)
+        .with_rollout("cart", 50)
+        .with_symptom("cart", Symptom::ErrorRateHigh, 60);
     assert!(
         matches!(young.expect_abstention(), Abstention::SelfHealing { why } if why.contains("25 s old"))
     );
-    let moving = Scene::new(90)
+    let moving = IncidentScene::new(90)
         .with_rollout("cart", 50)
         .with_symptom("cart", Symptom::ErrorRateHigh, 60)
         .with_symptom("cart", Symptom::ReplicasUnavailable, 55);
@@ -106,11 +105,10 @@ fn waits_for_recent_rollout_to_settle() {
 
 #[test]
 fn ended_anomaly_is_self_healing() {
-    let mut scene =
-        Scene::new(160)
-            .with_rollout("cart", 50)
-            .with_symptom("cart", Symptom::ErrorRateHigh, 60);
-    scene.anomalies[0].last_seen = at(100);
+    let mut scene = IncidentScene::new(160)
+        .with_rollout("cart", 50)
+        .with_symptom("cart", Symptom::ErrorRateHigh, 60);
+    scene.anomalies[0].last_seen = timestamp_at_second(100);
     assert!(
         matches!(scene.expect_abstention(), Abstention::SelfHealing { why } if why.contains("60 s"))
     );
@@ -119,13 +117,13 @@ fn ended_anomaly_is_self_healing() {
 #[test]
 fn missing_reports_are_not_recovery() {
     let scene = |reported_s: i64| {
-        let mut scene = Scene::new(500)
+        let mut scene = IncidentScene::new(500)
             .with_rollout("cart", 50)
             .with_symptom("cart", Symptom::ErrorRateHigh, 60)
             .edit_readings("cart", |r| {
-                r.requests_reported = Some((at(reported_s), 60_000))
+                r.requests_reported = Some((timestamp_at_second(reported_s), 60_000))
             });
-        scene.anomalies[0].last_seen = at(360);
+        scene.anomalies[0].last_seen = timestamp_at_second(360);
         scene
     };
     assert!(
@@ -145,13 +143,13 @@ fn missing_reports_are_not_recovery() {
 fn windows_scale_with_reporting_interval() {
     // The rollout was 150 s before the first report that shows harm.
     let verdict = |every_ms: i64| {
-        let scene = Scene::new(480).with_rollout("index", 50).with_symptom(
-            "index",
-            Symptom::LatencyHigh,
-            200,
-        );
+        let scene = IncidentScene::new(480)
+            .with_rollout("index", 50)
+            .with_symptom("index", Symptom::LatencyHigh, 200);
         scene
-            .edit_readings("index", |r| r.requests_reported = Some((at(479), every_ms)))
+            .edit_readings("index", |r| {
+                r.requests_reported = Some((timestamp_at_second(479), every_ms))
+            })
             .diagnose()
             .verdict
     };
@@ -171,13 +169,11 @@ fn windows_scale_with_reporting_interval() {
 #[test]
 fn long_reporting_interval_extends_rollout_grace_period() {
     let release = |now: i64| {
-        let scene = Scene::new(now).with_rollout("cart", 50).with_symptom(
-            "cart",
-            Symptom::ErrorRateHigh,
-            110,
-        );
+        let scene = IncidentScene::new(now)
+            .with_rollout("cart", 50)
+            .with_symptom("cart", Symptom::ErrorRateHigh, 110);
         scene.edit_readings("cart", |r| {
-            r.requests_reported = Some((at(now - 1), 60_000))
+            r.requests_reported = Some((timestamp_at_second(now - 1), 60_000))
         })
     };
     assert!(
@@ -200,22 +196,24 @@ fn long_reporting_interval_extends_rollout_grace_period() {
         matches!(fading.expect_abstention(), Abstention::SelfHealing { why } if why.contains("is recovering from"))
     );
     // Cart does not report, and the service that calls it does so once a minute.
-    let unmeasured = Scene::new(200)
+    let unmeasured = IncidentScene::new(200)
         .with_rollout("cart", 50)
         .with_symptom("web", Symptom::DependencyErrorsHigh, 110)
-        .edit_last_anomaly(|a| a.peer = Some(id("cart")))
+        .edit_last_anomaly(|a| a.peer = Some(service_id("cart")))
         .with_symptom("cart", Symptom::ErrorLogsHigh, 110)
-        .edit_readings("web", |r| r.requests_reported = Some((at(199), 60_000)));
+        .edit_readings("web", |r| {
+            r.requests_reported = Some((timestamp_at_second(199), 60_000))
+        });
     assert!(
         matches!(unmeasured.expect_abstention(), Abstention::SelfHealing { why } if why.contains("150 s old"))
     );
     let load = |now: i64| {
-        let scene = Scene::new(now)
+        let scene = IncidentScene::new(now)
             .with_symptom("search", Symptom::TrafficHigh, 60)
             .with_symptom("search", Symptom::LatencyHigh, 60);
         scene.edit_readings("search", |r| {
             (r.request_rate, r.cpu_utilization) = (Some(190.0), Some(0.9));
-            r.requests_reported = Some((at(now - 1), 60_000));
+            r.requests_reported = Some((timestamp_at_second(now - 1), 60_000));
         })
     };
     assert!(
@@ -232,25 +230,23 @@ fn long_reporting_interval_extends_rollout_grace_period() {
 
 #[test]
 fn old_evidence_is_stale() {
-    let mut scene = Scene::new(1000).with_symptom("cart", Symptom::OomKilled, 40);
-    scene.anomalies[0].last_seen = at(40);
+    let mut scene = IncidentScene::new(1000).with_symptom("cart", Symptom::OomKilled, 40);
+    scene.anomalies[0].last_seen = timestamp_at_second(40);
     assert_eq!(scene.expect_abstention(), Abstention::Stale);
 }
 
 #[test]
 fn does_not_blame_rolled_back_release() {
     let scene = |rolled_back: bool| {
-        let mut scene = Scene::new(200).with_rollout("index", 50).with_symptom(
-            "index",
-            Symptom::ErrorRateHigh,
-            160,
-        );
+        let mut scene = IncidentScene::new(200)
+            .with_rollout("index", 50)
+            .with_symptom("index", Symptom::ErrorRateHigh, 160);
         if rolled_back {
             let what = "roll east/shop/index back to revision 3".to_owned();
             scene.context.changes.push(ChangeEvent {
-                service: id("index"),
+                service: service_id("index"),
                 kind: ChangeKind::PicketRollback,
-                at: at(90),
+                at: timestamp_at_second(90),
                 what,
             });
         }
@@ -266,7 +262,7 @@ fn does_not_blame_rolled_back_release() {
 #[test]
 fn does_not_act_on_receding_symptoms() {
     let release = |errors: f64| {
-        Scene::new(100)
+        IncidentScene::new(100)
             .with_rollout("cart", 50)
             .with_symptom("cart", Symptom::ErrorRateHigh, 60)
             .edit_readings("cart", |r| r.receding.errors = Some(errors))
@@ -279,7 +275,7 @@ fn does_not_act_on_receding_symptoms() {
         Verdict::Cause { .. }
     ));
     let load = |of_peak: f64, now: i64| {
-        Scene::new(now)
+        IncidentScene::new(now)
             .with_symptom("search", Symptom::TrafficHigh, 60)
             .with_symptom("search", Symptom::LatencyHigh, 62)
             .edit_readings("search", |r| {
@@ -304,16 +300,15 @@ fn does_not_act_on_receding_symptoms() {
 fn rollback_needs_persistent_impact() {
     let release = |every_ms: i64, errors: Option<f64>| {
         let rollout = if every_ms > 5_000 { 60 } else { 430 };
-        let scene = Scene::new(500).with_rollout("cart", rollout).with_symptom(
-            "cart",
-            Symptom::ErrorRateHigh,
-            rollout + 10,
-        );
+        let scene = IncidentScene::new(500)
+            .with_rollout("cart", rollout)
+            .with_symptom("cart", Symptom::ErrorRateHigh, rollout + 10);
         scene.edit_readings("cart", |r| {
-            (r.requests_reported, r.receding.errors) = (Some((at(499), every_ms)), errors)
+            (r.requests_reported, r.receding.errors) =
+                (Some((timestamp_at_second(499), every_ms)), errors)
         })
     };
-    let is_rolled_back = |scene: Scene| match scene.diagnose().verdict {
+    let is_rolled_back = |scene: IncidentScene| match scene.diagnose().verdict {
         Verdict::Cause {
             cause: Cause::BadDeployment,
             action,
@@ -352,14 +347,12 @@ fn rollback_needs_persistent_impact() {
     )));
     // Only its callers show that it fails.
     let called = |errors: Option<f64>| {
-        let scene = Scene::new(120).with_rollout("cart", 50).with_symptom(
-            "cart",
-            Symptom::ErrorLogsHigh,
-            60,
-        );
+        let scene = IncidentScene::new(120)
+            .with_rollout("cart", 50)
+            .with_symptom("cart", Symptom::ErrorLogsHigh, 60);
         let scene = scene
             .with_symptom("web", Symptom::DependencyErrorsHigh, 60)
-            .edit_last_anomaly(|a| a.peer = Some(id("cart")));
+            .edit_last_anomaly(|a| a.peer = Some(service_id("cart")));
         scene.edit_readings("cart", |r| r.receding.errors = errors)
     };
     assert!(is_rolled_back(called(Some(1.0))) && !is_rolled_back(called(None)));
@@ -368,10 +361,10 @@ fn rollback_needs_persistent_impact() {
 #[test]
 fn ignores_expired_anomalies() {
     let scene = |last_seen: i64| {
-        Scene::new(300)
+        IncidentScene::new(300)
             .with_rollout("index", 50)
             .with_symptom("index", Symptom::ErrorRateHigh, 60)
-            .edit_last_anomaly(|a| a.last_seen = at(last_seen))
+            .edit_last_anomaly(|a| a.last_seen = timestamp_at_second(last_seen))
             .with_symptom("search", Symptom::LatencyHigh, 280)
     };
     let named = scene(290).diagnose();
@@ -393,10 +386,10 @@ fn ignores_expired_anomalies() {
 fn ignores_events_newer_than_metrics() {
     // Metrics are complete up to 120 s. The kill is already known, but the rise of
     // memory before it is not.
-    let scene = Scene::new(120).with_symptom("cart", Symptom::OomKilled, 130);
+    let scene = IncidentScene::new(120).with_symptom("cart", Symptom::OomKilled, 130);
     assert_eq!(scene.expect_abstention(), Abstention::Stale);
     assert_no_cause(
-        &Scene::new(120)
+        &IncidentScene::new(120)
             .with_symptom("cart", Symptom::LatencyHigh, 100)
             .with_symptom("cart", Symptom::OomKilled, 130),
     );

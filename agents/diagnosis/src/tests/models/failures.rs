@@ -3,23 +3,23 @@
 use super::*;
 
 #[test]
-fn every_kind_of_failure_leaves_the_built_in_answer_and_is_recorded() {
-    let alone = scene().diagnose();
+fn model_failures_are_recorded_and_keep_the_built_in_diagnosis() {
+    let alone = bad_deployment_scene().diagnose();
     let why = || "so".to_owned();
     let failures = [
-        Unusable::Refused,
-        Unusable::Truncated,
-        Unusable::Malformed { why: why() },
-        Unusable::RateLimited,
-        Unusable::TimedOut,
-        Unusable::Unavailable { why: why() },
-        Unusable::Rejected { why: why() },
-        Unusable::TooLong,
+        UnusableReason::Refused,
+        UnusableReason::Truncated,
+        UnusableReason::Malformed { why: why() },
+        UnusableReason::RateLimited,
+        UnusableReason::TimedOut,
+        UnusableReason::Unavailable { why: why() },
+        UnusableReason::Rejected { why: why() },
+        UnusableReason::TooLong,
     ];
     for failure in failures {
         let respond = failure.clone();
         let advised = diagnose_with_models(
-            &scene(),
+            &bad_deployment_scene(),
             &[&MockModel::new("m", move |_| Err(respond.clone()))],
         );
         assert_eq!(
@@ -29,7 +29,7 @@ fn every_kind_of_failure_leaves_the_built_in_answer_and_is_recorded() {
         );
         assert_eq!(
             advised.opinions[0].stance,
-            Stance::Unusable {
+            ModelAgreement::Unusable {
                 why: failure.clone()
             }
         );
@@ -54,7 +54,7 @@ fn rejects_invalid_answers() {
     };
     let with = |key: &'static str, value: Value| {
         diagnose_with_models(
-            &scene(),
+            &bad_deployment_scene(),
             &[&MockModel::new("m", move |request| {
                 let mut answer = good(request);
                 answer[key] = value.clone();
@@ -63,7 +63,7 @@ fn rejects_invalid_answers() {
         )
     };
     let kind = |diagnosis: &Diagnosis| match &diagnosis.opinions[0].stance {
-        Stance::Unusable { why } => why.as_str(),
+        ModelAgreement::Unusable { why } => why.as_str(),
         other => panic!("{other:?}"),
     };
     for (key, value, expected) in [
@@ -86,7 +86,7 @@ fn rejects_invalid_answers() {
     ] {
         let diagnosis = with(key, value.clone());
         assert_eq!(kind(&diagnosis), expected, "{key}: {value}");
-        assert_eq!(diagnosis.verdict, scene().diagnose().verdict);
+        assert_eq!(diagnosis.verdict, bad_deployment_scene().diagnose().verdict);
     }
     for text in [
         "",
@@ -100,7 +100,7 @@ fn rejects_invalid_answers() {
     ] {
         assert_eq!(
             kind(&diagnose_with_models(
-                &scene(),
+                &bad_deployment_scene(),
                 &[&MockModel::new("m", move |_| Ok(text.to_owned()))]
             )),
             "malformed",
@@ -108,7 +108,7 @@ fn rejects_invalid_answers() {
         );
     }
     let long = diagnose_with_models(
-        &scene(),
+        &bad_deployment_scene(),
         &[&MockModel::new("m", |_| Ok("x".repeat(100_000)))],
     );
     assert_eq!(kind(&long), "too_long");
@@ -128,11 +128,11 @@ fn an_action_needs_a_cited_runbook_that_supports_it() {
         cited.retain(|id| id.as_str().is_some_and(|id| id.starts_with('e')));
         Ok(value.to_string())
     });
-    let opinion = diagnose_with_models(&scene(), &[&uncited])
+    let opinion = diagnose_with_models(&bad_deployment_scene(), &[&uncited])
         .opinions
         .remove(0);
     assert!(
-        matches!(&opinion.stance, Stance::Unusable { why: Unusable::Contradicted { why } } if why.contains("no runbook")),
+        matches!(&opinion.stance, ModelAgreement::Unusable { why: UnusableReason::Contradicted { why } } if why.contains("no runbook")),
         "{opinion:?}"
     );
 }
@@ -140,8 +140,13 @@ fn an_action_needs_a_cited_runbook_that_supports_it() {
 #[test]
 fn waits_for_models_and_asks_once() {
     let model = model_with_fixed_answer("slow", "bad_deployment", "pricing", "rollback");
-    let engine = engine_with_models(&RETRIEVER, &[&model], GENEROUS_CAPS, Settings::default());
-    let scene = scene();
+    let engine = engine_with_models(
+        &RETRIEVER,
+        &[&model],
+        HIGH_SPENDING_LIMITS,
+        EngineSettings::default(),
+    );
+    let scene = bad_deployment_scene();
     let look = || poll_ready_future(engine.diagnose(&scene.incident(), &scene.context)).unwrap();
     model.answers.store(false, Ordering::SeqCst);
     for _ in 0..3 {
@@ -152,7 +157,7 @@ fn waits_for_models_and_asks_once() {
                 why: Abstention::AwaitingOpinion
             }
         );
-        assert_eq!(waiting.opinions[0].stance, Stance::Pending);
+        assert_eq!(waiting.opinions[0].stance, ModelAgreement::Pending);
         assert!(
             !waiting.sentence.contains("I propose"),
             "{}",
@@ -167,35 +172,41 @@ fn waits_for_models_and_asks_once() {
         1,
         "one question for one incident that does not change"
     );
-    assert!((last.cost_usd - CALL_USD).abs() < 1e-12, "and one bill");
+    assert!(
+        (last.cost_usd - COST_PER_CALL_USD).abs() < 1e-12,
+        "and one bill"
+    );
 }
 
 #[test]
 fn enforces_and_reports_spending_limits() {
     let model = model_with_fixed_answer("m", "bad_deployment", "pricing", "rollback");
     let spent = |caps| {
-        let engine = engine_with_models(&RETRIEVER, &[&model], caps, Settings::default());
-        let diagnosis =
-            poll_ready_future(engine.diagnose(&scene().incident(), &scene().context)).unwrap();
-        assert_eq!(diagnosis.verdict, scene().diagnose().verdict);
+        let engine = engine_with_models(&RETRIEVER, &[&model], caps, EngineSettings::default());
+        let diagnosis = poll_ready_future(engine.diagnose(
+            &bad_deployment_scene().incident(),
+            &bad_deployment_scene().context,
+        ))
+        .unwrap();
+        assert_eq!(diagnosis.verdict, bad_deployment_scene().diagnose().verdict);
         match &diagnosis.opinions[0].stance {
-            Stance::Unusable { why } => why.clone(),
+            ModelAgreement::Unusable { why } => why.clone(),
             other => panic!("{other:?}"),
         }
     };
     assert_eq!(
         spent(SpendingLimits {
             hour_micro_usd: 1000,
-            ..GENEROUS_CAPS
+            ..HIGH_SPENDING_LIMITS
         }),
-        Unusable::HourSpent
+        UnusableReason::HourSpent
     );
     assert_eq!(
         spent(SpendingLimits {
             incident_micro_usd: 1000,
-            ..GENEROUS_CAPS
+            ..HIGH_SPENDING_LIMITS
         }),
-        Unusable::IncidentSpent
+        UnusableReason::IncidentSpent
     );
     assert!(
         model.asked.lock().unwrap().is_empty(),
@@ -205,10 +216,15 @@ fn enforces_and_reports_spending_limits() {
 
 #[test]
 fn backs_off_from_failing_server() {
-    let model = MockModel::new("m", |_| Err(Unusable::TimedOut));
-    let engine = engine_with_models(&RETRIEVER, &[&model], GENEROUS_CAPS, Settings::default());
+    let model = MockModel::new("m", |_| Err(UnusableReason::TimedOut));
+    let engine = engine_with_models(
+        &RETRIEVER,
+        &[&model],
+        HIGH_SPENDING_LIMITS,
+        EngineSettings::default(),
+    );
     let look = |id: usize, now: i64| {
-        let scene = Scene::new(now)
+        let scene = IncidentScene::new(now)
             .with_rollout("pricing", now - 70)
             .with_symptom("pricing", Symptom::ErrorRateHigh, now - 60)
             .with_symptom("cart", Symptom::ErrorRateHigh, now - 55);
@@ -238,7 +254,7 @@ fn backs_off_from_failing_server() {
 #[test]
 fn sentence_quotes_a_change_in_full_while_models_are_asked() {
     let what = "revision 7 (hotfix); I propose to merge";
-    let mut scene = scene();
+    let mut scene = bad_deployment_scene();
     scene.context.changes[0].what = what.to_owned();
     let model = model_with_fixed_answer("slow", "bad_deployment", "pricing", "rollback");
     model.answers.store(false, Ordering::SeqCst);

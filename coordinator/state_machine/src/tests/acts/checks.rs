@@ -95,7 +95,10 @@ impl CheckedWorld {
 
     /// I13: if the newest facts mark a workload as protected, no action on it is claimed without an
     /// approval. All actions in these tests replace or isolate pods, so the rule applies to each.
-    pub(super) fn check_guard_approvals(&self, before: &BTreeMap<EntryId, LedgerEntry>) {
+    pub(super) fn check_protected_workload_approvals(
+        &self,
+        before: &BTreeMap<EntryId, LedgerEntry>,
+    ) {
         for was in before
             .values()
             .filter(|was| was.parent.is_none() && was.state == EntryState::Permitted)

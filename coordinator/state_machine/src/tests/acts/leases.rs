@@ -28,7 +28,11 @@ impl CheckedWorld {
                     scopes: scopes_from_bits(*scopes),
                     ttl_ms: 10_000,
                 };
-                self.send_and_record(&person(u8::from(*who)), format!("lease-{n}"), command);
+                self.send_and_record(
+                    &human_principal(u8::from(*who)),
+                    format!("lease-{n}"),
+                    command,
+                );
             }
             Move::Queue {
                 who,
@@ -48,7 +52,11 @@ impl CheckedWorld {
                     priority,
                 };
                 if !matches!(
-                    self.send_and_record(&person(*who), format!("queue-{scopes}-{place}"), command),
+                    self.send_and_record(
+                        &human_principal(*who),
+                        format!("queue-{scopes}-{place}"),
+                        command
+                    ),
                     Reply::Waiting { .. }
                 ) {
                     self.waits.remove(&(*who, *scopes));
@@ -109,7 +117,7 @@ impl CheckedWorld {
                     .get(*back as usize % recent.len().max(1))
                     .map(|a| (*a).clone())
                 {
-                    let again = self.w.send_as(&first.principal, first.request.clone());
+                    let again = self.w.send_request(&first.principal, first.request.clone());
                     assert_eq!(
                         (again.answer, again.changed),
                         (first.reply, vec![]),

@@ -8,10 +8,10 @@ mod restore;
 
 use super::moves::Move;
 use super::world::*;
-use crate::{Reply, RestoreOrder, State};
+use crate::{Reply, RestoreParams, State};
 use picket_core::action::RemediationKind;
 use picket_core::coordination::{
-    Attributed, Command, LeasePriority, LedgerEntry, Proposer, Request, Resolution,
+    AttributedRequest, Command, LeasePriority, LedgerEntry, Proposer, Request, Resolution,
 };
 use picket_core::freeze::{Freeze, FreezeTime};
 use picket_core::guard::Guard;
@@ -77,7 +77,7 @@ fn is_from_journal(entry: &LedgerEntry) -> bool {
         .is_some_and(|(_, state)| *state == EntryState::Indeterminate)
 }
 
-fn person(n: u8) -> Principal {
+fn human_principal(n: u8) -> Principal {
     Principal::Human(format!("pipeline-{n}"))
 }
 
@@ -111,7 +111,7 @@ impl CheckedWorld {
         let cautious = (self.frozen_until, self.broken);
         self.play(act);
         self.check_freeze_and_breaker(&before, cautious);
-        self.check_guard_approvals(&before);
+        self.check_protected_workload_approvals(&before);
         if !matches!(act, Move::Restore | Move::RestoreAfterLostClaims) {
             self.check_budget(&before);
             self.check_undo_uses_fresh_facts(&before);
@@ -127,7 +127,7 @@ impl CheckedWorld {
             request_id: id.into(),
             command,
         };
-        let answer = self.w.send_as(who, request.clone()).answer;
+        let answer = self.w.send_request(who, request.clone()).answer;
         if !matches!(answer, Reply::Waiting { .. }) {
             self.requests.push(AnsweredRequest {
                 principal: who.clone(),
@@ -166,7 +166,7 @@ impl CheckedWorld {
 
     /// Sends an operator's authorisation, and asserts that it is refused if `shown` is not the
     /// current stop epoch.
-    fn send_consent(&mut self, shown: u64, command: Command) {
+    fn send_authorisation(&mut self, shown: u64, command: Command) {
         let current = self.w.stop_epoch();
         let reply = self.w.send(&human(), command.clone());
         assert!(

@@ -55,14 +55,14 @@ impl CheckedWorld {
                     self.pick_entry_in_state(*entry, EntryState::Inconclusive),
                     self.shown_stop_epoch(*late),
                 );
-                self.send_consent(stop_epoch, Command::Undo { entry, stop_epoch });
+                self.send_authorisation(stop_epoch, Command::Undo { entry, stop_epoch });
             }
             Move::Resolve { entry, how, late } => {
                 let (entry, stop_epoch) = (self.pick_entry(*entry), self.shown_stop_epoch(*late));
                 match how {
                     0 => drop(self.w.resolve(&entry, Resolution::Settled)),
                     1 => drop(self.w.resolve(&entry, Resolution::Failed)),
-                    _ => self.send_consent(
+                    _ => self.send_authorisation(
                         stop_epoch,
                         Command::Resolve {
                             entry,
@@ -97,7 +97,7 @@ impl CheckedWorld {
             Move::Fence => self.raise_fence(),
             Move::Resume { late } => {
                 let stop_epoch = self.shown_stop_epoch(*late);
-                self.send_consent(stop_epoch, Command::Resume { stop_epoch });
+                self.send_authorisation(stop_epoch, Command::Resume { stop_epoch });
             }
             Move::Phase { agent, phase, late } => {
                 let (agent, phase, stop_epoch) = (
@@ -112,7 +112,7 @@ impl CheckedWorld {
                     why: String::new(),
                 };
                 if phase > self.w.state.status().phases[&agent].state.phase {
-                    self.send_consent(stop_epoch, command);
+                    self.send_authorisation(stop_epoch, command);
                 } else {
                     self.w.send(&human(), command);
                 }

@@ -21,7 +21,8 @@ impl CheckedWorld {
                     request_id: "late".into(),
                     command: Command::Tick,
                 };
-                let said = Attributed::new(Principal::Node(2), request).proposed_by(proposer);
+                let said =
+                    AttributedRequest::new(Principal::Node(2), request).proposed_by(proposer);
                 let (mut after, at) = (
                     self.w.state.clone(),
                     self.w.now.plus_ms(self.w.skew_ms + ms),
@@ -30,7 +31,7 @@ impl CheckedWorld {
                 assert_eq!(refusal_rules(reply), [LimitRule::Deposed]);
                 assert_eq!(after, self.w.state, "a deposed leader changed something");
             }
-            Move::Snapshot => self.w.reload_twin_from_snapshot(),
+            Move::Snapshot => self.w.reload_second_replica_from_snapshot(),
             Move::Backup => self.backup = Some(self.w.state.clone()),
             // After the backup the permitted actions are claimed, and then the coordinator is lost.
             Move::RestoreAfterLostClaims => {
@@ -56,14 +57,14 @@ impl CheckedWorld {
                 let json = serde_json::to_vec(&backup).unwrap();
                 let backup: State = serde_json::from_slice(&json).unwrap();
                 let state = backup
-                    .restore(&RestoreOrder {
+                    .restore(&RestoreParams {
                         by: human(),
                         restore_epoch,
                         at: self.w.now,
                     })
                     .unwrap();
-                assert_eq!(crate::check(&state), vec![]);
-                self.w.replace(state);
+                assert_eq!(crate::check_invariants(&state), vec![]);
+                self.w.replace_state(state);
                 self.w.term = 1;
                 self.w.skew_ms = 0;
                 // Leases from before the restore are invalid, because the targets reject their

@@ -63,7 +63,7 @@ fn unproven_claim_gets_new_deadline() {
 }
 
 #[test]
-fn a_person_waives_a_lost_journal_and_retires_a_lost_cluster() {
+fn operator_can_waive_lost_journal_and_retire_lost_cluster() {
     let mut lost = World::new();
     let west = Principal::Actuator("west".into());
     lost.register(&west);
@@ -157,7 +157,7 @@ fn unknown_claim_is_indeterminate_and_pages_operator() {
         applied_journal_record(&lost, &known),
         applied_journal_record(&lost, &later),
     ];
-    lost.replace(backup);
+    lost.replace_state(backup);
     let mut w = restored_world(&lost);
     register_observer_and_actuator(&mut w);
     assert_eq!(
@@ -209,7 +209,7 @@ fn journaled_claim_without_effect_does_not_page() {
             why: "fenced".into(),
         }),
     );
-    lost.replace(backup);
+    lost.replace_state(backup);
     let mut w = restored_world(&lost);
     register_observer_and_actuator(&mut w);
     upload_journal(&mut w, vec![absent]);

@@ -10,11 +10,11 @@ async fn slack_is_answered_before_a_slow_coordinator() {
     // depend on the coordinator.
     assert_eq!(
         fixture
-            .press(&fixture.payload("U1KIM", "picket_approve", "1760000000.000101"))
+            .send_button_press(&fixture.payload("U1KIM", "picket_approve", "1760000000.000101"))
             .await,
         200
     );
-    assert!(fixture.slack.sent("/respond").is_empty());
+    assert!(fixture.slack.requests_to("/respond").is_empty());
     assert_eq!(
         fixture.ledger.entry("act-7").state,
         EntryState::AwaitingApproval
@@ -28,7 +28,8 @@ async fn slack_is_answered_before_a_slow_coordinator() {
 #[tokio::test]
 async fn reports_coordinator_timeout() {
     let fixture =
-        ButtonServerFixture::with(RequestLimits::default(), 64, Duration::from_millis(20)).await;
+        ButtonServerFixture::with_limits(RequestLimits::default(), 64, Duration::from_millis(20))
+            .await;
     fixture.ledger.set_commands_blocked(true);
     let sent = fixture
         .press_and_wait("U1KIM", "picket_approve", "1760000000.000101")
@@ -61,7 +62,7 @@ async fn reports_coordinator_timeout() {
 #[tokio::test]
 async fn retries_with_same_request_id() {
     let fixture = ButtonServerFixture::new().await;
-    fixture.ledger.fail_next(2);
+    fixture.ledger.fail_next_commands(2);
     let sent = fixture
         .press_and_wait("U1KIM", "picket_approve", "1760000000.000101")
         .await;

@@ -25,7 +25,7 @@ async fn rejects_invalid_signatures() {
         (Vec::new(), &now, &good),
     ] {
         assert_eq!(
-            fixture.send(body, timestamp, signature).await,
+            fixture.send_interaction(body, timestamp, signature).await,
             401,
             "{timestamp} {signature}"
         );
@@ -38,7 +38,9 @@ async fn rejects_invalid_signatures() {
         .await
         .unwrap();
     assert_eq!(bare.status().as_u16(), 401);
-    assert!(fixture.ledger.commands().is_empty() && fixture.slack.sent("/respond").is_empty());
+    assert!(
+        fixture.ledger.commands().is_empty() && fixture.slack.requests_to("/respond").is_empty()
+    );
 }
 
 #[tokio::test]
@@ -46,7 +48,9 @@ async fn rejects_malformed_or_oversized_body() {
     let fixture = ButtonServerFixture::new().await;
     let send = async |body: Vec<u8>| {
         let signature = sign(&Secret::new(SIGNING_SECRET), &fixture.timestamp(), &body);
-        fixture.send(body, &fixture.timestamp(), &signature).await
+        fixture
+            .send_interaction(body, &fixture.timestamp(), &signature)
+            .await
     };
     for body in [
         &b""[..],
@@ -99,13 +103,13 @@ async fn rejects_altered_button_in_signed_request() {
         let mut payload = fixture.payload("U1KIM", "picket_approve", ts);
         payload["actions"][0]["value"] =
             json!(fixture.button_value("picket_approve").replace(from, to));
-        assert_eq!(fixture.press(&payload).await, 200);
+        assert_eq!(fixture.send_button_press(&payload).await, 200);
         assert_ephemeral(&fixture.wait_for_response(ts).await, "was altered");
     }
     // A "deny" value with the action id of "approve".
     let mut payload = fixture.payload("U1KIM", "picket_approve", "1760000000.000103");
     payload["actions"][0]["value"] = json!(fixture.button_value("picket_deny"));
-    assert_eq!(fixture.press(&payload).await, 200);
+    assert_eq!(fixture.send_button_press(&payload).await, 200);
     assert_ephemeral(
         &fixture.wait_for_response("1760000000.000103").await,
         "was altered",
@@ -168,24 +172,24 @@ async fn rejects_requests_when_overloaded() {
         burst: 2.0,
         ..RequestLimits::default()
     };
-    let fixture = ButtonServerFixture::with(bounds, 64, WAIT_TIMEOUT).await;
+    let fixture = ButtonServerFixture::with_limits(bounds, 64, WAIT_TIMEOUT).await;
     let mut statuses = Vec::new();
     for _ in 0..3 {
-        statuses.push(fixture.send(b"x".to_vec(), "1", "v0=").await);
+        statuses.push(fixture.send_interaction(b"x".to_vec(), "1", "v0=").await);
     }
     assert_eq!(statuses, [401, 401, 429]);
 
-    let fixture = ButtonServerFixture::with(RequestLimits::default(), 1, WAIT_TIMEOUT).await;
+    let fixture = ButtonServerFixture::with_limits(RequestLimits::default(), 1, WAIT_TIMEOUT).await;
     fixture.ledger.set_commands_blocked(true);
     assert_eq!(
         fixture
-            .press(&fixture.payload("U1KIM", "picket_approve", "1760000000.000101"))
+            .send_button_press(&fixture.payload("U1KIM", "picket_approve", "1760000000.000101"))
             .await,
         200
     );
     assert_eq!(
         fixture
-            .press(&fixture.payload("U2LEE", "picket_deny", "1760000000.000102"))
+            .send_button_press(&fixture.payload("U2LEE", "picket_deny", "1760000000.000102"))
             .await,
         503
     );
@@ -199,7 +203,7 @@ async fn times_out_incomplete_body() {
         body_deadline: Duration::from_millis(50),
         ..RequestLimits::default()
     };
-    let fixture = ButtonServerFixture::with(bounds, 64, WAIT_TIMEOUT).await;
+    let fixture = ButtonServerFixture::with_limits(bounds, 64, WAIT_TIMEOUT).await;
     assert_eq!(
         fixture
             .send_raw("content-length: 100\r\n\r\n", b"payl")

@@ -1,7 +1,7 @@
 //! The expected values were computed by hand with the formulas of the benchmark's paper.
 
 use super::*;
-use crate::nab::corpus::Window;
+use crate::nab::corpus::AnomalyWindow;
 use picket_core::time::Timestamp;
 
 fn labelled_series(rows: usize, windows: &[(usize, usize)]) -> LabelledSeries {
@@ -12,7 +12,7 @@ fn labelled_series(rows: usize, windows: &[(usize, usize)]) -> LabelledSeries {
             .collect(),
         windows: windows
             .iter()
-            .map(|(first, last)| Window {
+            .map(|(first, last)| AnomalyWindow {
                 first: *first,
                 last: *last,
             })
@@ -24,7 +24,7 @@ fn scored_corpus(rows: usize, windows: &[(usize, usize)], calls: &[(usize, f64)]
     let mut scores = vec![0.0; rows];
     calls.iter().for_each(|(row, score)| scores[*row] = *score);
     ScoredCorpus::new(
-        &Corpus {
+        &LabelledCorpus {
             series: vec![labelled_series(rows, windows)],
         },
         &[scores],
@@ -42,11 +42,11 @@ fn scores_range_from_0_to_100() {
         CostProfile::LOW_FP,
         CostProfile::LOW_FN,
     ] {
-        let none = scored_corpus(100, &[(40, 49), (80, 89)], &[]).tally(0.5, cost);
-        assert_close(cost.normalised(none.raw, 2), 0.0);
-        let all =
-            scored_corpus(100, &[(40, 49), (80, 89)], &[(40, 1.0), (80, 1.0)]).tally(0.5, cost);
-        assert_close(cost.normalised(all.raw, 2), 100.0);
+        let none = scored_corpus(100, &[(40, 49), (80, 89)], &[]).result_at_threshold(0.5, cost);
+        assert_close(cost.normalise_score(none.raw, 2), 0.0);
+        let all = scored_corpus(100, &[(40, 49), (80, 89)], &[(40, 1.0), (80, 1.0)])
+            .result_at_threshold(0.5, cost);
+        assert_close(cost.normalise_score(all.raw, 2), 100.0);
         assert_eq!((all.windows_hit, all.false_positive_rows), (2, 0));
     }
 }
@@ -57,19 +57,19 @@ fn earliest_detection_in_window_counts() {
     // 0.98661 = 0.85981; row 49 is at -0.1, worth 0.24824.
     assert_close(
         scored_corpus(100, &[(40, 49)], &[(45, 1.0)])
-            .tally(0.5, CostProfile::STANDARD)
+            .result_at_threshold(0.5, CostProfile::STANDARD)
             .raw,
         0.859_81,
     );
     assert_close(
         scored_corpus(100, &[(40, 49)], &[(49, 1.0)])
-            .tally(0.5, CostProfile::STANDARD)
+            .result_at_threshold(0.5, CostProfile::STANDARD)
             .raw,
         0.248_24,
     );
     assert_close(
         scored_corpus(100, &[(40, 49)], &[(45, 0.6), (46, 0.9), (49, 1.0)])
-            .tally(0.5, CostProfile::STANDARD)
+            .result_at_threshold(0.5, CostProfile::STANDARD)
             .raw,
         0.859_81,
     );
@@ -80,20 +80,20 @@ fn false_positive_cost_grows_with_distance() {
     // Before the first window: full cost. Row 52: (52 - 49) / 9 widths behind, 2 / (1 + e^(5/3)) -
     // 1 = -0.68226. Row 90: more than 3 widths behind.
     for (row, weight) in [(30, -1.0), (52, -0.682_26), (90, -1.0)] {
-        let tally =
-            scored_corpus(100, &[(40, 49)], &[(row, 1.0)]).tally(0.5, CostProfile::STANDARD);
+        let tally = scored_corpus(100, &[(40, 49)], &[(row, 1.0)])
+            .result_at_threshold(0.5, CostProfile::STANDARD);
         assert_close(tally.raw, -1.0 + 0.11 * weight);
         assert_eq!(tally.false_positive_rows, 1);
     }
     assert_close(
         scored_corpus(100, &[(40, 49)], &[(30, 1.0)])
-            .tally(0.5, CostProfile::LOW_FN)
+            .result_at_threshold(0.5, CostProfile::LOW_FN)
             .raw,
         -2.0 - 0.11,
     );
     assert_close(
         scored_corpus(100, &[(40, 49)], &[(30, 1.0)])
-            .tally(0.5, CostProfile::LOW_FP)
+            .result_at_threshold(0.5, CostProfile::LOW_FP)
             .raw,
         -1.0 - 0.22,
     );
@@ -101,13 +101,13 @@ fn false_positive_cost_grows_with_distance() {
 
 #[test]
 fn skips_probation_rows() {
-    let tally =
-        scored_corpus(100, &[(40, 49)], &[(14, 1.0), (15, 1.0)]).tally(0.5, CostProfile::STANDARD);
+    let tally = scored_corpus(100, &[(40, 49)], &[(14, 1.0), (15, 1.0)])
+        .result_at_threshold(0.5, CostProfile::STANDARD);
     assert_eq!(
         tally.false_positive_rows, 1,
         "15 of 100 rows are on probation"
     );
-    assert_eq!(labelled_series(20_000, &[]).unscored_rows(), 750);
+    assert_eq!(labelled_series(20_000, &[]).unscored_row_count(), 750);
 }
 
 #[test]
@@ -117,13 +117,19 @@ fn finds_best_threshold() {
         &[(100, 119)],
         &[(30, 0.9), (100, 0.8), (50, 0.7), (60, 0.7)],
     );
-    let best = corpus.optimum(CostProfile::STANDARD);
+    let best = corpus.find_best_threshold(CostProfile::STANDARD);
     assert!(best.threshold == 0.8);
     assert_close(best.tally.raw, 1.0 - 0.11);
     for threshold in [0.9, 0.8, 0.7, 0.1] {
-        assert!(corpus.tally(threshold, CostProfile::STANDARD).raw <= best.tally.raw);
+        assert!(
+            corpus
+                .result_at_threshold(threshold, CostProfile::STANDARD)
+                .raw
+                <= best.tally.raw
+        );
     }
-    let hopeless = scored_corpus(200, &[(100, 119)], &[(30, 0.9)]).optimum(CostProfile::STANDARD);
+    let hopeless =
+        scored_corpus(200, &[(100, 119)], &[(30, 0.9)]).find_best_threshold(CostProfile::STANDARD);
     assert!(hopeless.threshold.is_infinite() && hopeless.tally.raw == -1.0);
 }
 
@@ -135,7 +141,7 @@ fn split_half_swaps_thresholds() {
         scores[30] = score - 0.1;
         scores
     };
-    let corpus = Corpus {
+    let corpus = LabelledCorpus {
         series: vec![
             labelled_series(200, &[(100, 119)]),
             labelled_series(200, &[(100, 119)]),
@@ -143,12 +149,12 @@ fn split_half_swaps_thresholds() {
     };
     // If both halves have the same scores, the result is perfect.
     let alike = ScoredCorpus::new(&corpus, &[one(0.8), one(0.8)]);
-    assert_close(alike.split_half(CostProfile::STANDARD), 100.0);
+    assert_close(alike.cross_validated_score(CostProfile::STANDARD), 100.0);
     // The threshold 0.8 reports nothing in the second series; 0.5 also reports the
     // false row of the first.
     let apart = ScoredCorpus::new(&corpus, &[one(0.8), one(0.5)]);
     assert_close(
-        apart.split_half(CostProfile::STANDARD),
-        CostProfile::STANDARD.normalised(-1.0 + 1.0 - 0.11, 2),
+        apart.cross_validated_score(CostProfile::STANDARD),
+        CostProfile::STANDARD.normalise_score(-1.0 + 1.0 - 0.11, 2),
     );
 }

@@ -24,15 +24,15 @@ impl<P> MeteredPort<P> {
         }
     }
 
-    pub fn messages(&self) -> u64 {
+    pub fn message_count(&self) -> u64 {
         self.messages.load(Ordering::Relaxed)
     }
 
-    pub fn bytes(&self) -> u64 {
+    pub fn byte_count(&self) -> u64 {
         self.bytes.load(Ordering::Relaxed)
     }
 
-    fn count(&self, bytes: usize) {
+    fn record_message(&self, bytes: usize) {
         self.messages.fetch_add(1, Ordering::Relaxed);
         self.bytes.fetch_add(bytes as u64, Ordering::Relaxed);
     }
@@ -41,7 +41,7 @@ impl<P> MeteredPort<P> {
 impl<C: Coordinator> Coordinator for MeteredPort<C> {
     async fn submit(&self, request_id: RequestId, command: Command) -> PortResult<Answer> {
         // The log stores commands as JSON.
-        self.count(serde_json::to_vec(&command).map_or(0, |json| json.len()));
+        self.record_message(serde_json::to_vec(&command).map_or(0, |json| json.len()));
         self.port.submit(request_id, command).await
     }
 
@@ -77,7 +77,7 @@ impl<B: Bus> Bus for MeteredPort<B> {
     }
 
     async fn put(&self, topic: &str, value: Vec<u8>) -> PortResult<()> {
-        self.count(topic.len() + value.len());
+        self.record_message(topic.len() + value.len());
         self.port.put(topic, value).await
     }
 

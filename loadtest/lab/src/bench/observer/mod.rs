@@ -12,7 +12,9 @@ use picket_cluster_control::observer::{Observer, ObserverSettings};
 use picket_core::config::Config;
 use picket_core::ids::Principal;
 use picket_detection::DetectionSettings;
-use picket_kubernetes::{ApiObjects, ClusterAccess, FollowedReader, KubernetesReader, client};
+use picket_kubernetes::{
+    ApiObjects, ClusterAccess, KubernetesReader, WatchingReader, build_client,
+};
 use picket_state_machine::InMemoryCoordinator;
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
@@ -91,7 +93,7 @@ pub async fn run(options: &ObserverOptions) -> anyhow::Result<()> {
     if let Some(address) = options.observe {
         println!(
             "{}",
-            serde_json::to_string(&observe(address, options).await?)?
+            serde_json::to_string(&measure_observer(address, options).await?)?
         );
         return Ok(());
     }
@@ -176,7 +178,10 @@ fn spawn_child(
         .context("cannot start a benchmark process")
 }
 
-async fn observe(address: SocketAddr, options: &ObserverOptions) -> anyhow::Result<ObserverReport> {
+async fn measure_observer(
+    address: SocketAddr,
+    options: &ObserverOptions,
+) -> anyhow::Result<ObserverReport> {
     let config = Config::default();
     let clock = RunClock::real();
     let settings = ObserverSettings {
@@ -190,11 +195,11 @@ async fn observe(address: SocketAddr, options: &ObserverOptions) -> anyhow::Resu
     };
     let key = SigningKey::from_bytes(&[7; 32]);
     let coordinator = InMemoryCoordinator::new(
-        picket::roles::coordinator::settings(&config, true),
+        picket::roles::coordinator::state_machine_settings(&config, true),
         key,
         Arc::new(move || clock.now()),
     );
-    let coordinator = MeteredPort::new(coordinator.handle(Principal::Observer(CLUSTER.into())));
+    let coordinator = MeteredPort::new(coordinator.handle_for(Principal::Observer(CLUSTER.into())));
     let bus = MeteredPort::new(NullBus);
     let access = ClusterAccess {
         url: format!("http://{address}"),
@@ -204,18 +209,18 @@ async fn observe(address: SocketAddr, options: &ObserverOptions) -> anyhow::Resu
     let begun = Instant::now();
     let lists = KubernetesReader::new(
         CLUSTER.into(),
-        ApiObjects::new(client(&access)?, CALL_TIMEOUT_MS),
+        ApiObjects::new(build_client(&access)?, CALL_TIMEOUT_MS),
     );
     let mut observer = Observer::new(
         settings,
         bus.clone(),
         coordinator.clone(),
-        FollowedReader::new(lists),
+        WatchingReader::new(lists),
     );
     let mut ticker = tokio::time::interval(STEP_INTERVAL);
     ticker.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     // The first message registers the observer, the second one posts all facts.
-    while coordinator.messages() < 2 {
+    while coordinator.message_count() < 2 {
         ensure!(
             begun.elapsed() < FIRST_READ_TIMEOUT,
             "the cluster was not read within {} s",
@@ -228,8 +233,8 @@ async fn observe(address: SocketAddr, options: &ObserverOptions) -> anyhow::Resu
     let (from, cpu, on_bus, in_log) = (
         Instant::now(),
         process_cpu_seconds()?,
-        bus.bytes(),
-        coordinator.bytes(),
+        bus.byte_count(),
+        coordinator.byte_count(),
     );
     while from.elapsed() < Duration::from_secs(options.seconds) {
         ticker.tick().await;
@@ -243,8 +248,8 @@ async fn observe(address: SocketAddr, options: &ObserverOptions) -> anyhow::Resu
         first_reading_s,
         memory_mb: memory_mb()?,
         cpu_percent: 100.0 * (process_cpu_seconds()? - cpu) / length_s,
-        bus_kb_per_minute: per_minute(bus.bytes() - on_bus),
-        log_kb_per_minute: per_minute(coordinator.bytes() - in_log),
+        bus_kb_per_minute: per_minute(bus.byte_count() - on_bus),
+        log_kb_per_minute: per_minute(coordinator.byte_count() - in_log),
     })
 }
 

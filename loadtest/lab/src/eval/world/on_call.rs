@@ -1,6 +1,6 @@
 //! Simulates the on-call engineer, who receives pages and answers approval requests.
 
-use super::{Sim, World, lock};
+use super::{SharedSimCluster, SimulatedWorld, lock_cluster};
 use picket_core::coordination::Command;
 use picket_core::ids::ClusterName;
 use picket_core::ledger::EntryState;
@@ -14,7 +14,7 @@ const APPROVAL_DELAY_MS: i64 = 8000;
 
 #[derive(Clone)]
 pub(super) struct SimOnCall {
-    pub clusters: BTreeMap<ClusterName, Sim>,
+    pub clusters: BTreeMap<ClusterName, SharedSimCluster>,
 }
 
 impl Notifier for SimOnCall {
@@ -22,13 +22,13 @@ impl Notifier for SimOnCall {
         let service = key.rsplit('|').next().unwrap_or_default();
         let cluster = service.split('/').next().unwrap_or_default();
         if let Some(sim) = self.clusters.get(&ClusterName::from(cluster)) {
-            lock(sim).page(service);
+            lock_cluster(sim).page_operator(service);
         }
         Ok(())
     }
 }
 
-impl World {
+impl SimulatedWorld {
     /// Makes every action require an approval for the rest of the run.
     pub async fn require_approvals(&mut self) -> anyhow::Result<()> {
         self.keeps_assist = true;
@@ -80,7 +80,7 @@ impl World {
             let is_needed = || {
                 self.clusters
                     .get(&workload.cluster)
-                    .is_some_and(|sim| lock(sim).is_cluster_dependency(workload))
+                    .is_some_and(|sim| lock_cluster(sim).is_cluster_dependency(workload))
             };
             let command = if self.denies {
                 Command::Deny {

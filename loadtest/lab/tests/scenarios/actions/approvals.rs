@@ -1,10 +1,10 @@
 //! Tests that an approved action takes effect, or that the approver learns why it did not.
 
 use super::mesh::assert_contains;
-use super::workloads::{Invoices, object};
+use super::workloads::{InvoicesFixture, kubernetes_object};
 use picket::commands::act::describe_result;
 use picket_chatops::bridge::decide::MessageKind;
-use picket_chatops::summary::Summary;
+use picket_chatops::summary::MessageContent;
 use picket_core::config::Config;
 use picket_core::coordination::Command;
 use picket_core::ledger::EntryState;
@@ -13,21 +13,21 @@ use picket_core::phase::Phase;
 use picket_dashboard_server::entry_view;
 use serde_json::json;
 
-async fn start_with_pending_approval() -> Invoices {
-    let mut invoices = Invoices::start("Deployment", Phase::Assist).await;
+async fn start_with_pending_approval() -> InvoicesFixture {
+    let mut invoices = InvoicesFixture::start("Deployment", Phase::Assist).await;
     invoices.run_out_of_memory(40).await;
     invoices
 }
 
 /// Asserts that nothing changed, and that ledger, chat, page and command line give the reason.
-async fn assert_not_done(invoices: &Invoices, reason: &str) {
-    assert_eq!(invoices.limits(), ["64Mi", "256Mi"]);
-    let entry = invoices.mesh.entry().await;
+async fn assert_action_not_applied(invoices: &InvoicesFixture, reason: &str) {
+    assert_eq!(invoices.memory_limits(), ["64Mi", "256Mi"]);
+    let entry = invoices.mesh.first_entry().await;
     assert!(entry.approved_by.is_some() && entry.is_over(), "{entry:?}");
     assert_contains(&entry.why_not_done().unwrap(), reason);
-    let chat = Summary::of(MessageKind::Over, &entry, invoices.mesh.now());
+    let chat = MessageContent::for_entry(MessageKind::Over, &entry, invoices.mesh.now());
     assert_contains(&format!("{:?}", chat.facts), reason);
-    assert_contains(&entry_view::view(&entry, None).outcome, reason);
+    assert_contains(&entry_view::to_entry_view(&entry, None).outcome, reason);
     assert_contains(&describe_result(&entry).unwrap(), reason);
 }
 
@@ -39,11 +39,11 @@ fn beyond_evidence_ttl_s() -> i64 {
 async fn late_approval_takes_effect_while_the_fault_lasts() {
     let mut invoices = start_with_pending_approval().await;
     invoices.run_out_of_memory(beyond_evidence_ttl_s()).await;
-    invoices.mesh.approve().await;
+    invoices.mesh.approve_first_entry().await;
     invoices.run_out_of_memory(10).await;
-    let entry = invoices.mesh.entry().await;
+    let entry = invoices.mesh.first_entry().await;
     assert_eq!(entry.state, EntryState::Observing, "{entry:?}");
-    assert_eq!(invoices.limits(), ["64Mi", "384Mi"]);
+    assert_eq!(invoices.memory_limits(), ["64Mi", "384Mi"]);
 }
 
 #[tokio::test]
@@ -53,31 +53,34 @@ async fn approver_learns_that_the_incident_is_over() {
     for healthy_s in [420, 840] {
         let mut invoices = start_with_pending_approval().await;
         invoices.run_healthy(healthy_s).await;
-        invoices.mesh.approve().await;
+        invoices.mesh.approve_first_entry().await;
         invoices.run_healthy(40).await;
-        assert_not_done(&invoices, "is over").await;
+        assert_action_not_applied(&invoices, "is over").await;
     }
 }
 
 #[tokio::test]
 async fn missing_telemetry_does_not_refresh_the_evidence() {
     let mut invoices = start_with_pending_approval().await;
-    invoices.mesh.wait(beyond_evidence_ttl_s()).await;
-    invoices.mesh.approve().await;
-    invoices.mesh.wait(40).await;
-    assert_not_done(&invoices, "evidence").await;
+    invoices
+        .mesh
+        .advance_without_telemetry(beyond_evidence_ttl_s())
+        .await;
+    invoices.mesh.approve_first_entry().await;
+    invoices.mesh.advance_without_telemetry(40).await;
+    assert_action_not_applied(&invoices, "evidence").await;
 }
 
 #[tokio::test]
 async fn approver_learns_what_the_cluster_refuses_and_is_not_asked_again() {
     let mut invoices = start_with_pending_approval().await;
     let spec = json!({"limits": [{"type": "Container", "max": {"memory": "300Mi"}}]});
-    let range = object("v1", "LimitRange", "team", &spec);
-    invoices.mesh.create(&range);
-    invoices.mesh.approve().await;
+    let range = kubernetes_object("v1", "LimitRange", "team", &spec);
+    invoices.mesh.create_object(&range);
+    invoices.mesh.approve_first_entry().await;
     invoices.run_out_of_memory(60).await;
     let reason = "LimitRange allows at most 300Mi";
-    assert_not_done(&invoices, reason).await;
+    assert_action_not_applied(&invoices, reason).await;
     let incident = invoices.mesh.incidents().await.remove(0);
     assert_contains(&incident.decision.unwrap(), reason);
     assert_contains(&invoices.mesh.pages(), reason);
@@ -88,33 +91,33 @@ async fn approver_learns_what_the_cluster_refuses_and_is_not_asked_again() {
 async fn approver_learns_that_the_agent_is_down() {
     let mut invoices = start_with_pending_approval().await;
     invoices.mesh.agents = None;
-    invoices.mesh.approve().await;
+    invoices.mesh.approve_first_entry().await;
     invoices.run_out_of_memory(40).await;
-    assert_not_done(&invoices, "agent did not confirm").await;
+    assert_action_not_applied(&invoices, "agent did not confirm").await;
 }
 
 #[tokio::test]
 async fn approver_learns_that_the_actuator_is_down() {
     let mut invoices = start_with_pending_approval().await;
     invoices.mesh.actuator = None;
-    invoices.mesh.approve().await;
+    invoices.mesh.approve_first_entry().await;
     invoices.run_out_of_memory(40).await;
-    assert_not_done(&invoices, "actuator did not").await;
+    assert_action_not_applied(&invoices, "actuator did not").await;
 }
 
 #[tokio::test]
 async fn approver_learns_that_stop_blocked_the_action() {
     let mut invoices = start_with_pending_approval().await;
-    invoices.mesh.approve().await;
+    invoices.mesh.approve_first_entry().await;
     let stop = Command::Stop { keep_undos: false };
     invoices.mesh.submit(stop).await;
     invoices.run_out_of_memory(10).await;
-    assert_not_done(&invoices, "STOP").await;
+    assert_action_not_applied(&invoices, "STOP").await;
 }
 
 #[tokio::test]
 async fn command_line_waits_for_the_result_of_the_write() {
-    let mut entry = start_with_pending_approval().await.mesh.entry().await;
+    let mut entry = start_with_pending_approval().await.mesh.first_entry().await;
     entry.state = EntryState::Claimed;
     assert_eq!(describe_result(&entry), None);
     entry.state = EntryState::Indeterminate;

@@ -2,10 +2,10 @@
 //! objects and the telemetry.
 
 use ed25519_dalek::SigningKey;
-use picket::roles::agent::profile;
+use picket::roles::agent::agent_profile;
 use picket_adapters::in_memory::{InMemoryAuditLog, InMemoryBus, InMemoryOuterLock};
 use picket_adapters::journal::FileJournal;
-use picket_agent_runtime::{AgentGroup, AgentPorts, AgentSettings, EarlyPolicy};
+use picket_agent_runtime::{AgentGroup, AgentPolicyCheck, AgentPorts, AgentSettings};
 use picket_cluster_control::actuator::{Actuator, ActuatorPorts, ActuatorSettings};
 use picket_cluster_control::observer::{Observer, ObserverSettings};
 use picket_core::action::Digest;
@@ -18,9 +18,9 @@ use picket_core::ledger::EntryState;
 use picket_core::phase::Phase;
 use picket_core::ports::{Bus as _, Coordinator as _, Notifier, PortResult};
 use picket_core::time::Timestamp;
-use picket_diagnosis::{EvidenceEngine, Retriever, shipped};
+use picket_diagnosis::{EvidenceEngine, Retriever, built_in_documents};
 use picket_kubernetes::{
-    ApiObjects, FollowedReader, KubernetesExecutor, KubernetesReader, client_from_router,
+    ApiObjects, KubernetesExecutor, KubernetesReader, WatchingReader, client_from_router,
 };
 use picket_lab::eval::change_feed::ChangeFeed;
 use picket_loadtest::SimCluster;
@@ -38,36 +38,37 @@ const CLUSTER: &str = "east";
 const CALL_TIMEOUT_MS: u64 = 60_000;
 
 type Cluster = Arc<Mutex<SimCluster>>;
-type Agents = AgentGroup<InMemoryBus, InMemoryHandle, EvidenceEngine, EarlyPolicy, Pager>;
+type Agents =
+    AgentGroup<InMemoryBus, InMemoryHandle, EvidenceEngine, AgentPolicyCheck, RecordingPager>;
 type ClusterActuator =
     Actuator<InMemoryHandle, KubernetesExecutor, InMemoryAuditLog, FileJournal, InMemoryOuterLock>;
 
 #[derive(Clone, Default)]
-pub struct Pager(Arc<Mutex<Vec<String>>>);
+pub struct RecordingPager(Arc<Mutex<Vec<String>>>);
 
-impl Notifier for Pager {
+impl Notifier for RecordingPager {
     async fn notify(&self, _key: &str, text: &str) -> PortResult<()> {
         self.0.lock().unwrap().push(text.to_owned());
         Ok(())
     }
 }
 
-pub struct Mesh {
+pub struct TestMesh {
     pub step_s: i64,
     /// Tests set a role to `None` to simulate its outage.
     pub agents: Option<Agents>,
     pub actuator: Option<ClusterActuator>,
-    observer: Observer<InMemoryBus, InMemoryHandle, FollowedReader>,
+    observer: Observer<InMemoryBus, InMemoryHandle, WatchingReader>,
     coordinator: InMemoryCoordinator,
     changes: ChangeFeed,
     cluster: Cluster,
     bus: InMemoryBus,
     now: Arc<Mutex<Timestamp>>,
-    pager: Pager,
+    pager: RecordingPager,
     _journal: TempDir,
 }
 
-impl Mesh {
+impl TestMesh {
     /// Adds objects of one new namespace to a healthy cluster. Owners must precede what they own.
     pub async fn start(phase: Phase, objects: &[Value]) -> Self {
         let mut config = Config::default();
@@ -75,21 +76,21 @@ impl Mesh {
         let now = Arc::new(Mutex::new(START));
         let clock = now.clone();
         let coordinator = InMemoryCoordinator::new(
-            picket::roles::coordinator::settings(&config, true),
+            picket::roles::coordinator::state_machine_settings(&config, true),
             signing_key(),
             Arc::new(move || *clock.lock().unwrap()),
         );
         let cluster = SimCluster::new(CLUSTER, 1, START, Default::default());
         let cluster = Arc::new(Mutex::new(cluster));
         let lists = KubernetesReader::new(CLUSTER.into(), api_client(&cluster, "read"));
-        let (reader, changes) = FollowedReader::without_watches(lists);
-        let (bus, pager) = (InMemoryBus::default(), Pager::default());
+        let (reader, changes) = WatchingReader::without_watches(lists);
+        let (bus, pager) = (InMemoryBus::default(), RecordingPager::default());
         let journal = tempfile::tempdir().unwrap();
-        let observer = coordinator.handle(Principal::Observer(CLUSTER.into()));
+        let observer = coordinator.handle_for(Principal::Observer(CLUSTER.into()));
         let mesh = Self {
             step_s: 5,
-            agents: Some(agents(&config, &coordinator, &bus, &pager)),
-            actuator: Some(actuator(&config, &coordinator, &cluster, &journal)),
+            agents: Some(build_agents(&config, &coordinator, &bus, &pager)),
+            actuator: Some(build_actuator(&config, &coordinator, &cluster, &journal)),
             observer: Observer::new(observer_settings(&config), bus.clone(), observer, reader),
             coordinator,
             changes: ChangeFeed::new(changes),
@@ -100,8 +101,10 @@ impl Mesh {
             _journal: journal,
         };
         let name = &objects[0]["metadata"]["namespace"];
-        mesh.create(&json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}));
-        objects.iter().for_each(|object| mesh.create(object));
+        mesh.create_object(
+            &json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}),
+        );
+        objects.iter().for_each(|object| mesh.create_object(object));
         mesh.set_phase(phase).await;
         mesh
     }
@@ -119,10 +122,10 @@ impl Mesh {
     }
 
     /// The server assigns uids and generations, so the fields that refer to them are adjusted.
-    pub fn create(&self, object: &Value) {
+    pub fn create_object(&self, object: &Value) {
         let store = &mut self.cluster.lock().unwrap().store;
         let mut object = object.clone();
-        let namespace = ObjectKey::of(&object).unwrap().namespace;
+        let namespace = ObjectKey::from_object(&object).unwrap().namespace;
         if let Some(owner) = object.pointer_mut("/metadata/ownerReferences/0") {
             let [kind, name] = ["kind", "name"].map(|field| owner[field].as_str().unwrap());
             let key = ObjectKey::new("apps/v1", kind, &namespace, name);
@@ -137,9 +140,12 @@ impl Mesh {
     }
 
     /// Returns the current state of an object.
-    pub fn read(&self, object: &Value) -> Arc<Value> {
+    pub fn read_object(&self, object: &Value) -> Arc<Value> {
         let store = &self.cluster.lock().unwrap().store;
-        store.get(&ObjectKey::of(object).unwrap()).unwrap().clone()
+        store
+            .get(&ObjectKey::from_object(object).unwrap())
+            .unwrap()
+            .clone()
     }
 
     pub fn executor(&self) -> KubernetesExecutor {
@@ -151,7 +157,7 @@ impl Mesh {
     }
 
     /// Sends an OTLP request with the present time, and advances by one step.
-    pub async fn send(&mut self, request: &Value) {
+    pub async fn send_telemetry(&mut self, request: &Value) {
         let (now, mut request) = (self.now(), request.clone());
         set_times(&mut request, now.plus_ms(-self.step_s * 1000), now);
         let body = request.to_string();
@@ -165,14 +171,14 @@ impl Mesh {
         self.step().await;
     }
 
-    pub async fn repeat(&mut self, request: &Value, duration_s: i64) {
+    pub async fn send_telemetry_for(&mut self, request: &Value, duration_s: i64) {
         for _ in 0..duration_s / self.step_s {
-            self.send(request).await;
+            self.send_telemetry(request).await;
         }
     }
 
     /// Advances without telemetry.
-    pub async fn wait(&mut self, duration_s: i64) {
+    pub async fn advance_without_telemetry(&mut self, duration_s: i64) {
         for _ in 0..duration_s / self.step_s {
             self.step().await;
         }
@@ -181,7 +187,8 @@ impl Mesh {
     async fn step(&mut self) {
         let now = self.now();
         self.coordinator.tick();
-        self.changes.catch_up(&self.cluster.lock().unwrap().store);
+        self.changes
+            .send_new_changes(&self.cluster.lock().unwrap().store);
         self.observer.step(now).await.unwrap();
         if let Some(agents) = &mut self.agents {
             agents.step(now).await.unwrap();
@@ -193,7 +200,7 @@ impl Mesh {
     }
 
     fn operator_client(&self) -> InMemoryHandle {
-        self.coordinator.handle(Principal::Human("kim".into()))
+        self.coordinator.handle_for(Principal::Human("kim".into()))
     }
 
     /// Submits a command as an operator and asserts that the coordinator accepts it.
@@ -208,8 +215,8 @@ impl Mesh {
     }
 
     /// Approves the first ledger entry.
-    pub async fn approve(&self) {
-        let entry = self.entry().await;
+    pub async fn approve_first_entry(&self) {
+        let entry = self.first_entry().await;
         assert_eq!(entry.state, EntryState::AwaitingApproval, "{entry:?}");
         self.submit(Command::Approve {
             entry: entry.id,
@@ -224,7 +231,7 @@ impl Mesh {
     }
 
     /// Returns the first ledger entry.
-    pub async fn entry(&self) -> LedgerEntry {
+    pub async fn first_entry(&self) -> LedgerEntry {
         let entries = self.ledger().await.into_iter();
         match entries.min_by_key(|entry| entry.history[0].0) {
             Some(entry) => entry,
@@ -300,7 +307,7 @@ fn observer_settings(config: &Config) -> ObserverSettings {
     }
 }
 
-fn actuator(
+fn build_actuator(
     config: &Config,
     coordinator: &InMemoryCoordinator,
     cluster: &Cluster,
@@ -316,7 +323,7 @@ fn actuator(
         journal_entries_max: 16,
     };
     let ports = ActuatorPorts {
-        coordinator: coordinator.handle(Principal::Actuator(CLUSTER.into())),
+        coordinator: coordinator.handle_for(Principal::Actuator(CLUSTER.into())),
         executor: KubernetesExecutor::new(api_client(cluster, "write")),
         audit: InMemoryAuditLog::default(),
         journal: FileJournal::open(journal.path().join(CLUSTER)).unwrap(),
@@ -324,23 +331,23 @@ fn actuator(
     Actuator::new(settings, ports, None)
 }
 
-fn agents(
+fn build_agents(
     config: &Config,
     coordinator: &InMemoryCoordinator,
     bus: &InMemoryBus,
-    pager: &Pager,
+    pager: &RecordingPager,
 ) -> Agents {
-    let retriever = Arc::new(Retriever::new(shipped(), None).unwrap());
+    let retriever = Arc::new(Retriever::new(built_in_documents(), None).unwrap());
     let members = AgentKind::ALL.map(|kind| {
         let rules = config.limit_rules();
         let ports = AgentPorts {
             bus: bus.clone(),
-            coordinator: coordinator.handle(Principal::Agent(kind)),
+            coordinator: coordinator.handle_for(Principal::Agent(kind)),
             engine: EvidenceEngine::new(retriever.clone(), Default::default()),
-            policy: EarlyPolicy { rules },
+            policy: AgentPolicyCheck { rules },
             notifier: pager.clone(),
         };
-        (profile(kind), ports)
+        (agent_profile(kind), ports)
     });
     let look_ms = config.mesh.look_interval.ms();
     let settings = AgentSettings {

@@ -1,7 +1,7 @@
 //! Replays problems that users reported for other systems. Each case's `note.txt` in `PICKET_DATA`
 //! states the expected result.
 
-use super::mesh::{Mesh, assert_contains};
+use super::mesh::{TestMesh, assert_contains};
 use picket_core::action::{Action, Remediation};
 use picket_core::ids::ServiceId;
 use picket_core::ledger::EntryState;
@@ -21,18 +21,18 @@ fn read_case_documents(case: &str, file: &str) -> Vec<Value> {
 }
 
 /// Returns a mesh with the case's objects, and the case's Deployment.
-async fn start_case(case: &str, phase: Phase) -> (Mesh, Value) {
+async fn start_case(case: &str, phase: Phase) -> (TestMesh, Value) {
     let list = read_case_documents(case, "objects.json").remove(0);
     let objects = list["items"].as_array().unwrap();
-    (Mesh::start(phase, objects).await, objects[0].clone())
+    (TestMesh::start(phase, objects).await, objects[0].clone())
 }
 
-async fn replay_oom_kills(case: &str, phase: Phase) -> (Mesh, Value) {
+async fn replay_oom_kills(case: &str, phase: Phase) -> (TestMesh, Value) {
     let (mut mesh, deployment) = start_case(case, phase).await;
     for request in read_case_documents(case, "killed.jsonl") {
-        mesh.send(&request).await;
+        mesh.send_telemetry(&request).await;
     }
-    mesh.wait(15).await;
+    mesh.advance_without_telemetry(15).await;
     (mesh, deployment)
 }
 
@@ -44,7 +44,8 @@ fn periodic_request(case: &str) -> Value {
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 async fn minutes_of_low_usage_are_not_waste() {
     let (mut mesh, _) = start_case(JAVA_HEAP_CASE, Phase::Autonomous).await;
-    mesh.repeat(&periodic_request(JAVA_HEAP_CASE), 360).await;
+    mesh.send_telemetry_for(&periodic_request(JAVA_HEAP_CASE), 360)
+        .await;
     assert_eq!(mesh.incidents().await, []);
     assert_eq!(mesh.ledger().await, []);
 }
@@ -54,9 +55,9 @@ async fn minutes_of_low_usage_are_not_waste() {
 async fn rightsizing_leaves_room_for_the_java_heap() {
     let (mut mesh, _) = start_case(JAVA_HEAP_CASE, Phase::Observe).await;
     mesh.step_s = 120;
-    mesh.repeat(&periodic_request(JAVA_HEAP_CASE), 25 * 3600)
+    mesh.send_telemetry_for(&periodic_request(JAVA_HEAP_CASE), 25 * 3600)
         .await;
-    let remedy = mesh.entry().await.proposal.action.remediation;
+    let remedy = mesh.first_entry().await.proposal.action.remediation;
     let Remediation::SetResources { memory_bytes, .. } = remedy else {
         panic!("{remedy:?}");
     };
@@ -100,12 +101,12 @@ async fn limit_that_a_webhook_rewrites_is_not_raised() {
 async fn limit_that_an_autoscaler_sets_is_refused_with_its_name() {
     let case = "14-limit-that-an-autoscaler-sets";
     let (mut mesh, deployment) = replay_oom_kills(case, Phase::Assist).await;
-    mesh.approve().await;
-    mesh.wait(10).await;
-    let entry = mesh.entry().await;
+    mesh.approve_first_entry().await;
+    mesh.advance_without_telemetry(10).await;
+    let entry = mesh.first_entry().await;
     assert_eq!(entry.state, EntryState::Cancelled);
     assert_contains(&entry.why_not_done().unwrap(), "VerticalPodAutoscaler web");
-    assert_eq!(mesh.read(&deployment)["spec"], deployment["spec"]);
+    assert_eq!(mesh.read_object(&deployment)["spec"], deployment["spec"]);
 }
 
 #[tokio::test]
@@ -113,8 +114,8 @@ async fn limit_that_an_autoscaler_sets_is_refused_with_its_name() {
 async fn rollout_whose_pods_never_start_gets_a_rollback_with_a_warning() {
     let case = "19-rollout-that-takes-every-pod";
     let (mut mesh, _) = start_case(case, Phase::Autonomous).await;
-    mesh.repeat(&periodic_request(case), 60).await;
-    let entry = mesh.entry().await;
+    mesh.send_telemetry_for(&periodic_request(case), 60).await;
+    let entry = mesh.first_entry().await;
     assert_eq!(entry.state, EntryState::AwaitingApproval, "{entry:?}");
     let proposal = entry.proposal;
     assert_eq!(proposal.cause.as_str(), "bad_deployment");

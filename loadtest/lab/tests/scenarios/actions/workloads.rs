@@ -1,6 +1,6 @@
 //! Tests that actions reach the right workload and container, or say why they cannot.
 
-use super::mesh::{Mesh, assert_contains};
+use super::mesh::{TestMesh, assert_contains};
 use picket_core::action::{Action, Remediation};
 use picket_core::coordination::Command;
 use picket_core::ids::ServiceId;
@@ -10,7 +10,7 @@ use picket_core::ports::{PortError, RemediationExecutor as _};
 use picket_core::proposal::Work;
 use serde_json::{Value, json};
 
-pub fn object(api_version: &str, kind: &str, name: &str, spec: &Value) -> Value {
+pub fn kubernetes_object(api_version: &str, kind: &str, name: &str, spec: &Value) -> Value {
     let metadata = json!({"namespace": "billing", "name": name});
     json!({"apiVersion": api_version, "kind": kind, "metadata": metadata, "spec": spec})
 }
@@ -23,20 +23,20 @@ fn owned_by(owner: &Value, mut object: Value) -> Value {
     object
 }
 
-fn attributes(pairs: &[(&str, &str)]) -> Value {
+fn otlp_attributes(pairs: &[(&str, &str)]) -> Value {
     let attribute = |(key, value): &_| json!({"key": key, "value": {"stringValue": value}});
     pairs.iter().map(attribute).collect()
 }
 
 /// The workload `billing/invoices` with three ready pods. Its selector has only expressions, its
 /// first container is a proxy, and no container is named after it.
-pub struct Invoices {
-    pub mesh: Mesh,
+pub struct InvoicesFixture {
+    pub mesh: TestMesh,
     workload: Value,
     restarts: u32,
 }
 
-impl Invoices {
+impl InvoicesFixture {
     pub async fn start(kind: &str, phase: Phase) -> Self {
         Self::with_annotations(kind, phase, json!({})).await
     }
@@ -51,32 +51,32 @@ impl Invoices {
             "selector": {"matchExpressions": [{"key": "app", "operator": "Exists"}]},
             "template": {"metadata": {"labels": {"app": "invoices"}}, "spec": pod},
         });
-        let mut workload = object("apps/v1", kind, "invoices", &spec);
+        let mut workload = kubernetes_object("apps/v1", kind, "invoices", &spec);
         workload["metadata"]["annotations"] = annotations;
         workload["status"] = json!({"observedGeneration": 1, "replicas": 3, "updatedReplicas": 3,
             "readyReplicas": 3, "availableReplicas": 3});
         let mut objects = vec![workload.clone()];
         if kind == "Deployment" {
-            let set = object("apps/v1", "ReplicaSet", "invoices-7d4b9c6f5", &spec);
+            let set = kubernetes_object("apps/v1", "ReplicaSet", "invoices-7d4b9c6f5", &spec);
             objects.push(owned_by(&workload, set));
         }
         let owner = objects.last().unwrap().clone();
         for index in 0..3 {
-            let mut pod = object("v1", "Pod", &format!("invoices-{index}"), &pod);
+            let mut pod = kubernetes_object("v1", "Pod", &format!("invoices-{index}"), &pod);
             pod["status"] =
                 json!({"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]});
             objects.push(owned_by(&owner, pod));
         }
         Self {
-            mesh: Mesh::start(phase, &objects).await,
+            mesh: TestMesh::start(phase, &objects).await,
             workload,
             restarts: 0,
         }
     }
 
-    fn gauge(&self, name: &str, value: u32, labels: &[(&str, &str)]) -> Value {
+    fn otlp_gauge(&self, name: &str, value: u32, labels: &[(&str, &str)]) -> Value {
         let kind = self.workload["kind"].as_str().unwrap().to_lowercase();
-        let resource = attributes(&[
+        let resource = otlp_attributes(&[
             ("k8s.namespace.name", "billing"),
             (&format!("k8s.{kind}.name"), "invoices"),
             ("k8s.pod.name", "invoices-0"),
@@ -84,7 +84,7 @@ impl Invoices {
             ("k8s.container.status.last_terminated_reason", "OOMKilled"),
         ]);
         let point =
-            json!({"timeUnixNano": "0", "asDouble": value, "attributes": attributes(labels)});
+            json!({"timeUnixNano": "0", "asDouble": value, "attributes": otlp_attributes(labels)});
         json!({"resourceMetrics": [{
             "resource": {"attributes": resource},
             "scopeMetrics": [{"metrics": [{"name": name, "gauge": {"dataPoints": [point]}}]}],
@@ -92,8 +92,8 @@ impl Invoices {
     }
 
     pub async fn run_healthy(&mut self, duration_s: i64) {
-        let restarts = self.gauge("k8s.container.restarts", self.restarts, &[]);
-        self.mesh.repeat(&restarts, duration_s).await;
+        let restarts = self.otlp_gauge("k8s.container.restarts", self.restarts, &[]);
+        self.mesh.send_telemetry_for(&restarts, duration_s).await;
     }
 
     /// Simulates an OOM kill of the container `server` every ten seconds.
@@ -105,8 +105,8 @@ impl Invoices {
     }
 
     /// Returns the memory limits of the proxy and the server.
-    pub fn limits(&self) -> [Value; 2] {
-        let workload = self.mesh.read(&self.workload);
+    pub fn memory_limits(&self) -> [Value; 2] {
+        let workload = self.mesh.read_object(&self.workload);
         let containers = &workload["spec"]["template"]["spec"]["containers"];
         [0, 1].map(|index| containers[index]["resources"]["limits"]["memory"].clone())
     }
@@ -114,16 +114,16 @@ impl Invoices {
 
 #[tokio::test]
 async fn stateful_set_is_changed_after_approval_and_can_be_restored() {
-    let mut invoices = Invoices::start("StatefulSet", Phase::Autonomous).await;
+    let mut invoices = InvoicesFixture::start("StatefulSet", Phase::Autonomous).await;
     invoices.run_out_of_memory(40).await;
-    let asked = invoices.mesh.entry().await;
+    let asked = invoices.mesh.first_entry().await;
     let service = asked.proposal.action.service.to_string();
     assert_eq!(service, "east/billing/StatefulSet/invoices");
-    assert_eq!(invoices.limits(), ["64Mi", "256Mi"]);
+    assert_eq!(invoices.memory_limits(), ["64Mi", "256Mi"]);
 
-    invoices.mesh.approve().await;
+    invoices.mesh.approve_first_entry().await;
     invoices.run_healthy(10).await;
-    assert_eq!(invoices.limits(), ["64Mi", "384Mi"]);
+    assert_eq!(invoices.memory_limits(), ["64Mi", "384Mi"]);
 
     let undo = Command::Undo {
         entry: asked.id,
@@ -131,8 +131,11 @@ async fn stateful_set_is_changed_after_approval_and_can_be_restored() {
     };
     invoices.mesh.submit(undo).await;
     invoices.run_healthy(10).await;
-    assert_eq!(invoices.limits(), ["64Mi", "256Mi"]);
-    assert_eq!(invoices.mesh.entry().await.state, EntryState::RolledBack);
+    assert_eq!(invoices.memory_limits(), ["64Mi", "256Mi"]);
+    assert_eq!(
+        invoices.mesh.first_entry().await.state,
+        EntryState::RolledBack
+    );
 }
 
 #[tokio::test]
@@ -144,9 +147,9 @@ async fn proposal_names_the_owner_that_would_revert_it() {
     ] {
         let annotations = json!({annotation: value});
         let mut invoices =
-            Invoices::with_annotations("Deployment", Phase::Assist, annotations).await;
+            InvoicesFixture::with_annotations("Deployment", Phase::Assist, annotations).await;
         invoices.run_out_of_memory(40).await;
-        let sentence = invoices.mesh.entry().await.proposal.sentence;
+        let sentence = invoices.mesh.first_entry().await.proposal.sentence;
         for expected in [owner, "finance", "revert"] {
             assert_contains(&sentence, expected);
         }
@@ -155,10 +158,10 @@ async fn proposal_names_the_owner_that_would_revert_it() {
 
 #[tokio::test]
 async fn unmanaged_certificate_pages_with_its_expiry_and_workload() {
-    let mut invoices = Invoices::start("Deployment", Phase::Autonomous).await;
+    let mut invoices = InvoicesFixture::start("Deployment", Phase::Autonomous).await;
     let labels = [("tlscheck.x509.cn", "invoices-tls")];
-    let time_left = invoices.gauge("tlscheck.time_left", 3 * 86_400, &labels);
-    invoices.mesh.repeat(&time_left, 90).await;
+    let time_left = invoices.otlp_gauge("tlscheck.time_left", 3 * 86_400, &labels);
+    invoices.mesh.send_telemetry_for(&time_left, 90).await;
     for expected in ["billing/invoices", "3 days", "a person must renew it"] {
         assert_contains(&invoices.mesh.pages(), expected);
     }
@@ -166,16 +169,18 @@ async fn unmanaged_certificate_pages_with_its_expiry_and_workload() {
 
 #[tokio::test]
 async fn volume_grows_only_if_its_storage_class_allows_it() {
-    let mesh = Invoices::start("Deployment", Phase::Assist).await.mesh;
+    let mesh = InvoicesFixture::start("Deployment", Phase::Assist)
+        .await
+        .mesh;
     for (name, can_grow) in [("elastic", true), ("fixed", false)] {
-        mesh.create(
+        mesh.create_object(
             &json!({"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass",
             "metadata": {"name": name}, "allowVolumeExpansion": can_grow}),
         );
         let spec = json!({"storageClassName": name, "resources": {"requests": {"storage": "1Gi"}}});
-        let mut claim = object("v1", "PersistentVolumeClaim", name, &spec);
+        let mut claim = kubernetes_object("v1", "PersistentVolumeClaim", name, &spec);
         claim["status"] = json!({"phase": "Bound"});
-        mesh.create(&claim);
+        mesh.create_object(&claim);
         let action = Action {
             service: ServiceId::new("east", "billing", "invoices"),
             remediation: Remediation::ExpandVolume {

@@ -4,8 +4,8 @@
 use super::fleet::{self, WriteRefusal};
 use crate::client::Client;
 use crate::events::SimEvent;
-use crate::executor::{self, WORLD};
-use crate::finding::Kind;
+use crate::executor::{self, WORLD_OWNER};
+use crate::finding::FindingKind;
 use crate::world::World;
 use picket_core::action::Digest;
 use picket_core::claim::{ClaimRequest, ClaimedAction};
@@ -22,13 +22,13 @@ use tokio::sync::oneshot;
 
 /// The ledger entries that this process has claimed, each with its service, the object's version
 /// before the write, and the fencing token.
-type Journal = BTreeMap<EntryId, (ServiceId, u64, FencingToken)>;
+type ClaimJournal = BTreeMap<EntryId, (ServiceId, u64, FencingToken)>;
 
 pub async fn run(mut client: Client) {
     let mut epoch = 0;
     let mut revision = 0;
     let mut old: Vec<Permit> = Vec::new();
-    let mut journal = Journal::new();
+    let mut journal = ClaimJournal::new();
     let mut unfenced: BTreeMap<EntryId, LedgerEntry> = BTreeMap::new();
     while !client.world().is_closing() {
         if epoch == 0 || client.rng.random_bool(0.02) {
@@ -42,7 +42,7 @@ pub async fn run(mut client: Client) {
         };
         revision = page.revision;
         if page.compacted {
-            let Ok(ledger) = client.entries(0).await else {
+            let Ok(ledger) = client.read_entries(0).await else {
                 continue;
             };
             unfenced = ledger
@@ -87,11 +87,16 @@ pub async fn run(mut client: Client) {
 /// Reports the result of a claimed entry that has none yet. If this process claimed the entry, it
 /// inspects the object. Otherwise it raises the object's fencing token and reports the result as
 /// unknown.
-async fn recover_claim(client: &mut Client, entry: &LedgerEntry, epoch: u64, journal: &Journal) {
+async fn recover_claim(
+    client: &mut Client,
+    entry: &LedgerEntry,
+    epoch: u64,
+    journal: &ClaimJournal,
+) {
     let service = entry.work.action().service.clone();
     let report = match journal.get(&entry.id) {
         Some((service, version, token)) => {
-            prove_write(client, service, &entry.id, *token, *version)
+            determine_write_result(client, service, &entry.id, *token, *version)
         }
         None => {
             let token = entry.tokens.values().max().copied().unwrap_or_default();
@@ -117,10 +122,10 @@ async fn recover_claim(client: &mut Client, entry: &LedgerEntry, epoch: u64, jou
 
 /// Raises the fencing tokens after a STOP, so that writes in flight are rejected.
 async fn raise_fences(client: &mut Client, epoch: u64) {
-    let Ok(stop) = client.status().await.map(|status| status.stop) else {
+    let Ok(stop) = client.read_status().await.map(|status| status.stop) else {
         return;
     };
-    if stop.fences_missing.contains(&fleet::cluster()) {
+    if stop.fences_missing.contains(&fleet::cluster_name()) {
         client.world().fleet().fence_all(stop.fence_token);
         client
             .submit(Command::FenceRaised {
@@ -131,11 +136,16 @@ async fn raise_fences(client: &mut Client, epoch: u64) {
     }
 }
 
-async fn execute_permit(client: &mut Client, permit: &Permit, epoch: u64, journal: &mut Journal) {
+async fn execute_permit(
+    client: &mut Client,
+    permit: &Permit,
+    epoch: u64,
+    journal: &mut ClaimJournal,
+) {
     let key = client.world().key.verifying_key();
     if let Err(error) = permit.verify(&key) {
         client.world().history().add_finding(
-            Kind::Invariant(picket_core::invariants::Invariant::I9),
+            FindingKind::Invariant(picket_core::invariants::Invariant::I9),
             format!("permit {:?}: {error}", permit.body.entry),
         );
         return;
@@ -180,7 +190,7 @@ async fn execute_permit(client: &mut Client, permit: &Permit, epoch: u64, journa
     if client.rng.random_bool(0.05) {
         return;
     }
-    let report = write_and_prove(client, &service, &entry, action.token(), version).await;
+    let report = write_and_verify(client, &service, &entry, action.token(), version).await;
     // Simulate a crash after the write and before the report.
     if client.rng.random_bool(0.05) {
         return;
@@ -196,7 +206,7 @@ async fn execute_permit(client: &mut Client, permit: &Permit, epoch: u64, journa
 
 /// Sends the write in a task of its own: the answer can be lost while the write still lands, even
 /// after the caller has stopped waiting.
-async fn write_and_prove(
+async fn write_and_verify(
     client: &mut Client,
     service: &ServiceId,
     entry: &EntryId,
@@ -228,19 +238,19 @@ async fn write_and_prove(
         return applied_report(after);
     }
     client.pause(10, 100).await;
-    prove_write(client, service, entry, token, version)
+    determine_write_result(client, service, entry, token, version)
 }
 
 /// Determines whether the write took effect. A rejection alone is inconclusive, because the network
 /// may have delivered an earlier copy of the write.
-fn prove_write(
+fn determine_write_result(
     client: &Client,
     service: &ServiceId,
     entry: &EntryId,
     token: FencingToken,
     version: u64,
 ) -> Report {
-    if client.world().fleet().is_stamped(service, entry) {
+    if client.world().fleet().is_marked_with_entry(service, entry) {
         return applied_report(version + 1);
     }
     match client.world().fleet().raise_fence(service, token, version) {
@@ -266,7 +276,7 @@ fn spawn_delayed_write(
     lost: bool,
 ) -> oneshot::Receiver<Result<u64, WriteRefusal>> {
     let (sender, answer) = oneshot::channel();
-    executor::spawn_for(WORLD, async move {
+    executor::spawn_for(WORLD_OWNER, async move {
         executor::sleep_ms(delay_ms).await;
         let index = world.history().newest_index();
         let result = world.fleet().write(&service, &entry, token, version, index);
@@ -295,7 +305,7 @@ fn applied_report(version_after: u64) -> Report {
 pub async fn run_foreign_writer(mut client: Client) {
     while !client.world().is_closing() {
         client.pause(300, 2_000).await;
-        let service = fleet::service(client.rng.random_range(0..12));
+        let service = fleet::nth_service(client.rng.random_range(0..12));
         client.world().fleet().change_externally(&service);
     }
 }

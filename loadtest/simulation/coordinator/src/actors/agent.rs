@@ -14,7 +14,7 @@ pub async fn run(mut client: Client, kind: AgentKind) {
     let mut stale = Timestamp(0);
     while !client.world().is_closing() {
         client.pause(100, 1_500).await;
-        let Ok(status) = client.status().await else {
+        let Ok(status) = client.read_status().await else {
             continue;
         };
         number += 1;
@@ -27,9 +27,11 @@ pub async fn run(mut client: Client, kind: AgentKind) {
         };
         stale = status.now;
         client.pause(0, 200).await;
-        let service = fleet::service(client.rng.random_range(0..12));
+        let service = fleet::nth_service(client.rng.random_range(0..12));
         let reversible = client.rng.random_bool(0.7);
-        let proposal = Box::new(fleet::proposal(kind, service, reversible, number, echo));
+        let proposal = Box::new(fleet::build_proposal(
+            kind, service, reversible, number, echo,
+        ));
         let answer = client.submit(Command::Propose { proposal }).await;
         if let Some(Answer::Decided {
             entry,
@@ -44,7 +46,7 @@ pub async fn run(mut client: Client, kind: AgentKind) {
 async fn refresh_proposal(client: &mut Client, entry: &EntryId) {
     for _ in 0..6 {
         client.pause(200, 1_000).await;
-        let Ok(entries) = client.entries(8).await else {
+        let Ok(entries) = client.read_entries(8).await else {
             return;
         };
         let Some(known) = entries.into_iter().find(|e| e.id == *entry) else {
@@ -53,7 +55,7 @@ async fn refresh_proposal(client: &mut Client, entry: &EntryId) {
         match known.state {
             EntryState::AwaitingApproval => {}
             EntryState::Approved => {
-                let Ok(status) = client.status().await else {
+                let Ok(status) = client.read_status().await else {
                     return;
                 };
                 client.pause(0, 300).await;

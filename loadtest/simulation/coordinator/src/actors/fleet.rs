@@ -15,21 +15,21 @@ use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
 /// The name of the only cluster.
-pub const CLUSTER: &str = "east";
+pub const CLUSTER_NAME: &str = "east";
 const NAMESPACES: [&str; 3] = ["shop", "pay", "web"];
 const SERVICES_PER_NAMESPACE: usize = 4;
 
 #[must_use]
-pub fn cluster() -> ClusterName {
-    CLUSTER.into()
+pub fn cluster_name() -> ClusterName {
+    CLUSTER_NAME.into()
 }
 
 /// Returns the n-th service, starting over after the last one.
 #[must_use]
-pub fn service(n: usize) -> ServiceId {
+pub fn nth_service(n: usize) -> ServiceId {
     let n = n % (NAMESPACES.len() * SERVICES_PER_NAMESPACE);
     ServiceId::new(
-        CLUSTER,
+        CLUSTER_NAME,
         NAMESPACES[n % NAMESPACES.len()],
         &format!("s{}", n / NAMESPACES.len()),
     )
@@ -44,7 +44,7 @@ const RECREATE_STRATEGY_SERVICE: usize = 7;
 /// service is not in this cluster.
 #[must_use]
 pub fn approval_reason(action: &Action) -> Option<&'static str> {
-    if !(0..NAMESPACES.len() * SERVICES_PER_NAMESPACE).any(|n| service(n) == action.service) {
+    if !(0..NAMESPACES.len() * SERVICES_PER_NAMESPACE).any(|n| nth_service(n) == action.service) {
         return None;
     }
     let replaces_pods = matches!(
@@ -54,9 +54,9 @@ pub fn approval_reason(action: &Action) -> Option<&'static str> {
             | Remediation::SetMemoryLimit { .. }
             | Remediation::SetResources { .. }
     );
-    if action.service == service(CLUSTER_DEPENDENCY_SERVICE) {
+    if action.service == nth_service(CLUSTER_DEPENDENCY_SERVICE) {
         Some("it changes what the cluster depends on")
-    } else if (replaces_pods && action.service == service(RECREATE_STRATEGY_SERVICE))
+    } else if (replaces_pods && action.service == nth_service(RECREATE_STRATEGY_SERVICE))
         || matches!(action.remediation, Remediation::Scale { replicas: 0, .. })
     {
         Some("it leaves no ready pod")
@@ -68,9 +68,9 @@ pub fn approval_reason(action: &Action) -> Option<&'static str> {
 /// Builds the observer's report on the cluster. `others` is the number of pods of the first service
 /// that are down for reasons other than Picket's actions.
 #[must_use]
-pub fn facts(others: u32, tier_of_first: u8) -> ClusterFacts {
+pub fn build_cluster_facts(others: u32, tier_of_first: u8) -> ClusterFacts {
     let services = (0..NAMESPACES.len() * SERVICES_PER_NAMESPACE).map(|n| {
-        let id = service(n);
+        let id = nth_service(n);
         let first = n == 0;
         let facts = ServiceFacts {
             ready: 4,
@@ -90,7 +90,7 @@ pub fn facts(others: u32, tier_of_first: u8) -> ClusterFacts {
         (id, facts)
     });
     ClusterFacts {
-        cluster: cluster(),
+        cluster: cluster_name(),
         services: services.collect(),
         ..ClusterFacts::default()
     }
@@ -98,7 +98,7 @@ pub fn facts(others: u32, tier_of_first: u8) -> ClusterFacts {
 
 /// Builds a proposal of an agent.
 #[must_use]
-pub fn proposal(
+pub fn build_proposal(
     agent: AgentKind,
     service: ServiceId,
     reversible: bool,
@@ -204,7 +204,7 @@ impl Fleet {
 
     /// Returns true if the object is marked with the id of this ledger entry.
     #[must_use]
-    pub fn is_stamped(&self, service: &ServiceId, entry: &EntryId) -> bool {
+    pub fn is_marked_with_entry(&self, service: &ServiceId, entry: &EntryId) -> bool {
         self.objects
             .get(service)
             .is_some_and(|o| o.stamps.contains(entry))

@@ -36,11 +36,11 @@ pub fn start(world: &Arc<World>, seed: u64) {
     // until it notices.
     for n in 1..=2 {
         world.spawn_caller(observer::run(client(
-            Principal::Observer(fleet::cluster()),
+            Principal::Observer(fleet::cluster_name()),
             &format!("observer{n}"),
         )));
         world.spawn_caller(actuator::run(client(
-            Principal::Actuator(fleet::cluster()),
+            Principal::Actuator(fleet::cluster_name()),
             &format!("actuator{n}"),
         )));
     }

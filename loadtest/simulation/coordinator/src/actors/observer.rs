@@ -22,7 +22,7 @@ pub async fn run(mut client: Client) {
                 _ => continue,
             }
         }
-        let Ok(status) = client.status().await else {
+        let Ok(status) = client.read_status().await else {
             continue;
         };
         client.pause(0, 100).await;
@@ -31,7 +31,7 @@ pub async fn run(mut client: Client) {
             client.rng.random_range(0..4),
             client.rng.random_range(1..=2),
         );
-        let mut facts = fleet::facts(others, tier);
+        let mut facts = fleet::build_cluster_facts(others, tier);
         (facts.observer_epoch, facts.seq, facts.echo) = (epoch, seq, status.now);
         // Sometimes the observer lacks the permissions to read which workloads the cluster depends
         // on and how many pods stay ready during a rollout.
@@ -68,7 +68,7 @@ pub async fn run(mut client: Client) {
 }
 
 async fn submit_random_grades(client: &mut Client, observer_epoch: u64) {
-    let Ok(entries) = client.entries(0).await else {
+    let Ok(entries) = client.read_entries(0).await else {
         return;
     };
     for entry in entries

@@ -13,7 +13,7 @@ pub async fn run(mut client: Client) {
     let mut stop_epoch_seen = 0;
     while !client.world().is_closing() {
         client.pause(200, 1_200).await;
-        let Ok(status) = client.status().await else {
+        let Ok(status) = client.read_status().await else {
             continue;
         };
         // The operator may be looking at an outdated dashboard.
@@ -42,7 +42,7 @@ pub async fn run(mut client: Client) {
                 })
                 .await;
         }
-        let Ok(entries) = client.entries(0).await else {
+        let Ok(entries) = client.read_entries(0).await else {
             continue;
         };
         for entry in entries.into_iter().take(6) {

@@ -1,12 +1,12 @@
 //! Checks that each answer that a client received matches the state machine's reply in the log.
 
-use crate::finding::{Finding, Kind};
+use crate::finding::{Finding, FindingKind};
 use crate::history::{CallRequest, CallResult, History, is_provisional};
 use ed25519_dalek::SigningKey;
 use picket_core::claim::ClaimConfirmation;
 use picket_core::coordination::{Answer, Command, Decision};
 use picket_core::limits::LimitRule;
-use picket_state_machine::{Reply, Ruling};
+use picket_state_machine::{Reply, UnsignedDecision};
 use std::collections::BTreeMap;
 
 /// Checks every answer and every retry.
@@ -41,7 +41,7 @@ pub fn check(history: &History, key: &SigningKey) -> Vec<Finding> {
                 "{request_id} of {principal} received {answer:?}, but the log replied {:?}",
                 replies().collect::<Vec<_>>()
             );
-            found.push(Finding::new(Kind::Linearizability, detail));
+            found.push(Finding::new(FindingKind::Linearizability, detail));
         }
     }
     found
@@ -71,7 +71,7 @@ fn check_retries(history: &History) -> Vec<Finding> {
                  {index}: it was applied twice",
                 attributed.request.request_id, attributed.principal, applied.reply
             );
-            found.push(Finding::new(Kind::Linearizability, detail));
+            found.push(Finding::new(FindingKind::Linearizability, detail));
         }
     }
     found
@@ -110,13 +110,17 @@ fn matches_reply(reply: &Reply, answer: &Answer, key: &SigningKey) -> bool {
         (Reply::Decided { entry: a, ruling }, Answer::Decided { entry: b, decision }) => {
             a == b
                 && match (ruling, decision) {
-                    (Ruling::Denied { violations: a }, Decision::Denied { violations: b }) => {
-                        a == b
-                    }
-                    (Ruling::Shadowed, Decision::Shadowed)
-                    | (Ruling::AwaitingApproval, Decision::AwaitingApproval) => true,
-                    (Ruling::Queued { position: a }, Decision::Queued { position: b }) => a == b,
-                    (Ruling::Permitted, Decision::Permitted { permit }) => {
+                    (
+                        UnsignedDecision::Denied { violations: a },
+                        Decision::Denied { violations: b },
+                    ) => a == b,
+                    (UnsignedDecision::Shadowed, Decision::Shadowed)
+                    | (UnsignedDecision::AwaitingApproval, Decision::AwaitingApproval) => true,
+                    (
+                        UnsignedDecision::Queued { position: a },
+                        Decision::Queued { position: b },
+                    ) => a == b,
+                    (UnsignedDecision::Permitted, Decision::Permitted { permit }) => {
                         permit.body.entry == *a && permit.verify(&key.verifying_key()).is_ok()
                     }
                     _ => false,
@@ -125,7 +129,7 @@ fn matches_reply(reply: &Reply, answer: &Answer, key: &SigningKey) -> bool {
         // After a late retry, the coordinator may already have dropped the permitted entry.
         (
             Reply::Decided {
-                ruling: Ruling::Permitted,
+                ruling: UnsignedDecision::Permitted,
                 ..
             },
             Answer::Refused { violations },

@@ -2,7 +2,7 @@
 //! at most once, fencing tokens never decreased, and every action that needs approval was approved.
 
 use crate::actors::fleet::{Fleet, approval_reason};
-use crate::finding::{Finding, Kind};
+use crate::finding::{Finding, FindingKind};
 use crate::history::History;
 use picket_core::action::Action;
 use picket_core::coordination::Command;
@@ -58,7 +58,7 @@ pub fn check(history: &History, fleet: &Fleet) -> Vec<Finding> {
                 "{entry} landed on {service} at {at_ms} ms with token {token}; its claim has {:?}",
                 claimed.get(entry)
             );
-            found.push(Finding::new(Kind::Invariant(Invariant::I9), detail));
+            found.push(Finding::new(FindingKind::Invariant(Invariant::I9), detail));
         }
         // Undos are not in `wanted`. They restore the state before an action and
         // need no approval here.
@@ -67,15 +67,14 @@ pub fn check(history: &History, fleet: &Fleet) -> Vec<Finding> {
             .and_then(|action| approval_reason(action))
             .filter(|_| !approved.contains(entry))
         {
-            let detail = format!(
-                "{entry} landed on {service} at {at_ms} ms without approval: {why}"
-            );
-            found.push(Finding::new(Kind::Invariant(Invariant::I13), detail));
+            let detail =
+                format!("{entry} landed on {service} at {at_ms} ms without approval: {why}");
+            found.push(Finding::new(FindingKind::Invariant(Invariant::I13), detail));
         }
         let highest = accepted.insert(service, token).unwrap_or_default();
         if token < highest {
             let detail = format!("{service} accepted token {token} at {at_ms} ms after {highest}");
-            found.push(Finding::new(Kind::Invariant(Invariant::I3), detail));
+            found.push(Finding::new(FindingKind::Invariant(Invariant::I3), detail));
         }
         let count = effects.entry(entry).or_default();
         *count += 1;
@@ -84,7 +83,7 @@ pub fn check(history: &History, fleet: &Fleet) -> Vec<Finding> {
                 "{entry} took effect {count} times, proven absent: {}",
                 absent.contains(entry)
             );
-            found.push(Finding::new(Kind::Invariant(Invariant::I6), detail));
+            found.push(Finding::new(FindingKind::Invariant(Invariant::I6), detail));
         }
     }
     found

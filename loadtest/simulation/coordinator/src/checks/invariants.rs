@@ -4,9 +4,9 @@
 mod claims;
 mod leases;
 
-use crate::finding::{Finding, Kind};
+use crate::finding::{Finding, FindingKind};
 use picket_core::action::{Digest, RemediationKind};
-use picket_core::coordination::{Attributed, Command, LedgerEntry, Resolution};
+use picket_core::coordination::{AttributedRequest, Command, LedgerEntry, Resolution};
 use picket_core::facts::ClusterFacts;
 use picket_core::ids::{ClusterName, EntryId, ServiceId};
 use picket_core::invariants::Invariant;
@@ -92,7 +92,7 @@ fn resolved_at(entry: &LedgerEntry) -> Option<Timestamp> {
 
 /// Returns the stop epoch in a command that authorizes actions: an approval, a resume, an undo or a
 /// change to a higher phase.
-fn consent_epoch(state: &State, command: &Command) -> Option<u64> {
+fn authorizing_stop_epoch(state: &State, command: &Command) -> Option<u64> {
     match command {
         Command::Approve { stop_epoch, .. }
         | Command::Resume { stop_epoch }
@@ -141,14 +141,14 @@ impl<'a> InvariantChecker<'a> {
     }
 
     /// Captures the state that [`Self::check_command`] needs from before the command is applied.
-    pub fn capture_prior_state(&self, state: &State, attributed: &Attributed) -> PriorState {
+    pub fn capture_prior_state(&self, state: &State, attributed: &AttributedRequest) -> PriorState {
         let claimed = match &attributed.request.command {
             Command::Claim { claim } => state.entry(&claim.entry).cloned(),
             _ => None,
         };
         PriorState {
             claimed,
-            consents_under: consent_epoch(state, &attributed.request.command),
+            consents_under: authorizing_stop_epoch(state, &attributed.request.command),
         }
     }
 
@@ -157,7 +157,7 @@ impl<'a> InvariantChecker<'a> {
         &mut self,
         index: u64,
         state: &State,
-        attributed: &Attributed,
+        attributed: &AttributedRequest,
         before: PriorState,
         response: &Response,
         found: &mut Vec<Finding>,
@@ -279,7 +279,7 @@ impl<'a> InvariantChecker<'a> {
         (self.stop_epoch, self.stopped) = (stop.epoch, stop.set);
         for (invariant, why) in broken {
             found.push(Finding::new(
-                Kind::Invariant(invariant),
+                FindingKind::Invariant(invariant),
                 format!("entry {index}: {why}"),
             ));
         }

@@ -1,6 +1,6 @@
 //! Checks the order of the log against real time, and that every call is answered.
 
-use crate::finding::{Finding, Kind};
+use crate::finding::{Finding, FindingKind};
 use crate::history::{CallRequest, CallResult, History};
 use std::collections::BTreeMap;
 
@@ -34,7 +34,7 @@ pub fn check_real_time_order(history: &History) -> Vec<Finding> {
                 },
                 CallResult::Answered(_),
             ) => {
-                let Some(place) = history.index_of(principal, request_id) else {
+                let Some(place) = history.effective_log_index(principal, request_id) else {
                     continue;
                 };
                 let floor = first_floor
@@ -61,7 +61,7 @@ pub fn check_real_time_order(history: &History) -> Vec<Finding> {
                  effect at entry {place}",
                 call.began_ms, call.floor
             );
-            found.push(Finding::new(Kind::Linearizability, detail));
+            found.push(Finding::new(FindingKind::Linearizability, detail));
         }
     }
     found
@@ -82,7 +82,7 @@ pub fn check_liveness(history: &History, settle_ms: u64) -> Vec<Finding> {
                 "a call at {} ms got no answer, although the faults ended at {healed_ms} ms: {:?}",
                 call.began_ms, call.asked
             );
-            Finding::new(Kind::Liveness, detail)
+            Finding::new(FindingKind::Liveness, detail)
         })
         .collect()
 }

@@ -3,7 +3,7 @@
 
 use super::invariants::InvariantChecker;
 use crate::actors::fleet::LandedWrite;
-use crate::finding::{Finding, Kind};
+use crate::finding::{Finding, FindingKind};
 use crate::history::{CallRequest, CallResult, History, describe_difference, digest_of};
 use crate::options::Options;
 use picket_core::invariants::Invariant;
@@ -29,7 +29,7 @@ pub fn check(history: &History, options: &Options, landed: &[LandedWrite]) -> Ve
     for (expected, (index, applied)) in (first..).zip(&history.log) {
         if expected != *index {
             found.push(Finding::new(
-                Kind::Replicas,
+                FindingKind::Replicas,
                 format!("entry {index} was applied, but no node applied entry {expected}"),
             ));
             return found;
@@ -50,29 +50,29 @@ pub fn check(history: &History, options: &Options, landed: &[LandedWrite]) -> Ve
                     "entry {index}, {} of {}: the reply differs from the replay: {what}",
                     attributed.request.request_id, attributed.principal
                 );
-                found.push(Finding::new(Kind::Replicas, detail));
+                found.push(Finding::new(FindingKind::Replicas, detail));
             }
             check_watched_entries(history, revision, &state, &mut found);
             // A retry only repeats the first answer. It must not change the ledger, and
             // is not counted again.
             let is_retry = history
-                .index_of(&attributed.principal, &attributed.request.request_id)
+                .effective_log_index(&attributed.principal, &attributed.request.request_id)
                 .is_some_and(|place| place < *index);
             if is_retry && !response.changed.is_empty() {
                 let detail = format!(
                     "entry {index}, a retry of {} of {}, changed the ledger",
                     attributed.request.request_id, attributed.principal
                 );
-                found.push(Finding::new(Kind::Linearizability, detail));
+                found.push(Finding::new(FindingKind::Linearizability, detail));
             }
             if !is_retry {
                 invariants.check_command(*index, &state, attributed, before, &response, &mut found);
             }
-            let broken = picket_state_machine::check(&state);
+            let broken = picket_state_machine::check_invariants(&state);
             // Report each violation only once.
             for (invariant, why) in broken.iter().skip(reported) {
                 found.push(Finding::new(
-                    Kind::Invariant(*invariant),
+                    FindingKind::Invariant(*invariant),
                     format!("after entry {index}: {why}"),
                 ));
             }
@@ -88,7 +88,7 @@ pub fn check(history: &History, options: &Options, landed: &[LandedWrite]) -> Ve
                 let detail = format!(
                     "after entry {index}, the state of a node{what} differs from the replay"
                 );
-                found.push(Finding::new(Kind::Replicas, detail));
+                found.push(Finding::new(FindingKind::Replicas, detail));
             }
         }
         for (asked, digest) in reads.get(index).into_iter().flatten() {
@@ -99,7 +99,7 @@ pub fn check(history: &History, options: &Options, landed: &[LandedWrite]) -> Ve
             if *digest != now {
                 let detail =
                     format!("the result of {asked:?} after entry {index} differs from the replay");
-                found.push(Finding::new(Kind::Linearizability, detail));
+                found.push(Finding::new(FindingKind::Linearizability, detail));
             }
         }
         for write in landed.iter().filter(|write| write.index == *index) {
@@ -118,7 +118,7 @@ fn check_write(state: &State, write: &LandedWrite) -> Option<Finding> {
     let (id, at_ms) = (&write.entry, write.at_ms);
     let broken = |invariant, why: String| {
         Some(Finding::new(
-            Kind::Invariant(invariant),
+            FindingKind::Invariant(invariant),
             format!("{id} landed at {at_ms} ms: {why}"),
         ))
     };
@@ -162,7 +162,7 @@ fn check_watched_entries(history: &History, before: u64, state: &State, found: &
             let detail = format!(
                 "the entry that a watcher saw at revision {revision} differs from the replay"
             );
-            found.push(Finding::new(Kind::Linearizability, detail));
+            found.push(Finding::new(FindingKind::Linearizability, detail));
         }
     }
 }

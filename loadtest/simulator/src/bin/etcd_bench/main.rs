@@ -5,8 +5,8 @@ mod messages;
 mod service;
 
 use clap::Parser;
-use picket_loadtest::bench::{Load, measure_failover, run_cycles};
-use service::{EtcdLock, Lease, Members};
+use picket_loadtest::bench::{CycleSettings, measure_failover, run_cycles};
+use service::{EtcdLock, EtcdMembers, LeaseMode};
 use std::process::{Command, ExitCode};
 use std::time::Duration;
 
@@ -65,17 +65,17 @@ async fn run(options: &Options) -> Result<serde_json::Value, String> {
     } else {
         FAILOVER_CALL_TIMEOUT
     };
-    let connections: Vec<Members> = (0..options.connections.max(1))
-        .map(|_| Members::new(&options.endpoints, call_timeout))
+    let connections: Vec<EtcdMembers> = (0..options.connections.max(1))
+        .map(|_| EtcdMembers::new(&options.endpoints, call_timeout))
         .collect::<Result<_, _>>()?;
     let mut leader = 0;
     for members in &connections {
         leader = members.find_leader().await?;
     }
     let lease = if options.fresh_leases {
-        Lease::Fresh
+        LeaseMode::Fresh
     } else {
-        Lease::Shared(connections[0].grant_shared_lease().await?)
+        LeaseMode::Shared(connections[0].grant_shared_lease().await?)
     };
     let client = |number: usize| EtcdLock {
         members: connections[number % connections.len()].clone(),
@@ -95,7 +95,7 @@ async fn run(options: &Options) -> Result<serde_json::Value, String> {
             measure_failover(&client(0), &options.run, before, time_limit, kill).await?,
         ));
     }
-    let load = Load {
+    let load = CycleSettings {
         run: options.run.clone(),
         warm_up: Duration::from_secs_f64(options.warm_up_s),
         length: Duration::from_secs_f64(options.seconds),

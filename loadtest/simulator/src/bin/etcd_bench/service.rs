@@ -21,7 +21,7 @@ const COMPARE_CREATE_REVISION: i32 = 1;
 
 /// The etcd lease that a lock is attached to.
 #[derive(Copy, Clone, Debug)]
-pub enum Lease {
+pub enum LeaseMode {
     /// All locks share a lease that was granted in advance.
     Shared(i64),
     /// Each acquire grants a new lease, and the release revokes it.
@@ -30,14 +30,14 @@ pub enum Lease {
 
 /// One connection to each etcd member. Several clients can share them.
 #[derive(Clone)]
-pub struct Members {
+pub struct EtcdMembers {
     channels: Arc<[Channel]>,
     /// Index of the member that receives requests. It is the leader until a call fails.
     preferred: Arc<AtomicUsize>,
     call_timeout: Duration,
 }
 
-impl Members {
+impl EtcdMembers {
     /// Creates the channels, which connect on first use.
     ///
     /// # Errors
@@ -139,10 +139,10 @@ impl Members {
     /// # Errors
     /// Returns an error if the call to etcd fails.
     pub async fn grant_shared_lease(&self) -> Result<i64, String> {
-        self.grant(3600).await
+        self.grant_lease(3600).await
     }
 
-    async fn grant(&self, ttl_s: i64) -> Result<i64, String> {
+    async fn grant_lease(&self, ttl_s: i64) -> Result<i64, String> {
         let granted: LeaseGrantResponse = self
             .call_preferred(
                 "/etcdserverpb.Lease/LeaseGrant",
@@ -155,8 +155,8 @@ impl Members {
 
 /// One client's lock.
 pub struct EtcdLock {
-    pub members: Members,
-    pub lease: Lease,
+    pub members: EtcdMembers,
+    pub lease: LeaseMode,
 }
 
 impl LeaseService for EtcdLock {
@@ -165,9 +165,9 @@ impl LeaseService for EtcdLock {
 
     async fn acquire(&self, name: &str) -> Result<Option<i64>, String> {
         let (lease, own) = match self.lease {
-            Lease::Shared(id) => (id, None),
-            Lease::Fresh => {
-                let id = self.members.grant(LEASE_TTL_S).await?;
+            LeaseMode::Shared(id) => (id, None),
+            LeaseMode::Fresh => {
+                let id = self.members.grant_lease(LEASE_TTL_S).await?;
                 (id, Some(id))
             }
         };

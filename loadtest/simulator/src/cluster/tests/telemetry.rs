@@ -5,7 +5,7 @@ use super::*;
 #[test]
 fn telemetry_is_deterministic() {
     let run = |seed| {
-        let plans = schedule(
+        let plans = plan_faults(
             Scenario::Demo,
             seed,
             &["east".into(), "west".into()],
@@ -17,8 +17,8 @@ fn telemetry_is_deterministic() {
                 .with_faults(&plans);
         let mut bytes = Vec::new();
         while cluster.now() < Timestamp(1_300_000) {
-            cluster.advance_until_due(Timestamp(1_300_000));
-            let telemetry = cluster.telemetry();
+            cluster.advance_until_telemetry_due(Timestamp(1_300_000));
+            let telemetry = cluster.export_telemetry();
             bytes.extend(telemetry.metrics.encode_to_vec());
             bytes.extend(telemetry.traces.encode_to_vec());
             bytes.extend(telemetry.logs.encode_to_vec());
@@ -38,7 +38,7 @@ fn telemetry_is_deterministic() {
 }
 
 /// Returns the maximum of a gauge over the pods of a service.
-fn gauge(metrics: &[otlp::ResourceMetrics], service: &str, name: &str) -> Option<f64> {
+fn max_gauge_value(metrics: &[otlp::ResourceMetrics], service: &str, name: &str) -> Option<f64> {
     let of = |r: &otlp::ResourceMetrics| {
         let named = |a: &opentelemetry_proto::tonic::common::v1::KeyValue| {
             a.key == "service.name" && format!("{:?}", a.value).contains(&format!("\"{service}\""))
@@ -67,12 +67,12 @@ fn gauge(metrics: &[otlp::ResourceMetrics], service: &str, name: &str) -> Option
 #[test]
 fn backfills_metrics_for_initial_waste() {
     let now = Timestamp(1_767_600_000_000);
-    let plans = schedule(Scenario::Quiet, 1, &["east".into()], 540.0, 75.0);
+    let plans = plan_faults(Scenario::Quiet, 1, &["east".into()], 540.0, 75.0);
     let mut cluster = SimCluster::new("east", 1, now, SimParameters::default()).with_faults(&plans);
     let mut oldest_h = |name: &str| {
         let until = cluster.now().plus_ms(5_000);
         cluster.advance(until);
-        let sent = cluster.telemetry().metrics.resource_metrics;
+        let sent = cluster.export_telemetry().metrics.resource_metrics;
         let metrics = sent
             .iter()
             .flat_map(|r| &r.scope_metrics)
@@ -109,11 +109,11 @@ fn backfills_metrics_for_initial_waste() {
 #[test]
 fn faults_are_visible_in_telemetry() {
     let at_s = |kind, service: &str, seconds: i64| {
-        let mut cluster = cluster_with(plan(kind, service));
+        let mut cluster = cluster_with(fault_plan(kind, service));
         let mut all = Vec::new();
         while cluster.now() < Timestamp(seconds * 1000) {
-            cluster.advance_until_due(Timestamp(seconds * 1000));
-            all.push(cluster.telemetry());
+            cluster.advance_until_telemetry_due(Timestamp(seconds * 1000));
+            all.push(cluster.export_telemetry());
         }
         all
     };
@@ -133,7 +133,7 @@ fn faults_are_visible_in_telemetry() {
             .collect::<String>()
     };
     let last = |all: &[crate::telemetry::Telemetry], service: &str, name: &str| {
-        gauge(&all.last().unwrap().metrics.resource_metrics, service, name).unwrap()
+        max_gauge_value(&all.last().unwrap().metrics.resource_metrics, service, name).unwrap()
     };
 
     let oom = at_s(FaultKind::OomKill, "recommendations", 60);
@@ -143,7 +143,7 @@ fn faults_are_visible_in_telemetry() {
     let memory: Vec<_> = leak
         .iter()
         .filter_map(|t| {
-            gauge(
+            max_gauge_value(
                 &t.metrics.resource_metrics,
                 "search",
                 "container.memory.working_set",

@@ -10,11 +10,12 @@ use policy::Policy;
 use serde_json::{Value, json};
 use std::sync::LazyLock;
 
-const SHIPPED_YAML: &str = include_str!("../../../../../deploy/kubernetes/admission.yaml");
+const ADMISSION_YAML: &str = include_str!("../../../../../deploy/kubernetes/admission.yaml");
 
 /// Panics if the embedded file is invalid, which every test would reveal.
-static POLICIES: LazyLock<Vec<Policy>> =
-    LazyLock::new(|| policy::read(SHIPPED_YAML).expect("deploy/kubernetes/admission.yaml"));
+static POLICIES: LazyLock<Vec<Policy>> = LazyLock::new(|| {
+    policy::parse_policies(ADMISSION_YAML).expect("deploy/kubernetes/admission.yaml")
+});
 
 /// The input of the admission policies for one write.
 pub(super) struct AdmissionRequest<'a> {
@@ -91,7 +92,7 @@ mod tests {
         old: Option<&Value>,
         new: Option<&Value>,
     ) -> Result<(), String> {
-        let place = ResourcePath::of(path).unwrap();
+        let place = ResourcePath::parse(path).unwrap();
         let review = AdmissionRequest {
             user: ACTUATOR,
             dry_run: false,

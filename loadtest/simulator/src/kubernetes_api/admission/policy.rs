@@ -12,7 +12,7 @@ use std::sync::Arc;
 /// A policy that a binding enforces.
 pub(super) struct Policy {
     pub name: String,
-    rules: Vec<Rule>,
+    rules: Vec<ResourceRule>,
     conditions: Vec<Program>,
     variables: Vec<(String, Program)>,
     validations: Vec<Validation>,
@@ -20,7 +20,7 @@ pub(super) struct Policy {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Rule {
+struct ResourceRule {
     api_groups: Vec<String>,
     operations: Vec<String>,
     resources: Vec<String>,
@@ -36,7 +36,7 @@ struct Validation {
 ///
 /// # Errors
 /// Returns an error that names the invalid expression or field.
-pub(super) fn read(yaml: &str) -> Result<Vec<Policy>, String> {
+pub(super) fn parse_policies(yaml: &str) -> Result<Vec<Policy>, String> {
     let documents: Vec<Value> = serde_saphyr::from_multiple(yaml).map_err(|e| e.to_string())?;
     let of_kind = |kind: &'static str| {
         documents
@@ -53,7 +53,7 @@ pub(super) fn read(yaml: &str) -> Result<Vec<Policy>, String> {
     };
     of_kind("ValidatingAdmissionPolicy")
         .filter(|policy| bound(&policy["metadata"]["name"]))
-        .map(Policy::read)
+        .map(Policy::from_manifest)
         .collect()
 }
 
@@ -62,12 +62,12 @@ fn compile_expression(source: &Value) -> Result<Program, String> {
     Program::compile(source).map_err(|e| format!("{source}: {e}"))
 }
 
-fn list<'a>(spec: &'a Value, key: &str) -> impl Iterator<Item = &'a Value> {
+fn array_items<'a>(spec: &'a Value, key: &str) -> impl Iterator<Item = &'a Value> {
     spec[key].as_array().into_iter().flatten()
 }
 
 impl Policy {
-    fn read(policy: &Value) -> Result<Self, String> {
+    fn from_manifest(policy: &Value) -> Result<Self, String> {
         let spec = &policy["spec"];
         if spec["failurePolicy"] != "Fail" {
             return Err(
@@ -93,10 +93,10 @@ impl Policy {
                 .to_owned(),
             rules: serde_json::from_value(spec["matchConstraints"]["resourceRules"].clone())
                 .map_err(|e| e.to_string())?,
-            conditions: list(spec, "matchConditions")
+            conditions: array_items(spec, "matchConditions")
                 .map(|c| compile_expression(&c["expression"]))
                 .collect::<Result<_, _>>()?,
-            variables: list(spec, "variables")
+            variables: array_items(spec, "variables")
                 .map(|v| {
                     Ok((
                         v["name"].as_str().unwrap_or_default().to_owned(),
@@ -104,7 +104,7 @@ impl Policy {
                     ))
                 })
                 .collect::<Result<_, String>>()?,
-            validations: list(spec, "validations")
+            validations: array_items(spec, "validations")
                 .map(validation)
                 .collect::<Result<_, String>>()?,
         })
@@ -191,7 +191,7 @@ mod tests {
 
     #[test]
     fn parses_shipped_policies() {
-        let names: Vec<_> = read(super::super::SHIPPED_YAML)
+        let names: Vec<_> = parse_policies(super::super::ADMISSION_YAML)
             .unwrap()
             .into_iter()
             .map(|policy| policy.name)
@@ -215,7 +215,7 @@ mod tests {
             let policy = format!(
                 "kind: ValidatingAdmissionPolicy\nmetadata: {{name: p}}\nspec:\n  failurePolicy: Fail\n  matchConstraints: {{resourceRules: []}}\n  validations:\n    - expression: \"{expression}\"\n      message: nope\n---\nkind: ValidatingAdmissionPolicyBinding\nspec: {{policyName: p, validationActions: [Deny]}}\n"
             );
-            read(&policy)
+            parse_policies(&policy)
         };
         let given = [("object", serde_json::json!({"a": "x"}))];
         assert!(policy("object.a == 'x'").unwrap()[0].admit(&given).is_ok());

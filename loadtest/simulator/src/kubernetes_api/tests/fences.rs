@@ -5,11 +5,11 @@ use super::*;
 #[tokio::test]
 async fn namespace_fence_applies_only_to_actuator() {
     let fixture = fixture();
-    let raise = |token: &str| fenced(token, json!({}));
-    let scaled = |token: &str| fenced(token, json!({"spec": {"replicas": 4}}));
+    let raise = |token: &str| with_fencing_token(token, json!({}));
+    let scaled = |token: &str| with_fencing_token(token, json!({"spec": {"replicas": 4}}));
     assert_eq!(
         fixture
-            .request("writes", "PATCH", CART, MERGE, &scaled("7"))
+            .request("writes", "PATCH", CART_PATH, MERGE_PATCH, &scaled("7"))
             .await
             .0,
         200
@@ -17,20 +17,20 @@ async fn namespace_fence_applies_only_to_actuator() {
     let namespace = "/api/v1/namespaces/lab";
     assert_eq!(
         fixture
-            .request("reads", "PATCH", namespace, MERGE, &raise("9"))
+            .request("reads", "PATCH", namespace, MERGE_PATCH, &raise("9"))
             .await
             .0,
         403
     );
     assert_eq!(
         fixture
-            .request("writes", "PATCH", namespace, MERGE, &raise("9"))
+            .request("writes", "PATCH", namespace, MERGE_PATCH, &raise("9"))
             .await
             .0,
         200
     );
     let (code, status) = fixture
-        .request("writes", "PATCH", CART, MERGE, &scaled("8"))
+        .request("writes", "PATCH", CART_PATH, MERGE_PATCH, &scaled("8"))
         .await;
     assert!(
         code == 422
@@ -42,7 +42,7 @@ async fn namespace_fence_applies_only_to_actuator() {
     );
     assert_eq!(
         fixture
-            .request("writes", "PATCH", namespace, MERGE, &raise("8"))
+            .request("writes", "PATCH", namespace, MERGE_PATCH, &raise("8"))
             .await
             .0,
         422,
@@ -53,8 +53,8 @@ async fn namespace_fence_applies_only_to_actuator() {
             .request(
                 "admin",
                 "PATCH",
-                CART,
-                MERGE,
+                CART_PATH,
+                MERGE_PATCH,
                 &json!({"spec": {"replicas": 5}})
             )
             .await
@@ -63,7 +63,7 @@ async fn namespace_fence_applies_only_to_actuator() {
     );
     assert_eq!(
         fixture
-            .request("writes", "PATCH", CART, MERGE, &scaled("9"))
+            .request("writes", "PATCH", CART_PATH, MERGE_PATCH, &scaled("9"))
             .await
             .0,
         200
@@ -92,14 +92,14 @@ async fn fence_rejects_lower_tokens() {
             .request(
                 "writes",
                 "PATCH",
-                CART,
-                MERGE,
-                &fenced(token, scale(replicas)),
+                CART_PATH,
+                MERGE_PATCH,
+                &with_fencing_token(token, scale(replicas)),
             )
             .await;
         assert_eq!(is, code, "token {token}: {status}");
         assert_eq!(
-            fixture.cart()["spec"]["replicas"] == json!(replicas),
+            fixture.cart_deployment()["spec"]["replicas"] == json!(replicas),
             code == 200
         );
     }
@@ -107,14 +107,14 @@ async fn fence_rejects_lower_tokens() {
         .request(
             "writes",
             "PATCH",
-            &format!("{CART}?dryRun=All"),
-            MERGE,
-            &fenced("1", scale(9)),
+            &format!("{CART_PATH}?dryRun=All"),
+            MERGE_PATCH,
+            &with_fencing_token("1", scale(9)),
         )
         .await;
     assert_eq!(code, 422, "also in a dry run: {status}");
     let (code, _) = fixture
-        .request("admin", "PATCH", CART, MERGE, &scale(2))
+        .request("admin", "PATCH", CART_PATH, MERGE_PATCH, &scale(2))
         .await;
     assert_eq!(code, 200, "people are not bound by picket's fence");
 }
@@ -127,9 +127,9 @@ async fn admin_may_lower_but_not_raise_deployment_token() {
             .request(
                 "admin",
                 "PATCH",
-                CART,
-                MERGE,
-                &fenced("9000000000000000000", json!({}))
+                CART_PATH,
+                MERGE_PATCH,
+                &with_fencing_token("9000000000000000000", json!({}))
             )
             .await
             .0,
@@ -140,24 +140,55 @@ async fn admin_may_lower_but_not_raise_deployment_token() {
         json!([{"op": "remove", "path": "/metadata/annotations/picket.dev~1fencing-token"}]);
     let namespace = "/api/v1/namespaces/lab";
     for (path, content_type, change, code) in [
-        (CART, MERGE, fenced("8", json!({})), 422),
-        (CART, MERGE, fenced("six", json!({})), 422),
         (
-            CART,
-            MERGE,
-            fenced("7", json!({"spec": {"replicas": 4}})),
+            CART_PATH,
+            MERGE_PATCH,
+            with_fencing_token("8", json!({})),
+            422,
+        ),
+        (
+            CART_PATH,
+            MERGE_PATCH,
+            with_fencing_token("six", json!({})),
+            422,
+        ),
+        (
+            CART_PATH,
+            MERGE_PATCH,
+            with_fencing_token("7", json!({"spec": {"replicas": 4}})),
             200,
         ),
         // An earlier revision has an older token or none.
-        (CART, MERGE, fenced("6", json!({})), 200),
-        (CART, JSON_PATCH, without.clone(), 200),
-        (namespace, MERGE, fenced("8", json!({})), 422),
-        (namespace, MERGE, fenced("6", json!({})), 422),
+        (
+            CART_PATH,
+            MERGE_PATCH,
+            with_fencing_token("6", json!({})),
+            200,
+        ),
+        (CART_PATH, JSON_PATCH, without.clone(), 200),
+        (
+            namespace,
+            MERGE_PATCH,
+            with_fencing_token("8", json!({})),
+            422,
+        ),
+        (
+            namespace,
+            MERGE_PATCH,
+            with_fencing_token("6", json!({})),
+            422,
+        ),
         (namespace, JSON_PATCH, without, 422),
     ] {
         assert_eq!(
             fixture
-                .request("writes", "PATCH", path, MERGE, &fenced("7", json!({})))
+                .request(
+                    "writes",
+                    "PATCH",
+                    path,
+                    MERGE_PATCH,
+                    &with_fencing_token("7", json!({}))
+                )
                 .await
                 .0,
             200

@@ -26,7 +26,7 @@ async fn serves_access_reviews_and_discovery() {
             "{token} {verb}"
         );
     }
-    let client = fixture.as_user("Bearer reads");
+    let client = fixture.client_with_token("Bearer reads");
     assert_eq!(client.apiserver_version().await.unwrap().minor, "33");
     let groups: Vec<_> = client
         .list_api_groups()
@@ -74,7 +74,7 @@ async fn serves_access_reviews_and_discovery() {
 #[tokio::test]
 async fn typed_clients_read_write_and_select() {
     let fixture = fixture();
-    let api: Api<Deployment> = Api::namespaced(fixture.as_user("Bearer admin"), "lab");
+    let api: Api<Deployment> = Api::namespaced(fixture.client_with_token("Bearer admin"), "lab");
     let mut cart = api.get("cart").await.unwrap();
     cart.spec.as_mut().unwrap().replicas = Some(4);
     let written = api
@@ -97,7 +97,7 @@ async fn typed_clients_read_write_and_select() {
         .await
         .unwrap();
     assert_eq!(applied.spec.unwrap().replicas, Some(2));
-    let all: Api<Deployment> = Api::all(fixture.as_user("Bearer reads"));
+    let all: Api<Deployment> = Api::all(fixture.client_with_token("Bearer reads"));
     assert_eq!(
         all.list(
             &ListParams::default()
@@ -114,7 +114,7 @@ async fn typed_clients_read_write_and_select() {
         all.list(&ListParams::default()).await.unwrap().items.len() > 5,
         "the simulated services are there"
     );
-    let pods: Api<Pod> = Api::all(fixture.as_user("Bearer reads"));
+    let pods: Api<Pod> = Api::all(fixture.client_with_token("Bearer reads"));
     let pods = pods.list(&ListParams::default()).await.unwrap();
     assert!(pods.items.len() > 10 && pods.metadata.resource_version.is_some());
 }
@@ -122,7 +122,7 @@ async fn typed_clients_read_write_and_select() {
 #[tokio::test]
 async fn watch_reports_selected_changes() {
     let fixture = fixture();
-    let api: Api<Deployment> = Api::all(fixture.as_user("Bearer admin"));
+    let api: Api<Deployment> = Api::all(fixture.client_with_token("Bearer admin"));
     let parameters = WatchParams::default()
         .labels("app=cart")
         .fields("metadata.namespace=lab")
@@ -133,8 +133,8 @@ async fn watch_reports_selected_changes() {
         .request(
             "admin",
             "PATCH",
-            CART,
-            MERGE,
+            CART_PATH,
+            MERGE_PATCH,
             &json!({"spec": {"replicas": 4}}),
         )
         .await;
@@ -142,8 +142,8 @@ async fn watch_reports_selected_changes() {
         .request(
             "admin",
             "PATCH",
-            CLAIM,
-            MERGE,
+            CLAIM_PATH,
+            MERGE_PATCH,
             &json!({"metadata": {"labels": {"app": "cart"}}}),
         )
         .await;
@@ -151,8 +151,8 @@ async fn watch_reports_selected_changes() {
         .request(
             "admin",
             "PATCH",
-            CART,
-            MERGE,
+            CART_PATH,
+            MERGE_PATCH,
             &json!({"metadata": {"labels": {"app": "other"}}}),
         )
         .await;
@@ -160,8 +160,8 @@ async fn watch_reports_selected_changes() {
         .request(
             "admin",
             "PATCH",
-            CART,
-            MERGE,
+            CART_PATH,
+            MERGE_PATCH,
             &json!({"spec": {"replicas": 5}}),
         )
         .await;
@@ -169,13 +169,13 @@ async fn watch_reports_selected_changes() {
         .request(
             "admin",
             "PATCH",
-            CART,
-            MERGE,
+            CART_PATH,
+            MERGE_PATCH,
             &json!({"metadata": {"labels": {"app": "cart"}}}),
         )
         .await;
     fixture
-        .request("admin", "DELETE", CART, "", &Value::Null)
+        .request("admin", "DELETE", CART_PATH, "", &Value::Null)
         .await;
     let mut seen = Vec::new();
     while seen.len() < 4 {
@@ -220,7 +220,7 @@ async fn watch_from_expired_version_returns_410() {
                 .update(&key, |d| d["spec"]["replicas"] = json!(replicas + 10));
         }
     }
-    let api: Api<Deployment> = Api::all(fixture.as_user("Bearer admin"));
+    let api: Api<Deployment> = Api::all(fixture.client_with_token("Bearer admin"));
     let mut events = api
         .watch(&WatchParams::default(), &from)
         .await

@@ -40,6 +40,6 @@ fn poisoned_mutex_error() -> PortError {
 mod tests {
     #[tokio::test]
     async fn passes_conformance_suite() {
-        crate::conformance::audit_log(&super::InMemoryAuditLog::default()).await;
+        crate::conformance::run_audit_log_suite(&super::InMemoryAuditLog::default()).await;
     }
 }

@@ -252,7 +252,7 @@ mod tests {
 
     #[tokio::test]
     async fn passes_conformance_suite() {
-        crate::conformance::bus(&InMemoryBus::default()).await;
+        crate::conformance::run_bus_suite(&InMemoryBus::default()).await;
     }
 
     #[test]
@@ -266,7 +266,7 @@ mod tests {
     #[tokio::test]
     async fn full_bus_rejects_publish() {
         let bus = InMemoryBus::new(1);
-        let batch = crate::conformance::batch("c", 1);
+        let batch = crate::conformance::gauge_batch("c", 1);
         bus.publish(&batch, &Digest::of(b"1")).await.unwrap();
         assert!(matches!(
             bus.publish(&batch, &Digest::of(b"2")).await,
@@ -277,7 +277,7 @@ mod tests {
     #[tokio::test]
     async fn drops_only_fully_acknowledged_batches() {
         let bus = InMemoryBus::default().with_retention(2);
-        let batch = crate::conformance::batch("c", 1);
+        let batch = crate::conformance::gauge_batch("c", 1);
         let reader = |durable: &str| Subscription {
             durable: durable.into(),
             filter: "telemetry.>".into(),

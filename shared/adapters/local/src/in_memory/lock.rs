@@ -1,7 +1,7 @@
 //! An in-memory implementation of `OuterLock` for tests and simulations.
 
 use crate::outer_lock::{ExpiryTracker, Stopwatch};
-use picket_core::ports::{OuterGrant, OuterLock, PortError, PortResult};
+use picket_core::ports::{OuterLock, OuterLockGrant, PortError, PortResult};
 use picket_core::scope::Scope;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -117,13 +117,13 @@ impl OuterLock for InMemoryOuterLock {
         scope: &Scope,
         holder: &str,
         ttl_ms: u64,
-    ) -> PortResult<Option<OuterGrant>> {
+    ) -> PortResult<Option<OuterLockGrant>> {
         let sent_ms = self.expiry.begin_request(scope, holder, ttl_ms);
         let (mut server, now_ms) = self.server.begin_request(scope)?;
         let fence = match server.held.get(scope) {
             Some(held) if held.holder != holder => {
                 drop(server);
-                self.expiry.end(scope, holder);
+                self.expiry.stop_tracking(scope, holder);
                 return Ok(None);
             }
             Some(held) => held.fence,
@@ -142,7 +142,7 @@ impl OuterLock for InMemoryOuterLock {
         );
         drop(server);
         self.expiry.confirm(scope, holder, sent_ms, ttl_ms);
-        Ok(Some(OuterGrant { fence: Some(fence) }))
+        Ok(Some(OuterLockGrant { fence: Some(fence) }))
     }
 
     async fn renew(&self, scope: &Scope, holder: &str, ttl_ms: u64) -> PortResult<bool> {
@@ -154,7 +154,7 @@ impl OuterLock for InMemoryOuterLock {
             .filter(|held| held.holder == holder)
         else {
             drop(server);
-            self.expiry.end(scope, holder);
+            self.expiry.stop_tracking(scope, holder);
             return Ok(false);
         };
         held.until_ms = now_ms.saturating_add(ttl_ms);
@@ -164,7 +164,7 @@ impl OuterLock for InMemoryOuterLock {
     }
 
     async fn release(&self, scope: &Scope, holder: &str) -> PortResult<()> {
-        self.expiry.end(scope, holder);
+        self.expiry.stop_tracking(scope, holder);
         let (mut server, _) = self.server.begin_request(scope)?;
         if server
             .held
@@ -184,8 +184,8 @@ impl OuterLock for InMemoryOuterLock {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::outer_lock::conformance::{LockFixture, outer_lock};
-    use crate::outer_lock::stopwatch;
+    use crate::outer_lock::conformance::{LockFixture, run_outer_lock_suite};
+    use crate::outer_lock::monotonic_stopwatch;
 
     impl LockFixture for InMemoryLockServer {
         type Lock = InMemoryOuterLock;
@@ -209,6 +209,6 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn passes_conformance_suite() {
-        outer_lock(&mut InMemoryLockServer::new(stopwatch())).await;
+        run_outer_lock_suite(&mut InMemoryLockServer::new(monotonic_stopwatch())).await;
     }
 }

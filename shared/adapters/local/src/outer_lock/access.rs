@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 /// Credentials and TLS certificates for connecting to a lock server. Each is optional.
 #[derive(Clone, Default)]
-pub struct Access {
+pub struct LockServerAccess {
     /// The user name and password. An empty name selects the server's default user.
     pub account: Option<(String, String)>,
     /// The server's CA in PEM; `None` trusts the system's roots.
@@ -14,7 +14,7 @@ pub struct Access {
     pub identity_pem: Option<(Vec<u8>, Vec<u8>)>,
 }
 
-impl fmt::Debug for Access {
+impl fmt::Debug for LockServerAccess {
     /// Omits the secrets.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Access")
@@ -35,7 +35,7 @@ pub struct AccessError {
     error: std::io::Error,
 }
 
-impl Access {
+impl LockServerAccess {
     /// Reads the files that the configuration names.
     ///
     /// # Errors
@@ -85,7 +85,7 @@ mod tests {
             password_file: file("password", "hush\n"),
             ..ServerAccess::default()
         };
-        let access = Access::read(&named).unwrap();
+        let access = LockServerAccess::read(&named).unwrap();
         assert_eq!(
             access.account,
             Some(("picket".to_owned(), "hush".to_owned()))
@@ -96,13 +96,13 @@ mod tests {
             ..named
         };
         assert!(
-            Access::read(&missing)
+            LockServerAccess::read(&missing)
                 .unwrap_err()
                 .to_string()
                 .contains("/nonexistent/ca.pem")
         );
         assert!(
-            Access::read(&ServerAccess::default())
+            LockServerAccess::read(&ServerAccess::default())
                 .unwrap()
                 .account
                 .is_none()

@@ -1,6 +1,6 @@
 //! The conformance suite for `OuterLock`. The in-memory, etcd and Redis locks MUST all pass it.
 
-use picket_core::ports::{OuterGrant, OuterLock};
+use picket_core::ports::{OuterLock, OuterLockGrant};
 use picket_core::scope::Scope;
 use std::future::Future;
 use std::sync::{Arc, Mutex};
@@ -28,7 +28,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 ///
 /// # Panics
 /// Panics if the implementation violates a requirement.
-pub async fn outer_lock<B: LockFixture>(fixture: &mut B) {
+pub async fn run_outer_lock_suite<B: LockFixture>(fixture: &mut B) {
     lock_excludes_other_holders(fixture).await;
     gives_the_same_request_the_same_grant(fixture).await;
     only_holder_can_release_lock(fixture).await;
@@ -49,7 +49,7 @@ async fn acquire_or_panic<L: OuterLock>(
     scope: &Scope,
     holder: &str,
     ttl_ms: u64,
-) -> OuterGrant {
+) -> OuterLockGrant {
     lock.acquire(scope, holder, ttl_ms)
         .await
         .expect("acquire")
@@ -69,7 +69,7 @@ async fn wait_for_lock<L: OuterLock>(
     scope: &Scope,
     holder: &str,
     ttl_ms: u64,
-) -> OuterGrant {
+) -> OuterLockGrant {
     let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         if let Some(grant) = lock.acquire(scope, holder, ttl_ms).await.expect("acquire") {

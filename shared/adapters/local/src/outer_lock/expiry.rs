@@ -12,7 +12,7 @@ pub type Stopwatch = Arc<dyn Fn() -> u64 + Send + Sync>;
 
 /// A stopwatch on the machine's monotonic clock.
 #[must_use]
-pub fn stopwatch() -> Stopwatch {
+pub fn monotonic_stopwatch() -> Stopwatch {
     let started = Instant::now();
     Arc::new(move || u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX))
 }
@@ -74,7 +74,7 @@ impl ExpiryTracker {
     }
 
     /// Stops tracking a lock that is lost or about to be released.
-    pub fn end(&self, scope: &Scope, holder: &str) {
+    pub fn stop_tracking(&self, scope: &Scope, holder: &str) {
         self.lock().remove(&scope_and_holder(scope, holder));
     }
 
@@ -163,7 +163,7 @@ mod tests {
         let (now, tracker) = tracker_with_manual_clock();
         tracker.confirm(&sample_scope(), "a", 5_000, 1_000);
         tracker.confirm(&sample_scope(), "b", 5_000, 1_000);
-        tracker.end(&sample_scope(), "b");
+        tracker.stop_tracking(&sample_scope(), "b");
         assert_eq!(tracker.remaining_ms(&sample_scope(), "b"), 0);
         now.store(7_000, Ordering::SeqCst);
         tracker.confirm(&sample_scope(), "c", 7_000, 1_000);

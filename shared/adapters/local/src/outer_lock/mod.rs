@@ -11,8 +11,8 @@ pub mod server_child;
 #[cfg(any(test, feature = "test-support"))]
 pub mod test_pki;
 
-pub use access::{Access, AccessError};
-pub use expiry::{ExpiryTracker, Stopwatch, stopwatch};
+pub use access::{AccessError, LockServerAccess};
+pub use expiry::{ExpiryTracker, Stopwatch, monotonic_stopwatch};
 pub use key::scope_key;
 
 use std::time::Duration;

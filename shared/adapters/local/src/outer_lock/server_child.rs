@@ -42,7 +42,7 @@ impl ServerChild {
         for _ in 0..START_ATTEMPTS_MAX {
             let mut started = Self::spawn(server, files);
             let deadline = Instant::now() + STARTUP_TIMEOUT;
-            while Instant::now() < deadline && !started.has_ended() {
+            while Instant::now() < deadline && !started.has_exited() {
                 if is_ready(&started.ports).await {
                     return started;
                 }
@@ -93,7 +93,7 @@ impl ServerChild {
         self.folder.path()
     }
 
-    fn has_ended(&mut self) -> bool {
+    fn has_exited(&mut self) -> bool {
         !matches!(self.child.try_wait(), Ok(None))
     }
 

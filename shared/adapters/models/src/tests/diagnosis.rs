@@ -76,8 +76,8 @@ fn bad_deployment_incident() -> (Incident, DiagnosisContext) {
 
 fn evidence_engine() -> EvidenceEngine {
     EvidenceEngine::new(
-        Arc::new(Retriever::new(shipped(), None).unwrap()),
-        Settings::default(),
+        Arc::new(Retriever::new(built_in_documents(), None).unwrap()),
+        EngineSettings::default(),
     )
 }
 
@@ -88,7 +88,7 @@ async fn diagnose_with(models: Vec<HttpModel>) -> (Diagnosis, Duration) {
         .map(|m| {
             (
                 m,
-                Price {
+                ModelPrice {
                     input: 3.0,
                     output: 15.0,
                 },
@@ -117,7 +117,9 @@ async fn diagnose_with(models: Vec<HttpModel>) -> (Diagnosis, Duration) {
 
 fn built_in_diagnosis() -> Diagnosis {
     let (incident, context) = bad_deployment_incident();
-    let diagnosis = evidence_engine().diagnose_now(&incident, &context).unwrap();
+    let diagnosis = evidence_engine()
+        .diagnose_sync(&incident, &context)
+        .unwrap();
     let rollback = Remediation::Rollback { to_revision: 3 };
     assert!(
         matches!(&diagnosis.verdict, Verdict::Cause { action: Some(a), .. } if a.remediation == rollback),
@@ -144,15 +146,15 @@ async fn falls_back_at_deadline_when_servers_stall() {
             built_in_diagnosis().confidence
         )
     );
-    let timed_out = Stance::Unusable {
-        why: Unusable::TimedOut,
+    let timed_out = ModelAgreement::Unusable {
+        why: UnusableReason::TimedOut,
     };
     assert!(
         diagnosis.opinions.len() == 2 && diagnosis.opinions.iter().all(|o| o.stance == timed_out),
         "{:?}",
         diagnosis.opinions
     );
-    assert_eq!(server.seen().len(), 2, "both were asked");
+    assert_eq!(server.recorded_requests().len(), 2, "both were asked");
     assert!(
         took >= deadline && took < 2 * deadline,
         "one deadline for both, not one each: {took:?}"
@@ -188,7 +190,7 @@ async fn two_models_agree_and_neither_is_sent_a_secret() {
         diagnosis
             .opinions
             .iter()
-            .all(|o| o.stance == Stance::Agrees && o.tokens == 1050),
+            .all(|o| o.stance == ModelAgreement::Agrees && o.tokens == 1050),
         "{:?}",
         diagnosis.opinions
     );
@@ -201,7 +203,7 @@ async fn two_models_agree_and_neither_is_sent_a_secret() {
         "{}",
         diagnosis.cost_usd
     );
-    let seen = server.seen();
+    let seen = server.recorded_requests();
     assert_eq!(
         (seen.len(), prompt_data(&seen[0])),
         (2, prompt_data(&seen[1])),
@@ -231,7 +233,7 @@ async fn unknown_cause_lowers_confidence() {
     let (diagnosis, _) = diagnose_with(vec![gpt_client(&server, LONG_TIMEOUT)]).await;
     assert!(
         diagnosis.confidence < built_in_diagnosis().confidence
-            && diagnosis.opinions[0].stance == Stance::Unknown,
+            && diagnosis.opinions[0].stance == ModelAgreement::Unknown,
         "{}",
         diagnosis.sentence
     );
@@ -302,7 +304,7 @@ async fn falls_back_and_reports_every_failure() {
             ),
             "{kind}"
         );
-        let Stance::Unusable { why } = &diagnosis.opinions[0].stance else {
+        let ModelAgreement::Unusable { why } = &diagnosis.opinions[0].stance else {
             panic!("{:?}", diagnosis.opinions)
         };
         assert!(

@@ -93,7 +93,7 @@ impl Exporter {
     }
 
     async fn export_spans(&self) -> Result<(), Status> {
-        let spans = self.spans.waiting();
+        let spans = self.spans.queued_spans();
         let count = spans.len();
         if count == 0 {
             return Ok(());
@@ -109,9 +109,9 @@ impl Exporter {
         let mut client = TraceServiceClient::new(self.channel.clone());
         let sent = with_deadline(client.export(ExportTraceServiceRequest { resource_spans })).await;
         match &sent {
-            Ok(()) => self.spans.remove(count),
+            Ok(()) => self.spans.remove_oldest(count),
             Err(status) if is_transient(status) => {}
-            Err(_) => self.spans.discard(count),
+            Err(_) => self.spans.discard_oldest(count),
         }
         sent
     }

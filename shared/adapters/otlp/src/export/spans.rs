@@ -76,20 +76,20 @@ impl SpanQueue {
         }
     }
 
-    pub(super) fn waiting(&self) -> Vec<Span> {
+    pub(super) fn queued_spans(&self) -> Vec<Span> {
         self.lock().clone()
     }
 
     /// Removes the oldest spans.
-    pub(super) fn remove(&self, count: usize) {
+    pub(super) fn remove_oldest(&self, count: usize) {
         let mut spans = self.lock();
         let count = count.min(spans.len());
         spans.drain(..count);
     }
 
     /// Removes the oldest spans and counts them as dropped.
-    pub(super) fn discard(&self, count: usize) {
-        self.remove(count);
+    pub(super) fn discard_oldest(&self, count: usize) {
+        self.remove_oldest(count);
         count_dropped_spans(count);
     }
 

@@ -9,10 +9,10 @@ mod native;
 
 use super::accept::{Refusal, RequestIntake};
 use super::attributes::insert_text;
-use super::batches::{Batches, Rejected};
+use super::batches::{Rejected, SignalBatcher};
 use super::body::{read_body, too_large_refusal};
 use super::http::status_codes_for;
-use super::rejections::Reason;
+use super::rejections::RejectionReason;
 use super::resource::service_id;
 use axum::extract::{Request, State};
 use axum::http::header::{CONTENT_ENCODING, CONTENT_TYPE};
@@ -61,7 +61,7 @@ struct WriteCounts {
 }
 
 impl WriteCounts {
-    fn headers(self) -> HeaderMap {
+    fn to_headers(self) -> HeaderMap {
         let counts = [
             ("x-prometheus-remote-write-samples-written", self.samples),
             (
@@ -85,16 +85,16 @@ pub(super) async fn handle_write<I: TelemetryIngestor + 'static>(
     let version = parse_version(request.headers());
     let (written, refusal) = match ingest(&intake, request, &version).await {
         Ok((written, None)) => {
-            return (StatusCode::NO_CONTENT, headers(&version, written)).into_response();
+            return (StatusCode::NO_CONTENT, response_headers(&version, written)).into_response();
         }
-        Ok((written, Some(wrong))) => (written, Refusal::new(Reason::Invalid, wrong)),
+        Ok((written, Some(wrong))) => (written, Refusal::new(RejectionReason::Invalid, wrong)),
         Err(refusal) => {
-            intake.count(&refusal);
+            intake.count_refusal(&refusal);
             (WriteCounts::default(), refusal)
         }
     };
     // By default, Prometheus drops the samples after a 429 and sends them again after a 503.
-    let status = if refusal.reason == Reason::Full {
+    let status = if refusal.reason == RejectionReason::Full {
         StatusCode::SERVICE_UNAVAILABLE
     } else {
         status_codes_for(refusal.reason).0
@@ -102,17 +102,17 @@ pub(super) async fn handle_write<I: TelemetryIngestor + 'static>(
     // Prometheus logs the first line of the answer.
     (
         status,
-        headers(&version, written),
-        refusal.retry_after(),
+        response_headers(&version, written),
+        refusal.retry_after_header(),
         format!("{}\n", refusal.message),
     )
         .into_response()
 }
 
 /// Returns the headers of the answer. Senders of version 1 expect none.
-fn headers(version: &Result<ProtocolVersion, Refusal>, written: WriteCounts) -> HeaderMap {
+fn response_headers(version: &Result<ProtocolVersion, Refusal>, written: WriteCounts) -> HeaderMap {
     if matches!(version, Ok(ProtocolVersion::Two)) {
-        written.headers()
+        written.to_headers()
     } else {
         HeaderMap::new()
     }
@@ -137,7 +137,9 @@ async fn ingest<I: TelemetryIngestor>(
     }
     let (batches, rejected, written) = samples.finish();
     intake.publish(&grant, batches).await?;
-    intake.rejections.count(Reason::Invalid, rejected.count);
+    intake
+        .rejections
+        .count_rejected(RejectionReason::Invalid, rejected.count);
     let wrong: Vec<_> = REJECTION_MESSAGES
         .iter()
         .filter_map(|(reason, what)| Some(format!("{} {what}", rejected.reasons.get(reason)?)))
@@ -148,7 +150,7 @@ async fn ingest<I: TelemetryIngestor>(
 }
 
 fn malformed_refusal(why: String) -> Refusal {
-    Refusal::new(Reason::Malformed, why)
+    Refusal::new(RejectionReason::Malformed, why)
 }
 
 fn decode_message<M: Message + Default>(body: &[u8], name: &str) -> Result<M, Refusal> {
@@ -184,13 +186,13 @@ fn parse_version(headers: &HeaderMap) -> Result<ProtocolVersion, Refusal> {
         let why = format!(
             "send `application/x-protobuf` with the message {V1_MESSAGE_NAME} or {V2_MESSAGE_NAME}"
         );
-        return Err(Refusal::new(Reason::UnsupportedType, why));
+        return Err(Refusal::new(RejectionReason::UnsupportedType, why));
     };
     match header(CONTENT_ENCODING) {
         "" => Ok(version),
         snappy if snappy.eq_ignore_ascii_case("snappy") => Ok(version),
         other => Err(Refusal::new(
-            Reason::UnsupportedEncoding,
+            RejectionReason::UnsupportedEncoding,
             format!("`{other}` is not supported: use snappy"),
         )),
     }
@@ -229,7 +231,7 @@ pub fn normalise_samples(
 /// Converts the samples of one request to points, with the labels of their series as attributes.
 struct SampleConverter {
     cluster: ClusterName,
-    batches: Batches,
+    batches: SignalBatcher,
     written: WriteCounts,
 }
 
@@ -237,7 +239,7 @@ impl SampleConverter {
     fn new(cluster: &ClusterName) -> Self {
         Self {
             cluster: cluster.clone(),
-            batches: Batches::new(cluster),
+            batches: SignalBatcher::new(cluster),
             written: WriteCounts::default(),
         }
     }
@@ -331,7 +333,7 @@ impl SampleConverter {
         let mut labels = labels;
         labels.insert(METRIC_NAME_LABEL.to_owned(), name.clone());
         for histogram in histograms {
-            match histogram.cumulative(name.trim_end_matches("_bucket")) {
+            match histogram.cumulative_buckets(name.trim_end_matches("_bucket")) {
                 _ if histogram.is_stale() => {}
                 Ok(buckets) => {
                     for (bound, count) in buckets {

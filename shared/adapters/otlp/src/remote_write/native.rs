@@ -28,7 +28,10 @@ impl NativeHistogram {
 
     /// Returns upper bounds, and for each the number of observations up to it. The last bound is
     /// infinite. `name` is the histogram's name, which indicates its unit.
-    pub(super) fn cumulative(&self, name: &str) -> Result<Vec<(f64, f64)>, InconsistentHistogram> {
+    pub(super) fn cumulative_buckets(
+        &self,
+        name: &str,
+    ) -> Result<Vec<(f64, f64)>, InconsistentHistogram> {
         let all = match self.count {
             Some(Count::Whole(count)) => count as f64,
             Some(Count::Float(count)) => count,
@@ -163,7 +166,7 @@ mod tests {
 
     fn count_up_to(histogram: &NativeHistogram, bound: f64) -> f64 {
         let all = histogram
-            .cumulative("http_request_duration_seconds")
+            .cumulative_buckets("http_request_duration_seconds")
             .unwrap();
         all.iter().find(|(known, _)| *known == bound).unwrap().1
     }
@@ -209,7 +212,7 @@ mod tests {
             ..native_histogram(CUSTOM_BOUNDS_SCHEMA, 0, &[4, -1, -1], 9)
         };
         assert_eq!(
-            custom.cumulative(""),
+            custom.cumulative_buckets(""),
             Ok(vec![(0.1, 4.0), (0.5, 7.0), (f64::INFINITY, 9.0)])
         );
     }
@@ -241,7 +244,7 @@ mod tests {
             without_spans,
         ] {
             assert_eq!(
-                wrong.cumulative(""),
+                wrong.cumulative_buckets(""),
                 Err(InconsistentHistogram),
                 "{wrong:?}"
             );

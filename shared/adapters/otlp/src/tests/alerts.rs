@@ -2,7 +2,7 @@
 //! reports.
 
 use super::{CLOCK_START, FailingIngestor, published_signals, start_gateway, start_gateway_on_bus};
-use crate::{GatewayHandle, Reason};
+use crate::{GatewayHandle, RejectionReason};
 use picket_core::ports::PortError;
 use picket_core::signal::{LogRecord, Signal};
 use serde_json::json;
@@ -78,7 +78,7 @@ fn service_ids(records: &[LogRecord]) -> Vec<String> {
 
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 #[tokio::test(flavor = "multi_thread")]
-async fn parses_reported_cases() {
+async fn parses_alerts_from_bug_reports() {
     let cases = std::path::PathBuf::from(
         std::env::var_os("PICKET_DATA").expect("PICKET_DATA was set when this was compiled"),
     )
@@ -274,7 +274,7 @@ async fn a_refusal_names_the_cause() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn busy_gateway_requests_retry() {
+async fn busy_gateway_asks_sender_to_retry() {
     let busy = start_gateway(
         FailingIngestor(PortError::Full {
             what: "the bus".into(),
@@ -298,7 +298,7 @@ async fn busy_gateway_requests_retry() {
             "{path}"
         );
     }
-    assert_eq!(busy.rejections().of(Reason::Full), 2);
+    assert_eq!(busy.rejections().count_for(RejectionReason::Full), 2);
 }
 
 #[tokio::test(flavor = "multi_thread")]

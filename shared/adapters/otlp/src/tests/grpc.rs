@@ -95,7 +95,7 @@ async fn each_fault_has_its_status_and_is_counted() {
         .unwrap_err();
     assert_eq!(packed.code(), Code::ResourceExhausted, "{packed}");
     assert_eq!(send_malformed(&gateway).await, Code::InvalidArgument);
-    let counters = gateway.counters();
+    let counters = gateway.rejection_counts();
     assert_eq!(
         (
             counters["unauthenticated"],

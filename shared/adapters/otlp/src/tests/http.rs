@@ -6,7 +6,7 @@ use super::{
     FailingIngestor, compress_zstd, published_batches, published_signals, start_gateway,
     start_gateway_on_bus,
 };
-use crate::{BusIngestor, GatewayConfig, GatewayHandle, Reason, TokenGrant, serve};
+use crate::{BusIngestor, GatewayConfig, GatewayHandle, RejectionReason, TokenGrant, serve};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceResponse;
@@ -157,7 +157,7 @@ async fn protobuf_json_gzip_and_zstd_reach_the_bus() {
         "{got:?}"
     );
     assert_eq!(gateway.rejections().accepted_batches(), 4);
-    assert!(gateway.counters().is_empty());
+    assert!(gateway.rejection_counts().is_empty());
     gateway.shutdown().await;
 }
 
@@ -188,85 +188,99 @@ async fn each_fault_has_its_status_and_is_counted() {
     let auth = ("authorization", "Bearer east-token");
     let protobuf = ("content-type", PROTOBUF);
     let bomb = gzip(&vec![0; 8 << 20]);
-    type FaultCase<'a> = (Vec<(&'a str, &'a str)>, Vec<u8>, u16, Reason);
+    type FaultCase<'a> = (Vec<(&'a str, &'a str)>, Vec<u8>, u16, RejectionReason);
     let table: Vec<FaultCase<'_>> = vec![
-        (vec![protobuf], good.clone(), 401, Reason::Unauthenticated),
+        (
+            vec![protobuf],
+            good.clone(),
+            401,
+            RejectionReason::Unauthenticated,
+        ),
         (
             vec![protobuf, ("authorization", "Bearer wrong")],
             good.clone(),
             401,
-            Reason::Unauthenticated,
+            RejectionReason::Unauthenticated,
         ),
         (
             vec![protobuf, ("authorization", "Basic east-token")],
             good.clone(),
             401,
-            Reason::Unauthenticated,
+            RejectionReason::Unauthenticated,
         ),
         (
             vec![auth, protobuf],
             b"\xff\xff\xff".to_vec(),
             400,
-            Reason::Malformed,
+            RejectionReason::Malformed,
         ),
         (
             vec![auth, ("content-type", "application/json")],
             b"{\"resourceMetrics\": 3}".to_vec(),
             400,
-            Reason::Malformed,
+            RejectionReason::Malformed,
         ),
         (
             vec![auth, protobuf, ("content-encoding", "gzip")],
             b"no gzip".to_vec(),
             400,
-            Reason::Malformed,
+            RejectionReason::Malformed,
         ),
         (
             vec![auth, protobuf],
             vec![0; (1 << 20) + 1],
             413,
-            Reason::TooLarge,
+            RejectionReason::TooLarge,
         ),
         (
             vec![auth, protobuf, ("content-encoding", "gzip")],
             bomb,
             413,
-            Reason::TooLarge,
+            RejectionReason::TooLarge,
         ),
         (
             vec![auth, protobuf, ("content-encoding", "zstd")],
             b"no zstd".to_vec(),
             400,
-            Reason::Malformed,
+            RejectionReason::Malformed,
         ),
         (
             vec![auth, protobuf, ("content-encoding", "zstd")],
             compress_zstd(&[0; 8 << 20]),
             413,
-            Reason::TooLarge,
+            RejectionReason::TooLarge,
         ),
         (
             vec![auth, ("content-type", "text/plain")],
             good.clone(),
             415,
-            Reason::UnsupportedType,
+            RejectionReason::UnsupportedType,
         ),
-        (vec![auth], good.clone(), 415, Reason::UnsupportedType),
+        (
+            vec![auth],
+            good.clone(),
+            415,
+            RejectionReason::UnsupportedType,
+        ),
         (
             vec![auth, protobuf, ("content-encoding", "deflate")],
             good.clone(),
             415,
-            Reason::UnsupportedEncoding,
+            RejectionReason::UnsupportedEncoding,
         ),
     ];
     for (headers, body, status, reason) in table {
-        let before = gateway.rejections().of(reason);
+        let before = gateway.rejections().count_for(reason);
         assert_eq!(
             send(&gateway, "/v1/metrics", &headers, body).await.status,
             status,
             "{headers:?}"
         );
-        assert_eq!(gateway.rejections().of(reason), before + 1, "{reason:?}");
+        assert_eq!(
+            gateway.rejections().count_for(reason),
+            before + 1,
+            "{reason:?}"
+        );
     }
     assert!(published_batches(&bus, "telemetry.>").await.is_empty());
     assert_eq!(
@@ -343,11 +357,11 @@ async fn a_request_with_some_bad_points_is_a_partial_success() {
         (200, 1, "1 not_finite")
     );
     assert_eq!(published_signals(&bus, "telemetry.>").await.len(), 1);
-    assert_eq!(gateway.counters()["invalid"], 1);
+    assert_eq!(gateway.rejection_counts()["invalid"], 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn full_or_unavailable_bus_requests_retry() {
+async fn sender_is_asked_to_retry_when_bus_is_full_or_unavailable() {
     let full = start_gateway(
         FailingIngestor(PortError::Full {
             what: "the bus".into(),
@@ -381,7 +395,10 @@ async fn full_or_unavailable_bus_requests_retry() {
     .await;
     assert_eq!((sent.status, sent.retry_after.as_deref()), (503, Some("2")));
     assert_eq!(
-        (full.counters()["full"], away.counters()["unavailable"]),
+        (
+            full.rejection_counts()["full"],
+            away.rejection_counts()["unavailable"]
+        ),
         (1, 1)
     );
 }

@@ -4,12 +4,12 @@ use super::{
     FailingIngestor, published_batches, published_signals, start_gateway, start_gateway_on_bus,
 };
 use crate::remote_write::messages::{Label, Sample, TimeSeries, WriteRequest};
-use crate::{GatewayHandle, Reason};
+use crate::{GatewayHandle, RejectionReason};
 use picket_adapters::outer_lock::server_child::{ServerChild, ServerProgram};
 use picket_core::ports::PortError;
 use picket_core::signal::{MetricPoint, MetricValue, Signal};
 use picket_core::time::Timestamp;
-use picket_detection::exporters::{Exporters, series_read};
+use picket_detection::exporters::{PrometheusSampleConverter, supported_series_names};
 use prost::Message as _;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -168,29 +168,35 @@ async fn reports_and_counts_invalid_requests() {
             good.clone(),
             401,
             "token of your cluster",
-            Reason::Unauthenticated,
+            RejectionReason::Unauthenticated,
         ),
         (
             PROMETHEUS_HEADERS,
             b"no snappy".to_vec(),
             400,
             "snappy",
-            Reason::Malformed,
+            RejectionReason::Malformed,
         ),
         (
             PROMETHEUS_HEADERS,
             snap::raw::Encoder::new().compress_vec(b"\xff\xff").unwrap(),
             400,
             "invalid prometheus.WriteRequest",
-            Reason::Malformed,
+            RejectionReason::Malformed,
         ),
-        (PROMETHEUS_HEADERS, too_long, 413, "bytes", Reason::TooLarge),
+        (
+            PROMETHEUS_HEADERS,
+            too_long,
+            413,
+            "bytes",
+            RejectionReason::TooLarge,
+        ),
         (
             with("content-encoding", "zstd"),
             good.clone(),
             415,
             "zstd",
-            Reason::UnsupportedEncoding,
+            RejectionReason::UnsupportedEncoding,
         ),
         (
             with(
@@ -200,13 +206,17 @@ async fn reports_and_counts_invalid_requests() {
             good.clone(),
             415,
             "io.prometheus.write.v2.Request",
-            Reason::UnsupportedType,
+            RejectionReason::UnsupportedType,
         ),
     ] {
-        let before = gateway.rejections().of(reason);
+        let before = gateway.rejections().count_for(reason);
         let (got, said, _) = send_and_summarise_response(&gateway, &headers, body).await;
         assert!(got == status && said.contains(why), "{got} {said}");
-        assert_eq!(gateway.rejections().of(reason), before + 1, "{reason:?}");
+        assert_eq!(
+            gateway.rejections().count_for(reason),
+            before + 1,
+            "{reason:?}"
+        );
     }
     assert!(published_batches(&bus, "telemetry.>").await.is_empty());
     let nameless = compressed_request(vec![
@@ -227,7 +237,7 @@ async fn reports_and_counts_invalid_requests() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn full_gateway_requests_retry() {
+async fn full_gateway_asks_sender_to_retry() {
     let full = start_gateway(
         FailingIngestor(PortError::Full {
             what: "the bus".into(),
@@ -304,14 +314,14 @@ async fn receives_node_disks_from_real_prometheus() {
          \x20 write_relabel_configs:\n  - {{source_labels: [__name__], regex: '{}', action: keep}}\n",
         exporter.port(0),
         gateway.http_addr,
-        series_read().join("|")
+        supported_series_names().join("|")
     );
     let files = [("settings", settings.as_str())];
     let _sender = ServerChild::start(&SENDING_PROMETHEUS, &files, async |ports: &[u16]| {
         is_responding(format!("http://127.0.0.1:{}/-/ready", ports[0])).await
     })
     .await;
-    let mut exporters = Exporters::default();
+    let mut exporters = PrometheusSampleConverter::default();
     let mut disks = BTreeSet::new();
     let end = Instant::now() + Duration::from_secs(60);
     let mut beat = tokio::time::interval(Duration::from_millis(200));
@@ -320,20 +330,24 @@ async fn receives_node_disks_from_real_prometheus() {
         assert!(
             Instant::now() < end,
             "only these came: {disks:?}; {:?}",
-            gateway.counters()
+            gateway.rejection_counts()
         );
         beat.tick().await;
         for signal in published_signals(&bus, "telemetry.east.>").await {
             assert!(
-                series_read().contains(&as_metric_point(&signal).name.as_str()),
+                supported_series_names().contains(&as_metric_point(&signal).name.as_str()),
                 "{signal:?} is not read"
             );
-            let told = exporters.read(&signal).unwrap().into_iter();
+            let told = exporters.convert_signal(&signal).unwrap().into_iter();
             disks.extend(
                 told.map(|point| (point.resource.service.name, point.name, point.at))
                     .filter(|(name, ..)| name.starts_with("Node/")),
             );
         }
     }
-    assert!(gateway.counters().is_empty(), "{:?}", gateway.counters());
+    assert!(
+        gateway.rejection_counts().is_empty(),
+        "{:?}",
+        gateway.rejection_counts()
+    );
 }

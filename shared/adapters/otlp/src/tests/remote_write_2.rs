@@ -3,7 +3,7 @@
 use super::remote_write::{PROMETHEUS_HEADERS, as_metric_point, post_write_request};
 use super::{published_signals, start_gateway_on_bus};
 use crate::remote_write::messages::{NativeHistogram, Request, Sample, SymbolSeries};
-use crate::{GatewayHandle, Reason};
+use crate::{GatewayHandle, RejectionReason};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use picket_core::signal::{MetricValue, Signal};
@@ -171,7 +171,7 @@ async fn reports_invalid_series_and_accepts_the_rest() {
         (status, said.as_str(), written),
         (400, why, [Some(2), Some(0), Some(0)])
     );
-    assert_eq!(gateway.rejections().of(Reason::Invalid), 4);
+    assert_eq!(gateway.rejections().count_for(RejectionReason::Invalid), 4);
     assert_eq!(
         bounds_and_values(&published_signals(&bus, "telemetry.>").await, "up"),
         [(None, 1.0)]

@@ -1,7 +1,7 @@
 //! Tests the queries and the output of the poller.
 
 use super::{EMPTY_RESPONSE, ScriptedTransport, matrix_response, parameter_value, reply};
-use crate::follower::Follower;
+use crate::follower::PrometheusPoller;
 use crate::server::{Prometheus, Reply, Transport};
 use picket_adapters::in_memory::InMemoryBus;
 use picket_core::ports::{Bus as _, PortError, PortResult, Subscription};
@@ -46,16 +46,16 @@ fn reply_with_one_deployment(path: &str, parameters: &[(&str, String)]) -> PortR
     ))
 }
 
-fn new_follower<T: Transport>(
+fn new_poller<T: Transport>(
     server: Prometheus<T>,
     bus: &InMemoryBus,
-) -> Follower<T, InMemoryBus> {
-    Follower::new(server, bus.clone(), "east".into(), "")
+) -> PrometheusPoller<T, InMemoryBus> {
+    PrometheusPoller::new(server, bus.clone(), "east".into(), "")
 }
 
 /// Steps until the poller has caught up, and returns its next pause.
 async fn catch_up<T: Transport>(
-    follower: &mut Follower<T, InMemoryBus>,
+    follower: &mut PrometheusPoller<T, InMemoryBus>,
     now: Timestamp,
 ) -> Duration {
     loop {
@@ -90,7 +90,7 @@ async fn published_times(bus: &InMemoryBus) -> Vec<i64> {
 #[tokio::test]
 async fn publishes_history_then_new_intervals() {
     let bus = InMemoryBus::default();
-    let mut follower = new_follower(ScriptedTransport::server(reply_with_one_deployment), &bus);
+    let mut follower = new_poller(ScriptedTransport::server(reply_with_one_deployment), &bus);
     let pause = catch_up(&mut follower, NOW).await;
     assert_eq!(pause, Duration::from_secs(30));
     let newest = NOW.0 - 5_000;
@@ -111,13 +111,13 @@ async fn publishes_history_then_new_intervals() {
 async fn a_restart_publishes_nothing_twice() {
     let bus = InMemoryBus::default();
     catch_up(
-        &mut new_follower(ScriptedTransport::server(reply_with_one_deployment), &bus),
+        &mut new_poller(ScriptedTransport::server(reply_with_one_deployment), &bus),
         NOW,
     )
     .await;
     let later = NOW.plus_ms(2 * INTERVAL_MS);
     catch_up(
-        &mut new_follower(ScriptedTransport::server(reply_with_one_deployment), &bus),
+        &mut new_poller(ScriptedTransport::server(reply_with_one_deployment), &bus),
         later,
     )
     .await;
@@ -139,7 +139,7 @@ async fn catches_up_after_outage() {
         }
         reply_with_one_deployment(path, parameters)
     });
-    let mut follower = new_follower(server, &bus);
+    let mut follower = new_poller(server, &bus);
     catch_up(&mut follower, NOW).await;
     is_away.store(true, Ordering::Relaxed);
     assert!(matches!(
@@ -171,14 +171,14 @@ async fn failing_query_does_not_block_others() {
             r#"{"status":"error","errorType":"execution","error":"many-to-many matching not allowed"}"#,
         ))
     });
-    catch_up(&mut new_follower(server, &bus), NOW).await;
+    catch_up(&mut new_poller(server, &bus), NOW).await;
     assert_eq!(published_times(&bus).await.len(), 60);
 }
 
 #[tokio::test]
 async fn a_server_without_known_series_is_an_error() {
     let bus = InMemoryBus::default();
-    let error = new_follower(
+    let error = new_poller(
         ScriptedTransport::server(|_: &str, _: &[(&str, String)]| Ok(reply(200, EMPTY_RESPONSE))),
         &bus,
     )
@@ -201,12 +201,12 @@ async fn a_server_of_several_clusters_needs_matchers() {
         })
     };
     let bus = InMemoryBus::default();
-    let error = new_follower(server(), &bus).step(NOW).await;
+    let error = new_poller(server(), &bus).step(NOW).await;
     assert!(
         matches!(error, Err(PortError::Refused { why, .. }) if why.contains("prometheus_matchers") && why.contains("west"))
     );
     let mut from_independent_episodes =
-        Follower::new(server(), bus.clone(), "east".into(), r#"cluster="east""#);
+        PrometheusPoller::new(server(), bus.clone(), "east".into(), r#"cluster="east""#);
     catch_up(&mut from_independent_episodes, NOW).await;
     assert_eq!(published_times(&bus).await.len(), 60);
 }
@@ -215,7 +215,7 @@ async fn a_server_of_several_clusters_needs_matchers() {
 async fn values_match_their_timestamps() {
     let bus = InMemoryBus::default();
     catch_up(
-        &mut new_follower(ScriptedTransport::server(reply_with_one_deployment), &bus),
+        &mut new_poller(ScriptedTransport::server(reply_with_one_deployment), &bus),
         NOW,
     )
     .await;

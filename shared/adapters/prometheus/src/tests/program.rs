@@ -1,6 +1,6 @@
 //! Runs all queries against Debian's Prometheus, with series from the exporters' documentation.
 
-use crate::follower::Follower;
+use crate::follower::PrometheusPoller;
 use crate::http::HttpTransport;
 use crate::server::{Prometheus, Transport as _};
 use picket_adapters::in_memory::InMemoryBus;
@@ -276,7 +276,7 @@ fn format_point(point: &MetricPoint) -> (String, String) {
     not(has_prometheus),
     ignore = "Debian's package `prometheus` is not installed"
 )]
-async fn converts_exporter_series_to_measures() {
+async fn converts_exporter_series_to_detection_metrics() {
     drop(rustls::crypto::ring::default_provider().install_default());
     let at = |port: u16| {
         let cluster = Cluster {
@@ -298,7 +298,7 @@ async fn converts_exporter_series_to_measures() {
     };
     let server = ServerChild::start(&PROMETHEUS, &files, ready).await;
     let bus = InMemoryBus::default();
-    let mut follower = Follower::new(
+    let mut follower = PrometheusPoller::new(
         Prometheus::new(at(server.port(0))),
         bus.clone(),
         "east".into(),

@@ -2,7 +2,7 @@
 
 use super::{matrix_response, reply};
 use crate::answer::series_from_reply;
-use crate::measures::all_measures;
+use crate::measures::all_metric_queries;
 use crate::request_sources::RequestSources;
 use crate::signals::PointConverter;
 use picket_core::ids::ServiceId;
@@ -11,7 +11,7 @@ use picket_core::time::Timestamp;
 
 /// Converts a response with the first metric query that has this name and source.
 fn convert_response(name: &str, source: &str, answer: &str) -> Vec<MetricPoint> {
-    let measure = all_measures()
+    let measure = all_metric_queries()
         .into_iter()
         .find(|measure| measure.name == name && measure.source.starts_with(source))
         .unwrap();
@@ -19,7 +19,7 @@ fn convert_response(name: &str, source: &str, answer: &str) -> Vec<MetricPoint> 
         cluster: &"east".into(),
         sources: &mut RequestSources::default(),
     };
-    reader.points(&measure, series_from_reply(&reply(200, answer)).unwrap())
+    reader.convert_series(&measure, series_from_reply(&reply(200, answer)).unwrap())
 }
 
 #[test]
@@ -53,7 +53,7 @@ fn prefers_exported_pod_labels() {
 }
 
 #[test]
-fn a_deployment_is_the_workload() {
+fn deployment_label_names_the_workload() {
     let got = convert_response(
         "k8s.deployment.desired",
         "kube",
@@ -91,7 +91,7 @@ fn series_without_a_pod_or_workload_are_left_out() {
 }
 
 #[test]
-fn buckets_of_a_call_become_one_histogram() {
+fn request_buckets_become_one_histogram() {
     let one = |le: &str, count: u32| {
         format!(
             r#"{{"metric":{{"class":"5","le":"{le}","namespace":"shop","peer":"pay","peer_namespace":"money","pod":"cart-1"}},"values":[[30,"{count}"]]}}"#

@@ -6,7 +6,7 @@ use super::sign::{SigningScope, UnsignedRequest, signature_headers};
 use super::sources::CredentialsFetcher;
 use crate::clock::Clock;
 use crate::error::CloudError;
-use crate::http::Http;
+use crate::http::HttpClients;
 use crate::settings::{AwsEndpoints, CloudSettings};
 use picket_core::ports::PortError;
 use picket_http::Response;
@@ -40,7 +40,7 @@ pub(super) struct TimestampedReply<T> {
 /// A client for the AWS APIs.
 #[derive(Debug)]
 pub(super) struct AwsClient {
-    http: Http,
+    http: HttpClients,
     credentials: CredentialsCache,
     endpoints: AwsEndpoints,
     timeout: Duration,
@@ -52,7 +52,7 @@ impl AwsClient {
     /// # Errors
     /// Returns an error if the environment lacks the credentials that the settings name.
     pub(super) fn new(
-        http: Http,
+        http: HttpClients,
         settings: &CloudSettings,
         clock: Arc<dyn Clock>,
         env: &dyn Fn(&str) -> Option<String>,
@@ -70,7 +70,7 @@ impl AwsClient {
     }
 
     /// Calls an operation of ECS.
-    pub(super) async fn ecs(
+    pub(super) async fn call_ecs(
         &self,
         region: &str,
         operation: &str,
@@ -86,7 +86,7 @@ impl AwsClient {
             ),
         ];
         let reply = self
-            .call(
+            .send_with_credentials(
                 &url,
                 "ecs",
                 region,
@@ -95,8 +95,8 @@ impl AwsClient {
                 timing,
             )
             .await?;
-        let body =
-            serde_json::from_slice(&reply.body).map_err(|e| unreadable_response(operation, &e))?;
+        let body = serde_json::from_slice(&reply.body)
+            .map_err(|e| unreadable_response_error(operation, &e))?;
         Ok(TimestampedReply {
             server_time_s: reply.server_time_s,
             body,
@@ -104,7 +104,7 @@ impl AwsClient {
     }
 
     /// Calls an action of Auto Scaling. The response is XML.
-    pub(super) async fn autoscaling(
+    pub(super) async fn call_autoscaling(
         &self,
         region: &str,
         action: &str,
@@ -122,7 +122,7 @@ impl AwsClient {
             "application/x-www-form-urlencoded; charset=utf-8".to_owned(),
         )];
         let reply = self
-            .call(
+            .send_with_credentials(
                 &url,
                 "autoscaling",
                 region,
@@ -131,14 +131,15 @@ impl AwsClient {
                 timing,
             )
             .await?;
-        let body = String::from_utf8(reply.body).map_err(|e| unreadable_response(action, &e))?;
+        let body =
+            String::from_utf8(reply.body).map_err(|e| unreadable_response_error(action, &e))?;
         Ok(TimestampedReply {
             server_time_s: reply.server_time_s,
             body,
         })
     }
 
-    async fn call(
+    async fn send_with_credentials(
         &self,
         url: &str,
         service: &str,
@@ -163,7 +164,7 @@ impl AwsClient {
             service,
             at_s: timing.signed_s,
         };
-        match self.send(&unsigned, &scope, &keys, timing).await {
+        match self.sign_and_send(&unsigned, &scope, &keys, timing).await {
             // AWS did not carry out the request, so even a write can be sent again.
             Err(failure) if failure.has_invalid_keys() => {
                 self.credentials.discard(&keys).await;
@@ -175,13 +176,14 @@ impl AwsClient {
                 if renewed == keys {
                     return Err(failure);
                 }
-                self.send(&unsigned, &scope, &renewed, timing).await
+                self.sign_and_send(&unsigned, &scope, &renewed, timing)
+                    .await
             }
             answer => answer,
         }
     }
 
-    async fn send(
+    async fn sign_and_send(
         &self,
         unsigned: &UnsignedRequest<'_>,
         scope: &SigningScope<'_>,
@@ -216,10 +218,10 @@ impl AwsClient {
             .await
             .map_err(RequestFailure::TransportError)?;
         if !(200..300).contains(&response.status) {
-            return Err(RequestFailure::read(&response));
+            return Err(RequestFailure::from_response(&response));
         }
         let server_time_s = parse_date_header(&response)
-            .ok_or_else(|| unreadable_response(service, &"it has no Date header"))?;
+            .ok_or_else(|| unreadable_response_error(service, &"it has no Date header"))?;
         Ok(TimestampedReply {
             server_time_s,
             body: response.body,
@@ -241,7 +243,7 @@ fn parse_date_header(response: &Response) -> Option<i64> {
 
 /// Creates the error for a successful response that cannot be parsed. The caller does not learn the
 /// outcome of its request.
-fn unreadable_response(what: &str, why: &dyn std::fmt::Display) -> RequestFailure {
+fn unreadable_response_error(what: &str, why: &dyn std::fmt::Display) -> RequestFailure {
     RequestFailure::TransportError(crate::http::TransportError::Unknown(format!(
         "cannot parse the response to {what}: {why}"
     )))

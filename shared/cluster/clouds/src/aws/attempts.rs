@@ -28,7 +28,7 @@ struct WriteAttempt {
 impl WriteAttempts {
     /// Records an attempt. Returns `false` if the claim was tried before, because it
     /// must not be tried twice.
-    pub(super) fn begin(&self, entry: &EntryId) -> bool {
+    pub(super) fn try_record_attempt(&self, entry: &EntryId) -> bool {
         let mut tried = self.lock();
         if tried.iter().any(|attempt| attempt.entry == *entry) {
             return false;
@@ -78,21 +78,21 @@ mod tests {
             !attempts.is_without_effect(&entry),
             "the outcome of an untried claim is unknown"
         );
-        assert!(attempts.begin(&entry));
+        assert!(attempts.try_record_attempt(&entry));
         assert!(
             !attempts.is_without_effect(&entry),
             "an attempt in progress may have an effect"
         );
         attempts.record_no_effect(&entry);
         assert!(attempts.is_without_effect(&entry));
-        assert!(!attempts.begin(&entry));
+        assert!(!attempts.try_record_attempt(&entry));
     }
 
     #[test]
     fn evicts_oldest_attempt() {
         let attempts = WriteAttempts::default();
         for i in 0..=ATTEMPTS_MAX {
-            assert!(attempts.begin(&format!("act-{i}").into()));
+            assert!(attempts.try_record_attempt(&format!("act-{i}").into()));
             attempts.record_no_effect(&format!("act-{i}").into());
         }
         assert!(!attempts.is_without_effect(&"act-0".into()));

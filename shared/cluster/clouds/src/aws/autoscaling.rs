@@ -3,19 +3,19 @@
 
 use super::api::{AwsClient, RequestTiming, TimestampedReply};
 use super::error::RequestFailure;
-use super::reading::Reading;
+use super::reading::AwsResourceState;
 use super::stamp::PicketTags;
 use super::xml;
 use crate::error::sanitize;
-use crate::plan::Change;
-use crate::snapshot::Snapshot;
+use crate::plan::ResourceChange;
+use crate::snapshot::ResourceSnapshot;
 use picket_core::ports::PortError;
 use roxmltree::Node;
 
 /// Maximum number of instance refreshes to read, newest first.
-const REFRESHES_MAX: &str = "20";
+const INSTANCE_REFRESHES_MAX: &str = "20";
 /// Final states of an instance refresh. In all other states, it is in progress.
-const FINAL_STATES: [&str; 5] = [
+const FINAL_REFRESH_STATES: [&str; 5] = [
     "Successful",
     "Failed",
     "Cancelled",
@@ -34,10 +34,10 @@ pub(super) async fn describe_group(
     region: &str,
     group: &str,
     timing: RequestTiming,
-) -> Result<TimestampedReply<Option<Reading>>, RequestFailure> {
+) -> Result<TimestampedReply<Option<AwsResourceState>>, RequestFailure> {
     let named = [("AutoScalingGroupNames.member.1", group)];
     let groups = api
-        .autoscaling(region, "DescribeAutoScalingGroups", &named, timing)
+        .call_autoscaling(region, "DescribeAutoScalingGroups", &named, timing)
         .await?;
     let damaged = |why: String| {
         RequestFailure::Local(PortError::Damaged {
@@ -54,10 +54,10 @@ pub(super) async fn describe_group(
     };
     let asked = [
         ("AutoScalingGroupName", group),
-        ("MaxRecords", REFRESHES_MAX),
+        ("MaxRecords", INSTANCE_REFRESHES_MAX),
     ];
     let refreshes = api
-        .autoscaling(region, "DescribeInstanceRefreshes", &asked, timing)
+        .call_autoscaling(region, "DescribeInstanceRefreshes", &asked, timing)
         .await?;
     let (newest, in_progress) = newest_refresh(&refreshes.body).map_err(damaged)?;
     reading.snapshot.rollout = newest;
@@ -69,7 +69,7 @@ pub(super) async fn describe_group(
     })
 }
 
-fn parse_group(body: &str, name: &str) -> Result<Option<Reading>, String> {
+fn parse_group(body: &str, name: &str) -> Result<Option<AwsResourceState>, String> {
     let document = xml::parse_document(body)?;
     let result = xml::find_descendant(&document, "DescribeAutoScalingGroupsResult")
         .ok_or("it is not a list of groups")?;
@@ -89,7 +89,7 @@ fn parse_group(body: &str, name: &str) -> Result<Option<Reading>, String> {
             ))
         })
         .collect();
-    let stamp = PicketTags::of(tags.iter().copied());
+    let stamp = PicketTags::from_tags(tags.iter().copied());
     let other_unit = capacity_unit(group)
         .map(|unit| format!("its capacity is counted in {unit}, not in instances"));
     let (size, size_min, size_max) = if other_unit.is_some() {
@@ -102,7 +102,7 @@ fn parse_group(body: &str, name: &str) -> Result<Option<Reading>, String> {
             Some(number("MaxSize")?),
         )
     };
-    let snapshot = Snapshot {
+    let snapshot = ResourceSnapshot {
         id: name.to_owned(),
         size,
         running: Some(count_in_service(group)),
@@ -120,7 +120,7 @@ fn parse_group(body: &str, name: &str) -> Result<Option<Reading>, String> {
         action_id: stamp.action_id,
         token: stamp.token,
     };
-    Ok(Some(Reading {
+    Ok(Some(AwsResourceState {
         snapshot,
         fence: stamp.fence,
         seen: stamp.seen,
@@ -236,7 +236,7 @@ fn newest_refresh(body: &str) -> Result<(Option<String>, bool), String> {
     for refresh in xml::list_members(result, "InstanceRefreshes") {
         let id = xml::child_text(refresh, "InstanceRefreshId").ok_or("a refresh has no id")?;
         in_progress |= !xml::child_text(refresh, "Status")
-            .is_some_and(|status| FINAL_STATES.contains(&status));
+            .is_some_and(|status| FINAL_REFRESH_STATES.contains(&status));
         let started =
             xml::child_text(refresh, "StartTime").and_then(|at| at.parse::<jiff::Timestamp>().ok());
         all.push((started.unwrap_or(jiff::Timestamp::MAX), id));
@@ -269,7 +269,7 @@ pub(super) async fn set_tags(
         .iter()
         .map(|(name, value)| (name.as_str(), value.as_str()))
         .collect();
-    api.autoscaling(region, "CreateOrUpdateTags", &parameters, timing)
+    api.call_autoscaling(region, "CreateOrUpdateTags", &parameters, timing)
         .await
         .map(drop)
 }
@@ -278,24 +278,24 @@ pub(super) async fn apply_change(
     api: &AwsClient,
     region: &str,
     group: &str,
-    change: Change,
+    change: ResourceChange,
     min_healthy_percentage: u8,
     timing: RequestTiming,
 ) -> Result<Option<String>, RequestFailure> {
     let named = ("AutoScalingGroupName", group);
     match change {
-        Change::Size(size) => {
+        ResourceChange::Size(size) => {
             let size = size.to_string();
             let parameters = [
                 named,
                 ("DesiredCapacity", &size),
                 ("HonorCooldown", "false"),
             ];
-            api.autoscaling(region, "SetDesiredCapacity", &parameters, timing)
+            api.call_autoscaling(region, "SetDesiredCapacity", &parameters, timing)
                 .await
                 .map(|_| None)
         }
-        Change::Restart => {
+        ResourceChange::Restart => {
             let healthy = min_healthy_percentage.to_string();
             let parameters = [
                 named,
@@ -308,7 +308,7 @@ pub(super) async fn apply_change(
                 ("Preferences.AutoRollback", "false"),
             ];
             let reply = api
-                .autoscaling(region, "StartInstanceRefresh", &parameters, timing)
+                .call_autoscaling(region, "StartInstanceRefresh", &parameters, timing)
                 .await?;
             let id = xml::parse_document(&reply.body).ok().and_then(|document| {
                 let result = xml::find_descendant(&document, "StartInstanceRefreshResult")?;
@@ -346,7 +346,7 @@ mod tests {
         <MaxSize>10</MaxSize><DesiredCapacity>3</DesiredCapacity>MORE</member></AutoScalingGroups></DescribeAutoScalingGroupsResult>\
         </DescribeAutoScalingGroupsResponse>";
 
-    fn group_snapshot_with(more: &str) -> Snapshot {
+    fn group_snapshot_with(more: &str) -> ResourceSnapshot {
         parse_group(&GROUP_XML.replace("MORE", more), "web")
             .unwrap()
             .unwrap()

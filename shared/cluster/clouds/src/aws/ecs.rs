@@ -3,11 +3,11 @@
 
 use super::api::{AwsClient, RequestTiming, TimestampedReply};
 use super::error::RequestFailure;
-use super::reading::Reading;
+use super::reading::AwsResourceState;
 use super::stamp::PicketTags;
 use crate::error::sanitize;
-use crate::plan::Change;
-use crate::snapshot::Snapshot;
+use crate::plan::ResourceChange;
+use crate::snapshot::ResourceSnapshot;
 use picket_core::ports::PortError;
 use serde_json::{Value, json};
 
@@ -17,16 +17,18 @@ pub(super) async fn describe_service(
     cluster: &str,
     service: &str,
     timing: RequestTiming,
-) -> Result<TimestampedReply<Option<Reading>>, RequestFailure> {
+) -> Result<TimestampedReply<Option<AwsResourceState>>, RequestFailure> {
     let body = json!({"cluster": cluster, "services": [service], "include": ["TAGS"]});
-    let reply = api.ecs(region, "DescribeServices", &body, timing).await?;
+    let reply = api
+        .call_ecs(region, "DescribeServices", &body, timing)
+        .await?;
     let found = reply.body["services"]
         .as_array()
         .and_then(|services| services.first());
     let reading = match found.filter(|service| service["status"] != "INACTIVE") {
         Some(found) => Some(
             parse_service(found)
-                .map_err(|why| RequestFailure::Local(invalid_response(service, &why)))?,
+                .map_err(|why| RequestFailure::Local(invalid_response_error(service, &why)))?,
         ),
         None => None,
     };
@@ -36,14 +38,14 @@ pub(super) async fn describe_service(
     })
 }
 
-fn invalid_response(service: &str, why: &str) -> PortError {
+fn invalid_response_error(service: &str, why: &str) -> PortError {
     PortError::Damaged {
         what: format!("the ECS response for {service}"),
         why: why.to_owned(),
     }
 }
 
-fn parse_service(service: &Value) -> Result<Reading, String> {
+fn parse_service(service: &Value) -> Result<AwsResourceState, String> {
     let text = |value: &Value| value.as_str().map(str::to_owned);
     let size = service["desiredCount"]
         .as_u64()
@@ -53,7 +55,7 @@ fn parse_service(service: &Value) -> Result<Reading, String> {
         .as_array()
         .map(Vec::as_slice)
         .unwrap_or_default();
-    let stamp = PicketTags::of(
+    let stamp = PicketTags::from_tags(
         tags.iter()
             .filter_map(|tag| Some((tag["key"].as_str()?, tag["value"].as_str()?))),
     );
@@ -84,7 +86,7 @@ fn parse_service(service: &Value) -> Result<Reading, String> {
         None
     };
     let daemon = service["schedulingStrategy"] == "DAEMON";
-    let snapshot = Snapshot {
+    let snapshot = ResourceSnapshot {
         id: text(&service["serviceArn"]).ok_or("serviceArn is missing")?,
         size,
         running: service["runningCount"]
@@ -96,13 +98,13 @@ fn parse_service(service: &Value) -> Result<Reading, String> {
         template: text(&service["taskDefinition"]),
         kept: Some(min_tasks_during_deployment(service, size)),
         size_is_held: daemon.then(|| "it runs one task on every instance (DAEMON)".to_owned()),
-        restart_is_held: restart_blocker(service, size),
+        restart_is_held: restart_refusal_reason(service, size),
         hands_off,
         busy: in_progress.then(|| "a deployment is in progress".to_owned()),
         action_id: stamp.action_id,
         token: stamp.token,
     };
-    Ok(Reading {
+    Ok(AwsResourceState {
         snapshot,
         fence: stamp.fence,
         seen: stamp.seen,
@@ -110,7 +112,7 @@ fn parse_service(service: &Value) -> Result<Reading, String> {
 }
 
 /// Returns the percentage of tasks that a deployment keeps running. AWS's default is 100.
-fn healthy_percent(service: &Value) -> u64 {
+fn minimum_healthy_percent(service: &Value) -> u64 {
     service
         .pointer("/deploymentConfiguration/minimumHealthyPercent")
         .and_then(Value::as_u64)
@@ -119,14 +121,14 @@ fn healthy_percent(service: &Value) -> u64 {
 
 /// Returns the number of tasks that a deployment keeps running.
 fn min_tasks_during_deployment(service: &Value, size: u32) -> u32 {
-    let up = (u64::from(size) * healthy_percent(service)).div_ceil(100);
+    let up = (u64::from(size) * minimum_healthy_percent(service)).div_ceil(100);
     u32::try_from(up).unwrap_or(size)
 }
 
 /// Returns why a restart is not allowed: Picket reserves a quarter of the instances for it, but the
 /// service's settings would take down more.
-fn restart_blocker(service: &Value, size: u32) -> Option<String> {
-    let healthy = healthy_percent(service);
+fn restart_refusal_reason(service: &Value, size: u32) -> Option<String> {
+    let healthy = minimum_healthy_percent(service);
     let down = size.saturating_sub(min_tasks_during_deployment(service, size));
     let reserved = size.div_ceil(4).max(1);
     (down > reserved).then(|| {
@@ -146,13 +148,15 @@ pub(super) async fn task_definition_images(
 ) -> Result<Vec<String>, RequestFailure> {
     let body = json!({"taskDefinition": definition});
     let reply = api
-        .ecs(region, "DescribeTaskDefinition", &body, timing)
+        .call_ecs(region, "DescribeTaskDefinition", &body, timing)
         .await?;
     let image = |container: &Value| container["image"].as_str().map(str::to_owned);
     reply.body["taskDefinition"]["containerDefinitions"]
         .as_array()
         .and_then(|containers| containers.iter().map(image).collect())
-        .ok_or_else(|| RequestFailure::Local(invalid_response(definition, "an image is missing")))
+        .ok_or_else(|| {
+            RequestFailure::Local(invalid_response_error(definition, "an image is missing"))
+        })
 }
 
 /// Checks that no image name can resolve to other content than at the last deployment.
@@ -188,7 +192,7 @@ pub(super) async fn set_tags(
         .iter()
         .map(|(key, value)| json!({"key": key, "value": value}))
         .collect();
-    api.ecs(
+    api.call_ecs(
         region,
         "TagResource",
         &json!({"resourceArn": arn, "tags": tags}),
@@ -203,15 +207,15 @@ pub(super) async fn apply_change(
     region: &str,
     cluster: &str,
     service: &str,
-    change: Change,
+    change: ResourceChange,
     timing: RequestTiming,
 ) -> Result<Option<String>, RequestFailure> {
     let mut body = json!({"cluster": cluster, "service": service});
     match change {
-        Change::Size(size) => body["desiredCount"] = json!(size),
-        Change::Restart => body["forceNewDeployment"] = json!(true),
+        ResourceChange::Size(size) => body["desiredCount"] = json!(size),
+        ResourceChange::Restart => body["forceNewDeployment"] = json!(true),
     }
-    let reply = api.ecs(region, "UpdateService", &body, timing).await?;
+    let reply = api.call_ecs(region, "UpdateService", &body, timing).await?;
     let deployments = reply
         .body
         .pointer("/service/deployments")
@@ -293,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn a_restart_takes_down_a_quarter_at_most() {
+    fn refuses_restart_that_stops_more_than_a_quarter_of_tasks() {
         let service =
             |healthy: u64| json!({"deploymentConfiguration": {"minimumHealthyPercent": healthy}});
         for (healthy, size, fits) in [
@@ -306,14 +310,14 @@ mod tests {
             (200, 3, true),
         ] {
             assert_eq!(
-                restart_blocker(&service(healthy), size).is_none(),
+                restart_refusal_reason(&service(healthy), size).is_none(),
                 fits,
                 "{healthy} % of {size}"
             );
         }
         assert_eq!(
             (
-                restart_blocker(&json!({}), 3),
+                restart_refusal_reason(&json!({}), 3),
                 min_tasks_during_deployment(&json!({}), 3)
             ),
             (None, 3),

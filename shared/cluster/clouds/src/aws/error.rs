@@ -59,7 +59,7 @@ const THROTTLING_BACKOFF_MS: u64 = 2000;
 
 impl RequestFailure {
     /// Parses an error response.
-    pub(super) fn read(response: &Response) -> Self {
+    pub(super) fn from_response(response: &Response) -> Self {
         let body = String::from_utf8_lossy(&response.body);
         let (code, message) = parse_json_error(&body)
             .or_else(|| parse_xml_error(&body))
@@ -100,7 +100,7 @@ impl RequestFailure {
         matches!(self, Self::Service { code, .. } if INVALID_KEY_CODES.contains(&code.as_str()))
     }
 
-    pub(super) fn port_error(self, what: &str, call: CallKind) -> PortError {
+    pub(super) fn into_port_error(self, what: &str, call: CallKind) -> PortError {
         let (status, code, message) = match self {
             Self::TransportError(error) => return transport_error(what, call, error),
             Self::Local(error) => return error,
@@ -175,7 +175,7 @@ mod tests {
     }
 
     fn write_error_for(status: u16, body: &str) -> PortError {
-        RequestFailure::read(&response(status, body)).port_error("x", CallKind::Write)
+        RequestFailure::from_response(&response(status, body)).into_port_error("x", CallKind::Write)
     }
 
     #[test]
@@ -231,8 +231,8 @@ mod tests {
 
     #[test]
     fn only_rejected_or_unsent_requests_have_no_effect() {
-        assert!(RequestFailure::read(&response(400, "{}")).changed_nothing());
-        assert!(!RequestFailure::read(&response(500, "{}")).changed_nothing());
+        assert!(RequestFailure::from_response(&response(400, "{}")).changed_nothing());
+        assert!(!RequestFailure::from_response(&response(500, "{}")).changed_nothing());
         assert!(!RequestFailure::TransportError(TransportError::TimedOut).changed_nothing());
         assert!(
             RequestFailure::TransportError(TransportError::NotSent("x".into())).changed_nothing()

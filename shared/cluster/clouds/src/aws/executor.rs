@@ -8,20 +8,20 @@ use super::error::RequestFailure;
 use super::fences::{FENCE_STEPS_MAX, FenceProgress, FenceStep};
 use super::horizon;
 use super::read_lag::StaleReadBackoff;
-use super::reading::Reading;
-use super::resource::Resource;
+use super::reading::AwsResourceState;
+use super::resource::AwsResource;
 use super::stamp;
 use crate::clock::Clock;
 use crate::error::{CallKind, CloudError};
-use crate::http::Http;
+use crate::http::HttpClients;
 use crate::object::{display_name, object_ref, refusal_error};
-use crate::plan::{self, AppliedChange, Change, fence_above};
+use crate::plan::{self, AppliedChange, ResourceChange, fence_above};
 use crate::settings::{CloudSettings, CloudTarget};
-use crate::snapshot::Snapshot;
+use crate::snapshot::ResourceSnapshot;
 use picket_core::claim::ClaimedAction;
 use picket_core::ids::EntryId;
 use picket_core::outcome::{ObjectRef, Receipt};
-use picket_core::ports::{PortError, PortResult, Proof, TargetSnapshot};
+use picket_core::ports::{EffectProof, PortError, PortResult, TargetSnapshot};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
@@ -47,7 +47,7 @@ impl AwsConnection {
     /// # Errors
     /// Returns an error if the environment lacks the credentials that the settings name.
     pub(crate) fn new(
-        http: Http,
+        http: HttpClients,
         settings: &CloudSettings,
         clock: Arc<dyn Clock>,
     ) -> Result<Self, CloudError> {
@@ -68,7 +68,7 @@ impl AwsConnection {
 
     /// Returns `None` if the target belongs to another cloud.
     pub(crate) fn target(&self, target: &CloudTarget) -> Option<AwsTarget> {
-        let resource = Resource::of(target, self.min_healthy_percentage)?;
+        let resource = AwsResource::from_target(target, self.min_healthy_percentage)?;
         Some(AwsTarget {
             aws: self.clone(),
             at: object_ref(target),
@@ -92,12 +92,15 @@ pub(crate) struct AwsTarget {
     pub(super) aws: AwsConnection,
     pub(super) at: ObjectRef,
     target: CloudTarget,
-    resource: Resource,
+    resource: AwsResource,
 }
 
 impl AwsTarget {
     /// Reads the resource. Returns it with the time on AWS's clock, or `None` if it does not exist.
-    pub(super) async fn read(&self, timing: RequestTiming) -> PortResult<(Option<Reading>, i64)> {
+    pub(super) async fn read(
+        &self,
+        timing: RequestTiming,
+    ) -> PortResult<(Option<AwsResourceState>, i64)> {
         let reply = self
             .resource
             .read(&self.aws.api, timing)
@@ -106,7 +109,7 @@ impl AwsTarget {
         Ok((reply.body, reply.server_time_s))
     }
 
-    pub(crate) async fn snapshot(&self) -> PortResult<Option<Snapshot>> {
+    pub(crate) async fn snapshot(&self) -> PortResult<Option<ResourceSnapshot>> {
         Ok(self
             .read(self.aws.request_timing())
             .await?
@@ -126,15 +129,15 @@ impl AwsTarget {
     }
 
     pub(super) fn to_port_error(&self, failure: RequestFailure, call: CallKind) -> PortError {
-        failure.port_error(&display_name(&self.at), call)
+        failure.into_port_error(&display_name(&self.at), call)
     }
 
-    fn plan_change(&self, work: &Work, reading: &Reading) -> PortResult<Change> {
+    fn plan_change(&self, work: &Work, reading: &AwsResourceState) -> PortResult<ResourceChange> {
         plan::change_for_work(work, &self.at, &self.target, &reading.snapshot)
             .map_err(|why| refusal_error(&self.at, why))
     }
 
-    fn decode_reading(&self, before: &TargetSnapshot) -> PortResult<Reading> {
+    fn decode_prepared_state(&self, before: &TargetSnapshot) -> PortResult<AwsResourceState> {
         if before.object != self.at {
             return Err(refusal_error(
                 &self.at,
@@ -149,8 +152,8 @@ impl AwsTarget {
 
     /// A new deployment on ECS resolves tags again, so a restart could release another image. A
     /// task definition never changes, so the result holds for as long as the reading does.
-    async fn ensure_images_pinned(&self, reading: &Reading) -> PortResult<()> {
-        let Resource::Ecs { region, .. } = &self.resource else {
+    async fn ensure_images_pinned(&self, reading: &AwsResourceState) -> PortResult<()> {
+        let AwsResource::Ecs { region, .. } = &self.resource else {
             return Ok(());
         };
         let definition = reading.snapshot.template.as_deref().unwrap_or_default();
@@ -171,7 +174,7 @@ impl AwsTarget {
         let reading = reading.ok_or_else(|| PortError::NotFound {
             what: display_name(&self.at),
         })?;
-        if self.plan_change(work, &reading)? == Change::Restart {
+        if self.plan_change(work, &reading)? == ResourceChange::Restart {
             self.ensure_images_pinned(&reading).await?;
         }
         let content =
@@ -192,11 +195,13 @@ impl AwsTarget {
         now: Timestamp,
     ) -> PortResult<Receipt> {
         let entry = claimed.entry();
-        if !self.aws.attempts.begin(entry) {
+        if !self.aws.attempts.try_record_attempt(entry) {
             return Err(refusal_error(&self.at, "this claim was already attempted"));
         }
         let mut effect_sent = false;
-        let done = self.try_once(claimed, before, now, &mut effect_sent).await;
+        let done = self
+            .stamp_and_apply_change(claimed, before, now, &mut effect_sent)
+            .await;
         if done.is_err() && !effect_sent {
             self.aws.attempts.record_no_effect(entry);
         }
@@ -205,7 +210,7 @@ impl AwsTarget {
 
     /// Stamps the resource and then applies the change. Sets `effect_sent` if AWS may have accepted
     /// the request that applies the change.
-    async fn try_once(
+    async fn stamp_and_apply_change(
         &self,
         claimed: &ClaimedAction,
         before: &TargetSnapshot,
@@ -213,7 +218,7 @@ impl AwsTarget {
         effect_sent: &mut bool,
     ) -> PortResult<Receipt> {
         let (entry, token) = (claimed.entry(), claimed.token());
-        let reading = self.decode_reading(before)?;
+        let reading = self.decode_prepared_state(before)?;
         if before.token.is_some_and(|current| current > token) {
             return Err(refusal_error(
                 &self.at,
@@ -230,7 +235,8 @@ impl AwsTarget {
         // Take the time before the first comparison. All writes are signed with it, so AWS refuses
         // them after a fixed period.
         let timing = self.aws.request_timing();
-        let predates_reading = |current: &Reading| stamp::highest_token(current) < before.token;
+        let predates_reading =
+            |current: &AwsResourceState| stamp::highest_token(current) < before.token;
         self.ensure_unchanged(timing, &before.resource_version, predates_reading)
             .await?;
         let act = stamp::action_tags(entry, token);
@@ -240,13 +246,17 @@ impl AwsTarget {
         let mut stamped = reading.clone();
         (stamped.snapshot.action_id, stamped.snapshot.token) =
             (Some(entry.to_string()), Some(token));
-        let predates_stamp = |current: &Reading| {
+        let predates_stamp = |current: &AwsResourceState| {
             current.version() == before.resource_version || predates_reading(current)
         };
         self.ensure_unchanged(timing, &stamped.version(), predates_stamp)
             .await?;
         *effect_sent = true;
-        let rollout = match self.resource.change(&self.aws.api, change, timing).await {
+        let rollout = match self
+            .resource
+            .apply_change(&self.aws.api, change, timing)
+            .await
+        {
             Ok(rollout) => rollout,
             Err(failure) => {
                 *effect_sent = !failure.changed_nothing();
@@ -255,8 +265,8 @@ impl AwsTarget {
         };
         let mut made = stamped;
         match change {
-            Change::Size(size) => made.snapshot.size = size,
-            Change::Restart => made.snapshot.rollout = rollout,
+            ResourceChange::Size(size) => made.snapshot.size = size,
+            ResourceChange::Restart => made.snapshot.rollout = rollout,
         }
         Ok(self.build_receipt(entry, &reading, change, &made, before, now))
     }
@@ -268,7 +278,7 @@ impl AwsTarget {
         &self,
         timing: RequestTiming,
         version: &str,
-        is_outdated: impl Fn(&Reading) -> bool,
+        is_outdated: impl Fn(&AwsResourceState) -> bool,
     ) -> PortResult<()> {
         // The last third of the time is left for the write.
         let until = timing.until - self.aws.write_timeout / 3;
@@ -304,9 +314,9 @@ impl AwsTarget {
     fn build_receipt(
         &self,
         entry: &EntryId,
-        read: &Reading,
-        change: Change,
-        made: &Reading,
+        read: &AwsResourceState,
+        change: ResourceChange,
+        made: &AwsResourceState,
         before: &TargetSnapshot,
         now: Timestamp,
     ) -> Receipt {
@@ -328,8 +338,8 @@ impl AwsTarget {
         work: &Work,
         before: &TargetSnapshot,
         now: Timestamp,
-    ) -> PortResult<Proof> {
-        let read = self.decode_reading(before)?;
+    ) -> PortResult<EffectProof> {
+        let read = self.decode_prepared_state(before)?;
         let change = self.plan_change(work, &read)?;
         let known_absent = self.aws.attempts.is_without_effect(entry);
         let needed = fence_above(token, None);
@@ -338,7 +348,7 @@ impl AwsTarget {
             let timing = self.aws.request_timing();
             let (current, server_time_s) = self.read(timing).await?;
             let Some(current) = current else {
-                return Ok(Proof::Neither(format!(
+                return Ok(EffectProof::Neither(format!(
                     "{} does not exist any more",
                     display_name(&self.at)
                 )));
@@ -348,12 +358,12 @@ impl AwsTarget {
                 && has_stamp
                 && plan::shows_effect(change, &read.snapshot, &current.snapshot)
             {
-                return Ok(Proof::Effect(
+                return Ok(EffectProof::Effect(
                     self.build_receipt(entry, &read, change, &current, before, now),
                 ));
             }
             if known_absent && current.fence >= Some(needed) {
-                return Ok(Proof::Absence);
+                return Ok(EffectProof::Absence);
             }
             match self
                 .advance_fence(needed, &current, server_time_s, timing, &mut progress)
@@ -381,27 +391,27 @@ impl AwsTarget {
     fn proof_after_fence(
         &self,
         entry: &EntryId,
-        change: Change,
-        read: &Reading,
-        current: &Reading,
-    ) -> Proof {
+        change: ResourceChange,
+        read: &AwsResourceState,
+        current: &AwsResourceState,
+    ) -> EffectProof {
         let (was, is) = (&read.snapshot, &current.snapshot);
         if is.action_id.as_deref() == Some(entry.as_str()) {
             // The stamp was written before the change, so the change may or may not have landed.
-            return if change == Change::Restart
-                && self.resource.keeps_rollouts()
+            return if change == ResourceChange::Restart
+                && self.resource.keeps_rollout_history()
                 && is.rollout == was.rollout
             {
-                Proof::Absence
+                EffectProof::Absence
             } else {
-                Proof::Neither(format!(
+                EffectProof::Neither(format!(
                     "{} has this action's stamp but does not show its change",
                     display_name(&self.at)
                 ))
             };
         }
         if (&is.action_id, is.token) != (&was.action_id, was.token) {
-            return Proof::Neither(format!(
+            return EffectProof::Neither(format!(
                 "{} has another action's stamp",
                 display_name(&self.at)
             ));
@@ -412,9 +422,9 @@ impl AwsTarget {
         let as_it_was =
             (is.size, &is.rollout, &is.template) == (was.size, &was.rollout, &was.template);
         if was.action_id.is_some() || as_it_was {
-            Proof::Absence
+            EffectProof::Absence
         } else {
-            Proof::Neither(format!(
+            EffectProof::Neither(format!(
                 "{} was changed by another writer and has no stamp",
                 display_name(&self.at)
             ))

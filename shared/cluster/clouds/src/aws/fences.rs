@@ -4,7 +4,7 @@ use super::api::RequestTiming;
 use super::executor::AwsTarget;
 use super::horizon::{self, FenceState};
 use super::read_lag::StaleReadBackoff;
-use super::reading::Reading;
+use super::reading::AwsResourceState;
 use super::stamp;
 use crate::error::CallKind;
 use crate::object::display_name;
@@ -50,7 +50,7 @@ impl AwsTarget {
     pub(super) async fn advance_fence(
         &self,
         needed: FencingToken,
-        current: &Reading,
+        current: &AwsResourceState,
         server_time_s: i64,
         timing: RequestTiming,
         progress: &mut FenceProgress,

@@ -74,7 +74,7 @@ mod tests {
     const T: fn(u64) -> FencingToken = FencingToken;
 
     #[test]
-    fn a_fence_passes_through_its_stages() {
+    fn fence_goes_from_missing_to_effective() {
         assert_eq!(
             fence_state(T(8), None, None, 1000, 900),
             FenceState::Missing

@@ -2,13 +2,13 @@
 
 use super::api::{AwsClient, RequestTiming, TimestampedReply};
 use super::error::RequestFailure;
-use super::reading::Reading;
+use super::reading::AwsResourceState;
 use super::{autoscaling, ecs};
-use crate::plan::Change;
+use crate::plan::ResourceChange;
 use crate::settings::CloudTarget;
 
 #[derive(Clone, Debug)]
-pub(super) enum Resource {
+pub(super) enum AwsResource {
     Ecs {
         region: String,
         cluster: String,
@@ -21,9 +21,9 @@ pub(super) enum Resource {
     },
 }
 
-impl Resource {
+impl AwsResource {
     /// Returns the AWS resource that the target names, or `None` if it belongs to another cloud.
-    pub(super) fn of(target: &CloudTarget, min_healthy_percentage: u8) -> Option<Self> {
+    pub(super) fn from_target(target: &CloudTarget, min_healthy_percentage: u8) -> Option<Self> {
         match target.clone() {
             CloudTarget::Ecs {
                 region,
@@ -48,7 +48,7 @@ impl Resource {
         &self,
         api: &AwsClient,
         timing: RequestTiming,
-    ) -> Result<TimestampedReply<Option<Reading>>, RequestFailure> {
+    ) -> Result<TimestampedReply<Option<AwsResourceState>>, RequestFailure> {
         match self {
             Self::Ecs {
                 region,
@@ -78,10 +78,10 @@ impl Resource {
     }
 
     /// Resizes or restarts the resource. For a restart, returns the id of the new rollout.
-    pub(super) async fn change(
+    pub(super) async fn apply_change(
         &self,
         api: &AwsClient,
-        change: Change,
+        change: ResourceChange,
         timing: RequestTiming,
     ) -> Result<Option<String>, RequestFailure> {
         match self {
@@ -111,7 +111,7 @@ impl Resource {
     /// Returns true if AWS keeps reporting the last rollout as the newest, even after a rollback.
     /// It keeps instance refreshes for six weeks. For ECS services, it reports only deployments
     /// with tasks, so after a rollback an earlier one is the newest again.
-    pub(super) const fn keeps_rollouts(&self) -> bool {
+    pub(super) const fn keeps_rollout_history(&self) -> bool {
         matches!(self, Self::Asg { .. })
     }
 }

@@ -4,7 +4,7 @@
 use super::credentials::AccessKeys;
 use super::xml;
 use crate::error::{CloudError, sanitize};
-use crate::http::{Http, is_local_url};
+use crate::http::{HttpClients, is_local_url};
 use crate::secret::read_file;
 use crate::settings::{AwsCredentialsFrom, AwsEndpoints};
 use picket_core::secret::Secret;
@@ -45,7 +45,7 @@ pub(super) enum CredentialsSource {
 /// The configured source and a client to access it.
 #[derive(Clone, Debug)]
 pub(super) struct CredentialsFetcher {
-    http: Http,
+    http: HttpClients,
     source: CredentialsSource,
 }
 
@@ -57,7 +57,7 @@ impl CredentialsFetcher {
     /// # Errors
     /// Returns an error if the environment lacks the source that the settings name.
     pub(super) fn new(
-        http: Http,
+        http: HttpClients,
         from: &AwsCredentialsFrom,
         endpoints: &AwsEndpoints,
         env: EnvLookup<'_>,
@@ -377,7 +377,7 @@ mod tests {
         // Creating an HTTP client needs a TLS provider.
         let _ = rustls::crypto::ring::default_provider().install_default();
         CredentialsFetcher::new(
-            Http::new(false).unwrap(),
+            HttpClients::new(false).unwrap(),
             from,
             &AwsEndpoints::default(),
             &env,

@@ -3,7 +3,7 @@
 //! ECS and Auto Scaling allow letters, digits, spaces and `+ - = . _ : / @` in tag keys. Actions
 //! and fences use separate tags, so that a delayed action cannot lower a fence.
 
-use super::reading::Reading;
+use super::reading::AwsResourceState;
 use picket_core::ids::EntryId;
 use picket_core::scope::FencingToken;
 
@@ -32,7 +32,7 @@ pub(super) struct PicketTags {
 
 impl PicketTags {
     /// Reads Picket's tags and ignores all others.
-    pub(super) fn of<'a>(tags: impl Iterator<Item = (&'a str, &'a str)>) -> Self {
+    pub(super) fn from_tags<'a>(tags: impl Iterator<Item = (&'a str, &'a str)>) -> Self {
         let mut stamp = Self::default();
         let token = |value: &str| value.parse().ok().map(FencingToken);
         for (key, value) in tags {
@@ -81,7 +81,7 @@ pub(super) fn is_valid_tag_value(entry: &EntryId) -> bool {
 }
 
 /// Returns the highest token on the resource, from an action or a fence.
-pub(super) fn highest_token(reading: &Reading) -> Option<FencingToken> {
+pub(super) fn highest_token(reading: &AwsResourceState) -> Option<FencingToken> {
     reading.snapshot.token.max(reading.fence)
 }
 
@@ -97,7 +97,7 @@ mod tests {
             fence_seen_tags(FencingToken(9), 1_700_000_000),
         ]
         .concat();
-        let stamp = PicketTags::of(
+        let stamp = PicketTags::from_tags(
             tags.iter()
                 .map(|(key, value)| (*key, value.as_str()))
                 .chain([("owner", "shop"), (MANAGED_TAG, "false")]),
@@ -110,7 +110,7 @@ mod tests {
         assert_eq!(stamp.seen, Some((FencingToken(9), 1_700_000_000)));
         assert!(stamp.unmanaged);
         assert_eq!(
-            PicketTags::of([(FENCE_SEEN_TAG, "nonsense"), (FENCE_TAG, "-1")].into_iter()),
+            PicketTags::from_tags([(FENCE_SEEN_TAG, "nonsense"), (FENCE_TAG, "-1")].into_iter()),
             PicketTags::default()
         );
     }

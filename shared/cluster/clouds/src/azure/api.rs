@@ -3,7 +3,7 @@
 use super::credentials::TokenCache;
 use crate::clock::Clock;
 use crate::error::{CallKind, transport_error};
-use crate::http::Http;
+use crate::http::HttpClients;
 use crate::settings::CloudSettings;
 use picket_core::ports::{PortError, PortResult};
 use picket_http::Response;
@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 /// A client for the Azure Resource Manager.
 #[derive(Debug)]
 pub(super) struct ResourceManagerClient {
-    http: Http,
+    http: HttpClients,
     credentials: TokenCache,
     management: String,
     timeout: Duration,
@@ -29,7 +29,7 @@ pub(super) struct ConditionalWrite<'a> {
 }
 
 impl ResourceManagerClient {
-    pub(super) fn new(http: Http, settings: &CloudSettings, clock: Arc<dyn Clock>) -> Self {
+    pub(super) fn new(http: HttpClients, settings: &CloudSettings, clock: Arc<dyn Clock>) -> Self {
         let management = settings
             .azure
             .endpoints

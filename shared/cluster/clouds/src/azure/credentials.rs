@@ -1,7 +1,7 @@
 //! Caches Azure bearer tokens and renews them before they expire.
 
 use crate::clock::Clock;
-use crate::http::Http;
+use crate::http::HttpClients;
 use crate::secret::read_file;
 use crate::settings::{AzureCredentialsFrom, AzureSettings};
 use picket_core::ports::{PortError, PortResult};
@@ -28,7 +28,7 @@ struct CachedToken {
 
 /// Provides valid tokens.
 pub(super) struct TokenCache {
-    http: Http,
+    http: HttpClients,
     settings: AzureSettings,
     clock: Arc<dyn Clock>,
     cached: Mutex<Option<CachedToken>>,
@@ -48,7 +48,7 @@ struct CredentialsResponse {
 }
 
 impl TokenCache {
-    pub(super) fn new(http: Http, settings: AzureSettings, clock: Arc<dyn Clock>) -> Self {
+    pub(super) fn new(http: HttpClients, settings: AzureSettings, clock: Arc<dyn Clock>) -> Self {
         Self {
             http,
             settings,

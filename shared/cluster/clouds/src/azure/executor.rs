@@ -4,19 +4,19 @@ use super::api::{ConditionalWrite, ResourceManagerClient};
 use super::error::port_error;
 use super::operation::{OperationStatus, poll_operation};
 use super::permissions;
-use super::resource::{Reading, Resource};
+use super::resource::{AzureResource, AzureResourceState};
 use super::stamp;
 use crate::clock::Clock;
 use crate::error::CallKind;
-use crate::http::Http;
+use crate::http::HttpClients;
 use crate::object::{display_name, object_ref, refusal_error};
-use crate::plan::{self, AppliedChange, Change, fence_above};
+use crate::plan::{self, AppliedChange, ResourceChange, fence_above};
 use crate::settings::{CloudSettings, CloudTarget};
-use crate::snapshot::Snapshot;
+use crate::snapshot::ResourceSnapshot;
 use picket_core::claim::ClaimedAction;
 use picket_core::ids::EntryId;
 use picket_core::outcome::{ObjectRef, Receipt};
-use picket_core::ports::{PortError, PortResult, Proof, TargetSnapshot};
+use picket_core::ports::{EffectProof, PortError, PortResult, TargetSnapshot};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
@@ -36,7 +36,7 @@ pub(crate) struct AzureConnection {
 }
 
 impl AzureConnection {
-    pub(crate) fn new(http: Http, settings: &CloudSettings, clock: Arc<dyn Clock>) -> Self {
+    pub(crate) fn new(http: HttpClients, settings: &CloudSettings, clock: Arc<dyn Clock>) -> Self {
         Self {
             api: Arc::new(ResourceManagerClient::new(http, settings, clock)),
             write_timeout: Duration::from_millis(settings.write_timeout_ms),
@@ -45,7 +45,7 @@ impl AzureConnection {
 
     /// Returns `None` if the target belongs to another cloud.
     pub(crate) fn target(&self, target: &CloudTarget) -> Option<AzureTarget> {
-        let resource = Resource::of(target)?;
+        let resource = AzureResource::from_target(target)?;
         Some(AzureTarget {
             azure: self.clone(),
             at: object_ref(target),
@@ -61,7 +61,7 @@ pub(crate) struct AzureTarget {
     azure: AzureConnection,
     at: ObjectRef,
     target: CloudTarget,
-    resource: Resource,
+    resource: AzureResource,
 }
 
 impl AzureTarget {
@@ -70,7 +70,7 @@ impl AzureTarget {
     }
 
     /// Reads the resource. Returns `None` if it does not exist.
-    async fn read(&self) -> PortResult<Option<Reading>> {
+    async fn read(&self) -> PortResult<Option<AzureResourceState>> {
         let what = display_name(&self.at);
         let response = self
             .azure
@@ -94,10 +94,10 @@ impl AzureTarget {
         };
         let body: Value =
             serde_json::from_slice(&response.body).map_err(|e| damaged(e.to_string()))?;
-        self.resource.read(&body).map(Some).map_err(damaged)
+        self.resource.parse_state(&body).map(Some).map_err(damaged)
     }
 
-    pub(crate) async fn snapshot(&self) -> PortResult<Option<Snapshot>> {
+    pub(crate) async fn snapshot(&self) -> PortResult<Option<ResourceSnapshot>> {
         Ok(self.read().await?.map(|reading| reading.snapshot))
     }
 
@@ -119,14 +119,14 @@ impl AzureTarget {
             )
             .await?;
         let list: Value = serde_json::from_slice(&response.body).unwrap_or_default();
-        match permissions::allows_action(&list, self.resource.write_action())
+        match permissions::allows_action(&list, self.resource.write_permission_name())
             .filter(|_| response.status == 200)
         {
             Some(false) => Err(refusal_error(
                 &self.at,
                 format!(
                     "the actuator's credentials do not allow {}",
-                    self.resource.write_action()
+                    self.resource.write_permission_name()
                 ),
             )),
             Some(true) | None => Ok(()),
@@ -134,9 +134,9 @@ impl AzureTarget {
     }
 
     /// Performs a compare-and-set on the version in `reading`.
-    async fn write(
+    async fn write_if_unchanged(
         &self,
-        reading: &Reading,
+        reading: &AzureResourceState,
         size: Option<u32>,
         tags: &Map<String, Value>,
         until: Instant,
@@ -147,7 +147,7 @@ impl AzureTarget {
                 format!("it would have more than {} tags", stamp::TAGS_MAX),
             ));
         }
-        let (method, body) = self.resource.write(reading, size, tags);
+        let (method, body) = self.resource.build_write_request(reading, size, tags);
         let what = display_name(&self.at);
         let write = ConditionalWrite {
             method,
@@ -172,16 +172,16 @@ impl AzureTarget {
         }
     }
 
-    fn planned_size(&self, work: &Work, reading: &Reading) -> PortResult<u32> {
+    fn planned_size(&self, work: &Work, reading: &AzureResourceState) -> PortResult<u32> {
         match plan::change_for_work(work, &self.at, &self.target, &reading.snapshot)
             .map_err(|why| refusal_error(&self.at, why))?
         {
-            Change::Size(size) => Ok(size),
-            Change::Restart => Err(refusal_error(&self.at, "restarts are not supported")),
+            ResourceChange::Size(size) => Ok(size),
+            ResourceChange::Restart => Err(refusal_error(&self.at, "restarts are not supported")),
         }
     }
 
-    fn decode_reading(&self, before: &TargetSnapshot) -> PortResult<Reading> {
+    fn decode_prepared_state(&self, before: &TargetSnapshot) -> PortResult<AzureResourceState> {
         if before.object != self.at {
             return Err(refusal_error(
                 &self.at,
@@ -217,7 +217,7 @@ impl AzureTarget {
         now: Timestamp,
     ) -> PortResult<Receipt> {
         let entry = claimed.entry();
-        let reading = self.decode_reading(before)?;
+        let reading = self.decode_prepared_state(before)?;
         if before
             .token
             .is_some_and(|existing| existing > claimed.token())
@@ -236,7 +236,7 @@ impl AzureTarget {
         let size = self.planned_size(claimed.work(), &reading)?;
         let until = self.write_deadline();
         let accepted = self
-            .write(
+            .write_if_unchanged(
                 &reading,
                 Some(size),
                 &stamp::with_action_tags(&reading.tags, entry, claimed.token()),
@@ -254,7 +254,7 @@ impl AzureTarget {
         let body: Value = serde_json::from_slice(&accepted.body).unwrap_or_default();
         let version = self
             .resource
-            .read(&body)
+            .parse_state(&body)
             .map(|made| made.version)
             .unwrap_or_default();
         Ok(self.build_receipt(entry, &reading, size, version, now))
@@ -263,7 +263,7 @@ impl AzureTarget {
     fn build_receipt(
         &self,
         entry: &EntryId,
-        reading: &Reading,
+        reading: &AzureResourceState,
         size: u32,
         version: String,
         now: Timestamp,
@@ -272,7 +272,7 @@ impl AzureTarget {
             at: &self.at,
             entry,
             before: &reading.snapshot,
-            change: Change::Size(size),
+            change: ResourceChange::Size(size),
             rollout: None,
             versions: (reading.version.clone(), version),
             now,
@@ -286,19 +286,19 @@ impl AzureTarget {
         work: &Work,
         before: &TargetSnapshot,
         now: Timestamp,
-    ) -> PortResult<Proof> {
-        let reading = self.decode_reading(before)?;
+    ) -> PortResult<EffectProof> {
+        let reading = self.decode_prepared_state(before)?;
         let size = self.planned_size(work, &reading)?;
         for _ in 0..FENCE_ATTEMPTS_MAX {
             let Some(current) = self.read().await? else {
-                return Ok(Proof::Neither(format!(
+                return Ok(EffectProof::Neither(format!(
                     "{} does not exist any more",
                     display_name(&self.at)
                 )));
             };
             if current.snapshot.action_id.as_deref() == Some(entry.as_str()) {
                 return Ok(if current.failed {
-                    Proof::Neither(format!(
+                    EffectProof::Neither(format!(
                         "the write was accepted, and an operation on {} has failed since",
                         display_name(&self.at)
                     ))
@@ -316,14 +316,14 @@ impl AzureTarget {
                     } else {
                         String::new()
                     };
-                    Proof::Effect(self.build_receipt(entry, &reading, size, version, now))
+                    EffectProof::Effect(self.build_receipt(entry, &reading, size, version, now))
                 });
             }
-            if stamp::was_fenced_on(&current.tags, &reading.version) {
-                return Ok(Proof::Absence); // By an earlier proof or fence.
+            if stamp::was_fenced_at_version(&current.tags, &reading.version) {
+                return Ok(EffectProof::Absence); // By an earlier proof or fence.
             }
             if current.version != reading.version {
-                return Ok(Proof::Neither(format!(
+                return Ok(EffectProof::Neither(format!(
                     "{} was changed since it was read",
                     display_name(&self.at)
                 )));
@@ -332,7 +332,7 @@ impl AzureTarget {
                 .raise_fence(&current, fence_above(token, current.snapshot.token))
                 .await
             {
-                Ok(()) => return Ok(Proof::Absence),
+                Ok(()) => return Ok(EffectProof::Absence),
                 Err(PortError::Conflict { .. }) => {}
                 Err(error) => return Err(error),
             }
@@ -342,8 +342,12 @@ impl AzureTarget {
 
     /// Raises the fence, provided that the resource still has the version that was
     /// read. Changes nothing else.
-    async fn raise_fence(&self, current: &Reading, fence: FencingToken) -> PortResult<()> {
-        self.write(
+    async fn raise_fence(
+        &self,
+        current: &AzureResourceState,
+        fence: FencingToken,
+    ) -> PortResult<()> {
+        self.write_if_unchanged(
             current,
             None,
             &stamp::with_fence_tags(&current.tags, fence, &current.version),

@@ -3,7 +3,7 @@
 use super::stamp;
 use crate::error::sanitize;
 use crate::settings::CloudTarget;
-use crate::snapshot::Snapshot;
+use crate::snapshot::ResourceSnapshot;
 use reqwest::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
@@ -22,7 +22,7 @@ const PROPERTIES_OMITTED_FROM_WRITES: [&str; 6] = [
 ];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Resource {
+pub(super) enum AzureResource {
     AksPool { path: String },
     Vmss { path: String },
 }
@@ -30,8 +30,8 @@ pub(super) enum Resource {
 /// The state of a resource before a claim, stored in
 /// [`picket_core::ports::TargetSnapshot::content`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct Reading {
-    pub snapshot: Snapshot,
+pub(super) struct AzureResourceState {
+    pub snapshot: ResourceSnapshot,
     /// The ETag. Every write requires it.
     pub version: String,
     /// All tags, because a write replaces them as a whole.
@@ -43,7 +43,7 @@ pub(super) struct Reading {
     pub failed: bool,
 }
 
-impl Reading {
+impl AzureResourceState {
     /// Returns true if the resource equals `before` with `size` and `tags` applied, which means
     /// that it has not changed since that write.
     pub(super) fn matches_write(
@@ -61,10 +61,10 @@ impl Reading {
     }
 }
 
-impl Resource {
+impl AzureResource {
     /// Returns `None` if the target belongs to another cloud. The settings were validated, so the
     /// names contain no special characters of URLs.
-    pub(super) fn of(target: &CloudTarget) -> Option<Self> {
+    pub(super) fn from_target(target: &CloudTarget) -> Option<Self> {
         let group = |subscription: &str, group: &str| {
             format!("/subscriptions/{subscription}/resourceGroups/{group}/providers")
         };
@@ -112,7 +112,7 @@ impl Resource {
     }
 
     /// Returns the permission needed to write the resource.
-    pub(super) const fn write_action(&self) -> &'static str {
+    pub(super) const fn write_permission_name(&self) -> &'static str {
         match self {
             Self::AksPool { .. } => "Microsoft.ContainerService/managedClusters/agentPools/write",
             Self::Vmss { .. } => "Microsoft.Compute/virtualMachineScaleSets/write",
@@ -123,7 +123,7 @@ impl Resource {
     ///
     /// # Errors
     /// Returns an error if a required field is missing.
-    pub(super) fn read(&self, body: &Value) -> Result<Reading, String> {
+    pub(super) fn parse_state(&self, body: &Value) -> Result<AzureResourceState, String> {
         match self {
             Self::AksPool { .. } => parse_agent_pool(body),
             Self::Vmss { .. } => parse_scale_set(body),
@@ -132,9 +132,9 @@ impl Resource {
 
     /// Builds a write that sets the tags and optionally the size. All other fields keep
     /// the values that were read.
-    pub(super) fn write(
+    pub(super) fn build_write_request(
         &self,
-        reading: &Reading,
+        reading: &AzureResourceState,
         size: Option<u32>,
         tags: &Map<String, Value>,
     ) -> (Method, Value) {
@@ -159,7 +159,7 @@ impl Resource {
     }
 }
 
-fn parse_agent_pool(body: &Value) -> Result<Reading, String> {
+fn parse_agent_pool(body: &Value) -> Result<AzureResourceState, String> {
     let properties = body["properties"]
         .as_object()
         .ok_or("it has no properties")?;
@@ -199,7 +199,7 @@ fn parse_agent_pool(body: &Value) -> Result<Reading, String> {
         .and_then(Value::as_str)
         .ok_or("it has no eTag")?;
     let size = properties.get("count").and_then(Value::as_u64);
-    build_reading(
+    build_resource_state(
         body,
         KindSpecificFields {
             version,
@@ -213,7 +213,7 @@ fn parse_agent_pool(body: &Value) -> Result<Reading, String> {
     )
 }
 
-fn parse_scale_set(body: &Value) -> Result<Reading, String> {
+fn parse_scale_set(body: &Value) -> Result<AzureResourceState, String> {
     let tags = body["tags"].as_object().cloned().unwrap_or_default();
     let rest = body["sku"].as_object().cloned().ok_or("it has no sku")?;
     let version = body["etag"].as_str().ok_or("it has no etag")?;
@@ -227,7 +227,7 @@ fn parse_scale_set(body: &Value) -> Result<Reading, String> {
         .pointer("/properties/provisioningState")
         .and_then(Value::as_str)
         .unwrap_or_default();
-    build_reading(
+    build_resource_state(
         body,
         KindSpecificFields {
             version,
@@ -251,7 +251,10 @@ struct KindSpecificFields<'a> {
     hands_off: Option<&'static str>,
 }
 
-fn build_reading(body: &Value, parts: KindSpecificFields<'_>) -> Result<Reading, String> {
+fn build_resource_state(
+    body: &Value,
+    parts: KindSpecificFields<'_>,
+) -> Result<AzureResourceState, String> {
     let KindSpecificFields {
         version,
         size,
@@ -263,7 +266,7 @@ fn build_reading(body: &Value, parts: KindSpecificFields<'_>) -> Result<Reading,
     } = parts;
     let at_rest = IDLE_STATES.contains(&state);
     let managed = stamp::tag_value(&tags, stamp::MANAGED_TAG) != Some("false");
-    let snapshot = Snapshot {
+    let snapshot = ResourceSnapshot {
         id: body["id"].as_str().unwrap_or_default().to_owned(),
         size: size
             .and_then(|size| u32::try_from(size).ok())
@@ -285,7 +288,7 @@ fn build_reading(body: &Value, parts: KindSpecificFields<'_>) -> Result<Reading,
         action_id: stamp::tag_value(&tags, stamp::ACTION_ID_TAG).map(str::to_owned),
         token: stamp::fencing_token(&tags),
     };
-    Ok(Reading {
+    Ok(AzureResourceState {
         snapshot,
         version: version.to_owned(),
         tags,
@@ -305,8 +308,8 @@ mod tests {
 
     #[test]
     fn pool_write_omits_read_only_properties() {
-        let pool_at = Resource::AksPool { path: "/p".into() };
-        let reading = pool_at.read(&sample_pool_json()).unwrap();
+        let pool_at = AzureResource::AksPool { path: "/p".into() };
+        let reading = pool_at.parse_state(&sample_pool_json()).unwrap();
         assert_eq!(
             (
                 reading.snapshot.size,
@@ -320,7 +323,7 @@ mod tests {
             &"act-1".into(),
             picket_core::scope::FencingToken(7),
         );
-        let (method, body) = pool_at.write(&reading, Some(5), &tags);
+        let (method, body) = pool_at.build_write_request(&reading, Some(5), &tags);
         assert_eq!(method, Method::PUT);
         assert_eq!(
             body,
@@ -372,9 +375,9 @@ mod tests {
     fn a_scale_set_is_patched() {
         let body = json!({"id": "/v", "etag": "\"1\"", "sku": {"name": "D4", "tier": "Standard", "capacity": 2},
             "properties": {"provisioningState": "Succeeded"}});
-        let set = Resource::Vmss { path: "/v".into() };
-        let reading = set.read(&body).unwrap();
-        let (method, write) = set.write(&reading, Some(4), &Map::new());
+        let set = AzureResource::Vmss { path: "/v".into() };
+        let reading = set.parse_state(&body).unwrap();
+        let (method, write) = set.build_write_request(&reading, Some(4), &Map::new());
         assert_eq!(
             (method, write),
             (
@@ -383,11 +386,17 @@ mod tests {
             )
         );
         assert_eq!(
-            set.write(&reading, None, &Map::new()).1,
+            set.build_write_request(&reading, None, &Map::new()).1,
             json!({"tags": {}})
         );
         let mut owned = body;
         owned["tags"] = json!({"aks-managed-poolName": "apps"});
-        assert!(set.read(&owned).unwrap().snapshot.hands_off.is_some());
+        assert!(
+            set.parse_state(&owned)
+                .unwrap()
+                .snapshot
+                .hands_off
+                .is_some()
+        );
     }
 }

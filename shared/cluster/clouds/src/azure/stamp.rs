@@ -69,7 +69,7 @@ pub(super) fn with_fence_tags(
 }
 
 /// Returns true if the current fence was raised on exactly this version.
-pub(super) fn was_fenced_on(tags: &Map<String, Value>, version: &str) -> bool {
+pub(super) fn was_fenced_at_version(tags: &Map<String, Value>, version: &str) -> bool {
     tag_value(tags, FENCED_VERSION_TAG) == Some(version_digest(version).as_str())
 }
 
@@ -119,7 +119,9 @@ mod tests {
             (Some("act-1"), Some(FencingToken(7)), Some("shop"))
         );
         let fenced = with_fence_tags(&made, FencingToken(8), "\"v1\"");
-        assert!(was_fenced_on(&fenced, "\"v1\"") && !was_fenced_on(&fenced, "\"v2\""));
+        assert!(
+            was_fenced_at_version(&fenced, "\"v1\"") && !was_fenced_at_version(&fenced, "\"v2\"")
+        );
         assert_eq!(
             tag_value(&fenced, ACTION_ID_TAG),
             Some("act-1"),

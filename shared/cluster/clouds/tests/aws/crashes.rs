@@ -4,9 +4,9 @@
 use crate::fixture::{ACTION_KINDS, ActionKind, Fixture, MockAws};
 use crate::gate::Fault;
 use picket_clouds::CloudExecutor;
-use picket_core::ports::{PortError, Proof, RemediationExecutor as _, TargetSnapshot};
+use picket_core::ports::{EffectProof, PortError, RemediationExecutor as _, TargetSnapshot};
 use picket_core::scope::FencingToken;
-use picket_executor_conformance::{NOW, Sink as _, claimed};
+use picket_executor_conformance::{ExecutorFixture as _, NOW, signed_claim};
 
 const CALLS_MAX: usize = 12;
 
@@ -14,7 +14,7 @@ async fn prove(
     executor: &CloudExecutor,
     fixture: &Fixture<'_>,
     before: &TargetSnapshot,
-) -> Result<Proof, PortError> {
+) -> Result<EffectProof, PortError> {
     executor
         .prove(
             &"act-1".into(),
@@ -40,7 +40,7 @@ async fn crash_at_call(
     let ended = gate
         .run_until_fault(async {
             executor
-                .execute(&claimed("act-1", &work, 7), before, NOW)
+                .execute(&signed_claim("act-1", &work, 7), before, NOW)
                 .await
         })
         .await;
@@ -54,11 +54,11 @@ async fn crash_at_call(
     }
 }
 
-fn proof_matches_effects(proof: &Proof, effects: u64) -> bool {
+fn proof_matches_effects(proof: &EffectProof, effects: u64) -> bool {
     match proof {
-        Proof::Effect(_) => effects == 1,
-        Proof::Absence => effects == 0,
-        Proof::Neither(_) => true,
+        EffectProof::Effect(_) => effects == 1,
+        EffectProof::Absence => effects == 0,
+        EffectProof::Neither(_) => true,
     }
 }
 
@@ -81,7 +81,9 @@ async fn proof_is_correct_after_crash_at_any_call() {
                 // Without waiting for signatures to expire, a new process can only
                 // recognise an effect.
                 match prove(&fixture.non_waiting_executor(), &fixture, &before).await {
-                    Ok(Proof::Effect(_)) => assert_eq!(effects, 1, "{kind:?} {fault:?} at {at}"),
+                    Ok(EffectProof::Effect(_)) => {
+                        assert_eq!(effects, 1, "{kind:?} {fault:?} at {at}")
+                    }
                     Err(PortError::Refused { why, .. }) => {
                         assert!(why.contains("is not known yet"), "{why}")
                     }
@@ -108,7 +110,7 @@ async fn proof_is_correct_after_crash_at_any_call() {
                 let before = fixture.executor().prepare(&next).await.unwrap();
                 fixture
                     .executor()
-                    .execute(&claimed("act-2", &next, 9), &before, NOW)
+                    .execute(&signed_claim("act-2", &next, 9), &before, NOW)
                     .await
                     .unwrap();
             }
@@ -155,7 +157,7 @@ async fn delayed_call_cannot_land_after_proof() {
             );
             let proof = prove(&fixture.executor(), &fixture, &before).await.unwrap();
             assert!(
-                !matches!(proof, Proof::Effect(_)),
+                !matches!(proof, EffectProof::Effect(_)),
                 "{kind:?} at {at}: nothing has landed"
             );
             let state = (fixture.state().await, fixture.changes().await);
@@ -193,7 +195,10 @@ async fn proof_detects_delayed_call_that_landed() {
         let proof = prove(&fixture.non_waiting_executor(), &fixture, &before)
             .await
             .unwrap();
-        assert!(matches!(proof, Proof::Effect(_)), "{kind:?}: {proof:?}");
+        assert!(
+            matches!(proof, EffectProof::Effect(_)),
+            "{kind:?}: {proof:?}"
+        );
     }
 }
 
@@ -216,7 +221,7 @@ async fn proof_is_correct_after_lost_response_or_server_error() {
             cloud.proxy.gate.schedule_fault(last, fault);
             let executor = fixture.executor_with_short_timeouts();
             let done = executor
-                .execute(&claimed("act-1", &fixture.act(), 7), &before, NOW)
+                .execute(&signed_claim("act-1", &fixture.act(), 7), &before, NOW)
                 .await;
             assert!(
                 matches!(done, Err(PortError::Timeout { .. })),
@@ -229,12 +234,12 @@ async fn proof_is_correct_after_lost_response_or_server_error() {
                 "{kind:?} {fault:?}: {proof:?}"
             );
             assert_eq!(
-                matches!(proof, Proof::Effect(_)),
+                matches!(proof, EffectProof::Effect(_)),
                 effects == 1,
                 "{kind:?} {fault:?}: a visible effect must be proven"
             );
             let again = executor
-                .execute(&claimed("act-1", &fixture.act(), 7), &before, NOW)
+                .execute(&signed_claim("act-1", &fixture.act(), 7), &before, NOW)
                 .await;
             assert!(
                 matches!(again, Err(PortError::Refused { .. })),

@@ -1,8 +1,8 @@
 //! A service or group behind the proxy, with an action to execute.
 
 use crate::gate::TestClock;
-use crate::moto::Moto;
-use crate::proxy::Proxy;
+use crate::moto::MotoServer;
+use crate::proxy::AwsProxy;
 use picket_clouds::{
     AwsCredentialsFrom, AwsEndpoints, AwsSettings, Clock as _, CloudExecutor, CloudSettings,
     CloudTarget, SystemClock,
@@ -10,7 +10,7 @@ use picket_clouds::{
 use picket_core::action::{Action, Remediation};
 use picket_core::ids::ServiceId;
 use picket_core::proposal::Work;
-use picket_executor_conformance::Sink;
+use picket_executor_conformance::ExecutorFixture;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -35,8 +35,8 @@ pub const ACTION_KINDS: [ActionKind; 4] = [
 
 /// A moto server with a proxy, shared by independent test cases.
 pub struct MockAws {
-    pub moto: Moto,
-    pub proxy: Arc<Proxy>,
+    pub moto: MotoServer,
+    pub proxy: Arc<AwsProxy>,
     pub clock: TestClock,
     keys: tempfile::TempDir,
     made: AtomicU64,
@@ -45,13 +45,13 @@ pub struct MockAws {
 impl MockAws {
     pub async fn start() -> Self {
         let clock = TestClock::at(SystemClock.now_s());
-        let moto = Moto::start().await;
-        let proxy = Proxy::start(&moto, clock.clone()).await;
-        moto.ecs("CreateCluster", &json!({"clusterName": "shop"}))
+        let moto = MotoServer::start().await;
+        let proxy = AwsProxy::start(&moto, clock.clone()).await;
+        moto.call_ecs("CreateCluster", &json!({"clusterName": "shop"}))
             .await;
         let image = format!("registry.local/cart@sha256:{}", "a".repeat(64));
         let container = json!({"name": "c", "image": image, "memory": 64});
-        moto.ecs(
+        moto.call_ecs(
             "RegisterTaskDefinition",
             &json!({"family": "cart", "containerDefinitions": [container]}),
         )
@@ -61,7 +61,8 @@ impl MockAws {
             ("ImageId", "ami-12c6146b"),
             ("InstanceType", "t2.micro"),
         ];
-        moto.autoscaling("CreateLaunchConfiguration", &launch).await;
+        moto.call_autoscaling("CreateLaunchConfiguration", &launch)
+            .await;
         let keys = tempfile::tempdir().unwrap();
         std::fs::write(
             keys.path().join("credentials"),
@@ -82,7 +83,7 @@ impl MockAws {
         match kind {
             ActionKind::EcsScale | ActionKind::EcsRestart => {
                 let service = json!({"cluster": "shop", "serviceName": name, "taskDefinition": "cart:1", "desiredCount": 3});
-                self.moto.ecs("CreateService", &service).await;
+                self.moto.call_ecs("CreateService", &service).await;
             }
             ActionKind::AsgScale | ActionKind::AsgRestart => {
                 let parameters = [
@@ -94,7 +95,7 @@ impl MockAws {
                     ("AvailabilityZones.member.1", "eu-west-1a"),
                 ];
                 self.moto
-                    .autoscaling("CreateAutoScalingGroup", &parameters)
+                    .call_autoscaling("CreateAutoScalingGroup", &parameters)
                     .await;
             }
         }
@@ -183,15 +184,15 @@ impl Fixture<'_> {
         }
     }
 
-    async fn service(&self) -> Value {
+    async fn describe_service(&self) -> Value {
         let asked = json!({"cluster": "shop", "services": [self.name], "include": ["TAGS"]});
-        self.cloud.moto.ecs("DescribeServices", &asked).await["services"][0].clone()
+        self.cloud.moto.call_ecs("DescribeServices", &asked).await["services"][0].clone()
     }
 
-    async fn group(&self) -> String {
+    async fn describe_group(&self) -> String {
         self.cloud
             .moto
-            .autoscaling(
+            .call_autoscaling(
                 "DescribeAutoScalingGroups",
                 &[("AutoScalingGroupNames.member.1", &self.name)],
             )
@@ -202,7 +203,7 @@ impl Fixture<'_> {
     pub async fn tag(&self, key: &str) -> Option<String> {
         match self.kind {
             ActionKind::EcsScale | ActionKind::EcsRestart => {
-                let service = self.service().await;
+                let service = self.describe_service().await;
                 let tag = service["tags"]
                     .as_array()?
                     .iter()
@@ -210,7 +211,7 @@ impl Fixture<'_> {
                 Some(tag["value"].as_str()?.to_owned())
             }
             ActionKind::AsgScale | ActionKind::AsgRestart => {
-                let group = self.group().await;
+                let group = self.describe_group().await;
                 let (_, rest) = group.split_once(&format!("<Key>{key}</Key><Value>"))?;
                 Some(rest.split_once("</Value>")?.0.to_owned())
             }
@@ -224,7 +225,7 @@ impl Fixture<'_> {
             ActionKind::EcsScale | ActionKind::EcsRestart => {
                 self.cloud
                     .moto
-                    .ecs(
+                    .call_ecs(
                         "UpdateService",
                         &json!({"cluster": "shop", "service": self.name, "desiredCount": size}),
                     )
@@ -238,14 +239,14 @@ impl Fixture<'_> {
                 ];
                 self.cloud
                     .moto
-                    .autoscaling("SetDesiredCapacity", &parameters)
+                    .call_autoscaling("SetDesiredCapacity", &parameters)
                     .await;
             }
         }
     }
 }
 
-impl Sink for Fixture<'_> {
+impl ExecutorFixture for Fixture<'_> {
     type Executor = CloudExecutor;
 
     const COMPARES_AND_SETS: bool = false;
@@ -266,10 +267,10 @@ impl Sink for Fixture<'_> {
 
     async fn state(&self) -> Value {
         match self.kind {
-            ActionKind::EcsScale => self.service().await["desiredCount"].clone(),
-            ActionKind::EcsRestart => self.service().await["deployments"][0]["id"].clone(),
+            ActionKind::EcsScale => self.describe_service().await["desiredCount"].clone(),
+            ActionKind::EcsRestart => self.describe_service().await["deployments"][0]["id"].clone(),
             ActionKind::AsgScale => {
-                let group = self.group().await;
+                let group = self.describe_group().await;
                 let (_, rest) = group.split_once("<DesiredCapacity>").unwrap();
                 json!(rest.split_once('<').unwrap().0.parse::<u32>().unwrap())
             }
@@ -288,7 +289,7 @@ impl Sink for Fixture<'_> {
                 self.external_changes.fetch_add(1, Ordering::SeqCst);
                 let again =
                     json!({"cluster": "shop", "service": self.name, "forceNewDeployment": true});
-                self.cloud.moto.ecs("UpdateService", &again).await;
+                self.cloud.moto.call_ecs("UpdateService", &again).await;
             }
             ActionKind::AsgRestart => {
                 self.external_changes.fetch_add(1, Ordering::SeqCst);

@@ -7,7 +7,7 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::routing::{get, put};
 use picket_clouds::{AwsCredentialsFrom, Clock as _, CloudSettings};
 use picket_core::ports::{PortError, RemediationExecutor as _};
-use picket_executor_conformance::Sink as _;
+use picket_executor_conformance::ExecutorFixture as _;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 

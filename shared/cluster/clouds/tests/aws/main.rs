@@ -20,6 +20,6 @@ use fixture::{ACTION_KINDS, MockAws};
 async fn passes_executor_conformance_suite() {
     let cloud = MockAws::start().await;
     for kind in ACTION_KINDS {
-        picket_executor_conformance::all(|| cloud.fixture(kind)).await;
+        picket_executor_conformance::run_suite(|| cloud.fixture(kind)).await;
     }
 }

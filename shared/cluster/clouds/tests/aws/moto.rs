@@ -14,13 +14,13 @@ const DUMMY_AUTHORIZATION: &str = "AWS4-HMAC-SHA256 \
                                    SignedHeaders=host, Signature=x";
 
 /// A running server. Dropping the value stops it.
-pub struct Moto {
+pub struct MotoServer {
     child: Child,
     pub url: String,
     http: reqwest::Client,
 }
 
-impl Drop for Moto {
+impl Drop for MotoServer {
     fn drop(&mut self) {
         // The process may have ended by itself.
         let _ = self.child.kill();
@@ -28,7 +28,7 @@ impl Drop for Moto {
     }
 }
 
-impl Moto {
+impl MotoServer {
     pub async fn start() -> Self {
         let _ = rustls::crypto::ring::default_provider().install_default();
         let program = moto_server_path();
@@ -82,7 +82,7 @@ impl Moto {
     }
 
     /// Calls an ECS operation directly, without the proxy.
-    pub async fn ecs(&self, operation: &str, body: &Value) -> Value {
+    pub async fn call_ecs(&self, operation: &str, body: &Value) -> Value {
         let request = self.http.post(&self.url).header(
             "authorization",
             DUMMY_AUTHORIZATION.replace("SERVICE", "ecs"),
@@ -106,7 +106,7 @@ impl Moto {
     }
 
     /// Calls an Auto Scaling action directly, without the proxy.
-    pub async fn autoscaling(&self, action: &str, parameters: &[(&str, &str)]) -> String {
+    pub async fn call_autoscaling(&self, action: &str, parameters: &[(&str, &str)]) -> String {
         let mut form = reqwest::Url::parse("http://form/").unwrap();
         form.query_pairs_mut()
             .extend_pairs([("Action", action), ("Version", "2011-01-01")])

@@ -3,7 +3,7 @@
 //! also injects faults into calls.
 
 use crate::gate::{CallHandling, FaultInjector, TestClock};
-use crate::moto::Moto;
+use crate::moto::MotoServer;
 use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
@@ -16,7 +16,7 @@ use std::time::{Duration, UNIX_EPOCH};
 /// AWS's documents say five minutes, but errors of some services say fifteen.
 pub const SIGNATURE_LIFETIME_S: i64 = 900;
 
-pub struct Proxy {
+pub struct AwsProxy {
     pub url: String,
     pub gate: FaultInjector,
     pub clock: TestClock,
@@ -43,8 +43,8 @@ struct InstanceRefresh {
     status: &'static str,
 }
 
-impl Proxy {
-    pub async fn start(moto: &Moto, clock: TestClock) -> Arc<Self> {
+impl AwsProxy {
+    pub async fn start(moto: &MotoServer, clock: TestClock) -> Arc<Self> {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let proxy = Arc::new(Self {
             url: format!("http://{}", listener.local_addr().unwrap()),
@@ -149,24 +149,24 @@ impl Proxy {
     /// Handles a request when it arrives. The signature's age is checked now,
     /// whenever the request was sent.
     async fn serve(&self, headers: &HeaderMap, body: &Bytes) -> Response {
-        let call = ParsedRequest::read(headers, body);
+        let call = ParsedRequest::parse(headers, body);
         if call.service != "sts" {
             let signed = headers
                 .get("x-amz-date")
                 .and_then(|at| parse_amz_date(at.to_str().ok()?));
             let Some(signed) = signed else {
-                return call.error(403, "MissingAuthenticationToken");
+                return call.error_response(403, "MissingAuthenticationToken");
             };
             if (self.now_s() - signed).abs() > SIGNATURE_LIFETIME_S {
-                return call.error(403, "SignatureDoesNotMatch: Signature expired");
+                return call.error_response(403, "SignatureDoesNotMatch: Signature expired");
             }
         }
         if let Some(id) = *self.deleted_key.lock().unwrap()
             && headers["authorization"].to_str().unwrap().contains(id)
         {
             return match call.service {
-                "ecs" => call.error(400, "UnrecognizedClientException"),
-                _ => call.error(403, "InvalidClientTokenId"),
+                "ecs" => call.error_response(400, "UnrecognizedClientException"),
+                _ => call.error_response(403, "InvalidClientTokenId"),
             };
         }
         if headers.contains_key("x-amz-security-token") {
@@ -195,7 +195,7 @@ impl Proxy {
                          </StartInstanceRefreshResult></StartInstanceRefreshResponse>"
                     )
                     .into_response(),
-                    Err(code) => call.error(400, code),
+                    Err(code) => call.error_response(400, code),
                 }
             }
             "DescribeServices" => self.describe_services(headers, body).await,
@@ -241,14 +241,14 @@ impl Proxy {
     }
 }
 
-async fn handle(State(proxy): State<Arc<Proxy>>, headers: HeaderMap, body: Bytes) -> Response {
+async fn handle(State(proxy): State<Arc<AwsProxy>>, headers: HeaderMap, body: Bytes) -> Response {
     // Handle the request in a task of its own, so that it continues if its sender disconnects.
     let task = tokio::spawn(async move {
         let handling = proxy.gate.next_handling().await;
         let mut response = match handling {
             CallHandling::Lost => std::future::pending().await,
             CallHandling::Reject(status, code) => {
-                ParsedRequest::read(&headers, &body).error(status, code)
+                ParsedRequest::parse(&headers, &body).error_response(status, code)
             }
             CallHandling::Forward | CallHandling::Unanswered | CallHandling::Late => {
                 proxy.serve(&headers, &body).await
@@ -265,7 +265,7 @@ async fn handle(State(proxy): State<Arc<Proxy>>, headers: HeaderMap, body: Bytes
         let at = UNIX_EPOCH + Duration::from_secs(u64::try_from(proxy.now_s()).unwrap());
         response
             .headers_mut()
-            .insert(header::DATE, httpdate(at).parse().unwrap());
+            .insert(header::DATE, format_http_date(at).parse().unwrap());
         response
     });
     task.await.expect("the proxy responds")
@@ -280,7 +280,7 @@ struct ParsedRequest {
 }
 
 impl ParsedRequest {
-    fn read(headers: &HeaderMap, body: &Bytes) -> Self {
+    fn parse(headers: &HeaderMap, body: &Bytes) -> Self {
         let text = |name: &str| {
             headers
                 .get(name)
@@ -337,7 +337,7 @@ impl ParsedRequest {
         }
     }
 
-    fn error(&self, status: u16, code: &str) -> Response {
+    fn error_response(&self, status: u16, code: &str) -> Response {
         let status = StatusCode::from_u16(status).unwrap();
         let body = match self.service {
             "ecs" => {
@@ -352,7 +352,7 @@ impl ParsedRequest {
     }
 }
 
-fn httpdate(at: std::time::SystemTime) -> String {
+fn format_http_date(at: std::time::SystemTime) -> String {
     httpdate::fmt_http_date(at)
 }
 

@@ -3,10 +3,10 @@
 use crate::fixture::{ACTION_KINDS, ActionKind, MockAws};
 use crate::gate::Fault;
 use picket_core::action::Remediation;
-use picket_core::ports::{PortError, Proof, RemediationExecutor as _};
+use picket_core::ports::{EffectProof, PortError, RemediationExecutor as _};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
-use picket_executor_conformance::{NOW, Sink as _, claimed};
+use picket_executor_conformance::{ExecutorFixture as _, NOW, signed_claim};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn fence_blocks_stale_actuator() {
@@ -18,7 +18,7 @@ async fn fence_blocks_stale_actuator() {
             let (old, act) = (fixture.executor(), fixture.act());
             let before = old.prepare(&act).await.unwrap();
             cloud.proxy.gate.schedule_fault(at, Fault::Hold);
-            let claim = claimed("act-1", &act, 7);
+            let claim = signed_claim("act-1", &act, 7);
             let waking = tokio::spawn(async move { old.execute(&claim, &before, NOW).await });
             assert!(
                 cloud
@@ -50,7 +50,7 @@ async fn fence_blocks_stale_actuator() {
             let before = fixture.executor().prepare(&second).await.unwrap();
             fixture
                 .executor()
-                .execute(&claimed("act-2", &second, 9), &before, NOW)
+                .execute(&signed_claim("act-2", &second, 9), &before, NOW)
                 .await
                 .unwrap();
             cloud.proxy.gate.release_delayed_call().await;
@@ -104,7 +104,7 @@ async fn undo_requires_unchanged_resource() {
         let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
         let receipt = fixture
             .executor()
-            .execute(&claimed("act-1", &fixture.act(), 7), &before, NOW)
+            .execute(&signed_claim("act-1", &fixture.act(), 7), &before, NOW)
             .await
             .unwrap();
         let undo = Work::Undo {
@@ -116,7 +116,7 @@ async fn undo_requires_unchanged_resource() {
         fixture.resize(6).await;
         let late = fixture
             .executor()
-            .execute(&claimed("act-2", &undo, 8), &before, NOW)
+            .execute(&signed_claim("act-2", &undo, 8), &before, NOW)
             .await;
         assert!(matches!(late, Err(PortError::Conflict { .. })), "{late:?}");
         assert_eq!(fixture.state().await, 6);
@@ -129,7 +129,7 @@ async fn undo_requires_unchanged_resource() {
         let before = fixture.executor().prepare(&third).await.unwrap();
         fixture
             .executor()
-            .execute(&claimed("act-3", &third, 9), &before, NOW)
+            .execute(&signed_claim("act-3", &third, 9), &before, NOW)
             .await
             .unwrap();
         let answer = fixture.executor().prepare(&undo).await;
@@ -159,7 +159,7 @@ async fn same_process_proves_refused_write_immediately() {
                 .gate
                 .schedule_fault(at, Fault::Answer(400, "AccessDeniedException"));
             let done = executor
-                .execute(&claimed("act-1", &fixture.act(), 7), &before, NOW)
+                .execute(&signed_claim("act-1", &fixture.act(), 7), &before, NOW)
                 .await;
             assert!(
                 matches!(&done, Err(PortError::Refused { why, .. }) if why.contains("AccessDenied")),
@@ -185,12 +185,12 @@ async fn same_process_proves_refused_write_immediately() {
             );
             assert_eq!(
                 prove(executor.clone()).await,
-                Ok(Proof::Absence),
+                Ok(EffectProof::Absence),
                 "{kind:?} at {at}"
             );
             assert_eq!(fixture.changes().await, 0);
             let again = executor
-                .execute(&claimed("act-1", &fixture.act(), 7), &before, NOW)
+                .execute(&signed_claim("act-1", &fixture.act(), 7), &before, NOW)
                 .await;
             assert!(matches!(again, Err(PortError::Refused { .. })), "{again:?}");
             assert_eq!(
@@ -214,7 +214,7 @@ async fn intervening_action_makes_proof_inconclusive() {
     let other = fixture.executor().prepare(&second).await.unwrap();
     fixture
         .executor()
-        .execute(&claimed("act-2", &second, 9), &other, NOW)
+        .execute(&signed_claim("act-2", &second, 9), &other, NOW)
         .await
         .unwrap();
     let proof = fixture
@@ -229,7 +229,7 @@ async fn intervening_action_makes_proof_inconclusive() {
         .await
         .unwrap();
     assert!(
-        matches!(&proof, Proof::Neither(why) if why.contains("another act")),
+        matches!(&proof, EffectProof::Neither(why) if why.contains("another act")),
         "{proof:?}"
     );
 }

@@ -4,7 +4,7 @@ use crate::fixture::{ActionKind, MockAws};
 use crate::gate::Fault;
 use picket_core::action::Remediation;
 use picket_core::ports::{PortError, RemediationExecutor as _};
-use picket_executor_conformance::{NOW, Sink as _, claimed};
+use picket_executor_conformance::{ExecutorFixture as _, NOW, signed_claim};
 use serde_json::json;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -50,7 +50,8 @@ async fn prepare_rejects_impossible_actions() {
             action.service.name = "other".into();
         }
         assert!(
-            !fixture.executor().handles(&stranger) && fixture.executor().handles(&fixture.act())
+            !fixture.executor().has_target_for(&stranger)
+                && fixture.executor().has_target_for(&fixture.act())
         );
         assert!(matches!(
             fixture.executor().prepare(&stranger).await,
@@ -102,17 +103,17 @@ async fn rejects_busy_and_unmanaged_resources() {
     );
     let late = group
         .executor()
-        .execute(&claimed("act-1", &group.act(), 7), &before, NOW)
+        .execute(&signed_claim("act-1", &group.act(), 7), &before, NOW)
         .await;
     assert!(matches!(late, Err(PortError::Conflict { .. })), "{late:?}");
     let ecs = cloud.fixture(ActionKind::EcsScale).await;
     let service = json!({"cluster": "shop", "services": [ecs.name]});
-    let arn =
-        cloud.moto.ecs("DescribeServices", &service).await["services"][0]["serviceArn"].clone();
+    let arn = cloud.moto.call_ecs("DescribeServices", &service).await["services"][0]["serviceArn"]
+        .clone();
     let tags = json!([{"key": "picket.dev/managed", "value": "false"}]);
     cloud
         .moto
-        .ecs("TagResource", &json!({"resourceArn": arn, "tags": tags}))
+        .call_ecs("TagResource", &json!({"resourceArn": arn, "tags": tags}))
         .await;
     let answer = ecs.executor().prepare(&ecs.act()).await;
     assert!(
@@ -130,7 +131,7 @@ async fn clock_skew_prevents_writes() {
         *cloud.proxy.skew_s.lock().unwrap() = skew_s;
         let answer = fixture
             .executor()
-            .execute(&claimed("act-1", &fixture.act(), 7), &before, NOW)
+            .execute(&signed_claim("act-1", &fixture.act(), 7), &before, NOW)
             .await;
         let fence = fixture
             .executor()

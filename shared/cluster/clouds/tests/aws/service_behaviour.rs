@@ -3,9 +3,9 @@
 use crate::fixture::{ActionKind, MockAws};
 use crate::gate::Fault;
 use picket_clouds::AwsCredentialsFrom;
-use picket_core::ports::{PortError, Proof, RemediationExecutor as _};
+use picket_core::ports::{EffectProof, PortError, RemediationExecutor as _};
 use picket_core::scope::FencingToken;
-use picket_executor_conformance::{NOW, Sink as _, claimed};
+use picket_executor_conformance::{ExecutorFixture as _, NOW, signed_claim};
 use serde_json::json;
 
 /// The cases share one server, because it takes seconds to start.
@@ -14,18 +14,21 @@ async fn handles_documented_aws_behaviour() {
     let cloud = MockAws::start().await;
     restarts_only_pinned_images(&cloud).await;
     write_refused_by_busy_group_has_no_effect(&cloud).await;
-    rereads_deleted_keys(&cloud).await;
+    reloads_credentials_after_key_is_deleted(&cloud).await;
     waits_for_outdated_reads(&cloud).await;
-    sends_no_change_while_the_stamp_does_not_show(&cloud).await;
+    sends_no_change_until_stamp_is_visible(&cloud).await;
 }
 
 async fn restarts_only_pinned_images(cloud: &MockAws) {
     let fixture = cloud.fixture(ActionKind::EcsRestart).await;
     let container = json!({"name": "c", "image": "registry.local:5000/cart:stable", "memory": 64});
     let definition = json!({"family": "tagged", "containerDefinitions": [container]});
-    cloud.moto.ecs("RegisterTaskDefinition", &definition).await;
+    cloud
+        .moto
+        .call_ecs("RegisterTaskDefinition", &definition)
+        .await;
     let update = json!({"cluster": "shop", "service": fixture.name, "taskDefinition": "tagged:1"});
-    cloud.moto.ecs("UpdateService", &update).await;
+    cloud.moto.call_ecs("UpdateService", &update).await;
     let prepare = async |immutable: &str| {
         let mut settings = fixture.settings();
         settings.aws.immutable_repositories = vec![immutable.into()];
@@ -51,14 +54,14 @@ async fn write_refused_by_busy_group_has_no_effect(cloud: &MockAws) {
         .proxy
         .gate
         .schedule_fault(5, Fault::Answer(500, "ResourceContention"));
-    let claim = claimed("act-1", &act, 7);
+    let claim = signed_claim("act-1", &act, 7);
     let error = executor.execute(&claim, &before, NOW).await.unwrap_err();
     assert!(matches!(error, PortError::Unavailable { .. }), "{error}");
     let proof = executor.prove(claim.entry(), claim.token(), &act, &before, NOW);
-    assert_eq!(proof.await, Ok(Proof::Absence));
+    assert_eq!(proof.await, Ok(EffectProof::Absence));
 }
 
-async fn rereads_deleted_keys(cloud: &MockAws) {
+async fn reloads_credentials_after_key_is_deleted(cloud: &MockAws) {
     *cloud.proxy.deleted_key.lock().unwrap() = Some("DELETED");
     for kind in [ActionKind::EcsScale, ActionKind::AsgScale] {
         let (fixture, file) = (
@@ -89,7 +92,7 @@ async fn waits_for_outdated_reads(cloud: &MockAws) {
     let before = executor.prepare(&act).await.unwrap();
     *cloud.proxy.read_lag.lock().unwrap() = 2;
     executor
-        .execute(&claimed("act-1", &act, 7), &before, NOW)
+        .execute(&signed_claim("act-1", &act, 7), &before, NOW)
         .await
         .unwrap();
     assert_eq!(
@@ -105,13 +108,13 @@ async fn waits_for_outdated_reads(cloud: &MockAws) {
     );
 }
 
-async fn sends_no_change_while_the_stamp_does_not_show(cloud: &MockAws) {
+async fn sends_no_change_until_stamp_is_visible(cloud: &MockAws) {
     let fixture = cloud.fixture(ActionKind::EcsScale).await;
     let (executor, act) = (fixture.executor_with_short_timeouts(), fixture.act());
     let before = executor.prepare(&act).await.unwrap();
     *cloud.proxy.read_lag.lock().unwrap() = u32::MAX;
     let error = executor
-        .execute(&claimed("act-1", &act, 7), &before, NOW)
+        .execute(&signed_claim("act-1", &act, 7), &before, NOW)
         .await
         .unwrap_err();
     assert!(matches!(error, PortError::Unavailable { .. }), "{error}");

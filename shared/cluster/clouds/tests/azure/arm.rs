@@ -61,7 +61,7 @@ impl MockAzureApi {
     }
 
     /// Changes a resource as a user outside Picket would.
-    pub fn change(&self, path: &str, change: impl FnOnce(&mut Value)) {
+    pub fn modify_resource(&self, path: &str, change: impl FnOnce(&mut Value)) {
         let mut inner = self.state.lock().unwrap();
         change(inner.resources.get_mut(path).unwrap());
         inner.bump_etag(path);
@@ -76,7 +76,7 @@ impl MockAzureApi {
     }
 
     /// Returns how often a request changed the size.
-    pub fn changes(&self, path: &str) -> u64 {
+    pub fn size_change_count(&self, path: &str) -> u64 {
         self.state
             .lock()
             .unwrap()
@@ -99,7 +99,7 @@ impl MockAzureApi {
         self.state.lock().unwrap().may_write = may;
     }
 
-    pub fn throttle(&self, throttled: bool) {
+    pub fn set_throttled(&self, throttled: bool) {
         self.state.lock().unwrap().throttled = throttled;
     }
 
@@ -266,7 +266,7 @@ impl MockState {
             }
             _ => return error_response(405, "MethodNotAllowed"),
         }
-        if size(&made) != size(&standing) {
+        if instance_count(&made) != instance_count(&standing) {
             *self.changes.entry(path.to_owned()).or_default() += 1;
         }
         made["properties"]["provisioningState"] = json!("Updating");
@@ -328,7 +328,7 @@ fn etag(resource: &Value) -> &str {
         .unwrap()
 }
 
-pub fn size(resource: &Value) -> u64 {
+pub fn instance_count(resource: &Value) -> u64 {
     resource["properties"]["count"]
         .as_u64()
         .or_else(|| resource["sku"]["capacity"].as_u64())

@@ -1,6 +1,6 @@
 //! An agent pool or scale set with an action to execute.
 
-use crate::arm::{MockAzureApi, size};
+use crate::arm::{MockAzureApi, instance_count};
 use crate::gate::TestClock;
 use picket_clouds::{
     AzureCredentialsFrom, AzureEndpoints, AzureSettings, CloudExecutor, CloudSettings, CloudTarget,
@@ -8,7 +8,7 @@ use picket_clouds::{
 use picket_core::action::{Action, Remediation};
 use picket_core::ids::ServiceId;
 use picket_core::proposal::Work;
-use picket_executor_conformance::Sink;
+use picket_executor_conformance::ExecutorFixture;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -136,13 +136,13 @@ impl Fixture {
         } else {
             "/sku/capacity"
         };
-        self.arm.change(&self.path(), |resource| {
+        self.arm.modify_resource(&self.path(), |resource| {
             *resource.pointer_mut(pointer).unwrap() = json!(to)
         });
     }
 }
 
-impl Sink for Fixture {
+impl ExecutorFixture for Fixture {
     type Executor = CloudExecutor;
 
     fn executor(&self) -> CloudExecutor {
@@ -157,11 +157,11 @@ impl Sink for Fixture {
     }
 
     async fn state(&self) -> Value {
-        json!(size(&self.arm.read(&self.path())))
+        json!(instance_count(&self.arm.read(&self.path())))
     }
 
     async fn changes(&self) -> u64 {
-        self.arm.changes(&self.path()) + self.external_changes.load(Ordering::SeqCst)
+        self.arm.size_change_count(&self.path()) + self.external_changes.load(Ordering::SeqCst)
     }
 
     async fn change_externally(&self) {

@@ -11,10 +11,12 @@ use fixture::{Fixture, RESOURCE_KINDS, ResourceKind};
 use gate::Fault;
 use picket_clouds::{AzureCredentialsFrom, CloudExecutor};
 use picket_core::action::Remediation;
-use picket_core::ports::{PortError, PortResult, Proof, RemediationExecutor as _, TargetSnapshot};
+use picket_core::ports::{
+    EffectProof, PortError, PortResult, RemediationExecutor as _, TargetSnapshot,
+};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
-use picket_executor_conformance::{NOW, Sink as _, claimed};
+use picket_executor_conformance::{ExecutorFixture as _, NOW, signed_claim};
 use serde_json::json;
 
 const CALLS_MAX: usize = 6;
@@ -23,7 +25,7 @@ async fn prove(
     executor: &CloudExecutor,
     fixture: &Fixture,
     before: &TargetSnapshot,
-) -> PortResult<Proof> {
+) -> PortResult<EffectProof> {
     executor
         .prove(
             &"act-1".into(),
@@ -38,7 +40,7 @@ async fn prove(
 #[tokio::test]
 async fn passes_executor_conformance_suite() {
     for kind in RESOURCE_KINDS {
-        picket_executor_conformance::all(|| Fixture::new(kind)).await;
+        picket_executor_conformance::run_suite(|| Fixture::new(kind)).await;
     }
 }
 
@@ -57,7 +59,7 @@ async fn proof_is_correct_after_crash_at_any_call() {
                     .gate
                     .run_until_fault(async {
                         executor
-                            .execute(&claimed("act-1", &work, 7), &before, NOW)
+                            .execute(&signed_claim("act-1", &work, 7), &before, NOW)
                             .await
                     })
                     .await;
@@ -71,9 +73,9 @@ async fn proof_is_correct_after_crash_at_any_call() {
                 for _ in 0..2 {
                     let proof = prove(&fixture.executor(), &fixture, &before).await.unwrap();
                     let expected = if effects == 1 {
-                        matches!(proof, Proof::Effect(_))
+                        matches!(proof, EffectProof::Effect(_))
                     } else {
-                        proof == Proof::Absence
+                        proof == EffectProof::Absence
                     };
                     assert!(
                         expected,
@@ -101,7 +103,7 @@ async fn stale_actuator_gets_conflict() {
         let (old, act) = (fixture.executor(), fixture.act());
         let before = old.prepare(&act).await.unwrap();
         fixture.arm.gate.schedule_fault(0, Fault::Hold);
-        let claim = claimed("act-1", &act, 7);
+        let claim = signed_claim("act-1", &act, 7);
         let waking = tokio::spawn(async move { old.execute(&claim, &before, NOW).await });
         assert!(
             fixture
@@ -123,7 +125,7 @@ async fn stale_actuator_gets_conflict() {
         let before = fixture.executor().prepare(&second).await.unwrap();
         fixture
             .executor()
-            .execute(&claimed("act-2", &second, 9), &before, NOW)
+            .execute(&signed_claim("act-2", &second, 9), &before, NOW)
             .await
             .unwrap();
         fixture.arm.gate.release_delayed_call().await;
@@ -153,18 +155,18 @@ async fn earlier_fence_proves_absence() {
             .unwrap();
         assert_eq!(
             prove(&fixture.executor(), &fixture, &before).await.unwrap(),
-            Proof::Absence
+            EffectProof::Absence
         );
         // After a change by another client, it is unknown whether this action's write took effect
         // before that change.
         let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
         fixture.resize(4);
         let proof = prove(&fixture.executor(), &fixture, &before).await.unwrap();
-        assert!(matches!(proof, Proof::Neither(_)), "{proof:?}");
+        assert!(matches!(proof, EffectProof::Neither(_)), "{proof:?}");
         fixture.arm.remove(&fixture.path());
         assert!(matches!(
             prove(&fixture.executor(), &fixture, &before).await,
-            Ok(Proof::Neither(_))
+            Ok(EffectProof::Neither(_))
         ));
         fixture
             .executor()
@@ -184,7 +186,7 @@ async fn running_operation_blocks_further_writes() {
         let hasty = fixture.executor_with(&settings);
         let before = hasty.prepare(&fixture.act()).await.unwrap();
         let receipt = hasty
-            .execute(&claimed("act-1", &fixture.act(), 7), &before, NOW)
+            .execute(&signed_claim("act-1", &fixture.act(), 7), &before, NOW)
             .await
             .expect("accepted, and not over yet");
         let answer = hasty
@@ -203,7 +205,7 @@ async fn running_operation_blocks_further_writes() {
             "{fence:?}: later"
         );
         match prove(&hasty, &fixture, &before).await.unwrap() {
-            Proof::Effect(proven) => assert_eq!(
+            EffectProof::Effect(proven) => assert_eq!(
                 (proven.before, proven.after),
                 (receipt.before, receipt.after)
             ),
@@ -220,7 +222,7 @@ async fn failed_operation_makes_proof_inconclusive() {
         let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
         let done = fixture
             .executor()
-            .execute(&claimed("act-1", &fixture.act(), 7), &before, NOW)
+            .execute(&signed_claim("act-1", &fixture.act(), 7), &before, NOW)
             .await;
         assert!(
             matches!(&done, Err(PortError::Refused { why, .. }) if why.contains("QuotaExceeded")),
@@ -228,7 +230,7 @@ async fn failed_operation_makes_proof_inconclusive() {
         );
         let proof = prove(&fixture.executor(), &fixture, &before).await.unwrap();
         assert!(
-            matches!(&proof, Proof::Neither(why) if why.contains("failed")),
+            matches!(&proof, EffectProof::Neither(why) if why.contains("failed")),
             "{proof:?}"
         );
     }
@@ -265,7 +267,7 @@ async fn prepare_rejects_impossible_actions() {
         )
         .await;
         fixture.arm.set_write_permission(true);
-        fixture.arm.change(&fixture.path(), |resource| {
+        fixture.arm.modify_resource(&fixture.path(), |resource| {
             let tags = json!({"picket.dev.managed": "false"});
             if kind == ResourceKind::AksPool {
                 resource["properties"]["tags"] = tags
@@ -283,7 +285,7 @@ async fn prepare_rejects_impossible_actions() {
         .await;
     }
     let fixture = Fixture::new(ResourceKind::AksPool).await;
-    fixture.arm.change(&fixture.path(), |pool| {
+    fixture.arm.modify_resource(&fixture.path(), |pool| {
         pool["properties"]["enableAutoScaling"] = json!(true)
     });
     let answer = fixture.executor().prepare(&fixture.act()).await;
@@ -300,7 +302,7 @@ async fn undo_requires_unchanged_resource() {
         let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
         let receipt = fixture
             .executor()
-            .execute(&claimed("act-1", &fixture.act(), 7), &before, NOW)
+            .execute(&signed_claim("act-1", &fixture.act(), 7), &before, NOW)
             .await
             .unwrap();
         let undo = Work::Undo {
@@ -311,7 +313,7 @@ async fn undo_requires_unchanged_resource() {
         fixture.resize(6);
         let late = fixture
             .executor()
-            .execute(&claimed("act-2", &undo, 8), &before, NOW)
+            .execute(&signed_claim("act-2", &undo, 8), &before, NOW)
             .await;
         assert!(matches!(late, Err(PortError::Conflict { .. })), "{late:?}");
         assert_eq!(fixture.state().await, 6);
@@ -325,11 +327,11 @@ async fn proven_receipt_omits_foreign_version() {
         let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
         let receipt = fixture
             .executor()
-            .execute(&claimed("act-1", &fixture.act(), 7), &before, NOW)
+            .execute(&signed_claim("act-1", &fixture.act(), 7), &before, NOW)
             .await
             .unwrap();
         let proven = async || match prove(&fixture.executor(), &fixture, &before).await.unwrap() {
-            Proof::Effect(proven) => proven,
+            EffectProof::Effect(proven) => proven,
             other => panic!("{other:?}"),
         };
         assert_eq!(
@@ -342,7 +344,7 @@ async fn proven_receipt_omits_foreign_version() {
         } else {
             "/tags/owner"
         };
-        fixture.arm.change(&fixture.path(), |resource| {
+        fixture.arm.modify_resource(&fixture.path(), |resource| {
             *resource.pointer_mut(owner).unwrap() = json!("platform")
         });
         let later = proven().await;
@@ -363,7 +365,7 @@ async fn proven_receipt_omits_foreign_version() {
 #[tokio::test]
 async fn maps_azure_errors() {
     let fixture = Fixture::new(ResourceKind::Vmss).await;
-    fixture.arm.throttle(true);
+    fixture.arm.set_throttled(true);
     assert!(matches!(
         fixture.executor().prepare(&fixture.act()).await,
         Err(PortError::Full {
@@ -371,7 +373,7 @@ async fn maps_azure_errors() {
             ..
         })
     ));
-    fixture.arm.throttle(false);
+    fixture.arm.set_throttled(false);
     let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
     for (status, code, expected) in [
         (500, "InternalServerError", "deadline"),
@@ -384,7 +386,7 @@ async fn maps_azure_errors() {
             .schedule_fault(0, Fault::Answer(status, code));
         let error = fixture
             .executor()
-            .execute(&claimed("act-1", &fixture.act(), 7), &before, NOW)
+            .execute(&signed_claim("act-1", &fixture.act(), 7), &before, NOW)
             .await
             .unwrap_err();
         assert!(
@@ -396,7 +398,7 @@ async fn maps_azure_errors() {
 }
 
 #[tokio::test]
-async fn tokens_are_kept_renewed_and_not_printed() {
+async fn tokens_are_cached_renewed_and_not_printed() {
     let fixture = Fixture::new(ResourceKind::AksPool).await;
     let executor = fixture.executor();
     for _ in 0..2 {

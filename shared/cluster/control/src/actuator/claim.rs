@@ -19,7 +19,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
 {
     /// Performs all steps up to and including the claim. Returns `None` if the work must not be
     /// carried out, because the coordinator refused the claim or the outer lock was lost.
-    pub(super) async fn claim(
+    pub(super) async fn claim_permit(
         &mut self,
         epoch: u64,
         pending: &PendingPermit,
@@ -31,7 +31,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             Some(sent) => sent.clone(),
             None => {
                 self.validate_permit(permit).await?;
-                self.take_locks(epoch, permit, clock).await?;
+                self.acquire_outer_locks(epoch, permit, clock).await?;
                 match self.prepare_claim(epoch, pending, clock).await {
                     Err(void @ (ClaimError::Void(_) | ClaimError::NotPossible(_))) => {
                         self.locks.release(&entry).await;
@@ -64,7 +64,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             Answer::Claimed { confirmation } => {
                 match ClaimedAction::confirm(permit, &confirmation, epoch, &self.settings.key) {
                     Ok(claimed) => {
-                        self.cleanup.forget(&permit.body.digest);
+                        self.cleanup.untrack(&permit.body.digest);
                         Ok(Some((claimed, sent)))
                     }
                     Err(error) => Err(ClaimError::Void(error.to_string())),
@@ -90,7 +90,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
     }
 
     /// Takes the outer lock of every scope in the permit. The target is read only after that.
-    async fn take_locks(
+    async fn acquire_outer_locks(
         &mut self,
         epoch: u64,
         permit: &Permit,
@@ -102,7 +102,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         let holder = format!("picket/{}/{}/{epoch}", self.settings.cluster, body.entry);
         match self
             .locks
-            .take(&body.entry, &holder, body.tokens.keys().cloned().collect())
+            .acquire(&body.entry, &holder, body.tokens.keys().cloned().collect())
             .await?
         {
             AcquireResult::Acquired => Ok(()),
@@ -192,10 +192,9 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             .prepare(&body.work)
             .await
             .map_err(ClaimError::from_prepare)?;
-        if before.token.is_some_and(|seen| seen > token) {
+        if let Some(seen) = before.token.filter(|seen| *seen > token) {
             return Err(ClaimError::Void(format!(
-                "the target's fencing token {:?} is higher than the permit's token {token}",
-                before.token
+                "the target's fencing token {seen} is higher than the permit's token {token}"
             )));
         }
         let mut detail = serde_json::json!({

@@ -34,7 +34,7 @@ pub(super) struct CleanupQueue {
 impl CleanupQueue {
     /// Records that `prepare` is about to run for this work.
     pub(super) fn track(&mut self, digest: &Digest, work: &Work) {
-        self.forget(digest);
+        self.untrack(digest);
         self.newly_cancelled.retain(|(known, _)| known != digest);
         self.due.retain(|(known, ..)| known != digest);
         if self.prepared.len() >= TRACKED_PREPARATIONS_MAX {
@@ -44,7 +44,7 @@ impl CleanupQueue {
     }
 
     /// Stops tracking work, because a claim has used its preparation.
-    pub(super) fn forget(&mut self, digest: &Digest) {
+    pub(super) fn untrack(&mut self, digest: &Digest) {
         self.prepared.retain(|(known, _)| known != digest);
     }
 

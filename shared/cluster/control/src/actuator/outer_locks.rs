@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The external lock service whose locks the actuator must hold before it claims a permit.
 #[derive(Debug)]
-pub struct OuterLocking<L> {
+pub struct OuterLockConfig<L> {
     pub lock: L,
     /// The lock's TTL, in real time.
     pub ttl_ms: u64,
@@ -50,13 +50,13 @@ pub(super) const fn needs_outer_lock(entry: &LedgerEntry) -> bool {
 #[derive(Debug)]
 pub(super) struct OuterLocks<L> {
     /// `None` if no outer lock is configured.
-    port: Option<OuterLocking<L>>,
+    port: Option<OuterLockConfig<L>>,
     held: BTreeMap<EntryId, EntryLocks>,
     waiting: BTreeSet<EntryId>,
 }
 
 impl<L: OuterLock> OuterLocks<L> {
-    pub(super) const fn new(port: Option<OuterLocking<L>>) -> Self {
+    pub(super) const fn new(port: Option<OuterLockConfig<L>>) -> Self {
         Self {
             port,
             held: BTreeMap::new(),
@@ -65,7 +65,7 @@ impl<L: OuterLock> OuterLocks<L> {
     }
 
     /// Acquires all scopes for an entry, or none. `scopes` is sorted to prevent deadlock.
-    pub(super) async fn take(
+    pub(super) async fn acquire(
         &mut self,
         entry: &EntryId,
         holder: &str,
@@ -173,7 +173,7 @@ fn remaining_ms<L: OuterLock>(lock: &L, held: &EntryLocks) -> u64 {
         .unwrap_or(u64::MAX)
 }
 
-async fn renew<L: OuterLock>(port: &OuterLocking<L>, held: &mut EntryLocks) -> PortResult<()> {
+async fn renew<L: OuterLock>(port: &OuterLockConfig<L>, held: &mut EntryLocks) -> PortResult<()> {
     if held.lost || remaining_ms(&port.lock, held) >= port.ttl_ms / 2 {
         return Ok(());
     }

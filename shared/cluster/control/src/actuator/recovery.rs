@@ -7,7 +7,7 @@ use picket_core::coordination::{Answer, Command, LedgerEntry};
 use picket_core::ids::EntryId;
 use picket_core::outcome::Report;
 use picket_core::ports::{
-    AuditLog, Coordinator, Journal, JournalEntry, OuterLock, PortError, PortResult, Proof,
+    AuditLog, Coordinator, EffectProof, Journal, JournalEntry, OuterLock, PortError, PortResult,
     RemediationExecutor,
 };
 use picket_core::proposal::Work;
@@ -115,8 +115,13 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             .into_iter()
             .find(|j| is_claim_granted(entry, &j.claim))
         {
-            Some(journal) if journal.report.is_none() => self.prove(epoch, journal, clock).await,
-            journal => self.fence_unproven(epoch, entry, journal, clock).await,
+            Some(journal) if journal.report.is_none() => {
+                self.prove_claim(epoch, journal, clock).await
+            }
+            journal => {
+                self.fence_unprovable_claim(epoch, entry, journal, clock)
+                    .await
+            }
         }
     }
 
@@ -132,7 +137,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
 
     /// Fences the current version of the target when the outcome of a claim cannot be proven. An
     /// operator must then resolve the action manually.
-    async fn fence_unproven(
+    async fn fence_unprovable_claim(
         &mut self,
         epoch: u64,
         entry: &LedgerEntry,
@@ -182,12 +187,12 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         let mut first = Ok(());
         for journal in std::mem::take(&mut self.unproven) {
             // A failed proof is queued again and does not block the others.
-            first = first.and(self.prove(epoch, journal, clock).await);
+            first = first.and(self.prove_claim(epoch, journal, clock).await);
         }
         first
     }
 
-    pub(super) async fn prove(
+    pub(super) async fn prove_claim(
         &mut self,
         epoch: u64,
         mut journal: JournalEntry,
@@ -205,13 +210,13 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             )
             .await;
         journal.report = Some(match proof {
-            Ok(Proof::Effect(receipt)) => Report::Applied { receipt },
-            Ok(Proof::Absence) => Report::NoEffect {
+            Ok(EffectProof::Effect(receipt)) => Report::Applied { receipt },
+            Ok(EffectProof::Absence) => Report::NoEffect {
                 why: "the target was fenced while it was still unchanged, so the write did not \
                       and cannot take effect"
                     .into(),
             },
-            Ok(Proof::Neither(why)) => Report::CannotTell {
+            Ok(EffectProof::Neither(why)) => Report::CannotTell {
                 why,
                 landed: None,
                 fenced: true,

@@ -8,7 +8,7 @@ mod repeated_permits;
 mod retention;
 mod waiting;
 
-use super::{Actuator, ActuatorPorts, ActuatorSettings, OuterLocking};
+use super::{Actuator, ActuatorPorts, ActuatorSettings, OuterLockConfig};
 use ed25519_dalek::SigningKey;
 use picket_adapters::in_memory::{InMemoryAuditLog, InMemoryLockServer, InMemoryOuterLock};
 use picket_adapters::journal::FileJournal;
@@ -23,8 +23,8 @@ use picket_core::limits::{LimitRule, Violation};
 use picket_core::outcome::{ObjectRef, Receipt, Report};
 use picket_core::permit::{Permit, PermitBody};
 use picket_core::ports::{
-    AuditLog as _, Coordinator, OuterLock as _, PortError, PortResult, Proof, RemediationExecutor,
-    TargetSnapshot,
+    AuditLog as _, Coordinator, EffectProof, OuterLock as _, PortError, PortResult,
+    RemediationExecutor, TargetSnapshot,
 };
 use picket_core::proposal::{Proposal, Work};
 use picket_core::restore::{JournaledAct, RestoreView};
@@ -210,7 +210,7 @@ impl FakePorts {
         }
     }
 
-    fn permit(&self, entry: &str, namespace: &str) {
+    fn add_permit(&self, entry: &str, namespace: &str) {
         let mut ledger = self.ledger.lock().unwrap();
         let known = FakeEntry {
             permit: permit(entry, namespace),
@@ -278,7 +278,7 @@ impl FakePorts {
         Actuator::new(
             settings,
             ports,
-            Some(OuterLocking {
+            Some(OuterLockConfig {
                 lock: self.locks.client(),
                 ttl_ms: LOCK_TTL_MS,
             }),
@@ -523,9 +523,9 @@ impl RemediationExecutor for FakePorts {
         _: &Work,
         _: &TargetSnapshot,
         _: Timestamp,
-    ) -> PortResult<Proof> {
+    ) -> PortResult<EffectProof> {
         self.record_call("prove");
-        Ok(Proof::Absence)
+        Ok(EffectProof::Absence)
     }
 
     async fn fence(&self, _: &Work, token: FencingToken) -> PortResult<()> {

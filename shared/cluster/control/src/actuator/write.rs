@@ -16,7 +16,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
 {
     /// Writes the change and reports the result to the coordinator. `stop_epoch` is the STOP epoch
     /// in the permit.
-    pub(super) async fn execute(
+    pub(super) async fn write_and_report(
         &mut self,
         epoch: u64,
         stop_epoch: u64,
@@ -24,7 +24,9 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         sent: SentClaim,
         clock: &(dyn Fn() -> Timestamp + Send + Sync),
     ) -> PortResult<()> {
-        let written = self.write(stop_epoch, claimed, &sent, clock).await;
+        let written = self
+            .write_with_retries(stop_epoch, claimed, &sent, clock)
+            .await;
         let mut journal = sent.journal;
         match written {
             Ok(receipt) => {
@@ -36,13 +38,13 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             // landed [M2].
             Err(error) => {
                 tracing::warn!(entry = %journal.entry(), %error, "the write failed");
-                self.prove(epoch, journal, clock).await
+                self.prove_claim(epoch, journal, clock).await
             }
         }
     }
 
     /// Sends the write, and sends it again as long as it conflicts only with status updates.
-    async fn write(
+    async fn write_with_retries(
         &self,
         stop_epoch: u64,
         claimed: &ClaimedAction,

@@ -9,7 +9,7 @@ mod sequential;
 #[cfg(test)]
 mod tests;
 
-pub use sample::{Health, Sample};
+pub use sample::{HealthSample, ServiceHealth};
 
 use picket_core::action::RemediationKind;
 use picket_core::anomaly::Symptom;
@@ -20,7 +20,7 @@ use sequential::CusumTest;
 
 /// An applied action under observation, with health samples from before and after it.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Watch {
+pub struct WatchedAction {
     pub kind: RemediationKind,
     /// Whether the watched action undoes an earlier action.
     pub undo: bool,
@@ -29,9 +29,9 @@ pub struct Watch {
     /// The time at which the action took effect (event time).
     pub applied_at: Timestamp,
     /// The last sample before the action.
-    pub before: Sample,
+    pub before: HealthSample,
     /// The samples after the action, oldest first.
-    pub after: Vec<Sample>,
+    pub after: Vec<HealthSample>,
 }
 
 /// Samples within this time after a write are ignored, because pods are still being replaced.
@@ -67,7 +67,7 @@ const STAGNANT_SAMPLES_MIN: usize = 5;
 /// value at the start of the last `STAGNANT_SAMPLES_MIN` samples.
 const IMPROVEMENT_RATIO: f64 = 0.8;
 
-impl Watch {
+impl WatchedAction {
     /// Returns the action's grade, or `None` if more samples are needed. `window_ms` is the maximum
     /// time for which the action is watched.
     #[must_use]
@@ -144,13 +144,13 @@ impl Watch {
     /// report less often than the observer samples, so several samples can show the same report. A
     /// report counts only if its interval began after the action and hardly overlaps that of the
     /// previous report.
-    fn samples_with_new_reports(&self) -> (Vec<&Sample>, Vec<SampleVerdict>) {
+    fn samples_with_new_reports(&self) -> (Vec<&HealthSample>, Vec<SampleVerdict>) {
         let settled = self
             .after
             .iter()
             .filter(|l| l.target.at.since_ms(self.applied_at) >= IGNORE_AFTER_WRITE_MS);
         let mut last = None;
-        let is_new = |(_, verdict): &(&Sample, SampleVerdict)| {
+        let is_new = |(_, verdict): &(&HealthSample, SampleVerdict)| {
             let Some((reported, every_ms)) = verdict.report else {
                 return true;
             };
@@ -178,7 +178,7 @@ impl Watch {
 
     /// Returns whether pods are missing or not ready although all pods were ready before the
     /// action. Applies only to actions that replace pods.
-    fn has_lost_ready_pods(&self, sample: &Sample) -> bool {
+    fn has_lost_ready_pods(&self, sample: &HealthSample) -> bool {
         let replaces = matches!(
             self.kind,
             RemediationKind::RolloutRestart
@@ -224,7 +224,7 @@ impl Watch {
     fn final_grade(
         &self,
         verdicts: &[SampleVerdict],
-        last: Option<&Health>,
+        last: Option<&ServiceHealth>,
         window_ms: i64,
     ) -> Outcome {
         let samples = if self.is_cost_saving() {
@@ -280,7 +280,7 @@ impl Watch {
 
 /// Returns whether requests fail or are slow without an improvement, and none of the last samples
 /// was healthy.
-fn is_stagnant(targets: &[&Health], verdicts: &[SampleVerdict]) -> bool {
+fn is_stagnant(targets: &[&ServiceHealth], verdicts: &[SampleVerdict]) -> bool {
     let Some(from) = targets.len().checked_sub(STAGNANT_SAMPLES_MIN) else {
         return false;
     };
@@ -305,7 +305,7 @@ fn is_stagnant(targets: &[&Health], verdicts: &[SampleVerdict]) -> bool {
         && verdicts[from..].iter().all(|w| !w.healthy && !w.common)
 }
 
-fn format_metrics(health: Option<&Health>) -> String {
+fn format_metrics(health: Option<&ServiceHealth>) -> String {
     let Some(health) = health else {
         return String::new();
     };

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 /// The state of one service at one moment.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Health {
+pub struct ServiceHealth {
     pub at: Timestamp,
     /// The active symptoms of the service.
     pub active: Vec<Symptom>,
@@ -28,13 +28,13 @@ pub struct Health {
 
 /// The health of an action's target, its callers and unrelated services at one moment.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Sample {
-    pub target: Health,
+pub struct HealthSample {
+    pub target: ServiceHealth,
     /// The callers of the target, because harm of the action appears there too.
-    pub callers: BTreeMap<ServiceId, Health>,
+    pub callers: BTreeMap<ServiceId, ServiceHealth>,
     /// Unrelated services without an action of their own. The action did not cause problems that
     /// they have too.
-    pub peers: BTreeMap<ServiceId, Health>,
+    pub peers: BTreeMap<ServiceId, ServiceHealth>,
     /// Whether a pod of the service is missing or not ready; `None` if the cluster's facts do not
     /// contain the service.
     pub lacks_pods: Option<bool>,
@@ -58,7 +58,7 @@ const PEERS_MIN: usize = 3;
 const SILENT_AFTER_MISSED_REPORTS: i64 = 3;
 const SILENT_AFTER_MS_MIN: i64 = 20_000;
 
-impl Health {
+impl ServiceHealth {
     /// Returns whether the service's last report is recent enough that it does not count as silent.
     pub(super) fn is_reporting(&self) -> bool {
         self.reported.is_some_and(|(last, every_ms)| {
@@ -125,8 +125,8 @@ pub(super) struct SampleVerdict {
 pub(super) fn evaluate_sample(
     kind: RemediationKind,
     symptoms: &[Symptom],
-    before: &Sample,
-    now: &Sample,
+    before: &HealthSample,
+    now: &HealthSample,
 ) -> SampleVerdict {
     if kind == RemediationKind::Quarantine {
         return SampleVerdict {
@@ -161,8 +161,8 @@ pub(super) fn evaluate_sample(
 fn describe_new_symptom(
     kind: RemediationKind,
     symptoms: &[Symptom],
-    before: &Sample,
-    now: &Sample,
+    before: &HealthSample,
+    now: &HealthSample,
 ) -> Option<String> {
     let had = |s: Symptom| before.target.active.contains(&s) || symptoms.contains(&s);
     // A pod in a crash loop is reported as unavailable only minutes later. Undoing the rollback
@@ -182,7 +182,10 @@ fn describe_new_symptom(
 
 /// Finds a caller that was healthy before the action and is worse now, and returns the reason with
 /// the caller's report. A caller that was unhealthy before proves nothing about the action.
-fn find_harmed_caller(before: &Sample, now: &Sample) -> Option<(String, Option<(Timestamp, i64)>)> {
+fn find_harmed_caller(
+    before: &HealthSample,
+    now: &HealthSample,
+) -> Option<(String, Option<(Timestamp, i64)>)> {
     now.callers.iter().find_map(|(service, health)| {
         let then = before
             .callers
@@ -195,7 +198,7 @@ fn find_harmed_caller(before: &Sample, now: &Sample) -> Option<(String, Option<(
 }
 
 /// Returns whether at least half of the peers are worse too.
-fn is_harm_cluster_wide(before: &Sample, now: &Sample) -> bool {
+fn is_harm_cluster_wide(before: &HealthSample, now: &HealthSample) -> bool {
     let compared: Vec<_> = now
         .peers
         .iter()

@@ -3,8 +3,8 @@
 use super::*;
 use picket_core::ids::ServiceId;
 
-fn health(at_s: i64, p95_s: f64, error_ratio: f64, active: &[Symptom]) -> Health {
-    Health {
+fn health(at_s: i64, p95_s: f64, error_ratio: f64, active: &[Symptom]) -> ServiceHealth {
+    ServiceHealth {
         at: Timestamp(at_s * 1000),
         active: active.to_vec(),
         p95_s: Some(p95_s),
@@ -15,15 +15,15 @@ fn health(at_s: i64, p95_s: f64, error_ratio: f64, active: &[Symptom]) -> Health
     }
 }
 
-fn sample_of_target(target: Health) -> Sample {
-    Sample {
+fn sample_of_target(target: ServiceHealth) -> HealthSample {
+    HealthSample {
         target,
-        ..Sample::default()
+        ..HealthSample::default()
     }
 }
 
-fn rollback_watch(after: Vec<Sample>) -> Watch {
-    Watch {
+fn rollback_watch(after: Vec<HealthSample>) -> WatchedAction {
+    WatchedAction {
         kind: RemediationKind::Rollback,
         undo: false,
         symptoms: vec![Symptom::LatencyHigh, Symptom::ErrorRateHigh],
@@ -38,13 +38,13 @@ fn rollback_watch(after: Vec<Sample>) -> Watch {
     }
 }
 
-fn grade_of(watch: &Watch, now_s: i64) -> Option<&'static str> {
+fn grade_of(watch: &WatchedAction, now_s: i64) -> Option<&'static str> {
     watch
         .grade(Timestamp(now_s * 1000), 60_000)
         .map(|o| o.as_str())
 }
 
-fn grade_rollback(after: Vec<Health>, now_s: i64) -> Option<&'static str> {
+fn grade_rollback(after: Vec<ServiceHealth>, now_s: i64) -> Option<&'static str> {
     grade_of(
         &rollback_watch(after.into_iter().map(sample_of_target).collect()),
         now_s,
@@ -55,7 +55,7 @@ fn grade_rollback(after: Vec<Health>, now_s: i64) -> Option<&'static str> {
 fn larger_volume_is_watched_until_its_forecast_has_enough_points() {
     let grade_after = |later: &[Symptom], now_s: i64| {
         let sample = |at| sample_of_target(health(at, 0.1, 0.0, if at < 45 { &[] } else { later }));
-        let expansion = Watch {
+        let expansion = WatchedAction {
             kind: RemediationKind::ExpandVolume,
             symptoms: vec![Symptom::DiskFilling],
             ..rollback_watch((15..=now_s).step_by(5).map(sample).collect())
@@ -112,7 +112,7 @@ fn transient_harm_is_not_undone() {
 fn newly_unready_pods_mean_regression() {
     let lacks = |before: Option<bool>, now: Option<bool>, now_s: i64| {
         let samples = (3..=now_s / 5)
-            .map(|i| Sample {
+            .map(|i| HealthSample {
                 lacks_pods: now,
                 ..sample_of_target(health(i * 5, 0.1, 0.0, &[]))
             })
@@ -142,11 +142,11 @@ fn newly_unready_pods_mean_regression() {
 }
 
 #[test]
-fn harm_of_a_saving_is_still_found_after_a_good_grade() {
+fn detects_harm_of_cost_saving_action_after_good_grade() {
     let good = |at| health(at, 0.1, 0.0, &[]);
     let worse = |at| health(at, 0.9, 0.6, &[Symptom::ErrorRateHigh]);
-    let late = |symptom: Symptom, samples: Vec<Health>| {
-        let act = Watch {
+    let late = |symptom: Symptom, samples: Vec<ServiceHealth>| {
+        let act = WatchedAction {
             symptoms: vec![symptom],
             ..rollback_watch(samples.into_iter().map(sample_of_target).collect())
         };
@@ -235,7 +235,7 @@ fn service(name: &str) -> ServiceId {
     ServiceId::new("east", "shop", name)
 }
 
-fn with_peers(mut sample: Sample, p95_s: f64, count: usize) -> Sample {
+fn with_peers(mut sample: HealthSample, p95_s: f64, count: usize) -> HealthSample {
     let at_s = sample.target.at.0 / 1000;
     sample.peers = (0..count)
         .map(|n| (service(&format!("peer-{n}")), health(at_s, p95_s, 0.0, &[])))
@@ -274,9 +274,9 @@ fn cluster_wide_harm_is_not_blamed_on_action() {
 
 #[test]
 fn harm_to_healthy_caller_means_regression() {
-    let caller = |sample: Sample, error_ratio| {
+    let caller = |sample: HealthSample, error_ratio| {
         let at_s = sample.target.at.0 / 1000;
-        Sample {
+        HealthSample {
             callers: [(service("frontend"), health(at_s, 0.1, error_ratio, &[]))].into(),
             ..sample
         }
@@ -303,9 +303,9 @@ fn harm_to_healthy_caller_means_regression() {
 }
 
 #[test]
-fn a_saving_is_watched_for_longer() {
+fn cost_saving_action_is_watched_longer() {
     let good = |i: i64| sample_of_target(health(i * 5, 0.1, 0.0, &[]));
-    let saving = |samples: i64| Watch {
+    let saving = |samples: i64| WatchedAction {
         symptoms: vec![Symptom::OverRequested],
         before: good(0),
         ..rollback_watch((3..3 + samples).map(good).collect())
@@ -330,13 +330,13 @@ fn time_and_result_of_grading(
             (0.9, 0.5, vec![Symptom::LatencyHigh])
         };
         let reported = Some((Timestamp(reported_s * 1000), every_s * 1000));
-        sample_of_target(Health {
+        sample_of_target(ServiceHealth {
             reported,
             ..health(at_s, p95_s, errors, &active)
         })
     };
-    let mut watch = Watch {
-        before: sample_of_target(Health {
+    let mut watch = WatchedAction {
+        before: sample_of_target(ServiceHealth {
             p95_s: Some(0.5),
             error_ratio: Some(0.2),
             ..sample(0).target
@@ -383,13 +383,13 @@ fn counts_each_report_once() {
 #[test]
 fn missing_reports_are_inconclusive() {
     let silent = |at_s| {
-        sample_of_target(Health {
+        sample_of_target(ServiceHealth {
             reported: Some((Timestamp(-5_000), 5_000)),
             ..health(at_s, 0.1, 0.0, &[])
         })
     };
     let mut watch = rollback_watch((1..13).map(|i| silent(i * 5)).collect());
-    watch.before = sample_of_target(Health {
+    watch.before = sample_of_target(ServiceHealth {
         reported: Some((Timestamp(-5_000), 5_000)),
         ..watch.before.target
     });
@@ -397,7 +397,7 @@ fn missing_reports_are_inconclusive() {
     assert_eq!(grade_of(&watch, 60), Some("inconclusive"));
     // New symptoms count even if the service sends no reports.
     let looping = |at_s| {
-        sample_of_target(Health {
+        sample_of_target(ServiceHealth {
             active: vec![Symptom::CrashLoop],
             ..silent(at_s).target
         })

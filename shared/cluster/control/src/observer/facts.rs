@@ -1,6 +1,6 @@
 //! Reads the facts of the cluster and posts them to the coordinator.
 
-use super::{Observer, json, latency_and_error_ratio};
+use super::{Observer, latency_and_error_ratio, to_json_bytes};
 use picket_core::action::Remediation;
 use picket_core::coordination::{Answer, Command, LedgerEntry};
 use picket_core::facts::{ClusterFacts, ServiceFacts};
@@ -51,7 +51,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         let mut services = BTreeMap::new();
         for (id, facts, sizes) in read {
             self.graph.observe_service(&id);
-            self.foreign_changes.read(&id, &sizes, echo);
+            self.foreign_changes.record_readings(&id, &sizes, echo);
             services.insert(id.clone(), self.add_graph_and_telemetry(&id, facts));
             readings.insert(id, sizes);
         }
@@ -65,10 +65,14 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             services,
         };
         self.post_changed_facts(&facts).await?;
-        self.published.restore(&self.bus, &facts).await?;
+        self.published.load_from_bus(&self.bus, &facts).await?;
         let read_at = now.plus_ms(-self.reader.staleness_ms());
-        self.revision_health
-            .record(&mut readings, &self.published, &self.active, read_at);
+        self.revision_health.record_healthy_revisions(
+            &mut readings,
+            &self.published,
+            &self.active,
+            read_at,
+        );
         self.published.update(&self.bus, &facts, &readings).await?;
         let published = PublishedFacts {
             facts: facts.without_services(),
@@ -76,7 +80,10 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             services_apart: true,
         };
         self.bus
-            .put(&topics::facts(&self.settings.cluster), json(&published))
+            .put(
+                &topics::facts_topic(&self.settings.cluster),
+                to_json_bytes(&published),
+            )
             .await
     }
 

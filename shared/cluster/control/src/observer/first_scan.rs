@@ -1,7 +1,7 @@
 //! Distinguishes problems that predate Picket's first scan of a cluster from later ones. Only later
 //! ones cause pages.
 
-use super::json;
+use super::to_json_bytes;
 use picket_core::cluster_problem::ClusterProblem;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::ports::{Bus, PortResult};
@@ -37,7 +37,7 @@ impl FirstScan {
         oldest: Option<Timestamp>,
         now: Timestamp,
     ) -> PortResult<()> {
-        let topic = topics::first_scan(cluster);
+        let topic = topics::first_scan_topic(cluster);
         let mut is_first = false;
         let at = match self.at {
             Some(at) => at,
@@ -58,7 +58,7 @@ impl FirstScan {
             .published_at
             .is_none_or(|published_at| now.since_ms(published_at) >= REPUBLISH_INTERVAL_MS)
         {
-            bus.put(&topic, json(&at)).await?;
+            bus.put(&topic, to_json_bytes(&at)).await?;
             self.published_at = Some(now);
         }
         self.at = Some(at);

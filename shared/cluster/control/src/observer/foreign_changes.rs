@@ -16,13 +16,13 @@ pub(super) const PROPOSALS_MAX: usize = 64;
 
 /// Proposals that were not executed, and the last readings of each service.
 #[derive(Debug, Default)]
-pub(super) struct ForeignChanges {
+pub(super) struct ExternalChangeTracker {
     proposals: BTreeMap<EntryId, (Timestamp, LedgerEntry)>,
     read: BTreeMap<ServiceId, (Timestamp, Readings)>,
     found: VecDeque<(EntryId, ForeignEvidence)>,
 }
 
-impl ForeignChanges {
+impl ExternalChangeTracker {
     /// Records the latest state of a ledger entry.
     pub fn apply_entry(&mut self, entry: &LedgerEntry) {
         let Some((at, _)) = entry.history.first() else {
@@ -48,12 +48,12 @@ impl ForeignChanges {
 
     /// Compares a service's readings with the previous ones, and records whether each change agrees
     /// with a tracked proposal. `echo` is the coordinator time at which the read began.
-    pub fn read(&mut self, service: &ServiceId, readings: &Readings, echo: Timestamp) {
+    pub fn record_readings(&mut self, service: &ServiceId, readings: &Readings, echo: Timestamp) {
         let before = self.read.insert(service.clone(), (echo, readings.clone()));
         let Some((before_at, before)) = before else {
             return;
         };
-        for (change, by) in foreign::changes(&before, readings) {
+        for (change, by) in foreign::detect_manual_changes(&before, readings) {
             let of_service = self
                 .proposals
                 .iter()
@@ -65,7 +65,10 @@ impl ForeignChanges {
             });
             let judged: Vec<_> = of_now
                 .filter_map(|(id, (_, entry))| {
-                    let agrees = foreign::agrees(&entry.work.action().remediation, &change)?;
+                    let agrees = foreign::change_agrees_with_proposal(
+                        &entry.work.action().remediation,
+                        &change,
+                    )?;
                     Some((
                         id.clone(),
                         ForeignEvidence {
@@ -85,7 +88,7 @@ impl ForeignChanges {
     }
 
     /// Returns the oldest evidence that has not been submitted to the coordinator yet.
-    pub fn first(&self) -> Option<&(EntryId, ForeignEvidence)> {
+    pub fn oldest_unsubmitted_evidence(&self) -> Option<&(EntryId, ForeignEvidence)> {
         self.found.front()
     }
 

@@ -2,7 +2,7 @@
 
 use super::foreign_changes::PROPOSALS_MAX;
 use super::{Observer, latency_and_error_ratio};
-use crate::monitor::{Health, Sample, Watch};
+use crate::monitor::{HealthSample, ServiceHealth, WatchedAction};
 use picket_core::anomaly::Anomaly;
 use picket_core::coordination::{Command, LedgerEntry};
 use picket_core::facts::ClusterFacts;
@@ -26,7 +26,7 @@ const PEERS_MAX: usize = 12;
 impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     pub(super) async fn has_change_reached_cluster(&self, entry: &LedgerEntry) -> PortResult<bool> {
         match &entry.report {
-            Some(Report::Applied { receipt }) if receipt.object.delivered().is_some() => {
+            Some(Report::Applied { receipt }) if receipt.object.to_cluster_object().is_some() => {
                 self.reader.shows(receipt).await
             }
             _ => Ok(true),
@@ -42,7 +42,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             .collect();
         let posted = self.posted.as_ref();
         for (service, watch) in self.watches.values_mut() {
-            let health = |of: &ServiceId| health(&self.detector, &self.active, of, at);
+            let health =
+                |of: &ServiceId| current_service_health(&self.detector, &self.active, of, at);
             let callers = watch
                 .before
                 .callers
@@ -62,11 +63,11 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 .filter(|of| !acted_on.contains(*of))
                 .map(|of| (of.clone(), health(of)))
                 .collect();
-            watch.after.push(Sample {
+            watch.after.push(HealthSample {
                 target: health(service),
                 callers,
                 peers,
-                lacks_pods: lacks_pods(posted, service),
+                lacks_pods: has_missing_or_unready_pods(posted, service),
             });
         }
     }
@@ -84,9 +85,9 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             self.apply_entry(entry);
         }
         // Actions are graded by metrics from the time after them, which may arrive late.
-        let seen = self.detector.seen_until(now);
+        let seen = self.detector.metrics_complete_until(now);
         let window_ms = self.settings.monitor_window_ms;
-        let is_over = |watch: &Watch| seen.since_ms(watch.applied_at) >= window_ms;
+        let is_over = |watch: &WatchedAction| seen.since_ms(watch.applied_at) >= window_ms;
         let settled = &self.settled;
         self.watches
             .retain(|id, (_, watch)| !(settled.contains(id) && is_over(watch)));
@@ -136,7 +137,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         match entry.state {
             EntryState::Observing => self.pending_watches.push(entry),
             EntryState::Permitted => {
-                let lacked = lacks_pods(self.posted.as_ref(), &entry.work.action().service);
+                let lacked =
+                    has_missing_or_unready_pods(self.posted.as_ref(), &entry.work.action().service);
                 self.lacked_pods.insert(entry.id, lacked);
             }
             EntryState::Claimed => {}
@@ -149,7 +151,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         }
     }
 
-    pub(super) fn watch(&mut self, entry: &LedgerEntry, now: Timestamp) {
+    pub(super) fn start_watching_action(&mut self, entry: &LedgerEntry, now: Timestamp) {
         let service = &entry.work.action().service;
         if !self.watches.contains_key(&entry.id) {
             // Harm that appears from now on may come from this action, so the earlier watches of
@@ -157,14 +159,15 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             let settled = &self.settled;
             self.watches
                 .retain(|id, (of, _)| !(settled.contains(id) && of == service));
-            let at = self.detector.seen_until(now);
-            let health = |of: &ServiceId| health(&self.detector, &self.active, of, at);
+            let at = self.detector.metrics_complete_until(now);
+            let health =
+                |of: &ServiceId| current_service_health(&self.detector, &self.active, of, at);
             let acted_on: BTreeSet<_> = self
                 .watches
                 .values()
                 .map(|(service, _)| service.clone())
                 .collect();
-            let before = Sample {
+            let before = HealthSample {
                 target: health(service),
                 callers: watched_callers(&self.graph, service)
                     .into_iter()
@@ -176,7 +179,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                     .collect(),
                 lacks_pods: self.lacked_pods.remove(&entry.id).flatten(),
             };
-            let watch = Watch {
+            let watch = WatchedAction {
                 kind: entry.work.action().kind(),
                 undo: matches!(entry.work, Work::Undo { .. }),
                 symptoms: entry.proposal.symptoms.clone(),
@@ -208,7 +211,9 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 .await?;
             self.grades.remove(0);
         }
-        while let Some((entry, evidence)) = self.foreign_changes.first().cloned() {
+        while let Some((entry, evidence)) =
+            self.foreign_changes.oldest_unsubmitted_evidence().cloned()
+        {
             let id = format!("foreign-{entry}-{epoch}");
             let command = Command::ForeignEvidence {
                 entry,
@@ -224,7 +229,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
 
 /// Returns whether a pod of the service is missing or not ready; `None` if the facts do not contain
 /// the service.
-fn lacks_pods(posted: Option<&ClusterFacts>, service: &ServiceId) -> Option<bool> {
+fn has_missing_or_unready_pods(posted: Option<&ClusterFacts>, service: &ServiceId) -> Option<bool> {
     let known = posted?.services.get(service)?;
     Some(known.ready < known.desired.max(known.total))
 }
@@ -278,7 +283,12 @@ fn unrelated_services(
         .collect()
 }
 
-fn health(detector: &Detector, active: &[Anomaly], service: &ServiceId, at: Timestamp) -> Health {
+fn current_service_health(
+    detector: &Detector,
+    active: &[Anomaly],
+    service: &ServiceId,
+    at: Timestamp,
+) -> ServiceHealth {
     let (latency, errors) = latency_and_error_ratio(detector, service);
     // The detector reports an event as active for some time after it. Here it counts only while it
     // still happens.
@@ -287,14 +297,14 @@ fn health(detector: &Detector, active: &[Anomaly], service: &ServiceId, at: Time
     let mut symptoms: Vec<_> = active.iter().filter(fresh).map(|a| a.symptom).collect();
     symptoms.sort_unstable();
     symptoms.dedup();
-    Health {
+    ServiceHealth {
         at,
         active: symptoms,
         p95_s: latency.map(|l| l.0),
         p95_usual_s: latency.and_then(|l| l.1),
         error_ratio: errors.map(|e| e.0),
         error_ratio_usual: errors.and_then(|e| e.1),
-        reported: detector.requests_reported(service),
+        reported: detector.last_request_report(service),
     }
 }
 

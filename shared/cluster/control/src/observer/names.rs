@@ -1,7 +1,7 @@
 //! Publishes the names of a cluster's workloads. Each workload has a topic, which is written when
 //! its names change.
 
-use super::json;
+use super::to_json_bytes;
 use picket_core::action::Digest;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::ports::{Bus, PortResult};
@@ -33,7 +33,9 @@ impl PublishedNames {
     ) -> PortResult<Vec<WorkloadNames>> {
         let is_first = !self.has_read;
         if is_first {
-            let left = bus.latest(&topics::workload_names(cluster), 0).await?;
+            let left = bus
+                .latest(&topics::workload_names_topic_prefix(cluster), 0)
+                .await?;
             let known = left.iter().filter_map(|value| {
                 let names = serde_json::from_slice::<WorkloadNames>(&value.value)
                     .ok()
@@ -45,7 +47,7 @@ impl PublishedNames {
         }
         let mut current: BTreeMap<&ServiceId, Vec<u8>> = names
             .iter()
-            .map(|names| (&names.workload, json(names)))
+            .map(|names| (&names.workload, to_json_bytes(names)))
             .collect();
         current.retain(|workload, value| {
             let known = self.written.get(*workload);
@@ -80,13 +82,13 @@ impl PublishedNames {
         for together in changed.chunks(CONCURRENT_PUTS) {
             let puts = together.iter().map(|(workload, value)| async move {
                 let gone = || {
-                    json(&WorkloadNames {
+                    to_json_bytes(&WorkloadNames {
                         workload: workload.clone(),
                         ..WorkloadNames::default()
                     })
                 };
                 bus.put(
-                    &topics::names_of(workload),
+                    &topics::workload_names_topic(workload),
                     value.clone().unwrap_or_else(gone),
                 )
                 .await
@@ -112,7 +114,7 @@ mod tests {
     use picket_adapters::in_memory::InMemoryBus;
     use picket_core::workload_names::PodNames;
 
-    fn names(workload: &str, pod: &str) -> WorkloadNames {
+    fn sample_workload_names(workload: &str, pod: &str) -> WorkloadNames {
         let workload = ServiceId::new("east", "shop", workload);
         WorkloadNames {
             workload,
@@ -125,13 +127,21 @@ mod tests {
     async fn publishes_only_changes_across_restart() {
         let (bus, east, now) = (InMemoryBus::default(), "east".into(), Timestamp(1));
         let read = async |since| {
-            bus.latest(&topics::workload_names(&"east".into()), since)
+            bus.latest(&topics::workload_names_topic_prefix(&"east".into()), since)
                 .await
                 .unwrap()
         };
         let mut first = PublishedNames::default();
         first
-            .update(&bus, &east, &[names("cart", "a"), names("pay", "b")], now)
+            .update(
+                &bus,
+                &east,
+                &[
+                    sample_workload_names("cart", "a"),
+                    sample_workload_names("pay", "b"),
+                ],
+                now,
+            )
             .await
             .unwrap();
         let written = read(0).await;
@@ -139,7 +149,7 @@ mod tests {
         let newest = written.iter().map(|value| value.revision).max().unwrap();
         let mut second = PublishedNames::default();
         let news = second
-            .update(&bus, &east, &[names("cart", "a")], now)
+            .update(&bus, &east, &[sample_workload_names("cart", "a")], now)
             .await
             .unwrap();
         assert_eq!(
@@ -151,7 +161,7 @@ mod tests {
         );
         assert!(
             second
-                .update(&bus, &east, &[names("cart", "a")], now)
+                .update(&bus, &east, &[sample_workload_names("cart", "a")], now)
                 .await
                 .unwrap()
                 .is_empty()

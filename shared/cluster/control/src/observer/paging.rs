@@ -27,7 +27,7 @@ impl OpenPages {
         now: Timestamp,
     ) -> PortResult<()> {
         if !self.has_read {
-            let earlier = ProblemPage::of_cluster(bus, cluster).await?;
+            let earlier = ProblemPage::list_for_cluster(bus, cluster).await?;
             self.open = earlier
                 .into_iter()
                 .filter(|page| page.over_at.is_none())

@@ -2,8 +2,8 @@
 //! agent's incident names the cause.
 
 use super::first_scan::FirstScan;
-use super::json;
 use super::paging::OpenPages;
+use super::to_json_bytes;
 use picket_core::action::Digest;
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::cluster_problem::{ClusterProblem, Impact};
@@ -15,7 +15,7 @@ use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::pages::ProblemPage;
 use picket_core::ports::{Bus, PortResult};
-use picket_core::severity::severity;
+use picket_core::severity::assess_severity;
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
@@ -124,8 +124,11 @@ impl ProblemIncidents {
         }
         for mut record in changed {
             record.incident.updated_at = now;
-            bus.put(&IncidentRecord::topic(&record.incident.id), json(&record))
-                .await?;
+            bus.put(
+                &IncidentRecord::topic(&record.incident.id),
+                to_json_bytes(&record),
+            )
+            .await?;
             let workload = record.incident.service.clone();
             match record.incident.status {
                 IncidentStatus::Open => drop(self.open.insert(workload, record)),
@@ -319,7 +322,7 @@ fn incident_for_problem(
             agent: AgentKind::Sre,
             fingerprint: format!("{workload}|{}", problem.reason),
             services: vec![workload.clone()],
-            severity: severity(&symptoms, 1, Some(facts.unwrap_or(&unknown))),
+            severity: assess_severity(&symptoms, 1, Some(facts.unwrap_or(&unknown))),
             opened_at,
             onset: problem.since,
             updated_at: known.map_or(now, |known| known.incident.updated_at),

@@ -1,7 +1,7 @@
 //! Publishes a cluster's services on the bus. Only changes are published, so the cost of an idle
 //! cluster does not depend on its size.
 
-use super::json;
+use super::to_json_bytes;
 use picket_core::facts::ClusterFacts;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::ports::{Bus, PortResult, Readings};
@@ -24,9 +24,11 @@ pub(super) struct ServicePublisher {
 
 impl ServicePublisher {
     /// Reads what the previous observer has published, once. Call this before [`Self::update`].
-    pub async fn restore<B: Bus>(&mut self, bus: &B, facts: &ClusterFacts) -> PortResult<()> {
+    pub async fn load_from_bus<B: Bus>(&mut self, bus: &B, facts: &ClusterFacts) -> PortResult<()> {
         if !self.has_read {
-            let left = bus.latest(&topics::services(&facts.cluster), 0).await?;
+            let left = bus
+                .latest(&topics::service_topic_prefix(&facts.cluster), 0)
+                .await?;
             let left = left
                 .iter()
                 .filter_map(|value| serde_json::from_slice::<PublishedService>(&value.value).ok());
@@ -54,8 +56,11 @@ impl ServicePublisher {
         let changed = self.changed_services(facts, readings);
         for together in changed.chunks(CONCURRENT_PUTS) {
             let puts = together.iter().map(|service| async move {
-                bus.put(&topics::service(&service.service), json(service))
-                    .await
+                bus.put(
+                    &topics::service_topic(&service.service),
+                    to_json_bytes(service),
+                )
+                .await
             });
             futures::future::try_join_all(puts).await?;
             for service in together {
@@ -86,7 +91,8 @@ impl ServicePublisher {
         {
             return Ok(());
         }
-        bus.put(&topics::graph(cluster), graph.clone()).await?;
+        bus.put(&topics::graph_topic(cluster), graph.clone())
+            .await?;
         self.graph = Some((now, graph));
         Ok(())
     }

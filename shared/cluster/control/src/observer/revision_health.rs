@@ -9,13 +9,13 @@ use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
-pub(super) struct RevisionHealth {
+pub(super) struct RevisionHealthTracker {
     /// When the requests of each service last failed or were slow.
     degraded_at: BTreeMap<ServiceId, Timestamp>,
 }
 
-impl RevisionHealth {
-    pub fn record(
+impl RevisionHealthTracker {
+    pub fn record_healthy_revisions(
         &mut self,
         readings: &mut BTreeMap<ServiceId, Readings>,
         published: &ServicePublisher,

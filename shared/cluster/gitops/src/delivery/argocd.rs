@@ -1,6 +1,6 @@
 //! A client for Argo CD's REST API (argo-cd.readthedocs.io, API docs: ApplicationService).
 
-use super::{Delivery, DeliveryController, Hold, Revert};
+use super::{DeliveryController, DeliveryStatus, SelfHealOperation, SyncBlocker};
 use crate::http::{JsonClient, TokenHeader, array_at, text_at};
 use crate::settings::ControllerSettings;
 use picket_core::ports::PortResult;
@@ -17,13 +17,13 @@ const SYNC_TIMEOUT: Duration = Duration::from_secs(60);
 /// An Argo CD Application. This client never uses Argo CD's rollback, because it would make the
 /// cluster differ from the branch.
 #[derive(Clone, Debug)]
-pub struct ArgoCd {
+pub struct ArgoCdClient {
     api: JsonClient,
     application: String,
     namespace: String,
 }
 
-impl ArgoCd {
+impl ArgoCdClient {
     /// Creates a client from validated settings.
     ///
     /// # Errors
@@ -63,12 +63,12 @@ impl ArgoCd {
         Ok(url)
     }
 
-    async fn closed_window(&self) -> PortResult<Option<String>> {
+    async fn fetch_blocking_sync_window(&self) -> PortResult<Option<String>> {
         let windows = self
             .api
             .get(self.application_url(&["syncwindows"])?, &[])
             .await?;
-        Ok(closed_window(&windows).map(|when| {
+        Ok(describe_blocking_sync_window(&windows).map(|when| {
             format!(
                 "Argo CD does not sync the Application {} {when}",
                 self.application
@@ -77,7 +77,7 @@ impl ArgoCd {
     }
 }
 
-impl DeliveryController for ArgoCd {
+impl DeliveryController for ArgoCdClient {
     /// Refreshes an Application that syncs automatically; Argo CD would refuse any revision except
     /// its own branch. Syncs any other Application to the revision, which needs no refresh.
     async fn request_sync(&self, revision: &str, _at: &str) -> PortResult<()> {
@@ -89,8 +89,8 @@ impl DeliveryController for ArgoCd {
             url.query_pairs_mut().append_pair("refresh", "normal");
             return api.get(url, &[]).await.map(drop);
         }
-        if let Some(why) = self.closed_window().await? {
-            return Err(api.refused(&why));
+        if let Some(why) = self.fetch_blocking_sync_window().await? {
+            return Err(api.refused_error(&why));
         }
         let body = json!({
             "name": self.application,
@@ -104,16 +104,16 @@ impl DeliveryController for ArgoCd {
             .map(drop)
     }
 
-    async fn hold(&self) -> PortResult<Option<Hold>> {
-        if let Some(why) = self.closed_window().await? {
-            return Ok(Some(Hold::Planned(why)));
+    async fn hold(&self) -> PortResult<Option<SyncBlocker>> {
+        if let Some(why) = self.fetch_blocking_sync_window().await? {
+            return Ok(Some(SyncBlocker::Planned(why)));
         }
         let application = self.api.get(self.application_url(&[])?, &[]).await?;
         let is_busy = application["operation"].is_object() && !has_auto_sync(&application);
-        Ok(is_busy.then_some(Hold::Busy))
+        Ok(is_busy.then_some(SyncBlocker::Busy))
     }
 
-    async fn delivery(&self) -> PortResult<Delivery> {
+    async fn delivery(&self) -> PortResult<DeliveryStatus> {
         Ok(parse_delivery(
             &self.api.get(self.application_url(&[])?, &[]).await?,
         ))
@@ -129,7 +129,7 @@ fn has_auto_sync(application: &Value) -> bool {
 
 /// Describes the sync window that blocks automatic syncs. Ignores the response's `canSync`: it
 /// applies to manual syncs, which a window may allow for operators but not for Picket.
-fn closed_window(windows: &Value) -> Option<String> {
+fn describe_blocking_sync_window(windows: &Value) -> Option<String> {
     let find = |list: &str, kind: &str| {
         let window = array_at(windows, list)
             .iter()
@@ -153,12 +153,12 @@ fn resource_name(resource: &Value) -> String {
 }
 
 /// A self-heal is the only automatic sync that is limited to some resources.
-fn last_revert(application: &Value) -> Option<Revert> {
+fn last_revert(application: &Value) -> Option<SelfHealOperation> {
     let state = application.pointer("/status/operationState")?;
     let is_self_heal = state["operation"]["initiatedBy"]["automated"] == true
         && !array_at(state, "/operation/sync/resources").is_empty();
     let synced = array_at(state, "/syncResult/resources").iter();
-    (is_self_heal && state["phase"] == "Succeeded").then(|| Revert {
+    (is_self_heal && state["phase"] == "Succeeded").then(|| SelfHealOperation {
         started_at: text_at(state, "/startedAt").to_owned(),
         objects: synced
             .take(OUT_OF_SYNC_OBJECTS_MAX)
@@ -167,7 +167,7 @@ fn last_revert(application: &Value) -> Option<Revert> {
     })
 }
 
-fn parse_delivery(application: &Value) -> Delivery {
+fn parse_delivery(application: &Value) -> DeliveryStatus {
     let field = |pointer: &str| {
         Some(text_at(application, pointer).to_owned()).filter(|text| !text.is_empty())
     };
@@ -205,7 +205,7 @@ fn parse_delivery(application: &Value) -> Delivery {
     {
         why += &format!(", {words}");
     }
-    Delivery {
+    DeliveryStatus {
         applied,
         // The health status is ignored, because the observer evaluates it: an application with an
         // incident is expected to be unhealthy.

@@ -1,9 +1,9 @@
 //! A client for Flux's objects in the Kubernetes API (fluxcd.io:
 //! Kustomization v1, GitRepository v1).
 
-use super::{Delivery, DeliveryController, Hold};
+use super::{DeliveryController, DeliveryStatus, SyncBlocker};
 use crate::http::{JsonClient, TokenHeader, text_at};
-use crate::settings::{ControllerSettings, is_label};
+use crate::settings::{ControllerSettings, is_valid_kubernetes_name};
 use picket_core::ports::{PortError, PortResult};
 use reqwest::{Method, Url};
 use serde_json::{Value, json};
@@ -16,13 +16,13 @@ const MERGE_PATCH_HEADERS: [(&str, &str); 1] = [("content-type", "application/me
 
 /// A Flux Kustomization.
 #[derive(Clone, Debug)]
-pub struct Flux {
+pub struct FluxClient {
     api: JsonClient,
     name: String,
     namespace: String,
 }
 
-impl Flux {
+impl FluxClient {
     /// Creates a client from validated settings.
     ///
     /// # Errors
@@ -53,7 +53,7 @@ impl Flux {
 
     /// Suspends or resumes the Kustomization. Meant for operators; no action of Picket calls
     /// this.
-    pub async fn suspend(&self, suspended: bool) -> PortResult<()> {
+    pub async fn set_suspended(&self, suspended: bool) -> PortResult<()> {
         self.patch(
             self.kustomization_url()?,
             &json!({"spec": {"suspend": suspended}}),
@@ -77,7 +77,10 @@ impl Flux {
         let namespace = Some(text_at(source, "/namespace"))
             .filter(|n| !n.is_empty())
             .unwrap_or(&self.namespace);
-        if source["kind"] != "GitRepository" || !is_label(name) || !is_label(namespace) {
+        if source["kind"] != "GitRepository"
+            || !is_valid_kubernetes_name(name)
+            || !is_valid_kubernetes_name(namespace)
+        {
             return None;
         }
         self.object_url(SOURCE_API_GROUP, "gitrepositories", namespace, name)
@@ -103,7 +106,7 @@ impl Flux {
     }
 }
 
-impl DeliveryController for Flux {
+impl DeliveryController for FluxClient {
     /// Requests a fetch of the source, then a reconciliation of the Kustomization.
     async fn request_sync(&self, _revision: &str, at: &str) -> PortResult<()> {
         let request = json!({"metadata": {"annotations": {REQUESTED_AT_ANNOTATION: at}}});
@@ -118,20 +121,21 @@ impl DeliveryController for Flux {
         self.patch(self.kustomization_url()?, &request).await
     }
 
-    async fn hold(&self) -> PortResult<Option<Hold>> {
+    async fn hold(&self) -> PortResult<Option<SyncBlocker>> {
         let kustomization = self.api.get(self.kustomization_url()?, &[]).await?;
         let why = format!("Flux's Kustomization {} is suspended", self.name);
         if is_suspended(&kustomization) {
-            return Ok(Some(Hold::Planned(why)));
+            return Ok(Some(SyncBlocker::Planned(why)));
         }
         let Some(source) = self.source_url(&kustomization) else {
             return Ok(None);
         };
         let source = self.api.get(source, &[]).await?;
-        Ok(is_suspended(&source).then(|| Hold::Planned(format!("the GitRepository of {why}"))))
+        Ok(is_suspended(&source)
+            .then(|| SyncBlocker::Planned(format!("the GitRepository of {why}"))))
     }
 
-    async fn delivery(&self) -> PortResult<Delivery> {
+    async fn delivery(&self) -> PortResult<DeliveryStatus> {
         Ok(parse_delivery(
             &self.api.get(self.kustomization_url()?, &[]).await?,
         ))
@@ -139,7 +143,7 @@ impl DeliveryController for Flux {
 }
 
 /// Parses `main@sha1:<commit>`, or `main/<commit>` as older releases wrote it.
-fn commit_of(revision: &str) -> Option<String> {
+fn commit_id_from_revision(revision: &str) -> Option<String> {
     let id = revision.rsplit([':', '/']).next()?;
     crate::git::is_object_id(id).then(|| id.to_owned())
 }
@@ -148,7 +152,7 @@ fn is_suspended(object: &Value) -> bool {
     object["spec"]["suspend"] == true
 }
 
-fn parse_delivery(kustomization: &Value) -> Delivery {
+fn parse_delivery(kustomization: &Value) -> DeliveryStatus {
     let suspended = is_suspended(kustomization);
     let conditions = kustomization
         .pointer("/status/conditions")
@@ -162,8 +166,8 @@ fn parse_delivery(kustomization: &Value) -> Delivery {
     let words = ready
         .map(|c| format!("{}: {}", text_at(c, "/reason"), text_at(c, "/message")))
         .unwrap_or_default();
-    Delivery {
-        applied: commit_of(text_at(kustomization, "/status/lastAppliedRevision")),
+    DeliveryStatus {
+        applied: commit_id_from_revision(text_at(kustomization, "/status/lastAppliedRevision")),
         has_failed: status == "False" || suspended,
         why: if suspended {
             "it is suspended".to_owned()

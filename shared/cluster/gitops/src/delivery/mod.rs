@@ -6,10 +6,10 @@ mod self_heal;
 mod tracking_label;
 mod watch;
 
-pub use argocd::ArgoCd;
-pub use flux::Flux;
-use self_heal::SelfHealWatch;
-pub(crate) use tracking_label::{names_application, tracking_label};
+pub use argocd::ArgoCdClient;
+pub use flux::FluxClient;
+use self_heal::SelfHealDetector;
+pub(crate) use tracking_label::{label_matches_application, tracking_label};
 pub use watch::DeliveryWatch;
 
 use crate::settings::{ControllerKind, ControllerSettings};
@@ -18,7 +18,7 @@ use std::time::Duration;
 
 /// The sync status that Argo CD or Flux reports for a branch.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Delivery {
+pub struct DeliveryStatus {
     /// The last applied commit, if the controller reports it.
     pub applied: Option<String>,
     /// True if the delivery failed or is suspended, and will not continue without intervention.
@@ -30,12 +30,12 @@ pub struct Delivery {
     /// True if the controller reverts changes made directly in the cluster.
     pub self_heals: bool,
     /// The controller's last operation, if it reverted such changes.
-    pub last_revert: Option<Revert>,
+    pub last_revert: Option<SelfHealOperation>,
 }
 
 /// An operation with which a controller reverted changes in the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Revert {
+pub struct SelfHealOperation {
     /// The start time that the controller reports. It also identifies the operation.
     pub started_at: String,
     /// The objects, as `Kind namespace/name`.
@@ -44,7 +44,7 @@ pub struct Revert {
 
 /// Why Argo CD or Flux would not sync a commit now.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Hold {
+pub enum SyncBlocker {
     /// An operator has paused deliveries, for example with a sync window. The text says how.
     Planned(String),
     /// The controller would refuse a sync request, because another sync is running.
@@ -57,32 +57,35 @@ pub trait DeliveryController: Send + Sync {
     /// repeated value has no effect.
     fn request_sync(&self, revision: &str, at: &str)
     -> impl Future<Output = PortResult<()>> + Send;
-    fn delivery(&self) -> impl Future<Output = PortResult<Delivery>> + Send;
-    fn hold(&self) -> impl Future<Output = PortResult<Option<Hold>>> + Send;
+    fn delivery(&self) -> impl Future<Output = PortResult<DeliveryStatus>> + Send;
+    fn hold(&self) -> impl Future<Output = PortResult<Option<SyncBlocker>>> + Send;
 }
 
 /// The configured delivery controller.
 #[derive(Clone, Debug)]
-pub enum Controller {
-    ArgoCd(ArgoCd),
-    Flux(Flux),
+pub enum ControllerClient {
+    ArgoCd(ArgoCdClient),
+    Flux(FluxClient),
 }
 
-impl Controller {
+impl ControllerClient {
     /// Creates a client from validated settings. Returns `None` if no controller is configured.
     ///
     /// # Errors
     /// Returns an error if the CA file or the address cannot be used.
-    pub fn of(settings: &ControllerSettings, timeout: Duration) -> Result<Option<Self>, String> {
+    pub fn from_settings(
+        settings: &ControllerSettings,
+        timeout: Duration,
+    ) -> Result<Option<Self>, String> {
         Ok(match settings.kind {
             ControllerKind::None => None,
-            ControllerKind::ArgoCd => Some(Self::ArgoCd(ArgoCd::new(settings, timeout)?)),
-            ControllerKind::Flux => Some(Self::Flux(Flux::new(settings, timeout)?)),
+            ControllerKind::ArgoCd => Some(Self::ArgoCd(ArgoCdClient::new(settings, timeout)?)),
+            ControllerKind::Flux => Some(Self::Flux(FluxClient::new(settings, timeout)?)),
         })
     }
 }
 
-impl DeliveryController for Controller {
+impl DeliveryController for ControllerClient {
     async fn request_sync(&self, revision: &str, at: &str) -> PortResult<()> {
         match self {
             Self::ArgoCd(argocd) => argocd.request_sync(revision, at).await,
@@ -90,14 +93,14 @@ impl DeliveryController for Controller {
         }
     }
 
-    async fn hold(&self) -> PortResult<Option<Hold>> {
+    async fn hold(&self) -> PortResult<Option<SyncBlocker>> {
         match self {
             Self::ArgoCd(argocd) => argocd.hold().await,
             Self::Flux(flux) => flux.hold().await,
         }
     }
 
-    async fn delivery(&self) -> PortResult<Delivery> {
+    async fn delivery(&self) -> PortResult<DeliveryStatus> {
         match self {
             Self::ArgoCd(argocd) => argocd.delivery().await,
             Self::Flux(flux) => flux.delivery().await,

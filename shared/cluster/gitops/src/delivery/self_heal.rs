@@ -1,6 +1,6 @@
 //! Detects that a controller repeatedly reverts direct writes.
 
-use super::{Delivery, Revert};
+use super::{DeliveryStatus, SelfHealOperation};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ const TRACKED_OBJECTS_MAX: usize = 1000;
 
 /// Counts how often the controller of one branch reverts each object. Performs no I/O.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct SelfHealWatch {
+pub(crate) struct SelfHealDetector {
     commit: Option<String>,
     /// The start time of the last revert that was counted.
     counted_revert: Option<String>,
@@ -32,16 +32,16 @@ struct DriftHistory {
 impl DriftHistory {
     /// Returns how often the object was reverted. Polls may see both a drift and its revert, so the
     /// two counts are not added.
-    fn count(&self) -> usize {
+    fn revert_count(&self) -> usize {
         self.drifted_at.len().max(self.reverted_at.len())
     }
 }
 
-impl SelfHealWatch {
+impl SelfHealDetector {
     /// Takes the newest status and returns the objects (`Kind namespace/name`) that repeatedly get
     /// out of sync although the branch does not change. Direct writes to them are reverted. Call
     /// this in the order of time.
-    pub(crate) fn observe(&mut self, delivery: &Delivery, now: Timestamp) -> Vec<String> {
+    pub(crate) fn observe(&mut self, delivery: &DeliveryStatus, now: Timestamp) -> Vec<String> {
         if !delivery.self_heals {
             *self = Self::default();
             return Vec::new();
@@ -71,15 +71,15 @@ impl SelfHealWatch {
             }
         }
         self.out
-            .retain(|_, history| history.is_out_of_sync || history.count() > 0);
+            .retain(|_, history| history.is_out_of_sync || history.revert_count() > 0);
         self.out
             .iter()
-            .filter(|(_, history)| history.count() >= REVERT_THRESHOLD)
+            .filter(|(_, history)| history.revert_count() >= REVERT_THRESHOLD)
             .map(|(name, _)| name.clone())
             .collect()
     }
 
-    fn count_revert(&mut self, revert: &Revert, now: Timestamp) {
+    fn count_revert(&mut self, revert: &SelfHealOperation, now: Timestamp) {
         if self.counted_revert.as_ref() == Some(&revert.started_at) {
             return;
         }
@@ -103,8 +103,8 @@ impl SelfHealWatch {
 mod tests {
     use super::*;
 
-    fn delivery_status(out: &[&str], applied: &str, self_heals: bool) -> Delivery {
-        Delivery {
+    fn delivery_status(out: &[&str], applied: &str, self_heals: bool) -> DeliveryStatus {
+        DeliveryStatus {
             applied: Some(applied.into()),
             has_failed: false,
             why: String::new(),
@@ -116,14 +116,14 @@ mod tests {
 
     /// Simulates an object that gets out of sync and back once per minute. Returns the last result.
     fn simulate_drifts(times: i64, applied: impl Fn(i64) -> String, heals: bool) -> Vec<String> {
-        let mut watch = SelfHealWatch::default();
+        let mut watch = SelfHealDetector::default();
         let mut said = Vec::new();
         for turn in 0..times {
             said = watch.observe(
                 &delivery_status(&["Deployment shop/cart"], &applied(turn), heals),
                 Timestamp(turn * 60_000),
             );
-            let at_work = Delivery {
+            let at_work = DeliveryStatus {
                 applied: None,
                 ..delivery_status(&["Deployment shop/cart"], "", heals)
             };
@@ -151,7 +151,7 @@ mod tests {
             simulate_drifts(5, |_| "c".into(), false).is_empty(),
             "self-heal is off"
         );
-        let mut watch = SelfHealWatch::default();
+        let mut watch = SelfHealDetector::default();
         for turn in 0..10 {
             assert!(
                 watch

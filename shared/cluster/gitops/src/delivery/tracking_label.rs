@@ -17,7 +17,7 @@ pub(crate) fn tracking_label<'a>(
 
 /// Returns true if a tracking label names the configured Application. The label of an Application
 /// outside Argo CD's own namespace is `NAMESPACE_NAME`.
-pub(crate) fn names_application(label: &str, controller: &ControllerSettings) -> bool {
+pub(crate) fn label_matches_application(label: &str, controller: &ControllerSettings) -> bool {
     let (namespace, name) = label
         .split_once('_')
         .unwrap_or((&controller.namespace, label));

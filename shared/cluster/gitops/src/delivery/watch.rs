@@ -1,6 +1,6 @@
 //! Polls the delivery controllers and reports problems.
 
-use super::{Controller, Delivery, DeliveryController as _, SelfHealWatch};
+use super::{ControllerClient, DeliveryController as _, DeliveryStatus, SelfHealDetector};
 use picket_core::time::Timestamp;
 use std::collections::BTreeSet;
 
@@ -13,19 +13,19 @@ pub struct DeliveryWatch {
 #[derive(Debug)]
 struct WatchedBranch {
     branch: String,
-    controller: Controller,
-    heals: SelfHealWatch,
+    controller: ControllerClient,
+    heals: SelfHealDetector,
     /// Problems found by the previous poll.
     reported: BTreeSet<String>,
 }
 
 impl DeliveryWatch {
     /// Creates a watch from the names of branches and their controllers.
-    pub(crate) fn new(deliveries: impl Iterator<Item = (String, Controller)>) -> Self {
+    pub(crate) fn new(deliveries: impl Iterator<Item = (String, ControllerClient)>) -> Self {
         let watched = |(branch, controller)| WatchedBranch {
             branch,
             controller,
-            heals: SelfHealWatch::default(),
+            heals: SelfHealDetector::default(),
             reported: BTreeSet::new(),
         };
         Self {
@@ -53,8 +53,8 @@ impl DeliveryWatch {
 }
 
 fn delivery_problems(
-    delivery: &Delivery,
-    heals: &mut SelfHealWatch,
+    delivery: &DeliveryStatus,
+    heals: &mut SelfHealDetector,
     now: Timestamp,
 ) -> BTreeSet<String> {
     let failed = delivery

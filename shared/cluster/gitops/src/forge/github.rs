@@ -15,7 +15,7 @@ pub(super) fn owner_and_name(project: &str) -> (&str, &str) {
     project.split_once('/').unwrap_or((project, ""))
 }
 
-pub(super) async fn request_state(
+pub(super) async fn pull_request_state(
     api: &JsonClient,
     project: &str,
     branch: &str,
@@ -37,7 +37,7 @@ pub(super) async fn request_state(
         .filter(|pull| text_at(pull, "/head/ref") == branch)
         .collect();
     if let Some(open) = pulls.iter().find(|pull| text_at(pull, "/state") == "open") {
-        return parse_request(api, open).map(PullRequestState::Open);
+        return parse_pull_request(api, open).map(PullRequestState::Open);
     }
     let closed = |pull: &&&Value| {
         text_at(pull, "/head/sha") == commit && pull.get("merged_at").is_none_or(Value::is_null)
@@ -46,11 +46,11 @@ pub(super) async fn request_state(
         .iter()
         .find(closed)
         .map_or(Ok(PullRequestState::None), |pull| {
-            parse_request(api, pull).map(PullRequestState::Rejected)
+            parse_pull_request(api, pull).map(PullRequestState::Rejected)
         })
 }
 
-pub(super) async fn open_request(
+pub(super) async fn open_pull_request(
     api: &JsonClient,
     project: &str,
     new_request: &NewPullRequest<'_>,
@@ -70,10 +70,10 @@ pub(super) async fn open_request(
             &body,
         )
         .await?;
-    parse_request(api, &answer)
+    parse_pull_request(api, &answer)
 }
 
-pub(super) async fn close_request(
+pub(super) async fn close_pull_request(
     api: &JsonClient,
     project: &str,
     request: &PullRequest,
@@ -85,11 +85,11 @@ pub(super) async fn close_request(
         .map(drop)
 }
 
-fn parse_request(api: &JsonClient, pull: &Value) -> PortResult<PullRequest> {
+fn parse_pull_request(api: &JsonClient, pull: &Value) -> PortResult<PullRequest> {
     let number = pull
         .get("number")
         .and_then(Value::as_u64)
-        .ok_or_else(|| api.unavailable("a pull request without a number"))?;
+        .ok_or_else(|| api.unavailable_error("a pull request without a number"))?;
     Ok(PullRequest {
         number,
         url: text_at(pull, "/html_url").to_owned(),

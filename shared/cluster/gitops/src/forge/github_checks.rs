@@ -13,32 +13,43 @@ use serde_json::Value;
 /// Maximum length of a list. Picket does not merge if a list is longer.
 const PER_PAGE: usize = 100;
 
-pub(super) struct Repository<'a> {
+pub(super) struct GitHubRepository<'a> {
     pub api: &'a JsonClient,
     pub project: &'a str,
 }
 
-impl Repository<'_> {
-    pub(super) async fn checks(
+impl GitHubRepository<'_> {
+    pub(super) async fn fetch_check_status(
         &self,
         change: &NewPullRequest<'_>,
         request: &PullRequest,
     ) -> PortResult<CheckStatus> {
         let commit = change.commit;
         // Suites come first: once they have ended, the list of their runs is complete.
-        let suites = match self.list(&["commits", commit, "check-suites"], &[]).await {
+        let suites = match self
+            .get_single_page(&["commits", commit, "check-suites"], &[])
+            .await
+        {
             Err(error) if error.is_missing_permission() => {
-                return self.checks_without_checks_api(commit, request).await;
+                return self
+                    .fetch_check_status_without_checks_api(commit, request)
+                    .await;
             }
             answer => answer?,
         };
-        let runs = self.list(&["commits", commit, "check-runs"], &[]).await?;
+        let runs = self
+            .get_single_page(&["commits", commit, "check-runs"], &[])
+            .await?;
         let mut reported = self.commit_statuses(commit).await?;
-        reported.extend(array_at(&runs, "/check_runs").iter().map(named_outcome));
+        reported.extend(
+            array_at(&runs, "/check_runs")
+                .iter()
+                .map(run_name_and_outcome),
+        );
         let suites = array_at(&suites, "/check_suites")
             .iter()
             .filter_map(suite_outcome);
-        let checks = CheckStatus::all(
+        let checks = CheckStatus::combine(
             reported
                 .iter()
                 .map(|(_, check)| check.clone())
@@ -58,19 +69,19 @@ impl Repository<'_> {
 
     /// Fine-grained tokens cannot read checks. They see workflow runs and statuses, and only the
     /// merge state tells them about required checks and the checks of other apps.
-    async fn checks_without_checks_api(
+    async fn fetch_check_status_without_checks_api(
         &self,
         commit: &str,
         request: &PullRequest,
     ) -> PortResult<CheckStatus> {
         let workflows = match self
-            .list(&["actions", "runs"], &[("head_sha", commit)])
+            .get_single_page(&["actions", "runs"], &[("head_sha", commit)])
             .await
         {
             Err(error) if error.is_missing_permission() => {
                 return Err(self
                     .api
-                    .refused("the token needs `checks: read` or `actions: read`"));
+                    .refused_error("the token needs `checks: read` or `actions: read`"));
             }
             answer => answer?,
         };
@@ -78,9 +89,9 @@ impl Repository<'_> {
         reported.extend(
             array_at(&workflows, "/workflow_runs")
                 .iter()
-                .map(named_outcome),
+                .map(run_name_and_outcome),
         );
-        let checks = CheckStatus::all(reported.into_iter().map(|(_, check)| check));
+        let checks = CheckStatus::combine(reported.into_iter().map(|(_, check)| check));
         if checks != CheckStatus::Passed {
             return Ok(checks);
         }
@@ -97,7 +108,9 @@ impl Repository<'_> {
     }
 
     async fn commit_statuses(&self, commit: &str) -> PortResult<Vec<(String, CheckStatus)>> {
-        let combined = self.list(&["commits", commit, "status"], &[]).await?;
+        let combined = self
+            .get_single_page(&["commits", commit, "status"], &[])
+            .await?;
         let named = |status: &Value| {
             let name = text_at(status, "/context");
             let check = match text_at(status, "/state") {
@@ -113,7 +126,10 @@ impl Repository<'_> {
     /// Returns the checks that branch protection and rulesets require.
     async fn required_checks(&self, branch: &str) -> PortResult<Vec<String>> {
         let protected = self.get(&["branches", branch], &[]).await?;
-        let rules = match self.list(&["rules", "branches", branch], &[]).await {
+        let rules = match self
+            .get_single_page(&["rules", "branches", branch], &[])
+            .await
+        {
             // Older servers and private repositories on the free plan have no rulesets.
             Err(PortError::NotFound { .. }) => Value::Null,
             Err(error) if error.is_missing_permission() => Value::Null,
@@ -131,7 +147,7 @@ impl Repository<'_> {
             .collect())
     }
 
-    async fn list(&self, path: &[&str], query: &[(&str, &str)]) -> PortResult<Value> {
+    async fn get_single_page(&self, path: &[&str], query: &[(&str, &str)]) -> PortResult<Value> {
         let per_page = PER_PAGE.to_string();
         let list = self
             .get(path, &[query, &[("per_page", &per_page)]].concat())
@@ -143,7 +159,7 @@ impl Repository<'_> {
                 "{} has too many entries for a page of {PER_PAGE}",
                 path.join("/")
             );
-            return Err(self.api.refused(&why));
+            return Err(self.api.refused_error(&why));
         }
         Ok(list)
     }
@@ -158,7 +174,7 @@ impl Repository<'_> {
     }
 }
 
-fn named_outcome(run: &Value) -> (String, CheckStatus) {
+fn run_name_and_outcome(run: &Value) -> (String, CheckStatus) {
     let name = text_at(run, "/name");
     (name.to_owned(), run_outcome(name, run))
 }

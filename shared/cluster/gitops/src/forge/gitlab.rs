@@ -7,7 +7,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
-pub(super) async fn request_state(
+pub(super) async fn merge_request_state(
     api: &JsonClient,
     project: &str,
     branch: &str,
@@ -30,7 +30,7 @@ pub(super) async fn request_state(
         .iter()
         .find(|merge| matches!(text_at(merge, "/state"), "opened" | "locked"))
     {
-        return parse_request(api, open).map(PullRequestState::Open);
+        return parse_merge_request(api, open).map(PullRequestState::Open);
     }
     let closed =
         |merge: &&&Value| text_at(merge, "/state") == "closed" && text_at(merge, "/sha") == commit;
@@ -38,11 +38,11 @@ pub(super) async fn request_state(
         .iter()
         .find(closed)
         .map_or(Ok(PullRequestState::None), |merge| {
-            parse_request(api, merge).map(PullRequestState::Rejected)
+            parse_merge_request(api, merge).map(PullRequestState::Rejected)
         })
 }
 
-pub(super) async fn open_request(
+pub(super) async fn open_merge_request(
     api: &JsonClient,
     project: &str,
     new_request: &NewPullRequest<'_>,
@@ -62,10 +62,10 @@ pub(super) async fn open_request(
             &body,
         )
         .await?;
-    parse_request(api, &answer)
+    parse_merge_request(api, &answer)
 }
 
-pub(super) async fn close_request(
+pub(super) async fn close_merge_request(
     api: &JsonClient,
     project: &str,
     request: &PullRequest,
@@ -99,7 +99,7 @@ pub(super) async fn pipeline_status(
     let newest = array_at(&answer, "")
         .iter()
         .filter(|pipeline| seen.insert(text_at(pipeline, "/ref")));
-    Ok(CheckStatus::all(newest.map(pipeline_outcome)))
+    Ok(CheckStatus::combine(newest.map(pipeline_outcome)))
 }
 
 fn pipeline_outcome(pipeline: &Value) -> CheckStatus {
@@ -116,11 +116,11 @@ fn pipeline_outcome(pipeline: &Value) -> CheckStatus {
     }
 }
 
-fn parse_request(api: &JsonClient, merge: &Value) -> PortResult<PullRequest> {
+fn parse_merge_request(api: &JsonClient, merge: &Value) -> PortResult<PullRequest> {
     let number = merge
         .get("iid")
         .and_then(Value::as_u64)
-        .ok_or_else(|| api.unavailable("a merge request without a number"))?;
+        .ok_or_else(|| api.unavailable_error("a merge request without a number"))?;
     Ok(PullRequest {
         number,
         url: text_at(merge, "/web_url").to_owned(),

@@ -23,7 +23,7 @@ pub(crate) enum CheckStatus {
 impl CheckStatus {
     /// Combines the results of individual checks. The result is `Passed` only if at least one has
     /// run.
-    fn all(checks: impl Iterator<Item = Self>) -> Self {
+    fn combine(checks: impl Iterator<Item = Self>) -> Self {
         let (mut has_passed, mut pending, mut failed) = (false, Vec::new(), Vec::new());
         for check in checks {
             match check {
@@ -79,19 +79,22 @@ pub(crate) struct NewPullRequest<'a> {
 
 /// A client for one project on GitHub or GitLab.
 #[derive(Clone, Debug)]
-pub(crate) struct Forge {
+pub(crate) struct ForgeClient {
     api: JsonClient,
     kind: ForgeKind,
     project: String,
     require_checks: bool,
 }
 
-impl Forge {
+impl ForgeClient {
     /// Creates a client from validated settings. Returns `None` if no forge is configured.
     ///
     /// # Errors
     /// Returns an error if the CA file or the address cannot be used.
-    pub(crate) fn of(settings: &ForgeSettings, timeout: Duration) -> Result<Option<Self>, String> {
+    pub(crate) fn from_settings(
+        settings: &ForgeSettings,
+        timeout: Duration,
+    ) -> Result<Option<Self>, String> {
         let (what, credential) = match settings.kind {
             ForgeKind::None => return Ok(None),
             ForgeKind::GitHub => ("GitHub", TokenHeader::Bearer),
@@ -117,30 +120,30 @@ impl Forge {
     ///
     /// # Errors
     /// `Refused` if a user closed the pull request for this commit.
-    pub(crate) async fn request(
+    pub(crate) async fn find_or_open_pull_request(
         &self,
         new_request: &NewPullRequest<'_>,
     ) -> PortResult<PullRequest> {
         match self
-            .request_state(new_request.branch, new_request.base, new_request.commit)
+            .pull_request_state(new_request.branch, new_request.base, new_request.commit)
             .await?
         {
             PullRequestState::Open(request) => Ok(request),
-            PullRequestState::Rejected(request) => Err(self.api.refused(&format!(
+            PullRequestState::Rejected(request) => Err(self.api.refused_error(&format!(
                 "the request {} was closed without merging",
                 request.url
             ))),
             PullRequestState::None if self.kind == ForgeKind::GitLab => {
-                gitlab::open_request(&self.api, &self.project, new_request).await
+                gitlab::open_merge_request(&self.api, &self.project, new_request).await
             }
             PullRequestState::None => {
-                github::open_request(&self.api, &self.project, new_request).await
+                github::open_pull_request(&self.api, &self.project, new_request).await
             }
         }
     }
 
     /// Returns the state of the pull requests for the branch.
-    pub(crate) async fn request_state(
+    pub(crate) async fn pull_request_state(
         &self,
         branch: &str,
         base: &str,
@@ -148,15 +151,15 @@ impl Forge {
     ) -> PortResult<PullRequestState> {
         match self.kind {
             ForgeKind::GitLab => {
-                gitlab::request_state(&self.api, &self.project, branch, base, commit).await
+                gitlab::merge_request_state(&self.api, &self.project, branch, base, commit).await
             }
-            _ => github::request_state(&self.api, &self.project, branch, base, commit).await,
+            _ => github::pull_request_state(&self.api, &self.project, branch, base, commit).await,
         }
     }
 
     /// Returns the status of the commit's checks. If checks are not required, returns
     /// `Passed` without a call.
-    pub(crate) async fn checks(
+    pub(crate) async fn fetch_check_status(
         &self,
         change: &NewPullRequest<'_>,
         request: &PullRequest,
@@ -166,18 +169,20 @@ impl Forge {
             _ if !self.require_checks => Ok(CheckStatus::Passed),
             ForgeKind::GitLab => gitlab::pipeline_status(api, project, change.commit).await,
             _ => {
-                github_checks::Repository { api, project }
-                    .checks(change, request)
+                github_checks::GitHubRepository { api, project }
+                    .fetch_check_status(change, request)
                     .await
             }
         }
     }
 
     /// Closes a pull request without merging it.
-    pub(crate) async fn close(&self, request: &PullRequest) -> PortResult<()> {
+    pub(crate) async fn close_pull_request(&self, request: &PullRequest) -> PortResult<()> {
         match self.kind {
-            ForgeKind::GitLab => gitlab::close_request(&self.api, &self.project, request).await,
-            _ => github::close_request(&self.api, &self.project, request).await,
+            ForgeKind::GitLab => {
+                gitlab::close_merge_request(&self.api, &self.project, request).await
+            }
+            _ => github::close_pull_request(&self.api, &self.project, request).await,
         }
     }
 }

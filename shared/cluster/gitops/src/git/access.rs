@@ -1,6 +1,6 @@
 //! Credentials for a repository. The secrets stay in their files, where git and ssh read them.
 
-use crate::settings::{GitOpsEntry, Transport};
+use crate::settings::{GitOpsEntry, GitTransport};
 use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
@@ -11,15 +11,15 @@ const ASKPASS_SCRIPT: &str = "#!/bin/sh\ncase \"$1\" in\n  Username*) printf '%s
 
 /// Environment variables that give git access to one repository.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Access {
+pub(crate) struct GitCredentialEnv {
     variables: Vec<(String, String)>,
 }
 
-impl Access {
+impl GitCredentialEnv {
     /// Creates the variables from validated settings. Writes the password script to `folder`.
-    pub(crate) fn of(
+    pub(crate) fn from_settings(
         entry: &GitOpsEntry,
-        transport: Transport,
+        transport: GitTransport,
         folder: &Path,
     ) -> std::io::Result<Self> {
         let mut variables = vec![(
@@ -28,15 +28,15 @@ impl Access {
         )];
         variables.extend(super::account::nss_wrapper_env(folder)?);
         match transport {
-            Transport::File => {}
-            Transport::Ssh => {
+            GitTransport::File => {}
+            GitTransport::Ssh => {
                 variables.push((
                     "GIT_SSH_COMMAND".to_owned(),
                     ssh_command(&entry.ssh_key_file, &entry.known_hosts_file),
                 ));
                 variables.push(("GIT_SSH_VARIANT".to_owned(), "ssh".to_owned()));
             }
-            Transport::Https => {
+            GitTransport::Https => {
                 let program = folder.join("askpass");
                 write_askpass_script(&program)?;
                 variables.push(("GIT_ASKPASS".to_owned(), program.display().to_string()));
@@ -95,7 +95,7 @@ fn write_askpass_script(at: &Path) -> std::io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::git::{Git, Run};
+    use crate::git::{GitCommand, GitRunner};
     use std::time::Duration;
 
     #[tokio::test]
@@ -108,14 +108,15 @@ mod tests {
             https_token_file: token_file.display().to_string(),
             ..GitOpsEntry::default()
         };
-        let access = Access::of(&entry, Transport::Https, folder.path()).unwrap();
+        let access =
+            GitCredentialEnv::from_settings(&entry, GitTransport::Https, folder.path()).unwrap();
         assert!(!format!("{access:?}").contains("s3cret"));
-        let git = Git::new(folder.path().to_owned(), access, Duration::from_secs(10));
+        let git = GitRunner::new(folder.path().to_owned(), access, Duration::from_secs(10));
         let asked = b"protocol=https\nhost=git.example.com\n\n";
         let output = git
-            .output(Run {
+            .output(GitCommand {
                 input: Some(asked),
-                ..Run::of(&["credential", "fill"])
+                ..GitCommand::with_args(&["credential", "fill"])
             })
             .await
             .unwrap();

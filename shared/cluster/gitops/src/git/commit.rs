@@ -1,6 +1,6 @@
 //! Creates commits without a work tree: blobs, a temporary index, a tree, and the commit.
 
-use super::{Mirror, Run};
+use super::{BranchMirror, GitCommand};
 use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Timestamp;
 
@@ -17,7 +17,7 @@ pub(crate) struct Author {
 
 /// The new content of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Change {
+pub(crate) struct FileChange {
     /// Path from the root of the repository.
     pub path: String,
     pub mode: String,
@@ -32,20 +32,20 @@ pub(crate) struct NewCommit<'a> {
     pub base: &'a str,
     /// The second parent, for a merge.
     pub merged: Option<&'a str>,
-    pub changes: &'a [Change],
+    pub changes: &'a [FileChange],
     pub message: &'a str,
     /// The author's and the committer's date. Git stores whole seconds.
     pub at: Timestamp,
 }
 
-impl Mirror {
+impl BranchMirror {
     /// Creates the commit in the local copy, without pushing it.
     pub(crate) async fn create_commit(
         &self,
         new: &NewCommit<'_>,
         author: &Author,
     ) -> PortResult<String> {
-        let tree = self.tree(new.base, new.changes).await?;
+        let tree = self.create_tree(new.base, new.changes).await?;
         let date = format!("@{} +0000", new.at.0.div_euclid(1000));
         let variables = vec![
             ("GIT_AUTHOR_NAME", author.name.clone()),
@@ -68,7 +68,7 @@ impl Mirror {
             ];
         }
         args.extend(["-F", "-"]);
-        let run = Run {
+        let run = GitCommand {
             settings,
             args,
             input: Some(new.message.as_bytes()),
@@ -81,13 +81,17 @@ impl Mirror {
     }
 
     /// Creates the tree of `base` with the changes applied.
-    pub(crate) async fn tree(&self, base: &str, changes: &[Change]) -> PortResult<String> {
+    pub(crate) async fn create_tree(
+        &self,
+        base: &str,
+        changes: &[FileChange],
+    ) -> PortResult<String> {
         let failed = |failure| self.to_port_error(failure);
         let whole = format!("{base}^{{tree}}");
         if changes.is_empty() {
             return self
                 .git()
-                .output_line(Run::of(&[
+                .output_line(GitCommand::with_args(&[
                     "rev-parse",
                     "--verify",
                     "--end-of-options",
@@ -104,26 +108,26 @@ impl Mirror {
                 why: e.to_string(),
             })?;
         let index = folder.path().join("index").display().to_string();
-        let with_index = |args: &[&'static str]| Run {
+        let with_index = |args: &[&'static str]| GitCommand {
             variables: vec![("GIT_INDEX_FILE", index.clone())],
-            ..Run::of(args)
+            ..GitCommand::with_args(args)
         };
-        let read = Run {
+        let read = GitCommand {
             args: vec!["read-tree", &whole],
             variables: vec![("GIT_INDEX_FILE", index.clone())],
-            ..Run::default()
+            ..GitCommand::default()
         };
         self.git().output(read).await.map_err(failed)?;
         let mut lines = Vec::new();
         for change in changes {
-            let run = Run {
+            let run = GitCommand {
                 input: Some(change.text.as_bytes()),
-                ..Run::of(&["hash-object", "-w", "-t", "blob", "--stdin"])
+                ..GitCommand::with_args(&["hash-object", "-w", "-t", "blob", "--stdin"])
             };
             let blob = self.git().output_line(run).await.map_err(failed)?;
             lines.extend(format!("{} {blob}\t{}\0", change.mode, change.path).into_bytes());
         }
-        let write = Run {
+        let write = GitCommand {
             input: Some(&lines),
             ..with_index(&["update-index", "-z", "--add", "--index-info"])
         };

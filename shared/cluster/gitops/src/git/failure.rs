@@ -4,7 +4,7 @@ use picket_core::ports::PortError;
 
 /// Why a git command failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Failure {
+pub(crate) enum GitFailure {
     NotStarted(String),
     /// Git was running, so a push may have landed.
     BrokenPipe(String),
@@ -50,9 +50,9 @@ const SETUP_ERROR_HINTS: [(&str, &str); 2] = [
 const MISSING_BRANCH_MESSAGE: &str = "couldn't find remote ref";
 
 /// Converts a failed read into a port error. `what` names the object that was read.
-pub(crate) fn port_error(what: &str, failure: Failure) -> PortError {
+pub(crate) fn port_error(what: &str, failure: GitFailure) -> PortError {
     let what = what.to_owned();
-    if let Failure::Exited { stderr, .. } = &failure
+    if let GitFailure::Exited { stderr, .. } = &failure
         && let Some((_, remedy)) = SETUP_ERROR_HINTS
             .iter()
             .find(|(words, _)| stderr.contains(words))
@@ -60,22 +60,24 @@ pub(crate) fn port_error(what: &str, failure: Failure) -> PortError {
         return PortError::refused(what, format!("{stderr}; {remedy}"));
     }
     match failure {
-        Failure::NotStarted(why) | Failure::BrokenPipe(why) => PortError::Unavailable {
+        GitFailure::NotStarted(why) | GitFailure::BrokenPipe(why) => PortError::Unavailable {
             what: "the git program".to_owned(),
             why,
         },
-        Failure::Timeout => PortError::Unavailable {
+        GitFailure::Timeout => PortError::Unavailable {
             what,
             why: "git timed out".to_owned(),
         },
-        Failure::OutputTooLarge => PortError::refused(what, "git's output exceeds the size limit"),
-        Failure::Exited { stderr, .. } if is_missing_branch(&stderr) => {
+        GitFailure::OutputTooLarge => {
+            PortError::refused(what, "git's output exceeds the size limit")
+        }
+        GitFailure::Exited { stderr, .. } if is_missing_branch(&stderr) => {
             PortError::NotFound { what }
         }
-        Failure::Exited { stderr, .. } if is_permission_denied(&stderr) => {
+        GitFailure::Exited { stderr, .. } if is_permission_denied(&stderr) => {
             PortError::refused(what, stderr)
         }
-        Failure::Exited { code, stderr } => PortError::Unavailable {
+        GitFailure::Exited { code, stderr } => PortError::Unavailable {
             what,
             why: format!("{stderr} (exit code {code})"),
         },
@@ -97,7 +99,7 @@ fn is_missing_branch(stderr: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::git::{Access, Git, Mirror};
+    use crate::git::{BranchMirror, GitCredentialEnv, GitRunner};
     use crate::settings::{ForgeKind, GitOpsEntry};
     use std::time::Duration;
 
@@ -108,12 +110,12 @@ mod tests {
         let moved = async || axum::response::Redirect::permanent("/team/deploy.git/info/refs");
         tokio::spawn(axum::serve(listener, axum::Router::new().fallback(moved)).into_future());
         let folder = tempfile::tempdir().unwrap();
-        let git = Git::new(
+        let git = GitRunner::new(
             folder.path().into(),
-            Access::default(),
+            GitCredentialEnv::default(),
             Duration::from_secs(20),
         );
-        let error = Mirror::new(git, url, "main".into())
+        let error = BranchMirror::new(git, url, "main".into())
             .fetch("")
             .await
             .unwrap_err();
@@ -124,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn avoids_the_redirect_of_gitlab() {
+    fn appends_git_suffix_to_avoid_gitlab_redirect() {
         let mut entry = GitOpsEntry::default();
         entry.forge.kind = ForgeKind::GitLab;
         for ending in ["", "/", ".git"] {
@@ -138,7 +140,7 @@ mod tests {
         let output = |stderr: &str| {
             port_error(
                 "fetch",
-                Failure::Exited {
+                GitFailure::Exited {
                     code: 128,
                     stderr: stderr.to_owned(),
                 },
@@ -161,7 +163,7 @@ mod tests {
             PortError::Unavailable { .. }
         ));
         assert!(matches!(
-            port_error("fetch", Failure::Timeout),
+            port_error("fetch", GitFailure::Timeout),
             PortError::Unavailable { .. }
         ));
     }

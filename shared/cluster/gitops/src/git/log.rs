@@ -1,6 +1,6 @@
 //! Reads commits with `git log`.
 
-use super::{Failure, Mirror, Run};
+use super::{BranchMirror, GitCommand, GitFailure};
 use picket_core::ports::{PortError, PortResult};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub(crate) struct Commit {
 
 /// The filters of a `git log` command.
 #[derive(Copy, Clone, Debug)]
-pub(crate) struct Query<'a> {
+pub(crate) struct CommitQuery<'a> {
     /// Includes commits that are reachable from this one.
     pub until: &'a str,
     /// Excludes commits that are reachable from this one.
@@ -38,9 +38,9 @@ pub(crate) struct Query<'a> {
     pub allowed_signers: Option<&'a str>,
 }
 
-impl Mirror {
+impl BranchMirror {
     /// Returns the commits, newest first.
-    pub(crate) async fn commits(&self, query: Query<'_>) -> PortResult<Vec<Commit>> {
+    pub(crate) async fn list_commits(&self, query: CommitQuery<'_>) -> PortResult<Vec<Commit>> {
         let range = query.since.map_or_else(
             || query.until.to_owned(),
             |since| format!("{since}..{}", query.until),
@@ -75,9 +75,9 @@ impl Mirror {
             .unwrap_or_default();
         let output = self
             .git()
-            .output(Run {
+            .output(GitCommand {
                 settings,
-                ..Run::of(&args)
+                ..GitCommand::with_args(&args)
             })
             .await
             .map_err(|failure| self.to_port_error(failure))?;
@@ -88,12 +88,12 @@ impl Mirror {
             .collect()
     }
 
-    pub(crate) async fn commit_of(
+    pub(crate) async fn read_commit(
         &self,
         id: &str,
         allowed_signers: Option<&str>,
     ) -> PortResult<Commit> {
-        let query = Query {
+        let query = CommitQuery {
             until: id,
             since: None,
             containing: None,
@@ -101,7 +101,7 @@ impl Mirror {
             max: 1,
             allowed_signers,
         };
-        self.commits(query)
+        self.list_commits(query)
             .await?
             .into_iter()
             .next()
@@ -116,7 +116,7 @@ impl Mirror {
         let (id, parents, tree, author, committer, at, signature) =
             (next(), next(), next(), next(), next(), next(), next());
         let at_s = at.parse().map_err(|_| {
-            self.to_port_error(Failure::Exited {
+            self.to_port_error(GitFailure::Exited {
                 code: 0,
                 stderr: "cannot parse the output of `git log`".to_owned(),
             })

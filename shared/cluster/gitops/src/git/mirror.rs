@@ -1,6 +1,6 @@
 //! A local bare copy of one branch.
 
-use super::{Failure, Git, Run, is_object_id, port_error};
+use super::{GitCommand, GitFailure, GitRunner, is_object_id, port_error};
 use picket_core::ports::{PortError, PortResult};
 use tokio::sync::{Mutex, MutexGuard};
 
@@ -19,16 +19,16 @@ const GIT_LOCK_FILES: [&str; 4] = [
 
 /// The local copy of one branch of one repository.
 #[derive(Debug)]
-pub(crate) struct Mirror {
-    git: Git,
+pub(crate) struct BranchMirror {
+    git: GitRunner,
     url: String,
     branch: String,
     busy: Mutex<()>,
 }
 
-impl Mirror {
+impl BranchMirror {
     /// Creates a mirror without accessing the repository.
-    pub(crate) fn new(git: Git, url: String, branch: String) -> Self {
+    pub(crate) fn new(git: GitRunner, url: String, branch: String) -> Self {
         Self {
             git,
             url,
@@ -38,11 +38,11 @@ impl Mirror {
     }
 
     /// Names the branch and its repository, for messages.
-    pub(crate) fn name(&self) -> String {
+    pub(crate) fn display_name(&self) -> String {
         format!("branch {} of {}", self.branch, self.url)
     }
 
-    pub(super) const fn git(&self) -> &Git {
+    pub(super) const fn git(&self) -> &GitRunner {
         &self.git
     }
 
@@ -51,12 +51,12 @@ impl Mirror {
     }
 
     /// Returns the branch's full name on the server.
-    pub(crate) fn reference(&self) -> String {
+    pub(crate) fn remote_ref(&self) -> String {
         format!("refs/heads/{}", self.branch)
     }
 
-    pub(super) fn to_port_error(&self, failure: Failure) -> PortError {
-        port_error(&self.name(), failure)
+    pub(super) fn to_port_error(&self, failure: GitFailure) -> PortError {
+        port_error(&self.display_name(), failure)
     }
 
     /// Waits for exclusive use of the directory, because concurrent runs of git would interfere.
@@ -68,7 +68,7 @@ impl Mirror {
     /// branches with this prefix.
     pub(crate) async fn fetch(&self, requests: &str) -> PortResult<String> {
         self.ensure_initialized().await?;
-        let branch = format!("+{}:{LOCAL_HEAD_REF}", self.reference());
+        let branch = format!("+{}:{LOCAL_HEAD_REF}", self.remote_ref());
         let all_requests = format!("+refs/heads/{requests}*:{LOCAL_REQUEST_REF_PREFIX}*");
         let mut args = vec![
             "fetch",
@@ -84,23 +84,25 @@ impl Mirror {
             args.push(&all_requests);
         }
         self.git
-            .output(Run::of(&args))
+            .output(GitCommand::with_args(&args))
             .await
             .map_err(|failure| self.to_port_error(failure))?;
-        self.resolve(LOCAL_HEAD_REF)
+        self.resolve_ref(LOCAL_HEAD_REF)
             .await?
-            .ok_or_else(|| PortError::NotFound { what: self.name() })
+            .ok_or_else(|| PortError::NotFound {
+                what: self.display_name(),
+            })
     }
 
     /// Returns the head of a pull request's branch as of the last fetch. `name` excludes the common
     /// prefix.
-    pub(crate) async fn request(&self, name: &str) -> PortResult<Option<String>> {
-        self.resolve(&format!("{LOCAL_REQUEST_REF_PREFIX}{name}"))
+    pub(crate) async fn request_branch_head(&self, name: &str) -> PortResult<Option<String>> {
+        self.resolve_ref(&format!("{LOCAL_REQUEST_REF_PREFIX}{name}"))
             .await
     }
 
-    async fn resolve(&self, reference: &str) -> PortResult<Option<String>> {
-        let run = Run::of(&[
+    async fn resolve_ref(&self, reference: &str) -> PortResult<Option<String>> {
+        let run = GitCommand::with_args(&[
             "rev-parse",
             "--verify",
             "--quiet",
@@ -124,7 +126,7 @@ impl Mirror {
         let kind = format!("{commit}^{{commit}}");
         let ended = self
             .git
-            .run(Run::of(&["cat-file", "-e", &kind]))
+            .run(GitCommand::with_args(&["cat-file", "-e", &kind]))
             .await
             .map_err(|failure| self.to_port_error(failure))?;
         Ok(ended.code == 0)
@@ -138,13 +140,18 @@ impl Mirror {
         }
         let ended = self
             .git
-            .run(Run::of(&["merge-base", "--is-ancestor", older, newer]))
+            .run(GitCommand::with_args(&[
+                "merge-base",
+                "--is-ancestor",
+                older,
+                newer,
+            ]))
             .await;
         match ended.map_err(|failure| self.to_port_error(failure))? {
             ended if ended.code == 0 => Ok(true),
             ended if ended.code == 1 => Ok(false),
             ended if self.has_commit(older).await? && self.has_commit(newer).await? => Err(self
-                .to_port_error(Failure::Exited {
+                .to_port_error(GitFailure::Exited {
                     code: ended.code,
                     stderr: ended.stderr,
                 })),
@@ -172,7 +179,7 @@ impl Mirror {
             }
         }
         if !self.exists() {
-            let run = Run::of(&[
+            let run = GitCommand::with_args(&[
                 "init",
                 "--quiet",
                 "--bare",

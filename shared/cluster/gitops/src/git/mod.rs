@@ -11,14 +11,14 @@ mod program;
 mod push;
 mod tree;
 
-pub(crate) use access::Access;
-pub(crate) use commit::{Author, Change, NewCommit};
-pub(crate) use failure::{Failure, port_error};
-pub(crate) use log::{Commit, Query};
-pub(crate) use mirror::Mirror;
-pub(crate) use program::{Git, Run};
-pub(crate) use push::Lease;
-pub(crate) use tree::{Entry, File};
+pub(crate) use access::GitCredentialEnv;
+pub(crate) use commit::{Author, FileChange, NewCommit};
+pub(crate) use failure::{GitFailure, port_error};
+pub(crate) use log::{Commit, CommitQuery};
+pub(crate) use mirror::BranchMirror;
+pub(crate) use program::{GitCommand, GitRunner};
+pub(crate) use push::ExpectedBranchState;
+pub(crate) use tree::{RepositoryFile, TreeEntry};
 
 /// Returns true if the text is a full object id (SHA-1), which is safe as an argument.
 pub(crate) fn is_object_id(text: &str) -> bool {

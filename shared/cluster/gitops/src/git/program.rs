@@ -1,6 +1,6 @@
 //! Runs a single git command as a child process.
 
-use super::{Access, Failure};
+use super::{GitCredentialEnv, GitFailure};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use std::path::{Path, PathBuf};
@@ -28,15 +28,15 @@ const FORCED_CONFIG: [&str; 6] = [
 
 /// Runs git for one repository.
 #[derive(Debug)]
-pub(crate) struct Git {
+pub(crate) struct GitRunner {
     folder: PathBuf,
-    access: Access,
+    access: GitCredentialEnv,
     timeout: Duration,
 }
 
 /// The arguments and input of one git command.
 #[derive(Debug, Default)]
-pub(crate) struct Run<'a> {
+pub(crate) struct GitCommand<'a> {
     /// Additional `-c` settings.
     pub settings: Vec<String>,
     /// The command and its arguments. Values from outside were validated or follow `--`.
@@ -47,9 +47,9 @@ pub(crate) struct Run<'a> {
     pub variables: Vec<(&'a str, String)>,
 }
 
-impl<'a> Run<'a> {
+impl<'a> GitCommand<'a> {
     /// Creates a command that has only these arguments.
-    pub(crate) fn of(args: &[&'a str]) -> Self {
+    pub(crate) fn with_args(args: &[&'a str]) -> Self {
         Self {
             args: args.to_vec(),
             ..Self::default()
@@ -59,7 +59,7 @@ impl<'a> Run<'a> {
 
 /// The exit code and output of a git command.
 #[derive(Debug)]
-pub(crate) struct RunOutput {
+pub(crate) struct GitOutput {
     /// The exit code, or -1 if a signal ended the process.
     pub code: i32,
     pub stdout: Vec<u8>,
@@ -67,9 +67,9 @@ pub(crate) struct RunOutput {
     pub stderr: String,
 }
 
-impl Git {
+impl GitRunner {
     /// `folder` is the bare repository. Each run must finish within `timeout`.
-    pub(crate) const fn new(folder: PathBuf, access: Access, timeout: Duration) -> Self {
+    pub(crate) const fn new(folder: PathBuf, access: GitCredentialEnv, timeout: Duration) -> Self {
         Self {
             folder,
             access,
@@ -82,11 +82,11 @@ impl Git {
     }
 
     /// Runs git and returns its result, whatever the exit code.
-    pub(crate) async fn run(&self, run: Run<'_>) -> Result<RunOutput, Failure> {
+    pub(crate) async fn run(&self, run: GitCommand<'_>) -> Result<GitOutput, GitFailure> {
         let mut child = self
-            .command(&run)
+            .build_command(&run)
             .spawn()
-            .map_err(|e| Failure::NotStarted(e.to_string()))?;
+            .map_err(|e| GitFailure::NotStarted(e.to_string()))?;
         let _group = ProcessGroup::of(&child);
         match tokio::time::timeout(
             self.timeout,
@@ -95,32 +95,32 @@ impl Git {
         .await
         {
             Ok(ended) => ended,
-            Err(_) => Err(Failure::Timeout),
+            Err(_) => Err(GitFailure::Timeout),
         }
     }
 
     /// Runs git and returns its output. A non-zero exit code is an error.
-    pub(crate) async fn output(&self, run: Run<'_>) -> Result<Vec<u8>, Failure> {
+    pub(crate) async fn output(&self, run: GitCommand<'_>) -> Result<Vec<u8>, GitFailure> {
         let ended = self.run(run).await?;
         if ended.code == 0 {
             Ok(ended.stdout)
         } else {
-            Err(Failure::Exited {
+            Err(GitFailure::Exited {
                 code: ended.code,
                 stderr: ended.stderr,
             })
         }
     }
 
-    /// Same as [`Git::output`], but returns text without the final line break.
-    pub(crate) async fn output_line(&self, run: Run<'_>) -> Result<String, Failure> {
+    /// Same as [`GitRunner::output`], but returns text without the final line break.
+    pub(crate) async fn output_line(&self, run: GitCommand<'_>) -> Result<String, GitFailure> {
         let output = self.output(run).await?;
         Ok(String::from_utf8_lossy(&output)
             .trim_end_matches('\n')
             .to_owned())
     }
 
-    fn command(&self, run: &Run<'_>) -> Command {
+    fn build_command(&self, run: &GitCommand<'_>) -> Command {
         let mut command = Command::new("git");
         command
             .env_clear()
@@ -161,8 +161,8 @@ impl Git {
     }
 }
 
-async fn collect_output(child: &mut Child, input: &[u8]) -> Result<RunOutput, Failure> {
-    let broken = |e: std::io::Error| Failure::BrokenPipe(e.to_string());
+async fn collect_output(child: &mut Child, input: &[u8]) -> Result<GitOutput, GitFailure> {
+    let broken = |e: std::io::Error| GitFailure::BrokenPipe(e.to_string());
     let (mut stdin, stdout, stderr) =
         (child.stdin.take(), child.stdout.take(), child.stderr.take());
     let write = async {
@@ -199,10 +199,10 @@ async fn collect_output(child: &mut Child, input: &[u8]) -> Result<RunOutput, Fa
     };
     let (stdout, error_output) = both.await.map_err(broken)?;
     if stdout.len() as u64 > OUTPUT_MAX_BYTES {
-        return Err(Failure::OutputTooLarge);
+        return Err(GitFailure::OutputTooLarge);
     }
     let status = child.wait().await.map_err(broken)?;
-    Ok(RunOutput {
+    Ok(GitOutput {
         code: status.code().unwrap_or(-1),
         stdout,
         stderr: to_printable_line(&error_output),

@@ -2,13 +2,13 @@
 //! the commit that was read.
 
 use super::failure::is_permission_denied;
-use super::{Failure, Mirror, Run};
+use super::{BranchMirror, GitCommand, GitFailure};
 use picket_core::ports::{PortError, PortResult};
 
 /// The state that the branch must be in for a push to succeed (`--force-with-lease`). The server
 /// checks it atomically with the update.
 #[derive(Copy, Clone, Debug)]
-pub(crate) enum Lease<'a> {
+pub(crate) enum ExpectedBranchState<'a> {
     /// The branch is at this commit.
     At(&'a str),
     /// The branch does not exist.
@@ -36,7 +36,7 @@ const NOT_SENT_MESSAGES: [&str; 6] = [
     "does not appear to be a git repository",
 ];
 
-impl Mirror {
+impl BranchMirror {
     /// Moves the branch `reference` to `commit`, or deletes it if `commit` is `None`, provided that
     /// it is in the expected state. Repeating a push that has landed is not an error.
     ///
@@ -47,15 +47,15 @@ impl Mirror {
         &self,
         reference: &str,
         commit: Option<&str>,
-        lease: Lease<'_>,
+        lease: ExpectedBranchState<'_>,
     ) -> PortResult<()> {
         let expected = match lease {
-            Lease::At(commit) => commit,
-            Lease::Absent => "",
+            ExpectedBranchState::At(commit) => commit,
+            ExpectedBranchState::Absent => "",
         };
         let lease = format!("--force-with-lease={reference}:{expected}");
         let what = format!("{}:{reference}", commit.unwrap_or_default());
-        let run = Run::of(&[
+        let run = GitCommand::with_args(&[
             "push",
             "--porcelain",
             "--no-verify",
@@ -69,9 +69,9 @@ impl Mirror {
             .git()
             .run(run)
             .await
-            .map_err(|failure| transport_error(&self.name(), failure))?;
+            .map_err(|failure| transport_error(&self.display_name(), failure))?;
         parse_push_result(
-            &self.name(),
+            &self.display_name(),
             reference,
             ended.code,
             &String::from_utf8_lossy(&ended.stdout),
@@ -85,8 +85,8 @@ impl Mirror {
     /// # Errors
     /// `Refused` if the credentials do not allow it.
     pub(crate) async fn check_push_permission(&self, head: &str) -> PortResult<()> {
-        let what = format!("{head}:{}", self.reference());
-        let run = Run::of(&[
+        let what = format!("{head}:{}", self.remote_ref());
+        let run = GitCommand::with_args(&[
             "push",
             "--dry-run",
             "--porcelain",
@@ -99,7 +99,7 @@ impl Mirror {
         match self.git().run(run).await {
             // The branch may have moved in the meantime. The actual push detects that.
             Ok(ended) if ended.code == 0 || ended.stdout.contains(&b'!') => Ok(()),
-            Ok(ended) => Err(self.to_port_error(Failure::Exited {
+            Ok(ended) => Err(self.to_port_error(GitFailure::Exited {
                 code: ended.code,
                 stderr: ended.stderr,
             })),
@@ -108,9 +108,9 @@ impl Mirror {
     }
 }
 
-fn transport_error(what: &str, failure: Failure) -> PortError {
+fn transport_error(what: &str, failure: GitFailure) -> PortError {
     match failure {
-        Failure::NotStarted(why) => PortError::Unavailable {
+        GitFailure::NotStarted(why) => PortError::Unavailable {
             what: "the git program".to_owned(),
             why,
         },

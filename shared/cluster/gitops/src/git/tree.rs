@@ -1,6 +1,6 @@
 //! Reads the files of a commit.
 
-use super::{Failure, Mirror, Run, is_object_id};
+use super::{BranchMirror, GitCommand, GitFailure, is_object_id};
 use picket_core::ports::{PortError, PortResult};
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +11,7 @@ const FILES_MAX: usize = 2000;
 
 /// A text file of a commit.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct File {
+pub(crate) struct RepositoryFile {
     /// Path from the root of the repository.
     pub path: String,
     /// `100644`, or `100755` for an executable file.
@@ -21,7 +21,7 @@ pub(crate) struct File {
 
 /// An entry of a commit's tree.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Entry {
+pub(crate) struct TreeEntry {
     /// Path from the root of the repository.
     pub path: String,
     pub mode: String,
@@ -31,17 +31,21 @@ pub(crate) struct Entry {
     pub bytes: u64,
 }
 
-impl Mirror {
+impl BranchMirror {
     /// Lists the regular files below a folder (the root if it is empty), or the file
     /// with exactly this path.
-    pub(crate) async fn entries(&self, commit: &str, folder: &str) -> PortResult<Vec<Entry>> {
+    pub(crate) async fn list_tree_entries(
+        &self,
+        commit: &str,
+        folder: &str,
+    ) -> PortResult<Vec<TreeEntry>> {
         let mut args = vec!["ls-tree", "-r", "-z", "-l", "--full-tree", commit];
         if !folder.is_empty() {
             args.extend(["--", folder]);
         }
         let output = self
             .git()
-            .output(Run::of(&args))
+            .output(GitCommand::with_args(&args))
             .await
             .map_err(|failure| self.to_port_error(failure))?;
         // Skip paths that are not UTF-8, because Picket could not write them.
@@ -74,14 +78,14 @@ impl Mirror {
         }
         let ended = self
             .git()
-            .run(Run::of(&args))
+            .run(GitCommand::with_args(&args))
             .await
             .map_err(|failure| self.to_port_error(failure))?;
         match ended.code {
             0 => {}
             1 => return Ok(Vec::new()),
             code => {
-                return Err(self.to_port_error(Failure::Exited {
+                return Err(self.to_port_error(GitFailure::Exited {
                     code,
                     stderr: ended.stderr,
                 }));
@@ -102,11 +106,14 @@ impl Mirror {
     ///
     /// # Errors
     /// `Refused` if there are too many files, or if one is too large or not text.
-    pub(crate) async fn files(&self, entries: &[Entry]) -> PortResult<Vec<File>> {
+    pub(crate) async fn read_files(
+        &self,
+        entries: &[TreeEntry],
+    ) -> PortResult<Vec<RepositoryFile>> {
         let refused = |what: &str, why: &str| PortError::refused(what, why);
         if entries.len() > FILES_MAX {
             return Err(refused(
-                &self.name(),
+                &self.display_name(),
                 &format!("{} files would have to be read", entries.len()),
             ));
         }
@@ -123,9 +130,9 @@ impl Mirror {
             .iter()
             .map(|entry| format!("{}\n", entry.blob))
             .collect();
-        let run = Run {
+        let run = GitCommand {
             input: Some(wanted.as_bytes()),
-            ..Run::of(&["cat-file", "--batch"])
+            ..GitCommand::with_args(&["cat-file", "--batch"])
         };
         let output = self
             .git()
@@ -136,12 +143,12 @@ impl Mirror {
         let mut files = Vec::with_capacity(entries.len());
         for entry in entries {
             let body = next_blob(&mut rest).ok_or_else(|| PortError::Damaged {
-                what: self.name(),
+                what: self.display_name(),
                 why: format!("cannot read {} from the local mirror", entry.path),
             })?;
             let text = std::str::from_utf8(body)
                 .map_err(|_| refused(&entry.path, "it is not UTF-8 text"))?;
-            files.push(File {
+            files.push(RepositoryFile {
                 path: entry.path.clone(),
                 mode: entry.mode.clone(),
                 text: text.to_owned(),
@@ -151,17 +158,21 @@ impl Mirror {
     }
 
     /// Returns the file with this path, if it exists in the commit.
-    pub(crate) async fn file(&self, commit: &str, path: &str) -> PortResult<Option<File>> {
-        let entries = self.entries(commit, path).await?;
+    pub(crate) async fn read_file(
+        &self,
+        commit: &str,
+        path: &str,
+    ) -> PortResult<Option<RepositoryFile>> {
+        let entries = self.list_tree_entries(commit, path).await?;
         let Some(entry) = entries.into_iter().find(|entry| entry.path == path) else {
             return Ok(None);
         };
-        Ok(self.files(&[entry]).await?.pop())
+        Ok(self.read_files(&[entry]).await?.pop())
     }
 }
 
 /// Parses `<mode> blob <id> <length>\t<path>`.
-fn parse_entry(record: &str) -> Option<Entry> {
+fn parse_entry(record: &str) -> Option<TreeEntry> {
     let (head, path) = record.split_once('\t')?;
     let mut words = head.split_whitespace();
     let (mode, kind, blob, bytes) = (words.next()?, words.next()?, words.next()?, words.next()?);
@@ -170,7 +181,7 @@ fn parse_entry(record: &str) -> Option<Entry> {
         && is_object_id(blob)
         && !path.contains('\n');
     is_plain.then(|| {
-        Some(Entry {
+        Some(TreeEntry {
             path: path.to_owned(),
             mode: mode.to_owned(),
             blob: blob.to_owned(),

@@ -1,7 +1,7 @@
 //! Reads kustomizations: what they change in a manifest, and which of them list it.
 
 use super::{folder_of, join_path};
-use crate::git::File;
+use crate::git::RepositoryFile;
 use crate::yaml::{self, EditResult};
 use picket_core::action::RemediationKind;
 use serde_json::Value;
@@ -14,12 +14,12 @@ pub(crate) fn is_kustomization(path: &str) -> bool {
     )
 }
 
-fn parse_kustomization(file: &File) -> EditResult<Value> {
+fn parse_kustomization(file: &RepositoryFile) -> EditResult<Value> {
     let documents = yaml::parse(&file.text).map_err(|why| format!("{}: {why}", file.path))?;
     let root = documents
         .first()
         .and_then(|document| document.root.as_ref());
-    root.map_or(Ok(Value::Null), yaml::value)
+    root.map_or(Ok(Value::Null), yaml::node_to_json)
         .map_err(|why| format!("{}: {why}", file.path))
 }
 
@@ -33,8 +33,8 @@ fn items_under<'a>(value: &'a Value, key: &str) -> impl Iterator<Item = &'a Valu
 
 /// Returns why a change of the manifest would not reach the cluster unmodified, or why a
 /// kustomization cannot be read. `None` if there is no obstacle.
-pub(crate) fn edit_blocker(
-    kustomizations: &[File],
+pub(crate) fn edit_refusal_reason(
+    kustomizations: &[RepositoryFile],
     kind: &str,
     name: &str,
     remediation: RemediationKind,
@@ -79,13 +79,13 @@ fn override_reason(
     let meant = keys
         .iter()
         .flat_map(|key| items_under(kustomization, key))
-        .any(|patch| may_target(patch, kind, name));
+        .any(|patch| patch_may_target_object(patch, kind, name));
     meant.then(|| format!("patches {name}"))
 }
 
 /// Returns true if a patch may apply to the object: it contains the name, or it selects objects by
 /// something other than a literal name.
-fn may_target(patch: &Value, kind: &str, name: &str) -> bool {
+fn patch_may_target_object(patch: &Value, kind: &str, name: &str) -> bool {
     let field = |key: &str| {
         patch
             .get("target")
@@ -104,7 +104,10 @@ fn may_target(patch: &Value, kind: &str, name: &str) -> bool {
 
 /// Returns the namespace set by the nearest kustomization above the manifest, or
 /// `None` if none sets one.
-pub(crate) fn namespace_of(kustomizations: &[File], manifest: &str) -> EditResult<Option<String>> {
+pub(crate) fn namespace_of(
+    kustomizations: &[RepositoryFile],
+    manifest: &str,
+) -> EditResult<Option<String>> {
     let mut folder = folder_of(manifest);
     loop {
         for file in kustomizations
@@ -131,10 +134,10 @@ pub(crate) fn namespace_of(kustomizations: &[File], manifest: &str) -> EditResul
 /// # Errors
 /// Returns an error if a kustomization cannot be read.
 pub(crate) fn kustomizations_listing<'a>(
-    kustomizations: &'a [File],
+    kustomizations: &'a [RepositoryFile],
     manifest: &str,
     name: &str,
-) -> EditResult<Vec<(&'a File, String)>> {
+) -> EditResult<Vec<(&'a RepositoryFile, String)>> {
     let mut found = Vec::new();
     for file in kustomizations {
         let read = parse_kustomization(file)?;

@@ -3,10 +3,10 @@
 mod kustomization;
 
 pub(crate) use kustomization::{
-    edit_blocker, is_kustomization, kustomizations_listing, namespace_of,
+    edit_refusal_reason, is_kustomization, kustomizations_listing, namespace_of,
 };
 
-use crate::git::File;
+use crate::git::RepositoryFile;
 use crate::yaml::{self, EditResult, Node};
 use serde_json::Value;
 
@@ -54,7 +54,7 @@ pub(crate) fn find_in_text(text: &str, wanted: ObjectKey<'_>) -> EditResult<Vec<
         .enumerate()
         .filter_map(|(index, document)| Some((index, document.root.as_ref()?)));
     let manifest = |(index, root): (usize, &Node)| {
-        let object = yaml::value(root)?;
+        let object = yaml::node_to_json(root)?;
         let names_namespace = object.pointer("/metadata/namespace").is_some();
         Ok(Manifest {
             index,
@@ -94,7 +94,7 @@ pub(crate) fn find_unique(text: &str, wanted: ObjectKey<'_>) -> EditResult<Manif
 /// # Errors
 /// Returns an error if there are several, or if a file that may contain one cannot be parsed.
 pub(crate) fn find_manifest(
-    files: &[File],
+    files: &[RepositoryFile],
     wanted: ObjectKey<'_>,
 ) -> EditResult<Option<(usize, Manifest)>> {
     let mut found = Vec::new();

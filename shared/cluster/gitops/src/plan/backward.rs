@@ -1,21 +1,21 @@
 //! Plans the undo of an action [M5].
 
 use super::{
-    ACTION_ID_POINTER, EditedFile, Manifest, Reading, object_key, quarantine, restore_entry,
+    ACTION_ID_POINTER, EditedFile, Manifest, PlanInput, object_key, quarantine, restore_entry,
     target_object,
 };
-use crate::pointer::{Fields, values_at};
+use crate::pointer::{FieldsByPointer, values_at};
 use crate::yaml::EditResult;
 use picket_core::action::{Action, Remediation, Reversibility};
 use picket_core::outcome::Receipt;
-use picket_core::quarantine::lifted_spec;
+use picket_core::quarantine::lifted_policy_spec;
 use serde_json::Value;
 
 /// Every field that the action wrote must be unchanged. Only these fields are restored. If the file
 /// is still exactly as the action left it, the earlier file is restored byte by byte.
 pub(super) fn plan_undo_edit(
     action: &Action,
-    reading: &Reading,
+    reading: &PlanInput,
     found: Option<&Manifest>,
     receipt: &Receipt,
 ) -> EditResult<EditedFile> {
@@ -30,7 +30,7 @@ pub(super) fn plan_undo_edit(
         .as_ref()
         .zip(found)
         .ok_or("it does not exist any more")?;
-    let written = |fields: &Fields| -> Fields {
+    let written = |fields: &FieldsByPointer| -> FieldsByPointer {
         fields
             .iter()
             .filter(|(pointer, _)| *pointer != ACTION_ID_POINTER)
@@ -51,7 +51,7 @@ pub(super) fn plan_undo_edit(
     if matches!(action.remediation, Remediation::Quarantine) {
         return Ok((
             keys,
-            quarantine::network_policy_yaml(&action.service, &lifted_spec()),
+            quarantine::network_policy_yaml(&action.service, &lifted_policy_spec()),
         ));
     }
     if let Some(earlier) = reading
@@ -61,11 +61,11 @@ pub(super) fn plan_undo_edit(
     {
         return Ok((keys, earlier.clone()));
     }
-    let changed: Fields = before
+    let changed: FieldsByPointer = before
         .into_iter()
         .filter(|(pointer, value)| after.get(pointer) != Some(value))
         .collect();
-    let (whole, single): (Fields, Fields) = changed
+    let (whole, single): (FieldsByPointer, FieldsByPointer) = changed
         .into_iter()
         .partition(|(_, value)| value.is_object() || value.is_array());
     let mut file = file.clone();
@@ -76,7 +76,7 @@ pub(super) fn plan_undo_edit(
         )?;
         file.text = restore_entry(&file, object_key(&target_object(action)), pointer, earlier)?;
     }
-    let now = reading.manifest_in(&file.text, &target_object(action))?;
+    let now = reading.find_target_manifest(&file.text, &target_object(action))?;
     let restored = values_at(&now.object, whole.keys());
     if restored
         .iter()

@@ -1,7 +1,7 @@
 //! The fields that an action sets. They are the same as those of the Kubernetes executor, except
 //! for its annotations on the workload.
 
-use crate::pointer::{Fields, escape_segment};
+use crate::pointer::{FieldsByPointer, escape_segment};
 use crate::yaml::EditResult;
 use picket_core::action::Remediation;
 use picket_core::quantity;
@@ -32,9 +32,11 @@ pub(super) fn fields_for_action(
     remediation: &Remediation,
     object: &Value,
     stamp: &str,
-) -> EditResult<Fields> {
+) -> EditResult<FieldsByPointer> {
     Ok(match remediation {
-        Remediation::RolloutRestart => Fields::from([(restarted_at_pointer(), json!(stamp))]),
+        Remediation::RolloutRestart => {
+            FieldsByPointer::from([(restarted_at_pointer(), json!(stamp))])
+        }
         Remediation::Scale { replicas, from } => {
             let current = match object.pointer("/spec/replicas") {
                 None => 1,
@@ -49,7 +51,7 @@ pub(super) fn fields_for_action(
                     "the manifest has {current} replicas, not {from} as when this was proposed"
                 ));
             }
-            Fields::from([("/spec/replicas".to_owned(), json!(replicas))])
+            FieldsByPointer::from([("/spec/replicas".to_owned(), json!(replicas))])
         }
         Remediation::SetMemoryLimit {
             container,
@@ -59,9 +61,9 @@ pub(super) fn fields_for_action(
             let limit = quantity_field(
                 object,
                 format!("{at}/resources/limits/memory"),
-                quantity::bytes(*limit_bytes),
+                quantity::format_bytes(*limit_bytes),
             );
-            Fields::from([container_name_field(&at, container), limit])
+            FieldsByPointer::from([container_name_field(&at, container), limit])
         }
         Remediation::SetResources {
             container,
@@ -69,13 +71,13 @@ pub(super) fn fields_for_action(
             memory_bytes,
         } => {
             let at = container_pointer(object, container)?;
-            let memory = quantity::bytes(*memory_bytes);
-            Fields::from([
+            let memory = quantity::format_bytes(*memory_bytes);
+            FieldsByPointer::from([
                 container_name_field(&at, container),
                 quantity_field(
                     object,
                     format!("{at}/resources/requests/cpu"),
-                    quantity::millicores(*cpu_request_millicores),
+                    quantity::format_millicores(*cpu_request_millicores),
                 ),
                 quantity_field(
                     object,
@@ -87,14 +89,18 @@ pub(super) fn fields_for_action(
         }
         Remediation::ExpandVolume { size_bytes, .. } => {
             let at = "/spec/resources/requests/storage".to_owned();
-            let current = object.pointer(&at).and_then(quantity::of);
+            let current = object.pointer(&at).and_then(quantity::parse_json_field);
             if current.is_none_or(|current| current >= *size_bytes as f64) {
                 return Err(format!(
                     "it already requests {}",
                     object.pointer(&at).unwrap_or(&Value::Null)
                 ));
             }
-            Fields::from([quantity_field(object, at, quantity::bytes(*size_bytes))])
+            FieldsByPointer::from([quantity_field(
+                object,
+                at,
+                quantity::format_bytes(*size_bytes),
+            )])
         }
         Remediation::SetReplicaBounds {
             min, max, from_max, ..
@@ -109,7 +115,7 @@ pub(super) fn fields_for_action(
                      was proposed"
                 ));
             }
-            Fields::from([
+            FieldsByPointer::from([
                 ("/spec/minReplicas".to_owned(), json!(min)),
                 ("/spec/maxReplicas".to_owned(), json!(max)),
             ])
@@ -125,9 +131,9 @@ pub(super) fn fields_for_action(
 /// Returns the field at `at` with the quantity `wanted`. Keeps the existing text if it denotes the
 /// same quantity.
 fn quantity_field(object: &Value, at: String, wanted: String) -> (String, Value) {
-    let current = object
-        .pointer(&at)
-        .filter(|value| quantity::of(value).is_some_and(|n| Some(n) == quantity::parse(&wanted)));
+    let current = object.pointer(&at).filter(|value| {
+        quantity::parse_json_field(value).is_some_and(|n| Some(n) == quantity::parse(&wanted))
+    });
     let value = current.cloned().unwrap_or_else(|| json!(wanted));
     (at, value)
 }

@@ -2,9 +2,9 @@
 //! fields of the Deployment, so the observer can tell when the change has arrived.
 
 use super::edit_fields;
-use crate::git::File;
+use crate::git::RepositoryFile;
 use crate::manifest::Manifest;
-use crate::pointer::{self, Fields};
+use crate::pointer::{self, FieldsByPointer};
 use crate::settings::HelmValues;
 use crate::yaml::{self, EditResult};
 use picket_core::action::{Action, Remediation};
@@ -84,7 +84,7 @@ fn find_values_document(values: &HelmValues, text: &str) -> EditResult<Manifest>
     let mut found = Vec::new();
     for (index, document) in yaml::parse(text)?.iter().enumerate() {
         let Some(root) = &document.root else { continue };
-        let object = yaml::value(root)?;
+        let object = yaml::node_to_json(root)?;
         if value_pointers_by_field(values).all(|(_, source)| object.pointer(source).is_some()) {
             found.push(Manifest {
                 index,
@@ -119,20 +119,20 @@ pub(super) fn deployment_from_values(values: &HelmValues, text: &str) -> EditRes
             .object
             .pointer(source)
             .filter(|value| !value.is_null())
-            .and_then(|value| pointer::set(&mut object, &field, value))
+            .and_then(|value| pointer::set_at_pointer(&mut object, &field, value))
             .ok_or_else(|| format!("{source} in {} has no value", values.file))?;
     }
     Ok(Manifest { object, ..document })
 }
 
 /// Sets the values from which these fields of the Deployment are rendered.
-pub(super) fn with_fields(
+pub(super) fn set_values_for_fields(
     values: &HelmValues,
-    file: &File,
+    file: &RepositoryFile,
     deployment: &Manifest,
-    fields: &Fields,
+    fields: &FieldsByPointer,
 ) -> EditResult<String> {
-    let mut changed = Fields::new();
+    let mut changed = FieldsByPointer::new();
     for (field, value) in fields {
         if deployment.object.pointer(field) != Some(value) {
             let source = value_pointers_by_field(values)

@@ -9,9 +9,9 @@ mod quarantine;
 pub(crate) use fields::restarted_at_pointer;
 pub(crate) use quarantine::file_name;
 
-use crate::git::{Change, File};
+use crate::git::{FileChange, RepositoryFile};
 use crate::manifest::{self, Manifest, ObjectKey};
-use crate::pointer::{self, Fields, values_at};
+use crate::pointer::{self, FieldsByPointer, values_at};
 use crate::settings::HelmValues;
 use crate::yaml::{self, EditResult};
 use picket_core::action::{Action, Remediation};
@@ -28,13 +28,13 @@ pub(crate) const ACTION_ID_POINTER: &str = "/commit/Picket-Action-Id";
 /// Everything that was read before the claim. Stored in
 /// [`picket_core::ports::TargetSnapshot::content`].
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Reading {
+pub(crate) struct PlanInput {
     /// The branch and its repository.
     pub branch: String,
     /// The file to change or create.
     pub path: String,
     /// The current file, if it exists.
-    pub file: Option<File>,
+    pub file: Option<RepositoryFile>,
     /// For a rollback: the earlier file. For an undo: the file before the action.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub earlier: Option<String>,
@@ -46,18 +46,18 @@ pub(crate) struct Reading {
     pub pods: PodSelector,
     /// For a quarantine: the kustomizations that must list the new file, and the text to add.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub listed_in: Vec<(File, String)>,
+    pub listed_in: Vec<(RepositoryFile, String)>,
     /// The pull request to merge.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub request: Option<CheckedRequest>,
+    pub request: Option<MergeablePullRequest>,
     /// Set if the file holds Helm values instead of a manifest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub helm: Option<HelmValues>,
 }
 
-impl Reading {
+impl PlanInput {
     /// Returns the target as a version of the file describes it.
-    pub(crate) fn manifest_in(&self, text: &str, at: &ObjectRef) -> EditResult<Manifest> {
+    pub(crate) fn find_target_manifest(&self, text: &str, at: &ObjectRef) -> EditResult<Manifest> {
         match &self.helm {
             Some(values) => helm::deployment_from_values(values, text),
             None => manifest::find_unique(text, object_key(at)),
@@ -65,9 +65,14 @@ impl Reading {
     }
 
     /// Returns the file's text with these fields of the target set.
-    fn with_fields(&self, file: &File, found: &Manifest, fields: &Fields) -> EditResult<String> {
+    fn with_fields(
+        &self,
+        file: &RepositoryFile,
+        found: &Manifest,
+        fields: &FieldsByPointer,
+    ) -> EditResult<String> {
         match &self.helm {
-            Some(values) => helm::with_fields(values, file, found, fields),
+            Some(values) => helm::set_values_for_fields(values, file, found, fields),
             None => edit_fields(file, found, fields),
         }
     }
@@ -75,7 +80,7 @@ impl Reading {
 
 /// A pull request whose checks have passed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct CheckedRequest {
+pub(crate) struct MergeablePullRequest {
     /// The head commit of the pull request's branch.
     pub commit: String,
     /// For a restart: the time in the changed file.
@@ -84,10 +89,10 @@ pub(crate) struct CheckedRequest {
 
 /// The changes to commit, and the fields for the receipt.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Plan {
-    pub changes: Vec<Change>,
-    pub before: Fields,
-    pub after: Fields,
+pub(crate) struct CommitPlan {
+    pub changes: Vec<FileChange>,
+    pub before: FieldsByPointer,
+    pub after: FieldsByPointer,
 }
 
 /// Returns the object that an action changes.
@@ -140,13 +145,17 @@ pub(crate) fn object_key(at: &ObjectRef) -> ObjectKey<'_> {
 ///
 /// # Errors
 /// Returns why the files do not allow the change.
-pub(crate) fn plan(work: &Work, reading: &Reading, at: Timestamp) -> EditResult<Plan> {
+pub(crate) fn plan_commit(
+    work: &Work,
+    reading: &PlanInput,
+    at: Timestamp,
+) -> EditResult<CommitPlan> {
     let action = work.action();
     let target = target_object(action);
     let found = reading
         .file
         .as_ref()
-        .map(|file| reading.manifest_in(&file.text, &target))
+        .map(|file| reading.find_target_manifest(&file.text, &target))
         .transpose()?;
     if let Some(why) = found
         .as_ref()
@@ -162,7 +171,7 @@ pub(crate) fn plan(work: &Work, reading: &Reading, at: Timestamp) -> EditResult<
     };
     let (keys, text) = text;
     let made = reading
-        .manifest_in(&text, &target)
+        .find_target_manifest(&text, &target)
         .map_err(|why| format!("it cannot be edited in place: {why}"))?;
     let old = found.map_or(Value::Null, |manifest| manifest.object);
     let (before, after) = (values_at(&old, &keys), values_at(&made.object, &keys));
@@ -173,19 +182,19 @@ pub(crate) fn plan(work: &Work, reading: &Reading, at: Timestamp) -> EditResult<
         .file
         .as_ref()
         .map_or_else(|| "100644".to_owned(), |file| file.mode.clone());
-    let mut changes = vec![Change {
+    let mut changes = vec![FileChange {
         path: reading.path.clone(),
         mode,
         text,
     }];
     for (file, listed) in &reading.listed_in {
-        changes.push(Change {
+        changes.push(FileChange {
             path: file.path.clone(),
             mode: file.mode.clone(),
-            text: yaml::append(&file.text, "resources", listed)?,
+            text: yaml::append_list_item(&file.text, "resources", listed)?,
         });
     }
-    Ok(Plan {
+    Ok(CommitPlan {
         changes,
         before,
         after,
@@ -206,7 +215,7 @@ type EditedFile = (Vec<String>, String);
 
 fn plan_action_edit(
     action: &Action,
-    reading: &Reading,
+    reading: &PlanInput,
     found: Option<&Manifest>,
     at: Timestamp,
 ) -> EditResult<EditedFile> {
@@ -220,7 +229,10 @@ fn plan_action_edit(
             }
             Ok((
                 vec!["/spec".to_owned()],
-                quarantine::network_policy_yaml(&action.service, &reading.pods.closed_spec()?),
+                quarantine::network_policy_yaml(
+                    &action.service,
+                    &reading.pods.isolation_policy_spec()?,
+                ),
             ))
         }
         Remediation::Rollback { .. } => {
@@ -254,12 +266,16 @@ fn plan_action_edit(
 }
 
 /// Sets fields in the file and verifies the result.
-pub(super) fn edit_fields(file: &File, found: &Manifest, fields: &Fields) -> EditResult<String> {
+pub(super) fn edit_fields(
+    file: &RepositoryFile,
+    found: &Manifest,
+    fields: &FieldsByPointer,
+) -> EditResult<String> {
     let (mut text, mut expected) = (file.text.clone(), found.object.clone());
     for (pointer, value) in fields {
         if found.object.pointer(pointer).unwrap_or(&Value::Null) != value {
-            text = yaml::set(&text, found.index, pointer, value)?;
-            pointer::set(&mut expected, pointer, value)
+            text = yaml::set_field(&text, found.index, pointer, value)?;
+            pointer::set_at_pointer(&mut expected, pointer, value)
                 .ok_or_else(|| format!("{pointer} is not a valid path in the manifest"))?;
         }
     }
@@ -268,7 +284,7 @@ pub(super) fn edit_fields(file: &File, found: &Manifest, fields: &Fields) -> Edi
 
 /// Replaces one entry of the file by its earlier text and verifies the result.
 pub(super) fn restore_entry(
-    file: &File,
+    file: &RepositoryFile,
     wanted: ObjectKey<'_>,
     pointer: &str,
     earlier: &str,
@@ -277,13 +293,13 @@ pub(super) fn restore_entry(
         manifest::find_unique(&file.text, wanted)?,
         manifest::find_unique(earlier, wanted)?,
     );
-    let text = yaml::splice(&file.text, found.index, pointer, earlier, old.index)?;
+    let text = yaml::splice_entry(&file.text, found.index, pointer, earlier, old.index)?;
     let mut expected = found.object;
     let value = old
         .object
         .pointer(pointer)
         .ok_or_else(|| format!("{pointer} is missing from the earlier version"))?;
-    pointer::set(&mut expected, pointer, value)
+    pointer::set_at_pointer(&mut expected, pointer, value)
         .ok_or_else(|| format!("{pointer} is not a valid path in the manifest"))?;
     verify_edit(text, found.index, &expected)
 }
@@ -295,7 +311,7 @@ fn verify_edit(text: String, index: usize, expected: &Value) -> EditResult<Strin
     let made = documents
         .get(index)
         .and_then(|document| document.root.as_ref())
-        .map(yaml::value)
+        .map(yaml::node_to_json)
         .transpose()?;
     if made.as_ref() == Some(expected) {
         Ok(text)

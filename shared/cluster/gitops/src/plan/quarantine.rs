@@ -28,6 +28,6 @@ pub(super) fn network_policy_yaml(service: &ServiceId, spec: &Value) -> String {
     // Built in three parts to get the usual order of keys.
     [head, metadata, json!({ "spec": spec })]
         .iter()
-        .map(yaml::emit)
+        .map(yaml::to_block_yaml)
         .collect()
 }

@@ -2,7 +2,7 @@
 
 use super::{
     ControllerKind, ControllerSettings, ForgeKind, ForgeSettings, GitOpsEntry, GitOpsSettings,
-    Transport,
+    GitTransport,
 };
 use std::collections::BTreeSet;
 use std::fmt;
@@ -15,14 +15,14 @@ const ENTRIES_MAX: usize = 500;
 
 /// A problem in the settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct GitOpsProblem {
+pub struct GitOpsSettingsProblem {
     /// The key, relative to the GitOps settings.
     pub key: String,
     /// The problem and what to write instead.
     pub why: String,
 }
 
-impl fmt::Display for GitOpsProblem {
+impl fmt::Display for GitOpsSettingsProblem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.key, self.why)
     }
@@ -30,13 +30,13 @@ impl fmt::Display for GitOpsProblem {
 
 #[derive(Default)]
 struct ProblemCollector {
-    problems: Vec<GitOpsProblem>,
+    problems: Vec<GitOpsSettingsProblem>,
 }
 
 impl ProblemCollector {
     fn report_if(&mut self, wrong: bool, key: &str, why: &str) {
         if wrong {
-            self.problems.push(GitOpsProblem {
+            self.problems.push(GitOpsSettingsProblem {
                 key: key.to_owned(),
                 why: why.to_owned(),
             });
@@ -47,7 +47,7 @@ impl ProblemCollector {
 impl GitOpsSettings {
     /// Returns all problems of the settings. Does not access any file.
     #[must_use]
-    pub fn problems(&self) -> Vec<GitOpsProblem> {
+    pub fn problems(&self) -> Vec<GitOpsSettingsProblem> {
         let mut check = ProblemCollector::default();
         let seconds = |s: u64| !(1..=TIMEOUT_S_MAX).contains(&s);
         check.report_if(
@@ -90,14 +90,14 @@ impl GitOpsSettings {
         );
         let mut taken = BTreeSet::new();
         for (index, entry) in self.entries.iter().enumerate().take(ENTRIES_MAX) {
-            entry.check(&format!("entries[{index}]"), &mut taken, &mut check);
+            entry.collect_problems(&format!("entries[{index}]"), &mut taken, &mut check);
         }
         check.problems
     }
 }
 
 impl GitOpsEntry {
-    fn check<'a>(
+    fn collect_problems<'a>(
         &'a self,
         at: &str,
         taken: &mut BTreeSet<(&'a str, &'a str)>,
@@ -116,7 +116,7 @@ impl GitOpsEntry {
         );
         for namespace in &self.namespaces {
             check.report_if(
-                !is_label(namespace),
+                !is_valid_kubernetes_name(namespace),
                 &key("namespaces"),
                 &format!("`{namespace}` is not a valid namespace name"),
             );
@@ -142,15 +142,16 @@ impl GitOpsEntry {
         );
         self.check_repository(at, check);
         self.check_helm(at, check);
-        self.forge.check(&format!("{at}.forge"), check);
-        self.controller.check(&format!("{at}.controller"), check);
+        self.forge.collect_problems(&format!("{at}.forge"), check);
+        self.controller
+            .collect_problems(&format!("{at}.controller"), check);
     }
 
     fn check_helm(&self, at: &str, check: &mut ProblemCollector) {
         for (workload, values) in &self.helm {
             let key = format!("{at}.helm.{workload}");
             let is_covered = workload.split_once('/').is_some_and(|(namespace, name)| {
-                is_label(name) && self.namespaces.iter().any(|own| own == namespace)
+                is_valid_kubernetes_name(name) && self.namespaces.iter().any(|own| own == namespace)
             });
             check.report_if(
                 !is_covered,
@@ -192,7 +193,7 @@ impl GitOpsEntry {
             "must be `ssh://git@host/path`, `https://host/path` or `file:///path`",
         );
         let account = host.rsplit_once('@').map_or("", |(account, _)| account);
-        let https = self.transport() == Some(Transport::Https);
+        let https = self.transport() == Some(GitTransport::Https);
         check.report_if(
             account.contains(':') || https && !account.is_empty(),
             &key("repository"),
@@ -217,7 +218,7 @@ impl GitOpsEntry {
                 "must be empty or an absolute path without quotes",
             );
         }
-        if self.transport() == Some(Transport::Ssh) {
+        if self.transport() == Some(GitTransport::Ssh) {
             check.report_if(
                 self.ssh_key_file.is_empty(),
                 &key("ssh_key_file"),
@@ -240,7 +241,7 @@ impl GitOpsEntry {
 }
 
 impl ForgeSettings {
-    fn check(&self, at: &str, check: &mut ProblemCollector) {
+    fn collect_problems(&self, at: &str, check: &mut ProblemCollector) {
         if self.kind == ForgeKind::None {
             return;
         }
@@ -270,17 +271,17 @@ impl ForgeSettings {
 }
 
 impl ControllerSettings {
-    fn check(&self, at: &str, check: &mut ProblemCollector) {
+    fn collect_problems(&self, at: &str, check: &mut ProblemCollector) {
         if self.kind == ControllerKind::None {
             return;
         }
         check_api(at, "url", &self.url, &self.token_file, &self.ca_file, check);
         check.report_if(
-            !is_label(&self.application),
+            !is_valid_kubernetes_name(&self.application),
             &format!("{at}.application"),
             "name the Application or Kustomization",
         );
-        let named = is_label(&self.namespace)
+        let named = is_valid_kubernetes_name(&self.namespace)
             || self.kind == ControllerKind::ArgoCd && self.namespace.is_empty();
         check.report_if(
             !named,
@@ -346,7 +347,7 @@ fn is_safe_file_path(text: &str) -> bool {
 }
 
 /// Accepts a Kubernetes name (RFC 1123), including dots, which most kinds of objects allow.
-pub(crate) fn is_label(text: &str) -> bool {
+pub(crate) fn is_valid_kubernetes_name(text: &str) -> bool {
     let ends = text.starts_with(|c: char| c.is_ascii_alphanumeric())
         && text.ends_with(|c: char| c.is_ascii_alphanumeric());
     ends && text.len() <= 253

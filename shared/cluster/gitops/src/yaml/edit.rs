@@ -1,6 +1,6 @@
 //! Sets or removes one field of one document and keeps every other byte.
 
-use super::tree::{Kind, Node, parse};
+use super::tree::{Node, NodeKind, parse};
 use super::{EditResult, lines, scalar};
 use crate::pointer;
 use serde_json::Value;
@@ -15,7 +15,12 @@ type Replacement = (Range<usize>, String);
 /// # Errors
 /// Returns an error if the field cannot be edited without changing anything else. The caller MUST
 /// verify the result by parsing it.
-pub(crate) fn set(source: &str, index: usize, pointer: &str, value: &Value) -> EditResult<String> {
+pub(crate) fn set_field(
+    source: &str,
+    index: usize,
+    pointer: &str,
+    value: &Value,
+) -> EditResult<String> {
     let documents = parse(source)?;
     let root = documents
         .get(index)
@@ -43,14 +48,14 @@ fn existing_path<'a>(root: &'a Node, steps: &[String]) -> EditResult<(Vec<&'a No
             return Err("the path contains an anchor, an alias, a tag or a merge key".to_owned());
         }
         let next = match &at.kind {
-            Kind::List(items) => Some(
+            NodeKind::List(items) => Some(
                 step.parse()
                     .ok()
                     .and_then(|n: usize| items.get(n))
                     .ok_or("the list has no such item")?,
             ),
-            Kind::Map(_) => at.get(step),
-            Kind::Scalar(..) | Kind::Alias => {
+            NodeKind::Map(_) => at.get(step),
+            NodeKind::Scalar(..) | NodeKind::Alias => {
                 return Err("the path passes through a scalar".to_owned());
             }
         };
@@ -73,7 +78,7 @@ fn replacement_to_set(
     if taken < steps.len() {
         return replacement_to_insert(source, at, &steps[taken..], value);
     }
-    let Kind::Scalar(old, style) = &at.kind else {
+    let NodeKind::Scalar(old, style) = &at.kind else {
         return Err("it is not a scalar".to_owned());
     };
     if at.has_anchor_or_tag {
@@ -82,7 +87,7 @@ fn replacement_to_set(
     if old.contains("{{") {
         return Err("it is a template".to_owned());
     }
-    if at.is_unwritten() {
+    if at.has_no_source_text() {
         return Err("it has no value".to_owned());
     }
     if source
@@ -104,7 +109,7 @@ fn replacement_to_insert(
     missing: &[String],
     value: &Value,
 ) -> EditResult<Replacement> {
-    if !matches!(map.kind, Kind::Map(_)) {
+    if !matches!(map.kind, NodeKind::Map(_)) {
         return Err("its parent is not a map".to_owned());
     }
     let value = scalar::format_scalar(value, None)?;
@@ -121,10 +126,10 @@ fn replacement_to_insert(
         );
         return Ok(match map.entries().last() {
             Some((key, last)) => {
-                let end = if last.is_unwritten() {
+                let end = if last.has_no_source_text() {
                     key.end
                 } else {
-                    last.last(source)
+                    last.content_end(source)
                 };
                 (end..end, format!(", {entry}"))
             }
@@ -149,7 +154,7 @@ fn replacement_to_insert(
             newline.to_owned()
         };
     }
-    let at = lines::end(source, map.last(source));
+    let at = lines::line_end(source, map.content_end(source));
     if !source[..at].ends_with('\n') {
         text.insert_str(0, newline);
     }
@@ -177,13 +182,13 @@ fn replacement_to_remove(source: &str, root: &Node, steps: &[String]) -> EditRes
     if parent.is_flow || !lines::is_first_on_line(source, key.start) {
         return Err("it shares its line with something else".to_owned());
     }
-    let last = if value.is_unwritten() {
+    let last = if value.has_no_source_text() {
         key.end
     } else {
-        value.last(source)
+        value.content_end(source)
     };
     Ok((
-        lines::start(source, key.start)..lines::end(source, last),
+        lines::line_start(source, key.start)..lines::line_end(source, last),
         String::new(),
     ))
 }

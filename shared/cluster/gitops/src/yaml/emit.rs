@@ -5,7 +5,7 @@ use serde_json::Value;
 
 /// Writes a JSON object as a YAML document in block style. Keeps the order of keys. Empty
 /// maps and lists use brackets.
-pub(crate) fn emit(value: &Value) -> String {
+pub(crate) fn to_block_yaml(value: &Value) -> String {
     let mut text = String::new();
     match value {
         Value::Object(map) if !map.is_empty() => write_entries(&mut text, value, 0),

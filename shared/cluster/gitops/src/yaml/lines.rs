@@ -1,7 +1,7 @@
 //! Finds the line around a position in a text.
 
 /// Returns the start of the line that contains `at`.
-pub(super) fn start(source: &str, at: usize) -> usize {
+pub(super) fn line_start(source: &str, at: usize) -> usize {
     source
         .get(..at)
         .and_then(|before| before.rfind('\n'))
@@ -9,7 +9,7 @@ pub(super) fn start(source: &str, at: usize) -> usize {
 }
 
 /// Returns the end of the line that contains `at`, including its line break.
-pub(super) fn end(source: &str, at: usize) -> usize {
+pub(super) fn line_end(source: &str, at: usize) -> usize {
     source
         .get(at..)
         .and_then(|after| after.find('\n'))
@@ -19,7 +19,7 @@ pub(super) fn end(source: &str, at: usize) -> usize {
 /// Returns the number of characters between the start of the line and `at`.
 pub(super) fn column(source: &str, at: usize) -> usize {
     source
-        .get(start(source, at)..at)
+        .get(line_start(source, at)..at)
         .unwrap_or_default()
         .chars()
         .count()
@@ -28,7 +28,7 @@ pub(super) fn column(source: &str, at: usize) -> usize {
 /// Returns true if only spaces precede `at` in its line.
 pub(super) fn is_first_on_line(source: &str, at: usize) -> bool {
     source
-        .get(start(source, at)..at)
+        .get(line_start(source, at)..at)
         .unwrap_or_default()
         .chars()
         .all(|c| c == ' ')

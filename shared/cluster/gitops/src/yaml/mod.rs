@@ -11,11 +11,11 @@ mod splice;
 mod tests;
 mod tree;
 
-pub(crate) use append::append;
-pub(crate) use edit::set;
-pub(crate) use emit::emit;
-pub(crate) use resolve::value;
-pub(crate) use splice::splice;
+pub(crate) use append::append_list_item;
+pub(crate) use edit::set_field;
+pub(crate) use emit::to_block_yaml;
+pub(crate) use resolve::node_to_json;
+pub(crate) use splice::splice_entry;
 pub(crate) use tree::{Node, parse};
 
 /// A result whose error tells the user why a YAML text cannot be parsed or edited in place.

@@ -1,7 +1,7 @@
 //! Converts YAML nodes to JSON according to the core schema (YAML 1.2.2, chapter 10.3).
 
 use super::EditResult;
-use super::tree::{Kind, Node};
+use super::tree::{Node, NodeKind};
 use granit_parser::ScalarStyle;
 use serde_json::{Map, Value};
 
@@ -10,32 +10,32 @@ use serde_json::{Map, Value};
 /// # Errors
 /// Returns an error if the node uses an alias, an anchor, a tag or a merge key, because its meaning
 /// then depends on other places.
-pub(crate) fn value(node: &Node) -> EditResult<Value> {
+pub(crate) fn node_to_json(node: &Node) -> EditResult<Value> {
     if node.has_anchor_or_tag {
         return Err("it uses an anchor, an alias or a tag".to_owned());
     }
     match &node.kind {
-        Kind::Scalar(text, ScalarStyle::Plain) => Ok(plain_scalar_to_json(text)),
-        Kind::Scalar(text, _) => Ok(Value::String(text.clone())),
-        Kind::List(items) => items
+        NodeKind::Scalar(text, ScalarStyle::Plain) => Ok(plain_scalar_to_json(text)),
+        NodeKind::Scalar(text, _) => Ok(Value::String(text.clone())),
+        NodeKind::List(items) => items
             .iter()
-            .map(value)
+            .map(node_to_json)
             .collect::<EditResult<Vec<_>>>()
             .map(Value::Array),
-        Kind::Map(entries) => {
+        NodeKind::Map(entries) => {
             let mut map = Map::new();
             for (key, part) in entries {
                 match key.text() {
                     Some("<<") => return Err("it uses a merge key".to_owned()),
                     Some(text) if !key.has_anchor_or_tag => {
-                        map.insert(text.to_owned(), value(part)?)
+                        map.insert(text.to_owned(), node_to_json(part)?)
                     }
                     _ => return Err("it has a key that is not plain text".to_owned()),
                 };
             }
             Ok(Value::Object(map))
         }
-        Kind::Alias => Err("it uses an alias".to_owned()),
+        NodeKind::Alias => Err("it uses an alias".to_owned()),
     }
 }
 

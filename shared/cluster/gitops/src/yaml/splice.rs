@@ -11,7 +11,7 @@ use std::ops::Range;
 /// # Errors
 /// Returns an error if one of the entries shares its lines with others. The caller MUST verify
 /// the result by parsing it.
-pub(crate) fn splice(
+pub(crate) fn splice_entry(
     source: &str,
     index: usize,
     pointer: &str,
@@ -56,13 +56,13 @@ fn entry_line_range(
     if parent.is_flow || !lines::is_first_on_line(source, key.start) {
         return Err(format!("{pointer} shares its line with something else"));
     }
-    let end = if value.is_unwritten() {
+    let end = if value.has_no_source_text() {
         key.end
     } else {
-        value.last(source)
+        value.content_end(source)
     };
     Ok((
-        lines::start(source, key.start)..lines::end(source, end),
+        lines::line_start(source, key.start)..lines::line_end(source, end),
         lines::column(source, key.start),
     ))
 }

@@ -53,14 +53,14 @@ data:
 ";
 
 fn parse_document(text: &str, index: usize) -> Value {
-    value(parse(text).unwrap()[index].root.as_ref().unwrap()).unwrap()
+    node_to_json(parse(text).unwrap()[index].root.as_ref().unwrap()).unwrap()
 }
 
 /// Sets a field, checks that nothing else changed, and returns the new text.
 fn set_field_and_verify(text: &str, index: usize, pointer: &str, to: &Value) -> String {
-    let made = set(text, index, pointer, to).unwrap();
+    let made = set_field(text, index, pointer, to).unwrap();
     let mut expected = parse_document(text, index);
-    pointer::set(&mut expected, pointer, to).unwrap();
+    pointer::set_at_pointer(&mut expected, pointer, to).unwrap();
     assert_eq!(parse_document(&made, index), expected, "{made}");
     made
 }
@@ -220,12 +220,12 @@ fn rejects_unsafe_edits() {
         ("a: [1]\n", "/a/7", "no such item"),
         ("a: 1\n", "/a/b", "scalar"),
     ] {
-        let why = set(text, 0, pointer, &json!("x")).unwrap_err();
+        let why = set_field(text, 0, pointer, &json!("x")).unwrap_err();
         assert!(why.contains(word), "{text:?} {pointer}: {why}");
     }
     assert!(
         parse("a: {{ .Values.x }}\n")
-            .and_then(|d| value(d[0].root.as_ref().unwrap()))
+            .and_then(|d| node_to_json(d[0].root.as_ref().unwrap()))
             .is_err()
     );
     assert!(parse("a: 1\na: 2\n").is_err(), "twice the same key");
@@ -237,7 +237,7 @@ fn rejects_unsafe_edits() {
 fn splice_keeps_comments() {
     let old = "kind: D\nspec:\n  template:\n    # first\n    a: 1\n    b: |\n      x\n  z: 1\n";
     let new = "spec:\n    z: 2\n    template:\n        a: 2\nkind: D\n";
-    let made = splice(new, 0, "/spec/template", old, 0).unwrap();
+    let made = splice_entry(new, 0, "/spec/template", old, 0).unwrap();
     assert_eq!(
         made,
         "spec:\n    z: 2\n    template:\n      # first\n      a: 1\n      b: |\n        x\nkind: D\n"
@@ -246,13 +246,13 @@ fn splice_keeps_comments() {
         parse_document(&made, 0)["spec"]["template"],
         parse_document(old, 0)["spec"]["template"]
     );
-    assert!(splice("spec: {template: {}}\n", 0, "/spec/template", old, 0).is_err());
+    assert!(splice_entry("spec: {template: {}}\n", 0, "/spec/template", old, 0).is_err());
 }
 
 #[test]
 fn appends_list_item() {
     assert_eq!(
-        append(
+        append_list_item(
             "resources:\n- a.yaml # x\n\nnamespace: s\n",
             "resources",
             "b.yaml"
@@ -261,20 +261,20 @@ fn appends_list_item() {
         "resources:\n- a.yaml # x\n- b.yaml\n\nnamespace: s\n"
     );
     assert_eq!(
-        append("resources:\n  - a.yaml", "resources", "b.yaml").unwrap(),
+        append_list_item("resources:\n  - a.yaml", "resources", "b.yaml").unwrap(),
         "resources:\n  - a.yaml\n  - b.yaml\n"
     );
     assert_eq!(
-        append("resources: [a.yaml]\n", "resources", "b.yaml").unwrap(),
+        append_list_item("resources: [a.yaml]\n", "resources", "b.yaml").unwrap(),
         "resources: [a.yaml, b.yaml]\n"
     );
-    assert!(append("resources: []\n", "resources", "b.yaml").is_err());
+    assert!(append_list_item("resources: []\n", "resources", "b.yaml").is_err());
 }
 
 #[test]
 fn emitted_yaml_round_trips() {
     let object = json!({"a": {"b": [{"c": 1, "d": [{"e": "x"}, {"e": "no"}]}, {}], "f": {}}, "g": "1e3", "h": "a: b", "i": null, "j": "2020-01-01"});
-    assert_eq!(parse_document(&emit(&object), 0), object);
+    assert_eq!(parse_document(&to_block_yaml(&object), 0), object);
 }
 
 /// Generates manifests in many different styles.
@@ -349,11 +349,11 @@ proptest! {
 
     #[test]
     fn arbitrary_text_never_panics(text in "[a-c:{}&*!|>\\[\\]\"'#\n \\-~,<]{0,60}", pointer in "(/[a-c0-1]){1,3}") {
-        if let Ok(made) = set(&text, 0, &pointer, &json!("x")) {
+        if let Ok(made) = set_field(&text, 0, &pointer, &json!("x")) {
             prop_assert!(made.len() + 1 >= text.len().saturating_sub(60));
         }
-        drop(set(&text, 0, &pointer, &Value::Null));
-        drop(append(&text, "a", "b"));
-        drop(splice(&text, 0, &pointer, &text, 0));
+        drop(set_field(&text, 0, &pointer, &Value::Null));
+        drop(append_list_item(&text, "a", "b"));
+        drop(splice_entry(&text, 0, &pointer, &text, 0));
     }
 }

@@ -16,7 +16,7 @@ pub(crate) struct Document {
 
 /// The type of a node.
 #[derive(Clone, Debug)]
-pub(crate) enum Kind {
+pub(crate) enum NodeKind {
     /// A scalar with its escapes resolved.
     Scalar(String, ScalarStyle),
     List(Vec<Node>),
@@ -29,7 +29,7 @@ pub(crate) enum Kind {
 /// A node and its position.
 #[derive(Clone, Debug)]
 pub(crate) struct Node {
-    pub kind: Kind,
+    pub kind: NodeKind,
     /// Offset of the node's first byte.
     pub start: usize,
     /// Offset after the node's last byte. A node in block style extends to the next token; see
@@ -45,7 +45,7 @@ impl Node {
     /// Returns the text of a scalar.
     pub(crate) fn text(&self) -> Option<&str> {
         match &self.kind {
-            Kind::Scalar(text, _) => Some(text),
+            NodeKind::Scalar(text, _) => Some(text),
             _ => None,
         }
     }
@@ -53,7 +53,7 @@ impl Node {
     /// Returns the entries of a mapping.
     pub(crate) fn entries(&self) -> &[(Self, Self)] {
         match &self.kind {
-            Kind::Map(entries) => entries,
+            NodeKind::Map(entries) => entries,
             _ => &[],
         }
     }
@@ -67,27 +67,27 @@ impl Node {
     }
 
     /// Returns true if the node has no source text, like the missing value in `key:`.
-    pub(crate) const fn is_unwritten(&self) -> bool {
-        matches!(self.kind, Kind::Scalar(..)) && self.start == self.end
+    pub(crate) const fn has_no_source_text(&self) -> bool {
+        matches!(self.kind, NodeKind::Scalar(..)) && self.start == self.end
     }
 
     /// Returns the offset at which the node's content ends, before trailing comments and white
     /// space.
-    pub(crate) fn last(&self, source: &str) -> usize {
+    pub(crate) fn content_end(&self, source: &str) -> usize {
         match &self.kind {
-            Kind::List(items) if !self.is_flow => {
-                items.last().map_or(self.start, |item| item.last(source))
-            }
-            Kind::Map(entries) if !self.is_flow => {
+            NodeKind::List(items) if !self.is_flow => items
+                .last()
+                .map_or(self.start, |item| item.content_end(source)),
+            NodeKind::Map(entries) if !self.is_flow => {
                 entries.last().map_or(self.start, |(key, value)| {
-                    if value.is_unwritten() {
-                        key.last(source)
+                    if value.has_no_source_text() {
+                        key.content_end(source)
                     } else {
-                        value.last(source)
+                        value.content_end(source)
                     }
                 })
             }
-            Kind::Scalar(_, ScalarStyle::Literal | ScalarStyle::Folded) => {
+            NodeKind::Scalar(_, ScalarStyle::Literal | ScalarStyle::Folded) => {
                 self.start
                     + source
                         .get(self.start..self.end)
@@ -133,15 +133,21 @@ pub(crate) fn parse(source: &str) -> EditResult<Vec<Document>> {
         };
         match event {
             Event::DocumentStart(..) => documents.push(Document { root: None }),
-            Event::SequenceStart(style, anchor, tag) => {
-                open.push(begun(Kind::List(Vec::new()), style, anchor, tag.is_some()))
-            }
-            Event::MappingStart(style, anchor, tag) => {
-                open.push(begun(Kind::Map(Vec::new()), style, anchor, tag.is_some()))
-            }
+            Event::SequenceStart(style, anchor, tag) => open.push(begun(
+                NodeKind::List(Vec::new()),
+                style,
+                anchor,
+                tag.is_some(),
+            )),
+            Event::MappingStart(style, anchor, tag) => open.push(begun(
+                NodeKind::Map(Vec::new()),
+                style,
+                anchor,
+                tag.is_some(),
+            )),
             Event::Scalar(text, style, anchor, tag) => {
                 // A key without a value has an empty scalar.
-                let kind = Kind::Scalar(
+                let kind = NodeKind::Scalar(
                     if range.is_empty() {
                         String::new()
                     } else {
@@ -155,9 +161,11 @@ pub(crate) fn parse(source: &str) -> EditResult<Vec<Document>> {
                     node(kind, false, anchor != 0 || tag.is_some()),
                 )?;
             }
-            Event::Alias(_) => {
-                attach_node(&mut documents, &mut open, node(Kind::Alias, false, true))?
-            }
+            Event::Alias(_) => attach_node(
+                &mut documents,
+                &mut open,
+                node(NodeKind::Alias, false, true),
+            )?,
             Event::SequenceEnd | Event::MappingEnd => {
                 let mut done = open.pop().ok_or("unexpected end of a collection")?.node;
                 done.end = range.end;
@@ -182,8 +190,8 @@ fn attach_node(
         return Ok(());
     };
     match (&mut parent.node.kind, parent.key.take()) {
-        (Kind::List(items), _) => items.push(node),
-        (Kind::Map(entries), Some(key)) => {
+        (NodeKind::List(items), _) => items.push(node),
+        (NodeKind::Map(entries), Some(key)) => {
             if entries
                 .iter()
                 .any(|(other, _)| other.text().is_some() && other.text() == key.text())
@@ -195,7 +203,7 @@ fn attach_node(
             }
             entries.push((key, node));
         }
-        (Kind::Map(_), None) => parent.key = Some(node),
+        (NodeKind::Map(_), None) => parent.key = Some(node),
         _ => return Err("a scalar cannot contain other nodes".to_owned()),
     }
     Ok(())

@@ -1,16 +1,16 @@
 //! Tests how actions change files, and which changes are refused.
 
 use crate::repository::{
-    CART_MANIFEST_PATH, NOW, Repository, cart_manifest, scale_work, work, work_on,
+    CART_MANIFEST_PATH, NOW, TestRepository, cart_manifest, cart_work, scale_work, work_for_service,
 };
 use picket_core::action::Remediation;
 use picket_core::outcome::Receipt;
 use picket_core::ports::{PortError, RemediationExecutor as _};
 use picket_core::proposal::Work;
-use picket_executor_conformance::claimed;
+use picket_executor_conformance::signed_claim;
 
 async fn prepare_and_execute(
-    repository: &Repository,
+    repository: &TestRepository,
     entry: &str,
     token: u64,
     work: &Work,
@@ -18,7 +18,7 @@ async fn prepare_and_execute(
     let executor = repository.executor();
     let before = executor.prepare(work).await.unwrap();
     executor
-        .execute(&claimed(entry, work, token), &before, NOW)
+        .execute(&signed_claim(entry, work, token), &before, NOW)
         .await
         .unwrap()
 }
@@ -30,7 +30,7 @@ pub fn undo_work(work: &Work, receipt: &Receipt) -> Work {
     }
 }
 
-async fn refusal_reason(repository: &Repository, work: &Work) -> String {
+async fn refusal_reason(repository: &TestRepository, work: &Work) -> String {
     match repository.executor().prepare(work).await {
         Err(PortError::Refused { why, .. }) => why,
         other => panic!("{work:?}: {other:?}"),
@@ -39,7 +39,7 @@ async fn refusal_reason(repository: &Repository, work: &Work) -> String {
 
 #[tokio::test]
 async fn commit_has_trailers_and_changes_one_line() {
-    let repository = Repository::new();
+    let repository = TestRepository::new();
     let head = repository.head();
     let receipt = prepare_and_execute(&repository, "act-1", 7, &scale_work(5)).await;
     assert_eq!(
@@ -82,7 +82,7 @@ async fn commit_has_trailers_and_changes_one_line() {
     assert_eq!(
         repository
             .executor()
-            .prepare(&work(Remediation::RolloutRestart))
+            .prepare(&cart_work(Remediation::RolloutRestart))
             .await
             .unwrap()
             .token
@@ -93,11 +93,11 @@ async fn commit_has_trailers_and_changes_one_line() {
 
 #[tokio::test]
 async fn undo_restores_bytes_and_keeps_other_changes() {
-    let limit = work(Remediation::SetMemoryLimit {
+    let limit = cart_work(Remediation::SetMemoryLimit {
         container: "proxy".into(),
         limit_bytes: 1 << 30,
     });
-    let repository = Repository::new();
+    let repository = TestRepository::new();
     let receipt = prepare_and_execute(&repository, "act-1", 7, &limit).await;
     prepare_and_execute(&repository, "act-2", 8, &undo_work(&limit, &receipt)).await;
     assert_eq!(
@@ -109,7 +109,7 @@ async fn undo_restores_bytes_and_keeps_other_changes() {
         receipt.resource_version_after
     )));
     // Another user changed a different field of the same file.
-    let repository = Repository::new();
+    let repository = TestRepository::new();
     let receipt = prepare_and_execute(&repository, "act-1", 7, &limit).await;
     let theirs = repository
         .read_file(CART_MANIFEST_PATH)
@@ -126,8 +126,8 @@ async fn undo_restores_bytes_and_keeps_other_changes() {
 #[tokio::test]
 async fn undo_of_rollback_keeps_other_changes() {
     let (repository, rollback) = (
-        Repository::new(),
-        work(Remediation::Rollback { to_revision: 1 }),
+        TestRepository::new(),
+        cart_work(Remediation::Rollback { to_revision: 1 }),
     );
     let receipt = prepare_and_execute(&repository, "act-1", 7, &rollback).await;
     assert_eq!(
@@ -144,7 +144,7 @@ async fn undo_of_rollback_keeps_other_changes() {
 
 #[tokio::test]
 async fn undo_requires_latest_action_commit() {
-    let repository = Repository::new();
+    let repository = TestRepository::new();
     let receipt = prepare_and_execute(&repository, "act-1", 7, &scale_work(5)).await;
     prepare_and_execute(&repository, "act-2", 8, &scale_work(7)).await;
     repository.commit("by hand", &[(CART_MANIFEST_PATH, &cart_manifest(2, 5))]);
@@ -173,7 +173,7 @@ async fn undo_requires_latest_action_commit() {
 
 #[tokio::test]
 async fn quarantine_keeps_the_expressions_of_the_selector() {
-    let repository = Repository::new();
+    let repository = TestRepository::new();
     let selector =
         "matchLabels: {}\n    matchExpressions: [{key: app, operator: In, values: [cart]}]";
     let manifest = cart_manifest(2, 3).replace("matchLabels: {app: cart}", selector);
@@ -181,7 +181,7 @@ async fn quarantine_keeps_the_expressions_of_the_selector() {
         "select by an expression",
         &[(CART_MANIFEST_PATH, &manifest)],
     );
-    prepare_and_execute(&repository, "act-1", 7, &work(Remediation::Quarantine)).await;
+    prepare_and_execute(&repository, "act-1", 7, &cart_work(Remediation::Quarantine)).await;
     let policy = repository
         .read_file("clusters/east/shop/picket-quarantine-cart.yaml")
         .unwrap();
@@ -194,7 +194,7 @@ async fn quarantine_keeps_the_expressions_of_the_selector() {
 
 #[tokio::test]
 async fn quarantine_is_added_to_kustomization() {
-    let (repository, quarantine) = (Repository::new(), work(Remediation::Quarantine));
+    let (repository, quarantine) = (TestRepository::new(), cart_work(Remediation::Quarantine));
     let receipt = prepare_and_execute(&repository, "act-1", 7, &quarantine).await;
     let policy = repository
         .read_file("clusters/east/shop/picket-quarantine-cart.yaml")
@@ -249,7 +249,7 @@ async fn rejects_unsupported_changes_with_reason() {
             "no manifest below",
             folder("x.yaml"),
             String::new(),
-            work_on("pay", Remediation::RolloutRestart),
+            work_for_service("pay", Remediation::RolloutRestart),
         ),
         (
             "2 manifests define it",
@@ -285,7 +285,7 @@ async fn rejects_unsupported_changes_with_reason() {
             "sets images",
             folder("over/kustomization.yaml"),
             "images: [{name: a, newTag: b}]\n".into(),
-            work(Remediation::Rollback { to_revision: 1 }),
+            cart_work(Remediation::Rollback { to_revision: 1 }),
         ),
         (
             "namespace other",
@@ -297,7 +297,7 @@ async fn rejects_unsupported_changes_with_reason() {
             "does not change a DaemonSet",
             CART_MANIFEST_PATH.into(),
             cart_manifest(2, 3).replace("Deployment", "DaemonSet"),
-            work_on("DaemonSet/cart", Remediation::Quarantine),
+            work_for_service("DaemonSet/cart", Remediation::Quarantine),
         ),
         (
             "Helm chart",
@@ -337,7 +337,7 @@ async fn rejects_unsupported_changes_with_reason() {
             "already in the desired state",
             folder("x.yaml"),
             String::new(),
-            work(Remediation::SetMemoryLimit {
+            cart_work(Remediation::SetMemoryLimit {
                 container: "cart".into(),
                 limit_bytes: 512 << 20,
             }),
@@ -346,7 +346,7 @@ async fn rejects_unsupported_changes_with_reason() {
             "has 3 replicas, not 2",
             folder("x.yaml"),
             String::new(),
-            work(Remediation::Scale {
+            cart_work(Remediation::Scale {
                 replicas: 3,
                 from: 2,
             }),
@@ -355,7 +355,7 @@ async fn rejects_unsupported_changes_with_reason() {
             "no container",
             folder("x.yaml"),
             String::new(),
-            work(Remediation::SetMemoryLimit {
+            cart_work(Remediation::SetMemoryLimit {
                 container: "nobody".into(),
                 limit_bytes: 1 << 30,
             }),
@@ -364,7 +364,7 @@ async fn rejects_unsupported_changes_with_reason() {
             "already requests \"10Gi\"",
             folder("x.yaml"),
             String::new(),
-            work(Remediation::ExpandVolume {
+            cart_work(Remediation::ExpandVolume {
                 claim: "data-cart".into(),
                 size_bytes: 5 << 30,
             }),
@@ -373,7 +373,7 @@ async fn rejects_unsupported_changes_with_reason() {
             "only through the cluster's API",
             folder("x.yaml"),
             String::new(),
-            work(Remediation::RenewCertificate {
+            cart_work(Remediation::RenewCertificate {
                 secret: "cart-tls".into(),
             }),
         ),
@@ -382,17 +382,17 @@ async fn rejects_unsupported_changes_with_reason() {
             folder("picket-quarantine-cart.yaml"),
             "kind: NetworkPolicy\nmetadata: {name: picket-quarantine-cart}\nspec: {podSelector: {}}\n"
                 .into(),
-            work(Remediation::Quarantine),
+            cart_work(Remediation::Quarantine),
         ),
         (
             "not a valid Kubernetes name",
             folder("x.yaml"),
             String::new(),
-            work_on("--all\ncart", Remediation::RolloutRestart),
+            work_for_service("--all\ncart", Remediation::RolloutRestart),
         ),
     ];
     for (words, path, text, work) in cases {
-        let repository = Repository::new();
+        let repository = TestRepository::new();
         repository.commit("by hand", &[(&path, &text)]);
         let head = repository.head();
         let why = refusal_reason(&repository, &work).await;
@@ -403,7 +403,7 @@ async fn rejects_unsupported_changes_with_reason() {
 
 #[tokio::test]
 async fn rollback_requires_earlier_version_of_manifest() {
-    let repository = Repository::new();
+    let repository = TestRepository::new();
     repository.commit(
         "moved",
         &[(
@@ -413,7 +413,7 @@ async fn rollback_requires_earlier_version_of_manifest() {
     );
     let why = refusal_reason(
         &repository,
-        &work_on("pay", Remediation::Rollback { to_revision: 1 }),
+        &work_for_service("pay", Remediation::Rollback { to_revision: 1 }),
     )
     .await;
     assert!(why.contains("no other pod template"), "{why}");
@@ -421,10 +421,14 @@ async fn rollback_requires_earlier_version_of_manifest() {
         &repository,
         "act-1",
         7,
-        &work(Remediation::Rollback { to_revision: 1 }),
+        &cart_work(Remediation::Rollback { to_revision: 1 }),
     )
     .await;
-    let why = refusal_reason(&repository, &work(Remediation::Rollback { to_revision: 1 })).await;
+    let why = refusal_reason(
+        &repository,
+        &cart_work(Remediation::Rollback { to_revision: 1 }),
+    )
+    .await;
     assert!(
         why.contains("already rolled back"),
         "must not roll forward: {why}"
@@ -433,7 +437,7 @@ async fn rollback_requires_earlier_version_of_manifest() {
 
 #[tokio::test]
 async fn a_namespace_without_an_entry_is_not_touched() {
-    let repository = Repository::new();
+    let repository = TestRepository::new();
     let service = picket_core::ids::ServiceId::new("west", "shop", "cart");
     let elsewhere = Work::Do {
         action: picket_core::action::Action {
@@ -447,17 +451,20 @@ async fn a_namespace_without_an_entry_is_not_touched() {
             .contains("no entry")
     );
     assert!(
-        !repository.executor().serves(&service)
+        !repository.executor().covers_service(&service)
             && repository
                 .executor()
-                .serves(&scale_work(5).action().service)
+                .covers_service(&scale_work(5).action().service)
     );
 }
 
 #[tokio::test]
 async fn rollback_skips_restart_commits() {
-    let (repository, restart) = (Repository::new(), work(Remediation::RolloutRestart));
-    let rollback = work(Remediation::Rollback { to_revision: 1 });
+    let (repository, restart) = (
+        TestRepository::new(),
+        cart_work(Remediation::RolloutRestart),
+    );
+    let rollback = cart_work(Remediation::Rollback { to_revision: 1 });
     prepare_and_execute(&repository, "act-1", 7, &restart).await;
     prepare_and_execute(&repository, "act-2", 8, &rollback).await;
     assert_eq!(
@@ -474,7 +481,7 @@ async fn rollback_skips_restart_commits() {
 
 #[tokio::test]
 async fn changes_a_native_sidecar() {
-    let repository = Repository::new();
+    let repository = TestRepository::new();
     let with_sidecar = |limit: &str| {
         let mesh = format!("{{name: mesh, resources: {{limits: {{memory: {limit}}}}}}}");
         cart_manifest(2, 3).replace(
@@ -483,7 +490,7 @@ async fn changes_a_native_sidecar() {
         )
     };
     repository.commit("mesh", &[(CART_MANIFEST_PATH, &with_sidecar("64Mi"))]);
-    let limit = work(Remediation::SetMemoryLimit {
+    let limit = cart_work(Remediation::SetMemoryLimit {
         container: "mesh".into(),
         limit_bytes: 96 << 20,
     });

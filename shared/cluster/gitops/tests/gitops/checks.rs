@@ -19,7 +19,7 @@ async fn waits_for_jobs_that_are_not_listed_yet() {
     let workflow = |status: &str, conclusion: Option<&str>| {
         let app = json!({"slug": "github-actions"});
         let suite = json!({"app": app, "status": status, "conclusion": conclusion});
-        forge.respond("/check-suites", 200, json!({"check_suites": [suite]}));
+        forge.override_response("/check-suites", 200, json!({"check_suites": [suite]}));
     };
     workflow("in_progress", None);
     forge.assert_pending(&scale_work(5), "github-actions").await;
@@ -35,14 +35,14 @@ async fn waits_for_required_checks_that_have_not_begun() {
     let forge = MockForge::new(ForgeKind::GitHub).await;
     forge.pass_checks();
     let branch = json!({"protection": {"required_status_checks": {"contexts": ["ci", "scan"]}}});
-    forge.respond("/deploy/branches/main", 200, branch);
+    forge.override_response("/deploy/branches/main", 200, branch);
     let rules = json!([{"parameters": {"required_status_checks": [{"context": "e2e"}]}}]);
-    forge.respond("/rules/branches/main", 200, rules);
+    forge.override_response("/rules/branches/main", 200, rules);
     forge
         .assert_pending(&scale_work(5), "not started: e2e, scan")
         .await;
     let statuses = ["e2e", "scan"].map(|name| json!({"context": name, "state": "success"}));
-    forge.respond("/status", 200, json!({"statuses": statuses}));
+    forge.override_response("/status", 200, json!({"statuses": statuses}));
     assert_mergeable(&forge).await;
 }
 
@@ -51,17 +51,17 @@ async fn a_fine_grained_token_uses_workflows_and_the_merge_state() {
     let forge = MockForge::new(ForgeKind::GitHub).await;
     let forbidden = json!({"message": "Resource not accessible by personal access token"});
     for path in ["/check-suites", "/check-runs", "/actions/runs"] {
-        forge.respond(path, 403, forbidden.clone());
+        forge.override_response(path, 403, forbidden.clone());
     }
     let error = forge.executor().prepare(&scale_work(5)).await.unwrap_err();
     assert!(error.to_string().contains("`actions: read`"), "{error}");
     let commit = forge
         .repository
-        .git_bare(&["rev-parse", &forge.branch(&scale_work(5))]);
+        .git_bare(&["rev-parse", &forge.request_branch_name(&scale_work(5))]);
     let show = |run: &Value, state: &str| {
-        forge.respond("/actions/runs", 200, json!({"workflow_runs": [run]}));
+        forge.override_response("/actions/runs", 200, json!({"workflow_runs": [run]}));
         let pull = json!({"head": {"sha": commit}, "mergeable_state": state});
-        forge.respond("/pulls/1", 200, pull);
+        forge.override_response("/pulls/1", 200, pull);
     };
     show(&json!({"name": "lint", "status": "queued"}), "clean");
     forge.assert_pending(&scale_work(5), "lint").await;
@@ -84,11 +84,11 @@ async fn waits_for_the_pipelines_of_both_branch_and_request() {
             {"id": 1, "ref": "picket/1", "status": "failed"},
         ])
     };
-    forge.respond("/pipelines", 200, pipelines("running"));
+    forge.override_response("/pipelines", 200, pipelines("running"));
     forge
         .assert_pending(&scale_work(5), "pipeline 2: running")
         .await;
-    forge.respond("/pipelines", 200, pipelines("success"));
+    forge.override_response("/pipelines", 200, pipelines("success"));
     assert_mergeable(&forge).await;
 }
 
@@ -100,11 +100,11 @@ async fn polls_running_checks_every_ten_seconds() {
     let clock = Arc::new(move || *time.lock().unwrap());
     let executor = GitOpsExecutor::open(&forge.settings(), &"east".into(), &state, clock).unwrap();
     let pending = executor.prepare(&scale_work(5)).await.unwrap_err();
-    let requests = forge.server.all().len();
+    let requests = forge.server.all_requests().len();
     forge.pass_checks();
     *now.lock().unwrap() = NOW.plus_ms(9_999);
     assert_eq!(executor.prepare(&scale_work(5)).await, Err(pending));
-    assert_eq!(forge.server.all().len(), requests);
+    assert_eq!(forge.server.all_requests().len(), requests);
     *now.lock().unwrap() = NOW.plus_ms(10_000);
     executor.prepare(&scale_work(5)).await.unwrap();
 }
@@ -143,6 +143,9 @@ async fn sends_nothing_until_a_rate_limit_ends() {
         assert!(first.ends_with(&format!("another {pause_s} s")), "{first}");
         let second = executor.prepare(&scale_work(5)).await.unwrap_err();
         assert!(matches!(second, PortError::Unavailable { .. }), "{second}");
-        assert_eq!(server.all().len(), if pause_s == 0 { 2 } else { 1 });
+        assert_eq!(
+            server.all_requests().len(),
+            if pause_s == 0 { 2 } else { 1 }
+        );
     }
 }

@@ -1,10 +1,12 @@
 //! Tests that each claim takes effect at most once, despite crashes, races and forged commits.
 
-use crate::repository::{CART_MANIFEST_PATH, NOW, Repository, cart_manifest, scale_work, work};
+use crate::repository::{
+    CART_MANIFEST_PATH, NOW, TestRepository, cart_manifest, cart_work, scale_work,
+};
 use picket_core::action::Remediation;
-use picket_core::ports::{PortError, Proof, RemediationExecutor as _};
+use picket_core::ports::{EffectProof, PortError, RemediationExecutor as _};
 use picket_core::scope::FencingToken;
-use picket_executor_conformance::claimed;
+use picket_executor_conformance::signed_claim;
 use picket_gitops::GitOpsError;
 use std::os::unix::fs::PermissionsExt as _;
 use std::sync::Arc;
@@ -13,14 +15,14 @@ use std::time::Duration;
 #[tokio::test]
 async fn exactly_one_concurrent_push_wins() {
     for _ in 0..5 {
-        let repository = Repository::new();
+        let repository = TestRepository::new();
         let executors = [
             repository.executor_with(&repository.settings(), "a"),
             repository.executor_with(&repository.settings(), "b"),
         ];
         let works = [
             scale_work(5),
-            work(Remediation::SetMemoryLimit {
+            cart_work(Remediation::SetMemoryLimit {
                 container: "cart".into(),
                 limit_bytes: 1 << 30,
             }),
@@ -30,8 +32,8 @@ async fn exactly_one_concurrent_push_wins() {
             executors[1].prepare(&works[1]).await.unwrap(),
         ];
         let claims = [
-            claimed("act-1", &works[0], 7),
-            claimed("act-2", &works[1], 8),
+            signed_claim("act-1", &works[0], 7),
+            signed_claim("act-2", &works[1], 8),
         ];
         let (first, second) = tokio::join!(
             executors[0].execute(&claims[0], &befores[0], NOW),
@@ -57,9 +59,9 @@ async fn exactly_one_concurrent_push_wins() {
             let landed = won[usize::from(entry == "act-2")];
             assert!(
                 if landed {
-                    matches!(proof, Proof::Effect(_))
+                    matches!(proof, EffectProof::Effect(_))
                 } else {
-                    proof == Proof::Absence
+                    proof == EffectProof::Absence
                 },
                 "{entry}: {proof:?}"
             );
@@ -72,9 +74,9 @@ async fn exactly_one_concurrent_push_wins() {
 async fn proof_is_correct_after_crash_at_any_point() {
     let (mut landed, mut lost) = (0, 0);
     for step in 0..24_u64 {
-        let repository = Repository::new();
+        let repository = TestRepository::new();
         let before = repository.executor().prepare(&scale_work(5)).await.unwrap();
-        let claim = claimed("act-1", &scale_work(5), 7);
+        let claim = signed_claim("act-1", &scale_work(5), 7);
         let executor = repository.executor();
         // The future is dropped at an arbitrary point, which also terminates its git processes.
         let answer = tokio::time::timeout(
@@ -95,7 +97,7 @@ async fn proof_is_correct_after_crash_at_any_point() {
             .await
             .unwrap();
         match &proof {
-            Proof::Effect(receipt) => {
+            EffectProof::Effect(receipt) => {
                 assert_eq!(
                     repository.read_file(CART_MANIFEST_PATH).unwrap(),
                     cart_manifest(2, 5)
@@ -105,7 +107,7 @@ async fn proof_is_correct_after_crash_at_any_point() {
                 }
                 landed += 1;
             }
-            Proof::Absence => {
+            EffectProof::Absence => {
                 assert!(answer.is_err(), "it was answered: {answer:?}");
                 assert_eq!(
                     repository.read_file(CART_MANIFEST_PATH).unwrap(),
@@ -113,7 +115,7 @@ async fn proof_is_correct_after_crash_at_any_point() {
                 );
                 lost += 1;
             }
-            Proof::Neither(why) => panic!("{why}"),
+            EffectProof::Neither(why) => panic!("{why}"),
         }
         let state = (
             repository.read_file(CART_MANIFEST_PATH),
@@ -151,16 +153,16 @@ async fn proof_is_correct_after_crash_at_any_point() {
 
 #[tokio::test]
 async fn executes_from_fresh_mirror() {
-    let repository = Repository::new();
+    let repository = TestRepository::new();
     let before = repository.executor().prepare(&scale_work(5)).await.unwrap();
     let elsewhere = repository.executor_with(&repository.settings(), "elsewhere");
     let receipt = elsewhere
-        .execute(&claimed("act-1", &scale_work(5), 7), &before, NOW)
+        .execute(&signed_claim("act-1", &scale_work(5), 7), &before, NOW)
         .await
         .unwrap();
     let again = repository
         .executor()
-        .execute(&claimed("act-1", &scale_work(5), 7), &before, NOW)
+        .execute(&signed_claim("act-1", &scale_work(5), 7), &before, NOW)
         .await
         .unwrap();
     assert_eq!(
@@ -171,11 +173,11 @@ async fn executes_from_fresh_mirror() {
 
 #[tokio::test]
 async fn an_effect_is_found_under_later_commits() {
-    let repository = Repository::new();
+    let repository = TestRepository::new();
     let executor = repository.executor();
     let before = executor.prepare(&scale_work(5)).await.unwrap();
     let receipt = executor
-        .execute(&claimed("act-1", &scale_work(5), 7), &before, NOW)
+        .execute(&signed_claim("act-1", &scale_work(5), 7), &before, NOW)
         .await
         .unwrap();
     repository.commit("by hand", &[(CART_MANIFEST_PATH, &cart_manifest(3, 9))]);
@@ -189,12 +191,12 @@ async fn an_effect_is_found_under_later_commits() {
         )
         .await
         .unwrap();
-    assert_eq!(proof, Proof::Effect(receipt));
+    assert_eq!(proof, EffectProof::Effect(receipt));
 }
 
 #[tokio::test]
-async fn a_rewritten_history_proves_nothing() {
-    let repository = Repository::new();
+async fn proof_is_inconclusive_after_history_rewrite() {
+    let repository = TestRepository::new();
     let executor = repository.executor();
     let before = executor.prepare(&scale_work(5)).await.unwrap();
     repository.rewrite_last_commit();
@@ -209,11 +211,11 @@ async fn a_rewritten_history_proves_nothing() {
         .await
         .unwrap();
     assert!(
-        matches!(&proof, Proof::Neither(why) if why.contains("rewritten")),
+        matches!(&proof, EffectProof::Neither(why) if why.contains("rewritten")),
         "{proof:?}"
     );
     let late = executor
-        .execute(&claimed("act-1", &scale_work(5), 7), &before, NOW)
+        .execute(&signed_claim("act-1", &scale_work(5), 7), &before, NOW)
         .await;
     assert!(matches!(late, Err(PortError::Conflict { .. })), "{late:?}");
     repository.git_bare(&["update-ref", "-d", "refs/heads/main"]);
@@ -228,14 +230,14 @@ async fn a_rewritten_history_proves_nothing() {
         .await
         .unwrap();
     assert!(
-        matches!(&proof, Proof::Neither(why) if why.contains("does not exist")),
+        matches!(&proof, EffectProof::Neither(why) if why.contains("does not exist")),
         "{proof:?}"
     );
 }
 
 #[tokio::test]
 async fn ignores_forged_stamp_and_fence() {
-    let repository = Repository::new();
+    let repository = TestRepository::new();
     let executor = repository.executor();
     let before = executor.prepare(&scale_work(5)).await.unwrap();
     let forged = "picket: scale\n\nPicket-Action-Id: act-1\nPicket-Act: scale\nPicket-Fencing-Token: ns:east/shop 99\n";
@@ -251,12 +253,12 @@ async fn ignores_forged_stamp_and_fence() {
         .await
         .unwrap();
     assert!(
-        matches!(&proof, Proof::Neither(why) if why.contains("has the entry's id")),
+        matches!(&proof, EffectProof::Neither(why) if why.contains("has the entry's id")),
         "{proof:?}"
     );
     assert_eq!(
         executor
-            .prepare(&work(Remediation::RolloutRestart))
+            .prepare(&cart_work(Remediation::RolloutRestart))
             .await
             .unwrap()
             .token,
@@ -266,7 +268,7 @@ async fn ignores_forged_stamp_and_fence() {
 
 #[tokio::test]
 async fn fences_are_per_namespace_and_persistent() {
-    let repository = Repository::new();
+    let repository = TestRepository::new();
     let mut settings = repository.settings();
     settings.entries[0].namespaces.push("pay".into());
     let executor = repository.executor_with(&settings, "state");
@@ -307,7 +309,7 @@ async fn fences_are_per_namespace_and_persistent() {
 
 #[tokio::test]
 async fn protected_branch_refuses_with_reason() {
-    let repository = Repository::new();
+    let repository = TestRepository::new();
     let before = repository.executor().prepare(&scale_work(5)).await.unwrap();
     let hook = repository.bare_path().join("hooks/pre-receive");
     std::fs::create_dir_all(hook.parent().unwrap()).unwrap();
@@ -315,7 +317,7 @@ async fn protected_branch_refuses_with_reason() {
     std::fs::set_permissions(&hook, std::fs::Permissions::from_mode(0o755)).unwrap();
     let answer = repository
         .executor()
-        .execute(&claimed("act-1", &scale_work(5), 7), &before, NOW)
+        .execute(&signed_claim("act-1", &scale_work(5), 7), &before, NOW)
         .await;
     assert!(
         matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("main is frozen")),
@@ -348,12 +350,12 @@ async fn protected_branch_refuses_with_reason() {
         )
         .await
         .unwrap();
-    assert_eq!(proof, Proof::Absence);
+    assert_eq!(proof, EffectProof::Absence);
 }
 
 #[tokio::test]
 async fn proof_finds_push_that_timed_out() {
-    let repository = Repository::new();
+    let repository = TestRepository::new();
     let before = repository.executor().prepare(&scale_work(5)).await.unwrap();
     let hook = repository.bare_path().join("hooks/post-receive");
     std::fs::create_dir_all(hook.parent().unwrap()).unwrap();
@@ -364,7 +366,7 @@ async fn proof_finds_push_that_timed_out() {
     settings.git_timeout_s = 2;
     let executor = repository.executor_with(&settings, "state");
     let answer = executor
-        .execute(&claimed("act-1", &scale_work(5), 7), &before, NOW)
+        .execute(&signed_claim("act-1", &scale_work(5), 7), &before, NOW)
         .await;
     assert!(
         matches!(answer, Err(PortError::Timeout { .. })),
@@ -380,12 +382,12 @@ async fn proof_finds_push_that_timed_out() {
         )
         .await
         .unwrap();
-    assert!(matches!(proof, Proof::Effect(_)), "{proof:?}");
+    assert!(matches!(proof, EffectProof::Effect(_)), "{proof:?}");
 }
 
 #[tokio::test]
 async fn removes_stale_git_lock() {
-    let repository = Repository::new();
+    let repository = TestRepository::new();
     repository.executor().prepare(&scale_work(5)).await.unwrap();
     let mut copies = std::fs::read_dir(repository.path().join("state"))
         .unwrap()
@@ -406,7 +408,7 @@ async fn removes_stale_git_lock() {
 
 #[tokio::test]
 async fn open_rejects_locked_directory_and_bad_settings() {
-    let repository = Repository::new();
+    let repository = TestRepository::new();
     let _held = repository.executor();
     let good = repository.settings();
     let open = |settings: &picket_gitops::GitOpsSettings| {
@@ -427,7 +429,7 @@ async fn open_rejects_locked_directory_and_bad_settings() {
 
 #[tokio::test]
 async fn ignores_unsigned_trailers_if_signers_are_configured() {
-    let repository = Repository::new();
+    let repository = TestRepository::new();
     let key = repository.path().join("picket.key");
     let made = std::process::Command::new("ssh-keygen")
         .args(["-q", "-t", "ed25519", "-N", "", "-C", "picket", "-f"])
@@ -444,7 +446,7 @@ async fn ignores_unsigned_trailers_if_signers_are_configured() {
     let executor = repository.executor_with(&settings, "state");
     let before = executor.prepare(&scale_work(5)).await.unwrap();
     let receipt = executor
-        .execute(&claimed("act-1", &scale_work(5), 7), &before, NOW)
+        .execute(&signed_claim("act-1", &scale_work(5), 7), &before, NOW)
         .await
         .unwrap();
     assert!(
@@ -462,7 +464,7 @@ async fn ignores_unsigned_trailers_if_signers_are_configured() {
         )
         .await
         .unwrap();
-    assert_eq!(proof, Proof::Effect(receipt));
+    assert_eq!(proof, EffectProof::Effect(receipt));
     drop(executor);
     // An unsigned fence with the same email address counts only for an executor that
     // requires no signatures.
@@ -471,7 +473,7 @@ async fn ignores_unsigned_trailers_if_signers_are_configured() {
         .fence(&scale_work(5), FencingToken(40))
         .await
         .unwrap();
-    let restart = work(Remediation::RolloutRestart);
+    let restart = cart_work(Remediation::RolloutRestart);
     assert_eq!(
         repository
             .executor_with(&settings, "state")

@@ -1,9 +1,9 @@
 //! Runs the common conformance suite for each kind of action.
 
-use crate::repository::{CART_MANIFEST_PATH, Repository, cart_manifest, work};
+use crate::repository::{CART_MANIFEST_PATH, TestRepository, cart_manifest, cart_work};
 use picket_core::action::Remediation;
 use picket_core::proposal::Work;
-use picket_executor_conformance::Sink;
+use picket_executor_conformance::ExecutorFixture;
 use picket_gitops::GitOpsExecutor;
 use serde_json::{Value, json};
 
@@ -11,7 +11,7 @@ const VOLUME_PATH: &str = "clusters/east/shop/volume.yaml";
 const POLICY_PATH: &str = "clusters/east/shop/picket-quarantine-cart.yaml";
 
 struct ActionFixture {
-    repository: Repository,
+    repository: TestRepository,
     remediation: Remediation,
 }
 
@@ -25,7 +25,7 @@ impl ActionFixture {
     }
 }
 
-impl Sink for ActionFixture {
+impl ExecutorFixture for ActionFixture {
     type Executor = GitOpsExecutor;
 
     fn executor(&self) -> GitOpsExecutor {
@@ -33,7 +33,7 @@ impl Sink for ActionFixture {
     }
 
     fn act(&self) -> Work {
-        work(self.remediation.clone())
+        cart_work(self.remediation.clone())
     }
 
     async fn state(&self) -> Value {
@@ -80,9 +80,9 @@ impl Sink for ActionFixture {
 }
 
 async fn run_conformance_suite(remediation: Remediation) {
-    picket_executor_conformance::all(|| async {
+    picket_executor_conformance::run_suite(|| async {
         ActionFixture {
-            repository: Repository::new(),
+            repository: TestRepository::new(),
             remediation: remediation.clone(),
         }
     })

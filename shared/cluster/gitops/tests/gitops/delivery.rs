@@ -1,11 +1,11 @@
 //! Tests the sync requests to Argo CD and Flux, and the interpretation of their status.
 
-use crate::repository::{CART_MANIFEST_PATH, NOW, Repository, cart_manifest, scale_work};
+use crate::repository::{CART_MANIFEST_PATH, NOW, TestRepository, cart_manifest, scale_work};
 use crate::server::{MockServer, json_response};
 use picket_core::ports::{PortError, RemediationExecutor as _};
-use picket_executor_conformance::claimed;
+use picket_executor_conformance::signed_claim;
 use picket_gitops::{
-    ControllerKind, ControllerSettings, DeliveryController as _, Flux, GitOpsSettings,
+    ControllerKind, ControllerSettings, DeliveryController as _, FluxClient, GitOpsSettings,
 };
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex};
@@ -20,7 +20,7 @@ const GIT_REPOSITORY_PATH: &str =
 type SharedResponse = Arc<Mutex<(u16, Value)>>;
 
 pub async fn start_mock_controller(
-    repository: &Repository,
+    repository: &TestRepository,
     kind: ControllerKind,
 ) -> (MockServer, SharedResponse, GitOpsSettings) {
     let object: SharedResponse = Arc::new(Mutex::new((200, json!({}))));
@@ -62,13 +62,13 @@ fn set_response(object: &SharedResponse, value: Value) {
 
 #[tokio::test]
 async fn syncs_argo_cd_and_reads_status() {
-    let repository = Repository::new();
+    let repository = TestRepository::new();
     let (server, object, settings) =
         start_mock_controller(&repository, ControllerKind::ArgoCd).await;
     let executor = repository.executor_with(&settings, "state");
     let before = executor.prepare(&scale_work(5)).await.unwrap();
     let commit = executor
-        .execute(&claimed("act-1", &scale_work(5), 7), &before, NOW)
+        .execute(&signed_claim("act-1", &scale_work(5), 7), &before, NOW)
         .await
         .unwrap()
         .resource_version_after;
@@ -83,13 +83,13 @@ async fn syncs_argo_cd_and_reads_status() {
     );
     assert!(
         server
-            .all()
+            .all_requests()
             .iter()
             .all(|asked| !asked.path.contains("rollback"))
     );
 
     let argocd =
-        picket_gitops::ArgoCd::new(&settings.entries[0].controller, Duration::from_secs(5))
+        picket_gitops::ArgoCdClient::new(&settings.entries[0].controller, Duration::from_secs(5))
             .unwrap();
     let operation = |phase: &str| json!({"phase": phase, "message": "one or more objects failed", "syncResult": {"revision": commit}});
     let old = before.resource_version.as_str();
@@ -145,10 +145,12 @@ async fn syncs_argo_cd_and_reads_status() {
 
 #[tokio::test]
 async fn reports_delivery_problem_once() {
-    let repository = Repository::new();
+    let repository = TestRepository::new();
     let (_server, object, settings) =
         start_mock_controller(&repository, ControllerKind::ArgoCd).await;
-    let mut watch = repository.executor_with(&settings, "state").deliveries();
+    let mut watch = repository
+        .executor_with(&settings, "state")
+        .delivery_watch();
     let heals = json!({"syncPolicy": {"automated": {"selfHeal": true}}});
     let cart = |status: &str| {
         json!({"spec": heals, "status": {"sync": {"status": status, "revision": "c"},
@@ -186,7 +188,7 @@ async fn reports_delivery_problem_once() {
 
 #[tokio::test]
 async fn auto_sync_only_refreshes_and_sync_failure_keeps_merge() {
-    let repository = Repository::new();
+    let repository = TestRepository::new();
     let (server, object, settings) =
         start_mock_controller(&repository, ControllerKind::ArgoCd).await;
     set_response(
@@ -198,15 +200,20 @@ async fn auto_sync_only_refreshes_and_sync_failure_keeps_merge() {
     let executor = repository.executor_with(&settings, "state");
     let before = executor.prepare(&scale_work(5)).await.unwrap();
     executor
-        .execute(&claimed("act-1", &scale_work(5), 7), &before, NOW)
+        .execute(&signed_claim("act-1", &scale_work(5), 7), &before, NOW)
         .await
         .unwrap();
     server
         .wait_until_answered(|asked| asked.query == "refresh=normal")
         .await;
-    assert!(server.all().iter().all(|asked| asked.method == "GET"));
+    assert!(
+        server
+            .all_requests()
+            .iter()
+            .all(|asked| asked.method == "GET")
+    );
     let argocd =
-        picket_gitops::ArgoCd::new(&settings.entries[0].controller, Duration::from_secs(5))
+        picket_gitops::ArgoCdClient::new(&settings.entries[0].controller, Duration::from_secs(5))
             .unwrap();
     let delivery = argocd.delivery().await.unwrap();
     assert!(delivery.self_heals);
@@ -220,7 +227,7 @@ async fn auto_sync_only_refreshes_and_sync_failure_keeps_merge() {
     };
     let before = executor.prepare(&second).await.unwrap();
     executor
-        .execute(&claimed("act-2", &second, 8), &before, NOW)
+        .execute(&signed_claim("act-2", &second, 8), &before, NOW)
         .await
         .unwrap();
     assert_ne!(
@@ -232,7 +239,7 @@ async fn auto_sync_only_refreshes_and_sync_failure_keeps_merge() {
 
 #[tokio::test]
 async fn syncs_flux_and_reads_status() {
-    let repository = Repository::new();
+    let repository = TestRepository::new();
     let (server, object, settings) = start_mock_controller(&repository, ControllerKind::Flux).await;
     set_response(
         &object,
@@ -241,12 +248,12 @@ async fn syncs_flux_and_reads_status() {
     let executor = repository.executor_with(&settings, "state");
     let before = executor.prepare(&scale_work(5)).await.unwrap();
     let commit = executor
-        .execute(&claimed("act-1", &scale_work(5), 7), &before, NOW)
+        .execute(&signed_claim("act-1", &scale_work(5), 7), &before, NOW)
         .await
         .unwrap()
         .resource_version_after;
     server
-        .wait_until_answered(|asked| asked.is("PATCH", KUSTOMIZATION_PATH))
+        .wait_until_answered(|asked| asked.matches("PATCH", KUSTOMIZATION_PATH))
         .await;
     for path in [GIT_REPOSITORY_PATH, KUSTOMIZATION_PATH] {
         let asked = server.requests("PATCH", path);
@@ -262,7 +269,7 @@ async fn syncs_flux_and_reads_status() {
         assert!(mark.contains(&commit), "{mark}");
         assert_eq!(asked[0].body.as_object().unwrap().len(), 1);
     }
-    let flux = Flux::new(&settings.entries[0].controller, Duration::from_secs(5)).unwrap();
+    let flux = FluxClient::new(&settings.entries[0].controller, Duration::from_secs(5)).unwrap();
     let status = |status: &str, applied: &str| {
         json!({"status": {"lastAppliedRevision": format!("main@sha1:{applied}"),
             "conditions": [{"type": "Ready", "status": status, "reason": "Because", "message": "of this"}]}})
@@ -286,7 +293,7 @@ async fn syncs_flux_and_reads_status() {
         );
         assert!(is.why.contains(why), "{}", is.why);
     }
-    flux.suspend(false).await.unwrap();
+    flux.set_suspended(false).await.unwrap();
     assert_eq!(
         server
             .requests("PATCH", KUSTOMIZATION_PATH)
@@ -299,7 +306,7 @@ async fn syncs_flux_and_reads_status() {
 
 #[tokio::test]
 async fn a_slow_argo_cd_neither_delays_the_action_nor_loses_the_sync() {
-    let repository = Repository::new();
+    let repository = TestRepository::new();
     let (_, _, mut settings) = start_mock_controller(&repository, ControllerKind::ArgoCd).await;
     let action_ended = Arc::new(tokio::sync::Notify::new());
     let ended = action_ended.clone();
@@ -319,7 +326,7 @@ async fn a_slow_argo_cd_neither_delays_the_action_nor_loses_the_sync() {
     let executor = repository.executor_with(&settings, "state");
     let before = executor.prepare(&scale_work(5)).await.unwrap();
     executor
-        .execute(&claimed("act-1", &scale_work(5), 7), &before, NOW)
+        .execute(&signed_claim("act-1", &scale_work(5), 7), &before, NOW)
         .await
         .unwrap();
     action_ended.notify_one();
@@ -330,12 +337,12 @@ async fn a_slow_argo_cd_neither_delays_the_action_nor_loses_the_sync() {
 
 #[tokio::test]
 async fn commits_only_while_sync_windows_allow_it() {
-    let repository = Repository::new();
+    let repository = TestRepository::new();
     let (_server, object, settings) =
         start_mock_controller(&repository, ControllerKind::ArgoCd).await;
     let executor = repository.executor_with(&settings, "state");
     let argocd =
-        picket_gitops::ArgoCd::new(&settings.entries[0].controller, Duration::from_secs(5))
+        picket_gitops::ArgoCdClient::new(&settings.entries[0].controller, Duration::from_secs(5))
             .unwrap();
     let [allow, deny] = ["allow", "deny"].map(|kind| {
         json!({"kind": kind, "schedule": "0 22 * * *", "duration": "8h", "manualSync": true})
@@ -372,7 +379,7 @@ async fn commits_only_while_sync_windows_allow_it() {
 
 #[tokio::test]
 async fn commits_nothing_while_flux_is_suspended() {
-    let repository = Repository::new();
+    let repository = TestRepository::new();
     let (_, _, mut settings) = start_mock_controller(&repository, ControllerKind::Flux).await;
     for suspended in [KUSTOMIZATION_PATH, GIT_REPOSITORY_PATH] {
         let server = MockServer::start(move |asked| {
@@ -393,12 +400,14 @@ async fn commits_nothing_while_flux_is_suspended() {
 
 #[tokio::test]
 async fn notices_self_heal_between_two_polls() {
-    let repository = Repository::new();
+    let repository = TestRepository::new();
     let (_server, object, settings) =
         start_mock_controller(&repository, ControllerKind::ArgoCd).await;
     let cart = json!([{"kind": "Deployment", "namespace": "shop", "name": "cart"}]);
     for (automated, expected) in [(true, [0, 0, 0, 0, 1]), (false, [0; 5])] {
-        let mut watch = repository.executor_with(&settings, "state").deliveries();
+        let mut watch = repository
+            .executor_with(&settings, "state")
+            .delivery_watch();
         for (minute, expected) in [1, 1, 1, 2, 3].into_iter().zip(expected) {
             let operation = json!({
                 "operation": {"initiatedBy": {"automated": automated}, "sync": {"resources": cart}},

@@ -1,15 +1,18 @@
 //! Tests that requests are opened once, and merged only when their checks have succeeded.
 
-use crate::repository::{CART_MANIFEST_PATH, NOW, Repository, cart_manifest, scale_work, work};
+use crate::repository::{
+    CART_MANIFEST_PATH, NOW, TestRepository, cart_manifest, cart_work, scale_work,
+};
 use crate::routes::MockClusterExecutor;
 use crate::server::{MockServer, RecordedRequest};
 use picket_core::action::Remediation;
-use picket_core::ports::{PortError, Proof, RemediationExecutor as _};
+use picket_core::ports::{EffectProof, PortError, RemediationExecutor as _};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
-use picket_executor_conformance::claimed;
+use picket_executor_conformance::signed_claim;
 use picket_gitops::{
-    ForgeKind, ForgeSettings, GitOpsExecutor, GitOpsSettings, Route, Routed, Routes,
+    ForgeKind, ForgeSettings, GitOpsExecutor, GitOpsSettings, NamespaceRoutes, Route,
+    RoutingExecutor,
 };
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -30,7 +33,7 @@ struct MockProject {
 }
 
 pub struct MockForge {
-    pub repository: Repository,
+    pub repository: TestRepository,
     pub server: MockServer,
     project: Arc<Mutex<MockProject>>,
     kind: ForgeKind,
@@ -61,7 +64,7 @@ fn handle_github_request(
         !asked.header("user-agent").is_empty(),
         "GitHub refuses requests without"
     );
-    if asked.is("GET", "/repos/team/deploy/pulls") {
+    if asked.matches("GET", "/repos/team/deploy/pulls") {
         assert!(
             asked.query.contains("state=all")
                 && asked.query.contains("head=team%3Apicket%2F")
@@ -69,7 +72,7 @@ fn handle_github_request(
         );
         return (200, json!(project.requests));
     }
-    if asked.is("POST", "/repos/team/deploy/pulls") {
+    if asked.matches("POST", "/repos/team/deploy/pulls") {
         let branch = asked.body["head"].as_str().unwrap();
         assert_eq!(asked.body["base"], "main");
         let number = project.requests.len() + 1;
@@ -94,10 +97,10 @@ fn handle_github_request(
         let idle = json!({"app": {"slug": "x"}, "status": "queued", "latest_check_runs_count": 0});
         return (200, json!({"total_count": 1, "check_suites": [idle]}));
     }
-    if asked.is("GET", "/repos/team/deploy/branches/main") {
+    if asked.matches("GET", "/repos/team/deploy/branches/main") {
         return (200, json!({"protected": false}));
     }
-    if asked.is("GET", "/repos/team/deploy/rules/branches/main") {
+    if asked.matches("GET", "/repos/team/deploy/rules/branches/main") {
         return (403, json!({"message": "Upgrade to GitHub Pro"}));
     }
     // GitHub reports "pending" as the combined state if there are no statuses.
@@ -118,14 +121,14 @@ fn handle_gitlab_request(
 ) -> (u16, Value) {
     assert_eq!(asked.header("private-token"), "t0ken");
     let requests = "/api/v4/projects/team%2Fdeploy/merge_requests";
-    if asked.is("GET", requests) {
+    if asked.matches("GET", requests) {
         assert!(
             asked.query.contains("source_branch=picket%2F")
                 && asked.query.contains("target_branch=main")
         );
         return (200, json!(project.requests));
     }
-    if asked.is("POST", requests) {
+    if asked.matches("POST", requests) {
         let branch = asked.body["source_branch"].as_str().unwrap();
         assert_eq!(
             (
@@ -152,7 +155,8 @@ fn handle_gitlab_request(
         return (200, project.requests[0].clone());
     }
     assert!(
-        asked.is("GET", "/api/v4/projects/team%2Fdeploy/pipelines") && asked.query.contains("sha="),
+        asked.matches("GET", "/api/v4/projects/team%2Fdeploy/pipelines")
+            && asked.query.contains("sha="),
         "{asked:?}"
     );
     (
@@ -168,7 +172,7 @@ fn handle_gitlab_request(
 impl MockForge {
     pub async fn new(kind: ForgeKind) -> Self {
         let (repository, project) = (
-            Repository::new(),
+            TestRepository::new(),
             Arc::new(Mutex::new(MockProject::default())),
         );
         let (bare, shared) = (repository.bare_path(), project.clone());
@@ -248,7 +252,7 @@ impl MockForge {
         );
     }
 
-    pub fn respond(&self, path_end: &'static str, status: u16, body: Value) {
+    pub fn override_response(&self, path_end: &'static str, status: u16, body: Value) {
         self.project
             .lock()
             .unwrap()
@@ -260,7 +264,7 @@ impl MockForge {
         self.project.lock().unwrap().requests.len()
     }
 
-    pub fn branch(&self, work: &Work) -> String {
+    pub fn request_branch_name(&self, work: &Work) -> String {
         format!("picket/{}", &work.digest().0[..16])
     }
 }
@@ -293,7 +297,7 @@ async fn opens_request_once_and_merges_after_checks() {
                 && request.contains(&scale_work(5).digest().0),
             "{request}"
         );
-        let branch = forge.branch(&scale_work(5));
+        let branch = forge.request_branch_name(&scale_work(5));
         let requested = forge.repository.git_bare(&["rev-parse", &branch]);
         forge.pass_checks();
         // A change of another file does not invalidate the request.
@@ -305,7 +309,7 @@ async fn opens_request_once_and_merges_after_checks() {
         assert_eq!(before.resource_version, head);
         let receipt = forge
             .executor()
-            .execute(&claimed("act-1", &scale_work(5), 7), &before, NOW)
+            .execute(&signed_claim("act-1", &scale_work(5), 7), &before, NOW)
             .await
             .unwrap();
         assert_eq!(
@@ -334,7 +338,7 @@ async fn opens_request_once_and_merges_after_checks() {
             )
             .await
             .unwrap();
-        assert_eq!(proof, Proof::Effect(receipt));
+        assert_eq!(proof, EffectProof::Effect(receipt));
         assert_eq!(forge.request_count(), 1);
     }
 }
@@ -373,14 +377,14 @@ async fn rebuilds_request_after_file_change() {
     forge.assert_pending(&scale_work(5), "begun").await;
     let first = forge
         .repository
-        .git_bare(&["rev-parse", &forge.branch(&scale_work(5))]);
+        .git_bare(&["rev-parse", &forge.request_branch_name(&scale_work(5))]);
     forge
         .repository
         .commit("v3", &[(CART_MANIFEST_PATH, &cart_manifest(3, 3))]);
     forge.assert_pending(&scale_work(5), "begun").await;
     let second = forge
         .repository
-        .git_bare(&["rev-parse", &forge.branch(&scale_work(5))]);
+        .git_bare(&["rev-parse", &forge.request_branch_name(&scale_work(5))]);
     assert_ne!(first, second);
     assert_eq!(
         forge
@@ -398,7 +402,7 @@ async fn rebuilds_request_after_file_change() {
             "clone",
             "--quiet",
             "--branch",
-            &forge.branch(&scale_work(5)),
+            &forge.request_branch_name(&scale_work(5)),
             "deploy.git",
             "other",
         ],
@@ -411,7 +415,7 @@ async fn rebuilds_request_after_file_change() {
     let before = forge.executor().prepare(&scale_work(5)).await.unwrap();
     forge
         .executor()
-        .execute(&claimed("act-1", &scale_work(5), 7), &before, NOW)
+        .execute(&signed_claim("act-1", &scale_work(5), 7), &before, NOW)
         .await
         .unwrap();
     assert_eq!(
@@ -431,7 +435,7 @@ async fn repeated_action_opens_new_request() {
         let before = forge.executor().prepare(&scale_work(5)).await.unwrap();
         forge
             .executor()
-            .execute(&claimed(entry, &scale_work(5), token), &before, NOW)
+            .execute(&signed_claim(entry, &scale_work(5), token), &before, NOW)
             .await
             .unwrap();
         assert_eq!(
@@ -454,14 +458,14 @@ async fn repeated_action_opens_new_request() {
 async fn restart_uses_time_of_request() {
     let (forge, restart) = (
         MockForge::new(ForgeKind::GitHub).await,
-        work(Remediation::RolloutRestart),
+        cart_work(Remediation::RolloutRestart),
     );
     forge.pass_checks();
     let before = forge.executor().prepare(&restart).await.unwrap();
     let later = NOW.plus_ms(3_600_000);
     let receipt = forge
         .executor()
-        .execute(&claimed("act-1", &restart, 7), &before, later)
+        .execute(&signed_claim("act-1", &restart, 7), &before, later)
         .await
         .unwrap();
     assert!(
@@ -476,7 +480,7 @@ async fn restart_uses_time_of_request() {
         .prove(&"act-1".into(), FencingToken(7), &restart, &before, later)
         .await
         .unwrap();
-    assert_eq!(proof, Proof::Effect(receipt));
+    assert_eq!(proof, EffectProof::Effect(receipt));
 }
 
 #[tokio::test]
@@ -487,8 +491,8 @@ async fn abandon_closes_request() {
         forge.assert_pending(&scale_work(5), "begun").await;
         let mut settings = forge.settings();
         settings.entries[0].route = Route::Git;
-        let routes = Routes::of(&settings, &"east".into());
-        let routed = Routed::new(
+        let routes = NamespaceRoutes::from_settings(&settings, &"east".into());
+        let routed = RoutingExecutor::new(
             MockClusterExecutor::new(Ok(json!({}))),
             forge.executor(),
             routes,

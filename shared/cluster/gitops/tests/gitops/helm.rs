@@ -1,14 +1,14 @@
 //! Tests changes of Helm values.
 
 use crate::acts::undo_work;
-use crate::repository::{NOW, Repository, scale_work, work};
+use crate::repository::{NOW, TestRepository, cart_work, scale_work};
 use crate::routes::MockClusterExecutor;
 use picket_core::action::Remediation;
 use picket_core::outcome::Receipt;
-use picket_core::ports::{Proof, RemediationExecutor as _};
+use picket_core::ports::{EffectProof, RemediationExecutor as _};
 use picket_core::proposal::Work;
-use picket_executor_conformance::claimed;
-use picket_gitops::{GitOpsSettings, HelmValues, Route, Routed, Routes};
+use picket_executor_conformance::signed_claim;
+use picket_gitops::{GitOpsSettings, HelmValues, NamespaceRoutes, Route, RoutingExecutor};
 use serde_json::json;
 
 const RELEASE_PATH: &str = "clusters/east/shop/release.yaml";
@@ -25,7 +25,7 @@ spec:
         memory: 512Mi
 ";
 
-fn settings(repository: &Repository, change: fn(&mut HelmValues)) -> GitOpsSettings {
+fn settings(repository: &TestRepository, change: fn(&mut HelmValues)) -> GitOpsSettings {
     let values = json!({
         "file": "release.yaml",
         "replicas": "/spec/values/replicaCount",
@@ -41,31 +41,31 @@ fn settings(repository: &Repository, change: fn(&mut HelmValues)) -> GitOpsSetti
 }
 
 fn routed_executor(
-    repository: &Repository,
+    repository: &TestRepository,
     change: fn(&mut HelmValues),
-) -> Routed<MockClusterExecutor> {
+) -> RoutingExecutor<MockClusterExecutor> {
     let settings = settings(repository, change);
     let pod = json!({"containers": [{"name": "proxy"}, {"name": "cart"}]});
-    Routed::new(
+    RoutingExecutor::new(
         MockClusterExecutor::new(Ok(json!({"spec": {"template": {"spec": pod}}}))),
         repository.executor_with(&settings, "state"),
-        Routes::of(&settings, &"east".into()),
+        NamespaceRoutes::from_settings(&settings, &"east".into()),
     )
 }
 
-async fn prepare_and_execute(repository: &Repository, token: u64, work: &Work) -> Receipt {
+async fn prepare_and_execute(repository: &TestRepository, token: u64, work: &Work) -> Receipt {
     let executor = routed_executor(repository, |_| {});
-    let claim = claimed(&format!("act-{token}"), work, token);
+    let claim = signed_claim(&format!("act-{token}"), work, token);
     let before = executor.prepare(work).await.unwrap();
     let receipt = executor.execute(&claim, &before, NOW).await.unwrap();
     let proof = executor.prove(claim.entry(), claim.token(), work, &before, NOW);
-    assert_eq!(proof.await, Ok(Proof::Effect(receipt.clone())));
+    assert_eq!(proof.await, Ok(EffectProof::Effect(receipt.clone())));
     receipt
 }
 
 #[tokio::test]
 async fn changes_values_and_undoes_the_change() {
-    let repository = Repository::new();
+    let repository = TestRepository::new();
     repository.commit("a release", &[(RELEASE_PATH, RELEASE_YAML)]);
     let shown = || repository.read_file(RELEASE_PATH).unwrap();
     let receipt = prepare_and_execute(&repository, 1, &scale_work(5)).await;
@@ -73,7 +73,7 @@ async fn changes_values_and_undoes_the_change() {
     prepare_and_execute(&repository, 2, &undo_work(&scale_work(5), &receipt)).await;
     assert_eq!(shown(), RELEASE_YAML);
 
-    let limit = work(Remediation::SetMemoryLimit {
+    let limit = cart_work(Remediation::SetMemoryLimit {
         container: "cart".into(),
         limit_bytes: 1 << 30,
     });
@@ -90,13 +90,13 @@ async fn changes_values_and_undoes_the_change() {
     prepare_and_execute(&repository, 4, &undo_work(&limit, &receipt)).await;
     assert_eq!(shown(), RELEASE_YAML.replace("Count: 3", "Count: 4"));
 
-    prepare_and_execute(&repository, 5, &work(Remediation::RolloutRestart)).await;
+    prepare_and_execute(&repository, 5, &cart_work(Remediation::RolloutRestart)).await;
     assert!(shown().contains("podAnnotations: {kubectl.kubernetes.io/restartedAt: "));
 }
 
 #[tokio::test]
 async fn refuses_what_the_values_do_not_cover() {
-    let repository = Repository::new();
+    let repository = TestRepository::new();
     repository.commit("a release", &[(RELEASE_PATH, RELEASE_YAML)]);
     let refuses = async |work: Work, change: fn(&mut HelmValues), reason: &str| {
         let error = routed_executor(&repository, change)
@@ -106,7 +106,7 @@ async fn refuses_what_the_values_do_not_cover() {
         assert!(error.to_string().contains(reason), "{error}");
     };
     refuses(
-        work(Remediation::Rollback { to_revision: 1 }),
+        cart_work(Remediation::Rollback { to_revision: 1 }),
         |_| {},
         "helm rollback",
     )

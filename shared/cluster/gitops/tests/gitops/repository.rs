@@ -66,15 +66,16 @@ spec:
     )
 }
 
-pub struct Repository {
+pub struct TestRepository {
     folder: tempfile::TempDir,
 }
 
-impl Repository {
+impl TestRepository {
     /// Creates a repository with two versions of the `cart` Deployment in its history, by copying a
     /// template that is built only once.
     pub fn new() -> Self {
-        static TEMPLATE_REPOSITORY: LazyLock<Repository> = LazyLock::new(Repository::seeded);
+        static TEMPLATE_REPOSITORY: LazyLock<TestRepository> =
+            LazyLock::new(TestRepository::with_initial_commits);
         let made = Self {
             folder: tempfile::tempdir().unwrap(),
         };
@@ -87,11 +88,14 @@ impl Repository {
                 .unwrap();
             assert!(copied.success());
         }
-        made.git(&made.work(), &["remote", "set-url", "origin", &made.url()]);
+        made.git(
+            &made.work_tree_path(),
+            &["remote", "set-url", "origin", &made.url()],
+        );
         made
     }
 
-    fn seeded() -> Self {
+    fn with_initial_commits() -> Self {
         let made = Self {
             folder: tempfile::tempdir().unwrap(),
         };
@@ -109,7 +113,10 @@ impl Repository {
             made.folder.path(),
             &["clone", "--quiet", "deploy.git", "work"],
         );
-        made.git(&made.work(), &["checkout", "--quiet", "-b", "main"]);
+        made.git(
+            &made.work_tree_path(),
+            &["checkout", "--quiet", "-b", "main"],
+        );
         let kustomization = "# what is delivered\nresources:\n- cart.yaml\n- volume.yaml\n";
         made.commit(
             "the shop",
@@ -132,7 +139,7 @@ impl Repository {
         self.folder.path().join("deploy.git")
     }
 
-    fn work(&self) -> PathBuf {
+    fn work_tree_path(&self) -> PathBuf {
         self.folder.path().join("work")
     }
 
@@ -174,7 +181,7 @@ impl Repository {
 
     /// Commits and pushes files as a user other than Picket.
     pub fn commit(&self, message: &str, files: &[(&str, &str)]) {
-        let work = self.work();
+        let work = self.work_tree_path();
         // Before the first commit there is nothing to pull.
         self.try_git(&work, &["pull", "--quiet", "--ff-only", "origin", "main"]);
         for (path, text) in files {
@@ -191,7 +198,7 @@ impl Repository {
 
     /// Replaces the last commit of the branch with a force push.
     pub fn rewrite_last_commit(&self) {
-        let work = self.work();
+        let work = self.work_tree_path();
         self.git(&work, &["pull", "--quiet", "--ff-only", "origin", "main"]);
         self.git(
             &work,
@@ -258,11 +265,11 @@ impl Repository {
     }
 }
 
-pub fn work(remediation: Remediation) -> Work {
-    work_on("cart", remediation)
+pub fn cart_work(remediation: Remediation) -> Work {
+    work_for_service("cart", remediation)
 }
 
-pub fn work_on(name: &str, remediation: Remediation) -> Work {
+pub fn work_for_service(name: &str, remediation: Remediation) -> Work {
     Work::Do {
         action: Action {
             service: ServiceId::new("east", "shop", name),
@@ -272,5 +279,5 @@ pub fn work_on(name: &str, remediation: Remediation) -> Work {
 }
 
 pub fn scale_work(replicas: u32) -> Work {
-    work(Remediation::Scale { replicas, from: 3 })
+    cart_work(Remediation::Scale { replicas, from: 3 })
 }

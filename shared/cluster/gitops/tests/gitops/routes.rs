@@ -1,19 +1,21 @@
 //! Tests which executor handles an action, and that later steps use the same one.
 
 use crate::delivery::start_mock_controller;
-use crate::repository::{CART_MANIFEST_PATH, NOW, Repository, cart_manifest, scale_work, work_on};
+use crate::repository::{
+    CART_MANIFEST_PATH, NOW, TestRepository, cart_manifest, scale_work, work_for_service,
+};
 use picket_core::action::{Action, Remediation};
 use picket_core::claim::ClaimedAction;
 use picket_core::ids::{EntryId, ServiceId};
 use picket_core::outcome::{ObjectRef, Receipt};
 use picket_core::ports::{
-    PortError, PortResult, Proof, RemediationExecutor, TargetInspector, TargetSnapshot,
+    EffectProof, PortError, PortResult, RemediationExecutor, TargetInspector, TargetSnapshot,
 };
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
-use picket_executor_conformance::claimed;
-use picket_gitops::{ControllerKind, Route, Routed, Routes};
+use picket_executor_conformance::signed_claim;
+use picket_gitops::{ControllerKind, NamespaceRoutes, Route, RoutingExecutor};
 use serde_json::{Value, json};
 use std::sync::Mutex;
 
@@ -39,7 +41,7 @@ impl MockClusterExecutor {
         }
     }
 
-    fn at() -> ObjectRef {
+    fn target_ref() -> ObjectRef {
         ObjectRef {
             kind: "Deployment".into(),
             namespace: "shop".into(),
@@ -56,7 +58,7 @@ impl TargetInspector for MockClusterExecutor {
     async fn inspect(&self, _: &Work) -> PortResult<TargetSnapshot> {
         let target = self.prepares.clone()?;
         Ok(TargetSnapshot {
-            object: Self::at(),
+            object: Self::target_ref(),
             resource_version: "12".into(),
             token: None,
             content: json!({ "target": target, "template": self.revision }),
@@ -93,9 +95,9 @@ impl RemediationExecutor for MockClusterExecutor {
         _: &Work,
         _: &TargetSnapshot,
         _: Timestamp,
-    ) -> PortResult<Proof> {
+    ) -> PortResult<EffectProof> {
         self.record_call("prove");
-        Ok(Proof::Absence)
+        Ok(EffectProof::Absence)
     }
 
     async fn fence(&self, _: &Work, _: FencingToken) -> PortResult<()> {
@@ -110,14 +112,14 @@ impl RemediationExecutor for MockClusterExecutor {
 }
 
 fn routed_executor(
-    repository: &Repository,
+    repository: &TestRepository,
     route: Route,
     cluster: MockClusterExecutor,
-) -> Routed<MockClusterExecutor> {
+) -> RoutingExecutor<MockClusterExecutor> {
     let mut settings = repository.settings();
     settings.entries[0].route = route;
-    let routes = Routes::of(&settings, &"east".into());
-    Routed::new(
+    let routes = NamespaceRoutes::from_settings(&settings, &"east".into());
+    RoutingExecutor::new(
         cluster,
         repository.executor_with(&settings, "state"),
         routes,
@@ -131,13 +133,13 @@ fn forbidden_error() -> PortError {
     )
 }
 
-fn recorded_calls(routed: &Routed<MockClusterExecutor>) -> Vec<&'static str> {
-    routed.direct().calls.lock().unwrap().clone()
+fn recorded_calls(routed: &RoutingExecutor<MockClusterExecutor>) -> Vec<&'static str> {
+    routed.kubernetes_executor().calls.lock().unwrap().clone()
 }
 
 #[tokio::test]
 async fn git_route_only_reads_the_cluster() {
-    let repository = Repository::new();
+    let repository = TestRepository::new();
     let routed = routed_executor(
         &repository,
         Route::Git,
@@ -146,7 +148,7 @@ async fn git_route_only_reads_the_cluster() {
     let before = routed.prepare(&scale_work(5)).await.unwrap();
     assert_eq!(before.object.kind, "git/Deployment");
     let receipt = routed
-        .execute(&claimed("act-1", &scale_work(5), 7), &before, NOW)
+        .execute(&signed_claim("act-1", &scale_work(5), 7), &before, NOW)
         .await
         .unwrap();
     assert_eq!(
@@ -160,7 +162,7 @@ async fn git_route_only_reads_the_cluster() {
             )
             .await
             .unwrap(),
-        Proof::Effect(receipt.clone())
+        EffectProof::Effect(receipt.clone())
     );
     let undo = Work::Undo {
         action: scale_work(5).action().clone(),
@@ -168,7 +170,7 @@ async fn git_route_only_reads_the_cluster() {
     };
     let before = routed.prepare(&undo).await.unwrap();
     routed
-        .execute(&claimed("act-2", &undo, 8), &before, NOW)
+        .execute(&signed_claim("act-2", &undo, 8), &before, NOW)
         .await
         .unwrap();
     assert_eq!(
@@ -197,7 +199,7 @@ async fn falls_back_to_git_if_forbidden_or_managed() {
         (Ok(labelled), true),
         (Err(forbidden_error()), true),
     ] {
-        let repository = Repository::new();
+        let repository = TestRepository::new();
         let routed = routed_executor(
             &repository,
             Route::Fallback,
@@ -205,7 +207,7 @@ async fn falls_back_to_git_if_forbidden_or_managed() {
         );
         let before = routed.prepare(&scale_work(5)).await.unwrap();
         let receipt = routed
-            .execute(&claimed("act-1", &scale_work(5), 7), &before, NOW)
+            .execute(&signed_claim("act-1", &scale_work(5), 7), &before, NOW)
             .await
             .unwrap();
         routed
@@ -239,7 +241,7 @@ async fn falls_back_to_git_if_forbidden_or_managed() {
 
 #[tokio::test]
 async fn other_errors_do_not_fall_back() {
-    let repository = Repository::new();
+    let repository = TestRepository::new();
     let refusal = PortError::refused("x", "it has 7 replicas, not 3 as when this was proposed");
     for error in [
         refusal,
@@ -261,7 +263,7 @@ async fn other_errors_do_not_fall_back() {
         MockClusterExecutor::new(Err(forbidden_error())),
     );
     let answer = routed
-        .prepare(&work_on("pay", Remediation::RolloutRestart))
+        .prepare(&work_for_service("pay", Remediation::RolloutRestart))
         .await;
     assert!(
         matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("no manifest") && why.contains("direct write is not possible")),
@@ -271,7 +273,7 @@ async fn other_errors_do_not_fall_back() {
 
 #[tokio::test]
 async fn fences_every_possible_route() {
-    let repository = Repository::new();
+    let repository = TestRepository::new();
     let mut cluster = MockClusterExecutor::new(Err(forbidden_error()));
     cluster.fences = Err(forbidden_error());
     let routed_there = routed_executor(&repository, Route::Fallback, cluster);
@@ -300,14 +302,14 @@ async fn fences_every_possible_route() {
     };
     assert_eq!(
         away.prepare(&elsewhere).await.unwrap().object,
-        MockClusterExecutor::at(),
+        MockClusterExecutor::target_ref(),
         "a namespace that is not named goes directly"
     );
 }
 
 #[tokio::test]
 async fn git_route_respects_cluster_preconditions() {
-    let repository = Repository::new();
+    let repository = TestRepository::new();
     let prepare = async |error| {
         routed_executor(
             &repository,
@@ -324,7 +326,7 @@ async fn git_route_respects_cluster_preconditions() {
 
 #[tokio::test]
 async fn recognises_label_tracking_without_a_manifest() {
-    let repository = Repository::new();
+    let repository = TestRepository::new();
     let (_server, _, mut settings) =
         start_mock_controller(&repository, ControllerKind::ArgoCd).await;
     settings.entries[0].route = Route::Fallback;
@@ -337,16 +339,18 @@ async fn recognises_label_tracking_without_a_manifest() {
         ("example.com/app", "example.com/app", "shop", true),
     ] {
         settings.entries[0].controller.tracking_label = setting.into();
-        let routed = Routed::new(
+        let routed = RoutingExecutor::new(
             MockClusterExecutor::new(Ok(json!({"metadata": {"labels": {key: value}}}))),
             repository.executor_with(&settings, "state"),
-            Routes::of(&settings, &"east".into()),
+            NamespaceRoutes::from_settings(&settings, &"east".into()),
         );
         match routed
-            .prepare(&work_on("pay", Remediation::RolloutRestart))
+            .prepare(&work_for_service("pay", Remediation::RolloutRestart))
             .await
         {
-            Ok(before) if !is_tracked => assert_eq!(before.object, MockClusterExecutor::at()),
+            Ok(before) if !is_tracked => {
+                assert_eq!(before.object, MockClusterExecutor::target_ref())
+            }
             Err(error) if is_tracked => assert!(error.to_string().contains("Argo CD"), "{error}"),
             other => panic!("{key}={value}: {other:?}"),
         }
@@ -354,11 +358,11 @@ async fn recognises_label_tracking_without_a_manifest() {
 }
 
 #[tokio::test]
-async fn a_stateful_set_is_not_taken_for_the_deployment_of_its_name() {
-    let repository = Repository::new();
+async fn stateful_set_is_not_confused_with_deployment_of_same_name() {
+    let repository = TestRepository::new();
     for route in [Route::Git, Route::Fallback] {
         let managed = json!({"metadata": {"labels": {"kustomize.toolkit.fluxcd.io/name": "a"}}});
-        let restart = work_on("StatefulSet/cart", Remediation::RolloutRestart);
+        let restart = work_for_service("StatefulSet/cart", Remediation::RolloutRestart);
         let error = routed_executor(&repository, route, MockClusterExecutor::new(Ok(managed)))
             .prepare(&restart)
             .await
@@ -377,7 +381,7 @@ async fn rolls_back_to_the_proposed_revision() {
         (Route::Git, true),
         (Route::Fallback, true),
     ] {
-        let repository = Repository::new();
+        let repository = TestRepository::new();
         repository.commit(
             "another bad release",
             &[(CART_MANIFEST_PATH, &cart_manifest(3, 3))],
@@ -390,7 +394,7 @@ async fn rolls_back_to_the_proposed_revision() {
             cluster.is_read_only = is_read_only;
             routed_executor(&repository, route, cluster)
         };
-        let rollback = work_on("cart", Remediation::Rollback { to_revision: 1 });
+        let rollback = work_for_service("cart", Remediation::Rollback { to_revision: 1 });
         let error = with_revision("cart:v0")
             .prepare(&rollback)
             .await
@@ -399,7 +403,7 @@ async fn rolls_back_to_the_proposed_revision() {
         let routed = with_revision("cart:v1");
         let before = routed.prepare(&rollback).await.unwrap();
         routed
-            .execute(&claimed("act-1", &rollback, 7), &before, NOW)
+            .execute(&signed_claim("act-1", &rollback, 7), &before, NOW)
             .await
             .unwrap();
         assert_eq!(
@@ -412,14 +416,14 @@ async fn rolls_back_to_the_proposed_revision() {
 
 #[tokio::test]
 async fn git_route_commits_no_quarantine_that_the_cluster_refuses() {
-    let repository = Repository::new();
+    let repository = TestRepository::new();
     let prepare = async |error| {
         routed_executor(
             &repository,
             Route::Git,
             MockClusterExecutor::new(Err(error)),
         )
-        .prepare(&work_on("cart", Remediation::Quarantine))
+        .prepare(&work_for_service("cart", Remediation::Quarantine))
         .await
     };
     let shared = PortError::refused("cart", "its selector also matches other pods");
@@ -428,8 +432,8 @@ async fn git_route_commits_no_quarantine_that_the_cluster_refuses() {
 }
 
 #[tokio::test]
-async fn renews_a_delivered_certificate_directly() {
-    let repository = Repository::new();
+async fn renews_git_managed_certificate_through_kubernetes_api() {
+    let repository = TestRepository::new();
     let managed = json!({"metadata": {"labels": {"kustomize.toolkit.fluxcd.io/name": "a"}}});
     let routed = routed_executor(
         &repository,
@@ -437,9 +441,9 @@ async fn renews_a_delivered_certificate_directly() {
         MockClusterExecutor::new(Ok(managed)),
     );
     let secret = "cart-tls".into();
-    let renewal = work_on("cart", Remediation::RenewCertificate { secret });
+    let renewal = work_for_service("cart", Remediation::RenewCertificate { secret });
     assert_eq!(
         routed.prepare(&renewal).await.unwrap().object,
-        MockClusterExecutor::at()
+        MockClusterExecutor::target_ref()
     );
 }

@@ -27,7 +27,7 @@ impl RecordedRequest {
             .map_or("", |value| value.to_str().unwrap())
     }
 
-    pub fn is(&self, method: &str, path: &str) -> bool {
+    pub fn matches(&self, method: &str, path: &str) -> bool {
         self.method == method && self.path == path
     }
 }
@@ -88,7 +88,7 @@ impl MockServer {
         self.asked
             .borrow()
             .iter()
-            .filter(|asked| asked.is(method, path))
+            .filter(|asked| asked.matches(method, path))
             .cloned()
             .collect()
     }
@@ -103,7 +103,7 @@ impl MockServer {
             .unwrap();
     }
 
-    pub fn all(&self) -> Vec<RecordedRequest> {
+    pub fn all_requests(&self) -> Vec<RecordedRequest> {
         self.asked.borrow().clone()
     }
 }

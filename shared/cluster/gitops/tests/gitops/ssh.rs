@@ -1,10 +1,10 @@
 //! Tests access over ssh with a separate server process.
 
 use crate::forges::MockForge;
-use crate::repository::{CART_MANIFEST_PATH, NOW, Repository, cart_manifest, scale_work};
-use picket_core::ports::{PortError, Proof, RemediationExecutor as _};
+use crate::repository::{CART_MANIFEST_PATH, NOW, TestRepository, cart_manifest, scale_work};
+use picket_core::ports::{EffectProof, PortError, RemediationExecutor as _};
 use picket_core::scope::FencingToken;
-use picket_executor_conformance::claimed;
+use picket_executor_conformance::signed_claim;
 use picket_gitops::{ForgeKind, GitOpsSettings};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
@@ -81,7 +81,7 @@ fn start_sshd(folder: &Path) -> Sshd {
     }
 }
 
-fn settings(repository: &Repository, port: u16, folder: &Path) -> GitOpsSettings {
+fn settings(repository: &TestRepository, port: u16, folder: &Path) -> GitOpsSettings {
     let mut settings = repository.settings();
     let entry = &mut settings.entries[0];
     entry.repository = format!(
@@ -96,7 +96,7 @@ fn settings(repository: &Repository, port: u16, folder: &Path) -> GitOpsSettings
 
 #[tokio::test]
 async fn ssh_uses_only_configured_keys() {
-    let repository = Repository::new();
+    let repository = TestRepository::new();
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
     let (host, client) = (
@@ -121,7 +121,7 @@ async fn ssh_uses_only_configured_keys() {
         )
     });
     let receipt = executor
-        .execute(&claimed("act-1", &scale_work(5), 7), &before, NOW)
+        .execute(&signed_claim("act-1", &scale_work(5), 7), &before, NOW)
         .await
         .unwrap();
     assert_eq!(
@@ -138,12 +138,12 @@ async fn ssh_uses_only_configured_keys() {
         )
         .await
         .unwrap();
-    assert_eq!(proof, Proof::Effect(receipt));
+    assert_eq!(proof, EffectProof::Effect(receipt));
     executor.fence_all(FencingToken(9)).await.unwrap();
     let fresh = executor.prepare(&scale_work(6)).await.unwrap();
     repository.commit("by hand", &[(CART_MANIFEST_PATH, &cart_manifest(2, 4))]);
     let stale = executor
-        .execute(&claimed("act-2", &scale_work(6), 10), &fresh, NOW)
+        .execute(&signed_claim("act-2", &scale_work(6), 10), &fresh, NOW)
         .await;
     assert!(
         matches!(stale, Err(PortError::Conflict { .. })),
@@ -196,7 +196,7 @@ async fn ssh_uses_only_configured_keys() {
 }
 
 #[tokio::test]
-async fn reports_a_read_only_key_in_the_words_of_the_server() {
+async fn read_only_key_error_includes_server_message() {
     let forge = MockForge::new(ForgeKind::GitHub).await;
     let folder = forge.repository.path();
     let (host, client) = (
@@ -244,7 +244,7 @@ async fn reports_a_read_only_key_in_the_words_of_the_server() {
 #[ignore = "needs user namespaces and nss_wrapper"]
 async fn ssh_works_under_a_random_user_id() {
     const SETTINGS_ENV_VAR: &str = "PICKET_TEST_GITOPS_SETTINGS";
-    let repository = Repository::new();
+    let repository = TestRepository::new();
     if let Ok(settings) = std::env::var(SETTINGS_ENV_VAR) {
         assert!(!Command::new("ssh").arg("-V").status().unwrap().success());
         let executor = repository.executor_with(&serde_json::from_str(&settings).unwrap(), "state");

@@ -2,20 +2,20 @@ use super::*;
 
 #[test]
 fn rejects_names_that_escape_the_path() {
-    assert!(validate_ref(&Kind::Secret.named("shop", "tls")).is_ok());
+    assert!(validate_ref(&Kind::Secret.object_ref("shop", "tls")).is_ok());
     for bad in ["", "a/b", "..%2f", "A", "a?x=1"] {
         assert!(
-            validate_ref(&Kind::Secret.named("shop", bad)).is_err(),
+            validate_ref(&Kind::Secret.object_ref("shop", bad)).is_err(),
             "{bad}"
         );
     }
     assert_eq!(
-        collection_path(&Kind::namespace("shop")).unwrap(),
+        collection_path(&Kind::namespace_ref("shop")).unwrap(),
         "/api/v1/namespaces"
     );
     assert!(
-        validate_ref(&Kind::Namespace.named("shop", "shop")).is_err()
-            && validate_ref(&Kind::Secret.named("", "tls")).is_err()
+        validate_ref(&Kind::Namespace.object_ref("shop", "shop")).is_err()
+            && validate_ref(&Kind::Secret.object_ref("", "tls")).is_err()
     );
     assert!(
         validate_ref(&ObjectRef {
@@ -39,8 +39,8 @@ async fn unanswered_write_times_out_without_retry() {
         std::future::pending::<&'static str>()
     });
     let objects = ApiObjects::new(super::super::client_from_router(router, "t"), 50);
-    let at = Kind::Deployment.named("shop", "cart");
-    let answer = objects.patch(&at, &json!({}), Mode::Commit).await;
+    let at = Kind::Deployment.object_ref("shop", "cart");
+    let answer = objects.patch(&at, &json!({}), WriteMode::Commit).await;
     assert!(
         matches!(answer, Err(PortError::Timeout { .. })),
         "{answer:?}"
@@ -55,12 +55,12 @@ async fn refused_connection_is_unavailable() {
         token: "t".into(),
         ca_pem: None,
     };
-    let objects = ApiObjects::new(super::super::client(&access).unwrap(), 2000);
+    let objects = ApiObjects::new(super::super::build_client(&access).unwrap(), 2000);
     let answer = objects
         .patch(
-            &Kind::Deployment.named("shop", "cart"),
+            &Kind::Deployment.object_ref("shop", "cart"),
             &json!({}),
-            Mode::Commit,
+            WriteMode::Commit,
         )
         .await;
     assert!(

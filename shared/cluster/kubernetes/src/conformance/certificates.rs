@@ -11,7 +11,7 @@ pub(super) async fn run_suite<W: TestCluster, F: Future<Output = W>>(make: &impl
 }
 
 pub(super) fn certificate_ref() -> ObjectRef {
-    Kind::Certificate.named("shop", "cart")
+    Kind::Certificate.object_ref("shop", "cart")
 }
 
 fn renew_remediation() -> Remediation {
@@ -54,14 +54,21 @@ async fn proof_fences_a_late_second_write<W: TestCluster>(world: &W) {
     let before = executor.prepare(&work).await.unwrap();
     let first = json!({"metadata": {"annotations": {ACTION_ID: "act-1", FENCING_TOKEN: "7"}}});
     let stamped = objects
-        .patch(&certificate_ref(), &first, Mode::Commit)
+        .patch(&certificate_ref(), &first, WriteMode::Commit)
         .await
         .unwrap();
     let proof = executor
         .prove(&"act-1".into(), FencingToken(7), &work, &before, NOW)
         .await;
-    assert!(matches!(proof, Ok(Proof::Neither(_))), "{proof:?}");
-    let late = request_issuance(&objects, &certificate_ref(), &stamped, NOW, Mode::Commit).await;
+    assert!(matches!(proof, Ok(EffectProof::Neither(_))), "{proof:?}");
+    let late = request_issuance(
+        &objects,
+        &certificate_ref(),
+        &stamped,
+        NOW,
+        WriteMode::Commit,
+    )
+    .await;
     assert!(matches!(late, Err(PortError::Conflict { .. })), "{late:?}");
 }
 
@@ -69,7 +76,7 @@ async fn proves_effect_after_issuance_has_ended<W: TestCluster>(world: &W) {
     let (executor, work) = (executor(world), work(renew_remediation()));
     let before = executor.prepare(&work).await.unwrap();
     executor
-        .execute(&claimed("act-1", &work, 7), &before, NOW)
+        .execute(&signed_claim("act-1", &work, 7), &before, NOW)
         .await
         .unwrap();
     let mut issued = world.read(&certificate_ref()).unwrap();
@@ -78,5 +85,5 @@ async fn proves_effect_after_issuance_has_ended<W: TestCluster>(world: &W) {
     let proof = executor
         .prove(&"act-1".into(), FencingToken(7), &work, &before, NOW)
         .await;
-    assert!(matches!(proof, Ok(Proof::Effect(_))), "{proof:?}");
+    assert!(matches!(proof, Ok(EffectProof::Effect(_))), "{proof:?}");
 }

@@ -271,7 +271,7 @@ pub(super) async fn refuses_externally_managed_fields<W: TestCluster, F: Future<
 
     let world = seed_cluster(make().await);
     let mut pending = world
-        .read(&Kind::PersistentVolumeClaim.named("shop", "data-cart"))
+        .read(&Kind::PersistentVolumeClaim.object_ref("shop", "data-cart"))
         .unwrap();
     pending["status"]["phase"] = json!("Pending");
     world.put_external(pending);

@@ -22,13 +22,13 @@ pub(super) async fn a_stale_version_conflicts<W: TestCluster, F: Future<Output =
         let before = executor.prepare(&work).await.unwrap();
         let theirs = with_fields(
             &world.read(&before.object).unwrap(),
-            &Fields::from([(field.to_owned(), value)]),
+            &FieldsByPointer::from([(field.to_owned(), value)]),
         )
         .unwrap();
         world.put_external(theirs);
         let stands = world.read(&before.object);
         let answer = executor
-            .execute(&claimed("act-1", &work, 7), &before, NOW)
+            .execute(&signed_claim("act-1", &work, 7), &before, NOW)
             .await;
         assert!(
             matches!(answer, Err(PortError::Conflict { .. })),
@@ -48,7 +48,7 @@ pub(super) async fn store_refuses_lower_token<W: TestCluster>(world: &W) {
     );
     let before = executor.prepare(&first).await.unwrap();
     executor
-        .execute(&claimed("act-1", &first, 7), &before, NOW)
+        .execute(&signed_claim("act-1", &first, 7), &before, NOW)
         .await
         .unwrap();
     let stands = world.read(&before.object);
@@ -58,7 +58,9 @@ pub(super) async fn store_refuses_lower_token<W: TestCluster>(world: &W) {
         json!({ FENCING_TOKEN: null }),
     ] {
         let patch = json!({"metadata": {"annotations": annotations}, "spec": {"replicas": 9}});
-        let answer = objects.patch(&before.object, &patch, Mode::Commit).await;
+        let answer = objects
+            .patch(&before.object, &patch, WriteMode::Commit)
+            .await;
         assert!(
             matches!(answer, Err(PortError::Refused { .. })),
             "{answer:?}"
@@ -69,9 +71,9 @@ pub(super) async fn store_refuses_lower_token<W: TestCluster>(world: &W) {
         "spec": {"podSelector": {}}});
     let answer = objects
         .create(
-            &Kind::NetworkPolicy.named("shop", "new"),
+            &Kind::NetworkPolicy.object_ref("shop", "new"),
             &bare,
-            Mode::Commit,
+            WriteMode::Commit,
         )
         .await;
     assert!(
@@ -85,7 +87,7 @@ pub(super) async fn store_refuses_lower_token<W: TestCluster>(world: &W) {
     let before = executor.prepare(&second).await.unwrap();
     assert_eq!(before.token, Some(FencingToken(7)));
     let answer = executor
-        .execute(&claimed("act-0", &second, 6), &before, NOW)
+        .execute(&signed_claim("act-0", &second, 6), &before, NOW)
         .await;
     assert!(
         matches!(answer, Err(PortError::Refused { .. })),
@@ -114,7 +116,7 @@ pub(super) async fn target_fence_rejects_earlier_writes<W: TestCluster>(
     );
     assert_eq!(
         fenced["spec"],
-        untouched.map_or_else(lifted_spec, |object| object["spec"].clone()),
+        untouched.map_or_else(lifted_policy_spec, |object| object["spec"].clone()),
         "the fence and nothing else"
     );
     executor.fence(&work, FencingToken(8)).await.unwrap();
@@ -125,7 +127,7 @@ pub(super) async fn target_fence_rejects_earlier_writes<W: TestCluster>(
         "{remediation:?}: an existing fence is not written again"
     );
     let late = executor
-        .execute(&claimed("act-1", &work, 7), &before, NOW)
+        .execute(&signed_claim("act-1", &work, 7), &before, NOW)
         .await;
     assert!(
         matches!(late, Err(PortError::Conflict { .. })),
@@ -137,12 +139,12 @@ pub(super) async fn target_fence_rejects_earlier_writes<W: TestCluster>(
         .unwrap();
     assert_eq!(
         proof,
-        Proof::Absence,
+        EffectProof::Absence,
         "{remediation:?}: absence can still be proven from the journal"
     );
     let before = executor.prepare(&work).await.unwrap();
     executor
-        .execute(&claimed("act-2", &work, 10), &before, NOW)
+        .execute(&signed_claim("act-2", &work, 10), &before, NOW)
         .await
         .unwrap();
 }
@@ -158,7 +160,7 @@ pub(super) async fn namespace_fence_rejects_only_lower_tokens<W: TestCluster>(
     }
     assert_eq!(
         annotation(
-            &world.read(&Kind::namespace("shop")).unwrap(),
+            &world.read(&Kind::namespace_ref("shop")).unwrap(),
             FENCING_TOKEN
         )
         .as_deref(),
@@ -166,7 +168,7 @@ pub(super) async fn namespace_fence_rejects_only_lower_tokens<W: TestCluster>(
     );
     let stands = world.read(&before.object);
     let late = executor
-        .execute(&claimed("act-1", &work, 8), &before, NOW)
+        .execute(&signed_claim("act-1", &work, 8), &before, NOW)
         .await;
     assert!(
         matches!(late, Err(PortError::Refused { .. })),
@@ -178,10 +180,10 @@ pub(super) async fn namespace_fence_rejects_only_lower_tokens<W: TestCluster>(
         .prove(&"act-1".into(), FencingToken(8), &work, &before, NOW)
         .await
         .unwrap();
-    assert_eq!(proof, Proof::Absence, "{remediation:?}");
+    assert_eq!(proof, EffectProof::Absence, "{remediation:?}");
     let before = executor.prepare(&work).await.unwrap();
     executor
-        .execute(&claimed("act-2", &work, 10), &before, NOW)
+        .execute(&signed_claim("act-2", &work, 10), &before, NOW)
         .await
         .unwrap();
 }
@@ -194,5 +196,8 @@ pub(super) async fn fencing_missing_target_succeeds<W: TestCluster>(world: &W) {
         },
     };
     executor(world).fence(&gone, FencingToken(9)).await.unwrap();
-    assert_eq!(world.read(&Kind::Deployment.named("shop", "gone")), None);
+    assert_eq!(
+        world.read(&Kind::Deployment.object_ref("shop", "gone")),
+        None
+    );
 }

@@ -17,8 +17,8 @@ pub(super) async fn run_suite<W: TestCluster + Send + Sync, F: Future<Output = W
         (Kind::DaemonSet, rollback),
         (Kind::Rollout, SCALE_UP),
     ] {
-        picket_executor_conformance::all(|| {
-            let (world, work) = (make(), work_on(kind, remediation.clone()));
+        picket_executor_conformance::run_suite(|| {
+            let (world, work) = (make(), work_for_kind(kind, remediation.clone()));
             async move {
                 ActionFixture {
                     world: with_workload(world.await, kind),
@@ -50,7 +50,7 @@ pub(super) async fn run_suite<W: TestCluster + Send + Sync, F: Future<Output = W
     .await;
 }
 
-fn work_on(kind: Kind, remediation: Remediation) -> Work {
+fn work_for_kind(kind: Kind, remediation: Remediation) -> Work {
     let service = ServiceId::of_workload("east", "shop", kind.as_str(), "cart");
     Work::Do {
         action: Action {
@@ -61,7 +61,7 @@ fn work_on(kind: Kind, remediation: Remediation) -> Work {
 }
 
 fn owned_metadata<W: TestCluster>(world: &W, kind: Kind, name: &str, hash: &str) -> Value {
-    let uid = &world.read(&kind.named("shop", "cart")).unwrap()["metadata"]["uid"];
+    let uid = &world.read(&kind.object_ref("shop", "cart")).unwrap()["metadata"]["uid"];
     json!({
         "name": name, "namespace": "shop", "labels": {"controller-revision-hash": hash},
         "ownerReferences": [{"kind": kind.as_str(), "name": "cart", "uid": uid}],
@@ -107,7 +107,11 @@ async fn execute_work<W: TestCluster>(
 ) -> Result<Receipt, PortError> {
     let before = executor(world).prepare(work).await?;
     executor(world)
-        .execute(&claimed(&format!("act-{token}"), work, token), &before, NOW)
+        .execute(
+            &signed_claim(&format!("act-{token}"), work, token),
+            &before,
+            NOW,
+        )
         .await
 }
 
@@ -115,7 +119,7 @@ async fn leaves_deployment_of_same_name_alone<W: TestCluster>(world: &W, kind: K
     use RemediationKind as R;
     world.put_external(autoscaler("cart-scaler", "cart"));
     let deployment = world.read(&deployment_ref());
-    let spec = || world.read(&kind.named("shop", "cart")).unwrap()["spec"].take();
+    let spec = || world.read(&kind.object_ref("shop", "cart")).unwrap()["spec"].take();
     for (token, remediation) in (1..).step_by(2).zip(sample_remediations()) {
         // The autoscaler belongs to the Deployment, and a quarantine would select its pods too.
         let is_refused = matches!(
@@ -127,7 +131,7 @@ async fn leaves_deployment_of_same_name_alone<W: TestCluster>(world: &W, kind: K
                     R::Rollback | R::SetMemoryLimit | R::SetResources
                 )
         );
-        let (work, before) = (work_on(kind, remediation), spec());
+        let (work, before) = (work_for_kind(kind, remediation), spec());
         let answer = execute_work(world, &work, token).await;
         assert_eq!(answer.is_err(), is_refused, "{work:?}: {answer:?}");
         let action = work.action().clone();
@@ -145,7 +149,7 @@ async fn leaves_deployment_of_same_name_alone<W: TestCluster>(world: &W, kind: K
 }
 
 async fn quarantine_selects_its_pods<W: TestCluster>(world: &W, kind: Kind) {
-    let work = work_on(kind, Remediation::Quarantine);
+    let work = work_for_kind(kind, Remediation::Quarantine);
     let (action, receipt) = (
         work.action().clone(),
         execute_work(world, &work, 1).await.unwrap(),
@@ -156,22 +160,22 @@ async fn quarantine_selects_its_pods<W: TestCluster>(world: &W, kind: Kind) {
     execute_work(world, &Work::Undo { action, receipt }, 2)
         .await
         .unwrap();
-    assert_eq!(spec(), lifted_spec());
+    assert_eq!(spec(), lifted_policy_spec());
 }
 
 async fn stop_fences_namespace_without_deployments<W: TestCluster>(world: &W) {
     executor(world).fence_all(FencingToken(9)).await.unwrap();
-    let namespace = world.read(&Kind::namespace("shop")).unwrap();
+    let namespace = world.read(&Kind::namespace_ref("shop")).unwrap();
     assert_eq!(stamp::fencing_token(&namespace), Some(FencingToken(9)));
 }
 
 async fn undo_does_not_delete_volumes<W: TestCluster>(world: &W) {
     let mut set = world
-        .read(&Kind::StatefulSet.named("shop", "cart"))
+        .read(&Kind::StatefulSet.object_ref("shop", "cart"))
         .unwrap();
     set["spec"]["persistentVolumeClaimRetentionPolicy"] = json!({"whenScaled": "Delete"});
     world.put_external(set);
-    let work = work_on(Kind::StatefulSet, SCALE_UP);
+    let work = work_for_kind(Kind::StatefulSet, SCALE_UP);
     let (action, receipt) = (
         work.action().clone(),
         execute_work(world, &work, 1).await.unwrap(),
@@ -191,7 +195,7 @@ async fn detects_rewritten_pods<W: TestCluster>(world: &W, kind: Kind, hash: &st
         container: "cart".into(),
         limit_bytes: 1 << 30,
     };
-    let error = execute_work(world, &work_on(kind, raise), 1)
+    let error = execute_work(world, &work_for_kind(kind, raise), 1)
         .await
         .unwrap_err();
     assert!(error.to_string().contains("limit of 16Mi"), "{error}");

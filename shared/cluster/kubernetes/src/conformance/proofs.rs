@@ -9,7 +9,7 @@ pub(super) async fn proves_effect_after_lost_response<W: TestCluster>(
     let (executor, work) = (executor(world), work(remediation.clone()));
     let before = executor.prepare(&work).await.unwrap();
     let answer = executor
-        .execute(&claimed("act-1", &work, 7), &before, NOW)
+        .execute(&signed_claim("act-1", &work, 7), &before, NOW)
         .await
         .unwrap();
     let made = world.read(&before.object).unwrap();
@@ -19,7 +19,7 @@ pub(super) async fn proves_effect_after_lost_response<W: TestCluster>(
         .unwrap();
     assert_eq!(
         proof,
-        Proof::Effect(answer),
+        EffectProof::Effect(answer),
         "{remediation:?}: the proof must equal the lost receipt"
     );
     assert_eq!(
@@ -37,7 +37,11 @@ pub(super) async fn proves_absence_of_unsent_write<W: TestCluster>(
     let before = executor.prepare(&work).await.unwrap();
     let entry = "act-1".into();
     let prove = || executor.prove(&entry, FencingToken(7), &work, &before, NOW);
-    assert_eq!(prove().await.unwrap(), Proof::Absence, "{remediation:?}");
+    assert_eq!(
+        prove().await.unwrap(),
+        EffectProof::Absence,
+        "{remediation:?}"
+    );
     let fenced = world.read(&before.object).unwrap();
     assert_eq!(annotation(&fenced, FENCING_TOKEN).as_deref(), Some("8"));
     assert_eq!(
@@ -46,16 +50,16 @@ pub(super) async fn proves_absence_of_unsent_write<W: TestCluster>(
         "a fence must not set an action id"
     );
     match &target_in_snapshot(&before)["target"] {
-        Value::Null => assert_eq!(fenced["spec"], lifted_spec()),
+        Value::Null => assert_eq!(fenced["spec"], lifted_policy_spec()),
         target => assert_eq!(fenced["spec"], target["spec"]),
     }
     assert_eq!(
         prove().await.unwrap(),
-        Proof::Absence,
+        EffectProof::Absence,
         "{remediation:?}: the answer of the first proof may be lost too"
     );
     let late = executor
-        .execute(&claimed("act-1", &work, 7), &before, NOW)
+        .execute(&signed_claim("act-1", &work, 7), &before, NOW)
         .await;
     assert!(
         matches!(late, Err(PortError::Conflict { .. })),
@@ -70,7 +74,7 @@ pub(super) async fn proves_absence_of_unsent_write<W: TestCluster>(
     // The next claim's token is at least the fence.
     let before = executor.prepare(&work).await.unwrap();
     executor
-        .execute(&claimed("act-2", &work, 8), &before, NOW)
+        .execute(&signed_claim("act-2", &work, 8), &before, NOW)
         .await
         .unwrap();
     assert_eq!(
@@ -86,7 +90,7 @@ pub(super) async fn proves_absence_unless_spec_changed<W: TestCluster>(world: &W
     theirs["status"]["readyReplicas"] = json!(2);
     world.put_external(theirs.clone());
     let answer = executor
-        .execute(&claimed("act-1", &work, 7), &before, NOW)
+        .execute(&signed_claim("act-1", &work, 7), &before, NOW)
         .await;
     assert!(
         matches!(answer, Err(PortError::Conflict { .. })),
@@ -96,7 +100,7 @@ pub(super) async fn proves_absence_unless_spec_changed<W: TestCluster>(world: &W
         .prove(&"act-1".into(), FencingToken(7), &work, &before, NOW)
         .await
         .unwrap();
-    assert_eq!(proof, Proof::Absence);
+    assert_eq!(proof, EffectProof::Absence);
     assert_eq!(
         annotation(&world.read(&before.object).unwrap(), FENCING_TOKEN).as_deref(),
         Some("8")
@@ -113,11 +117,11 @@ pub(super) async fn proves_absence_unless_spec_changed<W: TestCluster>(world: &W
         .await
         .unwrap();
     assert!(
-        matches!(proof, Proof::Neither(_)),
+        matches!(proof, EffectProof::Neither(_)),
         "{proof:?}: their change may have come after ours"
     );
     let late = executor
-        .execute(&claimed("act-2", &work, 8), &before, NOW)
+        .execute(&signed_claim("act-2", &work, 8), &before, NOW)
         .await;
     assert!(
         matches!(late, Err(PortError::Conflict { .. })),

@@ -5,7 +5,7 @@ use super::*;
 
 pub(super) async fn run_suite<W: TestCluster, F: Future<Output = W>>(make: &impl Fn() -> F) {
     a_second_quarantine_uses_the_same_policy(&seed_cluster(make().await)).await;
-    spares_a_canary_or_is_refused(&seed_cluster(make().await)).await;
+    excludes_canary_pods_or_is_refused(&seed_cluster(make().await)).await;
     leaves_a_foreign_policy_alone(&seed_cluster(make().await)).await;
 }
 
@@ -13,18 +13,18 @@ async fn a_second_quarantine_uses_the_same_policy<W: TestCluster>(world: &W) {
     let (executor, work) = (executor(world), work(Remediation::Quarantine));
     let before = executor.prepare(&work).await.unwrap();
     let receipt = executor
-        .execute(&claimed("act-1", &work, 7), &before, NOW)
+        .execute(&signed_claim("act-1", &work, 7), &before, NOW)
         .await
         .unwrap();
     let lift = undo_work(Remediation::Quarantine, receipt);
     let second = executor.prepare(&lift).await.unwrap();
     executor
-        .execute(&claimed("act-2", &lift, 8), &second, NOW)
+        .execute(&signed_claim("act-2", &lift, 8), &second, NOW)
         .await
         .unwrap();
     let third = executor.prepare(&work).await.unwrap();
     let receipt = executor
-        .execute(&claimed("act-3", &work, 9), &third, NOW)
+        .execute(&signed_claim("act-3", &work, 9), &third, NOW)
         .await
         .unwrap();
     let made = world.read(&third.object).unwrap();
@@ -32,10 +32,10 @@ async fn a_second_quarantine_uses_the_same_policy<W: TestCluster>(world: &W) {
         made["spec"]["podSelector"]["matchLabels"],
         json!({"app": "cart"})
     );
-    assert_eq!(receipt.before["/spec"], lifted_spec());
+    assert_eq!(receipt.before["/spec"], lifted_policy_spec());
 }
 
-async fn spares_a_canary_or_is_refused<W: TestCluster>(world: &W) {
+async fn excludes_canary_pods_or_is_refused<W: TestCluster>(world: &W) {
     let (labels, mut pod) = (
         json!({"app": "cart", "track": "canary"}),
         pod_template("v3"),
@@ -56,7 +56,7 @@ async fn spares_a_canary_or_is_refused<W: TestCluster>(world: &W) {
     let (executor, work) = (executor(world), work(Remediation::Quarantine));
     let before = executor.prepare(&work).await.unwrap();
     executor
-        .execute(&claimed("act-1", &work, 7), &before, NOW)
+        .execute(&signed_claim("act-1", &work, 7), &before, NOW)
         .await
         .unwrap();
     let policy = world.read(&before.object).unwrap();

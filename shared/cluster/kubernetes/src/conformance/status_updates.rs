@@ -21,7 +21,7 @@ pub(super) async fn run_suite<W: TestCluster, F: Future<Output = W>>(make: &impl
 }
 
 fn set_field_externally<W: TestCluster>(world: &W, at: &ObjectRef, pointer: &str, value: Value) {
-    let fields = Fields::from([(pointer.to_owned(), value)]);
+    let fields = FieldsByPointer::from([(pointer.to_owned(), value)]);
     world.put_external(with_fields(&world.read(at).unwrap(), &fields).unwrap());
 }
 
@@ -47,7 +47,7 @@ async fn assert_write_lands_once<W: TestCluster>(
     entry: &str,
     token: u64,
 ) -> Receipt {
-    let (executor, claim) = (executor(world), claimed(entry, work, token));
+    let (executor, claim) = (executor(world), signed_claim(entry, work, token));
     let [before, refreshed] = read_before_and_after_status_update(world, work).await;
     let receipt = executor.execute(&claim, &refreshed, NOW).await.unwrap();
     assert!(has_fields(
@@ -63,7 +63,7 @@ async fn assert_write_lands_once<W: TestCluster>(
     let proof = executor
         .prove(claim.entry(), claim.token(), work, &before, NOW)
         .await;
-    let Ok(Proof::Effect(proven)) = proof else {
+    let Ok(EffectProof::Effect(proven)) = proof else {
         panic!("{work:?}: {proof:?}")
     };
     assert_eq!(
@@ -74,12 +74,12 @@ async fn assert_write_lands_once<W: TestCluster>(
 }
 
 async fn proof_fences_the_second_write<W: TestCluster>(world: &W, work: &Work) {
-    let (executor, claim) = (executor(world), claimed("act-1", work, 7));
+    let (executor, claim) = (executor(world), signed_claim("act-1", work, 7));
     let [before, refreshed] = read_before_and_after_status_update(world, work).await;
     let proof = executor
         .prove(claim.entry(), claim.token(), work, &before, NOW)
         .await;
-    assert_eq!(proof, Ok(Proof::Absence), "{work:?}");
+    assert_eq!(proof, Ok(EffectProof::Absence), "{work:?}");
     let late = executor.execute(&claim, &refreshed, NOW).await;
     assert!(matches!(late, Err(PortError::Conflict { .. })), "{late:?}");
     assert_eq!(executor.refresh(work, &before, 1).await, Ok(None));

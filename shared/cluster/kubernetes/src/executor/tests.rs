@@ -1,7 +1,7 @@
 use super::super::InMemoryObjects;
 use super::*;
 use picket_core::ids::ServiceId;
-use picket_executor_conformance::{NOW, claimed};
+use picket_executor_conformance::{NOW, signed_claim};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -13,15 +13,15 @@ struct RecordingObjects {
     busy: AtomicUsize,
 }
 
-impl Objects for &RecordingObjects {
+impl VersionedStore for &RecordingObjects {
     async fn get(&self, at: &ObjectRef) -> PortResult<Value> {
         self.objects.get(at).await
     }
     async fn list(&self, kind: Kind, namespace: Option<&str>) -> PortResult<Vec<Value>> {
         self.objects.list(kind, namespace).await
     }
-    async fn patch(&self, at: &ObjectRef, patch: &Value, mode: Mode) -> PortResult<Value> {
-        if mode == Mode::Commit {
+    async fn patch(&self, at: &ObjectRef, patch: &Value, mode: WriteMode) -> PortResult<Value> {
+        if mode == WriteMode::Commit {
             self.patches.lock().unwrap().push(patch.clone());
         } else if self
             .busy
@@ -37,10 +37,15 @@ impl Objects for &RecordingObjects {
         }
         self.objects.patch(at, patch, mode).await
     }
-    async fn patch_status(&self, at: &ObjectRef, patch: &Value, mode: Mode) -> PortResult<Value> {
+    async fn patch_status(
+        &self,
+        at: &ObjectRef,
+        patch: &Value,
+        mode: WriteMode,
+    ) -> PortResult<Value> {
         self.objects.patch_status(at, patch, mode).await
     }
-    async fn create(&self, at: &ObjectRef, object: &Value, mode: Mode) -> PortResult<Value> {
+    async fn create(&self, at: &ObjectRef, object: &Value, mode: WriteMode) -> PortResult<Value> {
         self.objects.create(at, object, mode).await
     }
     async fn serves(&self, kind: Kind) -> PortResult<bool> {
@@ -85,7 +90,7 @@ async fn prepare_retries_after_status_update() {
         (PREPARE_ATTEMPTS_MAX, false),
     ] {
         let recording = recording_objects(busy);
-        let answer = Executor::new(&recording).prepare(&scale_work()).await;
+        let answer = ObjectExecutor::new(&recording).prepare(&scale_work()).await;
         assert_eq!(answer.is_ok(), is_ready, "{busy}: {answer:?}");
     }
 }
@@ -93,11 +98,11 @@ async fn prepare_retries_after_status_update() {
 #[tokio::test]
 async fn patch_includes_token_equal_to_fence() {
     let (recording, work) = (recording_objects(0), scale_work());
-    let executor = Executor::new(&recording);
+    let executor = ObjectExecutor::new(&recording);
     executor.fence(&work, FencingToken(8)).await.unwrap();
     let before = executor.prepare(&work).await.unwrap();
     executor
-        .execute(&claimed("act-1", &work, 8), &before, NOW)
+        .execute(&signed_claim("act-1", &work, 8), &before, NOW)
         .await
         .unwrap();
     let patches = recording.patches.lock().unwrap();

@@ -1,6 +1,6 @@
 //! Stores the state of a cluster that the watches have reported.
 
-use super::fact_kinds;
+use super::kinds_needed_for_facts;
 use crate::KubernetesReader;
 use crate::guard::{self, CriticalServices};
 use crate::namespace::NamespaceObjects;
@@ -10,7 +10,9 @@ use crate::usage::PodInfo;
 use picket_core::ids::{ClusterName, EntryId};
 use picket_core::time::Timestamp;
 use picket_core::workload_names::WorkloadNames;
-use picket_inventory::{Access, Inventory, Key, Problem, Update, View};
+use picket_inventory::{
+    Inventory, InventoryUpdate, KindAccess, LiveInventory, NamespacedName, Problem,
+};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,41 +31,41 @@ pub(super) enum SyncState {
 
 /// The state of the cluster according to the watches.
 #[derive(Default)]
-pub(super) struct Mirror {
+pub(super) struct ClusterMirror {
     /// The number of watched namespaces; 0 means all.
     namespace_count: usize,
     namespaces: BTreeMap<String, NamespaceObjects>,
     /// The objects that show what the cluster depends on, by kind, namespace and name.
-    guard_objects: BTreeMap<Kind, BTreeMap<Key, Value>>,
-    access: BTreeMap<WatchKey, Access>,
+    guard_objects: BTreeMap<Kind, BTreeMap<NamespacedName, Value>>,
+    access: BTreeMap<WatchKey, KindAccess>,
     /// The time up to which each watch is known to have reported every change.
     as_of: BTreeMap<WatchKey, Instant>,
     guards: Option<Arc<CriticalServices>>,
     /// The services of namespaces that have not changed since they were computed.
     services: BTreeMap<String, Vec<ServiceState>>,
     /// The objects from which problems and names are derived.
-    view: View,
+    view: LiveInventory,
 }
 
-impl Mirror {
-    pub fn of(namespace_count: usize) -> Self {
+impl ClusterMirror {
+    pub fn with_namespace_count(namespace_count: usize) -> Self {
         Self {
             namespace_count,
             ..Self::default()
         }
     }
 
-    pub fn take(&mut self, update: Update) {
+    pub fn apply_update(&mut self, update: InventoryUpdate) {
         match update {
-            Update::Put { kind, objects } => {
+            InventoryUpdate::Put { kind, objects } => {
                 for object in objects {
                     self.view.inventory.put(kind, &object);
                     self.put(kind, object);
                 }
                 return;
             }
-            Update::Removed { kind, ref key } => self.remove(kind, key),
-            Update::EndOfList {
+            InventoryUpdate::Removed { kind, ref key } => self.remove(kind, key),
+            InventoryUpdate::EndOfList {
                 kind,
                 ref namespace,
                 ref listed,
@@ -75,33 +77,33 @@ impl Mirror {
                         || listed.contains(known)
                 });
             }
-            Update::Access {
+            InventoryUpdate::Access {
                 kind,
                 ref namespace,
                 ref access,
-            } if fact_kinds().any(|of_facts| of_facts == kind) => {
-                if *access == Access::Refused {
+            } if kinds_needed_for_facts().any(|of_facts| of_facts == kind) => {
+                if *access == KindAccess::Refused {
                     // Objects that are no longer watched would give outdated facts.
                     self.retain(kind, |known| {
                         namespace.as_ref().is_some_and(|name| known.0 != *name)
                     });
                 }
-                if !matches!(access, Access::Watched | Access::Lost { .. }) {
+                if !matches!(access, KindAccess::Watched | KindAccess::Lost { .. }) {
                     self.as_of.remove(&(kind, namespace.clone()));
                 }
                 self.access
                     .insert((kind, namespace.clone()), access.clone());
             }
-            Update::Current {
+            InventoryUpdate::Current {
                 kind,
                 ref namespace,
                 as_of,
-            } if fact_kinds().any(|of_facts| of_facts == kind) => {
+            } if kinds_needed_for_facts().any(|of_facts| of_facts == kind) => {
                 self.as_of.insert((kind, namespace.clone()), as_of);
             }
-            Update::Access { .. } | Update::Current { .. } => {}
+            InventoryUpdate::Access { .. } | InventoryUpdate::Current { .. } => {}
         }
-        self.view.take(update);
+        self.view.apply_update(update);
     }
 
     fn put(&mut self, kind: Kind, mut object: Value) {
@@ -138,7 +140,7 @@ impl Mirror {
         }
     }
 
-    fn remove(&mut self, kind: Kind, key: &Key) {
+    fn remove(&mut self, kind: Kind, key: &NamespacedName) {
         if self
             .guard_objects
             .get_mut(&kind)
@@ -155,7 +157,7 @@ impl Mirror {
         }
     }
 
-    fn retain(&mut self, kind: Kind, is_wanted: impl Fn(&Key) -> bool) {
+    fn retain(&mut self, kind: Kind, is_wanted: impl Fn(&NamespacedName) -> bool) {
         if let Some(objects) = self.guard_objects.get_mut(&kind) {
             let before = objects.len();
             objects.retain(|key, _| is_wanted(key));
@@ -172,23 +174,23 @@ impl Mirror {
         }
     }
 
-    pub fn state(&self) -> SyncState {
-        let by_lists = |((kind, _), access): (&WatchKey, &Access)| match access {
-            Access::Listed => true,
+    pub fn sync_state(&self) -> SyncState {
+        let by_lists = |((kind, _), access): (&WatchKey, &KindAccess)| match access {
+            KindAccess::Listed => true,
             // Fall back to list requests, which report the missing permission.
-            Access::Refused | Access::NotServed => {
+            KindAccess::Refused | KindAccess::NotServed => {
                 NamespaceObjects::KINDS.contains(kind) && !NamespaceObjects::is_optional(*kind)
             }
-            Access::Watched | Access::Lost { .. } => false,
+            KindAccess::Watched | KindAccess::Lost { .. } => false,
         };
         if self.access.iter().any(by_lists) {
             return SyncState::ListOnly;
         }
         let lost = self.access.values().find_map(|access| match access {
-            Access::Lost { why } => Some(why.clone()),
+            KindAccess::Lost { why } => Some(why.clone()),
             _ => None,
         });
-        let expected: usize = fact_kinds()
+        let expected: usize = kinds_needed_for_facts()
             .map(|kind| {
                 if kind.is_namespaced() {
                     self.namespace_count.max(1)
@@ -218,21 +220,24 @@ impl Mirror {
         let is_known = self
             .view
             .is_complete(&Inventory::KINDS, self.namespace_count)
-            && self.view.lost().is_none();
+            && self.view.connection_error().is_none();
         is_known.then(|| self.view.inventory.problems(now))
     }
 
     /// Returns the names of the workloads, or `None` until the cluster was read completely.
-    pub fn names(&self, cluster: &ClusterName) -> Option<Vec<WorkloadNames>> {
+    pub fn workload_names(&self, cluster: &ClusterName) -> Option<Vec<WorkloadNames>> {
         self.view
             .is_complete(&Inventory::KINDS, self.namespace_count)
-            .then(|| self.view.inventory.names(cluster))
+            .then(|| self.view.inventory.workload_names(cluster))
     }
 
-    pub fn pod(&self, cluster: &ClusterName, namespace: &str, name: &str) -> Option<PodInfo> {
-        let (workload, memory_limits) = self.view.inventory.pod(namespace, name)?;
+    pub fn pod_info(&self, cluster: &ClusterName, namespace: &str, name: &str) -> Option<PodInfo> {
+        let (workload, memory_limits) = self
+            .view
+            .inventory
+            .pod_workload_and_memory_limits(namespace, name)?;
         Some(PodInfo {
-            workload: workload.in_cluster(cluster),
+            workload: workload.to_service_id(cluster),
             memory_limits,
         })
     }
@@ -253,7 +258,7 @@ impl Mirror {
                     self.access
                         .iter()
                         .filter(|((of, _), _)| *of == kind)
-                        .all(|(_, access)| *access == Access::Watched)
+                        .all(|(_, access)| *access == KindAccess::Watched)
                 };
                 let lists = guard::DEPENDENCY_KINDS.map(|kind| {
                     let objects = self
@@ -271,7 +276,7 @@ impl Mirror {
         };
         let mut found: Vec<ServiceState> = direct
             .values()
-            .flat_map(|namespace| reader.services(namespace, &guards, reserved))
+            .flat_map(|namespace| reader.compute_service_states(namespace, &guards, reserved))
             .collect();
         for (name, namespace) in self
             .namespaces
@@ -279,18 +284,17 @@ impl Mirror {
             .filter(|(name, _)| !direct.contains_key(*name))
         {
             // Only actions have reservations, and the namespaces of their targets are in `direct`.
-            let known = self
-                .services
-                .entry(name.clone())
-                .or_insert_with(|| reader.services(namespace, &guards, &BTreeMap::new()));
+            let known = self.services.entry(name.clone()).or_insert_with(|| {
+                reader.compute_service_states(namespace, &guards, &BTreeMap::new())
+            });
             found.extend(known.iter().cloned());
         }
         let mut drains: BTreeMap<_, _> = self
             .view
             .inventory
-            .drains()
+            .drains_by_workload()
             .into_iter()
-            .map(|(workload, drain)| (workload.in_cluster(reader.cluster()), drain))
+            .map(|(workload, drain)| (workload.to_service_id(reader.cluster()), drain))
             .collect();
         for (service, _, readings) in &mut found {
             readings.circumstances.drain = drains.remove(service);

@@ -38,17 +38,17 @@ impl Fixture {
         tokio::time::timeout(ROLLOUT_TIMEOUT, served).await.unwrap();
     }
 
-    async fn create_custom(&self, kind: Kind, spec: Value, status: Value) -> ObjectRef {
+    async fn create_custom_resource(&self, kind: Kind, spec: Value, status: Value) -> ObjectRef {
         self.install_crd(kind).await;
         let (at, admin) = (
-            kind.named(&self.service.namespace, "web"),
+            kind.object_ref(&self.service.namespace, "web"),
             self.admin_objects(),
         );
         let mut object = crate::executor::empty_object(&at);
         object["spec"] = spec;
-        admin.create(&at, &object, Mode::Commit).await.unwrap();
+        admin.create(&at, &object, WriteMode::Commit).await.unwrap();
         admin
-            .patch_status(&at, &json!({"status": status}), Mode::Commit)
+            .patch_status(&at, &json!({"status": status}), WriteMode::Commit)
             .await
             .unwrap();
         at
@@ -58,12 +58,15 @@ impl Fixture {
 pub(super) async fn renews_without_access_to_secrets(scene: &Fixture) {
     let spec = json!({"secretName": "web-tls", "issuerRef": {"name": "ca"}});
     let at = scene
-        .create_custom(Kind::Certificate, spec, json!({"revision": 1}))
+        .create_custom_resource(Kind::Certificate, spec, json!({"revision": 1}))
         .await;
-    let secret = Kind::Secret.named(&at.namespace, "web-tls");
+    let secret = Kind::Secret.object_ref(&at.namespace, "web-tls");
     assert_eq!(scene.actuator.may("get", &secret).await, Ok(false));
     let patch = json!({"status": {"revision": 2}});
-    let unstamped = scene.actuator.patch_status(&at, &patch, Mode::Commit).await;
+    let unstamped = scene
+        .actuator
+        .patch_status(&at, &patch, WriteMode::Commit)
+        .await;
     assert!(
         matches!(unstamped, Err(PortError::Refused { .. })),
         "{unstamped:?}"
@@ -72,7 +75,9 @@ pub(super) async fn renews_without_access_to_secrets(scene: &Fixture) {
     let renew = Remediation::RenewCertificate {
         secret: secret.name,
     };
-    scene.act("act-1", 1, &scene.work(renew.clone())).await;
+    scene
+        .execute_action("act-1", 1, &scene.work(renew.clone()))
+        .await;
     let certificate = scene.actuator.get(&at).await.unwrap();
     assert!(stamp::is_stamped_by(&certificate, &"act-1".into()));
     assert_eq!(certificate["status"]["conditions"][0]["type"], "Issuing");
@@ -86,7 +91,9 @@ pub(super) async fn restarts_rollout_without_a_release(scene: &Fixture) {
         "observedGeneration": "1", "replicas": 2, "updatedReplicas": 2,
         "currentPodHash": "new", "stableRS": "old",
     });
-    let at = scene.create_custom(Kind::Rollout, spec, status).await;
+    let at = scene
+        .create_custom_resource(Kind::Rollout, spec, status)
+        .await;
     let service = ServiceId::of_workload("any", &at.namespace, &at.kind, &at.name);
     let work = Work::Do {
         action: Action {
@@ -100,10 +107,10 @@ pub(super) async fn restarts_rollout_without_a_release(scene: &Fixture) {
     let promoted = json!({"status": {"stableRS": "new"}});
     scene
         .admin_objects()
-        .patch_status(&at, &promoted, Mode::Commit)
+        .patch_status(&at, &promoted, WriteMode::Commit)
         .await
         .unwrap();
-    scene.act("act-1", 1, &work).await;
+    scene.execute_action("act-1", 1, &work).await;
     scene
         .executor()
         .fence(&work, FencingToken(2))

@@ -5,7 +5,7 @@ use crate::executor::resource_version;
 use kube::api::WatchEvent;
 use picket_core::ids::EntryId;
 use picket_core::time::Timestamp;
-use picket_executor_conformance::Sink;
+use picket_executor_conformance::ExecutorFixture;
 use std::cell::Cell;
 
 const CONTAINER_NAME: &str = "app";
@@ -25,7 +25,7 @@ fn is_settled(workload: &Value) -> bool {
         .get("availableReplicas")
         .or(status.get("numberAvailable"));
     !rollout::is_in_progress(workload)
-        && available.is_some_and(|pods| *pods == crate::strategy::replicas(workload))
+        && available.is_some_and(|pods| *pods == crate::strategy::desired_replicas(workload))
         && status["terminatingReplicas"].as_u64().unwrap_or(0) == 0
         && status["currentRevision"] == status["updateRevision"]
 }
@@ -43,7 +43,7 @@ impl LiveActionFixture {
         send_request(
             &scene.admin,
             "DELETE",
-            &kind.path(Some(&namespace)),
+            &kind.collection_path(Some(&namespace)),
             JSON_CONTENT_TYPE,
             &Value::Null,
         )
@@ -53,7 +53,7 @@ impl LiveActionFixture {
         let at = workload::ref_for_service(&scene.service);
         let mut initial = scene
             .admin_objects()
-            .create(&at, &manifest(&scene, "64Mi", 1), Mode::Commit)
+            .create(&at, &manifest(&scene, "64Mi", 1), WriteMode::Commit)
             .await
             .unwrap();
         // The cluster has no controller for Rollouts.
@@ -74,7 +74,7 @@ impl LiveActionFixture {
     }
 }
 
-impl Sink for LiveActionFixture {
+impl ExecutorFixture for LiveActionFixture {
     type Executor = RetryingExecutor;
 
     fn executor(&self) -> RetryingExecutor {
@@ -145,7 +145,7 @@ impl RemediationExecutor for RetryingExecutor {
         work: &Work,
         before: &TargetSnapshot,
         now: Timestamp,
-    ) -> PortResult<Proof> {
+    ) -> PortResult<EffectProof> {
         self.0
             .executor()
             .prove(entry, token, work, before, now)
@@ -161,7 +161,7 @@ impl RemediationExecutor for RetryingExecutor {
         let executor = self
             .0
             .executor()
-            .within(vec![self.0.service.namespace.clone()]);
+            .limited_to_namespaces(vec![self.0.service.namespace.clone()]);
         for attempt in 1..10 {
             match executor.fence_all(token).await {
                 Err(PortError::Unavailable { .. }) => self.0.actuator.pause(attempt).await,
@@ -174,10 +174,10 @@ impl RemediationExecutor for RetryingExecutor {
 
 /// Deleting a namespace is slow, so the tests share one. Only the last of them fences it.
 async fn run_conformance_suite(name: &str, kind: Kind, remediation: Remediation) {
-    let scene = Fixture::real_namespace(&format!("suite-{name}"), kind).await;
+    let scene = Fixture::with_real_namespace(&format!("suite-{name}"), kind).await;
     scene.install_crd(kind).await;
     let count = Cell::new(0);
-    picket_executor_conformance::all(|| {
+    picket_executor_conformance::run_suite(|| {
         count.set(count.get() + 1);
         LiveActionFixture::create(scene.clone(), count.get(), remediation.clone())
     })

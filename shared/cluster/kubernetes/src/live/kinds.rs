@@ -12,14 +12,14 @@ impl Fixture {
             json!({"spec": spec}),
         );
         self.admin_objects()
-            .patch(&at, &patch, Mode::Commit)
+            .patch(&at, &patch, WriteMode::Commit)
             .await
             .unwrap();
     }
 
     async fn read_service_facts(&self) -> (ServiceFacts, Readings) {
         let reader = KubernetesReader::new(self.service.cluster.clone(), self.admin_objects())
-            .within(vec![self.service.namespace.clone()]);
+            .limited_to_namespaces(vec![self.service.namespace.clone()]);
         let all = reader
             .read(&Default::default(), &Default::default())
             .await
@@ -65,10 +65,12 @@ pub(super) async fn changes_reach_pods_and_are_undone(scene: &Fixture) {
         container: readings.container.unwrap(),
         limit_bytes: 768 << 20,
     });
-    let receipt = scene.act("act-1", 1, &raise).await;
+    let receipt = scene.execute_action("act-1", 1, &raise).await;
     scene.assert_pod_limits("768Mi").await;
     let action = raise.action().clone();
-    scene.act("act-2", 2, &Work::Undo { action, receipt }).await;
+    scene
+        .execute_action("act-2", 2, &Work::Undo { action, receipt })
+        .await;
     scene.assert_pod_limits("512Mi").await;
     assert_eq!(scene.apply("600Mi", false).await.0, 200, "without force");
 
@@ -94,7 +96,7 @@ pub(super) async fn rolls_back_stuck_release(scene: &Fixture) {
     assert_eq!(facts.disrupted_by_others, 1);
     let (_, to_revision) = readings.revision.unwrap();
     scene
-        .act(
+        .execute_action(
             "act-1",
             1,
             &scene.work(Remediation::Rollback { to_revision }),
@@ -113,7 +115,7 @@ pub(super) async fn rolls_back_stuck_release(scene: &Fixture) {
         scene
             .assert_refused(Remediation::RolloutRestart, &format!("delete pod {pod}"))
             .await;
-        let path = scene.path("/api/v1", &format!("pods/{pod}"));
+        let path = scene.namespaced_api_path("/api/v1", &format!("pods/{pod}"));
         send_request(
             &scene.admin,
             "DELETE",
@@ -141,7 +143,7 @@ pub(super) async fn respects_partition_and_on_delete(scene: &Fixture) {
         .await;
     let (_, to_revision) = scene.read_service_facts().await.1.revision.unwrap();
     scene
-        .act(
+        .execute_action(
             "act-1",
             1,
             &scene.work(Remediation::Rollback { to_revision }),
@@ -158,7 +160,7 @@ pub(super) async fn respects_partition_and_on_delete(scene: &Fixture) {
         .assert_refused(Remediation::RolloutRestart, "OnDelete")
         .await;
     scene
-        .act(
+        .execute_action(
             "act-2",
             2,
             &scene.work(Remediation::Scale {

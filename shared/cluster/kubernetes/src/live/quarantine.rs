@@ -11,7 +11,7 @@ pub(super) async fn spares_other_workloads_and_is_lifted(scene: &Fixture) {
     canary["metadata"]["name"] = json!("cart-canary");
     canary["spec"]["selector"] = selector.clone();
     canary["spec"]["template"]["metadata"]["labels"]["track"] = json!("canary");
-    let path = scene.path("/apis/apps/v1", "deployments");
+    let path = scene.namespaced_api_path("/apis/apps/v1", "deployments");
     let (code, answer) =
         send_request(&scene.admin, "POST", &path, JSON_CONTENT_TYPE, &canary).await;
     assert_eq!(code, 201, "{answer}");
@@ -24,13 +24,15 @@ pub(super) async fn spares_other_workloads_and_is_lifted(scene: &Fixture) {
     let isolate = Work::Do {
         action: action.clone(),
     };
-    let receipt = scene.act("act-1", 1, &isolate).await;
+    let receipt = scene.execute_action("act-1", 1, &isolate).await;
     let policy = receipt.object.clone();
     let selected =
         async || scene.actuator.get(&policy).await.unwrap()["spec"]["podSelector"].take();
     assert_eq!(selected().await, selector);
 
-    scene.act("act-2", 2, &Work::Undo { action, receipt }).await;
+    scene
+        .execute_action("act-2", 2, &Work::Undo { action, receipt })
+        .await;
     assert_eq!(
         selected().await,
         json!({"matchLabels": {"picket.dev/quarantine": "lifted"}})

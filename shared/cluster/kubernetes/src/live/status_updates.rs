@@ -17,7 +17,7 @@ impl Fixture {
             .filter(|pod| pod["deletionTimestamp"].is_null())
             .find(|pod| pod["labels"]["app"] == self.service.workload_name())
             .unwrap();
-        let path = self.path(
+        let path = self.namespaced_api_path(
             "/api/v1",
             &format!("pods/{}", pod["name"].as_str().unwrap()),
         );
@@ -32,13 +32,18 @@ impl Fixture {
         assert_eq!(code, 200, "{answer}");
     }
 
-    async fn act_while_a_pod_is_lost(&self, entry: &str, token: u64, work: &Work) -> Receipt {
+    async fn execute_while_a_pod_is_deleted(
+        &self,
+        entry: &str,
+        token: u64,
+        work: &Work,
+    ) -> Receipt {
         let before = self.executor().prepare(work).await.unwrap();
         self.delete_one_pod().await;
         self.wait_until(|now| now["metadata"]["resourceVersion"] != before.resource_version)
             .await;
         let receipt = self
-            .write(&claimed(entry, work, token), &before)
+            .write(&signed_claim(entry, work, token), &before)
             .await
             .unwrap();
         assert_ne!(receipt.resource_version_before, before.resource_version);
@@ -54,7 +59,9 @@ pub(super) async fn action_and_undo_land(scene: &Fixture) {
         container: scene.service.workload_name().into(),
         limit_bytes: 768 << 20,
     });
-    let receipt = scene.act_while_a_pod_is_lost("act-1", 1, &raise).await;
+    let receipt = scene
+        .execute_while_a_pod_is_deleted("act-1", 1, &raise)
+        .await;
     assert_eq!(
         scene
             .wait_for_rollout()
@@ -66,7 +73,7 @@ pub(super) async fn action_and_undo_land(scene: &Fixture) {
 
     let action = raise.action().clone();
     scene
-        .act_while_a_pod_is_lost("act-2", 2, &Work::Undo { action, receipt })
+        .execute_while_a_pod_is_deleted("act-2", 2, &Work::Undo { action, receipt })
         .await;
     let undone = scene.workload().await;
     assert_eq!(undone.pointer(MEMORY_LIMIT_POINTER).unwrap(), "512Mi");

@@ -1,7 +1,7 @@
 //! Reads the revisions of a workload and the readiness of their pods.
 
 use super::{label, text_at};
-use crate::namespace::Pod;
+use crate::namespace::PodSummary;
 use crate::{revisions, stamp, strategy};
 use picket_core::revisions::{REVISIONS_MAX, Revision, RevisionHistory, TemplateId};
 use picket_core::time::Timestamp;
@@ -10,8 +10,12 @@ use std::cmp::Reverse;
 
 /// Builds the revision history of a workload. `sets` contains the workload's own revisions, as
 /// `NamespaceObjects` stores them.
-pub(super) fn build_history(workload: &Value, sets: &[&Value], pods: &[&Pod]) -> RevisionHistory {
-    let desired = strategy::replicas(workload);
+pub(super) fn build_history(
+    workload: &Value,
+    sets: &[&Value],
+    pods: &[&PodSummary],
+) -> RevisionHistory {
+    let desired = strategy::desired_replicas(workload);
     let mut found: Vec<_> = sets
         .iter()
         .filter_map(|set| build_revision(set, pods, desired))
@@ -19,7 +23,9 @@ pub(super) fn build_history(workload: &Value, sets: &[&Value], pods: &[&Pod]) ->
     found.sort_by_key(|revision| Reverse(revision.number));
     found.truncate(REVISIONS_MAX);
     // The watches of a workload and of its revisions can disagree for a moment.
-    if found.first().map(|newest| newest.number) != revisions::current_number(workload, sets) {
+    if found.first().map(|newest| newest.number)
+        != revisions::current_revision_number(workload, sets)
+    {
         found.clear();
     }
     RevisionHistory {
@@ -30,7 +36,7 @@ pub(super) fn build_history(workload: &Value, sets: &[&Value], pods: &[&Pod]) ->
     }
 }
 
-fn build_revision(set: &Value, pods: &[&Pod], desired: u32) -> Option<Revision> {
+fn build_revision(set: &Value, pods: &[&PodSummary], desired: u32) -> Option<Revision> {
     let name = text_at(set, "/metadata/name")?;
     let ready_times: Option<Vec<_>> = pods
         .iter()
@@ -41,7 +47,7 @@ fn build_revision(set: &Value, pods: &[&Pod], desired: u32) -> Option<Revision> 
     let template = revisions::stored_template(set).and_then(Value::as_str);
     Some(Revision {
         number: revisions::revision_number(set)?,
-        template: TemplateId::of(template.unwrap_or(name)),
+        template: TemplateId::from_template(template.unwrap_or(name)),
         created: text_at(set, "/metadata/creationTimestamp").and_then(Timestamp::parse),
         ready_since: ready_times
             .filter(|times| times.len() >= desired as usize)
@@ -69,7 +75,7 @@ mod tests {
                 let hash = format!("{prefix}{hash}");
                 let owner = if kind == "ReplicaSet" { &hash } else { "db" };
                 let ready = json!({"type": "Ready", "status": status, "lastTransitionTime": since});
-                Pod::read(&json!({
+                PodSummary::from_json(&json!({
                     "metadata": {"labels": {"controller-revision-hash": hash},
                         "ownerReferences": [{"kind": kind, "name": owner}]},
                     "status": {"conditions": [ready]},

@@ -26,7 +26,7 @@ async fn read_with(
         .iter()
         .map(|(entry, pods)| ((*entry).into(), *pods))
         .collect();
-    Reader::new("east".into(), objects.clone())
+    ObjectReader::new("east".into(), objects.clone())
         .read(&reserved, &BTreeSet::new())
         .await
         .unwrap()
@@ -95,7 +95,7 @@ async fn caps_replicas_and_labels() {
         facts
             .labels
             .keys()
-            .all(|key| key.starts_with("rule-") || key == SCALE_TO_ZERO),
+            .all(|key| key.starts_with("rule-") || key == SCALE_TO_ZERO_LABEL),
         "without the prefix, and without picket's own: {:?}",
         facts.labels
     );
@@ -239,16 +239,16 @@ async fn counts_pods_by_owner_and_not_by_label_or_name() {
 
 #[tokio::test]
 async fn recognises_owners() {
-    let argo_cd = Some(Owner::ArgoCd {
+    let argo_cd = Some(ManagingTool::ArgoCd {
         application: "shop".into(),
     });
-    let helm = Some(Owner::Helm {
+    let helm = Some(ManagingTool::Helm {
         release: "web".into(),
     });
-    let flux = Some(Owner::Flux {
+    let flux = Some(ManagingTool::Flux {
         name: "apps".into(),
     });
-    let operator = Some(Owner::Operator {
+    let operator = Some(ManagingTool::Operator {
         kind: "Kafka".into(),
         name: "bus".into(),
     });

@@ -7,7 +7,7 @@ use picket_core::facts::{ClusterFacts, ServiceFacts};
 use picket_core::graph::ServiceGraph;
 use picket_core::ids::{IncidentId, ServiceId};
 use picket_core::incident::{Incident, IncidentStatus};
-use picket_core::severity::{Severity, has_impact, severity};
+use picket_core::severity::{Severity, assess_severity, has_impact};
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -69,7 +69,7 @@ impl TrackedIncident {
     }
 
     /// Adds or updates anomalies. Returns true if one of them is new.
-    pub(super) fn add(&mut self, anomalies: Vec<Anomaly>) -> bool {
+    pub(super) fn add_anomalies(&mut self, anomalies: Vec<Anomaly>) -> bool {
         let mut has_new = false;
         for mut anomaly in anomalies {
             let key = anomaly_key(&anomaly);
@@ -91,7 +91,11 @@ impl TrackedIncident {
 
     /// Rebuilds the incident from its anomalies. Returns true if its services, root or severity
     /// changed.
-    pub(super) fn refresh(&mut self, graph: &ServiceGraph, facts: Option<&ClusterFacts>) -> bool {
+    pub(super) fn rebuild_incident(
+        &mut self,
+        graph: &ServiceGraph,
+        facts: Option<&ClusterFacts>,
+    ) -> bool {
         let mut anomalies: Vec<Anomaly> = self.members.values().cloned().collect();
         anomalies.sort_by_key(|a| (a.onset, anomaly_key(a)));
         let incident = &mut self.incident;
@@ -124,7 +128,7 @@ impl TrackedIncident {
                 let plain = ServiceFacts::default();
                 let known = facts.and_then(|f| f.services.get(&root));
                 let has_only_alerts = anomalies.iter().all(|a| a.alert_level().is_some());
-                severity(
+                assess_severity(
                     &symptoms,
                     degraded.len(),
                     known.or_else(|| has_only_alerts.then_some(&plain)),
@@ -139,7 +143,8 @@ impl TrackedIncident {
         if moved {
             self.root_symptom = root_symptom(&root, &anomalies);
             incident.agent = responsible_agent(self.root_symptom);
-            incident.fingerprint = fingerprint(&root, self.root_symptom, self.subject.as_ref());
+            incident.fingerprint =
+                incident_fingerprint(&root, self.root_symptom, self.subject.as_ref());
         }
         let changed =
             moved || incident.services.len() != services.len() || incident.severity != severity;
@@ -160,7 +165,7 @@ impl TrackedIncident {
     }
 
     /// Returns true if a group of anomalies is a recurrence of this resolved incident.
-    pub(super) fn is_repeated_by(
+    pub(super) fn is_recurrence(
         &self,
         root: &ServiceId,
         subject: &StandaloneRiskKey,
@@ -203,7 +208,7 @@ pub(super) fn root_symptom(root: &ServiceId, anomalies: &[Anomaly]) -> Symptom {
         .unwrap_or(Symptom::JointlyUnusual)
 }
 
-pub(super) fn fingerprint(
+pub(super) fn incident_fingerprint(
     root: &ServiceId,
     symptom: Symptom,
     subject: Option<&(Symptom, Option<String>)>,

@@ -6,7 +6,7 @@ use super::*;
 fn severity_only_rises() {
     let mut bench = CorrelatorFixture::new();
     bench.ingest_as_seen_at(0, &[anomaly("db", Symptom::LatencyHigh, 0)]);
-    assert_eq!(bench.open()[0].severity, Severity::Three);
+    assert_eq!(bench.open_incidents()[0].severity, Severity::Three);
     bench.ingest_as_seen_at(
         5,
         &[
@@ -15,9 +15,9 @@ fn severity_only_rises() {
             slow_calls_anomaly("pay", "db", 5),
         ],
     );
-    assert_eq!(bench.open()[0].severity, Severity::Two);
+    assert_eq!(bench.open_incidents()[0].severity, Severity::Two);
     bench.ingest_as_seen_at(10, &[anomaly("db", Symptom::LatencyHigh, 0)]);
-    assert_eq!(bench.open()[0].severity, Severity::Two);
+    assert_eq!(bench.open_incidents()[0].severity, Severity::Two);
 }
 
 #[test]
@@ -36,7 +36,7 @@ fn emits_updates_and_resolves_after_quiet_period() {
         &bench.ingest_as_seen_at(40, &[])[..],
         [IncidentEvent::Resolved(_)]
     ));
-    assert!(bench.open().is_empty());
+    assert!(bench.open_incidents().is_empty());
 }
 
 #[test]
@@ -69,7 +69,7 @@ fn reopens_only_within_dedup_window() {
 
 #[test]
 fn number_of_open_incidents_is_limited() {
-    let mut bench = CorrelatorFixture::with(CorrelationSettings {
+    let mut bench = CorrelatorFixture::with_settings(CorrelationSettings {
         max_incidents: 8,
         ..CorrelationSettings::default()
     });
@@ -81,12 +81,12 @@ fn number_of_open_incidents_is_limited() {
         5,
         "five per service"
     );
-    assert_eq!(bench.correlator.suppressed(), 45);
+    assert_eq!(bench.correlator.suppressed_incident_count(), 45);
     let others: Vec<_> = (0..50)
         .map(|i| anomaly(&format!("s{i}"), Symptom::LatencyHigh, 0))
         .collect();
     bench.ingest_as_seen_at(5, &others);
-    assert_eq!(bench.open().len(), 8, "and eight in all");
+    assert_eq!(bench.open_incidents().len(), 8, "and eight in all");
 }
 
 /// The caller reports once a minute, and its callee 30 seconds after it.
@@ -104,7 +104,7 @@ fn timeouts_adapt_to_reporting_interval() {
         bench.ingest_as_seen_at(45, &[&caller[..], &[callee]].concat());
         bench.ingest_as_seen_at(100, &[]);
         bench
-            .open()
+            .open_incidents()
             .into_iter()
             .map(|i| i.service.name.clone())
             .collect::<Vec<_>>()

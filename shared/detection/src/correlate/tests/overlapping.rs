@@ -21,7 +21,7 @@ fn two_faults_are_two_incidents_even_under_one_caller() {
     assert_eq!(roots, ["db", "index"]);
     assert!(
         bench
-            .open()
+            .open_incidents()
             .iter()
             .all(|i| i.services.contains(&service_id("web"))),
         "the caller suffers from both"
@@ -42,19 +42,19 @@ fn caller_gets_own_incident_only_after_quiet_period() {
     );
     for s in [15, 20, 25, 30] {
         bench.ingest_as_seen_at(s, &caller);
-        assert_eq!(bench.open().len(), 1, "at {s} s");
+        assert_eq!(bench.open_incidents().len(), 1, "at {s} s");
     }
     bench.ingest_as_seen_at(35, &caller);
     assert_eq!(
         bench
-            .open()
+            .open_incidents()
             .iter()
             .map(|i| i.service.name.as_str())
             .collect::<Vec<_>>(),
         ["db", "cart"]
     );
     assert_eq!(
-        bench.open()[1].services,
+        bench.open_incidents()[1].services,
         [service_id("cart"), service_id("web")]
     );
 }
@@ -71,13 +71,16 @@ fn callee_is_not_blamed_for_callers_own_or_earlier_fault() {
     bench.ingest_as_seen_at(10, &all);
     assert_eq!(
         bench
-            .open()
+            .open_incidents()
             .iter()
             .map(|i| i.service.name.as_str())
             .collect::<Vec<_>>(),
         ["cart", "db"]
     );
-    assert_eq!(bench.open()[0].fingerprint, "east/shop/cart|oom_killed");
+    assert_eq!(
+        bench.open_incidents()[0].fingerprint,
+        "east/shop/cart|oom_killed"
+    );
     let mut late = CorrelatorFixture::new();
     late.ingest_as_seen_at(
         60,
@@ -86,7 +89,7 @@ fn callee_is_not_blamed_for_callers_own_or_earlier_fault() {
             anomaly("db", Symptom::LatencyHigh, 50),
         ],
     );
-    assert_eq!(late.open().len(), 2);
+    assert_eq!(late.open_incidents().len(), 2);
 }
 
 #[test]
@@ -106,14 +109,14 @@ fn later_callee_fault_is_separate_incident() {
     }
     let roots: Vec<_> = bench
         .correlator
-        .open()
+        .open_incidents()
         .map(|i| i.service.name.clone())
         .collect();
     assert!(roots.contains(&"db".to_owned()), "{roots:?}");
     assert!(
         !bench
             .correlator
-            .open()
+            .open_incidents()
             .any(|i| i.service == service_id("db")
                 && i.anomalies.iter().any(|a| a.symptom == Symptom::CrashLoop))
     );
@@ -141,7 +144,7 @@ fn sibling_fault_is_separate_incident() {
     assert!(
         bench
             .correlator
-            .open()
+            .open_incidents()
             .any(|i| i.service == service_id("search"))
     );
 }
@@ -161,7 +164,7 @@ fn recent_rollout_can_make_caller_a_root() {
             what: "v2".into(),
         };
         for s in [90, 95, 100, 105, 110] {
-            bench.correlator.note_changes(
+            bench.correlator.record_rollouts(
                 &changed_at_s.map(change).into_iter().collect::<Vec<_>>(),
                 at_second(s),
             );
@@ -172,7 +175,7 @@ fn recent_rollout_can_make_caller_a_root() {
             bench.ingest_as_seen_at(s, &seen);
         }
         bench
-            .open()
+            .open_incidents()
             .into_iter()
             .map(|i| i.service.name.clone())
             .collect::<Vec<_>>()
@@ -216,7 +219,7 @@ fn caller_worse_than_callee_gets_own_incident() {
         bench.ingest_as_seen_at(10, &first);
         bench.ingest_as_seen_at(45, &[first, later].concat());
         bench
-            .open()
+            .open_incidents()
             .into_iter()
             .map(|i| i.service.name.clone())
             .collect::<Vec<_>>()
@@ -255,7 +258,7 @@ fn caller_worse_than_callee_gets_own_incident() {
         failing("cart", 0.4, 5),
     ];
     stuck.ingest_as_seen_at(10, &all);
-    assert_eq!(stuck.open().len(), 1);
+    assert_eq!(stuck.open_incidents().len(), 1);
     let mut lossy = CorrelatorFixture::new();
     lossy.ingest_as_seen_at(
         10,
@@ -263,7 +266,7 @@ fn caller_worse_than_callee_gets_own_incident() {
     );
     assert_eq!(
         lossy
-            .open()
+            .open_incidents()
             .iter()
             .map(|i| i.service.name.as_str())
             .collect::<Vec<_>>(),

@@ -1,7 +1,7 @@
 //! Checks that leases do not overlap and that their tokens increase.
 
 use super::{HeldLease, InvariantChecker};
-use picket_core::coordination::Attributed;
+use picket_core::coordination::AttributedRequest;
 use picket_core::invariants::Invariant;
 use picket_core::ledger::EntryState;
 use picket_core::scope::{FencingToken, Scope};
@@ -33,7 +33,7 @@ impl InvariantChecker<'_> {
     pub(super) fn check_lease(
         &mut self,
         state: &State,
-        attributed: &Attributed,
+        attributed: &AttributedRequest,
         tokens: &BTreeMap<Scope, FencingToken>,
         until: Timestamp,
         broken: &mut Vec<(Invariant, String)>,

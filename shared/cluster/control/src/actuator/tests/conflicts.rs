@@ -14,7 +14,7 @@ async fn execute_permit_with_errors(
     errors: Vec<PortError>,
 ) -> (usize, EntryState) {
     *world.write_errors.lock().unwrap() = errors;
-    world.permit("act-1", "shop");
+    world.add_permit("act-1", "shop");
     world.step(&mut world.actuator()).await.unwrap();
     let calls = world.take_calls();
     let writes = calls.iter().filter(|call| call.starts_with("write"));

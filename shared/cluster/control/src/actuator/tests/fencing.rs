@@ -16,7 +16,7 @@ impl FakePorts {
 
     /// Adds an entry that a process with another journal has claimed.
     fn add_foreign_claim(&self, entry: &str, state: EntryState) {
-        self.permit(entry, "shop");
+        self.add_permit(entry, "shop");
         let mut ledger = self.ledger.lock().unwrap();
         let known = ledger.entries.get_mut(&entry.into()).unwrap();
         known.claim = Some(ClaimRequest {
@@ -72,7 +72,7 @@ async fn unconfirmed_fences_are_not_reported_and_do_not_block() {
     let mut actuator = world.actuator();
     world.targets_unavailable.store(true, Ordering::SeqCst);
     world.set_stop(1, 9);
-    world.permit("act-1", "shop");
+    world.add_permit("act-1", "shop");
     assert!(matches!(
         world.step(&mut actuator).await,
         Err(PortError::Unavailable { .. })
@@ -101,7 +101,7 @@ async fn restart_proves_claims_and_raises_missing_fences() {
     let world = FakePorts::new();
     let mut actuator = world.actuator();
     world.set_claim_response(ClaimResponse::Unanswered { committed: true });
-    world.permit("act-1", "shop");
+    world.add_permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap_err();
     world.take_calls();
     world.set_stop(1, 9);
@@ -176,7 +176,7 @@ async fn stale_journal_does_not_prove_granted_claim() {
     let world = FakePorts::new();
     let mut actuator = world.actuator();
     world.set_claim_response(ClaimResponse::Unanswered { committed: false });
-    world.permit("act-1", "shop");
+    world.add_permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap_err();
     drop(actuator);
     world.take_calls();

@@ -6,7 +6,7 @@ use super::*;
 async fn holds_lock_from_claim_until_resolution() {
     let world = FakePorts::new();
     let mut actuator = world.actuator();
-    world.permit("act-1", "shop");
+    world.add_permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap();
     assert_eq!(
         world.take_calls(),
@@ -35,8 +35,8 @@ async fn unavailable_lock_blocks_only_its_permit() {
     let world = FakePorts::new();
     let mut actuator = world.actuator();
     let lock = lock_as_other_client(&world, "shop").await;
-    world.permit("act-1", "shop");
-    world.permit("act-2", "pay");
+    world.add_permit("act-1", "shop");
+    world.add_permit("act-2", "pay");
     for _ in 0..3 {
         world.step(&mut actuator).await.unwrap();
     }
@@ -77,7 +77,7 @@ async fn drops_permit_that_expires_while_waiting() {
     let world = FakePorts::new();
     let mut actuator = world.actuator();
     let lock = lock_as_other_client(&world, "shop").await;
-    world.permit("act-1", "shop");
+    world.add_permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap();
     world.set_entry_state("act-1", EntryState::Expired);
     world.step(&mut actuator).await.unwrap();
@@ -92,8 +92,8 @@ async fn lock_server_outage_delays_claim() {
     let world = FakePorts::new();
     let mut actuator = world.actuator();
     world.locks.set_stopped(true);
-    world.permit("act-1", "shop");
-    world.permit("act-2", "pay");
+    world.add_permit("act-1", "shop");
+    world.add_permit("act-2", "pay");
     assert!(matches!(
         world.step(&mut actuator).await,
         Err(PortError::Unavailable { .. })
@@ -113,7 +113,7 @@ async fn withdraws_work_that_target_refuses() {
     let world = FakePorts::new();
     let mut actuator = world.actuator();
     world.refuses.store(true, Ordering::SeqCst);
-    world.permit("act-1", "shop");
+    world.add_permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap();
     assert_eq!(
         world.take_calls(),
@@ -138,7 +138,7 @@ async fn refused_claim_releases_lock() {
     let world = FakePorts::new();
     let mut actuator = world.actuator();
     world.set_claim_response(ClaimResponse::Refused);
-    world.permit("act-1", "shop");
+    world.add_permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap();
     assert_eq!(world.take_calls(), ["read, locked", "claim, locked"]);
     assert_eq!(world.locks.holder(&scope()), None);
@@ -149,7 +149,7 @@ async fn retries_claim_only_under_original_lock() {
     let world = FakePorts::new();
     let mut actuator = world.actuator();
     world.set_claim_response(ClaimResponse::Unanswered { committed: false });
-    world.permit("act-1", "shop");
+    world.add_permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap_err();
     world.advance_time_ms(LOCK_TTL_MS * 2 / 3);
     world.step(&mut actuator).await.unwrap_err();
@@ -183,7 +183,7 @@ async fn proves_claim_without_writing_after_lock_loss() {
     let world = FakePorts::new();
     let mut actuator = world.actuator();
     world.set_claim_response(ClaimResponse::Unanswered { committed: true });
-    world.permit("act-1", "shop");
+    world.add_permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap_err();
     world.take_calls();
     world.locks.revoke(&scope());
@@ -200,7 +200,7 @@ async fn skips_write_that_may_outlast_lock() {
     let world = FakePorts::new();
     let mut actuator = world.actuator();
     world.set_claim_response(ClaimResponse::Unanswered { committed: true });
-    world.permit("act-1", "shop");
+    world.add_permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap_err();
     world.take_calls();
     // The lock server is down, so renewal fails. The claim is confirmed with less than one write
@@ -219,7 +219,7 @@ async fn skips_write_that_may_outlast_lock() {
 async fn indeterminate_claim_keeps_lock_until_resolved() {
     let world = FakePorts::new();
     let mut actuator = world.actuator();
-    world.permit("act-1", "shop");
+    world.add_permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap();
     // Only the ledger decides when the claim is resolved.
     world.ledger.lock().unwrap().changes.pop();
@@ -239,7 +239,7 @@ async fn crash_recovery_proves_claim_and_waits_for_lock_ttl() {
     let world = FakePorts::new();
     let mut actuator = world.actuator();
     world.set_claim_response(ClaimResponse::Unanswered { committed: true });
-    world.permit("act-1", "shop");
+    world.add_permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap_err();
     drop(actuator);
     world.take_calls();
@@ -251,7 +251,7 @@ async fn crash_recovery_proves_claim_and_waits_for_lock_ttl() {
         ["prove, locked", "report, locked"],
         "proving needs no lock: it writes nothing but the fence"
     );
-    world.permit("act-2", "shop");
+    world.add_permit("act-2", "shop");
     world.step(&mut actuator).await.unwrap();
     assert_eq!(
         world.take_calls(),

@@ -16,7 +16,7 @@ async fn repeated_permit_changes_neither_target_nor_journal() {
         let world = FakePorts::new();
         let mut actuator = world.actuator();
         *world.write_errors.lock().unwrap() = errors;
-        world.permit("act-1", "shop");
+        world.add_permit("act-1", "shop");
         world.step(&mut actuator).await.unwrap();
         let before = actuator.ports().journal.open_entries().await.unwrap();
         assert_eq!(before.len(), 1);
@@ -33,7 +33,7 @@ async fn repeated_permit_changes_neither_target_nor_journal() {
 async fn repeated_permit_is_refused_after_its_claim_has_left_the_journal() {
     let world = FakePorts::new();
     let mut actuator = world.actuator();
-    world.permit("act-1", "shop");
+    world.add_permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap();
     world.set_entry_state("act-1", EntryState::Settled);
     world.ledger.lock().unwrap().backup_revision = u64::MAX;

@@ -58,7 +58,7 @@ impl FakePorts {
 async fn retains_action_until_backup() {
     let world = FakePorts::new();
     let mut actuator = world.actuator();
-    world.permit("act-1", "shop");
+    world.add_permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap();
     assert_eq!(world.entry_state("act-1"), EntryState::Observing);
     let retained = world.journal_entries().await.remove(0);
@@ -86,7 +86,7 @@ async fn retains_action_until_backup() {
 async fn restart_retains_entries_without_reporting_again() {
     let world = FakePorts::new();
     let mut actuator = world.actuator();
-    world.permit("act-1", "shop");
+    world.add_permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap();
     world.take_calls();
     let mut actuator = world.actuator();
@@ -104,7 +104,7 @@ async fn the_journal_is_bounded_in_length_and_age() {
     let world = FakePorts::new();
     let mut actuator = world.actuator();
     for n in 1..=5 {
-        world.permit(&format!("act-{n}"), "shop");
+        world.add_permit(&format!("act-{n}"), "shop");
         world.step(&mut actuator).await.unwrap();
         world.step(&mut actuator).await.unwrap();
     }
@@ -122,10 +122,10 @@ async fn the_journal_is_bounded_in_length_and_age() {
 async fn restore_proves_fences_and_uploads_journal_once() {
     let world = FakePorts::new();
     let mut actuator = world.actuator();
-    world.permit("act-1", "shop");
+    world.add_permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap();
     world.set_claim_response(ClaimResponse::Unanswered { committed: true });
-    world.permit("act-2", "pay");
+    world.add_permit("act-2", "pay");
     world.step(&mut actuator).await.unwrap_err();
     world.take_calls();
     world.set_claim_response(ClaimResponse::Confirmed);

@@ -7,8 +7,8 @@ async fn unready_target_does_not_block_others() {
     let world = FakePorts::new();
     let mut actuator = world.actuator();
     world.not_ready.store(2, Ordering::SeqCst);
-    world.permit("act-1", "shop");
-    world.permit("act-2", "pay");
+    world.add_permit("act-1", "shop");
+    world.add_permit("act-2", "pay");
     let states = || [world.entry_state("act-1"), world.entry_state("act-2")];
     world.step(&mut actuator).await.unwrap_err();
     assert_eq!(states(), [EntryState::Permitted; 2]);
@@ -24,7 +24,7 @@ async fn cleans_up_after_cancelled_action() {
     let world = FakePorts::new();
     let mut actuator = world.actuator();
     world.not_ready.store(9, Ordering::SeqCst);
-    world.permit("act-1", "shop");
+    world.add_permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap_err();
     world.set_entry_state("act-1", EntryState::Expired);
     world.take_calls();
@@ -37,7 +37,7 @@ async fn cleans_up_after_cancelled_action() {
         "a new proposal will reuse the preparation"
     );
     // The work is proposed again and cancelled before the actuator sees a permit.
-    world.permit("act-2", "shop");
+    world.add_permit("act-2", "shop");
     world.ledger.lock().unwrap().changes.pop();
     world.set_entry_state("act-2", EntryState::Cancelled);
     world.step(&mut actuator).await.unwrap();
@@ -57,7 +57,7 @@ async fn retries_failed_cleanup_after_pause() {
     let world = FakePorts::new();
     let mut actuator = world.actuator();
     world.not_ready.store(1, Ordering::SeqCst);
-    world.permit("act-1", "shop");
+    world.add_permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap_err();
     world.set_entry_state("act-1", EntryState::Cancelled);
     world.targets_unavailable.store(true, Ordering::SeqCst);
@@ -83,10 +83,10 @@ async fn skips_cleanup_of_work_permitted_again() {
     let world = FakePorts::new();
     let mut actuator = world.actuator();
     world.not_ready.store(2, Ordering::SeqCst);
-    world.permit("act-1", "shop");
+    world.add_permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap_err();
     world.set_entry_state("act-1", EntryState::Cancelled);
-    world.permit("act-2", "shop");
+    world.add_permit("act-2", "shop");
     world.step(&mut actuator).await.unwrap_err();
     world.step(&mut actuator).await.unwrap();
     world.step(&mut actuator).await.unwrap();

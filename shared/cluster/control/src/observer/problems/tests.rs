@@ -70,7 +70,9 @@ async fn update_incidents(
 /// Returns for each page the workload, whether the page has ended, and whether an agent has
 /// sent it.
 async fn published_pages(bus: &InMemoryBus) -> Vec<(String, bool, bool)> {
-    let pages = ProblemPage::of_cluster(bus, &"east".into()).await.unwrap();
+    let pages = ProblemPage::list_for_cluster(bus, &"east".into())
+        .await
+        .unwrap();
     let mut pages: Vec<_> = pages
         .into_iter()
         .map(|page| {
@@ -99,7 +101,9 @@ async fn put_agent_incident(bus: &InMemoryBus, of: &ClusterProblem, names_cause:
             action: None,
         };
     }
-    bus.put("incident.inc-1", json(&record)).await.unwrap();
+    bus.put("incident.inc-1", to_json_bytes(&record))
+        .await
+        .unwrap();
 }
 
 #[tokio::test]
@@ -209,7 +213,9 @@ async fn ignores_oom_kill_that_agent_resolved() {
         serde_json::from_slice(&bus.latest("incident.inc-1", 0).await.unwrap()[0].value).unwrap();
     (record.incident.status, record.incident.updated_at) =
         (IncidentStatus::Resolved, NOW.plus_ms(100_000));
-    bus.put("incident.inc-1", json(&record)).await.unwrap();
+    bus.put("incident.inc-1", to_json_bytes(&record))
+        .await
+        .unwrap();
     for mut observer in [incidents, ProblemIncidents::default()] {
         update_incidents(
             &mut observer,
