@@ -6,7 +6,7 @@
 mod step;
 mod toolchain;
 
-use crate::cargo::workspace;
+use crate::cargo::{cargo, workspace};
 use anyhow::{Context as _, Result, ensure};
 use sha2::{Digest as _, Sha256};
 use std::fs;
@@ -121,21 +121,12 @@ fn compile(root: &Path, target_dir: &Path, toolchain: &toolchain::Toolchain) -> 
 
 fn generate_bindings(module: &Path, out: &Path) -> Result<()> {
     let step = Step::begin("generate JavaScript bindings");
-    wasm_bindgen_cli_support::Bindgen::new()
-        .input_path(module)
-        .web(true)
-        .and_then(|bindgen| {
-            bindgen
-                .typescript(false)
-                .remove_name_section(true)
-                .remove_producers_section(true)
-                .generate(out)
-        })
-        .context(
-            "wasm-bindgen failed; it must have the same version as wasm-bindgen-cli-support",
-        )?;
-    step.done("");
-    Ok(())
+    let mut command = cargo();
+    command
+        .args(["run", "--locked", "--package", "xtask"])
+        .args(["--features", "bindgen", "--bin", "generate-bindings", "--"])
+        .args([module, out]);
+    step.run(command, "the first run compiles wasm-bindgen")
 }
 
 /// Shrinks the module with `wasm-opt` if it is installed; the page also works without this step.

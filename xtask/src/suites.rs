@@ -25,14 +25,18 @@ const PRODUCT_SELECTION_ARGS: &[&str] = &[
 /// `cargo xtask` and are not compiled again.
 const XTASK_SELECTION_ARGS: &[&str] = &["--package", "xtask"];
 /// Lints the packages whose code differs without planted faults, in the form in which they are
-/// released.
-const LINT_WITHOUT_PLANTED_FAULTS_ARGS: &[&str] = &[
+/// released, and the program of xtask that the tests do not build.
+const REMAINING_LINT_ARGS: &[&str] = &[
     "clippy",
     "--locked",
     "--package",
     "picket-core",
     "--package",
     "picket-state-machine",
+    "--package",
+    "xtask",
+    "--features",
+    "xtask/bindgen",
     "--",
     "--deny",
     "warnings",
@@ -53,7 +57,7 @@ const LINT_ARGS: &[&str] = &[
 
 /// Test programs that only compute and do not depend on real time, the longest first.
 const CPU_BOUND_TESTS: &[&str] = &[
-    "lints as shipped",
+    "remaining lints",
     "loadtest/simulation/mesh/tests/planted_faults.rs",
     "loadtest/lab/tests/scenarios/main.rs",
     "loadtest/simulation/mesh/tests/mesh_seeds.rs",
@@ -178,10 +182,7 @@ pub fn test(thorough: bool) -> Result<()> {
         "documentation",
         &[DOCTEST_ARGS, PRODUCT_SELECTION_ARGS].concat(),
     ));
-    programs.push(cargo_command(
-        "lints as shipped",
-        LINT_WITHOUT_PLANTED_FAULTS_ARGS,
-    ));
+    programs.push(cargo_command("remaining lints", REMAINING_LINT_ARGS));
     let tally = test_programs::run(
         programs,
         &Options {
