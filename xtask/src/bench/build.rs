@@ -18,7 +18,7 @@ pub struct BuiltPrograms {
     pub target: PathBuf,
 }
 
-/// Builds the programs with a cargo profile: `release`, or `dev` for quick trials.
+/// Builds the programs with a cargo profile: `release`, or `test` for quick trials.
 ///
 /// # Errors
 /// Returns an error if they do not compile.
@@ -40,7 +40,10 @@ pub fn build_programs(profile: &str) -> anyhow::Result<BuiltPrograms> {
         bail!("the build failed");
     }
     let target = target_directory()?;
-    let folder = target.join(if profile == "dev" { "debug" } else { profile });
+    let folder = target.join(match profile {
+        "dev" | "test" => "debug",
+        other => other,
+    });
     Ok(BuiltPrograms {
         picket: folder.join("picket"),
         etcd_bench: folder.join("etcd_bench"),

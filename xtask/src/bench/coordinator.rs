@@ -45,7 +45,7 @@ pub struct CoordinatorOptions {
     /// Also measure this service for comparison.
     #[arg(long)]
     vs: Option<Baseline>,
-    /// Cargo profile. Use `dev` for quick trials, and state the profile with any result.
+    /// Cargo profile. Use `test` for quick trials, and state the profile with any result.
     #[arg(long, default_value = "release", env = "PICKET_BENCH_PROFILE")]
     profile: String,
     /// Numbers of clients.
